@@ -121,6 +121,7 @@ var floors = map[string]int{
 	"internal/systemd":        1,  // reports to systemd, and gets sockets from it
 	"internal/systemd/sdtest": 0,  // a fake systemd that receives the reports, for tests
 	"internal/localproxy":     0,  // passes requests from a tunnel to a local port
+	"internal/btree":          0,  // a persistent B+ tree
 	"internal/fsync":          0,  // makes new files survive a power failure
 	"internal/mask":           0,  // overwrites text that looks like a token
 	"internal/sleep":          0,  // waits, unless a context is done
@@ -152,7 +153,6 @@ var doors = map[string][]string{
 	"github.com/hashicorp/raft":                  {"kv/consensus"},
 	"github.com/hashicorp/go-hclog":              {"kv/consensus"},
 	"github.com/hashicorp/go-immutable-radix/v2": {"kv"},
-	"github.com/benbjohnson/immutable":           {"gateway/index"},
 	"github.com/pelletier/go-toml/v2":            {"cli/importer/source"},
 	"go.yaml.in/yaml/v3":                         {"cli/importer/source", "packaging/monitoring"},
 	"github.com/urfave/cli/v2":                   {"cli"},

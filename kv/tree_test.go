@@ -56,8 +56,8 @@ func checkTree(t *testing.T, what string, have tree, want map[Key]*Entry) {
 	for _, entry := range want {
 		size += entry.size()
 	}
-	if have.len != len(want) || have.size != size {
-		t.Errorf("%s: %d entries of %d bytes, want %d of %d", what, have.len, have.size, len(want), size)
+	if have.entries.Len() != len(want) || have.size != size {
+		t.Errorf("%s: %d entries of %d bytes, want %d of %d", what, have.entries.Len(), have.size, len(want), size)
 	}
 	for _, low := range []Key{"", "00000", "00777", "007775", "01999", "1"} {
 		next, i := have.from(low), 0
@@ -72,16 +72,5 @@ func checkTree(t *testing.T, what string, have tree, want map[Key]*Entry) {
 		if got := next(); got != nil || next() != nil {
 			t.Errorf("%s: from %q: %s after the last", what, low, got.Key)
 		}
-	}
-}
-
-// If keys are written in order, as from a snapshot, the leaves are full.
-func TestTreeIsFullWhenWrittenInOrder(t *testing.T) {
-	edit := tree{}.edit()
-	for i := range 10 * treeWidth {
-		edit.set(&Entry{Key: Key(fmt.Sprintf("%05d", i))})
-	}
-	if leaves := len(edit.root.children); leaves != 10 {
-		t.Errorf("%d leaves, want 10", leaves)
 	}
 }

@@ -25,14 +25,14 @@ func (v View) Head() Head { return v.head }
 func (v View) Rev() Rev { return v.head.Rev }
 
 // Len returns the number of operators' keys.
-func (v View) Len() int { return v.keys.len }
+func (v View) Len() int { return v.keys.entries.Len() }
 
 // Size returns roughly how many bytes of memory the operators' keys take: the length of all keys, values,
 // authors and messages, plus EntryOverhead for each entry. Stores at the same revision return the same size.
 func (v View) Size() int64 { return v.keys.size }
 
 // LenOwned returns the number of ephemeral keys.
-func (v View) LenOwned() int { return v.own.keys.len }
+func (v View) LenOwned() int { return v.own.keys.entries.Len() }
 
 // Is reports whether two views of one store show the same state, including the ephemeral keys.
 func (v View) Is(other View) bool { return v.head == other.head && v.own.mark == other.own.mark }
