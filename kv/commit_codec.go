@@ -2,6 +2,7 @@ package kv
 
 import (
 	"fmt"
+	"slices"
 
 	"grapevine/kv/codec"
 )
@@ -34,10 +35,24 @@ func DecodeCommit(b []byte) (Commit, error) {
 	return c, nil
 }
 
+// CommitRev returns the revision of a commit that AppendCommit has encoded, without decoding or checking its effects.
+// ok is false if the revision is unreadable.
+func CommitRev(b []byte) (rev Rev, ok bool) {
+	d := decoder{codec.Decoder{Rest: b}}
+	version := d.U8()
+	_, _, _, _, _, _ = d.U64(), d.signature(), d.Flag(), d.hash(), d.hash(), d.Str() // see encoder.commit
+	rev = d.rev()
+	return rev, version == commitVersion && d.Problem == ""
+}
+
 // encodeChange encodes the data that a commit's hash covers: the change, followed by a 1 if Else was executed,
 // and by nothing otherwise. So hashes from before the field Else existed remain valid.
 func encodeChange(c Commit) []byte {
-	var e encoder
+	size := 0
+	for i := range c.Effects {
+		size += putEffectBytes + len(c.Effects[i].Entry.Key) + len(c.Effects[i].Entry.Value)
+	}
+	e := encoder{codec.Encoder{Buf: make([]byte, 0, changeBytes+size)}}
 	e.change(c)
 	if c.Else {
 		e.Flag(true)
@@ -73,12 +88,17 @@ func (e *encoder) effect(effect Effect) {
 	e.Bytes(effect.Entry.Value)
 }
 
+// Estimated sizes of a change without its effects, and of an effect without its key and value.
+const changeBytes, putEffectBytes = 256, 40
+
 // minEffectBytes is the size of the smallest effect: a flag and an empty key.
 const minEffectBytes = 1 + 4
 
 func (d *decoder) change() Commit {
 	c := Commit{ID: d.Str(), Rev: d.rev(), By: d.Str(), Message: d.Str(), At: d.Time()}
-	for range d.Count(minEffectBytes) {
+	count := d.Count(minEffectBytes)
+	c.Effects = slices.Grow(c.Effects, count)
+	for range count {
 		effect := d.effect()
 		if !effect.Deleted {
 			effect.Entry = c.entry(effect)

@@ -76,12 +76,12 @@ func loadHistory(tx *bolt.Tx, l ledger, view View, mapped *Mapped) (history, err
 	return h, err
 }
 
-// share replaces the step's values with the equal ones of the view, so that each value is in
+// share replaces the step's keys and values with the equal ones of the view, so that each is in
 // memory only once. A key's values are equal if this step was the last to write the key.
 func (s *step) share(view View) {
 	for i, effect := range s.commit.Effects {
 		if now := view.find(effect.Entry.Key); now != nil && now.ModRev == s.commit.Rev {
-			s.commit.Effects[i].Entry.Value = now.Value
+			s.commit.Effects[i].Entry.Key, s.commit.Effects[i].Entry.Value = now.Key, now.Value
 		}
 	}
 }

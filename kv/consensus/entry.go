@@ -25,3 +25,13 @@ func decodeEntry(data []byte) (kv.Commit, error) {
 	}
 	return kv.DecodeCommit(data[1:])
 }
+
+// isOutdated reports whether an entry has a commit whose revision the store has reached. Such an entry is skipped, so
+// it need not be decoded. After a restart, raft applies all entries since its last snapshot again.
+func isOutdated(data []byte, head kv.Head) bool {
+	if len(data) == 0 || data[0] != kindCommit {
+		return false
+	}
+	rev, ok := kv.CommitRev(data[1:])
+	return ok && rev.Compare(head.Rev) <= 0
+}

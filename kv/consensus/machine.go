@@ -95,6 +95,10 @@ func (b *batch) apply() {
 			b.noteConfiguration(entry)
 			continue
 		}
+		if isOutdated(entry.Data, b.head) {
+			b.answers[i] = errSkipped
+			continue
+		}
 		commit, err := decodeEntry(entry.Data)
 		if err != nil {
 			b.merge()
