@@ -141,7 +141,7 @@ func Backends(value any) iter.Seq2[string, Address] {
 		switch v := value.(type) {
 		case *Route:
 			for i, address := range v.Backends {
-				if !yield(fmt.Sprintf("backends[%d]", i), address) {
+				if !yield("backends["+strconv.Itoa(i)+"]", address) {
 					return
 				}
 			}

@@ -45,7 +45,9 @@ func Decode(key string, data []byte, form Form) (Decoded, error) {
 // DecodeStored decodes a value that was stored earlier, maybe by an older version. If that version accepted
 // something that Decode refuses, the result is a notice, not an error.
 func DecodeStored(key string, data []byte) (Decoded, error) {
-	return decode(&decoder{stored: true}, key, data, FormJSON)
+	buffer := treeBuffers.Get().(*treeBuffer)
+	defer buffer.release()
+	return decode(&decoder{stored: true, buffer: buffer}, key, data, FormJSON)
 }
 
 func decode(d *decoder, key string, data []byte, form Form) (Decoded, error) {
@@ -66,7 +68,7 @@ func decode(d *decoder, key string, data []byte, form Form) (Decoded, error) {
 	t, given := confidentialText(source{}, shape, data, form)
 	if !given {
 		var faults Faults
-		if t, faults = (source{}).read(data, form); faults != nil {
+		if t, faults = (source{}).read(data, form, d.buffer); faults != nil {
 			return Decoded{Key: canonical}, d.redact(faults.withKey(canonical))
 		}
 	}
@@ -107,8 +109,11 @@ func (d *decoder) redact(faults Faults) Faults {
 // wholeFile returns a fault if t looks like a configuration file, which contains the values of several keys.
 func wholeFile(t *tree, shape any) *Fault {
 	for _, e := range t.entries {
+		if e.value.kind != dict {
+			continue
+		}
 		_, known := plans[reflect.TypeOf(shape)].byName[fold(e.name)]
-		if !known && containsFolded(fileSections, e.name) && e.value.kind == dict {
+		if !known && containsFolded(fileSections, e.name) {
 			fault := e.at.fault("%s is a section of a configuration file: give only the value of one key", e.name)
 			return &fault
 		}
@@ -163,13 +168,13 @@ func (fs Faults) withKey(key string) Faults {
 	return fs
 }
 
-func (s source) read(data []byte, form Form) (*tree, Faults) {
+func (s source) read(data []byte, form Form, buffer *treeBuffer) (*tree, Faults) {
 	data, err := asUTF8(data)
 	if err != nil {
 		return nil, Faults{place{s, 1, 1}.fault("%v", err)}
 	}
-	if i := invalidUTF8(data); i >= 0 {
-		at := (&cursor{place: place{s, 1, 1}}).seek(data, i)
+	if !utf8.Valid(data) {
+		at := (&cursor{place: place{s, 1, 1}}).seek(data, invalidUTF8(data))
 		return nil, Faults{at.fault("%v", errNotUTF8)}
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
@@ -180,7 +185,7 @@ func (s source) read(data []byte, form Form) (*tree, Faults) {
 	}
 	switch form {
 	case FormJSON:
-		return s.json(data)
+		return s.jsonInto(buffer, data)
 	case FormYAML:
 		return s.anyYAML(data)
 	case FormShorthand:

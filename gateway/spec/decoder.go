@@ -15,6 +15,7 @@ import (
 // all faults are reported.
 type decoder struct {
 	key     string
+	buffer  *treeBuffer // may be nil
 	faults  []found
 	notices []found
 	// malformed are syntax faults. If there are any, other faults may only be their consequences.

@@ -49,7 +49,7 @@ func (e *encoder) value(v reflect.Value) {
 	case v.Kind() == reflect.Struct:
 		e.structure(v)
 	case v.Kind() == reflect.Map:
-		e.mapping(v)
+		e.object(appendMembers(nil, v))
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8:
 		e.list(v)
 	default:
@@ -80,22 +80,20 @@ func (e *encoder) leaf(value any) {
 }
 
 func (e *encoder) structure(v reflect.Value) {
-	members, p := newMembers(e), plans[v.Type()]
+	members, p := make([]member, 0, 8), plans[v.Type()]
 	for _, f := range p.sorted {
-		if field := v.FieldByIndex(f.index); f.required || !field.IsZero() {
-			members.add(f.name, field)
+		field := v
+		for _, i := range f.index { // faster than FieldByIndex
+			field = field.Field(i)
+		}
+		if f.required || !field.IsZero() {
+			members = append(members, member{f.name, field})
 		}
 	}
 	if p.annotations != nil {
-		members.addAll(v.FieldByIndex(p.annotations))
+		members = appendMembers(members, v.FieldByIndex(p.annotations))
 	}
-	members.write()
-}
-
-func (e *encoder) mapping(v reflect.Value) {
-	members := newMembers(e)
-	members.addAll(v)
-	members.write()
+	e.object(members)
 }
 
 func (e *encoder) list(v reflect.Value) {
@@ -109,38 +107,29 @@ func (e *encoder) list(v reflect.Value) {
 	e.out.WriteByte(']')
 }
 
-type members struct {
-	e   *encoder
-	all []member
-}
-
 type member struct {
 	name  string
 	value reflect.Value
 }
 
-func newMembers(e *encoder) *members { return &members{e, make([]member, 0, 4)} }
-
-func (m *members) add(name string, value reflect.Value) {
-	m.all = append(m.all, member{name, value})
-}
-
-func (m *members) addAll(v reflect.Value) {
+// appendMembers appends the entries of a map.
+func appendMembers(members []member, v reflect.Value) []member {
 	for it := v.MapRange(); it.Next(); {
-		m.add(it.Key().String(), it.Value())
+		members = append(members, member{it.Key().String(), it.Value()})
 	}
+	return members
 }
 
-func (m *members) write() {
-	slices.SortFunc(m.all, func(a, b member) int { return strings.Compare(a.name, b.name) })
-	m.e.out.WriteByte('{')
-	for i, member := range m.all {
+func (e *encoder) object(members []member) {
+	slices.SortFunc(members, func(a, b member) int { return strings.Compare(a.name, b.name) })
+	e.out.WriteByte('{')
+	for i, member := range members {
 		if i > 0 {
-			m.e.out.WriteByte(',')
+			e.out.WriteByte(',')
 		}
-		m.e.text(member.name)
-		m.e.out.WriteByte(':')
-		m.e.value(member.value)
+		e.text(member.name)
+		e.out.WriteByte(':')
+		e.value(member.value)
 	}
-	m.e.out.WriteByte('}')
+	e.out.WriteByte('}')
 }

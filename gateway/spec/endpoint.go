@@ -67,7 +67,7 @@ func DecodeAnnouncement(key string, data []byte) (Decoded, error) {
 
 // DecodeEndpoints decodes and checks a JSON list of endpoints. The error is Faults.
 func DecodeEndpoints(data []byte) ([]Endpoint, error) {
-	t, faults := source{}.read(data, FormJSON)
+	t, faults := source{}.read(data, FormJSON, nil)
 	if faults != nil {
 		return nil, faults
 	}

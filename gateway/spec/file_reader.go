@@ -29,7 +29,7 @@ func (r *fileReader) input(s source, data []byte) {
 		r.fault(place{s, 1, 1}, "", "file of %d bytes is larger than %d", len(data), maxFile)
 		return
 	}
-	t, faults := s.read(data, form)
+	t, faults := s.read(data, form, nil)
 	if faults != nil || t.kind == plain || filepath.Ext(s.file) == ".toml" {
 		if text, err := asUTF8(data); err == nil {
 			if problem := foreignText(s.file, text); problem != "" {

@@ -12,8 +12,11 @@ import (
 // json parses a JSON document. encoding/json checks the syntax. This reader additionally refuses what
 // encoding/json silently accepts, such as half a surrogate pair and deep nesting. Duplicate names are kept in
 // the tree and refused by the decoder.
-func (s source) json(data []byte) (*tree, Faults) {
-	r := jsonReader{data: data, cursor: cursor{place: place{s, 1, 1}}}
+func (s source) json(data []byte) (*tree, Faults) { return s.jsonInto(nil, data) }
+
+// jsonInto is like json, but stores the tree in buffer, which may be nil.
+func (s source) jsonInto(buffer *treeBuffer, data []byte) (*tree, Faults) {
+	r := jsonReader{buffer: buffer, data: data, cursor: cursor{place: place{s, 1, 1}}}
 	if !json.Valid(data) {
 		r.data = StrictJSON(data)
 		if err := json.Unmarshal(r.data, new(json.RawMessage)); err != nil {
@@ -26,6 +29,7 @@ func (s source) json(data []byte) (*tree, Faults) {
 
 // jsonReader builds the tree of valid JSON. The tokens of json.Decoder would take several times as long.
 type jsonReader struct {
+	buffer *treeBuffer
 	data   []byte
 	read   int // number of bytes
 	faults Faults
@@ -86,13 +90,13 @@ func (r *jsonReader) value(at place, depth int) *tree {
 	case '{', '[':
 		return r.container(token[0], at, depth+1)
 	case '"':
-		return &tree{kind: quoted, text: r.unquote(token, here), at: here}
+		return r.buffer.node(tree{kind: quoted, text: r.unquote(token, here), at: here})
 	case 't', 'f':
-		return &tree{kind: boolean, text: string(token), at: here}
+		return r.buffer.node(tree{kind: boolean, text: string(token), at: here})
 	case 'n':
-		return &tree{kind: null, at: at}
+		return r.buffer.node(tree{kind: null, at: at})
 	default:
-		return &tree{kind: number, text: string(token), at: here}
+		return r.buffer.node(tree{kind: number, text: string(token), at: here})
 	}
 }
 
@@ -100,11 +104,11 @@ func (r *jsonReader) container(open byte, at place, depth int) *tree {
 	if depth > maxDepth {
 		r.faults = append(r.faults, at.fault("nested deeper than %d levels", maxDepth))
 		r.skip()
-		return &tree{kind: null, at: at}
+		return r.buffer.node(tree{kind: null, at: at})
 	}
-	t := &tree{kind: list, at: at}
+	t := r.buffer.node(tree{kind: list, at: at})
 	if open == '{' {
-		t.kind, t.entries = dict, make([]entry, 0, 4)
+		t.kind, t.entries = dict, r.buffer.entryList()
 	}
 	for here := r.next(); !closesJSON(r.data[r.read]); here = r.next() {
 		if t.kind == list {

@@ -101,7 +101,12 @@ func CanonicalKey(key string) (string, error) {
 func Ephemeral(key string) bool {
 	rest, below := strings.CutPrefix(key, root+"/")
 	name, _, more := strings.Cut(rest, "/")
-	return below && more && slices.ContainsFunc(kinds, func(k keyKind) bool { return k.ephemeral && k.name == name })
+	for i := range kinds {
+		if kinds[i].ephemeral && kinds[i].name == name {
+			return below && more
+		}
+	}
+	return false
 }
 
 // Fetched reports whether a key contains the public keys of a provider. Everyone may read it, but only nodes write it.

@@ -39,6 +39,9 @@ func noticeLiterals(c *checks, path Path) {
 		c.notice("path", "%s is taken literally; a parameter is written {name}, and pathRegex takes regular expressions", written[i:i+1])
 		return
 	}
+	if beforeCatchAll, _, _ := strings.Cut(string(path), "{**"); !strings.ContainsAny(beforeCatchAll, "*:") {
+		return
+	}
 	for _, s := range path.Template().Segments {
 		switch {
 		case s.Kind != Literal:

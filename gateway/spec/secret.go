@@ -48,8 +48,11 @@ const pemStart = "-----BEGIN "
 // not be parsed as YAML or shorthand, because parsing could change it. ok is false if the input has fields, as in
 // value=hunter2.
 func confidentialText(s source, shape any, data []byte, form Form) (t *tree, ok bool) {
+	if form == FormJSON {
+		return nil, false
+	}
 	text := string(data)
-	if form == FormJSON || strings.HasPrefix(strings.TrimSpace(text), "{") || beginsWithField(text, shape) {
+	if strings.HasPrefix(strings.TrimSpace(text), "{") || beginsWithField(text, shape) {
 		return nil, false
 	}
 	at := place{s, 1, 1}

@@ -109,11 +109,14 @@ func (t *tree) find(path string) *tree {
 			return item.find(rest)
 		}
 	}
+	first, _, _ := strings.Cut(path, ".")
+	first, _, _ = strings.Cut(first, "[")
 	for _, e := range t.entries {
-		for _, name := range t.names(e, path) {
-			if rest, ok := after(path, name); ok {
-				return e.value.find(rest)
-			}
+		if rest, ok := after(path, e.name); ok {
+			return e.value.find(rest)
+		}
+		if rest, ok := after(path, first); ok && isSpellingOf(e.name, first) {
+			return e.value.find(rest)
 		}
 	}
 	return t
@@ -143,15 +146,10 @@ func (t *tree) item(i int) *tree {
 	return items[i]
 }
 
-// names returns the names by which a path can refer to an entry: the entry's own name, and the path's first name
-// if it is another spelling of the same field.
-func (t *tree) names(e entry, path string) []string {
-	first, _, _ := strings.Cut(path, ".")
-	first, _, _ = strings.Cut(first, "[")
-	if unit, ok := strings.CutPrefix(fold(e.name), fold(first)); ok && (unit == "" || strings.EqualFold(unit, millis) || strings.EqualFold(unit, seconds)) {
-		return []string{e.name, first}
-	}
-	return []string{e.name}
+// isSpellingOf reports whether a name in the input refers to a field.
+func isSpellingOf(name, field string) bool {
+	unit, ok := strings.CutPrefix(fold(name), fold(field))
+	return ok && (unit == "" || strings.EqualFold(unit, millis) || strings.EqualFold(unit, seconds))
 }
 
 // after returns the rest of a path after a step. ok is false if the path doesn't begin with the step.
