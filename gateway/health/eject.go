@@ -3,12 +3,13 @@ package health
 import "time"
 
 type ejectionHistory struct {
-	ejections  int // number of consecutive ejections, which determines how long they last
-	total      int // number of all ejections
-	ejectedFor time.Duration
-	until      time.Time   // end of the ejection
-	timer      *time.Timer // fires at the end of the ejection
-	returnedAt time.Time   // end of the previous ejection
+	ejections   int // number of consecutive ejections, which determines how long they last
+	total       int // number of all ejections
+	ejectedFor  time.Duration
+	until       time.Time   // end of the ejection
+	timer       *time.Timer // fires at the end of the ejection
+	returnedAt  time.Time   // end of the previous ejection
+	returnCheck *subscription
 }
 
 // eject ejects a member, unless too many are ejected already. It reports whether it did.
@@ -47,13 +48,13 @@ func (g *Group) eject(m *Member, failures int32, status int, err error) bool {
 func (m *Member) endEjection() {
 	g := m.group
 	g.mu.Lock()
-	if !m.ejected || m.returnCheck != nil || time.Now().Before(m.history.until) { // the timer is from an earlier ejection
+	if !m.ejected || m.history.returnCheck != nil || time.Now().Before(m.history.until) { // the timer is from an earlier ejection
 		g.mu.Unlock()
 		return
 	}
 	if m.ownChecks == nil {
 		s, v, _ := g.monitor.subscribe(g.policy.Value().returnCheck(m.address), m.dial, unknown, m.handleReturnCheck)
-		if m.returnCheck = s; v != up {
+		if m.history.returnCheck = s; v != up {
 			g.mu.Unlock()
 			return
 		}
@@ -66,7 +67,7 @@ func (m *Member) endEjection() {
 func (m *Member) handleReturnCheck(s *subscription, v verdict, _ string) {
 	g := m.group
 	g.mu.Lock()
-	passed := s == m.returnCheck && v == up
+	passed := s == m.history.returnCheck && v == up
 	if passed {
 		m.returnToUse()
 	}
@@ -78,8 +79,8 @@ func (m *Member) handleReturnCheck(s *subscription, v verdict, _ string) {
 
 // returnToUse ends an ejection. The caller holds the group's mu.
 func (m *Member) returnToUse() {
-	m.group.monitor.unsubscribe(m.returnCheck)
-	m.returnCheck = nil
+	m.group.monitor.unsubscribe(m.history.returnCheck)
+	m.history.returnCheck = nil
 	m.history.timer.Stop()
 	m.ejected, m.history.returnedAt = false, time.Now()
 	m.update()

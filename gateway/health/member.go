@@ -40,16 +40,15 @@ type Member struct {
 	since    atomic.Int64 // Unix time in nanoseconds, see UsedSince
 
 	// The group's mu guards the fields below.
-	users       int
+	users       int32
+	ejected     bool
 	verdict     verdict
 	why         string        // reason for the current verdict
 	requestsWhy string        // reason for the last ejection or refusal
 	ownChecks   *subscription // to this node's checks; nil if there are none
 	sharedCheck *sharedCheck  // state of shared checks; nil if they are not shared
 
-	ejected     bool
-	history     *ejectionHistory // nil before the first ejection
-	returnCheck *subscription
+	history *ejectionHistory // nil before the first ejection
 
 	connects *subscription // to the monitor's connection attempts while the member refuses connections
 }
@@ -102,14 +101,15 @@ func (m *Member) enter(fresh bool) {
 
 func (m *Member) leave() {
 	m.group.monitor.unsubscribe(m.ownChecks)
-	m.group.monitor.unsubscribe(m.returnCheck)
-	m.ownChecks, m.returnCheck = nil, nil
+	m.ownChecks = nil
 	m.stopConnecting()
 	if m.sharedCheck != nil {
 		m.group.monitor.unshare(m)
 		m.sharedCheck = nil
 	}
 	if m.history != nil {
+		m.group.monitor.unsubscribe(m.history.returnCheck)
+		m.history.returnCheck = nil
 		m.history.timer.Stop()
 	}
 	m.ejected = false

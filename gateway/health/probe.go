@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-type verdict int
+type verdict uint8
 
 const (
 	unknown verdict = iota

@@ -43,12 +43,12 @@ func NewHeaders(s *spec.Identity, faulty bool, key []byte) *Headers {
 // forward it. identifies is true if an earlier step can identify callers. If there is nothing to set or remove, Step
 // returns the zero Step.
 func (h *Headers) Step(route string, forwardAuthorization *bool, identifies bool) exchange.Step {
+	if !identifies && (forwardAuthorization == nil || *forwardAuthorization) {
+		return exchange.Step{}
+	}
 	r := &rule{Headers: h, route: route, keeps: !h.replaces}
 	if forwardAuthorization != nil {
 		r.keeps, r.always = *forwardAuthorization, !*forwardAuthorization
-	}
-	if !identifies && !r.always {
-		return exchange.Step{}
 	}
 	r.renewal = r.renew
 	return exchange.Step{Name: "identity headers", Request: r.apply}

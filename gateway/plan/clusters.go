@@ -16,11 +16,11 @@ type Cluster struct {
 	Policy       *spec.Cluster
 	Destinations []Destination // by id, in round-robin order
 	Named        bool
-	Blocked      bool     // no version of its key can be served
-	TLS          TLSFiles // certificates and keys that Policy refers to
+	Blocked      bool // no version of its key can be served
 	// guarded means that its destinations are instances that require a token.
 	guarded bool
 	claims  []spec.Claim // that the token must have
+	TLS     TLSFiles     // certificates and keys that Policy refers to
 }
 
 // defaultPolicy is shared by all clusters without a policy.

@@ -35,13 +35,6 @@ type Member struct {
 	Why string
 }
 
-func (f *Fleet) size() int {
-	if f == nil {
-		return 0
-	}
-	return len(f.Members)
-}
-
 // serves reports whether the fleet has a serving instance. f may be nil.
 func (f *Fleet) serves() bool { return f != nil && len(f.destinations) > 0 }
 
@@ -73,7 +66,10 @@ func (p *Plan) fleetKeys() (keys []string) {
 // are no instances, unless the route is kept after its last instance is gone.
 func (p *planner) judgeFleet(key string) *Verdict {
 	f := &Fleet{ID: IDOf(key)}
-	size := p.verdictEdit.Get(key).GetFleet().size() + 1 // usually, at most one instance was added
+	size := 0
+	for range p.announced.instances.Under(key + "/") {
+		size++
+	}
 	f.Members = make([]Member, 0, size)
 	sound := make([]*Instance, 0, size)
 	for _, i := range p.announced.instances.Under(key + "/") {
@@ -193,7 +189,7 @@ type definitionGroup struct {
 // draining; the highest version; the number of instances; the latest start of an instance; the lowest id. All
 // nodes elect the same instance.
 func elect(sound []*Instance) *Instance {
-	groups := map[digest]*definitionGroup{}
+	groups := map[routeDigest]*definitionGroup{}
 	var f *definitionGroup
 	for _, i := range sound { // sorted by id
 		if f == nil || f.leader.defines != i.defines { // usually all agree

@@ -3,7 +3,6 @@ package plan
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,14 +42,17 @@ type Instance struct {
 	Spec      *spec.Instance        // nil if the value is unreadable
 	Problem   string                // why it can't be used, or ""
 	shape     unique.Handle[string] // equal for instances that agree on path, prefix and access
-	defines   digest                // equal for instances that announce the same route
+	defines   routeDigest           // equal for instances of a fleet that announce the same route
 	sum       digest                // hash of the fields that are the same on all nodes
 }
 
+// routeDigest is the first half of a digest.
+type routeDigest [16]byte
+
 // announced is the state of all announcements. It is immutable.
 type announced struct {
-	instances index.Map[*Instance] // by key
-	claims    index.Map[*Instance] // by address, space, key
+	instances index.Map[*Instance]   // by key
+	claims    index.Map[[]*Instance] // the valid instances, by address
 	// contested maps the keys of instances to the newer instance that has their address.
 	contested index.Map[*Instance]
 	// lingering maps the keys of fleets without instances to the time when their routes expire.
@@ -58,8 +60,10 @@ type announced struct {
 }
 
 type announcedEdit struct {
-	instances, claims, contested *index.Edit[*Instance]
-	lingering                    *index.Edit[time.Time]
+	instances *index.Edit[*Instance]
+	claims    *index.Edit[[]*Instance]
+	contested *index.Edit[*Instance]
+	lingering *index.Edit[time.Time]
 }
 
 func (a announced) edit() announcedEdit {
@@ -101,13 +105,19 @@ func (i *Instance) read() {
 	if i.Problem != "" {
 		return
 	}
+	s := i.Spec
 	var claims []byte
-	if i.Spec.Claims != nil {
-		claims = spec.Encode(i.Spec.Claims)
+	if s.Claims != nil {
+		claims = spec.Encode(s.Claims)
 	}
-	i.shape = unique.Make(fmt.Sprintf("%s %s %t %t %s", i.Spec.Path.Template().Shape(), i.Spec.PathRemovePrefix.Template().Shape(),
-		i.Spec.RequireAuth, i.Spec.AllowAnonymous, claims))
-	i.defines = sha256.Sum256(spec.Encode(i.route()))
+	i.shape = unique.Make(fmt.Sprintf("%s %s %t %t %s", s.Path.Template().Shape(), s.PathRemovePrefix.Template().Shape(),
+		s.RequireAuth, s.AllowAnonymous, claims))
+	if len(s.Claims) == 0 {
+		claims = nil
+	}
+	// These are the fields of i.route, which would take much longer to encode.
+	defines := digestOf("%s %s %t %t %s %s", s.Path, s.PathRemovePrefix, s.RequireAuth, s.AllowAnonymous, claims, spec.Encode(&s.Meta))
+	i.defines = routeDigest(defines[:])
 }
 
 func (i *Instance) name() string {
@@ -124,11 +134,6 @@ func (i *Instance) Address() spec.Address {
 	}
 	return i.Spec.Address
 }
-
-// claim returns the key in announced.claims of a valid instance.
-func (i *Instance) claim() string { return claimsOf(i.Spec.Address) + string(i.Key) }
-
-func claimsOf(address spec.Address) string { return string(address) + " " }
 
 // Draining reports whether the instance or its node is draining, so that the instance should get no new
 // requests.
@@ -197,7 +202,7 @@ func (e *announcedEdit) replace(before, now *Instance) (addresses []spec.Address
 		e.contested.Del(string(before.Key))
 	}
 	if before != nil && before.Problem == "" {
-		e.claims.Del(before.claim())
+		e.removeClaim(before)
 		addresses = append(addresses, before.Spec.Address)
 	}
 	if now == nil {
@@ -205,10 +210,25 @@ func (e *announcedEdit) replace(before, now *Instance) (addresses []spec.Address
 	}
 	e.instances.Set(string(now.Key), now)
 	if now.Problem == "" {
-		e.claims.Set(now.claim(), now)
+		e.addClaim(now)
 		addresses = append(addresses, now.Spec.Address)
 	}
 	return addresses
+}
+
+func (e *announcedEdit) addClaim(i *Instance) {
+	address := string(i.Spec.Address)
+	e.claims.Set(address, slices.Concat(e.claims.Get(address), []*Instance{i}))
+}
+
+func (e *announcedEdit) removeClaim(i *Instance) {
+	address := string(i.Spec.Address)
+	others := slices.DeleteFunc(slices.Clone(e.claims.Get(address)), func(other *Instance) bool { return other == i })
+	if len(others) == 0 {
+		e.claims.Del(address)
+	} else {
+		e.claims.Set(address, others)
+	}
 }
 
 // settleClaims decides which instance has each of the addresses. It returns the fleets of the instances for
@@ -217,10 +237,7 @@ func (p *planner) settleClaims(addresses []spec.Address) (fleets []string) {
 	slices.Sort(addresses)
 	contested := p.announced.contested.Edit()
 	for _, address := range slices.Compact(addresses) {
-		var claims []*Instance
-		for _, i := range p.announced.claims.Under(claimsOf(address)) {
-			claims = append(claims, i)
-		}
+		claims := p.announced.claims.Get(string(address))
 		if len(claims) == 0 {
 			continue
 		}

@@ -17,5 +17,6 @@ func (v *Verdict) operatorSum(key string) digest {
 	if v == nil || v.Good == nil {
 		return digest{}
 	}
-	return digestOf("%s %s", key, v.Good.JSON)
+	text := append(make([]byte, 0, 512), key...)
+	return sha256.Sum256(append(append(text, ' '), v.Good.JSON...))
 }

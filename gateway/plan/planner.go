@@ -109,7 +109,8 @@ func staticKeys(file *spec.File) (keys []string) {
 // routes. It also judges the clusters, routes and tenants that depend on a changed key.
 func (p *planner) judge(keys []string) {
 	sections, materials := p.base == nil, false
-	var referring, fleets, clusters, routes, tenants []string
+	var referring, fleets, clusters, tenants []string
+	routes := make([]string, 0, len(keys))
 	for _, key := range keys {
 		switch {
 		case strings.HasPrefix(key, ClusterPrefix):

@@ -92,18 +92,21 @@ func (p *planner) instanceKeys() (keys []kv.Key) {
 
 // inParallel calls do with each number from 0 to n-1, on all processors if n is large.
 func inParallel(n int, do func(i int)) {
+	const batch = 64 // consecutive numbers for one worker, so that their results are close together in memory
 	var next atomic.Int64
 	var broken atomic.Value
 	var workers sync.WaitGroup
-	for range min(runtime.GOMAXPROCS(0), 1+n/64) {
+	for range min(runtime.GOMAXPROCS(0), 1+n/batch) {
 		workers.Go(func() {
 			defer func() { // passed on to the caller's goroutine, which recovers from panics
 				if cause := recover(); cause != nil {
 					broken.Store(fmt.Errorf("%v\n%s", cause, debug.Stack()))
 				}
 			}()
-			for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {
-				do(int(i))
+			for first := int(next.Add(batch)) - batch; first < n; first = int(next.Add(batch)) - batch {
+				for i := first; i < min(first+batch, n); i++ {
+					do(i)
+				}
 			}
 		})
 	}

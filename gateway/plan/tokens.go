@@ -99,7 +99,7 @@ func (p *planner) setTokens(r *Route, clusters ...*Cluster) (problem string) {
 		return ""
 	}
 	rule.Provider, problem = p.provider(rule.Provider)
-	r.Tokens = &rule
+	r.Tokens = new(rule)
 	return problem
 }
 

@@ -45,7 +45,7 @@ func (u ambiguity) Is(target error) bool { return target == u.is }
 
 // NewConditions returns the conditions of a route, or nil if it has none.
 func NewConditions(r *spec.Route) *Conditions {
-	c := &Conditions{Headers: newConditions(r.Headers), Query: newConditions(r.Query)}
+	c := Conditions{Headers: newConditions(r.Headers), Query: newConditions(r.Query)}
 	for _, method := range r.Methods {
 		c.Methods = append(c.Methods, string(method))
 	}
@@ -55,7 +55,7 @@ func NewConditions(r *spec.Route) *Conditions {
 	if c.count() == 0 {
 		return nil
 	}
-	return c
+	return new(c)
 }
 
 // NewMatches returns conditions that don't belong to a route.

@@ -71,7 +71,8 @@ func (b *branch[T]) set(e *edit, hash uint64, value T) *branch[T] {
 // put stores a slot. shift is the number of hash bits used by the levels above.
 func (b *branch[T]) put(e *edit, shift int, s slot[T]) *branch[T] {
 	b = b.writable(e)
-	switch at := &b.slots[place(s.hash>>shift)]; {
+	at := &b.slots[place(s.hash>>shift)]
+	switch {
 	case at.below != nil:
 		at.below = at.below.put(e, shift+levelBits, s)
 	case at.isFree():
@@ -84,7 +85,11 @@ func (b *branch[T]) put(e *edit, shift int, s slot[T]) *branch[T] {
 		below = below.put(e, shift+levelBits, *at)
 		*at = slot[T]{below: below.put(e, shift+levelBits, s)}
 	}
-	b.updateLeast()
+	if least := at.lowest(); least <= b.least { // the usual case, which needs no look at the other slots
+		b.least = least
+	} else {
+		b.updateLeast()
+	}
 	return b
 }
 
@@ -115,7 +120,7 @@ func (b *branch[T]) remove(e *edit, shift int, hash uint64) *branch[T] {
 func (b *branch[T]) writable(e *edit) *branch[T] {
 	switch {
 	case b == nil:
-		return &branch[T]{edit: e}
+		return &branch[T]{least: lastRank, edit: e}
 	case b.edit == e:
 		return b
 	default:

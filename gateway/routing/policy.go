@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math/bits"
 	"slices"
+	"strings"
 
 	"grapevine/gateway/spec"
 )
@@ -94,13 +95,15 @@ func NewPolicy(r *spec.Route) Policy {
 			p.removed = len(r.PathRemovePrefix.Template().Segments)
 		}
 	}
-	own, err := Canonical([]byte(r.Path))
-	if r.Path == "" || err != nil {
-		own.Marks = 0
+	var own Marks
+	if strings.ContainsAny(string(r.Path), "%;") { // other paths have none of the marks below
+		if path, err := Canonical([]byte(r.Path)); err == nil {
+			own = path.Marks
+		}
 	}
-	p.slashes = p.allow&SlashDots != 0 || own.Marks&EncodedSlash != 0
-	p.parameters = p.allow&DotParameter != 0 || own.Marks&(Semicolon|EncodedSemicolon) != 0
-	p.delimiters = p.allow&EncodedDelimiter != 0 || own.Marks&EncodedDelimiter != 0
+	p.slashes = p.allow&SlashDots != 0 || own&EncodedSlash != 0
+	p.parameters = p.allow&DotParameter != 0 || own&(Semicolon|EncodedSemicolon) != 0
+	p.delimiters = p.allow&EncodedDelimiter != 0 || own&EncodedDelimiter != 0
 	return p
 }
 
