@@ -299,6 +299,9 @@ func (a *Agent) isMember() bool {
 // loadStart builds the first table. If the static files are rejected only now, it uses the last good configuration, if there
 // is one.
 func (a *Agent) loadStart() error {
+	// Most of what is allocated now stays in use, so frequent garbage collections would free little.
+	garbage.setLeast(defaultGarbage)
+	defer garbage.setLeast(0)
 	err := a.load(a.file)
 	if err == nil {
 		return nil

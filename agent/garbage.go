@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	runtimemetrics "runtime/metrics"
+	"sync"
 )
 
 const (
@@ -32,21 +33,44 @@ func garbagePercent(live uint64) int {
 // limitGarbage adapts GOGC to the amount of data in use, after each garbage collection. With the default of GOGC, a process
 // takes twice the memory of its data.
 func limitGarbage() {
-	c := &collection{live: []runtimemetrics.Sample{{Name: "/gc/heap/live:bytes"}}, percent: defaultGarbage}
-	runtime.SetFinalizer(c, (*collection).ended)
+	garbage.mu.Lock()
+	defer garbage.mu.Unlock()
+	garbage.percent = defaultGarbage
+	runtime.SetFinalizer(&collection{&garbage}, (*collection).ended)
+}
+
+// garbage is global because GOGC applies to the whole process.
+var garbage garbageLimit
+
+type garbageLimit struct {
+	mu      sync.Mutex // guards the fields below
+	percent int        // the current GOGC; 0 without limitGarbage
+	least   int        // lower limit of percent
+}
+
+// setLeast keeps GOGC at or above percent. It has no effect without limitGarbage.
+func (g *garbageLimit) setLeast(percent int) {
+	g.mu.Lock()
+	g.least = percent
+	g.mu.Unlock()
+	g.adapt()
+}
+
+func (g *garbageLimit) adapt() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	live := []runtimemetrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	runtimemetrics.Read(live)
+	if percent := max(g.least, garbagePercent(live[0].Value.Uint64())); g.percent != 0 && percent != g.percent {
+		debug.SetGCPercent(percent)
+		g.percent = percent
+	}
 }
 
 // collection is an object that nothing refers to, so the runtime finalizes it after each garbage collection.
-type collection struct {
-	live    []runtimemetrics.Sample
-	percent int
-}
+type collection struct{ limit *garbageLimit }
 
 func (c *collection) ended() {
-	runtimemetrics.Read(c.live)
-	if percent := garbagePercent(c.live[0].Value.Uint64()); percent != c.percent {
-		debug.SetGCPercent(percent)
-		c.percent = percent
-	}
+	c.limit.adapt()
 	runtime.SetFinalizer(c, (*collection).ended)
 }
