@@ -17,7 +17,7 @@ func BenchmarkInstanceChange(b *testing.B) {
 	const instances = 10_000
 	for _, routes := range []int{instances / 10, 1} {
 		b.Run(fmt.Sprintf("routes=%d", routes), func(b *testing.B) {
-			store, put := announceMany(b, instances, routes)
+			store, put := AnnounceMany(b, instances, routes)
 			g := New(Options{Source: store, Keeper: store})
 			if err := g.Load(); err != nil {
 				b.Fatal(err)
@@ -45,9 +45,9 @@ func processorTime(t testing.TB) int64 {
 	return used.Utime.Nano() + used.Stime.Nano()
 }
 
-// announceMany returns a store with instances that are spread over the routes, and a function that changes the
+// AnnounceMany returns a store with instances that are spread over the routes, and a function that changes the
 // weight of an instance.
-func announceMany(t testing.TB, instances, routes int) (_ *kv.Store, put func(i, weight int)) {
+func AnnounceMany(t testing.TB, instances, routes int) (_ *kv.Store, put func(i, weight int)) {
 	t.Helper()
 	store, err := kv.Open(kv.Options{})
 	if err != nil {
@@ -70,7 +70,7 @@ func announceMany(t testing.TB, instances, routes int) (_ *kv.Store, put func(i,
 	return store, put
 }
 
-// manyKey returns the key of the i-th instance of announceMany.
+// manyKey returns the key of the i-th instance of AnnounceMany.
 func manyKey(i, routes int) kv.Key {
 	return kv.Key(fmt.Sprintf("%sr%d/%d", plan.InstancePrefix, i%routes, i))
 }
@@ -78,7 +78,7 @@ func manyKey(i, routes int) kv.Key {
 // BenchmarkInstanceLoad builds the first table of 10,000 instances in 1,000 routes.
 func BenchmarkInstanceLoad(b *testing.B) {
 	const instances = 10_000
-	store, _ := announceMany(b, instances, instances/10)
+	store, _ := AnnounceMany(b, instances, instances/10)
 	MeasureLoad(b, store, instances, "instance")
 }
 

@@ -132,10 +132,10 @@ func (g *Gateway) closeIdle(instance kv.Key, d *destination) (open int) {
 	if _, now := g.Table().destinationOf(instance); now != nil && now.pool == d.pool {
 		own = 1
 	}
-	if ref := g.resources.pools[d.pool.key]; ref != nil && ref.value == d.pool && ref.users > own {
+	if g.resources.destinationsWith(d.pool) > own {
 		return 0
 	}
-	return d.pool.upstream.Drain(func(net.Addr) bool { return false })
+	return d.pool.client().upstream.Drain(func(net.Addr) bool { return false })
 }
 
 const answersTimeout = 2 * time.Second

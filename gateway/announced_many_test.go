@@ -19,7 +19,7 @@ func TestOneOfManyInstances(t *testing.T) {
 		instances = 10_000
 	}
 	for _, routes := range []int{instances / 10, 1} {
-		store, put := announceMany(t, instances, routes)
+		store, put := AnnounceMany(t, instances, routes)
 		own, err := store.Own("node1")
 		if err != nil {
 			t.Fatal(err)

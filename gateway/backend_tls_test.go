@@ -166,6 +166,23 @@ func TestHealthChecksOverTLS(t *testing.T) {
 	}
 }
 
+// One change moves the backend of an unused route into a cluster with the same id. The checks use its TLS settings.
+func TestHealthChecksAfterBackendMovesToCluster(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	b := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) {})
+	f.put("gateway/routes/r", route("/r", b.url))
+	f.txn(kv.Put("gateway/routes/r", []byte(`{"path":"/r","cluster":"r"}`)),
+		kv.Put("gateway/clusters/r", []byte(b.cluster(b.pinned()+`,"health":{"active":{"path":"/alive","interval":"200ms"}}`))))
+	f.requestUntil("/r", func() bool {
+		status, _ := f.gateway.Table().Cluster("r")
+		if d := status.Destinations[0]; strings.Contains(d.Why, "certificate") {
+			t.Fatalf("the check failed: %s", d.Why)
+		}
+		return status.Destinations[0].Health == "healthy"
+	})
+}
+
 // plainSecrets is an Opener for secrets that are not encrypted.
 type plainSecrets struct{}
 

@@ -26,8 +26,30 @@ type cluster struct {
 	watched *health.Policy // shared with other clusters
 	// byAddress maps addresses to destinations. The method at creates the map when it searches a long list
 	// repeatedly.
-	byAddress map[spec.Address]*destination
+	byAddress map[string]*destination
 	lookups   int
+}
+
+// newCluster returns a cluster with its state and its destinations. before is the replaced cluster, or nil. The caller
+// holds r.mu.
+func (r *resources) newCluster(planned *plan.Cluster, before *cluster) *cluster {
+	tls := tlsSettings(planned)
+	c := &cluster{
+		id: planned.ID, planned: planned, region: r.region, neighbors: r.neighbors,
+		state: r.state(planned.ID), watched: r.healthPolicy(planned.Policy, tls.ID),
+	}
+	c.destinations = r.newDestinations(c, before, &tls)
+	return c
+}
+
+// healthPolicy returns the health policy of a cluster. Most clusters have the same, so they share it.
+func (r *resources) healthPolicy(s *spec.Cluster, tlsID string) *health.Policy {
+	p := health.PolicyOf(s.Health)
+	p.TLS, p.Check.HTTP2 = tlsID, s.HTTP2 == "on"
+	if last := r.lastHealth; last == nil || *last != p {
+		r.lastHealth = new(p)
+	}
+	return r.lastHealth
 }
 
 func (c *cluster) name() string {
@@ -52,4 +74,5 @@ type clusterState struct {
 	retrying limit.Gate   // retries in flight
 	held     limit.Gate   // requests that wait for a destination
 	copies   limit.Gate   // limits the copies of requests, see maxCopies
+	refs     int32        // number of live clusters with this state
 }

@@ -28,12 +28,20 @@ func (t *Table) Clusters() []LiveCluster {
 	for source, c := range t.liveClusters {
 		list = append(list, c.statusFrom(source))
 	}
+	for _, r := range t.routes.Under("") {
+		if r.lazy != nil {
+			list = append(list, r.lazy.statusFrom(r.planned.Layer))
+		}
+	}
 	slices.SortFunc(list, func(a, b LiveCluster) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
 // Cluster returns the live cluster with this id.
 func (t *Table) Cluster(id string) (LiveCluster, bool) {
+	if r := t.routes.Get(plan.RoutePrefix + id); r != nil && r.lazy != nil {
+		return r.lazy.statusFrom(r.planned.Layer), true
+	}
 	for source, c := range t.liveClusters {
 		if c.id == id {
 			return c.statusFrom(source), true
@@ -54,11 +62,12 @@ func (t *Table) ResetBreaker(id string) (before string, found bool) {
 		}
 		return c.guard.breaker.Reset().String(), true
 	}
-	return "", false
+	r := t.routes.Get(plan.RoutePrefix + id)
+	return "", r != nil && r.lazy != nil
 }
 
-// liveClusters yields each live cluster with its layer. If a route with backends takes its policy from a named
-// cluster of the same id, only the route's cluster is yielded.
+// liveClusters yields each live cluster with its layer, except for lazy ones. If a route with backends takes its
+// policy from a named cluster of the same id, only the route's cluster is yielded.
 func (t *Table) liveClusters(yield func(source string, c *cluster) bool) {
 	for key, c := range t.clusters.Under("") {
 		r := t.routes.Get(plan.RoutePrefix + strings.TrimPrefix(key, plan.ClusterPrefix))

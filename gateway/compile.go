@@ -10,7 +10,6 @@ import (
 	"grapevine/gateway/errorpages"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/files"
-	"grapevine/gateway/health"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/index"
 	"grapevine/gateway/limit"
@@ -54,7 +53,7 @@ func compile(previous *Table, p *plan.Plan, resources *resources, chain chainOpt
 	t.pages = errorpages.New(p.Settings.ErrorPages, c.locate(p.Settings.ErrorPagesLayer), resources.logger)
 	c.run()
 	t.openAPI = c.newOpenAPITrie()
-	t.unrouted = exchange.NewSteps(c.lastSteps(&spec.Route{}, t.cors, t.pages)...)
+	t.unrouted = c.lastSteps(&spec.Route{}, t.cors, t.pages)
 	resources.rates.Keep(func(name string) bool { return p.Policy(spec.Name(name)) != nil })
 	var further exchange.Step
 	if policy := p.Policy(p.Settings.Edge.Rate); policy != nil {
@@ -127,10 +126,14 @@ func (c *compiler) each(prefix string, do func(key string, now *plan.Verdict)) {
 func (c *compiler) cluster(key string, now *plan.Verdict) {
 	before := c.previous.clusters.Get(key)
 	if before != nil {
-		c.changes.oldClusters = append(c.changes.oldClusters, before)
+		c.release(before)
 		c.clustered.Del(key)
 	}
 	if now != nil && !now.Cluster.Blocked {
+		// A lazy cluster with the same id shares the state. If it were built later, it would overwrite the new settings.
+		if r := c.previous.routes.Get(plan.RoutePrefix + now.Cluster.ID); r != nil && r.lazy != nil {
+			r.lazy.get()
+		}
 		c.clustered.Set(key, c.newCluster(now.Cluster, before))
 	}
 }
@@ -144,6 +147,7 @@ func (c *compiler) route(key string, now *plan.Verdict) {
 		if before != nil {
 			c.changes.oldRoutes = append(c.changes.oldRoutes, before)
 			c.changes.removed++
+			c.release(before.ownCluster())
 		}
 		return
 	}
@@ -151,6 +155,9 @@ func (c *compiler) route(key string, now *plan.Verdict) {
 		c.changes.added++
 	}
 	r := c.newRoute(now.Route, before)
+	if before != nil && (r.lazy == nil || r.lazy != before.lazy) {
+		c.release(before.ownCluster())
+	}
 	c.routed.Set(key, r)
 	if r.files != nil {
 		c.withFiles.Set(key, r)
@@ -160,13 +167,16 @@ func (c *compiler) route(key string, now *plan.Verdict) {
 	}
 }
 
+// release records that the new table no longer has a cluster, which may be nil. A lazy cluster is built before it is
+// released. Otherwise a request with the previous table could build it later, and nothing would release it.
+func (c *compiler) release(old *cluster) {
+	if old != nil {
+		c.changes.oldClusters = append(c.changes.oldClusters, old)
+	}
+}
+
 func (c *compiler) forget(key string, before *route) {
-	if before.cluster != nil && !before.planned.Cluster.Named {
-		c.changes.oldClusters = append(c.changes.oldClusters, before.cluster)
-	}
-	if own := before.ownAuthCluster(); own != nil {
-		c.changes.oldClusters = append(c.changes.oldClusters, own)
-	}
+	c.release(before.ownAuthCluster())
 	if c.rebuildAll {
 		return
 	}
@@ -196,7 +206,9 @@ func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 	case planned.Split != nil:
 		r.split = c.newSplit(planned, before.splits())
 	case planned.Cluster != nil:
-		r.cluster = c.clusterOf(planned, before)
+		if r.lazy = c.lazyClusterOf(planned.Cluster, before); r.lazy == nil {
+			r.cluster = c.clusterOf(planned, before)
+		}
 		r.forwardPolicy = newRoutePolicy(c.plan.Settings, planned, planned.Cluster.Policy, newRetry(planned.Spec.Retry))
 	}
 	if !planned.Blocked && planned.Auth != nil {
@@ -230,36 +242,19 @@ func (c *compiler) clusterOf(planned *plan.Route, before *route) *cluster {
 	if planned.Cluster.Named {
 		return c.clustered.Get(plan.ClusterPrefix + planned.Cluster.ID)
 	}
-	var same *cluster
-	if before != nil && before.cluster != nil && !before.planned.Cluster.Named {
-		same = before.cluster
-	}
-	return c.newCluster(planned.Cluster, same)
+	return c.newCluster(planned.Cluster, before.ownCluster())
 }
 
 // newCluster builds a live cluster that takes over the state of before, which may be nil.
 func (c *compiler) newCluster(planned *plan.Cluster, before *cluster) *cluster {
-	live := &cluster{
-		id: planned.ID, planned: planned, region: c.resources.region, state: c.resources.state(planned.ID),
-	}
-	tls := tlsSettings(planned)
-	live.watched = c.healthPolicy(planned.Policy, tls.ID)
-	live.destinations = c.newDestinations(live, before, &tls)
-	live.neighbors, live.subsets = c.resources.neighbors, newSubsets(planned, c.plan.Settings, before)
+	c.resources.mu.Lock()
+	defer c.resources.mu.Unlock()
+	live := c.resources.newCluster(planned, before)
+	live.subsets = newSubsets(planned, c.plan.Settings, before)
 	secret := c.plan.View.Head().EpochID
 	live.affinity = newAffinity(live, secret[:])
 	live.lineup.Store(live.lineUp(c.builtAt))
 	live.guard = newGuard(live, c.resources.logger)
 	c.changes.newClusters = append(c.changes.newClusters, live)
 	return live
-}
-
-// healthPolicy returns the health policy of a cluster. Most clusters have the same, so they share it.
-func (c *compiler) healthPolicy(s *spec.Cluster, tlsID string) *health.Policy {
-	p := health.PolicyOf(s.Health)
-	p.TLS, p.Check.HTTP2 = tlsID, s.HTTP2 == "on"
-	if last := c.resources.lastHealth; last == nil || *last != p {
-		c.resources.lastHealth = new(p)
-	}
-	return c.resources.lastHealth
 }

@@ -56,8 +56,8 @@ func withFakeTime(t *testing.T, test func(t *testing.T, f *fakeTimeGateway), des
 		g := New(Options{Source: store, Keeper: store})
 		defer g.Close()
 		for i, d := range destinations {
-			key := poolKey{address: spec.Address(fmt.Sprintf("http://10.0.0.%d", i+1))}
-			g.resources.pools[key] = &refCount[*pool]{value: &pool{key: key, upstream: d}}
+			address := spec.Address(fmt.Sprintf("http://10.0.0.%d", i+1))
+			g.resources.pool(address, nil, "").created.Store(&poolClient{upstream: d})
 		}
 		if err := g.Load(); err != nil {
 			t.Fatal(err)

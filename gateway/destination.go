@@ -11,14 +11,12 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/health"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/spec"
 	"grapevine/gateway/tlsclient"
 	"grapevine/gateway/tunneled"
 )
 
 // destination is one address of a cluster. Clusters with the same address share the pool, but not the load.
 type destination struct {
-	id         spec.Address
 	address    string
 	weight     int
 	region     string
@@ -36,7 +34,7 @@ type destination struct {
 
 // newDestinations builds the destinations of a live cluster that replaces before, which may be nil. Unchanged
 // destinations are reused, so that one change among thousands is cheap.
-func (c *compiler) newDestinations(live, before *cluster, tls *tlsclient.Settings) []*destination {
+func (r *resources) newDestinations(live, before *cluster, tls *tlsclient.Settings) []*destination {
 	made := make([]*destination, len(live.planned.Destinations))
 	timed, failing := balance.Timed(live.planned.Policy.LoadBalancing), &live.watched.Statuses
 	same, next := before != nil && *before.watched == *live.watched && before.planned.Policy.HTTP2 == live.planned.Policy.HTTP2, 0 // next is an index of before.destinations
@@ -50,14 +48,14 @@ func (c *compiler) newDestinations(live, before *cluster, tls *tlsclient.Setting
 			made[i] = old
 			continue
 		}
-		pool := c.resources.pool(planned.Address, tls, live.planned.Policy.HTTP2)
+		pool := r.pool(planned.Address, tls, live.planned.Policy.HTTP2)
 		d := &destination{
-			id: planned.Address, address: string(planned.Address), weight: planned.Weight, region: planned.Region, status: planned.Status,
+			address: string(planned.Address), weight: planned.Weight, region: planned.Region, status: planned.Status,
 			pool: pool, needsTimes: timed, health: live.state.monitor.health.Member(string(planned.Address), pool.dial), failing: failing,
 			instance: planned.Instance,
 		}
 		if old == nil {
-			old = before.at(d.id)
+			old = before.at(d.address)
 		}
 		d.takeOver(old)
 		made[i] = d
@@ -81,7 +79,7 @@ func (c *cluster) next(from int, planned *plan.Destination) (*destination, int) 
 
 // matches reports whether the destination has the planned configuration.
 func (d *destination) matches(planned *plan.Destination, timed bool) bool {
-	return d.id == planned.Address && d.weight == planned.Weight && d.region == planned.Region && d.status == planned.Status &&
+	return d.address == string(planned.Address) && d.weight == planned.Weight && d.region == planned.Region && d.status == planned.Status &&
 		d.instance == planned.Instance && d.needsTimes == timed
 }
 
@@ -144,7 +142,7 @@ func (d *destination) enter(limit int64) error {
 func (d *destination) end() {
 	d.load.End()
 	if d.pool.users.Add(-1) == 0 && d.pool.retired.Load() {
-		d.pool.upstream.Close()
+		d.pool.client().upstream.Close()
 	}
 }
 
@@ -155,7 +153,7 @@ func (d *destination) Finished(x *exchange.Exchange, err error) {
 		endAttempt(x)
 	}
 	if why := refusalReason(x.BodyErr); why != nil {
-		d.pool.refused.note(x, why)
+		d.pool.client().refused.note(x, why)
 	}
 	switch {
 	case brokenByDestination(x):

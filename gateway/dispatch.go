@@ -200,6 +200,6 @@ func (t *Table) failUnmatched(x *exchange.Exchange, found match) {
 		return
 	}
 	failMethod(x, "Routes", found.allow)
-	found.other.last.Respond(x)
+	found.other.lastSteps().Respond(x)
 	x.Response.Routed = true
 }

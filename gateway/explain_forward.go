@@ -138,8 +138,8 @@ func (d *destination) explain(use string) ForwardDestination {
 	f := ForwardDestination{
 		Address: d.address, Weight: d.weight, InFlight: d.load.Now(), Region: d.region, Status: d.status,
 		Health: report.State.String(), Why: report.Why, ByOthers: report.Others, Use: use,
-		Refused: d.pool.refused.report(), Rejected: d.pool.certificates.report(),
 	}
+	f.Refused, f.Rejected = d.pool.report()
 	if i := d.instance; i != nil {
 		f.Instance, f.Version, f.Orphaned = i.ID, i.Spec.Version, i.Ownership.Orphaned
 	}

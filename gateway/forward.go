@@ -118,7 +118,7 @@ func (c *cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 		startAttempt(x)
 	}
 	start := time.Now()
-	err := d.pool.upstream.RoundTrip(x, *b)
+	err := d.pool.client().upstream.RoundTrip(x, *b)
 	took := time.Since(start)
 	x.Upstream += took
 	d.answered(x, err, took)
@@ -136,7 +136,7 @@ func (c *cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 func (c *cluster) noteRefused(x *exchange.Exchange, d *destination, err error) {
 	if why := refusalReason(err); why != nil {
 		c.state.metrics.refused(why.Reason())
-		d.pool.refused.note(x, why)
+		d.pool.client().refused.note(x, why)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"grapevine/gateway/balance"
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/spec"
 )
 
 // An instance is removed in two steps. First it drains: it gets requests only if no other destination can be used
@@ -69,22 +68,22 @@ func (d *destination) takeOver(old *destination) {
 const linearSearch = 16
 
 // at returns the destination with this address, or nil. c may be nil. The caller holds the gateway's mu.
-func (c *cluster) at(address spec.Address) *destination {
+func (c *cluster) at(address string) *destination {
 	if c == nil {
 		return nil
 	}
 	if c.lookups++; len(c.destinations) <= linearSearch || c.lookups <= linearSearch {
 		for _, d := range c.destinations {
-			if d.id == address {
+			if d.address == address {
 				return d
 			}
 		}
 		return nil
 	}
 	if c.byAddress == nil {
-		c.byAddress = make(map[spec.Address]*destination, len(c.destinations))
+		c.byAddress = make(map[string]*destination, len(c.destinations))
 		for _, d := range slices.Backward(c.destinations) { // the first one with an address wins
-			c.byAddress[d.id] = d
+			c.byAddress[d.address] = d
 		}
 	}
 	return c.byAddress[address]

@@ -162,7 +162,7 @@ func (d *destination) sendOwn(x *exchange.Exchange, b bounds) error {
 		return err
 	}
 	x.OnFinish(ownRequest{d})
-	return d.pool.upstream.RoundTrip(x, b)
+	return d.pool.client().upstream.RoundTrip(x, b)
 }
 
 type ownRequest struct{ to *destination }

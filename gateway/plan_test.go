@@ -194,12 +194,12 @@ func describeRoute(r *route) string {
 			text += fmt.Sprint(" part ", p.cluster.name())
 		}
 	}
-	if r.cluster != nil {
-		text += " " + r.cluster.planned.Balancing()
-		if g := r.cluster.guard; g != nil {
+	if c := r.liveCluster(); c != nil {
+		text += " " + c.planned.Balancing()
+		if g := c.guard; g != nil {
 			text += fmt.Sprintf(" %+v %v", g.breaker.Policy(), g.failing)
 		}
-		for _, d := range r.cluster.destinations {
+		for _, d := range c.destinations {
 			text += fmt.Sprint(" ", d.address, d.weight)
 		}
 	}
@@ -213,7 +213,7 @@ func (e *resources) check(t *rapid.T, table *Table) {
 	count := func(c *cluster) {
 		states[c.id]++
 		for _, d := range c.destinations {
-			pools[d.id]++
+			pools[spec.Address(d.address)]++
 		}
 	}
 	for _, c := range table.clusters.Under("") {
@@ -223,6 +223,9 @@ func (e *resources) check(t *rapid.T, table *Table) {
 		if r.cluster != nil && !r.planned.Cluster.Named {
 			count(r.cluster)
 		}
+		if r.lazy != nil && r.lazy.built.Load() != nil {
+			count(r.liveCluster())
+		}
 	}
 	users := func(n int) string { return fmt.Sprint(n) }
 	var got, want []string
@@ -230,8 +233,8 @@ func (e *resources) check(t *rapid.T, table *Table) {
 		want = append(want, string(address)+users(n))
 	}
 	for key, ref := range e.pools {
-		got = append(got, string(key.address)+users(ref.users))
-		if ref.value.retired.Load() {
+		got = append(got, string(key.address)+users(int(ref.refs)))
+		if ref.retired.Load() {
 			t.Fatalf("the pool of %s is retired", key.address)
 		}
 	}
@@ -239,7 +242,7 @@ func (e *resources) check(t *rapid.T, table *Table) {
 		want = append(want, id+users(n))
 	}
 	for id, ref := range e.states {
-		got = append(got, id+users(ref.users))
+		got = append(got, id+users(int(ref.refs)))
 	}
 	slices.Sort(got)
 	slices.Sort(want)

@@ -1,21 +1,14 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
 	"net"
-	"net/netip"
-	"net/url"
 	"strings"
 	"sync/atomic"
+	"unique"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/health"
-	"grapevine/gateway/http1"
-	"grapevine/gateway/names"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/stdhttp"
 	"grapevine/gateway/tlsclient"
 )
 
@@ -33,123 +26,79 @@ type upstream interface {
 // settings.
 type poolKey struct {
 	address spec.Address
-	tls     string // tlsclient.Settings.ID, or "" for an http address
-	http2   string // http2 of the cluster: "on", "off", or "" for auto
+	options unique.Handle[poolOptions] // most pools have the same
+}
+
+type poolOptions struct {
+	tls   string // tlsclient.Settings.ID, or "" for an http address
+	http2 string // http2 of the cluster: "on", "off", or "" for auto
 }
 
 func newPoolKey(address spec.Address, settings *tlsclient.Settings, http2 string) poolKey {
-	key := poolKey{address: address, http2: http2}
-	if http2 == "auto" {
-		key.http2 = ""
+	var o poolOptions
+	if http2 != "auto" {
+		o.http2 = http2
 	}
 	if strings.HasPrefix(string(address), "https:") {
-		key.tls = settings.ID
+		o.tls = settings.ID
 	}
-	return key
+	return poolKey{address, unique.Make(o)}
 }
 
 // pool holds the connections to one address. It exists while a table needs it.
 type pool struct {
-	key      poolKey
-	upstream upstream
-	// dial connects as the upstream does. Health checks use it too.
-	dial    health.Dial
-	name    *names.Name // nil if the host is an IP address
-	refused refused     // invalid responses
-	// certificates records the rejected certificates. It is nil without TLS.
-	certificates *rejectedCertificates
-	users        atomic.Int64
-	retired      atomic.Bool
-	unreachable  bool // the address is a tunnel, and the gateway has no Options.Tunnels
+	key         poolKey
+	resources   *resources
+	tls         *tlsclient.Settings        // nil without TLS
+	created     atomic.Pointer[poolClient] // nil before the first request or health check
+	users       atomic.Int32               // requests in flight
+	refs        int32                      // number of live destinations with this pool
+	retired     atomic.Bool
+	unreachable bool // the address is a tunnel, and the gateway has no Options.Tunnels
 }
 
-// newPool returns a pool that uses package http1 for HTTP/1.1 without TLS, and net/http for all other
-// connections.
-func (e *resources) newPool(key poolKey, settings *tlsclient.Settings) *pool {
-	origin := key.address.URL()
-	p := &pool{key: key, refused: refused{logger: e.logger}}
-	if instance, ok := key.address.Tunnel(); ok {
-		p.useTunnel(e.tunnels, instance)
-		return p
+func (r *resources) newPool(key poolKey, settings *tlsclient.Settings) *pool {
+	_, isTunnel := key.address.Tunnel()
+	p := &pool{key: key, resources: r, unreachable: isTunnel && r.tunnels == nil}
+	if strings.HasPrefix(string(key.address), "https:") {
+		p.tls = new(*settings)
 	}
-	connect := e.dialer(origin, p)
-	if origin.Scheme == "http" {
-		p.dial, p.upstream = connect, lazily(p.newPlainUpstream)
-		return p
-	}
-	p.certificates = &rejectedCertificates{address: origin.String(), of: e.metrics, refused: refused{logger: e.logger}}
-	config := settings.Config(origin.Hostname(), p.certificates.note)
-	p.dial, p.upstream = dialTLS(connect, config), lazily(func() upstream { return p.newTLSUpstream(connect, config) })
+	p.retired.Store(r.closed)
 	return p
 }
 
-func (p *pool) newPlainUpstream() upstream {
-	origin := p.key.address.URL()
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx) }
-	plain := http1.NewUpstream(origin, http1.UpstreamOptions{Dial: dial})
-	if p.key.http2 == "off" {
-		return plain
+// client returns the pool's client. The first call creates it: in a large table, a node never uses most addresses.
+func (p *pool) client() *poolClient {
+	if c := p.created.Load(); c != nil {
+		return c
 	}
-	return &byProtocol{http1: plain, always: p.key.http2 == "on", http2: lazily(func() upstream {
-		return stdhttp.NewUpstream(origin, stdhttp.UpstreamOptions{Dial: dial, Protocol: stdhttp.HTTP2})
-	})}
+	return p.createClient()
 }
 
-func (p *pool) newTLSUpstream(connect health.Dial, config *tls.Config) upstream {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return connect(ctx) }
-	secure := func(protocol stdhttp.Protocol) upstream {
-		return stdhttp.NewUpstream(p.key.address.URL(), stdhttp.UpstreamOptions{Dial: dial, TLS: config, Protocol: protocol})
+func (p *pool) createClient() *poolClient {
+	c := p.resources.newPoolClient(p.key, p.tls)
+	if p.created.CompareAndSwap(nil, c) && p.retired.Load() { // retire may not have seen c
+		c.close()
 	}
-	switch p.key.http2 {
-	case "on":
-		return &byProtocol{http1: secure(stdhttp.HTTP1), http2: secure(stdhttp.HTTP2), always: true}
-	case "off":
-		return secure(stdhttp.HTTP1)
-	default:
-		return secure(stdhttp.Negotiated)
-	}
+	return p.created.Load()
 }
 
-// dialTLS returns a function that connects and completes the TLS handshake.
-func dialTLS(connect health.Dial, config *tls.Config) health.Dial {
-	config = config.Clone()
-	config.NextProtos = []string{"h2", "http/1.1"}
-	return func(ctx context.Context) (net.Conn, error) {
-		conn, err := connect(ctx)
-		if err != nil {
-			return nil, err
-		}
-		secure := tls.Client(conn, config)
-		if err := secure.HandshakeContext(ctx); err != nil {
-			conn.Close()
-			return nil, err
-		}
-		return secure, nil
-	}
-}
+// dial connects for a health check.
+func (p *pool) dial(ctx context.Context) (net.Conn, error) { return p.client().dial(ctx) }
 
-// dialer returns the function that connects to origin. If origin has a hostname, it sets p.name.
-func (e *resources) dialer(origin *url.URL, p *pool) health.Dial {
-	host, port := origin.Hostname(), cmp.Or(origin.Port(), defaultPorts[origin.Scheme])
-	if _, err := netip.ParseAddr(host); err != nil {
-		p.name = names.New(names.Options{
-			Host: host, Port: port, Resolver: e.resolver, Logger: e.logger, Dialer: e.plain,
-			Drain: func(keep func(net.Addr) bool) int { return p.upstream.Drain(keep) },
-		})
-		return p.name.Dial
+// report describes the invalid responses and certificates of the address. A result is nil if there were none.
+func (p *pool) report() (*RefusedResponses, *RejectedCertificates) {
+	c := p.created.Load()
+	if c == nil {
+		return nil, nil
 	}
-	address := net.JoinHostPort(host, port)
-	return func(ctx context.Context) (net.Conn, error) { return e.plain.DialContext(ctx, "tcp", address) }
+	return c.refused.report(), c.certificates.report()
 }
-
-var defaultPorts = map[string]string{"http": "80", "https": "443"}
 
 // retire closes the idle connections, and those in use as soon as they are idle.
 func (p *pool) retire() {
 	p.retired.Store(true)
-	if p.name != nil {
-		p.name.Close()
+	if c := p.created.Load(); c != nil {
+		c.close()
 	}
-	p.upstream.Close()
-	p.certificates.drop()
 }

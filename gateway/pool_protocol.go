@@ -33,7 +33,7 @@ func (b *byProtocol) Drain(keep func(end net.Addr) bool) (open int) {
 	return b.http1.Drain(keep) + b.http2.Drain(keep)
 }
 
-// lazyUpstream creates an upstream for the first request. In a large table, a node never uses most of them.
+// lazyUpstream creates an upstream for the first request. Most addresses never get one over HTTP/2.
 type lazyUpstream struct {
 	create   func() upstream
 	once     sync.Once

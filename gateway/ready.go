@@ -148,8 +148,8 @@ func (t *Table) findCluster(id string) *cluster {
 	if named != nil && len(named.destinations) > 0 {
 		return named
 	}
-	if r := t.routes.Get(plan.RoutePrefix + id); r != nil && r.cluster != nil && r.cluster.id == id {
-		return r.cluster
+	if r := t.routes.Get(plan.RoutePrefix + id); r != nil && r.clusterID() == id {
+		return r.liveCluster()
 	}
 	return named
 }

@@ -126,7 +126,7 @@ func (t *Table) describeTarget(result *replay.Result, r *route, q *replay.Reques
 
 // possibleClusters returns the clusters that can get a request. If there are several, it also returns their weights.
 func (r *route) possibleClusters(req *exchange.Request) (clusters []*plan.Cluster, weights []int) {
-	if r.cluster != nil {
+	if r.clusterID() != "" {
 		return []*plan.Cluster{r.planned.Cluster}, nil
 	}
 	for i := 0; r.split != nil && i < len(r.split.parts); i++ {

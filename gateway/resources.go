@@ -23,7 +23,7 @@ import (
 )
 
 // resources are shared by successive tables: the connections to each address, and the state of each cluster id.
-// They are kept while a live cluster uses them. The gateway's mu guards them.
+// They are kept while a live cluster uses them. The gateway's mu guards them, unless noted otherwise.
 type resources struct {
 	metrics *metrics
 	region  string // of this node, or ""
@@ -42,7 +42,6 @@ type resources struct {
 	protected   *protected
 	plain       *net.Dialer // refuses the protected address
 	health      *health.Monitor
-	lastHealth  *health.Policy // of the cluster that was built last
 	maintenance *maintenance
 	credentials *credentials.Checker
 	keys        *keyset.Sets
@@ -53,16 +52,16 @@ type resources struct {
 	logins      *login.Sessions
 	copies      *mirror.Copies
 	documents   *openapi.Cache
-	pools       map[poolKey]*refCount[*pool]
-	states      map[string]*refCount[*clusterState]
-	// guarded has the live clusters with a circuit breaker as its keys. It can be read without mu.
+	// guarded has the live clusters with a circuit breaker as its keys. It can be read without a lock.
 	guarded sync.Map
-}
 
-// refCount counts the live clusters that use a value.
-type refCount[T any] struct {
-	value T
-	users int
+	// mu guards the fields below, and the reference counts of pools and states. It is held for one cluster at a time,
+	// so that a request that builds a lazyCluster doesn't wait for a whole table.
+	mu         sync.Mutex
+	pools      map[poolKey]*pool
+	states     map[string]*clusterState
+	lastHealth *health.Policy // of the cluster that was built last
+	closed     bool
 }
 
 func newResources(m *metrics, region string, logger *slog.Logger, resolver names.Resolver, peers health.Peers) *resources {
@@ -70,30 +69,37 @@ func newResources(m *metrics, region string, logger *slog.Logger, resolver names
 	return &resources{
 		protected: own, plain: own.dialer(), documents: openapi.NewCache(logger),
 		metrics: m, region: region, logger: logger, resolver: resolver, health: health.NewMonitor(logger, peers), maintenance: newMaintenance(), credentials: credentials.NewChecker(), rates: rate.NewPolicies(m, nil), keys: &keyset.Sets{}, copies: mirror.NewCopies(),
-		pools: map[poolKey]*refCount[*pool]{}, states: map[string]*refCount[*clusterState]{},
+		pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
 	}
 }
 
-// pool returns the connections to an address.
+// pool returns the connections to an address. The caller holds r.mu.
 func (r *resources) pool(address spec.Address, settings *tlsclient.Settings, http2 string) *pool {
 	key := newPoolKey(address, settings, http2)
-	t := r.pools[key]
-	if t == nil {
-		t = &refCount[*pool]{value: r.newPool(key, settings)}
-		r.pools[key] = t
+	p := r.pools[key]
+	if p == nil {
+		p = r.newPool(key, settings)
+		r.pools[key] = p
 	}
-	return t.value
+	return p
+}
+
+// destinationsWith returns the number of live destinations that use a pool.
+func (r *resources) destinationsWith(p *pool) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return int(p.refs)
 }
 
 // state returns the state for a cluster id. If both a named cluster and a route's backends have this id, they
-// share it.
+// share it. The caller holds r.mu.
 func (r *resources) state(id string) *clusterState {
-	t := r.states[id]
-	if t == nil {
-		t = &refCount[*clusterState]{value: r.newState(id)}
-		r.states[id] = t
+	s := r.states[id]
+	if s == nil {
+		s = r.newState(id)
+		r.states[id] = s
 	}
-	return t.value
+	return s
 }
 
 func (r *resources) newState(id string) *clusterState {
@@ -113,7 +119,9 @@ type tableChanges struct {
 // Requests in flight keep what they use.
 func (r *resources) settle(t *tableChanges) {
 	for _, c := range t.newClusters {
+		r.mu.Lock()
 		r.count(c, 1)
+		r.mu.Unlock()
 		c.state.monitor.enter(c)
 		if c.guard != nil {
 			r.guarded.Store(c, nil)
@@ -122,36 +130,40 @@ func (r *resources) settle(t *tableChanges) {
 	for _, c := range t.oldClusters {
 		c.state.monitor.leave(c)
 		r.guarded.Delete(c)
+		r.mu.Lock()
 		r.count(c, -1)
+		r.mu.Unlock()
 	}
 	for _, route := range t.oldRoutes {
 		route.metrics.drop()
 	}
 }
 
-func (r *resources) count(c *cluster, n int) {
-	state := r.states[c.id]
-	if state.users += n; state.users == 0 {
+// count adds n to the reference counts of everything that a cluster uses. The caller holds r.mu.
+func (r *resources) count(c *cluster, n int32) {
+	if c.state.refs += n; c.state.refs == 0 {
 		delete(r.states, c.id)
-		state.value.metrics.drop()
+		c.state.metrics.drop()
 	}
 	for _, d := range c.destinations {
-		pool := r.pools[d.pool.key]
-		if pool.users += n; pool.users == 0 {
+		if d.pool.refs += n; d.pool.refs == 0 {
 			delete(r.pools, d.pool.key)
-			pool.value.retire()
+			d.pool.retire()
 		}
 	}
 }
 
 func (r *resources) close() {
 	r.copies.Close() // copies are ended first, because they use the resources that are closed below
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.closed = true
 	for _, state := range r.states {
-		state.value.monitor.close()
+		state.monitor.close()
 	}
 	r.health.Close()
 	r.tokens.Use(nil, nil, nil)
 	for _, pool := range r.pools {
-		pool.value.retire()
+		pool.retire()
 	}
 }

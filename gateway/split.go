@@ -87,7 +87,7 @@ func (p *part) matches(x *exchange.Request) bool {
 // choose returns the cluster for a request, or nil if there is none. A dry run does not advance the turns.
 func (r *route) choose(x *exchange.Exchange) *cluster {
 	if r.split == nil {
-		return r.cluster
+		return r.liveCluster()
 	}
 	turn := r.split.turn.Load()
 	if x.DryRun == nil {

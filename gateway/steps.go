@@ -40,11 +40,15 @@ func (c *compiler) steps(r *route) exchange.Steps {
 	)
 	// The identity headers are set after the steps above. These headers replace those of a trusted proxy, which
 	// could name a different caller than the gateway has identified.
-	callers = append(callers, c.identity.Step(r.id, s.ForwardAuthorization, len(callers) > 0), auth.Headers,
+	headers := exchange.Steps{
+		c.identity.Step(r.id, s.ForwardAuthorization, len(callers) > 0),
+		auth.Headers,
 		// Last, so that the header always has the tenant whose cluster gets the request.
-		c.tenancy.Header())
-	last := exchange.NewSteps(c.lastSteps(s, r.cors, r.pages)...)
-	steps := exchange.JoinSteps(exchange.Steps{
+		c.tenancy.Header(),
+	}
+	last := c.lastSteps(s, r.cors, r.pages)
+	r.last = len(last)
+	return exchange.JoinSteps(exchange.Steps{
 		// CORS preflights are answered first, because they have no credentials, and must also succeed during a
 		// maintenance.
 		r.cors.Request(),
@@ -57,7 +61,7 @@ func (c *compiler) steps(r *route) exchange.Steps {
 		c.rateLimit(s, beforeIdentity),
 		// Session cookies are removed before the request is sent to a backend or an authentication service.
 		c.stripSessions(s),
-	}, callers, exchange.Steps{
+	}, callers, headers, exchange.Steps{
 		c.rateLimit(s, afterIdentity),
 		// The coding is chosen before the steps that answer conditional requests, and before the route changes the
 		// request's headers.
@@ -92,15 +96,16 @@ func (c *compiler) steps(r *route) exchange.Steps {
 		// The route's own changes of the response come after all steps above, so that they have precedence.
 		action.NewResponse(s),
 	}, last)
-	r.last = steps[len(steps)-len(last):]
-	return steps
 }
+
+// lastSteps returns the steps of the route that are from compiler.lastSteps.
+func (r *route) lastSteps() exchange.Steps { return r.steps[len(r.steps)-r.last:] }
 
 // lastSteps returns the last steps of a route, which only change responses. These steps also run for responses without
 // a route, such as a 404 for an unknown path, a redirect to https, or a 429 because of gateway/config/edge. For these
 // responses, s is an empty Route, so that only the settings in gateway/config/ apply.
 func (c *compiler) lastSteps(s *spec.Route, web *cors.Policy, pages *errorpages.Pages) exchange.Steps {
-	return exchange.Steps{
+	return exchange.NewSteps(
 		// Error pages come first, because the other steps depend on the type and the length of the body.
 		pages.Step(),
 		// Security headers are added after the route's own changes. Headers that the backend or the route has set
@@ -112,7 +117,7 @@ func (c *compiler) lastSteps(s *spec.Route, web *cors.Policy, pages *errorpages.
 
 		// Compression comes last, because it depends on the final type, length and body.
 		c.compressionOf(s).Response(),
-	}
+	)
 }
 
 // compressionOf returns the compression policy of a route. All routes without their own compression settings
@@ -165,7 +170,7 @@ func (r *route) chooseCluster(x *exchange.Exchange) bool {
 // forwarding to it. The cluster is nil if the route doesn't forward requests.
 func (r *route) chosen(x *exchange.Exchange) (*cluster, *forwardPolicy) {
 	if r.split == nil {
-		return r.cluster, &r.forwardPolicy
+		return r.liveCluster(), &r.forwardPolicy
 	}
 	for i := range r.split.parts {
 		if p := &r.split.parts[i]; p.cluster != nil && p.cluster.id == x.Cluster {

@@ -70,15 +70,16 @@ type route struct {
 	metrics *routeMetrics
 
 	steps  exchange.Steps
-	last   exchange.Steps    // the last elements of the field steps, see compiler.lastSteps
+	last   int               // number of steps at the end that are from compiler.lastSteps
 	cors   *cors.Policy      // nil: none
 	pages  *errorpages.Pages // nil: none
 	inside *limit.Gates      // nil if the route has never had limits
 	// mirrored selects the requests that are copied. It is nil if the route has never had a mirror.
 	mirrored *mirror.Share
 
-	// A route that forwards has either cluster or split. A blocked route has neither.
+	// A route that forwards has one of cluster, lazy and split. A blocked route has none of them.
 	cluster       *cluster
+	lazy          *lazyCluster
 	forwardPolicy forwardPolicy
 	split         *split
 	auth          *authService // nil without forward authentication
@@ -161,7 +162,7 @@ const (
 // status describes a live route, which other routes may still hide.
 func (t *Table) status(r *route) RouteStatus {
 	row := statusOf(r.planned)
-	row.Maintenance = t.windows.activeFor(r.cluster.name(), time.Now())
+	row.Maintenance = t.windows.activeFor(r.clusterID(), time.Now())
 	if row.State != stateLive {
 		return row
 	}

@@ -15,12 +15,12 @@ const codeTunnelDown = "tunnel_disconnected"
 const tunnelHold = 15 * time.Second
 
 // useTunnel makes p send its requests and health checks through the tunnel of an instance.
-func (p *pool) useTunnel(dialer tunneled.Dialer, instance string) {
+func (p *poolClient) useTunnel(dialer tunneled.Dialer, instance string) {
 	u, checks := tunneled.New(dialer, instance), tunneled.HTTP1
-	if p.key.http2 == "on" {
+	if p.http2 == "on" {
 		checks = tunneled.HTTP2
 	}
-	p.upstream, p.unreachable = u, dialer == nil
+	p.upstream = u
 	p.dial = func(ctx context.Context) (net.Conn, error) { return u.Dial(ctx, checks) }
 }
 

@@ -1,0 +1,102 @@
+package gateway
+
+import (
+	"fmt"
+	"reflect"
+	"sync"
+	"testing"
+
+	"grapevine/gateway/plan"
+	"grapevine/kv"
+)
+
+const lazyKey = plan.RoutePrefix + "r"
+
+// startLazy returns a gateway with a route that has had no request, and a function that changes its keys.
+func startLazy(t *testing.T) (_ *Gateway, change func(kv.Op)) {
+	store, err := kv.Open(kv.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { store.Close() })
+	g := New(Options{Source: store, Keeper: store})
+	t.Cleanup(g.Close)
+	if err := g.Load(); err != nil {
+		t.Fatal(err)
+	}
+	change = func(op kv.Op) {
+		commit, _, err := store.View().Resolve(kv.Txn{Then: []kv.Op{op}})
+		if err == nil {
+			err = store.Merge(commit)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		g.refresh()
+	}
+	change(kv.Put(lazyKey, []byte(`{"path":"/r","backends":["http://127.0.0.1:1","https://localhost:2"]}`)))
+	return g, change
+}
+
+func TestLazyClusterHasTheStatusOfABuiltOne(t *testing.T) {
+	g, change := startLazy(t)
+	change(kv.Put("gateway/config/timeouts", []byte(`{"cap":"9m"}`))) // rebuilds all routes
+	table := g.Table()
+	all := table.Clusters()
+	one, _ := table.Cluster("r")
+	if _, found := table.ResetBreaker("r"); !found {
+		t.Error("ResetBreaker doesn't find the cluster")
+	}
+	if len(g.resources.states) > 0 {
+		t.Error("the cluster was built without a request")
+	}
+	want := table.routes.Get(lazyKey).liveCluster().statusFrom(plan.LayerOperator)
+	if !reflect.DeepEqual(one, want) || !reflect.DeepEqual(all, []LiveCluster{want}) {
+		t.Errorf("got %+v and %+v, want %+v", one, all, want)
+	}
+}
+
+// The first requests can come with the previous table, during or after a change. They share their state with the
+// new table, and nothing remains after the route is deleted.
+func TestLazyClusterOfAReplacedRoute(t *testing.T) {
+	for name, op := range map[string]kv.Op{
+		"path":     kv.Put(lazyKey, []byte(`{"path":"/s","backends":["http://127.0.0.1:1","https://localhost:2"]}`)),
+		"backends": kv.Put(lazyKey, []byte(`{"path":"/r","backends":["http://127.0.0.1:1"]}`)),
+		"policy":   kv.Put(plan.ClusterPrefix+"r", []byte(`{"loadBalancing":"random"}`)),
+		"respond":  kv.Put(lazyKey, []byte(`{"path":"/r","respond":{"body":"hello"}}`)),
+	} {
+		for _, concurrent := range []int{0, 8} {
+			t.Run(fmt.Sprint(name, concurrent), func(t *testing.T) {
+				g, change := startLazy(t)
+				old := g.Table().routes.Get(lazyKey)
+				var requests sync.WaitGroup
+				for range concurrent {
+					requests.Go(func() { old.liveCluster().destinations[1].pool.client() })
+				}
+				change(op)
+				requests.Wait()
+				now, first := g.Table().routes.Get(lazyKey), old.liveCluster().destinations[0]
+				if c := now.liveCluster(); c != nil {
+					if c.destinations[0].load != first.load || first.pool.retired.Load() {
+						t.Error("the new table doesn't share the load and the connections")
+					}
+					if !reflect.DeepEqual(c.planned, now.planned.Cluster) {
+						t.Errorf("got the cluster %+v, want %+v", c.planned, now.planned.Cluster)
+					}
+				}
+				if change(kv.Delete(lazyKey)); len(g.resources.pools) > 0 {
+					t.Errorf("%d pools remain", len(g.resources.pools))
+				}
+			})
+		}
+	}
+}
+
+func TestLazyClusterOfADeletedRoute(t *testing.T) {
+	g, change := startLazy(t)
+	old := g.Table().routes.Get(lazyKey)
+	change(kv.Delete(lazyKey))
+	if !old.liveCluster().destinations[0].pool.retired.Load() || len(g.resources.states) > 0 {
+		t.Error("a request with the previous table has left resources behind")
+	}
+}

@@ -1,0 +1,117 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"net"
+	"net/netip"
+	"net/url"
+
+	"grapevine/gateway/health"
+	"grapevine/gateway/http1"
+	"grapevine/gateway/names"
+	"grapevine/gateway/stdhttp"
+	"grapevine/gateway/tlsclient"
+)
+
+// poolClient connects to the address of a pool. A client that was never used needs no call of close.
+type poolClient struct {
+	upstream upstream
+	http2    string // see poolOptions
+	// dial connects as the upstream does. Health checks use it too.
+	dial    health.Dial
+	name    *names.Name // nil if the host is an IP address
+	refused refused     // invalid responses
+	// certificates records the rejected certificates. It is nil without TLS.
+	certificates *rejectedCertificates
+}
+
+// newPoolClient returns a client that uses package http1 for HTTP/1.1 without TLS, and net/http for all other
+// connections.
+func (e *resources) newPoolClient(key poolKey, settings *tlsclient.Settings) *poolClient {
+	origin := key.address.URL()
+	p := &poolClient{http2: key.options.Value().http2, refused: refused{logger: e.logger}}
+	if instance, ok := key.address.Tunnel(); ok {
+		p.useTunnel(e.tunnels, instance)
+		return p
+	}
+	connect := e.dialer(origin, p)
+	if origin.Scheme == "http" {
+		p.dial, p.upstream = connect, p.newPlainUpstream(origin)
+		return p
+	}
+	p.certificates = &rejectedCertificates{address: origin.String(), of: e.metrics, refused: refused{logger: e.logger}}
+	config := settings.Config(origin.Hostname(), p.certificates.note)
+	p.dial, p.upstream = dialTLS(connect, config), p.newTLSUpstream(origin, connect, config)
+	return p
+}
+
+func (p *poolClient) newPlainUpstream(origin *url.URL) upstream {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx) }
+	plain := http1.NewUpstream(origin, http1.UpstreamOptions{Dial: dial})
+	if p.http2 == "off" {
+		return plain
+	}
+	return &byProtocol{http1: plain, always: p.http2 == "on", http2: lazily(func() upstream {
+		return stdhttp.NewUpstream(origin, stdhttp.UpstreamOptions{Dial: dial, Protocol: stdhttp.HTTP2})
+	})}
+}
+
+func (p *poolClient) newTLSUpstream(origin *url.URL, connect health.Dial, config *tls.Config) upstream {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return connect(ctx) }
+	secure := func(protocol stdhttp.Protocol) upstream {
+		return stdhttp.NewUpstream(origin, stdhttp.UpstreamOptions{Dial: dial, TLS: config, Protocol: protocol})
+	}
+	switch p.http2 {
+	case "on":
+		return &byProtocol{http1: secure(stdhttp.HTTP1), http2: secure(stdhttp.HTTP2), always: true}
+	case "off":
+		return secure(stdhttp.HTTP1)
+	default:
+		return secure(stdhttp.Negotiated)
+	}
+}
+
+// dialTLS returns a function that connects and completes the TLS handshake.
+func dialTLS(connect health.Dial, config *tls.Config) health.Dial {
+	config = config.Clone()
+	config.NextProtos = []string{"h2", "http/1.1"}
+	return func(ctx context.Context) (net.Conn, error) {
+		conn, err := connect(ctx)
+		if err != nil {
+			return nil, err
+		}
+		secure := tls.Client(conn, config)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			conn.Close()
+			return nil, err
+		}
+		return secure, nil
+	}
+}
+
+// dialer returns the function that connects to origin. If origin has a hostname, it sets p.name.
+func (e *resources) dialer(origin *url.URL, p *poolClient) health.Dial {
+	host, port := origin.Hostname(), cmp.Or(origin.Port(), defaultPorts[origin.Scheme])
+	if _, err := netip.ParseAddr(host); err != nil {
+		p.name = names.New(names.Options{
+			Host: host, Port: port, Resolver: e.resolver, Logger: e.logger, Dialer: e.plain,
+			Drain: func(keep func(net.Addr) bool) int { return p.upstream.Drain(keep) },
+		})
+		return p.name.Dial
+	}
+	address := net.JoinHostPort(host, port)
+	return func(ctx context.Context) (net.Conn, error) { return e.plain.DialContext(ctx, "tcp", address) }
+}
+
+var defaultPorts = map[string]string{"http": "80", "https": "443"}
+
+// close closes the idle connections, and ends the lookups. It may be called more than once.
+func (p *poolClient) close() {
+	if p.name != nil {
+		p.name.Close()
+	}
+	p.upstream.Close()
+	p.certificates.drop()
+}
