@@ -117,10 +117,8 @@ func (t *Table) matchAs(method string, announced []byte, req *exchange.Request, 
 	if err != nil {
 		return match{}, err
 	}
-	q.Request = routing.Request{
-		Method: method, Host: host, Path: path.Canonical, Query: query, Announced: announced,
-		Fields: req.Fields, Client: req.Client.Unmap().WithZone(""), // ranges have no zones
-	}
+	q.Method, q.Host, q.Path, q.Query, q.Announced = method, host, path.Canonical, query, announced
+	q.Fields, q.Client = req.Fields, req.Client.Unmap().WithZone("") // ranges have no zones
 	result := t.trie.Match(&q.Request)
 	if t.openAPI != nil {
 		result = t.preferOpenAPI(&q.Request, result)

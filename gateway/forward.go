@@ -104,6 +104,9 @@ func (c *cluster) sendTo(l *lineup, x *exchange.Exchange, w *forwardPolicy) brea
 	return outcomeOf(err)
 }
 
+// epoch is the origin for measuring durations. time.Since reads one clock, while time.Now reads two.
+var epoch = time.Now()
+
 // attempt sends x to the destination with index at. If it returns nil, x has the response's head, and the
 // destination is in use until accept or discard is called. If the error is errFull or errShut, nothing was sent.
 func (c *cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
@@ -117,9 +120,9 @@ func (c *cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 	if x.Recording != nil {
 		startAttempt(x)
 	}
-	start := time.Now()
+	start := time.Since(epoch)
 	err := d.pool.client().upstream.RoundTrip(x, *b)
-	took := time.Since(start)
+	took := time.Since(epoch) - start
 	x.Upstream += took
 	d.answered(x, err, took)
 	if x.Recording != nil {

@@ -31,7 +31,25 @@ func (t *Table) setForwarded(x *exchange.Exchange) {
 		t.useForwardedFields(req)
 	}
 	t.reserved.remove(req, trusted)
-	t.stampForwarded(x)
+	if trusted || req.Client != req.Peer.Addr() {
+		t.stampForwarded(x)
+	} else {
+		addForwarded(x)
+	}
+}
+
+// addForwarded is like stampForwarded for a request that comes directly from its client, and so has no forwarding
+// fields left.
+func addForwarded(x *exchange.Exchange) {
+	req := &x.Request
+	if req.Client.IsValid() {
+		address := x.Keep(req.Client.AppendTo(x.Scratch()))
+		req.Fields.Add(forwardedFor, address)
+		req.Fields.Add(realIP, address)
+	}
+	req.Fields.Add(forwardedProto, protoOf(req.Scheme))
+	req.Fields.Add(forwardedHost, req.Authority)
+	req.Fields.Add(forwardedPort, portOf(req.Authority, req.Scheme))
 }
 
 // useForwardedFields reads the client's address and the scheme from the fields of a trusted peer. The client's

@@ -234,7 +234,9 @@ func (x *Exchange) Reset(ctx context.Context) {
 	if cap(scratch) < scratchSize {
 		scratch = make([]byte, 0, scratchSize)
 	}
-	*x = Exchange{ctx: ctx, hooks: hooks, scratch: scratch, memory: x.memory}
+	memory := x.memory
+	*x = Exchange{} // a literal with fields would be built on the stack and copied
+	x.ctx, x.hooks, x.scratch, x.memory = ctx, hooks, scratch, memory
 	x.Request.Fields, x.Response.Fields = fields, x.room()
 }
 

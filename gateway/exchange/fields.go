@@ -44,7 +44,14 @@ func (f Fields) Values(name string) iter.Seq[[]byte] {
 
 // Add appends a line. It shares the memory of name, so the bytes of a Name must never be modified.
 func (f *Fields) Add(name string, value []byte) {
-	*f = append(*f, Field{Name: unsafe.Slice(unsafe.StringData(name), len(name)), Value: value})
+	f.Append(unsafe.Slice(unsafe.StringData(name), len(name)), value)
+}
+
+// Append is like Add for a name in a slice.
+func (f *Fields) Append(name, value []byte) {
+	*f = append(*f, Field{}) // a literal with fields would be built on the stack and copied
+	last := &(*f)[len(*f)-1]
+	last.Name, last.Value = name, value
 }
 
 // Set replaces all lines called name by one, at the position of the first.

@@ -224,15 +224,15 @@ func (d *ChunkedDecoder) stepTrailers(c byte) error {
 		d.state = atEnd
 		return err
 	}
-	field, next, err := parseField(d.raw, d.at, d.lenient)
+	name, value, next, err := parseField(d.raw, d.at, d.lenient)
 	if err != nil {
 		return err
 	}
 	if d.count++; d.count > MaxFields {
 		return errTrailers
 	}
-	if exchange.MayTrail(field.Name) {
-		d.Trailers = append(d.Trailers, field)
+	if exchange.MayTrail(name) {
+		d.Trailers.Append(name, value)
 	}
 	d.at = next
 	return nil

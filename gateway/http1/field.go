@@ -1,11 +1,9 @@
 package http1
 
-import "grapevine/gateway/exchange"
-
 // parseField parses the field line at b[pos:], which must not begin with CR (RFC 9112 §5). next is the beginning
 // of the next line, or 0 if the line is incomplete. If spaced is set, whitespace before the colon is removed.
 // §5.1 requires that for responses; for requests it requires a refusal.
-func parseField(b []byte, pos int, spaced bool) (field exchange.Field, next int, err error) {
+func parseField(b []byte, pos int, spaced bool) (name, value []byte, next int, err error) {
 	i := pos
 	for i < len(b) && isToken[b[i]] {
 		i++
@@ -15,17 +13,17 @@ func parseField(b []byte, pos int, spaced bool) (field exchange.Field, next int,
 		colon++
 	}
 	if colon == len(b) {
-		return field, 0, nil
+		return nil, nil, 0, nil
 	}
 	if b[colon] != ':' || i == pos {
-		return field, 0, refuseName(b, pos, i)
+		return nil, nil, 0, refuseName(b, pos, i)
 	}
 	end, next, err := lineEnd(b, colon+1)
 	if next == 0 {
-		return field, 0, err
+		return nil, nil, 0, err
 	}
-	value := trim(b[colon+1 : end])
-	return exchange.Field{Name: b[pos:i:i], Value: value[:len(value):len(value)]}, next, nil
+	value = trim(b[colon+1 : end])
+	return b[pos:i:i], value[:len(value):len(value)], next, nil
 }
 
 func isBlank(c byte) bool { return c == ' ' || c == '\t' }

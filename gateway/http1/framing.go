@@ -59,7 +59,9 @@ type Head struct {
 }
 
 func (h *Head) reset(fromClient bool) {
-	*h = Head{Fields: h.Fields[:0], Trailers: h.Trailers[:0], ContentLength: -1, fromClient: fromClient, idleFor: exchange.IdleFor}
+	fields, trailers := h.Fields[:0], h.Trailers[:0]
+	*h = Head{}
+	h.Fields, h.Trailers, h.ContentLength, h.fromClient, h.idleFor = fields, trailers, -1, fromClient, exchange.IdleFor
 }
 
 // parseFields parses the field lines from pos up to the empty line. n is the end of the head, or 0 if it is
@@ -71,22 +73,22 @@ func (h *Head) parseFields(b []byte, pos int) (n int, err error) {
 		} else if empty {
 			return pos + 2, nil
 		}
-		field, next, err := parseField(b, pos, !h.fromClient)
+		name, value, next, err := parseField(b, pos, !h.fromClient)
 		if err != nil || next == 0 {
 			return 0, err
 		}
-		if b[pos+len(field.Name)] != ':' && framesMessage(field.Name) {
+		if b[pos+len(name)] != ':' && framesMessage(name) {
 			return 0, errSpaceBeforeColon // other recipients may ignore such a field, and find a different end of the message
 		}
 		if h.count++; h.count > MaxFields {
 			return 0, errHeadCount
 		}
-		keep, err := h.note(field)
+		keep, err := h.note(name, value)
 		if err != nil {
 			return 0, err
 		}
 		if keep {
-			h.Fields = append(h.Fields, field)
+			h.Fields.Append(name, value)
 		}
 		pos = next
 	}
@@ -98,44 +100,44 @@ func framesMessage(name []byte) bool {
 }
 
 // note records what a field means for its message. keep is false if the field is removed from Fields.
-func (h *Head) note(f exchange.Field) (keep bool, err error) {
-	switch len(f.Name) {
+func (h *Head) note(name, value []byte) (keep bool, err error) {
+	switch len(name) {
 	case len("Host"):
-		if h.fromClient && exchange.EqualName(f.Name, "Host") {
+		if h.fromClient && exchange.EqualName(name, "Host") {
 			h.hosts++
-			h.host = f.Value
+			h.host = value
 			return false, nil
 		}
 	case len("Expect"):
-		if h.fromClient && exchange.EqualName(f.Name, "Expect") {
-			h.noteExpect(f.Value)
+		if h.fromClient && exchange.EqualName(name, "Expect") {
+			h.noteExpect(value)
 		}
 	case len("Upgrade"):
-		if exchange.EqualName(f.Name, "Upgrade") {
+		if exchange.EqualName(name, "Upgrade") {
 			h.upgrades++
-			h.websocket = exchange.EqualName(f.Value, "websocket")
-		} else if exchange.EqualName(f.Name, "Trailer") {
-			return true, h.noteTrailer(f.Value)
+			h.websocket = exchange.EqualName(value, "websocket")
+		} else if exchange.EqualName(name, "Trailer") {
+			return true, h.noteTrailer(value)
 		}
 	case len("Connection"):
-		if exchange.EqualName(f.Name, "Connection") {
-			h.noteConnection(f.Value)
-		} else if !h.fromClient && exchange.EqualName(f.Name, "Keep-Alive") {
-			h.idleFor = min(h.idleFor, exchange.IdleAfter(f.Value))
+		if exchange.EqualName(name, "Connection") {
+			h.noteConnection(value)
+		} else if !h.fromClient && exchange.EqualName(name, "Keep-Alive") {
+			h.idleFor = min(h.idleFor, exchange.IdleAfter(value))
 		}
 	case len("Content-Length"):
-		if exchange.EqualName(f.Name, "Content-Length") {
-			return false, h.noteLength(f.Value)
+		if exchange.EqualName(name, "Content-Length") {
+			return false, h.noteLength(value)
 		}
-		if equalsWithUnderscore(f.Name, "Content-Length") {
+		if equalsWithUnderscore(name, "Content-Length") {
 			return false, errUnderscoreName
 		}
 	case len("Transfer-Encoding"):
-		if exchange.EqualName(f.Name, "Transfer-Encoding") {
-			h.noteCoding(f.Value)
+		if exchange.EqualName(name, "Transfer-Encoding") {
+			h.noteCoding(value)
 			return false, nil
 		}
-		if equalsWithUnderscore(f.Name, "Transfer-Encoding") {
+		if equalsWithUnderscore(name, "Transfer-Encoding") {
 			return false, errUnderscoreName
 		}
 	}

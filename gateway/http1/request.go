@@ -25,7 +25,7 @@ type RequestHead struct {
 // correct. The error is a *Refusal. The slices in h share b's memory.
 func (h *RequestHead) Parse(b []byte, seen int) (n int, err error) {
 	if seen == 0 || canEnd(b, seen) {
-		*h = RequestHead{Head: h.Head}
+		h.Method, h.Target, h.Authority, h.ExpectContinue = "", nil, nil, false
 		h.reset(true)
 		if n, err = h.parse(b); n != 0 || err != nil {
 			return n, err
