@@ -80,6 +80,7 @@ var floors = map[string]int{
 	"gateway/routing":         11, // which route takes a request
 	"gateway/tlsclient":       12, // which certificates of destinations are accepted
 	"gateway/stdhttp":         12, // exchanges over net/http
+	"gateway/http1/loop":      12, // event loops for small requests
 	"gateway/http1/batch":     11, // sends requests to backends together
 	"gateway/http1/epoll":     11, // waits for many idle connections with one goroutine
 	"gateway/http2/hpack":     11, // the compression of HTTP/2 header fields

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"grapevine/gateway/exchange"
 )
 
 const (
@@ -85,6 +87,7 @@ func (p *passwords) match(ctx context.Context, of *consumer, a attempt) (ok, che
 		return ok && of != nil, true
 	}
 	who := suspect{networkOf(a.client), sha256.Sum256([]byte(a.name))}
+	exchange.WillBlock(ctx)
 	if !p.checks.enter(ctx, who.client, p.isSuspect(who, time.Now())) {
 		return false, false
 	}

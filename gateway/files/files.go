@@ -68,6 +68,7 @@ func (f *Files) Step() exchange.Step {
 
 // Serve responds with the requested file, or with an error.
 func (f *Files) Serve(x *exchange.Exchange) {
+	exchange.WillBlock(x.Context())
 	target, _, _ := bytes.Cut(x.Request.Target, []byte("?"))
 	if x.Request.Method != http.MethodGet && x.Request.Method != http.MethodHead {
 		if f.fallback != "" && f.isAPI(target) { // a missing endpoint of an API gets 404, and not 405

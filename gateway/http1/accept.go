@@ -20,6 +20,10 @@ const (
 // Serve accepts and serves connections. It returns nil after Shutdown or Close, or an error if the listener
 // fails permanently.
 func (s *Server) Serve(l net.Listener) error {
+	if err := s.configureLoops(); err != nil {
+		l.Close()
+		return err
+	}
 	if !s.listen(l) {
 		return l.Close()
 	}

@@ -85,7 +85,10 @@ func (w *wire) restWrite() bool {
 }
 
 // stopReads ends the current read and all later ones with an error.
-func (w *wire) stopReads() { _ = w.conn.SetReadDeadline(longAgo) }
+func (w *wire) stopReads() {
+	_ = w.conn.SetReadDeadline(longAgo) // fails only if the connection is closed
+	w.interruptLoop()
+}
 
 // sweep ends reads and writes that are overdue by the coarse clock.
 func (w *wire) sweep(now int64) {

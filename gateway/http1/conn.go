@@ -10,7 +10,6 @@ import (
 	"syscall"
 
 	"grapevine/gateway/http1/epoll"
-	"grapevine/internal/reqctx"
 	"grapevine/internal/socket"
 )
 
@@ -42,7 +41,7 @@ type conn struct {
 	checkedWaits uint32 // value of waits when the sweeper last checked whether this idle connection's client has left
 	acceptedAt   int64  // coarse time when the connection was accepted
 	used         bool   // the connection has received a request
-	exchangeCtx  atomic.Pointer[reqctx.Context]
+	exchangeCtx  atomic.Pointer[requestContext]
 	relay        atomic.Pointer[relay] // nil unless a tunnel is open
 
 	// parkMu guards parkedIn, and all changes of state to and from parking and parked.
@@ -52,7 +51,7 @@ type conn struct {
 	idleRounds, parkAfter int32
 	canPark               bool
 
-	firstCtx reqctx.Context
+	firstCtx requestContext
 
 	t *requestState // nil while waiting for a request
 	// ready is the method value of serveReady, created once.
@@ -90,16 +89,16 @@ const (
 	beginConn
 	// keepWaiting: continue an interrupted wait for a request, without restarting the idle timeout.
 	keepWaiting
-	// leaveParked: end the goroutine, but not the connection.
+	// leaveParked: end the goroutine, because the connection is parked or has joined a loop.
 	leaveParked
 )
 
 func newConn(s *Server, netConn net.Conn) *conn {
 	c := &conn{s: s, scheme: "http", parkAfter: parkAfter}
 	c.init(netConn, &s.clock)
-	c.firstCtx.Init()
-	c.exchangeCtx.Store(&c.firstCtx)
+	c.useContext(&c.firstCtx)
 	c.ready = c.serveReady
+	c.loop.simple.Store(joinAfter - firstJoinAfter)
 	if conn, ok := netConn.(securedConn); ok {
 		c.scheme, c.secure = "https", conn
 		if c.poll.socket != nil {
@@ -154,6 +153,9 @@ func (c *conn) releaseState() {
 func (c *conn) await() nextStep {
 	if c.t != nil && c.t.pending() > 0 {
 		return readRequest // also during Shutdown, since the client doesn't know that the connection will close
+	}
+	if c.wantsLoop() {
+		return c.joinLoop()
 	}
 	if !c.becomeIdle() {
 		return closeConn
@@ -232,30 +234,47 @@ func (c *conn) serveReady(fd uintptr) (done bool) {
 
 // serveArrived serves one request. again means that the connection has become idle and can be read again.
 func (c *conn) serveArrived(fd uintptr, arrived bool) (done, again bool) {
-	t := takeRequestState(c)
-	n, errno := c.receiveNow(fd, arrived, t.page[:])
-	switch {
-	case errno == syscall.EAGAIN:
-		t.release()
-		return false, false
-	case errno != 0 || n == 0 || !c.becomeBusy():
-		t.release()
-		return true, false
-	}
-	c.t, t.to = t, n
-	if !t.hasWholeRequest() {
-		c.next = readRequest
-		return true, false
+	if errno := c.receiveRequest(fd, arrived); c.t == nil {
+		return errno != syscall.EAGAIN, false
 	}
 	c.out.fd, c.out.mayBatch = fd, c.raw != nil
-	c.next = t.exchange()
+	step := c.serveReceived()
 	c.out.mayBatch = false
-	if c.next != awaitRequest || n == len(t.page) || t.pending() > 0 {
-		return true, false
+	if step != keepWaiting {
+		c.next = step
 	}
-	c.next = closeConn
-	idle := c.becomeIdle()
-	return !idle, idle
+	return step != keepWaiting, step == keepWaiting
+}
+
+// receiveRequest reads the beginning of a request without waiting. If there is one, it sets c.t and makes the connection
+// busy. Otherwise, the connection must be closed unless the result is EAGAIN.
+func (c *conn) receiveRequest(fd uintptr, arrived bool) syscall.Errno {
+	t := takeRequestState(c)
+	n, errno := c.receiveNow(fd, arrived, t.page[:])
+	if errno != 0 || n == 0 || !c.becomeBusy() {
+		t.release()
+		return errno
+	}
+	c.t, t.to = t, n
+	return 0
+}
+
+// serveReceived serves the request of receiveRequest if it is complete. It returns keepWaiting if the connection is
+// idle again, and all data that had arrived has been read.
+func (c *conn) serveReceived() nextStep {
+	t := c.t
+	filled := t.to == len(t.page)
+	if !t.hasWholeRequest() {
+		return readRequest
+	}
+	step := t.exchange()
+	switch {
+	case step != awaitRequest || filled || t.pending() > 0 || !c.loop.joined.Load() && c.wantsLoop():
+		return step
+	case !c.becomeIdle():
+		return closeConn
+	}
+	return keepWaiting
 }
 
 func (c *conn) receiveNow(fd uintptr, arrived bool, p []byte) (int, syscall.Errno) {
@@ -294,16 +313,10 @@ func (c *conn) serveRequest() nextStep {
 func (c *conn) beginWait() { c.waits.Add(1) }
 func (c *conn) endWait()   { c.waits.Add(1) }
 
-func (c *conn) renewContext() {
-	if !c.exchangeCtx.Load().Renew() {
-		c.exchangeCtx.Store(reqctx.New())
-	}
-}
-
 // closeIfFresh closes the connection if it has never received a request.
 func (c *conn) closeIfFresh() {
 	if c.state.CompareAndSwap(fresh, leaving) {
-		c.conn.Close()
+		c.closeWaiting(c.conn)
 	}
 }
 

@@ -50,9 +50,10 @@ func (t *requestState) send(p []byte) error {
 		t.mu.Lock()
 		t.begun = true
 		t.mu.Unlock()
-		if p = t.c.writeInBatch(p); len(p) == 0 {
-			return nil
-		}
+		p = t.c.writeInBatch(p)
+	}
+	if p = t.c.writeInLoop(p); len(p) == 0 {
+		return nil
 	}
 	return t.c.write(p, t.c.s.writeTimeout())
 }

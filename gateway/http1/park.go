@@ -32,7 +32,7 @@ func (p *parker) sweep(c *conn) {
 	switch state := c.state.Load(); {
 	case state == parked && c.in.due.Load() == alarmExpired:
 		c.resume()
-	case state != idle:
+	case state != idle || c.loop.joined.Load():
 		c.idleRounds = 0
 	case c.idleRounds >= c.parkAfter && c.canPark:
 		c.idleRounds, c.parkAfter = 0, parkAgainAfter
@@ -119,7 +119,7 @@ func (c *conn) closeIfIdle() (closed bool) {
 		defer c.s.remove(c)
 	}
 	if closed {
-		c.conn.Close()
+		c.closeWaiting(c.conn)
 	}
 	return closed
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"grapevine/gateway/http1/loop"
 )
 
 // maxIdle is the maximum number of idle connections to a destination. Further connections are closed when their
@@ -29,10 +31,16 @@ type linkPool struct {
 
 	// mu guards the fields below.
 	mu       sync.Mutex
-	idle     []*link // the most recently used one is last
+	idle     []idleLink // the most recently used one is last
 	all      map[*link]struct{}
 	closed   bool
 	sweeping bool
+}
+
+// idleLink is an idle link with its loop, so that a search for a loop reads only the list.
+type idleLink struct {
+	*link
+	loop loop.ID
 }
 
 func newLinkPool() *linkPool {
@@ -53,13 +61,13 @@ func (p *linkPool) add(conn net.Conn) *link {
 	return l
 }
 
-// take returns the most recently used idle link, or nil. A link that received data while it was idle is closed:
+// take returns an idle link as pop does, or nil. A link that received data while it was idle is closed:
 // the data is the end of the connection, or would be mistaken for the next response. If fresh is set, the link
 // must have been in use a moment ago. Otherwise take closes it and returns nil, because all other links have
 // been idle for longer; the caller then opens a new connection.
-func (p *linkPool) take(fresh bool) *link {
+func (p *linkPool) take(in loop.ID, fresh bool) *link {
 	for {
-		l := p.pop()
+		l := p.pop(in, fresh)
 		if l == nil {
 			return nil
 		}
@@ -74,16 +82,24 @@ func (p *linkPool) take(fresh bool) *link {
 	}
 }
 
-func (p *linkPool) pop() *link {
+// pop removes the most recently used link of a loop. If there is none, or if it must be fresh and is not, pop removes
+// the most recently used of all links. It returns nil if no link is idle.
+func (p *linkPool) pop(in loop.ID, fresh bool) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := len(p.idle) - 1
 	if last < 0 {
 		return nil
 	}
-	l := p.idle[last]
-	p.idle[last] = nil
-	p.idle = p.idle[:last]
+	i := last
+	for i >= 0 && p.idle[i].loop != in {
+		i--
+	}
+	if i < 0 || i < last && fresh && !p.idle[i].isFresh() {
+		i = last
+	}
+	l := p.idle[i].link
+	p.idle = slices.Delete(p.idle, i, i+1)
 	return l
 }
 
@@ -101,13 +117,14 @@ func (p *linkPool) push(l *link) bool {
 	if p.closed || l.drained || len(p.idle) == maxIdle {
 		return false
 	}
-	p.idle = append(p.idle, l)
+	p.idle = append(p.idle, idleLink{l, l.socket.Loop()})
 	return true
 }
 
 // drop closes a link that is in use.
 func (p *linkPool) drop(l *link) {
 	_ = l.conn.Close() // the connection is gone, even if this fails
+	l.socket.Leave()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.all, l)
@@ -123,7 +140,7 @@ func (p *linkPool) close() {
 	p.idle, p.closed = nil, true
 	p.mu.Unlock()
 	for _, l := range idle {
-		p.drop(l)
+		p.drop(l.link)
 	}
 }
 
@@ -135,9 +152,9 @@ func (p *linkPool) drain(keep func(end net.Addr) bool) (open int) {
 		l.drained = l.drained || !keep(l.conn.RemoteAddr())
 	}
 	var ended []*link
-	p.idle = slices.DeleteFunc(p.idle, func(l *link) bool {
+	p.idle = slices.DeleteFunc(p.idle, func(l idleLink) bool {
 		if l.drained {
-			ended = append(ended, l)
+			ended = append(ended, l.link)
 		}
 		return l.drained
 	})

@@ -55,10 +55,10 @@ func (p *linkPool) expired(ended []*link) (_ []*link, done bool) {
 		l.expire(now)
 	}
 	clock := p.clock.Load()
-	p.idle = slices.DeleteFunc(p.idle, func(l *link) bool {
+	p.idle = slices.DeleteFunc(p.idle, func(l idleLink) bool {
 		over := clock-l.idleSince >= int64(l.maxIdle)
 		if over {
-			ended = append(ended, l)
+			ended = append(ended, l.link)
 		}
 		return over
 	})

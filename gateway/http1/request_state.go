@@ -156,7 +156,7 @@ func (t *requestState) hasWholeRequest() bool {
 	}
 	t.from += n
 	t.bodyAt = t.from
-	t.parsed = t.head.Framing != NoBody || t.head.Upgrade != ""
+	t.parsed = t.head.Framing == ByChunks || t.head.ContentLength > int64(t.pending()) || t.head.Upgrade != ""
 	return !t.parsed
 }
 
@@ -203,7 +203,9 @@ func (t *requestState) exchange() nextStep {
 		return closeConn
 	}
 	p, err := t.answer()
-	t.body.stop()
+	if t.head.Framing != NoBody {
+		t.body.stop()
+	}
 	t.x.Finish(err)
 	t.c.renewContext()
 	switch {
@@ -219,6 +221,7 @@ func (t *requestState) exchange() nextStep {
 		return lingerThenClose
 	}
 	t.settle()
+	t.c.countRequest()
 	return awaitRequest
 }
 
@@ -227,6 +230,7 @@ func (t *requestState) fillExchange() {
 	life := c.exchangeCtx.Load()
 	x.Reset(life)
 	x.Leash = life
+	life.exchange.Store(x)
 	x.Started = time.Now()
 	r := &x.Request
 	r.Fields = h.Fields

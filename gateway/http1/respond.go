@@ -184,6 +184,9 @@ func (t *requestState) first(p []byte, most int64, short bool) (n int, err error
 
 // readBody reads the response's body, which may wait for the upstream.
 func (t *requestState) readBody(p []byte) (int, error) {
+	if _, own := t.x.Response.Body.(*attempt); !own { // an attempt knows when it must wait
+		t.c.beforeBlocking()
+	}
 	t.c.beginWait()
 	n, err := t.x.Response.Body.Read(p)
 	t.c.endWait()

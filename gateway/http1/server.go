@@ -53,6 +53,14 @@ type Server struct {
 	ProxyProtocol func(peer netip.Addr) bool
 	// HTTP2 serves the clients that use HTTP/2. If it is nil, these clients are refused.
 	HTTP2 HTTP2
+	// Cooperative promises that Handler and its hooks follow the rules below. Serve can then run small requests
+	// without TLS in event loops, which takes less CPU time.
+	//
+	//   - Before they wait or compute for long, they call [exchange.WillBlock]. A handler that blocks without it
+	//     delays other requests by up to 20 ms.
+	//   - They pass the exchange to an Upstream only in the goroutine that got it, and without runtime.LockOSThread.
+	//     They hold no lock during that call.
+	Cooperative bool
 	// Logger logs panics and failing accepts. If it is nil, nothing is logged.
 	Logger *slog.Logger
 
@@ -84,6 +92,8 @@ type Server struct {
 	accepting         sync.WaitGroup // counts the running calls of Serve
 	// lastResponses is true if connections are closed after their next response.
 	lastResponses atomic.Bool
+
+	loops loops
 
 	// mu guards the fields below.
 	mu          sync.Mutex
@@ -224,6 +234,7 @@ func (s *Server) remove(c *conn) {
 	if len(s.conns) > 0 {
 		return
 	}
+	s.loops.Stop()
 	close(s.stopSweeper)
 	s.stopSweeper = nil
 	if s.empty != nil {

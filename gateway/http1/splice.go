@@ -59,6 +59,7 @@ func (t *requestState) splice(left int64) (n int64, err error) {
 
 // move copies bytes from a socket or file to the client. most is the maximum number of bytes.
 func (t *requestState) move(client *net.TCPConn, from io.Reader, most int64) (n int64, err error) {
+	t.c.beforeBlocking()
 	c, bound, want := t.c, t.c.s.writeTimeout(), min(most, splicePiece)
 	c.out.moving.Store(int64(bound))
 	c.armWrite(bound)

@@ -85,7 +85,7 @@ func (c *conn) watch() {
 		}
 	case wait != c.checkedWaits && c.state.Load() == idle:
 		if c.checkedWaits = wait; c.ended() && c.state.CompareAndSwap(idle, leaving) {
-			innermostConn(c.conn).Close() // closing the TLS connection could wait for the client, in order to send an alert
+			c.closeWaiting(innermostConn(c.conn)) // closing the TLS connection could wait for the client, in order to send an alert
 		}
 	}
 	c.lastWaits = wait

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/http1/loop"
 )
 
 // attempt is one exchange with a destination. It is also the response's body, and lives until that is closed.
@@ -15,6 +16,7 @@ type attempt struct {
 	u      *Upstream
 	x      *exchange.Exchange
 	bounds exchange.Bounds
+	task   *loop.Task // nil outside a loop
 
 	link *link // nil before connecting, and when it is no longer needed
 	// reused means that the link has served another exchange before.
@@ -58,7 +60,7 @@ var attempts = sync.Pool{New: func() any { return new(attempt) }}
 
 func newAttempt(u *Upstream, x *exchange.Exchange, b exchange.Bounds) *attempt {
 	a := attempts.Get().(*attempt)
-	a.u, a.x, a.bounds = u, x, b
+	a.u, a.x, a.bounds, a.task = u, x, b, taskOf(x)
 	a.chunks.lenient = true
 	return a
 }
@@ -132,7 +134,7 @@ func (a *attempt) appendHead() ([]byte, error) {
 
 // connect takes an idle connection, or opens one.
 func (a *attempt) connect() error {
-	if l := a.u.pool.take(!a.repeatable()); l != nil {
+	if l := a.u.pool.take(a.task.Loop(), !a.repeatable()); l != nil {
 		a.reused = true
 		a.useLink(l)
 		return nil
@@ -168,6 +170,9 @@ type watchable interface {
 
 // try sends the request on the link and waits for the response's head.
 func (a *attempt) try(whole bool) error {
+	if !whole {
+		a.beforeBlocking()
+	}
 	send := a.send
 	if a.expects100 {
 		send = a.sendHead
@@ -282,7 +287,7 @@ func (a *attempt) end() {
 }
 
 func (a *attempt) forget() {
-	a.u, a.x, a.link, a.unwatch, a.sender = nil, nil, nil, nil, nil
+	a.u, a.x, a.task, a.link, a.unwatch, a.sender = nil, nil, nil, nil, nil, nil
 	a.expects100 = false
 	a.reused, a.connected, a.bodyRead, a.wrote, a.answered, a.keep = false, false, false, false, false, false
 	a.writeErr, a.err = nil, nil

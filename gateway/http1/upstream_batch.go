@@ -15,7 +15,8 @@ var errUnusable = errors.New("the idle connection can't be used")
 // the request is sent, so that a batch can check many links at once. Unusable links are closed and skipped, as in
 // linkPool.take. tryIdle returns errUnusable if no link is left.
 func (a *attempt) tryIdle() error {
-	for l := a.u.pool.pop(); l != nil; l = a.u.pool.pop() {
+	in := a.task.Loop()
+	for l := a.u.pool.pop(in, false); l != nil; l = a.u.pool.pop(in, false) {
 		a.reused, l.rawIO.unchecked = true, true
 		a.useLink(l)
 		err := a.try(true)

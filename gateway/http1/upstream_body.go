@@ -151,7 +151,7 @@ func (a *attempt) readDirect(p []byte) (int, error) {
 	}
 	l := a.link
 	l.setReadDeadline(a.bounds.Idle)
-	n, err := l.read(p)
+	n, err := a.read(p)
 	if !l.clearDeadline() {
 		return n, errLinkEnded
 	}
@@ -178,7 +178,7 @@ func (a *attempt) readPatiently(p []byte) (int, error) {
 	wait := min(a.patience, a.bounds.Idle-a.silence)
 	l.exact = true
 	_ = l.conn.SetReadDeadline(time.Now().Add(wait)) // fails only if the connection is closed
-	n, err := l.read(p)
+	n, err := a.read(p)
 	_ = l.conn.SetReadDeadline(time.Time{}) // as above
 	if !l.clearDeadline() {
 		return n, errLinkEnded
@@ -244,6 +244,7 @@ func (a *attempt) Begin() (conn *net.TCPConn, left int64) {
 		return nil, 0
 	}
 	if conn = a.link.tcp; conn != nil {
+		a.beforeBlocking()
 		a.link.kernelCopy.begin(a.link, a.bounds.Idle)
 	}
 	return conn, a.left

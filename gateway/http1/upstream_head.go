@@ -74,7 +74,7 @@ func (a *attempt) fill() error {
 	case a.to == len(a.buf):
 		a.buf = append(a.buf, make([]byte, len(a.buf))...)
 	}
-	n, err := a.link.read(a.buf[a.to:])
+	n, err := a.read(a.buf[a.to:])
 	if n > 0 {
 		a.to += n
 		a.answered = true

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/http1/loop"
 	"grapevine/internal/socket"
 )
 
@@ -38,6 +39,9 @@ type link struct {
 	probe func(fd uintptr) // method value of peek, created once
 	quiet bool             // result of peek
 	rawIO rawIO
+	// socket is in a loop if a task has used the link last. timer ends its waits that have an exact deadline.
+	socket loop.Socket
+	timer  *time.Timer
 
 	// due is the tick at which the current wait times out, or one of the constants. Final values are never
 	// replaced, so it is changed by compare-and-swap.
@@ -62,6 +66,7 @@ func newLink(p *linkPool, conn net.Conn) *link {
 		if raw, err := s.SyscallConn(); err == nil {
 			l.raw, l.probe = raw, l.peek
 			l.rawIO.bind()
+			l.socket.Init(raw, l.rawIO.receiveOnly)
 			l.rawIO.batch.Init(conn, raw)
 		}
 	}
@@ -141,15 +146,21 @@ func (l *link) expire(now int64) {
 		return
 	}
 	if l.due.CompareAndSwap(due, linkTimedOut) {
-		_ = l.conn.Close() // wakes the owner, which drops the link
+		l.close()
 	}
 }
 
 // end closes the link and wakes its owner. reason is one of the final values.
 func (l *link) end(reason int64) {
 	if l.set(reason) {
-		_ = l.conn.Close() // as above
+		l.close()
 	}
+}
+
+// close wakes the owner, which drops the link.
+func (l *link) close() {
+	_ = l.conn.Close() // the connection is gone, even if this fails
+	l.socket.Interrupt()
 }
 
 func (l *link) clientLeft() { l.end(linkGone) }

@@ -12,6 +12,7 @@ import (
 type rawIO struct {
 	// Method values, created once.
 	sendAndReceive, receiveOnly func(fd uintptr) (done bool)
+	dropPage                    func()
 
 	a     *attempt // set by sendAndRead
 	out   []byte   // remaining bytes to send
@@ -25,18 +26,28 @@ type rawIO struct {
 	batch     batch.Conn
 }
 
-func (t *rawIO) bind() { t.sendAndReceive, t.receiveOnly = t.sendReady, t.readReady }
+func (t *rawIO) bind() {
+	t.sendAndReceive, t.receiveOnly = t.sendReady, t.readReady
+	t.dropPage = func() { t.a.dropPage() }
+}
 
 // sendAndRead sends a's request, which must be completely in memory, and reads the first bytes of the response into
 // its place. sent is the number of bytes sent. If it is less than the request's length, err is the error of
-// sending.
-//
-// It sends within the read's wait for the descriptor. So it can't miss a response, and needs no read attempt
-// right after sending, when the response is not there yet. While it waits, a has no page.
+// sending. While it waits, a has no page.
 func (l *link) sendAndRead(a *attempt) (sent, n int, err error) {
 	if l.raw == nil {
 		return l.sendThenRead(a, 0)
 	}
+	if a.task != nil {
+		return l.sendAndReadInLoop(a)
+	}
+	l.socket.Leave()
+	return l.sendAndWait(a)
+}
+
+// sendAndWait sends within the read's wait for the descriptor. So it can't miss a response, and needs no read attempt
+// right after sending, when the response is not there yet.
+func (l *link) sendAndWait(a *attempt) (sent, n int, err error) {
 	t := &l.rawIO
 	t.a, t.out, t.in, t.n, t.errno = a, a.buf[:a.out], nil, 0, 0
 	waitErr := l.raw.Read(t.sendAndReceive)
@@ -55,16 +66,19 @@ func (l *link) sendAndRead(a *attempt) (sent, n int, err error) {
 
 // sendThenRead sends what follows the first sent bytes, and then reads, with the connection's own methods.
 func (l *link) sendThenRead(a *attempt, sent int) (int, int, error) {
+	a.beforeBlocking()
 	n, err := l.conn.Write(a.buf[sent:a.out])
 	if sent += n; err != nil {
 		return sent, 0, err
 	}
-	n, err = l.read(a.buf)
+	n, err = a.read(a.buf)
 	return sent, n, err
 }
 
-// read reads what has arrived, or waits for more.
-func (l *link) read(p []byte) (int, error) {
+// read reads what has arrived on the link, or waits for more.
+func (a *attempt) read(p []byte) (int, error) {
+	a.beforeBlocking()
+	l := a.link
 	if l.raw == nil || len(p) == 0 {
 		return l.conn.Read(p)
 	}

@@ -33,6 +33,7 @@ type wire struct {
 	direct socket.Conn     // reads and writes conn if raw is not nil
 	clock  *atomic.Int64   // coarse time, in nanoseconds
 	raw    syscall.RawConn // nil if only conn's methods can be used
+	loop   loopState
 
 	in struct {
 		alarm
@@ -88,6 +89,7 @@ func rawOf(conn net.Conn) syscall.RawConn {
 
 // Read reads what has arrived, or waits for more.
 func (w *wire) Read(p []byte) (int, error) {
+	w.beforeBlocking()
 	if w.raw == nil {
 		return w.conn.Read(p)
 	}
@@ -97,6 +99,7 @@ func (w *wire) Read(p []byte) (int, error) {
 // write writes p. bound is the timeout for each 64 KiB.
 func (w *wire) write(p []byte, bound time.Duration) error {
 	for len(p) > 0 {
+		w.loop.task.Load().Detach()
 		piece := p[:min(len(p), writePiece)]
 		p = p[len(piece):]
 		w.armWrite(bound)
@@ -118,6 +121,14 @@ func (w *wire) writeInBatch(p []byte) (rest []byte) {
 		return p
 	}
 	return p[w.out.batch.Write(w.out.fd, p):]
+}
+
+// writeInLoop is like writeInBatch for a request that runs in a loop. Only its task may call it.
+func (w *wire) writeInLoop(p []byte) (rest []byte) {
+	if w.out.failed || w.direct.More {
+		return p
+	}
+	return p[w.loop.task.Load().Write(p):]
 }
 
 func (w *wire) writeOnce(p []byte) (err error) {
@@ -157,6 +168,12 @@ func (w *wire) ended() (yes bool) {
 		yes = n == 0 || errno != 0 && errno != syscall.EAGAIN
 	})
 	return err == nil && yes
+}
+
+// closeWaiting closes conn, which is w's connection or one below it, while another goroutine or a loop waits for it.
+func (w *wire) closeWaiting(conn net.Conn) {
+	conn.Close()
+	w.interruptLoop()
 }
 
 // shut immediately ends reading and writing. The connection's goroutine closes it.

@@ -114,6 +114,7 @@ const requestTimeout = 10 * time.Second
 // context returns a context for requests to the provider. It doesn't end with the client's request, because the result of
 // a request for tokens must not be lost.
 func (p *provider) context(ctx context.Context) (context.Context, context.CancelFunc) {
+	exchange.WillBlock(ctx)
 	return context.WithTimeout(context.WithValue(context.WithoutCancel(ctx), oauth2.HTTPClient, p.http), requestTimeout)
 }
 

@@ -204,6 +204,7 @@ func (i *issuer) renew(ctx context.Context, v *verifier) (shared bool, err error
 		i.refreshing = nil
 		close(r.done)
 	}()
+	exchange.WillBlock(ctx)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refreshTimeout)
 	defer cancel()
 	document, err := i.refresh(ctx, i.name)

@@ -11,6 +11,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// Open returns a new epoll instance. The Read method of raw waits for its next event without blocking a thread.
+func Open() (file *os.File, raw syscall.RawConn, err error) {
+	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	if err != nil {
+		return nil, nil, os.NewSyscallError("epoll_create1", err)
+	}
+	blockErr := unix.SetNonblock(fd, true)
+	file = os.NewFile(uintptr(fd), "epoll")
+	raw, rawErr := file.SyscallConn()
+	waitErr := file.SetDeadline(time.Time{}) // fails if the runtime can't wait for the file
+	if err := errors.Join(blockErr, rawErr, waitErr); err != nil {
+		file.Close()
+		return nil, nil, err
+	}
+	return file, raw, nil
+}
+
 // Set is a set of sockets, each with a value. It is safe for concurrent use.
 type Set[T any] struct {
 	fd    int
@@ -27,18 +44,12 @@ type Set[T any] struct {
 // connection has ended. In rare cases it calls ready although nothing has arrived, or just after Remove. ready must
 // not block.
 func New[T any](ready func(T)) (*Set[T], error) {
-	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	file, raw, err := Open()
 	if err != nil {
-		return nil, os.NewSyscallError("epoll_create1", err)
-	}
-	blockErr := unix.SetNonblock(fd, true)
-	s := &Set[T]{fd: fd, file: os.NewFile(uintptr(fd), "epoll"), ready: ready, ended: make(chan struct{}), values: map[int32]T{}}
-	raw, rawErr := s.file.SyscallConn()
-	waitErr := s.file.SetDeadline(time.Time{}) // fails if the runtime can't wait for the file
-	if err := errors.Join(blockErr, rawErr, waitErr); err != nil {
-		s.file.Close()
 		return nil, err
 	}
+	s := &Set[T]{file: file, ready: ready, ended: make(chan struct{}), values: map[int32]T{}}
+	_ = raw.Control(func(fd uintptr) { s.fd = int(fd) }) // fails only if the file is closed
 	go func() {
 		defer close(s.ended)
 		_ = raw.Read(s.report) // returns when the file is closed

@@ -1,0 +1,38 @@
+package loop
+
+import "grapevine/internal/socket"
+
+// rawIO reads and writes sockets that other goroutines may close at any time. It keeps a descriptor open while it uses
+// it, so that no data reaches another connection with the same number.
+type rawIO struct {
+	read, write func(fd uintptr) // created once
+
+	socket  *Socket
+	done    bool
+	message []byte
+	sent    int
+}
+
+// receive calls the socket's receive function, unless the connection is closed.
+func (r *rawIO) receive(s *Socket) (done, open bool) {
+	if r.read == nil {
+		r.read = func(fd uintptr) { r.done = r.socket.receive(fd) }
+	}
+	r.socket = s
+	open = s.raw.Control(r.read) == nil
+	return r.done, open
+}
+
+// send returns the number of bytes that the socket took without waiting. That is 0 after an error.
+func (r *rawIO) send(s *Socket, message []byte) int {
+	if r.write == nil {
+		r.write = func(fd uintptr) {
+			if n, errno := socket.Send(fd, r.message, 0); errno == 0 {
+				r.sent = n
+			}
+		}
+	}
+	r.message, r.sent = message, 0
+	_ = s.raw.Control(r.write) // fails only if the connection is closed
+	return r.sent
+}
