@@ -63,7 +63,7 @@ func newProxyClient(b testing.TB, more ...kv.Op) (ask func()) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	server := &http1.Server{Handler: g}
+	server := &http1.Server{Handler: g, Cooperative: true}
 	go server.Serve(listener)
 	b.Cleanup(func() { server.Close() })
 	conn, err := net.Dial("tcp", listener.Addr().String())

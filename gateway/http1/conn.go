@@ -292,6 +292,7 @@ func (c *conn) receiveNow(fd uintptr, arrived bool, p []byte) (int, syscall.Errn
 }
 
 func (c *conn) serveRequest() nextStep {
+	c.beforeBlocking()
 	err := c.t.readHead()
 	if err == nil {
 		return c.t.exchange()

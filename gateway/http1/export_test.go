@@ -1,5 +1,12 @@
 package http1
 
+import (
+	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/http1/loop"
+)
+
 // Poison makes the server overwrite each buffer when it is released. Call it before serving anything.
 func Poison() { poisoning = true }
 
@@ -37,3 +44,20 @@ func (s *Server) ExpireReads() {
 
 // TextEnd is textEnd, for tests.
 var TextEnd = textEnd
+
+// InLoops returns the number of connections that wait for a request in a loop.
+func (s *Server) InLoops() (n int) {
+	for _, c := range s.all() {
+		if state := c.state.Load(); (state == idle || state == fresh) && c.loop.joined.Load() {
+			n++
+		}
+	}
+	return n
+}
+
+// NeverPause lets a request block its loop without a time limit. A busy machine then moves no connection out of a
+// loop, and a missing call of beforeBlocking makes a test hang.
+func (s *Server) NeverPause() { s.loops.CheckEvery = time.Hour }
+
+// RunsInLoop reports whether x is served by a task that is not detached.
+func RunsInLoop(x *exchange.Exchange) bool { return taskOf(x).Loop() != loop.ID{} }

@@ -89,7 +89,6 @@ func rawOf(conn net.Conn) syscall.RawConn {
 
 // Read reads what has arrived, or waits for more.
 func (w *wire) Read(p []byte) (int, error) {
-	w.beforeBlocking()
 	if w.raw == nil {
 		return w.conn.Read(p)
 	}

@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"cmp"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -8,17 +9,18 @@ import (
 )
 
 const (
-	// checkEvery is the interval at which a group looks for loops that a task blocks.
-	checkEvery = 10 * time.Millisecond
+	defaultCheckEvery = 10 * time.Millisecond
 	// pauseFor is how long a group detaches all tasks after one has blocked its loop. Other tasks may have the same
 	// reason to block, such as a slow disk.
 	pauseFor = time.Second
 )
 
 // Group is a set of loops, which it starts when they are needed. The zero value is ready for use. It is safe for
-// concurrent use.
+// concurrent use. Its fields must not be changed after the first Serve.
 type Group struct {
-	// OnPause is called when a task has blocked its loop, unless it is nil. Set it before the first Serve.
+	// CheckEvery is the interval at which the group looks for a task that blocks its loop. Zero means 10 ms.
+	CheckEvery time.Duration
+	// OnPause is called when it has found one, unless it is nil.
 	OnPause func()
 
 	checking atomic.Bool // timer is running
@@ -86,11 +88,12 @@ func (g *Group) startChecks() {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	interval := cmp.Or(g.CheckEvery, defaultCheckEvery)
 	if g.timer == nil {
-		g.timer = time.AfterFunc(checkEvery, g.check)
+		g.timer = time.AfterFunc(interval, g.check)
 		return
 	}
-	g.timer.Reset(checkEvery)
+	g.timer.Reset(interval)
 }
 
 // check repeats itself until all loops are idle.
