@@ -93,9 +93,10 @@ func TestWaitsDoNotBlockLoop(t *testing.T) {
 		{"slow client", get("/special"), ok(large), large},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			resume := make(chan struct{})
+			arrived, resume := make(chan struct{}), make(chan struct{})
 			p := newLoopProxy(t, loopOptions{special: func(c *visit) {
 				first, rest, _ := strings.Cut(row.response, "|")
+				close(arrived)
 				c.say(first)
 				select {
 				case <-resume:
@@ -105,7 +106,9 @@ func TestWaitsDoNotBlockLoop(t *testing.T) {
 			}})
 			c := p.joined()
 			first, rest, _ := strings.Cut(row.request, "|")
-			c.send(first)
+			if c.send(first); rest == "" && row.response != "" {
+				await(t, "request", arrived) // so that the other client doesn't take the idle link
+			}
 			p.joined()
 			close(resume)
 			c.send(rest)

@@ -94,11 +94,30 @@ func TestWaitsForResponsesInLoopEnd(t *testing.T) {
 func TestPartialWritesInLoop(t *testing.T) {
 	large := []byte(strings.Repeat("x", 16<<20))
 	t.Run("request", func(t *testing.T) {
-		c := newLoopProxy(t, loopOptions{
-			step:    onSpecial(func(x *exchange.Exchange) { x.Request.Fields.Add("Large", large) }),
-			special: func(c *visit) { c.say(helloOK) },
-		}).joined()
+		arrived, resume := make(chan struct{}), make(chan struct{})
+		p := newLoopProxy(t, loopOptions{
+			step: func(x *exchange.Exchange) {
+				if x.Request.Fields.Has("Large") {
+					x.Request.Fields.Set("Large", large)
+				}
+			},
+			special: func(c *visit) {
+				c.say(helloOK)
+				c.in.Peek(1)
+				close(arrived)
+				<-resume
+				if strings.Contains(c.head(), "Large: "+string(large)+"\r\n") {
+					c.say(helloOK)
+				}
+			},
+		})
+		c := p.joined()
 		c.send(get("/special"))
+		c.mustReceive("hello")
+		c.send(get("/a", "Large: x"))
+		await(t, "request", arrived)
+		p.joined()
+		close(resume)
 		c.mustReceive("hello")
 	})
 	t.Run("response", func(t *testing.T) {
