@@ -18,7 +18,7 @@ const (
 )
 
 // Serve accepts and serves connections. It returns nil after Shutdown or Close, or an error if the listener
-// fails permanently.
+// fails permanently or GRAPEVINE_HTTP1_LOOPS is invalid.
 func (s *Server) Serve(l net.Listener) error {
 	if err := s.configureLoops(); err != nil {
 		l.Close()

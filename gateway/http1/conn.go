@@ -23,8 +23,8 @@ const (
 	parked               // idle, without a goroutine
 )
 
-// conn is a client's connection. Its goroutine serves one request after another. While it waits for a request,
-// it holds no buffer.
+// conn is a client's connection. Its goroutine or a loop serves one request after another. While it waits for a
+// request, it holds no buffer.
 type conn struct {
 	wire
 	s      *Server

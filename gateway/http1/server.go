@@ -60,6 +60,9 @@ type Server struct {
 	//     delays other requests by up to 20 ms.
 	//   - They pass the exchange to an Upstream only in the goroutine that got it, and without runtime.LockOSThread.
 	//     They hold no lock during that call.
+	//
+	// The environment variable GRAPEVINE_HTTP1_LOOPS overrides this field: "off" disables the loops, and "always"
+	// uses them from the first request of each connection on, for tests.
 	Cooperative bool
 	// Logger logs panics and failing accepts. If it is nil, nothing is logged.
 	Logger *slog.Logger
