@@ -98,7 +98,7 @@ func newConn(s *Server, netConn net.Conn) *conn {
 	c.init(netConn, &s.clock)
 	c.useContext(&c.firstCtx)
 	c.ready = c.serveReady
-	c.loop.simple.Store(joinAfter - firstJoinAfter)
+	c.loop.joinAfter = minJoinAfter
 	if conn, ok := netConn.(securedConn); ok {
 		c.scheme, c.secure = "https", conn
 		if c.poll.socket != nil {

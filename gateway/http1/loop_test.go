@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -28,20 +29,24 @@ func TestAllTestsWithLoops(t *testing.T) {
 }
 
 func TestWhenConnectionsJoinLoops(t *testing.T) {
+	in, out := func(n int) string { return strings.Repeat("L", n) }, func(n int) string { return strings.Repeat(".", n) }
 	for _, row := range []struct {
 		name, variable string
 		cooperative    bool
-		want           string // L: in a loop; the fourth request blocks
+		blocking       []int  // the requests that block
+		want           string // L: in a loop
 	}{
-		{"cooperative", "", true, "..L.........LL"},
-		{"not cooperative", "", false, ".............."},
-		{"off", "off", true, ".............."},
-		{"always", "always", false, "LLL..LLLLLLLLL"},
+		{"short stay", "", true, []int{10}, out(8) + in(2) + out(1+32) + in(1)},
+		{"long stay", "", true, []int{10, 243}, out(8) + in(2) + out(1+32) + in(200) + out(1+8) + in(1)},
+		{"frequent waits", "", true, []int{7, 15}, out(16+8) + in(1)},
+		{"not cooperative", "", false, nil, out(20)},
+		{"off", "off", true, nil, out(20)},
+		{"always", "always", false, []int{3}, in(3) + out(2) + in(1)},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			p := newLoopProxy(t, loopOptions{
 				step: func(x *exchange.Exchange) {
-					if x.Response.Status = 204; string(x.Request.Target) == "/3" {
+					if x.Response.Status = 204; string(x.Request.Target) == "/true" {
 						exchange.WillBlock(x.Context())
 					}
 				},
@@ -53,7 +58,7 @@ func TestWhenConnectionsJoinLoops(t *testing.T) {
 			})
 			c, got := dial(t, p.address), ""
 			for i := range len(row.want) {
-				c.send(get("/" + itoa(i)))
+				c.send(get(fmt.Sprint("/", slices.Contains(row.blocking, i))))
 				got += map[bool]string{true: "L", false: "."}[c.mustReceive("")]
 			}
 			expect(t, "requests", got, row.want)

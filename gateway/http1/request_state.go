@@ -221,7 +221,7 @@ func (t *requestState) exchange() nextStep {
 		return lingerThenClose
 	}
 	t.settle()
-	t.c.countRequest()
+	t.c.loop.countRequest()
 	return awaitRequest
 }
 

@@ -1,0 +1,71 @@
+package http1
+
+import (
+	"fmt"
+	"os"
+	"sync"
+
+	"grapevine/gateway/http1/loop"
+)
+
+// Joining a loop and leaving it cost as much as the loop saves on dozens of requests. So a connection joins only after
+// several requests in a row that didn't have to block. If it must leave soon, it needs more of them the next time.
+const (
+	minJoinAfter = 8
+	maxJoinAfter = 2048
+	joinBackoff  = 4
+	// longStay is the number of requests in a loop after which minJoinAfter applies again.
+	longStay = 128
+)
+
+// loopsVariable is the environment variable that overrides Server.Cooperative.
+const loopsVariable = "GRAPEVINE_HTTP1_LOOPS"
+
+// loops are the event loops of a server.
+type loops struct {
+	loop.Group
+	configure   sync.Once
+	off, always bool
+	err         error
+}
+
+func (s *Server) configureLoops() error {
+	l := &s.loops
+	l.configure.Do(func() {
+		l.OnPause = func() { s.logger().Debug("event loops paused", "reason", "a request blocked its loop") }
+		switch value := os.Getenv(loopsVariable); value {
+		case "":
+			l.off = !s.Cooperative
+		case "off":
+			l.off = true
+		case "always":
+			l.always = true
+		default:
+			l.err = fmt.Errorf(`environment variable %s is %q: set it to "off" or "always", or leave it empty`, loopsVariable, value)
+		}
+	})
+	return l.err
+}
+
+func (c *conn) wantsLoop() bool {
+	l := &c.s.loops
+	return c.canPark && c.raw != nil && !l.off && (l.always || c.loop.streak >= c.loop.joinAfter)
+}
+
+// countRequest counts a request after which the connection stays open.
+func (l *loopState) countRequest() {
+	if l.blocked.Load() && l.blocked.Swap(false) && !l.joined.Load() {
+		l.streak = 0
+		return
+	}
+	l.streak = min(l.streak+1, maxJoinAfter)
+}
+
+// countLeave decides when the connection may join a loop again.
+func (l *loopState) countLeave() {
+	l.joinAfter = min(joinBackoff*l.joinAfter, maxJoinAfter)
+	if l.streak >= longStay {
+		l.joinAfter = minJoinAfter
+	}
+	l.streak = 0
+}
