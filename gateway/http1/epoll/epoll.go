@@ -50,11 +50,13 @@ func New[T any](ready func(T)) (*Set[T], error) {
 	}
 	s := &Set[T]{file: file, ready: ready, ended: make(chan struct{}), values: map[int32]T{}}
 	_ = raw.Control(func(fd uintptr) { s.fd = int(fd) }) // fails only if the file is closed
-	go func() {
-		defer close(s.ended)
-		_ = raw.Read(s.report) // returns when the file is closed
-	}()
+	go s.run(raw)
 	return s, nil
+}
+
+func (s *Set[T]) run(raw syscall.RawConn) {
+	defer close(s.ended)
+	_ = raw.Read(s.report) // returns when the file is closed
 }
 
 // Add adds a socket. The socket must be removed before it is closed or added again.
