@@ -58,10 +58,12 @@ func TestUpstreamBehindServer(t *testing.T) {
 			if _, body := c.receive(row.method); body != want {
 				t.Errorf("%s %s %.30q: got %d bytes %.50q", row.method, path, row.framing, len(body), body)
 			}
+			before := d.visits.Load()
+			c.send(getRoot) // unlike a request with a body, it reuses a connection even after a pause
+			if c.receive("GET"); d.visits.Load() != before {
+				t.Errorf("%s %s %.30q: the connection to the destination was not kept", row.method, path, row.framing)
+			}
 		}
-	}
-	if n := d.visits.Load(); n != 1 {
-		t.Errorf("%d connections to the destination", n)
 	}
 }
 
