@@ -20,6 +20,11 @@ lease() {
 
 stop() {
 	trap - TERM INT
+	# The agent may have accepted the instance just now. Wait up to 5 s for its lease.
+	tries=50
+	while [ -z "$(lease)" ] && [ $((tries -= 1)) -ge 0 ] && kill -0 "$curl" 2>/dev/null; do
+		sleep 0.1
+	done
 	if [ -n "$(lease)" ]; then
 		curl -sS -X POST --unix-socket "$socket" "http://agent/v1/announce/$(lease)/drain?timeout=$drain"
 	fi
