@@ -184,10 +184,18 @@ func pipeUpstream(t *testing.T, serve func(c *visit)) (*http1.Upstream, *atomic.
 			defer theirs.Close()
 			serve(newVisit(theirs, int(visits.Add(1))))
 		}()
-		return ours, nil
+		return tcpLikePipe{ours}, nil
 	}})
 	t.Cleanup(u.Close)
 	return u, visits
+}
+
+// tcpLikePipe accepts a deadline after the other side has closed, as a TCP connection does. A pipe returns an error.
+type tcpLikePipe struct{ net.Conn }
+
+func (p tcpLikePipe) SetDeadline(at time.Time) error {
+	_ = p.Conn.SetDeadline(at)
+	return nil
 }
 
 // A request that can't be sent again never uses a connection that its destination may be about to close. A

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"sync"
@@ -76,10 +77,10 @@ type changing struct {
 }
 
 func (b *changing) Read(p []byte) (int, error) {
-	b.x.Request.Body = b.next
 	if b.left == 0 {
 		return 0, io.EOF
 	}
+	b.x.Request.Body = b.next
 	b.left--
 	p[0] = 'x'
 	return 1, nil
@@ -98,7 +99,14 @@ func (b forbidden) Read([]byte) (int, error) {
 func TestBodyIsReadFromItsOwnRequest(t *testing.T) {
 	for name, length := range map[string]int64{"length": 5, "chunks": -1} {
 		t.Run(name, func(t *testing.T) {
-			u := destination(t, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
+			// The response follows the body, so that the body doesn't change x while RoundTrip returns.
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				_, _ = io.WriteString(w, "ok")
+			}))
+			defer server.Close()
+			u := stdhttp.NewUpstream(&url.URL{Scheme: "http", Host: server.Listener.Addr().String()}, stdhttp.UpstreamOptions{})
+			defer u.Close()
 			x := new(exchange.Exchange)
 			body := &changing{x: x, next: forbidden{t}, left: 5}
 			post(x, t.Context(), body, length)
