@@ -19,8 +19,8 @@ type loopState struct {
 	joined atomic.Bool
 	// blocked is set if the current request had to block.
 	blocked atomic.Bool
-	// streak counts the requests since the connection has joined its loop. Outside a loop, it counts those since one
-	// had to block, and the connection joins at joinAfter.
+	// In a loop, streak is the number of requests since the connection joined. Outside a loop, it is the number of
+	// consecutive requests that didn't block. The connection joins a loop when streak reaches joinAfter.
 	streak, joinAfter int32
 }
 

@@ -8,8 +8,9 @@ import (
 	"grapevine/gateway/http1/loop"
 )
 
-// Joining a loop and leaving it cost as much as the loop saves on dozens of requests. So a connection joins only after
-// several requests in a row that didn't have to block. If it must leave soon, it needs more of them the next time.
+// Joining and leaving a loop is expensive compared with what the loop saves on one request. So a connection joins
+// only after several consecutive requests that didn't block. If it has to leave soon afterwards, this threshold
+// increases.
 const (
 	minJoinAfter = 8
 	maxJoinAfter = 2048

@@ -37,7 +37,7 @@ type linkPool struct {
 	sweeping bool
 }
 
-// idleLink is an idle link with its loop, so that a search for a loop reads only the list.
+// idleLink stores a link's loop next to the link, so that pop can search the list without following pointers.
 type idleLink struct {
 	*link
 	loop loop.ID
@@ -82,8 +82,9 @@ func (p *linkPool) take(in loop.ID, fresh bool) *link {
 	}
 }
 
-// pop removes the most recently used link of a loop. If there is none, or if it must be fresh and is not, pop removes
-// the most recently used of all links. It returns nil if no link is idle.
+// pop removes and returns an idle link, or nil if there is none. It prefers the most recently used link of the
+// given loop. If the loop has no suitable link, pop returns the most recently used of all links. If fresh is set,
+// only a link that was in use a moment ago is suitable.
 func (p *linkPool) pop(in loop.ID, fresh bool) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()

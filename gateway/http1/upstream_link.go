@@ -39,7 +39,8 @@ type link struct {
 	probe func(fd uintptr) // method value of peek, created once
 	quiet bool             // result of peek
 	rawIO rawIO
-	// socket is in a loop if a task has used the link last. timer ends its waits that have an exact deadline.
+	// socket stays in an event loop until the link is used outside a loop. Loops don't notice the connection's
+	// deadlines, so timer interrupts the wait when such a deadline expires.
 	socket loop.Socket
 	timer  *time.Timer
 

@@ -169,7 +169,8 @@ func (w *wire) ended() (yes bool) {
 	return err == nil && yes
 }
 
-// closeWaiting closes conn, which is w's connection or one below it, while another goroutine or a loop waits for it.
+// closeWaiting closes conn, and wakes the goroutine or loop that waits for it. conn is w's connection, or the TCP
+// connection under its TLS layer.
 func (w *wire) closeWaiting(conn net.Conn) {
 	conn.Close()
 	w.interruptLoop()

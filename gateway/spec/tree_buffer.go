@@ -2,8 +2,8 @@ package spec
 
 import "sync"
 
-// treeBuffer holds the tree of a small value, and is reused after the value is decoded. Without it, trees would be
-// most of the garbage of a node that starts with a large table. A nil or full buffer allocates memory.
+// treeBuffer is reusable memory for the parse tree of a small value. Without it, parse trees would make up most of
+// the garbage when an agent loads a large table. If the buffer is nil or full, its methods allocate memory.
 type treeBuffer struct {
 	nodes                  [32]tree
 	entries                [4][8]entry

@@ -20,7 +20,7 @@ const (
 type Group struct {
 	// CheckEvery is the interval at which the group looks for a task that blocks its loop. Zero means 10 ms.
 	CheckEvery time.Duration
-	// OnPause is called when it has found one, unless it is nil.
+	// OnPause, if not nil, is called when the group finds such a task.
 	OnPause func()
 
 	checking atomic.Bool // timer is running
@@ -34,8 +34,8 @@ type Group struct {
 	pauseEnd time.Time
 }
 
-// Stop ends the group's goroutines, but doesn't wait for them. All sockets of Serve must have left before. The group
-// can be used again.
+// Stop ends the group's goroutines, but doesn't wait for them. Call it only after all sockets that were passed to
+// Serve have left their loops. The group can be used again.
 func (g *Group) Stop() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

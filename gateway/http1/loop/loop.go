@@ -130,7 +130,8 @@ func (l *loop) resumeAll() bool {
 	return true
 }
 
-// resume runs a task until it asks for an operation. It returns false if the task was detached.
+// resume runs a task until the task finishes or needs the loop to send a message. It returns false if the task was
+// detached.
 func (l *loop) resume(t *Task) bool {
 	l.current.Store(t)
 	t.loop.Store(l)

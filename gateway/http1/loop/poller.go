@@ -95,8 +95,8 @@ func (p *poller) remove(s *Socket) {
 	p.sockets[s.slot], p.unused = nil, append(p.unused, s.slot)
 }
 
-// poll calls readable for each socket that the caller must read. backlog is the number of those that it has not read
-// yet. If that is 0, poll waits for an event. It returns false after close.
+// poll calls readable for each socket that the caller must read. backlog is the number of sockets from earlier
+// calls that are still unread. If backlog is 0, poll waits for an event. It returns false if the poller is closed.
 func (p *poller) poll(backlog int, readable func(*Socket)) bool {
 	p.backlog = backlog
 	if p.raw.Read(p.ready) != nil {
@@ -120,11 +120,13 @@ func (p *poller) poll(backlog int, readable func(*Socket)) bool {
 
 // pollNow polls without blocking. If it returns false, the runtime waits for the next event.
 func (p *poller) pollNow(fd uintptr) (done bool) {
-	// Each socket outside the loop gets its turn when the loop yields. So each waiting client gets its two events first.
+	// When the loop yields, the runtime serves all ready sockets outside the loop. For fairness, the loop first handles
+	// two more events, a request and a response, for each socket in its backlog.
 	if p.handled >= min(yieldAfter+2*p.backlog, maxEvents) {
 		p.handled = 0
-		one := uint64(1)                                                                                                      // the counter has 64 bits, so it needs no reset
-		if _, _, errno := syscall.RawSyscall(unix.SYS_WRITE, uintptr(p.wake), uintptr(unsafe.Pointer(&one)), 8); errno == 0 { // this event ends the wait
+		// Writing to the eventfd ends the wait at once. Its counter has 64 bits, so it never needs a reset.
+		one := uint64(1)
+		if _, _, errno := syscall.RawSyscall(unix.SYS_WRITE, uintptr(p.wake), uintptr(unsafe.Pointer(&one)), 8); errno == 0 {
 			return false
 		}
 	}

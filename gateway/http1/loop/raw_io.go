@@ -2,8 +2,8 @@ package loop
 
 import "grapevine/internal/socket"
 
-// rawIO reads and writes sockets that other goroutines may close at any time. It keeps a descriptor open while it uses
-// it, so that no data reaches another connection with the same number.
+// rawIO reads and writes sockets that other goroutines may close at any time. The descriptor stays open during each
+// call. Otherwise, a new connection could reuse its number and receive the data.
 type rawIO struct {
 	read, write func(fd uintptr) // created once
 

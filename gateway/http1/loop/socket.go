@@ -11,14 +11,14 @@ type Socket struct {
 	raw     syscall.RawConn
 	receive func(fd uintptr) (done bool)
 
-	// Received data resumes task. If task is nil, a new task calls serve.
+	// When data arrives, the loop resumes task. If task is nil, the loop starts a new task that calls serve.
 	task  *Task
 	serve func(*Task) bool
 
 	loop     *loop // nil if the socket is in no loop
 	fd, slot int32
 
-	// mu guards the fields below. The goroutine that resets waiting becomes the socket's owner.
+	// mu guards the fields below. The goroutine that sets the field waiting to false becomes the socket's owner.
 	mu          sync.Mutex
 	waiting     bool
 	signaled    bool // data may have arrived since the last read
@@ -31,8 +31,9 @@ func (s *Socket) Init(raw syscall.RawConn, receive func(fd uintptr) (done bool))
 	s.raw, s.receive = raw, receive
 }
 
-// Interrupt ends the loop's current wait for the socket, or else its next one. A loop doesn't notice deadlines and
-// Close, so Interrupt must follow them. A needless call only makes the owner wait outside the loop.
+// Interrupt makes the loop stop waiting for the socket. If the loop is not waiting, its next wait ends at once.
+// Call Interrupt after closing the connection or after a deadline has expired, because the loop notices neither. An
+// unnecessary call is harmless: the owner continues to wait outside the loop.
 func (s *Socket) Interrupt() {
 	s.mu.Lock()
 	waited := s.waiting
@@ -80,8 +81,9 @@ func (s *Socket) await() (readable bool) {
 	return signaled
 }
 
-// signal reports an event of p. It returns true if the caller has become the owner, and must read. The end of a
-// connection may share its event with data, so it needs a second read.
+// signal records that p has reported an event for the socket. If it returns true, the caller now owns the socket
+// and must read from it. ended means that the peer has closed the connection. One event can report both data and
+// the close, so the socket is then read twice.
 func (s *Socket) signal(p *poller, ended bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,10 +5,11 @@ import (
 	"sync/atomic"
 )
 
-// Task is a coroutine that serves one socket after data has arrived. Only this coroutine may call its methods, except
-// Detach. Its goroutine must not be locked to a thread then. A nil *Task behaves like a detached one.
+// Task is a coroutine that serves one socket after data has arrived. Except for Detach, its methods may only be
+// called from the coroutine, and not while runtime.LockOSThread is in effect. A nil *Task behaves like a detached
+// task.
 type Task struct {
-	// loop is the loop that waits for the running task. The goroutine that resets it must continue the loop.
+	// loop is set while a loop is running the task. The goroutine that sets it to nil must keep that loop running.
 	loop atomic.Pointer[loop]
 
 	next  func() (operation, bool)
@@ -64,8 +65,8 @@ func (t *Task) run(yield func(operation) bool) {
 	}
 }
 
-// Detach lets the task block from now on, because a new goroutine takes over its loop. Any goroutine may call Detach.
-// It has no effect unless the task is running in a loop.
+// Detach starts a new goroutine that takes over the task's loop. After that, the task may block. Any goroutine may
+// call Detach. It has no effect unless the task is running in a loop.
 func (t *Task) Detach() {
 	if t == nil {
 		return
