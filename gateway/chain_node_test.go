@@ -139,6 +139,8 @@ type node struct {
 	*ledger
 	address string
 	stop    func()
+
+	unfinished unfinished
 }
 
 func startNode(t testing.TB, backend string) *node {
@@ -157,7 +159,7 @@ func startNode(t testing.TB, backend string) *node {
 	if err := g.Load(); err != nil {
 		t.Fatal(err)
 	}
-	server := &http1.Server{Handler: g, Refuse: func(x *exchange.Exchange, p exchange.Problem) {
+	server := &http1.Server{Handler: n.unfinished.track(g), Refuse: func(x *exchange.Exchange, p exchange.Problem) {
 		n.fault("%s", p.Code)
 		g.Refuse(x, p)
 	}}

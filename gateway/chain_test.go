@@ -63,6 +63,7 @@ func (c *chain) send(t testing.TB, s stream, piece int) (answer []byte, seen []m
 		t.Errorf("%.1000q: the connection stays open after %.1000q", s.raw, answer)
 	}
 	<-written
+	c.first.unfinished.wait(t, conn)
 	return answer, c.first.from(from)[before:]
 }
 

@@ -21,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"grapevine/gateway"
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -42,6 +43,8 @@ type fixture struct {
 	store   *kv.Store
 	gateway *gateway.Gateway
 	address string
+
+	unfinished unfinished
 }
 
 // start starts a gateway with a static file in YAML. Tests add operators' keys later.
@@ -96,7 +99,7 @@ var overNetHTTP = os.Getenv("GRAPEVINE_FRONT") == "nethttp"
 
 func (f *fixture) listen() (stop func()) {
 	if overNetHTTP {
-		server := httptest.NewServer(f.gateway)
+		server := httptest.NewServer(f.unfinished.trackHTTP(f.gateway))
 		f.address = server.Listener.Addr().String()
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)
@@ -115,7 +118,11 @@ func (f *fixture) listen() (stop func()) {
 		f.t.Fatal(err)
 	}
 	f.address = listener.Addr().String()
-	server := &http1.Server{Handler: f.gateway, Refuse: f.gateway.Refuse, ProxyProtocol: f.gateway.ProxyProtocol, HTTP2: f.gateway.HTTP2(), Limits: func() http1.Limits {
+	refuse := func(x *exchange.Exchange, p exchange.Problem) {
+		f.unfinished.add(x)
+		f.gateway.Refuse(x, p)
+	}
+	server := &http1.Server{Handler: f.unfinished.track(f.gateway), Refuse: refuse, ProxyProtocol: f.gateway.ProxyProtocol, HTTP2: f.gateway.HTTP2(), Limits: func() http1.Limits {
 		l := f.gateway.Limits()
 		l.BodyTimeout = cmp.Or(l.BodyTimeout, time.Second)
 		return l
@@ -195,7 +202,8 @@ type answer struct {
 	body string
 }
 
-// raw sends a request exactly as written, except that \n becomes CRLF, and reads the response.
+// raw sends a request exactly as written, except that \n becomes CRLF, and reads the response. It returns after the
+// gateway has finished the exchange.
 func (f *fixture) raw(request string) answer {
 	f.t.Helper()
 	conn, err := net.Dial("tcp", f.address)
@@ -216,6 +224,8 @@ func (f *fixture) raw(request string) answer {
 	if err != nil {
 		f.t.Fatalf("%q: %v", request, err)
 	}
+	conn.Close() // the gateway may still wait for the request's body
+	f.unfinished.wait(f.t, conn)
 	return answer{response, string(body)}
 }
 

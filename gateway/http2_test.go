@@ -152,6 +152,9 @@ func TestBrokenResponsesOverHTTP2(t *testing.T) {
 	f.put("gateway/routes/c", onCluster("/c", "c"))
 	client := grpcClient(t)
 	for i, want := range []int{200, 200, 200, 503} {
+		if want == 503 { // the failure is counted after the stream has been reset
+			f.awaitMetric(t, `grapevine_breaker_transitions_total{cluster="c",to="open"}`, 1)
+		}
 		response, err := client.Get("http://" + f.address + "/c")
 		if err != nil {
 			t.Fatal(err)
