@@ -26,7 +26,10 @@ import (
 	"grapevine/kv/consensus"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// After a request with an unread body, net/http waits 500 ms before it closes the connection. goleak gives up sooner.
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"))
+}
 
 // patience limits waits for events that normally happen immediately.
 const patience = 5 * time.Minute
