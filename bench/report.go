@@ -164,7 +164,7 @@ func (r run) present(which func(work) bool) []work {
 }
 
 func (r run) facts(b *strings.Builder) {
-	text := fmt.Sprintf("Created with `%s`, on %d shared cores: %s, %v each; closed loops %s.",
+	text := fmt.Sprintf("Created with `%s`, on %d shared cores: %s, %v each. Closed-loop tests use %s.",
 		r.Command, r.CPUs, plural(r.Sweeps, "sweep"), r.Each, clientNames[r.Client])
 	var loads []float64
 	for _, row := range r.rows {
@@ -199,7 +199,7 @@ func (r run) facts(b *strings.Builder) {
 	b.WriteString("\n")
 }
 
-var clientNames = map[string]string{"wrk": "loaded by wrk", "own": "load from the built-in client"}
+var clientNames = map[string]string{"wrk": "wrk", "own": "the built-in client"}
 
 // matrix returns two tables of the same works: the ratios, and the values that they were computed from.
 func (r run) matrix(b *strings.Builder, what string, works []work, name func(work) string) {
