@@ -123,6 +123,9 @@ func (a *Agent) open(ctx context.Context) (err error) {
 			err = exit(exitFailure, errors.Join(err, a.release()))
 		}
 	}()
+	if err := http1.CheckEnvironment(); err != nil {
+		return exit(exitUsage, err)
+	}
 	// Read the files first, so that errors in them are reported before anything is changed.
 	var file *spec.File
 	var settings settings

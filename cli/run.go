@@ -23,7 +23,8 @@ func (p *program) run() *urfave.Command {
 			"To add a node to a cluster, run \"agent token join\" on a node of the cluster, and pass the token to --join on the new\n" +
 			"node. A node that is already a member needs no --join.\n" +
 			"A flag takes precedence over its environment variable, for example AGENT_DATA_DIR for --data-dir, and the variable\n" +
-			"over the file. An empty value counts as not set.",
+			"over the file. An empty value counts as not set.\n" +
+			"GRAPEVINE_HTTP1_LOOPS=off disables the event loops that serve busy HTTP/1.1 connections.",
 		Flags: []urfave.Flag{
 			&urfave.StringSliceFlag{Name: "config", Usage: "read `FILE`; may be repeated"},
 			&urfave.StringFlag{Name: "config-dir", Usage: "read the .yaml, .yml and .json files in `DIRECTORY`"},

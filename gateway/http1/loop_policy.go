@@ -30,20 +30,28 @@ type loops struct {
 	err         error
 }
 
+// CheckEnvironment returns an error if GRAPEVINE_HTTP1_LOOPS is invalid. Server.Serve returns the same error, so a
+// program only needs this function to fail earlier.
+func CheckEnvironment() error {
+	_, err := loopsMode()
+	return err
+}
+
+func loopsMode() (string, error) {
+	mode := os.Getenv(loopsVariable)
+	if mode != "" && mode != "off" && mode != "always" {
+		return "", fmt.Errorf(`environment variable %s is %q: set it to "off" or "always", or leave it empty`, loopsVariable, mode)
+	}
+	return mode, nil
+}
+
 func (s *Server) configureLoops() error {
 	l := &s.loops
 	l.configure.Do(func() {
 		l.OnPause = func() { s.logger().Debug("event loops paused", "reason", "a request blocked its loop") }
-		switch value := os.Getenv(loopsVariable); value {
-		case "":
-			l.off = !s.Cooperative
-		case "off":
-			l.off = true
-		case "always":
-			l.always = true
-		default:
-			l.err = fmt.Errorf(`environment variable %s is %q: set it to "off" or "always", or leave it empty`, loopsVariable, value)
-		}
+		var mode string
+		mode, l.err = loopsMode()
+		l.off, l.always = mode == "off" || mode == "" && !s.Cooperative, mode == "always"
 	})
 	return l.err
 }
