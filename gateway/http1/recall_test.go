@@ -1,6 +1,7 @@
 package http1_test
 
 import (
+	"errors"
 	"io"
 	"net"
 	"net/netip"
@@ -128,5 +129,57 @@ func TestRecallClosesWebSockets(t *testing.T) {
 	<-ended
 	if _, err := far.Read(make([]byte, 1)); err == nil {
 		t.Error("the backend's connection is still open")
+	}
+}
+
+// pausingListener accepts connections whose Write sends the data, but returns only after resume is closed.
+type pausingListener struct {
+	net.Listener
+	resume chan struct{}
+}
+
+func (l pausingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return pausingConn{conn, l.resume}, err
+}
+
+type pausingConn struct {
+	net.Conn
+	resume chan struct{}
+}
+
+func (c pausingConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	<-c.resume
+	return n, err
+}
+
+// A client that has read the 101 gets a close frame, even if the server has not begun to copy data.
+func TestRecallRightAfterHandshake(t *testing.T) {
+	near, far := net.Pipe()
+	defer far.Close()
+	s := &http1.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
+		x.Hold(&heldBy{"socket"})
+		x.Response.Status, x.Response.Tunnel = 101, near
+		x.Response.Fields.Add("X", []byte("1"))
+	})}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	resume, served := make(chan struct{}), make(chan error, 1)
+	go func() { served <- s.Serve(pausingListener{l, resume}) }()
+	c := dial(t, l.Addr().String())
+	c.send(upgrade)
+	c.expect(switched)
+	s.Recall(func(any, netip.Addr) bool {
+		close(resume)
+		return true
+	})
+	if rest, _ := c.ends(); rest != "\x88\x02\x03\xe9" {
+		t.Errorf("received %q; want a close frame with status 1001", rest)
+	}
+	if err := errors.Join(s.Close(), <-served); err != nil {
+		t.Error(err)
 	}
 }

@@ -40,22 +40,34 @@ type relay struct {
 
 // switchProtocols responds with 101 and serves the tunnel until it ends.
 func (t *requestState) switchProtocols() {
-	c, far := t.c, t.x.Response.Tunnel
-	out := pages.Get().(*page)
-	head, err := AppendResponseHead(out.b[:0], &t.x.Response, NoBody, -1, "")
+	c := t.c
+	r := &relay{c: c, far: t.x.Response.Tunnel, bound: cmp.Or(t.x.Response.TunnelIdle, c.s.tunnelIdle())}
+	err := t.openRelay(r)
 	if err == nil {
-		err = t.send(head)
-	}
-	out.release()
-	if err == nil {
-		r := &relay{c: c, far: far, bound: cmp.Or(t.x.Response.TunnelIdle, c.s.tunnelIdle())}
-		c.relay.Store(r)
 		err = r.run(t.in[t.from:t.to])
-		c.relay.Store(nil)
 		t.x.BytesIn, t.x.BytesOut = r.up, r.down
 	}
+	c.relay.Store(nil)
 	t.x.Finish(err)
 	c.renewContext()
+}
+
+// openRelay sends the 101 response. It publishes r first, so that Shutdown and Recall send a close frame to every
+// client that has received the response.
+func (t *requestState) openRelay(r *relay) error {
+	out := pages.Get().(*page)
+	defer out.release()
+	head, err := AppendResponseHead(out.b[:0], &t.x.Response, NoBody, -1, "")
+	if err != nil {
+		return err
+	}
+	r.mu.Lock() // the close frame must not precede the response
+	defer r.mu.Unlock()
+	t.c.relay.Store(r)
+	if err = t.send(head); err != nil {
+		r.close()
+	}
+	return err
 }
 
 // run copies until both directions have ended. early is what the client has sent already.

@@ -126,7 +126,7 @@ func (c *conn) closeIfIdle() bool {
 // recall ends the requests for which match returns true. See Server.Recall.
 func (c *conn) recall(match func(by any, client netip.Addr) bool) (recalled int) {
 	c.endTunnels(func(s *stream) bool {
-		matches := s.ctx.Recall(match, s.tunnel == nil)
+		matches := s.ctx.Recall(match, !s.hasOpenTunnel())
 		if matches {
 			recalled++
 		}
@@ -141,7 +141,7 @@ func (c *conn) endTunnels(match func(s *stream) bool) {
 	c.mu.Lock()
 	var tunnels []*tunnel
 	c.streams.each(func(s *stream) {
-		if match(s) && s.tunnel != nil {
+		if match(s) && s.hasOpenTunnel() {
 			tunnels = append(tunnels, s.tunnel)
 		}
 	})

@@ -40,7 +40,7 @@ type stream struct {
 	sent       int           // bytes sent since the write timeout last started again
 	sendDue    int64         // when the write timeout expires; 0 unless the stream is blocked
 	late       bool          // the write timeout has expired
-	tunnel     *tunnel       // nil unless a tunnel is open
+	tunnel     *tunnel       // nil unless a tunnel is open or about to open
 
 	relayInterim func(status int, fields exchange.Fields) // method value of interim, created once
 

@@ -56,18 +56,25 @@ func (s *stream) switchProtocols() error {
 	r.Fields.Del("Sec-WebSocket-Accept") // the backend's answer to the key that askUpgrade has generated
 	s.length, r.ContentLength, r.Trailers = -1, -1, nil
 	r.Status = http.StatusOK
+	s.c.mu.Lock()
+	s.tunnel = t         // before the response is queued, because another stream may flush it at once
+	s.body.patience = -1 // the tunnel has its own idle timeout, which covers both directions
+	s.c.mu.Unlock()
 	_, err := s.sendNow(nil, false)
 	r.Status = http.StatusSwitchingProtocols // the hooks must see status 101
 	if err != nil {
+		s.c.mu.Lock()
+		s.tunnel = nil
+		s.c.mu.Unlock()
 		return err
 	}
-	s.c.mu.Lock()
-	s.tunnel = t
-	s.body.patience = -1 // the tunnel has its own idle timeout, which covers both directions
-	s.c.mu.Unlock()
 	s.c.flush()
 	return t.run()
 }
+
+// hasOpenTunnel reports whether s is a WebSocket whose response has been queued. The caller must hold the
+// connection's mu.
+func (s *stream) hasOpenTunnel() bool { return s.tunnel != nil && s.begun }
 
 // run copies until both directions have ended.
 func (t *tunnel) run() error {
