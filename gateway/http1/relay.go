@@ -52,8 +52,8 @@ func (t *requestState) switchProtocols() {
 	c.renewContext()
 }
 
-// openRelay sends the 101 response. It publishes r first, so that Shutdown and Recall send a close frame to every
-// client that has received the response.
+// openRelay sends the 101 response. It stores r in the connection first, because Shutdown or Recall may be called as
+// soon as the client has the response. They need r to send a close frame.
 func (t *requestState) openRelay(r *relay) error {
 	out := pages.Get().(*page)
 	defer out.release()

@@ -31,7 +31,9 @@ func (s *stream) askUpgrade() {
 
 // tunnel copies bytes in both directions between the client's stream and far, the connection to the backend.
 type tunnel struct {
+	// goAway and the idle timer may run after s has been released. They must check ended before they use s.
 	s    *stream
+	c    *conn
 	far  io.ReadWriteCloser
 	idle *time.Timer
 	// bound is how long the tunnel may be idle.
@@ -41,14 +43,14 @@ type tunnel struct {
 
 	frames  wsframe.Tracker // tracks the frames sent to the client
 	leaving bool            // a close frame was sent to the client
-	ended   bool            // the server has ended its side of the stream
+	ended   bool            // the server has ended its side of the stream, or run has finished
 	err     error           // the first error, except io.EOF and errors after ended was set
 }
 
 // switchProtocols accepts a request for a WebSocket, and copies data until the tunnel ends.
 func (s *stream) switchProtocols() error {
 	r := &s.x.Response
-	t := &tunnel{s: s, far: r.Tunnel, bound: cmp.Or(r.TunnelIdle, s.c.s.TunnelIdle, http1.DefaultTunnelIdle)}
+	t := &tunnel{s: s, c: s.c, far: r.Tunnel, bound: cmp.Or(r.TunnelIdle, s.c.s.TunnelIdle, http1.DefaultTunnelIdle)}
 	if !writable(r.Fields) {
 		s.cutOff(codeInternal)
 		return errUnwritable
@@ -78,7 +80,7 @@ func (s *stream) hasOpenTunnel() bool { return s.tunnel != nil && s.begun }
 
 // run copies until both directions have ended.
 func (t *tunnel) run() error {
-	s, c := t.s, t.s.c
+	s, c := t.s, t.c
 	t.idle = time.AfterFunc(t.bound, func() { t.fail(errTunnelIdle) })
 	defer t.idle.Stop()
 	unwatch := s.ctx.AfterFunc(func() { t.far.Close() })
@@ -92,6 +94,7 @@ func (t *tunnel) run() error {
 	if t.ended && !s.gone {
 		s.complete()
 	}
+	t.ended = true
 	err := t.err
 	c.mu.Unlock()
 	c.flush()
@@ -134,12 +137,12 @@ func (t *tunnel) copyDown() {
 			continue
 		case t.isLeaving(): // copyUp waits for the client's close frame or for the timeout
 		case err == io.EOF:
-			t.s.c.mu.Lock()
+			t.c.mu.Lock()
 			if !t.s.gone && !t.ended {
 				t.endStream(nil)
 			}
-			t.s.c.mu.Unlock()
-			t.s.c.flush()
+			t.c.mu.Unlock()
+			t.c.flush()
 		default:
 			t.fail(err)
 		}
@@ -149,7 +152,7 @@ func (t *tunnel) copyDown() {
 
 // send sends p to the client, unless a close frame was sent.
 func (t *tunnel) send(p []byte) error {
-	c := t.s.c
+	c := t.c
 	for len(p) > 0 {
 		if _, err := t.s.awaitRoom(); err != nil {
 			return err
@@ -170,8 +173,8 @@ func (t *tunnel) send(p []byte) error {
 }
 
 func (t *tunnel) isLeaving() bool {
-	t.s.c.mu.Lock()
-	defer t.s.c.mu.Unlock()
+	t.c.mu.Lock()
+	defer t.c.mu.Unlock()
 	return t.leaving
 }
 
@@ -187,7 +190,7 @@ func (t *tunnel) endStream(p []byte) {
 // fail closes the tunnel, and resets the stream unless the server has already ended its side. It stores err in
 // t.err if err is the first error and not io.EOF.
 func (t *tunnel) fail(err error) {
-	c := t.s.c
+	c := t.c
 	c.mu.Lock()
 	if t.err == nil && err != io.EOF && !t.ended {
 		t.err = err
@@ -203,9 +206,9 @@ func (t *tunnel) fail(err error) {
 // goAway sends a close frame with status 1001 to a WebSocket client. The client has a second to respond. If the last
 // frame sent to the client is incomplete, or the client accepts no data, goAway resets the stream instead.
 func (t *tunnel) goAway() {
-	s, c := t.s, t.s.c
+	s, c := t.s, t.c
 	c.mu.Lock()
-	if t.ended || s.gone || s.tunnel != t {
+	if t.ended || s.gone {
 		c.mu.Unlock()
 		return
 	}
@@ -215,7 +218,7 @@ func (t *tunnel) goAway() {
 	} else {
 		c.abort(s, codeCancel)
 	}
+	c.startWriter() // flush would block the caller if the client does not read
 	c.mu.Unlock()
 	t.far.Close()
-	c.flush()
 }

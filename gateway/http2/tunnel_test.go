@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -106,5 +107,64 @@ func TestRecallWebSocket(t *testing.T) {
 		if after := elapsed(func() { c.expect("1: NO_ERROR") }); after != time.Second {
 			t.Error("reset after", after)
 		}
+	})
+}
+
+// closeHook calls before at the start of each Close.
+type closeHook struct {
+	io.ReadWriteCloser
+	before func()
+}
+
+func (c closeHook) Close() error {
+	c.before()
+	return c.ReadWriteCloser.Close()
+}
+
+// A client may disconnect while Recall closes its WebSockets one after another. Recall must not use the remaining
+// streams, because they are back in the pool.
+func TestClientLeavesDuringRecall(t *testing.T) {
+	s, _ := tunnels(t)
+	open := s.Handler
+	var paused atomic.Bool
+	s.Handler = exchange.HandlerFunc(func(x *exchange.Exchange) {
+		x.Hold(s)
+		open.Serve(x)
+		x.Response.Tunnel = closeHook{x.Response.Tunnel, func() {
+			if !paused.Swap(true) {
+				time.Sleep(10 * time.Second) // fake time
+			}
+		}}
+	})
+	inMemory(t, s, func(c *client) {
+		c.request(1, false, webSocket...)
+		c.expect("1: 200")
+		c.request(3, false, webSocket...)
+		c.expect("3: 200")
+		recalled := make(chan int)
+		go func() { recalled <- s.Recall(func(any, netip.Addr) bool { return true }) }()
+		synctest.Wait()
+		c.conn.Close()
+		if n := <-recalled; n != 2 {
+			t.Errorf("Recall ended %d exchanges; want 2", n)
+		}
+	})
+}
+
+func TestRecallDoesNotWaitForClient(t *testing.T) {
+	s, _ := tunnels(t)
+	open := s.Handler
+	s.Handler = exchange.HandlerFunc(func(x *exchange.Exchange) {
+		x.Hold(s)
+		open.Serve(x)
+	})
+	inMemory(t, s, func(c *client) {
+		c.request(1, false, webSocket...)
+		c.expect("1: 200")
+		synctest.Wait()
+		if took := elapsed(func() { s.Recall(func(any, netip.Addr) bool { return true }) }); took != 0 {
+			t.Errorf("Recall waited %v for a client that does not read", took)
+		}
+		c.expect(`1: "\x88\x02\x03\xe9" end`)
 	})
 }
