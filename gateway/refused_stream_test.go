@@ -55,6 +55,9 @@ func respondTo(f *http2.Framer, stream uint32, body string) {
 // If a backend refuses a stream, it has not executed the request. So even a POST is sent again, with its body.
 func TestRefusedStreamIsSentAgain(t *testing.T) {
 	t.Parallel()
+	if overNetHTTP {
+		t.Skip("net/http's server has no HTTP/2 without TLS")
+	}
 	for name, refuse := range map[string]func(f *http2.Framer, stream uint32){
 		"REFUSED_STREAM": func(f *http2.Framer, stream uint32) {
 			f.WriteRSTStream(stream, http2.ErrCodeRefusedStream)
