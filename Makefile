@@ -45,7 +45,7 @@ programs:
 	$(GO) build -buildvcs=false -ldflags '-s -w' -o $(PROGRAMS)/ ./cli/agent ./examples/demo ./examples/echo ./examples/gateway ./examples/go-service
 
 # Many tests wait, so twice as many packages run at a time as there are processors. Each uses one: with more, fake time takes
-# a quarter more CPU time. make race lets each use all.
+# a quarter more CPU time. make race uses all processors, except for FAKE_TIME.
 test: programs ## all packages, in a few minutes: what to wait for before you push
 	$(GO) test -timeout 60m -cpu 1 -p $$((2 * $$(getconf _NPROCESSORS_ONLN))) ./...
 	cd tools && $(GO) test -count=1 ./... # not cached, because it reads files outside its module
@@ -54,9 +54,11 @@ check: lint allocs long fuzz ## what make test and make race leave out: lint, al
 
 race: programs ## the same tests with the race detector, which needs gcc
 	@command -v $${CC:-gcc} >/dev/null || { echo "the race detector needs a C compiler: apt-get install gcc, or dnf install gcc"; exit 1; }
-	CGO_ENABLED=1 $(GO) test -race -timeout 20m ./...
+	CGO_ENABLED=1 $(GO) test -race -timeout 20m $$($(GO) list ./... | grep -vxF "$$($(GO) list $(FAKE_TIME))")
+	CGO_ENABLED=1 $(GO) test -race -timeout 20m -cpu 1 -p $(words $(FAKE_TIME)) $(FAKE_TIME)
 
-# What takes minutes of fake time is tried with the race detector in its short form only, by make race.
+# These packages simulate clusters in fake time. The race detector runs only their short form, on one processor: in
+# Go 1.26, it can crash if two threads fire timers of one synctest bubble at the same time.
 FAKE_TIME = ./kv/consensus ./kv/gossip ./agent/agenttest
 
 # The others have no longer form, and are in make race as a whole.
