@@ -143,8 +143,8 @@ func TestChangeOfTLSSettings(t *testing.T) {
 func TestHealthChecksOverTLS(t *testing.T) {
 	t.Parallel()
 	for name, health := range map[string]string{
-		"checks":   `,"health":{"active":{"path":"/alive","interval":"200ms"}}`,
-		"connects": `,"health":{"active":{"interval":"200ms"}}`,
+		"checks":   `,"health":{"active":{"path":"/alive","interval":"5m","timeout":"5m"}}`,
+		"connects": `,"health":{"active":{"interval":"5m","timeout":"5m"}}`,
 		"requests": `,"health":{"passive":{"consecutiveFailures":1,"maxEjectedPercent":100,"ejectFor":"1h"}}`,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -173,7 +173,7 @@ func TestHealthChecksAfterBackendMovesToCluster(t *testing.T) {
 	b := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) {})
 	f.put("gateway/routes/r", route("/r", b.url))
 	f.txn(kv.Put("gateway/routes/r", []byte(`{"path":"/r","cluster":"r"}`)),
-		kv.Put("gateway/clusters/r", []byte(b.cluster(b.pinned()+`,"health":{"active":{"path":"/alive","interval":"200ms"}}`))))
+		kv.Put("gateway/clusters/r", []byte(b.cluster(b.pinned()+`,"health":{"active":{"path":"/alive","interval":"5m","timeout":"5m"}}`))))
 	f.requestUntil("/r", func() bool {
 		status, _ := f.gateway.Table().Cluster("r")
 		if d := status.Destinations[0]; strings.Contains(d.Why, "certificate") {

@@ -275,7 +275,7 @@ func TestHealthChecksWithHTTP2(t *testing.T) {
 		default:
 		}
 	})
-	f.put("gateway/clusters/c", `{"destinations":{"a":"`+address+`"},"http2":"on","health":{"active":{"path":"/alive","interval":"200ms"}}}`)
+	f.put("gateway/clusters/c", `{"destinations":{"a":"`+address+`"},"http2":"on","health":{"active":{"path":"/alive","interval":"5m","timeout":"5m"}}}`)
 	f.put("gateway/routes/r", `{"path":"/r","cluster":"c"}`)
 	await(t, checked)
 }

@@ -75,25 +75,9 @@ func TestLimitsInFlight(t *testing.T) {
 			if a, b := <-first, <-second; a != 200 || b != 200 {
 				t.Errorf("the active requests got %d and %d", a, b)
 			}
-			deadline := time.Now().Add(patience)
-			var third <-chan int
-			for third == nil { // the first request may still count shortly after its client got the response
-				select {
-				case <-h.began:
-					third = make(chan int)
-				default:
-					go f.get("/r")
-					<-time.After(5 * time.Millisecond)
-				}
-				if time.Now().After(deadline) {
-					t.Fatal("no request is accepted after the active ones ended")
-				}
-			}
-			for range 10 {
-				select {
-				case h.release <- struct{}{}:
-				case <-time.After(10 * time.Millisecond):
-				}
+			close(h.release)
+			if got := f.get("/r"); got.StatusCode != 200 {
+				t.Errorf("after the active requests ended, a request got %d", got.StatusCode)
 			}
 		})
 	}
@@ -117,37 +101,18 @@ func TestLimitSlotsAreFreedOnce(t *testing.T) {
 	} {
 		f.put("gateway/clusters/c", fmt.Sprintf(`{"destinations":{"a":%q}%s}`, url, keys[1]))
 		f.put("gateway/routes/r", fmt.Sprintf(`{"path":"/{**rest}","cluster":"c"%s}`, keys[0]))
-		for served, deadline := 0, time.Now().Add(patience); served < 5; {
-			if f.get("/").StatusCode == 200 {
-				served++
-			} else if time.Now().After(deadline) {
-				t.Fatalf("%s: only %d sequential requests were served", name, served)
+		for i := range 5 {
+			if got := f.get("/"); got.StatusCode != 200 {
+				t.Fatalf("%s: sequential request %d got %d", name, i+1, got.StatusCode)
 			}
 		}
-		held := f.hold("/held", began)
+		held := f.open("/held")
+		await(t, began)
 		f.get("/").wantProblem(t, 503, "overloaded")
 		held.Close()
-		for deadline := time.Now().Add(patience); f.get("/").StatusCode != 200; {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s: the slot of a client that left is not free", name)
-			}
-		}
-	}
-}
-
-// hold sends a request that waits at the backend. It retries while the route is at its limit, because an earlier
-// request may still count shortly after its client got the response.
-func (f *fixture) hold(path string, began <-chan struct{}) net.Conn {
-	f.t.Helper()
-	for deadline := time.After(patience); ; {
-		conn := f.open(path)
-		select {
-		case <-began:
-			return conn
-		case <-time.After(100 * time.Millisecond):
-			conn.Close()
-		case <-deadline:
-			f.t.Fatalf("%s does not reach its backend", path)
+		f.unfinished.wait(t, held)
+		if got := f.get("/"); got.StatusCode != 200 {
+			t.Fatalf("%s: the slot of a client that left is not free: got %d", name, got.StatusCode)
 		}
 	}
 }
