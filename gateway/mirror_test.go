@@ -181,7 +181,7 @@ func TestMirrorWithSlowResponse(t *testing.T) {
 func TestMirrorWithHangingShadow(t *testing.T) {
 	// Not parallel, because all requests must be sent before the first copy times out.
 	f := startMirror(t, accept(t, func(c net.Conn) { t.Cleanup(func() { c.Close() }) }), `,"timeout":"5m"`)
-	f.put("gateway/config/timeouts", `{"connect":"5m"}`)
+	f.put("gateway/config/timeouts", `{"connect":"5m","cap":"5m"}`)
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
 	for range 300 {
