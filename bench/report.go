@@ -164,7 +164,7 @@ func (r run) present(which func(work) bool) []work {
 }
 
 func (r run) facts(b *strings.Builder) {
-	text := fmt.Sprintf("Created with `%s`, on %d shared cores: %s, %v each. Closed-loop tests use %s.",
+	text := fmt.Sprintf("These results come from `%s`. It ran on %d shared cores and made %s, with %v per measurement. Closed-loop tests use %s.",
 		r.Command, r.CPUs, plural(r.Sweeps, "sweep"), r.Each, clientNames[r.Client])
 	var loads []float64
 	for _, row := range r.rows {
@@ -174,7 +174,7 @@ func (r run) facts(b *strings.Builder) {
 		}
 	}
 	if len(loads) > 0 {
-		text += fmt.Sprintf(" Load average of the last minute during the run, median [lowest–highest]: %s. About 2 of it is the benchmark itself.", spreadOf(loads).format("%.1f"))
+		text += fmt.Sprintf(" The one-minute load average was %s (median and range). The benchmark itself causes a load of about 2.", spreadOf(loads).format("%.1f"))
 	}
 	paragraph(b, "%s", text)
 	b.WriteString("| peer | version | SHA-256 of the program | requests | failed |\n|---|---|---|--:|--:|\n")

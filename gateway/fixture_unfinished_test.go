@@ -19,7 +19,7 @@ type unfinished struct {
 	byPeer sync.Map // from netip.AddrPort to finished
 }
 
-// finished is closed when an exchange has finished.
+// finished is a channel that is closed at the end of an exchange. It implements exchange.Hook.
 type finished chan struct{}
 
 func (f finished) Finished(*exchange.Exchange, error) { close(f) }

@@ -179,7 +179,7 @@ func TestMirrorWithSlowResponse(t *testing.T) {
 // A shadow that never responds does not delay clients. At most 256 copies wait for its responses. These copies
 // end when the gateway is closed.
 func TestMirrorWithHangingShadow(t *testing.T) {
-	// Not parallel, because all requests must be sent before the first copy times out.
+	// This test runs alone, because all requests must be sent before the first copy times out.
 	f := startMirror(t, accept(t, func(c net.Conn) { t.Cleanup(func() { c.Close() }) }), `,"timeout":"5m"`)
 	f.put("gateway/config/timeouts", `{"connect":"5m","cap":"5m"}`)
 	client := &http.Client{Transport: &http.Transport{}}

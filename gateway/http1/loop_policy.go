@@ -30,8 +30,8 @@ type loops struct {
 	err         error
 }
 
-// CheckEnvironment returns an error if GRAPEVINE_HTTP1_LOOPS is invalid. Server.Serve returns the same error, so a
-// program only needs this function to fail earlier.
+// CheckEnvironment returns an error if GRAPEVINE_HTTP1_LOOPS is invalid. Server.Serve returns the same error. Call
+// CheckEnvironment to report the error before other parts of the program have started.
 func CheckEnvironment() error {
 	_, err := loopsMode()
 	return err

@@ -31,7 +31,7 @@ func (s *stream) askUpgrade() {
 
 // tunnel copies bytes in both directions between the client's stream and far, the connection to the backend.
 type tunnel struct {
-	// goAway and the idle timer may run after s has been released. They must check ended before they use s.
+	// goAway and the idle timer may run after s has been released. They may use s only while t.ended is false.
 	s    *stream
 	c    *conn
 	far  io.ReadWriteCloser
@@ -59,7 +59,8 @@ func (s *stream) switchProtocols() error {
 	s.length, r.ContentLength, r.Trailers = -1, -1, nil
 	r.Status = http.StatusOK
 	s.c.mu.Lock()
-	s.tunnel = t         // before the response is queued, because another stream may flush it at once
+	// Register the tunnel first. Once the response is queued, another stream may send it at any time.
+	s.tunnel = t
 	s.body.patience = -1 // the tunnel has its own idle timeout, which covers both directions
 	s.c.mu.Unlock()
 	_, err := s.sendNow(nil, false)
@@ -74,8 +75,7 @@ func (s *stream) switchProtocols() error {
 	return t.run()
 }
 
-// hasOpenTunnel reports whether s is a WebSocket whose response has been queued. The caller must hold the
-// connection's mu.
+// hasOpenTunnel reports whether s is a WebSocket whose response has been queued. The caller must hold s.c.mu.
 func (s *stream) hasOpenTunnel() bool { return s.tunnel != nil && s.begun }
 
 // run copies until both directions have ended.

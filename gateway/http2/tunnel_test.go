@@ -110,14 +110,14 @@ func TestRecallWebSocket(t *testing.T) {
 	})
 }
 
-// closeHook calls before at the start of each Close.
+// closeHook is a connection that runs a callback whenever it is closed.
 type closeHook struct {
 	io.ReadWriteCloser
-	before func()
+	onClose func()
 }
 
 func (c closeHook) Close() error {
-	c.before()
+	c.onClose()
 	return c.ReadWriteCloser.Close()
 }
 
