@@ -23,10 +23,10 @@ func (p *program) alarms() *urfave.Command {
 			Action: p.inSession((*session).runAlarmsShow),
 		}),
 		{
-			Name: "settle", Usage: "resolve a conflict: the node gets the data of the cluster", ArgsUsage: "NODE",
-			Description: "With --keep cluster, NODE discards its data, which is kept beside its store as lkg-EPOCH-REV.snap, and gets the\n" +
+			Name: "settle", Usage: "resolve a conflict: the node receives the data of the cluster", ArgsUsage: "NODE",
+			Description: "With --keep cluster, NODE discards its data, which is kept beside its store as lkg-EPOCH-REV.snap, and receives the\n" +
 				"cluster's. With --keep node, the keys that differ are first written to the cluster with NODE's values, as one new\n" +
-				"revision; NODE must be a voter or learner. A node that takes part in raft stops. Start its agent again, and it gets\n" +
+				"revision; NODE must be a voter or learner. A node that takes part in raft stops. Start its agent again, and it receives\n" +
 				"the cluster's data.",
 			Flags: []urfave.Flag{
 				&urfave.StringFlag{Name: "keep", Usage: "which data to keep, `CONTENT`: cluster or node"},

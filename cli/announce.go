@@ -30,11 +30,11 @@ func (p *program) announce() *urfave.Command {
 		Name: "announce", Usage: "announce a service while its command runs", ArgsUsage: "[COMMAND...]",
 		Description: "Runs COMMAND, announces it to the gateways of the cluster when it is ready, and withdraws it when it ends. On\n" +
 			"SIGTERM and SIGINT, it waits until no gateway uses the service, and then forwards the signal, so that no request\n" +
-			"fails; a second signal is forwarded at once. HUP, USR1 and USR2 are forwarded. COMMAND is stopped when agent announce\n" +
+			"fails; a second signal is forwarded immediately. HUP, USR1 and USR2 are forwarded. COMMAND is stopped when agent announce\n" +
 			"ends. Without COMMAND, the service is announced until you interrupt the command.\n" +
 			"If the agent can't be reached, the announcement is repeated until it can; the instance keeps its id.\n" +
 			"The exit code is that of COMMAND, or 128+n after signal n. 125: agent announce failed, for example because the\n" +
-			"announcement was refused; 126: COMMAND can't be run; 127: COMMAND was not found.\n" +
+			"announcement was rejected; 126: COMMAND can't be run; 127: COMMAND was not found.\n" +
 			"With --tunnel, the gateways don't connect to the service. Their requests come through connections to the agent, and are\n" +
 			"passed to --address, or to --port on 127.0.0.1 or ::1. Without these flags, COMMAND must listen on the port in $PORT.\n" +
 			"With --docker, it announces the containers on this host that have the label grapevine.path or grapevine.host, while\n" +
@@ -47,15 +47,15 @@ func (p *program) announce() *urfave.Command {
 			&urfave.StringFlag{Name: "address", Usage: "`URL` of the service, for example http://10.0.0.5:8080, or unix:///run/app.sock on the agent's host"},
 			&urfave.StringFlag{Name: "port", Usage: "`PORT` of the service, on the address that the agent advertises"},
 			&urfave.StringFlag{Name: "address-template", Usage: "`URL` of the service with environment variables, for example 'http://${POD_IP}:8080'"},
-			&urfave.BoolFlag{Name: "tunnel", Usage: "get requests through connections to the agent, for a service behind NAT or a firewall"},
+			&urfave.BoolFlag{Name: "tunnel", Usage: "receive requests through connections to the agent, for a service behind NAT or a firewall"},
 			&urfave.StringFlag{Name: "fallback-addr", Usage: "with --tunnel, `URLS` of other agents, separated by commas, to use if an agent stops"},
 			&urfave.StringFlag{Name: "wait-http", Usage: "announce the service when GET `PATH` returns a 2xx status"},
 			&urfave.StringFlag{Name: "wait-host", Usage: "send `HOST` in the Host header with --wait-http (default: the host of the service's address)"},
 			&urfave.StringFlag{Name: "wait-timeout", Value: "60s", Usage: "stop COMMAND if --wait-http does not succeed within `DURATION`"},
-			&urfave.StringFlag{Name: "drain", Value: "5s", Usage: "wait up to `DURATION` for the gateways before COMMAND gets the signal to stop"},
-			&urfave.BoolFlag{Name: "require-auth", Usage: "refuse requests without a valid token of a provider in gateway/config/auth"},
+			&urfave.StringFlag{Name: "drain", Value: "5s", Usage: "wait up to `DURATION` for the gateways before COMMAND receives the signal to stop"},
+			&urfave.BoolFlag{Name: "require-auth", Usage: "reject requests without a valid token of a provider in gateway/config/auth"},
 			&urfave.BoolFlag{Name: "allow-anonymous", Usage: "require no token, unless an operator does"},
-			&urfave.StringSliceFlag{Name: "endpoint", Usage: "an `ENDPOINT` of the service, like 'POST /orders/{id} timeout=5s claim.scope=orders:write'; may be repeated (default: the service gets all requests)"},
+			&urfave.StringSliceFlag{Name: "endpoint", Usage: "an `ENDPOINT` of the service, like 'POST /orders/{id} timeout=5s claim.scope=orders:write'; may be repeated (default: the service receives all requests)"},
 			&urfave.StringFlag{Name: "openapi", Usage: "`PATH` at which the service has its OpenAPI document, for the gateway's /openapi.json"},
 			&urfave.StringFlag{Name: "weight", Usage: "share of the requests, as a `NUMBER` relative to the other instances"},
 			&urfave.StringFlag{Name: "version", Usage: "`VERSION` of the service"},

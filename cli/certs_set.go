@@ -108,7 +108,7 @@ func readCertificate(c *urfave.Context) (*certs.Certificate, []string, error) {
 func (p *program) certsDelete() *urfave.Command {
 	return &urfave.Command{
 		Name: "delete", Usage: "delete a certificate from all nodes", ArgsUsage: "NAME",
-		Description: "New connections get another certificate for the host, or the default one.",
+		Description: "New connections receive another certificate for the host, or the default one.",
 		Flags:       command.WriteFlags(),
 		Action: p.inSession(func(s *session, c *urfave.Context) error {
 			r, share, err := command.WriteTo(c, http.MethodDelete, plan.CertificatePrefix+c.Args().First())

@@ -18,7 +18,7 @@ func (p *program) clusters() *urfave.Command {
 	return &urfave.Command{Name: "clusters", Usage: "show clusters of backends: circuit breakers, health and load", Subcommands: []*urfave.Command{
 		command.WithNode(&urfave.Command{
 			Name: "list", Usage: "list the live clusters, as seen by one node",
-			Description: "BREAKER is - if the cluster has no circuit breaker. USED is the number of destinations that get requests.\n" +
+			Description: "BREAKER is - if the cluster has no circuit breaker. USED is the number of destinations that receive requests.\n" +
 				"With --all, the last line has the number of long-lived connections (WebSockets and event streams) of all nodes.",
 			Flags:  watchFlags(command.AllFlag("breakers and health")),
 			Action: p.inSession(watchable((*session).runClustersList)),

@@ -21,7 +21,7 @@ func (p *program) configPlan() *urfave.Command {
 	return &urfave.Command{
 		Name: "plan", Usage: "show what configuration files would do to recent requests",
 		Description: "Checks the files like agent config apply, and replays the node's sample of recent requests against them. Prints the\n" +
-			"requests that would find no route, get another response, or go elsewhere. Nothing is written, and no backend gets a\n" +
+			"requests that would find no route, receive another response, or go elsewhere. Nothing is written, and no backend receives a\n" +
 			"request. Exits with 0 if no sampled request is affected, with 1 if some are, and with 2 or more after an error.",
 		Flags: filesFlags(), Action: p.inSession((*session).runConfigPlan),
 	}

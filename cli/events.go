@@ -24,7 +24,7 @@ func (p *program) events() *urfave.Command {
 		Name: "events", Usage: "list failures and recoveries of destinations, nodes and certificates",
 		Description: "A problem causes one event when it begins and one when it ends, however many nodes see it. The oldest event is first.\n" +
 			"The kinds begin with destination, breaker, node, quorum, certificate or maintenance.\n" +
-			"The key gateway/config/events defines webhooks that get the events.",
+			"The key gateway/config/events defines webhooks that receive the events.",
 		Flags: []urfave.Flag{
 			&urfave.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "also print new events, until you interrupt it"},
 			&urfave.BoolFlag{Name: "open", Usage: "list only the problems that still last"},

@@ -22,7 +22,7 @@ func (p *program) keyring() *urfave.Command {
 		{
 			Name: "rotate", Usage: "replace the gossip key on all nodes",
 			Description: "All nodes first learn the new key, then use it, then forget the old one. Each step begins when all live nodes have\n" +
-				"finished the previous one. The rotation continues if the command stops waiting (exit code 9). Nodes that are down get\n" +
+				"finished the previous one. The rotation continues if the command stops waiting (exit code 9). Nodes that are down receive\n" +
 				"the key when they are back. Secrets and the private keys of certificates are encrypted again with the new key.\n" +
 				"agent force-leave --revoke rotates the key, too.",
 			Category: command.ChangeCategory,

@@ -76,7 +76,7 @@ func (p *program) main(ctx context.Context, args []string) (exit int) {
 	switch {
 	case err != nil:
 	case call.Help:
-		err = command.WriteHelp(p.stdout, call.Command, call.Path)
+		err = help.Write(p.stdout, call)
 	default:
 		err = p.app(root).RunContext(ctx, call.Words())
 	}

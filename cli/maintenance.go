@@ -21,12 +21,12 @@ import (
 )
 
 func (p *program) maintenance() *urfave.Command {
-	return &urfave.Command{Name: "maintenance", Usage: "refuse requests during maintenance", Subcommands: []*urfave.Command{
+	return &urfave.Command{Name: "maintenance", Usage: "reject requests during a maintenance window", Subcommands: []*urfave.Command{
 		p.maintenanceOn(), p.maintenanceOff(),
 		{
-			Name: "status", Usage: "list the maintenances with author, start, end and number of refused requests", ArgsUsage: "[CLUSTER]",
+			Name: "status", Usage: "list the maintenance windows with author, start, end and number of rejected requests", ArgsUsage: "[CLUSTER]",
 			Description: "SCOPE is all (every node) or node (only this node).\n" +
-				"TURNED AWAY HERE counts the requests that this node refused, and ENDED HERE those that it ended after the grace period.\n" +
+				"TURNED AWAY HERE counts the requests that this node rejected, and ENDED HERE those that it ended after the grace period.\n" +
 				"--node NAME asks another node, and --all asks every node.",
 			Flags:  []urfave.Flag{command.AllFlag("counts")},
 			Action: p.inSession((*session).runMaintenanceStatus),
@@ -36,11 +36,11 @@ func (p *program) maintenance() *urfave.Command {
 
 func (p *program) maintenanceOn() *urfave.Command {
 	return &urfave.Command{
-		Name: "on", Usage: "start the maintenance of a cluster, or of the whole gateway", ArgsUsage: "[CLUSTER]",
-		Description: "New requests get 503 with Retry-After. Health checks are answered as before. Requests in flight may continue for the\n" +
+		Name: "on", Usage: "put a cluster, or the whole gateway, into maintenance mode", ArgsUsage: "[CLUSTER]",
+		Description: "New requests receive 503 with Retry-After. Health checks are answered as before. Requests in flight may continue for the\n" +
 			"grace period; then they are ended, WebSockets with code 1001. CLUSTER is a key below gateway/clusters/, or a route with\n" +
 			"backends. Without CLUSTER, the whole gateway is affected, and the command asks for confirmation.\n" +
-			"The maintenance ends with agent maintenance off, at --until or after --for, by each node's own clock.\n" +
+			"The maintenance window ends with agent maintenance off, at --until or after --for, by each node's own clock.\n" +
 			"The command returns when every live node has applied it, unless --wait requires less.",
 		Flags: append(maintenanceFlags(),
 			&urfave.StringFlag{Name: "reason", Usage: "reason, a `TEXT` for clients and the history"},
@@ -58,8 +58,8 @@ func (p *program) maintenanceOn() *urfave.Command {
 
 func (p *program) maintenanceOff() *urfave.Command {
 	return &urfave.Command{
-		Name: "off", Usage: "end a maintenance", ArgsUsage: "[CLUSTER]",
-		Description: "Without CLUSTER, ends the maintenance of the whole gateway. The maintenance of single clusters continues.",
+		Name: "off", Usage: "end maintenance mode", ArgsUsage: "[CLUSTER]",
+		Description: "Without CLUSTER, ends maintenance mode for the whole gateway. Single clusters stay in maintenance mode.",
 		Flags:       maintenanceFlags(),
 		Action:      p.inSession((*session).runMaintenanceOff),
 	}

@@ -61,6 +61,7 @@ func (m *manual) commands(c *urfave.Command, path []string) {
 		}
 		own, _ := command.FlagRows(sub.Flags)
 		m.rows(own)
+		m.line(".PP\nExamples:\n.nf\n%s\n.fi", roff(strings.Join(help.Examples[strings.Join(full[1:], " ")], "\n")))
 	}
 }
 

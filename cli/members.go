@@ -181,7 +181,7 @@ func (s *session) runLeave(c *urfave.Context) error {
 func (p *program) forceLeave() *urfave.Command {
 	return &urfave.Command{
 		Name: "force-leave", Usage: "remove a node that can't run agent leave", ArgsUsage: "NODE",
-		Description: "NODE is a name or an id. If several nodes have the same name, the dead one is removed. A live node is refused,\n" +
+		Description: "NODE is a name or an id. If several nodes have the same name, the dead one is removed. A live node is rejected,\n" +
 			"since it would come back. To remove a live node, use --revoke with its id: its certificate becomes invalid,\n" +
 			"and the other nodes replace the gossip key. agent members --detailed shows the ids.",
 		Flags: []urfave.Flag{

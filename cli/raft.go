@@ -30,7 +30,7 @@ func (p *program) raft() *urfave.Command {
 		},
 		{
 			Name: "demote", Usage: "make a voter a learner, which follows the log without a vote", ArgsUsage: "NODE",
-			Description: "The node gets no vote until it is promoted or leaves. The number of voters is chosen as if it did not exist: with three\n" +
+			Description: "The node has no vote until it is promoted or leaves. The number of voters is chosen as if it did not exist: with three\n" +
 				"nodes, that is one voter.",
 			Category: command.ChangeCategory,
 			Action:   p.inSession(func(s *session, c *urfave.Context) error { return s.changeRole(c, "/v1/raft/demote") }),

@@ -16,7 +16,7 @@ func (p *program) recover() *urfave.Command {
 	return &urfave.Command{
 		Name: "recover", Usage: "make this node the only voter after the permanent loss of a majority",
 		Description: "Shows the revisions of the live nodes, and asks for confirmation. Changes that none of them has are lost. If the\n" +
-			"other voters come back, they discard their data and follow this node. Refused while the cluster has a leader, or\n" +
+			"other voters come back, they discard their data and follow this node. Rejected while the cluster has a leader, or\n" +
 			"while a live node that may vote has a later revision than this one.",
 		Category: command.ChangeCategory,
 		Flags:    []urfave.Flag{command.YesFlag()},

@@ -17,7 +17,7 @@ import (
 
 func (p *program) routesExplain() *urfave.Command {
 	return &urfave.Command{
-		Name: "explain", Usage: "explain which route gets a request, and why", ArgsUsage: "[METHOD] URL",
+		Name: "explain", Usage: "explain which route receives a request, and why", ArgsUsage: "[METHOD] URL",
 		Description: "Nothing is sent to a backend. URL is absolute, or a path for any host, and METHOD is GET unless it is given.\n" +
 			"Prints what happens, the routes in the order in which they are tried, and what a backend would receive.\n" +
 			"Exits with 4 if no route matches, unless the gateway responds itself, such as to health probes.",

@@ -18,7 +18,7 @@ func (p *program) routesList() *urfave.Command {
 	return &urfave.Command{
 		Name: "list", Usage: "list the live routes with their source and problems",
 		Description: "The state of a route with a fault is INVALID, followed by the fault. Its last valid version is served. If there is\n" +
-			"none, requests get a 503.",
+			"none, requests receive a 503.",
 		Flags: []urfave.Flag{
 			&urfave.BoolFlag{Name: "all", Usage: "include hidden routes"},
 		},

@@ -33,7 +33,7 @@ func (p *program) tlsShow(name, usage string) *urfave.Command {
 	kinds := map[string]string{"ca": "ca", "cert": "node"}
 	return &urfave.Command{
 		Name: name, Usage: usage,
-		Description: "The nodes use it to authenticate each other. \"agent certs list\" shows the certificates that clients of the gateway get.",
+		Description: "The nodes use it to authenticate each other. \"agent certs list\" shows the certificates that clients of the gateway receive.",
 		Flags: []urfave.Flag{
 			&urfave.BoolFlag{Name: "pem", Usage: "print the certificate in PEM format"},
 		},

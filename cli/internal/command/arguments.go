@@ -27,6 +27,9 @@ type FlagWord struct {
 	Written  string // as typed, with dashes and without the value
 	Value    string
 	HasValue bool
+
+	typed []string // the flag and its value in the command line
+	after int      // the number of commands and arguments before it
 }
 
 // Parse parses a command line. "--" ends the flags, and "-" is an argument. If there is an error, the
@@ -61,7 +64,7 @@ func Split(known map[string]urfave.Flag, args []string) (flags []FlagWord, words
 			words = append(words, args[i])
 			continue
 		}
-		f := ParseFlag(args[i])
+		f, first := ParseFlag(args[i]), i
 		if found, ok := known[f.Name]; ok {
 			f.Name = found.Names()[0] // urfave/cli refuses two names of one flag
 		}
@@ -69,6 +72,7 @@ func Split(known map[string]urfave.Flag, args []string) (flags []FlagWord, words
 			i++
 			f.Value, f.HasValue = args[i], true
 		}
+		f.typed, f.after = args[first:i+1], len(words)
 		flags = append(flags, f)
 	}
 	return flags, words
@@ -100,19 +104,21 @@ func (c *Invocation) check(known map[string]urfave.Flag) error {
 	if !isGroup {
 		own = FlagsByName(c.Command.Flags)
 	}
-	for _, f := range c.Flags {
+	for i, f := range c.Flags {
 		found, ok := own[f.Name]
 		switch {
 		case !ok:
-			return UsageError("%s: there is no flag %s%s", c.name(), f.Written, spec.DidYouMean(f.Written, slices.Values(FlagNames(own))))
+			failure := UsageError("%s: there is no flag %s%s", c.name(), abridged(f.Written), spec.DidYouMean(f.Written, slices.Values(FlagNames(own))))
+			return c.orArgument(failure, i)
 		case !IsVisible(found):
 			return UsageError("%s: %s is not in this version", c.name(), f.Written)
 		case TakesValue(found) && !f.HasValue:
 			return UsageError("%s: %s needs a value", c.name(), f.Written)
 		}
 	}
+	_, isTopic := c.topic()
 	switch {
-	case c.Help && (!isGroup || len(c.Rest) == 0):
+	case isTopic, c.Help && (!isGroup || len(c.Rest) == 0):
 		return nil
 	case isGroup:
 		return c.noSuchCommand()
@@ -124,7 +130,11 @@ func (c *Invocation) countArguments() error {
 	required, most := Arity(c.Command)
 	switch {
 	case len(c.Rest) < len(required):
-		return UsageError("%s: %s is missing", c.name(), required[len(c.Rest)])
+		failure := UsageError("%s: %s is missing", c.name(), required[len(c.Rest)])
+		if last := len(c.Flags) - 1; last >= 0 && !c.Flags[last].HasValue && c.Flags[last].after == len(c.Path)+len(c.Rest) {
+			return c.orArgument(failure, last)
+		}
+		return failure
 	case len(c.Rest) > most:
 		advice := "quote a value that has spaces"
 		if most > 0 && strings.Contains(c.Rest[most], "=") && strings.Contains(c.Rest[most-1], "=") {
@@ -142,6 +152,9 @@ func (c *Invocation) noSuchCommand() error {
 	names := VisibleNames(c.Command)
 	if len(c.Rest) == 0 {
 		return UsageError("%s needs a command: %s", c.name(), strings.Join(names, ", "))
+	}
+	if c.Help && len(c.Path) == 0 {
+		names = append(names, topicNames()...)
 	}
 	return UsageError("%s: there is no command %q%s", c.name(), c.Rest[0], spec.DidYouMean(c.Rest[0], slices.Values(names)))
 }

@@ -37,7 +37,7 @@ func ExitCodes() [][]string {
 		{"7", "no agent answers"},
 		{"8", "permission denied"},
 		{"9", "written, but not live in time on the nodes that --wait requires"},
-		{"10", "refused without --yes"},
+		{"10", "not confirmed, and no --yes"},
 		{"11", "another live node has this node's id"},
 		{"125", "agent announce itself failed"},
 		{"126", "agent announce: the command can't be run"},

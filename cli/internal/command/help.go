@@ -3,34 +3,74 @@ package command
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
 )
 
-// WriteHelp prints the help of a command: its description, arguments and flags, or its subcommands. path is its
-// full name without the program's.
-func WriteHelp(w io.Writer, c *urfave.Command, path []string) error {
-	full := strings.Join(append([]string{ProgramName}, path...), " ")
+// Help is what the help says besides the descriptions of commands and flags.
+type Help struct {
+	Tasks    []Task
+	Examples map[string][]string // shell command lines, by the command's full name without the program's
+}
+
+// Task is a group of top-level commands.
+type Task struct {
+	Title    string
+	Commands []string
+}
+
+// Write prints the help that call asks for: the overview, a topic, or that of a command.
+func (h Help) Write(w io.Writer, call Invocation) error {
 	var b strings.Builder
+	c, full := call.Command, strings.Join(append([]string{ProgramName}, call.Path...), " ")
+	if topic, ok := call.topic(); ok {
+		_, err := io.WriteString(w, topic.Text(c))
+		return err
+	}
 	fmt.Fprintf(&b, "%s - %s\n\nusage: %s\n", full, c.Usage, UsageLine(full, c))
-	if c.Description != "" {
-		fmt.Fprintf(&b, "\n%s\n", c.Description)
-	}
-	if len(c.Subcommands) > 0 {
-		section(&b, "commands:", CommandRows(c, nil))
-	}
-	own, _ := FlagRows(c.Flags)
-	section(&b, "flags:", own)
-	if len(path) == 0 {
-		_, global := FlagRows(GlobalFlags())
-		section(&b, "flags of every command, accepted anywhere:", global)
-		section(&b, "exit codes:", ExitCodes())
+	if len(call.Path) == 0 {
+		h.overview(&b, c)
 	} else {
-		fmt.Fprintf(&b, "\n\"%s --help\" lists the flags of every command and the exit codes.\n", ProgramName)
+		h.command(&b, c, strings.Join(call.Path, " "))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+func (h Help) overview(b *strings.Builder, root *urfave.Command) {
+	width := len(slices.MaxFunc(VisibleNames(root), func(a, b string) int { return len(a) - len(b) }))
+	for _, task := range h.Tasks {
+		fmt.Fprintf(b, "\n%s:\n", task.Title)
+		for _, name := range task.Commands {
+			fmt.Fprintf(b, "  %-*s  %s\n", width, name, root.Command(name).Usage)
+		}
+	}
+	fmt.Fprintf(b, "\n\"%s help COMMAND\" describes a command, with examples.\n", ProgramName)
+	fmt.Fprintf(b, "\"%s help TOPIC\" explains a topic: %s.\n", ProgramName, strings.Join(topicNames(), ", "))
+}
+
+// groupExamples is the number of subcommands of which the help of a group shows an example.
+const groupExamples = 4
+
+func (h Help) command(b *strings.Builder, c *urfave.Command, name string) {
+	if c.Description != "" {
+		fmt.Fprintf(b, "\n%s\n", c.Description)
+	}
+	section(b, "commands:", CommandRows(c, nil))
+	own, _ := FlagRows(c.Flags)
+	section(b, "flags:", own)
+	fmt.Fprintf(b, "\n\"%s help flags\" lists the flags of every command.\n\nexamples:\n", ProgramName)
+	examples := h.Examples[name]
+	for _, sub := range VisibleNames(c) {
+		if some := h.Examples[name+" "+sub]; len(some) > 0 && len(examples) < groupExamples {
+			examples = append(examples, some[0])
+		}
+	}
+	for _, line := range examples {
+		fmt.Fprintf(b, "  %s\n", line)
+	}
 }
 
 func UsageLine(full string, c *urfave.Command) string {
