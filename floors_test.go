@@ -74,6 +74,7 @@ var floors = map[string]int{
 	"gateway/rate":                 13, // how many requests in a time
 	"gateway/http1":                13, // HTTP/1.1 messages, connections and exchanges
 	"gateway/tunneled":             15, // sends requests through the tunnel of an instance
+	"internal/tail":                12, // the error log, recent failures and live requests
 	"gateway/accesslog":            12, // a line a request
 	"gateway/certs":                12, // the certificates that clients of the gateway see
 	"gateway/balance":              12, // which destination is next

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"errors"
 	"runtime/debug"
 
 	"grapevine/gateway/exchange"
@@ -93,10 +94,13 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 	t.inner.Serve(x)
 }
 
+var errPanicked = errors.New(`a panic: the log line "request panicked" has the stack`)
+
 // recoverPanic responds with 500 after a panic, so that it affects only one request.
 func (t *Table) recoverPanic(x *exchange.Exchange) {
 	if cause := recover(); cause != nil {
 		t.gateway.logger.Error("request panicked", "route", x.Route, x.LogIDs(), "err", cause, "stack", string(debug.Stack()))
 		failure.Internal(x)
+		x.Cause = errPanicked
 	}
 }

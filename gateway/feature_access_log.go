@@ -33,9 +33,9 @@ type access struct {
 
 func (a *access) Finished(x *exchange.Exchange, err error) { a.logger.Log(a.policy, x, err) }
 
-// logAccess logs the exchange when it ends. It keeps the original target and host, which later steps change.
+// logAccess logs the exchange when it ends.
 func (t *Table) logAccess(x *exchange.Exchange) {
-	x.Asked, x.AskedHost = x.Request.Target, x.Request.Authority
+	t.gateway.observe(x)
 	if t.access != nil {
 		x.OnFinish(t.access)
 	}

@@ -57,7 +57,7 @@ func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 	if r.auth == nil {
 		return forwardauth.Steps{}
 	}
-	o := forwardauth.Options{Target: []byte(cmp.Or(s.ForwardAuth.Path, "/")), Send: r.auth.send, Cache: &g.decisions, Logger: g.logger}
+	o := forwardauth.Options{Target: []byte(cmp.Or(s.ForwardAuth.Path, "/")), Send: r.auth.send, Cache: &g.decisions}
 	if s.ForwardAuth.URL != "" {
 		address, target := s.ForwardAuth.URL.Split()
 		o.Host, o.Target = []byte(address.URL().Host), []byte(target)

@@ -23,6 +23,7 @@ import (
 	"grapevine/gateway/rate"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/tail"
 	"grapevine/kv"
 )
 
@@ -35,6 +36,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.headersFeature(),
 		g.upgradesFeature(),
 		g.accessLogFeature(),
+		g.tailFeature(),
 		g.tracingFeature(),
 		g.httpsFeature(),
 		g.certificatesFeature(),
@@ -70,6 +72,7 @@ type gatewayState struct {
 	logins      *login.Sessions
 	decisions   forwardauth.Cache // of all forward authentication services
 	documents   *openapi.Cache
+	tail        *tail.Recorder
 }
 
 // tableState is what the features add to a table.

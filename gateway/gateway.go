@@ -239,6 +239,7 @@ func (g *Gateway) Serve(x *exchange.Exchange) {
 	if t := g.table.Load(); t != nil {
 		t.serve(x)
 	} else {
+		g.observe(x)
 		failure.Unavailable(x, "not_ready", "No route table is loaded.")
 		failure.AnswerGRPC(x)
 	}
@@ -250,6 +251,7 @@ func (g *Gateway) Refuse(x *exchange.Exchange, p exchange.Problem) {
 	defer failure.AnswerGRPC(x)
 	t := g.table.Load()
 	if t == nil {
+		g.observe(x)
 		x.Fail(p)
 		return
 	}

@@ -90,6 +90,9 @@ type Exchange struct {
 	// Detail is the Detail of the Problem that the gateway responded with, or "". It is only set together with
 	// Reason.
 	Detail string
+	// Cause is the error behind Reason, or nil if Detail says it all. Only operators see it, so it may name internal
+	// addresses, but no credentials. Fail clears it: set it afterwards.
+	Cause error
 
 	// DryRun is set if the request is only being explained, see Steps.Explain.
 	DryRun *DryRun

@@ -21,7 +21,7 @@ type Problem struct {
 
 // Fail responds with p and sets x.Reason to its code.
 func (x *Exchange) Fail(p Problem) {
-	x.Reason, x.Detail = p.Code, p.Detail
+	x.Reason, x.Detail, x.Cause = p.Code, p.Detail, nil
 	if x.DryRun != nil {
 		x.DryRun.Refuse(p.Status, p.Code, p.Detail)
 	}

@@ -5,6 +5,7 @@ package files
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"net/http"
 	"os"
 	"path"
@@ -197,6 +198,7 @@ func fail(x *exchange.Exchange, err error) {
 		p = exchange.Problem{Status: 503, Code: "file_unavailable", Detail: "The file can't be read at the moment."}
 	}
 	x.Fail(p)
+	x.Cause = errors.New(Reason("", err))
 }
 
 // note describes the response for "agent routes explain".

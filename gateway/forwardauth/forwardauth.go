@@ -3,6 +3,7 @@
 package forwardauth
 
 import (
+	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -23,7 +24,8 @@ type Options struct {
 	// and sets the exchange's Reason.
 	Send func(*exchange.Exchange)
 	// Cache may be shared by any number of steps.
-	Cache  *Cache
+	Cache *Cache
+	// Logger is not used: failures are in the Cause of the exchange.
 	Logger *slog.Logger
 }
 
@@ -87,7 +89,6 @@ type checker struct {
 	scope []byte
 	// caches is set once the service has sent a response that may be cached. Until then, the cache is not searched.
 	caches atomic.Bool
-	logged atomic.Int64 // time of the last log line, in Unix nanoseconds
 }
 
 // exchanges holds finished requests to services for reuse.
@@ -113,8 +114,10 @@ func (a *checker) check(x *exchange.Exchange) bool {
 		x.Response.Status, x.Reason = 0, sub.Reason
 	case sub.Reason == exchange.ReasonHTTP1Required:
 		x.RequireHTTP1()
+	case sub.Reason != "" && sub.Cause != nil:
+		a.fail(x, sub.Reason+": "+sub.Cause.Error())
 	case sub.Reason != "":
-		a.fail(x, sub.Reason, 0)
+		a.fail(x, sub.Reason)
 	case response.Status/100 == 2:
 		a.accept(x, sub)
 		return true
@@ -122,7 +125,7 @@ func (a *checker) check(x *exchange.Exchange) bool {
 		a.refuse(x, sub)
 		return false // sub is finished with x
 	default:
-		a.fail(x, "unexpected status", response.Status)
+		a.fail(x, fmt.Sprintf("unexpected status %d", response.Status))
 	}
 	finish(sub, nil)
 	return false
@@ -190,17 +193,11 @@ func finish(sub *exchange.Exchange, err error) {
 	exchanges.Put(sub)
 }
 
-// logEvery is the minimum time between two log lines about failures of a route.
-const logEvery = time.Minute
-
 // fail refuses a request because the service has not made a decision.
-func (a *checker) fail(x *exchange.Exchange, problem string, status int) {
-	now := time.Now()
-	if last := a.logged.Load(); now.UnixNano()-last >= int64(logEvery) && a.logged.CompareAndSwap(last, now.UnixNano()) {
-		a.Logger.Warn("forward authentication failed", "route", x.Route, "service", a.service(), "problem", problem, "status", status, x.LogIDs())
-	}
+func (a *checker) fail(x *exchange.Exchange, problem string) {
 	x.Fail(exchange.Problem{
 		Status: 503, Code: "forward_auth_failed", Detail: "The service that checks requests does not work. Try again later.",
 		Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("1")}},
 	})
+	x.Cause = fmt.Errorf("%s: %s", a.service(), problem)
 }

@@ -75,6 +75,7 @@ func (t *requestState) answer() (plan, error) {
 	}
 	t.broken = true
 	t.x.Fail(exchange.Problem{Status: 502, Code: "bad_response", Detail: "The service closed the connection or sent an invalid response."})
+	t.x.Cause = err
 	p = t.plan()
 	return p, t.respond(p)
 }

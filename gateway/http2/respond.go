@@ -61,6 +61,7 @@ func (s *stream) answer() error {
 	}
 	if err != nil && !s.begun && err != errClientLeft {
 		s.x.Fail(exchange.Problem{Status: 502, Code: "bad_response", Detail: "The service closed the connection or sent an invalid response."})
+		s.x.Cause = err
 		failure.AnswerGRPC(&s.x)
 		err = s.respond()
 	}

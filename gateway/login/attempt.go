@@ -255,8 +255,8 @@ func expired(x *exchange.Exchange) {
 
 // fail responds to a failed login if only the operator can solve the problem.
 func (s *Sessions) fail(x *exchange.Exchange, p *provider, code string, err error) {
-	s.logger.Warn("login failed", "provider", p.Name, "code", code, "err", describe(err), x.LogIDs())
 	x.Fail(exchange.Problem{Status: http.StatusBadGateway, Code: "login_failed", Detail: "The login at the provider could not be completed. The gateway's log has the reason."})
+	x.Cause = fmt.Errorf("provider %s: %s: %s", p.Name, code, describe(err))
 }
 
 // allow refuses requests with other methods.

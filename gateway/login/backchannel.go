@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"time"
@@ -30,7 +31,7 @@ func (s *Sessions) logOutByProvider(x *exchange.Exchange, p *provider) {
 	ctx, cancel := p.context(x.Context())
 	defer cancel()
 	entry, id, err := s.readLogout(ctx, p, &x.Request)
-	if err != nil { // it is not logged, because anyone can send such a request
+	if err != nil {
 		x.Fail(exchange.Problem{Status: http.StatusBadRequest, Code: "logout_token_invalid", Detail: "The logout token is not valid: " + describe(err) + "."})
 		return
 	}
@@ -44,8 +45,8 @@ func (s *Sessions) logOutByProvider(x *exchange.Exchange, p *provider) {
 		err = (*cluster).Revoke(ctx, entry, id)
 	}
 	if err != nil {
-		s.logger.Warn("back-channel logout failed: the session continues until its renewal", "provider", p.Name, "err", err, x.LogIDs())
 		unavailable(x, "The logout can't be stored at the moment. The gateway's log has the reason.")
+		x.Cause = fmt.Errorf("back-channel logout of provider %s failed, so the session continues until its renewal: %w", p.Name, err)
 		return
 	}
 	x.Respond(http.StatusOK, "text/plain; charset=utf-8", nil)

@@ -56,6 +56,7 @@ func (i internet) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // site is a site with two nodes, which take turns, and its provider.
 type site struct {
+	cause    atomic.Value // of the last error that had one
 	t        *testing.T
 	provider *logintest.Provider
 	net      internet
@@ -101,6 +102,9 @@ func (s *site) serve(x *exchange.Exchange) {
 	node := s.nodes[int(s.turn.Add(1))%len(s.nodes)]
 	x.Asked, x.CorrelationID = x.Request.Target, "id-1"
 	if node.Answer(x) {
+		if x.Cause != nil {
+			s.cause.Store(x.Cause.Error())
+		}
 		return
 	}
 	step := node.Step

@@ -202,31 +202,29 @@ func TestCallbackBelongsToOneLogin(t *testing.T) {
 	})
 }
 
-// If a login fails because of the provider or the configuration, the gateway logs the reason with the correlation id
-// of the request.
-func TestFailedLoginIsLogged(t *testing.T) {
+// If a login fails because of the provider or the configuration, the exchange has the reason for the error log.
+func TestFailedLoginHasItsCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, nil)
 		b := s.browser()
 		fails := func(callback, want string) {
 			t.Helper()
-			s.log.Reset()
 			wantCode(t, b.step(callback), "502 login_failed")
-			if line := s.log.String(); !strings.Contains(line, want+" correlationId=id-1\n") {
-				t.Errorf("got %swant %s", line, want)
+			if got := s.cause.Load(); got != "provider main: "+want {
+				t.Errorf("got %s, want %s", got, want)
 			}
 		}
 		callback := b.begin(shop + "/a")
 		state := callback[strings.Index(callback, "state="):]
 		fails(shop+"/.login/main/callback?"+state+"&error=a%0A"+strings.Repeat("b", 300),
-			`code=other err="the provider's login page responded with the error a`+strings.Repeat("b", 148)+`"`)
+			"other: the provider's login page responded with the error a"+strings.Repeat("b", 148))
 		s.provider.SetUser(map[string]any{"sub": ""})
-		fails(b.begin(shop+"/a"), `code=invalid_id_token err="the ID token has no subject"`)
+		fails(b.begin(shop+"/a"), "invalid_id_token: the ID token has no subject")
 		for _, node := range s.nodes {
 			settings := &spec.Login{ClientID: logintest.ClientID}
 			node.Use([]login.Provider{{Name: "main", Issuer: keyset.Provider{Authority: issuer}, Login: settings.WithDefaults("main"), Secret: "wrong"}})
 		}
-		fails(b.begin(shop+"/a"), `code=invalid_client err="the provider responded with 401 invalid_client"`)
+		fails(b.begin(shop+"/a"), "invalid_client: the provider responded with 401 invalid_client")
 	})
 }
 

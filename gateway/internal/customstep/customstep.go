@@ -4,6 +4,7 @@ package customstep
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"reflect"
@@ -103,6 +104,7 @@ func replaced(before, now any) bool {
 func (s *step) fail(x *exchange.Exchange, cause any, attrs ...any) {
 	s.log(x.Route, x.LogIDs(), cause, attrs...)
 	failure.Internal(x)
+	x.Cause = fmt.Errorf("custom step %s failed", s.factory.Name)
 }
 
 func (s *step) log(route string, ids slog.Attr, cause any, attrs ...any) {

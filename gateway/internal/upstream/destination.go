@@ -160,7 +160,7 @@ func (d *Destination) Finished(x *exchange.Exchange, err error) {
 		spans.EndAttempt(x)
 	}
 	if why := failure.Refusal(x.BodyErr); why != nil {
-		d.pool.client().refused.note(x, why)
+		d.pool.client().refused.record(why)
 	}
 	switch {
 	case failure.BrokenByDestination(x):

@@ -53,6 +53,22 @@ func failAttempt(x *exchange.Exchange, err error) {
 	default:
 		failure.BadResponse(x, err)
 	}
+	x.Cause = causeOf(err)
+}
+
+// causeOf returns the error of an attempt without its destination, which the log names anyway.
+func causeOf(err error) error {
+	if why := failure.Refusal(err); why != nil {
+		return fmt.Errorf("%s: %w", why.Reason(), why)
+	}
+	attempt, is := errors.AsType[*exchange.AttemptError](err)
+	switch {
+	case !is:
+		return err
+	case attempt.Phase == exchange.PhaseTimeout:
+		return fmt.Errorf("waiting for the response: %w", attempt.Err)
+	}
+	return attempt.Err
 }
 
 // tooLarge returns the *limit.BodyError in err, or nil if the body did not exceed its route's limit.

@@ -163,15 +163,15 @@ func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 	if err != nil {
 		d.end()
 		c.state.metrics.failed(failure.PhaseOf(err))
-		c.noteRefused(x, d, err)
+		c.noteRefused(d, err)
 	}
 	return err
 }
 
-func (c *Cluster) noteRefused(x *exchange.Exchange, d *Destination, err error) {
+func (c *Cluster) noteRefused(d *Destination, err error) {
 	if why := failure.Refusal(err); why != nil {
 		c.state.metrics.refused(why.Reason())
-		d.pool.client().refused.note(x, why)
+		d.pool.client().refused.record(why)
 	}
 }
 

@@ -35,7 +35,7 @@ type poolClient struct {
 
 func (e *Registry) newPoolClient(key poolKey, settings *tlsclient.Settings) *poolClient {
 	origin := key.origin()
-	p := &poolClient{http2: key.options.Value().http2, refused: refused{logger: e.o.Logger}}
+	p := &poolClient{http2: key.options.Value().http2}
 	if instance, ok := key.address.Tunnel(); ok {
 		p.useTunnel(e.o.Tunnels, instance)
 		return p
@@ -45,7 +45,7 @@ func (e *Registry) newPoolClient(key poolKey, settings *tlsclient.Settings) *poo
 		p.usePlain(origin, connect)
 		return p
 	}
-	p.certificates = &rejectedCertificates{address: origin.String(), of: e.metrics, refused: refused{logger: e.o.Logger}}
+	p.certificates = &rejectedCertificates{address: origin.String(), of: e.metrics, logger: e.o.Logger}
 	p.useTLS(origin, connect, settings.Config(origin.Hostname(), p.certificates.note))
 	return p
 }

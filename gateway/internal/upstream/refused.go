@@ -1,14 +1,13 @@
 package upstream
 
 import (
-	"log/slog"
 	"sync"
 	"time"
 
 	"grapevine/gateway/exchange"
 )
 
-// refusedEvery is the minimum time between two log lines about refused responses of one address.
+// refusedEvery is the minimum time between two log lines about rejected certificates of one address.
 const refusedEvery = time.Minute
 
 // RefusedResponses describes the invalid responses of a destination that this node refused to forward.
@@ -21,8 +20,6 @@ type RefusedResponses struct {
 
 // refused records the refused responses or certificates of an address.
 type refused struct {
-	logger *slog.Logger
-
 	mu        sync.Mutex // guards refusals
 	*refusals            // nil before the first one
 }
@@ -31,14 +28,6 @@ type refusals struct {
 	all    RefusedResponses
 	logged time.Time
 	before int // all.Count at the time logged
-}
-
-// note counts a refused response. It logs at most one line per refusedEvery.
-func (r *refused) note(x *exchange.Exchange, why exchange.Refused) {
-	if since, due := r.record(why); due {
-		r.logger.Warn("response refused", "cluster", x.Cluster, "destination", x.Destination, "route", x.Route, x.LogIDs(),
-			"reason", why.Reason(), "detail", why.Error(), "refused", since)
-	}
 }
 
 // record counts a refusal. due reports whether it must be logged, and since is the number of refusals since the

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"log/slog"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,6 +22,7 @@ type RejectedCertificates struct {
 // checks. A nil pointer is for an address without TLS.
 type rejectedCertificates struct {
 	refused
+	logger  *slog.Logger
 	address string
 	of      *metrics
 	events  metric.Events

@@ -1,0 +1,18 @@
+package gateway
+
+import (
+	"grapevine/gateway/exchange"
+	"grapevine/internal/tail"
+)
+
+func (g *Gateway) tailFeature() feature {
+	g.tail = tail.NewRecorder(g.logger)
+	return feature{run: g.tail.Run, close: g.tail.Flush}
+}
+
+// observe passes the exchange to the error log when it ends. It keeps the original target and host, which later steps
+// change.
+func (g *Gateway) observe(x *exchange.Exchange) {
+	x.Asked, x.AskedHost = x.Request.Target, x.Request.Authority
+	x.OnFinish(g.tail)
+}

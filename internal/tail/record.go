@@ -1,0 +1,90 @@
+package tail
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/trace"
+)
+
+// Record is a finished request. Its texts are short, printable, and have no credentials.
+type Record struct {
+	At            time.Time  `json:"at" doc:"when the request ended"`
+	Node          string     `json:"node,omitempty" doc:"name of the node that served it"`
+	Client        netip.Addr `json:"client,omitzero" doc:"address of the client"`
+	Method        string     `json:"method,omitempty" doc:"method; missing if the request was not valid HTTP"`
+	Host          string     `json:"host,omitempty" doc:"requested host"`
+	Path          string     `json:"path,omitempty" doc:"requested path and query, with *** for query values and for what looks like a token"`
+	Status        int        `json:"status" doc:"status of the response; 499 if the client left before it"`
+	Code          string     `json:"code,omitempty" doc:"the gateway's error code, response_broken or client_gone; missing if the backend's response was passed on"`
+	Cause         string     `json:"cause,omitempty" doc:"the error behind the code"`
+	Route         string     `json:"route,omitempty" doc:"id of the route"`
+	Cluster       string     `json:"cluster,omitempty" doc:"id of the cluster"`
+	Destination   string     `json:"destination,omitempty" doc:"address of the last destination that was tried"`
+	DurationMs    float64    `json:"durationMs" doc:"time from the request's head to the end of the response, in milliseconds"`
+	CorrelationID string     `json:"correlationId,omitempty" doc:"the id that the client received"`
+	TraceID       string     `json:"traceId,omitempty" doc:"id of the request's trace"`
+}
+
+// The code and the status of a request whose client left, as in the access log.
+const (
+	clientGone       = "client_gone"
+	statusClientGone = 499
+)
+
+// outcome is how an exchange has ended. It is valid during the exchange's hooks.
+type outcome struct {
+	x      *exchange.Exchange
+	err    error
+	status int
+	code   string
+}
+
+func outcomeOf(x *exchange.Exchange, err error) outcome {
+	o := outcome{x, err, cmp.Or(x.Response.Status, statusClientGone), x.FailureReason(err)}
+	if o.code == exchange.ResponseBroken && x.BodyErr == nil && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
+		o.code = clientGone // a write can notice it before the context does
+	}
+	return o
+}
+
+// isOwnError reports whether the gateway has responded with an error, or has cut the response off.
+func (o outcome) isOwnError() bool { return o.code != "" && o.code != clientGone }
+
+func (o outcome) cause() string {
+	switch x := o.x; {
+	case !o.isOwnError():
+		return ""
+	case x.Reason != "" && x.Cause != nil:
+		return x.Cause.Error()
+	case x.Reason != "" && x.Detail != "":
+		return x.Detail
+	case x.BodyErr != nil:
+		if why, is := errors.AsType[exchange.Refused](x.BodyErr); is {
+			return "reading the response: " + why.Reason() + ": " + why.Error()
+		}
+		return "reading the response: " + x.BodyErr.Error()
+	case o.err != nil:
+		return o.err.Error()
+	}
+	return ""
+}
+
+// record copies all that it takes from the exchange.
+func (o outcome) record() *Record {
+	x, now := o.x, time.Now()
+	r := &Record{
+		At: now, Client: x.Request.Client.Unmap(), Status: o.status, DurationMs: float64(now.Sub(x.Started).Microseconds()) / 1000,
+		Method: clip(x.Request.Method, maxName), Host: clip(hideUser(string(x.AskedHost)), maxName), Path: clip(hideInTarget(x.Asked), maxPath),
+		Code: clip(o.code, maxName), Cause: clip(hideInText(o.cause()), maxCause), CorrelationID: clip(x.CorrelationID, maxID),
+		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination,
+	}
+	if x.TraceID != (trace.ID{}) {
+		r.TraceID = x.TraceID.String()
+	}
+	return r
+}
