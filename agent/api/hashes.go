@@ -15,8 +15,8 @@ const RoleHeader = "Grapevine-Role"
 // hashed are the prefixes of the keys whose values contain hashes of passwords, API keys and tokens.
 var hashed = []string{"gateway/consumers", "gateway/config/announce", "cluster/access", "cluster/tokens"}
 
-// hashSyntax matches a SHA-256 in hexadecimal digits, and a hash of bcrypt.
-var hashSyntax = regexp.MustCompile(`"([0-9a-fA-F]{64}|\$2[aby]\$[0-9]{2}\$[./A-Za-z0-9]{53})"`)
+// hashSyntax matches a SHA-256 in hexadecimal digits, and the forms of spec.PasswordHash.
+var hashSyntax = regexp.MustCompile(`"([0-9a-fA-F]{64}|\$2[aby]\$[0-9]{2}\$[./A-Za-z0-9]{53}|\$apr1\$[^"]+|\{SHA\}[^"]+)"`)
 
 // role returns the role of the client, or "" if it has full access without a token.
 func (c *call) role() access.Role {

@@ -89,7 +89,7 @@ func (p *passwords) match(ctx context.Context, of *consumer, a attempt) (ok, che
 	defer p.checks.leave()
 	ok, known := p.recall(id, time.Now()) // a client that opens several connections sends the same password on each
 	if !known {
-		ok = bcrypt.CompareHashAndPassword([]byte(hash), []byte(a.password)) == nil
+		ok = isPassword(hash, a.password)
 		p.remember(id, ok, who, time.Now())
 	}
 	return ok && of != nil, true

@@ -13,7 +13,7 @@ type Consumer struct {
 	Meta
 	Enabled  *bool          `json:"enabled,omitzero" access:"grant" default:"true" doc:"false: its keys and its password are refused"`
 	Keys     []TokenHash    `json:"keys,omitzero" access:"grant" doc:"SHA-256 of its API keys; two are allowed, so that clients can change to a new key; agent consumers key adds one"`
-	Password PasswordHash   `json:"password,omitzero" access:"grant" doc:"bcrypt hash of its password; agent consumers password sets it"`
+	Password PasswordHash   `json:"password,omitzero" access:"grant" doc:"hash of its password, as bcrypt, or as $apr1$ or {SHA} from htpasswd; agent consumers password sets it"`
 	Routes   []RoutePattern `json:"routes,omitzero" access:"allow" doc:"ids of the routes that it may use, with * as a wildcard, such as shop-*; absent: all"`
 }
 
@@ -33,6 +33,9 @@ const maxConsumerKeys = 2
 
 func (k *Consumer) check(c *checks) {
 	unique(c, "keys", k.Keys)
+	if k.Password.IsWeak() {
+		c.notice("password", "is a weak hash, from which the password can be guessed: replace it with agent consumers password")
+	}
 	for i, key := range k.Keys {
 		checkEmptyHash(c, "keys["+strconv.Itoa(i)+"]", key)
 	}
@@ -89,28 +92,48 @@ func (k *Credentials) check(c *checks) {
 	}
 }
 
-// PasswordHash is a bcrypt hash.
+// PasswordHash is a bcrypt hash, or one of htpasswd's hashes $apr1$ and {SHA}.
 type PasswordHash string
 
-const passwordPattern = `^\$2[aby]\$[0-9]{2}\$[./A-Za-z0-9]{53}$`
+const passwordPattern = `^(\$2[aby]\$[0-9]{2}\$[./A-Za-z0-9]{53}|\$apr1\$[./A-Za-z0-9]{1,8}\$[./A-Za-z0-9]{22}|\{SHA\}[+/A-Za-z0-9]{27}=)$`
 
 var passwordSyntax = regexp.MustCompile(passwordPattern)
 
-// Minimum and maximum cost of bcrypt. A cost that is higher by 1 doubles the time: a check with 12 takes about a
-// quarter of a second.
-const minPasswordCost, maxPasswordCost = 10, 12
+// Costs of bcrypt. A cost that is higher by 1 doubles the time: a check with 12 takes about a quarter of a second.
+const minPasswordCost, strongPasswordCost, maxPasswordCost = 4, 10, 12
 
-// UnmarshalText accepts a hash unless its cost is too low to protect the password, or so high that checks take
-// too long.
+// UnmarshalText accepts a hash unless its cost is so high that checks take too long.
 func (p *PasswordHash) UnmarshalText(text []byte) error {
 	if !passwordSyntax.Match(text) {
 		return errors.New("must be a bcrypt hash, not the password: see agent consumers password")
 	}
-	if cost, _ := strconv.Atoi(string(text[4:6])); cost < minPasswordCost || cost > maxPasswordCost {
-		return errors.New("must have a cost of 10 to 12")
+	if cost, ok := PasswordHash(text).cost(); ok && (cost < minPasswordCost || cost > maxPasswordCost) {
+		return errors.New("must have a cost of 4 to 12")
 	}
 	*p = PasswordHash(text)
 	return nil
+}
+
+func (p PasswordHash) cost() (cost int, isBcrypt bool) {
+	if len(p) < 6 || !strings.HasPrefix(string(p), "$2") {
+		return 0, false
+	}
+	cost, _ = strconv.Atoi(string(p[4:6]))
+	return cost, true
+}
+
+// IsWeak reports whether the hash is faster to compute than bcrypt with a cost of 10. That is true of htpasswd's defaults.
+func (p PasswordHash) IsWeak() bool {
+	cost, _ := p.cost()
+	return p != "" && cost < strongPasswordCost
+}
+
+// since returns the feature level that the value requires.
+func (p PasswordHash) since() int {
+	if p.IsWeak() {
+		return 2
+	}
+	return 0
 }
 
 func (PasswordHash) pattern() string { return passwordPattern }

@@ -82,7 +82,7 @@ func parseSince(tag string) (s since) {
 
 // newerWords are the names of newer fields, and newer values of older fields. Every value with a newer part
 // contains at least one of them.
-var newerWords = append(plans.newerWords(), []byte("?"), []byte(hostPlaceholder), []byte(socketScheme)) // see the method since of Prefix, Target and Address
+var newerWords = append(plans.newerWords(), []byte("?"), []byte(hostPlaceholder), []byte(socketScheme), []byte(`"password"`)) // see the method since of Prefix, Target, Address and PasswordHash
 
 func (ps planSet) newerWords() (words [][]byte) {
 	for _, p := range ps {
@@ -110,6 +110,9 @@ func (ps planSet) newer(v reflect.Value, path string, s since) (parts []Newer) {
 		return ps.newer(v.Elem(), path, s)
 	case isText(v.Type()):
 		if text, ok := v.Interface().(interface{ since() int }); ok && text.since() > 0 {
+			if v.Type() == reflect.TypeFor[PasswordHash]() { // the value appears in errors and logs
+				return []Newer{{Field: path, Value: "a weak hash", Level: text.since()}}
+			}
 			return []Newer{{Field: path, Value: v.String(), Level: text.since()}}
 		}
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8:
