@@ -29,6 +29,8 @@ type Builder struct {
 	result  Result
 	notices map[source.Message]bool
 	ids     map[string]int // how often each id was requested, by section and id
+
+	consumers map[string]*spec.Consumer
 }
 
 // NewBuilder returns an empty Builder.
@@ -71,6 +73,9 @@ func (b *Builder) ID(section, name string) string {
 // Add adds a value other than a route, or replaces it. value points to a struct of package spec. Its invalid fields are
 // cleared and reported for from. Add returns false if the value is still invalid.
 func (b *Builder) Add(section, id string, value any, from *source.Node) bool {
+	if p, ok := value.(*spec.Policy); ok {
+		b.noteRemoved(from, strings.TrimPrefix(string(p.By), "header:"))
+	}
 	return b.addValid("gateway/"+section+"/"+id, value, func(f spec.Fault) { b.Note(from, "not converted: %v", f) })
 }
 
@@ -90,6 +95,9 @@ func (b *Builder) AddRoutes(routes []*Route, compare func(a, b *Route) int) {
 			return
 		}
 		r.complete()
+		for _, h := range r.Headers {
+			b.noteRemoved(r.From, h.Name)
+		}
 		if !b.addValid("gateway/routes/"+r.ID, &r.Route, r.cleared) {
 			r.From.Fail("can't be converted to a valid route")
 		}
@@ -103,6 +111,9 @@ func (b *Builder) AddRoutes(routes []*Route, compare func(a, b *Route) int) {
 // Finish reports the unread values below roots, and returns the result.
 func (b *Builder) Finish(roots ...*source.Node) *Result {
 	for _, root := range roots {
+		for _, m := range root.Remarks() {
+			b.notices[m] = true
+		}
 		for _, n := range root.Unread() {
 			b.Note(n, "not converted")
 		}

@@ -3,6 +3,7 @@ package importer
 import (
 	"net/textproto"
 	"slices"
+	"strings"
 
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
@@ -62,6 +63,17 @@ func (c HeaderChange) addTo(h *spec.HeaderChanges) *spec.HeaderChanges {
 		Put(&h.Set, name, value)
 	}
 	return h
+}
+
+// noteRemoved adds a notice if the client's header of this name never reaches the setting from.
+func (b *Builder) noteRemoved(from *source.Node, header string) {
+	is := func(name string) bool { return strings.EqualFold(name, strings.ReplaceAll(header, "_", "-")) }
+	switch {
+	case slices.ContainsFunc(new(spec.Identity).Reserved(), is):
+		b.Note(from, "the gateway removes the client's header %s before it chooses a route; see passHeaders and trustHeaders in gateway/config/identity", header)
+	case slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix", "X-Real-IP"}, is):
+		b.Note(from, "the gateway removes or replaces the client's header %s; see trustedProxies in gateway/config/headers", header)
+	}
 }
 
 // Put sets a key of a map, which may be nil.

@@ -58,14 +58,17 @@ func (r *Route) complete() {
 	switch {
 	case r.Redirect != nil:
 		r.Respond = nil
-	case r.Respond != nil:
+	case r.Respond != nil, r.Static != nil:
 	case r.Cluster == "" && r.Split == nil:
 		r.Respond = &spec.Respond{Status: 503}
 	default:
 		return
 	}
 	r.Cluster, r.Split, r.Mirror, r.Retry, r.Timeout, r.IdleTimeout = "", nil, nil, nil, 0, 0
-	r.Rewrite, r.PathPrefix, r.PathRemovePrefix = nil, "", ""
+	r.Rewrite, r.PathPrefix = nil, ""
+	if r.Static == nil {
+		r.PathRemovePrefix = ""
+	}
 	if r.Limits != nil {
 		r.Limits = &spec.Limits{Rate: r.Limits.Rate}
 	}

@@ -13,10 +13,12 @@ func (n *Node) parseJSON(data []byte) {
 	data = spec.StrictJSON(data)
 	breaks := findLineBreaks(data)
 	if err := json.Unmarshal(data, new(json.RawMessage)); err != nil {
+		problem := err.Error()
 		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 			n.Line = breaks.line(int(syntax.Offset) - 1)
+			problem = withCharacter(problem, string(data), 1, int(syntax.Offset)-1)
 		}
-		n.Fail("not valid JSON: %v", err)
+		n.Fail("not valid JSON: %s", problem)
 		return
 	}
 	d := json.NewDecoder(bytes.NewReader(data))

@@ -26,6 +26,7 @@ type Node struct {
 	children []*Node
 	byName   map[string]*Node
 	read     bool
+	remarks  []Message // of a root
 }
 
 type kind int
@@ -208,19 +209,12 @@ type Message struct {
 }
 
 // String returns the message as one line of printable characters.
-func (m Message) String() string {
-	return strings.Map(func(r rune) rune {
-		if !strconv.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, m.fault().Error())
-}
+func (m Message) String() string { return m.fault().Error() }
 
 // fault puts the line into the name of the file, because a Fault prints lines only together with columns.
 func (m Message) fault() spec.Fault {
 	if m.Line > 0 {
 		m.File += ":" + strconv.Itoa(m.Line)
 	}
-	return spec.Fault{File: m.File, Field: m.Field, Problem: m.Text}
+	return spec.Fault{File: printable(m.File), Field: printable(m.Field), Problem: printable(m.Text)}
 }

@@ -56,9 +56,8 @@ func (r *Reader) Fail(m Message) { r.faults = append(r.faults, m.fault()) }
 // Read returns the root of each file. A file's extension determines its format. If the extension is unknown, the
 // content does.
 func (r *Reader) Read(inputs []spec.Input) (roots []*Node, err error) {
-	r.failed = map[*Node]bool{}
 	for _, input := range inputs {
-		root := &Node{file: input.Name, reader: r}
+		root := r.NewRoot(input.Name)
 		roots = append(roots, root)
 		text, err := spec.Text(input.Data)
 		if err != nil {
@@ -72,6 +71,7 @@ func (r *Reader) Read(inputs []spec.Input) (roots []*Node, err error) {
 		}
 		if len(r.faults) == before {
 			root.parse(text)
+			root.FindInvisible(text)
 		}
 	}
 	return roots, r.Err()
@@ -144,6 +144,10 @@ func (n *Node) field(name string, line int) *Node {
 		}
 		n.byName[name] = &Node{Name: name, Line: line, file: n.file, reader: n.reader, parent: n, depth: n.depth + 1}
 		n.children = append(n.children, n.byName[name])
+		// In YAML, such a character in the indentation moves a field to another level, where it protects nothing.
+		if i := strings.IndexFunc(name, isInvisible); i >= 0 {
+			n.byName[name].Fail("the name contains %s: remove it, or replace it with a space", Character(name[i:]))
+		}
 	}
 	if n.kind == null {
 		n.kind = fields
@@ -187,6 +191,7 @@ func Overlay(roots []*Node) *Node {
 	merged := &Node{file: roots[0].file, reader: roots[0].reader}
 	for _, root := range roots {
 		merged.overlay(root)
+		merged.remarks = append(merged.remarks, root.remarks...)
 	}
 	return merged
 }

@@ -20,10 +20,13 @@ func (n *Node) parseTOML(data []byte) {
 	}
 	// Only the decoder finds duplicate keys, and only the parser provides positions.
 	if err := toml.Unmarshal(data, new(map[string]any)); err != nil {
+		problem := strings.TrimPrefix(err.Error(), "toml: ")
 		if syntax, ok := errors.AsType[*toml.DecodeError](err); ok {
-			n.Line, _ = syntax.Position()
+			var column int
+			n.Line, column = syntax.Position()
+			problem = withCharacter(problem, string(data), n.Line, column-1)
 		}
-		n.Fail("not valid TOML: %s", strings.TrimPrefix(err.Error(), "toml: "))
+		n.Fail("not valid TOML: %s", problem)
 		return
 	}
 	var p unstable.Parser

@@ -34,8 +34,11 @@ func (n *Node) parseYAML(text string) {
 
 // spaceHint returns advice if the text has characters that only look like spaces.
 func spaceHint(text string) string {
-	if strings.ContainsAny(text, "\t\u00a0") {
-		return "; replace tabs and no-break spaces with spaces"
+	if i := strings.IndexFunc(text, isInvisible); i >= 0 {
+		return fmt.Sprintf("; line %d contains %s: remove it, or replace it with a space", 1+strings.Count(text[:i], "\n"), Character(text[i:]))
+	}
+	if strings.Contains(text, "\t") {
+		return "; replace tabs with spaces"
 	}
 	return ""
 }

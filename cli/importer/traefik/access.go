@@ -1,10 +1,6 @@
 package traefik
 
 import (
-	"errors"
-	"fmt"
-	"strings"
-
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
@@ -29,7 +25,6 @@ func (c *converter) allowList(r *route, n *source.Node) {
 
 func (c *converter) basicAuth(r *route, n *source.Node) {
 	c.Omit(n.Get("realm"), "the realm can't be changed")
-	c.Omit(n.Get("usersFile"), "add its users with agent consumers password")
 	if header := n.Get("headerField"); header.Text() != "" {
 		r.ChangeRequest(header, importer.HeaderChange{Name: header.Text()})
 		c.Omit(header, "the route removes this header; see docs/how-to/identity-headers.md")
@@ -40,38 +35,14 @@ func (c *converter) basicAuth(r *route, n *source.Node) {
 	r.Credentials = &spec.Credentials{Basic: true, Forward: !n.Get("removeHeader").Bool(false)}
 	users := 0
 	for _, user := range n.Get("users").List() {
-		if err := c.addConsumer(r, user); err != nil {
-			c.Omit(user, err.Error()+"; add the user with agent consumers password")
-		} else {
-			users++
-		}
+		users += r.AddUsers(user, user.Text())
+	}
+	if file := n.Get("usersFile"); file.Text() != "" {
+		users += r.AddUsersOfFile(file, file.Text())
 	}
 	if users == 0 {
 		r.Close(n, "none of the users is converted")
 	}
-}
-
-// addConsumer lets a user of basicAuth use a route. Its errors don't contain the hash of the password.
-func (c *converter) addConsumer(r *route, user *source.Node) error {
-	name, hash, _ := strings.Cut(user.Text(), ":")
-	var id spec.RouteID // names of consumers have the same syntax
-	var password spec.PasswordHash
-	switch {
-	case password.UnmarshalText([]byte(hash)) != nil:
-		return errors.New("the password is not a bcrypt hash with a cost of 10 to 12")
-	case id.UnmarshalText([]byte(name)) != nil || string(id) != name:
-		return fmt.Errorf("%q is not a valid name of a consumer", name)
-	case c.consumers[name] == nil:
-		c.consumers[name] = &spec.Consumer{Password: password}
-	case c.consumers[name].Password != password:
-		return fmt.Errorf("another user with the name %q has a different password", name)
-	}
-	consumer := c.consumers[name]
-	consumer.Routes = importer.Unique(append(consumer.Routes, spec.RoutePattern(r.ID)))
-	if !c.Add("consumers", name, consumer, user) {
-		return errors.New("the user has too many routes")
-	}
-	return nil
 }
 
 func (c *converter) forwardAuth(r *route, n *source.Node) {

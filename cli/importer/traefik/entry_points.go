@@ -2,8 +2,12 @@ package traefik
 
 import (
 	"cmp"
+	"math"
+	"net"
 	"slices"
+	"strings"
 
+	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 )
 
@@ -60,11 +64,30 @@ func (l *listener) add(entry, tls *source.Node) {
 func (c *converter) withoutRedirected(all []listener, names []string) []listener {
 	for _, name := range names {
 		if n := c.entryPoints.find(name).Get("http", "redirections"); n != nil && slices.Contains(c.EntryPoints, name) {
-			c.Omit(n, "routers get no requests from this entry point; to redirect them, set redirect in gateway/config/https")
 			return slices.DeleteFunc(all, func(l listener) bool { return l.scheme == "http" })
 		}
 	}
 	return all
+}
+
+// redirectEntryPoints adds a route for each entry point that redirects its requests.
+func (c *converter) redirectEntryPoints() {
+	for _, entry := range c.entryPoints.all {
+		n := entry.Get("http", "redirections", "entryPoint")
+		if n == nil || !slices.Contains(c.EntryPoints, entry.Name) {
+			continue
+		}
+		to := n.Get("to").Text()
+		address := cmp.Or(c.entryPoints.find(to).Get("address").Text(), to)
+		_, port, _ := net.SplitHostPort(strings.TrimSuffix(address, "/tcp"))
+		r := &route{Route: c.NewRoute(entry.Name+"-redirect", n), priority: math.MaxInt}
+		r.Path, r.scheme = importer.AllPaths, "http"
+		c.redirectScheme(r, n, cmp.Or(n.Get("scheme").Text(), "https"), port, n.Get("permanent").Bool(true))
+		c.Omit(n.Get("priority"), "the redirect comes before all routers")
+		r.redirectsScheme = true
+		c.matchScheme(r)
+		c.routes = append(c.routes, r)
+	}
 }
 
 // defaultEntryPoints returns the entry points of routers that name none.

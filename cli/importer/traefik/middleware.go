@@ -80,7 +80,7 @@ func (c *converter) useCompletely(r *route, n *source.Node, kind string) {
 	case "redirectscheme":
 		c.redirectScheme(r, n, n.Get("scheme").Text(), n.Get("port").Text(), n.Get("permanent").Bool(false))
 	case "redirectregex":
-		r.redirectRegex(n)
+		c.redirectRegex(r, n)
 	case "addprefix", "stripprefix", "stripprefixregex", "replacepath", "replacepathregex":
 		c.changePath(r, n, kind)
 	default:

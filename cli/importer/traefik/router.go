@@ -23,6 +23,7 @@ type route struct {
 	extraPaths    []string
 	excludesPaths bool // the rule has a negated path
 	isGuard       bool // the route refuses the extraPaths of another route
+	precedes      int  // if the route takes a part of another route's requests: the position of the middleware that does so
 
 	path            pathChange
 	redirectsScheme bool
@@ -49,6 +50,7 @@ func (c *converter) convertRouters() {
 	for _, r := range c.routes {
 		c.guardExtraPaths(r)
 	}
+	c.redirectEntryPoints()
 	var routes []*importer.Route
 	ranks := map[*importer.Route][]int{}
 	for _, r := range c.routes {
@@ -61,6 +63,8 @@ func (c *converter) convertRouters() {
 // protected routes come first among them.
 func (r *route) rank() []int {
 	switch {
+	case r.precedes > 0:
+		return []int{r.priority, 3, -r.precedes}
 	case r.isGuard:
 		return []int{r.priority, 2}
 	case r.IsProtected():

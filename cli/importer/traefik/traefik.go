@@ -1,4 +1,4 @@
-// Package traefik converts the dynamic configuration of Traefik v2 and v3, as its file provider reads it.
+// Package traefik converts the dynamic configuration of Traefik v2 and v3, from files and from the labels in Compose files.
 package traefik
 
 import (
@@ -19,7 +19,7 @@ type Options struct {
 	// EntryPoints are the entry points that the gateway's listeners replace. Routers that have only other entry points
 	// are left out. Default: DefaultEntryPoints.
 	EntryPoints []string
-	// Getenv returns the values for {{env "NAME"}}. It must not be nil.
+	// Getenv returns the values for {{env "NAME"}}, and for ${NAME} in Compose files. It must not be nil.
 	Getenv func(name string) string
 }
 
@@ -36,8 +36,7 @@ type converter struct {
 	defaultSyntax string
 	usesTLS       bool
 	routes        []*route
-	backends      map[*source.Node]*backend // by service
-	consumers     map[string]*spec.Consumer
+	backends      map[*source.Node]*backend     // by service
 	policies      map[[2]*source.Node]spec.Name // by router and middleware
 	checked       []*source.Node                // values whose unread fields have closed routes
 }
@@ -45,7 +44,7 @@ type converter struct {
 // Convert converts files that may refer to each other. One of them may be the static configuration, whose entry points
 // can add middlewares and TLS to routers. inputs must not be empty. The error is of type spec.Faults.
 func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
-	c := &converter{Builder: importer.NewBuilder(), Options: o, backends: map[*source.Node]*backend{}, consumers: map[string]*spec.Consumer{}}
+	c := &converter{Builder: importer.NewBuilder(), Options: o, backends: map[*source.Node]*backend{}}
 	if len(c.EntryPoints) == 0 {
 		c.EntryPoints = DefaultEntryPoints()
 	}
@@ -55,10 +54,14 @@ func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 		return nil, err
 	}
 	for _, root := range roots {
-		c.collect(root)
+		c.collect(root, "file")
+	}
+	for _, root := range c.compose(roots) {
+		c.collect(root, "docker")
+		roots = append(roots, root)
 	}
 	if len(c.routers.all)+len(c.services.all) == 0 {
-		roots[0].Fail("has neither http.routers nor http.services: give all files of Traefik's dynamic configuration together")
+		roots[0].Fail("has neither http.routers nor http.services: give all files of Traefik's dynamic configuration together, or a Compose file with its labels")
 		return nil, c.reader.Err()
 	}
 	for n := range source.WithinLimits(c.services.all) {
@@ -76,13 +79,13 @@ func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 	return c.Finish(roots...), c.reader.Err()
 }
 
-func (c *converter) collect(root *source.Node) {
-	c.routers.add(root.Get("http", "routers"))
-	c.services.add(root.Get("http", "services"))
-	c.middlewares.add(root.Get("http", "middlewares"))
-	c.transports.add(root.Get("http", "serversTransports"))
-	c.tlsOptions.add(root.Get("tls", "options"))
-	c.entryPoints.add(root.Get("entryPoints"))
+func (c *converter) collect(root *source.Node, provider string) {
+	c.routers.add(root.Get("http", "routers"), provider)
+	c.services.add(root.Get("http", "services"), provider)
+	c.middlewares.add(root.Get("http", "middlewares"), provider)
+	c.transports.add(root.Get("http", "serversTransports"), provider)
+	c.tlsOptions.add(root.Get("tls", "options"), provider)
+	c.entryPoints.add(root.Get("entryPoints"), provider)
 	c.defaultSyntax = cmp.Or(root.Get("core", "defaultRuleSyntax").Text(), c.defaultSyntax)
 	c.Omit(root.Get("tcp"), "the gateway forwards only HTTP")
 	c.Omit(root.Get("udp"), "the gateway forwards only HTTP")
@@ -92,12 +95,13 @@ func (c *converter) collect(root *source.Node) {
 // definitions are the named values of one kind, from all files.
 type definitions struct {
 	all    []*source.Node
-	byName map[string]*source.Node
+	byName map[string]*source.Node // with and without @provider
 	used   map[*source.Node]bool
 }
 
-func (d *definitions) add(section *source.Node) {
+func (d *definitions) add(section *source.Node, provider string) {
 	for _, n := range section.All() {
+		importer.Put(&d.byName, n.Name+"@"+provider, cmp.Or(d.byName[n.Name], n))
 		if first := d.byName[n.Name]; first != nil {
 			if !n.Equal(first) {
 				n.Fail("has a different definition in %s:%d", first.Message("").File, first.Line)
@@ -112,7 +116,7 @@ func (d *definitions) add(section *source.Node) {
 
 // find returns nil if the name is not defined in the files, for example because it belongs to another provider.
 func (d *definitions) find(name string) *source.Node {
-	n := d.byName[strings.TrimSuffix(name, "@file")]
+	n := d.byName[strings.Replace(name, "@swarm", "@docker", 1)]
 	importer.Put(&d.used, n, true)
 	return n
 }
@@ -121,6 +125,9 @@ var envAction = regexp.MustCompile("\\{\\{\\s*env\\s+[\"`](\\w+)[\"`]\\s*(?:\\|\
 
 // expand replaces {{env "NAME"}}. It refuses all other actions of Go templates, except in comments.
 func (c *converter) expand(file, text string) string {
+	if isCompose.MatchString(text) {
+		return text
+	}
 	lines, size := strings.Split(text, "\n"), len(text)
 	for i, line := range lines {
 		if strings.HasPrefix(strings.TrimSpace(line), "#") && !controlAction.MatchString(line) {

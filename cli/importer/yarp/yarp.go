@@ -106,6 +106,7 @@ func (c *converter) authorization(r *importer.Route, n *source.Node) {
 	switch policy := n.Get("AuthorizationPolicy"); {
 	case policy.Is("anonymous"):
 		r.AllowAnonymous = true
+	case policy.Is("default") && c.requireToken(r, policy):
 	case policy.Text() != "":
 		r.Close(policy, "the policy %q is in the program's code; set requireAuth or auth, see docs/how-to/tokens.md", policy.Text())
 	}
