@@ -127,10 +127,18 @@ func (s *session) runClustersShow(c *urfave.Context) error {
 		}
 		t := command.Table{Head: []string{"DESTINATION", "WEIGHT", "INFLIGHT", "HEALTH", "USED", "WHY"}, Bad: brokenStates, Faint: halfOpen}
 		for _, d := range cl.Destinations {
-			t.Rows = append(t.Rows, []string{d.Address, fmt.Sprint(d.Weight), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, d.Why})
+			t.Rows = append(t.Rows, []string{d.Address, fmt.Sprint(d.Weight), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d)})
 		}
 		return t.Write(w, s.Out.Style)
 	})
+}
+
+// whyOf returns why a destination fails. Too few attempts may have failed to change its health.
+func whyOf(d gateway.ForwardDestination) string {
+	if f := d.Failure; d.Why == "" && f != nil && f.InARow > 0 {
+		return fmt.Sprintf("the last attempt failed %s ago: %s", command.Age(f.At, time.Now()), f.Cause)
+	}
+	return d.Why
 }
 
 // runResetBreaker sends a request to each live node in turn, because each node has its own breaker.

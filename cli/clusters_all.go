@@ -80,7 +80,7 @@ func (n nodeClusters) rowsOf(address string) (rows [][]string) {
 	for _, cl := range n.Clusters {
 		for _, d := range cl.Destinations {
 			if d.Address == address {
-				rows = append(rows, []string{address, n.Node, breakerState(cl.Breaker), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, d.Why})
+				rows = append(rows, []string{address, n.Node, breakerState(cl.Breaker), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d)})
 			}
 		}
 	}

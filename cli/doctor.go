@@ -47,6 +47,8 @@ type examination struct {
 	members   []api.Member
 	exposure  gateway.Exposure // empty if the node runs no gateway
 	keys      []string         // the operators' keys under gateway/
+	clusters  api.ClusterList
+	lint      api.Lint
 	providers []gateway.ProviderCheck
 	findings  []finding
 }
@@ -60,7 +62,7 @@ func (s *session) runDoctor(c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkExposure, e.checkListeners} {
+	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkExposure, e.checkListeners} {
 		check()
 	}
 	if s.Agent.Place.Network == "unix" {
@@ -104,6 +106,11 @@ func (s *session) examine(c *urfave.Context) (*examination, error) {
 	if err := get(command.Request{Method: http.MethodGet, Path: "/v1/exposure", Next: "a command of the agent's version, " + e.status.Version}, &e.exposure)(); err != nil {
 		return nil, err
 	}
+	for path, answer := range map[string]any{"/v1/clusters": &e.clusters, "/v1/routes/lint": &e.lint} {
+		if err := get(command.Request{Method: http.MethodGet, Path: path}, answer)(); err != nil {
+			return nil, err
+		}
+	}
 	return e, s.tryProviders(c.Context, e)
 }
 
@@ -133,6 +140,8 @@ func (e *examination) fixReadiness() string {
 	switch {
 	case strings.HasPrefix(e.status.Waiting, "required without a live destination"):
 		return "start the destinations, or change require in gateway/config/ready"
+	case strings.Contains(e.status.Waiting, "new nodes"):
+		return "start the other nodes in --join, with the same secret"
 	case strings.HasSuffix(e.status.Waiting, "draining"):
 		return "start the agent again"
 	}
@@ -235,6 +244,15 @@ func (e *examination) checkExposure() {
 	}
 	for _, notice := range e.exposure.Notices {
 		e.add(levelAdvice, e.fixValue(notice), "%s", notice.Error())
+	}
+	var suspect []string
+	for _, notice := range e.lint.Notices {
+		if !slices.ContainsFunc(e.exposure.Notices, func(f spec.Fault) bool { return f.Error() == notice.Error() }) {
+			suspect = append(suspect, notice.Key)
+		}
+	}
+	if suspect = slices.Compact(suspect); len(suspect) > 0 {
+		e.add(levelAdvice, "run agent routes lint", "keys that are valid but probably don't do what was intended: %s", some(suspect))
 	}
 }
 

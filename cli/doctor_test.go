@@ -24,6 +24,12 @@ func TestDoctor(t *testing.T) {
 		"GET /v1/members":          api.MemberList{Members: []api.Member{{Node: "edge-1", Role: "voter", Status: "alive"}, {Node: "edge-2", Role: "voter", Status: "dead"}}},
 		"GET /v1/kv":               api.Listing{Keys: []string{"gateway/routes/x", "gateway/config/auth"}},
 		"POST /v1/providers/check": api.ProviderChecks{},
+		"GET /v1/routes/lint":      api.Lint{Notices: []spec.Fault{{Key: "gateway/routes/hidden", Problem: "is shadowed"}, {Key: "gateway/config/auth", Field: "clockSkew", Problem: "is long"}}},
+		"GET /v1/clusters": api.ClusterList{Clusters: []gateway.LiveCluster{
+			{ID: "down", Destinations: []gateway.ForwardDestination{{Address: "http://a", Health: "unhealthy", Use: "last", Why: "refused"}}},
+			{ID: "half", Destinations: []gateway.ForwardDestination{{Address: "http://a", Health: "ejected", Use: "last"}, {Health: "unknown", Use: "yes"}}},
+			{ID: "open", Breaker: &gateway.ForwardBreaker{State: "open"}},
+		}},
 		"GET /v1/exposure": gateway.Exposure{
 			Open: []string{"a", "b", "c", "d", "e", "f"}, Unlimited: []string{"a"}, Unbound: []string{"partner"},
 			Notices: []spec.Fault{
@@ -38,22 +44,26 @@ func TestDoctor(t *testing.T) {
 		t.Errorf("exit %d", r.exit)
 	}
 	for what, fix := range map[string]string{
-		"problem  certificate shop (gateway/certs/shop) expires on 2026-01-01": "run agent certs set shop --cert FILE",
-		`problem  gateway/config/acme: macKey "secret:gone"`:                   "agent config set gateway/secrets/gone @FILE",
-		"problem  provider main: its keys can't be fetched since":              "correct authority and ca in gateway/config/auth",
-		"problem  this node's disk is full: 1 MB":                              "free some space, or delete keys",
-		`problem  gateway/clusters/a: tls.ca "certs:root"`:                     "agent certs set root --cert FILE",
-		"problem  gateway/routes/x: is bad":                                    "agent config set gateway/routes/x @FILE",
-		"problem  node edge-2 is dead":                                         "agent force-leave edge-2",
-		"advice   2 of 3 voters can be reached: losing one of them stops":      "start the agents of the other voters",
-		"advice   routes that anyone can use: a, b, c, d, e and 1 more":        "set requireAuth, credentials, forwardAuth or ipAllowList",
-		"advice   routes without limits: a ":                                   "limits.maxConcurrent",
-		"advice   consumers that may use all routes: partner":                  "set routes in gateway/consumers/NAME",
-		"advice   gateway.yaml:3:1: gateway/config/headers: trustAllProxies":   "list the addresses of your proxies in trustedProxies, and remove trustAllProxies in gateway.yaml, run agent config validate, and kill -HUP 7",
-		"advice   gateway/config/auth: providers.main.audience: is missing":    "set providers.main.audience: agent config get gateway/config/auth > FILE, edit FILE, and agent config set gateway/config/auth @FILE",
-		"advice   gateway/config/auth: clockSkew":                              "correct clockSkew: agent config get gateway/config/auth > FILE",
-		"advice   clients on other hosts can only connect without TLS":         "--https :8443",
-		"advice   other hosts can connect to the API at 10.0.0.1:8500":         "--admin 127.0.0.1:8500",
+		"problem  certificate shop (gateway/certs/shop) expires on 2026-01-01":                         "run agent certs set shop --cert FILE",
+		`problem  gateway/config/acme: macKey "secret:gone"`:                                           "agent config set gateway/secrets/gone @FILE",
+		"problem  provider main: its keys can't be fetched since":                                      "correct authority and ca in gateway/config/auth",
+		"problem  this node's disk is full: 1 MB":                                                      "free some space, or delete keys",
+		`problem  gateway/clusters/a: tls.ca "certs:root"`:                                             "agent certs set root --cert FILE",
+		"problem  gateway/routes/x: is bad":                                                            "agent config set gateway/routes/x @FILE",
+		"problem  cluster down has no working destination: http://a: refused":                          "agent clusters show down",
+		"problem  the circuit breaker of cluster open is open":                                         "agent clusters show open",
+		"advice   destination http://a of cluster half is ejected":                                     "agent clusters show half",
+		"advice   keys that are valid but probably don't do what was intended: gateway/routes/hidden ": "agent routes lint",
+		"problem  node edge-2 is dead":                                                                 "agent force-leave edge-2",
+		"advice   2 of 3 voters can be reached: losing one of them stops":                              "start the agents of the other voters",
+		"advice   routes that anyone can use: a, b, c, d, e and 1 more":                                "set requireAuth, credentials, forwardAuth or ipAllowList",
+		"advice   routes without limits: a ":                                                           "limits.maxConcurrent",
+		"advice   consumers that may use all routes: partner":                                          "set routes in gateway/consumers/NAME",
+		"advice   gateway.yaml:3:1: gateway/config/headers: trustAllProxies":                           "list the addresses of your proxies in trustedProxies, and remove trustAllProxies in gateway.yaml, run agent config validate, and kill -HUP 7",
+		"advice   gateway/config/auth: providers.main.audience: is missing":                            "set providers.main.audience: agent config get gateway/config/auth > FILE, edit FILE, and agent config set gateway/config/auth @FILE",
+		"advice   gateway/config/auth: clockSkew":                                                      "correct clockSkew: agent config get gateway/config/auth > FILE",
+		"advice   clients on other hosts can only connect without TLS":                                 "--https :8443",
+		"advice   other hosts can connect to the API at 10.0.0.1:8500":                                 "--admin 127.0.0.1:8500",
 	} {
 		found := false
 		for line := range strings.Lines(r.stdout) {
@@ -63,7 +73,7 @@ func TestDoctor(t *testing.T) {
 			t.Errorf("no %q with %q in\n%s", what, fix, r.stdout)
 		}
 	}
-	if strings.Contains(r.stdout, "metrics") || !strings.Contains(r.stderr, "7 problems found") {
+	if strings.Contains(r.stdout, "metrics") || !strings.Contains(r.stderr, "9 problems found") {
 		t.Errorf("%s\n%s", r.stdout, r.stderr)
 	}
 }

@@ -19,7 +19,8 @@ func (p *program) routesExplain() *urfave.Command {
 	return &urfave.Command{
 		Name: "explain", Usage: "explain which route receives a request, and why", ArgsUsage: "[METHOD] URL",
 		Description: "Nothing is sent to a backend. URL is absolute, or a path for any host, and METHOD is GET unless it is given.\n" +
-			"Prints what happens, the routes in the order in which they are tried, and what a backend would receive.\n" +
+			"Prints the status that a client would receive now, the reason and the setting that governs an error. Then follow\n" +
+			"the routes in the order in which they are tried, and what a backend would receive.\n" +
 			"Exits with 4 if no route matches, unless the gateway responds itself, such as to health probes.",
 		Flags: []urfave.Flag{
 			&urfave.StringSliceFlag{Name: "header", Aliases: []string{"H"}, Usage: "a header `LINE` of the request, as 'Name: value'; may be repeated"},
@@ -41,7 +42,11 @@ func (s *session) runRoutesExplain(c *urfave.Context) error {
 		}
 	}
 	if e.Route == "" && e.AnsweredBy == "" {
-		return &command.Failure{Code: command.ExitNotFound, Problem: fmt.Sprintf("%s %s: no route matches", e.Method, e.Host+e.Path)}
+		problem := "no route matches"
+		if e.Status == http.StatusBadRequest {
+			problem = "it is rejected before it reaches a route"
+		}
+		return &command.Failure{Code: command.ExitNotFound, Problem: fmt.Sprintf("%s %s: %s", e.Method, e.Host+e.Path, problem)}
 	}
 	return nil
 }
@@ -84,8 +89,11 @@ func writeVerdict(b *strings.Builder, e gateway.Explanation) {
 	if e.Host != "" {
 		host = "host " + e.Host
 	}
-	fmt.Fprintf(b, "%s %s, %s: %s\n", command.Printable(e.Method), command.Printable(e.Path), command.Printable(host), verdict(e))
-	fmt.Fprintln(b, command.Printable(e.Detail))
+	fmt.Fprintf(b, "%s: %s\n", outcome(e), command.Printable(e.Detail))
+	if e.Setting != "" {
+		fmt.Fprintf(b, "setting: %s\n", command.Printable(e.Setting))
+	}
+	fmt.Fprintf(b, "%s %s, %s: %s\n", command.Printable(e.Method), command.Printable(e.Path), command.Printable(host), taker(e))
 	if e.Match != "" && e.Match != e.Path {
 		fmt.Fprintf(b, "matched as %s\n", command.Printable(e.Match))
 	}
@@ -106,17 +114,23 @@ func writeCustomSteps(b *strings.Builder, e gateway.Explanation) {
 	}
 }
 
-func verdict(e gateway.Explanation) string {
-	answer := strings.TrimSpace(fmt.Sprint(e.Status, " ", e.Code))
+// outcome returns what a client would receive.
+func outcome(e gateway.Explanation) string {
 	switch {
-	case e.AnsweredBy != "" && e.Status != 0:
-		return "answered by the gateway (" + e.AnsweredBy + ") with " + answer
+	case e.Status != 0:
+		return strings.TrimSpace(fmt.Sprint(e.Status, " ", e.Code))
+	case e.Forward != nil:
+		return "forwarded"
+	}
+	return "answered"
+}
+
+func taker(e gateway.Explanation) string {
+	switch {
 	case e.AnsweredBy != "":
 		return "answered by the gateway (" + e.AnsweredBy + ")"
 	case e.Route == "":
-		return answer
-	case e.Status != 0:
-		return "taken by route " + e.Route + ", which answers " + answer
+		return "taken by no route"
 	}
 	return "taken by route " + e.Route
 }
@@ -210,8 +224,8 @@ func healthOf(d gateway.ForwardDestination) string {
 	if d.Region != "" {
 		text += ", in " + d.Region
 	}
-	if d.Why != "" {
-		text += ": " + d.Why
+	if why := whyOf(d); why != "" {
+		text += ": " + why
 	}
 	return text
 }

@@ -31,8 +31,8 @@ func TestExplanations(t *testing.T) {
 					Chosen: "http://h:80", Breaker: &gateway.ForwardBreaker{State: "open", Successes: 3, Failures: 7, OpenForMs: 2500},
 				},
 			},
-			"POST /shop//x, host api.test: taken by route shop\n" +
-				"Of 3 candidates the second is first route whose conditions are met.\n" +
+			"forwarded: Of 3 candidates the second is first route whose conditions are met.\n" +
+				"POST /shop//x, host api.test: taken by route shop\n" +
 				"matched as /shop/x\n" +
 				"\n" +
 				"#  ID    ORDER  HOST    PATH            SOURCE    STATE   WHY\n" +
@@ -56,21 +56,22 @@ func TestExplanations(t *testing.T) {
 				Method: "GET", Path: "/old", Match: "/old", Route: "old", Status: 308, Detail: "Redirects to /new.",
 				Candidates: []gateway.Candidate{{ID: "old", Path: "/old", Source: "static", State: "taken", Why: "it is the only one"}},
 			},
-			"GET /old, any host: taken by route old, which answers 308\n" +
-				"Redirects to /new.\n" +
+			"308: Redirects to /new.\n" +
+				"GET /old, any host: taken by route old\n" +
 				"\n" +
 				"#  ID   ORDER  HOST  PATH  SOURCE  STATE  WHY\n" +
 				"1  old  0      -     /old  static  taken  it is the only one\n",
 		},
 		"answered by the gateway": {
 			gateway.Explanation{Method: "GET", Path: "/.login/main/logout", Match: "/.login/main/logout", AnsweredBy: "login", Detail: "It belongs to a login."},
-			"GET /.login/main/logout, any host: answered by the gateway (login)\n" +
-				"It belongs to a login.\n",
+			"answered: It belongs to a login.\n" +
+				"GET /.login/main/logout, any host: answered by the gateway (login)\n",
 		},
 		"refused": {
-			gateway.Explanation{Method: "GET", Path: "/a\x1b[31m", Status: 400, Code: "bad_path", Detail: `path "/a\x1b[31m": control character 0x1b`},
-			"GET /a\\x1b[31m, any host: 400 bad_path\n" +
-				"path \"/a\\x1b[31m\": control character 0x1b\n",
+			gateway.Explanation{Method: "GET", Path: "/a\x1b[31m", Status: 400, Code: "bad_path", Detail: `path "/a\x1b[31m": control character 0x1b`, Setting: "pathPolicy"},
+			"400 bad_path: path \"/a\\x1b[31m\": control character 0x1b\n" +
+				"setting: pathPolicy\n" +
+				"GET /a\\x1b[31m, any host: taken by no route\n",
 		},
 	} {
 		var b strings.Builder
@@ -108,7 +109,7 @@ func TestRoutesExplain(t *testing.T) {
 func TestExplainWithoutMatch(t *testing.T) {
 	n := startNode(t)
 	r := n.call("routes explain http://api.test/x")
-	if r.exit != command.ExitNotFound || !strings.HasPrefix(r.stdout, "GET /x, host api.test: 404 no_route\n") ||
+	if r.exit != command.ExitNotFound || !strings.HasPrefix(r.stdout, "404 no_route: No route matches this host and path.\n") ||
 		r.stderr != "error: GET api.test/x: no route matches\n" {
 		t.Errorf("%+v", r)
 	}
@@ -121,7 +122,7 @@ func TestExplainWithoutMatch(t *testing.T) {
 
 func TestExplainProbe(t *testing.T) {
 	n := startNode(t)
-	if r := n.must("routes explain /ready"); !strings.HasPrefix(r.stdout, "GET /ready, any host: answered by the gateway (health probe) with ") {
+	if r := n.must("routes explain /ready"); !strings.Contains(r.stdout, "\nGET /ready, any host: answered by the gateway (health probe)\n") {
 		t.Errorf("%+v", r)
 	}
 }

@@ -14,6 +14,7 @@ type (
 	LiveCluster          = upstream.LiveCluster
 	Forward              = upstream.Forward
 	ForwardDestination   = upstream.ForwardDestination
+	LastFailure          = upstream.LastFailure
 	ForwardBreaker       = upstream.ForwardBreaker
 	ForwardEndpoint      = upstream.ForwardEndpoint
 	RefusedResponses     = upstream.RefusedResponses

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -9,6 +10,9 @@ import (
 
 	"grapevine/gateway/cors"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/http1"
+	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/routing"
 	"grapevine/internal/rawtarget"
 )
@@ -36,11 +40,13 @@ type Explanation struct {
 
 	Route        string `json:"route" doc:"id of the matching route; empty if there is none"`
 	RestrictedBy string `json:"restrictedBy,omitempty" doc:"id of the route that would get the request without announcements, if it restricts access; its restrictions apply"`
-	AnsweredBy   string `json:"answeredBy,omitempty" doc:"part of the gateway that responds before a route is chosen: health probe, https, limits, login or resource metadata; absent otherwise"`
+	AnsweredBy   string `json:"answeredBy,omitempty" doc:"part of the gateway that responds before a route is chosen: http, health probe, https, limits, login or resource metadata; absent otherwise"`
 	Tenant       string `json:"tenant,omitempty" doc:"id of the tenant to which the request belongs, if there is one"`
-	Status       int    `json:"status,omitempty" doc:"status of the gateway's own response; absent if the request is forwarded, or belongs to a login"`
+	Status       int    `json:"status,omitempty" doc:"status that a client would receive from the gateway itself; absent if a backend is expected to respond, or the request belongs to a login"`
 	Code         string `json:"code,omitempty" doc:"error code, if the gateway refuses the request"`
 	Detail       string `json:"detail" doc:"explanation of the result"`
+	Setting      string `json:"setting,omitempty" doc:"the settings that govern the error; absent if there is no error"`
+	Observed     bool   `json:"observed,omitempty" doc:"the request would be sent to a service, and is expected to fail because the latest attempts of this node have failed"`
 
 	Maintenance []MaintenanceStatus `json:"maintenance,omitempty" doc:"active maintenances of the cluster and of the whole gateway, even if the client is admitted"`
 	Split       []SplitPart         `json:"split,omitempty" doc:"clusters that share the route's requests"`
@@ -64,6 +70,7 @@ type Candidate struct {
 
 // Values of Explanation.AnsweredBy.
 const (
+	byHTTP     = "http"
 	byProbe    = "health probe"
 	byHTTPS    = "https"
 	byLimits   = "limits"
@@ -80,10 +87,33 @@ const (
 
 // Explain describes what the table would do with a request. It returns an error if the URL is invalid.
 func (t *Table) Explain(q Question) (Explanation, error) {
+	e, err := t.explain(q)
+	if e.Code != "" {
+		e.Setting = failure.Setting(e.Code, e.Setting, e.owners())
+	}
+	return e, err
+}
+
+// owners returns the ids of the objects whose settings apply to the request.
+func (e *Explanation) owners() failure.Owners {
+	o := failure.Owners{Route: e.Route, Tenant: e.Tenant}
+	if e.Forward != nil {
+		o.Cluster = e.Forward.Cluster
+	}
+	for _, c := range e.Candidates { // the last route that was tried has caused the error
+		if e.Route == "" && c.State != candidateLater {
+			o.Route = c.ID
+		}
+	}
+	return o
+}
+
+func (t *Table) explain(q Question) (Explanation, error) {
 	x, path, query, err := q.exchange()
 	if err != nil {
 		return Explanation{}, err
 	}
+	invalid := t.checkHead(x)
 	matched := t.headers.Receive(&x.Request)
 	e := Explanation{Rev: t.Rev().String(), Hash: t.Hash(), Method: x.Request.Method, Candidates: []Candidate{}}
 	if x.Request.Client.IsValid() {
@@ -92,6 +122,10 @@ func (t *Table) Explain(q Question) (Explanation, error) {
 	host, _ := routing.Hostname(x.Request.Authority, nil) // match reports the error
 	e.Host = string(host)
 	e.Path, e.Match, x.Asked, x.AskedHost = string(path.raw), string(path.Canonical), x.Request.Target, matched.Authority
+	if invalid {
+		e.AnsweredBy, e.Status, e.Code, e.Detail = byHTTP, x.Response.Status, x.Reason, x.Detail
+		return e, nil
+	}
 	isProbe := t.probeAt(x.Request.Target) != noProbe
 	if !strings.HasPrefix(q.URL, "/") && !isProbe && t.explainHTTPS(&e, x, &matched) {
 		return e, nil
@@ -127,6 +161,32 @@ func (t *Table) Explain(q Question) (Explanation, error) {
 		e.Steps = append(e.Steps, exchange.StepReport{Name: "error pages", Note: note})
 	}
 	return e, nil
+}
+
+// checkHead passes the request through the parser of HTTP/1.1, which also finds the length of its body. It responds and
+// returns true if the gateway rejects the request before it looks at the configuration.
+func (t *Table) checkHead(x *exchange.Exchange) (rejected bool) {
+	r := &x.Request
+	if r.Method == "CONNECT" { // see decide
+		return false
+	}
+	raw := fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: %s\r\n", r.Method, r.Target, cmp.Or(string(r.Authority), "any"))
+	for _, f := range r.Fields {
+		if !exchange.EqualName(f.Name, "Host") {
+			raw = fmt.Appendf(raw, "%s: %s\r\n", f.Name, f.Value)
+		}
+	}
+	var head http1.RequestHead
+	n, err := head.Parse(append(raw, "\r\n"...), 0)
+	if most := t.clientLimits.MaxHead; err == nil && most > 0 && n > most {
+		err = &http1.Refusal{Status: 431, Code: "head_too_large", Detail: fmt.Sprintf("The head is larger than %d bytes.", most)}
+	}
+	if why, ok := errors.AsType[*http1.Refusal](err); ok {
+		x.Fail(exchange.Problem{Status: why.Status, Code: why.Code, Detail: why.Detail})
+		return true
+	}
+	r.ContentLength = max(0, head.ContentLength)
+	return headers.RefuseLoop(x)
 }
 
 // explainHTTPS returns true if the gateway responds because of gateway/config/https, or to a pending ACME challenge. A
@@ -165,6 +225,7 @@ func (t *Table) explainEdge(e *Explanation, x *exchange.Exchange) bool {
 		return true
 	}
 	e.AnsweredBy, e.Status, e.Code, e.Detail = byLimits, result.Status, result.Code, result.Detail
+	e.Setting = cmp.Or(result.Setting, "permitLimit and window in gateway/config/edge")
 	return false
 }
 
@@ -266,16 +327,20 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, found match, err er
 		return
 	}
 	e.Status, e.Code, e.Detail = x.Response.Status, x.Reason, detailOf(err, found.allow)
+	if bad, ok := errors.AsType[*routing.PathError](err); ok && bad.Setting != "" {
+		e.Setting = bad.Setting + failure.InRoute
+	}
 }
 
-// decideProbe describes the response to a probe of a node that is not draining.
+// decideProbe describes the response to a probe.
 func (t *Table) decideProbe(e *Explanation, kind probe) {
 	e.AnsweredBy, e.Status, e.Detail = byProbe, 200, "The gateway responds to health probes itself; they reach no route."
 	e.Candidates = []Candidate{}
-	ready, reason := t.required()
+	ready, reason := t.gateway.readiness(t)
 	switch {
 	case e.Method != "GET" && e.Method != "HEAD":
 		e.Status, e.Code, e.Detail = 405, "method_not_allowed", "Probes accept only GET and HEAD."
+		e.Setting = "paths in gateway/config/ready"
 	case kind == probeReady && !ready:
 		e.Status, e.Code, e.Detail = 503, "not_ready", reason
 	}
@@ -299,7 +364,7 @@ func (t *Table) decideRoute(e *Explanation, x *exchange.Exchange, r *route) {
 	chosen := cmp.Or(x.DryRun.Replaced, x.Cluster)
 	e.Tenant, e.Split, e.Maintenance = x.Tenant, t.splitOf(r, chosen), t.windows.Of(x.Cluster)
 	if x.Response.Status == 0 { // no step responded
-		e.Forward, e.Detail = r.target(x).Explain(x, r.planned)
+		e.Forward, e.Detail = r.target(x).Explain(x, t.plan.Settings, r.planned)
 	} else {
 		e.Status, e.Detail = x.Response.Status, fmt.Sprintf("Route %s responds without a backend.", r.id)
 		if to := x.Response.Fields.Get("Location"); to != nil {
@@ -309,5 +374,6 @@ func (t *Table) decideRoute(e *Explanation, x *exchange.Exchange, r *route) {
 	e.Steps, e.UnreachedSteps = append(e.Steps, x.DryRun.Steps...), unreachedSteps(r.planned, x.DryRun.Steps)
 	if x.DryRun.Status != 0 {
 		e.Status, e.Code, e.Detail = x.DryRun.Status, x.DryRun.Code, x.DryRun.Detail
+		e.Setting, e.Observed = x.DryRun.Setting, x.DryRun.Observed
 	}
 }

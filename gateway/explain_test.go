@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
 	"grapevine/gateway"
@@ -241,7 +242,7 @@ func TestExplainOutcome(t *testing.T) {
 		},
 		Method: "POST", Target: "/a%2Fb?x=%2f&t=1", Host: "inner.test", Fields: []string{"X-S: 1", "X-L: a", "X-Kept: 1", "X-L: b"},
 	}
-	if diff := cmp.Diff(want, e.Forward); diff != "" {
+	if diff := cmp.Diff(want, e.Forward, cmpopts.IgnoreFields(gateway.ForwardDestination{}, "Failure")); diff != "" {
 		t.Errorf("forward (-want +got):\n%s", diff)
 	}
 	if e := f.explainRequest("GET /r//%7e/"); e.Match != "/r/~/" || e.Path != "/r//%7e/" || e.Forward.Target != "/~/?t=1" || e.Forward.Host != "inner.test" {

@@ -24,6 +24,7 @@ func (c *compiler) clientAddresses(r *route, s *spec.Route) exchange.Step {
 }
 
 func refuseAllClients(x *exchange.Exchange) bool {
+	x.DryRun.GovernedBy("gateway/config/access; agent status lists its faults")
 	failure.Unavailable(x, "route_quarantined", "gateway/config/access is not valid, so all clients are refused.")
 	return false
 }

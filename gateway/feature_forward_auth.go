@@ -62,7 +62,16 @@ func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 		address, target := s.ForwardAuth.URL.Split()
 		o.Host, o.Target = []byte(address.URL().Host), []byte(target)
 	}
+	o.Explain = r.auth.explain
 	return forwardauth.New(s.ForwardAuth, o)
+}
+
+// explain reports to a dry run if the service is expected to make no decision.
+func (a *authService) explain(x *exchange.Exchange) {
+	if p := a.cluster.Predict(&a.policy); p.Status != 0 {
+		p.Status, p.Code, p.Setting = 503, "forward_auth_failed", ""
+		p.Refuse(x, "Route "+x.Route+" needs the decision of a service, but "+p.Detail)
+	}
 }
 
 func (a *authService) send(x *exchange.Exchange) { a.cluster.Forward(x, &a.policy) }

@@ -142,6 +142,7 @@ func (r *route) useTenantCluster(x *exchange.Exchange, key string) bool {
 	}
 	if why != "" {
 		if x.DryRun != nil {
+			x.DryRun.GovernedBy("clusters" + failure.InTenant)
 			x.DryRun.Refuse(503, "route_quarantined", fmt.Sprintf("Tenant %s has its own cluster %s, which %s.", x.Tenant, x.Cluster, why))
 		}
 		failure.Unavailable(x, "route_quarantined", fmt.Sprintf("The cluster %s of tenant %s has no valid configuration.", x.Cluster, x.Tenant))

@@ -86,6 +86,10 @@ type DryRun struct {
 	// Status, Code and Detail describe the first refusal. They are zero if there was none.
 	Status       int
 	Code, Detail string
+	// Setting governs the first refusal. It is "" if that is the usual setting of the code.
+	Setting string
+	// Observed means that the refusal is expected only because the latest attempts at a service have failed.
+	Observed bool
 	// Replaced is the route's cluster, if the tenant's own cluster replaces it.
 	Replaced string
 }
@@ -105,6 +109,14 @@ func (d *DryRun) Note(text string) {
 		text = step.Note + "; " + text
 	}
 	step.Note = text
+}
+
+// GovernedBy names the setting that causes the current step's refusal, for a code that has several. Call it before
+// Refuse or Exchange.Fail. It does nothing if d is nil. {route}, {cluster} and {tenant} stand for the request's ids.
+func (d *DryRun) GovernedBy(setting string) {
+	if d != nil && d.Status == 0 {
+		d.Setting = setting
+	}
 }
 
 // Refuse records that the current step would refuse the request. x.Fail calls it, so most steps don't need to.

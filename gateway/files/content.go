@@ -128,7 +128,7 @@ func (f *Files) respond(x *exchange.Exchange, c content) {
 	}
 	r.Fields.Add("Accept-Ranges", []byte("bytes"))
 	c.addEncoding(r)
-	if x.Request.Method != http.MethodGet || x.DryRun != nil {
+	if x.Request.Method != http.MethodGet {
 		c.file.Close()
 		r.Fields.Add("Content-Type", []byte(kind.text))
 		r.ContentLength = size
@@ -136,4 +136,8 @@ func (f *Files) respond(x *exchange.Exchange, c content) {
 	}
 	parts, all := requestedRanges(x.Request.Fields, v, size)
 	c.send(x, parts, all, kind.text)
+	if x.DryRun != nil && r.Body != nil { // nothing finishes a dry run
+		r.Body.Close()
+		r.Body = nil
+	}
 }

@@ -77,6 +77,7 @@ func (f *Files) Serve(x *exchange.Exchange) {
 			fail(x, os.ErrNotExist)
 			return
 		}
+		x.DryRun.GovernedBy("static in gateway/routes/{route}")
 		x.Fail(exchange.Problem{
 			Status: 405, Code: "method_not_allowed", Detail: "Files accept only GET and HEAD.",
 			Fields: exchange.Fields{{Name: []byte("Allow"), Value: []byte("GET, HEAD")}},

@@ -17,6 +17,8 @@ import (
 
 // Options are what the step of a route needs in addition to its configuration.
 type Options struct {
+	// Explain is called instead of Send in a dry run, with the client's request. It may be nil.
+	Explain func(*exchange.Exchange)
 	// Host and Target are the host and the path of requests to the service. If Host is nil, the destination's host is
 	// used.
 	Host, Target []byte
@@ -98,6 +100,9 @@ var exchanges = sync.Pool{New: func() any { return new(exchange.Exchange) }}
 func (a *checker) check(x *exchange.Exchange) bool {
 	if x.DryRun != nil {
 		x.DryRun.Note("accepted if " + a.service() + " responds with 2xx")
+		if a.Explain != nil {
+			a.Explain(x)
+		}
 		return true
 	}
 	sub := a.subrequest(x)

@@ -89,8 +89,8 @@ func (m *Member) returnToUse() {
 // Report describes the health of a member.
 type Report struct {
 	Cluster, Address string
-	State            State
-	Why              string // reason of the last failed check, or ""
+	State            State  // a member that refuses connections is Unhealthy, unless it is Ejected
+	Why              string // why it fails, or the reason of the last failed check, or ""
 	Asked            bool   // there are active checks, by this node or by others
 	Others           bool   // the checks are made only by other nodes, which report it as healthy
 	Ejections        int    // since the address was added to the cluster
@@ -104,11 +104,14 @@ func (m *Member) Report() Report {
 	r := Report{
 		Cluster: m.group.cluster, Address: m.address, State: m.State(), Why: m.why, Asked: m.ownChecks != nil || m.sharedCheck != nil, Others: m.ownChecks == nil && m.sharedCheck != nil,
 	}
+	if m.Refuses() && r.State.Usable() {
+		r.State, r.Why = Unhealthy, m.requestsWhy
+	}
 	if m.history != nil {
 		r.Ejections = m.history.total
 	}
 	if m.ejected {
-		r.Until = m.history.until
+		r.Until, r.Why = m.history.until, m.requestsWhy
 	}
 	return r
 }

@@ -52,6 +52,7 @@ func (m *Member) connect(err error) (refuses bool) {
 	m.refuses.Store(true)
 	m.requestsWhy = fmt.Sprintf("it accepts no connections: %v", err)
 	m.updateFailure()
+	g.monitor.show(m)
 	g.monitor.logger.Warn("destination refuses connections", "cluster", g.cluster, "destination", m.address, "err", err)
 	return true
 }

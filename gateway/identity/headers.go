@@ -74,6 +74,7 @@ func (r *rule) apply(x *exchange.Exchange) bool {
 	if r.faulty {
 		const code, detail = "route_quarantined", "The gateway has no valid configuration for the headers that identify callers."
 		if x.DryRun != nil {
+			x.DryRun.GovernedBy("gateway/config/identity; agent status lists its faults")
 			x.DryRun.Refuse(503, code, detail+" See gateway/config/identity.")
 			return true
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/spec"
 )
 
@@ -42,14 +43,17 @@ func newStep(s *spec.Limits, inside *Gates, shed func(), ofTenant bool) exchange
 // admit refuses a request that exceeds a limit. A body of unknown length is checked while it is read.
 func (l *limits) admit(x *exchange.Exchange) bool {
 	if l.body > 0 && x.Request.ContentLength > l.body {
+		l.govern(x, "limits.maxBodyBytes")
 		FailBody(x, l.body)
 		return false
 	}
 	if l.longLived > 0 && !l.enter(x, &l.inside.LongLived, l.longLived, "long-lived connections open", IsLongLived(&x.Request)) {
+		l.govern(x, "limits.maxLongLived")
 		FailLongLived(x, fmt.Sprintf("%s has reached its limit of %d long-lived connections.", l.owner(x), l.longLived))
 		return false
 	}
 	if l.requests > 0 && !l.enter(x, &l.inside.Requests, l.requests, "requests in flight", true) {
+		l.govern(x, "limits.maxConcurrent")
 		x.Fail(exchange.Problem{
 			Status: 503, Code: "overloaded", Detail: fmt.Sprintf("%s has reached its limit of %d concurrent requests.", l.owner(x), l.requests),
 			Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("1")}},
@@ -78,6 +82,17 @@ func (l *limits) enter(x *exchange.Exchange, g *Gate, most int64, what string, c
 	}
 	x.OnFinish(g)
 	return true
+}
+
+// govern tells a dry run which field rejects the request.
+func (l *limits) govern(x *exchange.Exchange, field string) {
+	switch {
+	case x.DryRun == nil:
+	case l.ofTenant:
+		x.DryRun.GovernedBy(field + failure.InTenant)
+	default:
+		x.DryRun.GovernedBy(field + failure.InRoute)
+	}
 }
 
 // owner names the route or tenant that the limits belong to.

@@ -60,8 +60,11 @@ func (c *clientConnection) Finished(*exchange.Exchange, error) { c.connections.l
 
 // admit counts a request for a long-lived connection, or responds to it and returns false.
 func (c *Connections) admit(x *exchange.Exchange, s *spec.Edge, counter Counter) bool {
-	if s.MaxLongLived == 0 && s.MaxLongLivedPerClient == 0 || x.DryRun != nil || !limit.IsLongLived(&x.Request) {
+	if s.MaxLongLived == 0 && s.MaxLongLivedPerClient == 0 || !limit.IsLongLived(&x.Request) {
 		return true
+	}
+	if x.DryRun != nil {
+		return c.explain(x, s)
 	}
 	// The limit for each client comes first, so that connections that exceed this limit don't count towards the
 	// total limit.
@@ -71,7 +74,7 @@ func (c *Connections) admit(x *exchange.Exchange, s *spec.Edge, counter Counter)
 			counter.Unattributed(edgeName)
 		case !c.enter(id, most):
 			counter.Shed("long-lived")
-			limit.FailLongLived(x, fmt.Sprintf("The client has reached its limit of %d long-lived connections.", most))
+			limit.FailLongLived(x, fmt.Sprintf(clientFull, most))
 			return false
 		default:
 			x.OnFinish(&clientConnection{c, id})
@@ -80,10 +83,37 @@ func (c *Connections) admit(x *exchange.Exchange, s *spec.Edge, counter Counter)
 	if most := int64(s.MaxLongLived); most > 0 {
 		if !c.all.Enter(most) {
 			counter.Shed("long-lived")
-			limit.FailLongLived(x, "The gateway has reached its limit of long-lived connections.")
+			limit.FailLongLived(x, gatewayFull)
 			return false
 		}
 		x.OnFinish(&c.all)
 	}
 	return true
+}
+
+const (
+	clientFull  = "The client has reached its limit of %d long-lived connections."
+	gatewayFull = "The gateway has reached its limit of long-lived connections."
+)
+
+// explain is like admit for a dry run.
+func (c *Connections) explain(x *exchange.Exchange, s *spec.Edge) bool {
+	switch id, known := client(x); {
+	case known && s.MaxLongLivedPerClient > 0 && c.openBy(id) >= s.MaxLongLivedPerClient:
+		x.DryRun.GovernedBy("maxLongLivedPerClient" + inEdge)
+		limit.FailLongLived(x, fmt.Sprintf(clientFull, s.MaxLongLivedPerClient))
+	case s.MaxLongLived > 0 && c.all.Now() >= int64(s.MaxLongLived):
+		x.DryRun.GovernedBy("maxLongLived" + inEdge)
+		limit.FailLongLived(x, gatewayFull)
+	default:
+		return true
+	}
+	return false
+}
+
+func (c *Connections) openBy(client uint64) int {
+	counts := c.countsOf(client)
+	counts.mu.Lock()
+	defer counts.mu.Unlock()
+	return counts.open[client]
 }

@@ -25,6 +25,9 @@ type Edge struct {
 // edgeName is the name of the section's limit in metrics and responses.
 const edgeName = "edge"
 
+// inEdge follows the name of a field, for exchange.DryRun.GovernedBy.
+const inEdge = " in gateway/config/edge"
+
 // NewEdge returns the limits of the section s, or nil if the section sets no limits. further is the step for the
 // rate limit in the section's field rate. open counts the node's long-lived connections. before is the Edge to
 // replace, or nil. The new Edge continues its counts.
@@ -56,6 +59,7 @@ func (e *Edge) Admit(x *exchange.Exchange) bool {
 		return true
 	}
 	if most := e.settings.MaxMemoryPercent; most > 0 && e.memory.exceeds(most, timeOf(x)) {
+		x.DryRun.GovernedBy("maxMemoryPercent" + inEdge)
 		e.overloaded(x, "memory", "The gateway is short of memory.")
 		return false
 	}
@@ -87,6 +91,7 @@ func (e *Edge) admitRequest(x *exchange.Exchange) bool {
 		case x.DryRun != nil && e.inside.Now() < most:
 			return true
 		case x.DryRun != nil || !e.inside.Enter(most):
+			x.DryRun.GovernedBy("globalConcurrencyLimit" + inEdge)
 			e.overloaded(x, "requests", "The gateway has reached its limit of concurrent requests.")
 			return false
 		}

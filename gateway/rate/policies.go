@@ -136,6 +136,9 @@ func (p *policy) admit(x *exchange.Exchange) bool {
 		}
 		return true
 	}
+	if x.DryRun != nil && !take.OK {
+		x.DryRun.GovernedBy("limit, window and burst in gateway/policies/" + p.name)
+	}
 	if p.refusal.admits(x, take) {
 		return true
 	}

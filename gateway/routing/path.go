@@ -23,6 +23,8 @@ type Path struct {
 type PathError struct {
 	Path    string
 	Problem string
+	// Setting is the field of a route that causes the error or would accept the path, or "" if there is none.
+	Setting string
 }
 
 func (e *PathError) Error() string { return fmt.Sprintf("path %q: %s", e.Path, e.Problem) }

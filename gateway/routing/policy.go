@@ -180,7 +180,8 @@ func mergeSlashes(path []byte) []byte {
 
 // ErrDots returns the error for a path whose route or tenant depends on whether its dot segments are resolved.
 func ErrDots(raw []byte) error {
-	return refuse(raw, "the route forwards dot segments, but the path belongs to another route or tenant unless they are resolved")
+	const problem = "the route forwards dot segments, but the path belongs to another route or tenant unless they are resolved"
+	return &PathError{Path: string(raw), Problem: problem, Setting: "pathPolicy.keep=dotSegment"}
 }
 
 // Check returns a *PathError if the policy refuses one of the marks of raw.
@@ -189,13 +190,29 @@ func (p Policy) Check(raw []byte, marks Marks) error {
 	if bad == 0 {
 		return nil
 	}
-	return refuse(raw, problems[bits.TrailingZeros16(uint16(bad))])
+	first := bits.TrailingZeros16(uint16(bad))
+	return &PathError{Path: string(raw), Problem: problems[first], Setting: settingOf(1 << first)}
+}
+
+// settingOf returns the field of a route, with its value, that governs a mark.
+func settingOf(mark Marks) string {
+	field, values := "pathPolicy.refuse=", refused
+	if mark&refusedByDefault != 0 {
+		field, values = "pathPolicy.allow=", allowed
+	}
+	for name, m := range values {
+		if m == mark {
+			field += name
+		}
+	}
+	return field
 }
 
 // ErrAmbiguous returns the error for a path that lenient servers interpret as the path of another route (see
 // Lenient).
 func ErrAmbiguous(raw []byte) error {
-	return refuse(raw, problems[bits.TrailingZeros16(uint16(Ambiguous))])
+	const setting = "pathPolicy.allow=encodedSlash, pathParameter or encodedDelimiter"
+	return &PathError{Path: string(raw), Problem: problems[bits.TrailingZeros16(uint16(Ambiguous))], Setting: setting}
 }
 
 // Lenient yields the canonical paths that lenient servers may see, except path itself. Such servers decode

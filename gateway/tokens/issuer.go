@@ -155,6 +155,9 @@ func (i *issuer) verifyFor(ctx context.Context, token, audience string) (*exchan
 // used last.
 func (i *issuer) verify(ctx context.Context, v *verifier, token string, do func(*verifier, string) (*exchange.Identity, error), mayRefresh bool) (*exchange.Identity, *verifier, error) {
 	caller, err := do(v, token)
+	if errors.Is(err, errUnknownKey) && !mayRefresh && i.refresh != nil && v.keys == nil { // no fetch has succeeded so far
+		return nil, v, errNoKeys
+	}
 	if !errors.Is(err, errUnknownKey) || !mayRefresh || i.refresh == nil {
 		return caller, v, err
 	}

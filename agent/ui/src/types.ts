@@ -78,7 +78,9 @@ export interface Route {
 export interface Explanation {
   route: string
   status?: number
+  code?: string
   detail: string
+  setting?: string
   candidates: { id: string; host: string; path: string; state: string; why: string }[]
   forward?: { cluster: string; method: string; target: string }
 }

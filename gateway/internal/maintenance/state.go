@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -59,6 +60,7 @@ func (m *State) admit(x *exchange.Exchange, cluster string) bool {
 	case w == nil:
 		return true
 	case x.DryRun != nil:
+		x.DryRun.GovernedBy(w.setting())
 		x.DryRun.Refuse(503, Code, w.explainRefusal(x.Route))
 		return true
 	default:
@@ -76,4 +78,13 @@ func (w *window) explainRefusal(route string) string {
 		what += ", on this node,"
 	}
 	return fmt.Sprintf("Route %s matches, but %s is under maintenance.", route, what)
+}
+
+// setting returns the command that ends the window.
+func (w *window) setting() string {
+	command := strings.TrimSpace("agent maintenance off " + w.cluster)
+	if w.local {
+		return "this node's maintenance mode; " + command + " --local ends it"
+	}
+	return strings.TrimSuffix("gateway/maintenance/"+w.cluster, "/") + "; " + command + " ends it"
 }

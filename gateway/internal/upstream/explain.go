@@ -3,11 +3,9 @@ package upstream
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/limit"
 	"grapevine/gateway/plan"
 )
 
@@ -38,7 +36,8 @@ type ForwardDestination struct {
 	Orphaned bool                  `json:"orphaned,omitempty" doc:"the node to which the instance announced itself can't be reached"`
 	Status   string                `json:"status,omitempty" doc:"status set in the configuration, or announced by the instance: healthy, degraded, unhealthy or draining"`
 	Health   string                `json:"health" doc:"health as seen by this node: unknown, healthy, unhealthy or ejected"`
-	Why      string                `json:"why,omitempty" doc:"result of the last failed health check, or why this node does not connect to its socket"`
+	Why      string                `json:"why,omitempty" doc:"why it is unhealthy or ejected, or why this node does not connect to its socket"`
+	Failure  *LastFailure          `json:"failure,omitempty" doc:"the last attempt on this node that received no response; absent if there was none"`
 	ByOthers bool                  `json:"byOthers,omitempty" doc:"only other nodes check it, and they report that it is healthy"`
 	Refused  *RefusedResponses     `json:"refused,omitempty" doc:"its invalid responses, which were not forwarded; absent if there were none"`
 	Rejected *RejectedCertificates `json:"rejected,omitempty" doc:"its certificates that were not accepted; absent if there were none"`
@@ -62,7 +61,7 @@ const (
 
 // Explain describes x as a destination of the cluster would receive it, and the result in a sentence. It reports to
 // x.DryRun if the cluster would refuse the request.
-func (c *Cluster) Explain(x *exchange.Exchange, r *plan.Route) (f *Forward, detail string) {
+func (c *Cluster) Explain(x *exchange.Exchange, s *plan.Settings, r *plan.Route) (f *Forward, detail string) {
 	f = &Forward{
 		Cluster: c.ID, Balancing: c.Planned.Balancing(),
 		Method: x.Request.Method, Target: string(x.Request.Target), Host: string(x.Request.Authority), Fields: []string{},
@@ -75,33 +74,13 @@ func (c *Cluster) Explain(x *exchange.Exchange, r *plan.Route) (f *Forward, deta
 	for _, field := range x.Request.Fields {
 		f.Fields = append(f.Fields, string(field.Name)+": "+string(field.Value))
 	}
-	status, code, detail := c.predict(f, l, r, &x.Request)
-	if status != 0 {
-		x.DryRun.Refuse(status, code, detail)
+	p := c.predict(l, &x.Request, timeoutOf(s, r, c.Planned, f.Endpoint))
+	if p.Status == 0 {
+		return f, fmt.Sprintf("Route %s forwards the request to cluster %s.", r.ID, c.ID)
 	}
+	detail = fmt.Sprintf("Route %s matches, but %s", r.ID, p.Detail)
+	p.Refuse(x, detail)
 	return f, detail
-}
-
-// predict checks whether the gateway would refuse the request because of the cluster's state. If so, status and
-// code describe the response. Otherwise status is 0. detail describes the result in both cases.
-func (c *Cluster) predict(f *Forward, l *lineup, r *plan.Route, x *exchange.Request) (status int, code, detail string) {
-	none, most := c.predictDestination(l, x) < 0, int64(c.Planned.Policy.MaxConcurrent)
-	longLived := int64(c.Planned.Policy.MaxLongLived)
-	switch {
-	case longLived > 0 && c.state.inside.LongLived.Now() >= longLived && limit.IsLongLived(x):
-		return 503, limit.CodeLongLived, c.tooManyLongLived()
-	case most > 0 && c.state.inside.Requests.Now() >= most:
-		return 503, "overloaded", fmt.Sprintf("Route %s matches, but its cluster %s has reached its limit of %d concurrent requests.", r.ID, c.ID, most)
-	case f.Breaker != nil && f.Breaker.State == breaker.Open.String():
-		return 503, "circuit_open", fmt.Sprintf("Route %s matches, but the circuit breaker of its cluster %s is open for another %s.",
-			r.ID, c.ID, time.Duration(f.Breaker.OpenForMs)*time.Millisecond)
-	case none && l.noneUsable:
-		return 503, codeNoHealthy, fmt.Sprintf("Route %s matches, but its cluster %s has no healthy destination.", r.ID, c.ID)
-	case none:
-		return 503, codeNoDestination, fmt.Sprintf("Route %s matches, but its cluster %s has no destination.", r.ID, c.ID)
-	default:
-		return 0, "", fmt.Sprintf("Route %s forwards the request to cluster %s.", r.ID, c.ID)
-	}
 }
 
 // predictDestination returns the index of the destination that the method first would choose. Unlike first, it does
@@ -117,7 +96,7 @@ func (c *Cluster) predictDestination(l *lineup, x *exchange.Request) int {
 
 func (l *lineup) use(i int, d *Destination) string {
 	switch {
-	case slices.Contains(l.rest, i):
+	case slices.Contains(l.rest, i), l.refuses[i] && l.keepsClients[i]:
 		return UseLast
 	case l.keepsClients[i] && d.weight > 0:
 		return UseYes
@@ -132,7 +111,7 @@ func (d *Destination) explain(use string) ForwardDestination {
 		Address: d.address, Weight: d.weight, InFlight: d.load.Now(), Region: d.region, Status: d.status,
 		Health: report.State.String(), Why: report.Why, ByOthers: report.Others, Use: use,
 	}
-	f.Refused, f.Rejected = d.pool.report()
+	d.pool.report(&f)
 	if i := d.instance; i != nil {
 		f.Instance, f.Version, f.Orphaned = i.ID, i.Spec.Version, i.Ownership.Orphaned
 	}

@@ -145,7 +145,8 @@ func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 	if x.Recording != nil {
 		spans.StartAttempt(x)
 	}
-	to := d.pool.client().upstream
+	client := d.pool.client()
+	to := client.upstream
 	if own := c.dedicatedTo(d, x); own != nil {
 		to = own
 	}
@@ -157,6 +158,7 @@ func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 		err = atDeadline(x, err)
 	}
 	d.answered(x, err, took)
+	client.attempts.sent(&x.Request, b.Timeout, err)
 	if x.Recording != nil {
 		spans.DescribeAttempt(x, err)
 	}

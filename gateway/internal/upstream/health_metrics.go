@@ -7,10 +7,10 @@ import (
 )
 
 // Health metrics are computed at each scrape from the monitor, so they disappear with the address. A destination
-// that was neither checked nor ejected has none.
+// that was not checked and has never failed has none.
 var (
 	destinationHealthy = prometheus.NewDesc("grapevine_destination_healthy",
-		"1 if a destination is healthy, 0 if it is unhealthy or ejected. Only destinations that are checked or were ejected have this metric.", []string{"cluster", "destination"}, nil)
+		"1 if a destination is healthy, 0 if it is unhealthy, is ejected or accepts no connections. A destination has this metric if it is checked or has been in one of these states.", []string{"cluster", "destination"}, nil)
 	destinationEjections = prometheus.NewDesc("grapevine_destination_ejections_total",
 		"Number of times a destination was ejected because requests failed.", []string{"cluster", "destination"}, nil)
 	healthChecks = prometheus.NewDesc("grapevine_health_checks_total",

@@ -80,7 +80,7 @@ func (l *Lazy) Status(source string) LiveCluster {
 	for _, d := range l.Planned.Destinations {
 		f := ForwardDestination{Address: string(d.Address), Weight: d.Weight, Health: health.Unknown.String(), Use: UseYes}
 		if p := l.registry.defaultPool(d); p != nil {
-			f.Refused, f.Rejected = p.report()
+			p.report(&f)
 		}
 		s.Destinations = append(s.Destinations, f)
 	}

@@ -84,15 +84,18 @@ func (p *pool) createClient() *poolClient {
 }
 
 // dial connects for a health check.
-func (p *pool) dial(ctx context.Context) (net.Conn, error) { return p.client().dial(ctx) }
+func (p *pool) dial(ctx context.Context) (net.Conn, error) {
+	c := p.client()
+	conn, err := c.dial(ctx)
+	c.attempts.dialed(err)
+	return conn, err
+}
 
-// report describes the invalid responses and certificates of the address. A result is nil if there were none.
-func (p *pool) report() (*RefusedResponses, *RejectedCertificates) {
-	c := p.created.Load()
-	if c == nil {
-		return nil, nil
+// report adds the failed attempts, invalid responses and rejected certificates of the address to d.
+func (p *pool) report(d *ForwardDestination) {
+	if c := p.created.Load(); c != nil {
+		d.Failure, d.Refused, d.Rejected = c.attempts.report(), c.refused.report(), c.certificates.report()
 	}
-	return c.refused.report(), c.certificates.report()
 }
 
 // retire closes the idle connections, and those in use as soon as they are idle.

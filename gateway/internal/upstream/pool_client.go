@@ -22,9 +22,10 @@ type poolClient struct {
 	newDedicated func() transport
 	http2        string // see poolOptions
 	// dial connects as the upstream does. Health checks use it too.
-	dial    health.Dial
-	name    *names.Name // nil if the host is an IP address
-	refused refused     // invalid responses
+	dial     health.Dial
+	name     *names.Name // nil if the host is an IP address
+	refused  refused     // invalid responses
+	attempts attempts
 	// certificates records the rejected certificates. It is nil without TLS.
 	certificates *rejectedCertificates
 

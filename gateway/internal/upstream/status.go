@@ -36,6 +36,9 @@ func (c *Cluster) explainDestinations(l *lineup) []ForwardDestination {
 	for i, d := range c.destinations {
 		list[i] = d.explain(l.use(i, d))
 		list[i].Why = cmp.Or(d.pool.registry.SocketProblem(c.Planned, &c.Planned.Destinations[i]), list[i].Why)
+		if d.notAllowed() {
+			list[i].Health = health.Unhealthy.String()
+		}
 		list[i].Version = c.Planned.Destinations[i].Version
 	}
 	return list
@@ -52,7 +55,7 @@ func (c *Cluster) ResetBreaker() (before string) {
 // Live counts the usable destinations. Degraded ones count, draining ones don't.
 func (c *Cluster) Live() (n int) {
 	for _, d := range c.destinations {
-		if d.weight > 0 && d.pool.unreachable == nil && d.status != plan.StatusDraining && d.status != plan.StatusUnhealthy && d.health.State().Usable() {
+		if d.weight > 0 && d.pool.unreachable == nil && d.status != plan.StatusDraining && d.status != plan.StatusUnhealthy && d.health.State().Usable() && !d.health.Refuses() {
 			n++
 		}
 	}

@@ -82,6 +82,7 @@ func (v *serviceVersion) match(x *exchange.Exchange) (_ *endpoints.Endpoint, ok 
 	case e != nil || v.unlisted:
 		return e, true
 	case len(allow) > 0:
+		x.DryRun.GovernedBy(failure.Endpoints)
 		failure.Method(x, "Endpoints", allow)
 	default:
 		x.Fail(exchange.Problem{Status: 404, Code: "no_endpoint", Detail: "The service has announced no endpoint for this path."})
@@ -95,6 +96,7 @@ func authorizeEndpoint(x *exchange.Exchange, e *endpoints.Endpoint, route *plan.
 	case e == nil || !e.NeedsToken() || route != nil && route.OverridesEndpoints():
 		return true
 	case route == nil || route.Tokens == nil || route.Tokens.Mode == spec.ModeObserve:
+		x.DryRun.GovernedBy("auth.provider" + failure.InRoute + ", and providers in gateway/config/auth")
 		failure.Unavailable(x, "route_quarantined", fmt.Sprintf("The endpoint requires a token, but route %s has no provider of tokens.", x.Route))
 		return false
 	}

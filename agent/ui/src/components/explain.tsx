@@ -38,10 +38,10 @@ export function explainView(): () => Child {
   )
 }
 
-function explanation({ forward, status, detail, candidates }: Explanation): Child {
+function explanation({ forward, status, code, detail, setting, candidates }: Explanation): Child {
   return [
     <p>
-      {forward && (
+      {forward && !status && (
         <b>
           Cluster <Link section="clusters" id={forward.cluster} /> gets{' '}
           <code>
@@ -49,8 +49,9 @@ function explanation({ forward, status, detail, candidates }: Explanation): Chil
           </code>
         </b>
       )}
-      {!forward && <b>The gateway responds {status ? `with ${status}` : 'itself'}</b>}
+      {(status || !forward) && <b>The gateway responds {status ? `with ${status} ${code ?? ''}` : 'itself'}</b>}
       <small>{detail}</small>
+      {setting && <small>Setting: {setting}</small>}
     </p>,
     candidates.map((c) => (
       <div class="row">

@@ -1,0 +1,27 @@
+package cli
+
+import (
+	"slices"
+
+	"grapevine/gateway"
+)
+
+// checkBackends reports open circuit breakers and failing destinations. A cluster with a working destination still
+// serves its clients, so its other destinations are only a reason for advice.
+func (e *examination) checkBackends() {
+	fails := func(d gateway.ForwardDestination) bool { return d.Health == "unhealthy" || d.Health == "ejected" }
+	works := func(d gateway.ForwardDestination) bool { return d.Use != "no" && !fails(d) }
+	for _, c := range e.clusters.Clusters {
+		show := "run agent clusters show " + c.ID
+		if c.Breaker != nil && c.Breaker.State == "open" {
+			e.add(levelProblem, show+"; the breaker closes when the backend works again", "the circuit breaker of cluster %s is open", c.ID)
+		}
+		switch i := slices.IndexFunc(c.Destinations, fails); {
+		case i < 0:
+		case slices.ContainsFunc(c.Destinations, works):
+			e.add(levelAdvice, show, "destination %s of cluster %s is %s: %s", c.Destinations[i].Address, c.ID, c.Destinations[i].Health, c.Destinations[i].Why)
+		default:
+			e.add(levelProblem, "start the backend or correct its address; "+show, "cluster %s has no working destination: %s: %s", c.ID, c.Destinations[i].Address, c.Destinations[i].Why)
+		}
+	}
+}

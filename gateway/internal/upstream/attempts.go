@@ -1,0 +1,93 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"sync/atomic"
+	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/failure"
+)
+
+// LastFailure describes the last attempt at an address that received no response.
+type LastFailure struct {
+	At     time.Time `json:"at" doc:"when it failed"`
+	Status int       `json:"status" doc:"status of the response to a request that fails in this way"`
+	Code   string    `json:"code" doc:"error code of that response"`
+	Cause  string    `json:"cause" doc:"the error"`
+	InARow int       `json:"inARow" doc:"number of failed attempts since the last successful one, including connection attempts of health checks; 0: a later attempt has succeeded"`
+}
+
+// attempts records how the latest attempts at an address have ended. It doesn't affect the choice of destinations.
+type attempts struct {
+	inARow atomic.Int32
+	last   atomic.Pointer[failedAttempt] // nil before the first failure
+}
+
+type failedAttempt struct {
+	at      time.Time
+	err     error
+	timeout time.Duration // of the attempt
+	request uint64        // see hashOf
+}
+
+var seed = maphash.MakeSeed()
+
+// hashOf identifies a request without keeping its target, which may contain credentials.
+func hashOf(r *exchange.Request) uint64 {
+	return maphash.Comparable(seed, [3]uint64{maphash.String(seed, r.Method), maphash.Bytes(seed, r.Authority), maphash.Bytes(seed, r.Target)})
+}
+
+// sent records the result of a request. Failures that the client has caused are ignored.
+func (a *attempts) sent(r *exchange.Request, timeout time.Duration, err error) {
+	switch {
+	case err == nil:
+		if a.inARow.Load() != 0 {
+			a.inARow.Store(0)
+		}
+	case isDestinationFailure(err) || failure.PhaseOf(err) == exchange.PhaseConnect && !errors.Is(err, errDeadline):
+		a.failed(&failedAttempt{time.Now(), err, timeout, hashOf(r)})
+	}
+}
+
+// dialed records the result of a health check's connection attempt.
+func (a *attempts) dialed(err error) {
+	switch last := a.last.Load(); {
+	case err == nil && last != nil && last.unconnected():
+		a.inARow.Store(0)
+	case err == nil, errors.Is(err, context.Canceled):
+	case errors.Is(err, context.DeadlineExceeded):
+		a.failed(&failedAttempt{at: time.Now(), err: &exchange.AttemptError{Phase: exchange.PhaseConnect, Err: exchange.ErrTimeout}})
+	default:
+		a.failed(&failedAttempt{at: time.Now(), err: &exchange.AttemptError{Phase: exchange.PhaseConnect, Err: err}})
+	}
+}
+
+func (a *attempts) failed(f *failedAttempt) {
+	a.last.Store(f)
+	a.inARow.Add(1)
+}
+
+// report returns nil if no attempt has failed.
+func (a *attempts) report() *LastFailure {
+	f := a.last.Load()
+	if f == nil {
+		return nil
+	}
+	return f.describe(int(a.inARow.Load()))
+}
+
+func (f *failedAttempt) unconnected() bool { return failure.PhaseOf(f.err) == exchange.PhaseConnect }
+
+func (f *failedAttempt) describe(inARow int) *LastFailure {
+	var x exchange.Exchange
+	failAttempt(&x, f.err)
+	cause := x.Cause.Error()
+	if failure.PhaseOf(f.err) == exchange.PhaseTimeout {
+		cause = fmt.Sprintf("no response within %s", f.timeout.Round(time.Millisecond))
+	}
+	return &LastFailure{At: f.at, Status: x.Response.Status, Code: x.Reason, Cause: fmt.Sprintf("%.300s", cause), InARow: inARow}
+}
