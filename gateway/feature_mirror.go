@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/internal/upstream"
@@ -72,15 +73,16 @@ func (c *compiler) mirror(r *route, s *spec.Route) exchange.Step {
 		return exchange.Step{}
 	}
 	m := &mirroring{route: r.planned, maintenance: c.gateway.maintenance, settings: c.plan.Settings}
-	m.target = m.to(c.clustered.Get(plan.ClusterPrefix + string(s.Mirror.Cluster)))
+	m.target = m.to(c.clustered.Get(plan.ClusterPrefix+string(s.Mirror.Cluster)), (*plan.Cluster).ClosedTo)
 	return mirror.New(s.Mirror, mirror.Options{
 		Share: r.mirrored, Copies: c.gateway.copies, Choose: m.choose, Counter: mirrorCounter{&c.gateway.mirrorState, r.metrics}, Logger: c.gateway.logger,
+		Complete: headers.NewSecrets(r.planned.SecretHeaders(), true, c.plan.HeaderSecret).Insert,
 	})
 }
 
 // to returns the target for a cluster, or nil if the cluster is nil or must not get the route's requests.
-func (m *mirroring) to(c *upstream.Cluster) *mirrorTarget {
-	if c == nil || c.Planned.ClosedTo(m.route) != "" {
+func (m *mirroring) to(c *upstream.Cluster, closed func(*plan.Cluster, *plan.Route) string) *mirrorTarget {
+	if c == nil || closed(c.Planned, m.route) != "" {
 		return nil
 	}
 	return &mirrorTarget{c, upstream.NewSidePolicy(m.settings, m.route, c.Planned, mirror.Timeout(m.route.Spec.Mirror), nil)}
@@ -92,7 +94,7 @@ func (m *mirroring) to(c *upstream.Cluster) *mirrorTarget {
 func (m *mirroring) choose(x *exchange.Exchange) (mirror.Target, string) {
 	target, id := m.target, string(m.route.Spec.Mirror.Cluster)
 	if own, replaces := x.Clusters[id]; replaces {
-		target, id = m.to(x.Table.(*Table).clusters.Get(own)), plan.IDOf(own)
+		target, id = m.to(x.Table.(*Table).clusters.Get(own), (*plan.Cluster).ClosedToTenantOf), plan.IDOf(own)
 	} else if x.OwnCluster != nil {
 		return nil, "tenant_cluster"
 	}

@@ -138,7 +138,7 @@ func (r *route) useTenantCluster(x *exchange.Exchange, key string) bool {
 	x.Cluster = plan.IDOf(key)
 	why := "does not exist, or has no good version"
 	if own != nil {
-		why = own.Planned.ClosedTo(r.planned)
+		why = own.Planned.ClosedToTenantOf(r.planned)
 	}
 	if why != "" {
 		if x.DryRun != nil {

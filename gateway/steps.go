@@ -43,6 +43,7 @@ func (c *compiler) steps(r *route) exchange.Steps {
 		// Last, so that the header always has the tenant whose cluster gets the request.
 		c.tenancy.Header(),
 	}
+	secrets := headers.NewSecrets(r.planned.SecretHeaders(), false, c.plan.HeaderSecret)
 	last := c.lastSteps(s, r.cors, r.pages)
 	r.last = len(last)
 	r.resource = c.newResource(r, s)
@@ -80,9 +81,11 @@ func (c *compiler) steps(r *route) exchange.Steps {
 		action.NewRequest(s),
 		// After the transforms, because endpoints have the paths that the instances receive.
 		c.subsetStep(r),
+		// As late as possible, so that no other step sees the secrets.
+		secrets.Step(),
 		// The request is copied directly before "forward", so that the copy is equal to the forwarded request.
 		c.mirror(r, s),
-		exchange.Step{Name: "forward", Request: func(x *exchange.Exchange) bool { return r.forward(x, g.maintenance) }},
+		secrets.Until(exchange.Step{Name: "forward", Request: func(x *exchange.Exchange) bool { return r.forward(x, g.maintenance) }}),
 
 		// The steps from here on only change responses.
 

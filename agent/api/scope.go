@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -89,10 +90,11 @@ func (c *call) coversReferences(candidate kv.View, ops []kv.Op) error {
 }
 
 // checkIntrusions returns an error if a route or tenant that ops write takes requests from one outside the token's
-// prefixes, see gateway.Gateway.Intrusions.
+// prefixes, or if a cluster receives a secret outside them, see gateway.Gateway.Intrusions.
 func (a *API) checkIntrusions(c *call, current, candidate kv.View, ops []kv.Op) error {
 	if !slices.ContainsFunc(ops, func(op kv.Op) bool {
-		return kv.Under(plan.RoutePrefix, op.Key) || kv.Under(plan.TenantPrefix, op.Key)
+		key := cmp.Or(op.Key, kv.Key(op.Prefix))
+		return kv.Under(plan.RoutePrefix, key) || kv.Under(plan.TenantPrefix, key) || kv.Under(plan.ClusterPrefix, key)
 	}) {
 		return nil
 	}

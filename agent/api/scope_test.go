@@ -48,3 +48,32 @@ func TestTokenForSomeKeysRefersOnlyToItsSecrets(t *testing.T) {
 	want[api.Written](t, n.tcp.do("PUT", tracing, own, token), 200)
 	want[api.Written](t, first.tcp.do("PUT", tracing+"?node=edge-2", own, elsewhere), 200)
 }
+
+func TestTokenForSomeKeysCannotDivertSecretsInHeaders(t *testing.T) {
+	_, n, _ := twoNodes(t)
+	token := n.token(`{"name":"ci","role":"write","prefixes":["gateway/routes/","gateway/clusters/","gateway/secrets/own"]}`)
+	const cluster, other = `{"destinations":{"a":"http://127.0.0.1:1"}}`, `{"destinations":{"a":"http://127.0.0.1:2"}}`
+	sending := func(id, secret string) string {
+		return `{"path":"/` + id + `","cluster":"` + id + `","transforms":{"request":{"set":{"Authorization":"Bearer secret:` + secret + `"}}}}`
+	}
+	for _, name := range []string{"signing", "own"} {
+		want[api.Written](t, n.socket.do("PUT", "/v1/kv/gateway/secrets/"+name, `"a secret"`), 201)
+		want[api.Written](t, n.socket.do("PUT", "/v1/kv/gateway/clusters/"+name, cluster), 201)
+		want[api.Written](t, n.socket.do("PUT", "/v1/kv/gateway/routes/"+name, sending(name, name)), 201)
+	}
+	for _, row := range []struct{ method, path, body string }{
+		{"PUT", "routes/own", sending("own", "signing")},
+		{"PATCH", "routes/signing", `{"cluster":"own"}`},
+		{"PATCH", "routes/own", `{"mirror":{"cluster":"own","percent":1,"headers":{"append":{"X-A":"secret:signing"}}}}`},
+		{"PATCH", "routes/own", `{"mirror":{"cluster":"signing","percent":1},"transforms":{"request":{"append":{"X-A":"a=secret:own, b=secret:signing"}}}}`},
+		{"PUT", "clusters/signing", other},
+		{"DELETE", "clusters/signing", ""},
+		{"PATCH", "clusters/own", `{"allowSecrets":["secret:signing"]}`},
+	} {
+		if r := n.tcp.do(row.method, "/v1/kv/gateway/"+row.path, row.body, token); r.status != 403 || !strings.Contains(r.body, "secrets/signing") {
+			t.Errorf("%s %s: %d, want 403 with the secret's key: %s", row.method, row.path, r.status, r.body)
+		}
+	}
+	want[api.Written](t, n.tcp.do("PUT", "/v1/kv/gateway/clusters/own", other, token), 200)
+	want[api.Written](t, n.tcp.do("PATCH", "/v1/kv/gateway/routes/own", `{"order":1}`, token), 200)
+}

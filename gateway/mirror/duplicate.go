@@ -50,7 +50,9 @@ func (m *mirror) duplicate(x *exchange.Exchange, to Target) *duplicate {
 	r.Target, r.Authority = kept.keep(from.Target), kept.keep(from.Authority)
 	r.Fields = kept.keepFields(r.Fields, from.Fields)
 	r.Fields.Set(Header, mirrored)
-	m.headers.Apply(&r.Fields)
+	if m.headers.Apply(&r.Fields); m.Complete != nil {
+		m.Complete(r.Fields)
+	}
 	if m.headers != nil && m.headers.Authority != nil {
 		r.Authority = m.headers.Authority
 	}

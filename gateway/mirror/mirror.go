@@ -56,6 +56,8 @@ type Options struct {
 	Choose  func(x *exchange.Exchange) (to Target, reason string)
 	Counter Counter
 	Logger  *slog.Logger
+	// Complete gets the fields of each copy, after the changes of the mirror. It may be nil.
+	Complete func(exchange.Fields)
 }
 
 // New returns the step that copies requests, or the zero Step if s is nil.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -13,14 +14,15 @@ import (
 
 // Intrusions returns a fault for each route or tenant that a party writes, and that takes requests from a restricted
 // route or a tenant of someone else. owns reports whether a key belongs to that party. A route that already takes such
-// requests can still be changed, unless it then selects other requests or admits more.
+// requests can still be changed, unless it then selects other requests or admits more. A cluster that receives a
+// secret of someone else is a fault too.
 func Intrusions(before, after *Plan, owns func(key string) bool) (faults spec.Faults) {
 	var others []*routing.Rule
 	for c := range after.Since(before) {
 		if !owns(c.Key) {
 			continue
 		}
-		if problem := after.foreignHost(c); problem != "" {
+		if problem := cmp.Or(after.foreignHost(c), divertedSecret(before, after, c.Key, owns)); problem != "" {
 			faults = append(faults, spec.Fault{Key: c.Key, Problem: problem})
 		}
 		r, old := after.storedRoute(c.Key), before.storedRoute(c.Key)

@@ -26,7 +26,7 @@ type Plan struct {
 	announced announced                  // the announced instances
 	Verdicts  index.Map[*Verdict]        // for each key of the operators and of the file, and for each fleet
 	Troubled  index.Map[*Verdict]        // verdicts with faults or notices
-	Users     index.Map[struct{}]        // entries "NEEDED KEY": the route or tenant KEY depends on NEEDED, which is a cluster id, a section or the result of dependencyOnPolicy
+	Users     index.Map[struct{}]        // entries "NEEDED KEY": the route or tenant KEY depends on NEEDED, which is a cluster id, a section, a secret or the result of dependencyOnPolicy
 	names     index.Map[struct{}]        // entries "NAME KEY": the tenant KEY has a tenantName with the text NAME
 	guards    index.Map[[]*routing.Rule] // rules of the operators' routes that check clients, by key
 	Counts    counts

@@ -146,6 +146,7 @@ func (p *planner) validate(keys []string) {
 		case IsMaterial(key):
 			materials = true
 			p.record(key, p.validateMaterial(key))
+			routes = append(routes, p.usersOf(key, RoutePrefix)...)
 		default:
 			p.record(key, p.validateUnknown(key))
 		}

@@ -25,6 +25,7 @@ type Route struct {
 	Steps []Step
 	// Restricted is set for a route of an operator or a file that restricts access, or whose invalid version may.
 	Restricted bool
+	secrets    []spec.SecretHeader
 	// defaultTokens is set if Tokens comes only from the mode of the default provider.
 	defaultTokens bool
 	// Blocked means that the route exists but has no good version. It responds with 503.
@@ -87,6 +88,9 @@ func (p *planner) validateOperatorRoute(key string, current *Version, v *Verdict
 	r := &Route{ID: IDOf(key), Key: key, Layer: LayerOperator, Rev: current.Rev}
 	if v.Quarantined {
 		r.Problem = Short(v.Faults[0])
+		if route, ok := current.Value.(*spec.Route); ok && p.headerSecretFaults(key, route) != nil {
+			use, v.Good = nil, nil // an earlier version would forward requests without the secret
+		}
 	}
 	if use == nil {
 		p.block(r, current, v)
@@ -128,6 +132,7 @@ func (p *planner) serve(r *Route, json []byte, v *Verdict) {
 	v.Route = r
 	r.Steps, _ = p.steps(r.Key, r.Spec) // checkRoute has found no faults
 	r.Spec = WithRestrictingSteps(p.Steps, r.Spec)
+	r.secrets = r.Spec.SecretHeaders()
 	problem := ""
 	switch {
 	case r.RespondsItself():
@@ -164,6 +169,8 @@ func (c *Cluster) ClosedTo(r *Route) string {
 		return "has no good version"
 	case c.guarded && !r.meets(c):
 		return "has instances that require a token (requireAuth or claims), but the route does not"
+	case c.Layer == LayerAnnounced && len(c.Destinations) > 0:
+		return c.unlistedSecret(r, r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == c.ID, "has announced instances")
 	default:
 		return ""
 	}
@@ -241,6 +248,7 @@ func (p *planner) checkRoute(key, layer string, r *spec.Route) spec.Faults {
 	faults = append(faults, p.policyFaults(key, r)...)
 	faults = append(faults, p.tokenFaults(key, layer, r)...)
 	faults = append(faults, p.loginFaults(key, r)...)
+	faults = append(faults, p.headerSecretFaults(key, r)...)
 	if layer == LayerOperator {
 		faults = append(faults, p.staticFaults(key, r)...)
 		faults = append(faults, p.pageFaults(key, "errorPages.", r.ErrorPages)...)

@@ -112,7 +112,7 @@ type Rewrite struct {
 
 // Transforms changes forwarded requests and their responses.
 type Transforms struct {
-	Request  *HeaderChanges `json:"request,omitzero" doc:"headers of the request; set may contain the Host for the backend, as host or host:port"`
+	Request  *HeaderChanges `json:"request,omitzero" doc:"headers of the request; set may contain the Host for the backend, as host or host:port; secret:NAME in a value is replaced by that secret"`
 	Response *HeaderChanges `json:"response,omitzero" doc:"headers of the response; Cache-Control and Expires are not set on the gateway's own errors, unless they forbid caching"`
 	Query    *QueryChanges  `json:"query,omitzero" doc:"query parameters of the request"`
 

@@ -286,6 +286,7 @@ func (r *Respond) check(c *checks) {
 		c.fault("contentType", "must be one media type")
 	}
 	noticeCacheControl(c, "headers", r.Headers)
+	noticeSecrets(c, "headers", r.Headers)
 	for name := range r.Headers {
 		r.checkHeader(c, "headers."+string(name), name)
 	}

@@ -33,6 +33,11 @@ func (t TLSRef) Key() string {
 // new fields.
 func SecretUses(value any) []SecretUse {
 	found := secretUses(reflect.ValueOf(value), "")
+	for _, h := range secretHeadersOf(value) {
+		for _, ref := range h.Secrets {
+			found = append(found, SecretUse{h.Field, TLSRef(ref).Key()})
+		}
+	}
 	slices.SortFunc(found, func(a, b SecretUse) int { return strings.Compare(a.Field, b.Field) })
 	return found
 }

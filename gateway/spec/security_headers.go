@@ -36,6 +36,7 @@ var effectiveValues = map[string][]string{
 }
 
 func (s *SecurityHeaders) check(c *checks) {
+	noticeSecrets(c, "headers", s.Headers)
 	for _, name := range slices.Sorted(maps.Keys(s.Headers)) {
 		field := "headers." + string(name)
 		switch lower := strings.ToLower(string(name)); {

@@ -23,6 +23,11 @@ func NewerParts(key string, value []byte) []Newer {
 	if slices.ContainsFunc(newerWords, func(word []byte) bool { return bytes.Contains(value, word) }) { // most values need no decoding
 		if decoded, err := DecodeStored(key, value); err == nil && decoded.Value != nil {
 			inner = plans.newer(reflect.ValueOf(decoded.Value), "", since{})
+			for _, h := range secretHeadersOf(decoded.Value) {
+				for _, ref := range h.Secrets {
+					inner = append(inner, Newer{Field: h.Field, Value: string(ref), Level: secretsInHeadersSince})
+				}
+			}
 		}
 	}
 	if level := sinceOfKey(key); level > 0 {
@@ -82,7 +87,7 @@ func parseSince(tag string) (s since) {
 
 // newerWords are the names of newer fields, and newer values of older fields. Every value with a newer part
 // contains at least one of them.
-var newerWords = append(plans.newerWords(), []byte("?"), []byte(hostPlaceholder), []byte(socketScheme), []byte(`"password"`)) // see the method since of Prefix, Target, Address and PasswordHash
+var newerWords = append(plans.newerWords(), []byte("?"), []byte(hostPlaceholder), []byte(socketScheme), []byte(secretScheme), []byte(`"password"`)) // see the method since of Prefix, Target, Address and PasswordHash, and SecretHeader
 
 func (ps planSet) newerWords() (words [][]byte) {
 	for _, p := range ps {

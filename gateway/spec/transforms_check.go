@@ -53,7 +53,12 @@ func (t *Transforms) check(c *checks) {
 		checkRequestChanges(c, "request", r)
 		refuse(c.faultSince1, "request", isAttempt, r.Set, r.Append, r.Remove, "the gateway uses it to number retries")
 	}
+	if t.Query != nil {
+		noticeSecrets(c, "query.set", t.Query.Set)
+	}
 	if r := t.Response; r != nil {
+		noticeSecrets(c, "response.set", r.Set)
+		noticeSecrets(c, "response.append", r.Append)
 		noticeCacheControl(c, "response.set", r.Set)
 		noticeCacheControl(c, "response.append", r.Append)
 		refuse(c.fault, "response", isHost, r.Set, r.Append, r.Remove, "a response has no host")
@@ -77,6 +82,7 @@ func checkRequestChanges(c *checks, where string, h *HeaderChanges) {
 	for name, value := range h.Set {
 		checkAuthority(c, where+".set."+string(name), name, value)
 	}
+	h.checkSecrets(c, where)
 	refuse(c.fault, where, isHost, nil, h.Append, h.Remove, "the host can only be set")
 	refuse(c.fault, where, isVia, h.Set, h.Append, h.Remove, "the gateway uses it to detect loops")
 }

@@ -1,0 +1,143 @@
+package plan
+
+import (
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/secrettext"
+)
+
+// maxSecretInHeader is the maximum size of a secret in a header, in bytes. Few servers accept a longer header.
+const maxSecretInHeader = 16 << 10
+
+// headerSecretFaults returns a fault for each secret that the route can't send in a header.
+func (p *planner) headerSecretFaults(key string, r *spec.Route) (faults spec.Faults) {
+	headers := r.SecretHeaders()
+	for _, h := range headers {
+		for _, ref := range h.Secrets {
+			p.depends(spec.TLSRef(ref).Key())
+			if problem := p.headerSecretProblem(spec.TLSRef(ref)); problem != "" {
+				faults = append(faults, spec.Fault{Key: key, Field: h.Field, Value: string(ref), Problem: problem})
+			}
+		}
+	}
+	if headers != nil && r.Mirror != nil { // for divertedSecret, even if the route is blocked
+		p.depends(string(r.Mirror.Cluster))
+	}
+	return faults
+}
+
+// headerSecretProblem returns why a secret can't be sent in a header, or "". The reason quotes no part of the secret.
+func (p *planner) headerSecretProblem(ref spec.TLSRef) string {
+	material, problem := p.material(ref)
+	if problem != "" {
+		return problem
+	}
+	switch text := secrettext.Of(material.PEM); {
+	case text == "":
+		return ref.Key() + " is empty"
+	case len(text) > maxSecretInHeader:
+		return fmt.Sprintf("%s is too long for a header: the limit is %d bytes", ref.Key(), maxSecretInHeader)
+	case new(spec.HeaderValue).UnmarshalText([]byte(text)) != nil:
+		return ref.Key() + " has a line break or another control character, which a header can't contain"
+	}
+	return ""
+}
+
+// SecretHeaders returns the headers with secrets that the route sends. A route that is not served has none.
+func (r *Route) SecretHeaders() []spec.SecretHeader {
+	if r.Blocked {
+		return nil
+	}
+	return r.secrets
+}
+
+// HeaderSecret returns the text that replaces a reference of a route that is served.
+func (p *Plan) HeaderSecret(ref spec.SecretRef) string {
+	return secrettext.Of(p.Material(spec.TLSRef(ref)))
+}
+
+// ClosedToTenantOf is like ClosedTo, for a cluster that replaces one of the route's clusters for a tenant.
+func (c *Cluster) ClosedToTenantOf(r *Route) string {
+	if why := c.ClosedTo(r); why != "" {
+		return why
+	}
+	return c.unlistedSecret(r, true, "is a tenant's own")
+}
+
+// unlistedSecret returns why the cluster must not receive the route's secrets, or "". It is for clusters whose
+// destinations the route's author has not chosen. copies includes the secrets for the mirror.
+func (c *Cluster) unlistedSecret(r *Route, copies bool, because string) string {
+	for _, h := range r.secrets {
+		for _, ref := range h.Secrets {
+			lists := func(listed spec.SecretRef) bool { return strings.EqualFold(string(listed), string(ref)) }
+			if (copies || !h.Mirror) && !slices.ContainsFunc(c.Policy.AllowSecrets, lists) {
+				return fmt.Sprintf("%s, and receives %s only if allowSecrets in %s%s lists it", because, ref, ClusterPrefix, c.ID)
+			}
+		}
+	}
+	return ""
+}
+
+// divertedSecret describes a change of a cluster that receives a secret which is not the writer's, or returns "".
+// Otherwise, the writer could direct that secret to any address.
+func divertedSecret(before, after *Plan, key string, owns func(key string) bool) string {
+	id, isCluster := strings.CutPrefix(key, ClusterPrefix)
+	if !isCluster || revisionOf(before, key) == revisionOf(after, key) {
+		return ""
+	}
+	for routeID, r := range after.possibleUsers(id) {
+		for _, ref := range secretsFor(r, routeID, spec.ClusterID(id)) {
+			if secret := spec.TLSRef(ref).Key(); !owns(secret) {
+				return fmt.Sprintf("receives %s from %s%s", secret, RoutePrefix, routeID)
+			}
+		}
+	}
+	return ""
+}
+
+// possibleUsers yields, by id, the versions of routes that may use a cluster now or later. That includes all routes of
+// the files, because a route that hides one of them can be deleted.
+func (p *Plan) possibleUsers(cluster string) iter.Seq2[string, *spec.Route] {
+	return func(yield func(string, *spec.Route) bool) {
+		for user := range p.Users.Under(cluster + " " + RoutePrefix) {
+			key := strings.TrimPrefix(user, cluster+" ")
+			for _, version := range []*Version{p.Versions.Get(key), p.Verdicts.Get(key).Good} {
+				if version == nil {
+					continue
+				}
+				if r, _ := version.Value.(*spec.Route); r != nil && !yield(IDOf(key), r) {
+					return
+				}
+			}
+		}
+		maps.All(p.Static.Routes)(yield)
+	}
+}
+
+// revisionOf returns the revision of an operator's key as a text, or "" if there is no such key.
+func revisionOf(p *Plan, key string) string {
+	if v := p.Versions.Get(key); v != nil {
+		return v.Rev.String()
+	}
+	return ""
+}
+
+// secretsFor returns the secrets that the route with the given id sends to a cluster.
+func secretsFor(r *spec.Route, id string, cluster spec.ClusterID) (refs []spec.SecretRef) {
+	copies := r.Mirror != nil && r.Mirror.Cluster == cluster
+	forwards := r.Cluster == cluster || len(r.Backends) > 0 && id == string(cluster)
+	for _, share := range r.Split {
+		forwards = forwards || share.Cluster == cluster
+	}
+	for _, h := range r.SecretHeaders() {
+		if copies || forwards && !h.Mirror {
+			refs = append(refs, h.Secrets...)
+		}
+	}
+	return refs
+}
