@@ -29,6 +29,7 @@ var moves = slices.Concat([]move{
 func conversions(above string) []move {
 	issuer := []string{"Authority", "MetadataAddress"}
 	return []move{
+		{from: above + rateSection, convert: (*fileReader).rateOptions},
 		{from: above + "TenantResolver", convert: (*fileReader).tenantOptions},
 		{from: above + "Authentication.JwtBearer", convert: (*fileReader).bearerOptions},
 		{from: above + "Authentication.Schemes.Bearer", convert: (*fileReader).bearerOptions, needs: issuer},
@@ -144,6 +145,7 @@ func (r *fileReader) byRouteID(t *tree) *tree {
 		routes.entries = append(routes.entries, entry{id.text, item.at, item})
 		r.listed[strings.ToLower(id.text)] = true
 	}
+	r.noticeCase(routes)
 	return routes
 }
 

@@ -109,6 +109,10 @@ func (r *fileReader) gather(t *tree, settings bool) {
 			about.entries = append(about.entries, e)
 		default:
 			hint := DidYouMean(e.name, slices.Values(fileSections))
+			if why := whyUnused(e); settings && hint == "" && why != "" {
+				r.notice(e.at, shorten(e.name), why)
+				continue
+			}
 			if settings && hint == "" {
 				r.others = append(r.others, shorten(e.name))
 				continue
