@@ -13,6 +13,7 @@ import (
 	"grapevine/cli/importer/traefik"
 	"grapevine/cli/importer/yarp"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -66,6 +67,7 @@ func (s *session) runConfigImport(c *urfave.Context) error {
 	for _, notice := range result.Notices {
 		s.Say("notice: %s", notice)
 	}
+	s.SayFaults("notice", gateway.LintFile(file))
 	s.Say("converted: %s, %s", command.Plural(len(file.Routes), "route"), command.Plural(len(file.Clusters), "cluster"))
 	if len(result.Closed) > 0 {
 		s.Say("closed with 403 until you complete them: %s", strings.Join(result.Closed, ", "))

@@ -143,6 +143,11 @@ func (g *Gateway) Effective(routeID string) (route json.RawMessage, notices []st
 			notices = append(notices, why)
 		}
 	}
+	if r := t.routes.Get(plan.RoutePrefix + routeID); r != nil && r.planned.Layer == plan.LayerAnnounced {
+		for _, f := range t.lintProbe(r) {
+			notices = append(notices, plan.Short(f))
+		}
+	}
 	notices = append(notices, t.socketNotices(routeID)...)
 	for _, prefix := range [...]string{plan.InstancePrefix, plan.ClusterPrefix, plan.RoutePrefix} {
 		v := t.plan.Troubled.Get(prefix + routeID)

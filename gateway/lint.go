@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"grapevine/gateway/plan"
@@ -13,44 +14,27 @@ import (
 // request.
 func (t *Table) Lint() []spec.Fault {
 	found := spec.Faults{}
-	used, named := map[string]bool{}, map[string]bool{}
 	for key, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
-		for _, id := range v.Looked {
-			used[id] = true
-		}
-		if v.Route != nil && v.Route.Cluster != nil && v.Route.Cluster.Named {
-			named[v.Route.Cluster.ID] = true
-		}
-		if v.Route != nil && v.Route.Auth != nil {
-			named[v.Route.Auth.ID] = true
-		}
-		if v.Route != nil {
-			for _, c := range v.Route.Split {
-				named[c.ID] = true
-			}
-		}
-		if v.Hidden != nil && v.Route == nil && t.plan.Versions.Get(key) != nil {
-			found = append(found, t.plan.Static.Locate(spec.Fault{Key: key, Problem: "the static route with this id is hidden by a disabled one"}))
-		}
-		if r := t.routes.Get(key); r != nil {
-			found = append(found, t.lintRoute(r)...)
-		}
-	}
-	for _, tenant := range t.liveTenants {
-		for _, to := range tenant.Clusters {
-			if t.tenancy != nil {
-				used[string(to)], named[string(to)] = true, true
-			}
-		}
+		found = append(found, t.lintRouteKey(key, v)...)
 	}
 	for key, v := range t.plan.Verdicts.Under(plan.ClusterPrefix) {
-		found = append(found, lintCluster(key, v.Cluster, used[v.Cluster.ID], named[v.Cluster.ID])...)
+		used, named := t.usesOf(v.Cluster.ID)
+		found = append(found, lintCluster(key, v.Cluster, used, named)...)
 	}
+	return t.located(append(found, t.lintFeatures()...))
+}
+
+func (t *Table) lintFeatures() (found []spec.Fault) {
 	for _, f := range t.gateway.features {
 		if f.lint != nil {
 			found = append(found, f.lint(t)...)
 		}
 	}
+	return found
+}
+
+// located adds the positions in files to findings, and sorts them.
+func (t *Table) located(found []spec.Fault) []spec.Fault {
 	for i, f := range found {
 		if t.plan.Versions.Get(f.Key) == nil { // otherwise the fault is in the operator's value
 			found[i] = t.plan.Static.Locate(f)
@@ -58,6 +42,26 @@ func (t *Table) Lint() []spec.Fault {
 	}
 	plan.SortFaults(found)
 	return found
+}
+
+// usesOf returns the arguments of lintCluster for a named cluster.
+func (t *Table) usesOf(id string) (used, named bool) {
+	is := func(c *plan.Cluster) bool { return c != nil && c.Named && c.ID == id }
+	for user := range t.plan.Users.Under(id + " ") {
+		v := t.plan.Verdicts.Get(strings.TrimPrefix(user, id+" "))
+		switch r := v.Route; {
+		case v.Tenant != nil:
+			named = !v.Tenant.Blocked && t.tenancy != nil
+		case r != nil:
+			used, named = true, is(r.Cluster) || is(r.Auth) || slices.ContainsFunc(r.Split, is)
+		default:
+			used = true
+		}
+		if named {
+			return true, true
+		}
+	}
+	return used, false
 }
 
 // LintValue is like Lint, but checks a value that is being written. It finds settings that have no effect in
@@ -94,23 +98,39 @@ func (t *Table) PlaceInFile(key string) string {
 	return fmt.Sprintf("%s:%d", place.File, place.Line)
 }
 
-func (t *Table) lintRoute(r *route) (found []spec.Fault) {
-	key := r.planned.Key
-	if by := t.shadowing(r); by != nil {
-		found = append(found, spec.Fault{Key: key, Problem: fmt.Sprintf(
-			"gets no requests: route %q comes first and matches all of them; change the order of one route, or delete one", by.ID)})
+func (t *Table) lintRouteKey(key string, v *plan.Verdict) (found []spec.Fault) {
+	if v.Hidden != nil && v.Route == nil && t.plan.Versions.Get(key) != nil {
+		found = append(found, t.plan.Static.Locate(spec.Fault{Key: key, Problem: "the static route with this id is hidden by a disabled one"}))
 	}
-	path := r.planned.Spec.Path
-	if path != "" && !path.Template().CatchAll() && t.probes.byPath[strings.ToLower(string(path))] != 0 {
-		found = append(found, spec.Fault{Key: key, Field: "path", Value: string(path), Problem: "gets no requests: the gateway answers probes on this path " +
-			"itself, see paths in gateway/config/ready"})
+	r := t.routes.Get(key)
+	if r == nil {
+		return found
 	}
+	found = slices.Concat(found, t.lintShadowed(r), t.lintProbe(r))
 	for _, f := range t.gateway.features {
 		if f.lintRoute != nil {
 			found = append(found, f.lintRoute(t, r)...)
 		}
 	}
 	return append(found, lintDestinations(key, r.planned.Cluster)...)
+}
+
+func (t *Table) lintShadowed(r *route) []spec.Fault {
+	by := t.shadowing(r)
+	if by == nil {
+		return nil
+	}
+	return []spec.Fault{{Key: r.planned.Key, Problem: fmt.Sprintf(
+		"gets no requests: route %q comes first and matches all of them; change the order of one route, or delete one", by.ID)}}
+}
+
+func (t *Table) lintProbe(r *route) []spec.Fault {
+	path := r.planned.Spec.Path
+	if t.probes.byPath[strings.ToLower(string(path))] == noProbe || path.Template().CatchAll() {
+		return nil
+	}
+	return []spec.Fault{{Key: r.planned.Key, Field: "path", Value: string(path), Problem: "gets no requests: the gateway answers probes on this path " +
+		"itself, see paths in " + readyKey}}
 }
 
 // lintCluster checks a named cluster. named is true if a route sends requests to the cluster's destinations. used is

@@ -44,7 +44,9 @@ func (a *API) validate(c *call) error {
 	if err != nil {
 		return err
 	}
-	verdict.Faults = append(verdict.Faults, faults...)
+	if verdict.Faults = append(verdict.Faults, faults...); len(verdict.Faults) == 0 {
+		verdict.Notices = join(verdict.Notices, a.lintWrite(c, trial.Then, nil, kv.Rev{}))
+	}
 	a.answer(c, 200, verdict)
 	return nil
 }

@@ -67,7 +67,8 @@ type writeResult struct {
 	waited  bool
 	reached bool // the requested share of nodes serves it
 	applied Applied
-	// notices are the restrictions that the write has ended, and the live table's faults in the written keys.
+	// notices are the restrictions that the write has ended, the live table's faults in the written keys, and the
+	// findings of lint.
 	notices []spec.Fault
 }
 
@@ -122,6 +123,11 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 	if w.waited {
 		a.await(c, &w, share)
 	}
+	written := w.result.Rev
+	if w.dryRun {
+		written = kv.Rev{}
+	}
+	w.notices = append(w.notices, a.lintWrite(c, branchOf(t, w.result), w.result.Changed, written)...)
 	return w, nil
 }
 
@@ -213,9 +219,13 @@ func (a *API) awaitHere(ctx context.Context, rev kv.Rev) error {
 	return sleep.Until(ctx, a.Store.Changed, func() bool { return a.Store.View().Rev().Compare(rev) >= 0 })
 }
 
-// join concatenates faults. The result is never nil, so that it is encoded as [].
+// join concatenates faults, and leaves out repetitions. The result is never nil, so that it is encoded as [].
 func join(parts ...[]spec.Fault) []spec.Fault {
-	return append([]spec.Fault{}, slices.Concat(parts...)...)
+	seen := map[spec.Fault]bool{}
+	return slices.DeleteFunc(append([]spec.Fault{}, slices.Concat(parts...)...), func(f spec.Fault) (repeated bool) {
+		repeated, seen[f] = seen[f], true
+		return repeated
+	})
 }
 
 func keyNames(keys []kv.Key) []string {

@@ -63,6 +63,17 @@ func (b *branch[T]) get(hash uint64) (value T) {
 	return value
 }
 
+// each visits all values.
+func (b *branch[T]) each(visit func(T)) {
+	for i := 0; b != nil && i < len(b.slots); i++ {
+		if s := &b.slots[i]; s.below != nil {
+			s.below.each(visit)
+		} else if !s.isFree() {
+			visit(s.value)
+		}
+	}
+}
+
 // set returns a table with value for hash. value must not be zero.
 func (b *branch[T]) set(e *edit, hash uint64, value T) *branch[T] {
 	return b.put(e, 0, slot[T]{hash: hash, value: value})

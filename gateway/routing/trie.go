@@ -12,6 +12,7 @@ import "grapevine/gateway/spec"
 type Trie struct {
 	hosts, wildcards *branch[*group]
 	any              *group
+	lastOrder        int // no rule has a higher order
 }
 
 type group struct {
@@ -72,6 +73,7 @@ func (e *Edit) Done() *Trie { return &e.trie }
 
 // Insert adds a rule. The trie must not contain its id yet.
 func (e *Edit) Insert(r *Rule) {
+	e.trie.lastOrder = max(e.trie.lastOrder, r.Order)
 	for _, c := range candidates(r) {
 		e.change(c, (*group).insert)
 	}

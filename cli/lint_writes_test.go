@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestWritesPrintFindings(t *testing.T) {
+	const (
+		to       = ",backends=http://127.0.0.1:1"
+		probe    = `: path: gets no requests: the gateway answers probes`
+		shadowed = `: gets no requests: route "first" comes first`
+	)
+	n := startNode(t)
+	for _, row := range []struct {
+		stdin, line string
+		want        []string // one for each notice
+	}{
+		{"", "config set gateway/routes/own path=/health,hosts=a.test" + to + " --dry-run", []string{"routes/own" + probe}},
+		{"", "config set gateway/routes/own path=/ready" + to + " --wait none", []string{"routes/own" + probe}},
+		{"", "config set gateway/routes/own path=/health" + to, []string{"routes/own" + probe}},
+		{"", "config set gateway/routes/a path=/a/b,hosts=a.test" + to, nil},
+		{"", "config set gateway/routes/first path=/a/{**r},order=-1" + to + " --dry-run", []string{"routes/a" + shadowed}},
+		{"", "config set gateway/routes/first path=/a/{**r}" + to, nil},
+		{"", "config set gateway/routes/first order=-1 --merge", []string{"routes/a" + shadowed}},
+		{"", "config set gateway/routes/b path=/a/c" + to, []string{"routes/b" + shadowed}},
+		{"", "config delete gateway/routes/first", nil},
+		{"", "config rollback 6 --yes", []string{"routes/a" + shadowed, "routes/b" + shadowed}},
+		{"", "config set gateway/config/ready paths.live=/a/c", []string{"routes/b" + probe}},
+		{"", "config set gateway/clusters/c destinations.a=http://127.0.0.1:1", nil},
+		{"", "config set gateway/clusters/c destinations.a=http://127.0.0.1:1,destinations.b=http://127.0.0.1:1", []string{"is the same address as a"}},
+		{
+			"{routes: {r: {path: /ready, cluster: c}}, clusters: {spare: {}}}", "config apply -f -",
+			[]string{"clusters/spare: no route uses this cluster", "routes/r" + probe},
+		},
+		{
+			"http: {routers: {r: {rule: 'Path(`/health`)', service: s}}, services: {s: {loadBalancer: {servers: [{url: 'http://127.0.0.1:1'}]}}}}",
+			"config import --from traefik -",
+			[]string{"static file too", "routes/r" + probe},
+		},
+	} {
+		r := n.callWith(row.stdin, row.line)
+		text := strings.NewReplacer(` "/health"`, "", ` "/ready"`, "", ` "/a/c"`, "").Replace(r.stderr)
+		ok := r.exit == 0 && strings.Count(text, "notice: ") == len(row.want)
+		for _, want := range row.want {
+			ok = ok && strings.Contains(text, want)
+		}
+		if !ok {
+			t.Errorf("%s: exit %d, want 0 and the notices %q in:\n%s", row.line, r.exit, row.want, r.stderr)
+		}
+	}
+}
+
+func TestFindingsOfAWriteAreLimited(t *testing.T) {
+	file := "routes:\n"
+	for i := range 25 {
+		file += fmt.Sprintf("  r%d: {path: /a, respond: {}}\n", i)
+	}
+	r := startNode(t).callWith(file, "config apply -f -")
+	if r.exit != 0 || strings.Count(r.stderr, "gets no requests") != 20 || !strings.Contains(r.stderr, "notice: 4 or more further findings") {
+		t.Errorf("exit %d:\n%s", r.exit, r.stderr)
+	}
+}

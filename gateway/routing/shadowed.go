@@ -1,0 +1,135 @@
+package routing
+
+import "grapevine/gateway/spec"
+
+// ShadowedBy returns up to limit rules that are shadowed, see Shadowing, for at least one of their hosts by one of the
+// given rules, which must be in t. It searches only the parts of the trie that these rules cover.
+func (t *Trie) ShadowedBy(rules []*Rule, limit int) []*Rule {
+	v := &victims{trie: t, limit: limit, seen: map[*Rule]bool{}}
+	for _, r := range rules {
+		for _, c := range candidates(r) {
+			v.covers = func(d *candidate) bool { return shadowing([]*candidate{c}, d) != nil }
+			v.search(c)
+		}
+		if v.visited > maxVisits {
+			v.searchOnce(rules)
+			break
+		}
+	}
+	return v.found
+}
+
+// maxVisits is the number of steps after which one pass over all rules replaces the searches for single rules, which
+// could take quadratic time together. It is a variable for tests.
+var maxVisits = 500_000
+
+// victims is a search for shadowed rules.
+type victims struct {
+	trie   *Trie
+	limit  int
+	covers func(*candidate) bool
+	// wide includes the candidates that are more specific than the template. Only a lower order shadows them.
+	wide    bool
+	fold    bool // the template ignores case
+	found   []*Rule
+	seen    map[*Rule]bool
+	visited int
+}
+
+var everyPath = []spec.Segment{{Kind: spec.CatchAll}}
+
+func (v *victims) search(c *candidate) {
+	t := v.trie
+	v.wide, v.fold = c.rule.Order < t.lastOrder, c.rule.Fold
+	within := func(g *group) {
+		if v.visited++; g == nil || !c.host.covers(g.host) {
+			return
+		}
+		if c.rule.Regex == nil {
+			v.node(g.exact, c.rule.Path.Segments, false)
+			v.node(g.folded, c.rule.Path.Segments, true)
+		}
+		if c.rule.Regex != nil || c.rule.Path.Literals() == 0 {
+			v.list(g.expressions)
+		}
+	}
+	switch kind := c.host.kind(); {
+	case v.wide && kind != exactHost:
+		t.eachGroup(within)
+	case kind == exactHost:
+		within(t.hosts.get(hashOf([]byte(c.host))))
+	case kind == wildcardHost:
+		within(t.wildcards.get(hashOf([]byte(c.host))))
+	default:
+		within(t.any)
+	}
+}
+
+// searchOnce compares every candidate with a trie of the rules.
+func (v *victims) searchOnce(rules []*Rule) {
+	edit := new(Trie).Edit()
+	for _, r := range rules {
+		edit.Insert(r)
+	}
+	first := edit.Done()
+	v.wide, v.covers = true, func(d *candidate) bool { return first.shadowing(d) != nil }
+	v.trie.eachGroup(func(g *group) {
+		v.node(g.exact, everyPath, false)
+		v.node(g.folded, everyPath, true)
+		v.list(g.expressions)
+	})
+}
+
+func (t *Trie) eachGroup(visit func(*group)) {
+	if t.any != nil {
+		visit(t.any)
+	}
+	t.hosts.each(visit)
+	t.wildcards.each(visit)
+}
+
+// node searches the templates whose paths the segments may match. folded is true in the tree for paths in lower case.
+func (v *victims) node(n *node, segments []spec.Segment, folded bool) {
+	switch v.visited++; {
+	case n == nil || len(v.found) == v.limit:
+	case n.isLeaf():
+		v.try(&n.leaf)
+	case len(segments) == 0:
+		v.list(n.ends)
+	case segments[0].Kind == spec.CatchAll:
+		if v.list(n.catchAlls); v.wide {
+			v.list(n.ends)
+			v.node(n.param, segments, folded)
+			v.literals(n, segments, folded)
+		}
+	case segments[0].Kind == spec.Parameter:
+		if v.node(n.param, segments[1:], folded); v.wide {
+			v.literals(n, segments[1:], folded)
+		}
+	case folded:
+		v.node(n.literals.get(hashOf(lower([]byte(segments[0].Text), nil))), segments[1:], folded)
+	case v.fold: // the tree has the hashes of other spellings too
+		v.literals(n, segments[1:], folded)
+	default:
+		v.node(n.literals.get(hashOf([]byte(segments[0].Text))), segments[1:], folded)
+	}
+}
+
+func (v *victims) literals(n *node, segments []spec.Segment, folded bool) {
+	n.literals.each(func(child *node) { v.node(child, segments, folded) })
+}
+
+func (v *victims) list(l *list) {
+	for _, d := range l.all() {
+		v.try(d)
+	}
+}
+
+func (v *victims) try(d *candidate) {
+	if v.visited++; len(v.found) == v.limit || !v.covers(d) || v.seen[d.rule] {
+		return
+	}
+	if v.seen[d.rule] = true; v.trie.Shadowing(d.rule) != nil {
+		v.found = append(v.found, d.rule)
+	}
+}
