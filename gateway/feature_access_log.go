@@ -13,7 +13,11 @@ func (g *Gateway) accessLogFeature() feature {
 	log := g.options.AccessLog
 	return feature{
 		begin: func(c *compiler) {
-			if policy := accesslog.NewPolicy(c.plan.Settings.Logging.Access); log != nil && policy != nil {
+			var defaults []string
+			if c.plan.Settings.Tenancy != nil {
+				defaults = []string{"tenant"}
+			}
+			if policy := accesslog.NewPolicyWith(c.plan.Settings.Logging.Access, defaults...); log != nil && policy != nil {
 				c.access = &access{log, policy}
 			}
 		},

@@ -16,7 +16,10 @@ type Policy struct {
 }
 
 // NewPolicy returns the policy for a configuration section, or nil if that is nil or disabled.
-func NewPolicy(s *spec.AccessLog) *Policy {
+func NewPolicy(s *spec.AccessLog) *Policy { return NewPolicyWith(s) }
+
+// NewPolicyWith is like NewPolicy, with further fields among the defaults.
+func NewPolicyWith(s *spec.AccessLog, defaults ...string) *Policy {
 	if s == nil || s.Enabled != nil && !*s.Enabled {
 		return nil
 	}
@@ -26,7 +29,7 @@ func NewPolicy(s *spec.AccessLog) *Policy {
 	}
 	p := &Policy{below: uint64(percent / 100 * (1 << 32))}
 	for _, f := range fields {
-		if len(s.Fields) == 0 && !f.optional || slices.Contains(s.Fields, f.name) {
+		if len(s.Fields) == 0 && (!f.optional || slices.Contains(defaults, f.name)) || slices.Contains(s.Fields, f.name) {
 			p.fields = append(p.fields, f)
 		}
 	}
