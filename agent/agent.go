@@ -276,7 +276,7 @@ func (a *Agent) load(file *spec.File) (err error) {
 // build creates the servers of the open listeners.
 func (a *Agent) build() {
 	a.metrics = newMetrics(a.config.Version, a.config.Build, a.store.View)
-	a.metrics.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	a.metrics.registry.MustRegister(a.reloadMetric(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "grapevine_configuration_last_good", Help: "1 if the static files were rejected at the start and the last good configuration is served (--keep-last-good), else 0.",
 	}, func() float64 {
 		if a.lastGood.Load() != nil {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 )
@@ -35,6 +37,18 @@ func (a *Agent) Reload() error {
 	}
 	a.reload.Store(outcome)
 	return err
+}
+
+// reloadMetric is a gauge, so that an alert lasts until a reload succeeds.
+func (a *Agent) reloadMetric() prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "grapevine_reload_rejected", Help: "1 if the last reload of the static files was rejected, else 0.",
+	}, func() float64 {
+		if last := a.reload.Load(); last != nil && last.Error != "" {
+			return 1
+		}
+		return 0
+	})
 }
 
 func (a *Agent) reloadFiles() error {

@@ -37,7 +37,7 @@ func TestReloadAppliesFile(t *testing.T) {
 		t.Errorf("status %+v", s.Reload)
 	}
 	testutil.Contains(t, n.log.String(), `"msg":"reload done"`)
-	testutil.Contains(t, n.get("admin", "/metrics").body, `grapevine_reloads_total{outcome="done"} 1`, `grapevine_reloads_total{outcome="refused"} 0`)
+	testutil.Contains(t, n.get("admin", "/metrics").body, `grapevine_reloads_total{outcome="done"} 1`, `grapevine_reloads_total{outcome="refused"} 0`, "grapevine_reload_rejected 0")
 }
 
 func TestRejectedReloadChangesNothing(t *testing.T) {
@@ -80,6 +80,7 @@ func TestRejectedReloadChangesNothing(t *testing.T) {
 			if lines := strings.Count(n.log.String(), "reload rejected"); lines != 1 {
 				t.Errorf("%d lines:\n%s", lines, n.log)
 			}
+			testutil.Contains(t, n.get("admin", "/metrics").body, "grapevine_reload_rejected 1")
 		})
 	}
 }

@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: A part of the configuration is not served.
 
+      - alert: GrapevineReloadRejected
+        expr: grapevine_reload_rejected > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} has rejected a reload, and serves its previous files.
+
       - alert: GrapevineBreakerOpen
         expr: |-
           max by (job, cluster) (

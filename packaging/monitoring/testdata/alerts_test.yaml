@@ -86,6 +86,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'grapevine_reload_rejected{job="good",instance="a"}', values: 1+0x5 0+0x15}
+      - {series: 'grapevine_reload_rejected{job="bad",instance="a"}', values: 0+0x5 1+0x15}
+    alert_rule_test:
+      - alertname: GrapevineReloadRejected
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: warning, instance: a}
+            exp_annotations: {summary: "Node a has rejected a reload, and serves its previous files."}
+
+  - interval: 1m
+    input_series:
       - {series: 'grapevine_breaker_state{job="good",instance="a",cluster="shop"}', values: 2+0x20}
       - {series: 'grapevine_breaker_state{job="bad",instance="a",cluster="shop"}', values: 2+0x20}
       - {series: 'grapevine_breaker_rejected_total{job="good",instance="a",cluster="shop"}', values: 5+0x20}
