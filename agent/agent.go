@@ -315,7 +315,7 @@ func (a *Agent) build() {
 		options.StoreLimit = func() (int64, string) { return a.settings.maxStoreSize, a.settings.node }
 	}
 	a.startServices(options.Log)
-	options.Stats, options.Events = a.services.Stats, a.services.Events
+	options.Stats, options.Tail, options.Events = a.services.Stats, a.services.Tail, a.services.Events
 	a.api = api.New(options)
 	a.servers = map[string]*http.Server{
 		"admin":   newServer("admin", ui.Handler(a.api.Handler(a.adminListener())), a.logger),

@@ -7,7 +7,7 @@ var help = command.Help{
 	Tasks: []command.Task{
 		{Title: "start", Commands: []string{"run", "proxy", "init", "version", "completion"}},
 		{Title: "route requests", Commands: []string{"config", "reload", "routes", "clusters", "announce", "instances", "maintenance"}},
-		{Title: "find problems", Commands: []string{"status", "doctor", "top", "events", "debug"}},
+		{Title: "find problems", Commands: []string{"status", "doctor", "top", "tail", "events", "debug"}},
 		{Title: "control access", Commands: []string{"certs", "consumers", "sessions", "token"}},
 		{Title: "manage nodes", Commands: []string{"members", "join", "leave", "force-leave", "reachability", "raft", "snapshot", "alarms", "keyring", "tls"}},
 	},
@@ -70,6 +70,7 @@ var help = command.Help{
 		"status":                   {"agent status", "agent status --ready --quiet"},
 		"events":                   {"agent events --open", "agent events --kind node --since 2h --watch"},
 		"top":                      {"agent top", "agent top --sort errors --once"},
+		"tail":                     {"agent tail --route shop --status 5xx", "agent tail --recent --id b77dfcbf35c6f725"},
 		"reload":                   {"agent reload", "agent reload --node edge-1"},
 		"members":                  {"agent members", "agent members --detailed"},
 		"join":                     {"agent join 10.0.0.1:7946 10.0.0.2:7946"},

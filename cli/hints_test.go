@@ -26,7 +26,7 @@ func leaves(c *urfave.Command, path string, visit func(c *urfave.Command, path s
 }
 
 // unending lists the commands that run until they are stopped.
-var unending = []string{"run", "proxy", "announce", "config watch"}
+var unending = []string{"run", "proxy", "announce", "config watch", "tail"}
 
 // If a command fails and suggests another command, that command must succeed.
 func TestHintsAreAccepted(t *testing.T) {

@@ -31,6 +31,7 @@ func (p *program) tree() *urfave.Command {
 			command.WithNode(p.status()),
 			command.WithNode(p.events()),
 			command.WithNode(p.top()),
+			command.WithNode(p.tail()),
 			command.WithNode(p.reload()),
 			command.WithNode(p.members()),
 			p.join(),

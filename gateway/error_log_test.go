@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -30,7 +31,7 @@ func TestOwnErrorsAreLogged(t *testing.T) {
 	untrusted.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
 	untrusted.StartTLS()
 	defer untrusted.Close()
-	for _, protocol := range []string{"HTTP/1.1", "HTTP/2"} {
+	for _, protocol := range []string{"HTTP/1.1", "HTTP/2", "HTTP/3"} {
 		t.Run(protocol, func(t *testing.T) {
 			log := new(testutil.Log)
 			f := startWith(t, newStore(t), gateway.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
@@ -38,18 +39,24 @@ func TestOwnErrorsAreLogged(t *testing.T) {
 			f.put("gateway/routes/slow", `{"path":"/slow","timeout":"10ms","backends":["`+backend.URL+`"]}`)
 			f.put("gateway/routes/cut", route("/cut", backend.URL))
 			f.put("gateway/routes/events", route("/events", backend.URL))
+			f.put("gateway/clusters/off", `{"destinations":{"a":{"address":"`+backend.URL+`","status":"draining"}}}`)
+			f.put("gateway/routes/off", `{"path":"/off","cluster":"off"}`)
 			f.put("gateway/routes/tls", route("/tls", untrusted.URL))
 			transport := &http.Transport{Protocols: new(http.Protocols)}
 			transport.Protocols.SetHTTP1(protocol == "HTTP/1.1")
 			transport.Protocols.SetUnencryptedHTTP2(protocol == "HTTP/2")
 			defer transport.CloseIdleConnections()
+			origin, client := &url.URL{Scheme: "http", Host: f.address}, http.RoundTripper(transport)
+			if protocol == "HTTP/3" {
+				origin, client = overQUIC(t, f.gateway, untrusted.TLS.Certificates[0])
+			}
 			send := func(id, target string) (*http.Response, error) {
-				request, _ := http.NewRequest("GET", "http://"+f.address+target, nil)
+				request, _ := http.NewRequest("GET", origin.String()+target, nil)
 				request.Header.Set("X-Correlation-Id", id)
 				if target == "/events" {
 					request.Header.Set("Accept", "text/event-stream")
 				}
-				return transport.RoundTrip(request)
+				return client.RoundTrip(request)
 			}
 			held, err := send("held", "/events")
 			if err != nil {
@@ -60,6 +67,7 @@ func TestOwnErrorsAreLogged(t *testing.T) {
 				{"/slow?key=hunter2", "WARN", "code=timeout status=504 route=slow cluster=", "destination=" + backend.URL, "waiting for the response"},
 				{"/cut", "WARN", "code=response_broken status=200 route=cut", "reading the response"},
 				{"/tls", "WARN", "code=no_healthy_destination", "certificate"},
+				{"/off", "WARN", "code=no_", backend.URL + ": it is draining"},
 				{"/events", "WARN", "code=too_many_connections", "long-lived"},
 				{"/none?key=hunter2", "INFO", "code=no_route", "/none?key=***"},
 				{"/a%5Cb/hunter2hunter2hunter2", "INFO", "code=bad_path"},

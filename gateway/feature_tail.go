@@ -16,3 +16,6 @@ func (g *Gateway) observe(x *exchange.Exchange) {
 	x.Asked, x.AskedHost = x.Request.Target, x.Request.Authority
 	x.OnFinish(g.tail)
 }
+
+// Tail returns this gateway's live requests or recent failures, for the agent's command tail.
+func (g *Gateway) Tail(r tail.Request) (tail.Batch, error) { return g.tail.Answer(r) }

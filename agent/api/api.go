@@ -18,6 +18,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
+	"grapevine/internal/tail"
 	"grapevine/kv"
 )
 
@@ -111,6 +112,8 @@ type Options struct {
 	Readable func(key string, parts ...spec.Newer) error
 	// Stats collects the statistics of all nodes. Nil: requests for them are refused.
 	Stats *stats.Collector
+	// Tail collects the live requests and recent failures of all nodes. Nil: requests for them are refused.
+	Tail *tail.Collector
 	// Metrics serves /metrics; nil: there is no such path.
 	Metrics http.Handler
 	// Debug adds further files to a debug bundle; nil: there are none.

@@ -22,6 +22,7 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/agent/tunnel"
 	"grapevine/gateway"
+	"grapevine/internal/tail"
 	"grapevine/internal/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -100,6 +101,7 @@ func (n *node) open(s *setup) {
 	}
 	s.Secrets = n.secrets
 	s.Stats = stats.New(stats.Options{ID: nodeID, State: func() stats.NodeReport { return stats.NodeReport{} }})
+	s.Tail = &tail.Collector{Ask: func(_ context.Context, _ string, r tail.Request) (tail.Batch, error) { return n.gateway.Tail(r) }}
 	n.gateway = gateway.New(gateway.Options{Source: n.store, Keeper: n.store, Secrets: n.secrets})
 	if err := n.gateway.Load(); err != nil {
 		n.t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 func operations(withMetrics bool) []operation {
 	ops := slices.Concat(keyOperations(), historyOperations(), snapshotOperations(), nodeOperations(), statsOperations(), clusterOperations(), instanceOperations(), maintenanceOperations(), memberOperations(), voterOperations(),
 		recoveryOperations(), admissionOperations(), accessOperations(), revocationOperations())
-	ops = slices.Concat(ops, eventOperations(), planOperations(), debugOperations())
+	ops = slices.Concat(ops, eventOperations(), tailOperations(), planOperations(), debugOperations())
 	for i := range ops {
 		ops[i].params = append(ops[i].params, nodeParam)
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"net/netip"
 	"reflect"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/tunnel"
 	"grapevine/gateway/spec"
+	"grapevine/internal/tail"
 )
 
 type schemas map[string]any
@@ -20,6 +22,10 @@ func nameOf(t reflect.Type) string {
 		return "Announcement" // the name Instance is taken by the instances that the API lists
 	case reflect.TypeFor[tunnel.Status]():
 		return "Tunnel" // the name Status is taken by the status of a node
+	case reflect.TypeFor[tail.Report]():
+		return "RequestReport"
+	case reflect.TypeFor[tail.Record]():
+		return "RequestRecord"
 	case reflect.TypeFor[announcing.State]():
 		return "Lease" // the name State is taken by the first event of a watch
 	case reflect.TypeFor[announcing.Applied]():
@@ -40,6 +46,8 @@ func (s schemas) ofType(t reflect.Type) object {
 	switch t {
 	case reflect.TypeFor[time.Time]():
 		return object{"type": "string", "format": "date-time"}
+	case reflect.TypeFor[netip.Addr]():
+		return object{"type": "string"}
 	case reflect.TypeFor[json.RawMessage]():
 		return object{}
 	case reflect.TypeFor[Encoding]():

@@ -119,6 +119,7 @@ func (m *member) callServer() *http.Server {
 	callDrained.Serve(r, m.drainedHere)
 	calls.KeySet.Serve(r, asLeader(m, calls.KeySet.Local(r)))
 	calls.Stats.Serve(r, calls.Stats.Local(r))
+	calls.Tail.Serve(r, calls.Tail.Local(r))
 	calls.Session.Serve(r, calls.Session.Local(r))
 	calls.Events.Serve(r, calls.Events.Local(r))
 	r.HandleFunc("GET "+pathState, m.giveState(make(chan struct{}, statesAtOnce)))

@@ -1,10 +1,11 @@
 // Package tail shows operators what happens to requests, without any setup. A Recorder logs the gateway's own errors,
-// keeps the recent failures, and passes live requests to watchers.
+// keeps the recent failures, and passes live requests to watchers. A Collector reads the Recorders of all nodes.
 package tail
 
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"grapevine/gateway/exchange"
 )
@@ -17,6 +18,9 @@ type Recorder struct {
 	logger *slog.Logger
 	wake   chan struct{} // tells Run that there are unwritten records
 
+	watchers atomic.Pointer[watchers] // nil while nobody watches
+	watching sync.Mutex               // is held while watchers is replaced
+
 	// mu guards the fields below. It is never held while a line is written.
 	mu        sync.Mutex
 	codes     map[string]*failures
@@ -26,6 +30,7 @@ type Recorder struct {
 // failures is the state of one error code. Each code has its own limits, so that a flood of one can't hide another.
 type failures struct {
 	logged map[kind]*budget
+	recent ring
 }
 
 // kind tells the failures with one code apart.
@@ -41,14 +46,20 @@ func NewRecorder(logger *slog.Logger) *Recorder {
 	return &Recorder{logger: logger, wake: make(chan struct{}, 1), codes: map[string]*failures{}}
 }
 
-// Finished implements exchange.Hook. A request that succeeds takes no lock and allocates nothing.
+// Finished implements exchange.Hook. While nobody watches, a request that succeeds takes no lock and allocates nothing.
 func (r *Recorder) Finished(x *exchange.Exchange, err error) {
-	if o := outcomeOf(x, err); o.isOwnError() {
-		r.addFailure(o.record())
+	o := outcomeOf(x, err)
+	if o.isOwnError() || o.status >= 500 {
+		r.addFailure(o.record(), o.isOwnError())
+	}
+	if all := r.watchers.Load(); all != nil {
+		for _, w := range *all {
+			w.offer(o)
+		}
 	}
 }
 
-func (r *Recorder) addFailure(record *Record) {
+func (r *Recorder) addFailure(record *Record, own bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	code := record.Code
@@ -57,8 +68,11 @@ func (r *Recorder) addFailure(record *Record) {
 	}
 	f := r.codes[code]
 	if f == nil {
-		f = &failures{logged: map[kind]*budget{}}
+		f = &failures{logged: map[kind]*budget{}, recent: ring{counts: map[kind]*int{}}}
 		r.codes[code] = f
 	}
-	r.log(f, record)
+	f.recent.add(record)
+	if own {
+		r.log(f, record)
+	}
 }

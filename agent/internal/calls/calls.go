@@ -8,12 +8,14 @@ import (
 	"grapevine/agent/internal/peer"
 	"grapevine/agent/jwks"
 	"grapevine/agent/stats"
+	"grapevine/internal/tail"
 )
 
 // Their paths and bodies are a format on the wire.
 var (
 	KeySet  = peer.Post[jwks.Question, jwks.Answer]("/node/keyset") // only the leader responds
 	Stats   = peer.Post[stats.Request, stats.Report]("/node/stats")
+	Tail    = peer.Post[tail.Request, tail.Batch]("/node/tail")
 	Events  = peer.Post[events.Request, events.Response]("/node/events")
 	Session = peer.Post[json.RawMessage, json.RawMessage]("/node/session") // package login defines the bodies
 )

@@ -23,12 +23,13 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/replay"
+	"grapevine/internal/tail"
 	"grapevine/kv"
 )
 
 // list returns the services of this node. A new service needs its own file and an entry here.
 func (s *Set) list() []service {
-	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.eventService()}
+	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService()}
 	if s.gateway != nil {
 		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService())
 	}
@@ -77,6 +78,7 @@ type Set struct {
 	// Start sets these fields. Keys is nil without a gateway.
 	Keys   *jwks.Manager
 	Stats  *stats.Collector
+	Tail   *tail.Collector
 	Events *events.Recorder
 
 	o        Options

@@ -86,6 +86,7 @@ export interface Explanation {
 }
 
 export interface Destination {
+  name?: string
   address: string
   weight: number
   instance?: string
@@ -161,4 +162,22 @@ export interface Restored extends Receipt {
   base: string
   changes: KeyChange[]
   skipped: KeyChange[]
+}
+
+export interface Failure {
+  at: string
+  node: string
+  method?: string
+  host?: string
+  path?: string
+  status: number
+  code?: string
+  cause?: string
+  destination?: string
+  correlationId?: string
+}
+
+export interface Failures {
+  requests: Failure[]
+  missing?: { node: string; problem: string }[]
 }

@@ -28,6 +28,7 @@ type Forward struct {
 // ForwardDestination describes a destination that may get the request.
 type ForwardDestination struct {
 	Address  string                `json:"address" doc:"scheme://host:port or unix:///path"`
+	Name     string                `json:"name,omitempty" doc:"its name in the destinations of the cluster; absent for an instance and for a backend of a route"`
 	Weight   int                   `json:"weight" doc:"share of the requests, relative to the other destinations; 0: none"`
 	InFlight int64                 `json:"inFlight" doc:"this node's requests in flight to it"`
 	Region   string                `json:"region,omitempty" doc:"its region"`

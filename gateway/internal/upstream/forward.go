@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -109,6 +110,10 @@ func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker
 	next := c.first(l, &x.Request)
 	if next < 0 {
 		failNoDestination(x, c.ID, l)
+		if len(c.destinations) > 0 && c.subsets == nil {
+			d := c.destinations[0]
+			x.Cause = fmt.Errorf("none of the %d destinations can be used; %s: %s", len(c.destinations), d.address, d.unusedReason())
+		}
 		return breaker.Void
 	}
 	err := c.attempt(x, next, &w.bounds)

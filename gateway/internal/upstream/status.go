@@ -40,6 +40,9 @@ func (c *Cluster) explainDestinations(l *lineup) []ForwardDestination {
 			list[i].Health = health.Unhealthy.String()
 		}
 		list[i].Version = c.Planned.Destinations[i].Version
+		if c.Planned.Named && d.instance == nil {
+			list[i].Name = c.Planned.Destinations[i].ID
+		}
 	}
 	return list
 }

@@ -73,7 +73,10 @@ function statesByNode(address: string | undefined): Child {
 function newDestinationTable(action: (d: Destination) => Child): Table<Destination> {
   return new Table<Destination>({
     columns: [
-      { title: 'Address', cell: (d) => [<code>{d.address}</code>, d.instance && <small>{d.instance}</small>] },
+      {
+        title: 'Destination',
+        cell: (d: Destination): Child => [<code>{d.address}</code>, (d.name ?? d.instance) && <small>{d.name ?? d.instance}</small>],
+      },
       {
         title: 'Weight',
         cell: (d) => [d.weight, ' ', d.status && d.status !== 'healthy' && <State state={d.status} />],

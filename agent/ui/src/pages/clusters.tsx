@@ -10,7 +10,7 @@ import type { Cluster, HealthState } from '../types'
 /** The failing destinations and the breakers that are not closed, by cluster. */
 let failures = new Map<string, HealthState[]>()
 
-const addresses = (c: Cluster) => c.destinations.map((d) => d.address)
+const addresses = (c: Cluster): string[] => c.destinations.map((d) => (d.name ? `${d.name} (${d.address})` : d.address))
 
 /** Reports whether the absence of a failure means that there is none. */
 const complete = () => live.stats !== undefined && !live.stats.truncated

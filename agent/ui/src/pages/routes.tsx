@@ -2,6 +2,7 @@ import { getEntry } from '../api'
 import { Card, Heading, Link, State } from '../components/basics'
 import { Chart, Metrics, trafficMetrics } from '../components/chart'
 import { explainView } from '../components/explain'
+import { RecentFailures } from '../components/failures'
 import { Table, trafficColumns, type Column } from '../components/table'
 import { create, entryActions } from '../dialogs/edit'
 import { h, type Child } from '../lib/dom'
@@ -83,6 +84,7 @@ export function routePage(id: string): Page {
   let routes: Route[] | undefined
   let entry: Entry | undefined
   const series = new Series()
+  const failures = new RecentFailures(id)
   const sources = new Table<Route>({ columns, key, empty: 'This route does not exist, or is disabled.' })
   const readOnly = () =>
     !entry && Boolean(routes?.length) && 'This route comes from a file or an announcement. Change it there.'
@@ -94,6 +96,7 @@ export function routePage(id: string): Page {
       series.add(traffic.get(id) ?? noTraffic)
     },
     async load(signal, changed) {
+      void failures.load(signal)
       if (!changed) return
       entry = await getEntry(`gateway/routes/${id}`, signal)
       routes = (await loadRoutes(signal)).filter((route) => route.id === id)
@@ -104,6 +107,7 @@ export function routePage(id: string): Page {
       </Heading>,
       <Metrics series={series} metrics={trafficMetrics} />,
       <Card title="Live state">{sources.view(routes)}</Card>,
+      failures.view(),
       entry && (
         <Card title="Configuration">
           <pre class="padded">{valueText(entry)}</pre>

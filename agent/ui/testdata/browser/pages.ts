@@ -43,6 +43,13 @@ test('the keyboard filters and opens a route, and an update keeps the focus', as
   await page.getByRole('searchbox').clear()
 })
 
+test('a route shows its recent failures on all nodes', async () => {
+  await go('Routes')
+  await row('/reviews/').getByRole('link').first().press('Enter')
+  await shows(region('Recent failures'), /node-2GET \/reviews\/1.*503 circuit_open/)
+  await inspect('failures')
+})
+
 test('the clusters show the view of each node', async () => {
   await go('Clusters')
   await shows(row('catalog'), /\d of 3 failing/)
@@ -52,6 +59,7 @@ test('the clusters show the view of each node', async () => {
   await shows(region('Circuit breaker'), 'closed node-1, node-3open node-2')
   await go('Clusters', 'catalog')
   await shows(row(broken), /(unhealthy|ejected) node-/)
+  await shows(row(broken), `${broken}c`) // its name
   await go('Clusters', 'orders')
   await shows(region('Announced instances').locator('tr'), /orders-3.*2\.4\.1node-3/)
   await shows(region('Circuit breaker'), 'node-1')

@@ -1,0 +1,109 @@
+package api
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+
+	"grapevine/agent/access"
+	"grapevine/internal/tail"
+)
+
+func tailOperations() []operation {
+	filters := func(more ...param) []param {
+		return append([]param{
+			{name: "route", text: "only requests of the route with this id"},
+			{name: "status", text: "only responses with this status, such as 503, or of this class, such as 5xx"},
+			{name: "client", text: "only requests from this address or CIDR range"},
+			{name: "id", text: "only requests with this correlation id"},
+		}, more...)
+	}
+	return []operation{{
+		name: "tail", method: http.MethodGet, path: "/v1/tail", serve: (*API).tail, endless: true,
+		role: access.RoleRead, scope: allKeys,
+		summary: "Live requests of all nodes",
+		text: "Server-sent events named report, about two a second, whose data is like the response of /v1/failures. The first one says that the " +
+			"nodes are watching. Each node filters its requests, and then takes a random sample of up to 100 for each report.",
+		params: filters(),
+		answers: []answer{
+			{status: 200, text: "the stream", media: "text/event-stream"},
+			badRequest,
+			{status: 409, text: "refused: 8 clients already watch through this node", document: Problem{}},
+		},
+	}, {
+		name: "failures", method: http.MethodGet, path: "/v1/failures", serve: (*API).failures,
+		role: access.RoleRead, scope: allKeys,
+		summary: "Recent failures of all nodes",
+		text: "Lists the gateway's own errors and the backends' responses with a status 5xx, which each node keeps in memory. The response " +
+			"comes within three seconds.",
+		params:  filters(param{name: "limit", text: "how many of the newest to list, up to 500, which is the default"}),
+		answers: []answer{{status: 200, text: "the failures", document: tail.Report{}}, badRequest},
+	}}
+}
+
+func (a *API) tailFilter(c *call) (tail.Filter, error) {
+	f := tail.Filter{Route: c.query["route"], Status: c.query["status"], Client: c.query["client"], ID: c.query["id"]}
+	if err := f.Check(); err != nil {
+		return f, fail(codeBadRequest, "%v", err)
+	}
+	if a.Tail == nil {
+		return f, fail(codeRefused, "node %q collects no requests", a.Node().Name)
+	}
+	return f, nil
+}
+
+// tailNodes returns the members that run a gateway.
+func (a *API) tailNodes() (nodes []tail.Node) {
+	for _, m := range byAddress(a.Cluster.Members()) {
+		if m.Status == StatusLeft || m.NoGateway {
+			continue
+		}
+		node := tail.Node{ID: m.ID, Name: m.Node}
+		if m.Status != StatusAlive { // a suspect node would probably delay the response
+			node.Problem = "the node is " + m.Status
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes
+}
+
+func (a *API) failures(c *call) error {
+	filter, err := a.tailFilter(c)
+	if err != nil {
+		return err
+	}
+	limit := tail.MaxLimit
+	if text, given := c.query["limit"]; given {
+		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > tail.MaxLimit {
+			return fail(codeBadRequest, "limit %.40q: must be a number from 1 to %d", text, tail.MaxLimit)
+		}
+	}
+	a.answer(c, http.StatusOK, a.Tail.Recent(c.r.Context(), a.tailNodes(), filter, limit))
+	return nil
+}
+
+func (a *API) tail(c *call) error {
+	filter, err := a.tailFilter(c)
+	if err != nil {
+		return err
+	}
+	if c.r.Method == http.MethodHead {
+		c.w.Header().Set("Content-Type", "text/event-stream")
+		return nil
+	}
+	ctx, cancel := a.untilClosed(c.r.Context())
+	defer cancel(nil)
+	s, connected := stream{api: a, w: c.w}, false
+	err = a.Tail.Follow(ctx, a.tailNodes, filter, func(r tail.Report) error {
+		if !connected {
+			s.connect()
+			connected = true
+		}
+		s.event("report", "", r)
+		return s.flush()
+	})
+	if errors.Is(err, tail.ErrFollowers) {
+		return fail(codeRefused, "%v", err)
+	}
+	return err
+}

@@ -1,0 +1,24 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"grapevine/agent/internal/calls"
+	"grapevine/internal/tail"
+	"grapevine/kv"
+)
+
+// AskTail asks another node for its live requests or recent failures. Nodes serve this from feature level 2.
+func (n *Node) AskTail(ctx context.Context, node string, r tail.Request) (tail.Batch, error) {
+	m, err := n.in()
+	if err != nil {
+		return tail.Batch{}, err
+	}
+	batch, err := calls.Tail.Do(ctx, m.client, byID(kv.OwnerID(node)), r)
+	if errors.Is(err, statusError(http.StatusNotFound)) {
+		err = errors.New("its version is too old to report requests; upgrade the node")
+	}
+	return batch, err
+}

@@ -1,0 +1,72 @@
+package tail
+
+import (
+	"fmt"
+	"net/netip"
+	"strconv"
+	"strings"
+)
+
+// Filter selects the requests that match all of its fields that are not empty.
+type Filter struct {
+	Route string `json:"route,omitempty"`
+	// Status is a status, such as 503, or a class, such as 5xx.
+	Status string `json:"status,omitempty"`
+	// Client is an address or a CIDR range.
+	Client string `json:"client,omitempty"`
+	// ID is a correlation id.
+	ID string `json:"id,omitempty"`
+}
+
+// maxRoute is more than the length of any route's id.
+const maxRoute = 512
+
+// Check returns an error that begins with the name of an invalid field.
+func (f Filter) Check() error {
+	_, err := f.compile()
+	return err
+}
+
+type matcher struct {
+	route, id   string
+	least, most int          // statuses
+	clients     netip.Prefix // invalid: all
+}
+
+func (f Filter) compile() (matcher, error) {
+	m := matcher{route: f.Route, id: f.ID, most: 999}
+	if len(f.Route) > maxRoute {
+		return m, fmt.Errorf("route %.40q: is longer than %d bytes", f.Route, maxRoute)
+	}
+	if len(f.ID) > maxID {
+		return m, fmt.Errorf("id %.40q: is longer than %d bytes; use the correlationId of a response", f.ID, maxID)
+	}
+	if f.Status != "" {
+		digits, isClass := strings.CutSuffix(strings.ToLower(f.Status), "xx")
+		m.least, _ = strconv.Atoi(digits) // 0 after an error
+		if m.most = m.least; isClass {
+			m.least, m.most = 100*m.least, 100*m.least+99
+		}
+		if len(f.Status) != 3 || m.least < 100 || m.least > 599 {
+			return m, fmt.Errorf("status %.40q: must be a status from 100 to 599, such as 503, or a class, such as 5xx", f.Status)
+		}
+	}
+	if f.Client != "" {
+		clients, err := netip.ParsePrefix(f.Client)
+		if address, notOne := netip.ParseAddr(f.Client); notOne == nil {
+			clients, err = address.Prefix(address.BitLen())
+		}
+		if err != nil {
+			return m, fmt.Errorf("client %.60q: must be an address, such as 192.0.2.7, or a range, such as 10.0.0.0/8", f.Client)
+		}
+		if m.clients = clients; clients.Addr().Is4In6() && clients.Bits() >= 96 {
+			m.clients = netip.PrefixFrom(clients.Addr().Unmap(), clients.Bits()-96)
+		}
+	}
+	return m, nil
+}
+
+func (m *matcher) matches(route, id string, status int, client netip.Addr) bool {
+	return (m.route == "" || m.route == route) && (m.id == "" || m.id == id) && m.least <= status && status <= m.most &&
+		(!m.clients.IsValid() || m.clients.Contains(client.Unmap().WithZone("")))
+}
