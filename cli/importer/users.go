@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
@@ -44,34 +45,35 @@ func (r *Route) AddUsers(from *source.Node, text string) (added int) {
 func (r *Route) addUser(from *source.Node, line string) error {
 	name, rest, ok := strings.Cut(line, ":")
 	hash, _, _ := strings.Cut(rest, ":") // a comment may follow
-	var id spec.RouteID                  // names of consumers have the same syntax
 	var password spec.PasswordHash
 	b := r.builder
 	switch {
-	case !ok:
+	case !ok || name == "":
 		return errors.New("a user must have the form NAME:HASH")
 	case password.UnmarshalText([]byte(hash)) != nil:
 		return fmt.Errorf("the password of %q is not a hash of the types bcrypt (cost up to 12), $apr1$ or {SHA}", name)
-	case id.UnmarshalText([]byte(name)) != nil:
-		return fmt.Errorf("%q is not a valid name of a consumer, which has letters, digits and . _ -", name)
 	}
 	name = strings.ToLower(name) // the gateway ignores the case of names
-	if b.consumers[name] == nil {
-		Put(&b.consumers, name, &spec.Consumer{Password: password})
+	id, username := name, ""
+	if new(spec.RouteID).UnmarshalText([]byte(name)) != nil { // names of consumers have the same syntax
+		id, username = fmt.Sprintf("user-%.4x", sha256.Sum256([]byte(name))), name
 	}
-	consumer := b.consumers[name]
-	if consumer.Password != password {
+	if b.consumers[id] == nil {
+		Put(&b.consumers, id, &spec.Consumer{Password: password, Username: username})
+	}
+	consumer := b.consumers[id]
+	if consumer.Password != password || consumer.Username != username {
 		return fmt.Errorf("another user with the name %q has a different password", name)
 	}
 	consumer.Routes = Unique(append(consumer.Routes, spec.RoutePattern(r.ID)))
 	from.Spend(len(consumer.Routes) * len(r.ID))
 	// Add would clear an invalid list, and so allow all routes.
-	data, fault := check("gateway/consumers/"+name, consumer)
+	data, fault := check("gateway/consumers/"+id, consumer)
 	if fault != nil {
 		consumer.Routes = consumer.Routes[:len(consumer.Routes)-1]
-		return fmt.Errorf("the user %q has too many routes", name)
+		return fmt.Errorf("the user %q: %s %s", name, fault.Field, fault.Problem)
 	}
-	b.result.Values["gateway/consumers/"+name] = data
+	b.result.Values["gateway/consumers/"+id] = data
 	if password.IsWeak() {
 		b.Note(from, "the password of %q has a weak hash; replace it with agent consumers password", name)
 	}

@@ -18,7 +18,7 @@ type Consumers struct {
 	// byKey maps the SHA-256 of each API key, in hexadecimal digits, to its consumer. If several consumers have the
 	// same API key, the consumer is nil, and requests with this key are refused.
 	byKey  map[string]*consumer
-	byName map[string]*consumer
+	byName map[string]*consumer // also by Username, likewise
 }
 
 type consumer struct {
@@ -35,6 +35,12 @@ func NewConsumers(all map[string]*spec.Consumer) *Consumers {
 		}
 		one := &consumer{name, s}
 		c.byName[name] = one
+		if username := strings.ToLower(s.Username); username != "" {
+			_, twice := c.byName[username]
+			if c.byName[username] = one; twice {
+				c.byName[username] = nil
+			}
+		}
 		for _, key := range s.Keys {
 			if _, twice := c.byKey[string(key)]; twice {
 				c.byKey[string(key)] = nil

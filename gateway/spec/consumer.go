@@ -14,6 +14,7 @@ type Consumer struct {
 	Enabled  *bool          `json:"enabled,omitzero" access:"grant" default:"true" doc:"false: its keys and its password are refused"`
 	Keys     []TokenHash    `json:"keys,omitzero" access:"grant" doc:"SHA-256 of its API keys; two are allowed, so that clients can change to a new key; agent consumers key adds one"`
 	Password PasswordHash   `json:"password,omitzero" access:"grant" doc:"hash of its password, as bcrypt, or as $apr1$ or {SHA} from htpasswd; agent consumers password sets it"`
+	Username string         `json:"username,omitzero" access:"grant" since:"2" doc:"a further name for basic authentication that is not a valid name of a consumer, such as ann@example.com; if two consumers have the same, it is rejected"`
 	Routes   []RoutePattern `json:"routes,omitzero" access:"allow" doc:"ids of the routes that it may use, with * as a wildcard, such as shop-*; absent: all"`
 }
 
@@ -31,8 +32,14 @@ func (k *Consumer) MayUseAll() bool { return len(k.Routes) == 0 || slices.Contai
 // maxConsumerKeys is the maximum number of API keys of a consumer.
 const maxConsumerKeys = 2
 
+// maxUsername is the limit of htpasswd, in bytes.
+const maxUsername = 255
+
 func (k *Consumer) check(c *checks) {
 	unique(c, "keys", k.Keys)
+	if isID(strings.ToLower(k.Username)) || len(k.Username) > maxUsername || strings.ContainsFunc(k.Username, func(r rune) bool { return r == ':' || !strconv.IsPrint(r) }) {
+		c.fault("username", "must have at most %d bytes, no colon and no invisible character; if it is a valid name of a consumer, use it as such", maxUsername)
+	}
 	if k.Password.IsWeak() {
 		c.notice("password", "is a weak hash, from which the password can be guessed: replace it with agent consumers password")
 	}

@@ -281,6 +281,9 @@ func settle(t *rapid.T, value any) {
 			v.TokenQuery = "access_token"
 		}
 	case *Consumer:
+		if v.Username != "" {
+			v.Username = "ann@example.com"
+		}
 		v.Keys = v.Keys[:min(len(v.Keys), maxConsumerKeys)]
 	case *Login:
 		v.Scopes, v.Parameters = []string{"openid"}, map[string]string{"prompt": "login"}

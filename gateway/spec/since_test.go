@@ -2,6 +2,7 @@ package spec
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -79,6 +80,15 @@ func TestNewerPartsInsideNewerParts(t *testing.T) {
 	} {
 		if diff := cmp.Diff(tt.want, NewerParts("gateway/"+tt.key, []byte(tt.value))); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.value, diff)
+		}
+	}
+}
+
+func TestWeakPasswordHashesNeedLevel2(t *testing.T) {
+	for cost, want := range map[string]int{"05": 2, "10": 1} {
+		parts := NewerParts("gateway/consumers/ann", []byte(`{"password":"$2y$`+cost+`$`+strings.Repeat("x", 53)+`"}`))
+		if last := parts[len(parts)-1]; last.Level != want || strings.Contains(last.Value, "xxx") {
+			t.Errorf("cost %s: got %v, want level %d without the hash", cost, parts, want)
 		}
 	}
 }
