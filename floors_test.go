@@ -21,6 +21,7 @@ var floors = map[string]int{
 	"cli/agent":                    60, // main
 	"cli":                          50, // commands: words into API calls, results into tables
 	"cli/internal/command":         49, // arguments, help, output, failures and the API client of commands
+	"cli/internal/nginx":           48, // converts nginx's configuration
 	"cli/importer/traefik":         48, // converts Traefik's configuration
 	"cli/importer/yarp":            48, // converts YARP's configuration
 	"cli/importer":                 47, // builds valid routes from those of other gateways

@@ -13,6 +13,7 @@ import (
 	"grapevine/cli/importer/traefik"
 	"grapevine/cli/importer/yarp"
 	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/nginx"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -21,12 +22,12 @@ import (
 
 func (p *program) configImport() *urfave.Command {
 	return &urfave.Command{
-		Name: "import", Usage: "convert the configuration of YARP or Traefik, without an agent", ArgsUsage: "FILE [FILE...]",
+		Name: "import", Usage: "convert the configuration of nginx, Traefik or YARP, without an agent", ArgsUsage: "FILE [FILE...]",
 		Description: "Prints a file for agent run --config or agent config apply. Each setting that is not converted is reported with its line.\n" +
 			"If such a setting may restrict access, its route is closed: it responds with 403 until you complete it.\n" +
 			"Give all files together, including Traefik's static file. For YARP, later files override earlier ones. - is the standard input.",
 		Flags: []urfave.Flag{
-			&urfave.StringFlag{Name: "from", Usage: "`PRODUCT` that the files are for: yarp or traefik"},
+			&urfave.StringFlag{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik or yarp"},
 			&urfave.StringSliceFlag{
 				Name: "entry-point", Usage: "convert the routers of Traefik's entry point `NAME`; default: " + strings.Join(traefik.DefaultEntryPoints(), ", "),
 			},
@@ -84,10 +85,12 @@ func converterFor(c *urfave.Context) (func([]spec.Input) (*importer.Result, erro
 		return func(inputs []spec.Input) (*importer.Result, error) {
 			return traefik.Convert(inputs, traefik.Options{EntryPoints: names, Getenv: os.Getenv})
 		}, nil
-	case from != "yarp":
-		return nil, command.UsageError("config import: give --from yarp or --from traefik; for other gateways, see docs/how-to/coming-from.md")
+	case from != "yarp" && from != "nginx":
+		return nil, command.UsageError("config import: give --from yarp or --from traefik, or --from nginx; for other gateways, see docs/how-to/coming-from.md")
 	case c.IsSet("entry-point"):
 		return nil, command.UsageError("config import: --entry-point needs --from traefik")
+	case from == "nginx":
+		return nginx.Convert, nil
 	}
 	return yarp.Convert, nil
 }
@@ -121,6 +124,13 @@ func importedFile(result *importer.Result) ([]byte, error) {
 		entries, _ := sections[section].(map[string]any)
 		importer.Put(&entries, id, value)
 		sections[section] = entries
+	}
+	if result.Certificates != nil {
+		var files []any
+		for _, f := range result.Certificates {
+			files = append(files, map[string]any{"cert": f.Cert, "key": f.Key})
+		}
+		sections["certificates"] = files
 	}
 	return command.AppendYAML(text, sections), nil
 }

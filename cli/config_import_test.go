@@ -13,6 +13,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/traefik"
 	"grapevine/cli/importer/yarp"
+	"grapevine/cli/internal/nginx"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -55,6 +56,9 @@ func importCases(t testing.TB, hosts *strings.Replacer) (cases []importCase) {
 }
 
 func convertAs(product string, inputs ...spec.Input) (*importer.Result, error) {
+	if strings.HasPrefix(product, "nginx") {
+		return nginx.Convert(inputs)
+	}
 	if strings.HasPrefix(product, "yarp") {
 		return yarp.Convert(inputs)
 	}
@@ -157,6 +161,15 @@ func checkImportedRequest(t *testing.T, g http.Handler, line string) {
 func TestImportRefusesInvalidFiles(t *testing.T) {
 	for _, c := range []struct{ product, text, want string }{
 		{"yarp", "{\n\"ReverseProxy\" 1}", "f:2: not valid JSON"},
+		{"nginx", "server {}\n}\ndeny all;", "f:2: unexpected }"},
+		{"nginx", "\nserver {\n", "f:2: this block is not closed"},
+		{"nginx", "server {\nroot /a\ndeny all; }", "f:2: root: has too many arguments"},
+		{"nginx", "server { return 200 'a; }", "a quote is not closed"},
+		{"nginx", "server {\n\u00a0deny all; }", "f:2: <U+00A0>deny: the name contains a no-break space"},
+		{"nginx", "server { deny 10.0.0; }", `"10.0.0" is not an address`},
+		{"nginx", "server { location /a {} location /a {} }", "occurs twice"},
+		{"nginx", strings.Repeat("a {", 100), "nested deeper"},
+		{"nginx", "http {}", "has no server block"},
 		{"yarp", `{"Logging": {}}`, "has no section ReverseProxy"},
 		{"yarp", `{"ReverseProxy": {"Routes": {"r": {"Order": "first"}}}}`, `f:1: ReverseProxy.Routes.r.Order: "first" is not an integer`},
 		{"yarp", `{"ReverseProxy": {"Routes": {"r": {"AuthorizationPolicy": ["a"]}}}}`, "expected a single value"},
@@ -191,7 +204,7 @@ func FuzzImport(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, product := range []string{"yarp", "traefik"} {
+		for _, product := range []string{"yarp", "traefik", "nginx"} {
 			if result, err := convertAs(product, spec.Input{Name: "f", Data: data}); err == nil {
 				validImport(t, result)
 			}

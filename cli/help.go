@@ -42,6 +42,7 @@ var help = command.Help{
 		"config watch":    {"agent config watch gateway/routes/", "agent config watch app/ --exec ./reload.sh"},
 		"config validate": {"agent config validate gateway.yaml", "agent config validate --config-dir /etc/grapevine"},
 		"config import": {
+			"agent config import --from nginx /etc/nginx/nginx.conf > gateway.yaml",
 			"agent config import --from yarp appsettings.json > gateway.yaml",
 			"agent config import --from traefik traefik.yml dynamic.yml > gateway.yaml",
 		},

@@ -22,6 +22,8 @@ type Result struct {
 	Values  map[string][]byte // valid JSON by key, such as gateway/routes/shop
 	Notices []source.Message  // what was not converted or behaves differently, sorted by file and line
 	Closed  []string          // ids of the routes that refuse all clients
+
+	Certificates []spec.CertificateFiles // for the section of that name
 }
 
 // Builder collects the converted values.

@@ -34,6 +34,9 @@ var originAndPath = regexp.MustCompile(`(?s)^([^/]*(?://[^/]*)?)(.*?)/*$`)
 // returns false.
 func (c *Cluster) AddDestination(from *source.Node, name string, d spec.Destination) bool {
 	parts := originAndPath.FindStringSubmatch(strings.TrimSpace(string(d.Address)))
+	if _, socket, ok := strings.Cut(string(d.Address), "://unix:/"); ok && strings.HasPrefix(string(d.Address), "http:") { // as in nginx
+		parts[1], parts[2] = "unix:///"+socket, ""
+	}
 	if err := d.Address.UnmarshalText([]byte(parts[1])); err != nil {
 		c.builder.Omit(from, "invalid address: "+err.Error())
 		return false

@@ -20,6 +20,8 @@ type Route struct {
 	From *source.Node
 
 	builder *Builder
+	closed  bool
+	denied  []spec.CIDR
 }
 
 // NewRoute returns an empty route whose id is similar to name.
@@ -30,16 +32,29 @@ func (b *Builder) NewRoute(name string, from *source.Node) *Route {
 // Close makes the route refuse all clients, because the value n can't be converted.
 func (r *Route) Close(n *source.Node, format string, args ...any) {
 	r.builder.Note(n, "route %s is closed: %s", r.ID, fmt.Sprintf(format, args...))
-	r.Description = "Closed by agent config import. Add what was not converted, then remove ipDenyList."
-	r.IPDenyList = []spec.CIDR{"0.0.0.0/0", "::/0"}
+	r.closed = true
+	r.Deny(nil)
+}
+
+// Deny adds client addresses that the route rejects, also after the user has opened it.
+func (r *Route) Deny(ranges []spec.CIDR) {
+	r.denied = append(r.denied, ranges...)
+	r.IPDenyList = r.denied
+	if r.closed {
+		r.IPDenyList = Unique(append([]spec.CIDR{"0.0.0.0/0", "::/0"}, r.denied...))
+		r.Description = "Closed by agent config import. Add what was not converted, then remove ipDenyList."
+	}
+	if r.closed && r.denied != nil {
+		r.Description = "Closed by agent config import. Add what was not converted, then remove the first two items of ipDenyList."
+	}
 }
 
 // IsClosed reports whether Close was called.
-func (r *Route) IsClosed() bool { return r.IPDenyList != nil }
+func (r *Route) IsClosed() bool { return r.IPDenyList != nil && (r.closed || r.denied == nil) }
 
 // IsProtected reports whether the route refuses some clients.
 func (r *Route) IsProtected() bool {
-	return r.IsClosed() || r.IPAllowList != nil || r.ForwardAuth != nil || r.Credentials != nil
+	return r.IPDenyList != nil || r.IPAllowList != nil || r.ForwardAuth != nil || r.Credentials != nil
 }
 
 // CloseIfUnread closes the route if a value below n was not read.
@@ -85,6 +100,9 @@ func (r *Route) cleared(f spec.Fault) {
 	switch topField(f) {
 	case "compression", "cors", "idleTimeout", "mirror", "retry", "timeout":
 		r.builder.Note(r.From, "not converted: %v", f)
+	case "ipDenyList":
+		r.denied = nil
+		r.Close(r.From, "%v", f)
 	case "order":
 		r.From.Fail("there are too many routes with different priorities")
 	default:

@@ -16,9 +16,9 @@ func (r *Reader) NewRoot(file string) *Node {
 	return &Node{file: file, reader: r}
 }
 
-// At returns a node for messages about a line in the file of the root n. It is not part of the tree.
+// At returns a node for messages about a line in the file of n. It is not part of the tree.
 func (n *Node) At(line int, name string) *Node {
-	return &Node{Name: name, Line: line, file: n.file, reader: n.reader, parent: n}
+	return &Node{Name: name, Line: line, file: n.file, reader: n.reader, parent: &Node{}}
 }
 
 // Set sets the value below n for a key such as a.b[0].c, and returns it. New values have the position of from. The case

@@ -1,0 +1,129 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rogpeppe/go-internal/txtar"
+
+	"grapevine/cli/internal/nginx"
+	"grapevine/gateway/spec"
+)
+
+// The file requests of the archive has lines of the form METHOD URL | HEADER... The header From is the client's address.
+// A line that ends with => STATUS is for a request that the gateway answers with that status, unlike nginx.
+func TestImportedRoutesRespondLikeNginx(t *testing.T) {
+	if _, err := exec.LookPath("nginx"); err != nil {
+		t.Skip("nginx is not installed")
+	}
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	archive, err := txtar.ParseFile("testdata/import/nginx/sites.txtar")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, files := t.TempDir(), map[string]string{}
+	names := strings.NewReplacer("a.invalid", importBackend(t, "a"), "b.invalid", importBackend(t, "b"), "LISTEN", listener.Addr().String(), "DIR", dir)
+	for i, f := range archive.Files {
+		files[f.Name] = names.Replace(string(f.Data))
+		archive.Files[i].Data = []byte(files[f.Name])
+	}
+	if err := txtar.Write(archive, dir); err != nil {
+		t.Fatal(err)
+	}
+	config := filepath.Join(dir, "nginx.conf")
+	result, err := nginx.Convert([]spec.Input{{Name: config, Data: []byte(files["nginx.conf"])}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	g, _ := loadImported(t, result)
+	imported := httptest.NewServer(g)
+	defer imported.Close()
+	startNginx(t, config, listener)
+
+	for line := range strings.Lines(files["requests"]) {
+		request, status, differs := strings.Cut(strings.TrimSpace(line), " => ")
+		got, want := askServer(t, imported.Listener.Addr(), request), askServer(t, listener.Addr(), request)
+		if differs && !strings.HasPrefix(got, status) || !differs && got != want {
+			t.Errorf("%s:\nimported %s\nnginx    %s", strings.TrimSpace(line), got, want)
+		}
+	}
+}
+
+// startNginx passes the listener to nginx, so that requests wait until it is ready.
+func startNginx(t *testing.T, config string, listener *net.TCPListener) {
+	socket, err := listener.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+	defer listener.Close() // so that requests fail if nginx does
+	// nginx 1.22 crashes with an inherited socket unless it has a master process. Only root can change the user.
+	cmd := exec.Command("nginx", "-p", filepath.Dir(config), "-c", config, "-e", "stderr", "-g", "daemon off; user root;")
+	cmd.Env, cmd.ExtraFiles, cmd.Stderr = append(os.Environ(), "NGINX=3;"), []*os.File{socket}, t.Output()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cmd.Process.Signal(os.Interrupt)
+		cmd.Wait()
+	})
+}
+
+// askServer returns the parts of a response that an import must keep.
+func askServer(t *testing.T, server net.Addr, request string) string {
+	parts := strings.Split(request, " | ")
+	method, url, _ := strings.Cut(parts[0], " ")
+	r, err := http.NewRequest(method, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, header := range parts[1:] {
+		name, value, _ := strings.Cut(header, ": ")
+		r.Header.Add(name, value)
+	}
+	r.Host, r.URL.Host = r.URL.Host, server.String()
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(cmp.Or(r.Header.Get("From"), "127.0.0.1"))}}
+	response, err := (&http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true, ResponseHeaderTimeout: time.Minute}).RoundTrip(r)
+	if err != nil {
+		t.Fatalf("%s: %v", request, err)
+	}
+	defer response.Body.Close()
+	_, port, _ := net.SplitHostPort(server.String())
+	text := fmt.Sprint(response.StatusCode, " ", strings.TrimPrefix(response.Header.Get("Location"), "http://"+r.Host+":"+port))
+	if body, _ := io.ReadAll(response.Body); response.StatusCode == http.StatusOK {
+		text += string(body)
+		for _, name := range []string{"Got-Host", "Got-X-A", "Got-X-B", "X-A", "X-B"} {
+			text += fmt.Sprint(" ", name, response.Header[name])
+		}
+	}
+	return text
+}
+
+func TestImportOfNginxEndsIncludes(t *testing.T) {
+	dir := t.TempDir()
+	for i := range 20 { // each file doubles the number of files
+		text := strings.Repeat(fmt.Sprintf("include %d;", i+1), 2)
+		if err := os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, text := range map[string]string{"20": "include 19;", "many": "include 0;"} {
+		if _, err := nginx.Convert([]spec.Input{{Name: filepath.Join(dir, name), Data: []byte(text)}}); err == nil || !strings.Contains(err.Error(), "limit") {
+			t.Errorf("%s: got %v, want an error about the limit", text, err)
+		}
+	}
+}

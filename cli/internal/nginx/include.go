@@ -1,0 +1,109 @@
+package nginx
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"grapevine/cli/importer/source"
+	"grapevine/gateway/spec"
+	"grapevine/internal/bounded"
+)
+
+const (
+	maxIncludes = 50_000 // a file counts each time that it is included
+	maxFile     = 16 << 20
+)
+
+// parse returns the directives of a file, with those of included files in place. parents are the including files.
+func (c *converter) parse(input spec.Input, parents []string) []*directive {
+	root := c.reader.NewRoot(input.Name)
+	c.roots = append(c.roots, root)
+	if len(input.Data) > maxFile {
+		root.Fail("is larger than the limit of %s", bounded.Size(maxFile))
+	}
+	if len(input.Data) > maxFile || !root.Spend(len(input.Data)) {
+		return nil
+	}
+	text := strings.TrimPrefix(string(input.Data), "\ufeff")
+	root.FindInvisible(text)
+	s := scanner{root: root, text: text, line: 1, ok: true}
+	if all := s.block(0, 0); s.ok {
+		return c.expand(all, append(slices.Clip(parents), input.Name))
+	}
+	return nil
+}
+
+// hasData contains the blocks whose content is not directives.
+var hasData = set("map geo split_clients types charset_map stream mail")
+
+func (c *converter) expand(all []*directive, parents []string) (expanded []*directive) {
+	for _, d := range all {
+		switch {
+		case !d.check():
+		case d.Name == "include":
+			expanded = append(expanded, c.include(d, parents)...)
+		case hasData[d.Name]:
+			d.block = nil
+			fallthrough
+		default:
+			d.block = c.expand(d.block, parents)
+			expanded = append(expanded, d)
+		}
+	}
+	return expanded
+}
+
+// include returns the directives of the included files. If a file is missing, the result also contains d.
+func (c *converter) include(d *directive, parents []string) (all []*directive) {
+	names := []string{c.path(d.args[0])}
+	if pattern := names[0]; strings.ContainsAny(d.args[0], "*?[") {
+		var err error
+		if names, err = filepath.Glob(strings.ReplaceAll(pattern, "[!", "[^")); err != nil {
+			d.Fail("%q is not a valid pattern", d.args[0])
+		}
+		// As in a shell, a wildcard doesn't match hidden files.
+		names = slices.DeleteFunc(names, func(name string) bool { return filepath.Base(name)[0] == '.' && filepath.Base(pattern)[0] != '.' })
+		if _, err := os.ReadDir(filepath.Dir(pattern)); err != nil && len(names) == 0 {
+			d.missing = err.Error()
+		}
+	}
+	for _, name := range names {
+		if c.includes++; c.includes > maxIncludes || len(parents) > maxDepth || slices.Contains(parents, name) {
+			if c.reader.Err() == nil {
+				d.Fail("a file includes itself, or the limit of %d levels or %d files is exceeded", maxDepth, maxIncludes)
+			}
+			c.includes = maxIncludes
+			return nil
+		}
+		if data, err := source.ReadRegular(name, maxFile); err == nil {
+			all = append(all, c.parse(spec.Input{Name: name, Data: data}, parents)...)
+		} else if filepath.Base(name) != "mime.types" {
+			d.missing = err.Error()
+		}
+	}
+	if d.missing != "" {
+		all = append(all, d)
+	}
+	return all
+}
+
+// path resolves the name of a file, which is relative to the directory of nginx.conf.
+func (c *converter) path(name string) string {
+	if filepath.IsAbs(name) {
+		return name
+	}
+	return filepath.Join(c.directory, name)
+}
+
+// directoryOf returns the directory of nginx.conf, given that file or the file of a site.
+func directoryOf(file string) string {
+	directory := filepath.Dir(file)
+	if absolute, err := filepath.Abs(directory); err == nil && siteDirectories[filepath.Base(absolute)] {
+		return filepath.Join(directory, "..")
+	}
+	return directory
+}
+
+var siteDirectories = set("sites-available sites-enabled conf.d http.d")
