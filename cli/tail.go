@@ -68,6 +68,9 @@ func (s *session) runTail(c *urfave.Context) error {
 	if len(r.Query) > 0 {
 		none += " match"
 	}
+	if n := len(report.Requests); n > 0 && s.Out.Format == command.FormatTable && report.Requests[n-1].Setting != "" {
+		defer s.Say("setting for %s: %s", report.Requests[n-1].Code, report.Requests[n-1].Setting)
+	}
 	return command.PrintTable(s.Session, report.Requests, func(r *tail.Record) string { return r.CorrelationID }, t, none)
 }
 
@@ -138,17 +141,21 @@ func requestTable(records []*tail.Record, timeLayout string) (t command.Table) {
 		if r.Status >= 500 && !slices.Contains(t.Bad, status) {
 			t.Bad = append(t.Bad, status)
 		}
-		problem := r.Code
-		switch {
-		case r.Cause != "":
-			problem += ": " + r.Cause
-		case r.Code == "" && r.Status >= 500 && r.Destination != "":
-			problem = "the backend's response"
-		}
 		t.Rows = append(t.Rows, []string{
 			r.At.Local().Format(timeLayout), r.Node, cmp.Or(r.CorrelationID, "-"), client, status, fmt.Sprintf("%.1fms", r.DurationMs),
-			cmp.Or(r.Route, "-"), cmp.Or(r.Destination, "-"), cmp.Or(strings.TrimSpace(r.Method+" "+r.Host+r.Path), "-"), cmp.Or(problem, "-"),
+			cmp.Or(r.Route, "-"), cmp.Or(r.Destination, "-"), cmp.Or(strings.TrimSpace(r.Method+" "+r.Host+r.Path), "-"), cmp.Or(problemOf(r), "-"),
 		})
 	}
 	return t
+}
+
+// problemOf returns the code and the cause of a request's failure, or "".
+func problemOf(r *tail.Record) string {
+	switch {
+	case r.Cause != "":
+		return r.Code + ": " + r.Cause
+	case r.Code == "" && r.Status >= 500 && r.Destination != "":
+		return "the backend's response"
+	}
+	return r.Code
 }

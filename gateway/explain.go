@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/routing"
 	"grapevine/internal/rawtarget"
+	"grapevine/internal/tail"
 )
 
 // Question is a hypothetical request for Explain.
@@ -47,6 +48,8 @@ type Explanation struct {
 	Detail       string `json:"detail" doc:"explanation of the result"`
 	Setting      string `json:"setting,omitempty" doc:"the settings that govern the error; absent if there is no error"`
 	Observed     bool   `json:"observed,omitempty" doc:"the request would be sent to a service, and is expected to fail because the latest attempts of this node have failed"`
+
+	Recent *tail.Record `json:"recent,omitempty" doc:"the last failure of a request for this method, host and path on this node within five minutes, unless it had the predicted code"`
 
 	Maintenance []MaintenanceStatus `json:"maintenance,omitempty" doc:"active maintenances of the cluster and of the whole gateway, even if the client is admitted"`
 	Split       []SplitPart         `json:"split,omitempty" doc:"clusters that share the route's requests"`
@@ -90,6 +93,9 @@ func (t *Table) Explain(q Question) (Explanation, error) {
 	e, err := t.explain(q)
 	if e.Code != "" {
 		e.Setting = failure.Setting(e.Code, e.Setting, e.owners())
+	}
+	if err == nil {
+		e.Recent = t.gateway.recentFailure(&e)
 	}
 	return e, err
 }

@@ -1,7 +1,13 @@
 package gateway
 
 import (
+	"slices"
+	"strings"
+	"time"
+
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/routing"
 	"grapevine/internal/tail"
 )
 
@@ -18,4 +24,38 @@ func (g *Gateway) observe(x *exchange.Exchange) {
 }
 
 // Tail returns this gateway's live requests or recent failures, for the agent's command tail.
-func (g *Gateway) Tail(r tail.Request) (tail.Batch, error) { return g.tail.Answer(r) }
+func (g *Gateway) Tail(r tail.Request) (tail.Batch, error) {
+	b, err := g.tail.Answer(r)
+	for i, shared := range b.Requests {
+		b.Requests[i] = withSetting(*shared)
+	}
+	return b, err
+}
+
+func withSetting(r tail.Record) *tail.Record {
+	if r.Code != "" {
+		r.Setting = failure.Setting(r.Code, "", failure.Owners{Route: r.Route, Cluster: r.Cluster})
+	}
+	return &r
+}
+
+// recentFor is how long Explain mentions a failed request.
+const recentFor = 5 * time.Minute
+
+// recentFailure returns the last failure of a request like the explained one, or nil if there was none that e doesn't predict.
+// Some failures depend on a body, a connection or a provider's response, and so can only be known afterwards.
+func (g *Gateway) recentFailure(e *Explanation) *tail.Record {
+	b, _ := g.tail.Answer(tail.Request{Limit: tail.MaxLimit}) // the request is valid
+	for _, r := range slices.Backward(b.Requests) {
+		path, _, _ := strings.Cut(r.Path, "?")
+		host, _ := routing.Hostname([]byte(r.Host), nil)
+		if r.Method != e.Method || path != e.Path || e.Host != "" && e.Host != string(host) {
+			continue
+		}
+		if r.Code == e.Code && r.Code != "" || time.Since(r.At) > recentFor {
+			break
+		}
+		return withSetting(*r)
+	}
+	return nil
+}

@@ -22,6 +22,7 @@ type Record struct {
 	Status        int        `json:"status" doc:"status of the response; 499 if the client left before it"`
 	Code          string     `json:"code,omitempty" doc:"the gateway's error code, response_broken or client_gone; missing if the backend's response was passed on"`
 	Cause         string     `json:"cause,omitempty" doc:"the error behind the code"`
+	Setting       string     `json:"setting,omitempty" doc:"the settings that govern the code"`
 	Route         string     `json:"route,omitempty" doc:"id of the route"`
 	Cluster       string     `json:"cluster,omitempty" doc:"id of the cluster"`
 	Destination   string     `json:"destination,omitempty" doc:"address of the last destination that was tried"`

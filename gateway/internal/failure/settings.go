@@ -93,6 +93,9 @@ var settings = map[string]string{
 	"bad_response":           "the scheme of the destination, and http2" + InCluster,
 	"connect_timeout":        "connect" + inTimeouts,
 	"timeout":                "timeout" + InRoute + ", or in gateway/config/timeouts",
+	"response_broken":        "idleTimeout" + InRoute + ", if the backend was silent",
+	"client_gone":            "none; the client closed the connection",
+	"forward_auth_refused":   "the rules of the service in forwardAuth" + InRoute,
 	"deadline_exceeded":      "none; the client sets the deadline with grpc-timeout",
 }
 
