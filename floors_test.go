@@ -15,7 +15,7 @@ import (
 const module = "grapevine"
 
 // floors lists the packages of this module, from the top floor down. A package may
-// import only packages with a lower number. See docs/design/floors.md.
+// import only packages with a lower number. See docs/design/layout.md#floors.
 var floors = map[string]int{
 	"examples/custom-step":         60, // a node with a step of its own
 	"cli/agent":                    60, // main

@@ -15,7 +15,7 @@ import (
 
 // guards keeps announcements from opening restricted routes. A request's guard is the restricted route that would get
 // it without announcements. The request is served by a copy of the chosen route that has the guard's restrictions. See
-// docs/design/access.md.
+// docs/design/security.md#access-rules.
 type guards struct {
 	// compiler builds a copy when a request first needs it, because most pairs of routes never share a request. So it
 	// runs on many goroutines, and only for announced routes, which have no rate limit, mirror or files.

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Errors of Merge and Apply for a commit that can't be applied. See the table in docs/design/store.md.
+// Errors of Merge and Apply for a commit that can't be applied. See the table in
+// docs/design/replication.md#merging-commits.
 var (
 	// ErrOldEpoch is returned for a commit of an epoch that has been replaced. Its sender needs the newer epoch.
 	ErrOldEpoch = errors.New("epoch has been replaced")

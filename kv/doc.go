@@ -18,5 +18,5 @@
 // Readers never wait. A Store's lock admits one writer at a time. Everything may be used concurrently, except a
 // Watcher.
 //
-// See docs/design/store.md for the reasons.
+// See docs/design/replication.md#the-store for the reasons.
 package kv

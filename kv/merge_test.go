@@ -150,7 +150,8 @@ func TestMergeRejectsForgedCommits(t *testing.T) {
 	})
 }
 
-// These are the rows of the merge table in docs/design/store.md. Only the row named "next" moves the head.
+// These are the rows of the merge table in docs/design/replication.md#merging-commits. Only the row named "next" moves
+// the head.
 func TestMergeTable(t *testing.T) {
 	s := storeAt(genesis(3, [16]byte{7}))
 	s.revs = 3

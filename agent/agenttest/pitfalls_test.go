@@ -17,7 +17,8 @@ import (
 	"grapevine/kv"
 )
 
-// The numbers in the names of the tests belong to the list of known problems in docs/design/gossip.md.
+// The numbers in the names of the tests belong to the list of known problems in
+// docs/design/replication.md#known-pitfalls.
 
 // A node leaves, rejoins and writes within one interval of gossip. All nodes have its new value, and none
 // invents a delete.

@@ -7,7 +7,7 @@ import (
 	"grapevine/kv"
 )
 
-// Each row is a transition between the states in docs/design/ephemeral.md.
+// Each row is a transition between the states in docs/design/replication.md#states-of-an-owner.
 func TestOwnerStates(t *testing.T) {
 	const s = time.Second
 	for _, tt := range []struct {

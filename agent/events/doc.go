@@ -5,7 +5,7 @@
 //
 // The journal contains the events and the state of their deliveries. The reporter copies it to a few other nodes, the
 // replicas. Any two journals can be merged, so a new reporter continues where the previous one stopped, and no quorum
-// is needed. docs/design/events.md has the reasons.
+// is needed. docs/design/services.md#events has the reasons.
 //
 // A Recorder is safe for concurrent use.
 package events

@@ -15,5 +15,5 @@
 // determine which protocols they may speak. Without TLS (loopback only), both sides are trusted, and the same
 // rules apply.
 //
-// An Identity may be used concurrently. See docs/design/identity.md for the reasons.
+// An Identity may be used concurrently. See docs/design/security.md#node-identity for the reasons.
 package identity

@@ -1,8 +1,8 @@
 // Package jwks gives all nodes of a cluster the same public keys of token issuers.
 //
 // The leader fetches the keys of the providers in gateway/config/auth and writes them to the store, from where every
-// gateway gets them. If a token has an unknown key id, the other nodes ask the leader. docs/design/keysets.md has the
-// reasons.
+// gateway gets them. If a token has an unknown key id, the other nodes ask the leader.
+// docs/design/security.md#public-keys-of-issuers has the reasons.
 package jwks
 
 import (

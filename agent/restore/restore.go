@@ -1,5 +1,6 @@
 // Package restore computes the transactions that bring the store back to an earlier state, from its history or from a
-// snapshot. They are ordinary writes, so the history is never rewritten. See docs/design/restore.md.
+// snapshot. They are ordinary writes, so the history is never rewritten. See
+// docs/design/replication.md#rollback-and-restore.
 package restore
 
 import (

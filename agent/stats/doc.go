@@ -2,5 +2,6 @@
 // of destinations.
 //
 // Nothing runs in the background. A node reads its counters only when it is asked, and converts them to rates. The
-// nodes pass a query down a tree, and add up the reports on the way back. docs/design/dashboard.md has the reasons.
+// nodes pass a query down a tree, and add up the reports on the way back.
+// docs/design/services.md#statistics-and-the-dashboard has the reasons.
 package stats

@@ -7,5 +7,5 @@
 //	gateway ─► Hub.Dial ─► (other node: Hub.Relay) ─► dial event ─► instance ─► Tunnel.Accept
 //
 // Each open tunnel has an ephemeral key, so all nodes know where to dial. docs/tunnel-protocol.md describes the
-// handshake, and docs/design/tunnels.md has the reasons.
+// handshake, and docs/design/services.md#tunnels has the reasons.
 package tunnel

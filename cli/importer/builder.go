@@ -2,7 +2,8 @@
 //
 // A converted route must not accept a request that the original refused. If a setting that selects or protects requests
 // can't be converted, the route is closed: it still matches its requests, but refuses all clients. Leaving the route out
-// would not be safe, because a route without protection could then get its requests. See docs/design/import.md.
+// would not be safe, because a route without protection could then get its requests. See
+// docs/design/configuration.md#import.
 package importer
 
 import (

@@ -1,5 +1,5 @@
 // Package endpoints stores the lists of endpoints that instances announce, and matches requests against them.
-// docs/design/endpoints.md has the reasons.
+// docs/design/services.md#versions-endpoints-and-openapi has the reasons.
 package endpoints
 
 import (

@@ -4,7 +4,7 @@
 //
 // The session is in encrypted cookies, which all nodes of a cluster can read. So any node can answer any of these
 // requests. Each login also has its own cookie, which contains what the callback needs until the browser comes back from
-// the provider. docs/design/sessions.md describes renewals and revocations.
+// the provider. docs/design/security.md#sessions describes renewals and revocations.
 package login
 
 import (

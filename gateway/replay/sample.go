@@ -1,5 +1,5 @@
 // Package replay keeps a sample of recent requests, and compares what two configurations do with them. The reasons for
-// its design are in docs/design/plan.md.
+// its design are in docs/design/configuration.md#replaying-requests.
 package replay
 
 import (

@@ -8,7 +8,8 @@ import (
 )
 
 // The tag access says how a field affects which requests are admitted. Every field of a value has it, and so have the
-// fields below one that is tagged require or fields. docs/design/access.md lists what is derived from it.
+// fields below one that is tagged require or fields. docs/design/security.md#access-rules lists what is derived from
+// it.
 type accessKind string
 
 const (

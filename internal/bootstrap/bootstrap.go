@@ -2,7 +2,7 @@
 //
 // A new node asks every address. If a member of a cluster responds, the node joins through it. If all respond, all are
 // new and there are enough of them, the node asks each for a promise not to found a cluster. The node that gets all
-// promises founds it. See docs/design/bootstrap.md.
+// promises founds it. See docs/design/cluster.md#bootstrap.
 package bootstrap
 
 import (

@@ -1,4 +1,4 @@
-// Package cache remembers values until they expire, within a limit. See docs/design/caches.md.
+// Package cache remembers values until they expire, within a limit. See docs/design/layout.md#caches.
 package cache
 
 import (

@@ -1,7 +1,7 @@
 // Package revocation ends sessions and tokens before they expire, on all nodes of a cluster.
 //
 // Each revocation is a key in the store. Every gateway keeps an index of these keys, which requests read without a
-// lock. docs/design/sessions.md has the reasons.
+// lock. docs/design/security.md#sessions has the reasons.
 package revocation
 
 import (

@@ -21,5 +21,5 @@
 // snapshots have to be read again. See transport and watchedStore for the faults of raft that this package works
 // around.
 //
-// All methods may be called concurrently. See docs/design/consensus.md for the reasons.
+// All methods may be called concurrently. See docs/design/cluster.md#the-path-of-a-write for the reasons.
 package consensus

@@ -11,5 +11,5 @@
 // Keys does not depend on package kv: it needs only a Disk, and a function that receives the entries to show.
 // All methods may be called concurrently.
 //
-// See docs/design/ephemeral.md for the reasons.
+// See docs/design/replication.md#ephemeral-keys for the reasons.
 package ephemeral

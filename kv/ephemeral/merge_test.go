@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// These are the rows of the merge table in docs/design/ephemeral.md. Before each, the store has the changes of
-// the owner o up to incarnation 3, seq 4.
+// These are the rows of the merge table in docs/design/replication.md#ephemeral-keys. Before each, the store has the
+// changes of the owner o up to incarnation 3, seq 4.
 func TestOwnedMergeTable(t *testing.T) {
 	op := func(seq uint64, key Key) Op { return Op{Seq: seq, Key: key, Value: []byte("new")} }
 	for _, tt := range []struct {

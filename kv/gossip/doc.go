@@ -15,5 +15,5 @@
 // A Peer owns its goroutines from Open to Close. Its methods may be called concurrently. The values that they
 // return are immutable.
 //
-// See docs/design/gossip.md for the reasons.
+// See docs/design/replication.md#gossip for the reasons.
 package gossip

@@ -11,8 +11,8 @@ import (
 	"grapevine/kv"
 )
 
-// Tests named TestPitfall with a number each cover a known fault of another product. docs/design/gossip.md lists
-// them. Most are next to the code that they test.
+// Tests named TestPitfall with a number each cover a known fault of another product.
+// docs/design/replication.md#known-pitfalls lists them. Most are next to the code that they test.
 
 // fill writes the given number of keys in transactions of the maximum size.
 func fill(t *testing.T, writer *node, keys int) {

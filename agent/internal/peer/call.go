@@ -1,6 +1,6 @@
 // Package peer makes and serves calls between nodes, and runs work on the leader.
 //
-// A call is HTTP/1.1 with JSON bodies. docs/design/cluster.md has the reasons.
+// A call is HTTP/1.1 with JSON bodies. docs/design/cluster.md#calls-between-nodes has the reasons.
 package peer
 
 import (
