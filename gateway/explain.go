@@ -340,7 +340,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, found match, err er
 
 // decideProbe describes the response to a probe.
 func (t *Table) decideProbe(e *Explanation, kind probe) {
-	e.AnsweredBy, e.Status, e.Detail = byProbe, 200, "The gateway responds to health probes itself; they reach no route."
+	e.AnsweredBy, e.Status, e.Detail = byProbe, 200, "The gateway responds to health probes itself; they reach no route. To change their paths, set paths in gateway/config/ready."
 	e.Candidates = []Candidate{}
 	ready, reason := t.gateway.readiness(t)
 	switch {

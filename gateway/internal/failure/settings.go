@@ -68,7 +68,7 @@ var settings = map[string]string{
 	"tenant_override_forbidden": "override, adminClaim and allowedClaim in gateway/config/tenancy",
 	"tenant_quarantined":        "gateway/tenants/ or gateway/config/tenancy; agent status lists their faults",
 
-	"client_not_allowed":          "ipAllowList and ipDenyList" + InRoute + " and in gateway/config/access",
+	"client_not_allowed":          "ipAllowList and ipDenyList" + InRoute + " and in gateway/config/access; behind a proxy, trustedProxies in gateway/config/headers",
 	"client_certificate_required": "clientCertificates.allowPlainHttp" + inHTTPS,
 	"misdirected_request":         "clientCertificates" + inHTTPS,
 	"http1_required":              "http2" + inHTTPS,

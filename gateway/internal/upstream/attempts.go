@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -36,9 +37,11 @@ type failedAttempt struct {
 
 var seed = maphash.MakeSeed()
 
-// hashOf identifies a request without keeping its target, which may contain credentials.
+// hashOf identifies a request's method and path without keeping the path, which may contain credentials. Operators
+// rarely repeat the host and the query when they ask about a request.
 func hashOf(r *exchange.Request) uint64 {
-	return maphash.Comparable(seed, [3]uint64{maphash.String(seed, r.Method), maphash.Bytes(seed, r.Authority), maphash.Bytes(seed, r.Target)})
+	path, _, _ := bytes.Cut(r.Target, []byte("?"))
+	return maphash.String(seed, r.Method) ^ maphash.Bytes(seed, path)
 }
 
 // sent records the result of a request. Failures that the client has caused are ignored.
