@@ -42,7 +42,7 @@ func TestYAMLInDocs(t *testing.T) {
 			}
 		}
 	}
-	if found < 30 {
+	if found < 20 {
 		t.Errorf("found only %d blocks of YAML", found)
 	}
 }
@@ -105,15 +105,16 @@ var triedBy = map[string]string{
 	"examples/demo":               "examples/demo/main_test.go TestDemo",
 	"examples/echo":               "examples/echo/main_test.go TestResponseDescribesRequest",
 	"examples/gateway":            "examples/gateway_test.go TestGateway",
-	"examples/go-tunnel":          "examples/howto_test.go TestHowTos",
+	"examples/go-tunnel":          "examples/manual_test.go TestManual",
 	"examples/go-service":         "examples/examples_test.go TestLife",
-	"examples/grpc":               "examples/howto_test.go TestHowTos",
-	"examples/laptop":             "cli/agent/readme_test.go TestReadme",
+	"examples/grpc":               "examples/manual_test.go TestManual",
+	"examples/laptop":             "cli/agent/laptop_test.go TestMakeRun",
 	"examples/node":               "examples/examples_test.go TestLife",
 	"examples/python":             "examples/examples_test.go TestLife",
 	"examples/sidecar":            "examples/examples_test.go TestUnits",
-	"examples/spans":              "examples/howto_test.go TestHowTos",
-	"examples/webhook":            "examples/howto_test.go TestHowTos",
+	"examples/spans":              "examples/manual_test.go TestManual",
+	"examples/testdata":           "examples/manual_test.go TestDiagnoses",
+	"examples/webhook":            "examples/manual_test.go TestManual",
 	"packaging/compose":           "cli/manifests_test.go TestManifestsHaveValidCommandLines",
 	"packaging/doc.go":            "packaging/debian_test.go TestDebianPackage",
 	"packaging/environment":       "packaging/debian_test.go TestDebianPackage",

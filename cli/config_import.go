@@ -86,7 +86,7 @@ func converterFor(c *urfave.Context) (func([]spec.Input) (*importer.Result, erro
 			return traefik.Convert(inputs, traefik.Options{EntryPoints: names, Getenv: os.Getenv})
 		}, nil
 	case from != "yarp" && from != "nginx":
-		return nil, command.UsageError("config import: give --from yarp or --from traefik, or --from nginx; for other gateways, see docs/how-to/coming-from.md")
+		return nil, command.UsageError("config import: give --from yarp or --from traefik, or --from nginx; for other gateways, see docs/guides/migrate.md")
 	case c.IsSet("entry-point"):
 		return nil, command.UsageError("config import: --entry-point needs --from traefik")
 	case from == "nginx":

@@ -96,13 +96,13 @@ func buildCustomStep(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../docs/install.md")
+	page, err := os.ReadFile("../docs/guides/embed.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	block := regexp.MustCompile("(?s)## Build a node with your own steps.*?```sh\n(.*?)```").FindSubmatch(page)
 	if block == nil {
-		t.Fatal("docs/install.md has no commands that build the example")
+		t.Fatal("docs/guides/embed.md has no commands that build the example")
 	}
 	shell := func(dir, script string) string {
 		t.Helper()

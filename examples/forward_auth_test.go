@@ -24,7 +24,7 @@ var (
 // The configuration in the how-to protects routes with services that behave like oauth2-proxy and Authelia.
 func TestForwardAuthHowTo(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(howTo + "forward-auth.md")
+	text, err := os.ReadFile(guides + "forward-auth.md")
 	if err != nil {
 		t.Fatal(err)
 	}

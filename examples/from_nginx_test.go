@@ -16,14 +16,14 @@ import (
 
 var nginxBlock = regexp.MustCompile("(?s)```nginx\n(.*?)```")
 
-// docs/how-to/from-nginx.md shows a configuration for nginx, and an equivalent configuration for the gateway. nginx and
+// docs/guides/migrate.md#nginx shows a configuration for nginx, and an equivalent configuration for the gateway. nginx and
 // the gateway respond in the same way.
 func TestComingFromNginx(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("nginx"); err != nil {
 		t.Skip("nginx is not installed")
 	}
-	page, err := os.ReadFile(howTo + "from-nginx.md")
+	page, err := os.ReadFile(guides + "migrate.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ import (
 func main() { fmt.Println(announce.Config{Route: "shop"}.Route) }
 `
 
-// Programs in other modules can use the packages gateway and announce. The test uses both ways that docs/install.md
+// Programs in other modules can use the packages gateway and announce. The test uses both ways that docs/guides/embed.md
 // describes.
 func TestOtherModuleUsesPackages(t *testing.T) {
 	needPackages(t)

@@ -14,7 +14,7 @@ type BuildInfo struct {
 	Modified bool   `json:"modified,omitempty" doc:"the source had uncommitted changes"`
 	Go       string `json:"go" doc:"the version of Go that built it"`
 	Platform string `json:"platform" doc:"operating system and processor, such as linux/amd64"`
-	Level    int    `json:"level" doc:"its feature level, see docs/upgrading.md"`
+	Level    int    `json:"level" doc:"its feature level, see docs/operations/upgrading.md"`
 }
 
 func (a *API) buildInfo(c *call) error {

@@ -41,5 +41,5 @@ func (m *member) lostFileAlarm() string {
 		return ""
 	}
 	return *lost + " was deleted or replaced while it was in use. This node continues from memory, but would start without data next time: " +
-		"replace the node (docs/losses.md)"
+		"replace the node (docs/operations/recovery.md)"
 }

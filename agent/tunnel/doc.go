@@ -6,6 +6,6 @@
 //
 //	gateway ─► Hub.Dial ─► (other node: Hub.Relay) ─► dial event ─► instance ─► Tunnel.Accept
 //
-// Each open tunnel has an ephemeral key, so all nodes know where to dial. docs/tunnel-protocol.md describes the
+// Each open tunnel has an ephemeral key, so all nodes know where to dial. docs/reference/service-protocol.md describes the
 // handshake, and docs/design/services.md#tunnels has the reasons.
 package tunnel

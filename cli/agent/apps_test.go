@@ -16,7 +16,7 @@ import (
 )
 
 // TestApps lets real clients use real servers, first directly and then through the gateway, and compares what they
-// get. docs/how-to/applications.md has the same settings.
+// get. docs/guides/routing.md has the same settings.
 func TestApps(t *testing.T) {
 	if os.Getenv("GRAPEVINE_APPS") == "" {
 		t.Skip("needs real servers; run make apps")

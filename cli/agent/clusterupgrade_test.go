@@ -20,7 +20,7 @@ import (
 )
 
 // A cluster of an earlier release is upgraded node by node. HAProxy and nginx forward requests to the cluster, with the
-// configuration from docs/how-to/load-balancer.md. No request is lost, although the first release has no grace period: a
+// configuration from docs/guides/behind-a-proxy.md. No request is lost, although the first release has no grace period: a
 // node closes its listener as soon as it is stopped.
 func TestClusterUpgradeLosesNoRequest(t *testing.T) {
 	t.Parallel() // most of the time, the test waits for nodes to start
@@ -111,7 +111,7 @@ func awaitAll(balancers []*balancer, responses int64) {
 	}
 }
 
-// The load balancer's configuration comes from docs/how-to/load-balancer.md. The test replaces the values that match
+// The load balancer's configuration comes from docs/guides/behind-a-proxy.md. The test replaces the values that match
 // these patterns.
 var (
 	nodeAddress = regexp.MustCompile(`10\.0\.0\.([123]):8080`)
@@ -119,10 +119,10 @@ var (
 	timeoutValue = regexp.MustCompile(`(timeout \w+|_timeout) \d+\w`)
 )
 
-// start starts the load balancer with the configuration from docs/how-to/load-balancer.md. Then it starts the clients.
+// start starts the load balancer with the configuration from docs/guides/behind-a-proxy.md. Then it starts the clients.
 func (b *balancer) start(t *testing.T, nodes []*clusterNode) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/how-to/load-balancer.md")
+	page, err := os.ReadFile("../../docs/guides/behind-a-proxy.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func TestConsumersOfAFile(t *testing.T) {
 	}
 }
 
-// The errors for a token with prefixes say which command works. These are the commands in docs/access.md.
+// The errors for a token with prefixes say which command works. These are the commands in docs/operations/security.md.
 func TestTokenWithPrefix(t *testing.T) {
 	dir := t.TempDir()
 	p := startAgent(t, dir)

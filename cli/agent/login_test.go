@@ -25,7 +25,7 @@ import (
 )
 
 // Users log in with Chromium at real providers, through a cluster of three nodes. The settings are those of
-// docs/how-to/login-providers.md. testdata/browser/login.ts has the steps.
+// docs/guides/providers.md. testdata/browser/login.ts has the steps.
 func TestLoginAtRealProviders(t *testing.T) {
 	t.Parallel()
 	chromium := npm.Chromium(t)
@@ -71,7 +71,7 @@ func startGlewlwyd(t *testing.T, r recipe) loginProvider {
 	return s
 }
 
-// recipe is a section of docs/how-to/login-providers.md, with the addresses of a test.
+// recipe is a section of docs/guides/providers.md, with the addresses of a test.
 type recipe struct {
 	provider string   // its URL
 	blocks   []string // the provider's settings, and last the gateway's
@@ -82,7 +82,7 @@ var settingsBlock = regexp.MustCompile("(?ms)^```(?:json|yaml)\n(.*?)^```")
 // readRecipe returns the section with a title. provider and site are host:port.
 func readRecipe(t *testing.T, title, provider, site string) recipe {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/how-to/login-providers.md")
+	page, err := os.ReadFile("../../docs/guides/providers.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,5 @@
 // Command custom-step is a full node with one more step, which admits only the listed callers.
-// docs/install.md shows how to build it.
+// docs/guides/embed.md shows how to build it.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// A service that listens on no port. It gets its requests through a tunnel: see docs/tunnel-protocol.md.
+// A service that listens on no port. It gets its requests through a tunnel: see docs/reference/service-protocol.md.
 //
 //   AGENT_ADDR=unix://grapevine-data/agent.sock node tunnel.js
 //

@@ -13,6 +13,6 @@ const unsupported = "this version does not support it yet"
 // Unbuilt lists in Markdown what this version refuses: first single fields with their keys, then whole keys.
 func Unbuilt() []string {
 	return []string{"`" + edgeKey + "`: `scope: cluster`", fmt.Sprintf(
-		"every key under `gateway/` except `gateway/routes/`, `gateway/clusters/`, `gateway/tenants/`, `gateway/maintenance`, `gateway/policies/`, and these sections of `gateway/config/`:\n  `%s`",
+		"every key under `gateway/` except `routes/`, `clusters/`, `consumers/`, `tenants/`, `maintenance`, `policies/`, `certs/`, `secrets/`, and these sections of `gateway/config/`:\n  `%s`",
 		strings.Join(slices.Sorted(maps.Keys(sections)), "`, `"))}
 }

@@ -10,7 +10,7 @@ import (
 
 type foreign struct {
 	name   string // name of the format in the message
-	page   string // the page below docs/how-to that the message links to
+	page   string // the anchor in docs/guides/migrate.md that the message links to
 	fields []string
 	within []string // one of the fields must contain one of these names; nil if the contents of the fields don't matter
 }
@@ -18,15 +18,15 @@ type foreign struct {
 // foreignTrees are formats of other products, which are recognized by their fields. This product has no such
 // fields in the same place.
 var foreignTrees = []foreign{
-	{"YARP's configuration", "coming-from.md#yarp", []string{"ReverseProxy"}, nil},
-	{"Ocelot's configuration", "coming-from.md#ocelot", []string{"GlobalConfiguration", "ReRoutes"}, nil},
-	{"Ocelot's configuration", "coming-from.md#ocelot", []string{"Routes"}, []string{"UpstreamPathTemplate", "DownstreamPathTemplate"}},
-	{"the content of YARP's ReverseProxy", "coming-from.md#yarp", []string{"Routes"}, []string{"Match", "ClusterId"}},
-	{"Traefik's static configuration", "from-traefik.md", []string{"entryPoints", "certificatesResolvers", "providers"}, nil},
-	{"Traefik's dynamic configuration", "from-traefik.md", []string{"http", "tcp", "udp"}, []string{"routers", "services", "middlewares"}},
-	{"Caddy's JSON", "coming-from.md#caddy", []string{"apps"}, nil},
-	{"a Kubernetes manifest", "coming-from.md", []string{"apiVersion"}, nil},
-	{"Consul's definition of a service", "from-consul.md", []string{"service", "services"}, []string{"name", "tags", "check", "checks"}},
+	{"YARP's configuration", "#yarp", []string{"ReverseProxy"}, nil},
+	{"Ocelot's configuration", "#ocelot", []string{"GlobalConfiguration", "ReRoutes"}, nil},
+	{"Ocelot's configuration", "#ocelot", []string{"Routes"}, []string{"UpstreamPathTemplate", "DownstreamPathTemplate"}},
+	{"the content of YARP's ReverseProxy", "#yarp", []string{"Routes"}, []string{"Match", "ClusterId"}},
+	{"Traefik's static configuration", "#traefik", []string{"entryPoints", "certificatesResolvers", "providers"}, nil},
+	{"Traefik's dynamic configuration", "#traefik", []string{"http", "tcp", "udp"}, []string{"routers", "services", "middlewares"}},
+	{"Caddy's JSON", "#caddy", []string{"apps"}, nil},
+	{"a Kubernetes manifest", "", []string{"apiVersion"}, nil},
+	{"Consul's definition of a service", "#consul", []string{"service", "services"}, []string{"name", "tags", "check", "checks"}},
 }
 
 // foreignTexts are formats that are neither YAML nor JSON. The first match applies.
@@ -34,10 +34,10 @@ var foreignTexts = []struct {
 	name, page string
 	form       *regexp.Regexp
 }{
-	{"Traefik's configuration in TOML", "from-traefik.md", regexp.MustCompile(`(?m)^\s*\[+(http|tcp|udp)\.(routers|services|middlewares)\b|^\s*\[(entryPoints|providers|certificatesResolvers)\b`)},
-	{"TOML", "coming-from.md#toml", regexp.MustCompile(`(?m)^\s*\[+[A-Za-z_][\w."-]*\]+\s*(#.*)?$`)},
-	{"nginx's configuration", "from-nginx.md", regexp.MustCompile(`(?m)^\s*(server|http|events|upstream\s+\S+|location\s+[^{}]+)\s*\{[^}]*;`)},
-	{"a Caddyfile", "coming-from.md#caddy", regexp.MustCompile(`(?m)^\s*(reverse_proxy|handle|handle_path|route|file_server|respond|redir|encode|import)(\s+\S.*)?$`)},
+	{"Traefik's configuration in TOML", "#traefik", regexp.MustCompile(`(?m)^\s*\[+(http|tcp|udp)\.(routers|services|middlewares)\b|^\s*\[(entryPoints|providers|certificatesResolvers)\b`)},
+	{"TOML", "#toml", regexp.MustCompile(`(?m)^\s*\[+[A-Za-z_][\w."-]*\]+\s*(#.*)?$`)},
+	{"nginx's configuration", "#nginx", regexp.MustCompile(`(?m)^\s*(server|http|events|upstream\s+\S+|location\s+[^{}]+)\s*\{[^}]*;`)},
+	{"a Caddyfile", "#caddy", regexp.MustCompile(`(?m)^\s*(reverse_proxy|handle|handle_path|route|file_server|respond|redir|encode|import)(\s+\S.*)?$`)},
 }
 
 // foreignTree returns an error message if t is another product's configuration, or "".
@@ -85,16 +85,16 @@ func foreignText(name string, data []byte) string {
 		}
 	}
 	if filepath.Ext(name) == ".toml" {
-		return wrongForm("TOML", "coming-from.md#toml")
+		return wrongForm("TOML", "#toml")
 	}
 	return ""
 }
 
 // importable has the values of --from for the products that agent config import converts, by their page.
-var importable = map[string]string{"coming-from.md#yarp": "yarp", "from-traefik.md": "traefik"}
+var importable = map[string]string{"#yarp": "yarp", "#traefik": "traefik", "#nginx": "nginx"}
 
 func wrongForm(name, page string) string {
-	problem := fmt.Sprintf("this is %s; docs/how-to/%s shows what to write instead", name, page)
+	problem := fmt.Sprintf("this is %s; docs/guides/migrate.md%s shows what to write instead", name, page)
 	if product := importable[page]; product != "" {
 		problem += "; to convert the routes, run agent config import --from " + product + " FILE"
 	}

@@ -2,7 +2,7 @@ package spec
 
 import "fmt"
 
-// Limits of the work for an input. docs/configuration-files.md lists them.
+// Limits of the work for an input. docs/concepts/configuration.md lists them.
 const (
 	// maxFaults is the number of faults after which a value is not checked any further, and maxFileFaults that for files.
 	// A fault takes a hundred times as much memory as its cause.

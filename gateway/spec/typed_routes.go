@@ -29,7 +29,7 @@ var routeTypes = map[string]func(*typedRoute){
 	"notfoundpage":    func(t *typedRoute) { t.errorPage("404") },
 	"servererrorpage": func(t *typedRoute) { t.errorPage("5xx") },
 	"microservice": func(t *typedRoute) {
-		t.refuse("Type", "Microservice needs no route: the services announce their paths, see docs/announcing.md")
+		t.refuse("Type", "Microservice needs no route: the services announce their paths, see docs/guides/announce.md")
 	},
 }
 

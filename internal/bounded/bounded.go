@@ -1,5 +1,5 @@
 // Package bounded reads files and streams up to a limit, so that a huge or endless input causes an error before it fills the
-// memory. docs/configuration-files.md lists the limits.
+// memory. docs/concepts/configuration.md lists the limits.
 package bounded
 
 import (

@@ -1,4 +1,4 @@
-# Three nodes on one machine, and a service with labels for "agent announce --docker". See docs/how-to/docker.md.
+# Three nodes on one machine, and a service with labels for "agent announce --docker". See docs/operations/containers.md.
 name: grapevine
 
 x-node: &node

@@ -1,4 +1,4 @@
-# The nodes that vote on changes, each with its own disk. They also serve requests. See docs/how-to/kubernetes.md.
+# The nodes that vote on changes, each with its own disk. They also serve requests. See docs/operations/containers.md.
 apiVersion: v1
 kind: Service
 metadata:

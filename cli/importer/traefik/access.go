@@ -27,7 +27,7 @@ func (c *converter) basicAuth(r *route, n *source.Node) {
 	c.Omit(n.Get("realm"), "the realm can't be changed")
 	if header := n.Get("headerField"); header.Text() != "" {
 		r.ChangeRequest(header, importer.HeaderChange{Name: header.Text()})
-		c.Omit(header, "the route removes this header; see docs/how-to/identity-headers.md")
+		c.Omit(header, "the route removes this header; see docs/guides/authentication.md#identity-headers")
 	}
 	if r.Credentials != nil {
 		r.Close(n, "a route can check only one password")

@@ -144,7 +144,7 @@ func (c *converter) container(dynamic, n *source.Node, enabled bool, servers map
 		url := server.Get("url").Text()
 		if url == "" {
 			url = cmp.Or(server.Get("scheme").Text(), "http") + "://" + n.Name + ":" + cmp.Or(server.Get("port").Text(), lowestPort(n), "80")
-			c.Note(n, "the destination is %s, which only resolves in the Compose network; to follow containers, see docs/how-to/docker.md", url)
+			c.Note(n, "the destination is %s, which only resolves in the Compose network; to follow containers, see docs/operations/containers.md", url)
 		}
 		balancer.Set(n, fmt.Sprintf("servers[%d].url", servers[name]), url)
 		servers[name]++

@@ -108,7 +108,7 @@ func (c *converter) authorization(r *importer.Route, n *source.Node) {
 		r.AllowAnonymous = true
 	case policy.Is("default") && c.requireToken(r, policy):
 	case policy.Text() != "":
-		r.Close(policy, "the policy %q is in the program's code; set requireAuth or auth, see docs/how-to/tokens.md", policy.Text())
+		r.Close(policy, "the policy %q is in the program's code; set requireAuth or auth, see docs/guides/authentication.md#tokens", policy.Text())
 	}
 	if metadata := n.Get("Metadata"); len(metadata.All()) > 0 {
 		metadata.Skip()

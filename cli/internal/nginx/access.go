@@ -107,7 +107,7 @@ func (c *converter) waysOfAccess(rules *scope) []func(*route) bool {
 
 func (c *converter) authenticate(r *route, rules *scope) {
 	if d := rules.one("auth_request"); d != nil && d.args[0] != "off" {
-		r.Close(d.Node, "set forwardAuth, whose service receives other headers than from nginx; see docs/how-to/forward-auth.md")
+		r.Close(d.Node, "set forwardAuth, whose service receives other headers than from nginx; see docs/guides/forward-auth.md")
 	}
 	if d := rules.one("auth_basic"); d != nil && d.args[0] != "off" {
 		r.Credentials = &spec.Credentials{Basic: true, Forward: true}

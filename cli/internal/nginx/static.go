@@ -100,7 +100,7 @@ func (c *converter) tryFiles(r *route, d, root *directive) {
 	default:
 		r.Static.Fallback = fallback
 		r.checkRedirect(d, last)
-		c.Note(d.Node, "only page views of browsers receive the fallback; see docs/how-to/static-files.md")
+		c.Note(d.Node, "only page views of browsers receive the fallback; see docs/guides/web.md#static-files")
 	}
 }
 

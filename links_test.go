@@ -1,0 +1,85 @@
+package grapevine
+
+import (
+	"os"
+	"os/exec"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	codeBlock    = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	markdownLink = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	heading      = regexp.MustCompile(`(?m)^#+ (.*)`)
+	punctuation  = regexp.MustCompile(`[^\pL\pN _-]`)
+	// namedPage matches the path of a page in a message or a comment.
+	namedPage = regexp.MustCompile(`(?:^|[^\w/.-]|\.\./)(docs/[\w/-]+\.md(?:#[\w-]*\w)?)`)
+)
+
+// Every link of a page, and every page that another file names, leads to an existing file and heading.
+func TestLinks(t *testing.T) {
+	out, err := exec.Command("git", "ls-files", "--cached", "--others", "--exclude-standard").Output()
+	if err != nil {
+		t.Skipf("git can't list the files: %v", err)
+	}
+	for _, file := range strings.Fields(string(out)) {
+		text, err := os.ReadFile(file)
+		if err != nil { // it was deleted
+			continue
+		}
+		for _, found := range namedPage.FindAllSubmatch(text, -1) {
+			checkLink(t, file, string(found[1]))
+		}
+		if !strings.HasSuffix(file, ".md") {
+			continue
+		}
+		for _, found := range markdownLink.FindAllSubmatch(codeBlock.ReplaceAll(text, nil), -1) {
+			switch target := string(found[1]); {
+			case strings.Contains(target, "://"):
+			case target[0] == '#':
+				checkLink(t, file, file+target)
+			default:
+				checkLink(t, file, path.Join(path.Dir(file), target))
+			}
+		}
+	}
+}
+
+func checkLink(t *testing.T, from, target string) {
+	t.Helper()
+	file, anchor, _ := strings.Cut(target, "#")
+	if _, err := os.Stat(file); err != nil {
+		t.Errorf("%s: %s does not exist", from, file)
+	} else if anchor != "" && !slices.Contains(anchorsOf(t, file), anchor) {
+		t.Errorf("%s: %s has no heading for #%s", from, file, anchor)
+	}
+}
+
+// anchorsOf returns the anchors that GitHub gives the headings of a page.
+func anchorsOf(t *testing.T, page string) (anchors []string) {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, found := range heading.FindAllSubmatch(codeBlock.ReplaceAll(text, nil), -1) {
+		anchors = append(anchors, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(string(found[1])), ""), " ", "-"))
+	}
+	return anchors
+}
+
+// The index lists every page of the manual.
+func TestIndex(t *testing.T) {
+	index, err := os.ReadFile("docs/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range filesBelow(t, "docs", ".md") {
+		if page = strings.TrimPrefix(page, "docs/"); page != "README.md" && !strings.HasPrefix(page, "design/") && !strings.Contains(string(index), "("+page+")") {
+			t.Errorf("docs/README.md has no link to %s", page)
+		}
+	}
+}
