@@ -68,7 +68,11 @@ func (s *session) runConfigImport(c *urfave.Context) error {
 	for _, notice := range result.Notices {
 		s.Say("notice: %s", notice)
 	}
-	s.SayFaults("notice", gateway.LintFile(file))
+	findings := gateway.LintFile(file)
+	for i := range findings {
+		findings[i].File = "" // the user has no file with these positions yet
+	}
+	s.SayFaults("notice", findings)
 	s.Say("converted: %s, %s", command.Plural(len(file.Routes), "route"), command.Plural(len(file.Clusters), "cluster"))
 	if len(result.Closed) > 0 {
 		s.Say("closed with 403 until you complete them: %s", strings.Join(result.Closed, ", "))
