@@ -65,6 +65,19 @@ func convertAs(product string, inputs ...spec.Input) (*importer.Result, error) {
 	return traefik.Convert(inputs, traefik.Options{Getenv: func(string) string { return "" }})
 }
 
+func TestImportOfYARPKeepsLimitsForAllRoutes(t *testing.T) {
+	result, err := convertAs("yarp", spec.Input{Name: "a.json", Data: []byte(`{"ReverseProxy": {"Routes": {}}, "GatewayRateLimiting": {"PermitLimit": 7, "WindowSeconds": 5}}`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, text := validImport(t, result)
+	for _, want := range []string{"edge:", "profile: gateway", "permitLimit: 7", "window: 5s"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is missing in:\n%s", want, text)
+		}
+	}
+}
+
 func validImport(t *testing.T, result *importer.Result) (*spec.File, string) {
 	t.Helper()
 	text, err := importedFile(result)

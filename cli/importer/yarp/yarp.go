@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
@@ -40,11 +41,28 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 		routes = append(routes, c.route(n))
 	}
 	c.AddRoutes(routes, func(a, b *importer.Route) int { return c.ranks[a].compare(c.ranks[b]) })
+	c.edge(c.root.Get("GatewayRateLimiting"))
 	c.Note(section, "check the program's code: its middleware and its fallback authorization policy are not in this file")
 	for _, name := range []string{"Urls", "Kestrel"} {
 		c.Omit(c.root.Get(name), "set listeners and certificates in the configuration file of each node")
 	}
 	return c.Finish(c.root), reader.Err()
+}
+
+// edge converts the limits for all routes, with the defaults that agent run uses for the same section.
+func (c *converter) edge(n *source.Node) {
+	if n == nil {
+		return
+	}
+	edge := &spec.Edge{
+		Profile: cmp.Or(n.Get("Profile").Text(), "gateway"), PermitLimit: n.Get("PermitLimit").Int(0),
+		Window:                 spec.Duration(time.Duration(n.Get("WindowSeconds").Int(0)) * time.Second),
+		GlobalConcurrencyLimit: n.Get("GlobalConcurrencyLimit").Int(0), BypassPathPrefixes: source.Texts[spec.Prefix](n.Get("BypassPathPrefixes")),
+	}
+	if !n.Get("Enabled").Bool(true) {
+		edge.Enabled = new(false)
+	}
+	c.Add("config", "edge", edge, n)
 }
 
 // section returns the section with the routes and clusters, or nil. A program can give it any name.
