@@ -18,7 +18,10 @@ type HeaderChange struct {
 // ChangeRequest adds a change that takes effect after the earlier ones. If the gateway doesn't allow the change, it is
 // reported for from.
 func (r *Route) ChangeRequest(from *source.Node, c HeaderChange) {
-	if r.allows(from, &spec.Transforms{Request: c.addTo(new(spec.HeaderChanges))}) {
+	changes := &spec.Transforms{Request: c.addTo(new(spec.HeaderChanges))}
+	if (&spec.Route{Changes: changes}).SecretHeaders() != nil {
+		r.Close(from, "secret:NAME in the header %s would refer to a stored secret; store the whole value as a secret, and set the header to it", c.Name)
+	} else if r.allows(from, changes) {
 		c.addTo(Ensure(&Ensure(&r.Changes).Request))
 	} else if !slices.Contains([]spec.HeaderName{"Connection", "Upgrade", "Keep-Alive", "Via"}, c.name()) {
 		r.Close(from, "the backend would get the client's own header %s", c.Name)

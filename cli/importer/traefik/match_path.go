@@ -65,12 +65,12 @@ func (r *route) matchLiterals(wanted literalPath, excluded []literalPath) (possi
 		}
 	}
 	r.start, r.excludesPaths = wanted.text, rests != nil
-	switch quoted := regexp.QuoteMeta(wanted.text); {
+	switch quoted := importer.QuotePath(wanted.text); {
 	case wanted == anyPath && rests == nil:
 		r.Path = importer.AllPaths
 	case wanted.prefix:
 		r.PathRegex = spec.Regex(quoted + allExcept(rests))
-	case strings.HasSuffix(wanted.text, "/") || r.Path.UnmarshalText([]byte(wanted.text)) != nil:
+	case strings.HasSuffix(wanted.text, "/") || strings.Contains(wanted.text, ";") || r.Path.UnmarshalText([]byte(wanted.text)) != nil:
 		r.PathRegex = spec.Regex(quoted)
 	default:
 		r.extraPaths = []string{quoted + "/"}
@@ -110,7 +110,7 @@ func allExcept(excluded []literalPath) string {
 func (r *route) matchPattern(rule *source.Node, m matcher) {
 	regex := m.args[0]
 	if m.name != "pathregexp" {
-		regex = "^" + templateRegex(regex, "[^/]+", func(text string) string { return regexp.QuoteMeta(importer.EscapePath(text)) })
+		regex = "^" + templateRegex(regex, "[^/]+", regexp.QuoteMeta)
 	}
 	if m.name == "path" {
 		regex += "$"
@@ -120,24 +120,34 @@ func (r *route) matchPattern(rule *source.Node, m matcher) {
 		rule.Fail("%v", err)
 		return
 	}
-	if needsEscapes(regex) {
-		r.Close(rule, "pathRegex is applied to the escaped path, so write %%20 for a space; the route matches more requests than the router")
+	parts, begins, ends := withoutAnchors(re)
+	whole := regex
+	if !begins || !ends { // Traefik searches for the expression
+		whole = ".*(?:" + regex + ").*"
+	}
+	translated, ok := r.translate(whole)
+	if !ok {
+		r.Close(rule, "this expression can't be applied to paths with escapes; the route matches more requests than the router")
 		return
 	}
-	parts, begins, ends := withoutAnchors(re)
+	r.PathRegex = spec.Regex(translated.Regex)
 	if begins && len(parts) > 0 && parts[0].Op == syntax.OpLiteral && parts[0].Flags&syntax.FoldCase == 0 {
-		r.start = string(parts[0].Rune)
+		r.start = importer.EscapePath(strings.ReplaceAll(string(parts[0].Rune), "%", "%25"))
 	}
 	if ends && len(parts) > 0 && !canMatchSlash(parts[len(parts)-1]) {
-		r.extraPaths = []string{".*(?:" + strings.TrimSuffix(regex, "$") + ")/"}
-	}
-	if r.PathRegex = spec.Regex(regex); !begins || !ends { // Traefik searches for the expression
-		r.PathRegex = ".*(?:" + r.PathRegex + ").*"
+		extra, ok := r.translate(".*(?:" + strings.TrimSuffix(regex, "$") + ")/")
+		if !ok {
+			extra.Regex = "(?:" + translated.Regex + ")"
+		}
+		r.extraPaths = []string{extra.Regex}
 	}
 }
 
-func needsEscapes(regex string) bool {
-	return strings.ContainsFunc(regex, func(r rune) bool { return r <= ' ' || r > '~' })
+// translate converts an expression for the decoded path.
+func (r *route) translate(regex string) (importer.Translation, bool) {
+	t, ok := importer.Translate(regex, importer.Runes)
+	r.needsUTF8 = r.needsUTF8 || ok && t.NeedsUTF8
+	return t, ok
 }
 
 // canMatchSlash reports whether a match of the expression can end with a slash, or be empty.

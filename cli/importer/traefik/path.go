@@ -1,6 +1,7 @@
 package traefik
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,6 +25,9 @@ type pathChange struct {
 // wholePath is the expression of a rewrite that replaces every path.
 const wholePath = "^.*$"
 
+// beginsWithAnyText matches expressions whose first match begins where the path does.
+var beginsWithAnyText = regexp.MustCompile(`^\(?\.[*+][^|]*$`)
+
 func (c *converter) changePath(r *route, n *source.Node, kind string) {
 	p := &r.path
 	ok := p.strip == nil && p.prefix == "" && p.rewrite == nil
@@ -36,16 +40,24 @@ func (c *converter) changePath(r *route, n *source.Node, kind string) {
 	case "stripprefixregex":
 		for _, regex := range source.Texts[string](n.Get("regex")) {
 			regex = strings.TrimPrefix(regex, "^")
-			p.strip = append(p.strip, regex)
-			ok = ok && strings.HasPrefix(regex, "/") && !needsEscapes(regex)
+			t, translated := r.translate(regex)
+			// applyTo needs the slash in front, where a translation may have flags.
+			if t.Regex != regex && strings.HasPrefix(regex, "/") && !strings.Contains(regex, "|") {
+				t, translated = r.translate(regex[1:])
+				t.Regex = "/(?:" + t.Regex + ")"
+			}
+			p.strip = append(p.strip, t.Regex)
+			ok = ok && translated && strings.HasPrefix(regex, "/")
 		}
 		p.stripper = n
 	case "replacepath":
 		to := "/" + strings.TrimPrefix(importer.EscapePath(n.Get("path").Text()), "/")
 		p.strip, p.prefix, p.rewrite, ok = nil, "", &spec.Rewrite{Regex: wholePath, To: importer.Literal(to)}, true
 	case "replacepathregex":
-		p.rewrite = &spec.Rewrite{Regex: spec.Regex(strings.TrimSpace(n.Get("regex").Text())), To: strings.TrimSpace(n.Get("replacement").Text())}
-		ok = ok && !needsEscapes(string(p.rewrite.Regex))
+		regex := strings.TrimSpace(n.Get("regex").Text())
+		t, translated := r.translate(regex)
+		p.rewrite = &spec.Rewrite{Regex: spec.Regex(cmp.Or(t.Regex, regex)), To: strings.TrimSpace(n.Get("replacement").Text())}
+		ok = ok && translated && (!t.MustBeWhole || beginsWithAnyText.MatchString(regex))
 	}
 	if strings.HasPrefix(kind, "replace") {
 		r.ChangeRequest(n, importer.HeaderChange{Name: "X-Replaced-Path"})

@@ -22,6 +22,7 @@ type route struct {
 	// extraPaths are expressions for paths that only the route matches, because routes ignore a trailing slash.
 	extraPaths    []string
 	excludesPaths bool // the rule has a negated path
+	needsUTF8     bool // see importer.Translation
 	isGuard       bool // the route refuses the extraPaths of another route
 	precedes      int  // if the route takes a part of another route's requests: the position of the middleware that does so
 
@@ -49,6 +50,7 @@ func (c *converter) convertRouters() {
 	}
 	for _, r := range c.routes {
 		c.guardExtraPaths(r)
+		c.guardInvalidUTF8(r)
 	}
 	c.redirectEntryPoints()
 	var routes []*importer.Route
@@ -171,6 +173,19 @@ func (c *converter) guardExtraPaths(r *route) {
 	guard.Route.Route = r.conditions()
 	guard.PathRegex, guard.Respond = spec.Regex(strings.Join(r.extraPaths, "|")), &spec.Respond{Status: 404}
 	c.Note(r.From.Get("rule"), "routes ignore a trailing slash, so route %s responds with 404 to %s", guard.ID, guard.PathRegex)
+	c.routes = append(c.routes, guard)
+}
+
+// guardInvalidUTF8 adds a route that rejects the paths whose characters the expressions of r can't count.
+func (c *converter) guardInvalidUTF8(r *route) {
+	if !r.needsUTF8 {
+		return
+	}
+	guard := &route{Route: c.NewRoute(r.ID+"-utf8", r.From), priority: r.priority, isGuard: true}
+	guard.Route.Route = r.conditions()
+	directory := r.start[:strings.LastIndex(r.start, "/")+1]
+	guard.PathRegex, guard.Respond = spec.Regex(regexp.QuoteMeta(directory)+importer.InvalidUTF8), &spec.Respond{Status: 400}
+	c.Note(r.From, "an expression counts characters, so route %s responds with 400 to paths that are not UTF-8", guard.ID)
 	c.routes = append(c.routes, guard)
 }
 

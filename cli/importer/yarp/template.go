@@ -3,6 +3,7 @@ package yarp
 import (
 	"cmp"
 	"fmt"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -88,7 +89,7 @@ func (t template) path() (path spec.Path) {
 	var segments []string
 	for _, s := range t {
 		switch p := s[0]; {
-		case len(s) > 1, p.constraint != "", p.optional:
+		case len(s) > 1, p.constraint != "", p.optional, p.literalRegex() != regexp.QuoteMeta(p.literal):
 			return ""
 		case p.name == "":
 			segments = append(segments, p.literal)
@@ -143,13 +144,29 @@ func (s segment) regex() (regex string) {
 	if n := len(s); n > 2 && s[n-1].optional { // as in {name}.{extension?}
 		return s[:n-2].regex() + "(?:" + s[n-2:].regex() + ")?"
 	}
-	for _, p := range s {
+	for i, p := range s {
 		if value, _ := p.regex(); p.name != "" {
+			if value == "[^/]+" && i+1 < len(s) && strings.IndexAny(s[i+1].literal, "0123456789ABCDEFabcdef") == 0 {
+				value = "(?:[^/%]|%..)+" // must not end within an escape
+			}
 			regex += "(" + value + ")"
 		}
-		regex += regexp.QuoteMeta(p.literal)
+		regex += p.literalRegex()
 	}
 	return regex
+}
+
+// escapedLetters matches the characters that have other spellings, which caseInsensitive doesn't cover.
+var escapedLetters = regexp.MustCompile(`(?:%[89A-F][0-9A-F]){2,}|;`)
+
+func (p part) literalRegex() string {
+	return escapedLetters.ReplaceAllStringFunc(regexp.QuoteMeta(p.literal), func(escaped string) string {
+		text, _ := url.PathUnescape(escaped)
+		if t, ok := importer.Translate("(?i)"+text, importer.Runes); ok && (text == ";" || strings.ToLower(text) != strings.ToUpper(text)) {
+			return "(?:" + t.Regex + ")"
+		}
+		return escaped
+	})
 }
 
 var (

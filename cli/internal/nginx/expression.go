@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
@@ -26,11 +25,6 @@ func (l location) asExpression(ignoreCase bool) location {
 	if !isValid(regex) {
 		regex, l.problem = lookaround.ReplaceAllString(regex, ""), "Go's regular expressions lack a feature of this one, such as lookahead; the route matches more paths than the location"
 	}
-	if escaped, ok := withEscapes(regex); ok {
-		regex = escaped
-	} else if isValid(regex) {
-		regex, l.problem = "", "routes match paths with escapes, so a class can't have characters other than ASCII; the route matches all remaining paths"
-	}
 	if l.own["location"] != nil {
 		l.problem = "locations within a regular expression are not converted"
 	}
@@ -39,47 +33,12 @@ func (l location) asExpression(ignoreCase bool) location {
 	}
 	if !isValid(regex) || !isValid(l.regex) {
 		l.regex, l.problem = ".*", "this is not a regular expression of Go; the route matches all remaining paths"
+	} else if t, ok := importer.Translate(l.regex, importer.Bytes); ok {
+		l.regex = t.Regex
+	} else {
+		l.regex, l.problem = ".*", "this expression can't be applied to paths with escapes; the route matches all remaining paths"
 	}
 	return l
-}
-
-// withEscapes adapts an expression of nginx, which sees decoded paths, to the paths that routes match. ok is false if that
-// is not possible.
-func withEscapes(regex string) (_ string, ok bool) {
-	if !isValid(regex) {
-		return "", false
-	}
-	parsed, _ := syntax.Parse(regex, syntax.Perl)
-	before := parsed.String()
-	if ok = addEscapes(parsed); parsed.String() != before {
-		return parsed.String(), ok
-	}
-	return regex, ok
-}
-
-func addEscapes(re *syntax.Regexp) bool {
-	literal := func(text string) *syntax.Regexp {
-		return &syntax.Regexp{Op: syntax.OpLiteral, Flags: re.Flags, Rune: []rune(text)}
-	}
-	has := func(r rune) bool { return inClass(re, r) }
-	switch {
-	case re.Op == syntax.OpLiteral:
-		*re = *literal(escape(string(re.Rune)))
-	case re.Op == syntax.OpCharClass && !(has('%') && has('2') && has('A')): // else it matches escapes already
-		class := *re
-		forms := []*syntax.Regexp{&class}
-		for r := range rune(utf8.RuneSelf) {
-			if escaped := escape(string(r)); has(r) && len(escaped) > 1 {
-				forms = append(forms, literal(escaped))
-			}
-		}
-		if len(forms) > 1 {
-			*re = syntax.Regexp{Op: syntax.OpAlternate, Sub: forms}
-		}
-		// With (?i), s and k stand for U+017F and U+212A too.
-		return !slices.ContainsFunc(class.Rune, func(r rune) bool { return r >= utf8.RuneSelf && r != 0x17F && r != 0x212A })
-	}
-	return !slices.ContainsFunc(re.Sub, func(sub *syntax.Regexp) bool { return !addEscapes(sub) })
 }
 
 func inClass(class *syntax.Regexp, r rune) bool {

@@ -116,12 +116,14 @@ var modifier = regexp.MustCompile(`(?s)^(=|\^~|~\*|~)? ?(.*)$`)
 // escape returns a path of nginx, which has no escapes, in the form that routes match.
 func escape(path string) string { return importer.EscapePath(strings.ReplaceAll(path, "%", "%25")) }
 
+func quote(path string) spec.Regex { return spec.Regex(importer.QuotePath(escape(path))) }
+
 // paths returns the path or the pathRegex of a route. Prefixes of nginx are not whole segments, so most need the latter.
 func (l location) paths() (spec.Path, spec.Regex) {
-	quoted := spec.Regex(regexp.QuoteMeta(escape(l.text)))
+	quoted := quote(l.text)
 	switch {
 	case l.only != "":
-		return "", spec.Regex(regexp.QuoteMeta(escape(l.only)))
+		return "", quote(l.only)
 	case l.kind == expression:
 		return "", spec.Regex(l.regex)
 	case l.kind != prefix:

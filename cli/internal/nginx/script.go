@@ -146,11 +146,12 @@ var group = regexp.MustCompile(`\$(\d)`)
 
 // rewritePath converts a rewrite with the flag break, which replaces the whole path.
 func (r *route) rewritePath(d *directive) {
-	regex, ok := withEscapes(d.args[0])
+	t, ok := importer.Translate("^.*?(?:"+d.args[0]+")", importer.Bytes)
+	ok = ok && isValid(d.args[0])
 	to := d.args[1]
 	if !strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "$") || strings.ContainsAny(group.ReplaceAllString(to, ""), "$?") || !ok {
 		r.Close(d.Node, "only a rewrite to a path with groups such as $1 is converted")
 		return
 	}
-	r.Rewrite = &spec.Rewrite{Regex: spec.Regex("^.*?(?:" + regex + ").*$"), To: group.ReplaceAllString(escape(to), "$${$1}")}
+	r.Rewrite = &spec.Rewrite{Regex: spec.Regex(t.Regex + ".*$"), To: group.ReplaceAllString(escape(to), "$${$1}")}
 }

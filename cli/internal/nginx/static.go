@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
 )
 
@@ -67,17 +68,26 @@ func (c *converter) index(r *route) {
 	if r.at.kind != expression {
 		directories[0] = strings.TrimSuffix(r.at.text, "/") + "/"
 	}
+	whole := slices.Clone(directories) // these stand for the directories below them too
 	for _, l := range r.site.locations {
 		if l.Spend(len(l.text)) && l.kind != expression && strings.HasSuffix(l.text, "/"+name) {
 			directories = append(directories, strings.TrimSuffix(l.text, name))
 		} else if m := anchoredDirectory.FindStringSubmatch(l.text); m != nil {
-			directories = append(directories, m[1])
+			directories, whole = append(directories, m[1]), append(whole, m[1])
 		}
 	}
-	for _, directory := range directories {
-		if r.site.find(directory).scope == r.at.scope {
-			r.checkRedirect(from, directory+name)
+	for _, directory := range importer.Unique(directories) {
+		if r.site.find(directory).scope != r.at.scope || !r.servesDifferently(directory+name) {
+			continue
 		}
+		closed := r
+		if r.at.only == "" && directory != "/" && !slices.Contains(whole, directory) {
+			at := r.at
+			at.only = strings.TrimSuffix(directory, "/")
+			closed = c.newRoute(r.site, at)
+			c.ranks[closed.Route], c.ranks[r.Route] = c.ranks[r.Route], c.ranks[closed.Route]
+		}
+		closed.checkRedirect(from, directory+name)
 	}
 }
 
@@ -106,11 +116,12 @@ func (c *converter) tryFiles(r *route, d, root *directive) {
 
 // checkRedirect closes the route if nginx would serve a file in another way than the route, for example by running it.
 func (r *route) checkRedirect(from *directive, file string) {
+	if r.servesDifferently(file) {
+		r.Close(from.Node, "nginx serves %s from the location in line %d, which has other rules", file, r.site.find(file).Line)
+	}
+}
+
+func (r *route) servesDifferently(file string) bool {
 	other := r.site.find(file)
-	if other.scope == r.at.scope {
-		return
-	}
-	if other.own["proxy_pass"] != nil || r.at.lacksRulesOf(other) || r.at.differsIn(other, "root") {
-		r.Close(from.Node, "nginx serves %s from the location in line %d, which has other rules", file, other.Line)
-	}
+	return other.scope != r.at.scope && (other.own["proxy_pass"] != nil || r.at.lacksRulesOf(other) || r.at.differsIn(other, "root"))
 }
