@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/tail"
 )
 
 func (p *program) routesExplain() *urfave.Command {
@@ -41,6 +43,9 @@ func (s *session) runRoutesExplain(c *urfave.Context) error {
 			return err
 		}
 	}
+	if s.Out.Format == command.FormatTable && e.Forward != nil && e.Status == 0 && e.Recent == nil {
+		s.sayLastFailure(c.Context, e.Route)
+	}
 	if e.Route == "" && e.AnsweredBy == "" {
 		problem := "no route matches"
 		if e.Status == http.StatusBadRequest {
@@ -49,6 +54,19 @@ func (s *session) runRoutesExplain(c *urfave.Context) error {
 		return &command.Failure{Code: command.ExitNotFound, Problem: fmt.Sprintf("%s %s: %s", e.Method, e.Host+e.Path, problem)}
 	}
 	return nil
+}
+
+// sayLastFailure mentions a route's failure of the last minute on any node, because a node knows only its own attempts.
+func (s *session) sayLastFailure(ctx context.Context, route string) {
+	var report tail.Report
+	r := command.Request{Method: http.MethodGet, Path: "/v1/failures", Query: url.Values{"route": {route}, "status": {"5xx"}, "limit": {"1"}}}
+	if s.Agent.Fetch(ctx, r, &report) != nil || len(report.Requests) == 0 { // an older agent has no such list
+		return
+	}
+	if last := report.Requests[0]; time.Since(last.At) < time.Minute {
+		s.Say("notice: a request of this route failed on node %s %s ago with %d: %s; see agent tail --recent --route %s",
+			last.Node, command.Age(last.At, time.Now()), last.Status, problemOf(last), route)
+	}
 }
 
 func explainRequest(c *urfave.Context) command.Request {
@@ -258,6 +276,9 @@ func writeState(b *strings.Builder, e gateway.Explanation) {
 		}
 		if part.Conditional {
 			notes = append(notes, "by header or cookie")
+		}
+		if part.Code != "" {
+			notes = append(notes, "fails with "+part.Code)
 		}
 		if part.Maintenance {
 			notes = append(notes, "under maintenance")

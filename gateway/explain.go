@@ -46,7 +46,7 @@ type Explanation struct {
 	Status       int    `json:"status,omitempty" doc:"status that a client would receive from the gateway itself; absent if a backend is expected to respond, or the request belongs to a login"`
 	Code         string `json:"code,omitempty" doc:"error code, if the gateway refuses the request"`
 	Detail       string `json:"detail" doc:"explanation of the result"`
-	Setting      string `json:"setting,omitempty" doc:"the settings that govern the error; absent if there is no error"`
+	Setting      string `json:"setting,omitempty" doc:"the settings that govern the error or the probe; absent otherwise"`
 	Observed     bool   `json:"observed,omitempty" doc:"the request would be sent to a service, and is expected to fail because the latest attempts of this node have failed"`
 
 	Recent *tail.Record `json:"recent,omitempty" doc:"the last failure of a request for this method, host and path on this node within five minutes, unless it had the predicted code"`
@@ -340,15 +340,15 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, found match, err er
 
 // decideProbe describes the response to a probe.
 func (t *Table) decideProbe(e *Explanation, kind probe) {
-	e.AnsweredBy, e.Status, e.Detail = byProbe, 200, "The gateway responds to health probes itself; they reach no route. To change their paths, set paths in gateway/config/ready."
+	e.AnsweredBy, e.Status, e.Detail = byProbe, 200, "The gateway responds to health probes itself; they reach no route."
 	e.Candidates = []Candidate{}
+	e.Setting = "paths in gateway/config/ready"
 	ready, reason := t.gateway.readiness(t)
 	switch {
 	case e.Method != "GET" && e.Method != "HEAD":
 		e.Status, e.Code, e.Detail = 405, "method_not_allowed", "Probes accept only GET and HEAD."
-		e.Setting = "paths in gateway/config/ready"
 	case kind == probeReady && !ready:
-		e.Status, e.Code, e.Detail = 503, "not_ready", reason
+		e.Status, e.Code, e.Detail, e.Setting = 503, "not_ready", reason, ""
 	}
 }
 
@@ -381,5 +381,7 @@ func (t *Table) decideRoute(e *Explanation, x *exchange.Exchange, r *route) {
 	if x.DryRun.Status != 0 {
 		e.Status, e.Code, e.Detail = x.DryRun.Status, x.DryRun.Code, x.DryRun.Detail
 		e.Setting, e.Observed = x.DryRun.Setting, x.DryRun.Observed
+	} else if e.Forward != nil {
+		e.Detail += failingShares(e.Split)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/tokens/jwttest"
 	"grapevine/gateway/tunneled"
+	"grapevine/internal/testutil"
 )
 
 // predictedError is a request that fails in a way that Explain can know before the request is sent again.
@@ -270,5 +271,49 @@ func TestOneStateOfADestination(t *testing.T) {
 	f.wantMetric(`grapevine_destination_healthy{cluster="r",destination="`+dead+`"}`, 0)
 	if e := f.explain("/r"); e.Status != 503 || !strings.Contains(e.Detail, "connection refused") {
 		t.Errorf("explained as %d: %s", e.Status, e.Detail)
+	}
+}
+
+// The only destination of a cluster is never ejected, but it is reported while its requests fail.
+func TestDestinationThatKeepsFailing(t *testing.T) {
+	f := start(t, "")
+	f.put("gateway/routes/r", route("/{**r}", serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/bad" {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+	})))
+	want := func(health string, failures int) {
+		t.Helper()
+		if c, _ := f.gateway.Table().Cluster("r"); c.Destinations[0].Health != health || len(f.gateway.FailedDestinations()) != failures {
+			t.Errorf("the destination is %+v, and the failures are %v; want %s", c.Destinations[0], f.gateway.FailedDestinations(), health)
+		}
+	}
+	for range 5 {
+		want("unknown", 0)
+		f.wantStatus("/bad", 502)
+	}
+	want("unhealthy", 1)
+	f.wantStatus("/good", 200)
+	want("unknown", 0)
+}
+
+func TestExplainNamesTheFailingPartOfASplit(t *testing.T) {
+	f := start(t, "")
+	f.put("gateway/clusters/good", `{"destinations":{"a":"`+backend(t, "a")+`"}}`)
+	f.put("gateway/clusters/bad", `{"destinations":{"a":"`+unused(t)+`"}}`)
+	f.put("gateway/routes/r", `{"path":"/r","split":[{"cluster":"good","weight":3},{"cluster":"bad","weight":1}]}`)
+	for range 4 {
+		f.get("/r")
+	}
+	testutil.Contains(t, f.explain("/r").Detail, "25% of the route's requests go to cluster bad, and fail with no_healthy_destination.")
+}
+
+func TestExplainForgetsAReplacedBackend(t *testing.T) {
+	f := start(t, "")
+	f.put("gateway/routes/r", route("/r", unused(t)))
+	f.get("/r")
+	f.put("gateway/routes/r", route("/r", backend(t, "a")))
+	if e := f.explain("/r"); e.Status != 0 || e.Recent != nil {
+		t.Errorf("explained as %d, after %+v", e.Status, e.Recent)
 	}
 }

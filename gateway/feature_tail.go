@@ -52,10 +52,20 @@ func (g *Gateway) recentFailure(e *Explanation) *tail.Record {
 		if r.Method != e.Method || path != e.Path || e.Host != "" && e.Host != string(host) {
 			continue
 		}
-		if r.Code == e.Code && r.Code != "" || time.Since(r.At) > recentFor {
+		if r.Code == e.Code && r.Code != "" || time.Since(r.At) > recentFor || isRepaired(r, e.Forward) {
 			break
 		}
 		return withSetting(*r)
 	}
 	return nil
+}
+
+// isRepaired reports whether the destination that could not be reached has been replaced, or has been reached since.
+func isRepaired(r *tail.Record, f *Forward) bool {
+	if f == nil || r.Destination == "" {
+		return false
+	}
+	return !slices.ContainsFunc(f.Destinations, func(d ForwardDestination) bool {
+		return d.Address == r.Destination && (r.Code != "no_healthy_destination" || d.Failure == nil || d.Failure.InARow > 0)
+	})
 }

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -121,6 +122,7 @@ type SplitPart struct {
 	Conditional bool   `json:"conditional,omitempty" doc:"requests with certain headers or cookies go to it, whatever the weights are"`
 	Chosen      bool   `json:"chosen,omitempty" doc:"it would get the request now"`
 	Maintenance bool   `json:"maintenance,omitempty" doc:"under maintenance: only admitted clients are served"`
+	Code        string `json:"code,omitempty" doc:"error code that its requests are expected to fail with"`
 }
 
 // splitOf describes the parts of a route's split. chosen is the id of the cluster that would get the request.
@@ -135,6 +137,23 @@ func (t *Table) splitOf(r *route, chosen string) (parts []SplitPart) {
 			Cluster: string(share.Cluster), Weight: share.Weight, Conditional: len(share.Headers)+len(share.Cookies) > 0,
 			Chosen: c != nil && c.ID == chosen, Maintenance: t.windows.ActiveFor(string(share.Cluster), now),
 		})
+		if c != nil {
+			parts[i].Code = c.Predict(&r.split.parts[i].forwardPolicy).Code
+		}
 	}
 	return parts
+}
+
+// failingShares returns a sentence about each weighted part whose requests fail, although the explained one doesn't.
+func failingShares(parts []SplitPart) (text string) {
+	total := 0
+	for _, p := range parts {
+		total += p.Weight
+	}
+	for _, p := range parts {
+		if p.Code != "" && p.Weight > 0 {
+			text += fmt.Sprintf(" %.3g%% of the route's requests go to cluster %s, and fail with %s.", 100*float64(p.Weight)/float64(total), p.Cluster, p.Code)
+		}
+	}
+	return text
 }

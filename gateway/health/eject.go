@@ -24,8 +24,15 @@ func (g *Group) eject(m *Member, failures int32, status int, err error) bool {
 		return false
 	}
 	if (g.ejected()+1)*100 > p.MaxPercent*len(g.members.all) {
+		if !m.Refuses() {
+			m.requestsWhy = ejectionReason(failures, status, err)
+		}
+		m.spared.Store(true)
+		m.updateFailure()
+		g.monitor.show(m)
 		return false
 	}
+	m.spared.Store(false)
 	if m.history == nil {
 		m.history = new(ejectionHistory)
 	}
@@ -89,7 +96,7 @@ func (m *Member) returnToUse() {
 // Report describes the health of a member.
 type Report struct {
 	Cluster, Address string
-	State            State  // a member that refuses connections is Unhealthy, unless it is Ejected
+	State            State  // a member that refuses connections or keeps failing is Unhealthy, unless it is Ejected
 	Why              string // why it fails, or the reason of the last failed check, or ""
 	Asked            bool   // there are active checks, by this node or by others
 	Others           bool   // the checks are made only by other nodes, which report it as healthy
@@ -104,7 +111,7 @@ func (m *Member) Report() Report {
 	r := Report{
 		Cluster: m.group.cluster, Address: m.address, State: m.State(), Why: m.why, Asked: m.ownChecks != nil || m.sharedCheck != nil, Others: m.ownChecks == nil && m.sharedCheck != nil,
 	}
-	if m.Refuses() && r.State.Usable() {
+	if (m.Refuses() || m.spared.Load()) && r.State.Usable() {
 		r.State, r.Why = Unhealthy, m.requestsWhy
 	}
 	if m.history != nil {

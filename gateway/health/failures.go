@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Failure describes a destination that is unhealthy, is ejected, or refuses connections.
+// Failure describes a destination that is unhealthy, is ejected, refuses connections, or keeps failing.
 type Failure struct {
 	Cluster, Address string
 	Reason           string
@@ -57,7 +57,7 @@ func (m *Member) updateFailure() {
 	case m.users == 0:
 	case m.State() == Unhealthy:
 		reason = "the health check fails: " + m.why
-	case m.ejected || m.Refuses():
+	case m.ejected || m.Refuses() || m.spared.Load():
 		reason = m.requestsWhy
 	}
 	m.group.monitor.setFailure(m, reason)

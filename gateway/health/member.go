@@ -36,6 +36,7 @@ type Member struct {
 	failures atomic.Int32 // consecutive failed requests
 	refusals atomic.Int32 // consecutive failed requests that got no connection
 	refuses  atomic.Bool
+	spared   atomic.Bool // it has failed often enough to be ejected, but the others can't replace it
 	served   atomic.Bool // the last request succeeded
 	state    atomic.Uint32
 	since    atomic.Int64 // Unix time in nanoseconds, see UsedSince
@@ -71,6 +72,12 @@ func (m *Member) UsedSince() time.Time {
 func (m *Member) Succeeded() {
 	if !m.served.Load() {
 		m.served.Store(true)
+	}
+	if m.spared.Load() {
+		m.group.mu.Lock()
+		m.spared.Store(false)
+		m.updateFailure()
+		m.group.mu.Unlock()
 	}
 	if m.failures.Load() != 0 {
 		m.failures.Store(0)

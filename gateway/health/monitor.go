@@ -140,7 +140,7 @@ func (m *Monitor) Checks(yield func(address string, good, bad uint64)) {
 	}
 }
 
-// Each calls yield with each member that is checked, has been ejected or has refused connections.
+// Each calls yield with each member that is checked, or has failed repeatedly.
 func (m *Monitor) Each(yield func(*Member)) {
 	m.mu.Lock()
 	members := slices.Collect(maps.Keys(m.shown))

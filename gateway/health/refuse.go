@@ -78,5 +78,6 @@ func (m *Member) stopConnecting() {
 	m.connects = nil
 	m.refusals.Store(0)
 	m.refuses.Store(false)
+	m.spared.Store(false)
 	m.updateFailure()
 }

@@ -10,7 +10,7 @@ import (
 // that was not checked and has never failed has none.
 var (
 	destinationHealthy = prometheus.NewDesc("grapevine_destination_healthy",
-		"1 if a destination is healthy, 0 if it is unhealthy, is ejected or accepts no connections. A destination has this metric if it is checked or has been in one of these states.", []string{"cluster", "destination"}, nil)
+		"1 if a destination is healthy, 0 if it is unhealthy, is ejected, accepts no connections or fails all requests. A destination has this metric if it is checked or has been in one of these states.", []string{"cluster", "destination"}, nil)
 	destinationEjections = prometheus.NewDesc("grapevine_destination_ejections_total",
 		"Number of times a destination was ejected because requests failed.", []string{"cluster", "destination"}, nil)
 	healthChecks = prometheus.NewDesc("grapevine_health_checks_total",

@@ -57,7 +57,7 @@ func (c *Cluster) predict(l *lineup, x *exchange.Request, t timeout) Prediction 
 	case b != nil && b.State == breaker.Open.String():
 		return unavailable("circuit_open", "", "the circuit breaker of its cluster %s is open for another %s.", c.ID, time.Duration(b.OpenForMs)*time.Millisecond)
 	case none && l.noneUsable:
-		return unavailable(codeNoHealthy, "", "its cluster %s has no healthy destination.%s", c.ID, c.firstProblem())
+		return unavailable(codeNoHealthy, c.addressSetting(), "its cluster %s has no healthy destination.%s", c.ID, c.firstProblem())
 	case none:
 		return unavailable(codeNoDestination, "", "its cluster %s has no destination.", c.ID)
 	}
@@ -106,8 +106,21 @@ func (c *Cluster) predictAttempts(l *lineup, x *exchange.Request, t timeout) Pre
 		p.Setting = t.setting
 	case rejected:
 		p.Setting = "tls" + failure.InCluster + ", or the backend's certificate"
+	case last.Code == codeNoHealthy:
+		p.Setting = c.addressSetting()
 	}
 	return p
+}
+
+// addressSetting names the source of the cluster's addresses.
+func (c *Cluster) addressSetting() string {
+	switch {
+	case c.Planned.Layer == plan.LayerAnnounced:
+		return "the addresses that the instances announce; agent instances list shows them"
+	case c.Planned.Named:
+		return "destinations and health" + failure.InCluster
+	}
+	return "backends" + failure.InRoute
 }
 
 // expectedFailure returns the destination's last attempt if the request x would probably fail in the same way, or nil. One
