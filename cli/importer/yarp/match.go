@@ -130,3 +130,15 @@ func condition(n *source.Node, isHeader bool) (m spec.Match, ok bool) {
 	}
 	return m, m.Regex != "" && values != nil
 }
+
+// matchAllDigits widens \d, which in .NET matches the digits of all scripts. Otherwise a path with such a digit would
+// get past a protected route to a more open one. It matches other characters of those scripts too.
+func matchAllDigits(r *importer.Route) {
+	widen := func(regex *spec.Regex) {
+		*regex = spec.Regex(strings.ReplaceAll(string(*regex), `\d`, `(?:\d|%D.%..|%E.%..%..)`))
+	}
+	widen(&r.PathRegex)
+	if r.Rewrite != nil {
+		widen(&r.Rewrite.Regex)
+	}
+}

@@ -111,6 +111,9 @@ func (c *converter) route(n *source.Node) *importer.Route {
 	c.limits(r, n)
 	r.CloseIfUnread(n)
 	n.Skip()
+	if r.IsProtected() || r.RequireAuth {
+		matchAllDigits(r)
+	}
 	if query := n.Get("Match", "QueryParameters"); r.Query != nil && r.IsClosed() {
 		r.Query = nil
 		c.Omit(query, "the case of parameter names matters here, so clients could get past this closed route")
