@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -27,6 +28,9 @@ type Identity struct {
 	Route string
 	// Claims are the claims that gateway/config/identity includes, decoded as by encoding/json.
 	Claims map[string]any
+	// Scopes are those that the gateway's rules see: from the claims scope and scp, with the scopes that they imply. They
+	// are sorted and in lower case.
+	Scopes []string
 }
 
 // Reasons of an IdentityError.
@@ -61,9 +65,10 @@ type IdentityVerifier struct {
 	// refused. Use Observe until all requests come through gateways that sign identities.
 	Observe func(*http.Request, error)
 
-	mu    sync.Mutex           // guards what follows
-	seen  map[string]time.Time // ids of accepted headers, with the time until which they would be valid
-	purge int                  // size of seen at which expired ids are deleted
+	mu       sync.Mutex           // guards what follows
+	seen     map[string]time.Time // ids of accepted headers, with the time until which they would be valid
+	purge    int                  // size of seen at which expired ids are deleted
+	rejected map[string]uint64    // by reason
 }
 
 const (
@@ -101,22 +106,40 @@ func IdentityOf(ctx context.Context) *Identity {
 
 // Verify returns the identity of a request's caller. It accepts a request only once. The error is an *IdentityError.
 func (v *IdentityVerifier) Verify(r *http.Request) (*Identity, error) {
-	headers := r.Header.Values(IdentityHeader)
-	switch len(headers) {
+	var token *identityToken
+	reason := IdentityMalformed
+	switch headers := r.Header.Values(IdentityHeader); len(headers) {
 	case 0:
-		return nil, &IdentityError{IdentityMissing}
+		reason = IdentityMissing
 	case 1:
-	default:
-		return nil, &IdentityError{IdentityMalformed}
-	}
-	token, reason := v.open(headers[0])
-	if reason == "" {
-		reason = v.validate(token, time.Now())
+		if token, reason = v.open(headers[0]); reason == "" {
+			reason = v.validate(token, time.Now())
+		}
 	}
 	if reason != "" {
+		v.count(reason)
 		return nil, &IdentityError{reason}
 	}
-	return &Identity{Subject: token.Subject, Tenant: token.Tenant, Route: token.Audience[0], Claims: token.Claims}, nil
+	return &Identity{Subject: token.Subject, Tenant: token.Tenant, Route: token.Audience[0], Claims: token.Claims, Scopes: strings.Fields(token.Scope)}, nil
+}
+
+func (v *IdentityVerifier) count(reason string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.rejected == nil {
+		v.rejected = map[string]uint64{}
+	}
+	v.rejected[reason]++
+}
+
+// Rejections returns how many requests Verify has rejected so far, for each reason of an IdentityError, including those
+// with 0. Requests that Observe admits count too. Export the numbers as a counter with the label reason.
+func (v *IdentityVerifier) Rejections() map[string]uint64 {
+	counts := map[string]uint64{IdentityMissing: 0, IdentityMalformed: 0, IdentityForged: 0, IdentityExpired: 0, IdentityReplayed: 0, IdentityMisrouted: 0}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	maps.Copy(counts, v.rejected)
+	return counts
 }
 
 // identityToken is the payload of the token in IdentityHeader.
@@ -127,6 +150,7 @@ type identityToken struct {
 	ID       string         `json:"jti"`
 	Issued   int64          `json:"iat"`
 	Expires  int64          `json:"exp"`
+	Scope    string         `json:"scope"`
 	Claims   map[string]any `json:"claims"`
 }
 

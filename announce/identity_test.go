@@ -41,7 +41,7 @@ const hs256 = `{"alg":"HS256","kid":"new"}`
 // payload returns the payload of a token that is valid for a minute from now.
 func payload(id string) string {
 	now := time.Now().Unix()
-	return fmt.Sprintf(`{"sub":"ann","tenant":"acme","aud":["shop"],"jti":%q,"iat":%d,"exp":%d,"claims":{"roles":["admin"]}}`, id, now, now+60)
+	return fmt.Sprintf(`{"sub":"ann","tenant":"acme","scope":"a b","aud":["shop"],"jti":%q,"iat":%d,"exp":%d,"claims":{"roles":["admin"]}}`, id, now, now+60)
 }
 
 func reasonOf(err error) string {
@@ -55,7 +55,7 @@ func TestVerifyIdentity(t *testing.T) {
 	v := &IdentityVerifier{Keys: []string{oldKey + "\n", newKey, "short"}, Routes: []string{"shop"}}
 	for i, key := range []string{oldKey, newKey} {
 		got, err := v.Verify(signedWith(key, hs256, payload(fmt.Sprint("key", i))))
-		if err != nil || fmt.Sprint(*got) != "{ann acme shop map[roles:[admin]]}" {
+		if err != nil || fmt.Sprint(*got) != "{ann acme shop map[roles:[admin]] [a b]}" {
 			t.Errorf("with key %d: %v, %v", i, got, err)
 		}
 	}
@@ -89,6 +89,9 @@ func TestVerifyIdentity(t *testing.T) {
 		if _, err := v.Verify(row.r); reasonOf(err) != row.want {
 			t.Errorf("%s: got %v, want %s", row.name, err, row.want)
 		}
+	}
+	if got := fmt.Sprint(v.Rejections()); got != "map[expired:1 forged:5 malformed:9 misrouted:1 missing:1 replayed:0]" {
+		t.Errorf("the rejections are %s", got)
 	}
 	if _, err := v.Verify(withIdentity(valid)); err != nil {
 		t.Errorf("the valid header: %v", err)

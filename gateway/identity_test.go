@@ -160,3 +160,20 @@ func TestLoginOfDotNetProgram(t *testing.T) {
 		t.Errorf("the browser got the cookies %v", cookies)
 	}
 }
+
+func TestSignedIdentityHasTheScopesOfTheRules(t *testing.T) {
+	key := strings.Repeat("key", 11)
+	verifier := &announce.IdentityVerifier{Keys: []string{key}}
+	b := serve(t, verifier.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		json.NewEncoder(w).Encode(announce.IdentityOf(r.Context()).Scopes)
+	})).ServeHTTP)
+	f, issuer := startIssuer(t, "")
+	f.put("gateway/secrets/key", `{"value":"`+key+`"}`)
+	f.put("gateway/config/identity", `{"signed":{"key":"secret:key"}}`)
+	f.put("gateway/config/auth", provider(`,"impliedScopes":{"orders":["orders:read"]}`))
+	f.put("gateway/routes/r", `{"path":"/r","backends":["`+b+`"],"auth":{"claims":[{"type":"scope","value":"orders:read"}]}}`)
+	got := f.get("/r", bearer(issuer, map[string]any{"scope": "Orders email", "scp": []string{"email", "admin"}}))
+	if want := `["admin","email","orders","orders:read"]` + "\n"; got.body != want {
+		t.Errorf("got %d %s, want %s", got.StatusCode, got.body, want)
+	}
+}

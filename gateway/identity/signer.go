@@ -33,6 +33,7 @@ func newSigner(s *spec.SignedIdentity, key []byte) *signer {
 type signedIdentity struct {
 	jwt.RegisteredClaims
 	Tenant string         `json:"tenant,omitempty"`
+	Scope  string         `json:"scope,omitempty"` // separated by spaces (RFC 8693 §4.2)
 	Claims map[string]any `json:"claims,omitempty"`
 }
 
@@ -44,7 +45,7 @@ func (s *signer) sign(x *exchange.Exchange, route string) []byte {
 		IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(s.lifetime)),
 	}}
 	if x.Identity != nil {
-		payload.Claims = map[string]any{}
+		payload.Scope, payload.Claims = strings.Join(x.Identity.Scopes, " "), map[string]any{}
 		for _, name := range s.claims {
 			if value := x.Identity.Claim(name); value != nil {
 				payload.Claims[name] = value
