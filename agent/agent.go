@@ -374,7 +374,7 @@ func (a *Agent) node() api.Node {
 	return api.Node{
 		ID: a.id, Name: a.settings.node, Region: a.settings.region,
 		Version: a.config.Version, Build: a.config.Build,
-		PID: os.Getpid(), StartedAt: a.started, DataDir: absolute(a.settings.dataDir),
+		PID: os.Getpid(), MemoryBytes: startMemory(), StartedAt: a.started, DataDir: absolute(a.settings.dataDir),
 		Listeners: a.Addresses(), Reload: a.reload.Load(), LastGood: a.lastGood.Load(),
 		CertificateAlarms: append(a.certificateAlarms(), a.services.Alarms(services.ACME)...), ProviderAlarms: a.services.Alarms(services.KeySets),
 	}

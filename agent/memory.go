@@ -2,6 +2,7 @@ package agent
 
 import (
 	"os"
+	"sync"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
@@ -25,6 +26,9 @@ func nodeMemory() uint64 {
 	}
 	return memory
 }
+
+// startMemory is the first result of nodeMemory, which reads files.
+var startMemory = sync.OnceValue(nodeMemory)
 
 // defaultStoreSize returns the size of the largest store that the node has memory for, in bytes. If the memory is unknown,
 // it returns MaxStoreSize.

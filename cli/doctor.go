@@ -49,6 +49,7 @@ type examination struct {
 	keys      []string         // the operators' keys under gateway/
 	clusters  api.ClusterList
 	lint      api.Lint
+	limits    api.LimitList
 	providers []gateway.ProviderCheck
 	findings  []finding
 }
@@ -62,7 +63,7 @@ func (s *session) runDoctor(c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkExposure, e.checkListeners} {
+	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkMemory, e.checkExposure, e.checkListeners} {
 		check()
 	}
 	if s.Agent.Place.Network == "unix" {
@@ -75,6 +76,9 @@ func (s *session) runDoctor(c *urfave.Context) error {
 	}
 	if err := command.PrintTable(s.Session, e.findings, func(f finding) string { return f.What }, t, "no problems found"); err != nil {
 		return err
+	}
+	if estimate := e.capacity(); estimate != "" {
+		s.Say("estimate: %s", estimate)
 	}
 	if n := len(slices.DeleteFunc(slices.Clone(e.findings), func(f finding) bool { return f.Level != levelProblem })); n > 0 {
 		return &command.Failure{Code: command.ExitFailure, Problem: command.Plural(n, "problem") + " found"}
@@ -108,6 +112,11 @@ func (s *session) examine(c *urfave.Context) (*examination, error) {
 	}
 	for path, answer := range map[string]any{"/v1/clusters": &e.clusters, "/v1/routes/lint": &e.lint} {
 		if err := get(command.Request{Method: http.MethodGet, Path: path}, answer)(); err != nil {
+			return nil, err
+		}
+	}
+	if e.status.MemoryBytes > 0 { // older agents report neither
+		if err := get(command.Request{Method: http.MethodGet, Path: "/v1/limits"}, &e.limits)(); err != nil {
 			return nil, err
 		}
 	}

@@ -120,3 +120,17 @@ func TestDoctorTriesProviders(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorEstimatesConnections(t *testing.T) {
+	limit := func(field, value string) gateway.EffectiveLimit {
+		return gateway.EffectiveLimit{Key: "gateway/config/edge", Field: field, Value: value}
+	}
+	r, _ := newPrepared(t, map[string]any{
+		"GET /v1/status": api.Status{Node: api.Node{MemoryBytes: 512 << 20}, Ready: true, Table: api.TableStatus{Rev: "1.2"}},
+		"GET /v1/limits": api.LimitList{Limits: []gateway.EffectiveLimit{limit("maxLongLived", "20000"), limit("globalConcurrencyLimit", "200")}},
+	}).call("doctor")
+	const estimate = "the node's 512 MiB of memory hold about 3200 WebSockets"
+	if !strings.Contains(r.stderr, estimate) || !strings.Contains(r.stdout, "maxLongLived is 20000, but "+estimate) || strings.Contains(r.stdout, "globalConcurrencyLimit") {
+		t.Errorf("%+v", r)
+	}
+}

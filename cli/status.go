@@ -14,6 +14,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway"
 )
 
 func (p *program) status() *urfave.Command {
@@ -21,12 +22,16 @@ func (p *program) status() *urfave.Command {
 		Name: "status", Usage: "show the state of the node",
 		Flags: watchFlags(
 			&urfave.BoolFlag{Name: "ready", Usage: "exit with 1 if the node is not ready for requests"},
+			&urfave.BoolFlag{Name: "effective", Usage: "list every limit and timeout that is in effect, with its origin"},
 		),
 		Action: p.inSession(watchable((*session).runStatus)),
 	}
 }
 
 func (s *session) runStatus(c *urfave.Context) error {
+	if c.Bool("effective") {
+		return s.listLimits(c)
+	}
 	var st api.Status
 	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/status"}, &st); err != nil {
 		return err
@@ -36,6 +41,21 @@ func (s *session) runStatus(c *urfave.Context) error {
 		return &command.Failure{Code: command.ExitFailure, Problem: st.Name + " is not ready: " + st.Waiting}
 	}
 	return err
+}
+
+func (s *session) listLimits(c *urfave.Context) error {
+	if c.Bool("ready") {
+		return command.UsageError("status: give --effective or --ready, not both")
+	}
+	var list api.LimitList
+	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/limits"}, &list); err != nil {
+		return err
+	}
+	t := command.Table{Head: []string{"KEY", "FIELD", "VALUE", "ORIGIN"}}
+	for _, l := range list.Limits {
+		t.Rows = append(t.Rows, []string{l.Key, l.Field, l.Value, l.Origin})
+	}
+	return command.PrintTable(s.Session, list.Limits, func(l gateway.EffectiveLimit) string { return l.Key + " " + l.Field }, t, "")
 }
 
 func writeStatus(w io.Writer, st api.Status, now time.Time) error {

@@ -44,7 +44,7 @@ func (g *Gateway) limitsFeature() feature {
 			for name, policy := range t.plan.TenantPolicies() {
 				found = append(found, t.lintPolicy(plan.PolicyPrefix+name, policy)...)
 			}
-			return found
+			return append(found, t.lintExemptions("gateway/config/edge", &t.plan.Settings.Edge)...)
 		},
 		lintValue:    lintOf((*Table).lintPolicy),
 		metrics:      metric.List{m.edgeShed, m.limited, m.unattributed},

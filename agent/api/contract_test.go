@@ -183,6 +183,7 @@ func contracts() map[string]contract {
 		"explainRoutes 200":          request("GET", "/v1/routes/explain?url=http://h/shop/1%3Fx&header=X-A:+1&client=10.0.0.1", "").on(referred),
 		"explainRoutes 400":          request("GET", "/v1/routes/explain?url=", ""),
 		"showExposure 200":           request("GET", "/v1/exposure", "").on(referred),
+		"listLimits 200":             request("GET", "/v1/limits", ""),
 		"checkProviders 200":         request("POST", "/v1/providers/check", ""),
 		"lintRoutes 200":             request("GET", "/v1/routes/lint", "").on(shadowing),
 		"describe 200":               request("GET", "/v1/openapi.json", ""),

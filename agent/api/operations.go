@@ -191,6 +191,12 @@ func nodeOperations() []operation {
 			answers: []answer{{status: 200, text: "the notices; everything is served despite them", document: Lint{}}},
 		},
 		{
+			name: "listLimits", gateway: true, method: http.MethodGet, path: "/v1/limits", serve: (*API).limits,
+			role: access.RoleRead, scope: allKeys,
+			summary: "The limits and timeouts in effect on this node",
+			answers: []answer{{status: 200, text: "each limit with its origin", document: LimitList{}}},
+		},
+		{
 			name: "showExposure", gateway: true, method: http.MethodGet, path: "/v1/exposure", serve: (*API).exposure,
 			role: access.RoleRead, scope: allKeys,
 			summary: "What the live configuration allows to every client",

@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -82,6 +83,23 @@ func (a *API) routes(c *call) error {
 
 func (a *API) exposure(c *call) error {
 	a.answer(c, http.StatusOK, a.Gateway.Table().Exposure())
+	return nil
+}
+
+// LimitList is the response to GET /v1/limits.
+type LimitList struct {
+	Limits []gateway.EffectiveLimit `json:"limits" doc:"the node's own limits, the sections for all routes, the rate limits, and what clusters, routes and tenants set"`
+}
+
+func (a *API) limits(c *call) error {
+	var own []gateway.EffectiveLimit
+	if memory := a.Node().MemoryBytes; memory > 0 {
+		own = append(own, gateway.EffectiveLimit{Key: "node", Field: "memory", Value: fmt.Sprintf("%dMiB", memory>>20), Origin: "the cgroup or the machine"})
+	}
+	if size, node := a.StoreLimit(); size > 0 {
+		own = append(own, gateway.EffectiveLimit{Key: "node", Field: "maxStoreSize", Value: fmt.Sprintf("%dMiB", size>>20), Origin: "node " + node})
+	}
+	a.answer(c, http.StatusOK, LimitList{append(own, a.Gateway.Table().EffectiveLimits()...)})
 	return nil
 }
 

@@ -164,16 +164,17 @@ type InstanceCount struct {
 
 // Node describes the agent's node.
 type Node struct {
-	ID        string            `json:"id" doc:"the node's id, made at its first start"`
-	Name      string            `json:"name" doc:"the node's name"`
-	Region    string            `json:"region,omitempty" doc:"the node's region"`
-	Version   string            `json:"version" doc:"the version of the agent"`
-	Build     string            `json:"build,omitempty" doc:"the source revision that it was built from"`
-	PID       int               `json:"pid" doc:"the process id"`
-	StartedAt time.Time         `json:"startedAt" doc:"when it started"`
-	DataDir   string            `json:"dataDir,omitempty" doc:"the data directory; absent if everything is in memory"`
-	Listeners map[string]string `json:"listeners" doc:"the addresses by name: http, https, admin, socket, metrics"`
-	Reload    *Reload           `json:"reload,omitempty" doc:"the last reload of the static file"`
+	ID          string            `json:"id" doc:"the node's id, made at its first start"`
+	Name        string            `json:"name" doc:"the node's name"`
+	Region      string            `json:"region,omitempty" doc:"the node's region"`
+	Version     string            `json:"version" doc:"the version of the agent"`
+	Build       string            `json:"build,omitempty" doc:"the source revision that it was built from"`
+	PID         int               `json:"pid" doc:"the process id"`
+	StartedAt   time.Time         `json:"startedAt" doc:"when it started"`
+	MemoryBytes uint64            `json:"memoryBytes,omitempty" doc:"the memory that the process may use: the limit of its cgroup, or else that of the machine"`
+	DataDir     string            `json:"dataDir,omitempty" doc:"the data directory; absent if everything is in memory"`
+	Listeners   map[string]string `json:"listeners" doc:"the addresses by name: http, https, admin, socket, metrics"`
+	Reload      *Reload           `json:"reload,omitempty" doc:"the last reload of the static file"`
 	// CertificateAlarms are about the certificates for clients, not those of the nodes.
 	CertificateAlarms []string  `json:"certificateAlarms,omitempty" doc:"certificates for clients that expire within 14 days, and files that can't be used"`
 	ProviderAlarms    []string  `json:"providerAlarms,omitempty" doc:"providers of gateway/config/auth whose public keys can't be fetched, since when and why; the last keys stay in use"`
