@@ -42,7 +42,7 @@ func (s *session) runRoutesList(c *urfave.Context) error {
 func routeTable(routes []gateway.RouteStatus) command.Table {
 	t := command.Table{
 		Head: []string{"ID", "ORDER", "HOST", "PATH", "TARGET", "SOURCE", "REV", "STATE"},
-		Bad:  []string{invalidState + "*", "*, under maintenance"}, Faint: []string{"shadowed*"},
+		Bad:  []string{invalidState + "*", "*, under maintenance"}, Faint: []string{"shadowed*", "inactive*"},
 	}
 	for _, r := range routes {
 		t.Rows = append(t.Rows, []string{

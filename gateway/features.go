@@ -56,6 +56,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.mirrorFeature(),
 		g.openAPIFeature(),
 		g.announcedFeature(),
+		schedulesFeature(),
 	}
 }
 

@@ -21,13 +21,14 @@ type guards struct {
 	// runs on many goroutines, and only for announced routes, which have no rate limit, mirror or files.
 	compiler *compiler
 	copies   sync.Map // from guardedRoute to *route
+	compared sync.Map // from guardedRoute to the result of moreOpen
 }
 
 type guardedRoute struct{ route, guard *route }
 
-// newGuards returns nil if no route restricts access.
+// newGuards returns nil if no route restricts access or has a schedule.
 func (c *compiler) newGuards() *guards {
-	if own := c.plan.Settings.OpenAPIRoute; c.plan.Counts.Restricted == 0 && (own == nil || !own.Restricted) {
+	if own := c.plan.Settings.OpenAPIRoute; c.plan.Counts.Restricted+c.plan.Counts.Scheduled == 0 && (own == nil || !own.Restricted) {
 		return nil
 	}
 	return &guards{compiler: &compiler{Table: c.Table, clustered: c.clusters.Edit()}}
@@ -35,9 +36,21 @@ func (c *compiler) newGuards() *guards {
 
 // route returns the route that serves a request, given its match in the table. g may be nil.
 func (g *guards) route(q *routing.Request, m routing.Match) (*route, error) {
+	if g == nil || m.Err != nil {
+		return routeOf(m.Rule), m.Err
+	}
+	r, err := g.guarded(q, m)
+	if err != nil {
+		return r, err
+	}
+	return g.unlessClosed(q, m.Rule, r), nil
+}
+
+// guarded returns the matched route, with the restrictions of its guard if it has one.
+func (g *guards) guarded(q *routing.Request, m routing.Match) (*route, error) {
 	r := routeOf(m.Rule)
-	if g == nil || r == nil || m.Err != nil {
-		return r, m.Err
+	if r == nil {
+		return nil, nil
 	}
 	t := g.compiler.Table
 	if !m.Rule.Announced && (t.plan.Counts.RestrictedReplaced == 0 || r.planned == t.plan.Settings.OpenAPIRoute) {

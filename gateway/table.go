@@ -27,7 +27,7 @@ type Table struct {
 
 	inner    exchange.Handler // the dispatch, wrapped in the embedding program's middleware
 	trie     *routing.Trie
-	guards   *guards                      // nil if no route restricts access
+	guards   *guards                      // nil if no route restricts access or has a schedule
 	replaced *routing.Trie                // the routes of files that announced routes replace
 	routes   index.Map[*route]            // by key
 	clusters index.Map[*upstream.Cluster] // named clusters by key
@@ -102,8 +102,8 @@ type RouteStatus struct {
 	Target      string   `json:"target" doc:"cluster or addresses that it forwards to, or its own response"`
 	Source      string   `json:"source" doc:"operator, announced or static"`
 	Rev         string   `json:"rev" doc:"revision of the key; empty for announced and static routes"`
-	State       string   `json:"state" doc:"live, shadowed (gets no requests) or invalid"`
-	Problem     string   `json:"problem,omitempty" doc:"why it is shadowed or invalid"`
+	State       string   `json:"state" doc:"live, shadowed (gets no requests), inactive (outside activeFrom and activeUntil) or invalid"`
+	Problem     string   `json:"problem,omitempty" doc:"why it is shadowed, inactive or invalid"`
 	Maintenance bool     `json:"maintenance,omitempty" doc:"under maintenance: only admitted clients are served"`
 	Hidden      bool     `json:"hidden,omitempty" doc:"shadowed because a route of a higher layer has the same id"`
 	ServingRev  string   `json:"servingRev,omitempty" doc:"revision of the live version; absent for announced and static routes, and if the route responds with 503"`
@@ -128,6 +128,7 @@ func (t *Table) Routes() []RouteStatus {
 const (
 	stateLive     = "live"
 	stateShadowed = "shadowed"
+	stateInactive = "inactive"
 	stateInvalid  = "invalid"
 )
 
@@ -138,7 +139,9 @@ func (t *Table) status(r *route) RouteStatus {
 	if row.State != stateLive {
 		return row
 	}
-	if by := t.shadowing(r); by != nil {
+	if now := time.Now(); !r.schedule().Active(now) {
+		row.State, row.Problem = stateInactive, r.schedule().WhyInactive(now)
+	} else if by := t.shadowing(r); by != nil {
 		row.State, row.Problem = stateShadowed, fmt.Sprintf("route %q gets all its requests", by.ID)
 	}
 	return row

@@ -177,6 +177,9 @@ func (s *scenario) configure() {
 			restriction := s.restriction(true)
 			r.value[restriction.field] = restriction.value
 		}
+		if len(r.value) > 2 {
+			s.schedule(r, inFile)
+		}
 		if s.routes = append(s.routes, r); r.inFile {
 			inFile[r.id] = r.value
 		}
@@ -196,6 +199,15 @@ func (s *scenario) configure() {
 		}
 		s.set("gateway/routes/"+r.id, r.value)
 	}
+}
+
+// schedule may give a restricted route a period, and adds an open route behind it to the files.
+func (s *scenario) schedule(r guardedRoute, inFile object) {
+	if s.IntN(2) == 0 {
+		return
+	}
+	r.value[pick(s, "activeFrom", "activeUntil")] = pick(s, "2001-01-01T00:00:00Z", "2999-01-01T00:00:00Z")
+	inFile[r.id+"-open"] = object{"path": r.prefix + "/{**rest}", "order": 1, "backends": []string{s.backend}}
 }
 
 func (s *scenario) restriction(ofRoute bool) restriction {

@@ -25,7 +25,7 @@ func (r *Route) Rules(value any) (rules []*routing.Rule) {
 }
 
 // conditions are the fields of a route that routing.NewConditions reads.
-var conditions = []string{"methods", "headers", "query", "clients"}
+var conditions = []string{"methods", "headers", "query", "clients", "activeFrom", "activeUntil"}
 
 func unreadableSelection(faults spec.Faults) bool {
 	return mentions(faults, conditions...) || mentions(faults, "order", "hosts", "path", "pathRegex")

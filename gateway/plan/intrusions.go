@@ -105,7 +105,7 @@ func (p *Plan) intruded(r *Route, others []*routing.Rule) *Route {
 
 // bypasses reports whether r must not get requests of another route.
 func (p *Plan) bypasses(r, other *Route) bool {
-	if !r.requires(other.Tokens) || p.needsTenant(other.Spec) && !p.needsTenant(r.Spec) {
+	if p.asksLess(r, other) {
 		return true
 	}
 	if !other.Restricted {
@@ -116,10 +116,34 @@ func (p *Plan) bypasses(r, other *Route) bool {
 	if other.Blocked || len(wanted.Hosts) > 0 || wanted.PathRegex != "" || wanted.Path.Template().Literals() > 0 {
 		return true
 	}
-	s := r.Spec
+	return !checksAsMuch(r.Spec, wanted)
+}
+
+// MoreOpen reports whether r may admit a request that another route rejects, if the conditions of both hold. If r is
+// nil, it stands for a route without restrictions.
+func (p *Plan) MoreOpen(r, other *Route) bool {
+	if r == nil {
+		r = &Route{Spec: &spec.Route{}}
+	}
+	if p.asksLess(r, other) || other.Restricted && other.Blocked || other.Spec.RejectsAll() && !r.Spec.RejectsAll() {
+		return true
+	}
+	wanted := *other.Spec
+	wanted.Clients = r.Spec.Clients
+	return other.Restricted && !checksAsMuch(r.Spec, wanted)
+}
+
+// asksLess reports whether r does without a token or a tenant that another route needs. Sections can require both.
+func (p *Plan) asksLess(r, other *Route) bool {
+	return !r.requires(other.Tokens) || p.needsTenant(other.Spec) && !p.needsTenant(r.Spec)
+}
+
+// checksAsMuch is like spec.AsStrict, but ignores which requests the routes select.
+func checksAsMuch(s *spec.Route, wanted spec.Route) bool {
+	wanted.ActiveFrom, wanted.ActiveUntil = s.ActiveFrom, s.ActiveUntil
 	wanted.Path, wanted.PathRegex, wanted.Order, wanted.CaseInsensitive, wanted.CORS = s.Path, s.PathRegex, s.Order, s.CaseInsensitive, s.CORS
 	wanted.Hosts, wanted.Methods, wanted.Headers, wanted.Query = s.Hosts, s.Methods, s.Headers, s.Query
-	return !spec.AsStrict(s, &wanted)
+	return spec.AsStrict(s, &wanted)
 }
 
 // requires reports whether the route rejects all callers without the token that a rule requires. rule may be nil.

@@ -73,6 +73,7 @@ type counts struct {
 	// Restricted counts the routes of operators and files that restrict access. RestrictedReplaced counts those among
 	// them that announced routes replace.
 	Restricted, RestrictedReplaced int
+	Scheduled                      int // routes with activeFrom or activeUntil
 }
 
 func (c *counts) add(v *Verdict, n int) {
@@ -85,6 +86,9 @@ func (c *counts) add(v *Verdict, n int) {
 	}
 	if v.Route != nil && v.Route.Restricted {
 		c.Restricted += n
+	}
+	if v.Route != nil && v.Route.Spec.IsScheduled() {
+		c.Scheduled += n
 	}
 	switch {
 	case v.Route == nil:

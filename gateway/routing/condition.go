@@ -19,6 +19,8 @@ type Conditions struct {
 	Clients []netip.Prefix // empty: any, including unknown clients
 	Headers []Condition
 	Query   []Condition
+	// Schedule is nil if the rule is always active.
+	Schedule *Schedule
 }
 
 // Condition is a condition on a header or a query parameter. Exactly one of the fields after Name is set.
@@ -52,6 +54,9 @@ func NewConditions(r *spec.Route) *Conditions {
 	for _, client := range r.Clients {
 		c.Clients = append(c.Clients, client.Prefix())
 	}
+	if r.IsScheduled() {
+		c.Schedule = &Schedule{r.ActiveFrom.Time, r.ActiveUntil.Time}
+	}
 	if c.count() == 0 {
 		return nil
 	}
@@ -76,7 +81,7 @@ func newConditions(matches []spec.Match) []Condition {
 	return all
 }
 
-// count returns the number of conditions. The methods count as one, and so do the clients.
+// count returns the number of conditions. The methods count as one, and so do the clients and the schedule.
 func (c *Conditions) count() int {
 	if c == nil {
 		return 0
@@ -86,6 +91,9 @@ func (c *Conditions) count() int {
 		n++
 	}
 	if len(c.Clients) > 0 {
+		n++
+	}
+	if c.Schedule != nil {
 		n++
 	}
 	return n
@@ -107,6 +115,7 @@ const (
 	clientFailed
 	headerFailed
 	queryFailed
+	inactive // the other conditions hold or are ambiguous
 )
 
 // evaluate checks the conditions, the cheap ones first.
@@ -122,6 +131,14 @@ func (c *Conditions) evaluate(r *Request) verdict {
 
 // evaluateRest is like evaluate, but ignores the method.
 func (c *Conditions) evaluateRest(r *Request) verdict {
+	v := c.evaluateRequest(r)
+	if c.Schedule != nil && (v.failed == holds || v.err != nil) && !c.Schedule.Active(r.Now()) {
+		return verdict{failed: inactive}
+	}
+	return v
+}
+
+func (c *Conditions) evaluateRequest(r *Request) verdict {
 	if len(c.Clients) > 0 && !slices.ContainsFunc(c.Clients, func(p netip.Prefix) bool { return p.Contains(r.Client) }) {
 		return verdict{failed: clientFailed}
 	}
@@ -238,6 +255,8 @@ func (c *Conditions) explain(v verdict, r *Request) string {
 	switch v.failed {
 	case methodFailed:
 		return fmt.Sprintf("method %s is not %s", r.Method, strings.Join(c.Methods, " or "))
+	case inactive:
+		return c.Schedule.WhyInactive(r.Now())
 	case clientFailed:
 		return c.explainClient(r.Client)
 	case headerFailed:
@@ -279,7 +298,7 @@ func (c *Conditions) implies(d *Conditions) bool {
 		return true
 	}
 	c = cmp.Or(c, &Conditions{})
-	return impliesMethods(c.Methods, d.Methods) && impliesClients(c.Clients, d.Clients) &&
+	return impliesMethods(c.Methods, d.Methods) && impliesClients(c.Clients, d.Clients) && c.Schedule.within(d.Schedule) &&
 		includes(c.Headers, d.Headers, foldedEqual) && includes(c.Query, d.Query, strings.Compare)
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/netip"
 	"regexp"
+	"time"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
@@ -62,6 +63,8 @@ type Request struct {
 	// Announced is not nil if the request is only announced by a CORS preflight. It is the list of the headers that the
 	// request will have in addition to Fields. Their values are not known yet, so conditions on them hold.
 	Announced []byte
+	// At is the time that is compared with schedules. If it is zero, the first comparison sets it, see Now.
+	At time.Time
 }
 
 // matchesRegex reports whether Regex matches a canonical path. A trailing slash is ignored.

@@ -349,6 +349,9 @@ func listed[T any](list []T) []T { return append([]T(nil), list...) }
 func settleRoute(t *rapid.T, r *Route) {
 	r.IPAllowList = listed(r.IPAllowList)
 	r.RouteID, r.Type = "", ""
+	if !r.ActiveUntil.After(r.ActiveFrom.Time) {
+		r.ActiveUntil = Time{}
+	}
 	if r.Path != "" {
 		r.PathRegex = ""
 	}

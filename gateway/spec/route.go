@@ -16,6 +16,9 @@ type Route struct {
 	Query     []Match  `json:"query,omitzero" access:"narrow" doc:"conditions on query parameters, all of which must hold"`
 	Clients   []CIDR   `json:"clients,omitzero" access:"allow,orEmpty" doc:"client addresses for which the route applies; empty: any client; requests from others can match another route, while ipAllowList refuses them"`
 
+	ActiveFrom  Time `json:"activeFrom,omitzero" access:"exact" since:"2" doc:"when the route begins to receive requests, by each node's clock; before that, the next route is tried unless it is more open"`
+	ActiveUntil Time `json:"activeUntil,omitzero" access:"exact" since:"2" doc:"when the route stops receiving requests; after that, the next route is tried unless it is more open"`
+
 	CaseInsensitive bool        `json:"caseInsensitive,omitzero" access:"select" doc:"ignore case in the path; a pathRegex is used as with (?i)"`
 	PathPolicy      *PathPolicy `json:"pathPolicy,omitzero" access:"fields" doc:"unusual spellings of paths that the route allows or refuses"`
 

@@ -18,6 +18,7 @@ func (r *Route) check(c *checks) {
 	noticeLiterals(c, r.Path)
 	checkRedirect(c, r.Path, r.Redirect)
 	r.checkConditions(c)
+	r.checkSchedule(c)
 	r.checkAuth(c)
 	r.checkSteps(c)
 	checkUpgrades(c, r.Upgrades)

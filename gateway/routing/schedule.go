@@ -1,0 +1,80 @@
+package routing
+
+import (
+	"slices"
+	"time"
+)
+
+// Schedule is the period in which a rule is active. From is included and Until is not. A zero time is no limit.
+type Schedule struct{ From, Until time.Time }
+
+// Schedule returns the rule's schedule, or nil if it is always active.
+func (r *Rule) Schedule() *Schedule {
+	if r.Conditions == nil {
+		return nil
+	}
+	return r.Conditions.Schedule
+}
+
+// Active reports whether a time is within the schedule. s may be nil.
+func (s *Schedule) Active(at time.Time) bool {
+	return s == nil || !at.Before(s.From) && !s.Ended(at)
+}
+
+// Ended reports whether the schedule is over at a time. s may be nil.
+func (s *Schedule) Ended(at time.Time) bool {
+	return s != nil && !s.Until.IsZero() && !at.Before(s.Until)
+}
+
+// WhyInactive describes a schedule that is not active at a time.
+func (s *Schedule) WhyInactive(at time.Time) string {
+	if s.Ended(at) {
+		return "it was active until " + s.Until.UTC().Format(time.RFC3339Nano)
+	}
+	return "it is active from " + s.From.UTC().Format(time.RFC3339Nano)
+}
+
+// within reports whether other is active whenever s is. Both may be nil.
+func (s *Schedule) within(other *Schedule) bool {
+	if s == nil || other == nil {
+		return other == nil
+	}
+	return !s.From.Before(other.From) && (other.Until.IsZero() || !s.Until.IsZero() && !s.Until.After(other.Until))
+}
+
+// Now returns At, and sets it first if it is zero. So all decisions about a request use the same time.
+func (r *Request) Now() time.Time {
+	if r.At.IsZero() {
+		r.At = time.Now()
+	}
+	return r.At
+}
+
+// Inactive returns the first rule for which counts returns true, among those that r passes only because they are not
+// active. taken and replaced are as for Guard, but taken may be nil. Behind an announced rule, the search continues for
+// restricted rules, because these would guard it.
+func (t *Trie) Inactive(r *Request, taken *Rule, replaced *Trie, counts func(*Rule) bool) *Rule {
+	all := candidateLists.Get().(*[]*candidate)
+	defer func() {
+		clear(*all)
+		*all = (*all)[:0]
+		candidateLists.Put(all)
+	}()
+	t.collect(r, all)
+	replaced.collect(r, all)
+	slices.SortFunc(*all, (*candidate).compare)
+	behind := false
+	for _, c := range *all {
+		switch v := c.conditions.evaluate(r); {
+		case v.failed == inactive:
+			if (!behind || c.rule.Restricted) && counts(c.rule) {
+				return c.rule
+			}
+		case c.rule.Announced:
+			behind = behind || c.rule == taken
+		case c.rule == taken, behind && v.failed == holds:
+			return nil
+		}
+	}
+	return nil
+}

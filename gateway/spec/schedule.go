@@ -1,0 +1,13 @@
+package spec
+
+import "time"
+
+// IsScheduled reports whether the route has activeFrom or activeUntil.
+func (r *Route) IsScheduled() bool { return !r.ActiveFrom.IsZero() || !r.ActiveUntil.IsZero() }
+
+// checkSchedule accepts times in the past, because a stored value must remain valid.
+func (r *Route) checkSchedule(c *checks) {
+	if !r.ActiveFrom.IsZero() && !r.ActiveUntil.IsZero() && !r.ActiveUntil.After(r.ActiveFrom.Time) {
+		c.fault("activeUntil", "must be after activeFrom %s, or the route is never active", r.ActiveFrom.UTC().Format(time.RFC3339Nano))
+	}
+}
