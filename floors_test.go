@@ -59,6 +59,7 @@ var floors = map[string]int{
 	"gateway/internal/upstream":    18, // live clusters: pools, balancing, retries, breakers
 	"gateway/internal/maintenance": 17, // maintenance windows and their responses
 	"gateway/internal/customstep":  14, // runs the steps of other programs
+	"gateway/internal/inject":      14, // delays and errors for testing clients
 	"gateway/internal/headers":     16, // forwarding headers, Via, correlation
 	"gateway/internal/spans":       17, // the spans of a request
 	"gateway/mirror":               15, // sends copies of requests to another cluster

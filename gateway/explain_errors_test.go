@@ -64,6 +64,7 @@ func predictedErrors() []predictedError {
 		{code: "not_ready", keys: append(cluster("DEAD", ""), "config/ready", `{"require":["c"]}`), before: send(5), request: "GET /ready", setting: "require in gateway/config/ready"},
 		{code: "route_quarantined", route: `"cluster":"c","later":1`, setting: "gateway/routes/r; agent status"},
 		{code: "route_quarantined", keys: []string{"config/access", `{"later":1}`}, setting: "gateway/config/access"},
+		{code: "fault_injected", route: `"cluster":"c",` + injected(`"status":502`), setting: "fault in gateway/routes/r"},
 		{code: "maintenance", before: func(f *fixture) { f.maintain("c", "on") }, setting: "gateway/maintenance/c; agent maintenance off c ends it"},
 		{code: "maintenance", before: func(f *fixture) { f.maintain("", "on") }, setting: "gateway/maintenance; agent maintenance off ends it"},
 

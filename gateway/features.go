@@ -57,6 +57,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.openAPIFeature(),
 		g.announcedFeature(),
 		schedulesFeature(),
+		g.injectionFeature(),
 	}
 }
 
@@ -67,6 +68,7 @@ type gatewayState struct {
 	limitState
 	tokenState
 	mirrorState
+	injectionState
 	challenges  atomic.Pointer[func(host, token string) string] // see SetChallenges
 	maintenance *maintenance.State
 	credentials *credentials.Checker

@@ -65,6 +65,7 @@ func (c *compiler) steps(r *route) exchange.Steps {
 		c.stripSessions(s),
 	}, c.customSteps(r.planned, beforeIdentity), callers, identified, c.customSteps(r.planned, afterIdentity), exchange.Steps{
 		c.rateLimit(s, afterIdentity),
+		c.injection(r, s, whenAnswered),
 		// The coding is chosen before the steps that answer conditional requests, and before the route changes the
 		// request's headers.
 		c.compressionOf(s).Request(),
@@ -81,6 +82,8 @@ func (c *compiler) steps(r *route) exchange.Steps {
 		action.NewRequest(s),
 		// After the transforms, because endpoints have the paths that the instances receive.
 		c.subsetStep(r),
+		// After the last access check, and before the mirror and the cluster, which never see an injected error.
+		c.injection(r, s, whenForwarded),
 		// As late as possible, so that no other step sees the secrets.
 		secrets.Step(),
 		// The request is copied directly before "forward", so that the copy is equal to the forwarded request.
@@ -132,4 +135,10 @@ func (c *compiler) lastSteps(s *spec.Route, web *cors.Policy, pages *errorpages.
 const (
 	beforeIdentity = false
 	afterIdentity  = true
+)
+
+// These are the two places for a route's fault injection.
+const (
+	whenAnswered  = false
+	whenForwarded = true
 )

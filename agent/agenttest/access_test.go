@@ -180,6 +180,9 @@ func (s *scenario) configure() {
 		if len(r.value) > 2 {
 			s.schedule(r, inFile)
 		}
+		if s.IntN(4) == 0 {
+			r.value["fault"] = object{"delay": "1ms", "percent": 50, "until": "2999-01-01T00:00:00Z"}
+		}
 		if s.routes = append(s.routes, r); r.inFile {
 			inFile[r.id] = r.value
 		}

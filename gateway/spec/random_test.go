@@ -243,6 +243,10 @@ func settle(t *rapid.T, value any) {
 		if v.Path == "" {
 			v.Host, v.Status = "", nil
 		}
+	case *Injection:
+		if v.Delay == 0 {
+			v.Status = 503
+		}
 	case *TLS:
 		v.AllowSelfSigned = v.AllowSelfSigned && len(v.Pins) > 0
 		v.ServerName = Host(strings.TrimPrefix(string(v.ServerName), "*."))

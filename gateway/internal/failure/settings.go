@@ -37,6 +37,7 @@ var settings = map[string]string{
 	"not_ready":          "require in gateway/config/ready",
 	"internal_error":     "none; the log has the details",
 	"maintenance":        "gateway/maintenance or gateway/maintenance/{cluster}; agent maintenance off ends it",
+	"fault_injected":     "fault" + InRoute,
 
 	"credentials_missing":   "credentials" + InRoute,
 	"credentials_ambiguous": "credentials" + InRoute,

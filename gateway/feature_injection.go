@@ -1,0 +1,45 @@
+package gateway
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/inject"
+	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/limit"
+	"grapevine/gateway/spec"
+)
+
+type injectionState struct {
+	delayed  limit.Gate
+	injected *prometheus.CounterVec
+}
+
+func (g *Gateway) injectionFeature() feature {
+	g.injected = metric.Counter("grapevine_faults_injected_total", "Faults injected into requests, by kind: delay, status, or skipped (not delayed, because too many requests were waiting).", "route", "kind")
+	return feature{
+		lintRoute: func(_ *Table, r *route) []spec.Fault {
+			fault := r.planned.Spec.Fault
+			if fault == nil || r.planned.Blocked {
+				return nil
+			}
+			if time.Now().Before(fault.Until.Time) {
+				return []spec.Fault{{Key: r.planned.Key, Field: "fault", Problem: "is in effect: " + inject.Describe(fault)}}
+			}
+			return []spec.Fault{{Key: r.planned.Key, Field: "fault.until", Problem: "is in the past, so no faults are injected; change the time, or remove fault"}}
+		},
+		routeMetrics: []*prometheus.CounterVec{g.injected},
+	}
+}
+
+// injection returns the step for the route's fault if it belongs to this place in the list. It follows the last access
+// check, which is earlier in a route that responds itself.
+func (c *compiler) injection(r *route, s *spec.Route, forwarded bool) exchange.Step {
+	if s.Fault == nil || r.planned.RespondsItself() == forwarded {
+		return exchange.Step{}
+	}
+	g, counts := c.gateway, r.metrics
+	return inject.New(s.Fault, &g.delayed, func(kind string) { counts.count(g.injected, kind) })
+}

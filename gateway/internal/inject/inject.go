@@ -1,0 +1,107 @@
+// Package inject delays a share of a route's requests, or lets them fail, so that clients can be tested.
+package inject
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/limit"
+	"grapevine/gateway/spec"
+	"grapevine/internal/sleep"
+)
+
+// MaxDelayed is the maximum number of requests that are delayed on a node at the same time. Further ones aren't, so that
+// a test can't use up the node's memory.
+const MaxDelayed = 1000
+
+// Code is the problem code of injected errors.
+const Code = "fault_injected"
+
+// Counter counts what happens to the requests of a route.
+type Counter func(kind string)
+
+// Kinds for a Counter.
+const (
+	kindDelay   = "delay"
+	kindStatus  = "status"
+	kindSkipped = "skipped"
+)
+
+// New returns the step for a fault, or the zero Step if fault is nil. delayed counts the waiting requests of all routes.
+func New(fault *spec.Injection, delayed *limit.Gate, count Counter) exchange.Step {
+	if fault == nil {
+		return exchange.Step{}
+	}
+	i := &injector{fault, delayed, count}
+	return exchange.Step{Name: "fault injection", Request: i.request}
+}
+
+type injector struct {
+	*spec.Injection
+	delayed *limit.Gate
+	count   Counter
+}
+
+func (i *injector) request(x *exchange.Exchange) bool {
+	switch {
+	case !time.Now().Before(i.Until.Time):
+		return true
+	case x.DryRun != nil:
+		x.DryRun.Note(Describe(i.Injection))
+		if i.Percent < 100 {
+			return true
+		}
+	case rand.Float64()*100 >= i.Percent:
+		return true
+	case i.Delay > 0 && !i.wait(x):
+		return false
+	}
+	if i.Status == 0 {
+		return true
+	}
+	if x.DryRun == nil {
+		i.count(kindStatus)
+	}
+	x.Fail(exchange.Problem{Status: i.Status, Code: Code, Detail: "The gateway has injected this error for a test."})
+	return false
+}
+
+// wait delays the request. It returns false if the client has left, or the deadline of its gRPC call has passed.
+func (i *injector) wait(x *exchange.Exchange) bool {
+	if !i.delayed.Enter(MaxDelayed) {
+		i.count(kindSkipped)
+		return true
+	}
+	defer i.delayed.Leave()
+	i.count(kindDelay)
+	delay := time.Duration(i.Delay)
+	left, hasDeadline := x.TimeLeft()
+	late := hasDeadline && left <= delay
+	if late {
+		delay = left
+	}
+	switch {
+	case !sleep.For(x.Context(), delay):
+		x.Reason = "client_gone"
+		return false
+	case late:
+		x.Fail(exchange.Problem{Status: 504, Code: Code, Detail: "The call's deadline has passed during a delay that the gateway has injected for a test."})
+		return false
+	}
+	return true
+}
+
+// Describe returns the effect of a fault in words.
+func Describe(fault *spec.Injection) string {
+	var effects []string
+	if fault.Delay > 0 {
+		effects = append(effects, "wait "+fault.Delay.String())
+	}
+	if fault.Status > 0 {
+		effects = append(effects, fmt.Sprint("receive ", fault.Status))
+	}
+	return fmt.Sprintf("%v%% of the requests %s, until %s", fault.Percent, strings.Join(effects, " and "), fault.Until.UTC().Format(time.RFC3339Nano))
+}
