@@ -209,7 +209,12 @@ func (s *scenario) schedule(r guardedRoute, inFile object) {
 	if s.IntN(2) == 0 {
 		return
 	}
-	r.value[pick(s, "activeFrom", "activeUntil")] = pick(s, "2001-01-01T00:00:00Z", "2999-01-01T00:00:00Z")
+	const past, future = "2001-01-01T00:00:00Z", "2999-01-01T00:00:00Z"
+	field, at := pick(s, "activeFrom", "activeUntil"), pick(s, past, future)
+	r.value[field] = at
+	if inactive := (field == "activeFrom") == (at == future); inactive && r.value["clients"] == nil { // other clients get the open route
+		s.rejected = append(s.rejected, request{path: r.prefix + "/users/1"})
+	}
 	inFile[r.id+"-open"] = object{"path": r.prefix + "/{**rest}", "order": 1, "backends": []string{s.backend}}
 }
 
