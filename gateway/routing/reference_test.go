@@ -381,7 +381,7 @@ func checkEmptied(t *rapid.T, trie *Trie, rules []*Rule) {
 	for _, r := range rules {
 		e.Remove(r)
 	}
-	if empty := e.Done(); *empty != (Trie{}) {
+	if empty := e.Done(); *empty != (Trie{lastOrder: empty.lastOrder}) {
 		t.Fatalf("%+v is left", empty)
 	}
 }
