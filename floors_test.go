@@ -146,6 +146,7 @@ var floors = map[string]int{
 	"internal/localproxy":          1,  // passes requests from a tunnel to a local port
 	"internal/connauth":            0,  // recognizes the schemes that authenticate a connection
 	"internal/rawtarget":           0,  // sends a request target unchanged with net/http; escapes what is not ASCII
+	"internal/usage":               5,  // the counts of callers on all nodes
 	"internal/bounded":             0,  // reads files and streams up to a limit
 	"internal/bom":                 0,  // decodes text with a byte order mark
 	"internal/yamltext":            0,  // writes decoded JSON as YAML

@@ -331,7 +331,7 @@ func (a *Agent) startServices(log api.Log) {
 		env.HTTPS = a.listeners.https.Addr()
 	}
 	if a.dir != nil {
-		env.EventsFile = a.dir.file("events.json")
+		env.EventsFile, env.UsageFile = a.dir.file("events.json"), a.dir.file("usage")
 	}
 	a.services.Start(env)
 	a.metrics.registry.MustRegister(a.services.Metrics()...)

@@ -48,7 +48,7 @@ func predictedErrors() []predictedError {
 			}
 		}
 	}
-	hold := func(f *fixture) { f.openStream("Accept: text/event-stream") }
+	hold := func(f *fixture) { f.openStream("Accept: text/event-stream", "X-Hang: 1") }
 	return []predictedError{
 		{code: "bad_path", request: "GET /a%5Cb", setting: "pathPolicy.allow=backslash in gateway/routes/r"},
 		{code: "bad_path", route: `"cluster":"c","pathPolicy":{"refuse":["semicolon"]}`, request: "GET /a;b", setting: "pathPolicy.refuse=semicolon in gateway/routes/r"},
@@ -102,6 +102,9 @@ func predictedErrors() []predictedError {
 			code: "body_too_large", keys: []string{"config/tenancy", tenancy, "tenants/a", `{"limits":{"maxBodyBytes":"1KB"}}`},
 			request: "POST /x\nHost: a.example.com\nContent-Length: 5000", setting: "limits.maxBodyBytes in gateway/tenants/a",
 		},
+		{code: "body_too_large", keys: []string{"config/edge", `{"maxBodyBytes":"1KB"}`}, request: "POST /x\nContent-Length: 5000", setting: "maxBodyBytes in gateway/config/edge"},
+		{code: "rate_limited", route: `"cluster":"c","limits":{"rate":"p"}`, keys: []string{"policies/p", `{"limit":1,"window":"1h","scope":"cluster"}`}, before: send(1), setting: "limit, window and burst in gateway/policies/p"},
+		{code: "rate_limited", keys: []string{"config/edge", `{"permitLimit":1,"window":"1h","scope":"cluster"}`}, before: send(1), setting: "permitLimit and window in gateway/config/edge"},
 		{code: "rate_limited", route: `"cluster":"c","limits":{"rate":"p"}`, keys: []string{"policies/p", `{"limit":1,"window":"1h"}`}, before: send(1), setting: "limit, window and burst in gateway/policies/p"},
 		{code: "rate_limited", keys: []string{"config/edge", `{"permitLimit":1,"window":"1h"}`}, before: send(1), setting: "permitLimit and window in gateway/config/edge"},
 		{code: "overloaded", route: `"cluster":"c","limits":{"maxConcurrent":1}`, before: hold, setting: "limits.maxConcurrent in gateway/routes/r"},

@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
+	"grapevine/internal/usage"
 )
 
 type limitState struct {
@@ -60,8 +61,11 @@ func (c *compiler) useEdge() {
 	if policy := p.Policy(p.Settings.Edge.Rate); policy != nil {
 		further = g.rates.Step(p.Settings.Edge.Rate, policy)
 	}
-	c.edge = rate.NewEdge(&p.Settings.Edge, further, &g.connections, c.previous.edge, &g.limitMetrics)
+	c.edge = g.rates.NewEdge("", &p.Settings.Edge, further, &g.connections, c.previous.edge, &g.limitMetrics)
 }
+
+// Usage returns the counts of the rate limits for callers with scope=cluster. The agent shares them with other nodes.
+func (g *Gateway) Usage() *usage.Set { return g.rates.Usage() }
 
 // limits returns the step for the limits of a route, except for its rate.
 func (c *compiler) limits(r *route, s *spec.Route) exchange.Step {

@@ -25,6 +25,9 @@ func streamBackend(t *testing.T) (address string, calls *atomic.Int64) {
 	return serve(t, func(w http.ResponseWriter, r *http.Request) {
 		calls.Add(1)
 		switch {
+		case r.Header.Get("X-Hang") != "": // an ordinary response that never ends
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
 		case r.Header.Get("Upgrade") != "":
 			if c, err := websocket.Accept(w, r, nil); err == nil {
 				defer c.CloseNow()
@@ -292,6 +295,45 @@ func TestKeepAliveComments(t *testing.T) {
 				t.Errorf("%s: then got %q, %v", name, rest, err)
 			}
 			response.Body.Close()
+		}
+	}
+}
+
+// Established WebSockets and event streams leave room for requests. A request that only asks for one does not.
+func TestLongLivedConnectionsAreNoRequests(t *testing.T) {
+	if overNetHTTP {
+		t.Skip("net/http's server forwards no upgrades")
+	}
+	t.Parallel()
+	for name, tt := range map[string]struct{ key, value string }{
+		"route":   {"gateway/routes/r", `{"path":"/s","cluster":"c","limits":{"maxConcurrent":1}}`},
+		"cluster": {"gateway/clusters/c", `{"destinations":{"a":"BACKEND"},"maxConcurrent":1}`},
+		"tenant":  {"gateway/tenants/acme", `{"limits":{"maxConcurrent":1}}`},
+		"node":    {"gateway/config/edge", `{"profile":"ui","globalConcurrencyLimit":1}`},
+	} {
+		for kind, pretends := range map[string]string{"socket": asSocket, "events": asEvents} {
+			t.Run(name+" "+kind, func(t *testing.T) {
+				f := start(t, "")
+				address, _ := streamBackend(t)
+				f.put("gateway/config/tenancy", `{"domain":"example.com"}`)
+				f.put("gateway/tenants/acme", `{}`)
+				f.put("gateway/clusters/c", `{"destinations":{"a":"`+address+`"}}`)
+				f.put("gateway/routes/r", onCluster("/s", "c"))
+				f.put(tt.key, strings.Replace(tt.value, "BACKEND", address, 1))
+				for _, kind := range []string{asSocket, asEvents, asSocket, asEvents} {
+					conn, status := f.openStream(kind)
+					if status >= 300 {
+						t.Fatalf("beside other streams, a stream got %d", status)
+					}
+					if kind == asSocket { // its end must not free the place of a request again
+						conn.Close()
+					}
+				}
+				if _, status := f.openStream(pretends, "X-Hang: 1"); status != 200 {
+					t.Fatalf("beside the streams, a request got %d", status)
+				}
+				f.get("/s", "Host: acme.example.com").wantProblem(t, 503, "overloaded")
+			})
 		}
 	}
 }

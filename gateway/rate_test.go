@@ -1,6 +1,8 @@
 package gateway_test
 
 import (
+	"io"
+	"net/http"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -9,6 +11,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/kv"
 )
 
 func TestRateLimitOfRoutes(t *testing.T) {
@@ -212,4 +215,61 @@ func TestPolicyInFile(t *testing.T) {
 	expect(429)
 	f.put("gateway/policies/few", `{"limit":100,"window":"24h"}`)
 	expect(200)
+}
+
+// With scope=cluster, counts outlive changes of the limit, and responses say when the window ends.
+func TestLimitOfCallersOnAllNodes(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	policy := func(fields string) string { return `{"window":"24h","scope":"cluster",` + fields + `}` }
+	want := func(key string, status int) answer {
+		t.Helper()
+		a := f.get("/r", "X-Key: "+key)
+		if a.StatusCode != status {
+			t.Errorf("caller %q: got %d, want %d", key, a.StatusCode, status)
+		}
+		return a
+	}
+	f.put("gateway/policies/plan", policy(`"limit":1,"by":"header:X-Key"`))
+	f.put("gateway/routes/r", `{"path":"/r","respond":{},"limits":{"rate":"plan"}}`)
+	want("a", 200)
+	want("b", 200)
+	want("", 200)
+	want("", 429)
+	if seconds, _ := strconv.Atoi(want("a", 429).Header.Get("Retry-After")); seconds < 80000 || seconds > 86400 {
+		t.Errorf("Retry-After: %d", seconds)
+	}
+	f.put("gateway/policies/plan", policy(`"limit":2,"by":"header:x-key"`))
+	for range 2 {
+		if e := f.explainRequest("GET /r\nX-Key: a"); e.Steps[1].Note != "0 more now; the limit plan is 2 requests in 24h on all nodes together" || e.Status != 200 {
+			t.Errorf("explained: %d, %+v", e.Status, e.Steps)
+		}
+	}
+	want("a", 200)
+	want("a", 429)
+	f.put("gateway/policies/plan", policy(`"limit":1,"by":"caller"`))
+	want("a", 200)
+	want("b", 429)
+
+	err := f.check(kv.Put("gateway/policies/plan", []byte(policy(`"limit":5,"burst":2`))))
+	if err == nil || !strings.Contains(err.Error(), "burst") || !strings.Contains(err.Error(), "remove it") {
+		t.Errorf("with burst: %v", err)
+	}
+}
+
+// The limit applies to bypassed paths and to bodies of unknown length, and a route can't raise it.
+func TestBodyLimitOfAllRoutes(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	address := serve(t, func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) })
+	f.put("gateway/config/edge", `{"maxBodyBytes":"4B","bypassPathPrefixes":["/free"]}`)
+	f.put("gateway/routes/r", `{"path":"/{**rest}","backends":["`+address+`"],"limits":{"maxBodyBytes":"1MB"}}`)
+	for _, path := range []string{"/a", "/free", "/.well-known/a"} {
+		head := "POST " + path + " HTTP/1.1\nHost: a\n"
+		f.raw(head+"Content-Length: 5\n\n12345").wantProblem(t, 413, "body_too_large")
+		f.raw(head+"Transfer-Encoding: chunked\n\n5\n12345\n0\n\n").wantProblem(t, 413, "body_too_large")
+		if got := f.raw(head + "Transfer-Encoding: chunked\n\n4\n1234\n0\n\n"); got.StatusCode != 200 {
+			t.Errorf("%s: a body at the limit got %d", path, got.StatusCode)
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/upstream"
+	"grapevine/gateway/limit"
 	"grapevine/internal/sleep"
 )
 
@@ -20,6 +21,7 @@ func (r *route) noteStream(x *exchange.Exchange, c *upstream.Cluster) {
 		return
 	}
 	action.SendComments(x, time.Duration(r.planned.Spec.KeepAliveComments))
+	limit.BeginStream(x)
 	c.HoldStream(x)
 	r.metrics.streams(1)
 	x.OnFinish((*openStream)(r.metrics))

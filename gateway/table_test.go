@@ -239,7 +239,7 @@ func TestCheck(t *testing.T) {
 		{"both go", []kv.Op{kv.Delete("gateway/clusters/c"), kv.Delete("gateway/routes/c")}, ""},
 		{"clash", []kv.Op{put("gateway/routes/c", route("/c", "http://h:1"))}, `gateway/clusters/c lists destinations too`},
 		{"broken again", []kv.Op{put("gateway/routes/broken", `{"fromTheFuture":1}`)}, "fromTheFuture"},
-		{"not built", []kv.Op{put("gateway/config/edge", `{"scope":"cluster"}`)}, `gateway/config/edge: scope`},
+		{"not built", []kv.Op{put("gateway/config/later", `{}`)}, `gateway/config/later`},
 		{"unrelated cluster", []kv.Op{put("gateway/clusters/new", `{"destinations":{"a":"http://h:1"}}`)}, ""},
 		{"free key", []kv.Op{put("app/x", "anything")}, ""},
 	} {

@@ -74,3 +74,63 @@ func usageOf(owner, reader *agenttest.Node) rate.Usage {
 	}
 	return rate.Usage{}
 }
+
+// The requests of a caller at one node count at the others, for a policy and for gateway/config/edge.
+func TestLimitOfACallerOnAllNodes(t *testing.T) {
+	t.Parallel()
+	nodes := agenttest.Start(t, 3)
+	nodes[0].Set("gateway/policies/plan", `{"limit":3,"window":"24h","by":"header:X-API-Key","scope":"cluster"}`, "all")
+	nodes[0].Set("gateway/routes/r", `{"path":"/r","respond":{},"limits":{"rate":"plan"}}`, "all")
+	nodes[0].Set("gateway/routes/free", `{"path":"/free","respond":{}}`, "all")
+	client := &http.Client{}
+	defer client.CloseIdleConnections()
+	get := func(n *agenttest.Node, path, key string) int {
+		request, _ := http.NewRequest("GET", "http://"+n.Addresses()["http"]+path, nil)
+		request.Header.Set("X-API-Key", key)
+		response, err := client.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		return response.StatusCode
+	}
+	useUp := func(path string) {
+		for _, n := range nodes {
+			if got := get(n, path, "one"); got != 200 {
+				t.Fatalf("%s: a request within the limit got %d", path, got)
+			}
+		}
+		for _, n := range nodes {
+			n.Await("the counts of the other nodes", func() bool {
+				var e struct{ Status int }
+				n.MustCall("GET", "/v1/routes/explain?client=127.0.0.1&header=X-API-Key:one&url="+path, nil, &e)
+				return e.Status == 429
+			})
+			if got := get(n, path, "one"); got != 429 {
+				t.Errorf("%s: a request beyond the limit got %d", path, got)
+			}
+		}
+	}
+	useUp("/r")
+	if got := get(nodes[1], "/r", "two"); got != 200 {
+		t.Errorf("another caller got %d", got)
+	}
+	nodes[0].Set("gateway/config/edge", `{"permitLimit":3,"window":"24h","scope":"cluster"}`, "all")
+	useUp("/free")
+}
+
+func TestLimitOfACallerSurvivesARestart(t *testing.T) {
+	t.Parallel()
+	n := agenttest.Start(t, 1)[0]
+	n.Set("gateway/policies/plan", `{"limit":2,"window":"24h","by":"caller","scope":"cluster"}`, "all")
+	n.Set("gateway/routes/r", `{"path":"/r","respond":{},"limits":{"rate":"plan"}}`, "all")
+	for i, want := range []int{200, 200, 429} {
+		if i > 0 {
+			n.Stop()
+			n = n.Again()
+		}
+		if got, _ := n.Get("/r"); got != want {
+			t.Errorf("after %d restarts: got %d, want %d", i, got, want)
+		}
+	}
+}

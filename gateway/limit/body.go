@@ -15,6 +15,20 @@ func (e *BodyError) Error() string { return fmt.Sprintf("the body is larger than
 // Is makes the error match exchange.ErrBodyTooLarge.
 func (e *BodyError) Is(target error) bool { return target == exchange.ErrBodyTooLarge }
 
+// AdmitBody responds with 413 and returns false if the request's body is larger than most bytes. A body of unknown
+// length is checked while it is read. setting names the limit for a dry run.
+func AdmitBody(x *exchange.Exchange, most int64, setting string) bool {
+	if x.Request.ContentLength > most {
+		x.DryRun.GovernedBy(setting)
+		FailBody(x, most)
+		return false
+	}
+	if x.Request.Body != nil && x.Request.ContentLength < 0 {
+		x.Request.Body = Body(x.Request.Body, most)
+	}
+	return true
+}
+
 // body is a request body of unknown length. Read returns a *BodyError once it is too large.
 type body struct {
 	from  io.Reader

@@ -80,7 +80,11 @@ func (l *limits) enter(x *exchange.Exchange, g *Gate, most int64, what string, c
 		l.shed()
 		return false
 	}
-	x.OnFinish(g)
+	if g == &l.inside.Requests {
+		g.HoldRequest(x)
+	} else {
+		x.OnFinish(g)
+	}
 	return true
 }
 

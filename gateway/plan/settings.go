@@ -104,11 +104,8 @@ const (
 	tracingKey = configPrefix + "tracing"
 )
 
-func (p *planner) edgeFaults(section *spec.Edge) (faults spec.Faults) {
-	if section.Scope == "cluster" {
-		faults = spec.Faults{{Key: edgeKey, Field: "scope", Problem: unsupported}}
-	}
-	return append(faults, p.rateFaults(edgeKey, "rate", section.Rate)...)
+func (p *planner) edgeFaults(section *spec.Edge) spec.Faults {
+	return p.rateFaults(edgeKey, "rate", section.Rate)
 }
 
 func (p *planner) httpsFaults(section *spec.HTTPS) spec.Faults {

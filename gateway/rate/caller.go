@@ -12,12 +12,8 @@ var seed = maphash.MakeSeed()
 // Address identifies a client by its address. All addresses of an IPv6 network with the prefix length 64 are the
 // same caller, because a single host can use any of them.
 func Address(client netip.Addr) uint64 {
-	if client = client.Unmap(); client.Is4() {
-		ip := client.As4()
-		return maphash.Bytes(seed, ip[:])
-	}
-	ip := client.As16()
-	return maphash.Bytes(seed, ip[:8])
+	var ip [16]byte
+	return maphash.Bytes(seed, network(client, &ip))
 }
 
 // Text identifies a caller by a name or another text, such as the value of a header.

@@ -14,7 +14,8 @@ import (
 type Edge struct {
 	settings spec.Edge
 	counter  Counter
-	requests *Limiter // nil: no limit for each client
+	requests *Limiter  // nil: no limit for each client on this node
+	together *together // nil: no limit for each client on all nodes
 	refusal  refusal
 	inside   *limit.Gate
 	further  exchange.Step // step for the rate limit in the section's field rate; the zero Step if there is none
@@ -30,18 +31,19 @@ const inEdge = " in gateway/config/edge"
 
 // NewEdge returns the limits of the section s, or nil if the section sets no limits. further is the step for the
 // rate limit in the section's field rate. open counts the node's long-lived connections. before is the Edge to
-// replace, or nil. The new Edge continues its counts.
+// replace, or nil. The new Edge continues its counts. It counts only the requests of this node: for scope=cluster, use
+// Policies.NewEdge.
 func NewEdge(s *spec.Edge, further exchange.Step, open *Connections, before *Edge, c Counter) *Edge {
 	e := &Edge{settings: s.WithProfile(), further: further, open: open, counter: c, inside: new(limit.Gate), memory: new(memory)}
 	limits := e.settings.PermitLimit + e.settings.GlobalConcurrencyLimit + e.settings.MaxLongLived + e.settings.MaxLongLivedPerClient + e.settings.MaxMemoryPercent
-	if s.Enabled != nil && !*s.Enabled || limits == 0 && further.Request == nil {
+	if s.Enabled != nil && !*s.Enabled || limits == 0 && s.MaxBodyBytes == 0 && further.Request == nil {
 		return nil
 	}
 	if before != nil {
 		e.inside, e.memory = before.inside, before.memory
 	}
 	if e.settings.PermitLimit > 0 {
-		rule := Rule{Limit: e.settings.PermitLimit, Window: time.Duration(e.settings.Window)}
+		rule := e.rule()
 		if before != nil && before.requests != nil {
 			e.requests = before.requests
 			e.requests.SetRule(rule)
@@ -53,9 +55,19 @@ func NewEdge(s *spec.Edge, further exchange.Step, open *Connections, before *Edg
 	return e
 }
 
+func (e *Edge) rule() Rule {
+	return Rule{Limit: e.settings.PermitLimit, Window: time.Duration(e.settings.Window)}
+}
+
 // Admit counts a request, or responds to it and returns false. A nil Edge admits all requests.
 func (e *Edge) Admit(x *exchange.Exchange) bool {
-	if e == nil || exempt(x.Request.Target) {
+	if e == nil {
+		return true
+	}
+	if most := int64(e.settings.MaxBodyBytes); most > 0 && !limit.AdmitBody(x, most, "maxBodyBytes"+inEdge) {
+		return false
+	}
+	if exempt(x.Request.Target) {
 		return true
 	}
 	if most := e.settings.MaxMemoryPercent; most > 0 && e.memory.exceeds(most, timeOf(x)) {
@@ -70,13 +82,13 @@ func (e *Edge) Admit(x *exchange.Exchange) bool {
 
 // admitRequest enforces the limits that have exceptions: bypassPathPrefixes and exemptExtensions.
 func (e *Edge) admitRequest(x *exchange.Exchange) bool {
-	if e.requests != nil {
-		switch id, known := client(x); {
+	if e.requests != nil || e.together != nil {
+		switch result, known := e.take(x); {
 		case !known:
 			if x.DryRun == nil {
 				e.counter.Unattributed(edgeName)
 			}
-		case !e.refusal.admits(x, e.requests.take(id, timeOf(x), x.DryRun == nil)):
+		case !e.refusal.admits(x, result):
 			if x.DryRun == nil {
 				e.counter.Limited(edgeName)
 			}
@@ -95,9 +107,21 @@ func (e *Edge) admitRequest(x *exchange.Exchange) bool {
 			e.overloaded(x, "requests", "The gateway has reached its limit of concurrent requests.")
 			return false
 		}
-		x.OnFinish(e.inside)
+		e.inside.HoldRequest(x)
 	}
 	return true
+}
+
+// take counts a request for its client, or only returns the client's state in a dry run.
+func (e *Edge) take(x *exchange.Exchange) (r Result, known bool) {
+	if e.together != nil {
+		return e.together.take(x)
+	}
+	id, known := client(x)
+	if !known {
+		return r, false
+	}
+	return e.requests.take(id, timeOf(x), x.DryRun == nil), true
 }
 
 func (e *Edge) overloaded(x *exchange.Exchange, reason, detail string) {

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/usage"
 )
 
 // Policies are the named rate limits that routes use. If several routes use the same rate limit, their requests are
@@ -17,6 +18,8 @@ type Policies struct {
 	counter Counter
 	shared  atomic.Pointer[[]*policy] // policies that all nodes enforce together; used by Follow
 	peers   Peers                     // nil: none
+	usage   *usage.Set
+	edges   map[string]*together // by the name of the edge
 }
 
 // Counter counts the requests that policies refuse, or can't attribute to a caller.
@@ -32,7 +35,7 @@ type Counter interface {
 
 // NewPolicies returns Policies without limits. peers are the other nodes, or nil.
 func NewPolicies(c Counter, peers Peers) *Policies {
-	p := &Policies{byName: map[string]*policy{}, counter: c, peers: peers}
+	p := &Policies{byName: map[string]*policy{}, counter: c, peers: peers, usage: usage.NewSet(), edges: map[string]*together{}}
 	p.listShared()
 	return p
 }
@@ -43,10 +46,11 @@ type policy struct {
 	spec    *spec.Policy
 	tally   *tally
 	refusal refusal
-	// Either limiter or shared counts the requests. limiter gets the caller's id from the function caller.
-	limiter *Limiter
-	caller  func(x *exchange.Exchange) (id uint64, known bool)
-	shared  *Shared
+	// One of limiter, shared and together counts the requests. limiter gets the caller's id from the function caller.
+	limiter  *Limiter
+	caller   func(x *exchange.Exchange) (id uint64, known bool)
+	shared   *Shared
+	together *together
 }
 
 // Step returns the step that enforces a policy. The counts of a policy are kept as long as p contains it, and its
@@ -55,7 +59,7 @@ func (p *Policies) Step(name spec.Name, s *spec.Policy) exchange.Step {
 	id := strings.ToLower(string(name))
 	current := p.byName[id]
 	if current == nil || !current.sameRule(s) {
-		current = newPolicy(id, s, p.counter, current, p.nodes())
+		current = p.newPolicy(id, s, current)
 		p.byName[id] = current
 		p.listShared()
 	}
@@ -86,6 +90,7 @@ func (p *Policies) Keep(exists func(name string) bool) {
 	for name, one := range p.byName {
 		if !exists(name) {
 			one.tally.remove()
+			one.together.close()
 			delete(p.byName, name)
 		}
 	}
@@ -94,28 +99,39 @@ func (p *Policies) Keep(exists func(name string) bool) {
 
 // newPolicy returns a policy. before is the policy to replace, or nil. The new policy continues its counts if both
 // policies count the same requests together.
-func newPolicy(name string, s *spec.Policy, c Counter, before *policy, nodes int) *policy {
+func (p *Policies) newPolicy(name string, s *spec.Policy, before *policy) *policy {
 	window := time.Duration(cmp.Or(s.Window, spec.Duration(spec.DefaultRateWindow)))
 	rule := Rule{Limit: s.Limit, Window: window, Burst: s.Burst}
-	p := &policy{name: name, spec: s, tally: &tally{policy: name, counter: c}, refusal: newRefusal(name, rule)}
+	next := &policy{name: name, spec: s, tally: &tally{policy: name, counter: p.counter}, refusal: newRefusal(name, rule)}
 	if before != nil {
-		p.tally = before.tally
+		next.tally = before.tally
+	}
+	if s.CountsCallersTogether() {
+		by := strings.ToLower(string(cmp.Or(s.By, "client")))
+		next.together = newTogether(p.usage, "policy/"+name+"/"+by, s.By, rule)
+		next.refusal.rule += onAllNodes
+	}
+	if before != nil && before.together != nil && (next.together == nil || next.together.table != before.together.table) {
+		before.together.close()
+	}
+	if next.together != nil {
+		return next
 	}
 	if before != nil && before.spec.By == s.By && before.spec.Scope == s.Scope && (before.spec.Burst == 0) == (s.Burst == 0) {
-		p.limiter, p.caller, p.shared = before.limiter, before.caller, before.shared
-		if p.shared != nil {
-			p.shared.SetRule(rule)
+		next.limiter, next.caller, next.shared = before.limiter, before.caller, before.shared
+		if next.shared != nil {
+			next.shared.SetRule(rule)
 		} else {
-			p.limiter.SetRule(rule)
+			next.limiter.SetRule(rule)
 		}
-		return p
+		return next
 	}
 	if s.Scope == "cluster" {
-		p.shared = NewShared(rule, nodes)
+		next.shared = NewShared(rule, p.nodes())
 	} else {
-		p.limiter, p.caller = New(rule, DefaultCallers), callerBy(s.By)
+		next.limiter, next.caller = New(rule, DefaultCallers), callerBy(s.By)
 	}
-	return p
+	return next
 }
 
 func (p *policy) sameRule(s *spec.Policy) bool {
@@ -150,6 +166,9 @@ func (p *policy) admit(x *exchange.Exchange) bool {
 
 // take counts a request, or only returns the state of its caller in a dry run.
 func (p *policy) take(x *exchange.Exchange) (r Result, known bool) {
+	if p.together != nil {
+		return p.together.take(x)
+	}
 	at := timeOf(x)
 	if p.shared == nil {
 		caller, known := p.caller(x)

@@ -27,7 +27,7 @@ type Cluster struct {
 	AllowSecrets   []SecretRef                   `json:"allowSecrets,omitzero" access:"none" since:"2" doc:"secrets, as secret:NAME, that routes may send in headers if the destinations are announced instances, or if the cluster is a tenant's own; with other secrets, their requests get 503"`
 	HTTP2          string                        `json:"http2,omitzero" access:"none" since:"1" enum:"auto|on|off" default:"auto" doc:"auto: HTTP/2 for gRPC, and if TLS negotiates it; on: HTTP/2 for all requests except WebSockets, also without TLS; off: only HTTP/1.1"`
 	MaxConnections int                           `json:"maxConnections,omitzero" access:"none" range:"0..1000000" doc:"maximum number of requests, and thus connections, that a node has in flight to each destination; 0: unlimited"`
-	MaxConcurrent  int                           `json:"maxConcurrent,omitzero" access:"none" range:"0..10000000" doc:"maximum number of requests that a node has in flight to the whole cluster; 0: unlimited"`
+	MaxConcurrent  int                           `json:"maxConcurrent,omitzero" access:"none" range:"0..10000000" doc:"maximum number of requests that a node has in flight to the whole cluster, without established long-lived connections; 0: unlimited"`
 	MaxLongLived   int                           `json:"maxLongLived,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of long-lived connections (WebSockets, and requests that accept text/event-stream) that a node has to the whole cluster; 0: unlimited"`
 }
 

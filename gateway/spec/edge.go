@@ -11,19 +11,23 @@ import (
 type Edge struct {
 	Meta
 	Enabled                *bool    `json:"enabled,omitzero" access:"none" default:"true" bare:"true" doc:"false disables the section; off can be written in place of all fields"`
-	Profile                string   `json:"profile,omitzero" access:"none" enum:"gateway|ui" doc:"defaults for the other fields; gateway: 120 requests per client in 1m, and 200 at the same time; ui: 300 per client in 1m, and 200 at the same time, exemptExtensions, and /hubs in bypassPathPrefixes"`
+	Profile                string   `json:"profile,omitzero" access:"none" enum:"gateway|ui" doc:"defaults for the other fields; gateway: 120 requests per client in 1m, and 200 at the same time; ui: 300 per client in 1m, and 200 at the same time, exemptExtensions, and /hubs in bypassPathPrefixes; both: 10,000 long-lived connections"`
 	PermitLimit            int      `json:"permitLimit,omitzero" access:"none" range:"1..1000000000" doc:"maximum number of requests of a client in a window"`
 	Window                 Duration `json:"window,omitzero" access:"none" range:"1s..24h" default:"1m" doc:"length of the window"`
-	GlobalConcurrencyLimit int      `json:"globalConcurrencyLimit,omitzero" access:"none" range:"1..10000000" doc:"maximum number of concurrent requests on a node"`
+	GlobalConcurrencyLimit int      `json:"globalConcurrencyLimit,omitzero" access:"none" range:"1..10000000" doc:"maximum number of concurrent requests on a node, without established long-lived connections"`
 	BypassPathPrefixes     []Prefix `json:"bypassPathPrefixes,omitzero" access:"none" doc:"paths that are not limited, with all paths below them; probes and /.well-known never are"`
 	ExemptExtensions       *bool    `json:"exemptExtensions,omitzero" access:"none" doc:"do not limit paths that end in a file extension"`
 	Rate                   Name     `json:"rate,omitzero" access:"none" doc:"a further limit under gateway/policies/, for example one for all requests of all nodes (by=all,scope=cluster)"`
-	Scope                  string   `json:"scope,omitzero" access:"none" enum:"node|cluster" default:"node" doc:"node: the limits apply to each node; for a limit of all nodes together, use rate"`
+	Scope                  string   `json:"scope,omitzero" access:"none" enum:"node|cluster" default:"node" doc:"node: each node admits permitLimit requests of a client; cluster: all nodes together do. The other limits always apply to each node"`
 	MaxMemoryPercent       int      `json:"maxMemoryPercent,omitzero" access:"none" range:"0..100" since:"1" doc:"refuse requests while the node uses more than this percentage of its memory limit, such as 90; 0: never"`
 	MaxConnections         int      `json:"maxConnections,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of client connections on a node; if there are more, the node closes those that have been idle longest, or the new one if none is idle; 0: unlimited"`
-	MaxLongLived           int      `json:"maxLongLived,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections (WebSockets, and requests that accept text/event-stream) on a node; 0: unlimited"`
+	MaxLongLived           int      `json:"maxLongLived,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections (WebSockets, and requests that accept text/event-stream) on a node; 0: as in the profile, or unlimited without one"`
 	MaxLongLivedPerClient  int      `json:"maxLongLivedPerClient,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections of a client address on a node; 0: unlimited"`
+	MaxBodyBytes           Size     `json:"maxBodyBytes,omitzero" access:"none" since:"2" doc:"maximum size of a request body, for all routes and paths; a route or a tenant can only have a lower limit"`
 }
+
+// profileLongLived is MaxLongLived in all profiles. Idle connections cost little, so it is far above the limit of requests.
+const profileLongLived = 10_000
 
 // WithProfile returns the section with the defaults of its profile.
 func (e *Edge) WithProfile() Edge {
@@ -31,12 +35,13 @@ func (e *Edge) WithProfile() Edge {
 	var profile Edge
 	switch e.Profile {
 	case "gateway":
-		profile = Edge{PermitLimit: 120, GlobalConcurrencyLimit: 200}
+		profile = Edge{PermitLimit: 120, GlobalConcurrencyLimit: 200, MaxLongLived: profileLongLived}
 	case "ui":
-		profile = Edge{PermitLimit: 300, GlobalConcurrencyLimit: 200, ExemptExtensions: &yes, BypassPathPrefixes: []Prefix{"/hubs"}}
+		profile = Edge{PermitLimit: 300, GlobalConcurrencyLimit: 200, MaxLongLived: profileLongLived, ExemptExtensions: &yes, BypassPathPrefixes: []Prefix{"/hubs"}}
 	}
 	full.PermitLimit = cmp.Or(e.PermitLimit, profile.PermitLimit)
 	full.GlobalConcurrencyLimit = cmp.Or(e.GlobalConcurrencyLimit, profile.GlobalConcurrencyLimit)
+	full.MaxLongLived = cmp.Or(e.MaxLongLived, profile.MaxLongLived)
 	full.Window = cmp.Or(e.Window, Duration(time.Minute))
 	full.ExemptExtensions = cmp.Or(e.ExemptExtensions, profile.ExemptExtensions)
 	if e.BypassPathPrefixes == nil {
@@ -46,6 +51,9 @@ func (e *Edge) WithProfile() Edge {
 }
 
 func (e *Edge) check(c *checks) {
+	if e.Scope == "cluster" && e.PermitLimit == 0 && e.Profile == "" {
+		c.notice("scope", "has no effect, because it applies only to permitLimit: set permitLimit or profile")
+	}
 	unique(c, "bypassPathPrefixes", e.BypassPathPrefixes)
 	if i := slices.Index(e.BypassPathPrefixes, "/"); i >= 0 {
 		c.notice(fmt.Sprintf("bypassPathPrefixes[%d]", i), "exempts every request from the limits")

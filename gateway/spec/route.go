@@ -140,7 +140,7 @@ type QueryChanges struct {
 // Limits contains the limits of a route or a tenant. 0 or a missing field means no limit.
 type Limits struct {
 	Rate          Name `json:"rate,omitzero" since:"1" doc:"a rate limit under gateway/policies/"`
-	MaxConcurrent int  `json:"maxConcurrent,omitzero" range:"0..10000000" doc:"maximum number of concurrent requests"`
+	MaxConcurrent int  `json:"maxConcurrent,omitzero" range:"0..10000000" doc:"maximum number of concurrent requests, without established long-lived connections"`
 	MaxBodyBytes  Size `json:"maxBodyBytes,omitzero" doc:"maximum size of a request body"`
 	MaxLongLived  int  `json:"maxLongLived,omitzero" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections: WebSockets, and requests that accept text/event-stream"`
 }

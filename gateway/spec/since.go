@@ -23,6 +23,9 @@ func NewerParts(key string, value []byte) []Newer {
 	if slices.ContainsFunc(newerWords, func(word []byte) bool { return bytes.Contains(value, word) }) { // most values need no decoding
 		if decoded, err := DecodeStored(key, value); err == nil && decoded.Value != nil {
 			inner = plans.newer(reflect.ValueOf(decoded.Value), "", since{})
+			if countsCallersTogether(decoded.Value) {
+				inner = append(inner, Newer{Field: "scope", Value: "cluster", Level: callersTogetherSince})
+			}
 			for _, h := range secretHeadersOf(decoded.Value) {
 				for _, ref := range h.Secrets {
 					inner = append(inner, Newer{Field: h.Field, Value: string(ref), Level: secretsInHeadersSince})
@@ -34,6 +37,20 @@ func NewerParts(key string, value []byte) []Newer {
 		return Newer{Level: level}.with(inner)
 	}
 	return inner
+}
+
+// callersTogetherSince is the first feature level whose nodes exchange the counts of callers. Earlier nodes know the
+// value scope=cluster, but only for policies by route, tenant or all.
+const callersTogetherSince = 2
+
+func countsCallersTogether(value any) bool {
+	switch v := value.(type) {
+	case *Policy:
+		return v.CountsCallersTogether()
+	case *Edge:
+		return v.Scope == "cluster"
+	}
+	return false
 }
 
 // with returns n, and those of the parts inside it that need an even higher level.
@@ -87,7 +104,7 @@ func parseSince(tag string) (s since) {
 
 // newerWords are the names of newer fields, and newer values of older fields. Every value with a newer part
 // contains at least one of them.
-var newerWords = append(plans.newerWords(), []byte("?"), []byte(hostPlaceholder), []byte(socketScheme), []byte(secretScheme), []byte(`"password"`)) // see the method since of Prefix, Target, Address and PasswordHash, and SecretHeader
+var newerWords = append(plans.newerWords(), []byte("?"), []byte(hostPlaceholder), []byte(socketScheme), []byte(secretScheme), []byte(`"password"`), []byte(`"scope"`)) // see the method since of Prefix, Target, Address and PasswordHash, and SecretHeader
 
 func (ps planSet) newerWords() (words [][]byte) {
 	for _, p := range ps {

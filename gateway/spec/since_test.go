@@ -92,3 +92,25 @@ func TestWeakPasswordHashesNeedLevel2(t *testing.T) {
 		}
 	}
 }
+
+func TestCallersOnAllNodesNeedLevel2(t *testing.T) {
+	for _, tt := range []struct {
+		key, value string
+		want       bool
+	}{
+		{"gateway/policies/p", `{"limit":1,"scope":"cluster"}`, true},
+		{"gateway/policies/p", `{"limit":1,"scope":"cluster","by":"caller"}`, true},
+		{"gateway/policies/p", `{"limit":1,"scope":"cluster","by":"header:X-Key"}`, true},
+		{"gateway/policies/p", `{"limit":1,"scope":"cluster","by":"route"}`, false},
+		{"gateway/policies/p", `{"limit":1,"scope":"cluster","by":"tenant"}`, false},
+		{"gateway/policies/p", `{"limit":1,"scope":"cluster","by":"all","burst":1}`, false},
+		{"gateway/policies/p", `{"limit":1,"scope":"node","by":"caller"}`, false},
+		{"gateway/config/edge", `{"permitLimit":1,"scope":"cluster"}`, true},
+		{"gateway/config/edge", `{"permitLimit":1,"scope":"node"}`, false},
+	} {
+		parts := NewerParts(tt.key, []byte(tt.value))
+		if got := len(parts) > 0 && parts[len(parts)-1].Level == 2; got != tt.want {
+			t.Errorf("%s: got %v", tt.value, parts)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"grapevine/agent/jwks"
 	"grapevine/agent/stats"
 	"grapevine/internal/tail"
+	"grapevine/internal/usage"
 )
 
 // Their paths and bodies are a format on the wire.
@@ -18,4 +19,7 @@ var (
 	Tail    = peer.Post[tail.Request, tail.Batch]("/node/tail")
 	Events  = peer.Post[events.Request, events.Response]("/node/events")
 	Session = peer.Post[json.RawMessage, json.RawMessage]("/node/session") // package login defines the bodies
+
+	Usage     = peer.Post[usage.Report, peer.None]("/node/usage")
+	UsagePage = peer.Post[usage.Query, usage.Page]("/node/usage/page")
 )

@@ -31,7 +31,7 @@ import (
 func (s *Set) list() []service {
 	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService()}
 	if s.gateway != nil {
-		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService())
+		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService())
 	}
 	return list
 }
@@ -69,6 +69,8 @@ type Environment struct {
 	HTTPS      net.Addr
 	DNSCommand string
 	EventsFile string
+	// UsageFile keeps the counts of rate limits across restarts; "": they are only in memory.
+	UsageFile string
 }
 
 // Set is the services of one node. Call NewGateway and NewCluster if the node has these parts, then Start, and run

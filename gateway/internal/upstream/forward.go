@@ -61,7 +61,7 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 			c.shed(x)
 			return
 		}
-		x.OnFinish(&c.state.inside.Requests)
+		c.state.inside.Requests.HoldRequest(x)
 	}
 	if c.breaker == nil {
 		c.sendOrHold(x, w)
