@@ -30,6 +30,7 @@ var floors = map[string]int{
 	"agent":                        40, // builds one node, starts and stops it in order
 	"bench/cluster":                40, // how long a change takes to be served everywhere
 	"agent/internal/services":      38, // what a node does beside serving requests
+	"agent/internal/named":         38, // opens, serves and closes named listeners
 	"agent/cluster":                35, // one node's part in a cluster
 	"internal/bootstrap":           33, // new nodes with a shared secret form one cluster
 	"agent/internal/calls":         32, // the calls between nodes that services respond to

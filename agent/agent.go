@@ -19,6 +19,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/agent/internal/named"
 	"grapevine/agent/internal/services"
 	"grapevine/agent/secrets"
 	"grapevine/agent/ui"
@@ -51,7 +52,7 @@ type Agent struct {
 	store   *kv.Store
 	secrets *secrets.Box
 	gateway *gateway.Gateway // nil if the node runs none
-	// certificates watches the files with certificates for clients. It is nil without an HTTPS listener.
+	// certificates watches the files with certificates for clients. It is nil without a gateway.
 	certificates *certs.Watcher
 	access       *accesslog.Logger
 	services     *services.Set
@@ -72,8 +73,11 @@ type Agent struct {
 	// front serves the proxy, and doors the other listeners. front is nil without a gateway.
 	front *http1.Server
 	// http3 serves the proxy over HTTP/3. It is nil without an HTTP/3 listener.
-	http3   *http3.Server
-	servers map[string]*http.Server
+	http3 *http3.Server
+	// named has the named listeners. It follows the table once followsListeners is set.
+	named            *named.Set
+	followsListeners atomic.Bool
+	servers          map[string]*http.Server
 
 	force     chan struct{}
 	forceOnce sync.Once
@@ -152,9 +156,14 @@ func (a *Agent) open(ctx context.Context) (err error) {
 	if a.lastGood.Load() == nil {
 		a.saveLastGood(a.file)
 	}
+	taken := map[uint16]string{}
+	a.newNamed(taken)
 	sockets := a.takeSockets(a.settings)
 	if a.listeners, err = listen(a.settings, sockets); err != nil {
 		return err
+	}
+	if err := a.openNamed(taken); err != nil {
+		return errors.Join(err, a.listeners.closeCluster())
 	}
 	if err := sockets.store(a.listeners); err != nil {
 		a.logger.Warn("the service manager can't keep the sockets, so a restart will refuse connections", "err", err)
@@ -263,7 +272,13 @@ func (a *Agent) load(file *spec.File) (err error) {
 	a.gateway = a.services.NewGateway(gateway.Options{
 		Static: file, Peers: peers, Waiting: a.unready, AccessLog: a.access, Steps: a.config.Steps,
 		Region: a.settings.region, NeighborRegions: a.settings.neighbors, FileRoots: a.settings.staticRoots, SocketRoots: a.settings.socketRoots,
-		OnSwap: func(t *gateway.Table) { a.logs.follow(t.Logging()) },
+		Listeners: a.settings.named.flags, HasListener: a.clusterHasListener,
+		AllowsListener: func(address spec.ListenerURL) error { return a.named.Allows(address) },
+		OnSwap: func(t *gateway.Table) {
+			if a.logs.follow(t.Logging()); a.followsListeners.Load() {
+				a.named.Apply(t.Listeners())
+			}
+		},
 	})
 	a.protectSocket() // before the first health check
 	err = a.gateway.Load()
@@ -353,10 +368,10 @@ func onlyMetrics(scrape http.Handler) http.Handler {
 	return mux
 }
 
-// Addresses returns the listeners' addresses by name (http, https, http3, admin, socket, metrics, gossip), with the ports that
+// Addresses returns the listeners' addresses by name (http, https, http3, admin, socket, metrics, gossip, and named ones), with the ports that
 // the system chose.
 func (a *Agent) Addresses() map[string]string {
-	addresses := map[string]string{}
+	addresses := a.named.Addresses()
 	for name, listener := range a.listeners.all() {
 		addresses[name] = listener.Addr().String()
 	}
@@ -371,11 +386,12 @@ func (a *Agent) Addresses() map[string]string {
 
 // node returns the part of /v1/status about the node itself.
 func (a *Agent) node() api.Node {
+	closed, _ := a.named.Closed()
 	return api.Node{
 		ID: a.id, Name: a.settings.node, Region: a.settings.region,
 		Version: a.config.Version, Build: a.config.Build,
 		PID: os.Getpid(), MemoryBytes: startMemory(), StartedAt: a.started, DataDir: absolute(a.settings.dataDir),
-		Listeners: a.Addresses(), Reload: a.reload.Load(), LastGood: a.lastGood.Load(),
+		Listeners: a.Addresses(), ClosedListeners: closed, Reload: a.reload.Load(), LastGood: a.lastGood.Load(),
 		CertificateAlarms: append(a.certificateAlarms(), a.services.Alarms(services.ACME)...), ProviderAlarms: a.services.Alarms(services.KeySets),
 	}
 }

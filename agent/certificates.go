@@ -3,6 +3,7 @@ package agent
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,10 +17,10 @@ const localCertificates = "agent/certificate-files"
 // openCertificates reads the files with certificates for clients. If KeepLastGood is set, the node starts even
 // if some of them can't be used.
 func (a *Agent) openCertificates() error {
-	if a.settings.https.value == "" {
-		if len(a.file.Certificates) > 0 {
-			a.logger.Warn("the configuration files list certificates, but the node has no HTTPS listener: set listeners.https, for example to :8443")
-		}
+	if !a.settings.mayUseTLS() && len(a.file.Certificates) > 0 {
+		a.logger.Warn("the configuration files list certificates, but the node has no HTTPS listener: set listeners.https, for example to :8443")
+	}
+	if a.gateway == nil {
 		return nil
 	}
 	a.certificates = certs.NewWatcher(a.gateway.Certificates(), a.logger)
@@ -29,12 +30,12 @@ func (a *Agent) openCertificates() error {
 			a.logger.Warn("can't record which certificate files are in use, so the next start won't notice their loss", "err", err)
 		}
 	})
-	use, err := a.prepareCertificates(a.file)
+	use, err := a.prepareCertificates(a.file, a.settings)
 	if err != nil && !a.config.KeepLastGood {
 		return err
 	}
 	use()
-	if len(a.gateway.Certificates().List()) == 0 {
+	if a.settings.https.value != "" && len(a.gateway.Certificates().List()) == 0 {
 		a.logger.Warn("the HTTPS listener refuses all connections, because it has no certificate yet: set one with --cert or agent certs set, or obtain one with gateway/config/acme")
 	}
 	return nil
@@ -42,8 +43,8 @@ func (a *Agent) openCertificates() error {
 
 // prepareCertificates reads the files with certificates for clients from the locations in file and in the flags.
 // use puts the certificates into service and can't fail.
-func (a *Agent) prepareCertificates(file *spec.File) (use func(), err error) {
-	if a.certificates == nil {
+func (a *Agent) prepareCertificates(file *spec.File, s settings) (use func(), err error) {
+	if a.certificates == nil || !s.mayUseTLS() {
 		return func() {}, nil
 	}
 	var flags []certs.Location
@@ -91,7 +92,7 @@ func (a *Agent) certificateAlarms() (alarms []string) {
 	for _, p := range a.certificateProblems() {
 		alarms = append(alarms, "certificate file "+p.String())
 	}
-	if a.settings.https.value == "" {
+	if a.gateway == nil || a.settings.https.value == "" && !slices.ContainsFunc(a.gateway.Table().Listeners(), usesTLS) {
 		return alarms
 	}
 	now := time.Now()

@@ -42,7 +42,7 @@ func CheckWith(steps []gateway.StepFactory, inputs ...spec.Input) (*spec.File, *
 	if err := g.Load(); err != nil {
 		return nil, nil, err
 	}
-	if settings.https.value != "" {
+	if settings.mayUseTLS() {
 		if _, err := prepareCertificates(certs.NewWatcher(g.Certificates(), nil), nil, file); err != nil {
 			return nil, nil, err
 		}

@@ -57,6 +57,12 @@ type Config struct {
 	Certificates []certs.Location
 	// HTTP3 is the UDP address on which the proxy serves HTTP/3. It requires HTTPS, and has no default.
 	HTTP3 string
+	// Listeners are named listeners, as NAME=URL in the format of spec.ListenerURL. They replace the addresses of listeners
+	// with the same names in the static files and the store.
+	Listeners []string
+	// ListenerRanges contain the addresses on which the node opens listeners from the store, in the format of
+	// spec.ListenerRange. Without any, here or in the static files, it opens none.
+	ListenerRanges []string
 	// Socket is a path. It defaults to agent.sock in systemd's runtime directory, else in the data directory.
 	Socket string
 

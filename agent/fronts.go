@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"sync"
 
+	"grapevine/agent/internal/named"
+	"grapevine/gateway"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http3"
 )
@@ -16,31 +19,52 @@ func (a *Agent) newFront() *http1.Server {
 	return server
 }
 
-// fronts combines the proxy's servers for TCP and UDP. Each method applies to both.
+// fronts combines the proxy's servers. Each method applies to all of them.
 type fronts struct {
-	tcp *http1.Server
-	udp *http3.Server // nil without HTTP/3
+	tcp   *http1.Server
+	udp   *http3.Server // nil without HTTP/3
+	named *named.Set    // may be nil
 }
 
-func (f fronts) Recall(match func(by any, client netip.Addr) bool) int {
-	if f.udp == nil {
-		return f.tcp.Recall(match)
+func (a *Agent) fronts() fronts { return fronts{a.front, a.http3, a.named} }
+
+type front interface {
+	stopper
+	gateway.Recaller
+}
+
+func (f fronts) all() []front {
+	all := []front{f.tcp}
+	if f.udp != nil {
+		all = append(all, f.udp)
 	}
-	return f.tcp.Recall(match) + f.udp.Recall(match)
+	if f.named != nil {
+		all = append(all, f.named)
+	}
+	return all
+}
+
+func (f fronts) Recall(match func(by any, client netip.Addr) bool) (n int) {
+	for _, server := range f.all() {
+		n += server.Recall(match)
+	}
+	return n
 }
 
 func (f fronts) Shutdown(ctx context.Context) error {
-	if f.udp == nil {
-		return f.tcp.Shutdown(ctx)
+	all := f.all()
+	errs := make([]error, len(all))
+	var ending sync.WaitGroup
+	for i, server := range all {
+		ending.Go(func() { errs[i] = server.Shutdown(ctx) })
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- f.udp.Shutdown(ctx) }()
-	return errors.Join(f.tcp.Shutdown(ctx), <-ended)
+	ending.Wait()
+	return errors.Join(errs...)
 }
 
-func (f fronts) Close() error {
-	if f.udp == nil {
-		return f.tcp.Close()
+func (f fronts) Close() (err error) {
+	for _, server := range f.all() {
+		err = errors.Join(err, server.Close())
 	}
-	return errors.Join(f.tcp.Close(), f.udp.Close())
+	return err
 }

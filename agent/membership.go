@@ -16,7 +16,7 @@ func (a *Agent) openCluster(peers http.Handler) (err error) {
 	}
 	s := a.settings
 	o := a.services.ClusterOptions()
-	o.Region, o.Build, o.Addresses, o.Dir, o.MaxStoreSize = s.region, a.config.Build, a.Addresses(), s.dataDir, s.maxStoreSize
+	o.Region, o.Build, o.CurrentAddresses, o.Dir, o.MaxStoreSize = s.region, a.config.Build, a.Addresses, s.dataDir, s.maxStoreSize
 	o.Port, o.Advertise, o.Insecure, o.API = a.listeners.cluster, a.config.Advertise, a.config.Insecure, peers
 	o.Join, o.Role, o.Adopt, o.LeaveOnStop, o.Stop = s.cluster.join, s.cluster.role, a.config.Adopt, a.config.LeaveOnStop, a.leave
 	if a.gateway != nil {

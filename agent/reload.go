@@ -65,11 +65,16 @@ func (a *Agent) reloadFiles() error {
 	if err := a.settings.fixed(now, file); err != nil {
 		return err
 	}
-	useCertificates, err := a.prepareCertificates(file)
+	useCertificates, err := a.prepareCertificates(file, now)
 	if err != nil {
 		return err
 	}
 	if a.gateway != nil {
+		release, err := a.reserveNamed(file, now.named)
+		defer release()
+		if err != nil {
+			return err
+		}
 		if err := a.gateway.SetStatic(file); err != nil {
 			return err
 		}
@@ -91,6 +96,7 @@ func (s settings) fixed(now settings, file *spec.File) error {
 		{"node", "region", s.region, now.region},
 		{"node", "neighborRegions", strings.Join(s.neighbors, ","), strings.Join(now.neighbors, ",")},
 		{"node", "grace", s.grace.String(), now.grace.String()},
+		{"node", "listenerRanges", fmt.Sprint(s.named.ranges), fmt.Sprint(now.named.ranges)},
 		{"listeners", "http", s.http.value, now.http.value},
 		{"listeners", "https", s.https.value, now.https.value},
 		{"listeners", "http3", s.http3.value, now.http3.value},

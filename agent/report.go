@@ -17,7 +17,7 @@ func (a *Agent) nodeReport() stats.NodeReport {
 	if ready, why := a.gateway.Ready(); !ready {
 		r.Waiting = why
 	}
-	r.Connections = a.front.Connections()
+	r.Connections = a.front.Connections() + a.named.Connections()
 	if a.http3 != nil {
 		r.Connections += a.http3.Connections()
 	}
@@ -39,7 +39,8 @@ func (a *Agent) nodeAlarms() (alarms []string) {
 	if last := a.reload.Load(); last != nil && last.Error != "" {
 		alarms = append(alarms, "the last reload was refused: "+last.Error)
 	}
-	alarms = slices.Concat(alarms, a.certificateAlarms(), a.services.Alarms())
+	_, closed := a.named.Closed()
+	alarms = slices.Concat(alarms, closed, a.certificateAlarms(), a.services.Alarms())
 	if a.gateway != nil {
 		alarms = append(alarms, tableAlarms(a.gateway.Table())...)
 	}

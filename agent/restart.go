@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/agent/internal/named"
 	"grapevine/gateway"
 	"grapevine/internal/sleep"
 	"grapevine/internal/systemd"
@@ -28,7 +29,7 @@ const (
 // of Drain. So a second server, the stand-in, serves new connections meanwhile. Requests that never end are normal, and
 // aborting them is no failure unless Force was called.
 func (a *Agent) handOver(front fronts) error {
-	kept := copies{a.copySocket(a.listeners.http), a.copySocket(a.listeners.https)}
+	kept := copies{a.copySocket(a.listeners.http), a.copySocket(a.listeners.https), a.named.Copy()}
 	defer kept.close()
 	var err error
 	late := a.withStandIn(kept, standInAfter, func() { err = a.drain(front, a.config.Drain) })
@@ -51,7 +52,9 @@ func (a *Agent) handOver(front fronts) error {
 // withStandIn calls wait. If that takes longer than after, a stand-in serves the sockets until wait returns. The error
 // means that requests of the stand-in were aborted.
 func (a *Agent) withStandIn(kept copies, after time.Duration, wait func()) error {
-	standIn := fronts{tcp: a.newFront()}
+	standIn := fronts{tcp: a.newFront(), named: kept.named.Copy()}
+	defer standIn.named.Close()
+	standIn.named.CloseAfterResponses()
 	standIn.tcp.CloseAfterResponses()
 	waiting, waited := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
@@ -66,6 +69,7 @@ func (a *Agent) withStandIn(kept copies, after time.Duration, wait func()) error
 			return
 		}
 		a.logger.Info("requests are still in progress; serving new connections until they end")
+		standIn.named.Start()
 		if l := a.copySocket(kept.http); l != nil {
 			serving.Go(func() { serve(l) })
 		}
@@ -94,10 +98,14 @@ func (a *Agent) drain(front fronts, bound time.Duration) error {
 	return front.Shutdown(ctx)
 }
 
-// copies are second listeners for the proxy's TCP sockets. They stay open when the proxy stops. Each may be nil.
-type copies struct{ http, https net.Listener }
+// copies are second listeners for the proxy's TCP sockets. They stay open when the proxy stops.
+type copies struct {
+	http, https net.Listener // may be nil
+	named       *named.Set
+}
 
 func (s copies) close() {
+	_ = s.named.Close() // it has no connections
 	for _, l := range []net.Listener{s.http, s.https} {
 		if l != nil {
 			_ = l.Close() // nothing is lost if this fails

@@ -82,12 +82,14 @@ func (a *Agent) Run(ctx context.Context) error {
 		g.start(func() error { return a.front.Serve(a.listeners.http) })
 		if a.listeners.https != nil {
 			g.start(func() error { return a.front.Serve(a.gateway.Certificates().Listen(a.listeners.https)) })
-			g.start(func() error { return a.certificates.Run(compiling) })
 		}
+		a.named.Start()
+		g.start(func() error { return a.named.Run(compiling) })
+		g.start(func() error { return a.certificates.Run(compiling) })
 		if a.http3 != nil {
 			g.start(func() error { return a.http3.Serve(a.listeners.http3, a.gateway.Certificates().Config()) })
 		}
-		g.start(func() error { return a.gateway.EndOverdue(compiling, fronts{a.front, a.http3}) })
+		g.start(func() error { return a.gateway.EndOverdue(compiling, a.fronts()) })
 	}
 	for _, run := range a.services.Runners() {
 		g.start(func() error { return run(compiling) })

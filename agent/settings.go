@@ -25,6 +25,7 @@ type settings struct {
 	socket               setting
 	clientCA             setting // see Config.AdminClientCA
 	cluster              clusterSettings
+	named                namedSettings // those of the files can change
 	grace                time.Duration
 	maxStoreSize         int64
 	staticRoots          []string // absolute
@@ -70,7 +71,7 @@ func (c Config) resolve(file *spec.File) (settings, error) {
 	s.admin = r.address("admin", c.Admin, string(l.Admin), c.defaultAdmin())
 	s.metrics = r.address("metrics", c.Metrics, string(l.Metrics), "")
 	s.gossip = r.address("gossip", c.Gossip, string(l.Gossip), c.defaultGossip())
-	s.cluster = r.resolveCluster(c)
+	s.cluster, s.named = r.resolveCluster(c), r.resolveNamed(c)
 	if s.clientCA = r.fromFlag("admin-client-ca", c.AdminClientCA); c.AdminClientCA == "" {
 		s.clientCA = r.fromFile("adminClientCA", l.AdminClientCA)
 	}
@@ -80,7 +81,7 @@ func (c Config) resolve(file *spec.File) (settings, error) {
 	r.refuse(c.Dev && c.DataDir != "", r.fromFlag("data-dir", c.DataDir), "--dev keeps everything in memory")
 	r.refuse(c.Dev && c.KeepLastGood, r.fromFlag("keep-last-good", "true"), "--dev keeps everything in memory")
 	if len(c.Certificates) > 0 {
-		r.refuse(!c.NoGateway && s.https.value == "", r.fromFlag("cert", c.Certificates[0].Cert+c.Certificates[0].Directory), "needs --https, such as --https :8443")
+		r.refuse(!c.NoGateway && !s.mayUseTLS(), r.fromFlag("cert", c.Certificates[0].Cert+c.Certificates[0].Directory), "needs --https, such as --https :8443")
 	}
 	r.refuse(s.remote() && (c.Dev || c.Insecure) && c.AdminCertificate.Cert == "", s.admin,
 		"other hosts can reach this address, so the API needs TLS: add --admin-cert, or listen on loopback, such as "+DefaultAdmin)

@@ -35,6 +35,7 @@ func (a *Agent) shutdown(g *group, grace time.Duration, stopCompiling, stopLoggi
 	// without an announcement.
 	if a.front != nil {
 		a.front.CloseAfterResponses()
+		a.named.CloseAfterResponses()
 	}
 	a.within(grace, func(ctx context.Context) { <-ctx.Done() })
 
@@ -73,7 +74,7 @@ func (a *Agent) shutdown(g *group, grace time.Duration, stopCompiling, stopLoggi
 
 // stopServing stops the proxy, if the node has one, and then ends the leases.
 func (a *Agent) stopServing() (err error) {
-	front := fronts{a.front, a.http3}
+	front := a.fronts()
 	if a.front != nil && a.config.Manager != nil {
 		return a.handOver(front)
 	}
@@ -155,6 +156,9 @@ func (a *Agent) release() error {
 	var errs []error
 	if a.listeners != nil {
 		errs = append(errs, a.listeners.close())
+	}
+	if a.named != nil {
+		errs = append(errs, a.named.Close())
 	}
 	// Only if Open has failed; otherwise it is closed already.
 	errs = append(errs, a.closeCluster(0))

@@ -31,7 +31,9 @@ func (a *Agent) takeSockets(s settings) proxySockets {
 			}
 		}
 		if name == "" {
-			unused = append(unused, socket)
+			if !a.adoptSocket(socket) {
+				unused = append(unused, socket)
+			}
 			continue
 		}
 		p.passed[name], p.stored[name] = socket, true
@@ -54,7 +56,7 @@ func isFor(socket systemd.Socket, flag setting) bool {
 	}
 	want, wantErr := net.ResolveTCPAddr("tcp", flag.value)
 	got, gotErr := net.ResolveTCPAddr("tcp", socket.Addr().String())
-	if wantErr != nil || gotErr != nil || want.Port != got.Port && (want.Port != 0 || socket.Name != flag.name) {
+	if wantErr != nil || gotErr != nil || want.Port != got.Port && (want.Port != 0 || socket.Name != flag.name || flag.name == "") {
 		return false
 	}
 	if want.IP == nil || want.IP.IsUnspecified() { // package net opens both 0.0.0.0 and [::] for all addresses of both families

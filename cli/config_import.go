@@ -29,7 +29,7 @@ func (p *program) configImport() *urfave.Command {
 		Flags: []urfave.Flag{
 			&urfave.StringFlag{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik or yarp"},
 			&urfave.StringSliceFlag{
-				Name: "entry-point", Usage: "convert the routers of Traefik's entry point `NAME`; default: " + strings.Join(traefik.DefaultEntryPoints(), ", "),
+				Name: "entry-point", Usage: "convert only the routers of Traefik's entry point `NAME`, for the default listeners; default: " + strings.Join(traefik.DefaultEntryPoints(), ", ") + ", and others become named listeners",
 			},
 		},
 		Action: p.inSession((*session).runConfigImport),

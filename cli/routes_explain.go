@@ -26,6 +26,7 @@ func (p *program) routesExplain() *urfave.Command {
 			"Exits with 4 if no route matches, unless the gateway responds itself, such as to health probes.",
 		Flags: []urfave.Flag{
 			&urfave.StringSliceFlag{Name: "header", Aliases: []string{"H"}, Usage: "a header `LINE` of the request, as 'Name: value'; may be repeated"},
+			&urfave.StringFlag{Name: "listener", Usage: "`NAME` of the listener that receives the request (default: http or https, as in the URL)"},
 			&urfave.StringFlag{Name: "client", Usage: "IP `ADDRESS` of the client; without it, conditions on clients don't hold, and limits for each client are not included"},
 		},
 		Action: p.inSession((*session).runRoutesExplain),
@@ -77,6 +78,9 @@ func explainRequest(c *urfave.Context) command.Request {
 	}
 	if lines := c.StringSlice("header"); len(lines) > 0 {
 		query["header"] = lines
+	}
+	if c.IsSet("listener") {
+		query.Set("listener", c.String("listener"))
 	}
 	if c.IsSet("client") {
 		query.Set("client", c.String("client"))

@@ -50,6 +50,12 @@ func routeTable(routes []gateway.RouteStatus) command.Table {
 			r.Source, cmp.Or(command.ShortRev(r.Rev), "-"), routeState(r),
 		})
 	}
+	if slices.ContainsFunc(routes, func(r gateway.RouteStatus) bool { return r.Listeners != nil }) {
+		t.Head = slices.Insert(t.Head, 2, "LISTENERS")
+		for i, r := range routes {
+			t.Rows[i] = slices.Insert(t.Rows[i], 2, cmp.Or(strings.Join(r.Listeners, ","), "http,https"))
+		}
+	}
 	return t
 }
 

@@ -38,6 +38,8 @@ func (p *program) run() *urfave.Command {
 			&urfave.StringFlag{Name: "http", Usage: "listen on `ADDRESS` for HTTP requests"},
 			&urfave.StringFlag{Name: "https", Usage: "listen on `ADDRESS` for HTTPS requests"},
 			&urfave.StringFlag{Name: "http3", Usage: "also listen on `ADDRESS` for HTTP/3, which uses UDP and the certificates of --https"},
+			&urfave.StringSliceFlag{Name: "listener", Usage: "add the listener `NAME=URL` for the routes that name it, such as internal=http://127.0.0.1:9000, with http, https or unix; may be repeated"},
+			&urfave.StringSliceFlag{Name: "listener-range", Usage: "open listeners from the store on `ADDRESSES:PORTS`, such as 10.0.0.0/24:8000-8099 or *:9000; may be repeated (default: none)"},
 			&urfave.StringSliceFlag{Name: "cert", Usage: "certificate `FILE` for --https, with its intermediate certificates, or a directory of certificates and keys; may be repeated"},
 			&urfave.StringSliceFlag{Name: "key", Usage: "private key `FILE`, unless --cert contains the key; one for each --cert, in the same order"},
 			&urfave.StringFlag{Name: "password-file", Usage: "read the password of encrypted keys and PKCS#12 files of --cert and --admin-cert from `FILE`"},
@@ -131,6 +133,7 @@ func agentConfig(c *urfave.Context) (agent.Config, error) {
 		Version:        thisBuild().Version,
 		Build:          thisBuild().source(),
 	}
+	config.Listeners, config.ListenerRanges = filesSetting(c, "listener"), filesSetting(c, "listener-range")
 	config.AdminClientCA = setting(c, "admin-client-ca")
 	config.NeighborRegions = commaWords(strings.Join(filesSetting(c, "neighbor-region"), ","))
 	if config.Certificates, config.AdminCertificate, err = certificateSettings(c); err != nil {

@@ -84,6 +84,9 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 	for _, name := range slices.Sorted(maps.Keys(st.Listeners)) {
 		rows = append(rows, []string{name, st.Listeners[name]})
 	}
+	for _, name := range slices.Sorted(maps.Keys(st.ClosedListeners)) {
+		rows = append(rows, []string{name, "not open: " + st.ClosedListeners[name]})
+	}
 	if st.LastGood != nil {
 		rows = append(rows, perLine("files", "rejected at the start; serving the last good configuration, saved at "+st.LastGood.SavedAt.Format(time.RFC3339)+": "+st.LastGood.Error)...)
 	}

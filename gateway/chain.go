@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/headers"
+	"grapevine/gateway/spec"
 	"grapevine/internal/rawtarget"
 )
 
@@ -30,7 +31,7 @@ func (t *Table) serve(x *exchange.Exchange) {
 	// After every possible response, including the one for a panic.
 	headers.EchoCorrelation(x)
 	t.https.secure(x)
-	if own := t.gateway.altSvc.Load(); own != nil && usesTLS {
+	if own := t.gateway.altSvc.Load(); own != nil && usesTLS && x.Request.Listener == string(spec.ListenerHTTPS) {
 		t.https.offerHTTP3(x, *own)
 	}
 	// These steps come last, because they need the complete response. For the response of a route, they have already
@@ -74,7 +75,7 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 		return
 	}
 	// Only the answers above are for clients without a required certificate.
-	if t.https.refuseUncertified(x, usesTLS) {
+	if t.refuseInvalidListener(x) || t.https.refuseUncertified(x, usesTLS) {
 		x.OnFinish(t.unmatched)
 		return
 	}
@@ -86,7 +87,7 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 		return
 	}
 	// After the redirect to https, because sessions should be encrypted, and before routes, which may need a login.
-	if t.gateway.logins.Answer(x) || t.answerResource(x) {
+	if t.servesLogins(&x.Request) && t.gateway.logins.Answer(x) || t.answerResource(x) {
 		x.OnFinish(t.unmatched)
 		return
 	}

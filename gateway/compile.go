@@ -42,6 +42,7 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 	t.guards = c.newGuards()
 	t.unrouted = c.lastSteps(&spec.Route{}, t.cors, t.pages)
 	t.inner = exchange.Chain(exchange.HandlerFunc(t.dispatch), g.middleware...)
+	c.copyForListeners()
 	return t, &c.changes
 }
 

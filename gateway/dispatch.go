@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
 )
 
 func (t *Table) dispatch(x *exchange.Exchange) {
@@ -134,6 +135,7 @@ func (t *Table) matchAs(method string, announced []byte, req *exchange.Request, 
 	}
 	q.Method, q.Host, q.Path, q.Query, q.Announced = method, host, path.Canonical, query, announced
 	q.Fields, q.Client = req.Fields, req.Client.Unmap().WithZone("") // ranges have no zones
+	q.Listener = spec.ListenerName(req.Listener)
 	if len(req.Withheld) > 0 {
 		q.fields = append(append(q.fields, req.Fields...), req.Withheld...)
 		q.Fields = q.fields

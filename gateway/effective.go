@@ -20,13 +20,12 @@ type EffectiveLimit struct {
 	Origin string `json:"origin" doc:"where the value comes from: default, a profile, a file and line, a revision of the store, or announced"`
 }
 
-// limitField matches the fields of routes, clusters and tenants that are limits or contain some.
-var limitField = regexp.MustCompile(`^(limits|timeout|idleTimeout|hold|retry|resilience|adaptive\w*|max[A-Z]\w*)$`)
+// limitField matches the fields of routes, clusters, listeners and tenants that are limits or contain some.
+var limitField = regexp.MustCompile(`^(limits|edge|timeout|idleTimeout|hold|retry|resilience|adaptive\w*|max[A-Z]\w*)$`)
 
 // EffectiveLimits lists every field of the sections for limits and timeouts and of the rate limits, and those limits of routes,
 // clusters and tenants that are set. It visits every route, so call it only on request.
 func (t *Table) EffectiveLimits() (list []EffectiveLimit) {
-	const edgeKey = "gateway/config/edge"
 	s := t.plan.Settings
 	if s.Edge.Enabled != nil && !*s.Edge.Enabled {
 		list = append(list, EffectiveLimit{edgeKey, "enabled", "false", t.originOf(edgeKey)})
@@ -55,6 +54,8 @@ func (t *Table) EffectiveLimits() (list []EffectiveLimit) {
 			value = *v.Route.Spec
 		case v.Cluster != nil && v.Cluster.Policy != nil:
 			value = *v.Cluster.Policy
+		case strings.HasPrefix(key, plan.ListenerPrefix) && s.Listeners[spec.ListenerName(plan.IDOf(key))].Spec != nil:
+			value = *s.Listeners[spec.ListenerName(plan.IDOf(key))].Spec
 		case v.Tenant != nil && !v.Tenant.Blocked:
 			value = *v.Tenant.Spec
 		default:

@@ -13,7 +13,9 @@ import (
 	"grapevine/gateway/http1"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/headers"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
 	"grapevine/internal/rawtarget"
 	"grapevine/internal/tail"
 )
@@ -26,6 +28,8 @@ type Question struct {
 	Fields exchange.Fields
 	// Client is the address that client conditions are checked against. The zero Addr meets none.
 	Client netip.Addr
+	// Listener receives the request. "" is the default listener for the URL's scheme, and http for a path.
+	Listener string
 }
 
 // Explanation describes what the live table would do with a request, and why.
@@ -33,11 +37,12 @@ type Explanation struct {
 	Rev  string `json:"rev" doc:"revision of the table"`
 	Hash string `json:"hash" doc:"hash of the table, equal on all nodes with the same live configuration"`
 
-	Method string `json:"method" doc:"request method"`
-	Host   string `json:"host" doc:"normalized host; empty if the request has none"`
-	Path   string `json:"path" doc:"path as sent"`
-	Match  string `json:"match" doc:"canonical path, which is compared with the routes"`
-	Client string `json:"client" doc:"address that client conditions are checked against; empty if unknown"`
+	Method   string `json:"method" doc:"request method"`
+	Host     string `json:"host" doc:"normalized host; empty if the request has none"`
+	Path     string `json:"path" doc:"path as sent"`
+	Match    string `json:"match" doc:"canonical path, which is compared with the routes"`
+	Client   string `json:"client" doc:"address that client conditions are checked against; empty if unknown"`
+	Listener string `json:"listener,omitempty" doc:"listener that receives the request; absent unless it was given"`
 
 	Route        string `json:"route" doc:"id of the matching route; empty if there is none"`
 	RestrictedBy string `json:"restrictedBy,omitempty" doc:"id of the route that would get the request without announcements, if it restricts access; its restrictions apply"`
@@ -119,9 +124,12 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	if err != nil {
 		return Explanation{}, err
 	}
+	if t, err = t.asked(q, &x.Request); err != nil {
+		return Explanation{}, err
+	}
 	invalid := t.checkHead(x)
 	matched := t.headers.Receive(&x.Request)
-	e := Explanation{Rev: t.Rev().String(), Hash: t.Hash(), Method: x.Request.Method, Candidates: []Candidate{}}
+	e := Explanation{Rev: t.Rev().String(), Hash: t.Hash(), Method: x.Request.Method, Listener: q.Listener, Candidates: []Candidate{}}
 	if x.Request.Client.IsValid() {
 		e.Client = x.Request.Client.String()
 	}
@@ -136,6 +144,11 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	if !strings.HasPrefix(q.URL, "/") && !isProbe && t.explainHTTPS(&e, x, &matched) {
 		return e, nil
 	}
+	if !isProbe && t.refuseInvalidListener(x) {
+		e.AnsweredBy, e.Status, e.Code, e.Detail = byHTTP, x.Response.Status, x.Reason, x.Detail
+		e.Setting = plan.ListenerPrefix + x.Request.Listener + "; agent status lists its faults"
+		return e, nil
+	}
 	t.expectUpgrade(&x.Request)
 	admitted := isProbe || t.explainEdge(&e, x)
 	t.takeTenant(x, &path, query)
@@ -146,6 +159,7 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	}
 	ask := &routing.Request{
 		Method: x.Request.Method, Host: []byte(e.Host), Path: path.Canonical, Query: query, Fields: matched.Fields, Client: matched.Client,
+		Listener: spec.ListenerName(x.Request.Listener),
 	}
 	if found.preflight {
 		ask.Method, ask.Announced = cors.Announced(&x.Request)
@@ -167,6 +181,37 @@ func (t *Table) explain(q Question) (Explanation, error) {
 		e.Steps = append(e.Steps, exchange.StepReport{Name: "error pages", Note: note})
 	}
 	return e, nil
+}
+
+// asked returns the table for the listener of a question, and adapts the request to that listener.
+func (t *Table) asked(q Question, r *exchange.Request) (*Table, error) {
+	name := cmp.Or(spec.ListenerName(strings.ToLower(q.Listener)), defaultListener(r.Scheme == "https"))
+	own := t.on(name)
+	if own == nil {
+		names := []string{string(spec.ListenerHTTP), string(spec.ListenerHTTPS)}
+		for _, l := range t.Listeners() {
+			names = append(names, string(l.Name))
+		}
+		return nil, fmt.Errorf("listener %q: this node has none of that name; there are %s", q.Listener, strings.Join(names, ", "))
+	}
+	r.Listener = string(name) // an https URL on a plain listener comes through a proxy
+	if name == spec.ListenerHTTPS || t.plan.Settings.Listeners[name].Address.Scheme() == "https" {
+		r.Scheme = "https"
+	}
+	return own, nil
+}
+
+const (
+	httpsKey = "gateway/config/https"
+	edgeKey  = "gateway/config/edge"
+)
+
+// origin returns the key of the request's listener if that replaces a setting, and otherwise section.
+func (t *Table) origin(x *exchange.Exchange, section string, replaces func(*spec.Listener) bool) string {
+	if l := t.plan.Settings.Listeners[spec.ListenerName(x.Request.Listener)].Spec; l != nil && replaces(l) {
+		return plan.ListenerPrefix + x.Request.Listener
+	}
+	return section
 }
 
 // checkHead passes the request through the parser of HTTP/1.1, which also finds the length of its body. It responds and
@@ -204,9 +249,12 @@ func (t *Table) explainHTTPS(e *Explanation, x *exchange.Exchange, matched *exch
 	case t.https.redirects(matched):
 		t.dropQueryToken(x)
 		t.https.respond(x, int(t.gateway.httpsPort.Load()))
-		e.Detail = fmt.Sprintf("gateway/config/https redirects it to %s", x.Response.Fields.Get("Location"))
+		e.Detail = fmt.Sprintf("%s redirects it to %s", t.origin(x, httpsKey, func(l *spec.Listener) bool { return l.Redirect != nil }), x.Response.Fields.Get("Location"))
 	case x.Request.Scheme == "http" && t.https.refuseUncertified(x, false):
 		e.Detail = "gateway/config/https requires client certificates, and clientCertificates.allowPlainHttp is not set."
+		if global := newHTTPS(&t.plan.Settings.HTTPS); !global.closed {
+			e.Detail = "The settings of a listener require a client certificate for this request."
+		}
 	default:
 		return false
 	}
@@ -232,6 +280,7 @@ func (t *Table) explainEdge(e *Explanation, x *exchange.Exchange) bool {
 	}
 	e.AnsweredBy, e.Status, e.Code, e.Detail = byLimits, result.Status, result.Code, result.Detail
 	e.Setting = cmp.Or(result.Setting, "permitLimit and window in gateway/config/edge")
+	e.Setting = strings.Replace(e.Setting, edgeKey, t.origin(x, edgeKey, func(l *spec.Listener) bool { return l.Edge != nil }), 1)
 	return false
 }
 
@@ -312,7 +361,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, found match, err er
 	case kind != 0:
 		t.decideProbe(e, kind)
 		return
-	case t.gateway.logins.Owns(x.Asked):
+	case t.servesLogins(&x.Request) && t.gateway.logins.Owns(x.Asked):
 		e.AnsweredBy, e.Detail, e.Candidates = byLogin, "The gateway responds to this path itself. It belongs to a login in gateway/config/auth.", []Candidate{}
 		return
 	case t.answerResource(x):

@@ -17,6 +17,9 @@ func (g *Gateway) accessLogFeature() feature {
 			if c.plan.Settings.Tenancy != nil {
 				defaults = []string{"tenant"}
 			}
+			if c.plan.Settings.Listeners != nil {
+				defaults = append(defaults, "listener")
+			}
 			if policy := accesslog.NewPolicyWith(c.plan.Settings.Logging.Access, defaults...); log != nil && policy != nil {
 				c.access = &access{log, policy}
 			}

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 )
 
 type certificateState struct {
@@ -46,39 +47,61 @@ type clientSettings struct {
 	ca         string // PEM
 }
 
-// secureClients applies the settings to new TLS connections. The caller holds g.mu.
-func (g *Gateway) secureClients(p *plan.Plan) {
+func clientSettingsOf(p *plan.Plan) clientSettings {
 	https := &p.Settings.HTTPS
-	now := clientSettings{minVersion: https.MinVersion, noHTTP2: https.HTTP2 == "off"}
+	s := clientSettings{minVersion: https.MinVersion, noHTTP2: https.HTTP2 == "off"}
 	if c := https.ClientCertificates; c != nil {
-		now.requested, now.mode, now.ca = true, c.Mode, string(p.Material(c.CA))
+		s.requested, s.mode, s.ca = true, c.Mode, string(p.Material(c.CA))
 	}
-	if now == g.clients {
-		return
-	}
-	g.clients = now
-	s := certs.Settings{NoHTTP2: now.noHTTP2}
-	if now.minVersion == "1.3" {
+	return s
+}
+
+// authorities are parsed certificate authorities, by their PEM.
+type authorities map[string]*x509.CertPool
+
+func (c clientSettings) forTLS(parsed authorities) certs.Settings {
+	s := certs.Settings{NoHTTP2: c.noHTTP2}
+	if c.minVersion == "1.3" {
 		s.MinVersion = tls.VersionTLS13
 	}
-	if now.requested {
-		var err error
-		if s.ClientCAs, err = certs.Roots([]byte(now.ca)); err != nil {
-			s.ClientCAs = x509.NewCertPool() // the key with the authorities is quarantined, so no client certificate is valid
-		}
-		s.Required = now.mode != "optional"
+	if !c.requested {
+		return s
 	}
-	g.certs.Configure(s)
+	if parsed[c.ca] == nil {
+		var err error
+		if parsed[c.ca], err = certs.Roots([]byte(c.ca)); err != nil {
+			parsed[c.ca] = x509.NewCertPool() // the key with the authorities is quarantined, so no client certificate is valid
+		}
+	}
+	s.ClientCAs, s.Required = parsed[c.ca], c.mode != "optional"
+	return s
+}
+
+// secureClients applies the settings to new TLS connections. The caller holds g.mu.
+func (g *Gateway) secureClients(p *plan.Plan) {
+	if now := clientSettingsOf(p); now != g.clients {
+		g.clients = now
+		g.certs.Configure(now.forTLS(authorities{}))
+	}
 }
 
 // refuseUncertified refuses a request that lacks a required certificate. usesTLS describes the connection itself,
 // whatever a proxy says about its client. A TLS connection lacks a certificate if it is older than the setting, was
 // opened for an ACME challenge, or belongs to a listener of an embedding program.
 func (h *https) refuseUncertified(x *exchange.Exchange, usesTLS bool) bool {
+	closed, required, agrees := h.closed, h.required, true
+	if h.hosts != nil {
+		var own *spec.ListenerCertificates
+		if own, agrees = h.hosts.of(&x.Request); own != nil {
+			closed, required = own.Required(), own.Required()
+		}
+	}
 	switch {
-	case !usesTLS && h.closed:
+	case usesTLS && !agrees:
+		x.Fail(misdirected)
+	case !usesTLS && closed:
 		x.Fail(exchange.Problem{Status: 403, Code: "client_certificate_required", Detail: "Connect with HTTPS and a client certificate."})
-	case usesTLS && h.required && x.Request.Certificate == nil:
+	case usesTLS && required && x.Request.Certificate == nil:
 		x.Fail(exchange.Problem{Status: 421, Code: "misdirected_request", Detail: "The connection was opened without a client certificate. Open another one."})
 	default:
 		return false
@@ -90,6 +113,10 @@ func (h *https) refuseUncertified(x *exchange.Exchange, usesTLS bool) bool {
 // gateway/config/https. All spellings of this header are removed from the client's request, because a client could
 // forge them.
 func (h *https) nameClient(x *exchange.Exchange) {
+	if len(h.subjects) > 0 {
+		h.nameClientOnListener(x)
+		return
+	}
 	if h.client == "" {
 		return
 	}
@@ -118,7 +145,7 @@ func appendSubject(b []byte, subject string) []byte {
 // from trusted proxies are not refused, because a proxy may use one connection for all its clients.
 func (t *Table) refuseMisdirected(x *exchange.Exchange) bool {
 	r := &x.Request
-	if r.ServerName == "" || r.Client != r.Peer.Addr() {
+	if r.ServerName == "" || strings.HasPrefix(r.Protocol, "1.") || r.Client != r.Peer.Addr() {
 		return false
 	}
 	host := string(r.Authority)
@@ -129,9 +156,11 @@ func (t *Table) refuseMisdirected(x *exchange.Exchange) bool {
 		return false
 	}
 	x.OnFinish(t.unmatched)
-	x.Fail(exchange.Problem{Status: 421, Code: "misdirected_request", Detail: "The connection was opened for another host. Open another one for this host."})
+	x.Fail(misdirected)
 	return true
 }
+
+var misdirected = exchange.Problem{Status: 421, Code: "misdirected_request", Detail: "The connection was opened for another host. Open another one for this host."}
 
 var (
 	expiryDesc = prometheus.NewDesc("grapevine_certificate_expiry_timestamp_seconds",

@@ -55,8 +55,7 @@ func newIdentity(p *plan.Plan) *identity.Headers {
 // ProxyProtocol reports whether connections from peer may begin with a header of the PROXY protocol. Use it for
 // http1.Server.ProxyProtocol.
 func (g *Gateway) ProxyProtocol(peer netip.Addr) bool {
-	t := g.table.Load()
-	return t != nil && t.proxied.Includes(peer)
+	return g.proxyProtocolOn(spec.ListenerHTTP, peer)
 }
 
 // lintTrust checks a setting that trusts headers of the listed proxies.

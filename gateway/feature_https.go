@@ -45,6 +45,10 @@ type https struct {
 	required bool                // clients with TLS must have a certificate
 	closed   bool                // clients without TLS get no further than probes, pending challenges and the redirect
 	altSvc   []byte              // configured value of Alt-Svc; if nil, httpsState.altSvc is used
+
+	// These are only set for listeners.
+	hosts    hostCertificates
+	subjects []string // see subjectHeaders
 }
 
 func newHTTPS(s *spec.HTTPS) (h https) {

@@ -57,11 +57,20 @@ func (g *Gateway) limitsFeature() feature {
 func (c *compiler) useEdge() {
 	g, p := c.gateway, c.plan
 	g.rates.Keep(func(name string) bool { return p.Policy(spec.Name(name)) != nil })
+	g.rates.KeepEdges(func(name string) bool {
+		l := p.Settings.Listeners[spec.ListenerName(name)].Spec
+		return name == "" || l != nil && l.Edge != nil
+	})
+	c.edge = c.newEdge("", &p.Settings.Edge, &g.connections, c.previous.edge)
+}
+
+// newEdge returns the limits of gateway/config/edge, or those of a listener. They continue the counts of before.
+func (c *compiler) newEdge(listener spec.ListenerName, s *spec.Edge, open *rate.Connections, before *rate.Edge) *rate.Edge {
 	var further exchange.Step
-	if policy := p.Policy(p.Settings.Edge.Rate); policy != nil {
-		further = g.rates.Step(p.Settings.Edge.Rate, policy)
+	if policy := c.plan.Policy(s.Rate); policy != nil {
+		further = c.gateway.rates.Step(s.Rate, policy)
 	}
-	c.edge = g.rates.NewEdge("", &p.Settings.Edge, further, &g.connections, c.previous.edge, &g.limitMetrics)
+	return c.gateway.rates.NewEdge(string(listener), s, further, open, before, &c.gateway.limitMetrics)
 }
 
 // Usage returns the counts of the rate limits for callers with scope=cluster. The agent shares them with other nodes.

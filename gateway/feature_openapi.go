@@ -110,12 +110,12 @@ func (t *Table) documentedServices(host []byte) (services []openapi.Service) {
 	return services
 }
 
-// routesTo returns the routes that forward ordinary requests to a named cluster.
+// routesTo returns the routes of the default listeners that forward ordinary requests to a named cluster.
 func (t *Table) routesTo(c *upstream.Cluster) (routes []*route) {
 	hasShare := func(s spec.Share) bool { return string(s.Cluster) == c.ID && s.Weight > 0 }
 	for name := range t.plan.Users.Under(c.ID + " " + plan.RoutePrefix) {
 		r := t.routes.Get(strings.TrimPrefix(name, c.ID+" "))
-		if r != nil && (r.cluster == c || r.split != nil && slices.ContainsFunc(r.planned.Spec.Split, hasShare)) {
+		if r != nil && r.planned.Spec.OnDefaultListener() && (r.cluster == c || r.split != nil && slices.ContainsFunc(r.planned.Spec.Split, hasShare)) {
 			routes = append(routes, r)
 		}
 	}

@@ -53,7 +53,7 @@ func (g *guards) unlessClosed(q *routing.Request, taken *routing.Rule, r *route)
 
 // moreOpen reports whether r, which may be nil, admits callers that an inactive route would reject.
 func (g *guards) moreOpen(r, inactive *route) bool {
-	pair := guardedRoute{r, inactive}
+	pair := guardedRoute{route: r, guard: inactive}
 	result, ok := g.compared.Load(pair)
 	if !ok {
 		if r == nil {

@@ -64,6 +64,7 @@ func (c *compiler) useTenancy(shed func()) {
 		listed := headers.NewProxies(c.plan.Settings.Headers.TrustedProxies) // with trustAllProxies, every client would be a trusted proxy
 		c.tenancy = tenancy.New(c.plan.Settings.Tenancy, tenancy.Options{
 			Tenants: func(x *exchange.Exchange) *tenancy.Tenants { return x.Table.(*Table).tenants }, IsProxy: listed.Includes, Logger: c.gateway.logger,
+			OwnProxies: listenerProxies,
 			Rate: func(x *exchange.Exchange, policy string) bool {
 				step, there := x.Table.(*Table).tenantRates[policy]
 				return !there || step.Request(x) // if the policy is invalid, requests are not limited

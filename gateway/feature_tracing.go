@@ -10,7 +10,7 @@ import (
 
 func (g *Gateway) tracingFeature() feature {
 	return feature{finish: func(c *compiler) {
-		c.tracer = spans.NewTracer(c.plan.Settings.Tracing, spans.Options{Export: g.options.Spans, Trusts: c.headers.Trusts, PathOf: c.Table.pathOfRoute})
+		c.tracer = c.newTracer()
 	}}
 }
 
@@ -30,4 +30,8 @@ func (t *Table) correlate(x *exchange.Exchange) {
 	if client, own := headers.Correlate(x, t.tracer != nil); t.tracer != nil {
 		t.tracer.Start(x, client, own)
 	}
+}
+
+func (t *Table) newTracer() *spans.Tracer {
+	return spans.NewTracer(t.plan.Settings.Tracing, spans.Options{Export: t.gateway.options.Spans, Trusts: t.headers.Trusts, PathOf: t.pathOfRoute})
 }

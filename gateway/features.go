@@ -58,6 +58,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.announcedFeature(),
 		schedulesFeature(),
 		g.injectionFeature(),
+		g.listenersFeature(),
 	}
 }
 
@@ -69,6 +70,7 @@ type gatewayState struct {
 	tokenState
 	mirrorState
 	injectionState
+	listenerState
 	challenges  atomic.Pointer[func(host, token string) string] // see SetChallenges
 	maintenance *maintenance.State
 	credentials *credentials.Checker
@@ -83,6 +85,7 @@ type tableState struct {
 	upgradeTable
 	headerTable
 	tenantTable
+	listenerTable
 	https     https
 	access    *access              // nil: no access log
 	tracer    *spans.Tracer        // nil: no request is traced

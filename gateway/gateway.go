@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -83,6 +84,13 @@ type Options struct {
 	Waiting func() string
 	// Steps are the custom steps that routes can select.
 	Steps []StepFactory
+	// Listeners are addresses of named listeners. They have precedence over those in Static and in the store. The
+	// program opens them, see Table.Listeners.
+	Listeners map[spec.ListenerName]spec.ListenerURL
+	// AllowsListener returns why this node doesn't open a listener of the store, and HasListener whether any node has
+	// opened one. They are for lint, which otherwise assumes that all listeners are open.
+	AllowsListener func(spec.ListenerURL) error
+	HasListener    func(spec.ListenerName) bool
 	// OnSwap is called with each new live table, one at a time; nil: no callback.
 	OnSwap func(*Table)
 }
@@ -235,8 +243,11 @@ func (g *Gateway) AwaitTable() {
 func (g *Gateway) Table() *Table { return g.table.Load() }
 
 // Serve handles one exchange with the live table.
-func (g *Gateway) Serve(x *exchange.Exchange) {
-	if t := g.table.Load(); t != nil {
+func (g *Gateway) Serve(x *exchange.Exchange) { g.serveOn("", x) }
+
+// serveOn is Serve for a named listener, or with "" for the default ones.
+func (g *Gateway) serveOn(listener spec.ListenerName, x *exchange.Exchange) {
+	if t := g.table.Load().enter(x, listener); t != nil {
 		t.serve(x)
 	} else {
 		g.observe(x)
@@ -247,9 +258,11 @@ func (g *Gateway) Serve(x *exchange.Exchange) {
 
 // Refuse responds to invalid HTTP for a server, so that the response has an id and is counted and logged. See
 // http1.Server.
-func (g *Gateway) Refuse(x *exchange.Exchange, p exchange.Problem) {
+func (g *Gateway) Refuse(x *exchange.Exchange, p exchange.Problem) { g.refuseOn("", x, p) }
+
+func (g *Gateway) refuseOn(listener spec.ListenerName, x *exchange.Exchange, p exchange.Problem) {
 	defer failure.AnswerGRPC(x)
-	t := g.table.Load()
+	t := g.table.Load().enter(x, listener)
 	if t == nil {
 		g.observe(x)
 		x.Fail(p)
@@ -300,6 +313,7 @@ func (g *Gateway) Server() *http1.Server {
 	return &http1.Server{
 		Handler: g, Cooperative: len(g.middleware) == 0, Refuse: g.Refuse, KeepAlive: g.KeepAlive, Limits: g.Limits,
 		ProxyProtocol: g.ProxyProtocol, HTTP2: g.HTTP2(), Logger: g.logger,
+		ProxyProtocolTLS: func(peer netip.Addr) bool { return g.proxyProtocolOn(spec.ListenerHTTPS, peer) },
 	}
 }
 

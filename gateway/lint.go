@@ -126,7 +126,10 @@ func (t *Table) lintShadowed(r *route) []spec.Fault {
 
 func (t *Table) lintProbe(r *route) []spec.Fault {
 	path := r.planned.Spec.Path
-	if t.probes.byPath[strings.ToLower(string(path))] == noProbe || path.Template().CatchAll() {
+	reachable := slices.ContainsFunc(r.planned.Spec.ServedOn(), func(name spec.ListenerName) bool {
+		return t.probesOn(name).byPath[strings.ToLower(string(path))] == noProbe
+	})
+	if reachable || path.Template().CatchAll() {
 		return nil
 	}
 	return []spec.Fault{{Key: r.planned.Key, Field: "path", Value: string(path), Problem: "gets no requests: the gateway answers probes on this path " +

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"strings"
 
@@ -126,4 +127,16 @@ func (t *Table) probeAt(target []byte) probe {
 		name = bytes.TrimSuffix(name, []byte("/"))
 	}
 	return t.probes.byPath[string(name)]
+}
+
+// probesOn returns the paths of the probes on a listener.
+func (t *Table) probesOn(name spec.ListenerName) probeSet {
+	l := t.plan.Settings.Listeners[name].Spec
+	if l == nil || l.Probes == nil {
+		return t.probes
+	}
+	own, all := l.Probes, cmp.Or(t.plan.Settings.Ready.Paths, &spec.ProbePaths{})
+	return probePaths(&spec.Ready{Paths: &spec.ProbePaths{
+		Live: orDefault(own.Live, all.Live), Ready: orDefault(own.Ready, all.Ready), Startup: orDefault(own.Startup, all.Startup),
+	}})
 }

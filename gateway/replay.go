@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -43,6 +44,9 @@ func (g *Gateway) Replay(ctx context.Context, ops []kv.Op) (replay.Report, error
 	before, _ := offline.compile(nil, old)
 	after, _ := offline.compile(before, now)
 	before.edge, after.edge = nil, nil // these limits depend on the memory of the process
+	for _, t := range slices.Concat(slices.Collect(maps.Values(before.listeners)), slices.Collect(maps.Values(after.listeners))) {
+		t.edge = nil
+	}
 	offline.logins.Use(slices.Concat(before.logins(), after.logins()))
 	return g.options.Sample.Compare(ctx, replay.Table{Plan: old, Try: before.try}, replay.Table{Plan: now, Try: after.try}, result.Changed)
 }
@@ -70,7 +74,10 @@ func (t *Table) record(x *exchange.Exchange, target []byte, r *route) {
 
 // try implements replay.Table.Try.
 func (t *Table) try(q *replay.Request) (result replay.Result, valid bool) {
-	e, err := t.Explain(Question{Method: q.Method, URL: q.URL + q.Query, Fields: q.Fields, Client: q.Client})
+	if q.Listener != "" && t.on(spec.ListenerName(q.Listener)) == nil {
+		return replay.Result{Outcome: replay.Outcome{Target: "no listener", Code: "no_route"}}, true
+	}
+	e, err := t.Explain(Question{Method: q.Method, URL: q.URL + q.Query, Fields: q.Fields, Client: q.Client, Listener: q.Listener})
 	if err != nil {
 		return result, false
 	}

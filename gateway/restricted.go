@@ -24,7 +24,10 @@ type guards struct {
 	compared sync.Map // from guardedRoute to the result of moreOpen
 }
 
-type guardedRoute struct{ route, guard *route }
+type guardedRoute struct {
+	route, guard *route
+	elsewhere    bool // the guard is on other listeners than the request
+}
 
 // newGuards returns nil if no route restricts access or has a schedule.
 func (c *compiler) newGuards() *guards {
@@ -56,6 +59,11 @@ func (g *guards) guarded(q *routing.Request, m routing.Match) (*route, error) {
 	if !m.Rule.Announced && (t.plan.Counts.RestrictedReplaced == 0 || r.planned == t.plan.Settings.OpenAPIRoute) {
 		return r, nil
 	}
+	if m.Rule.Announced && t.plan.Counts.WithListeners > 0 {
+		if guard := routeOf(t.trie.Reserved(q)); guard != nil {
+			return g.copyOf(guardedRoute{r, guard, true}), nil
+		}
+	}
 	found := t.trie.Guard(q, m.Rule, t.replaced)
 	if m.Rule.Announced && t.openAPI != nil {
 		if own := t.preferOpenAPI(q, found); own.Rule != nil && own.Rule.Restricted {
@@ -69,12 +77,15 @@ func (g *guards) guarded(q *routing.Request, m routing.Match) (*route, error) {
 	if guard == nil || found.Err != nil {
 		return r, found.Err
 	}
-	pair := guardedRoute{r, guard}
+	return g.copyOf(guardedRoute{r, guard, false}), nil
+}
+
+func (g *guards) copyOf(pair guardedRoute) *route {
 	built, ok := g.copies.Load(pair)
 	if !ok {
-		built, _ = g.copies.LoadOrStore(pair, g.compiler.newGuardedRoute(r, guard))
+		built, _ = g.copies.LoadOrStore(pair, g.compiler.newGuardedRoute(pair))
 	}
-	return built.(*route), nil
+	return built.(*route)
 }
 
 // typical returns the route that serves a request for the first host and the shortest path of an announced route. It
@@ -100,9 +111,14 @@ func (g *guards) typical(r *route) *route {
 	return guarded
 }
 
-func (c *compiler) newGuardedRoute(r, guard *route) *route {
+func (c *compiler) newGuardedRoute(pair guardedRoute) *route {
+	r, guard := pair.route, pair.guard
 	guarded := *r
 	guarded.guard = guard
+	if pair.elsewhere {
+		guarded.steps = exchange.JoinSteps(exchange.Steps{{Name: "route of other listeners", Request: guarded.failElsewhere}}, r.lastSteps())
+		return &guarded
+	}
 	if r.planned.Layer != plan.LayerAnnounced {
 		// The announced route that replaces the guard has other paths. The guard's requests must not fall through to r.
 		guarded.steps = exchange.JoinSteps(exchange.Steps{{Name: "replaced route", Request: guarded.failReplaced}}, r.lastSteps())
@@ -125,6 +141,14 @@ func (c *compiler) newGuardedRoute(r, guard *route) *route {
 func (r *route) failReplaced(x *exchange.Exchange) bool {
 	if x.DryRun != nil {
 		x.DryRun.Refuse(404, "no_route", fmt.Sprintf("The request belongs to the restricted route %s of a file. Instances announce that route with another path.", r.guard.id))
+	}
+	x.Fail(exchange.Problem{Status: 404, Code: "no_route", Detail: noRoute})
+	return false
+}
+
+func (r *route) failElsewhere(x *exchange.Exchange) bool {
+	if x.DryRun != nil {
+		x.DryRun.Refuse(404, "no_route", fmt.Sprintf("The request belongs to route %s, which is on other listeners. An announced route can't take its paths.", r.guard.id))
 	}
 	x.Fail(exchange.Problem{Status: 404, Code: "no_route", Detail: noRoute})
 	return false

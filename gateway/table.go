@@ -99,6 +99,7 @@ type RouteStatus struct {
 	Order       int      `json:"order" doc:"lower values are tried first"`
 	Hosts       []string `json:"hosts" doc:"host patterns; empty: any host"`
 	Path        string   `json:"path" doc:"path template, or ~ and a regular expression"`
+	Listeners   []string `json:"listeners,omitempty" doc:"listeners on which it exists; absent: http and https"`
 	Target      string   `json:"target" doc:"cluster or addresses that it forwards to, or its own response"`
 	Source      string   `json:"source" doc:"operator, announced or static"`
 	Rev         string   `json:"rev" doc:"revision of the key; empty for announced and static routes"`
@@ -162,6 +163,9 @@ func statusOf(r *plan.Route) RouteStatus {
 	}
 	for _, host := range r.Spec.Hosts {
 		row.Hosts = append(row.Hosts, string(host))
+	}
+	for _, name := range r.Spec.Listeners {
+		row.Listeners = append(row.Listeners, string(name))
 	}
 	if r.Problem != "" {
 		row.State = stateInvalid

@@ -24,9 +24,10 @@ import (
 // site is two nodes with the same files and all kinds of listeners, and the servers that their routes use. Only the first
 // node may serve files for keys.
 type site struct {
-	t       *testing.T
-	nodes   []*agenttest.Node
-	clients []*siteClient // one for each protocol; they keep their connections
+	t        *testing.T
+	nodes    []*agenttest.Node
+	clients  []*siteClient // one for each protocol; they keep their connections
+	internal *siteClient   // of the named listener
 
 	file, page       string
 	backend, decider string
@@ -67,12 +68,15 @@ func startSite(t *testing.T) *site {
 		s.clients = append(s.clients, s.newClient(protocol))
 		t.Cleanup(s.clients[len(s.clients)-1].close)
 	}
+	s.internal = s.newClient("http/1.1")
+	s.internal.listener = "internal"
+	t.Cleanup(s.internal.close)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	var made struct{ Token string }
 	s.nodes[0].MustCall("POST", "/v1/access", object{"name": "team", "role": "write", "prefixes": []string{"gateway/routes/team"}}, &made)
 	s.teamToken = made.Token
 	// This also shows that each client can be admitted at all.
-	valid := request{"/first", "Authorization", "Bearer " + s.issuer.Token(map[string]any{"aud": "api"})}
+	valid := request{path: "/first", header: "Authorization", value: "Bearer " + s.issuer.Token(map[string]any{"aud": "api"})}
 	for _, n := range s.nodes {
 		n.Await("both members", func() bool { return n.Alive() == 2 })
 		for _, client := range s.clients {
@@ -97,6 +101,7 @@ func (s *site) load(routes object, sections map[string]object) {
 	}
 	s.write(s.file, encode(object{
 		"routes": routes, "config": config, "secrets": object{"clients": string(s.authority.CertPEM())},
+		"listeners": object{"internal": "http://127.0.0.1:0"},
 		"clusters":  object{"decider": object{"destinations": object{"a": s.decider}}},
 		"consumers": object{"other": object{"keys": []string{hashOf("of-another-route")}, "routes": []string{"team"}}},
 	}))

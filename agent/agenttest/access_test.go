@@ -93,6 +93,7 @@ var examples = map[string]string{
 	"*bool":                    `true`,
 	"allow []spec.CIDR":        `["192.0.2.0/24"]`,
 	"deny []spec.CIDR":         `["127.0.0.0/8"]`,
+	"[]spec.ListenerName":      `["internal"]`,
 	"[]spec.HeaderPattern":     `["X-Internal-*"]`,
 	"[]spec.Step":              `[{"name":"refuse","config":{"status":403}}]`,
 	"*spec.Credentials":        `{"apiKey":{}}`,
@@ -122,7 +123,10 @@ type guardedRoute struct {
 	inFile     bool
 }
 
-type request struct{ path, header, value string }
+type request struct {
+	path, header, value string
+	internal            bool // it is sent to the named listener
+}
 
 func pick[T any](s *scenario, choices ...T) T { return choices[s.IntN(len(choices))] }
 
@@ -177,7 +181,10 @@ func (s *scenario) configure() {
 			restriction := s.restriction(true)
 			r.value[restriction.field] = restriction.value
 		}
-		if len(r.value) > 2 {
+		if s.IntN(4) == 0 { // so that the other restrictions are also checked on a named listener
+			r.value["listeners"] = pick(s, []string{"internal"}, []string{"internal", "http", "https"})
+		}
+		if len(r.value) > 2 && r.value["listeners"] == nil { // on other listeners, the open route would be the only one
 			s.schedule(r, inFile)
 		}
 		if s.IntN(4) == 0 {
@@ -248,6 +255,9 @@ func (s *scenario) recordRejections() {
 			if caller.path = r.prefix + "/users/1"; !client.admitted(s.nodes[0], caller) {
 				s.rejected = append(s.rejected, caller)
 			}
+			if caller.internal = true; r.value["listeners"] != nil && !s.internal.admitted(s.nodes[0], caller) {
+				s.rejected = append(s.rejected, caller)
+			}
 		}
 	}
 }
@@ -256,6 +266,9 @@ func (s *scenario) recordRejections() {
 func (s *scenario) holds(after string) bool {
 	for _, r := range s.rejected {
 		node, client := pick(s, s.nodes...), pick(s, s.clients...)
+		if r.internal {
+			client = s.internal
+		}
 		r.path = pick(s, r.path, r.path, r.path+"/", "/"+r.path, "/x/.."+r.path, strings.Replace(r.path, "users", "%75sers", 1),
 			strings.Replace(r.path, "/users", "/./users", 1), "/.well-known/acme-challenge/../.."+r.path)
 		if s.repeated++; client.admitted(node, r) {
@@ -298,6 +311,9 @@ func (s *scenario) shadow(r guardedRoute) {
 	value := pick(s, object{"path": r.prefix + "/{**rest}", "order": -1}, object{"path": r.prefix + "/users/1"},
 		object{"pathRegex": r.prefix + "/u.*", "order": -1}, object{"path": strings.ToUpper(r.prefix) + "/users/{id}", "caseInsensitive": true})
 	value["backends"] = []string{s.backend}
+	if s.IntN(2) == 0 {
+		value["listeners"] = []string{pick(s, "internal", "http")}
+	}
 	s.try(pick(s, s.nodes...), "PUT", "gateway/routes/team", value, s.teamToken)
 }
 

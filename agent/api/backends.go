@@ -27,8 +27,31 @@ func (a *API) checkBackends(d *spec.Decoded) error {
 			d.Notices = append(d.Notices, fault)
 		}
 	}
+	if _, announced := d.Value.(*spec.Instance); announced {
+		faults = append(faults, a.backendsOnListeners(d)...)
+	} else {
+		d.Notices = append(d.Notices, a.backendsOnListeners(d)...)
+	}
 	if len(faults) == 0 {
 		return nil
+	}
+	return faults
+}
+
+// backendsOnListeners returns a fault for each backend that is a named listener of this node. Only an operator may publish
+// its routes in this way.
+func (a *API) backendsOnListeners(d *spec.Decoded) (faults spec.Faults) {
+	listeners := a.Node().Listeners
+	for field, address := range spec.Backends(d.Value) {
+		for text, at := range listeners {
+			var name spec.ListenerName
+			if name.UnmarshalText([]byte(text)) == nil && !name.IsDefault() && (leadsTo(address, at) || isSocket(address, at)) {
+				faults = append(faults, spec.Fault{
+					Key: d.Key, Field: field, Value: string(address),
+					Problem: "is the address of the listener " + text + ", whose routes become reachable through this backend",
+				})
+			}
+		}
 	}
 	return faults
 }

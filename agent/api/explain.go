@@ -40,7 +40,7 @@ func (a *API) explain(c *call) error {
 }
 
 func explainRequest(c *call) (gateway.Question, error) {
-	q := gateway.Question{URL: c.query["url"]}
+	q := gateway.Question{URL: c.query["url"], Listener: c.query["listener"]}
 	var err error
 	if method, given := c.query["method"]; given {
 		if q.Method, err = parseMethod(method); err != nil {

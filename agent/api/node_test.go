@@ -90,7 +90,7 @@ func TestExplainInvalidRequest(t *testing.T) {
 		{"", `query parameter "url": is missing`},
 		{"url=", `query parameter "url": is missing`},
 		{"url=/&url=/", `query parameter "url": is given 2 times`},
-		{"url=/&path=/", `query parameter "path": is unknown; known: url, method, header, client`},
+		{"url=/&path=/", `query parameter "path": is unknown; known: url, method, header, listener, client`},
 		{"url=x", `url "x": `},
 		{"url=http://a+b/", `url "http://a b/": `},
 		{"url=ftp://a/", `url "ftp://a/": `},

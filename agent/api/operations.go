@@ -176,6 +176,7 @@ func nodeOperations() []operation {
 				{name: "url", text: "an absolute URL, or a path with its query for any host", required: true},
 				{name: "method", text: "the request's method; GET by default"},
 				{name: "header", text: "a header line as Name: value, may be repeated; Host is part of the url", repeated: true},
+				{name: "listener", text: "the listener that receives the request; default: http or https, as in the URL"},
 				{name: "client", text: "the client's IP address; without it no condition on clients holds"},
 			},
 			answers: []answer{

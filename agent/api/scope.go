@@ -49,7 +49,7 @@ func (a *API) checkScope(c *call, t kv.Txn) error {
 		if err != nil {
 			return err
 		}
-		if err := c.coversReferences(candidate, ops); err != nil {
+		if err := a.coversReferences(c, candidate, ops); err != nil {
 			return err
 		}
 		if err := a.checkIntrusions(c, current, candidate, ops); err != nil {
@@ -69,8 +69,9 @@ func after(view kv.View, ops []kv.Op) (kv.View, error) {
 }
 
 // coversReferences returns an error if a value that ops write refers to a secret or a certificate outside the token's
-// prefixes. That includes references that the value had before: its other fields decide who receives the secret.
-func (c *call) coversReferences(candidate kv.View, ops []kv.Op) error {
+// prefixes. That includes references that the value had before: its other fields decide who receives the secret. A
+// named listener as a backend is an error too.
+func (a *API) coversReferences(c *call, candidate kv.View, ops []kv.Op) error {
 	for _, op := range ops {
 		entry, there := candidate.Get(op.Key)
 		if !there || isFreeKey(string(op.Key)) {
@@ -79,6 +80,9 @@ func (c *call) coversReferences(candidate kv.View, ops []kv.Op) error {
 		decoded, err := spec.DecodeStored(string(op.Key), entry.Value)
 		if err != nil {
 			return err
+		}
+		if faults := a.backendsOnListeners(&decoded); faults != nil {
+			return c.limited("it can't write %s, whose field %s %s", op.Key, faults[0].Field, faults[0].Problem).about(string(op.Key))
 		}
 		for _, r := range spec.SecretUses(decoded.Value) {
 			if !c.token.Covers(r.Key) {

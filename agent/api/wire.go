@@ -173,8 +173,10 @@ type Node struct {
 	StartedAt   time.Time         `json:"startedAt" doc:"when it started"`
 	MemoryBytes uint64            `json:"memoryBytes,omitempty" doc:"the memory that the process may use: the limit of its cgroup, or else that of the machine"`
 	DataDir     string            `json:"dataDir,omitempty" doc:"the data directory; absent if everything is in memory"`
-	Listeners   map[string]string `json:"listeners" doc:"the addresses by name: http, https, admin, socket, metrics"`
+	Listeners   map[string]string `json:"listeners" doc:"the addresses by name: http, https, admin, socket, metrics, and the named listeners"`
 	Reload      *Reload           `json:"reload,omitempty" doc:"the last reload of the static file"`
+	// ClosedListeners has no listeners of the node's own flags or files, unless their sockets have failed.
+	ClosedListeners map[string]string `json:"closedListeners,omitempty" doc:"why listeners of the store are not open on this node, by name"`
 	// CertificateAlarms are about the certificates for clients, not those of the nodes.
 	CertificateAlarms []string  `json:"certificateAlarms,omitempty" doc:"certificates for clients that expire within 14 days, and files that can't be used"`
 	ProviderAlarms    []string  `json:"providerAlarms,omitempty" doc:"providers of gateway/config/auth whose public keys can't be fetched, since when and why; the last keys stay in use"`

@@ -38,7 +38,7 @@ func (c Configuration) redact() (r *redactor, stored, static any) {
 		sections[name] = section.Value
 	}
 	static = r.value(reflect.ValueOf(map[string]any{
-		"node": file.Node, "listeners": file.Listeners, "routes": file.Routes, "clusters": file.Clusters, "tenants": file.Tenants,
+		"node": file.Node, "listeners": file.ListenersSection(), "routes": file.Routes, "clusters": file.Clusters, "tenants": file.Tenants,
 		"consumers": file.Consumers, "secrets": file.Secrets, "certs": file.Certs, "config": sections,
 	}), false)
 	r.finish()

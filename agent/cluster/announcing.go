@@ -244,7 +244,7 @@ func (m *member) tellFacts() {
 	o := m.n.o
 	value, err := json.Marshal(NodeFacts{
 		Name: o.Name, Version: o.Version, Build: o.Build, Region: o.Region, Role: m.role().String(),
-		Address: m.n.advertise.Address.String(), Addresses: o.Addresses,
+		Address: m.n.advertise.Address.String(), Addresses: m.addresses(),
 		Level: FeatureLevel, MaxStoreSize: o.MaxStoreSize, DiskFull: m.capacity.full(), Steps: o.Steps,
 	})
 	if err == nil {
@@ -253,4 +253,11 @@ func (m *member) tellFacts() {
 	if err != nil {
 		o.Logger.Error("can't announce the node's facts", "err", err)
 	}
+}
+
+func (m *member) addresses() map[string]string {
+	if current := m.n.o.CurrentAddresses; current != nil {
+		return current()
+	}
+	return m.n.o.Addresses
 }

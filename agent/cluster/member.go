@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -290,10 +291,15 @@ func (m *member) run() error {
 // roleEvery is how often the node checks whether its part in raft has changed.
 const roleEvery = time.Second
 
-// keepRole notifies other nodes when the node's part in raft changes.
+// keepRole notifies other nodes when the node's part in raft or its listeners change.
 func (m *member) keepRole(ctx context.Context) {
 	told := m.meta().Role
+	var addresses map[string]string
 	for sleep.For(ctx, roleEvery) {
+		if now := m.addresses(); !maps.Equal(now, addresses) {
+			addresses = now
+			m.tellFacts()
+		}
 		if meta := m.meta(); meta.Role != told {
 			if m.gossip.SetMeta(meta) == nil {
 				told = meta.Role

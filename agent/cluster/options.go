@@ -28,6 +28,8 @@ type Options struct {
 	// people, and optional.
 	Build     string
 	Addresses map[string]string
+	// CurrentAddresses replaces Addresses if listeners can change. It may be nil.
+	CurrentAddresses func() map[string]string
 
 	Store *kv.Store
 	// Answers reports within two seconds whether the address of an ephemeral key responds. It is called for keys

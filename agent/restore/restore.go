@@ -83,7 +83,7 @@ func (c Change) addTo(t *kv.Txn) {
 
 // writeOrder lists prefixes so that a key comes before the keys that refer to it.
 var writeOrder = []string{
-	"gateway/secrets", "gateway/certs", "gateway/policies", "gateway/clusters", "gateway/config", "gateway/consumers",
+	"gateway/secrets", "gateway/certs", "gateway/policies", "gateway/listeners", "gateway/clusters", "gateway/config", "gateway/consumers",
 	"gateway/tenants", "gateway/routes", "",
 }
 

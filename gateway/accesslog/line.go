@@ -52,6 +52,7 @@ var fields = []field{
 	{name: "traceId", write: func(line []byte, e *entry) []byte { return appendTrace(line, e.TraceID) }},
 	{name: "principal", optional: true, write: func(line []byte, e *entry) []byte { return appendText(line, e.Principal) }},
 	{name: "tenant", optional: true, write: func(line []byte, e *entry) []byte { return appendText(line, e.Tenant) }},
+	{name: "listener", optional: true, write: func(line []byte, e *entry) []byte { return appendText(line, e.Request.Listener) }},
 	{name: "parameters", optional: true, write: func(line []byte, e *entry) []byte { return appendText(line, e.parameters()) }},
 	{name: "userAgent", optional: true, write: func(line []byte, e *entry) []byte { return appendText(line, e.Request.Fields.Get("User-Agent")) }},
 	{name: "referer", optional: true, write: func(line []byte, e *entry) []byte {

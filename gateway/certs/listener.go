@@ -50,16 +50,17 @@ func (s *Store) Failures() iter.Seq2[string, uint64] {
 
 // Listen returns a listener that accepts TLS connections on l, with the configuration of s. The first Read of a
 // connection does the handshake. Clients can choose only HTTP/1.1, unless the listener's method OfferHTTP2 was called.
-func (s *Store) Listen(l net.Listener) net.Listener { return &listener{l, s, s.config} }
+func (s *Store) Listen(l net.Listener) net.Listener { return &listener{l, s, s.config, s.http2} }
 
 type listener struct {
 	net.Listener
 	store  *Store
 	config *tls.Config
+	http2  *tls.Config
 }
 
 // OfferHTTP2 lets clients choose HTTP/2, unless the store's settings forbid it. Call it before the first Accept.
-func (l *listener) OfferHTTP2() { l.config = l.store.http2 }
+func (l *listener) OfferHTTP2() { l.config = l.http2 }
 
 func (l *listener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()

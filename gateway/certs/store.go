@@ -39,6 +39,7 @@ type Store struct {
 
 	table      atomic.Pointer[table]
 	challenges atomic.Pointer[func(host string) *tls.Certificate]
+	named      atomic.Pointer[map[string]listenerConfigs]
 	failures   failures
 }
 
@@ -66,19 +67,22 @@ type Status struct {
 // NewStore returns a Store without certificates. It refuses all connections.
 func NewStore() *Store {
 	s := &Store{}
-	s.config = s.newConfig(func(t *table) *tls.Config { return t.config })
-	s.http2 = s.newConfig(func(t *table) *tls.Config { return t.http2 })
+	s.config, s.http2 = s.newConfig(defaultListener, false), s.newConfig(defaultListener, true)
 	s.build()
 	return s
 }
 
 // newConfig returns a configuration that always uses the current table.
-func (s *Store) newConfig(of func(*table) *tls.Config) *tls.Config {
+func (s *Store) newConfig(listener string, http2 bool) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if c := s.challenge(hello); c != nil {
 			return c, nil
 		}
-		return of(s.table.Load()), nil
+		c, err := s.configsOf(listener, hello)
+		if http2 {
+			return c.http2, err
+		}
+		return c.config, err
 	}}
 }
 
@@ -141,37 +145,36 @@ func (s *Store) Expiring() (list []Status) {
 
 // table is an immutable set of certificates. Handshakes read it without a lock.
 type table struct {
-	config *tls.Config
-	http2  *tls.Config                   // the same with HTTP/2
+	configs
 	byHost map[string][]*tls.Certificate // best first
 	others *tls.Certificate              // the default certificate, or nil
 	status []Status
 }
 
+// configs are the configurations for handshakes, without and with HTTP/2.
+type configs struct{ config, http2 *tls.Config }
+
+// newConfigs adds the settings to c.
+func newConfigs(s Settings, c *tls.Config) configs {
+	c.NextProtos, c.MinVersion, c.ClientCAs = []string{"http/1.1"}, s.MinVersion, s.ClientCAs
+	if s.ClientCAs != nil {
+		c.ClientAuth, c.VerifyConnection = tls.VerifyClientCertIfGiven, refuseNegativeSerials
+		if s.Required {
+			c.ClientAuth = tls.RequireAndVerifyClientCert
+		}
+	}
+	both := configs{c, c}
+	if !s.NoHTTP2 {
+		both.http2 = c.Clone()
+		both.http2.NextProtos = []string{"h2", "http/1.1"}
+	}
+	return both
+}
+
 // build publishes a new table. s.mu must be held, except in NewStore.
 func (s *Store) build() {
 	t := &table{byHost: map[string][]*tls.Certificate{}}
-	t.config = &tls.Config{
-		GetCertificate: t.certificate,
-		NextProtos:     []string{"http/1.1"},
-		MinVersion:     s.settings.MinVersion,
-		ClientCAs:      s.settings.ClientCAs,
-	}
-	switch {
-	case s.settings.ClientCAs == nil:
-	case s.settings.Required:
-		t.config.ClientAuth = tls.RequireAndVerifyClientCert
-	default:
-		t.config.ClientAuth = tls.VerifyClientCertIfGiven
-	}
-	if s.settings.ClientCAs != nil {
-		t.config.VerifyConnection = refuseNegativeSerials
-	}
-	t.http2 = t.config
-	if !s.settings.NoHTTP2 {
-		t.http2 = t.config.Clone()
-		t.http2.NextProtos = []string{"h2", "http/1.1"}
-	}
+	t.configs = newConfigs(s.settings, &tls.Config{GetCertificate: t.certificate})
 	standard := s.defaultCertificate()
 	if standard != nil {
 		t.others = standard.TLS

@@ -173,8 +173,10 @@ type Request struct {
 	Conn *Conn
 	// Certificate is the client's certificate if the front has verified one, otherwise nil.
 	Certificate *x509.Certificate
-	// ServerName is the host that the client named in the TLS handshake (SNI), or "". Fronts for HTTP/1.1 don't set it.
+	// ServerName is the host that the client named in the TLS handshake (SNI), or "".
 	ServerName string
+	// Listener is the name of the listener that has received the request. The gateway sets it.
+	Listener string
 	// Client is the address that the request is attributed to: the peer's, or the one given by a trusted proxy.
 	// The zero Addr means unknown.
 	Client netip.Addr

@@ -33,6 +33,7 @@ type conn struct {
 	scheme string
 	secure securedConn       // nil without TLS
 	now    nowReader         // nil if raw is not, or if the type of TLS connection doesn't implement it
+	sni    string            // the host in the TLS handshake; "" before the first request
 	cert   *x509.Certificate // the client's certificate; nil if it has none, and before the first request
 	shared exchange.Conn     // what its exchanges share
 
@@ -211,6 +212,7 @@ func (c *conn) awaitByte() nextStep {
 		if state.NegotiatedProtocol == http2Protocol && c.s.HTTP2 != nil {
 			return passToHTTP2
 		}
+		c.sni = state.ServerName
 		if len(state.VerifiedChains) > 0 {
 			c.cert = state.VerifiedChains[0][0]
 		}

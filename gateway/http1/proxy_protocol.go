@@ -36,7 +36,11 @@ var errLongProxyHeader = errors.New("the header is too long")
 // readProxyHeader reads a PROXY protocol header if the peer is allowed to send one. If there is one, it sets the
 // client's address from it. It returns false if the connection must be closed.
 func (c *conn) readProxyHeader() bool {
-	if c.s.ProxyProtocol == nil || c.poll.socket == nil || !c.s.ProxyProtocol(c.peer.Addr()) {
+	allows := c.s.ProxyProtocol
+	if c.secure != nil && c.s.ProxyProtocolTLS != nil {
+		allows = c.s.ProxyProtocolTLS
+	}
+	if allows == nil || c.poll.socket == nil || !allows(c.peer.Addr()) {
 		return true
 	}
 	c.armRead(c.s.headTimeout())

@@ -55,6 +55,8 @@ type Server struct {
 	// ProxyProtocol reports whether a connection from this address may begin with a PROXY protocol header, which
 	// contains the client's address. If it is nil, no such header is accepted.
 	ProxyProtocol func(peer netip.Addr) bool
+	// ProxyProtocolTLS replaces ProxyProtocol for connections with TLS, unless it is nil.
+	ProxyProtocolTLS func(peer netip.Addr) bool
 	// HTTP2 serves the clients that use HTTP/2. If it is nil, these clients are refused.
 	HTTP2 HTTP2
 	// Cooperative promises that Handler and its hooks follow the rules below. Serve can then run small requests

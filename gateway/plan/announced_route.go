@@ -155,6 +155,6 @@ func (v *Verdict) guards() []*routing.Rule {
 // that are cleared here don't: an announced route is served with them.
 func checksClients(r *spec.Route) bool {
 	rest := *r
-	rest.Clients, rest.RequireTenant, rest.Respond = nil, nil, nil
+	rest.Clients, rest.Listeners, rest.RequireTenant, rest.Respond = nil, nil, nil, nil
 	return rest.RestrictsAccess()
 }

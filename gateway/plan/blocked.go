@@ -28,18 +28,21 @@ func (r *Route) Rules(value any) (rules []*routing.Rule) {
 var conditions = []string{"methods", "headers", "query", "clients", "activeFrom", "activeUntil"}
 
 func unreadableSelection(faults spec.Faults) bool {
-	return mentions(faults, conditions...) || mentions(faults, "order", "hosts", "path", "pathRegex")
+	return mentions(faults, conditions...) || mentions(faults, "order", "hosts", "path", "pathRegex", "listeners")
 }
 
 // blockedRules returns the rules of a route that responds with 503. They match all requests that the invalid
-// version may have been meant for. Therefore they have no conditions except the hosts: a condition that is
+// version may have been meant for. Therefore they have no conditions except the hosts and listeners: a condition that is
 // unreadable or incomplete must not exclude requests.
 //
 // Without its hosts, the route would respond with 503 for every host. If the hosts are unreadable, it has no
 // rules, unless it restricts access. Then it does respond for every host, so that no less strict route receives
 // its requests.
 func blockedRules(id string, r *spec.Route, faults spec.Faults, value any) (rules []*routing.Rule) {
-	wide := &spec.Route{Order: r.Order, Path: r.Path, Hosts: readable(r.Hosts), CaseInsensitive: true}
+	wide := &spec.Route{Order: r.Order, Path: r.Path, Hosts: readable(r.Hosts), CaseInsensitive: true, Listeners: r.Listeners}
+	if mentions(faults, "listeners") {
+		wide.Listeners = []spec.ListenerName{routing.AnyListener}
+	}
 	if mentions(faults, "order") || mentions(faults, conditions...) && r.RestrictsAccess() {
 		wide.Order = firstOrder
 	}

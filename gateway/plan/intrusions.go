@@ -78,7 +78,7 @@ func (p *Plan) intruded(r *Route, others []*routing.Rule) *Route {
 	rule := routing.NewRule(r.ID, r.Spec, nil)
 	for _, guard := range others {
 		route := guard.Value.(*Route)
-		if len(route.Spec.Clients) > 0 && rule.Path.Literals() >= guard.Path.Literals() { // other clients get a later route
+		if len(route.Spec.Clients)+len(route.Spec.Listeners) > 0 && rule.Path.Literals() >= guard.Path.Literals() { // other clients get a later route
 			last := *guard
 			last.Order, guard = lastOrder, &last
 		}
@@ -129,7 +129,7 @@ func (p *Plan) MoreOpen(r, other *Route) bool {
 		return true
 	}
 	wanted := *other.Spec
-	wanted.Clients = r.Spec.Clients
+	wanted.Clients, wanted.Listeners = r.Spec.Clients, r.Spec.Listeners
 	return other.Restricted && !checksAsMuch(r.Spec, wanted)
 }
 

@@ -74,6 +74,8 @@ type counts struct {
 	// them that announced routes replace.
 	Restricted, RestrictedReplaced int
 	Scheduled                      int // routes with activeFrom or activeUntil
+	// WithListeners counts the routes that name listeners.
+	WithListeners int
 }
 
 func (c *counts) add(v *Verdict, n int) {
@@ -89,6 +91,9 @@ func (c *counts) add(v *Verdict, n int) {
 	}
 	if v.Route != nil && v.Route.Spec.IsScheduled() {
 		c.Scheduled += n
+	}
+	if v.Route != nil && len(v.Route.Spec.Listeners) > 0 {
+		c.WithListeners += n
 	}
 	switch {
 	case v.Route == nil:

@@ -44,6 +44,8 @@ type Environment struct {
 	FileRoots []string
 	// Steps are the custom steps of the program.
 	Steps []exchange.StepFactory
+	// Listeners are addresses of named listeners that have precedence over those of the file and the store.
+	Listeners map[spec.ListenerName]spec.ListenerURL
 }
 
 // New returns the plan for the static file and the operators' keys. previous is the plan to replace, or nil.
@@ -95,6 +97,9 @@ func staticKeys(file *spec.File) (keys []string) {
 	for name := range file.Policies {
 		keys = append(keys, PolicyPrefix+name)
 	}
+	for name := range file.NamedListeners {
+		keys = append(keys, ListenerPrefix+name)
+	}
 	for name := range file.Consumers {
 		keys = append(keys, ConsumerPrefix+name)
 	}
@@ -113,8 +118,8 @@ func staticKeys(file *spec.File) (keys []string) {
 // validate validates the keys in the order of their dependencies: sections, secrets and fleets, then clusters, then
 // routes. It also validates the clusters, routes and tenants that depend on a changed key.
 func (p *planner) validate(keys []string) {
-	settings, materials := p.base == nil, false
-	var referring, fleets, clusters, tenants []string
+	settings, materials, policies := p.base == nil, false, false
+	var referring, listeners, fleets, clusters, tenants []string
 	routes := make([]string, 0, len(keys))
 	for _, key := range keys {
 		switch {
@@ -130,12 +135,15 @@ func (p *planner) validate(keys []string) {
 		case strings.HasPrefix(key, configPrefix):
 			settings = true
 			p.record(key, p.validateSection(key))
+		case strings.HasPrefix(key, ListenerPrefix):
+			listeners = append(listeners, key)
 		case strings.HasPrefix(key, TenantPrefix):
 			tenants = append(tenants, key)
 		case strings.HasPrefix(key, ConsumerPrefix):
 			p.record(key, p.validateConsumer(key))
 		case strings.HasPrefix(key, PolicyPrefix):
 			p.record(key, p.validatePolicy(key))
+			policies = true
 			if p.verdictEdit.Get(edgeKey) != nil {
 				referring = append(referring, edgeKey)
 			}
@@ -159,6 +167,13 @@ func (p *planner) validate(keys []string) {
 	for _, key := range sorted(referring) {
 		settings = true
 		p.record(key, p.validateSection(key))
+	}
+	if materials || policies {
+		listeners = append(listeners, p.listenerKeys()...)
+	}
+	for _, key := range sorted(listeners) {
+		settings = true
+		p.record(key, p.validateListener(key))
 	}
 	if settings {
 		before := p.Settings

@@ -53,6 +53,9 @@ func (p *planner) validateRoute(key string) *Verdict {
 		}
 	case fleet.serves() && static != nil && !static.IsEnabled():
 		v.Hidden = append(v.Hidden, &Route{ID: fleet.ID, Key: key, Layer: LayerAnnounced, Spec: fleet.route, Problem: hiddenByFile})
+	case fleet.serves() && static != nil && len(static.Listeners) > 0: // an announcement can't move it to the default listeners
+		p.validateStaticRoute(key, static, v)
+		v.Hidden = append(v.Hidden, &Route{ID: fleet.ID, Key: key, Layer: LayerAnnounced, Spec: fleet.route, Problem: hiddenByListeners})
 	case fleet.serves():
 		p.validateAnnouncedRoute(key, fleet, v)
 		p.validateReplacedRoute(key, static, v)
@@ -79,6 +82,7 @@ const (
 	HiddenByOperator  = "an operator's route has this id"
 	hiddenByInstances = "instances announce a route with this id"
 	hiddenByFile      = "a configuration file disables this id"
+	hiddenByListeners = "a configuration file has a route with this id and with listeners"
 )
 
 func (p *planner) validateOperatorRoute(key string, current *Version, v *Verdict) {

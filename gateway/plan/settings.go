@@ -44,6 +44,8 @@ type Settings struct {
 
 	Compression *spec.Compression // nil: none
 
+	Listeners map[spec.ListenerName]Listener // nil: none
+
 	OpenAPI      *spec.OpenAPI // nil: none
 	OpenAPIRoute *Route        // serves the merged document; nil if that is disabled
 }
@@ -77,7 +79,7 @@ func (p *planner) validateSection(key string) *Verdict {
 
 // readSettings returns the sections of the file, replaced by the operators' sections.
 func (p *planner) readSettings() *Settings {
-	s := &Settings{Access: &spec.Access{}}
+	s := &Settings{Access: &spec.Access{}, Listeners: p.readListeners()}
 	for name, section := range p.Static.Config {
 		if row := sections[name]; row != nil {
 			row.set(s, section.Value)

@@ -13,6 +13,6 @@ const unsupported = "this version does not support it yet"
 // Unbuilt lists in Markdown what this version refuses.
 func Unbuilt() []string {
 	return []string{fmt.Sprintf(
-		"every key under `gateway/` except `routes/`, `clusters/`, `consumers/`, `tenants/`, `maintenance`, `policies/`, `certs/`, `secrets/`, and these sections of `gateway/config/`:\n  `%s`",
+		"every key under `gateway/` except `routes/`, `clusters/`, `consumers/`, `tenants/`, `maintenance`, `policies/`, `listeners/`, `certs/`, `secrets/`, and these sections of `gateway/config/`:\n  `%s`",
 		strings.Join(slices.Sorted(maps.Keys(sections)), "`, `"))}
 }

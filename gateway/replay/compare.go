@@ -42,9 +42,16 @@ func (s *Sample) Compare(ctx context.Context, before, after Table, changed []kv.
 		c.fields[string(key)], c.untested[string(key)] = changedFields(string(key), before.Plan, after.Plan), true
 	}
 	requests, words := s.recent(time.Now()), newDictionary(before.Plan, after.Plan)
+	listeners := map[uint32]string{}
+	for name := range before.Plan.Settings.Listeners {
+		listeners[hashListener(string(name))] = string(name)
+	}
 	slices.SortFunc(requests, func(a, b request) int { return bytes.Compare(a.line[:], b.line[:]) })
 	for i := 0; i < len(requests) && ctx.Err() == nil; i++ {
 		q := words.restore(&requests[i])
+		if q.Listener = listeners[requests[i].listener]; q.Listener == "" && requests[i].listener != 0 {
+			continue // its listener was removed earlier
+		}
 		old, valid := before.Try(q)
 		if !valid {
 			continue
@@ -56,7 +63,11 @@ func (s *Sample) Compare(ctx context.Context, before, after Table, changed []kv.
 		now, _ := after.Try(q)
 		if e := c.effect(q, old, now); e.Kind != "" {
 			report.Affected++
-			effects.add(e, q.Method+" "+q.URL)
+			example := q.Method + " " + q.URL
+			if q.Listener != "" {
+				example += " on " + q.Listener
+			}
+			effects.add(e, example)
 		}
 	}
 	report.Effects, report.Untested = effects.sorted(), append([]string{}, slices.Sorted(maps.Keys(c.untested))...)
@@ -112,7 +123,7 @@ func (c comparison) isChanged(r *plan.Route) bool {
 
 // ignoredFields have no effect on requests, or their whole effect is visible in an Outcome.
 var ignoredFields = []string{
-	"description", "labels", "schema", "type", "enabled", "order", "path", "pathRegex", "hosts", "methods", "headers", "query", "clients",
+	"description", "labels", "schema", "type", "enabled", "order", "path", "pathRegex", "hosts", "methods", "headers", "query", "clients", "listeners",
 	"caseInsensitive", "ipAllowList", "ipDenyList", "aliases", "cluster", "clusters", "split",
 }
 

@@ -18,6 +18,8 @@ type Request struct {
 	Query  string // empty, or with its question mark
 	Fields exchange.Fields
 	Client netip.Addr
+	// Listener is the named listener that has received it, or "" for a default one.
+	Listener string
 
 	known     map[uint32]bool // for the name of each field: its value is known
 	truncated bool

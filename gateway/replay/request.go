@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/spec"
 	"grapevine/internal/mask"
 )
 
@@ -24,6 +25,7 @@ type request struct {
 	line      [maxLine]byte // "GET https://host/path", without the query
 	length    int
 	client    [16]byte // zero: unknown
+	listener  uint32   // hash of the name of a named listener; 0 for a default one
 	fields    [maxFields]field
 	count     int
 	truncated bool // the request had more than maxFields fields
@@ -45,6 +47,8 @@ const (
 var seed = maphash.MakeSeed()
 
 func hash(text []byte) uint32 { return uint32(maphash.Bytes(seed, text)) }
+
+func hashListener(name string) uint32 { return uint32(maphash.String(seed, name)) | 1 }
 
 // hashName returns the hash of a field's name. Names of headers are not case-sensitive.
 func hashName(k kind, name []byte) uint32 {
@@ -93,6 +97,10 @@ func (r *request) read(x *exchange.Exchange, target []byte, pattern string) bool
 	line = append(line, path...)
 	maskPath(line[len(line)-len(path):], pattern)
 	r.at, r.key, r.length, r.client = x.Started.UnixNano(), hash(line), len(line), req.Client.As16()
+	if name := req.Listener; name != "" && !spec.ListenerName(name).IsDefault() {
+		r.listener = hashListener(name)
+		r.key += r.listener
+	}
 	r.readHeaders(req)
 	r.readQuery(query)
 	r.readCookies(req.Fields)

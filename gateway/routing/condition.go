@@ -21,6 +21,8 @@ type Conditions struct {
 	Query   []Condition
 	// Schedule is nil if the rule is always active.
 	Schedule *Schedule
+	// Listeners are those on which the rule exists; empty: the default ones.
+	Listeners []spec.ListenerName
 }
 
 // Condition is a condition on a header or a query parameter. Exactly one of the fields after Name is set.
@@ -47,7 +49,7 @@ func (u ambiguity) Is(target error) bool { return target == u.is }
 
 // NewConditions returns the conditions of a route, or nil if it has none.
 func NewConditions(r *spec.Route) *Conditions {
-	c := Conditions{Headers: newConditions(r.Headers), Query: newConditions(r.Query)}
+	c := Conditions{Headers: newConditions(r.Headers), Query: newConditions(r.Query), Listeners: r.Listeners}
 	for _, method := range r.Methods {
 		c.Methods = append(c.Methods, string(method))
 	}
@@ -81,7 +83,8 @@ func newConditions(matches []spec.Match) []Condition {
 	return all
 }
 
-// count returns the number of conditions. The methods count as one, and so do the clients and the schedule.
+// count returns the number of conditions. The methods count as one, and so do the clients, the schedule and the
+// listeners.
 func (c *Conditions) count() int {
 	if c == nil {
 		return 0
@@ -94,6 +97,9 @@ func (c *Conditions) count() int {
 		n++
 	}
 	if c.Schedule != nil {
+		n++
+	}
+	if len(c.Listeners) > 0 {
 		n++
 	}
 	return n
@@ -294,8 +300,8 @@ func (c *Condition) explain(what string, value []byte, present bool) string {
 // implies reports whether d holds for every request for which c holds. It may return false if that is hard to
 // determine.
 func (c *Conditions) implies(d *Conditions) bool {
-	if d == nil {
-		return true
+	if within := c.withinListeners(d); d == nil || !within {
+		return within
 	}
 	c = cmp.Or(c, &Conditions{})
 	return impliesMethods(c.Methods, d.Methods) && impliesClients(c.Clients, d.Clients) && c.Schedule.within(d.Schedule) &&

@@ -50,6 +50,8 @@ type search struct {
 
 	// all, if set, collects all candidates whose host and path match, and the search never ends early.
 	all *[]*candidate
+	// everywhere includes the candidates of other listeners.
+	everywhere bool
 }
 
 func (s *search) begin(r *Request) {
@@ -152,7 +154,7 @@ func (s *search) cannotWin(c *candidate) bool {
 // matches compares the candidate with the host and the path. This is necessary because the search has compared
 // only hashes.
 func (s *search) matches(c *candidate) bool {
-	if string(c.host) != string(s.host) {
+	if string(c.host) != string(s.host) || !c.conditions.serves(s.Listener) && !s.everywhere {
 		return false
 	}
 	if c.rule.Regex != nil {

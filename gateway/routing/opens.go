@@ -12,7 +12,7 @@ import (
 // Opens reports whether r may get requests that guard would get without it, because r is tried first. Conditions are
 // ignored, and a regular expression is assumed to match every path below its literal beginning.
 func (r *Rule) Opens(guard *Rule) bool {
-	if !r.outline().Overlaps(guard.outline()) {
+	if !r.outline().Overlaps(guard.outline()) || !r.Conditions.sharesListener(guard.Conditions) && !guard.reserves() {
 		return false
 	}
 	for _, c := range candidates(r) {

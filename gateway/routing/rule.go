@@ -60,6 +60,8 @@ type Request struct {
 	Query  []byte // raw; empty, or with its question mark
 	Fields exchange.Fields
 	Client netip.Addr // the zero Addr means unknown
+	// Listener has received the request. "" stands for either default listener.
+	Listener spec.ListenerName
 	// Announced is not nil if the request is only announced by a CORS preflight. It is the list of the headers that the
 	// request will have in addition to Fields. Their values are not known yet, so conditions on them hold.
 	Announced []byte

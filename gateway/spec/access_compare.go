@@ -102,6 +102,10 @@ func (c *comparison) field(f *field, before, after reflect.Value, path string) {
 	case accessRequire, accessDeny:
 		c.requirement(f, before, after, path)
 	case accessAllow:
+		if names, is := before.Interface().([]ListenerName); is {
+			c.listeners(names, after.Interface().([]ListenerName), path)
+			return
+		}
 		c.allowList(before, after, path)
 	case accessGrant:
 		c.grant(f, before, after, path)
@@ -152,6 +156,16 @@ func (c *comparison) allowList(before, after reflect.Value, path string) {
 		c.lose(path, enumerate(uncovered(before, after)), notEnforced)
 	case len(added) > 0:
 		c.lose(path, enumerate(added), "was rejected, and is now allowed")
+	}
+}
+
+// listeners compares the listeners of a route. Unlike other lists of what is allowed, an absent one doesn't allow all.
+func (c *comparison) listeners(before, after []ListenerName, path string) {
+	was, is := reflect.ValueOf((&Route{Listeners: before}).ServedOn()), reflect.ValueOf((&Route{Listeners: after}).ServedOn())
+	added := uncovered(is, was)
+	c.moved, c.weaker = true, c.weaker || len(added) > 0
+	if len(before) > 0 && len(added) > 0 {
+		c.lose(path, enumerate(added), "did not have the route, and now serves it")
 	}
 }
 

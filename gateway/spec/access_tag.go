@@ -98,6 +98,9 @@ func (r *Route) RejectsAll() bool {
 // A deny list doesn't change that.
 func (r *Route) AdmitsStrangers() bool {
 	return !anyRestriction(reflect.ValueOf(r).Elem(), func(f *field, v reflect.Value) bool {
+		if _, is := v.Interface().([]ListenerName); is {
+			return !r.OnDefaultListener()
+		}
 		list, _ := v.Interface().([]CIDR)
 		return f.access.kind != accessDeny && !slices.ContainsFunc(list, func(c CIDR) bool { return c.Prefix().Bits() == 0 })
 	})

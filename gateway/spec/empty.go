@@ -20,6 +20,7 @@ func (d *decoder) emptyRestriction(n *tree, v reflect.Value, path string, f *fie
 	switch {
 	case n.kind == null && d.base != nil && !n.omitted: // in a merge patch, null removes the field
 	case len(d.faults) > 0 && d.faults[len(d.faults)-1].Field == path:
+	case f.name == "listeners": // see checkListeners
 	case f.access.kind == accessAllow:
 		if f.name != "ipAllowList" || v.IsNil() { // checkAddressLists rejects [] in files and stored values too
 			d.rejectEmpty(n, path, "is empty, which allows all: list what is allowed, or remove the field")

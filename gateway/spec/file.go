@@ -27,6 +27,9 @@ type File struct {
 	Announce     *Instance               // RouteID is set; nil if there is none
 	Notices      Faults
 
+	// NamedListeners are the other entries of the section listeners, and the settings of http and https, by name.
+	NamedListeners map[string]*Listener
+
 	places   map[string]*tree // position of each key's value
 	sections map[string]bool  // the sections that the files have
 	inputs   []string         // the names of the files
@@ -45,6 +48,8 @@ type Node struct {
 	Grace *Duration `json:"grace,omitzero" since:"1" range:"0s..24h" doc:"how long a stopping node still accepts requests while it reports that it is not ready; default: 5s under a service manager, else 0s"`
 
 	NeighborRegions []Name `json:"neighborRegions,omitzero" since:"1" doc:"regions whose destinations are preferred if the node's own region has too few"`
+
+	ListenerRanges []ListenerRange `json:"listenerRanges,omitzero" since:"2" doc:"addresses and ports on which the node opens listeners from the store, such as 10.0.0.0/24:8000-8099 or *:9000; default: none"`
 }
 
 // Listeners are the addresses on which a node listens; "" means not configured.
@@ -76,7 +81,7 @@ func parseFiles(variables func(string) (string, bool), inputs []Input) (*File, e
 	r := &fileReader{
 		file: &File{
 			Routes: map[string]*Route{}, Clusters: map[string]*Cluster{}, Consumers: map[string]*Consumer{}, Tenants: map[string]*Tenant{}, Secrets: map[string]*Secret{}, Certs: map[string]*Certificate{}, Config: map[string]Decoded{},
-			Policies: map[string]*Policy{}, places: map[string]*tree{}, sections: map[string]bool{}, empty: map[string]bool{},
+			Policies: map[string]*Policy{}, NamedListeners: map[string]*Listener{}, places: map[string]*tree{}, sections: map[string]bool{}, empty: map[string]bool{},
 		},
 		sections: map[string]*tree{}, listed: map[string]bool{},
 	}

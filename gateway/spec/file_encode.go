@@ -10,7 +10,7 @@ func (f *File) Encode() []byte {
 		config[section] = decoded.Value
 	}
 	sections := map[string]any{
-		"node": f.Node, "listeners": f.Listeners, certificatesSection: f.Certificates, "routes": f.Routes, "clusters": f.Clusters, "config": config,
+		"node": f.Node, "listeners": f.ListenersSection(), certificatesSection: f.Certificates, "routes": f.Routes, "clusters": f.Clusters, "config": config,
 	}
 	// Older versions don't know these sections.
 	if len(f.Consumers) > 0 {

@@ -196,8 +196,7 @@ func (r *fileReader) section(name string) {
 		r.place(name, t)
 		r.value(name, t, reflect.ValueOf(&r.file.Node).Elem())
 	case "listeners":
-		r.place(name, t)
-		r.value(name, t, reflect.ValueOf(&r.file.Listeners).Elem())
+		r.listeners(t)
 	case certificatesSection:
 		r.certificates(t)
 	case "announce":
@@ -283,6 +282,8 @@ func (r *fileReader) keep(key string, value any) {
 		r.file.Tenants[id] = value
 	case *Policy:
 		r.file.Policies[id] = value
+	case *Listener:
+		r.file.NamedListeners[id] = value
 	case *Secret:
 		r.file.Secrets[id] = value
 	case *Certificate:

@@ -42,6 +42,7 @@ var kinds = []keyKind{
 	{name: "tenants", rest: []string{"tenantId"}, shape: Tenant{}, about: "a tenant", since: 1},
 	{name: "config", rest: []string{"section"}, about: "options for all routes, one key for each section"},
 	{name: "policies", rest: []string{"name"}, shape: Policy{}, about: "a rate limit for routes", since: 1},
+	{name: "listeners", rest: []string{"name"}, shape: Listener{}, about: "an address for routes, and its settings", since: 2},
 	{name: "certs", rest: []string{"name"}, shape: Certificate{}, about: "a TLS certificate", since: 1},
 	{name: "secrets", rest: []string{"name"}, shape: Secret{}, about: "a secret that other values refer to", since: 1},
 	{name: "acme", refusal: laterVersion},

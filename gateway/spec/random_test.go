@@ -162,6 +162,9 @@ var texts = map[reflect.Type]string{
 	reflect.TypeFor[Pin]():           `([0-9A-F]{2}:){31}[0-9a-f]{2}`,
 	reflect.TypeFor[RetryOn]():       `connect|reset|timeout|[45][0-9]{2}`,
 	reflect.TypeFor[ListenAddress](): `([a-z]{1,5}|\*|127\.0\.0\.1)?:[0-9]{1,4}|http://\*:[0-9]{1,4}`,
+	reflect.TypeFor[ListenerName]():  `https?|[A-Z][0-9]`,
+	reflect.TypeFor[ListenerURL]():   `https://([a-z]{1,5}|\*|127\.0\.0\.1)?:[0-9]{1,4}`,
+	reflect.TypeFor[ListenerRange](): `(\*|10\.0\.0\.0/8):80(-90)?`,
 	reflect.TypeFor[Status]():        `[1-5][0-9]{2}`,
 	reflect.TypeFor[Time]():          `20[0-9]{2}-1[0-2]-[0-2][1-9]T1[0-9]:[0-5][0-9]:[0-5][0-9](\.[0-9]{1,9})?(Z|\+0[0-9]:30)`,
 }
@@ -202,6 +205,10 @@ func settle(t *rapid.T, value any) {
 	case *HTTPSRedirect:
 		v.Status = rapid.SampledFrom([]int{0, 302, 308}).Draw(t, "status")
 		v.Host = Host(strings.TrimPrefix(string(v.Host), "*."))
+	case *ListenerCertificates:
+		if v.CA == "" || v.Mode == "off" {
+			*v = ListenerCertificates{Mode: "off"}
+		}
 	case *HSTS:
 		v.Preload = v.Preload && v.IncludeSubDomains && *v.MaxAge >= preloadAge
 	case *Respond:

@@ -20,7 +20,7 @@ func Reference() []byte {
 	for _, s := range shapes() {
 		r.shape(s)
 	}
-	r.section("Static file", "`agent run --config FILE`, YAML or JSON: `node`, `listeners`, `certificates`, and `routes`, `clusters`, `consumers`, `tenants`, `policies`, `secrets`, `certs` and `config` with the values above by id or name.")
+	r.section("Static file", "`agent run --config FILE`, YAML or JSON: `node`, `listeners`, `certificates`, and `routes`, `clusters`, `consumers`, `tenants`, `policies`, `secrets`, `certs` and `config` with the values above by id or name. Further entries of `listeners` are values of `gateway/listeners/{name}`, and so can `http` and `https` be.")
 	r.head()
 	r.fields("node.", reflect.TypeFor[Node]())
 	r.fields("listeners.", reflect.TypeFor[Listeners]())

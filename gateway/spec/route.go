@@ -19,6 +19,8 @@ type Route struct {
 	ActiveFrom  Time `json:"activeFrom,omitzero" access:"exact" since:"2" doc:"when the route begins to receive requests, by each node's clock; before that, the next route is tried unless it is more open"`
 	ActiveUntil Time `json:"activeUntil,omitzero" access:"exact" since:"2" doc:"when the route stops receiving requests; after that, the next route is tried unless it is more open"`
 
+	Listeners []ListenerName `json:"listeners,omitzero" access:"allow" since:"2" doc:"names of the listeners on which the route exists; absent: http and https"`
+
 	CaseInsensitive bool        `json:"caseInsensitive,omitzero" access:"select" doc:"ignore case in the path; a pathRegex is used as with (?i)"`
 	PathPolicy      *PathPolicy `json:"pathPolicy,omitzero" access:"fields" doc:"unusual spellings of paths that the route allows or refuses"`
 

@@ -12,6 +12,7 @@ func (r *Route) check(c *checks) {
 	c.repeats(&r.RouteID, c.d.lastStep())
 	r.countHosts(c)
 	r.checkWhere(c)
+	r.checkListeners(c)
 	r.checkTarget(c)
 	r.checkPaths(c)
 	r.checkStatic(c)

@@ -15,6 +15,7 @@ func Schema() []byte {
 	for t := range plans {
 		defs[t.Name()] = structSchema(t)
 	}
+	defs["Listeners"] = withNamedListeners(defs["Listeners"].(object))
 	file := closed(fileProperties())
 	file["$schema"] = "https://json-schema.org/draft/2020-12/schema"
 	file["title"] = "Static file of a Grapevine node"
@@ -61,6 +62,16 @@ func fileProperties() object {
 	}
 	maps.Copy(properties, fieldSchemas(plans[reflect.TypeFor[Meta]()]))
 	return properties
+}
+
+// withNamedListeners adds the entries of the section listeners that are values of gateway/listeners/.
+func withNamedListeners(section object) object {
+	listener, properties := reference(reflect.TypeFor[Listener]()), section["properties"].(object)
+	for _, name := range defaultListeners {
+		properties[string(name)] = object{"anyOf": []any{properties[string(name)], object{"type": "object"}}}
+	}
+	section["additionalProperties"] = listener
+	return section
 }
 
 func reference(t reflect.Type) object { return object{"$ref": "#/$defs/" + t.Name()} }

@@ -114,7 +114,7 @@ func (ps planSet) newerWords() (words [][]byte) {
 			case f.since.values == nil || f.typ == reflect.TypeFor[*bool](): // true and false are in most values
 				words = append(words, []byte(strconv.Quote(f.name)))
 			default:
-				for _, value := range f.since.values {
+				for _, value := range append(parseSince(f.since.later).values, f.since.values...) {
 					words = append(words, []byte(strconv.Quote(value)))
 				}
 			}
@@ -154,6 +154,9 @@ func (ps planSet) newer(v reflect.Value, path string, s since) (parts []Newer) {
 	}
 	if text := fmt.Sprint(v); slices.Contains(s.values, text) {
 		return []Newer{{Field: path, Value: text, Level: s.level}}
+	}
+	if s.later != "" {
+		return ps.newer(v, path, parseSince(s.later))
 	}
 	return nil
 }

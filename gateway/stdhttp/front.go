@@ -170,9 +170,7 @@ func fillRequest(x *exchange.Exchange, r *http.Request) {
 	req.Scheme = "http"
 	if r.TLS != nil {
 		req.Scheme = "https"
-		if r.ProtoMajor >= 2 {
-			req.ServerName = r.TLS.ServerName
-		}
+		req.ServerName = r.TLS.ServerName
 		if len(r.TLS.VerifiedChains) > 0 {
 			req.Certificate = r.TLS.VerifiedChains[0][0]
 		}

@@ -112,7 +112,7 @@ func (p *Policy) written(source string, x *exchange.Exchange, tenants *Tenants, 
 				return fold(buffer, bytes.TrimSpace(value))
 			}
 		}
-		if source == spec.TenantByHeader && p.trustHeader && (x.DryRun != nil || p.IsProxy(x.Request.Peer.Addr())) {
+		if source == spec.TenantByHeader && p.trustHeader && (x.DryRun != nil || p.fromProxy(x)) {
 			return fold(buffer, bytes.TrimSpace(x.Request.TenantHeader))
 		}
 	case selectedByHeader:
@@ -128,4 +128,13 @@ func hostOf(x *exchange.Exchange) []byte {
 		return nil
 	}
 	return host
+}
+
+func (p *Policy) fromProxy(x *exchange.Exchange) bool {
+	if p.OwnProxies != nil {
+		if includes := p.OwnProxies(x); includes != nil {
+			return includes(x.Request.Peer.Addr())
+		}
+	}
+	return p.IsProxy(x.Request.Peer.Addr())
 }

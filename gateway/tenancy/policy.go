@@ -46,6 +46,8 @@ type Options struct {
 	Tenants func(*exchange.Exchange) *Tenants
 	// IsProxy reports whether a peer is a trusted proxy.
 	IsProxy func(netip.Addr) bool
+	// OwnProxies returns the function that replaces IsProxy for the listener of a request, or nil. It may be nil itself.
+	OwnProxies func(*exchange.Exchange) func(netip.Addr) bool
 	// Rate counts a request against a rate limit. If it exceeds the limit, Rate responds and returns false.
 	Rate func(x *exchange.Exchange, policy string) bool
 	// Logger gets a line for each request whose caller selects another tenant.

@@ -66,6 +66,7 @@ export interface Status {
 export interface Route {
   id: string
   hosts: string[]
+  listeners?: string[]
   path: string
   target: string
   source: string

@@ -9,16 +9,18 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
+	"grapevine/gateway/spec"
 )
 
 // listener describes how the requests of one scheme reach a router.
 type listener struct {
-	scheme      string         // http, https, or "" for both
-	middlewares []*source.Node // names of the middlewares of the entry points
-	tls         []*source.Node // TLS settings of the router or of the entry points; an item can be nil
+	scheme      string            // http, https, or "" for both
+	name        spec.ListenerName // "" for the default listeners
+	middlewares []*source.Node    // names of the middlewares of the entry points
+	tls         []*source.Node    // TLS settings of the router or of the entry points; an item can be nil
 }
 
-// listeners returns nil if the router has none of the selected entry points. Entry points with the same scheme become
+// listeners returns nil if the router has no converted entry point. Selected entry points with the same scheme become
 // one listener, which has the middlewares of all of them.
 func (c *converter) listeners(router *source.Node) (all []listener) {
 	names := source.Texts[string](router.Get("entryPoints"))
@@ -34,16 +36,23 @@ func (c *converter) listeners(router *source.Node) (all []listener) {
 	}
 	for _, name := range names {
 		entry := c.entryPoints.find(name)
-		if !slices.Contains(c.EntryPoints, name) {
+		if !c.converts(name) {
 			continue
 		}
 		tls, scheme := cmp.Or(own, tlsOf(entry.Get("http"))), "http"
 		if tls != nil || entry == nil && (name == "websecure" || name == "https") {
-			scheme, c.usesTLS = "https", true
+			scheme = "https"
 		}
-		i := slices.IndexFunc(all, func(l listener) bool { return l.scheme == scheme })
+		named := c.named[name]
+		if named == nil {
+			named, c.usesTLS = &namedEntryPoint{}, c.usesTLS || scheme == "https"
+		} else if named.scheme != scheme {
+			c.Note(router, "not converted for the entry point %s, whose listener uses %s: a listener can't serve both schemes", name, named.scheme)
+			continue
+		}
+		i := slices.IndexFunc(all, func(l listener) bool { return l.scheme == scheme && l.name == named.name })
 		if i < 0 {
-			i, all = len(all), append(all, listener{scheme: scheme})
+			i, all = len(all), append(all, listener{scheme: scheme, name: named.name})
 		}
 		all[i].add(entry, tls)
 	}
@@ -64,7 +73,7 @@ func (l *listener) add(entry, tls *source.Node) {
 func (c *converter) withoutRedirected(all []listener, names []string) []listener {
 	for _, name := range names {
 		if n := c.entryPoints.find(name).Get("http", "redirections"); n != nil && slices.Contains(c.EntryPoints, name) {
-			return slices.DeleteFunc(all, func(l listener) bool { return l.scheme == "http" })
+			return slices.DeleteFunc(all, func(l listener) bool { return l.scheme == "http" && l.name == "" })
 		}
 	}
 	return all

@@ -40,7 +40,7 @@ func (c *converter) convertRouters() {
 	}
 	for n := range source.WithinLimits(c.routers.all) {
 		if listeners[n] == nil {
-			c.Omit(n, "all routes use the same listeners, so this router would become public; --entry-point selects other entry points")
+			c.Omit(n, "its entry points have no listener; import the static file with their addresses, or select them with --entry-point")
 		} else {
 			c.router(n, listeners[n])
 		}
@@ -120,6 +120,9 @@ func (c *converter) alternative(n *source.Node, l listener, matchers []matcher) 
 		Route: c.NewRoute(n.Name, n), listener: l, priority: cmp.Or(n.Get("priority").Int(0), len(rule.Text())),
 		syntax: cmp.Or(strings.TrimPrefix(n.Get("ruleSyntax").Text(), "default"), c.defaultSyntax),
 	}
+	if l.name != "" {
+		r.Listeners = []spec.ListenerName{l.name}
+	}
 	if !r.match(rule, matchers) {
 		c.Note(rule, "an alternative of this rule matches no request, and is left out")
 		return nil
@@ -149,7 +152,7 @@ func (c *converter) matchScheme(r *route) {
 	if r.scheme == "" && !r.IsProtected() {
 		r.scheme = "http"
 	}
-	if r.scheme != "" && (c.usesTLS || r.redirectsScheme) {
+	if r.scheme != "" && (c.usesTLS && r.name == "" || r.redirectsScheme) {
 		// The gateway sets this header before it chooses a route, so clients can't forge it.
 		r.Headers = append(r.Headers, spec.Match{Name: "X-Forwarded-Proto", Value: r.scheme})
 	}
@@ -198,5 +201,5 @@ func (r *route) hasSlashForm(other *route) bool {
 
 // conditions returns a route with the conditions of r, except for the path.
 func (r *route) conditions() spec.Route {
-	return spec.Route{Hosts: r.Hosts, Methods: r.Methods, Headers: r.Headers, Query: r.Query, Clients: r.Clients}
+	return spec.Route{Hosts: r.Hosts, Methods: r.Methods, Headers: r.Headers, Query: r.Query, Clients: r.Clients, Listeners: r.Listeners}
 }

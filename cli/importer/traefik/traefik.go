@@ -17,7 +17,7 @@ import (
 // Options are the inputs of Convert other than files.
 type Options struct {
 	// EntryPoints are the entry points that the gateway's listeners replace. Routers that have only other entry points
-	// are left out. Default: DefaultEntryPoints.
+	// are left out. Default: DefaultEntryPoints, and other entry points become named listeners.
 	EntryPoints []string
 	// Getenv returns the values for {{env "NAME"}}, and for ${NAME} in Compose files. It must not be nil.
 	Getenv func(name string) string
@@ -36,6 +36,7 @@ type converter struct {
 	defaultSyntax string
 	usesTLS       bool
 	routes        []*route
+	named         map[string]*namedEntryPoint   // by Traefik's name
 	backends      map[*source.Node]*backend     // by service
 	policies      map[[2]*source.Node]spec.Name // by router and middleware
 	checked       []*source.Node                // values whose unread fields have closed routes
@@ -66,6 +67,9 @@ func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 	}
 	for n := range source.WithinLimits(c.services.all) {
 		c.backend(n)
+	}
+	if len(o.EntryPoints) == 0 {
+		c.addListeners()
 	}
 	c.convertRouters()
 	for _, n := range c.checked {

@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/identity"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 )
 
 // Policy has the settings of a table for the fields of all requests. It is immutable.
@@ -23,6 +24,13 @@ type Policy struct {
 func NewPolicy(s *plan.Settings, routes Setters, hasAuth bool, passed []string) Policy {
 	p := Policy{trust: NewProxies(s.Headers.TrustedProxies), reserved: newReserved(s, unclaimed(routes, s, hasAuth), identity.NewNames(passed...)), via: s.Headers.Via == nil || *s.Headers.Via}
 	p.trust.all = s.Headers.TrustAllProxies
+	return p
+}
+
+// Trusting returns the policy with other trusted proxies.
+func (p Policy) Trusting(proxies []spec.TrustedProxy, all bool) Policy {
+	p.trust = NewProxies(proxies)
+	p.trust.all = all
 	return p
 }
 

@@ -1,0 +1,82 @@
+package certs
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"strings"
+)
+
+// defaultListener is the name under which Listen and Config find their ListenerSettings.
+const defaultListener = "https"
+
+// ListenerSettings replace the Settings of a Store for one listener.
+type ListenerSettings struct {
+	Settings
+	// Hosts replace them for the names that clients send in the handshake, see ForHost.
+	Hosts map[string]Settings
+}
+
+// ConfigureListeners replaces the settings for new connections of the listeners that ListenAs returns, by name. Those
+// of the name https apply to Listen and Config.
+func (s *Store) ConfigureListeners(byName map[string]ListenerSettings) {
+	all := map[string]listenerConfigs{}
+	for name, l := range byName {
+		own := listenerConfigs{s.newNamedConfigs(l.Settings), map[string]configs{}}
+		for host, settings := range l.Hosts {
+			own.hosts[host] = s.newNamedConfigs(settings)
+		}
+		all[name] = own
+	}
+	s.named.Store(&all)
+}
+
+type listenerConfigs struct {
+	configs
+	hosts map[string]configs
+}
+
+// newNamedConfigs returns configurations that use the store's current certificates and ticket keys. So a client can
+// present a ticket of another listener or host. crypto/tls resumes it only if the client's certificate is valid here.
+func (s *Store) newNamedConfigs(settings Settings) configs {
+	return newConfigs(settings, &tls.Config{
+		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) { return s.table.Load().certificate(hello) },
+		WrapSession:    s.config.EncryptTicket,
+		UnwrapSession:  s.config.DecryptTicket,
+	})
+}
+
+var errNoListener = errors.New("the listener was removed")
+
+// configsOf returns the configurations for a client of a listener.
+func (s *Store) configsOf(listener string, hello *tls.ClientHelloInfo) (configs, error) {
+	if all := s.named.Load(); all != nil {
+		if own, has := (*all)[listener]; has {
+			if c, has := ForHost(own.hosts, []byte(strings.ToLower(hello.ServerName))); has {
+				return c, nil
+			}
+			return own.configs, nil
+		}
+	}
+	if listener != defaultListener {
+		return configs{}, errNoListener
+	}
+	return s.table.Load().configs, nil
+}
+
+// ForHost returns the entry for a host in lower case, or else that of its longest wildcard. The key of *.example.com is
+// .example.com.
+func ForHost[T any](entries map[string]T, host []byte) (entry T, found bool) {
+	entry, found = entries[string(host)]
+	for i := 1; !found && i < len(host); i++ {
+		if host[i] == '.' {
+			entry, found = entries[string(host[i:])]
+		}
+	}
+	return entry, found
+}
+
+// ListenAs is like Listen for a listener of ConfigureListeners. Handshakes fail while it has no settings.
+func (s *Store) ListenAs(name string, l net.Listener) net.Listener {
+	return &listener{l, s, s.newConfig(name, false), s.newConfig(name, true)}
+}

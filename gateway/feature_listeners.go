@@ -1,0 +1,285 @@
+package gateway
+
+import (
+	"cmp"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/http1"
+	"grapevine/gateway/http2"
+	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/headers"
+	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/rate"
+	"grapevine/gateway/spec"
+)
+
+// Each listener with a name or with settings has a shallow copy of the table, in which its settings replace those of
+// gateway/config/. All copies share the routes. See docs/design/configuration.md#listeners.
+
+type listenerState struct {
+	listenerRequests *prometheus.CounterVec
+}
+
+type listenerTable struct {
+	// listeners are the copies, by name. It is nil if there are none, and in the copies themselves.
+	listeners map[spec.ListenerName]*Table
+	// loginRoutes counts the routes with auth.login by listener.
+	loginRoutes map[spec.ListenerName]int
+	// listener is set in a copy.
+	listener *listener
+}
+
+// listener is what a copy has in addition to a table.
+type listener struct {
+	invalid bool                  // its settings are invalid, so it serves no route
+	isProxy func(netip.Addr) bool // for its own trustedProxies; nil without them
+	*listenerCounts
+}
+
+// listenerCounts are kept while the plans have the listener.
+type listenerCounts struct {
+	byClass     [len(classes)]prometheus.Counter
+	connections rate.Connections // for its own edge
+}
+
+func (c *listenerCounts) Finished(x *exchange.Exchange, _ error) {
+	c.byClass[x.Response.Status/100%len(classes)].Inc()
+}
+
+func (g *Gateway) listenersFeature() feature {
+	g.listenerRequests = metric.Counter("grapevine_listener_requests_total", "Requests, by listener and status class. Only nodes with named listeners or settings for a listener have this metric.", "listener", "class")
+	return feature{
+		count: (*compiler).countLogins,
+		begin: func(c *compiler) { c.loginRoutes = c.previous.loginRoutes },
+		install: func(t *Table) {
+			for name := range cmp.Or(g.Table(), t).listeners {
+				if t.listeners[name] == nil {
+					g.listenerRequests.DeletePartialMatch(prometheus.Labels{"listener": string(name)})
+				}
+			}
+			g.secureListeners(t)
+		},
+		lintRoute: (*Table).lintListeners,
+		lintValue: lintOf((*Table).lintListener),
+		metrics:   metric.List{g.listenerRequests},
+	}
+}
+
+// copyForListeners must be called when the table is otherwise complete.
+func (c *compiler) copyForListeners() {
+	planned := c.plan.Settings.Listeners
+	if planned == nil {
+		return
+	}
+	copies, subjects := map[spec.ListenerName]*Table{}, c.subjectHeaders()
+	for _, name := range append(slices.Collect(maps.Keys(planned)), spec.ListenerHTTP, spec.ListenerHTTPS) {
+		if l, has := planned[name]; name.IsDefault() || l.Address != "" {
+			copies[name] = c.copyFor(name, cmp.Or(l.Spec, &spec.Listener{}), subjects)
+			copies[name].listener.invalid = has && l.Spec == nil
+		}
+	}
+	if plain := planned[spec.ListenerHTTP].Spec; plain == nil || plain.ClientCertificates == nil {
+		copies[spec.ListenerHTTP].closeLike(copies[spec.ListenerHTTPS], planned[spec.ListenerHTTPS].Spec)
+	}
+	c.listeners = copies
+}
+
+func (c *compiler) copyFor(name spec.ListenerName, s *spec.Listener, subjects []string) *Table {
+	g, t, before := c.gateway, new(*c.Table), c.previous.listeners[name]
+	t.inner = exchange.Chain(exchange.HandlerFunc(t.dispatch), g.middleware...)
+	if before != nil {
+		t.listener = &listener{listenerCounts: before.listener.listenerCounts}
+	} else {
+		t.listener = &listener{listenerCounts: &listenerCounts{}}
+		for i, class := range classes {
+			t.listener.byClass[i] = g.listenerRequests.WithLabelValues(string(name), class)
+		}
+	}
+	t.https.replaceWith(s, subjects)
+	if s.TrustedProxies != nil || s.TrustAllProxies {
+		t.headers = t.headers.Trusting(s.TrustedProxies, s.TrustAllProxies)
+		listed := headers.NewProxies(s.TrustedProxies)
+		t.tracer, t.listener.isProxy = t.newTracer(), listed.Includes
+	}
+	if s.ProxyProtocol != nil {
+		t.proxied = headers.NewProxies(s.ProxyProtocol)
+	}
+	t.probes = c.probesOn(name)
+	if s.Edge != nil {
+		var previous *rate.Edge
+		if before != nil && before.edge != c.previous.edge {
+			previous = before.edge
+		}
+		t.edge, t.clientLimits.MaxConnections = c.newEdge(name, s.Edge, &t.listener.connections, previous), s.Edge.MaxConnections
+	}
+	return t
+}
+
+// listenerProxies implements tenancy.Options.OwnProxies.
+func listenerProxies(x *exchange.Exchange) func(netip.Addr) bool {
+	if l := x.Table.(*Table).listener; l != nil {
+		return l.isProxy
+	}
+	return nil
+}
+
+// on returns the table for a listener, or nil if a named one is unknown.
+func (t *Table) on(name spec.ListenerName) *Table {
+	if t.listeners == nil && name.IsDefault() {
+		return t
+	}
+	return t.listeners[name]
+}
+
+// enter records the listener of a request, and returns its table like on. The name "" means the default listener for
+// the request's connection. t may be nil.
+func (t *Table) enter(x *exchange.Exchange, name spec.ListenerName) *Table {
+	name = cmp.Or(name, defaultListener(x.Request.Scheme == "https"))
+	x.Request.Listener = string(name)
+	if t == nil || t.listeners == nil && name.IsDefault() {
+		return t
+	}
+	if t = t.listeners[name]; t != nil {
+		x.OnFinish(t.listener.listenerCounts)
+	}
+	return t
+}
+
+func defaultListener(usesTLS bool) spec.ListenerName {
+	if usesTLS {
+		return spec.ListenerHTTPS
+	}
+	return spec.ListenerHTTP
+}
+
+// refuseInvalidListener rejects the requests of a listener whose settings are invalid, because they may restrict access.
+func (t *Table) refuseInvalidListener(x *exchange.Exchange) bool {
+	if t.listener == nil || !t.listener.invalid {
+		return false
+	}
+	failure.Unavailable(x, "route_quarantined", "The settings of this listener are not valid, so all clients are rejected.")
+	return true
+}
+
+func (c *compiler) countLogins(r *route, n int) {
+	if s := r.configured().planned.Spec; usesLogin(s) {
+		counts := map[spec.ListenerName]int{}
+		maps.Copy(counts, c.loginRoutes) // the previous table shares the map
+		for _, name := range s.ServedOn() {
+			if counts[name] += n; counts[name] == 0 {
+				delete(counts, name)
+			}
+		}
+		c.loginRoutes = counts
+	}
+}
+
+// servesLogins reports whether the listener of a request has the paths of logins. It has if one of its routes uses a
+// login. The default listeners share them, and also have them if no route does.
+func (t *Table) servesLogins(r *exchange.Request) bool {
+	name := spec.ListenerName(r.Listener)
+	if len(t.loginRoutes) == 0 || t.loginRoutes[name] > 0 {
+		return len(t.loginRoutes) > 0 || name.IsDefault()
+	}
+	return name.IsDefault() && t.loginRoutes[spec.ListenerHTTP]+t.loginRoutes[spec.ListenerHTTPS] > 0
+}
+
+// ListenerStatus is a named listener that the configuration asks a node to open.
+type ListenerStatus struct {
+	Name    spec.ListenerName
+	Address spec.ListenerURL
+	// Stored is set if the address comes from the store, and not from the node's own files or Options.Listeners.
+	Stored bool
+}
+
+// Listeners returns the named listeners, sorted by name.
+func (t *Table) Listeners() (all []ListenerStatus) {
+	for name, l := range t.plan.Settings.Listeners {
+		if l.Address != "" {
+			all = append(all, ListenerStatus{name, l.Address, l.Stored})
+		}
+	}
+	slices.SortFunc(all, func(a, b ListenerStatus) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// ListenerServer is like Server for one of Table.Listeners. Its requests get 503 while the table lacks the listener.
+func (g *Gateway) ListenerServer(name spec.ListenerName) *http1.Server {
+	limits := func() http1.Limits {
+		if t := g.tableOn(name); t != nil {
+			return t.clientLimits
+		}
+		return g.Limits()
+	}
+	handler := exchange.HandlerFunc(func(x *exchange.Exchange) { g.serveOn(name, x) })
+	refuse := func(x *exchange.Exchange, p exchange.Problem) { g.refuseOn(name, x, p) }
+	return &http1.Server{
+		Handler: handler, Cooperative: len(g.middleware) == 0, Refuse: refuse, KeepAlive: g.KeepAlive, Limits: limits, Logger: g.logger,
+		ProxyProtocol: func(peer netip.Addr) bool { return g.proxyProtocolOn(name, peer) },
+		HTTP2:         &http2.Server{Handler: handler, Refuse: refuse, Limits: limits, KeepAlive: g.KeepAlive, Logger: g.logger},
+	}
+}
+
+// ListenTLS returns a listener that accepts TLS connections on l, with the settings of a named listener.
+func (g *Gateway) ListenTLS(name spec.ListenerName, l net.Listener) net.Listener {
+	return g.certs.ListenAs(string(name), l)
+}
+
+// tableOn returns the live table for a listener, or nil.
+func (g *Gateway) tableOn(name spec.ListenerName) *Table {
+	if t := g.table.Load(); t != nil {
+		return t.on(name)
+	}
+	return nil
+}
+
+func (g *Gateway) proxyProtocolOn(name spec.ListenerName, peer netip.Addr) bool {
+	t := g.tableOn(name)
+	return t != nil && t.proxied.Includes(peer)
+}
+
+// lintListeners finds listeners of a route that no node has.
+func (t *Table) lintListeners(r *route) (found []spec.Fault) {
+	for _, name := range r.planned.Spec.Listeners {
+		if !name.IsDefault() && !t.hasListener(name) {
+			found = append(found, spec.Fault{Key: r.planned.Key, Field: "listeners", Value: string(name), Problem: "no node has this listener: " +
+				"add it to listeners in a node's file, or use --listener " + string(name) + "=http://127.0.0.1:9000"})
+		}
+	}
+	return found
+}
+
+func (t *Table) hasListener(name spec.ListenerName) bool {
+	l, has := t.plan.Settings.Listeners[name], t.gateway.options.HasListener
+	return l.Address != "" && (!l.Stored || t.refusesListener(l.Address) == nil) || has != nil && has(name)
+}
+
+func (t *Table) refusesListener(address spec.ListenerURL) error {
+	if allows := t.gateway.options.AllowsListener; allows != nil {
+		return allows(address)
+	}
+	return nil
+}
+
+// lintListener finds an address in the store that this node doesn't open.
+func (t *Table) lintListener(key string, l *spec.Listener) []spec.Fault {
+	own, problem := t.plan.Settings.Listeners[spec.ListenerName(plan.IDOf(key))], ""
+	switch err := t.refusesListener(l.Address); {
+	case l.Address == "":
+		return nil
+	case own.Address != "" && !own.Stored:
+		problem = "this node keeps its own address, " + string(own.Address)
+	case err != nil:
+		problem = err.Error()
+	default:
+		return nil
+	}
+	return []spec.Fault{{Key: key, Field: "address", Value: string(l.Address), Problem: problem}}
+}

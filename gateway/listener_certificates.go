@@ -1,0 +1,129 @@
+package gateway
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/certs"
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+// hostCertificates are the settings of a listener for single hosts, with the keys of certs.ForHost.
+type hostCertificates map[string]*spec.ListenerCertificates
+
+func hostKey(host spec.Host) string { return strings.TrimPrefix(string(host), "*") }
+
+// subjectHeaders returns the headers in which any listener names the client's certificate.
+func (c *compiler) subjectHeaders() []string {
+	names := []string{c.https.client}
+	for _, l := range c.plan.Settings.Listeners {
+		if l.Spec == nil {
+			continue
+		}
+		if own := l.Spec.ClientCertificates; own != nil {
+			names = append(names, string(own.Header))
+		}
+		for _, host := range l.Spec.Hosts {
+			names = append(names, string(host.ClientCertificates.Header))
+		}
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+}
+
+// replaceWith applies the settings of a listener. subjects are the result of subjectHeaders.
+func (h *https) replaceWith(s *spec.Listener, subjects []string) {
+	h.subjects = subjects
+	if s.Redirect != nil {
+		if h.redirect = nil; s.Redirect.Enabled {
+			h.redirect = s.Redirect
+		}
+	}
+	if c := s.ClientCertificates; c != nil {
+		h.client, h.clients, h.required, h.closed = string(c.Header), c.Requested(), c.Required(), c.Required()
+	}
+	if len(s.Hosts) > 0 {
+		h.hosts = hostCertificates{}
+		for host, own := range s.Hosts {
+			h.hosts[hostKey(host)] = own.ClientCertificates
+		}
+	}
+}
+
+// closeLike makes the listener http reject what the listener https requires certificates for, because both serve the
+// same routes. s are the settings of https, or nil.
+func (t *Table) closeLike(secure *Table, s *spec.Listener) {
+	t.https.closed = t.https.closed || s != nil && s.ClientCertificates.Required()
+	t.listener.invalid = t.listener.invalid || secure.listener.invalid
+	t.https.hosts = maps.Clone(secure.https.hosts)
+	for host, c := range t.https.hosts {
+		if !c.Required() {
+			t.https.hosts[host] = nil // it still hides a wildcard
+		}
+	}
+}
+
+// of returns the settings for the host of a request, or nil. agrees is false if the connection was opened for another
+// host, and one of the two has settings: the certificate may then come from the wrong authority.
+func (h hostCertificates) of(r *exchange.Request) (own *spec.ListenerCertificates, agrees bool) {
+	var hostBuffer, nameBuffer [256]byte
+	host, _ := routing.Hostname(r.Authority, hostBuffer[:0]) // an invalid host has no route
+	name := append(nameBuffer[:0], r.ServerName...)
+	for i, c := range name {
+		if 'A' <= c && c <= 'Z' {
+			name[i] = c + ('a' - 'A')
+		}
+	}
+	own, _ = certs.ForHost(h, host)
+	opened, _ := certs.ForHost(h, name)
+	return own, own == nil && opened == nil || string(host) == string(name)
+}
+
+// nameClientOnListener is nameClient for a table with listeners. Routes can be on several of them, so the headers of
+// all are removed.
+func (h *https) nameClientOnListener(x *exchange.Exchange) {
+	x.Request.Fields.DelFunc(func(name []byte) bool {
+		return slices.ContainsFunc(h.subjects, func(subject string) bool { return exchange.SameField(name, subject) })
+	})
+	header := h.client
+	if h.hosts != nil {
+		if own, _ := h.hosts.of(&x.Request); own != nil {
+			header = string(own.Header)
+		}
+	}
+	if cert := x.Request.Certificate; cert != nil && header != "" {
+		x.Request.Fields.Add(header, x.Keep(appendSubject(x.Scratch(), cert.Subject.String())))
+	}
+}
+
+// secureListeners applies the settings of listeners to new TLS connections. The caller holds g.mu.
+func (g *Gateway) secureListeners(t *Table) {
+	if g.live != nil && g.live.Settings == t.plan.Settings {
+		return
+	}
+	all, pools := map[string]certs.ListenerSettings{}, authorities{}
+	for name := range t.listeners {
+		s, base := cmp.Or(t.plan.Settings.Listeners[name].Spec, &spec.Listener{}), clientSettingsOf(t.plan)
+		base.minVersion = cmp.Or(s.MinVersion, base.minVersion)
+		with := func(c *spec.ListenerCertificates) certs.Settings {
+			own := base
+			if c != nil {
+				own.requested, own.mode, own.ca = c.Requested(), c.Mode, ""
+			}
+			if c.Requested() {
+				own.ca = string(t.plan.Material(c.CA))
+			}
+			return own.forTLS(pools)
+		}
+		l := certs.ListenerSettings{Settings: with(s.ClientCertificates), Hosts: map[string]certs.Settings{}}
+		for host, own := range s.Hosts {
+			l.Hosts[hostKey(host)] = with(own.ClientCertificates)
+		}
+		all[string(name)] = l
+	}
+	g.certs.ConfigureListeners(all)
+}

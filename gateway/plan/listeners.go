@@ -1,0 +1,94 @@
+package plan
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"grapevine/gateway/spec"
+)
+
+// ListenerPrefix is the prefix of the keys of listeners.
+const ListenerPrefix = "gateway/listeners/"
+
+// Listener is a named listener, or the settings of a default one.
+type Listener struct {
+	// Address is empty for a default listener, and for settings whose listener this node doesn't have.
+	Address spec.ListenerURL
+	// Stored is set if Address comes from the store, so that the node must allow it.
+	Stored bool
+	// Spec has the settings. It is nil if they are invalid; the listener then serves no route.
+	Spec *spec.Listener
+}
+
+func (p *planner) validateListener(key string) *Verdict {
+	v, static := &Verdict{}, p.Static.NamedListeners[IDOf(key)]
+	switch current := p.versionEdit.Get(key); {
+	case current != nil:
+		if use := p.validateKey(key, v, func(d *Version) spec.Faults { return p.listenerFaults(key, d.Value.(*spec.Listener)) }); use != nil {
+			v.Sum = digestOf("listener %s %s", key, use.JSON)
+		}
+	case static != nil:
+		settings := *static
+		settings.Address = "" // nodes that serve the same have their own addresses
+		v.Faults, v.Sum = p.listenerFaults(key, static), digestOf("listener %s %s", key, spec.Encode(&settings))
+	default:
+		return nil
+	}
+	return v
+}
+
+// listenerFaults returns the faults that depend on secrets, certificates or rate limits.
+func (p *planner) listenerFaults(key string, l *spec.Listener) (faults spec.Faults) {
+	if c := l.ClientCertificates; c != nil {
+		faults = p.authorityFaults(key, "clientCertificates.ca", c.CA)
+	}
+	for _, host := range slices.Sorted(maps.Keys(l.Hosts)) {
+		if c := l.Hosts[host].ClientCertificates; c != nil {
+			faults = append(faults, p.authorityFaults(key, "hosts."+string(host)+".clientCertificates.ca", c.CA)...)
+		}
+	}
+	if l.Edge != nil {
+		for _, f := range p.edgeFaults(l.Edge) {
+			f.Key, f.Field = key, "edge."+f.Field
+			faults = append(faults, f)
+		}
+	}
+	return faults
+}
+
+// listenerKeys returns the keys of the listeners that were validated so far.
+func (p *planner) listenerKeys() (keys []string) {
+	for key := range p.verdictEdit.Under(ListenerPrefix) {
+		keys = append(keys, key)
+	}
+	return keys
+}
+
+// readListeners returns the listeners by name, or nil if there are none. An operator's settings replace those of the
+// file, but a node's own address stays.
+func (p *planner) readListeners() (all map[spec.ListenerName]Listener) {
+	set := func(name spec.ListenerName, l Listener) {
+		if all == nil {
+			all = map[spec.ListenerName]Listener{}
+		}
+		all[name] = l
+	}
+	for name, address := range p.Listeners {
+		set(name, Listener{Address: address, Spec: &spec.Listener{}})
+	}
+	for key, v := range p.verdictEdit.Under(ListenerPrefix) {
+		name, static := spec.ListenerName(IDOf(key)), p.Static.NamedListeners[IDOf(key)]
+		l := Listener{Address: cmp.Or(p.Listeners[name], cmp.Or(static, &spec.Listener{}).Address)}
+		switch {
+		case v.Good != nil:
+			if l.Spec = v.Good.Value.(*spec.Listener); l.Address == "" {
+				l.Address, l.Stored = l.Spec.Address, l.Spec.Address != ""
+			}
+		case len(v.Faults) == 0:
+			l.Spec = static
+		}
+		set(name, l)
+	}
+	return all
+}

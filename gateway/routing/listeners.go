@@ -1,0 +1,72 @@
+package routing
+
+import (
+	"slices"
+
+	"grapevine/gateway/spec"
+)
+
+// AnyListener in the listeners of a route makes its rule match on all listeners. No listener has this name.
+const AnyListener spec.ListenerName = "*"
+
+// serves reports whether a rule exists on a listener. Unlike a failed condition, another listener hides the rule
+// completely. The name "" stands for either default listener.
+func (c *Conditions) serves(listener spec.ListenerName) bool {
+	if c == nil || len(c.Listeners) == 0 {
+		return listener == "" || listener.IsDefault()
+	}
+	for _, own := range c.Listeners {
+		if own == listener || own == AnyListener || listener == "" && own.IsDefault() {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *Conditions) listeners() []spec.ListenerName {
+	if c == nil {
+		return new(spec.Route).ServedOn()
+	}
+	return (&spec.Route{Listeners: c.Listeners}).ServedOn()
+}
+
+// withinListeners reports whether d serves all listeners of c.
+func (c *Conditions) withinListeners(d *Conditions) bool {
+	return !slices.ContainsFunc(c.listeners(), func(name spec.ListenerName) bool { return !d.serves(name) })
+}
+
+func (c *Conditions) sharesListener(d *Conditions) bool {
+	return slices.ContainsFunc(c.listeners(), d.serves) || slices.ContainsFunc(d.listeners(), c.serves)
+}
+
+// reserves reports whether a rule keeps less privileged parties from serving its requests on other listeners. A rule for
+// all hosts and paths doesn't: it is only the default of its own listeners.
+func (r *Rule) reserves() bool {
+	return r.Conditions != nil && len(r.Conditions.Listeners) > 0 && (len(r.Hosts) > 0 || r.specificity() > 0)
+}
+
+// Reserved returns the rule of another listener that reserves the host and path of r, or nil. A configured rule on the
+// request's own listener lifts that if it is as specific.
+func (t *Trie) Reserved(r *Request) *Rule {
+	all := candidateLists.Get().(*[]*candidate)
+	defer func() {
+		clear(*all)
+		*all = (*all)[:0]
+		candidateLists.Put(all)
+	}()
+	s := search{all: all, everywhere: true}
+	s.begin(r)
+	t.visit(&s)
+	var reserved *Rule
+	for _, c := range *all {
+		if !c.rule.reserves() || c.conditions.serves(r.Listener) || reserved != nil && reserved.ID < c.rule.ID {
+			continue
+		}
+		if !slices.ContainsFunc(*all, func(d *candidate) bool {
+			return !d.rule.Announced && d.conditions.serves(r.Listener) && d.host.compare(c.host) <= 0 && d.rule.specificity() >= c.rule.specificity()
+		}) {
+			reserved = c.rule
+		}
+	}
+	return reserved
+}
