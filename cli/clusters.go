@@ -83,6 +83,20 @@ func breakerState(b *gateway.ForwardBreaker) string {
 	}
 }
 
+// breakerHint describes how the breakers of other nodes affect this one, or returns "".
+func breakerHint(b *gateway.ForwardBreaker) string {
+	elsewhere := "the breaker is open on " + command.Plural(b.OpenElsewhere, "other node")
+	switch {
+	case b.OpenedEarly:
+		return "it has opened early, because of hints from other nodes"
+	case b.Hinted && b.State == "closed":
+		return elsewhere + ", so three failures in a row open it here"
+	case b.OpenElsewhere > 0:
+		return elsewhere
+	}
+	return ""
+}
+
 // The coloured states of breakers and destinations.
 var brokenStates, halfOpen = []string{"open*", "unhealthy", "ejected"}, []string{"half-open"}
 
@@ -116,6 +130,9 @@ func (s *session) runClustersShow(c *urfave.Context) error {
 	return command.PrintOne(s.Out, cl, cl.ID, func(w io.Writer) error {
 		if b := cl.Breaker; b != nil {
 			s.Say("breaker %s, %d calls succeeded and %d failed", breakerState(b), b.Successes, b.Failures)
+			if hint := breakerHint(b); hint != "" {
+				s.Say("%s", hint)
+			}
 		}
 		for _, d := range cl.Destinations {
 			if r := d.Refused; r != nil {

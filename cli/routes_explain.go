@@ -237,6 +237,9 @@ func breakerLine(k gateway.ForwardBreaker) string {
 	if k.OpenForMs > 0 {
 		line += ", open for " + command.FormatMillis(k.OpenForMs)
 	}
+	if hint := breakerHint(&k); hint != "" {
+		line += "; " + hint
+	}
 	return line
 }
 

@@ -166,6 +166,7 @@ func (g *Gateway) Load() error {
 func (g *Gateway) Run(ctx context.Context) error {
 	var following sync.WaitGroup
 	following.Go(func() { g.upstreams.Health.Follow(ctx) })
+	following.Go(func() { g.upstreams.ShareBreakers(ctx) })
 	for _, f := range g.features {
 		if f.run != nil {
 			following.Go(func() { f.run(ctx) })

@@ -76,6 +76,11 @@ type Breaker struct {
 	// phase gets a new value at each state change: an even number if the breaker is now
 	// closed, an odd one otherwise.
 	phase atomic.Uint64
+	// hints is the number of other nodes whose breakers are open. early is set if the breaker has opened only because of
+	// them. openedAfter is when it last opened, relative to createdAt.
+	hints       atomic.Int64
+	early       atomic.Bool
+	openedAfter atomic.Int64
 
 	// hasChanges is set while changes is not empty.
 	hasChanges atomic.Bool
@@ -87,7 +92,7 @@ type Breaker struct {
 }
 
 // New returns a closed breaker. It calls tell with each change, one at a time and in order, in the goroutine of
-// some call. tell must not call the breaker.
+// some call. tell must not call the breaker, except for Tripped and OpenedEarly.
 func New(policy Policy, tell func(Change)) *Breaker {
 	b := &Breaker{policy: policy, tell: tell, createdAt: time.Now()}
 	b.machine.Store(b.newMachine())
@@ -101,7 +106,7 @@ func (b *Breaker) newMachine() *machine {
 		Interval:     b.policy.Window,
 		BucketPeriod: b.policy.bucket(),
 		Timeout:      b.policy.Break,
-		ReadyToTrip:  b.policy.trips,
+		ReadyToTrip:  b.trips,
 		IsExcluded:   func(err error) bool { return err == errVoid },
 		OnStateChange: func(_ string, from, to gobreaker.State) {
 			if b.machine.Load() == m { // otherwise the breaker was reset, and an earlier call has ended
@@ -217,6 +222,7 @@ func (b *Breaker) changed(c Change) {
 	var until int64
 	if c.To == Open {
 		until = c.At.Add(b.policy.Break).UnixNano()
+		b.openedAfter.Store(int64(c.At.Sub(b.createdAt)))
 	}
 	b.until.Store(until)
 	next := b.phase.Load()/2*2 + 2

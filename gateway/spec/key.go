@@ -50,7 +50,7 @@ var kinds = []keyKind{
 	{name: "revocations", refusal: "is written by agent sessions revoke, and by the logouts of providers", since: 2},
 	{name: "nodes", refusal: writtenByNodes, ephemeral: true},
 	{name: "health", refusal: writtenByNodes, ephemeral: true},
-	{name: "breakers", refusal: laterVersion, ephemeral: true},
+	{name: "breakers", refusal: writtenByNodes, ephemeral: true},
 	{name: "shares", refusal: writtenByNodes, ephemeral: true},
 	{name: "tunnels", refusal: writtenByNodes, ephemeral: true},
 }

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/failure"
+	"grapevine/internal/notify"
 )
 
 // clusterBreaker is a cluster's circuit breaker with the rules for what counts as a failure. The breaker is kept in the
@@ -22,7 +23,7 @@ type clusterBreaker struct {
 }
 
 // newClusterBreaker returns nil if the cluster has no circuit breaker.
-func newClusterBreaker(c *Cluster, logger *slog.Logger) *clusterBreaker {
+func newClusterBreaker(c *Cluster, logger *slog.Logger, changed *notify.Signal) *clusterBreaker {
 	resilience := c.Planned.Policy.Resilience
 	if resilience == nil || resilience.CircuitBreaker == nil {
 		c.state.forgetBreaker()
@@ -32,7 +33,7 @@ func newClusterBreaker(c *Cluster, logger *slog.Logger) *clusterBreaker {
 	live := c.state.breaker.Load()
 	if live == nil || live.Policy() != policy {
 		c.state.forgetBreaker()
-		live = c.state.newBreaker(c.ID, policy, logger)
+		live = c.state.newBreaker(c.ID, policy, logger, changed)
 	}
 	failing := health.NewStatuses(resilience.CircuitBreaker.Failures())
 	return &clusterBreaker{cluster: c.ID, Breaker: live, failing: failing, metrics: c.state.metrics}
@@ -45,14 +46,18 @@ func (s *clusterState) forgetBreaker() {
 	}
 }
 
-// newBreaker returns a closed circuit breaker. Each change of its state is logged and counted.
-func (s *clusterState) newBreaker(cluster string, policy breaker.Policy, logger *slog.Logger) (b *breaker.Breaker) {
+// newBreaker returns a closed circuit breaker. Each change of its state is logged, counted and signalled.
+func (s *clusterState) newBreaker(cluster string, policy breaker.Policy, logger *slog.Logger, changed *notify.Signal) (b *breaker.Breaker) {
 	b = breaker.New(policy, func(c breaker.Change) {
 		if s.breaker.Load() != b {
 			return
 		}
 		s.metrics.breaker(c)
+		changed.Notify()
 		attrs := []any{"cluster", cluster, "from", c.From.String(), "to", c.To.String(), "at", c.At.UTC().Format(time.RFC3339Nano)}
+		if b.OpenedEarly() {
+			attrs = append(attrs, "hinted", true)
+		}
 		switch {
 		case c.Reset:
 			logger.Info("circuit breaker was reset", attrs...)

@@ -51,6 +51,10 @@ type ForwardBreaker struct {
 	Successes int    `json:"successes" doc:"successful requests in its window, or successful probes while it is half-open"`
 	Failures  int    `json:"failures" doc:"failed requests or probes in the same period"`
 	OpenForMs int64  `json:"openForMs,omitempty" doc:"milliseconds until it is half-open"`
+
+	OpenElsewhere int  `json:"openElsewhere,omitempty" doc:"number of other nodes whose own failures have opened their breakers"`
+	Hinted        bool `json:"hinted,omitempty" doc:"they are enough for this breaker to open after three failures in a row"`
+	OpenedEarly   bool `json:"openedEarly,omitempty" doc:"it has opened only because of these hints"`
 }
 
 // Values of ForwardDestination.Use.
@@ -126,6 +130,8 @@ func (g *clusterBreaker) explain() *ForwardBreaker {
 	}
 	f := &ForwardBreaker{State: g.State().String()}
 	f.Successes, f.Failures = g.Counts()
+	f.OpenElsewhere, f.Hinted = g.Hints()
+	f.OpenedEarly = g.OpenedEarly()
 	if f.State == breaker.Open.String() {
 		f.OpenForMs = g.Wait().Milliseconds()
 	}

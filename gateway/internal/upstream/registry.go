@@ -18,6 +18,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tlsclient"
 	"grapevine/gateway/tunneled"
+	"grapevine/internal/notify"
 )
 
 // Options configure a Registry. The fields have the meaning of those in gateway.Options. Logger is required, and Source
@@ -47,6 +48,8 @@ type Registry struct {
 	plain     *net.Dialer // refuses the protected address
 	// withBreaker has the live clusters with a circuit breaker as its keys. It can be read without a lock.
 	withBreaker sync.Map
+	// breakersChanged is notified when withBreaker or the state of a breaker has changed.
+	breakersChanged notify.Signal
 	// withNotAllowed is the same for clusters with a socket outside the socket roots.
 	withNotAllowed sync.Map
 	// unchecked is the health of all destinations that this node can never connect to. It is in no cluster's group.
@@ -85,7 +88,7 @@ func (r *Registry) Build(p *plan.Plan, planned *plan.Cluster, before *Cluster) *
 	secret := p.View.Head().EpochID
 	live.affinity = newAffinity(live, secret[:])
 	live.lineup.Store(live.lineUp(time.Now()))
-	live.breaker = newClusterBreaker(live, r.o.Logger)
+	live.breaker = newClusterBreaker(live, r.o.Logger, &r.breakersChanged)
 	return live
 }
 
@@ -100,11 +103,14 @@ func (r *Registry) Settle(added, removed []*Cluster) {
 		r.noteNotAllowed(c, removed)
 		if c.breaker != nil {
 			r.withBreaker.Store(c, nil)
+			r.breakersChanged.Notify()
 		}
 	}
 	for _, c := range removed {
 		c.state.monitor.leave(c)
-		r.withBreaker.Delete(c)
+		if _, had := r.withBreaker.LoadAndDelete(c); had {
+			r.breakersChanged.Notify()
+		}
 		r.withNotAllowed.Delete(c)
 		r.mu.Lock()
 		r.count(c, -1)

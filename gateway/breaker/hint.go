@@ -1,0 +1,42 @@
+package breaker
+
+import (
+	"time"
+
+	"github.com/sony/gobreaker/v2"
+)
+
+const (
+	// minHints is the number of other nodes that must report a cluster. One may be sick itself.
+	minHints = 2
+	// hintedFailures is the number of failures in a row that open a hinted breaker. They must be in a row, because a busy
+	// node has some failures in every window.
+	hintedFailures = 3
+)
+
+// SetHints sets the number of other nodes whose breakers for the same service are Witnessed.
+func (b *Breaker) SetHints(nodes int) { b.hints.Store(int64(nodes)) }
+
+// Hints returns the number given to SetHints, and whether it is high enough for the breaker to open after its first
+// failures in a row.
+func (b *Breaker) Hints() (nodes int, apply bool) {
+	nodes = int(b.hints.Load())
+	return nodes, nodes >= minHints
+}
+
+// OpenedEarly reports whether the breaker has opened only because of hints, and has not closed since.
+func (b *Breaker) OpenedEarly() bool { return b.Tripped() && b.early.Load() }
+
+// Witnessed reports whether the breaker has opened by its policy, and has not closed since. Without calls a breaker never
+// closes, so this also ends one window after the break.
+func (b *Breaker) Witnessed() bool {
+	return b.Tripped() && !b.early.Load() && time.Since(b.createdAt) < time.Duration(b.openedAfter.Load())+b.policy.Break+b.policy.Window
+}
+
+// trips is called after each failure of a closed breaker, and reports whether it opens.
+func (b *Breaker) trips(c gobreaker.Counts) bool {
+	own := b.policy.trips(c)
+	_, hinted := b.Hints()
+	b.early.Store(!own)
+	return own || hinted && c.ConsecutiveFailures >= hintedFailures
+}
