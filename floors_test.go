@@ -61,6 +61,7 @@ var floors = map[string]int{
 	"gateway/internal/maintenance": 17, // maintenance windows and their responses
 	"gateway/internal/customstep":  14, // runs the steps of other programs
 	"gateway/internal/inject":      14, // delays and errors for testing clients
+	"gateway/internal/adaptive":    14, // a limit of concurrent requests that follows the latency
 	"gateway/internal/headers":     16, // forwarding headers, Via, correlation
 	"gateway/internal/spans":       17, // the spans of a request
 	"gateway/mirror":               15, // sends copies of requests to another cluster

@@ -97,6 +97,18 @@ func breakerHint(b *gateway.ForwardBreaker) string {
 	return ""
 }
 
+func adaptiveLine(a gateway.AdaptiveLimit) string {
+	line := "no limit at present"
+	if a.Limit > 0 {
+		line = fmt.Sprint("limit ", a.Limit)
+	}
+	line += fmt.Sprintf(", %d waiting", a.Waiting)
+	if a.BaselineMs > 0 {
+		line += fmt.Sprintf(", latency without load %.1fms", a.BaselineMs)
+	}
+	return line
+}
+
 // The coloured states of breakers and destinations.
 var brokenStates, halfOpen = []string{"open*", "unhealthy", "ejected"}, []string{"half-open"}
 
@@ -133,6 +145,9 @@ func (s *session) runClustersShow(c *urfave.Context) error {
 			if hint := breakerHint(b); hint != "" {
 				s.Say("%s", hint)
 			}
+		}
+		if cl.Adaptive != nil {
+			s.Say("adaptive concurrency: %s", adaptiveLine(*cl.Adaptive))
 		}
 		for _, d := range cl.Destinations {
 			if r := d.Refused; r != nil {

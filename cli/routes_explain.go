@@ -199,6 +199,9 @@ func writeForward(b *strings.Builder, f gateway.Forward) {
 	if f.Endpoint != nil {
 		rows = append(rows, []string{"endpoint", endpointLine(*f.Endpoint)})
 	}
+	if f.Adaptive != nil {
+		rows = append(rows, []string{"concurrency", adaptiveLine(*f.Adaptive)})
+	}
 	if f.Breaker != nil {
 		rows = append(rows, []string{"breaker", breakerLine(*f.Breaker)})
 	}

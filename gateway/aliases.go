@@ -16,6 +16,7 @@ type (
 	ForwardDestination   = upstream.ForwardDestination
 	LastFailure          = upstream.LastFailure
 	ForwardBreaker       = upstream.ForwardBreaker
+	AdaptiveLimit        = upstream.AdaptiveLimit
 	ForwardEndpoint      = upstream.ForwardEndpoint
 	RefusedResponses     = upstream.RefusedResponses
 	RejectedCertificates = upstream.RejectedCertificates

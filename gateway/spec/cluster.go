@@ -29,6 +29,14 @@ type Cluster struct {
 	MaxConnections int                           `json:"maxConnections,omitzero" access:"none" range:"0..1000000" doc:"maximum number of requests, and thus connections, that a node has in flight to each destination; 0: unlimited"`
 	MaxConcurrent  int                           `json:"maxConcurrent,omitzero" access:"none" range:"0..10000000" doc:"maximum number of requests that a node has in flight to the whole cluster, without established long-lived connections; 0: unlimited"`
 	MaxLongLived   int                           `json:"maxLongLived,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of long-lived connections (WebSockets, and requests that accept text/event-stream) that a node has to the whole cluster; 0: unlimited"`
+
+	AdaptiveConcurrency *AdaptiveConcurrency `json:"adaptiveConcurrency,omitzero" access:"none" since:"2" doc:"reject requests while the cluster is overloaded, with a limit that follows its latency; absent: off"`
+}
+
+// AdaptiveConcurrency limits the requests that wait for a cluster, so that its latency stays near that without load.
+type AdaptiveConcurrency struct {
+	MinLimit         int `json:"minLimit,omitzero" range:"1..1000000" default:"3" doc:"number of concurrent requests that each node always admits"`
+	TolerancePercent int `json:"tolerancePercent,omitzero" range:"25..1000" default:"50" doc:"by how much the mean latency may exceed that without load"`
 }
 
 // Destination is one instance. It can also be written as just the address.

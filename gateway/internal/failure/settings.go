@@ -84,7 +84,7 @@ var settings = map[string]string{
 	"head_too_large":       "maxHeadBytes" + inTimeouts,
 	"body_too_large":       "limits.maxBodyBytes" + InRoute,
 	"rate_limited":         "limits.rate" + InRoute + ", or gateway/config/edge",
-	"overloaded":           "limits.maxConcurrent" + InRoute + ", maxConcurrent" + InCluster + ", or gateway/config/edge",
+	"overloaded":           "limits.maxConcurrent" + InRoute + ", maxConcurrent or adaptiveConcurrency" + InCluster + ", or gateway/config/edge",
 	"too_many_connections": "limits.maxLongLived" + InRoute + ", maxLongLived" + InCluster + ", or gateway/config/edge",
 
 	"no_destination":         "destinations" + InCluster + ", or its announced instances",

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/health"
+	"grapevine/gateway/internal/adaptive"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/plan"
 )
@@ -19,8 +20,9 @@ type Cluster struct {
 	neighbors    []string // regions next to this node's
 	subsets      *subsets // nil: every destination can get every request
 	destinations []*Destination
-	affinity     *affinity       // nil: disabled
-	breaker      *clusterBreaker // nil: no circuit breaker
+	affinity     *affinity         // nil: disabled
+	breaker      *clusterBreaker   // nil: no circuit breaker
+	limiter      *adaptive.Limiter // nil: no adaptive concurrency
 	state        *clusterState
 	// lineup is the current selection of destinations by their health. Each request loads it once.
 	lineup  atomic.Pointer[lineup]

@@ -18,6 +18,7 @@ type Forward struct {
 	Chosen       string               `json:"chosen,omitempty" doc:"address that would get the request now; absent if there is none or the choice is random"`
 	Panic        bool                 `json:"panic,omitempty" doc:"too few destinations are healthy, so all are used"`
 	Breaker      *ForwardBreaker      `json:"breaker,omitempty" doc:"the cluster's circuit breaker on this node, if it has one"`
+	Adaptive     *AdaptiveLimit       `json:"adaptive,omitempty" doc:"the cluster's adaptive concurrency on this node, if it is on"`
 	Destinations []ForwardDestination `json:"destinations" doc:"destinations of the cluster"`
 	Method       string               `json:"method" doc:"method as forwarded"`
 	Target       string               `json:"target" doc:"path and query as forwarded"`
@@ -73,6 +74,7 @@ func (c *Cluster) Explain(x *exchange.Exchange, s *plan.Settings, r *plan.Route)
 	}
 	l := c.explainSubset(f, x, r)
 	f.Panic, f.Breaker, f.Destinations = l.panics, c.breaker.explain(), c.explainDestinations(l)
+	f.Adaptive = c.adaptiveLimit()
 	if i := c.predictDestination(l, &x.Request); i >= 0 && !c.Planned.ByChance() {
 		f.Chosen = c.destinations[i].address
 	}

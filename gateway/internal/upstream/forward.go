@@ -63,6 +63,15 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 		}
 		c.state.inside.Requests.HoldRequest(x)
 	}
+	if c.limiter != nil && !limit.IsLongLived(&x.Request) {
+		c.sendAdaptively(x, w)
+	} else {
+		c.sendUnlessOpen(x, w)
+	}
+}
+
+// sendUnlessOpen sends x through the circuit breaker, if there is one.
+func (c *Cluster) sendUnlessOpen(x *exchange.Exchange, w *Policy) {
 	if c.breaker == nil {
 		c.sendOrHold(x, w)
 		return

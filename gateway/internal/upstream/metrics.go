@@ -37,7 +37,7 @@ func newMetrics() *metrics {
 		rejected:     metric.Counter("grapevine_breaker_rejected_total", "Requests refused with 503 by the circuit breaker.", "cluster"),
 		retries:      metric.Counter("grapevine_upstream_retries_total", "Retries by a route's retry policy, by the failure that caused them: connect, reset, timeout or status.", "cluster", "reason"),
 		denied:       metric.Counter("grapevine_upstream_retries_denied_total", "Retries not made because the cluster's retry budget was used up.", "cluster"),
-		shed:         metric.Counter("grapevine_upstream_shed_total", "Requests refused with 503 because the cluster had reached maxConcurrent or maxLongLived, or each of its destinations maxConnections.", "cluster"),
+		shed:         metric.Counter("grapevine_upstream_shed_total", "Requests refused with 503 because the cluster had reached maxConcurrent, maxLongLived or its adaptive limit, or each of its destinations maxConnections.", "cluster"),
 		held:         metric.Counter("grapevine_upstream_held_total", "Requests that waited because no destination could be reached, see hold of routes.", "cluster"),
 		refused:      metric.Counter("grapevine_upstream_refused_responses_total", "Invalid responses from destinations, by reason. They are not forwarded.", "cluster", "reason"),
 		certificates: metric.Counter("grapevine_upstream_rejected_certificates_total", "Certificates of destinations that were not accepted, by reason.", "destination", "reason"),
@@ -50,6 +50,7 @@ func (r *Registry) Collector() prometheus.Collector {
 	return metric.List{
 		m.attempts, m.failures, m.inFlight, m.panicking, m.state, m.transitions, m.rejected, m.retries, m.denied, m.shed, m.held, m.refused, m.certificates,
 		metric.Computed{Descs: []*prometheus.Desc{destinationHealthy, destinationEjections, healthChecks}, Send: r.collectHealth},
+		metric.Computed{Descs: []*prometheus.Desc{adaptiveLimit}, Send: r.collectLimits},
 	}
 }
 

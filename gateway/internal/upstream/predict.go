@@ -49,11 +49,13 @@ func (c *Cluster) predict(l *lineup, x *exchange.Request, t timeout) Prediction 
 	}
 	none, most := c.predictDestination(l, x) < 0, int64(c.Planned.Policy.MaxConcurrent)
 	longLived := int64(c.Planned.Policy.MaxLongLived)
-	switch b := c.breaker.explain(); {
+	switch b, a := c.breaker.explain(), c.adaptiveLimit(); {
 	case longLived > 0 && c.state.inside.LongLived.Now() >= longLived && limit.IsLongLived(x):
 		return unavailable(limit.CodeLongLived, "maxLongLived"+failure.InCluster, "its cluster %s has reached its limit of %d long-lived connections.", c.ID, longLived)
 	case most > 0 && c.state.inside.Requests.Now() >= most:
 		return unavailable("overloaded", "maxConcurrent"+failure.InCluster, "its cluster %s has reached its limit of %d concurrent requests.", c.ID, most)
+	case a.rejects(x):
+		return unavailable("overloaded", "adaptiveConcurrency"+failure.InCluster, "its cluster %s is slow, and has reached its adaptive limit of %d concurrent requests.", c.ID, a.Limit)
 	case b != nil && b.State == breaker.Open.String():
 		return unavailable("circuit_open", "", "the circuit breaker of its cluster %s is open for another %s.", c.ID, time.Duration(b.OpenForMs)*time.Millisecond)
 	case none && l.noneUsable:

@@ -52,6 +52,8 @@ type Registry struct {
 	breakersChanged notify.Signal
 	// withNotAllowed is the same for clusters with a socket outside the socket roots.
 	withNotAllowed sync.Map
+	// withLimiter is the same for clusters with adaptive concurrency.
+	withLimiter sync.Map
 	// unchecked is the health of all destinations that this node can never connect to. It is in no cluster's group.
 	unchecked *health.Member
 
@@ -89,6 +91,7 @@ func (r *Registry) Build(p *plan.Plan, planned *plan.Cluster, before *Cluster) *
 	live.affinity = newAffinity(live, secret[:])
 	live.lineup.Store(live.lineUp(time.Now()))
 	live.breaker = newClusterBreaker(live, r.o.Logger, &r.breakersChanged)
+	live.limiter = newLimiter(live, before)
 	return live
 }
 
@@ -101,6 +104,9 @@ func (r *Registry) Settle(added, removed []*Cluster) {
 		r.mu.Unlock()
 		c.state.monitor.enter(c)
 		r.noteNotAllowed(c, removed)
+		if c.limiter != nil {
+			r.withLimiter.Store(c, nil)
+		}
 		if c.breaker != nil {
 			r.withBreaker.Store(c, nil)
 			r.breakersChanged.Notify()
@@ -112,6 +118,7 @@ func (r *Registry) Settle(added, removed []*Cluster) {
 			r.breakersChanged.Notify()
 		}
 		r.withNotAllowed.Delete(c)
+		r.withLimiter.Delete(c)
 		r.mu.Lock()
 		r.count(c, -1)
 		r.mu.Unlock()

@@ -14,6 +14,7 @@ type LiveCluster struct {
 	Source         string               `json:"source" doc:"source of its destinations, or of its policy if it has none: operator, announced or static"`
 	Balancing      string               `json:"balancing" doc:"load balancing policy"`
 	Breaker        *ForwardBreaker      `json:"breaker,omitempty" doc:"its circuit breaker, if it has one"`
+	Adaptive       *AdaptiveLimit       `json:"adaptive,omitempty" doc:"its adaptive concurrency, if it is on"`
 	Panic          bool                 `json:"panic,omitempty" doc:"too few destinations are healthy, so all are used"`
 	InFlight       int64                `json:"inFlight" doc:"this node's requests in flight to it"`
 	LongLived      int64                `json:"longLived,omitempty" doc:"WebSockets and event streams among them"`
@@ -27,7 +28,7 @@ func (c *Cluster) Status(source string) LiveCluster {
 	l, policy := c.lineup.Load(), c.Planned.Policy
 	return LiveCluster{
 		ID: c.ID, Source: source, Balancing: c.Planned.Balancing(), Breaker: c.breaker.explain(), Panic: l.panics, InFlight: c.inFlight(), LongLived: c.state.streams.Load(),
-		MaxConcurrent: policy.MaxConcurrent, MaxConnections: policy.MaxConnections, Destinations: c.explainDestinations(l),
+		MaxConcurrent: policy.MaxConcurrent, MaxConnections: policy.MaxConnections, Adaptive: c.adaptiveLimit(), Destinations: c.explainDestinations(l),
 	}
 }
 
