@@ -159,7 +159,7 @@ func (r *fileReader) preferClusters() {
 		}
 		key := strings.Join([]string{root, "routes", id}, "/")
 		route.Backends, route.Cluster = nil, ClusterID(id)
-		at := r.file.places[key].find("backends").at
+		at := r.places[key].find("backends").at
 		r.notice(at, key, "backends are not used: the cluster of the same name has destinations")
 	}
 }

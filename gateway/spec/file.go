@@ -30,10 +30,10 @@ type File struct {
 	// NamedListeners are the other entries of the section listeners, and the settings of http and https, by name.
 	NamedListeners map[string]*Listener
 
-	places   map[string]*tree // position of each key's value
-	sections map[string]bool  // the sections that the files have
-	inputs   []string         // the names of the files
-	empty    map[string]bool  // names of the files without content
+	places   places          // position of each key's value
+	sections map[string]bool // the sections that the files have
+	inputs   []string        // the names of the files
+	empty    map[string]bool // names of the files without content
 
 	unwritable []found           // see Unwritable
 	variables  map[string]string // see Variables
@@ -44,6 +44,7 @@ type Node struct {
 	Name         Name `json:"name,omitzero" doc:"name of the node; default: the host name"`
 	Region       Name `json:"region,omitzero" doc:"region of the node"`
 	MaxStoreSize Size `json:"maxStoreSize,omitzero" since:"1" range:"1MiB..992MiB" doc:"largest store that the node has memory for; the lowest value of all nodes is the cluster's limit; default: a quarter of the node's memory, or of its cgroup's limit"`
+	MaxMetricIDs int  `json:"maxMetricIds,omitzero" since:"2" range:"1..1000000" doc:"how many routes, and how many clusters, have metrics of their own; the rest share the label (other); default: 10000"`
 	// Grace is a pointer because 0s differs from no value: it overrides the default under a service manager.
 	Grace *Duration `json:"grace,omitzero" since:"1" range:"0s..24h" doc:"how long a stopping node still accepts requests while it reports that it is not ready; default: 5s under a service manager, else 0s"`
 
@@ -81,9 +82,9 @@ func parseFiles(variables func(string) (string, bool), inputs []Input) (*File, e
 	r := &fileReader{
 		file: &File{
 			Routes: map[string]*Route{}, Clusters: map[string]*Cluster{}, Consumers: map[string]*Consumer{}, Tenants: map[string]*Tenant{}, Secrets: map[string]*Secret{}, Certs: map[string]*Certificate{}, Config: map[string]Decoded{},
-			Policies: map[string]*Policy{}, NamedListeners: map[string]*Listener{}, places: map[string]*tree{}, sections: map[string]bool{}, empty: map[string]bool{},
+			Policies: map[string]*Policy{}, NamedListeners: map[string]*Listener{}, sections: map[string]bool{}, empty: map[string]bool{},
 		},
-		sections: map[string]*tree{}, listed: map[string]bool{},
+		places: map[string]*tree{}, sections: map[string]*tree{}, listed: map[string]bool{},
 	}
 	r.variables = r.file.recording(variables)
 	for i, input := range inputs {
@@ -98,15 +99,15 @@ func parseFiles(variables func(string) (string, bool), inputs []Input) (*File, e
 	if faults := inOrder(r.faults); faults != nil {
 		return nil, faults
 	}
-	r.file.Notices = inOrder(r.notices)
+	r.file.Notices, r.file.places = inOrder(r.notices), packPlaces(r.places)
 	return r.file, nil
 }
 
 // Locate adds the position of a fault's field in the files, and its value, to a fault that was found later.
 // Faults of keys that are not in the files are returned unchanged.
 func (f *File) Locate(fault Fault) Fault {
-	t, ok := f.places[fault.Key]
-	if !ok {
+	t := f.places.tree(fault.Key)
+	if t == nil {
 		return fault
 	}
 	t = t.find(fault.Field)

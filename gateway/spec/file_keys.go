@@ -42,7 +42,7 @@ func (f *File) SharedValues() map[string][]byte {
 // SharedValue returns the decoded value of a key in the shared sections, or nil. The caller must not modify it.
 func (f *File) SharedValue(key string) any {
 	kind, id, _ := strings.Cut(strings.TrimPrefix(key, root+"/"), "/")
-	if f.places[key] == nil {
+	if f.places.packed[key] == "" {
 		return nil
 	}
 	switch kind {
@@ -65,7 +65,7 @@ func (f *File) SharedValue(key string) any {
 // UsesVariables reports whether variables were replaced in the value of a key.
 func (f *File) UsesVariables(key string) bool {
 	written := map[string]string{}
-	if t := f.places[key]; t != nil {
+	if t := f.places.tree(key); t != nil {
 		t.collectFilled(written)
 	}
 	return len(written) > 0
@@ -80,8 +80,8 @@ func add[T any](values map[string][]byte, kind string, entries map[string]*T) {
 // Unfilled returns the original text of a field in the files, such as ${PASSWORD}, before its variables were replaced.
 // filled is false if no variables were replaced in the field.
 func (f *File) Unfilled(key, field string) (text string, filled bool) {
-	t, ok := f.places[key]
-	if !ok {
+	t := f.places.tree(key)
+	if t == nil {
 		return "", false
 	}
 	if t = t.find(field); !t.isFilled() {

@@ -15,6 +15,7 @@ type fileReader struct {
 	variables func(name string) (value string, set bool) // nil: ${NAME} is ordinary text
 
 	file     *File
+	places   map[string]*tree // by key
 	sections map[string]*tree
 	faults   []found
 	notices  []found
@@ -206,7 +207,7 @@ func (r *fileReader) section(name string) {
 	}
 }
 
-func (r *fileReader) place(key string, t *tree) { r.file.places[key] = t }
+func (r *fileReader) place(key string, t *tree) { r.places[key] = t }
 
 // value decodes a tree into v, and records the faults for a key.
 func (r *fileReader) value(key string, t *tree, v reflect.Value) (ok bool) {
@@ -249,7 +250,7 @@ func (r *fileReader) keys(name string, t *tree) {
 			r.fault(e.at, written, "%s", fault.Problem)
 			continue
 		}
-		if first, ok := r.file.places[key]; ok {
+		if first, ok := r.places[key]; ok {
 			r.fault(e.at, key, "occurs twice; first at %s", first.at)
 			continue
 		}
