@@ -272,7 +272,7 @@ func (a *Agent) load(file *spec.File) (err error) {
 	a.gateway = a.services.NewGateway(gateway.Options{
 		Static: file, Peers: peers, Waiting: a.unready, AccessLog: a.access, Steps: a.config.Steps,
 		Region: a.settings.region, NeighborRegions: a.settings.neighbors, FileRoots: a.settings.staticRoots, SocketRoots: a.settings.socketRoots,
-		Listeners: a.settings.named.flags, HasListener: a.clusterHasListener,
+		Listeners: a.settings.named.flags, HasListener: a.clusterHasListener, MaxMetricIDs: a.settings.maxMetricIDs,
 		AllowsListener: func(address spec.ListenerURL) error { return a.named.Allows(address) },
 		OnSwap: func(t *gateway.Table) {
 			if a.logs.follow(t.Logging()); a.followsListeners.Load() {

@@ -89,6 +89,10 @@ type Config struct {
 	// memory. The lowest value of all live nodes is the limit of the cluster.
 	MaxStoreSize int64
 
+	// MaxMetricIDs is how many routes, and how many clusters, have metrics of their own. If it is 0, the static file decides;
+	// the default is 10,000.
+	MaxMetricIDs int
+
 	// NoGateway disables the proxy. The node announces instances, stores the keys and serves the API. It joins a
 	// cluster as an edge, because voters need a gateway to validate writes.
 	NoGateway bool

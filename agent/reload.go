@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -97,6 +98,7 @@ func (s settings) fixed(now settings, file *spec.File) error {
 		{"node", "neighborRegions", strings.Join(s.neighbors, ","), strings.Join(now.neighbors, ",")},
 		{"node", "grace", s.grace.String(), now.grace.String()},
 		{"node", "listenerRanges", fmt.Sprint(s.named.ranges), fmt.Sprint(now.named.ranges)},
+		{"node", "maxMetricIds", strconv.Itoa(s.maxMetricIDs), strconv.Itoa(now.maxMetricIDs)},
 		{"listeners", "http", s.http.value, now.http.value},
 		{"listeners", "https", s.https.value, now.https.value},
 		{"listeners", "http3", s.http3.value, now.http3.value},

@@ -28,6 +28,7 @@ type settings struct {
 	named                namedSettings // those of the files can change
 	grace                time.Duration
 	maxStoreSize         int64
+	maxMetricIDs         int
 	staticRoots          []string // absolute
 	socketRoots          []string // absolute
 	proxyOnly            bool     // see Config.ProxyOnly
@@ -56,6 +57,7 @@ func (c Config) resolve(file *spec.File) (settings, error) {
 	s.region = cmp.Or(r.name("--region", c.Region), string(file.Node.Region))
 	s.neighbors = r.neighbors(c.NeighborRegions, s.region)
 	s.grace = c.grace(file)
+	s.maxMetricIDs = cmp.Or(c.MaxMetricIDs, file.Node.MaxMetricIDs)
 	s.maxStoreSize = cmp.Or(c.MaxStoreSize, int64(file.Node.MaxStoreSize), defaultStoreSize())
 
 	s.staticRoots = r.absolute("static-root", c.StaticRoots)

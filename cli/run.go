@@ -61,6 +61,7 @@ func (p *program) run() *urfave.Command {
 			&urfave.BoolFlag{Name: "leave-on-stop", Usage: "leave the cluster when stopping, so that this node does not count as failed; only for edges"},
 			&urfave.BoolFlag{Name: "insecure", Usage: "connect to other nodes without TLS; on loopback only"},
 			&urfave.StringFlag{Name: "metrics", Usage: "also serve metrics on `ADDRESS`"},
+			&urfave.StringFlag{Name: "max-metric-ids", Usage: "give `N` routes and N clusters metrics of their own; the rest share the label (other) (default: 10000)"},
 			&urfave.BoolFlag{Name: "dev", Usage: "keep everything in memory"},
 			&urfave.BoolFlag{Name: "no-gateway", Usage: "run without a proxy, for hosts of announced services; joins as an edge"},
 			&urfave.StringFlag{Name: "grace", Usage: "when stopping, fail /ready but accept requests for `DURATION` (default 5s under a service manager, else 0s)"},
@@ -144,6 +145,11 @@ func agentConfig(c *urfave.Context) (agent.Config, error) {
 	}
 	if config.MaxStoreSize, err = storeSizeSetting(c); err != nil {
 		return agent.Config{}, err
+	}
+	if text := setting(c, "max-metric-ids"); text != "" {
+		if config.MaxMetricIDs, err = strconv.Atoi(text); err != nil || config.MaxMetricIDs < 1 || config.MaxMetricIDs > 1e6 {
+			return agent.Config{}, command.UsageError("--max-metric-ids %q: not a number from 1 to 1000000", text)
+		}
 	}
 	if config.Grace, err = graceSetting(c); err != nil {
 		return agent.Config{}, err

@@ -1,9 +1,18 @@
 package gateway
 
 import (
+	"sync/atomic"
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
-	dto "github.com/prometheus/client_model/go"
+
+	"grapevine/gateway/internal/metric"
 )
+
+// clientLeft is the class of requests whose client left before the response.
+const clientLeft = "499"
+
+var classes = [...]string{clientLeft, "1xx", "2xx", "3xx", "4xx", "5xx"}
 
 // durationBounds are the upper bounds of the buckets for the duration of requests, in seconds.
 var durationBounds = [...]float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}
@@ -34,16 +43,66 @@ func (t *Table) RequestCounts() map[string]RequestCounts {
 	return counts
 }
 
-func (s *routeSeries) counts() (c RequestCounts) {
-	var errors, durations dto.Metric
-	// Write never fails for counters and histograms.
-	_ = s.byClass[len(classes)-1].Write(&errors)
-	_ = s.duration.(prometheus.Metric).Write(&durations)
-	var below uint64
-	for i, bucket := range durations.GetHistogram().GetBucket() {
-		c.ByDuration[i], below = bucket.GetCumulativeCount()-below, bucket.GetCumulativeCount()
+// routeSeries counts the requests of a route. Prometheus's own counters and histogram would take twenty times the memory.
+type routeSeries struct {
+	byClass    [len(classes)]atomic.Uint64
+	byDuration [len(durationBounds) + 1]atomic.Uint64
+	micros     atomic.Uint64 // nanoseconds would overflow within days on a route with many WebSockets
+	merged     *routeSeries  // if set, it counts the requests too, and is reported instead
+}
+
+func (s *routeSeries) observe(status int, took time.Duration) {
+	bucket, seconds := 0, took.Seconds()
+	for bucket < len(durationBounds) && seconds > durationBounds[bucket] {
+		bucket++
 	}
-	c.ByDuration[len(durationBounds)] = durations.GetHistogram().GetSampleCount() - below
-	c.Errors = uint64(errors.GetCounter().GetValue())
+	for ; s != nil; s = s.merged {
+		s.byClass[status/100%len(classes)].Add(1)
+		s.byDuration[bucket].Add(1)
+		s.micros.Add(uint64(max(0, took+time.Microsecond/2) / time.Microsecond))
+	}
+}
+
+func (s *routeSeries) counts() (c RequestCounts) {
+	for i := range s.byDuration {
+		c.ByDuration[i] = s.byDuration[i].Load()
+	}
+	c.Errors = s.byClass[len(classes)-1].Load()
 	return c
+}
+
+var (
+	requestsDesc = prometheus.NewDesc("grapevine_requests_total",
+		"Requests, by route (empty: no route matched) and status class (499: the client left before the response).", []string{"route", "class"}, nil)
+	durationDesc = prometheus.NewDesc("grapevine_request_duration_seconds", "Time from a request's head to the end of its response.", []string{"route"}, nil)
+)
+
+func (g *Gateway) collectRequests(ch chan<- prometheus.Metric) {
+	g.metrics.unmatched.collect(ch, "")
+	g.metrics.other.collect(ch, metric.Other)
+	if t := g.Table(); t != nil {
+		for _, r := range t.routes.Under("") {
+			if s := r.metrics.series.Bound(); s != nil && s.merged == nil {
+				s.collect(ch, r.id)
+			}
+		}
+	}
+}
+
+// collect sends the series, if there has been a request.
+func (s *routeSeries) collect(ch chan<- prometheus.Metric, route string) {
+	var total uint64
+	buckets := make(map[float64]uint64, len(durationBounds))
+	for i, n := range s.counts().ByDuration {
+		if total += n; i < len(durationBounds) {
+			buckets[durationBounds[i]] = total
+		}
+	}
+	if total == 0 {
+		return
+	}
+	ch <- prometheus.MustNewConstHistogram(durationDesc, total, float64(s.micros.Load())/1e6, buckets, route)
+	for i, class := range classes {
+		ch <- prometheus.MustNewConstMetric(requestsDesc, prometheus.CounterValue, float64(s.byClass[i].Load()), route, class)
+	}
 }

@@ -41,7 +41,7 @@ type compressionSeries struct{ input, output prometheus.Counter }
 
 func (r *routeMetrics) bindCompression() *compressionSeries {
 	c := r.metrics.compression
-	return &compressionSeries{c.input.WithLabelValues(r.id), c.output.WithLabelValues(r.id)}
+	return &compressionSeries{c.input.WithLabelValues(r.name()), c.output.WithLabelValues(r.name())}
 }
 
 func (r *routeMetrics) countCompression(x *exchange.Exchange) {

@@ -91,6 +91,8 @@ type Options struct {
 	// opened one. They are for lint, which otherwise assumes that all listeners are open.
 	AllowsListener func(spec.ListenerURL) error
 	HasListener    func(spec.ListenerName) bool
+	// MaxMetricIDs is how many routes, and how many clusters, have metrics of their own; 0: 10,000.
+	MaxMetricIDs int
 	// OnSwap is called with each new live table, one at a time; nil: no callback.
 	OnSwap func(*Table)
 }
@@ -133,10 +135,11 @@ type Gateway struct {
 // New returns a gateway that serves nothing until Load.
 func New(o Options) *Gateway {
 	o.Steps = slices.Clone(o.Steps)
-	g := &Gateway{options: o, source: o.Source, static: cmp.Or(o.Static, &spec.File{}), logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), metrics: newMetrics()}
+	g := &Gateway{options: o, source: o.Source, static: cmp.Or(o.Static, &spec.File{}), logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))}
+	g.metrics = newMetrics(g.newLabels("routes"))
 	g.upstreams = upstream.NewRegistry(upstream.Options{
 		Logger: g.logger, Region: o.Region, NeighborRegions: o.NeighborRegions, Resolver: o.Resolver, Tunnels: o.Tunnels, Peers: o.Peers, Source: o.Source,
-		SocketRoots: o.SocketRoots,
+		SocketRoots: o.SocketRoots, Labels: g.newLabels("clusters"),
 	})
 	g.features = g.listFeatures()
 	g.collectors = g.listCollectors()

@@ -14,8 +14,9 @@ import (
 
 // metrics are those of tables and routes. The metrics of a route exist while a table contains it.
 type metrics struct {
-	requests  *prometheus.CounterVec
-	duration  *prometheus.HistogramVec
+	labels    *metric.Labels
+	unmatched routeSeries // of requests without a route
+	other     routeSeries // of the routes without a label of their own
 	longLived *prometheus.GaugeVec
 	swaps     prometheus.Counter
 	rejected  prometheus.Counter
@@ -29,13 +30,9 @@ type metrics struct {
 	byRoute     []*prometheus.CounterVec // see feature.routeMetrics
 }
 
-func newMetrics() *metrics {
+func newMetrics(labels *metric.Labels) *metrics {
 	return &metrics{
-		requests: metric.Counter("grapevine_requests_total", "Requests, by route (empty: no route matched) and status class (499: the client left before the response).", "route", "class"),
-		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "grapevine_request_duration_seconds", Help: "Time from a request's head to the end of its response.",
-			Buckets: durationBounds[:],
-		}, []string{"route"}),
+		labels:    labels,
 		longLived: metric.Gauge("grapevine_long_lived_connections", "Open WebSockets and event streams, by route. A route has this metric after the first one.", "route"),
 		swaps:     prometheus.NewCounter(prometheus.CounterOpts{Name: "grapevine_table_swaps_total", Help: "Number of route tables that went live."}),
 		rejected:  prometheus.NewCounter(prometheus.CounterOpts{Name: "grapevine_table_failures_total", Help: "Route tables that could not be built. The previous table stays live."}),
@@ -50,8 +47,19 @@ func newMetrics() *metrics {
 	}
 }
 
-var tableInfoDesc = prometheus.NewDesc("grapevine_table_info",
-	"Always 1; the label is the hash of the operators' keys as this node serves them.", []string{"operator_hash"}, nil)
+var (
+	tableInfoDesc = prometheus.NewDesc("grapevine_table_info",
+		"Always 1; the label is the hash of the operators' keys as this node serves them.", []string{"operator_hash"}, nil)
+	withoutLabelDesc = prometheus.NewDesc("grapevine_metrics_merged",
+		"Routes and clusters that are counted under the label (other), because --max-metric-ids others had requests first.", []string{"kind"}, nil)
+)
+
+// newLabels returns the labels of routes or of clusters.
+func (g *Gateway) newLabels(kind string) *metric.Labels {
+	return metric.NewLabels(g.options.MaxMetricIDs, func(limit int) {
+		g.logger.Warn("metrics count further "+kind+" under one label", "label", metric.Other, "limit", limit, "setting", "--max-metric-ids")
+	})
+}
 
 // Collector returns the gateway's metrics.
 func (g *Gateway) Collector() prometheus.Collector { return &g.collectors }
@@ -59,8 +67,11 @@ func (g *Gateway) Collector() prometheus.Collector { return &g.collectors }
 func (g *Gateway) listCollectors() metric.List {
 	m := g.metrics
 	all := metric.List{
-		m.requests, m.duration, m.longLived, m.swaps, m.rejected, m.compile, m.revision, m.routes, m.faults, m.builtTime, g.upstreams.Collector(),
-		metric.Computed{Descs: []*prometheus.Desc{tableInfoDesc}, Send: func(ch chan<- prometheus.Metric) {
+		m.longLived, m.swaps, m.rejected, m.compile, m.revision, m.routes, m.faults, m.builtTime, g.upstreams.Collector(),
+		metric.Computed{Descs: []*prometheus.Desc{requestsDesc, durationDesc}, Send: g.collectRequests},
+		metric.Computed{Descs: []*prometheus.Desc{tableInfoDesc, withoutLabelDesc}, Send: func(ch chan<- prometheus.Metric) {
+			ch <- prometheus.MustNewConstMetric(withoutLabelDesc, prometheus.GaugeValue, float64(m.labels.Without()), "routes")
+			ch <- prometheus.MustNewConstMetric(withoutLabelDesc, prometheus.GaugeValue, float64(g.upstreams.WithoutLabel()), "clusters")
 			if t := g.Table(); t != nil {
 				ch <- prometheus.MustNewConstMetric(tableInfoDesc, prometheus.GaugeValue, 1, t.OperatorHash())
 			}
@@ -75,24 +86,16 @@ func (g *Gateway) listCollectors() metric.List {
 	return all
 }
 
-// clientLeft is the class of requests whose client left before the response.
-const clientLeft = "499"
-
-var classes = [...]string{clientLeft, "1xx", "2xx", "3xx", "4xx", "5xx"}
-
 type routeMetrics struct {
 	sampled    *replay.Quota // a separate object, because the sample keeps it after the route is deleted
 	id         string
 	metrics    *metrics
+	label      metric.Label
 	series     metric.Series[routeSeries]
 	compressed metric.Series[compressionSeries]
 	events     metric.Events
 	open       atomic.Int64 // WebSockets and event streams
-}
-
-type routeSeries struct {
-	byClass  [len(classes)]prometheus.Counter
-	duration prometheus.Observer
+	reported   int64        // the route's share of metrics.longLived; guarded by events
 }
 
 // route returns the metrics of a route. The id "" is for requests without a route.
@@ -106,40 +109,47 @@ func (r *routeMetrics) Finished(x *exchange.Exchange, _ error) {
 		x.Reason = maintenance.Code
 	}
 	if s := r.series.Get(r.bind); s != nil {
-		s.byClass[x.Response.Status/100%len(classes)].Inc()
-		s.duration.Observe(time.Since(x.Started).Seconds())
+		s.observe(x.Response.Status, time.Since(x.Started))
 	}
 	r.countCompression(x)
 }
 
 // count counts a rare event in one of feature.routeMetrics. labels are those after the route.
 func (r *routeMetrics) count(counter *prometheus.CounterVec, labels ...string) {
-	r.events.Do(func() { counter.WithLabelValues(append(append(make([]string, 0, 4), r.id), labels...)...).Inc() })
+	r.events.Do(func() { counter.WithLabelValues(append(append(make([]string, 0, 4), r.name()), labels...)...).Inc() })
+}
+
+// name returns the value of the label route.
+func (r *routeMetrics) name() string {
+	if r.id == "" {
+		return ""
+	}
+	return r.label.Value(r.metrics.labels, r.id)
 }
 
 func (r *routeMetrics) bind() *routeSeries {
-	s := &routeSeries{duration: r.metrics.duration.WithLabelValues(r.id)}
-	for i, class := range classes {
-		s.byClass[i] = r.metrics.requests.WithLabelValues(r.id, class)
+	switch r.name() {
+	case "":
+		return &r.metrics.unmatched
+	case metric.Other:
+		return &routeSeries{merged: &r.metrics.other}
 	}
-	return s
+	return new(routeSeries)
 }
 
 func (r *routeMetrics) drop() {
 	r.events.Drop(func() {
+		if r.reported > 0 { // the series may be that of metric.Other, which stays
+			r.metrics.longLived.WithLabelValues(r.name()).Sub(float64(r.reported))
+		}
 		r.metrics.longLived.DeleteLabelValues(r.id)
 		for _, counter := range r.metrics.byRoute {
 			counter.DeletePartialMatch(prometheus.Labels{"route": r.id})
 		}
 	})
 	r.dropCompression()
-	if !r.series.Drop() {
-		return
-	}
-	for _, class := range classes {
-		r.metrics.requests.DeleteLabelValues(r.id, class)
-	}
-	r.metrics.duration.DeleteLabelValues(r.id)
+	r.series.Drop()
+	r.label.Release(r.metrics.labels)
 }
 
 func (m *metrics) live(t *Table) {

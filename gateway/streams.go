@@ -52,7 +52,10 @@ func (s *openStream) Finished(*exchange.Exchange, error) { (*routeMetrics)(s).st
 // streams adds n to the number of the route's open long-lived connections.
 func (r *routeMetrics) streams(n int64) {
 	r.open.Add(n)
-	r.events.Do(func() { r.metrics.longLived.WithLabelValues(r.id).Add(float64(n)) })
+	r.events.Do(func() {
+		r.reported += n
+		r.metrics.longLived.WithLabelValues(r.name()).Add(float64(n))
+	})
 }
 
 func (r *routeMetrics) explainStreams(x *exchange.Exchange) {

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -56,7 +57,7 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fixture{t: t, store: store, registry: NewRegistry(Options{Logger: slog.New(slog.DiscardHandler)})}
+	f := &fixture{t: t, store: store, registry: NewRegistry(Options{Logger: slog.New(slog.DiscardHandler), Labels: metric.NewLabels(0, nil)})}
 	t.Cleanup(func() {
 		f.registry.Close()
 		store.Close()

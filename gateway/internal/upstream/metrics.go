@@ -1,6 +1,8 @@
 package upstream
 
 import (
+	"sync/atomic"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/breaker"
@@ -11,6 +13,7 @@ import (
 
 // metrics are those of all clusters. The series of a cluster exist while a table contains it.
 type metrics struct {
+	labels      *metric.Labels
 	state       *prometheus.GaugeVec
 	transitions *prometheus.CounterVec
 	rejected    *prometheus.CounterVec
@@ -26,8 +29,9 @@ type metrics struct {
 	inFlight, panicking *prometheus.GaugeVec
 }
 
-func newMetrics() *metrics {
+func newMetrics(labels *metric.Labels) *metrics {
 	return &metrics{
+		labels:       labels,
 		attempts:     metric.Counter("grapevine_upstream_attempts_total", "Attempts to send a request to a destination, including retries.", "cluster"),
 		failures:     metric.Counter("grapevine_upstream_failures_total", "Attempts that failed before the response's head, by the phase that failed.", "cluster", "phase"),
 		inFlight:     metric.Gauge("grapevine_upstream_in_flight", "Responses being received from destinations.", "cluster"),
@@ -54,10 +58,15 @@ func (r *Registry) Collector() prometheus.Collector {
 	}
 }
 
+// WithoutLabel returns how many clusters are counted as metric.Other.
+func (r *Registry) WithoutLabel() int { return r.metrics.labels.Without() }
+
 type clusterMetrics struct {
 	id      string
 	metrics *metrics
+	label   metric.Label
 	series  metric.Series[clusterSeries]
+	kept    atomic.Pointer[clusterSeries] // series, also after drop: the gauge of metric.Other outlives the cluster
 	events  metric.Events
 }
 
@@ -82,7 +91,8 @@ func (c *clusterMetrics) failed(phase exchange.Phase) {
 }
 
 func (c *clusterMetrics) answered() {
-	if s := c.series.Get(c.bind); s != nil {
+	c.series.Get(c.bind)
+	if s := c.kept.Load(); s != nil {
 		s.inFlight.Inc()
 	}
 }
@@ -92,20 +102,25 @@ func (c *clusterMetrics) Finished(x *exchange.Exchange, _ error) {
 	if why := failure.Refusal(x.BodyErr); why != nil {
 		c.refused(why.Reason())
 	}
-	if s := c.series.Get(c.bind); s != nil {
+	if s := c.kept.Load(); s != nil {
 		s.inFlight.Dec()
 	}
 }
 
+// name returns the value of the label cluster. States always have the id, because their sum means nothing.
+func (c *clusterMetrics) name() string { return c.label.Value(c.metrics.labels, c.id) }
+
 func (c *clusterMetrics) bind() *clusterSeries {
-	s := &clusterSeries{inFlight: c.metrics.inFlight.WithLabelValues(c.id), attempts: c.metrics.attempts.WithLabelValues(c.id)}
+	s := &clusterSeries{inFlight: c.metrics.inFlight.WithLabelValues(c.name()), attempts: c.metrics.attempts.WithLabelValues(c.name())}
 	for phase := range s.failures {
-		s.failures[phase] = c.metrics.failures.WithLabelValues(c.id, exchange.Phase(phase).String())
+		s.failures[phase] = c.metrics.failures.WithLabelValues(c.name(), exchange.Phase(phase).String())
 	}
+	c.kept.Store(s)
 	return s
 }
 
 func (c *clusterMetrics) drop() {
+	defer c.label.Release(c.metrics.labels)
 	c.metrics.panicking.DeleteLabelValues(c.id)
 	c.dropEvents()
 	if !c.series.Drop() {
@@ -125,7 +140,7 @@ func (c *clusterMetrics) breaker(change breaker.Change) {
 		m := c.metrics
 		m.state.WithLabelValues(c.id).Set(float64(change.To))
 		if change.From != change.To {
-			m.transitions.WithLabelValues(c.id, change.To.String()).Inc()
+			m.transitions.WithLabelValues(c.name(), change.To.String()).Inc()
 		}
 	})
 }
@@ -135,27 +150,27 @@ func (c *clusterMetrics) breakerGone() {
 }
 
 func (c *clusterMetrics) rejected() {
-	c.events.Do(func() { c.metrics.rejected.WithLabelValues(c.id).Inc() })
+	c.events.Do(func() { c.metrics.rejected.WithLabelValues(c.name()).Inc() })
 }
 
 func (c *clusterMetrics) retried(reason string) {
-	c.events.Do(func() { c.metrics.retries.WithLabelValues(c.id, reason).Inc() })
+	c.events.Do(func() { c.metrics.retries.WithLabelValues(c.name(), reason).Inc() })
 }
 
 func (c *clusterMetrics) deniedRetry() {
-	c.events.Do(func() { c.metrics.denied.WithLabelValues(c.id).Inc() })
+	c.events.Do(func() { c.metrics.denied.WithLabelValues(c.name()).Inc() })
 }
 
 func (c *clusterMetrics) shed() {
-	c.events.Do(func() { c.metrics.shed.WithLabelValues(c.id).Inc() })
+	c.events.Do(func() { c.metrics.shed.WithLabelValues(c.name()).Inc() })
 }
 
 func (c *clusterMetrics) held() {
-	c.events.Do(func() { c.metrics.held.WithLabelValues(c.id).Inc() })
+	c.events.Do(func() { c.metrics.held.WithLabelValues(c.name()).Inc() })
 }
 
 func (c *clusterMetrics) refused(reason string) {
-	c.events.Do(func() { c.metrics.refused.WithLabelValues(c.id, reason).Inc() })
+	c.events.Do(func() { c.metrics.refused.WithLabelValues(c.name(), reason).Inc() })
 }
 
 func (c *clusterMetrics) dropEvents() {

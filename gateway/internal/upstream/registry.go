@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/gateway/health"
+	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/internal/unixsock"
 	"grapevine/gateway/names"
 	"grapevine/gateway/plan"
@@ -32,6 +33,7 @@ type Options struct {
 	Peers           Peers
 	Source          Source
 	SocketRoots     []string
+	Labels          *metric.Labels // of clusters; required
 }
 
 // Registry builds and releases clusters. It has what successive tables share: the connections to each address, and the
@@ -72,7 +74,7 @@ func NewRegistry(o Options) *Registry {
 		o.Resolver = names.System{}
 	}
 	r := &Registry{
-		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source)), o: o, metrics: newMetrics(),
+		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source)), o: o, metrics: newMetrics(o.Labels),
 		pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
 	}
 	r.plain, r.Sockets = r.protected.dialer(), unixsock.NewDialer(o.SocketRoots)

@@ -1,0 +1,33 @@
+package gateway
+
+import (
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+)
+
+func TestDurationsAreCountedLikePrometheus(t *testing.T) {
+	var s routeSeries
+	reference := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "n", Buckets: durationBounds[:]})
+	for _, took := range []time.Duration{0, time.Millisecond, time.Millisecond + time.Microsecond, 2500 * time.Millisecond, 30 * time.Second, time.Hour} {
+		s.observe(200, took)
+		reference.Observe(took.Seconds())
+	}
+	collected := make(chan prometheus.Metric, 1+len(classes))
+	s.collect(collected, "r")
+	var got, want dto.Metric
+	if err := (<-collected).Write(&got); err != nil || reference.Write(&want) != nil {
+		t.Fatal(err)
+	}
+	g, w := got.GetHistogram(), want.GetHistogram()
+	if g.GetSampleCount() != w.GetSampleCount() || float32(g.GetSampleSum()) != float32(w.GetSampleSum()) || len(g.GetBucket()) != len(w.GetBucket()) {
+		t.Fatalf("got %v, want %v", g, w)
+	}
+	for i, bucket := range g.GetBucket() {
+		if bucket.GetCumulativeCount() != w.GetBucket()[i].GetCumulativeCount() {
+			t.Errorf("got %v, want %v", bucket, w.GetBucket()[i])
+		}
+	}
+}
