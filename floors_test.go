@@ -93,6 +93,7 @@ var floors = map[string]int{
 	"gateway/ipfilter":             12, // which client addresses are accepted
 	"gateway/limit":                12, // how much at the same time, and how large
 	"gateway/names":                12, // where the hosts of destinations are
+	"gateway/internal/inflight":    11, // the budget for bytes in memory
 	"gateway/routing":              11, // which route takes a request
 	"gateway/tlsclient":            12, // which certificates of destinations are accepted
 	"gateway/stdhttp":              12, // exchanges over net/http

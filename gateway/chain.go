@@ -82,7 +82,7 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 	// After the redirect to https, from which only WebSockets are exempt.
 	t.expectUpgrade(&x.Request)
 	// Before the route is chosen, so that a flood costs little.
-	if !t.edge.Admit(x) {
+	if !t.gateway.admitBytes(x) || !t.edge.Admit(x) {
 		x.OnFinish(t.unmatched)
 		return
 	}

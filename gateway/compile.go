@@ -23,7 +23,7 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 	t.clientLimits = http1.Limits{
 		NoHTTP2:     p.Settings.HTTPS.HTTP2 == "off",
 		HeadTimeout: time.Duration(timeouts.ClientHead), BodyTimeout: time.Duration(timeouts.ClientBody), WriteTimeout: time.Duration(timeouts.ClientWrite),
-		MaxHead: int(timeouts.MaxHeadBytes), MaxConnections: p.Settings.Edge.MaxConnections,
+		MaxHead: int(timeouts.MaxHeadBytes), MaxConnections: p.Settings.Edge.MaxConnections, Budget: &g.budget,
 	}
 	c := newCompiler(t, previous)
 	for _, f := range g.features {

@@ -264,14 +264,14 @@ func (t *Table) explainHTTPS(e *Explanation, x *exchange.Exchange, matched *exch
 
 // explainEdge describes the limits of gateway/config/edge. It returns false if they refuse the request.
 func (t *Table) explainEdge(e *Explanation, x *exchange.Exchange) bool {
-	if t.edge == nil {
+	if t.edge == nil && !t.gateway.budget.On() {
 		return true
 	}
 	exchange.Steps{{Name: "limits of all routes", Request: func(x *exchange.Exchange) bool {
-		if !x.Request.Client.IsValid() {
+		if t.edge != nil && !x.Request.Client.IsValid() {
 			x.DryRun.Note("limits for each client are not included, because the client's address is not given")
 		}
-		return t.edge.Admit(x)
+		return t.gateway.admitBytes(x) && t.edge.Admit(x)
 	}}}.Explain(x)
 	result := x.DryRun
 	x.DryRun, e.Steps = nil, result.Steps

@@ -110,6 +110,7 @@ func predictedErrors() []predictedError {
 		{code: "overloaded", route: `"cluster":"c","limits":{"maxConcurrent":1}`, before: hold, setting: "limits.maxConcurrent in gateway/routes/r"},
 		{code: "overloaded", keys: cluster("GOOD", `,"maxConcurrent":1`), before: hold, setting: "maxConcurrent in gateway/clusters/c"},
 		{code: "overloaded", keys: cluster("GOOD", `,"maxConnections":1`), before: hold, setting: "maxConnections in gateway/clusters/c"},
+		{code: "overloaded", keys: []string{"config/edge", smallBudget}, before: func(f *fixture) { f.takeBytes(4 << 20) }, setting: "maxInflightBytes in gateway/config/edge"},
 		{code: "too_many_connections", route: `"cluster":"c","limits":{"maxLongLived":1}`, before: hold, request: stream, setting: "limits.maxLongLived in gateway/routes/r"},
 		{code: "too_many_connections", keys: cluster("GOOD", `,"maxLongLived":1`), before: hold, request: stream, setting: "maxLongLived in gateway/clusters/c"},
 		{code: "too_many_connections", keys: []string{"config/edge", `{"maxLongLived":1}`}, before: hold, request: stream, setting: "maxLongLived in gateway/config/edge"},

@@ -26,7 +26,7 @@ type limitMetrics struct{ routeShed, edgeShed, limited, unattributed *prometheus
 func (g *Gateway) limitsFeature() feature {
 	m := &g.limitMetrics
 	m.routeShed = metric.Counter("grapevine_route_shed_total", "Requests refused with 503 because the route had reached limits.maxConcurrent or limits.maxLongLived.", "route")
-	m.edgeShed = metric.Counter("grapevine_edge_shed_total", "Requests refused with 503 by gateway/config/edge, by reason: requests (too many at the same time), memory, or long-lived (connections).", "reason")
+	m.edgeShed = metric.Counter("grapevine_edge_shed_total", "Requests refused with 503 by gateway/config/edge, by reason: requests (too many at the same time), memory, bytes (in flight), or long-lived (connections).", "reason")
 	m.limited = metric.Counter("grapevine_rate_limited_total", "Requests refused by a rate limit, by its name in gateway/policies, or edge for gateway/config/edge.", "policy")
 	m.unattributed = metric.Counter("grapevine_rate_unattributed_total", "Requests that a rate limit ignored because their caller is unknown, by the limit's name.", "policy")
 	g.rates = rate.NewPolicies(m, g.options.Peers)
@@ -47,6 +47,7 @@ func (g *Gateway) limitsFeature() feature {
 			}
 			return append(found, t.lintExemptions("gateway/config/edge", &t.plan.Settings.Edge)...)
 		},
+		lintRoute:    (*Table).lintBodyLimit,
 		lintValue:    lintOf((*Table).lintPolicy),
 		metrics:      metric.List{m.edgeShed, m.limited, m.unattributed},
 		routeMetrics: []*prometheus.CounterVec{m.routeShed},
@@ -104,6 +105,18 @@ func (t *Table) lintPolicy(key string, p *spec.Policy) []spec.Fault {
 		return nil
 	}
 	return []spec.Fault{{Key: key, Field: "by", Value: "tenant", Problem: "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined"}}
+}
+
+// lintBodyLimit returns a fault if a route allows larger bodies than reach it.
+func (t *Table) lintBodyLimit(r *route) []spec.Fault {
+	edge, own := &t.plan.Settings.Edge, r.planned.Spec.Limits
+	if own == nil || edge.MaxBodyBytes == 0 || own.MaxBodyBytes <= edge.MaxBodyBytes || edge.Enabled != nil && !*edge.Enabled {
+		return nil
+	}
+	return []spec.Fault{{
+		Key: r.planned.Key, Field: "limits.maxBodyBytes", Value: own.MaxBodyBytes.String(),
+		Problem: "has no effect: raise maxBodyBytes of gateway/config/edge, which limits all routes to " + edge.MaxBodyBytes.String(),
+	}}
 }
 
 // Limited counts a request that a rate limit refused.

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/files"
 	"grapevine/gateway/forwardauth"
 	"grapevine/gateway/index"
+	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/internal/spans"
@@ -42,6 +43,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.certificatesFeature(),
 		g.maintenanceFeature(),
 		g.limitsFeature(),
+		g.inflightFeature(),
 		g.credentialsFeature(),
 		g.tokensFeature(),
 		g.loginFeature(),
@@ -72,6 +74,7 @@ type gatewayState struct {
 	injectionState
 	listenerState
 	challenges  atomic.Pointer[func(host, token string) string] // see SetChallenges
+	budget      inflight.Budget
 	maintenance *maintenance.State
 	credentials *credentials.Checker
 	logins      *login.Sessions

@@ -272,4 +272,7 @@ func TestBodyLimitOfAllRoutes(t *testing.T) {
 			t.Errorf("%s: a body at the limit got %d", path, got.StatusCode)
 		}
 	}
+	if found := strings.Join(f.lint(), "\n"); !strings.Contains(found, "raise maxBodyBytes") {
+		t.Errorf("the route's own limit is not reported: %s", found)
+	}
 }

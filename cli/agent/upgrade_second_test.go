@@ -73,9 +73,16 @@ func TestSecondReleaseBlocksLevel2(t *testing.T) {
 		{"POST", "/v1/revocations", `{"subject":"ann"}`},
 		{"PUT", "/v1/kv/gateway/config/auth", fmt.Sprintf(provider, `,"userinfo":true`)},
 		{"PUT", "/v1/kv/gateway/routes/r", `{"path":"/r","respond":{},"auth":{"tokenQuery":"token"}}`},
+		{"PUT", "/v1/kv/gateway/policies/p", `{"limit":5,"by":"caller","scope":"cluster"}`},
+		{"PUT", "/v1/kv/gateway/config/edge", `{"permitLimit":5,"scope":"cluster"}`},
+		{"PUT", "/v1/kv/gateway/config/edge", `{"maxBodyBytes":"1MB"}`},
+		{"PUT", "/v1/kv/gateway/config/edge", `{"maxInflightBytes":"64MiB"}`},
 	} {
 		if code, body, err := leader.api(write[0], write[1], write[2]); err != nil || code != http.StatusConflict || !strings.Contains(body, "needs feature level 2") {
 			t.Errorf("%s: got %d %s %v, want a refusal", write[1], code, body, err)
 		}
+	}
+	for _, by := range []string{"route", "tenant", "all"} {
+		leader.must("PUT", "/v1/kv/gateway/policies/"+by+"?wait=all", `{"limit":5,"by":"`+by+`","scope":"cluster"}`)
 	}
 }

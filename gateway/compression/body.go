@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/inflight"
 )
 
 // gatherTime is how long the gateway waits for more data before it flushes the encoder. Each flush makes the compressed
@@ -33,27 +34,31 @@ type body struct {
 	length int64 // number of bytes that source should have, or -1
 	read   int64 // number of bytes read from source
 
-	encoder encoder // nil if the rest of source is not compressed
-	pending bool    // the encoder has data that was not flushed
+	encoder encoder          // nil if the rest of source is not compressed
+	pending bool             // the encoder has data that was not flushed
+	bytes   inflight.Account // counts encoder and memory
 	memory  *buffer
 	ready   []byte // the part of memory that was not read yet
 	err     error  // returned by Read after the last byte of ready
 }
 
 // compress replaces the response's body. It returns false if the client gets the original bytes. This happens if the
-// body is too small, or if too many other bodies are being compressed.
+// body is too small, if too many other bodies are being compressed, or if the budget for bytes in flight spares no memory.
 func (p *Policy) compress(x *exchange.Exchange) bool {
-	r := &x.Response
+	r, bytes := &x.Response, inflight.Account{Budget: inflight.Of(x)}
+	if !bytes.Try(wholeSize) {
+		return false
+	}
 	if source, ok := r.Body.(buffered); ok && r.ContentLength >= 0 {
 		if data := source.Buffered(); int64(len(data)) == r.ContentLength {
 			packed := pack(x.Coding, data)
 			x.Uncompressed = r.ContentLength
 			source.Discard(len(data))
-			r.Body, r.ContentLength = &body{source: r.Body, memory: packed, ready: packed.b, err: io.EOF}, int64(len(packed.b))
+			r.Body, r.ContentLength = &body{source: r.Body, bytes: bytes, memory: packed, ready: packed.b, err: io.EOF}, int64(len(packed.b))
 			return true
 		}
 	}
-	b := &body{x: x, source: r.Body, length: r.ContentLength, memory: newBuffer()}
+	b := &body{x: x, source: r.Body, length: r.ContentLength, bytes: bytes, memory: newBuffer()}
 	b.timed, _ = r.Body.(timed)
 	r.Body = b
 	return b.begin(p.minSize)
@@ -83,7 +88,11 @@ func (b *body) begin(minSize int64) bool {
 		}
 		return large
 	}
+	if !b.bytes.Try(wholeSize + encoderSize) {
+		return false
+	}
 	if b.encoder = openStream(b.x.Coding); b.encoder == nil {
+		b.bytes.Set(wholeSize)
 		return false
 	}
 	r.ContentLength = -1
@@ -186,5 +195,6 @@ func (b *body) Close() error {
 		b.memory.release()
 		b.memory, b.ready = nil, nil
 	}
+	b.bytes.Set(0)
 	return b.source.Close()
 }

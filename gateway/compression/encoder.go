@@ -11,12 +11,15 @@ import (
 
 var codingNames = map[string][]byte{gzipCoding: []byte(gzipCoding), zstdCoding: []byte(zstdCoding)}
 
-// encoder is implemented by gzip.Writer and zstd.Encoder. An encoder uses about 1 MB of memory.
+// encoder is implemented by gzip.Writer and zstd.Encoder.
 type encoder interface {
 	io.WriteCloser
 	Flush() error
 	Reset(w io.Writer)
 }
+
+// encoderSize is about the memory of an encoder.
+const encoderSize = 1 << 20
 
 // encoders contains the pools of idle encoders by coding.
 var encoders = map[string]*sync.Pool{

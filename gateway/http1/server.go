@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/inflight"
 	"grapevine/internal/notify"
 )
 
@@ -129,6 +130,8 @@ type Limits struct {
 	MaxConnections int
 	// NoHTTP2 refuses HTTP/2 without TLS, even if the server's HTTP2 is set.
 	NoHTTP2 bool
+	// Budget counts the request bodies that servers for HTTP/2 and HTTP/3 hold. Only package gateway sets it.
+	Budget *inflight.Budget
 }
 
 func (s *Server) limits() Limits {

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"grapevine/gateway/internal/inflight"
 	"grapevine/internal/socket"
 )
 
@@ -55,8 +56,9 @@ type conn struct {
 	quiet   sync.Cond
 	cancels int64 // limits the rate of canceled requests, see countCancel
 
-	unread int // received bytes of all bodies that were not read yet
-	lent   int // the part of unread that was credited to the window already, see hold
+	unread int              // received bytes of all bodies that were not read yet
+	lent   int              // the part of unread that was credited to the window already, see hold
+	bytes  inflight.Account // counts unread
 
 	lingering []lingering
 	quietAt   int64 // when the last request ended
@@ -133,6 +135,7 @@ func (c *conn) serve(early []byte) {
 	for c.running > 0 {
 		c.quiet.Wait()
 	}
+	c.bytes.Set(0)
 	c.releaseInput()
 	c.mu.Unlock()
 }
@@ -143,7 +146,7 @@ func (c *conn) begin(received bool) {
 	limits := c.s.limits()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.begun = true
+	c.begun, c.bytes.Budget = true, limits.Budget
 	c.recv.init()
 	c.set(&c.headDue, limits.HeadTimeout)
 	c.output()

@@ -21,6 +21,7 @@ func (k *call) receive(p []byte) {
 	}
 	k.body.write(p)
 	k.unread += len(p)
+	k.bytes.Set(k.unread)
 	k.changed.Signal()
 }
 
@@ -88,10 +89,11 @@ func (k *call) takeTrailers() {
 // credit records that n bytes of the body were read. The window grows while the reader waits for the destination. c.mu is
 // held.
 func (k *call) credit(n int) {
-	if k.unread, k.quietAt = k.unread-n, 0; k.ended || k.closed {
+	k.unread, k.quietAt = k.unread-n, 0
+	if k.bytes.Set(k.unread); k.ended || k.closed {
 		return
 	}
-	if k.unread == 0 && k.recv.isDue(n) && grownByCalls.Load() < maxGrown {
+	if k.unread == 0 && k.recv.isDue(n) && grownByCalls.Load() < maxGrown && k.bytes.Budget.Spares(k.recv.size) {
 		grownByCalls.Add(int64(k.recv.grow(largestWindow)))
 	}
 	if k.recv.credit(&k.c.session, k.id, n) {
@@ -102,6 +104,8 @@ func (k *call) credit(n int) {
 // dropBody releases the memory of the body. c.mu is held.
 func (k *call) dropBody() {
 	k.body.clear()
+	k.bytes.Set(0)
+	k.bytes.Budget = nil
 	if grown := k.recv.size - firstWindow; grown > 0 {
 		grownByCalls.Add(-int64(grown))
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/inflight"
 )
 
 var errCanceled = errors.New("the exchange has ended")
@@ -72,7 +73,7 @@ func takeCall(c *clientConn, r *outgoing) *call {
 	k.changed.L, k.canSend.L = &c.mu, &c.mu
 	k.sendWindow, k.progress, k.isHead = c.streamWindow, c.u.now(), r.x.Request.Method == http.MethodHead
 	k.recv.init()
-	k.deadline = r.deadline
+	k.deadline, k.bytes.Budget = r.deadline, inflight.Of(r.x)
 	return k
 }
 

@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
+	"grapevine/gateway/internal/inflight"
 )
 
 // The limits of a response's heads are those of HTTP/1.1, and so are the codes of its faults.
@@ -44,6 +45,7 @@ type response struct {
 	left     int64 // bytes of the body that have yet to arrive, or -1
 	body     queue
 	unread   int
+	bytes    inflight.Account // counts unread
 	recv     window
 	trailers exchange.Fields
 	ended    bool  // the response is complete

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
+	"grapevine/gateway/internal/inflight"
 	"grapevine/internal/sleep"
 )
 
@@ -187,6 +188,7 @@ func (r *outgoing) failure(phase exchange.Phase, err error) (exchange.Phase, err
 func (r *outgoing) replay() *replay {
 	if r.body == nil {
 		r.body = newReplay(r.x.Request.Body, r.first, r.whole)
+		r.body.claim = inflight.ClaimFor(r.x)
 	}
 	return r.body
 }

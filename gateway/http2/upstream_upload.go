@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/inflight"
 )
 
 // sendHead appends the request's head, and begins to send its body. c.mu is held.
@@ -107,7 +108,8 @@ const maxKept = 1<<20 + 2*maxFrame
 
 // recording is a request's body whose beginning is kept, so that the request can be sent again.
 type recording struct {
-	from io.Reader
+	from  io.Reader
+	claim *inflight.Claim // counts kept
 
 	// mu guards the fields below, and replay.at.
 	mu      sync.Mutex
@@ -160,8 +162,9 @@ func (r *replay) read(p []byte, keep bool) (n int, err error) {
 	r.mu.Lock()
 	r.reading, r.err = false, err
 	r.idle.Broadcast()
-	if r.current == r && n > 0 && (r.lost || !keep || len(r.kept)+n > maxKept) {
+	if r.current == r && n > 0 && (r.lost || !keep || len(r.kept)+n > maxKept || !r.claim.Try(len(r.kept)+n)) {
 		r.kept, r.lost = nil, true
+		r.claim.End()
 	} else {
 		r.kept = append(r.kept, p[:n]...)
 	}

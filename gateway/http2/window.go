@@ -55,7 +55,7 @@ func (b *requestBody) credit(c *conn, n int) (write bool) {
 		return false
 	}
 	waits, open := b.length == 0, !b.s.ended && !b.s.gone
-	if waits && (c.recv.isDue(n) || b.recv.isDue(n) && b.recv.size == c.recv.size) && c.s.grown.Load() < maxGrown {
+	if waits && (c.recv.isDue(n) || b.recv.isDue(n) && b.recv.size == c.recv.size) && c.s.grown.Load() < maxGrown && c.bytes.Budget.Spares(c.recv.size) {
 		c.s.grown.Add(int64(c.recv.grow(largestWindow)))
 	}
 	if waits && open && b.recv.isDue(n) {
@@ -70,8 +70,9 @@ func (b *requestBody) credit(c *conn, n int) (write bool) {
 // its own stream still limits it. c.mu is held.
 func (c *conn) hold(n int) {
 	c.unread += n
+	c.bytes.Set(c.unread)
 	excess := min(c.unread-c.lent-c.recv.size/4, maxLentEach-c.lent)
-	if excess > 0 && c.s.lent.Load() < maxLent {
+	if excess > 0 && c.s.lent.Load() < maxLent && !c.bytes.Budget.Full() {
 		c.lent += excess
 		c.s.lent.Add(int64(excess))
 		c.recv.credit(&c.session, 0, excess)
@@ -81,6 +82,7 @@ func (c *conn) hold(n int) {
 // consume records that n bytes of a body have left the memory. It returns true if there are frames to write. c.mu is held.
 func (c *conn) consume(n int) (write bool) {
 	c.unread -= n
+	c.bytes.Set(c.unread)
 	if repaid := min(n, c.lent); repaid > 0 {
 		c.lent -= repaid
 		c.s.lent.Add(-int64(repaid))

@@ -22,10 +22,11 @@ import (
 // conn is a client's connection. Each conn has its own http3.Server. New connections therefore use the current
 // limits, and each connection can be shut down separately.
 type conn struct {
-	s      *Server
-	front  stdhttp.Front
-	server http3.Server
-	busy   atomic.Int64 // requests in progress
+	s       *Server
+	front   stdhttp.Front
+	server  http3.Server
+	windows *windows
+	busy    atomic.Int64 // requests in progress
 }
 
 func newConn(s *Server) *conn {
@@ -83,6 +84,8 @@ func (c *conn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Body, r.ContentLength = http.NoBody, 0
 		body.ended.Store(true)
 	}
+	body.held = c.windows.hold(r.ContentLength)
+	defer body.held.update(0, false, true)
 	complete := false
 	defer func() {
 		response.limit() // for the trailers
@@ -105,6 +108,7 @@ type requestBody struct {
 	within    time.Duration
 	first     []byte // the byte that isEmpty has read, until Read returns it
 	response  *responseWriter
+	held      *heldBody
 	ended     atomic.Bool // the body was read to its end
 
 	// mu guards the fields below. It is held while the read deadline is set, and while a 100 is sent.
@@ -174,7 +178,9 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		return n, nil
 	}
 	b.prepareRead()
+	b.held.update(0, true, false)
 	n, err := b.ReadCloser.Read(p)
+	b.held.update(n, false, err != nil)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = exchange.ErrTimeout
 	} else if err == io.EOF {

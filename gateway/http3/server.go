@@ -19,6 +19,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/stdhttp"
 )
 
@@ -97,6 +98,8 @@ func (s *Server) Serve(socket net.PacketConn, config *tls.Config) error {
 		MaxIdleTimeout:       maxSilence,
 		KeepAlivePeriod:      keepAlivePeriod,
 		MaxIncomingStreams:   maxStreams,
+
+		AllowConnectionWindowIncrease: mayGrow,
 	})
 	if err != nil {
 		return err
@@ -136,14 +139,16 @@ var errTooMany = errors.New("too many connections")
 
 // admit refuses a new connection if MaxConnections connections are open.
 func (s *Server) admit(ctx context.Context, _ *quic.ClientInfo) (context.Context, error) {
-	if most := s.limits().MaxConnections; most > 0 && s.Connections() >= most {
+	limits := s.limits()
+	if most := limits.MaxConnections; most > 0 && s.Connections() >= most {
 		return nil, errTooMany
 	}
-	return ctx, nil
+	return context.WithValue(ctx, windowsKey{}, &windows{account: inflight.Account{Budget: limits.Budget}}), nil
 }
 
 func (s *Server) serve(accepted *quic.Conn) {
 	c := newConn(s)
+	c.windows = windowsOf(accepted.Context())
 	s.mu.Lock()
 	s.conns[c] = struct{}{}
 	stopped := s.stopped

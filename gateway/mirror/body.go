@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/inflight"
 )
 
 // body replaces the body of a mirrored request. It stores all bytes that are read and sent to the backend. After the
@@ -26,10 +27,12 @@ type body struct {
 // size of the body in bytes, and within is the time limit for reading it. If the body exceeds one of these limits,
 // the copy is dropped.
 func keepBody(x *exchange.Exchange, d *duplicate, most int, within time.Duration) {
-	b := &body{from: x.Request.Body, most: most, copy: d}
-	if length := x.Request.ContentLength; length > 0 {
-		b.kept = make([]byte, 0, length)
+	length := int(max(x.Request.ContentLength, 0))
+	if d.claim = inflight.Of(x).NewClaim(); !d.claim.Try(length) {
+		d.drop(reasonBudget)
+		return
 	}
+	b := &body{from: x.Request.Body, most: most, copy: d, kept: make([]byte, 0, length)}
 	d.trailers = func() exchange.Fields { return x.Request.Trailers }
 	b.mu.Lock() // the timer may fire before b.late is set
 	b.late = time.AfterFunc(within, func() { b.drop(reasonSlowBody) })
@@ -49,6 +52,8 @@ func (b *body) Read(p []byte) (int, error) {
 		b.dropLocked(reasonLargeBody)
 	case err != nil && err != io.EOF:
 		b.dropLocked(reasonPartOfBody)
+	case !b.copy.claim.Try(max(len(b.kept)+n, cap(b.kept))):
+		b.dropLocked(reasonBudget)
 	default:
 		b.kept = append(b.kept, p[:n]...)
 		if err == io.EOF {

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/inflight"
 )
 
 // maxResponse is the maximum number of bytes that the gateway reads from the response to a copy. Like other clients,
@@ -24,8 +25,10 @@ type duplicate struct {
 	m  *mirror
 	to Target
 	x  *exchange.Exchange
-	// end releases the context of x.
-	end context.CancelFunc
+	// cancel releases the context of x.
+	cancel context.CancelFunc
+	// claim counts the body. It may be nil.
+	claim *inflight.Claim
 	// trailers returns the trailers of the original request, once its body is complete. It is nil if the request has
 	// no body.
 	trailers func() exchange.Fields
@@ -40,9 +43,10 @@ func (m *mirror) duplicate(x *exchange.Exchange, to Target) *duplicate {
 	copied := exchanges.Get().(*exchange.Exchange)
 	// The time limits for the parts of a copy restart whenever data is sent or received. This limit for the whole copy
 	// never restarts.
-	ctx, end := context.WithTimeout(m.Copies.ctx, parts*m.timeout)
+	ctx, cancel := context.WithTimeout(m.Copies.ctx, parts*m.timeout)
 	copied.Reset(ctx)
 	copied.Started, copied.Route, copied.CorrelationID, copied.TraceID = x.Started, x.Route, strings.Clone(x.CorrelationID), x.TraceID
+	inflight.Of(x).Attach(copied)
 	copied.Identity = x.Identity // for the claims of endpoints
 	from, r := &x.Request, &copied.Request
 	r.Method, r.Protocol, r.Scheme, r.Peer, r.Client = from.Method, from.Protocol, from.Scheme, from.Peer, from.Client
@@ -56,7 +60,12 @@ func (m *mirror) duplicate(x *exchange.Exchange, to Target) *duplicate {
 	if m.headers != nil && m.headers.Authority != nil {
 		r.Authority = m.headers.Authority
 	}
-	return &duplicate{m: m, to: to, x: copied, end: end}
+	return &duplicate{m: m, to: to, x: copied, cancel: cancel}
+}
+
+func (d *duplicate) end() {
+	d.cancel()
+	d.claim.End()
 }
 
 // parts is the number of parts of a copy that have their own time limits: the request's body, the response's head,

@@ -45,6 +45,7 @@ const (
 	reasonInFlight   = "too_many_copies"
 	reasonLargeBody  = "body_too_large"
 	reasonSlowBody   = "body_too_slow"
+	reasonBudget     = "inflight_bytes"
 	reasonPartOfBody = "body_incomplete"
 )
 

@@ -42,7 +42,7 @@ func TestSharesNeedNoLeader(t *testing.T) {
 		// Node b's report is in the store. Node a only reads.
 		b := follower{peers: leaderless{own, "b", list}}
 		p := NewPolicies(nil, leaderless{own, "a", list})
-		p.Step("p", &spec.Policy{Limit: 20, Window: spec.Duration(time.Second), Scope: "cluster"})
+		p.Step("p", &spec.Policy{Limit: 20, Window: spec.Duration(time.Second), By: "all", Scope: "cluster"})
 		ctx, stop := context.WithCancel(t.Context())
 		var following sync.WaitGroup
 		following.Go(func() { p.Follow(ctx, store.View) })

@@ -24,6 +24,7 @@ type Edge struct {
 	MaxLongLived           int      `json:"maxLongLived,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections (WebSockets, and requests that accept text/event-stream) on a node; 0: as in the profile, or unlimited without one"`
 	MaxLongLivedPerClient  int      `json:"maxLongLivedPerClient,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections of a client address on a node; 0: unlimited"`
 	MaxBodyBytes           Size     `json:"maxBodyBytes,omitzero" access:"none" since:"2" doc:"maximum size of a request body, for all routes and paths; a route or a tenant can only have a lower limit"`
+	MaxInflightBytes       Size     `json:"maxInflightBytes,omitzero" access:"none" range:"4MiB..1024GiB" since:"2" doc:"budget for the bodies that a node holds in memory; from three quarters on, it stops mirroring bodies and compressing, and when it is full, it rejects new requests"`
 }
 
 // profileLongLived is MaxLongLived in all profiles. Idle connections cost little, so it is far above the limit of requests.

@@ -220,8 +220,8 @@ func settle(t *rapid.T, value any) {
 	case *HeaderChanges:
 		settleHeaders(v)
 	case *Policy:
-		if !slices.Contains([]RateBy{"route", "tenant", "all"}, v.By) {
-			v.Scope = ""
+		if v.CountsCallersTogether() {
+			v.Burst = 0
 		}
 	case *CORS:
 		v.Origins = append(v.Origins, "https://last.example")

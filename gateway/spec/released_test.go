@@ -69,7 +69,7 @@ func testReleaseReads(t *testing.T, release released.Release) {
 
 // refusedFields are the fields that the first release can read, but refuses because it lacks the feature. "" stands for
 // whole keys.
-var refusedFields = []string{"tls", "requireAuth", "auth", "claims", "forwardAuthorization", "limits.rate", "limits.maxLongLived", "http2", "mirror", "cors", "type", "static", "compression", "tunnel", ""}
+var refusedFields = []string{"tls", "requireAuth", "auth", "claims", "forwardAuthorization", "limits.rate", "limits.maxLongLived", "http2", "mirror", "cors", "type", "static", "compression", "tunnel", "scope", ""}
 
 func withoutRefused(parts []Newer) []Newer {
 	return slices.DeleteFunc(parts, func(p Newer) bool { return slices.Contains(refusedFields, p.Field) })

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/inflight"
 	"grapevine/internal/sleep"
 )
 
@@ -61,7 +62,7 @@ func asRefusedStream(err error) error {
 func (u *Upstream) roundTripAgain(x *exchange.Exchange, options exchange.Bounds) error {
 	body, rewound := x.Request.Body.(*keptBody) // true if another destination has refused the request before
 	if body == nil && x.Request.Body != nil {
-		body = &keptBody{from: x.Request.Body}
+		body = &keptBody{from: x.Request.Body, claim: inflight.ClaimFor(x)}
 		x.Request.Body = body
 	}
 	end := time.Now().Add(options.Connect)
@@ -94,8 +95,9 @@ func (u *Upstream) roundTripAgain(x *exchange.Exchange, options exchange.Bounds)
 // keptBody is a request's body. It stores the beginning of the body in memory, so that the request can be sent
 // again.
 type keptBody struct {
-	from io.Reader
-	keep atomic.Bool // true if Read must store the data in kept
+	from  io.Reader
+	claim *inflight.Claim // counts kept
+	keep  atomic.Bool     // true if Read must store the data in kept
 
 	// mu is held during reads. It guards the fields below.
 	mu   sync.Mutex
@@ -118,7 +120,8 @@ func (b *keptBody) Read(p []byte) (int, error) {
 	}
 	n, err := b.from.Read(p)
 	b.err = err
-	if b.lost = b.lost || n > 0 && (!b.keep.Load() || len(b.kept)+n > maxKept); b.lost {
+	if b.lost = b.lost || n > 0 && (!b.keep.Load() || len(b.kept)+n > maxKept || !b.claim.Try(len(b.kept)+n)); b.lost {
+		b.claim.End()
 		b.kept, b.next = nil, 0
 	} else {
 		b.kept = append(b.kept, p[:n]...)
