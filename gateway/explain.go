@@ -280,7 +280,9 @@ func (t *Table) explainEdge(e *Explanation, x *exchange.Exchange) bool {
 	}
 	e.AnsweredBy, e.Status, e.Code, e.Detail = byLimits, result.Status, result.Code, result.Detail
 	e.Setting = cmp.Or(result.Setting, "permitLimit and window in gateway/config/edge")
-	e.Setting = strings.Replace(e.Setting, edgeKey, t.origin(x, edgeKey, func(l *spec.Listener) bool { return l.Edge != nil }), 1)
+	if e.Setting != inflightSetting { // no listener replaces it
+		e.Setting = strings.Replace(e.Setting, edgeKey, t.origin(x, edgeKey, func(l *spec.Listener) bool { return l.Edge != nil }), 1)
+	}
 	return false
 }
 

@@ -23,6 +23,8 @@ func (g *Gateway) inflightFeature() feature {
 	}
 }
 
+const inflightSetting = "maxInflightBytes in " + edgeKey
+
 // admitBytes responds to a request and returns false if the gateway has reached maxInflightBytes.
 func (g *Gateway) admitBytes(x *exchange.Exchange) bool {
 	if !g.budget.On() {
@@ -35,7 +37,7 @@ func (g *Gateway) admitBytes(x *exchange.Exchange) bool {
 	if x.DryRun == nil {
 		g.limitMetrics.Shed("bytes")
 	}
-	x.DryRun.GovernedBy("maxInflightBytes in gateway/config/edge")
+	x.DryRun.GovernedBy(inflightSetting)
 	failure.Unavailable(x, "overloaded", "The gateway has reached its limit of bytes in flight.")
 	return false
 }

@@ -110,6 +110,9 @@ func (t *Table) lintPolicy(key string, p *spec.Policy) []spec.Fault {
 // lintBodyLimit returns a fault if a route allows larger bodies than reach it.
 func (t *Table) lintBodyLimit(r *route) []spec.Fault {
 	edge, own := &t.plan.Settings.Edge, r.planned.Spec.Limits
+	if len(r.planned.Spec.Listeners) > 0 { // they may have their own limits
+		return nil
+	}
 	if own == nil || edge.MaxBodyBytes == 0 || own.MaxBodyBytes <= edge.MaxBodyBytes || edge.Enabled != nil && !*edge.Enabled {
 		return nil
 	}

@@ -80,6 +80,9 @@ func TestFullBudget(t *testing.T) {
 	if err := f.check(kv.Put("gateway/config/edge", []byte(`{"maxInflightBytes":"1KiB"}`))); err == nil || !strings.Contains(err.Error(), "4MiB") {
 		t.Errorf("a tiny budget: %v", err)
 	}
+	if err := f.check(kv.Put("gateway/listeners/http", []byte(`{"edge":`+smallBudget+`}`))); err == nil || !strings.Contains(err.Error(), "whole node") {
+		t.Errorf("a budget of a listener: %v", err)
+	}
 }
 
 // Each kind of buffer counts while it holds bytes, and no longer.

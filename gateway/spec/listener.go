@@ -82,6 +82,9 @@ func (l *Listener) check(c *checks) {
 	case scheme == "unix" && !c.d.inFile:
 		c.fault("address", "can only be a unix socket in a node's files or flags: move the address there")
 	}
+	if l.Edge != nil && l.Edge.MaxInflightBytes > 0 {
+		c.fault("edge.maxInflightBytes", "limits the memory of the whole node: set it in gateway/config/edge")
+	}
 	if name.IsDefault() && l.Edge != nil && l.Edge.MaxConnections > 0 {
 		c.fault("edge.maxConnections", "counts the connections of http and https together: set it in gateway/config/edge")
 	}

@@ -219,6 +219,10 @@ func settle(t *rapid.T, value any) {
 		settleTransforms(t, v)
 	case *HeaderChanges:
 		settleHeaders(v)
+	case *Listener:
+		if v.Edge != nil {
+			v.Edge.MaxInflightBytes = 0
+		}
 	case *Policy:
 		if v.CountsCallersTogether() {
 			v.Burst = 0
