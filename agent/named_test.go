@@ -74,6 +74,9 @@ routes:
 	testutil.Contains(t, n.do("admin", "PUT", "/v1/kv/gateway/routes/r", `{"path":"/r","listeners":["intern"],"respond":{}}`).body, "no node has this listener")
 	body := fmt.Sprintf(`{"routeId":"s","instanceId":"a","path":"/s","address":"http://%s"}`, n.Addresses()["internal"])
 	testutil.Contains(t, n.do("admin", "POST", "/v1/announce", body).String(), "422", "listener internal")
+	if r := n.get("admin", "/v1/routes/explain?url=/a&listener=local"); strings.Contains(r.body, `"recent"`) {
+		t.Errorf("explain cites a failure on another listener: %s", r)
+	}
 	if err := n.stopped(); err != nil {
 		t.Error(err)
 	}

@@ -224,3 +224,35 @@ func FuzzImport(f *testing.F) {
 		}
 	})
 }
+
+func TestImportOfTraefikKeepsEntryPointsApart(t *testing.T) {
+	result, err := convertAs("traefik", spec.Input{Name: "a.yaml", Data: []byte(`
+entryPoints:
+  web: {address: ":80"}
+  metrics: {address: "127.0.0.1:9000/tcp", proxyProtocol: {trustedIPs: [10.0.0.0/8]}}
+  secure: {address: ":9443"}
+http:
+  routers:
+    private: {rule: "Path(` + "`/a`" + `)", entryPoints: [metrics], service: a}
+    partners: {rule: "Path(` + "`/b`" + `)", entryPoints: [secure], tls: {}, service: a}
+    unknown: {rule: "Path(` + "`/c`" + `)", entryPoints: [other], service: a}
+  services: {a: {loadBalancer: {servers: [{url: "http://a.invalid"}]}}}
+`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	validImport(t, result)
+	for key, want := range map[string]string{
+		"gateway/listeners/metrics-routes": `{"address":"http://127.0.0.1:9000","proxyProtocol":["10.0.0.0/8"]}`,
+		"gateway/listeners/secure":         `{"address":"https://:9443"}`,
+		"gateway/routes/private":           `"listeners":["metrics-routes"]`,
+		"gateway/routes/partners":          `"listeners":["secure"]`,
+	} {
+		if got := string(result.Values[key]); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", key, got, want)
+		}
+	}
+	if got := result.Values["gateway/routes/unknown"]; got != nil {
+		t.Errorf("a router whose entry point has no address: %s", got)
+	}
+}

@@ -138,3 +138,21 @@ routes: {r: {path: /r, listeners: [http, direct], respond: {}}}
 		t.Error("a client of a listener without proxies has named its tenant")
 	}
 }
+
+func TestAnnouncementsDontPublishInternalRoutes(t *testing.T) {
+	f := start(t, `
+listeners: {internal: "http://127.0.0.1:0"}
+routes:
+  admin: {path: "/admin/{**rest}", listeners: [internal], respond: {status: 201}}
+  status: {path: /admin/status, respond: {status: 202}}
+  dashboard: {path: "/{**rest}", listeners: [internal], respond: {status: 203}}
+`)
+	a, internal, service := announceTo(t, f), f.on("internal"), backend(t, "service")
+	a.announce("dashboard/1", "/dashboard", service)
+	a.announce("below/1", "/admin/users", service)
+	a.announce("shop/1", "/shop", service)
+	for path, want := range map[string][2]int{"/dashboard": {404, 203}, "/admin/users": {404, 201}, "/admin/status": {202, 201}, "/shop": {200, 203}} {
+		f.wantAnswer(want[0], "GET", path)
+		internal.wantAnswer(want[1], "GET", path)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
 	"grapevine/internal/tail"
 )
 
@@ -45,11 +46,15 @@ const recentFor = 5 * time.Minute
 // recentFailure returns the last failure of a request like the explained one, or nil if there was none that e doesn't predict.
 // Some failures depend on a body, a connection or a provider's response, and so can only be known afterwards.
 func (g *Gateway) recentFailure(e *Explanation) *tail.Record {
+	listener := strings.ToLower(e.Listener)
+	if spec.ListenerName(listener).IsDefault() {
+		listener = ""
+	}
 	b, _ := g.tail.Answer(tail.Request{Limit: tail.MaxLimit}) // the request is valid
 	for _, r := range slices.Backward(b.Requests) {
 		path, _, _ := strings.Cut(r.Path, "?")
 		host, _ := routing.Hostname([]byte(r.Host), nil)
-		if r.Method != e.Method || path != e.Path || e.Host != "" && e.Host != string(host) {
+		if r.Listener != listener || r.Method != e.Method || path != e.Path || e.Host != "" && e.Host != string(host) {
 			continue
 		}
 		if r.Code == e.Code && r.Code != "" || time.Since(r.At) > recentFor || isRepaired(r, e.Forward) {

@@ -206,6 +206,7 @@ func TestProxyAllocatesNothing(t *testing.T) {
 	}
 	for name, more := range map[string][]kv.Op{
 		"plain":                         nil,
+		"with listeners":                {kv.Put("gateway/listeners/https", []byte(`{"probes":{"live":[]}}`))},
 		"guarded":                       guardedRoute(t),
 		"limited":                       limitedRoute(t),
 		"tenants":                       manyTenants(t),

@@ -115,7 +115,9 @@ func (c *comparison) field(f *field, before, after reflect.Value, path string) {
 			c.lose(path, was, notEnforced)
 		}
 	default:
-		if c.weaker = true; after.IsZero() || before.Kind() == reflect.String && !before.IsZero() {
+		if f.typ == reflect.TypeFor[ListenerURL]() { // another address may be more public, but it is no restriction
+			c.weaker = true
+		} else if c.weaker = true; after.IsZero() || before.Kind() == reflect.String && !before.IsZero() {
 			c.lose(path, describe(before), notEnforced)
 		}
 	}

@@ -28,8 +28,8 @@ type Listener struct {
 	Address ListenerURL `json:"address,omitzero" access:"exact" bare:"true" doc:"http://host:port, https://host:port or, in files, unix:///path; can be written in place of all fields; a node's flag or file has precedence over the store; absent: the value only has settings for the nodes that define the address"`
 
 	MinVersion         string                 `json:"minVersion,omitzero" access:"exact" enum:"1.2|1.3" doc:"minimum TLS version; default: that of gateway/config/https"`
-	ClientCertificates *ListenerCertificates  `json:"clientCertificates,omitzero" access:"exact" doc:"replaces clientCertificates of gateway/config/https; can be written as off"`
-	Hosts              map[Host]*ListenerHost `json:"hosts,omitzero" access:"exact" doc:"settings for single hosts, or for *.example.com; their requests need a TLS connection that was opened for the same host (SNI)"`
+	ClientCertificates *ListenerCertificates  `json:"clientCertificates,omitzero" access:"fields" doc:"replaces clientCertificates of gateway/config/https; can be written as off"`
+	Hosts              map[Host]*ListenerHost `json:"hosts,omitzero" access:"fields" doc:"settings for single hosts, or for *.example.com; their requests need a TLS connection that was opened for the same host (SNI)"`
 	Redirect           *HTTPSRedirect         `json:"redirect,omitzero" access:"exact" doc:"replaces redirect of gateway/config/https; can be written as on or off"`
 
 	TrustedProxies  []TrustedProxy `json:"trustedProxies,omitzero" access:"exact" doc:"replaces trustedProxies and trustAllProxies of gateway/config/headers; [] trusts no proxy"`
@@ -42,14 +42,14 @@ type Listener struct {
 
 // ListenerHost has the settings of a listener for one host.
 type ListenerHost struct {
-	ClientCertificates *ListenerCertificates `json:"clientCertificates" required:"true" doc:"replaces the listener's clientCertificates; can be written as off"`
+	ClientCertificates *ListenerCertificates `json:"clientCertificates" access:"fields" required:"true" doc:"replaces the listener's clientCertificates; can be written as off"`
 }
 
 // ListenerCertificates defines which certificates the clients of a listener or a host need.
 type ListenerCertificates struct {
-	Mode   string     `json:"mode,omitzero" enum:"required|optional|off" default:"required" bare:"true" doc:"required: clients without a certificate are rejected; optional: they are accepted; off: no certificate is requested"`
-	CA     TLSRef     `json:"ca,omitzero" doc:"authorities that issue the clients' certificates: secret:NAME or certs:NAME"`
-	Header HeaderName `json:"header,omitzero" doc:"request header in which backends receive the subject of the certificate; clients can't send it on any listener"`
+	Mode   string     `json:"mode,omitzero" access:"rank:off|optional|required" enum:"required|optional|off" default:"required" bare:"true" doc:"required: clients without a certificate are rejected; optional: they are accepted; off: no certificate is requested"`
+	CA     TLSRef     `json:"ca,omitzero" access:"exact" doc:"authorities that issue the clients' certificates: secret:NAME or certs:NAME"`
+	Header HeaderName `json:"header,omitzero" access:"exact" doc:"request header in which backends receive the subject of the certificate; clients can't send it on any listener"`
 }
 
 func (l *ListenerCertificates) check(c *checks) {

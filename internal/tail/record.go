@@ -16,6 +16,7 @@ type Record struct {
 	At            time.Time  `json:"at" doc:"when the request ended"`
 	Node          string     `json:"node,omitempty" doc:"name of the node that served it"`
 	Client        netip.Addr `json:"client,omitzero" doc:"address of the client"`
+	Listener      string     `json:"listener,omitempty" doc:"the named listener that received it; missing for http and https"`
 	Method        string     `json:"method,omitempty" doc:"method; missing if the request was not valid HTTP"`
 	Host          string     `json:"host,omitempty" doc:"requested host"`
 	Path          string     `json:"path,omitempty" doc:"requested path and query, with *** for query values and for what looks like a token"`
@@ -83,6 +84,9 @@ func (o outcome) record() *Record {
 		Method: clip(x.Request.Method, maxName), Host: clip(hideUser(string(x.AskedHost)), maxName), Path: clip(hideInTarget(x.Asked), maxPath),
 		Code: clip(o.code, maxName), Cause: clip(hideInText(o.cause()), maxCause), CorrelationID: clip(x.CorrelationID, maxID),
 		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination,
+	}
+	if name := x.Request.Listener; name != "http" && name != "https" {
+		r.Listener = name
 	}
 	if x.TraceID != (trace.ID{}) {
 		r.TraceID = x.TraceID.String()

@@ -140,7 +140,7 @@ func (c *converter) checkTLS(r *route) {
 		}
 		if auth := options.Get("clientAuth"); auth != nil && !auth.Get("clientAuthType").Is("NoClientCert") {
 			auth.Skip()
-			r.Close(auth, "client certificates can only be required for all routes, with clientCertificates in gateway/config/https")
+			r.Close(auth, "client certificates are not converted: set clientCertificates for the listener or for its host")
 		}
 	}
 }

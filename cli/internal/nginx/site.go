@@ -149,7 +149,7 @@ func (c *converter) newRoute(s *site, at location) *route {
 		r.Headers = []spec.Match{{Name: "X-Forwarded-Proto", Value: s.scheme}}
 	}
 	if !s.listen.replaced {
-		r.Close(s.listen.Node, "all routes use the same listeners, so this server would be reachable at another address; set ipAllowList")
+		r.Close(s.listen.Node, "the default listeners have another address; add a named listener for this one, and name it in listeners of the route")
 	} else if s.listen.reach == loopback {
 		r.IPAllowList = loopbackRanges
 		c.Note(s.listen.Node, "nginx listens only on loopback, so the routes accept only such clients in ipAllowList")
@@ -158,7 +158,7 @@ func (c *converter) newRoute(s *site, at location) *route {
 		r.Close(s.stolen.Node, "the default server would receive the requests for this name; list its hosts in routes of their own")
 	}
 	if d := s.one("ssl_verify_client"); d != nil && d.args[0] != "off" {
-		r.Close(d.Node, "client certificates can only be required for all routes, with clientCertificates in gateway/config/https")
+		r.Close(d.Node, "client certificates are not converted: set clientCertificates for the listener or for its host")
 	}
 	if at.problem != "" {
 		r.Close(at.Node, "%s", at.problem)
