@@ -13,6 +13,7 @@ import (
 // Edge enforces gateway/config/edge: limits for the requests of all routes together.
 type Edge struct {
 	settings spec.Edge
+	written  *spec.Edge // settings without the profile
 	counter  Counter
 	requests *Limiter  // nil: no limit for each client on this node
 	together *together // nil: no limit for each client on all nodes
@@ -34,7 +35,7 @@ const inEdge = " in gateway/config/edge"
 // replace, or nil. The new Edge continues its counts. It counts only the requests of this node: for scope=cluster, use
 // Policies.NewEdge.
 func NewEdge(s *spec.Edge, further exchange.Step, open *Connections, before *Edge, c Counter) *Edge {
-	e := &Edge{settings: s.WithProfile(), further: further, open: open, counter: c, inside: new(limit.Gate), memory: new(memory)}
+	e := &Edge{settings: s.WithProfile(), written: new(*s), further: further, open: open, counter: c, inside: new(limit.Gate), memory: new(memory)}
 	limits := e.settings.PermitLimit + e.settings.GlobalConcurrencyLimit + e.settings.MaxLongLived + e.settings.MaxLongLivedPerClient + e.settings.MaxMemoryPercent
 	if s.Enabled != nil && !*s.Enabled || limits == 0 && s.MaxBodyBytes == 0 && further.Request == nil {
 		return nil
@@ -75,9 +76,11 @@ func (e *Edge) Admit(x *exchange.Exchange) bool {
 		e.overloaded(x, "memory", "The gateway is short of memory.")
 		return false
 	}
-	// Long-lived connections are limited even if the section exempts their path from the limits for requests. Exempt
-	// paths often serve WebSockets.
-	return (e.bypasses(x) || e.admitRequest(x)) && e.open.admit(x, &e.settings, e.counter)
+	if e.bypasses(x) {
+		// Exempt paths often serve WebSockets, so the limits that the operator has set for those still apply.
+		return e.open.admit(x, e.written, e.counter)
+	}
+	return e.admitRequest(x) && e.open.admit(x, &e.settings, e.counter)
 }
 
 // admitRequest enforces the limits that have exceptions: bypassPathPrefixes and exemptExtensions.

@@ -11,7 +11,7 @@ import (
 type Edge struct {
 	Meta
 	Enabled                *bool    `json:"enabled,omitzero" access:"none" default:"true" bare:"true" doc:"false disables the section; off can be written in place of all fields"`
-	Profile                string   `json:"profile,omitzero" access:"none" enum:"gateway|ui" doc:"defaults for the other fields; gateway: 120 requests per client in 1m, and 200 at the same time; ui: 300 per client in 1m, and 200 at the same time, exemptExtensions, and /hubs in bypassPathPrefixes; both: 10,000 long-lived connections"`
+	Profile                string   `json:"profile,omitzero" access:"none" enum:"gateway|ui" doc:"defaults for the other fields; gateway: 120 requests per client in 1m, and 200 at the same time; ui: 300 per client in 1m, and 200 at the same time, exemptExtensions, and /hubs in bypassPathPrefixes; both: 10,000 long-lived connections on paths that are not exempt"`
 	PermitLimit            int      `json:"permitLimit,omitzero" access:"none" range:"1..1000000000" doc:"maximum number of requests of a client in a window"`
 	Window                 Duration `json:"window,omitzero" access:"none" range:"1s..24h" default:"1m" doc:"length of the window"`
 	GlobalConcurrencyLimit int      `json:"globalConcurrencyLimit,omitzero" access:"none" range:"1..10000000" doc:"maximum number of concurrent requests on a node, without established long-lived connections"`
