@@ -12,8 +12,10 @@ import (
 
 	urfave "github.com/urfave/cli/v2"
 
+	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/gateway/spec"
 	"grapevine/internal/tail"
 )
 
@@ -47,6 +49,9 @@ func (s *session) runRoutesExplain(c *urfave.Context) error {
 	if s.Out.Format == command.FormatTable && e.Forward != nil && e.Status == 0 && e.Recent == nil {
 		s.sayLastFailure(c.Context, e.Route)
 	}
+	if s.Out.Format == command.FormatTable && !c.IsSet("listener") {
+		s.sayListener(c.Context, c.Args().Get(c.NArg()-1))
+	}
 	if e.Route == "" && e.AnsweredBy == "" {
 		problem := "no route matches"
 		if e.Status == http.StatusBadRequest {
@@ -55,6 +60,22 @@ func (s *session) runRoutesExplain(c *urfave.Context) error {
 		return &command.Failure{Code: command.ExitNotFound, Problem: fmt.Sprintf("%s %s: %s", e.Method, e.Host+e.Path, problem)}
 	}
 	return nil
+}
+
+// sayListener mentions the named listener that has the port of a URL. It isn't chosen, because clients may reach the
+// node through another port.
+func (s *session) sayListener(ctx context.Context, target string) {
+	var status api.Status
+	u, err := url.Parse(target)
+	if err != nil || u.Port() == "" || s.Agent.Fetch(ctx, command.Request{Method: http.MethodGet, Path: "/v1/status"}, &status) != nil {
+		return
+	}
+	for text, address := range status.Listeners {
+		var name spec.ListenerName
+		if name.UnmarshalText([]byte(text)) == nil && !name.IsDefault() && strings.HasSuffix(address, ":"+u.Port()) {
+			s.Say("notice: this is for the default listeners, but port %s belongs to the listener %s; add --listener %[2]s", u.Port(), name)
+		}
+	}
 }
 
 // sayLastFailure mentions a route's failure of the last minute on any node, because a node knows only its own attempts.

@@ -42,4 +42,6 @@ func TestLintExemptions(t *testing.T) {
 	}
 	f.put("gateway/config/edge", `{"profile":"ui","bypassPathPrefixes":["/api"]}`)
 	testutil.Contains(t, strings.Join(f.lint(), "\n"), "exempts 2 routes from the limits: orders, pay;", "in the routes report, user;")
+	f.put("gateway/config/edge", `{"profile":"gateway","bypassPathPrefixes":["/"]}`)
+	testutil.Contains(t, strings.Join(f.lint(), "\n"), "exempts 6 routes")
 }

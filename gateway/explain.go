@@ -254,6 +254,7 @@ func (t *Table) explainHTTPS(e *Explanation, x *exchange.Exchange, matched *exch
 		e.Detail = "gateway/config/https requires client certificates, and clientCertificates.allowPlainHttp is not set."
 		if global := newHTTPS(&t.plan.Settings.HTTPS); !global.closed {
 			e.Detail = "The settings of a listener require a client certificate for this request."
+			e.Setting = "clientCertificates and hosts in " + plan.ListenerPrefix + "NAME; those of https apply to http too"
 		}
 	default:
 		return false

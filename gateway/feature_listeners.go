@@ -15,7 +15,6 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/metric"
-	"grapevine/gateway/plan"
 	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
 )
@@ -66,6 +65,7 @@ func (g *Gateway) listenersFeature() feature {
 			}
 			g.secureListeners(t)
 		},
+		lint:      (*Table).lintReplacedListeners,
 		lintRoute: (*Table).lintListeners,
 		lintValue: lintOf((*Table).lintListener),
 		metrics:   metric.List{g.listenerRequests},
@@ -101,6 +101,9 @@ func (c *compiler) copyFor(name spec.ListenerName, s *spec.Listener, subjects []
 		for i, class := range classes {
 			t.listener.byClass[i] = g.listenerRequests.WithLabelValues(string(name), class)
 		}
+	}
+	if !name.IsDefault() {
+		t.https.redirect = nil // it leads to the listener https, which has other routes
 	}
 	t.https.replaceWith(s, subjects)
 	if s.TrustedProxies != nil || s.TrustAllProxies {
@@ -243,43 +246,4 @@ func (g *Gateway) tableOn(name spec.ListenerName) *Table {
 func (g *Gateway) proxyProtocolOn(name spec.ListenerName, peer netip.Addr) bool {
 	t := g.tableOn(name)
 	return t != nil && t.proxied.Includes(peer)
-}
-
-// lintListeners finds listeners of a route that no node has.
-func (t *Table) lintListeners(r *route) (found []spec.Fault) {
-	for _, name := range r.planned.Spec.Listeners {
-		if !name.IsDefault() && !t.hasListener(name) {
-			found = append(found, spec.Fault{Key: r.planned.Key, Field: "listeners", Value: string(name), Problem: "no node has this listener: " +
-				"add it to listeners in a node's file, or use --listener " + string(name) + "=http://127.0.0.1:9000"})
-		}
-	}
-	return found
-}
-
-func (t *Table) hasListener(name spec.ListenerName) bool {
-	l, has := t.plan.Settings.Listeners[name], t.gateway.options.HasListener
-	return l.Address != "" && (!l.Stored || t.refusesListener(l.Address) == nil) || has != nil && has(name)
-}
-
-func (t *Table) refusesListener(address spec.ListenerURL) error {
-	if allows := t.gateway.options.AllowsListener; allows != nil {
-		return allows(address)
-	}
-	return nil
-}
-
-// lintListener finds an address in the store that this node doesn't open.
-func (t *Table) lintListener(key string, l *spec.Listener) []spec.Fault {
-	own, problem := t.plan.Settings.Listeners[spec.ListenerName(plan.IDOf(key))], ""
-	switch err := t.refusesListener(l.Address); {
-	case l.Address == "":
-		return nil
-	case own.Address != "" && !own.Stored:
-		problem = "this node keeps its own address, " + string(own.Address)
-	case err != nil:
-		problem = err.Error()
-	default:
-		return nil
-	}
-	return []spec.Fault{{Key: key, Field: "address", Value: string(l.Address), Problem: problem}}
 }

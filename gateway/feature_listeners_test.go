@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testutil"
 )
 
 // on returns a fixture whose requests go to a named listener.
@@ -81,9 +82,11 @@ func TestSettingsOfListeners(t *testing.T) {
 config: {https: {redirect: on}, headers: {trustedProxies: [loopback], proxyProtocol: [loopback]}, access: {ipDenyList: [192.0.2.1]}}
 listeners:
   same: http://127.0.0.1:0
-  own: {address: "http://127.0.0.1:0", redirect: off, trustedProxies: [], proxyProtocol: [], edge: {permitLimit: 2, window: 24h}}
+  own: {address: "http://127.0.0.1:0", trustedProxies: [], proxyProtocol: [], edge: {permitLimit: 2, window: 24h}}
+  old: {address: "http://127.0.0.1:0", redirect: on}
 routes: {r: {path: /r, listeners: [http, same, own], respond: {}}}
 `)
+	f.on("old").wantAnswer(308, "GET", "/r")
 	own, proxied := f.on("own"), []string{"X-Forwarded-Proto: https", "X-Forwarded-For: 192.0.2.1"}
 	const withHeader = "PROXY TCP4 192.0.2.9 127.0.0.1 1 2\nGET /r HTTP/1.1\nHost: h\n\n"
 	own.wantAnswer(200, "GET", "/r")
@@ -95,10 +98,10 @@ routes: {r: {path: /r, listeners: [http, same, own], respond: {}}}
 	}
 	same := f.on("same")
 	for _, other := range []*fixture{f, same} {
-		other.wantAnswer(308, "GET", "/r")
 		other.wantAnswer(403, "GET", "/r", proxied...)
 	}
-	if a := same.raw(withHeader); a.StatusCode != 308 {
+	f.wantAnswer(308, "GET", "/r")
+	if a := same.raw(withHeader); a.StatusCode != 200 { // the redirect would lead to another listener
 		t.Errorf("a PROXY header that all listeners allow: got %d", a.StatusCode)
 	}
 }
@@ -154,5 +157,17 @@ routes:
 	for path, want := range map[string][2]int{"/dashboard": {404, 203}, "/admin/users": {404, 201}, "/admin/status": {202, 201}, "/shop": {200, 203}} {
 		f.wantAnswer(want[0], "GET", path)
 		internal.wantAnswer(want[1], "GET", path)
+	}
+}
+
+func TestKeysThatLiftRestrictionsOfListenersAreReported(t *testing.T) {
+	f := start(t, `listeners: {partners: {address: "https://127.0.0.1:0", minVersion: "1.3"}}`)
+	const key, value, want = "gateway/listeners/partners", `{"trustedProxies":[]}`, `minVersion "1.3": is no longer enforced`
+	testutil.Contains(t, f.gateway.Table().Unenforced(key, nil, []byte(value)).Error(), want)
+	f.put(key, value)
+	testutil.Contains(t, strings.Join(f.lint(), "\n"), want+", because the key replaces")
+
+	if found := f.gateway.Table().Unenforced("gateway/routes/r", []byte(`{"path":"/","listeners":["partners"],"respond":{}}`), nil); found != nil {
+		t.Errorf("deleting a private route has the notices %v", found)
 	}
 }

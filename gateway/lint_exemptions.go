@@ -31,7 +31,7 @@ func (t *Table) lintExemptions(key string, written *spec.Edge) (found []spec.Fau
 		}
 	}
 	for i, routes := range exempted {
-		if prefix := written.BypassPathPrefixes[i]; routes.n > 1 && prefix != "/" { // the value itself has a notice for /
+		if prefix := written.BypassPathPrefixes[i]; routes.n > 1 {
 			found = append(found, spec.Fault{
 				Key: key, Field: fmt.Sprintf("bypassPathPrefixes[%d]", i), Value: string(prefix),
 				Problem: fmt.Sprintf("exempts %d routes from the limits: %s; list only the paths that need it", routes.n, routes),

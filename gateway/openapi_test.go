@@ -88,3 +88,12 @@ func TestOpenAPIRoute(t *testing.T) {
 	f.put("gateway/config/auth", provider(`,"mode":"required"`))
 	f.get("/openapi.yaml").wantProblem(t, 401, "token_missing")
 }
+
+func TestOpenAPILeavesOutRoutesOfNamedListeners(t *testing.T) {
+	t.Parallel()
+	a := announceTo(t, start(t, "config: {openapi: {title: Shop}}"))
+	a.announceShop("1", documented(t, "/public", "/private"), "openapi", `"/doc"`)
+	a.wantOperations("/shop/private", "/shop/public")
+	a.put("gateway/routes/private", `{"path":"/shop/private","listeners":["internal"],"cluster":"shop"}`)
+	a.wantOperations("/shop/public")
+}

@@ -43,6 +43,10 @@ func (t *Table) inEffect(key string, stored []byte) (value any) {
 		if decoded, err := spec.DecodeStored(key, stored); err == nil {
 			value = decoded.Value
 		}
+	case t != nil && strings.HasPrefix(key, plan.ListenerPrefix):
+		if l := t.plan.Static.NamedListeners[plan.IDOf(key)]; l != nil {
+			value = l
+		}
 	case t != nil:
 		value = t.plan.Static.SharedValue(key)
 	}

@@ -27,7 +27,11 @@ func SameRequests(a, b *Route) bool {
 // if the key has no value any more. The notices have no Key.
 func Unenforced(before, after any) Faults {
 	if after == nil {
-		return compareAccess(before, reflect.New(reflect.TypeOf(before).Elem()).Interface()).notices
+		after = reflect.New(reflect.TypeOf(before).Elem()).Interface()
+		if r, ok := before.(*Route); ok {
+			after = &Route{Listeners: r.Listeners} // a deleted route doesn't move to the default listeners
+		}
+		return compareAccess(before, after).notices
 	}
 	c := compareAccess(before, after)
 	if r, ok := before.(*Route); ok && r.RestrictsAccess() && c.leaves != nil {

@@ -30,7 +30,7 @@ type Listener struct {
 	MinVersion         string                 `json:"minVersion,omitzero" access:"exact" enum:"1.2|1.3" doc:"minimum TLS version; default: that of gateway/config/https"`
 	ClientCertificates *ListenerCertificates  `json:"clientCertificates,omitzero" access:"fields" doc:"replaces clientCertificates of gateway/config/https; can be written as off"`
 	Hosts              map[Host]*ListenerHost `json:"hosts,omitzero" access:"fields" doc:"settings for single hosts, or for *.example.com; their requests need a TLS connection that was opened for the same host (SNI)"`
-	Redirect           *HTTPSRedirect         `json:"redirect,omitzero" access:"exact" doc:"replaces redirect of gateway/config/https; can be written as on or off"`
+	Redirect           *HTTPSRedirect         `json:"redirect,omitzero" access:"exact" doc:"like redirect of gateway/config/https, which applies only to the default listeners; can be written as on or off"`
 
 	TrustedProxies  []TrustedProxy `json:"trustedProxies,omitzero" access:"exact" doc:"replaces trustedProxies and trustAllProxies of gateway/config/headers; [] trusts no proxy"`
 	TrustAllProxies bool           `json:"trustAllProxies,omitzero" access:"grant" doc:"trust the X-Forwarded-* headers of every client, such as a proxy on a unix socket"`
@@ -166,7 +166,7 @@ func (r *Route) checkListeners(c *checks) {
 		c.fault("listeners", "has %d entries, at most %d are allowed", len(r.Listeners), MaxListeners)
 	}
 	// Unlike older restrictions, an empty one is rejected in files too.
-	if n := c.n.find("listeners"); n != c.n && len(r.Listeners) == 0 && (n.kind != null || n.omitted) && !c.failed("listeners") {
+	if n := c.n.find("listeners"); n != c.n && len(r.Listeners) == 0 && (n.kind != null || n.omitted || c.d.base == nil) && !c.failed("listeners") {
 		c.fault("listeners", "is empty: name the listeners, or remove the field for http and https")
 	}
 }

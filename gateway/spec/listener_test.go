@@ -55,3 +55,12 @@ func TestChangesOfListenersThatAdmitMore(t *testing.T) {
 		}
 	}
 }
+
+func TestRestrictionsThatWouldVanishAreRejected(t *testing.T) {
+	for field, value := range map[string]string{"listeners": "null", "activeUntil": `"0001-01-01T00:00:00Z"`} {
+		_, err := Decode("gateway/routes/r", []byte(`{"path":"/","respond":{},"`+field+`":`+value+`}`), FormAuto)
+		if err == nil || !strings.Contains(err.Error(), field) {
+			t.Errorf("%s: %s: got %v", field, value, err)
+		}
+	}
+}

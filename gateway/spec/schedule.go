@@ -7,6 +7,9 @@ func (r *Route) IsScheduled() bool { return !r.ActiveFrom.IsZero() || !r.ActiveU
 
 // checkSchedule accepts times in the past, because a stored value must remain valid.
 func (r *Route) checkSchedule(c *checks) {
+	if n := c.n.find("activeUntil"); n != c.n && n.kind != null && r.ActiveUntil.IsZero() && !c.failed("activeUntil") {
+		c.fault("activeUntil", "would count as no time: write a later one, or set enabled to false")
+	}
 	if !r.ActiveFrom.IsZero() && !r.ActiveUntil.IsZero() && !r.ActiveUntil.After(r.ActiveFrom.Time) {
 		c.fault("activeUntil", "must be after activeFrom %s, or the route is never active", r.ActiveFrom.UTC().Format(time.RFC3339Nano))
 	}

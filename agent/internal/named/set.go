@@ -186,10 +186,12 @@ func (s *Set) Allows(address spec.ListenerURL) error {
 }
 
 func (s *Set) allows(l gateway.ListenerStatus) error {
-	at, _ := l.Address.AddrPort()
+	at, isIP := l.Address.AddrPort()
 	switch {
 	case !l.Stored:
 		return nil
+	case !isIP:
+		return errors.New("a listener in the store needs an IP address instead of a host name")
 	case !slices.ContainsFunc(s.o.Ranges, func(r spec.ListenerRange) bool { return r.Allows(l.Address) }):
 		return errNotAllowed
 	case s.o.Taken[at.Port()] != "":
