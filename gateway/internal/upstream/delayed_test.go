@@ -14,7 +14,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -57,7 +56,7 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fixture{t: t, store: store, registry: NewRegistry(Options{Logger: slog.New(slog.DiscardHandler), Labels: metric.NewLabels(0, nil)})}
+	f := &fixture{t: t, store: store, registry: NewRegistry(Options{Logger: slog.New(slog.DiscardHandler)})}
 	t.Cleanup(func() {
 		f.registry.Close()
 		store.Close()

@@ -33,7 +33,7 @@ type Options struct {
 	Peers           Peers
 	Source          Source
 	SocketRoots     []string
-	Labels          *metric.Labels // of clusters; required
+	Labels          *metric.Labels // of clusters; nil: the default number
 }
 
 // Registry builds and releases clusters. It has what successive tables share: the connections to each address, and the
@@ -72,6 +72,9 @@ type Registry struct {
 func NewRegistry(o Options) *Registry {
 	if o.Resolver == nil {
 		o.Resolver = names.System{}
+	}
+	if o.Labels == nil {
+		o.Labels = metric.NewLabels(0, func(int) {})
 	}
 	r := &Registry{
 		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source)), o: o, metrics: newMetrics(o.Labels),
