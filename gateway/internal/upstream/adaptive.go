@@ -15,7 +15,7 @@ import (
 // AdaptiveLimit describes a cluster's adaptive concurrency on one node.
 type AdaptiveLimit struct {
 	Limit      int64   `json:"limit,omitempty" doc:"maximum of waiting; absent: no limit at present, because the latency is normal"`
-	Waiting    int64   `json:"waiting" doc:"requests that wait for the head of their response, without long-lived connections"`
+	Waiting    int64   `json:"waiting" doc:"requests that wait for the head of their response"`
 	BaselineMs float64 `json:"baselineMs,omitempty" doc:"mean latency without load, in milliseconds; absent until enough requests have succeeded"`
 }
 
@@ -57,7 +57,7 @@ const maxTimedBody = 64 << 10
 func showsLoad(x *exchange.Exchange) bool {
 	r := &x.Request
 	switch status := x.Response.Status; {
-	case status < 200 || status >= 400:
+	case status < 200 || status >= 400 || limit.IsLongLived(r):
 		return false
 	case r.IsGRPC(): // calls have no length, and only errors have their status in the head
 		return !x.Response.Fields.Has("Grpc-Status")
@@ -75,8 +75,8 @@ func (c *Cluster) adaptiveLimit() *AdaptiveLimit {
 }
 
 // rejects reports whether the limit, which may be nil, would reject a request.
-func (a *AdaptiveLimit) rejects(r *exchange.Request) bool {
-	return a != nil && a.Limit > 0 && a.Waiting >= a.Limit && !limit.IsLongLived(r)
+func (a *AdaptiveLimit) rejects() bool {
+	return a != nil && a.Limit > 0 && a.Waiting >= a.Limit
 }
 
 var adaptiveLimit = prometheus.NewDesc("grapevine_upstream_adaptive_limit",

@@ -31,7 +31,8 @@ func TestAdaptiveLimitRejects(t *testing.T) {
 		if got != float64(a.Limit) || a.Waiting != a.Limit {
 			t.Errorf("the metric is %v, and the status %+v", got, a)
 		}
-		for accept, want := range map[string]string{"*/*": "overloaded", "text/event-stream": codeNoDestination} {
+		const want = "overloaded"
+		for _, accept := range []string{"*/*", "text/event-stream"} { // any client can ask for a stream
 			x := new(exchange.Exchange)
 			x.Request.Fields.Add("Accept", []byte(accept))
 			p := c.predict(c.lineup.Load(), &x.Request, timeout{})

@@ -63,7 +63,7 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 		}
 		c.state.inside.Requests.HoldRequest(x)
 	}
-	if c.limiter != nil && !limit.IsLongLived(&x.Request) {
+	if c.limiter != nil {
 		c.sendAdaptively(x, w)
 	} else {
 		c.sendUnlessOpen(x, w)

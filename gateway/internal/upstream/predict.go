@@ -54,7 +54,7 @@ func (c *Cluster) predict(l *lineup, x *exchange.Request, t timeout) Prediction 
 		return unavailable(limit.CodeLongLived, "maxLongLived"+failure.InCluster, "its cluster %s has reached its limit of %d long-lived connections.", c.ID, longLived)
 	case most > 0 && c.state.inside.Requests.Now() >= most:
 		return unavailable("overloaded", "maxConcurrent"+failure.InCluster, "its cluster %s has reached its limit of %d concurrent requests.", c.ID, most)
-	case a.rejects(x):
+	case a.rejects():
 		return unavailable("overloaded", "adaptiveConcurrency"+failure.InCluster, "its cluster %s is slow, and has reached its adaptive limit of %d concurrent requests.", c.ID, a.Limit)
 	case b != nil && b.State == breaker.Open.String():
 		return unavailable("circuit_open", "", "the circuit breaker of its cluster %s is open for another %s.", c.ID, time.Duration(b.OpenForMs)*time.Millisecond)
