@@ -54,6 +54,7 @@ type member struct {
 	// notAdmitted is the result of the last attempt to replace an expired certificate.
 	notAdmitted atomic.Pointer[error]
 	renaming    sync.Mutex // held while the node gets another server id
+	starting    sync.Mutex // orders startTasks and the end of ctx
 	closing     sync.Once
 	closed      error
 	tasks       sync.WaitGroup
@@ -258,7 +259,23 @@ func serving(server *http.Server, listener net.Listener) func() error {
 
 // run runs the background tasks until the Node is closed.
 func (m *member) run() error {
+	m.startTasks()
+	select {
+	case err := <-m.runError:
+		return err
+	case <-m.ctx.Done():
+		return nil
+	}
+}
+
+// startTasks does nothing if the member is closed already, as after a signal during the start.
+func (m *member) startTasks() {
+	m.starting.Lock()
+	defer m.starting.Unlock()
 	ctx := m.ctx
+	if ctx.Err() != nil {
+		return
+	}
 	if len(m.seeds) > 0 { // gossip contacts remembered peers anyway
 		m.tasks.Go(func() { _ = m.gossip.Join(ctx, m.seeds...) }) // it retries until ctx is done
 	}
@@ -279,12 +296,6 @@ func (m *member) run() error {
 		m.tasks.Go(func() { m.reconcile(ctx) })
 		m.tasks.Go(func() { m.giveWay(ctx) })
 		m.tasks.Go(func() { peer.WhileLeader(ctx, keyringStep, m.lead.leads, m.keyring.lead) })
-	}
-	select {
-	case err := <-m.runError:
-		return err
-	case <-ctx.Done():
-		return nil
 	}
 }
 
@@ -344,7 +355,9 @@ func (m *member) close(ctx context.Context) error {
 		if m.raft != nil {
 			errs = append(errs, m.raft.Shutdown(ctx))
 		}
+		m.starting.Lock()
 		m.cancel()
+		m.starting.Unlock()
 		if m.gossip != nil {
 			m.sayGoodbye(ctx)
 			m.gossip.Close()
