@@ -338,6 +338,7 @@ func TestUpstreamTimeouts(t *testing.T) {
 				x, w := upload()
 				r, c := d.send(x), d.accept()
 				c.expect("1: POST /")
+				defer w.Close() // the gateway may not read all that is written
 				go row.play(c, w)
 				if took := elapsed(func() {
 					for c.next() != "1: CANCEL" {
