@@ -194,7 +194,7 @@ func TestListenersFromStore(t *testing.T) {
 	n.wantBody("b", "/r", "200 b")
 	n.wantBody("a", "/r", "404")
 	for name, why := range map[string]string{
-		"outside": "doesn't allow", "all": "doesn't allow", "name": "doesn't allow", "api": "listener admin", "nodes": "listener gossip",
+		"outside": "doesn't allow", "all": "doesn't allow", "name": "needs an IP address", "api": "listener admin", "nodes": "listener gossip",
 		"0-later": "listener a has the same", "used": "already in use",
 	} {
 		testutil.Contains(t, closed(n)[name], why)
