@@ -182,6 +182,7 @@ func (c *conn) releaseInput() {
 // readReady is called when data may have arrived on the descriptor. It reads everything, and returns false to wait for
 // more. It returns true when the connection has ended.
 func (c *conn) readReady(fd uintptr) (ended bool) {
+	c.s.pacer.wait()
 	for arrived := true; ; arrived = false {
 		n, err := c.receiveNow(fd, arrived, c.input().b[c.have:])
 		if err == syscall.EAGAIN {

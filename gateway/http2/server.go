@@ -53,6 +53,7 @@ type Server struct {
 	grown   atomic.Int64
 	lent    atomic.Int64 // the sum of conn.lent
 	workers workers
+	pacer   pacer
 
 	// mu guards the fields below.
 	mu         sync.Mutex
@@ -123,6 +124,7 @@ func (s *Server) remove(c *conn) {
 		return
 	}
 	s.workers.close()
+	s.pacer.close()
 	close(s.stopSweeper)
 	s.stopSweeper = nil
 	s.empty.Notify()
@@ -239,6 +241,7 @@ func (s *Server) startSweeper() {
 		s.epoch = time.Now()
 	}
 	s.workers.open()
+	s.pacer.open()
 	s.clock.Store(int64(time.Since(s.epoch)))
 	s.updateDate()
 	before := s.swept

@@ -92,6 +92,7 @@ func (s *stream) release() {
 // prepare sets up the exchange after the request's head was decoded. c.mu is held.
 func (s *stream) prepare() {
 	c, x := s.c, &s.x
+	c.s.pacer.started()
 	s.sendWindow = c.streamWindow
 	x.Leash, x.Started = s.ctx, time.Now()
 	if s.head.refusal != nil {
