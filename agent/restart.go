@@ -10,7 +10,7 @@ import (
 	"grapevine/agent/internal/named"
 	"grapevine/gateway"
 	"grapevine/internal/sleep"
-	"grapevine/internal/systemd"
+	"grapevine/internal/socket"
 )
 
 const (
@@ -118,7 +118,7 @@ func (a *Agent) copySocket(l net.Listener) net.Listener {
 	if l == nil {
 		return nil
 	}
-	second, err := systemd.Copy(l)
+	second, err := socket.Copy(l)
 	if err != nil {
 		a.logger.Warn("new connections wait for the next start", "address", l.Addr().String(), "err", err)
 		return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 
+	"grapevine/internal/socket"
 	"grapevine/internal/systemd"
 )
 
@@ -69,10 +70,15 @@ func isFor(socket systemd.Socket, flag setting) bool {
 // passed for the listener. If there is none, it opens a new socket.
 func (p proxySockets) open(name string) func(address string) (net.Listener, error) {
 	return func(address string) (net.Listener, error) {
-		if l := p.passed[name].Listener; l != nil {
-			return l, nil
+		l := p.passed[name].Listener
+		if l == nil {
+			var err error
+			if l, err = listenFront(address); err != nil {
+				return nil, err
+			}
 		}
-		return listenFront(address)
+		defer l.Close()
+		return socket.Copy(l) // accepts connections with fewer system calls
 	}
 }
 

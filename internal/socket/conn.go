@@ -42,6 +42,8 @@ func (c *Conn) Init(conn net.Conn) bool {
 	switch conn := conn.(type) {
 	case *net.TCPConn:
 		c.raw, _ = conn.SyscallConn()
+	case *TCP:
+		c.raw, _ = conn.SyscallConn()
 	case *net.UnixConn:
 		c.raw, _ = conn.SyscallConn()
 	}
@@ -88,7 +90,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 // EndWrites sends the data that More has delayed, and tells the peer that nothing follows. It has no effect if the
 // connection has ended.
 func (c *Conn) EndWrites() {
-	_ = c.raw.Control(func(fd uintptr) { _, _, _ = syscall.RawSyscall(unix.SYS_SHUTDOWN, fd, unix.SHUT_WR, 0) })
+	_ = c.raw.Control(EndWrites)
 }
 
 // BeginNow makes Read return EAGAIN instead of waiting, until EndNow is called. Call both only in the function

@@ -22,6 +22,9 @@ func Send(fd uintptr, p []byte, flags uintptr) (int, syscall.Errno) {
 	return call(syscall.SYS_SENDTO, fd, p, syscall.MSG_NOSIGNAL|flags)
 }
 
+// EndWrites is like [Conn.EndWrites] for a descriptor.
+func EndWrites(fd uintptr) { _, _, _ = syscall.RawSyscall(unix.SYS_SHUTDOWN, fd, unix.SHUT_WR, 0) }
+
 // IsQuiet reports whether a socket has nothing to read: no data, no error, and not the end of its connection.
 func IsQuiet(fd uintptr) bool {
 	var b [1]byte

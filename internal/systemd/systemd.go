@@ -144,21 +144,6 @@ func take(fd int, name string) (s Socket, err error) {
 	return s, nil
 }
 
-// Copy returns a second listener for the socket of l. The socket stays open until both are closed.
-func Copy(l net.Listener) (net.Listener, error) {
-	var second net.Listener
-	err := control(l, func(fd int) (err error) {
-		if fd, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0); err != nil {
-			return err
-		}
-		file := os.NewFile(uintptr(fd), "")
-		defer file.Close() // package net uses a copy
-		second, err = net.FileListener(file)
-		return err
-	})
-	return second, err
-}
-
 // control calls f with the descriptor of a listener. The method TCPListener.File would set the shared socket to
 // blocking mode.
 func control(l net.Listener, f func(fd int) error) error {

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"grapevine/gateway/http1"
-	"grapevine/internal/systemd"
+	sockets "grapevine/internal/socket"
 )
 
 // The methods in this file apply those of http1.Server to the servers of all listeners, including removed ones that
@@ -92,7 +92,7 @@ func (s *Set) Copy() *Set {
 		if l.Address.Scheme() == "unix" {
 			continue
 		}
-		copied, err := systemd.Copy(l.socket.Listener)
+		copied, err := sockets.Copy(l.socket.Listener)
 		if err != nil {
 			s.o.Logger.Warn("new connections wait for the next start", "listener", l.Name, "err", err)
 			continue

@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/http1"
 	"grapevine/gateway/spec"
 	"grapevine/internal/sleep"
+	sockets "grapevine/internal/socket"
 	"grapevine/internal/systemd"
 )
 
@@ -224,7 +225,7 @@ func (s *Set) Start() {
 }
 
 func (s *Set) serve(l *listener) (err error) {
-	if l.accepts, err = systemd.Copy(l.socket.Listener); err != nil {
+	if l.accepts, err = sockets.Copy(l.socket.Listener); err != nil {
 		return err
 	}
 	l.server = s.o.Gateway.ListenerServer(l.Name)

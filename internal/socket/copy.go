@@ -1,0 +1,110 @@
+package socket
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"runtime"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// pipeSize is the number of bytes that Splice moves at a time. It is the default of fs.pipe-max-size.
+const pipeSize = 1 << 20
+
+// pipe is the descriptors for reading and writing.
+type pipe [2]int
+
+// pipes contains empty pipes. The garbage collector closes those that it removes.
+var pipes sync.Pool
+
+func takePipe() (*pipe, error) {
+	if p, ok := pipes.Get().(*pipe); ok {
+		return p, nil
+	}
+	p := new(pipe)
+	if err := unix.Pipe2(p[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
+		return nil, os.NewSyscallError("pipe2", err)
+	}
+	_, _ = unix.FcntlInt(uintptr(p[0]), unix.F_SETPIPE_SZ, pipeSize) // a smaller pipe is only slower
+	runtime.SetFinalizer(p, (*pipe).close)
+	return p, nil
+}
+
+func (p *pipe) close() {
+	runtime.SetFinalizer(p, nil)
+	unix.Close(p[0])
+	unix.Close(p[1])
+}
+
+// Splice lets the kernel copy up to most bytes from one socket to another. It returns the number of bytes written, which is
+// less without an error if the source has ended. If it returns ErrNoCopy, nothing was read.
+func Splice(to, from syscall.RawConn, most int64) (written int64, err error) {
+	p, err := takePipe()
+	if err != nil {
+		return 0, ErrNoCopy
+	}
+	for written < most && err == nil {
+		var inPipe int64
+		inPipe, err = retry(from.Read, "splice", func(fd int) (int64, error) { return splice(fd, p[1], min(most-written, pipeSize)) })
+		if inPipe == 0 {
+			break
+		}
+		for inPipe > 0 && err == nil {
+			var n int64
+			n, err = retry(to.Write, "splice", func(fd int) (int64, error) { return splice(p[0], fd, inPipe) })
+			written, inPipe = written+n, inPipe-n
+		}
+	}
+	if err != nil {
+		p.close() // it may contain data
+		return written, err
+	}
+	pipes.Put(p)
+	return written, nil
+}
+
+func splice(from, to int, most int64) (int64, error) {
+	n, err := unix.Splice(from, nil, to, nil, int(most), unix.SPLICE_F_NONBLOCK)
+	return int64(n), err //nolint:unconvert // n is an int on 32-bit systems
+}
+
+// SendFile is like Splice for a file, from its current position.
+func SendFile(to syscall.RawConn, from *os.File, most int64) (written int64, err error) {
+	source, err := from.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	closedErr := source.Control(func(file uintptr) {
+		for n := int64(1); written < most && n > 0; written += n {
+			n, err = retry(to.Write, "sendfile", func(fd int) (int64, error) {
+				n, err := unix.Sendfile(fd, int(file), nil, int(min(most-written, 1<<30)))
+				return int64(n), err
+			})
+		}
+	})
+	if written == 0 && (errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EOPNOTSUPP)) {
+		return 0, ErrNoCopy
+	}
+	return written, cmp.Or(closedErr, err)
+}
+
+// ErrNoCopy means that the kernel can't copy, because the process has no free descriptor or the file system doesn't
+// support it. The caller must read and write the bytes itself.
+var ErrNoCopy = errors.New("the kernel can't copy the data")
+
+// retry calls a system call on the descriptor of wait, and waits as long as it would block. n is 0 after an error.
+func retry(wait func(func(fd uintptr) bool) error, name string, call func(fd int) (int64, error)) (n int64, err error) {
+	waitErr := wait(func(fd uintptr) bool {
+		for err = unix.EINTR; err == unix.EINTR; {
+			n, err = call(int(fd))
+		}
+		return err != unix.EAGAIN
+	})
+	if err = cmp.Or(waitErr, os.NewSyscallError(name, err)); err != nil {
+		return 0, err
+	}
+	return n, nil
+}

@@ -1,0 +1,155 @@
+package socket
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// connOptions are the options that package net sets for each connection. Connections inherit them from their listener.
+var connOptions = []struct{ level, name, value int }{
+	{unix.IPPROTO_TCP, unix.TCP_NODELAY, 1},
+	{unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
+	{unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, 15},
+	{unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, 15},
+	{unix.IPPROTO_TCP, unix.TCP_KEEPCNT, 9},
+}
+
+func setConnOptions(fd int) error {
+	for _, o := range connOptions {
+		if err := unix.SetsockoptInt(fd, o.level, o.name, o.value); err != nil {
+			return os.NewSyscallError("setsockopt", err)
+		}
+	}
+	return nil
+}
+
+// listener accepts connections as *TCP, with one system call each.
+type listener struct {
+	file     *os.File // package net can't wait for a connection without accepting it
+	addr     net.Addr
+	raw      syscall.RawConn
+	closed   atomic.Bool
+	deferral deferral
+
+	ready func(fd uintptr) bool // method value of acceptNow, created once
+	// inherits is set once the connections are gone that arrived before the listener had its options.
+	inherits bool
+	peer     unix.RawSockaddrInet6
+	fd       uintptr
+	errno    syscall.Errno
+}
+
+// Copy returns a second listener for the socket of l. Connections are queued until one of the two accepts them, and the socket
+// stays open until both are closed. The TCP connections of the copy have the type *TCP, and only one goroutine may call
+// its Accept.
+func Copy(l net.Listener) (net.Listener, error) {
+	file, err := duplicate(l)
+	if err != nil {
+		return nil, err
+	}
+	if _, isTCP := l.Addr().(*net.TCPAddr); !isTCP {
+		defer file.Close() // package net uses another copy
+		return net.FileListener(file)
+	}
+	second := &listener{file: file, addr: l.Addr()}
+	second.ready = second.acceptNow
+	second.raw, _ = file.SyscallConn() // fails only for a nil file
+	second.deferral.raw = second.raw
+	_ = second.raw.Control(func(fd uintptr) { err = setConnOptions(int(fd)) }) // fails only for a closed file
+	if err != nil {
+		file.Close()
+		return nil, err
+	}
+	return second, nil
+}
+
+// duplicate is like the method File of a listener, whose result can set the shared socket to blocking mode.
+func duplicate(l net.Listener) (file *os.File, err error) {
+	socket, ok := l.(syscall.Conn)
+	if !ok {
+		return nil, fmt.Errorf("listener %s: not a socket", l.Addr())
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	closedErr := raw.Control(func(fd uintptr) {
+		var second int
+		if second, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0); err == nil {
+			file = os.NewFile(uintptr(second), "listener")
+		}
+	})
+	return file, errors.Join(closedErr, os.NewSyscallError("fcntl", err))
+}
+
+func (l *listener) Addr() net.Addr                        { return l.addr }
+func (l *listener) SyscallConn() (syscall.RawConn, error) { return l.raw, nil }
+
+func (l *listener) Close() error {
+	if l.closed.Swap(true) {
+		return net.ErrClosed
+	}
+	l.deferral.stop() // the socket may have other listeners
+	return l.file.Close()
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	err := l.raw.Read(l.ready)
+	switch {
+	case err != nil && l.closed.Load():
+		err = net.ErrClosed
+	case err == nil && l.errno != 0:
+		err = os.NewSyscallError("accept4", l.errno)
+	}
+	if err != nil {
+		return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: l.Addr(), Err: err}
+	}
+	if !l.inherits {
+		_ = setConnOptions(int(l.fd)) // package net ignores such errors too
+	}
+	l.deferral.count()
+	c := &TCP{fd: l.fd}
+	c.remote.Port = int(binary.BigEndian.Uint16((*[2]byte)(unsafe.Pointer(&l.peer.Port))[:]))
+	if l.peer.Family == unix.AF_INET {
+		c.remote.IP = append(c.ip[:0], (*unix.RawSockaddrInet4)(unsafe.Pointer(&l.peer)).Addr[:]...)
+	} else {
+		c.remote.IP, c.remote.Zone = append(c.ip[:0], l.peer.Addr[:]...), zoneName(l.peer.Scope_id)
+	}
+	return c, nil
+}
+
+func (l *listener) acceptNow(fd uintptr) (done bool) {
+	for {
+		size := uint32(unix.SizeofSockaddrInet6)
+		l.fd, _, l.errno = syscall.RawSyscall6(unix.SYS_ACCEPT4, fd, uintptr(unsafe.Pointer(&l.peer)), uintptr(unsafe.Pointer(&size)),
+			unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0)
+		switch l.errno {
+		case syscall.EINTR, syscall.ECONNABORTED:
+		case syscall.EAGAIN:
+			l.inherits = true
+			return false
+		default:
+			return true
+		}
+	}
+}
+
+// zoneName returns the zone of a link-local IPv6 address: the name of the interface with this index.
+func zoneName(index uint32) string {
+	if index == 0 {
+		return ""
+	}
+	if found, err := net.InterfaceByIndex(int(index)); err == nil {
+		return found.Name
+	}
+	return strconv.FormatUint(uint64(index), 10)
+}
