@@ -1,6 +1,7 @@
 package http1
 
 import (
+	"net"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -58,6 +59,29 @@ func (s *Server) InLoops() (n int) {
 // NeverPause lets a request block its loop without a time limit. A busy machine then moves no connection out of a
 // loop, and a missing call of beforeBlocking makes a test hang.
 func (s *Server) NeverPause() { s.loops.CheckEvery = time.Hour }
+
+// LoopAtAnyRate keeps connections in loops however few requests they have.
+func (s *Server) LoopAtAnyRate() { s.loops.anyRate = true }
+
+// CountRounds counts rounds of the sweeper with these rates of requests, for a server with LoopAtAnyRate.
+func (s *Server) CountRounds(perSecond ...int) {
+	var l loops
+	l.light.Store(s.loops.light.Load())
+	for _, rate := range perSecond {
+		l.countRound(rate / int(time.Second/sweepEvery))
+	}
+	s.loops.light.Store(l.light.Load())
+}
+
+// OnlyLink returns the connection of an upstream that has one.
+func (u *Upstream) OnlyLink() (conn net.Conn) {
+	u.pool.mu.Lock()
+	defer u.pool.mu.Unlock()
+	for l := range u.pool.all {
+		conn = l.conn
+	}
+	return conn
+}
 
 // RunsInLoop reports whether x is served by a task that is not detached.
 func RunsInLoop(x *exchange.Exchange) bool { return taskOf(x).Loop() != loop.ID{} }

@@ -18,6 +18,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/internal/socket"
 )
 
 func TestMain(m *testing.M) {
@@ -35,8 +36,13 @@ func listen(t testing.TB, s *http1.Server) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer l.Close()
+	own, err := socket.Copy(l) // as in the agent; the tests of package gateway use connections of package net
+	if err != nil {
+		t.Fatal(err)
+	}
 	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
+	go func() { served <- s.Serve(own) }()
 	t.Cleanup(func() {
 		s.Close()
 		if err := <-served; err != nil {

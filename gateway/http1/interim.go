@@ -47,13 +47,18 @@ func (t *requestState) waitsForContinue() bool {
 // send writes a part of the final response. After that, no interim responses are sent.
 func (t *requestState) send(p []byte) error {
 	if !t.begun {
-		t.mu.Lock()
-		t.begun = true
-		t.mu.Unlock()
+		t.begin()
 		p = t.c.writeInBatch(p)
 	}
 	if p = t.c.writeInLoop(p); len(p) == 0 {
 		return nil
 	}
 	return t.c.write(p, t.c.s.writeTimeout())
+}
+
+// begin is called before the final head is written.
+func (t *requestState) begin() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.begun = true
 }

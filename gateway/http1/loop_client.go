@@ -80,5 +80,5 @@ func (c *conn) serveInLoop(task *loop.Task) (again bool) {
 		c.loop.task.Store(task)
 		step = c.serveReceived()
 	}
-	return task != nil && step == keepWaiting && !c.in.exact.Load()
+	return task != nil && step == keepWaiting && !c.in.exact.Load() && !c.s.loops.light.Load()
 }

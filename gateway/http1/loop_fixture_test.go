@@ -2,15 +2,12 @@ package http1_test
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"runtime"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,7 +24,6 @@ type loopProxy struct {
 	t        *testing.T
 	address  string
 	upstream *http1.Upstream
-	lastDial atomic.Pointer[net.TCPConn]
 }
 
 // loopOptions configure a loopProxy. The zero value works.
@@ -48,7 +44,7 @@ func newLoopProxy(t *testing.T, o loopOptions) *loopProxy {
 	before := runtime.GOMAXPROCS(max(o.loops, 1))
 	t.Cleanup(func() { runtime.GOMAXPROCS(before) })
 	p := &loopProxy{t: t}
-	p.upstream = http1.NewUpstream(serveRaw(t, o.answer).origin(), http1.UpstreamOptions{Dial: p.dial})
+	p.upstream = http1.NewUpstream(serveRaw(t, o.answer).origin(), http1.UpstreamOptions{})
 	t.Cleanup(p.upstream.Close)
 	p.Server = &http1.Server{Cooperative: true, HeadTimeout: waitTimeout, Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
 		if o.step != nil {
@@ -63,6 +59,7 @@ func newLoopProxy(t *testing.T, o loopOptions) *loopProxy {
 		o.configure = (*http1.Server).NeverPause
 	}
 	o.configure(p.Server)
+	p.LoopAtAnyRate()
 	p.address = listen(t, p.Server)
 	return p
 }
@@ -76,14 +73,6 @@ func (o loopOptions) answer(c *visit) {
 		body, _ := io.ReadAll(r.Body)
 		c.say(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s%s", len(r.URL.Path)+len(body), r.URL.Path, body))
 	}
-}
-
-func (p *loopProxy) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, network, address)
-	if err == nil {
-		p.lastDial.Store(conn.(*net.TCPConn))
-	}
-	return conn, err
 }
 
 func (p *loopProxy) forward(x *exchange.Exchange) {

@@ -3,7 +3,10 @@ package http1
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"grapevine/gateway/http1/loop"
 )
@@ -19,6 +22,14 @@ const (
 	longStay = 128
 )
 
+// A loop that often waits costs a tenth more than goroutines, because each wait goes through two epoll sets. So connections
+// leave the loops after lightAfter of the sweeper's rounds below lightRate, and join again after one round at busyRate.
+const (
+	lightRate  = 3000 // requests per second and processor
+	busyRate   = 4000
+	lightAfter = 3
+)
+
 // loopsVariable is the environment variable that overrides Server.Cooperative.
 const loopsVariable = "GRAPEVINE_HTTP1_LOOPS"
 
@@ -28,6 +39,11 @@ type loops struct {
 	configure   sync.Once
 	off, always bool
 	err         error
+
+	// light is set while there are too few requests for loops to pay.
+	light       atomic.Bool
+	anyRate     bool // never set light; for tests
+	lightRounds int  // number of the sweeper's consecutive rounds with few requests
 }
 
 // CheckEnvironment returns an error if GRAPEVINE_HTTP1_LOOPS is invalid. Server.Serve returns the same error. Call
@@ -58,7 +74,22 @@ func (s *Server) configureLoops() error {
 
 func (c *conn) wantsLoop() bool {
 	l := &c.s.loops
-	return c.canPark && c.raw != nil && !l.off && (l.always || c.loop.streak >= c.loop.joinAfter)
+	return c.canPark && c.raw != nil && !l.off && (l.always || c.loop.streak >= c.loop.joinAfter && !l.light.Load())
+}
+
+// countRound is called by the sweeper with the number of requests without TLS in its last round. A round without requests
+// says nothing about the next ones.
+func (l *loops) countRound(requests int) {
+	switch rate := requests * int(time.Second/sweepEvery) / runtime.GOMAXPROCS(0); {
+	case requests == 0 || l.always || l.anyRate:
+	case rate < lightRate:
+		if l.lightRounds++; l.lightRounds == lightAfter {
+			l.light.Store(true)
+		}
+	case rate >= busyRate || !l.light.Load():
+		l.lightRounds = 0
+		l.light.Store(false)
+	}
 }
 
 // countRequest counts a request after which the connection stays open.

@@ -67,6 +67,29 @@ func TestWhenConnectionsJoinLoops(t *testing.T) {
 	}
 }
 
+func TestLoopsAreOnlyUsedUnderLoad(t *testing.T) {
+	p := newLoopProxy(t, loopOptions{})
+	c := p.joined()
+	for _, row := range []struct {
+		rates []int
+		want  bool
+	}{
+		{[]int{2000, 2000, 3500, 2000, 2000}, true},
+		{[]int{0, 0, 0, 0}, true},
+		{[]int{2000, 0, 2000, 2000}, false},
+		{[]int{3500, 3500}, false},
+		{[]int{4000}, true},
+	} {
+		p.CountRounds(row.rates...)
+		for range 64 { // enough to leave, or to join again
+			c.inLoop()
+		}
+		if got := c.inLoop(); got != row.want {
+			t.Errorf("after %v requests a second: in a loop: %v, want %v", row.rates, got, row.want)
+		}
+	}
+}
+
 func TestInvalidLoopsVariable(t *testing.T) {
 	t.Setenv(loopsVariable, "no")
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -51,7 +51,7 @@ func TestUnsolicitedResponseInLoop(t *testing.T) {
 		c.send(get("/special"))
 		c.mustReceive("hello")
 		testutil.Receive(t, "visit", visits).say(strings.Replace(helloOK, "hello", "wrong", 1))
-		awaitReadable(t, p.lastDial.Load())
+		awaitReadable(t, p.upstream.OnlyLink())
 		c.send(request)
 		c.mustReceive(want)
 	}

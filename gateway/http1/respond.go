@@ -213,6 +213,13 @@ func (t *requestState) isLastRequest() bool {
 
 // sendLast is like sendBody for the last bytes of a connection. They share a packet with the end of the connection.
 func (t *requestState) sendLast(p []byte, n int) error {
+	if c := t.c; c.out.mayBatch && !c.out.failed {
+		t.begin()
+		if p = p[c.out.batch.WriteLast(c.out.fd, p):]; len(p) == 0 {
+			t.x.BytesOut += int64(n)
+			return nil
+		}
+	}
 	t.c.direct.More = true
 	err := t.sendBody(p, n)
 	t.c.direct.More = false

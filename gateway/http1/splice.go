@@ -4,8 +4,11 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"grapevine/internal/socket"
 )
 
 const (
@@ -35,8 +38,7 @@ type storedFile interface {
 // splice lets the kernel copy the next bytes of the body if possible. It returns 0 if not. An error ends the
 // response.
 func (t *requestState) splice(left int64) (n int64, err error) {
-	client, plain := t.c.conn.(*net.TCPConn)
-	if !plain || t.c.s.writeTimeout() < exactBelow {
+	if t.c.raw == nil || t.c.s.writeTimeout() < exactBelow {
 		return 0, nil
 	}
 	switch body := t.x.Response.Body.(type) {
@@ -44,31 +46,44 @@ func (t *requestState) splice(left int64) (n int64, err error) {
 		if left < minSplice {
 			return 0, nil
 		}
-		if from, comes := body.Begin(); from != nil {
-			n, err = t.move(client, from, min(left, comes))
+		if from, comes := beginMove(body); from != nil {
+			n, err = t.move(min(left, comes), func(most int64) (int64, error) { return socket.Splice(t.c.raw, from, most) })
 			body.End(n, err)
 		}
 	case storedFile:
 		if from, comes := body.BeginFile(); from != nil {
-			n, err = t.move(client, from, min(left, comes))
+			n, err = t.move(min(left, comes), func(most int64) (int64, error) { return socket.SendFile(t.c.raw, from, most) })
 			body.EndFile(n)
 		}
 	}
 	return n, err
 }
 
-// move copies bytes from a socket or file to the client. most is the maximum number of bytes.
-func (t *requestState) move(client *net.TCPConn, from io.Reader, most int64) (n int64, err error) {
+func beginMove(body movable) (from syscall.RawConn, left int64) {
+	if a, own := body.(*attempt); own {
+		return a.beginMove()
+	}
+	if conn, left := body.Begin(); conn != nil {
+		return rawOf(conn), left
+	}
+	return nil, 0
+}
+
+// move lets kernelCopy write up to most bytes to the client. It returns 0 and no error if the kernel can't copy.
+func (t *requestState) move(most int64, kernelCopy func(most int64) (int64, error)) (n int64, err error) {
 	t.c.beforeBlocking()
 	c, bound, want := t.c, t.c.s.writeTimeout(), min(most, splicePiece)
 	c.out.moving.Store(int64(bound))
 	c.armWrite(bound)
 	c.beginWait()
-	n, err = client.ReadFrom(&io.LimitedReader{R: from, N: want})
+	n, err = kernelCopy(want)
 	c.endWait()
 	c.out.moving.Store(0)
-	if !c.restWrite() && err == nil {
+	if !c.restWrite() && (err == nil || err == socket.ErrNoCopy) {
 		err = errSlowClient
+	}
+	if err == socket.ErrNoCopy {
+		return 0, nil
 	}
 	if err == nil && n < want {
 		err = io.ErrUnexpectedEOF

@@ -48,14 +48,18 @@ func (s *Server) sweepAll(stop, before <-chan struct{}, ended chan<- struct{}) {
 		clear(all)
 		all = s.sweepable(all[:0], stop)
 		draining := s.draining.Load()
+		requests := 0
 		for _, c := range all {
 			c.sweep(now)
-			c.watch()
+			if waits := c.watch(); c.raw != nil {
+				requests += waits
+			}
 			parker.sweep(c)
 			if draining && now-c.acceptedAt > int64(freshFor) {
 				c.closeIfFresh()
 			}
 		}
+		s.loops.countRound(requests)
 	}
 }
 
@@ -76,9 +80,10 @@ func (s *Server) sweepable(all []*conn, stop <-chan struct{}) []*conn {
 
 // watch cancels the exchange if its client has left. It only checks waits that last longer than a round, so that
 // short ones cost no system call. For an idle client it checks once whether it had already left when the
-// connection became idle.
-func (c *conn) watch() {
+// connection became idle. It returns the number of waits since the last round, which is one for each small request.
+func (c *conn) watch() (waits int) {
 	wait := c.waits.Load()
+	waits = int(wait-c.lastWaits) / 2
 	c.idleRounds = min(c.idleRounds+1, parkAgainAfter)
 	switch {
 	case wait != c.lastWaits:
@@ -93,4 +98,5 @@ func (c *conn) watch() {
 		}
 	}
 	c.lastWaits = wait
+	return waits
 }

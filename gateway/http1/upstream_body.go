@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 	"time"
 )
 
@@ -27,7 +28,7 @@ type Stream interface {
 	// Begin returns the connection from which the next left bytes of the body can be read directly. The caller
 	// must not read more, and must respect the idle timeout. After that it must call End with the number of
 	// bytes read, and no other method in between. conn is nil if some bytes are in memory, if the body's length
-	// is unknown, or if the timeout is less than 5 seconds.
+	// is unknown, if the timeout is less than 5 seconds, or if an event loop has used the connection.
 	Begin() (conn *net.TCPConn, left int64)
 	End(n int64, err error)
 }
@@ -243,14 +244,26 @@ func (a *attempt) Discard(n int) {
 
 // Begin implements Stream.
 func (a *attempt) Begin() (conn *net.TCPConn, left int64) {
-	if a.err != nil || a.from < a.to || a.body != ByLength || a.link == nil || a.bounds.Idle < coarseFrom {
+	if a.link != nil && a.link.tcp != nil {
+		conn = a.link.tcp.Adopted()
+	}
+	if conn == nil {
 		return nil, 0
 	}
-	if conn = a.link.tcp; conn != nil {
-		a.beforeBlocking()
-		a.link.kernelCopy.begin(a.link, a.bounds.Idle)
+	if from, left := a.beginMove(); from != nil {
+		return conn, left
 	}
-	return conn, a.left
+	return nil, 0
+}
+
+// beginMove is like Begin, but also works for a link that has been in an event loop.
+func (a *attempt) beginMove() (from syscall.RawConn, left int64) {
+	if a.err != nil || a.from < a.to || a.body != ByLength || a.link == nil || a.link.tcp == nil || a.bounds.Idle < coarseFrom {
+		return nil, 0
+	}
+	a.beforeBlocking()
+	a.link.kernelCopy.begin(a.link, a.bounds.Idle)
+	return a.link.raw, a.left
 }
 
 // End implements Stream.

@@ -34,7 +34,7 @@ var (
 type link struct {
 	pool *linkPool
 	conn net.Conn
-	tcp  *net.TCPConn // nil if conn is something else
+	tcp  *socket.TCP // nil if conn is something else
 	// raw gives access to the descriptor that is read and written directly. It is nil if there is none.
 	raw syscall.RawConn
 	// inner is raw, or else the descriptor below conn's wrappers. It is nil if there is none.
@@ -63,9 +63,10 @@ type link struct {
 }
 
 func newLink(p *linkPool, conn net.Conn) *link {
+	conn = socket.Adopt(conn)
 	l := &link{pool: p, conn: conn}
 	l.leave = l.clientLeft
-	l.tcp, _ = conn.(*net.TCPConn)
+	l.tcp, _ = conn.(*socket.TCP)
 	l.raw, l.inner, l.probe = rawOf(conn), rawOf(socket.Innermost(conn)), l.peek
 	if secure, ok := conn.(*tlsconn.Conn); ok {
 		l.raw, l.rawIO.tls = secure.Socket(), secure

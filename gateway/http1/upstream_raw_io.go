@@ -53,6 +53,9 @@ func (l *link) sendAndRead(a *attempt) (sent, n int, err error) {
 		sent, n, err = l.sendAndReadInLoop(a, request)
 	} else {
 		l.socket.Leave()
+		if l.tcp != nil {
+			l.tcp.Register() // a second call of sendReady would withdraw the request from its batch
+		}
 		sent, n, err = l.sendAndWait(a, request)
 	}
 	if sent == len(request) {

@@ -2,6 +2,7 @@ package batch
 
 import (
 	"sync"
+	"syscall"
 
 	"grapevine/internal/socket"
 )
@@ -10,17 +11,23 @@ import (
 type Writer struct {
 	fd      uintptr
 	rest    []byte
+	last    bool
 	written sync.WaitGroup
 }
 
 // Write adds p to a batch, and waits until the batch is sent. It never waits for the peer. The socket fd must stay
 // open until Write returns. n is less than len(p) if a batch is not worthwhile, or if the socket is full or has failed.
 // The caller must then write the rest itself, and gets the error if there is one.
-func (w *Writer) Write(fd uintptr, p []byte) (n int) {
+func (w *Writer) Write(fd uintptr, p []byte) (n int) { return w.write(fd, p, false) }
+
+// WriteLast is like Write. If it has written all of p, it has also told the peer that nothing follows, in the same packet.
+func (w *Writer) WriteLast(fd uintptr, p []byte) (n int) { return w.write(fd, p, true) }
+
+func (w *Writer) write(fd uintptr, p []byte, last bool) (n int) {
 	if len(p) > maxMessageSize {
 		return 0
 	}
-	w.fd, w.rest = fd, p
+	w.fd, w.rest, w.last = fd, p, last
 	localQueue().submit(func(b *batch) { b.addResponse(w) })
 	w.written.Wait()
 	n, w.rest = len(p)-len(w.rest), nil
@@ -28,7 +35,14 @@ func (w *Writer) Write(fd uintptr, p []byte) (n int) {
 }
 
 func (w *Writer) send() {
-	if n, errno := socket.Send(w.fd, w.rest, 0); errno == 0 {
+	var flags uintptr
+	if w.last {
+		flags = syscall.MSG_MORE
+	}
+	if n, errno := socket.Send(w.fd, w.rest, flags); errno == 0 {
 		w.rest = w.rest[n:]
+	}
+	if w.last && len(w.rest) == 0 {
+		socket.EndWrites(w.fd)
 	}
 }

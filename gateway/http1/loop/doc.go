@@ -9,5 +9,6 @@
 // must call [Task.Detach]. A new goroutine then takes over the loop, and the task continues like any goroutine. If a
 // task blocks without that, its [Group] detaches it after 10 to 20 ms.
 //
-// Sockets stay registered with the Go runtime too. So their owners can return to package net at any time.
+// A socket.TCP leaves the runtime's poller when it joins a loop, and returns to it when it next waits outside the loop.
+// Other sockets stay registered with the runtime.
 package loop

@@ -17,7 +17,7 @@ const (
 	// yieldAfter is the number of events after which a busy loop yields to the runtime's network poller. The runtime
 	// polls when it has nothing else to run, and otherwise only every 10 ms. So a loop that never waited would delay
 	// all sockets outside it.
-	yieldAfter = 128
+	yieldAfter = 32
 	// wakeSlot identifies the events of poller.wake.
 	wakeSlot = -1
 )
@@ -121,8 +121,8 @@ func (p *poller) poll(backlog int, readable func(*Socket)) bool {
 // pollNow polls without blocking. If it returns false, the runtime waits for the next event.
 func (p *poller) pollNow(fd uintptr) (done bool) {
 	// When the loop yields, the runtime serves all ready sockets outside the loop. For fairness, the loop first handles
-	// two more events, a request and a response, for each socket in its backlog.
-	if p.handled >= min(yieldAfter+2*p.backlog, maxEvents) {
+	// more events the longer its own backlog is.
+	if p.handled >= min(yieldAfter+p.backlog/2, maxEvents) {
 		p.handled = 0
 		// Writing to the eventfd ends the wait at once. Its counter has 64 bits, so it never needs a reset.
 		one := uint64(1)

@@ -3,6 +3,8 @@ package loop
 import (
 	"sync"
 	"syscall"
+
+	"grapevine/internal/socket"
 )
 
 // Socket is a connection for which a loop can wait. It has one owner at a time. Other goroutines may only call
@@ -61,6 +63,7 @@ func (s *Socket) join(l *loop) bool {
 		return true
 	}
 	s.Leave()
+	socket.Unregister(s.raw) // otherwise, the kernel reports each event twice
 	if l.poller.add(s) {
 		s.loop = l
 	}
