@@ -29,6 +29,7 @@ var floors = map[string]int{
 	"agent/agenttest":              45, // real nodes for tests
 	"agent":                        40, // builds one node, starts and stops it in order
 	"bench/cluster":                40, // how long a change takes to be served everywhere
+	"bench/growth":                 40, // how memory and CPU time grow with the configuration
 	"agent/internal/services":      38, // what a node does beside serving requests
 	"agent/internal/named":         38, // opens, serves and closes named listeners
 	"agent/cluster":                35, // one node's part in a cluster
