@@ -35,7 +35,7 @@ func (a *Agent) openCertificates() error {
 		return err
 	}
 	use()
-	if a.settings.https.value != "" && len(a.gateway.Certificates().List()) == 0 {
+	if a.settings.https.value != "" && a.gateway.Certificates().FirstExpiry().IsZero() {
 		a.logger.Warn("the HTTPS listener refuses all connections, because it has no certificate yet: set one with --cert or agent certs set, or obtain one with gateway/config/acme")
 	}
 	return nil

@@ -68,8 +68,8 @@ func tableAlarms(t *gateway.Table) (alarms []string) {
 func (a *Agent) earliestExpiry() time.Time {
 	var times []time.Time
 	if a.gateway != nil {
-		for _, c := range a.gateway.Certificates().List() {
-			times = append(times, c.NotAfter)
+		if first := a.gateway.Certificates().FirstExpiry(); !first.IsZero() {
+			times = append(times, first)
 		}
 	}
 	if a.cluster != nil {

@@ -202,6 +202,11 @@ func hostsOf(leaf *x509.Certificate) []string {
 	return hosts
 }
 
+// equal reports whether both have the same names and the same chain, and thus the same key.
+func (c *Certificate) equal(d *Certificate) bool {
+	return c.Name == d.Name && c.Source == d.Source && c.Default == d.Default && slices.EqualFunc(c.TLS.Certificate, d.TLS.Certificate, bytes.Equal)
+}
+
 // Fingerprint returns the SHA-256 of the certificate without its chain, in hexadecimal digits.
 func (c *Certificate) Fingerprint() string {
 	sum := sha256.Sum256(c.TLS.Leaf.Raw)

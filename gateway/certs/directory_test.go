@@ -113,7 +113,7 @@ func TestDirectoriesAsDelivered(t *testing.T) {
 			for name, data := range test.files {
 				w.write(name, data)
 			}
-			r := match(readDirectory(w.dir), "")
+			r := match(readDirectory(w.dir), "", nil)
 			if got := fmt.Sprint(r.problems); !strings.Contains(got, test.problem) || (r.problems == nil) != (test.problem == "") {
 				t.Fatalf("got the problems %s, want %q", got, test.problem)
 			}

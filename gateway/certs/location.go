@@ -124,6 +124,7 @@ type result struct {
 	problems []Problem // certificates and files that can't be used
 	notices  []Problem
 	skipped  []skip
+	decoded  decoded // of a directory
 }
 
 // skip is a file of a directory that is not used, with the reason.
@@ -149,15 +150,15 @@ func (r *result) problem(path, format string, args ...any) {
 
 func (r *result) notice(path, text string) { r.notices = append(r.notices, Problem{path, text}) }
 
-// parse returns the certificates in files.
-func (l Location) parse(files []file, passwordFile file) (r result) {
+// parse returns the certificates in files. before is from its previous result, or nil.
+func (l Location) parse(files []file, passwordFile file, before decoded) (r result) {
 	password, err := passwordIn(passwordFile)
 	switch {
 	case err != nil:
 		r.problem(cmp.Or(l.Directory, l.Cert), "%v", err)
 		return r
 	case l.Directory != "":
-		return match(withoutPassword(files, passwordFile), password)
+		return match(withoutPassword(files, passwordFile), password, before)
 	}
 	if r = single(files, password, " with "); r.certs != nil {
 		r.certs[0].Default = l.Default
@@ -213,7 +214,8 @@ func ReadFiles(paths []string, passwordFile string) (c *Certificate, notices []s
 	parse := func(files []file, password string) result { return single(files, password, ", ") }
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			files, parse = append(files, readDirectory(path)...), match
+			files = append(files, readDirectory(path)...)
+			parse = func(files []file, password string) result { return match(files, password, nil) }
 			continue
 		}
 		f := readFile(path)

@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -31,8 +32,32 @@ type content struct {
 	material
 }
 
-func match(files []file, password string) result {
+// decoded has the parts of each readable file, by a hash of the password and the file's data. Decoding takes most of the
+// time to read a directory, so it is not repeated when another file changes.
+type decoded map[[sha256.Size]byte]parts
+
+// parts is a material without its indexes.
+type parts struct {
+	certs  []*x509.Certificate
+	keys   []privateKey
+	others []string
+}
+
+// decode reads the data of c, unless before has its parts.
+func (m *matching) decode(c *content, before decoded) error {
+	sum := sha256.Sum256(append(fmt.Appendf(nil, "%q", c.password), c.data...))
+	if p, known := before[sum]; known {
+		c.certs, c.keys, c.others = p.certs, p.keys, p.others
+	} else if err := c.read(c.data); err != nil {
+		return err
+	}
+	m.decoded[sum] = parts{c.certs, c.keys, c.others}
+	return nil
+}
+
+func match(files []file, password string, before decoded) result {
 	m := &matching{
+		result: result{decoded: decoded{}},
 		byHost: map[string][]*x509.Certificate{}, used: map[string]bool{}, reason: map[*x509.Certificate]string{},
 		serving: map[string]bool{}, names: map[string]bool{}, keyless: map[string]bool{}, certless: map[string]bool{},
 	}
@@ -44,7 +69,7 @@ func match(files []file, password string) result {
 		}
 		c := &content{file: f, material: material{password: password}}
 		if c.err == nil {
-			c.err = c.read(f.data)
+			c.err = m.decode(c, before)
 		}
 		if c.err != nil {
 			unreadable = append(unreadable, c)
@@ -90,7 +115,7 @@ func (m *matching) serve() {
 			continue
 		}
 		path := m.all.source[leaf]
-		m.used[string(leaf.Raw)], m.used[keyID(leaf.PublicKey)] = true, true
+		m.used[string(leaf.Raw)], m.used[m.all.ids[leaf]] = true, true
 		c, notices, err := m.all.certificate(nameOf(path), leaf, m.all.keyOf(leaf))
 		if err != nil {
 			m.problem(path, "%v", err)

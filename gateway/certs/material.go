@@ -21,6 +21,7 @@ type material struct {
 	byDER                      map[string]*x509.Certificate
 	bySubject, byIssuer, byKey map[string][]*x509.Certificate // byKey: see keyID
 	signers                    map[string]crypto.Signer       // by keyID
+	ids                        map[*x509.Certificate]string   // see keyID
 	source                     map[*x509.Certificate]string   // the first file that has it; set by merge
 }
 
@@ -71,9 +72,10 @@ func (m *material) addCertificate(c *x509.Certificate) bool {
 		type index = map[string][]*x509.Certificate
 		m.byDER, m.source = map[string]*x509.Certificate{}, map[*x509.Certificate]string{}
 		m.bySubject, m.byIssuer, m.byKey = index{}, index{}, index{}
+		m.ids = map[*x509.Certificate]string{}
 	}
 	subject, issuer, key := string(c.RawSubject), string(c.RawIssuer), keyID(c.PublicKey)
-	m.certs, m.byDER[string(c.Raw)] = append(m.certs, c), c
+	m.certs, m.byDER[string(c.Raw)], m.ids[c] = append(m.certs, c), c, key
 	m.bySubject[subject], m.byIssuer[issuer], m.byKey[key] = append(m.bySubject[subject], c), append(m.byIssuer[issuer], c), append(m.byKey[key], c)
 	return true
 }
@@ -97,7 +99,7 @@ func (m *material) addKey(key privateKey) {
 }
 
 // keyOf returns the private key of c, or nil.
-func (m *material) keyOf(c *x509.Certificate) crypto.Signer { return m.signers[keyID(c.PublicKey)] }
+func (m *material) keyOf(c *x509.Certificate) crypto.Signer { return m.signers[m.ids[c]] }
 
 // issues reports whether m has a certificate for another subject that names c as its issuer.
 func (m *material) issues(c *x509.Certificate) bool {

@@ -35,6 +35,7 @@ type Store struct {
 
 	mu       sync.Mutex // guards the fields below
 	layers   [layers][]*Certificate
+	byHost   [layers]hostIndex
 	settings Settings
 
 	table      atomic.Pointer[table]
@@ -95,6 +96,7 @@ func (s *Store) Config() *tls.Config { return s.config }
 func (s *Store) Set(layer Layer, list []*Certificate) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.byHost[layer] = reindex(s.byHost[layer], s.layers[layer], list)
 	s.layers[layer] = slices.Clone(list)
 	s.build()
 }
@@ -118,7 +120,10 @@ func (s *Store) SetTicketKeys(keys [][32]byte) {
 }
 
 // List returns the certificates of all layers, in their order.
-func (s *Store) List() []Status { return slices.Clone(s.table.Load().status) }
+func (s *Store) List() []Status { return slices.Clone(s.table.Load().status()) }
+
+// FirstExpiry returns when the first of the certificates expires, or the zero time if there are none.
+func (s *Store) FirstExpiry() time.Time { return s.table.Load().firstExpiry() }
 
 // ExpiryWarning is the remaining lifetime at which Expiring begins to include a certificate. Certificates are
 // normally renewed before that.
@@ -127,17 +132,15 @@ const ExpiryWarning = 14 * 24 * time.Hour
 // Expiring returns the certificates that have expired, or expire within ExpiryWarning. It omits a certificate if
 // others that last longer cover all its hosts.
 func (s *Store) Expiring() (list []Status) {
-	limit := time.Now().Add(ExpiryWarning)
-	lasting := map[string]bool{}
-	all := s.List()
-	for _, c := range all {
-		for _, host := range c.Hosts {
-			lasting[host] = lasting[host] || c.NotAfter.After(limit)
-		}
+	t, limit := s.table.Load(), time.Now().Add(ExpiryWarning)
+	if t.firstExpiry().After(limit) {
+		return nil
 	}
-	for _, c := range all {
-		if !c.NotAfter.After(limit) && (len(c.Hosts) == 0 || slices.ContainsFunc(c.Hosts, func(host string) bool { return !lasting[host] })) {
-			list = append(list, c)
+	lasts := func(c *Certificate) bool { return c.TLS.Leaf.NotAfter.After(limit) }
+	uncovered := func(host string) bool { return !slices.ContainsFunc(t.forHost(host), lasts) }
+	for layer, c := range t.all {
+		if !lasts(c) && (len(c.Hosts()) == 0 || slices.ContainsFunc(c.Hosts(), uncovered)) {
+			list = append(list, status(layer, c, c == t.others))
 		}
 	}
 	return list
@@ -146,9 +149,34 @@ func (s *Store) Expiring() (list []Status) {
 // table is an immutable set of certificates. Handshakes read it without a lock.
 type table struct {
 	configs
-	byHost map[string][]*tls.Certificate // best first
-	others *tls.Certificate              // the default certificate, or nil
-	status []Status
+	layers [layers][]*Certificate
+	byHost [layers]hostIndex
+	others *Certificate // the default certificate, or nil
+	// These are computed on first use, so that a change doesn't have to describe all certificates.
+	status      func() []Status
+	firstExpiry func() time.Time
+}
+
+func (t *table) all(yield func(Layer, *Certificate) bool) {
+	for layer, list := range t.layers {
+		for _, c := range list {
+			if !yield(Layer(layer), c) {
+				return
+			}
+		}
+	}
+}
+
+// forHost returns the certificates that name a host, the best first. The caller must not modify the list.
+func (t *table) forHost(host string) (list []*Certificate) {
+	for i := range t.byHost {
+		if found := t.byHost[i].Get(host); list == nil {
+			list = slices.Clip(found)
+		} else {
+			list = append(list, found...)
+		}
+	}
+	return list
 }
 
 // configs are the configurations for handshakes, without and with HTTP/2.
@@ -173,25 +201,22 @@ func newConfigs(s Settings, c *tls.Config) configs {
 
 // build publishes a new table. s.mu must be held, except in NewStore.
 func (s *Store) build() {
-	t := &table{byHost: map[string][]*tls.Certificate{}}
+	t := &table{layers: s.layers, byHost: s.byHost, others: s.defaultCertificate()}
 	t.configs = newConfigs(s.settings, &tls.Config{GetCertificate: t.certificate})
-	standard := s.defaultCertificate()
-	if standard != nil {
-		t.others = standard.TLS
-	}
-	for layer, list := range s.layers {
-		for _, c := range list {
-			t.status = append(t.status, status(Layer(layer), c, c == standard))
+	t.status = sync.OnceValue(func() (list []Status) {
+		for layer, c := range t.all {
+			list = append(list, status(layer, c, c == t.others))
 		}
-		// If a host has several certificates, such as one for each year, the one that expires last comes first.
-		list = slices.Clone(list)
-		slices.SortStableFunc(list, func(a, b *Certificate) int { return b.TLS.Leaf.NotAfter.Compare(a.TLS.Leaf.NotAfter) })
-		for _, c := range list {
-			for _, host := range c.Hosts() {
-				t.byHost[host] = append(t.byHost[host], c.TLS)
+		return list
+	})
+	t.firstExpiry = sync.OnceValue(func() (first time.Time) {
+		for _, c := range t.all {
+			if end := c.TLS.Leaf.NotAfter; first.IsZero() || end.Before(first) {
+				first = end
 			}
 		}
-	}
+		return first
+	})
 	s.table.Store(t)
 }
 
@@ -241,9 +266,9 @@ func (t *table) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	if host == "" { // a client that connects to an IP address names no host
 		host = localIP(hello.Conn)
 	}
-	lists := [2][]*tls.Certificate{t.byHost[host]}
+	lists := [2][]*Certificate{t.forHost(host)}
 	if _, domain, ok := strings.Cut(host, "."); ok {
-		lists[1] = t.byHost["*."+domain]
+		lists[1] = t.forHost("*." + domain)
 	}
 	now := time.Now()
 	for _, list := range lists {
@@ -253,20 +278,20 @@ func (t *table) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	}
 	for _, list := range lists { // an expired certificate lets the client report the real problem
 		if len(list) > 0 {
-			return list[0], nil
+			return list[0].TLS, nil
 		}
 	}
 	if t.others != nil {
-		return t.others, nil
+		return t.others.TLS, nil
 	}
 	return nil, ErrNone
 }
 
 // best returns the first certificate that is valid at the time now and whose type of key the client supports, or
 // nil.
-func best(hello *tls.ClientHelloInfo, list []*tls.Certificate, now time.Time) *tls.Certificate {
-	for _, c := range list {
-		if now.Before(c.Leaf.NotAfter) && !now.Before(c.Leaf.NotBefore) && (len(list) == 1 || hello.SupportsCertificate(c) == nil) {
+func best(hello *tls.ClientHelloInfo, list []*Certificate, now time.Time) *tls.Certificate {
+	for _, candidate := range list {
+		if c := candidate.TLS; now.Before(c.Leaf.NotAfter) && !now.Before(c.Leaf.NotBefore) && (len(list) == 1 || hello.SupportsCertificate(c) == nil) {
 			return c
 		}
 	}
@@ -276,14 +301,14 @@ func best(hello *tls.ClientHelloInfo, list []*tls.Certificate, now time.Time) *t
 // Covers reports whether the certificate for serverName is also valid for host.
 func (s *Store) Covers(serverName, host string) bool {
 	t := s.table.Load()
-	list := t.byHost[strings.ToLower(serverName)]
+	list := t.forHost(strings.ToLower(serverName))
 	if _, domain, ok := strings.Cut(strings.ToLower(serverName), "."); ok && len(list) == 0 {
-		list = t.byHost["*."+domain]
+		list = t.forHost("*." + domain)
 	}
 	if len(list) == 0 && t.others != nil {
-		list = []*tls.Certificate{t.others}
+		list = []*Certificate{t.others}
 	}
-	return slices.ContainsFunc(list, func(c *tls.Certificate) bool { return c.Leaf.VerifyHostname(host) == nil })
+	return slices.ContainsFunc(list, func(c *Certificate) bool { return c.TLS.Leaf.VerifyHostname(host) == nil })
 }
 
 func localIP(conn net.Conn) string {

@@ -42,11 +42,12 @@ type place struct {
 	Location
 	sum [sha256.Size]byte // hash of the files when they were last read
 	result
-	changes  []time.Time // when a certificate that was kept must be compared with its file again
-	password file        // the content of PasswordFile
-	logged   bool        // problems and notices are in the log
-	missing  bool        // a file did not exist when it was last read
-	once     bool        // a file is a pipe, which can't be read again
+	changes   []time.Time           // when a certificate that was kept must be compared with its file again
+	password  file                  // the content of PasswordFile
+	logged    bool                  // problems and notices are in the log
+	announced map[*Certificate]bool // the certificates that are in the log
+	missing   bool                  // a file did not exist when it was last read
+	once      bool                  // a file is a pipe, which can't be read again
 }
 
 // NewWatcher returns a Watcher without locations.
@@ -62,18 +63,23 @@ func (w *Watcher) Prepare(locations []Location) (use func(), rejected map[int][]
 	defer w.mu.Unlock()
 	places := make([]*place, len(locations))
 	rejected = map[int][]Problem{}
+	known, pipes := map[Location]*place{}, map[string]file{} // pipes have passwords, which can't be read again
+	notePipe := func(p *place) {
+		if p.password.pipe {
+			pipes[p.PasswordFile] = p.password
+		}
+	}
+	for _, p := range slices.Backward(w.places) {
+		known[p.Location] = p
+		notePipe(p)
+	}
 	for i, l := range locations {
-		if at := slices.IndexFunc(w.places, func(p *place) bool { return p.Location == l }); at >= 0 {
-			places[i] = w.places[at]
+		if places[i] = known[l]; places[i] != nil {
 			continue
 		}
-		places[i] = &place{Location: l}
-		for _, other := range slices.Concat(w.places, places[:i]) {
-			if other.password.pipe && other.PasswordFile == l.PasswordFile {
-				places[i].password = other.password
-			}
-		}
+		places[i] = &place{Location: l, password: pipes[l.PasswordFile]}
 		places[i].refresh()
+		notePipe(places[i])
 		if problems := places[i].rejections(); len(problems) > 0 {
 			rejected[i] = problems
 		}
@@ -94,8 +100,12 @@ func (p *place) rejections() []Problem {
 func (w *Watcher) replace(places []*place) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	known := map[*place]bool{}
+	for _, p := range w.places {
+		known[p] = true
+	}
 	for _, p := range places {
-		if slices.Contains(w.places, p) {
+		if known[p] {
 			p.refresh()
 		}
 		p.log(w.logger)
@@ -210,7 +220,7 @@ func (p *place) refresh() bool {
 		return false
 	}
 	before := p.certs
-	p.sum, p.result, p.logged, p.changes = sum, p.parse(files, p.password), false, nil
+	p.sum, p.result, p.logged, p.changes = sum, p.parse(files, p.password, p.decoded), false, nil
 	p.keep(before)
 	return true
 }
@@ -220,11 +230,18 @@ const stays = "; the previous certificate stays in use"
 // keep retains a previous certificate if its file has a problem, or if the previous one is valid and the new one is
 // not.
 func (p *place) keep(before []*Certificate) {
-	now, found := time.Now(), p.certs
+	now, bySource := time.Now(), map[string][]int{}
+	for at, c := range p.certs {
+		bySource[c.Source] = append(bySource[c.Source], at)
+	}
 	for _, old := range before {
-		at := slices.IndexFunc(found, func(c *Certificate) bool { return c.Source == old.Source && slices.Equal(c.Hosts(), old.Hosts()) })
-		if at < 0 {
-			at = slices.IndexFunc(found, func(c *Certificate) bool { return c.Source == old.Source })
+		at := -1
+		if found := bySource[old.Source]; found != nil {
+			at = found[max(0, slices.IndexFunc(found, func(at int) bool { return slices.Equal(p.certs[at].Hosts(), old.Hosts()) }))]
+		}
+		if at >= 0 && p.certs[at].equal(old) {
+			p.certs[at] = old // so that the Store and the log skip it
+			continue
 		}
 		if i := p.faulty(old.Source); at < 0 && i >= 0 {
 			p.problems = append(p.problems, p.skipped[i].Problem)
@@ -269,9 +286,13 @@ func (p *place) log(logger *slog.Logger) {
 		return
 	}
 	p.logged = true
+	announced := make(map[*Certificate]bool, len(p.certs))
 	for _, c := range p.certs {
-		logger.Info("certificate is in use", "file", c.Source, "hosts", c.Hosts(), "expires", c.TLS.Leaf.NotAfter.UTC().Format(time.RFC3339), "sha256", c.Fingerprint())
+		if announced[c] = true; !p.announced[c] {
+			logger.Info("certificate is in use", "file", c.Source, "hosts", c.Hosts(), "expires", c.TLS.Leaf.NotAfter.UTC().Format(time.RFC3339), "sha256", c.Fingerprint())
+		}
 	}
+	p.announced = announced
 	for _, problem := range p.problems {
 		logger.Error("certificate file can't be used", "file", problem.Path, "err", problem.Text)
 	}

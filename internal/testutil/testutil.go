@@ -2,6 +2,7 @@
 package testutil
 
 import (
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -48,4 +49,13 @@ func ErrorContains(t testing.TB, err error, parts ...string) {
 		t.Fatalf("no error, want one with %q", parts)
 	}
 	Contains(t, err.Error(), parts...)
+}
+
+// Allocated returns how many bytes the process allocates while do runs. The test must not be parallel.
+func Allocated(do func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	do()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
 }

@@ -1,0 +1,115 @@
+package certs
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"grapevine/internal/testutil"
+)
+
+// sketch returns a certificate that has only what a Store reads.
+func sketch(name string, days int, hosts ...string) *Certificate {
+	leaf := &x509.Certificate{DNSNames: hosts, NotAfter: time.Now().Truncate(time.Hour).AddDate(0, 0, days)}
+	return &Certificate{Name: name, TLS: &tls.Certificate{Leaf: leaf}}
+}
+
+// After any changes, a host has its certificates by layer, then by expiry, then in the order of the layer.
+func TestStoreFromChanges(t *testing.T) {
+	hosts := []string{"a.test", "b.test", "*.test"}
+	all := []*Certificate{
+		sketch("1", 30, hosts[0]), sketch("2", 30, hosts...), sketch("3", 60, hosts[0], hosts[0]),
+		sketch("4", 60, hosts[1:]...), sketch("5", 30, hosts[:2]...),
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		store, lists := NewStore(), [layers][]*Certificate{}
+		for range 8 {
+			layer := rapid.SampledFrom([]Layer{Keys, Files}).Draw(t, "layer")
+			lists[layer] = rapid.SliceOfDistinct(rapid.SampledFrom(all), rapid.ID).Draw(t, "list")
+			store.Set(layer, lists[layer])
+			for _, host := range hosts {
+				var want []*Certificate
+				for _, list := range lists {
+					for _, c := range slices.SortedStableFunc(slices.Values(list), func(a, b *Certificate) int { return b.TLS.Leaf.NotAfter.Compare(a.TLS.Leaf.NotAfter) }) {
+						for _, own := range c.Hosts() {
+							if own == host {
+								want = append(want, c)
+							}
+						}
+					}
+				}
+				if got := store.table.Load().forHost(host); !slices.Equal(got, want) {
+					t.Fatalf("%s has %v, want %v", host, got, want)
+				}
+			}
+		}
+	})
+}
+
+func TestStoreChangeSkipsOtherCertificates(t *testing.T) {
+	const n = 2000
+	var list []*Certificate
+	for i := range n {
+		list = append(list, sketch(fmt.Sprint(i), 30, fmt.Sprintf("h%d.test", i)))
+	}
+	store := NewStore()
+	store.Set(Keys, list)
+	list[n/2] = sketch("new", 1, "new.test")
+	var expiring []Status
+	bytes := testutil.Allocated(func() {
+		store.Set(Keys, list)
+		expiring = store.Expiring()
+	})
+	if len(expiring) != 1 || expiring[0].Name != "new" || !store.FirstExpiry().Equal(expiring[0].NotAfter) {
+		t.Errorf("expiring: %+v, the first on %v; want only the new certificate", expiring, store.FirstExpiry())
+	}
+	if bytes > 40*n { // copies of the list take 16 bytes for each
+		t.Errorf("one change and a check of the expiry allocate %d bytes for each certificate, want at most 40", bytes/n)
+	}
+}
+
+func TestNewFileLeavesTheOthersAlone(t *testing.T) {
+	watch(t, func(w *watched) {
+		add := func(i int) {
+			pair := w.ca.Issue(w.T, fmt.Sprintf("h%d.test", i))
+			w.write(fmt.Sprintf("h%02d.pem", i), pair.CertPEM(), pair.KeyPEM())
+		}
+		const n = 50
+		for i := range n {
+			add(i)
+		}
+		first := testutil.Allocated(func() { w.use(Location{Directory: w.dir}) })
+		before := w.store.layers[Files]
+		add(n)
+		second := testutil.Allocated(w.check)
+		if now := w.store.layers[Files]; len(now) != n+1 || !slices.Equal(now[:n], before) {
+			w.Errorf("got %d certificates, want the same %d and a new one", len(now), n)
+		}
+		if lines := strings.Count(w.log.String(), "certificate is in use"); lines != n+1 {
+			w.Errorf("the log names %d certificates, want %d", lines, n+1)
+		}
+		if second > first*2/3 {
+			w.Errorf("one more file allocates %d bytes, and all files %d: want that they are not decoded again", second, first)
+		}
+	})
+}
+
+func TestPrepareGrowsWithTheLocations(t *testing.T) {
+	dir := t.TempDir()
+	each := func(n int) uint64 {
+		var locations []Location
+		for i := range n {
+			locations = append(locations, Location{Cert: fmt.Sprintf("%s/%d.pem", dir, i)})
+		}
+		return testutil.Allocated(func() { NewWatcher(NewStore(), nil).Prepare(locations) }) / uint64(n)
+	}
+	if few, many := each(200), each(2000); many > 2*few {
+		t.Errorf("a location allocates %d bytes among 200, and %d among 2,000", few, many)
+	}
+}
