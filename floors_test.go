@@ -111,6 +111,7 @@ var floors = map[string]int{
 	"gateway/identity":             11, // headers that tell backends who the caller is
 	"gateway/keyset":               11, // public keys and endpoints of token issuers
 	"internal/revocation":          11, // sessions and tokens that have ended early
+	"gateway/internal/shards":      10, // immutable maps for lookups by requests
 	"gateway/index":                10, // persistent maps
 	"gateway/trace":                9,  // the trace that a request belongs to, and its spans
 	"gateway/exchange":             10, // one request and its response
@@ -194,6 +195,7 @@ var importers = map[string][]string{
 	"github.com/urfave/cli/v2":              {"cli", "cli/internal/command"},
 	"github.com/goccy/go-yaml":              {"gateway/spec", "cli", "cli/internal/command"},
 	"github.com/prometheus/client_golang":   {"gateway", "gateway/internal/metric", "gateway/internal/upstream", "gateway/internal/maintenance", "agent", "agent/api", "agent/internal/services"},
+	"github.com/prometheus/client_model":    {"gateway/internal/metric"},
 	"github.com/golang-jwt/jwt/v5":          {"gateway/identity", "gateway/tokens", "gateway/tokens/jwttest"},
 	"github.com/MicahParks/keyfunc/v3":      {"gateway/tokens"},
 	"github.com/MicahParks/jwkset":          {"gateway/keyset", "gateway/tokens", "gateway/tokens/jwttest"},

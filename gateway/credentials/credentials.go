@@ -6,19 +6,20 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"slices"
 	"strings"
 	"sync/atomic"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/shards"
 	"grapevine/gateway/spec"
 )
 
 // Consumers is an immutable set of enabled consumers.
 type Consumers struct {
-	// byKey maps the SHA-256 of each API key, in hexadecimal digits, to its consumer. If several consumers have the
-	// same API key, the consumer is nil, and requests with this key are refused.
-	byKey  map[string]*consumer
-	byName map[string]*consumer // also by Username, likewise
+	// byKey has the consumers with each API key, by its SHA-256 in hexadecimal digits. byLogin has them by name and by
+	// Username. Requests with an API key or a Username of several consumers are refused.
+	byKey, byLogin shards.Map[[]*consumer]
 }
 
 type consumer struct {
@@ -26,30 +27,58 @@ type consumer struct {
 	*spec.Consumer
 }
 
+func (c *consumer) logins() []string {
+	if c.Username == "" {
+		return []string{c.name}
+	}
+	return []string{c.name, strings.ToLower(c.Username)}
+}
+
+// only returns the consumer of a list with exactly one, or else nil.
+func only(list []*consumer) *consumer {
+	if len(list) != 1 {
+		return nil
+	}
+	return list[0]
+}
+
 // NewConsumers returns the set of the enabled consumers in all. The keys of all are the consumers' names.
-func NewConsumers(all map[string]*spec.Consumer) *Consumers {
-	c := &Consumers{byKey: map[string]*consumer{}, byName: map[string]*consumer{}}
-	for name, s := range all {
-		if !s.IsEnabled() {
-			continue
+func NewConsumers(all map[string]*spec.Consumer) *Consumers { return new(Consumers).with(all) }
+
+// with returns the set after changes, see Checker.Change.
+func (c *Consumers) with(changes map[string]*spec.Consumer) *Consumers {
+	byKey, byLogin := c.byKey.Edit(), c.byLogin.Edit()
+	entries := func(one *consumer, do func(in *shards.Edit[[]*consumer], key string, one *consumer)) {
+		for _, key := range one.Keys {
+			do(byKey, string(key), one)
 		}
-		one := &consumer{name, s}
-		c.byName[name] = one
-		if username := strings.ToLower(s.Username); username != "" {
-			_, twice := c.byName[username]
-			if c.byName[username] = one; twice {
-				c.byName[username] = nil
-			}
-		}
-		for _, key := range s.Keys {
-			if _, twice := c.byKey[string(key)]; twice {
-				c.byKey[string(key)] = nil
-				continue
-			}
-			c.byKey[string(key)] = one
+		for _, login := range one.logins() {
+			do(byLogin, login, one)
 		}
 	}
-	return c
+	for name, now := range changes {
+		for _, old := range c.byLogin.Get([]byte(name)) {
+			if old.name == name {
+				entries(old, leave)
+			}
+		}
+		if now != nil && now.IsEnabled() {
+			entries(&consumer{name, now}, enter)
+		}
+	}
+	return &Consumers{byKey.Map, byLogin.Map}
+}
+
+func enter(in *shards.Edit[[]*consumer], key string, one *consumer) {
+	in.Set(key, append(slices.Clip(in.Get([]byte(key))), one))
+}
+
+func leave(in *shards.Edit[[]*consumer], key string, one *consumer) {
+	if rest := slices.DeleteFunc(slices.Clone(in.Get([]byte(key))), func(c *consumer) bool { return c == one }); len(rest) > 0 {
+		in.Set(key, rest)
+	} else {
+		in.Del(key)
+	}
 }
 
 // Checker checks the credentials of requests against the current consumers. It stays in use when the routing table is
@@ -68,6 +97,13 @@ func NewChecker() *Checker {
 
 // Use replaces the consumers.
 func (c *Checker) Use(consumers *Consumers) { c.consumers.Store(consumers) }
+
+// Change replaces some consumers by their names. A nil consumer is removed. Calls of Change and Use must not overlap.
+func (c *Checker) Change(consumers map[string]*spec.Consumer) {
+	if len(consumers) > 0 {
+		c.Use(c.consumers.Load().with(consumers))
+	}
+}
 
 const defaultHeader = "X-API-Key"
 
@@ -120,7 +156,7 @@ func (r *rule) identify(x *exchange.Exchange) (*consumer, *exchange.Problem) {
 		case count > 1:
 			return nil, r.refusal("credentials_ambiguous", "The request has several API keys.")
 		case count == 1:
-			if found := consumers.byKey[hash(key)]; found != nil && len(key) > 0 {
+			if found := consumers.withKey(key); found != nil && len(key) > 0 {
 				return found, nil
 			}
 			return nil, r.refusal("credentials_wrong", "The API key is unknown or no longer valid.")
@@ -131,7 +167,7 @@ func (r *rule) identify(x *exchange.Exchange) (*consumer, *exchange.Problem) {
 		case count > 1:
 			return nil, r.refusal("credentials_ambiguous", "The request has several names and passwords.")
 		case count == 1:
-			found := consumers.byName[strings.ToLower(name)]
+			found := only(consumers.byLogin.Get([]byte(strings.ToLower(name))))
 			ok, checked := r.checker.passwords.match(x.Context(), found, attempt{x.Request.Client, name, password})
 			switch {
 			case ok:
@@ -197,9 +233,11 @@ func (r *rule) key(x *exchange.Exchange) (key []byte, count int) {
 	return key, count
 }
 
-func hash(key []byte) string {
+func (c *Consumers) withKey(key []byte) *consumer {
 	sum := sha256.Sum256(key)
-	return hex.EncodeToString(sum[:])
+	var digits [2 * sha256.Size]byte
+	hex.Encode(digits[:], sum[:])
+	return only(c.byKey.Get(digits[:]))
 }
 
 // basic returns the name and password of basic authentication (RFC 7617), and the number of Authorization headers

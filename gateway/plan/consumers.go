@@ -28,14 +28,22 @@ func (p *planner) validateConsumer(key string) *Verdict {
 func (p *Plan) Consumers() map[string]*spec.Consumer {
 	all := map[string]*spec.Consumer{}
 	for key, v := range p.Verdicts.Under(ConsumerPrefix) {
-		switch name := IDOf(key); {
-		case v.Good != nil:
-			all[name] = v.Good.Value.(*spec.Consumer)
-		case !v.Quarantined:
-			all[name] = p.Static.Consumers[name]
+		if c := p.ConsumerOf(key, v); c != nil {
+			all[IDOf(key)] = c
 		}
 	}
 	return all
+}
+
+// ConsumerOf returns the consumer of one of the plan's verdicts. It returns nil if v is nil or the value is invalid.
+func (p *Plan) ConsumerOf(key string, v *Verdict) *spec.Consumer {
+	switch {
+	case v == nil || v.Quarantined:
+		return nil
+	case v.Good != nil:
+		return v.Good.Value.(*spec.Consumer)
+	}
+	return p.Static.Consumers[IDOf(key)]
 }
 
 // SameConsumers reports whether both plans have the same consumers. It returns false if before is nil.

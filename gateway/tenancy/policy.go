@@ -147,7 +147,7 @@ func (p *Policy) apply(x *exchange.Exchange, required bool) bool {
 	var buffer [2 * maxName]byte
 	name, source, problem := p.resolve(x, tenants, &buffer)
 	if problem == nil && name != nil {
-		found := tenants.byID.get(name)
+		found := tenants.byID.Get(name)
 		if problem = p.refusal(found, name, source, tenants.nameless > 0); problem == nil {
 			return p.enter(x, found, name, source)
 		}

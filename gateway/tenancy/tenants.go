@@ -1,10 +1,10 @@
 package tenancy
 
 import (
-	"maps"
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/shards"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -12,9 +12,9 @@ import (
 
 // Tenants is an immutable set of tenants. The zero Tenants is empty.
 type Tenants struct {
-	byID index // by id and by alias
+	byID shards.Map[*tenant] // by id and by alias
 	// byHost maps hosts to tenants. The key for *.example.com is .example.com.
-	byHost index
+	byHost shards.Map[*tenant]
 	// nameless is the number of tenants whose hosts or aliases are unreadable.
 	nameless int
 }
@@ -44,19 +44,19 @@ func (t *Tenants) With(changes []Change, shed func()) *Tenants {
 	if len(changes) == 0 {
 		return t
 	}
-	byID, byHost, nameless := edit{index: t.byID}, edit{index: t.byHost}, t.nameless
+	byID, byHost, nameless := t.byID.Edit(), t.byHost.Edit(), t.nameless
 	for _, c := range changes { // first, because names may move from one tenant to another
 		old := t.get(c.ID)
 		if old == nil {
 			continue
 		}
 		nameless -= countIf(old.planned.NamesUnknown)
-		byID.set(c.ID, nil)
+		byID.Del(c.ID)
 		for _, alias := range old.planned.Aliases {
-			byID.set(string(alias), nil)
+			byID.Del(string(alias))
 		}
 		for _, host := range old.planned.Hosts {
-			byHost.set(hostKey(host), nil)
+			byHost.Del(hostKey(host))
 		}
 	}
 	for _, c := range changes {
@@ -65,20 +65,20 @@ func (t *Tenants) With(changes []Change, shed func()) *Tenants {
 		}
 		live := newTenant(c.Now, t.get(c.ID), shed)
 		nameless += countIf(c.Now.NamesUnknown)
-		byID.set(c.ID, live)
+		byID.Set(c.ID, live)
 		for _, alias := range c.Now.Aliases {
-			byID.set(string(alias), live)
+			byID.Set(string(alias), live)
 		}
 		for _, host := range c.Now.Hosts {
-			byHost.set(hostKey(host), live)
+			byHost.Set(hostKey(host), live)
 		}
 	}
-	return &Tenants{byID.index, byHost.index, nameless}
+	return &Tenants{byID.Map, byHost.Map, nameless}
 }
 
 // get returns the tenant with the given id, or nil.
 func (t *Tenants) get(id string) *tenant {
-	if found := t.byID.get([]byte(id)); found != nil && found.planned.ID == id {
+	if found := t.byID.Get([]byte(id)); found != nil && found.planned.ID == id {
 		return found
 	}
 	return nil
@@ -86,7 +86,7 @@ func (t *Tenants) get(id string) *tenant {
 
 // canonical returns the id of the tenant with the given name, or the name itself if there is no such tenant.
 func (t *Tenants) canonical(name []byte) []byte {
-	if found := t.byID.get(name); found != nil {
+	if found := t.byID.Get(name); found != nil {
 		return found.name
 	}
 	return name
@@ -132,51 +132,15 @@ func newTenant(planned *plan.Tenant, before *tenant, shed func()) *tenant {
 
 // at returns the tenant that a host belongs to, or nil. Exact hosts have precedence, then longer wildcards.
 func (t *Tenants) at(host []byte) *tenant {
-	if found := t.byHost.get(host); found != nil {
+	if found := t.byHost.Get(host); found != nil {
 		return found
 	}
 	for i, c := range host {
 		if c == '.' {
-			if found := t.byHost.get(host[i:]); found != nil {
+			if found := t.byHost.Get(host[i:]); found != nil {
 				return found
 			}
 		}
 	}
 	return nil
-}
-
-// index is an immutable map of tenants. It consists of many small maps, so that a change copies only one of them.
-type index [256]map[string]*tenant
-
-func (x *index) get(name []byte) *tenant { return x[slot(name)][string(name)] }
-
-// slot returns a hash of name (FNV-1a).
-func slot[T string | []byte](name T) byte {
-	hash := uint32(2166136261)
-	for i := range len(name) {
-		hash = (hash ^ uint32(name[i])) * 16777619
-	}
-	return byte(hash ^ hash>>8 ^ hash>>16 ^ hash>>24)
-}
-
-// edit is a copy of an index that can be changed.
-type edit struct {
-	index
-	own [256]bool // maps that no other index shares
-}
-
-// set sets the tenant for a name, or removes the name if t is nil.
-func (e *edit) set(name string, t *tenant) {
-	i := slot(name)
-	if !e.own[i] {
-		e.index[i], e.own[i] = maps.Clone(e.index[i]), true
-	}
-	if t == nil {
-		delete(e.index[i], name)
-		return
-	}
-	if e.index[i] == nil {
-		e.index[i] = map[string]*tenant{}
-	}
-	e.index[i][name] = t
 }

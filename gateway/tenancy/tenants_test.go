@@ -7,12 +7,13 @@ import (
 
 	"pgregory.net/rapid"
 
+	"grapevine/gateway/internal/shards"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 )
 
 // flat returns the ids of the tenants by name.
-func (x *index) flat() map[string]string {
+func flat(x shards.Map[*tenant]) map[string]string {
 	all := map[string]string{}
 	for _, part := range x {
 		for name, t := range part {
@@ -59,14 +60,14 @@ func TestTenantsFromChanges(t *testing.T) {
 			}
 			before := ""
 			if now != nil {
-				before = fmt.Sprint(now.byID.flat(), now.byHost.flat())
+				before = fmt.Sprint(flat(now.byID), flat(now.byHost))
 			}
 			after, fresh := now.With(changes, nil), (*Tenants)(nil).With(all, nil)
-			if now != nil && fmt.Sprint(now.byID.flat(), now.byHost.flat()) != before {
+			if now != nil && fmt.Sprint(flat(now.byID), flat(now.byHost)) != before {
 				t.Fatal("the earlier tenants have changed")
 			}
-			if !maps.Equal(after.byID.flat(), fresh.byID.flat()) || !maps.Equal(after.byHost.flat(), fresh.byHost.flat()) || after.nameless != fresh.nameless {
-				t.Fatalf("%v %v %d; want %v %v %d", after.byID.flat(), after.byHost.flat(), after.nameless, fresh.byID.flat(), fresh.byHost.flat(), fresh.nameless)
+			if !maps.Equal(flat(after.byID), flat(fresh.byID)) || !maps.Equal(flat(after.byHost), flat(fresh.byHost)) || after.nameless != fresh.nameless {
+				t.Fatalf("%v %v %d; want %v %v %d", flat(after.byID), flat(after.byHost), after.nameless, flat(fresh.byID), flat(fresh.byHost), fresh.nameless)
 			}
 			now, current = after, next
 		}
