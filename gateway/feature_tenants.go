@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -34,7 +34,7 @@ func (g *Gateway) tenantsFeature() feature {
 		lintValue: func(t *Table, key string, value any) []spec.Fault {
 			switch v := value.(type) {
 			case *spec.Tenant:
-				return t.lintTenant(key, v, t.replaceable())
+				return t.lintTenant(key, v)
 			case *spec.Tenancy:
 				return t.lintTrust(key, "trustHeader", v.TrustHeader)
 			}
@@ -163,9 +163,8 @@ func (t *Table) liveTenants(yield func(string, *spec.Tenant) bool) {
 }
 
 func (t *Table) lintTenants() (found []spec.Fault) {
-	replaceable := t.replaceable()
 	for key, tenant := range t.liveTenants {
-		found = append(found, t.lintTenant(key, tenant, replaceable)...)
+		found = append(found, t.lintTenant(key, tenant)...)
 	}
 	if s := t.plan.Settings.Tenancy; s != nil {
 		found = append(found, t.lintTrust(plan.TenancyKey, "trustHeader", s.TrustHeader)...)
@@ -173,33 +172,24 @@ func (t *Table) lintTenants() (found []spec.Fault) {
 	return found
 }
 
-// replaceable returns a function that reports whether a route forwards requests to a cluster. A tenant can replace such
-// a cluster with its own. The routes are searched on first use.
-func (t *Table) replaceable() func(cluster string) bool {
-	ids := sync.OnceValue(func() map[string]bool {
-		ids := map[string]bool{}
-		for _, r := range t.routes.Under("") {
-			if c := r.planned.Cluster; c != nil {
-				ids[c.ID] = true
-			}
-			for _, c := range r.planned.Split {
-				ids[c.ID] = true
-			}
-			if m := r.planned.Spec.Mirror; m != nil {
-				ids[string(m.Cluster)] = true
-			}
+// forwardsTo reports whether a route forwards requests to a cluster. A tenant can replace such a cluster with its own.
+func (t *Table) forwardsTo(cluster string) bool {
+	is := func(c *plan.Cluster) bool { return c != nil && c.ID == cluster }
+	for user := range t.plan.Users.Under(cluster + " " + plan.RoutePrefix) {
+		r := t.plan.Verdicts.Get(strings.TrimPrefix(user, cluster+" ")).Route
+		if r != nil && (is(r.Cluster) || slices.ContainsFunc(r.Split, is) || r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == cluster) {
+			return true
 		}
-		return ids
-	})
-	return func(cluster string) bool { return ids()[cluster] }
+	}
+	return false
 }
 
-func (t *Table) lintTenant(key string, tenant *spec.Tenant, replaceable func(cluster string) bool) (found []spec.Fault) {
+func (t *Table) lintTenant(key string, tenant *spec.Tenant) (found []spec.Fault) {
 	if t.tenancy == nil {
 		return []spec.Fault{{Key: key, Problem: "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined"}}
 	}
 	for _, from := range slices.Sorted(maps.Keys(tenant.Clusters)) {
-		if !replaceable(string(from)) {
+		if !t.forwardsTo(string(from)) {
 			found = append(found, spec.Fault{Key: key, Field: "clusters." + string(from), Value: string(tenant.Clusters[from]), Problem: "has no effect: no route forwards to a cluster of this name"})
 		}
 	}

@@ -12,10 +12,10 @@ import (
 // a blocked route, which can have none or up to three.
 func (r *Route) Rules(value any) (rules []*routing.Rule) {
 	if r.Blocked {
-		rules = blockedRules(r.ID, r.Spec, r.faults, value)
+		rules = blockedRules(r.ID, r.Spec, r.parts().faults, value)
 	}
 	// The rules of a blocked route have no conditions, so a less strict route may come before them.
-	if !r.Blocked || r.Restricted && rules != nil && routing.NewConditions(r.Spec) != nil && !unreadableSelection(r.faults) {
+	if !r.Blocked || r.Restricted && rules != nil && routing.NewConditions(r.Spec) != nil && !unreadableSelection(r.parts().faults) {
 		rules = append(rules, routing.NewRule(r.ID, r.Spec, value))
 	}
 	for _, rule := range rules {
@@ -62,7 +62,7 @@ func blockedRules(id string, r *spec.Route, faults spec.Faults, value any) (rule
 // CORS returns the route's own CORS settings, or nil. These settings also apply to a blocked route, so that scripts can
 // read its 503 response. If the settings are invalid, CORS returns nil.
 func (r *Route) CORS() *spec.CORS {
-	if mentions(r.faults, "cors") {
+	if mentions(r.parts().faults, "cors") {
 		return nil
 	}
 	return r.Spec.CORS

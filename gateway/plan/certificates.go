@@ -187,6 +187,7 @@ func (p *planner) tlsFiles(key string, t *spec.TLS) (files TLSFiles, sum digest,
 		if ref.to == "" {
 			continue
 		}
+		p.depends(ref.to.Key())
 		material, problem := p.material(ref.to)
 		if problem == "" {
 			problem = ref.set(material)
@@ -215,24 +216,36 @@ func (p *planner) material(ref spec.TLSRef) (*Material, string) {
 	}
 }
 
-// usersOfMaterials returns the keys of the clusters that refer to certificates or secrets.
-func (p *planner) usersOfMaterials() (keys []string) {
-	for key, v := range p.verdictEdit.Under(ClusterPrefix) {
-		if t := v.Cluster.Policy.TLS; t != nil && t.CA+t.Cert != "" {
-			keys = append(keys, key)
+// mayAffectSettings reports whether a section or a listener may refer to a certificate or secret. New settings rebuild
+// all routes, and most certificates are only presented to clients. It searches all versions that could be served.
+func (p *planner) mayAffectSettings(key string) bool {
+	name, isCertificate := strings.CutPrefix(key, CertificatePrefix)
+	if !isCertificate || p.base == nil {
+		return true
+	}
+	if p.settingsText == nil {
+		p.settingsText = []byte{}
+		add := func(value any) {
+			if value != nil {
+				p.settingsText = append(p.settingsText, spec.Encode(value)...)
+			}
+		}
+		for _, section := range p.Static.Config {
+			add(section.Value)
+		}
+		for _, listener := range p.Static.NamedListeners {
+			add(listener)
+		}
+		for _, prefix := range []string{configPrefix, ListenerPrefix} {
+			for key, version := range p.versionEdit.Under(prefix) {
+				add(version.Value)
+				if v := p.verdictEdit.Get(key); v != nil && v.Last != nil {
+					add(v.Last.Value)
+				}
+			}
 		}
 	}
-	for id, cluster := range p.Static.Clusters {
-		if cluster.TLS != nil {
-			keys = append(keys, ClusterPrefix+id)
-		}
-	}
-	for key, version := range p.versionEdit.Now().Under(ClusterPrefix) { // a blocked cluster's verdict has no policy
-		if cluster, ok := version.Value.(*spec.Cluster); ok && cluster.TLS != nil {
-			keys = append(keys, key)
-		}
-	}
-	return keys
+	return bytes.Contains(p.settingsText, []byte(`"certs:`+name+`"`))
 }
 
 // Material returns the content of a certificate or secret, or nil if there is no valid one.

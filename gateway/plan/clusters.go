@@ -44,6 +44,8 @@ type Destination struct {
 // instances, unless the operator has listed others. If the key has no good version, the cluster is blocked.
 func (p *planner) validateCluster(key string) *Verdict {
 	id, v := IDOf(key), &Verdict{}
+	p.lookedUp = nil
+	defer func() { v.Looked = p.lookedUp }()
 	policy, layer, fleet := p.Static.Clusters[id], LayerStatic, p.fleet(id)
 	switch current := p.versionEdit.Get(key); {
 	case current != nil:
@@ -90,15 +92,29 @@ func newPlannedCluster(id, layer string, policy *spec.Cluster) *Cluster {
 
 // withBackends returns the cluster for a route's own backends. It has the policy of the named cluster with the
 // same id, if there is one, and the backends as destinations in the given order.
-func withBackends(id, layer string, backends []spec.Address, named *Cluster) *Cluster {
-	c := &Cluster{ID: id, Layer: layer, Policy: defaultPolicy, Destinations: make([]Destination, 0, len(backends))}
+func (p *planner) withBackends(id, layer string, backends []spec.Address, named *Cluster) *Cluster {
+	c := &Cluster{ID: id, Layer: layer, Policy: defaultPolicy, Destinations: p.destinationsOf(backends)}
 	if named != nil {
 		c.Policy, c.Blocked, c.TLS = named.Policy, named.Blocked, named.TLS
 	}
-	for i, address := range backends {
-		c.Destinations = append(c.Destinations, Destination{ID: strconv.Itoa(i), Address: address, Weight: 1})
-	}
 	return c
+}
+
+// destinationsOf returns the same list for equal backends, because a service usually has many routes.
+func (p *planner) destinationsOf(backends []spec.Address) []Destination {
+	key := make([]byte, 0, 256)
+	for _, address := range backends {
+		key = append(append(key, address...), 0)
+	}
+	list, known := p.destinations[string(key)]
+	if !known {
+		list = make([]Destination, len(backends))
+		for i, address := range backends {
+			list[i] = Destination{ID: strconv.Itoa(i), Address: address, Weight: 1}
+		}
+		p.destinations[string(key)] = list
+	}
+	return list
 }
 
 // lookUp returns a named cluster, or nil, and records that the current route depends on it.
@@ -110,7 +126,7 @@ func (p *planner) lookUp(id string) *Cluster {
 	return nil
 }
 
-// depends records that the current route depends on a cluster or on another key, see Plan.Users.
+// depends records that the key being validated depends on a cluster or on another key, see Plan.Users.
 func (p *planner) depends(on string) {
 	if !slices.Contains(p.lookedUp, on) {
 		p.lookedUp = append(p.lookedUp, on)

@@ -53,7 +53,7 @@ func (r *Route) SecretHeaders() []spec.SecretHeader {
 	if r.Blocked {
 		return nil
 	}
-	return r.secrets
+	return r.parts().secrets
 }
 
 // HeaderSecret returns the text that replaces a reference of a route that is served.
@@ -72,7 +72,7 @@ func (c *Cluster) ClosedToTenantOf(r *Route) string {
 // unlistedSecret returns why the cluster must not receive the route's secrets, or "". It is for clusters whose
 // destinations the route's author has not chosen. copies includes the secrets for the mirror.
 func (c *Cluster) unlistedSecret(r *Route, copies bool, because string) string {
-	for _, h := range r.secrets {
+	for _, h := range r.parts().secrets {
 		for _, ref := range h.Secrets {
 			lists := func(listed spec.SecretRef) bool { return strings.EqualFold(string(listed), string(ref)) }
 			if (copies || !h.Mirror) && !slices.ContainsFunc(c.Policy.AllowSecrets, lists) {

@@ -182,9 +182,13 @@ func (p *Plan) foreignHost(c Change) string {
 				return fmt.Sprintf("would take requests for %s from the tenants that the subdomains of %s name", host, tenancy.Domain)
 			}
 		}
-		for key, v := range p.Verdicts.Under(TenantPrefix) {
-			if key != c.Key && slices.ContainsFunc(v.Tenant.Hosts, func(other spec.Host) bool { return within(host, other) }) {
-				return fmt.Sprintf("would take requests for %s from %s", host, key)
+		for _, domain, more := strings.Cut(string(host), "."); more; _, domain, more = strings.Cut(domain, ".") {
+			wildcard := "*." + domain
+			for entry := range p.names.Under(wildcard + " ") {
+				key := strings.TrimPrefix(entry, wildcard+" ")
+				if key != c.Key && slices.Contains(p.Verdicts.Get(key).Tenant.Hosts, spec.Host(wildcard)) {
+					return fmt.Sprintf("would take requests for %s from %s", host, key)
+				}
 			}
 		}
 	}

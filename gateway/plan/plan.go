@@ -26,7 +26,7 @@ type Plan struct {
 	announced announced                  // the announced instances
 	Verdicts  index.Map[*Verdict]        // for each key of the operators and of the file, and for each fleet
 	Troubled  index.Map[*Verdict]        // verdicts with faults or notices
-	Users     index.Map[struct{}]        // entries "NEEDED KEY": the route or tenant KEY depends on NEEDED, which is a cluster id, a section, a secret or the result of dependencyOnPolicy
+	Users     index.Map[struct{}]        // entries "NEEDED KEY": the route, cluster or tenant KEY depends on NEEDED, which is a cluster id, a section, a secret, a certificate or the result of dependencyOnPolicy
 	names     index.Map[struct{}]        // entries "NAME KEY": the tenant KEY has a tenantName with the text NAME
 	guards    index.Map[[]*routing.Rule] // rules of the operators' routes that check clients, by key
 	Counts    counts
@@ -58,7 +58,7 @@ type Verdict struct {
 	Tenant   *Tenant   // for the key of a tenant
 	Hidden   []*Route  // routes of lower layers with the same id, which are not served
 	Replaced *Route    // the file's route with the same id, if an announced route is served in its place
-	Looked   []string  // what the verdict of a route or tenant depends on, as in Plan.Users
+	Looked   []string  // what the verdict of a route, cluster or tenant depends on, as in Plan.Users
 	Sum      digest
 }
 

@@ -27,10 +27,12 @@ type planner struct {
 	userEdit     *index.Edit[struct{}]
 	nameEdit     *index.Edit[struct{}]
 	guardEdit    *index.Edit[[]*routing.Rule]
-	guarded      bool                 // the field guards differs from that of base
-	lookedUp     []string             // dependencies of the current route or tenant, see Plan.Users
-	builtSteps   map[string]builtStep // by name and settings
-	variables    *strings.Replacer    // see hideVariables
+	guarded      bool                     // the field guards differs from that of base
+	lookedUp     []string                 // dependencies of the current route, cluster or tenant, see Plan.Users
+	builtSteps   map[string]builtStep     // by name and settings
+	destinations map[string][]Destination // see destinationsOf
+	settingsText []byte                   // see mayAffectSettings
+	variables    *strings.Replacer        // see hideVariables
 }
 
 // Environment contains the data and functions that New needs in addition to the configuration.
@@ -50,7 +52,7 @@ type Environment struct {
 
 // New returns the plan for the static file and the operators' keys. previous is the plan to replace, or nil.
 func New(previous *Plan, static *spec.File, view kv.View, e Environment) *Plan {
-	p := &planner{Plan: &Plan{ID: new(planID), View: view, Static: static}, before: previous, now: time.Now(), Environment: e}
+	p := &planner{Plan: &Plan{ID: new(planID), View: view, Static: static}, before: previous, now: time.Now(), Environment: e, destinations: map[string][]Destination{}}
 	if previous != nil {
 		p.announced.lingering = previous.announced.lingering
 	}
@@ -152,8 +154,9 @@ func (p *planner) validate(keys []string) {
 		case isMaintenance(key):
 			p.record(key, p.validateMaintenance(key))
 		case IsMaterial(key):
-			materials = true
+			materials = materials || p.mayAffectSettings(key)
 			p.record(key, p.validateMaterial(key))
+			clusters = append(clusters, p.usersOf(key, ClusterPrefix)...)
 			routes = append(routes, p.usersOf(key, RoutePrefix)...)
 		default:
 			p.record(key, p.validateUnknown(key))
@@ -188,9 +191,6 @@ func (p *planner) validate(keys []string) {
 	}
 	for _, key := range fleets {
 		p.record(key, p.validateFleet(key))
-	}
-	if materials {
-		clusters = append(clusters, p.usersOfMaterials()...)
 	}
 	for _, key := range sorted(clusters) {
 		existed, v := p.verdictEdit.Get(key) != nil, p.validateCluster(key)

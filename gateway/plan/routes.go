@@ -25,15 +25,27 @@ type Route struct {
 	Steps []Step
 	// Restricted is set for a route of an operator or a file that restricts access, or whose invalid version may.
 	Restricted bool
-	secrets    []spec.SecretHeader
 	// defaultTokens is set if Tokens comes only from the mode of the default provider.
 	defaultTokens bool
 	// Blocked means that the route exists but has no good version. It responds with 503.
 	Blocked bool
+	Problem string     // why it is blocked, hidden, or serves an older version
+	Rev     kv.Rev     // of the key; zero for a static route
+	Serving kv.Rev     // of the served version
+	rare    *rareParts // nil if all are empty
+}
+
+// rareParts are the fields that few routes have. They are separate, because a table may have 100,000 routes.
+type rareParts struct {
+	secrets []spec.SecretHeader
 	faults  spec.Faults // of a blocked operator's route
-	Problem string      // why it is blocked, hidden, or serves an older version
-	Rev     kv.Rev      // of the key; zero for a static route
-	Serving kv.Rev      // of the served version
+}
+
+func (r *Route) parts() rareParts {
+	if r.rare == nil {
+		return rareParts{}
+	}
+	return *r.rare
 }
 
 // validateRoute decides which of several routes with the same id is served. The operator's route has precedence, then the
@@ -71,7 +83,7 @@ func (p *planner) validateRoute(key string) *Verdict {
 		v.Hidden = append(v.Hidden, &Route{ID: IDOf(key), Key: key, Layer: LayerStatic, Spec: static, Problem: hidden})
 	}
 	if r := v.Route; r != nil && r.Layer != LayerAnnounced {
-		r.Restricted = r.Spec.RestrictsAccess() || concernsAccess(r.faults)
+		r.Restricted = r.Spec.RestrictsAccess() || concernsAccess(r.parts().faults)
 	}
 	v.Looked = p.lookedUp
 	return v
@@ -115,7 +127,7 @@ func (p *planner) block(r *Route, current *Version, v *Verdict) {
 	if r.Spec == nil || !r.Spec.IsEnabled() && !mentions(v.Faults, "enabled") {
 		r.Spec = &spec.Route{} // takes no requests, but is still listed
 	}
-	r.faults, v.Route = v.Faults, r
+	r.rare, v.Route = &rareParts{faults: v.Faults}, r
 	v.Sum = digestOf("blocked route %s %s", r.ID, spec.Encode(r.Spec))
 }
 
@@ -136,7 +148,9 @@ func (p *planner) serve(r *Route, json []byte, v *Verdict) {
 	v.Route = r
 	r.Steps, _ = p.steps(r.Key, r.Spec) // checkRoute has found no faults
 	r.Spec = WithRestrictingSteps(p.Steps, r.Spec)
-	r.secrets = r.Spec.SecretHeaders()
+	if secrets := r.Spec.SecretHeaders(); len(secrets) > 0 {
+		r.rare = &rareParts{secrets: secrets}
+	}
 	problem := ""
 	switch {
 	case r.RespondsItself():
@@ -191,7 +205,7 @@ func (p *planner) clusterOf(r *Route, v *Verdict) *Cluster {
 	}
 	named := p.lookUp(r.ID)
 	if named == nil || len(named.Destinations) == 0 {
-		return withBackends(r.ID, r.Layer, r.Spec.Backends, named)
+		return p.withBackends(r.ID, r.Layer, r.Spec.Backends, named)
 	}
 	own, other := r.Layer, named.Layer
 	winner := "its backends"
@@ -205,7 +219,7 @@ func (p *planner) clusterOf(r *Route, v *Verdict) *Cluster {
 	if own == LayerStatic {
 		return named
 	}
-	return withBackends(r.ID, r.Layer, r.Spec.Backends, named)
+	return p.withBackends(r.ID, r.Layer, r.Spec.Backends, named)
 }
 
 // authCluster returns the cluster of the route's forward authentication, or nil.
@@ -218,7 +232,7 @@ func (p *planner) authCluster(r *Route) *Cluster {
 	default:
 		address, _ := f.URL.Split()
 		// No other cluster has this id, because ids contain no colon.
-		return withBackends(r.ID+":forwardAuth", r.Layer, []spec.Address{address}, nil)
+		return p.withBackends(r.ID+":forwardAuth", r.Layer, []spec.Address{address}, nil)
 	}
 }
 
