@@ -102,7 +102,15 @@ func (s *routeSeries) collect(ch chan<- prometheus.Metric, route string) {
 		return
 	}
 	ch <- prometheus.MustNewConstHistogram(durationDesc, total, float64(s.micros.Load())/1e6, buckets, route)
-	for i, class := range classes {
-		ch <- prometheus.MustNewConstMetric(requestsDesc, prometheus.CounterValue, float64(s.byClass[i].Load()), route, class)
+	own := metric.NewPair("route", route)
+	for i, class := range classPairs {
+		ch <- metric.Count(requestsDesc, s.byClass[i].Load(), class, own)
 	}
 }
+
+var classPairs = func() (pairs [len(classes)]metric.Pair) {
+	for i, class := range classes {
+		pairs[i] = metric.NewPair("class", class)
+	}
+	return pairs
+}()

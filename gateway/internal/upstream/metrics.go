@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,17 +25,21 @@ type metrics struct {
 	refused     *prometheus.CounterVec
 	// certificates counts rejected certificates of backends. Its label is the address and not the cluster, because
 	// health checks reject certificates too, and several clusters can share a health check.
-	certificates        *prometheus.CounterVec
-	attempts, failures  *prometheus.CounterVec
-	inFlight, panicking *prometheus.GaugeVec
+	certificates *prometheus.CounterVec
+	panicking    *prometheus.GaugeVec
+	// series has the *clusterSeries of each label.
+	series sync.Map
 }
+
+var (
+	attemptsDesc = prometheus.NewDesc("grapevine_upstream_attempts_total", "Attempts to send a request to a destination, including retries.", []string{"cluster"}, nil)
+	failuresDesc = prometheus.NewDesc("grapevine_upstream_failures_total", "Attempts that failed before the response's head, by the phase that failed.", []string{"cluster", "phase"}, nil)
+	inFlightDesc = prometheus.NewDesc("grapevine_upstream_in_flight", "Responses being received from destinations.", []string{"cluster"}, nil)
+)
 
 func newMetrics(labels *metric.Labels) *metrics {
 	return &metrics{
 		labels:       labels,
-		attempts:     metric.Counter("grapevine_upstream_attempts_total", "Attempts to send a request to a destination, including retries.", "cluster"),
-		failures:     metric.Counter("grapevine_upstream_failures_total", "Attempts that failed before the response's head, by the phase that failed.", "cluster", "phase"),
-		inFlight:     metric.Gauge("grapevine_upstream_in_flight", "Responses being received from destinations.", "cluster"),
 		panicking:    metric.Gauge("grapevine_cluster_panic", "1 while all destinations are used because too few are healthy, else 0. A cluster has this metric after the first time.", "cluster"),
 		state:        metric.Gauge("grapevine_breaker_state", "State of a cluster's circuit breaker: 0 closed, 1 half-open, 2 open. An open breaker becomes half-open with the first request after its pause.", "cluster"),
 		transitions:  metric.Counter("grapevine_breaker_transitions_total", "State changes of a cluster's circuit breaker, by new state.", "cluster", "to"),
@@ -52,7 +57,8 @@ func newMetrics(labels *metric.Labels) *metrics {
 func (r *Registry) Collector() prometheus.Collector {
 	m := r.metrics
 	return metric.List{
-		m.attempts, m.failures, m.inFlight, m.panicking, m.state, m.transitions, m.rejected, m.retries, m.denied, m.shed, m.held, m.refused, m.certificates,
+		metric.Computed{Descs: []*prometheus.Desc{attemptsDesc, failuresDesc, inFlightDesc}, Send: m.collectSeries},
+		m.panicking, m.state, m.transitions, m.rejected, m.retries, m.denied, m.shed, m.held, m.refused, m.certificates,
 		metric.Computed{Descs: []*prometheus.Desc{destinationHealthy, destinationEjections, healthChecks}, Send: r.collectHealth},
 		metric.Computed{Descs: []*prometheus.Desc{adaptiveLimit}, Send: r.collectLimits},
 	}
@@ -70,30 +76,47 @@ type clusterMetrics struct {
 	events  metric.Events
 }
 
+// clusterSeries counts the attempts of a cluster. Prometheus's own counters would take thirty times the memory.
 type clusterSeries struct {
-	inFlight prometheus.Gauge
-	attempts prometheus.Counter
-	failures [exchange.Phases]prometheus.Counter
+	inFlight atomic.Int64
+	attempts atomic.Uint64
+	failures [exchange.Phases]atomic.Uint64
+}
+
+func (m *metrics) collectSeries(ch chan<- prometheus.Metric) {
+	var phases [exchange.Phases]metric.Pair
+	for i := range phases {
+		phases[i] = metric.NewPair("phase", exchange.Phase(i).String())
+	}
+	for key, value := range m.series.Range {
+		label, s := key.(string), value.(*clusterSeries)
+		ch <- prometheus.MustNewConstMetric(inFlightDesc, prometheus.GaugeValue, float64(s.inFlight.Load()), label)
+		own := metric.NewPair("cluster", label)
+		ch <- metric.Count(attemptsDesc, s.attempts.Load(), own)
+		for i, phase := range phases {
+			ch <- metric.Count(failuresDesc, s.failures[i].Load(), own, phase)
+		}
+	}
 }
 
 func (m *metrics) cluster(id string) *clusterMetrics { return &clusterMetrics{id: id, metrics: m} }
 
 func (c *clusterMetrics) attempted() {
 	if s := c.series.Get(c.bind); s != nil {
-		s.attempts.Inc()
+		s.attempts.Add(1)
 	}
 }
 
 func (c *clusterMetrics) failed(phase exchange.Phase) {
 	if s := c.series.Get(c.bind); s != nil {
-		s.failures[phase].Inc()
+		s.failures[phase].Add(1)
 	}
 }
 
 func (c *clusterMetrics) answered() {
 	c.series.Get(c.bind)
 	if s := c.kept.Load(); s != nil {
-		s.inFlight.Inc()
+		s.inFlight.Add(1)
 	}
 }
 
@@ -103,7 +126,7 @@ func (c *clusterMetrics) Finished(x *exchange.Exchange, _ error) {
 		c.refused(why.Reason())
 	}
 	if s := c.kept.Load(); s != nil {
-		s.inFlight.Dec()
+		s.inFlight.Add(-1)
 	}
 }
 
@@ -111,10 +134,8 @@ func (c *clusterMetrics) Finished(x *exchange.Exchange, _ error) {
 func (c *clusterMetrics) name() string { return c.label.Value(c.metrics.labels, c.id) }
 
 func (c *clusterMetrics) bind() *clusterSeries {
-	s := &clusterSeries{inFlight: c.metrics.inFlight.WithLabelValues(c.name()), attempts: c.metrics.attempts.WithLabelValues(c.name())}
-	for phase := range s.failures {
-		s.failures[phase] = c.metrics.failures.WithLabelValues(c.name(), exchange.Phase(phase).String())
-	}
+	bound, _ := c.metrics.series.LoadOrStore(c.name(), new(clusterSeries))
+	s := bound.(*clusterSeries)
 	c.kept.Store(s)
 	return s
 }
@@ -123,13 +144,8 @@ func (c *clusterMetrics) drop() {
 	defer c.label.Release(c.metrics.labels)
 	c.metrics.panicking.DeleteLabelValues(c.id)
 	c.dropEvents()
-	if !c.series.Drop() {
-		return
-	}
-	c.metrics.inFlight.DeleteLabelValues(c.id)
-	c.metrics.attempts.DeleteLabelValues(c.id)
-	for phase := range exchange.Phase(exchange.Phases) {
-		c.metrics.failures.DeleteLabelValues(c.id, phase.String())
+	if c.series.Drop() {
+		c.metrics.series.Delete(c.id)
 	}
 }
 
