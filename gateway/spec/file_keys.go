@@ -42,7 +42,7 @@ func (f *File) SharedValues() map[string][]byte {
 // SharedValue returns the decoded value of a key in the shared sections, or nil. The caller must not modify it.
 func (f *File) SharedValue(key string) any {
 	kind, id, _ := strings.Cut(strings.TrimPrefix(key, root+"/"), "/")
-	if f.places.packed[key] == "" {
+	if _, found := f.places.find(key); !found {
 		return nil
 	}
 	switch kind {

@@ -42,8 +42,8 @@ func (f *File) HideVariables() *strings.Replacer {
 			written[text] = "${" + name + "}"
 		}
 	}
-	for key := range f.places.packed {
-		f.places.tree(key).collectFilled(written)
+	for t := range f.places.trees {
+		t.collectFilled(written)
 	}
 	var pairs []string
 	for _, text := range slices.SortedFunc(maps.Keys(written), func(a, b string) int { return cmp.Compare(len(b), len(a)) }) {

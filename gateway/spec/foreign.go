@@ -56,23 +56,17 @@ func (f foreign) has(e entry) bool {
 	if !containsFolded(f.fields, e.name) {
 		return false
 	}
-	return f.within == nil || slices.ContainsFunc(e.value.below(), func(inner entry) bool { return containsFolded(f.within, inner.name) })
+	return f.within == nil || e.value.hasBelow(func(inner entry) bool { return containsFolded(f.within, inner.name) })
 }
 
 func containsFolded(names []string, name string) bool {
 	return slices.ContainsFunc(names, func(n string) bool { return fold(n) == fold(name) })
 }
 
-// below returns the fields of t, and the fields of the values directly inside t.
-func (t *tree) below() []entry {
-	all := slices.Clone(t.entries)
-	for _, e := range t.entries {
-		all = append(all, e.value.entries...)
-	}
-	for _, item := range t.items {
-		all = append(all, item.entries...)
-	}
-	return all
+// hasBelow reports whether t, or a value directly inside t, has a field that matches.
+func (t *tree) hasBelow(matches func(entry) bool) bool {
+	has := func(t *tree) bool { return slices.ContainsFunc(t.entries, matches) }
+	return has(t) || slices.ContainsFunc(t.entries, func(e entry) bool { return has(e.value) }) || slices.ContainsFunc(t.items, has)
 }
 
 // foreignText returns an error message if data is in another known format that is neither YAML nor JSON, or "".

@@ -1,34 +1,66 @@
 package spec
 
 import (
+	"bytes"
 	"encoding/binary"
+	"maps"
 	"slices"
 )
 
 // places keeps the trees of a file's keys, to locate faults that are found later. They are stored as bytes, because a tree
 // takes more memory than the route that it describes.
 type places struct {
-	packed  map[string]string
+	packed  []byte   // for each key: its length, the key, and its tree
+	starts  []uint32 // of each key in packed, sorted by key
 	sources []source
 }
 
 func packPlaces(trees map[string]*tree) places {
-	p := places{packed: make(map[string]string, len(trees))}
+	p := places{starts: make([]uint32, 0, len(trees))}
 	var b []byte
-	for key, t := range trees {
-		b = p.appendTree(b[:0], t)
-		p.packed[key] = string(b)
+	for _, key := range slices.Sorted(maps.Keys(trees)) {
+		p.starts = append(p.starts, uint32(len(b)))
+		b = p.appendTree(append(binary.AppendUvarint(b, uint64(len(key))), key...), trees[key])
 	}
+	p.packed = slices.Clone(b) // without spare capacity
 	return p
+}
+
+// at returns the key at a start, and an unpacker for its tree.
+func (p *places) at(start uint32) (key []byte, u unpacker) {
+	u = unpacker{p.packed[start:], p.sources}
+	key = u.bytes()
+	return key, u
+}
+
+// find returns an unpacker for the tree of a key, if there is one.
+func (p *places) find(key string) (u unpacker, found bool) {
+	i, found := slices.BinarySearchFunc(p.starts, []byte(key), func(start uint32, key []byte) int {
+		other, _ := p.at(start)
+		return bytes.Compare(other, key)
+	})
+	if found {
+		_, u = p.at(p.starts[i])
+	}
+	return u, found
 }
 
 // tree returns a copy of a key's tree, or nil.
 func (p *places) tree(key string) *tree {
-	packed, ok := p.packed[key]
-	if !ok {
+	u, found := p.find(key)
+	if !found {
 		return nil
 	}
-	return (&unpacker{[]byte(packed), p.sources}).tree()
+	return u.tree()
+}
+
+// trees yields a copy of each tree.
+func (p *places) trees(yield func(*tree) bool) {
+	for _, start := range p.starts {
+		if _, u := p.at(start); !yield(u.tree()) {
+			return
+		}
+	}
 }
 
 func (p *places) appendTree(b []byte, t *tree) []byte {
@@ -68,9 +100,13 @@ func (u *unpacker) number() int {
 
 func (u *unpacker) text() (text string, at place) {
 	at = place{u.sources[u.number()], u.number(), u.number()}
+	return string(u.bytes()), at
+}
+
+func (u *unpacker) bytes() (b []byte) {
 	size := u.number()
-	text, u.rest = string(u.rest[:size]), u.rest[size:]
-	return text, at
+	b, u.rest = u.rest[:size], u.rest[size:]
+	return b
 }
 
 func (u *unpacker) tree() *tree {
