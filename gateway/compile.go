@@ -39,6 +39,7 @@ func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges)
 			f.finish(c)
 		}
 	}
+	t.late = &compiler{Table: t, clustered: t.clusters.Edit()}
 	t.guards = c.newGuards()
 	t.unrouted = c.lastSteps(&spec.Route{}, t.cors, t.pages)
 	t.inner = exchange.Chain(exchange.HandlerFunc(t.dispatch), g.middleware...)
@@ -199,7 +200,6 @@ func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 		if r.lazy = c.gateway.upstreams.Lazy(planned.Cluster, before.lazyCluster()); r.lazy == nil {
 			r.cluster = c.clusterOf(planned, before)
 		}
-		r.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, planned.Cluster)
 	}
 	if !planned.Blocked {
 		r.policy = routing.NewPolicy(planned.Spec)
@@ -209,6 +209,9 @@ func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 			prepare(c, r, before)
 		}
 	}
-	r.steps = c.steps(r)
+	r.resource = c.newResource(r)
+	if !isPlain(planned) {
+		r.program.Store(c.newProgram(r))
+	}
 	return r
 }

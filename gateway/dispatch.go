@@ -24,7 +24,7 @@ func (t *Table) dispatch(x *exchange.Exchange) {
 	}
 	x.Route = r.id
 	x.OnFinish(r.metrics)
-	r.steps.Serve(x)
+	t.programOf(r).steps.Serve(x)
 }
 
 // choose returns the route of a request and normalizes the request's target. If no route matches, it responds
@@ -242,6 +242,6 @@ func (t *Table) failUnmatched(x *exchange.Exchange, found match) {
 		return
 	}
 	failure.Method(x, "Routes", found.allow)
-	found.other.lastSteps().Respond(x)
+	t.programOf(found.other).lastSteps().Respond(x)
 	x.Response.Routed = true
 }

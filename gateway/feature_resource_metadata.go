@@ -26,9 +26,9 @@ type resource struct {
 func describesResource(s *spec.Route) bool { return s.Auth != nil && s.Auth.ResourceMetadata }
 
 // newResource returns nil if the route has no metadata.
-func (c *compiler) newResource(r *route, s *spec.Route) *resource {
-	rule := r.planned.Tokens
-	if !describesResource(s) || rule == nil {
+func (c *compiler) newResource(r *route) *resource {
+	s, rule := r.planned.Spec, r.planned.Tokens
+	if r.planned.Blocked || !describesResource(s) || rule == nil {
 		return nil
 	}
 	provider := c.plan.Settings.Auth.Providers[spec.Name(rule.Provider)] // without it, the route is blocked

@@ -73,9 +73,9 @@ func (g *guards) closed(inactive *route) *route {
 		return built.(*route)
 	}
 	t := g.compiler.Table
-	r := &route{id: inactive.id, planned: inactive.planned, metrics: t.routes.Get(inactive.planned.Key).metrics, last: len(t.unrouted)}
+	r := &route{id: inactive.id, planned: inactive.planned, metrics: t.routes.Get(inactive.planned.Key).metrics}
 	r.pages, r.cors = t.pages, t.cors
-	r.steps = exchange.JoinSteps(exchange.Steps{t.cors.Request(), {Name: "schedule", Request: inactive.failInactive}}, t.unrouted)
+	r.program.Store(refusal(t.unrouted, t.cors.Request(), exchange.Step{Name: "schedule", Request: inactive.failInactive}))
 	built, _ := g.copies.LoadOrStore(key, r)
 	return built.(*route)
 }

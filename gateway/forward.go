@@ -33,7 +33,7 @@ func (r *route) chooseCluster(x *exchange.Exchange) bool {
 // forwarding to it. The cluster is nil if the route doesn't forward requests.
 func (r *route) chosen(x *exchange.Exchange) (*upstream.Cluster, *upstream.Policy) {
 	if r.split == nil {
-		return r.liveCluster(), &r.forwardPolicy
+		return r.liveCluster(), &r.program.Load().forwardPolicy
 	}
 	for i := range r.split.parts {
 		if p := &r.split.parts[i]; p.cluster != nil && p.cluster.ID == x.Cluster {
@@ -150,7 +150,7 @@ func (r *route) anyPolicy() *upstream.Policy {
 			return &p.forwardPolicy
 		}
 	}
-	return &r.forwardPolicy
+	return &r.program.Load().forwardPolicy
 }
 
 // lazyCluster returns r.lazy. r may be nil.

@@ -164,8 +164,8 @@ func sameTable(t *rapid.T, got, want *Table) {
 	for _, path := range []string{"/", "/a", "/a/b", "/b", "/s", "/y", "/c/d/e"} {
 		ask := routing.Request{Method: "GET", Path: []byte(path)}
 		g, w := routeOf(got.trie.Match(&ask).Rule), routeOf(want.trie.Match(&ask).Rule)
-		if describeRoute(g) != describeRoute(w) {
-			t.Fatalf("%s goes to %s; want %s", path, describeRoute(g), describeRoute(w))
+		if got.describeRoute(g) != want.describeRoute(w) {
+			t.Fatalf("%s goes to %s; want %s", path, got.describeRoute(g), want.describeRoute(w))
 		}
 	}
 	if got.routes.Len() != want.routes.Len() || got.clusters.Len() != want.clusters.Len() {
@@ -174,12 +174,13 @@ func sameTable(t *rapid.T, got, want *Table) {
 }
 
 // describeRoute returns everything about a route that affects requests.
-func describeRoute(r *route) string {
+func (t *Table) describeRoute(r *route) string {
 	if r == nil {
 		return "none"
 	}
-	text := fmt.Sprint(r.id, " ", r.planned.Layer, r.planned.Serving, peek(r.forwardPolicy, "bounds"), peek(r.forwardPolicy, "total"), peek(r.forwardPolicy, "retry"))
-	for _, step := range r.steps {
+	p := t.programOf(r)
+	text := fmt.Sprint(r.id, " ", r.planned.Layer, r.planned.Serving, peek(p.forwardPolicy, "bounds"), peek(p.forwardPolicy, "total"), peek(p.forwardPolicy, "retry"))
+	for _, step := range p.steps {
 		text += " " + step.Name
 	}
 	if limits := r.planned.Spec.Limits; limits != nil && !r.planned.Blocked {

@@ -34,7 +34,7 @@ func (c *compiler) newGuards() *guards {
 	if own := c.plan.Settings.OpenAPIRoute; c.plan.Counts.Restricted+c.plan.Counts.Scheduled == 0 && (own == nil || !own.Restricted) {
 		return nil
 	}
-	return &guards{compiler: &compiler{Table: c.Table, clustered: c.clusters.Edit()}}
+	return &guards{compiler: c.late}
 }
 
 // route returns the route that serves a request, given its match in the table. g may be nil.
@@ -113,29 +113,34 @@ func (g *guards) typical(r *route) *route {
 
 func (c *compiler) newGuardedRoute(pair guardedRoute) *route {
 	r, guard := pair.route, pair.guard
-	guarded := *r
-	guarded.guard = guard
+	own := c.programOf(r)
+	guarded := &route{
+		id: r.id, planned: r.planned, rules: r.rules, policy: r.policy, metrics: r.metrics,
+		cluster: r.cluster, lazy: r.lazy, split: r.split, replaced: r.replaced, guard: guard, routeState: r.routeState,
+	}
 	if pair.elsewhere {
-		guarded.steps = exchange.JoinSteps(exchange.Steps{{Name: "route of other listeners", Request: guarded.failElsewhere}}, r.lastSteps())
-		return &guarded
+		guarded.program.Store(refusal(own.lastSteps(), exchange.Step{Name: "route of other listeners", Request: guarded.failElsewhere}))
+		return guarded
 	}
 	if r.planned.Layer != plan.LayerAnnounced {
 		// The announced route that replaces the guard has other paths. The guard's requests must not fall through to r.
-		guarded.steps = exchange.JoinSteps(exchange.Steps{{Name: "replaced route", Request: guarded.failReplaced}}, r.lastSteps())
-		return &guarded
+		guarded.program.Store(refusal(own.lastSteps(), exchange.Step{Name: "replaced route", Request: guarded.failReplaced}))
+		return guarded
 	}
 	guarded.planned = r.planned.WithRestrictionsOf(guard.planned)
 	if guarded.planned.Blocked {
 		guarded.cluster = nil
 	} else {
 		guarded.auth, guarded.policy = guard.auth, routing.NewPolicy(guarded.planned.Spec)
-		guarded.forwardPolicy = r.forwardPolicy.For(guarded.planned)
 	}
 	if own := guarded.planned.CORS(); own != nil {
 		guarded.cors = cors.New(own)
 	}
-	guarded.steps = c.steps(&guarded)
-	return &guarded
+	guarded.resource = c.newResource(guarded)
+	p := c.steps(guarded)
+	p.forwardPolicy = own.forwardPolicy.For(guarded.planned)
+	guarded.program.Store(p)
+	return guarded
 }
 
 func (r *route) failReplaced(x *exchange.Exchange) bool {

@@ -14,8 +14,8 @@ import (
 // steps returns the steps of a route. A request passes them from top to bottom until
 // one answers it. Then the response passes all of them, from top to bottom too.
 //
-// CONTRIBUTING.md says how to add one.
-func (c *compiler) steps(r *route) exchange.Steps {
+// CONTRIBUTING.md says how to add one. For a plain route, its first request calls steps, with Table.late.
+func (c *compiler) steps(r *route) *program {
 	g, s, tokens := c.gateway, r.planned.Spec, r.planned.Tokens
 	if r.planned.Blocked {
 		s, tokens = &spec.Route{}, nil // no field of an invalid configuration is applied
@@ -45,9 +45,7 @@ func (c *compiler) steps(r *route) exchange.Steps {
 	}
 	secrets := headers.NewSecrets(r.planned.SecretHeaders(), false, c.plan.HeaderSecret)
 	last := c.lastSteps(s, r.cors, r.pages)
-	r.last = len(last)
-	r.resource = c.newResource(r, s)
-	return exchange.JoinSteps(exchange.Steps{
+	return &program{last: len(last), steps: exchange.JoinSteps(exchange.Steps{
 		r.guardNote(),
 		// Before every step that can respond, or pass the target on.
 		queryToken(s),
@@ -103,11 +101,8 @@ func (c *compiler) steps(r *route) exchange.Steps {
 		// After the route's own changes, which may allow caching or remove cookies.
 		auth.Private,
 		loginCookies(s),
-	}, last)
+	}, last)}
 }
-
-// lastSteps returns the steps of the route that are from compiler.lastSteps.
-func (r *route) lastSteps() exchange.Steps { return r.steps[len(r.steps)-r.last:] }
 
 // lastSteps returns the last steps of a route, which only change responses. These steps also run for responses without
 // a route, such as a 404 for an unknown path, a redirect to https, or a 429 because of gateway/config/edge. For these

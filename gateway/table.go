@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -26,6 +27,7 @@ type Table struct {
 	buildTime time.Duration
 
 	inner    exchange.Handler // the dispatch, wrapped in the embedding program's middleware
+	late     *compiler        // for what requests build on first use; it has no previous table
 	trie     *routing.Trie
 	guards   *guards                      // nil if no route restricts access or has a schedule
 	replaced *routing.Trie                // the routes of files that announced routes replace
@@ -47,14 +49,12 @@ type route struct {
 	policy  routing.Policy
 	metrics *routeMetrics
 
-	steps exchange.Steps
-	last  int // number of steps at the end that are from compiler.lastSteps
+	program atomic.Pointer[program] // nil until a plain route is used, see Table.programOf
 
 	// A route that forwards has one of cluster, lazy and split. A blocked route has none of them.
-	cluster       *upstream.Cluster
-	lazy          *upstream.Lazy
-	forwardPolicy upstream.Policy
-	split         *split
+	cluster *upstream.Cluster
+	lazy    *upstream.Lazy
+	split   *split
 
 	// replaced is the file's route that an announced route replaces, or nil. It only has rules and auth.
 	replaced *route
