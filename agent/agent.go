@@ -84,7 +84,8 @@ type Agent struct {
 
 	// reloading is held during a reload of the static files. It guards announced, and file, the static configuration in use.
 	reloading sync.Mutex
-	announced bool // the node has reported to systemd that it has started
+	reloaded  chan struct{} // has a value after a reload, see giveBack
+	announced bool          // the node has reported to systemd that it has started
 	file      *spec.File
 	reload    atomic.Pointer[api.Reload]
 	lastGood  atomic.Pointer[api.LastGood] // nil unless the last good configuration is served
@@ -95,7 +96,7 @@ type Agent struct {
 func New(config Config, w io.Writer) *Agent {
 	config.Drain = cmp.Or(config.Drain, DefaultDrain)
 	logs := newLogs(w, config)
-	a := &Agent{config: config, logs: logs, logger: slog.New(logs), force: make(chan struct{}), left: make(chan struct{})}
+	a := &Agent{config: config, logs: logs, logger: slog.New(logs), force: make(chan struct{}), left: make(chan struct{}), reloaded: make(chan struct{}, 1)}
 	if config.AccessLog != nil {
 		a.access = accesslog.New(config.AccessLog)
 	}

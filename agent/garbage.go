@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"runtime"
 	"runtime/debug"
 	runtimemetrics "runtime/metrics"
@@ -64,6 +65,27 @@ func (g *garbageLimit) adapt() {
 	if percent := max(g.least, garbagePercent(live[0].Value.Uint64())); g.percent != 0 && percent != g.percent {
 		debug.SetGCPercent(percent)
 		g.percent = percent
+	}
+}
+
+// giveBack returns unused memory to the system, at once and after each value from reloaded, until ctx is done. Reading a
+// large file takes several times the memory that stays in use, and an idle process would keep it for minutes. It has no
+// effect without limitGarbage.
+func (g *garbageLimit) giveBack(ctx context.Context, reloaded <-chan struct{}) error {
+	for {
+		heap := []runtimemetrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"}}
+		runtimemetrics.Read(heap)
+		g.mu.Lock()
+		limited := g.percent != 0
+		g.mu.Unlock()
+		if limited && heap[0].Value.Uint64()+heap[1].Value.Uint64() > freeGarbage {
+			debug.FreeOSMemory()
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-reloaded:
+		}
 	}
 }
 

@@ -37,6 +37,10 @@ func (a *Agent) Reload() error {
 		a.logger.Info("reload done")
 	}
 	a.reload.Store(outcome)
+	select {
+	case a.reloaded <- struct{}{}:
+	default:
+	}
 	return err
 }
 

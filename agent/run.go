@@ -98,6 +98,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		g.start(func() error { return a.apiCertificates.Run(compiling) })
 	}
 	g.start(a.leases.Run)
+	g.start(func() error { return garbage.giveBack(compiling, a.reloaded) })
 	g.start(func() error { return a.policy.follow(compiling) })
 	for name, listener := range a.listeners.all() {
 		if server := a.servers[name]; server != nil {
