@@ -195,7 +195,7 @@ var importers = map[string][]string{
 	"github.com/urfave/cli/v2":              {"cli", "cli/internal/command"},
 	"github.com/goccy/go-yaml":              {"gateway/spec", "cli", "cli/internal/command"},
 	"github.com/prometheus/client_golang":   {"gateway", "gateway/internal/metric", "gateway/internal/upstream", "gateway/internal/maintenance", "agent", "agent/api", "agent/internal/services"},
-	"github.com/prometheus/client_model":    {"gateway/internal/metric"},
+	"github.com/prometheus/client_model":    {"gateway/internal/metric", "gateway"}, // gateway: only in tests
 	"github.com/golang-jwt/jwt/v5":          {"gateway/identity", "gateway/tokens", "gateway/tokens/jwttest"},
 	"github.com/MicahParks/keyfunc/v3":      {"gateway/tokens"},
 	"github.com/MicahParks/jwkset":          {"gateway/keyset", "gateway/tokens", "gateway/tokens/jwttest"},
@@ -232,7 +232,8 @@ func TestFloors(t *testing.T) {
 
 // publicPackages is the number of packages that other modules can import, except for examples. Their exported names must
 // keep working, so new packages are internal. To add a public one, give the reason here.
-const publicPackages = 94
+// bench/growth is a command, which no module can import.
+const publicPackages = 95
 
 func TestNewPackagesAreInternal(t *testing.T) {
 	n := 0
