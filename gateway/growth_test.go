@@ -92,3 +92,37 @@ func TestConsumersFromChanges(t *testing.T) {
 		}
 	}
 }
+
+// A certificate causes new settings, and thus new routes, only if a version of a section or listener names it.
+func TestCertificateChangesSettingsThatNameIt(t *testing.T) {
+	const names = `{"clientCertificates":{"ca":"certs:ca"}}`
+	for _, c := range []struct {
+		static, key, value string
+		want               bool
+	}{
+		{key: "gateway/config/https", value: names, want: true},
+		{key: "gateway/config/https", value: `{"clientCertificates":{"ca":"certs:ca"},"minVersion":"0"}`, want: true},
+		{key: "gateway/config/https", value: `{"clientCertificates":{"ca":"certs:ca2"}}`},
+		{key: "gateway/listeners/https", value: names, want: true},
+		{static: "config: {https: " + names + "}", key: "gateway/config/https", value: "{}", want: true},
+		{static: `listeners: {own: {address: "https://127.0.0.1:0", clientCertificates: {ca: "certs:ca"}}}`, key: "free", value: "{}", want: true},
+	} {
+		var view kv.View
+		static, e := parse(t, c.static), plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }}
+		put := func(before *plan.Plan, key, value string) *plan.Plan {
+			commit, _, err := view.Resolve(kv.Txn{Then: []kv.Op{kv.Put(kv.Key(key), []byte(value))}})
+			if err == nil {
+				view, err = view.Apply(commit)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return plan.New(before, static, view, e)
+		}
+		view = newStore(t).View()
+		before := put(nil, c.key, c.value)
+		if got := put(before, "gateway/certs/ca", "{}").Settings != before.Settings; got != c.want {
+			t.Errorf("%+v: new settings: %t", c, got)
+		}
+	}
+}
