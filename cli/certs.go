@@ -74,13 +74,14 @@ func (s *session) certificates(c *urfave.Context) ([]nodeCertificates, error) {
 
 // shareCertificates merges the lists of all nodes, sorted by name.
 func shareCertificates(answers []nodeCertificates) (shared []sharedCertificate) {
+	type identity struct{ fingerprint, name, source string }
+	positions := map[identity]int{}
 	for _, n := range answers {
 		for _, cert := range n.Certificates {
-			at := slices.IndexFunc(shared, func(s sharedCertificate) bool {
-				return s.Fingerprint == cert.Fingerprint && s.Name == cert.Name && s.Source == cert.Source
-			})
-			if at < 0 {
-				at = len(shared)
+			id := identity{cert.Fingerprint, cert.Name, cert.Source}
+			at, known := positions[id]
+			if !known {
+				at, positions[id] = len(shared), len(shared)
 				shared = append(shared, sharedCertificate{ClientCertificate: cert})
 			}
 			if !slices.Contains(shared[at].Nodes, n.Node) {

@@ -255,8 +255,12 @@ func (e *examination) checkExposure() {
 		e.add(levelAdvice, e.fixValue(notice), "%s", notice.Error())
 	}
 	var suspect []string
+	exposed := map[string]bool{}
+	for _, f := range e.exposure.Notices {
+		exposed[f.Error()] = true
+	}
 	for _, notice := range e.lint.Notices {
-		if !slices.ContainsFunc(e.exposure.Notices, func(f spec.Fault) bool { return f.Error() == notice.Error() }) {
+		if !exposed[notice.Error()] {
 			suspect = append(suspect, notice.Key)
 		}
 	}
