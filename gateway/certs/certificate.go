@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/hex"
 	"encoding/pem"
 	"errors"
@@ -240,18 +241,18 @@ func subject(c *x509.Certificate) string {
 	if len(c.DNSNames) > 0 {
 		return c.DNSNames[0]
 	}
-	return title(c.Subject.CommonName, c.Subject.Organization, c.Subject.String())
+	return title(c.Subject)
 }
 
 // title returns the common name, else the organization, else the full name.
-func title(common string, organization []string, full string) string {
+func title(name pkix.Name) string {
 	switch {
-	case common != "":
-		return common
-	case len(organization) > 0:
-		return organization[0]
+	case name.CommonName != "":
+		return name.CommonName
+	case len(name.Organization) > 0:
+		return name.Organization[0]
 	}
-	return full
+	return name.String()
 }
 
 func day(t time.Time) string { return t.UTC().Format(time.DateOnly) }

@@ -251,7 +251,7 @@ func status(layer Layer, c *Certificate, standard bool) Status {
 	leaf := c.TLS.Leaf
 	return Status{
 		Layer: layer, Name: c.Name, Source: c.Source, Hosts: c.Hosts(), Default: standard,
-		Issuer:    title(leaf.Issuer.CommonName, leaf.Issuer.Organization, leaf.Issuer.String()),
+		Issuer:    title(leaf.Issuer),
 		NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter, Fingerprint: c.Fingerprint(),
 	}
 }
