@@ -144,14 +144,19 @@ func (m *meter) do(work func() error) (u usage) {
 	return u
 }
 
-// begin starts the agent, and returns the usage until it is ready and that of the pause that follows.
-func (m *meter) begin(ctx context.Context, config string) (ready, idle usage) {
+// begin starts the agent, and returns the usage until it is ready. The memory is that after the agent has settled.
+func (m *meter) begin(ctx context.Context, config string) usage {
 	var elapsed time.Duration
 	elapsed, m.err = m.start(ctx, config)
-	ready = m.read()
-	ready.elapsed = elapsed
-	return ready, m.do(func() error {
-		sleep.For(ctx, m.idle)
+	cpu := m.read().cpu
+	u := m.pause(ctx, m.settle)
+	u.elapsed, u.cpu = elapsed, cpu
+	return u
+}
+
+func (m *meter) pause(ctx context.Context, d time.Duration) usage {
+	return m.do(func() error {
+		sleep.For(ctx, d)
 		return ctx.Err()
 	})
 }

@@ -31,7 +31,7 @@ import (
 type options struct {
 	routes, objects  []int
 	requests, writes int
-	idle             time.Duration
+	settle, idle     time.Duration
 	only             string
 	agent            string
 	dir, profiles    string
@@ -92,7 +92,8 @@ func parse(args []string) (o options, err error) {
 	flags.StringVar(&o.only, "only", "", "measure only the rows whose name contains this")
 	flags.IntVar(&o.requests, "requests", 2000, "requests for certificates, consumers and tenants, spread over all of them")
 	flags.IntVar(&o.writes, "writes", 9, "writes of one more certificate, consumer or tenant")
-	flags.DurationVar(&o.idle, "idle", 5500*time.Millisecond, "pause after the start; the default includes one check of certificate files")
+	flags.DurationVar(&o.settle, "settle", 2*time.Second, "pause between the start and the first reading of the memory")
+	flags.DurationVar(&o.idle, "idle", 5*time.Second, "how long the CPU time of an idle agent is measured; the default includes one check of certificate files")
 	flags.StringVar(&o.agent, "agent", "", "path of the agent binary; empty: build it")
 	flags.StringVar(&o.dir, "dir", "", "parent of the data directories; empty: the system's temporary directory")
 	flags.StringVar(&o.profiles, "profiles", "", "write a heap profile at the end of each row to this directory")

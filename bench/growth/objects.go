@@ -140,7 +140,8 @@ func (k kind) measure(ctx context.Context, a *agent, n int) ([]string, error) {
 		return nil, err
 	}
 	m := &meter{agent: a}
-	ready, idle := m.begin(ctx, config)
+	ready := m.begin(ctx, config)
+	idle := m.pause(ctx, a.idle)
 	request, done := k.client(ctx, a, ca)
 	defer done()
 	requests := m.do(func() (err error) {
@@ -162,7 +163,7 @@ func (k kind) measure(ctx context.Context, a *agent, n int) ([]string, error) {
 		served, cpu = append(served, write.elapsed), append(cpu, write.cpu)
 	}
 	return []string{
-		seconds(ready.elapsed), seconds(ready.cpu), mebibytes(idle.memory), fmt.Sprintf("%.1f %%", 100*idle.cpu.Seconds()/idle.elapsed.Seconds()),
+		seconds(ready.elapsed), seconds(ready.cpu), mebibytes(ready.memory), fmt.Sprintf("%.1f %%", 100*idle.cpu.Seconds()/idle.elapsed.Seconds()),
 		fmt.Sprintf("%d µs", requests.cpu.Microseconds()/int64(a.requests)), millis(scrape.cpu), millis(median(served)), millis(median(cpu)),
 	}, m.err
 }

@@ -42,7 +42,7 @@ func (s shape) config(n int, backend string) string {
 
 func (s shape) measure(ctx context.Context, a *agent, n int) ([]string, error) {
 	m := &meter{agent: a}
-	ready, idle := m.begin(ctx, s.config(n, a.backend))
+	ready := m.begin(ctx, s.config(n, a.backend))
 	client := &http.Client{Transport: new(http.Transport)}
 	defer client.CloseIdleConnections()
 	traffic := m.do(func() error {
@@ -59,7 +59,7 @@ func (s shape) measure(ctx context.Context, a *agent, n int) ([]string, error) {
 	})
 	scrape, size := m.scrape(ctx)
 	return []string{
-		seconds(ready.elapsed), seconds(ready.cpu), mebibytes(idle.peak), mebibytes(idle.memory), mebibytes(traffic.memory), mebibytes(scrape.memory),
+		seconds(ready.elapsed), seconds(ready.cpu), mebibytes(ready.peak), mebibytes(ready.memory), mebibytes(traffic.memory), mebibytes(scrape.memory),
 		fmt.Sprintf("%s, %.1f MB", seconds(scrape.elapsed), float64(size)/1e6),
 	}, m.err
 }

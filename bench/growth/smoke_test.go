@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 // Each row checks the responses to its requests, so the run fails if the agent doesn't serve an object.
 func TestSmallRun(t *testing.T) {
 	var out strings.Builder
-	err := measure(t.Context(), []string{"-agent", programs.Path(t, "agent"), "-routes", "20", "-objects", "3", "-requests", "3", "-writes", "1", "-idle", "1ms"}, &out)
+	err := measure(t.Context(), []string{"-agent", programs.Path(t, "agent"), "-routes", "20", "-objects", "3", "-requests", "3", "-writes", "1", "-settle", "0s", "-idle", "1ms"}, &out)
 	if err != nil {
 		t.Fatal(err)
 	}
