@@ -3,6 +3,8 @@ package kv
 import (
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"math"
 	"os"
 	"slices"
@@ -204,7 +206,7 @@ func saveRequest(bucket *bolt.Bucket, l *ledger, r *request) error {
 // saveLocals writes local values; a nil value deletes the name. old contains the current values.
 func (d *disk) saveLocals(old *locals, values map[string][]byte) error {
 	return d.update(func(tx *bolt.Tx, l *ledger) error {
-		for name, value := range values {
+		for name, value := range inOrder(values) {
 			before, _ := old.Get(name)
 			if err := saveLocal(tx, l, []byte(name), before.value, value); err != nil {
 				return err
@@ -212,6 +214,18 @@ func (d *disk) saveLocals(old *locals, values map[string][]byte) error {
 		}
 		return nil
 	})
+}
+
+// inOrder yields values sorted by name. bbolt splits pages only at the commit, so each insertion moves all greater
+// names that the transaction has added to the page. In a random order, 100,000 names take half a minute.
+func inOrder(values map[string][]byte) iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		for _, name := range slices.Sorted(maps.Keys(values)) {
+			if !yield(name, values[name]) {
+				return
+			}
+		}
+	}
 }
 
 func saveLocal(tx *bolt.Tx, l *ledger, name, old, value []byte) error {

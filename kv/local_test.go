@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -70,5 +71,22 @@ func TestLocalName(t *testing.T) {
 		if err := s.SetLocal(name, nil); (err == nil) != good || !good && !errors.As(err, &refusal) {
 			t.Errorf("name of %d bytes: %v", len(name), err)
 		}
+	}
+}
+
+// Values are written in the order of their names, so that bbolt moves none of them.
+func TestLocalsAreWrittenInOrder(t *testing.T) {
+	values := map[string][]byte{}
+	for i := range 1000 {
+		values[strconv.Itoa(i)] = []byte(strconv.Itoa(i))
+	}
+	var names []string
+	for name, value := range inOrder(values) {
+		if names = append(names, name); string(value) != name {
+			t.Fatalf("%s has the value %s", name, value)
+		}
+	}
+	if len(names) != 1000 || !slices.IsSorted(names) {
+		t.Errorf("%d names, beginning with %q; want 1000 in order", len(names), names[:5])
 	}
 }
