@@ -83,7 +83,7 @@ func (m clusterMetrics) Collect(to chan<- prometheus.Metric) {
 	gauge("orphans_frozen", "1 while orphaned keys are kept longer than usual, because so many nodes failed at once that this node may be cut off.", one(o.Frozen))
 	counter("orphan_freezes_total", "How often orphaned keys were kept longer than usual because many nodes failed at once.", o.Freezes)
 	counter("orphans_silenced_total", "Orphaned keys that are no longer used because their instance did not respond.", o.Silenced)
-	counter("ephemeral_refused_total", "Changes to other nodes' ephemeral keys that were rejected because more than 8,192 nodes own such keys, or because the keys exceed 512 MiB.", o.Refused)
+	counter("ephemeral_refused_total", "Changes to other nodes' ephemeral keys that were rejected because more than 12,288 nodes own such keys, or because the keys exceed 512 MiB.", o.Refused)
 
 	c := m.of.Counts()
 	gauge("gossip_neighbours", "Members that exchange changes with this node over an open connection: at most 15, and a few more while members come and go.", float64(c.Neighbours))

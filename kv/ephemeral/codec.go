@@ -132,7 +132,7 @@ func decodeVector(b []byte) (map[OwnerID]vectorEntry, error) {
 		return nil, fmt.Errorf("vector has version %d, want %d", version, wireVersion)
 	}
 	n, vector := d.Count(least), map[OwnerID]vectorEntry{}
-	if n > MaxOwners {
+	if n > MaxOwners+1 { // the limit does not apply to the sender itself
 		d.Fail("has too many owners")
 		n = 0
 	}

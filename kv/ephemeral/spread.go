@@ -27,8 +27,24 @@ func (k *Keys) OwnerVector() []byte {
 			vector[owner] = vectorEntry{l.mark, l.purged}
 		}
 	}
+	k.omitFloors(vector)
 	k.mu.Unlock()
 	return encodeVector(vector)
+}
+
+// omitFloors removes the oldest floors from a vector, if nodes below feature level 2 can read it then. Such floors
+// still apply: another node may send the keys of their owners, but they are ignored. The caller holds mu.
+func (k *Keys) omitFloors(vector map[OwnerID]vectorEntry) {
+	extra := len(vector) - oldMaxOwners
+	if extra <= 0 {
+		return
+	}
+	floors := slices.DeleteFunc(slices.Clone(k.floors), func(o OwnerID) bool { return !vector[o].floor })
+	if extra <= len(floors) {
+		for _, owner := range floors[:extra] {
+			delete(vector, owner)
+		}
+	}
 }
 
 // OwnerDelta compares this node with the one that sent the vector. It returns the changes that the other node
