@@ -45,7 +45,7 @@ func (m *members) reported(name string, r report) {
 func (m *members) applied() map[NodeID]Applied {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	all := map[NodeID]Applied{}
+	all := make(map[NodeID]Applied, len(m.entries))
 	for id, e := range m.best() {
 		if e.report.seq > 0 {
 			all[id] = e.report.applied

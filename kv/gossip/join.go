@@ -134,7 +134,7 @@ func (p *Peer) compareMembers(with Member, theirs uint64) {
 	if ours == theirs || quiet < settling || p.knownPeers.left.Load() {
 		return
 	}
-	if p.knownPeers.mayCompare(max(minCompareInterval, time.Duration(len(p.members.all()))*compareIntervalPerMember)) {
+	if p.knownPeers.mayCompare(max(minCompareInterval, time.Duration(p.members.count())*compareIntervalPerMember)) {
 		p.spawn(func() {
 			if err := p.contactOne(with.Address); err != nil {
 				p.log.Debug("can't exchange members", "with", string(with.ID), "err", err)

@@ -72,6 +72,7 @@ func (p *Peer) remember() {
 		}
 		select {
 		case <-changed:
+			p.Pace(p.ctx)
 		case <-p.ctx.Done():
 			return
 		}

@@ -43,7 +43,7 @@ func (p *Peer) keepLinks() {
 	for {
 		members, refreshed, leader := p.members.changed.Next(), p.refreshed.Next(), p.o.Leader()
 		p.keepLinksTo(p.neighbours(leader), leader, members, refreshed)
-		if p.ctx.Err() != nil {
+		if p.Pace(p.ctx); p.ctx.Err() != nil {
 			return
 		}
 	}

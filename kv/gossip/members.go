@@ -341,9 +341,18 @@ func (m *members) find(id NodeID) Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if e := m.best()[id]; e != nil {
-		return e.Member
+		member := e.Member
+		member.UDPBlocked = m.blocked(e)
+		return member
 	}
 	return Member{}
+}
+
+// count returns the number of living members.
+func (m *members) count() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.alive
 }
 
 // others returns the living members except self, which must never change. Don't modify the result.

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"net"
 	"slices"
@@ -183,9 +184,30 @@ func (p *Peer) unlockList() { <-p.listing }
 // Members returns all known nodes including this one, sorted by id. Nodes that are gone remain for a while.
 func (p *Peer) Members() []Member { return p.members.all() }
 
+// Member returns the element of Members with an id, without copying the list.
+func (p *Peer) Member(id NodeID) (Member, bool) {
+	member := p.members.find(id)
+	return member, member.ID != ""
+}
+
+// EachMember yields the elements of Members, without copying the list.
+func (p *Peer) EachMember() iter.Seq[Member] { return slices.Values(p.members.sorted()) }
+
 // Changed returns a channel that is closed when Members or Alarms change. Call it before reading them, so that
 // no change is missed.
 func (p *Peer) Changed() <-chan struct{} { return p.members.changed.Next() }
+
+// pacePerMember sets the pause of Pace: 100 ms with 10,000 members, which is several times the work between two pauses.
+const pacePerMember = 10 * time.Microsecond
+
+// Pace is for loops that read all members or reports after each change. It waits for a time that grows with the
+// cluster, or until ctx is done. Otherwise a change of every member would take quadratic time, and hold the lock that
+// the next change needs. It returns at once if there are fewer than a hundred members.
+func (p *Peer) Pace(ctx context.Context) {
+	if pause := time.Duration(p.members.count()) * pacePerMember; pause >= time.Millisecond {
+		sleep.For(ctx, pause)
+	}
+}
 
 // Alarms returns the active contradictions between this node and others, oldest first.
 func (p *Peer) Alarms() []Alarm { return p.alarms.all() }
