@@ -15,6 +15,10 @@ import (
 // port.
 const portTries = 16
 
+// packetBuffer is the size of the UDP socket's receive buffer, as in memberlist's own transport. The leader of a large
+// cluster gets 20,000 reports a second, which would fill Linux's default buffer in a pause of 10 ms.
+const packetBuffer = 2 << 20
+
 // listenPort opens a TCP port and the UDP port of the same number.
 func listenPort(address string) (cluster.Port, error) {
 	dialer := &net.Dialer{Timeout: 10 * time.Second}
@@ -27,6 +31,7 @@ func listenPort(address string) (cluster.Port, error) {
 			return port, bindError(err)
 		}
 		if port.Packets, err = net.ListenPacket("udp", port.Listener.Addr().String()); err == nil {
+			_ = port.Packets.(*net.UDPConn).SetReadBuffer(packetBuffer) // the system may allow less, which suits small clusters
 			return port, nil
 		}
 		err = errors.Join(bindError(err), port.Listener.Close())

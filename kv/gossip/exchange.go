@@ -59,7 +59,9 @@ func (p *Peer) applyPlane(from Member, c *planeState, list [][]byte, pulled bool
 }
 
 // pullPlane fetches the missing changes of a plane from a member. It calls onData whenever data arrives.
-func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onData func()) error {
+func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onData func()) (err error) {
+	something, vector := false, []byte(nil)
+	defer func() { c.pulled(something && err == nil, len(vector)) }()
 	conn, _, err := p.openPull(ctx, source, onData)
 	if err != nil {
 		return err
@@ -67,10 +69,10 @@ func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onDa
 	defer conn.Close()
 	e := encoder{}
 	e.U8(uint8(c.ID()))
-	if err := conn.write(frameVector, append(e.Buf, c.Vector()...)); err != nil {
+	vector = c.Vector()
+	if err := conn.write(frameVector, append(e.Buf, vector...)); err != nil {
 		return err
 	}
-	something := false
 	for {
 		kind, body, err := conn.read(idleTime)
 		if err != nil {
@@ -91,7 +93,6 @@ func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onDa
 				return err
 			}
 		case frameEnd:
-			c.pulled(something)
 			return nil
 		case frameBusy:
 			return errBusy
@@ -179,7 +180,6 @@ func (q *puller) pullPlane(c *planeState, source Member) {
 	pull := func(ctx context.Context, source Member, onData func()) error {
 		err := q.peer.pullPlane(ctx, c, source, onData)
 		if err != nil {
-			c.pulled(false)
 			q.failed(c.ID(), source, err)
 			return err
 		}

@@ -76,6 +76,9 @@ const (
 	// maxPlanePause while they return nothing, because all digests differ while changes are spreading.
 	minPlanePause = 200 * time.Millisecond
 	maxPlanePause = time.Second
+	// vectorRate limits the bytes per second that such pulls send, because a vector lists all owners. It lengthens the
+	// pause to 0.7 s with 1,000 nodes, and to 7 s with 10,000.
+	vectorRate = 64 << 10
 )
 
 // planeState is the state of one plane in a Peer.
@@ -115,8 +118,8 @@ func (c *planeState) mayPull() bool {
 	return !time.Now().Before(c.next)
 }
 
-// pulled records whether a pull returned any changes.
-func (c *planeState) pulled(something bool) {
+// pulled records whether a pull returned any changes, and the size of the vector that it sent.
+func (c *planeState) pulled(something bool, vectorBytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.pause = min(2*c.pause, maxPlanePause)
@@ -124,5 +127,5 @@ func (c *planeState) pulled(something bool) {
 		c.pause = minPlanePause
 	}
 	c.pause = max(c.pause, minPlanePause)
-	c.next = time.Now().Add(jitter(c.pause))
+	c.next = time.Now().Add(jitter(max(c.pause, time.Duration(vectorBytes)*time.Second/vectorRate)))
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	mathrand "math/rand/v2"
 	"time"
 
 	"grapevine/internal/sleep"
@@ -113,14 +114,24 @@ const (
 	// maxReportPause. The leader of a thousand nodes gets 17 repeated reports a second.
 	minReportPause = 200 * time.Millisecond
 	maxReportPause = time.Minute
+	// A socket's default buffer holds about burstMembers reports. Each further member adds spreadPerMember to the time
+	// over which the nodes spread their reports, so that the leader gets about 20,000 a second at most.
+	burstMembers    = 200
+	spreadPerMember = 50 * time.Microsecond
 )
 
 // reportToLeader reports to the leader what this node serves: immediately by packet, then repeatedly with growing
-// pauses. If the leader is a neighbour, the link does this instead.
+// pauses. In a large cluster, each report has a random place in a longer period. If the leader is a neighbour, the link
+// does this instead.
 func (p *Peer) reportToLeader() {
 	pauses := sleep.Backoff{Least: minReportPause, Most: maxReportPause}
 	leader, sent := NodeID(""), uint64(0)
 	for {
+		spread := time.Duration(max(p.members.count()-burstMembers, 0)) * spreadPerMember
+		delay := time.Duration(mathrand.Float64() * float64(spread))
+		if delay > 0 && !sleep.For(p.ctx, delay) {
+			return
+		}
 		reported, refreshed := p.reported.Next(), p.refreshed.Next()
 		if now, seq := p.o.Leader(), p.reportSeq(); now != leader || seq != sent {
 			leader, sent = now, seq
@@ -129,7 +140,7 @@ func (p *Peer) reportToLeader() {
 		if sent > 0 && leader != "" && leader != p.o.Meta.ID {
 			p.reportTo(leader)
 		}
-		if !sleep.For(p.ctx, appliedPause) {
+		if !sleep.For(p.ctx, max(appliedPause, spread-delay)) {
 			return
 		}
 		timer := time.NewTimer(pauses.Next())
