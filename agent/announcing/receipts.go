@@ -33,9 +33,10 @@ func (r *receipts) run(ctx context.Context) {
 	for {
 		wanted, moved := r.wanted.Next(), r.moved.Next()
 		nodes, others := r.l.o.Gateways.Gateways()
+		_, announces := r.l.newest() // otherwise the node needs no goroutine for each gateway
 		live := map[string]bool{}
 		for _, node := range nodes {
-			if live[node.ID] = true; followed[node.ID] == nil {
+			if live[node.ID] = true; announces && followed[node.ID] == nil {
 				var one context.Context
 				one, followed[node.ID] = context.WithCancel(ctx)
 				group.Go(func() { r.follow(one, node.ID) })

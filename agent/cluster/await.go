@@ -69,15 +69,19 @@ func (m *member) awaitHere(ctx context.Context, q awaitRequest) (api.Receipt, er
 	var receipt api.Receipt
 	for {
 		members, applied := m.gossip.Changed(), m.gossip.AppliedChanged()
-		if m.count(&receipt, rev, seen, began); receipt.Nodes >= q.Share.Of(receipt.Of) {
+		m.count(&receipt, rev, seen, began)
+		if enough := receipt.Nodes >= q.Share.Of(receipt.Of); enough || ctx.Err() != nil {
+			if !enough {
+				receipt.Took = time.Since(began)
+			}
+			slices.Sort(receipt.Missing)
 			return receipt, nil
 		}
+		m.gossip.Pace(ctx)
 		select {
 		case <-members:
 		case <-applied:
 		case <-ctx.Done():
-			receipt.Took = time.Since(began)
-			return receipt, nil
 		}
 	}
 }
@@ -86,7 +90,8 @@ func (m *member) awaitHere(ctx context.Context, q awaitRequest) (api.Receipt, er
 func (m *member) count(r *api.Receipt, rev kv.Rev, seen map[gossip.NodeID]bool, began time.Time) {
 	applied := m.gossip.Applied()
 	r.Nodes, r.Of, r.Missing = 0, 0, nil
-	for _, member := range m.gossip.Members() {
+	var latest time.Time // of the reports that are counted for the first time
+	for member := range m.gossip.EachMember() {
 		if !serves(member) {
 			continue
 		}
@@ -96,10 +101,9 @@ func (m *member) count(r *api.Receipt, rev kv.Rev, seen map[gossip.NodeID]bool, 
 			continue
 		}
 		r.Nodes++
-		if !seen[member.ID] {
-			seen[member.ID] = true
-			r.Slowest, r.Took = member.Name, time.Since(began)
+		if since := applied[member.ID].Since; !seen[member.ID] && !since.Before(latest) {
+			latest, r.Slowest, r.Took = since, member.Name, time.Since(began)
 		}
+		seen[member.ID] = true
 	}
-	slices.Sort(r.Missing)
 }

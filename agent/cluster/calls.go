@@ -92,10 +92,8 @@ func (e *dialError) Unwrap() error { return e.error }
 
 // dialNode connects to the node with this id, and to no other node at its address.
 func (m *member) dialNode(ctx context.Context, protocol, node string) (net.Conn, error) {
-	for _, member := range m.members() {
-		if string(member.ID) == node {
-			return m.mux.DialNode(ctx, protocol, member.Peer, node)
-		}
+	if member, known := m.find(node); known {
+		return m.mux.DialNode(ctx, protocol, member.Peer, node)
 	}
 	return nil, fmt.Errorf("node %s is unknown", node)
 }

@@ -18,6 +18,7 @@ import (
 type capacity struct {
 	*roster
 	store *kv.Store
+	facts func() allFacts
 	name  string // of this node
 	most  int64  // this node's limit for the store; 0: none
 	dir   string // the data directory; empty if there is none
@@ -29,8 +30,8 @@ type capacity struct {
 	size, free uint64
 }
 
-func newCapacity(r *roster, o Options) *capacity {
-	c := &capacity{roster: r, store: o.Store, name: o.Name, most: o.MaxStoreSize, dir: o.Dir, disk: o.Disk}
+func newCapacity(r *roster, o Options, facts func() allFacts) *capacity {
+	c := &capacity{roster: r, store: o.Store, facts: facts, name: o.Name, most: o.MaxStoreSize, dir: o.Dir, disk: o.Disk}
 	if c.disk == nil {
 		c.disk = diskOf
 	}
@@ -93,14 +94,17 @@ func (r *capacity) holds(bytes int64) error {
 // limit returns the lowest store limit of all live nodes, and the name of the node that has it. 0 means no
 // limit.
 func (r *capacity) limit() (limit int64, node string) {
-	limit, node = r.most, r.name
-	facts := factsOf(r.store)
-	for _, other := range r.others() {
-		if f := facts[string(other.ID)]; f.MaxStoreSize > 0 && (limit == 0 || f.MaxStoreSize < limit) {
-			limit, node = f.MaxStoreSize, cmp.Or(f.Name, string(other.ID))
+	facts := r.facts()
+	for _, id := range facts.byLimit {
+		f := facts.of[id]
+		if r.most > 0 && f.MaxStoreSize >= r.most {
+			break
+		}
+		if other, known := r.find(id); known && alive(other) && id != r.node {
+			return f.MaxStoreSize, cmp.Or(f.Name, id)
 		}
 	}
-	return limit, node
+	return r.most, r.name
 }
 
 // check rejects writes that make the store larger than its limit, and on a full disk all writes that do not
@@ -231,7 +235,7 @@ func (m *member) watchCapacity(ctx context.Context) {
 // handOverFull transfers leadership to a voter whose disk has space. If there is none, this node stays the leader,
 // because it still accepts deletes.
 func (m *member) handOverFull(ctx context.Context) {
-	facts := factsOf(m.n.o.Store)
+	facts := m.n.facts().of
 	voters := slices.DeleteFunc(m.raft.Peers(), func(p consensus.Peer) bool {
 		return p.Role != consensus.RoleVoter || !p.Reachable || p.Node == m.n.o.ID || facts[p.Node].DiskFull
 	})

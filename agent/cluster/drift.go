@@ -103,9 +103,14 @@ func (d *drift) remember(reports []driftReport) {
 // compare updates d.differs. A node keeps its state while too few others have reported its revision.
 func (d *drift) compare() {
 	common, differs := map[driftGroup]string{}, map[string]difference{}
+	nodes := map[string]int{} // by version
+	for _, r := range d.latest {
+		nodes[r.version]++
+	}
 	for _, r := range d.latest {
 		want, known := common[r.driftGroup]
-		if !known {
+		// An edge of a large cluster has old reports of many revisions. It must not count all nodes for each of them.
+		if !known && 2*len(d.hashes[r.driftGroup]) >= nodes[r.version] {
 			want = d.commonHash(r.driftGroup)
 			common[r.driftGroup] = want
 		}

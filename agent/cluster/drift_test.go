@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -55,5 +56,18 @@ func TestDrift(t *testing.T) {
 				t.Errorf("%s: nodes %q have drifted, want %q", name, got, tc.want)
 			}
 		})
+	}
+}
+
+// Counting the votes for a revision reads all reports and allocates. That is needless for those that few nodes report.
+func TestDriftSkipsRareRevisions(t *testing.T) {
+	var reports []driftReport
+	for i := range 1000 {
+		reports = append(reports, driftReport{driftGroup{rev: kv.Rev{Epoch: 1, Rev: uint64(i)}}, strconv.Itoa(i), "1", false})
+	}
+	var d drift
+	d.remember(reports)
+	if allocs := testing.AllocsPerRun(1, d.compare); allocs > 100 {
+		t.Errorf("%v allocations for a thousand revisions, want at most 100", allocs)
 	}
 }

@@ -2,12 +2,10 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"grapevine/agent/events"
 	"grapevine/agent/internal/calls"
-	"grapevine/kv"
 	"grapevine/kv/gossip"
 )
 
@@ -39,7 +37,7 @@ func (c eventCluster) Members() (members []events.Member) {
 	if m == nil {
 		return nil
 	}
-	for _, other := range m.members() {
+	for other := range m.gossip.EachMember() {
 		members = append(members, events.Member{
 			ID: string(other.ID), Name: other.Name, Address: other.Peer,
 			Alive: alive(other), Dead: other.Status == gossip.Dead, Voter: other.Role == gossip.Voter,
@@ -49,9 +47,8 @@ func (c eventCluster) Members() (members []events.Member) {
 }
 
 func (c eventCluster) Reports(node string) bool {
-	entry, known := c.n.o.Store.View().Get(kv.Key(nodePrefix + node))
-	var facts NodeFacts
-	if !known || json.Unmarshal(entry.Value, &facts) != nil {
+	facts, known := c.n.facts().of[node]
+	if !known {
 		return true // otherwise, a node that has just started would replace the leader as the reporter
 	}
 	return facts.Level >= eventsLevel && facts.Addresses["http"] != ""

@@ -48,7 +48,7 @@ func (n *Node) Gateways() (nodes []announcing.Node, changed <-chan struct{}) {
 		return nodes, n.entered
 	}
 	changed = m.gossip.Changed()
-	for _, member := range m.gossip.Members() {
+	for member := range m.gossip.EachMember() {
 		if serves(member) {
 			nodes = append(nodes, announcing.Node{ID: string(member.ID), Name: member.Name})
 		}
@@ -75,19 +75,17 @@ func (n *Node) askGateway(ctx context.Context, node string, call ownedCall, q ow
 	if err != nil {
 		return err
 	}
-	for _, member := range m.gossip.Members() {
-		if string(member.ID) != node || !alive(member) {
-			continue
-		}
-		switch response, err := call.Do(ctx, m.client, byID(member.ID), q); {
-		case err != nil:
-			return fmt.Errorf("node %s can't be reached: %w", member.Name, err)
-		case !response.Done:
-			return errors.New(response.Why)
-		}
-		return nil
+	member, known := m.find(node)
+	if !known || !alive(member) {
+		return fmt.Errorf("node %s is unknown", node)
 	}
-	return fmt.Errorf("node %s is unknown", node)
+	switch response, err := call.Do(ctx, m.client, byID(member.ID), q); {
+	case err != nil:
+		return fmt.Errorf("node %s can't be reached: %w", member.Name, err)
+	case !response.Done:
+		return errors.New(response.Why)
+	}
+	return nil
 }
 
 // ask calls this node's own gateway.

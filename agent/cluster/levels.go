@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,29 +16,6 @@ import (
 // read. Nodes of the first release report no level, which counts as 0.
 const FeatureLevel = 2
 
-// factsOf returns the facts of all nodes, which include their feature levels, by node id. A dead node is
-// included for an hour, as long as its keys are kept, because it may come back. A node that has left is not
-// included.
-func factsOf(store *kv.Store) map[string]NodeFacts {
-	view, all := store.View(), map[string]NodeFacts{}
-	for _, status := range store.Owners() {
-		key := kv.Key(nodePrefix + string(status.Owner))
-		entry, shown := view.Get(key)
-		if !shown {
-			for _, hidden := range store.OwnedBy(status.Owner) {
-				if hidden.Key == key {
-					entry = hidden
-				}
-			}
-		}
-		var facts NodeFacts
-		if entry.Value != nil && json.Unmarshal(entry.Value, &facts) == nil {
-			all[string(status.Owner)] = facts
-		}
-	}
-	return all
-}
-
 // lowestLevel returns the lowest feature level of all nodes: those in levels, all live nodes, and all raft
 // servers. Dead servers count because they will read the log entries that they missed. A node that has not
 // reported a level yet counts as 0. Log entries, snapshots and frames are written in the format of the lowest
@@ -48,7 +24,7 @@ func (m *member) lowestLevel() int {
 	if m.met.Load() == nil {
 		return 0 // the node is still entering the cluster
 	}
-	levels, lowest := factsOf(m.n.o.Store), FeatureLevel
+	levels, lowest := m.n.facts().of, FeatureLevel
 	for _, facts := range levels {
 		lowest = min(lowest, facts.Level)
 	}
@@ -104,7 +80,7 @@ func (m *member) readable(current, candidate kv.View) error {
 	for _, key := range changedKeys(current, candidate) {
 		for _, part := range addedParts(key, current, candidate) {
 			if levels == nil {
-				levels = factsOf(m.n.o.Store)
+				levels = m.n.facts().of
 			}
 			if behind := tooOld(levels, part.Level); behind != "" {
 				faults = append(faults, needsLevel(string(key), part, behind))
@@ -120,7 +96,7 @@ func (m *member) readable(current, candidate kv.View) error {
 // Readable is the check of writes for the parts of an ephemeral value, which passes no leader. The error is an
 // *api.UpgradeError.
 func (n *Node) Readable(key string, parts ...spec.Newer) error {
-	levels := factsOf(n.o.Store)
+	levels := n.facts().of
 	for _, part := range parts {
 		if behind := tooOld(levels, part.Level); behind != "" {
 			return &api.UpgradeError{Faults: spec.Faults{needsLevel(key, part, behind)}}

@@ -47,6 +47,7 @@ func TestLevelsOfStore(t *testing.T) {
 	if _, err := own.Begin(0); err != nil {
 		t.Fatal(err)
 	}
+	n := &Node{o: Options{Store: store}}
 	for _, tt := range []struct {
 		facts string
 		want  int
@@ -57,10 +58,9 @@ func TestLevelsOfStore(t *testing.T) {
 		if err := own.Put(nodePrefix+"a", []byte(tt.facts)); err != nil {
 			t.Fatal(err)
 		}
-		if got := factsOf(store)["a"]; got.Name != "a" || got.Level != tt.want {
+		if got := n.facts().of["a"]; got.Name != "a" || got.Level != tt.want {
 			t.Errorf("%s: %+v", tt.facts, got)
 		}
-		n := &Node{o: Options{Store: store}}
 		if n.Readable("k", spec.Newer{Level: tt.want}) != nil || n.Readable("k", spec.Newer{Level: tt.want + 1}) == nil {
 			t.Errorf("%s: want only the levels up to %d to be readable", tt.facts, tt.want)
 		}

@@ -79,7 +79,7 @@ func (n *Node) enter(id *identity.Identity, seeds []string) (err error) {
 	m.remote = consensus.NewClient(m.dialer(identity.ProtocolPeer), errorCodec{})
 	m.client = m.newClient()
 	m.lead = newLeadership(m.roster, n.o.Store, m.client)
-	m.capacity = newCapacity(m.roster, n.o)
+	m.capacity = newCapacity(m.roster, n.o, n.facts)
 	m.keyring = newKeyring(m.roster, id, n, m.client)
 	defer func() {
 		if err != nil {

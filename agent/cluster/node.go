@@ -33,6 +33,8 @@ type Node struct {
 	behind    atomic.Bool          // see Behind
 	forming   *bootstrap.Bootstrap // nil without Join.Expect
 
+	knownFacts factsCache
+
 	// mu guards the fields below.
 	mu sync.Mutex
 	// outside is why the node is in no cluster.

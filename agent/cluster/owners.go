@@ -49,6 +49,7 @@ type owners struct {
 	self    kv.OwnerID
 	members func() []gossip.Member
 	changed func() <-chan struct{}
+	pace    func(context.Context)
 	answers func(kv.Entry) bool // nil: no checks
 	log     *slog.Logger
 
@@ -69,7 +70,7 @@ type claimed struct {
 
 func newOwners(g *gossip.Peer, o Options) *owners {
 	return &owners{
-		store: o.Store, self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, answers: o.Answers, log: o.Logger,
+		store: o.Store, self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, log: o.Logger,
 		looked: time.Now(), lives: map[kv.OwnerID]life{}, silent: map[claimed]time.Time{},
 	}
 }
@@ -79,7 +80,7 @@ func (o *owners) follow(ctx context.Context) {
 	ticker := time.NewTicker(lookEvery)
 	defer ticker.Stop()
 	for {
-		members, keys := o.changed(), o.store.OwnerChanged()
+		members, keys := o.changed(), o.store.NodesChanged()
 		tick := ticker.C
 		if o.look(time.Now()) {
 			tick = nil // while all owners live, time changes nothing
@@ -87,7 +88,7 @@ func (o *owners) follow(ctx context.Context) {
 		select {
 		case <-members:
 		case <-keys:
-			// There may be many changes by owners, and a new owner can wait a moment.
+			// Many nodes may start at once, and a new owner can wait a moment.
 			if !sleep.For(ctx, lookPause) {
 				return
 			}
@@ -95,6 +96,7 @@ func (o *owners) follow(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		o.pace(ctx)
 	}
 }
 

@@ -61,13 +61,15 @@ func (c *candidates) list(ctx context.Context) []consensus.Member {
 	}
 	goal := c.store.View().Rev()
 	defer func() { c.goal = goal }()
+	all := c.members()
+	c.look(ctx, all, func(other gossip.Member) bool {
+		failed := inRaft[string(other.ID)] != "" && other.Role == gossip.Edge // its disk or log has failed, or it was just added
+		return again[string(other.ID)] || failed
+	})
 	var members []consensus.Member
-	known := map[string]bool{}
-	for _, other := range c.members() {
+	for _, other := range all {
 		node := string(other.ID)
-		known[node] = true
-		failed := inRaft[node] != "" && other.Role == gossip.Edge // its disk or log has failed, or it was just added
-		s := c.look(ctx, other, again[node] || failed)
+		s := c.seen[node]
 		server, votes := s.server, s.server != ""
 		if !s.asked { // it is dead or does not respond: assume that its role is unchanged
 			server, votes = inRaft[node], inRaft[node] != ""
@@ -82,7 +84,7 @@ func (c *candidates) list(ctx context.Context) []consensus.Member {
 		})
 	}
 	for node, server := range inRaft {
-		if !known[node] { // not seen since this node started
+		if !slices.ContainsFunc(all, func(m gossip.Member) bool { return string(m.ID) == node }) { // not seen since this node started
 			s := c.note(node, false)
 			members = append(members, consensus.Member{Node: node, Server: server, Votes: true, Since: time.Since(s.since)})
 		}
@@ -93,22 +95,33 @@ func (c *candidates) list(ctx context.Context) []consensus.Member {
 // brokenFor is how long a node that could not take part in raft is not asked again.
 const brokenFor = 10 * time.Second
 
-// look records whether a node is alive, and asks a new one for its server id. If again is set, it also asks a
+// selvesAtOnce is the number of nodes that look asks at a time. A new leader asks all nodes before it can replace a voter.
+const selvesAtOnce = 256
+
+// look records which nodes are alive, and asks new ones for their server ids. If again returns true, it also asks a
 // node that has answered before: one that is silent in raft may have restarted with another id since the last
 // check, and a learner may be ready to become a voter.
-func (c *candidates) look(ctx context.Context, other gossip.Member, again bool) sighting {
-	s := c.note(string(other.ID), alive(other))
-	if !s.alive || s.asked && !again && !(s.broken && time.Since(s.at) > brokenFor) {
+func (c *candidates) look(ctx context.Context, members []gossip.Member, again func(gossip.Member) bool) {
+	var due []gossip.Member
+	for _, other := range members {
+		s := c.note(string(other.ID), alive(other))
+		if s.alive && (!s.asked || again(other) || s.broken && time.Since(s.at) > brokenFor) {
+			due = append(due, other)
+		}
+	}
+	sightings := peer.Map(due, selvesAtOnce, func(other gossip.Member) sighting {
+		s := c.seen[string(other.ID)]
+		response, err := c.ask(ctx, other)
+		s.behind = err != nil || response.isBehind(c.goal)
+		if err == nil && response.isHere(c.store) {
+			s.server, s.asked = response.Server, true
+			s.broken, s.at = response.Problem != "", time.Now()
+		}
 		return s
+	})
+	for i, other := range due {
+		c.seen[string(other.ID)] = sightings[i]
 	}
-	response, err := c.ask(ctx, other)
-	s.behind = err != nil || response.isBehind(c.goal)
-	if err == nil && response.isHere(c.store) {
-		s.server, s.asked = response.Server, true
-		s.broken, s.at = response.Problem != "", time.Now()
-	}
-	c.seen[string(other.ID)] = s
-	return s
 }
 
 func (c *candidates) note(node string, alive bool) sighting {

@@ -28,6 +28,14 @@ func (r *roster) members() []gossip.Member {
 	return nil
 }
 
+// find returns the member with a node's id.
+func (r *roster) find(node string) (gossip.Member, bool) {
+	if met := r.met.Load(); met != nil {
+		return met.Member(gossip.NodeID(node))
+	}
+	return gossip.Member{}, false
+}
+
 func alive(m gossip.Member) bool { return m.Status == gossip.Alive || m.Status == gossip.Suspect }
 
 func (r *roster) living() []gossip.Member {
@@ -46,20 +54,16 @@ func (r *roster) otherVoters() []gossip.Member {
 
 // addressOfServer returns the current address of a raft server.
 func (r *roster) addressOfServer(server string) (string, bool) {
-	for _, member := range r.members() {
-		if string(member.ID) == consensus.NodeOf(server) && alive(member) {
-			return member.Peer, true
-		}
+	if member, known := r.find(consensus.NodeOf(server)); known && alive(member) {
+		return member.Peer, true
 	}
 	return "", false
 }
 
 // nameOf returns the name of a node, or its id if the name is unknown.
 func (r *roster) nameOf(node string) string {
-	for _, member := range r.members() {
-		if string(member.ID) == node {
-			return member.Name
-		}
+	if member, known := r.find(node); known {
+		return member.Name
 	}
 	return node
 }

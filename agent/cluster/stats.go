@@ -16,15 +16,13 @@ func (n *Node) AskStats(ctx context.Context, node string, r stats.Request) (repo
 	if err != nil {
 		return report, err
 	}
-	for _, member := range m.others() {
-		if string(member.ID) != node {
-			continue
-		}
-		report, err = calls.Stats.Do(ctx, m.client, byID(member.ID), r)
-		if errors.Is(err, statusError(http.StatusNotFound)) {
-			err = fmt.Errorf("version %s reports no statistics; upgrade the node", member.Version)
-		}
-		return report, err
+	member, known := m.find(node)
+	if !known || !alive(member) || node == n.o.ID {
+		return report, fmt.Errorf("%s does not see the node as alive", n.o.Name)
 	}
-	return report, fmt.Errorf("%s does not see the node as alive", n.o.Name)
+	report, err = calls.Stats.Do(ctx, m.client, byID(member.ID), r)
+	if errors.Is(err, statusError(http.StatusNotFound)) {
+		err = fmt.Errorf("version %s reports no statistics; upgrade the node", member.Version)
+	}
+	return report, err
 }

@@ -60,7 +60,7 @@ func writtenSteps(key kv.Key, current, candidate kv.View) []struct{ Name string 
 // gatewaysWithout names the live gateways that lack a step. It returns "" if there are none.
 func (m *member) gatewaysWithout(step string) string {
 	var names []string
-	all := factsOf(m.n.o.Store)
+	all := m.n.facts().of
 	for _, member := range m.members() {
 		if facts, known := all[string(member.ID)]; known && serves(member) && !slices.Contains(facts.Steps, step) {
 			names = append(names, member.Name)

@@ -37,6 +37,7 @@ type Keys struct {
 	// maxBytes is MaxBytes, except in tests.
 	maxBytes int
 	changed  notify.Signal // fires when sum changes
+	nodes    notify.Signal // see NodesChanged
 	part     *Change       // a change of which only some parts have arrived
 	own      *Own          // nil until Keys.Own
 
@@ -160,7 +161,7 @@ func (k *Keys) assemble(c Change) (whole *Change, gap bool, err error) {
 // change calls f, which modifies the log and returns the affected keys. Then it publishes their entries.
 func (k *Keys) change(l *ownerLog, f func() []Key) {
 	k.sum ^= l.digest()
-	before, held := l.bytes, l.held > 0
+	before, held, incarnation, purged := l.bytes, l.held > 0, l.mark.Incarnation, l.purged
 	touched := f()
 	if !k.isSelf(l.owner) {
 		k.bytes += l.bytes - before
@@ -172,6 +173,9 @@ func (k *Keys) change(l *ownerLog, f func() []Key) {
 	}
 	k.expose(touched)
 	k.markDirty(l.owner, touched)
+	if incarnation != l.mark.Incarnation || purged != l.purged || slices.Contains(touched, Key("gateway/nodes/"+l.owner)) {
+		k.nodes.Notify()
+	}
 	k.changed.Notify()
 }
 

@@ -77,6 +77,14 @@ func (k *Keys) OwnerChanged() <-chan struct{} {
 	return k.changed.Next()
 }
 
+// NodesChanged is like OwnerChanged, but the channel is closed only when an owner appears, restarts, is purged or
+// returns, or changes its key gateway/nodes/OWNER. Until then, each call returns the same channel.
+func (k *Keys) NodesChanged() <-chan struct{} {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.nodes.Next()
+}
+
 // SetOwner sets how this node treats an owner. The owner may still be unknown. This node itself is always
 // active. The state is neither stored nor sent to other nodes.
 func (k *Keys) SetOwner(owner OwnerID, state State) {

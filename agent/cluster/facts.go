@@ -1,0 +1,75 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"slices"
+	"sync"
+
+	"grapevine/kv"
+)
+
+// allFacts contains the facts of all nodes. A dead node is included for an hour, as long as its keys are kept, because
+// it may come back. A node that has left is not included. It is immutable.
+type allFacts struct {
+	of      map[string]NodeFacts // by node id
+	values  map[string][]byte    // from which they were decoded
+	byLimit []string             // ids of the nodes with a MaxStoreSize, the lowest first
+}
+
+// factsCache decodes the facts of a node once, because each write and several periodic tasks read those of all nodes.
+// The zero value is ready for use.
+type factsCache struct {
+	mu       sync.Mutex // guards the fields below
+	facts    allFacts
+	outdated <-chan struct{} // nil before the first use
+}
+
+// facts returns the current facts of all nodes.
+func (n *Node) facts() allFacts {
+	c := &n.knownFacts
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if changed := n.o.Store.NodesChanged(); changed != c.outdated {
+		c.facts, c.outdated = readFacts(n.o.Store, c.facts), changed
+	}
+	return c.facts
+}
+
+// readFacts decodes only the values that differ from those in before.
+func readFacts(store *kv.Store, before allFacts) allFacts {
+	view, owners := store.View(), store.Owners()
+	all := allFacts{of: make(map[string]NodeFacts, len(owners)), values: make(map[string][]byte, len(owners))}
+	for _, status := range owners {
+		id := string(status.Owner)
+		value := factsValue(store, view, status.Owner)
+		facts, known := before.of[id]
+		if !known || !bytes.Equal(value, before.values[id]) {
+			var decoded NodeFacts
+			if value == nil || json.Unmarshal(value, &decoded) != nil {
+				continue
+			}
+			facts = decoded
+		}
+		if all.of[id], all.values[id] = facts, value; facts.MaxStoreSize > 0 {
+			all.byLimit = append(all.byLimit, id)
+		}
+	}
+	slices.SortStableFunc(all.byLimit, func(a, b string) int { return cmp.Compare(all.of[a].MaxStoreSize, all.of[b].MaxStoreSize) })
+	return all
+}
+
+// factsValue returns the encoded facts of an owner, shown or not, or nil.
+func factsValue(store *kv.Store, view kv.View, owner kv.OwnerID) []byte {
+	key := kv.Key(nodePrefix + string(owner))
+	if entry, shown := view.Get(key); shown {
+		return entry.Value
+	}
+	for _, hidden := range store.OwnedBy(owner) {
+		if hidden.Key == key {
+			return hidden.Value
+		}
+	}
+	return nil
+}
