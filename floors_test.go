@@ -58,6 +58,7 @@ var floors = map[string]int{
 	"gateway":                      20, // a view into a table, and serving it
 	"kv/consensus":                 20, // one order for operator writes
 	"kv/gossip":                    20, // membership, and every store converges
+	"gateway/internal/httpcache":   19, // the response cache
 	"gateway/internal/upstream":    18, // live clusters: pools, balancing, retries, breakers
 	"gateway/internal/maintenance": 17, // maintenance windows and their responses
 	"gateway/internal/customstep":  14, // runs the steps of other programs
@@ -79,6 +80,7 @@ var floors = map[string]int{
 	"gateway/rate":                 13, // how many requests in a time
 	"gateway/http1":                13, // HTTP/1.1 messages, connections and exchanges
 	"gateway/tunneled":             15, // sends requests through the tunnel of an instance
+	"internal/purge":               12, // purges of the response cache, on all nodes
 	"internal/tail":                12, // the error log, recent failures and live requests
 	"gateway/accesslog":            12, // a line a request
 	"gateway/certs":                12, // the certificates that clients of the gateway see
@@ -182,6 +184,7 @@ var importers = map[string][]string{
 	"github.com/miekg/dns":                  {"agent/acme/acmetest"},
 	"github.com/caddyserver/certmagic":      {"agent/acme"},
 	"github.com/mholt/acmez/v3":             {"agent/acme"},
+	"github.com/maypok86/otter/v2":          {"gateway/internal/httpcache"},
 	"github.com/sony/gobreaker/v2":          {"gateway/breaker"},
 	"github.com/hashicorp/memberlist":       {"kv/gossip"},
 	"github.com/pires/go-proxyproto":        {"gateway/http1"},

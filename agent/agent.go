@@ -274,6 +274,7 @@ func (a *Agent) load(file *spec.File) (err error) {
 		Static: file, Peers: peers, Waiting: a.unready, AccessLog: a.access, Steps: a.config.Steps,
 		Region: a.settings.region, NeighborRegions: a.settings.neighbors, FileRoots: a.settings.staticRoots, SocketRoots: a.settings.socketRoots,
 		Listeners: a.settings.named.flags, HasListener: a.clusterHasListener, MaxMetricIDs: a.settings.maxMetricIDs,
+		CacheSize:      a.settings.cacheSize,
 		AllowsListener: func(address spec.ListenerURL) error { return a.named.Allows(address) },
 		OnSwap: func(t *gateway.Table) {
 			if a.logs.follow(t.Logging()); a.followsListeners.Load() {
@@ -332,6 +333,7 @@ func (a *Agent) build() {
 	}
 	a.startServices(options.Log)
 	options.Stats, options.Tail, options.Events = a.services.Stats, a.services.Tail, a.services.Events
+	options.Purges = a.services.Purges
 	a.api = api.New(options)
 	a.servers = map[string]*http.Server{
 		"admin":   newServer("admin", ui.Handler(a.api.Handler(a.adminListener())), a.logger),

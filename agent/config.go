@@ -92,6 +92,8 @@ type Config struct {
 	// MaxMetricIDs is how many routes, and how many clusters, have metrics of their own. If it is 0, the static file decides;
 	// the default is 10,000.
 	MaxMetricIDs int
+	// CacheSize is the memory for the response cache in bytes. If it is 0, the static file decides; see gateway.Options.
+	CacheSize int64
 
 	// NoGateway disables the proxy. The node announces instances, stores the keys and serves the API. It joins a
 	// cluster as an edge, because voters need a gateway to validate writes.

@@ -103,6 +103,7 @@ func (s settings) fixed(now settings, file *spec.File) error {
 		{"node", "grace", s.grace.String(), now.grace.String()},
 		{"node", "listenerRanges", fmt.Sprint(s.named.ranges), fmt.Sprint(now.named.ranges)},
 		{"node", "maxMetricIds", strconv.Itoa(s.maxMetricIDs), strconv.Itoa(now.maxMetricIDs)},
+		{"node", "cacheSize", spec.Size(s.cacheSize).String(), spec.Size(now.cacheSize).String()},
 		{"listeners", "http", s.http.value, now.http.value},
 		{"listeners", "https", s.https.value, now.https.value},
 		{"listeners", "http3", s.http3.value, now.http3.value},

@@ -29,6 +29,7 @@ type settings struct {
 	grace                time.Duration
 	maxStoreSize         int64
 	maxMetricIDs         int
+	cacheSize            int64
 	staticRoots          []string // absolute
 	socketRoots          []string // absolute
 	proxyOnly            bool     // see Config.ProxyOnly
@@ -58,6 +59,7 @@ func (c Config) resolve(file *spec.File) (settings, error) {
 	s.neighbors = r.neighbors(c.NeighborRegions, s.region)
 	s.grace = c.grace(file)
 	s.maxMetricIDs = cmp.Or(c.MaxMetricIDs, file.Node.MaxMetricIDs)
+	s.cacheSize = cmp.Or(c.CacheSize, int64(file.Node.CacheSize))
 	s.maxStoreSize = cmp.Or(c.MaxStoreSize, int64(file.Node.MaxStoreSize), defaultStoreSize())
 
 	s.staticRoots = r.absolute("static-root", c.StaticRoots)

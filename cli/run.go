@@ -61,6 +61,7 @@ func (p *program) run() *urfave.Command {
 			&urfave.BoolFlag{Name: "leave-on-stop", Usage: "leave the cluster when stopping, so that this node does not count as failed; only for edges"},
 			&urfave.BoolFlag{Name: "insecure", Usage: "connect to other nodes without TLS; on loopback only"},
 			&urfave.StringFlag{Name: "metrics", Usage: "also serve metrics on `ADDRESS`"},
+			&urfave.StringFlag{Name: "cache-size", Usage: "use `SIZE` of memory for the responses of routes with a cache (default: 256MiB, at most a quarter of this node's memory)"},
 			&urfave.StringFlag{Name: "max-metric-ids", Usage: "give `N` routes and N clusters metrics of their own; the rest share the label (other) (default: 10000)"},
 			&urfave.BoolFlag{Name: "dev", Usage: "keep everything in memory"},
 			&urfave.BoolFlag{Name: "no-gateway", Usage: "run without a proxy, for hosts of announced services; joins as an edge"},
@@ -145,6 +146,13 @@ func agentConfig(c *urfave.Context) (agent.Config, error) {
 	}
 	if config.MaxStoreSize, err = storeSizeSetting(c); err != nil {
 		return agent.Config{}, err
+	}
+	if text := setting(c, "cache-size"); text != "" {
+		var size spec.Size
+		if err := size.UnmarshalText([]byte(text)); err != nil || size < spec.MinCacheSize || size > spec.MaxCacheSize {
+			return agent.Config{}, command.UsageError("--cache-size %q: not a size from %s to %s", text, spec.MinCacheSize, spec.MaxCacheSize)
+		}
+		config.CacheSize = int64(size)
 	}
 	if text := setting(c, "max-metric-ids"); text != "" {
 		if config.MaxMetricIDs, err = strconv.Atoi(text); err != nil || config.MaxMetricIDs < 1 || config.MaxMetricIDs > 1e6 {

@@ -48,6 +48,7 @@ func (p *program) tree() *urfave.Command {
 			p.certs(),
 			p.consumers(),
 			p.sessions(),
+			p.cache(),
 			p.tls(),
 			p.version(),
 			p.completion(),

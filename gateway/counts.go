@@ -25,6 +25,8 @@ func DurationBound(bucket int) float64 { return durationBounds[min(bucket, len(d
 type RequestCounts struct {
 	ByDuration [len(durationBounds) + 1]uint64 // each request is in one element, see DurationBound
 	Errors     uint64                          // responses with a 5xx status
+	// These count the requests that could use the cache. Those that got the response for another request are hits.
+	CacheHits, CacheStale, CacheMisses uint64
 }
 
 // RequestCounts returns the counts of the routes that have had requests, by route id. The id "" is for requests
@@ -47,8 +49,9 @@ func (t *Table) RequestCounts() map[string]RequestCounts {
 type routeSeries struct {
 	byClass    [len(classes)]atomic.Uint64
 	byDuration [len(durationBounds) + 1]atomic.Uint64
-	micros     atomic.Uint64 // nanoseconds would overflow within days on a route with many WebSockets
-	merged     *routeSeries  // if set, it counts the requests too, and is reported instead
+	micros     atomic.Uint64               // nanoseconds would overflow within days on a route with many WebSockets
+	cached     atomic.Pointer[cacheCounts] // nil before the first request to a cache
+	merged     *routeSeries                // if set, it counts the requests too, and is reported instead
 }
 
 func (s *routeSeries) observe(status int, took time.Duration) {
@@ -68,6 +71,7 @@ func (s *routeSeries) counts() (c RequestCounts) {
 		c.ByDuration[i] = s.byDuration[i].Load()
 	}
 	c.Errors = s.byClass[len(classes)-1].Load()
+	c.CacheHits, c.CacheStale, c.CacheMisses = s.cached.Load().summary()
 	return c
 }
 
@@ -102,6 +106,7 @@ func (s *routeSeries) collect(ch chan<- prometheus.Metric, route string) {
 		return
 	}
 	ch <- prometheus.MustNewConstHistogram(durationDesc, total, float64(s.micros.Load())/1e6, buckets, route)
+	s.cached.Load().collect(ch, route)
 	own := metric.NewPair("route", route)
 	for i, class := range classPairs {
 		ch <- metric.Count(requestsDesc, s.byClass[i].Load(), class, own)

@@ -30,7 +30,7 @@
 //	routing        routing, endpoints, tenancy
 //	access         credentials, tokens, keyset, login, forwardauth, identity, ipfilter, cors
 //	limits         limit, rate
-//	responses      action, files, errorpages, compression, openapi
+//	responses      action, files, errorpages, compression, openapi, internal/httpcache
 //	backends       internal/upstream, balance, breaker, health, names, tlsclient, tunneled, mirror
 //	observation    accesslog, lines, trace, replay, and the module's internal/tail
 //

@@ -436,4 +436,5 @@ func (t *Table) decideRoute(e *Explanation, x *exchange.Exchange, r *route) {
 	} else if e.Forward != nil {
 		e.Detail += failingShares(e.Split)
 	}
+	e.Detail += cacheNote(x.DryRun.Steps)
 }

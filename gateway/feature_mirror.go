@@ -101,7 +101,7 @@ func (m *mirroring) choose(x *exchange.Exchange) (mirror.Target, string) {
 	if target == nil {
 		return nil, "cluster_unavailable"
 	}
-	if m.maintenance.Refuses(id, x.Request.Client) {
+	if m.maintenance.Refuses(id, x.Request.Client) || m.maintenance.Refuses("", x.Request.Client) { // see unlessCached
 		return nil, maintenance.Code
 	}
 	return target, ""

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/files"
 	"grapevine/gateway/forwardauth"
 	"grapevine/gateway/index"
+	"grapevine/gateway/internal/httpcache"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/metric"
@@ -56,6 +57,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.socketsFeature(),
 		g.errorPagesFeature(),
 		g.mirrorFeature(),
+		g.cacheFeature(),
 		g.openAPIFeature(),
 		g.announcedFeature(),
 		schedulesFeature(),
@@ -81,6 +83,7 @@ type gatewayState struct {
 	decisions   forwardauth.Cache // of all forward authentication services
 	documents   *openapi.Cache
 	tail        *tail.Recorder
+	responses   *httpcache.Cache
 }
 
 // tableState is what the features add to a table.
@@ -114,6 +117,7 @@ type routeState struct {
 	auth     *authService
 	files    *files.Files
 	resource *resource
+	cache    *httpcache.Policy
 }
 
 // feature has the hooks of a feature. All are optional, and requests call none of them.

@@ -49,6 +49,12 @@ func (r *route) forward(x *exchange.Exchange, m *maintenance.State) bool {
 		r.metrics.explainStreams(x)
 		return true
 	}
+	r.forwarded(x, r.send(x), m)
+	return true
+}
+
+// send sends the request, and returns the cluster that got it.
+func (r *route) send(x *exchange.Exchange) *upstream.Cluster {
 	c, policy := r.chosen(x)
 	if own, replaces := x.OwnCluster.(*upstream.Cluster); replaces {
 		c = own
@@ -58,12 +64,15 @@ func (r *route) forward(x *exchange.Exchange, m *maintenance.State) bool {
 		x.Hold(c)
 		c.Forward(x, policy)
 	}
+	return c
+}
+
+func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintenance.State) {
 	if x.Response.Status == 0 && x.Recalled() { // a maintenance ended the request, and the client still waits
 		m.AnswerRecalled(x, c.ID)
 	} else {
 		r.noteStream(x, c)
 	}
-	return true
 }
 
 func (r *route) affinityCookies() (names []string) {

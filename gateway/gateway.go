@@ -93,6 +93,8 @@ type Options struct {
 	HasListener    func(spec.ListenerName) bool
 	// MaxMetricIDs is how many routes, and how many clusters, have metrics of their own; 0: 10,000.
 	MaxMetricIDs int
+	// CacheSize is the memory for the response cache in bytes; 0: 256 MiB, or a quarter of the memory limit if that is less.
+	CacheSize int64
 	// OnSwap is called with each new live table, one at a time; nil: no callback.
 	OnSwap func(*Table)
 }

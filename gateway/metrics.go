@@ -68,7 +68,7 @@ func (g *Gateway) listCollectors() metric.List {
 	m := g.metrics
 	all := metric.List{
 		m.longLived, m.swaps, m.rejected, m.compile, m.revision, m.routes, m.faults, m.builtTime, g.upstreams.Collector(),
-		metric.Computed{Descs: []*prometheus.Desc{requestsDesc, durationDesc}, Send: g.collectRequests},
+		metric.Computed{Descs: []*prometheus.Desc{requestsDesc, durationDesc, cacheRequestsDesc}, Send: g.collectRequests},
 		metric.Computed{Descs: []*prometheus.Desc{tableInfoDesc, withoutLabelDesc}, Send: func(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(withoutLabelDesc, prometheus.GaugeValue, float64(m.labels.Without()), "routes")
 			ch <- prometheus.MustNewConstMetric(withoutLabelDesc, prometheus.GaugeValue, float64(g.upstreams.WithoutLabel()), "clusters")
@@ -110,6 +110,7 @@ func (r *routeMetrics) Finished(x *exchange.Exchange, _ error) {
 	}
 	if s := r.series.Get(r.bind); s != nil {
 		s.observe(x.Response.Status, time.Since(x.Started))
+		s.countCache(x.CacheResult())
 	}
 	r.countCompression(x)
 }

@@ -175,7 +175,7 @@ func BenchmarkProxy(b *testing.B) {
 		"plain": nil, "guarded": guardedRoute(b), "limited": limitedRoute(b), "tenants": manyTenants(b), "forward authentication": authenticatedRoute(b),
 		"cached forward authentication": authenticatedRoute(b, "Cache-Control: max-age=3600\r\n"),
 		"mirrored":                      mirroredRoute(b, 100), "not mirrored": mirroredRoute(b, 0),
-		"traced": tracedRequests(100), "tracing without samples": tracedRequests(0),
+		"cache hit": {cachedRoute(b, "")}, "traced": tracedRequests(100), "tracing without samples": tracedRequests(0),
 	} {
 		b.Run(name, func(b *testing.B) {
 			ask := newProxyClient(b, more...)

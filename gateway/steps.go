@@ -54,7 +54,7 @@ func (c *compiler) steps(r *route) *program {
 		r.cors.Request(),
 		// Before the limits, so that they don't count requests that are refused anyway. Other checks that need
 		// only the head of a request belong here too.
-		g.maintenance.OfGateway,
+		r.unlessCached(g.maintenance.OfGateway),
 		// Before authentication, which costs more than counting.
 		c.limits(r, s),
 		c.clientAddresses(r, s),
@@ -74,9 +74,11 @@ func (c *compiler) steps(r *route) *program {
 		c.openAPIStep(r),
 		exchange.Step{Name: "cluster", Request: r.chooseCluster},
 		// After "cluster", because it checks the maintenance of the chosen cluster.
-		g.maintenance.OfCluster,
+		r.unlessCached(g.maintenance.OfCluster),
 		// Before the transforms, because the response to TRACE is the request as received.
 		headers.MaxForwards,
+		// Before the transforms, whose parameters are for the backend.
+		r.cache.QueryStep(),
 		action.NewRequest(s),
 		// After the transforms, because endpoints have the paths that the instances receive.
 		c.subsetStep(r),
@@ -86,13 +88,15 @@ func (c *compiler) steps(r *route) *program {
 		secrets.Step(),
 		// The request is copied directly before "forward", so that the copy is equal to the forwarded request.
 		c.mirror(r, s),
-		secrets.Until(exchange.Step{Name: "forward", Request: func(x *exchange.Exchange) bool { return r.forward(x, g.maintenance) }}),
+		// The cache is a part of "forward". So it follows every access check, and stores the backend's own response.
+		secrets.Until(r.forwardStep(g.maintenance)),
 
 		// The steps from here on only change responses.
 
 		// First, so that the others see the paths and cookies that clients get.
 		action.NewRestore(s, r.affinityCookies()),
 		// After the paths and cookies of the backend were changed.
+		r.invalidationStep(),
 		auth.Cookies,
 		// Before the route's own changes, which may remove the correlation id.
 		exchange.Step{Name: "correlation", Response: headers.EchoCorrelation},

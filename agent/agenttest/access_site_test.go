@@ -45,7 +45,7 @@ func startSite(t *testing.T) *site {
 	}
 	s := &site{
 		t: t, file: filepath.Join(dir, "gateway.json"), page: filepath.Join(dir, "401.html"), authority: certstest.NewAuthority(t, "site"), issuer: jwttest.New(""),
-		backend: serve(func(http.ResponseWriter, *http.Request) {}),
+		backend: serve(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Cache-Control", "public, max-age=3600") }),
 		decider: serve(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }),
 	}
 	s.issuer.URL = serve(s.issuer.ServeHTTP)

@@ -149,6 +149,7 @@ func (s *scenario) run() {
 		name  string
 		apply func(guardedRoute)
 	}{
+		{"requests that fill the caches", s.fillCaches},
 		{"an announcement with the route's id", s.announceSameID},
 		{"an announcement below the route", s.announceBelow},
 		{"an announcement for the host", s.announceHost},
@@ -190,6 +191,9 @@ func (s *scenario) configure() {
 		if s.IntN(4) == 0 {
 			r.value["fault"] = object{"delay": "1ms", "percent": 50, "until": "2999-01-01T00:00:00Z"}
 		}
+		if s.IntN(2) == 0 {
+			r.value["cache"] = object{"duringMaintenance": s.IntN(2) == 0}
+		}
 		if s.routes = append(s.routes, r); r.inFile {
 			inFile[r.id] = r.value
 		}
@@ -204,7 +208,8 @@ func (s *scenario) configure() {
 			continue
 		}
 		if s.IntN(2) == 0 { // an open version first, and then one that only the first node can serve
-			s.set("gateway/routes/"+r.id, object{"path": r.prefix + "/{**rest}", "backends": []string{s.backend}})
+			s.set("gateway/routes/"+r.id, object{"path": r.prefix + "/{**rest}", "backends": []string{s.backend}, "cache": "on"})
+			s.fillCaches(r)
 			r.value["errorPages"] = object{"pages": object{"401": object{"file": s.page}}}
 		}
 		s.set("gateway/routes/"+r.id, r.value)
@@ -278,6 +283,18 @@ func (s *scenario) holds(after string) bool {
 		}
 	}
 	return true
+}
+
+// fillCaches sends the requests of an administrator. The backend marks all responses as shareable.
+func (s *scenario) fillCaches(guardedRoute) {
+	token := "Bearer " + s.issuer.Token(map[string]any{"aud": "api", "role": "admin"})
+	for _, r := range s.routes {
+		for _, node := range s.nodes {
+			for _, client := range append(slices.Clip(s.clients), s.internal) {
+				client.admitted(node, request{path: r.prefix + "/users/1", header: "Authorization", value: token})
+			}
+		}
+	}
 }
 
 func (s *scenario) announceSameID(r guardedRoute) {

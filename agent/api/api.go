@@ -18,6 +18,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
+	"grapevine/internal/purge"
 	"grapevine/internal/tail"
 	"grapevine/kv"
 )
@@ -114,6 +115,8 @@ type Options struct {
 	Stats *stats.Collector
 	// Tail collects the live requests and recent failures of all nodes. Nil: requests for them are refused.
 	Tail *tail.Collector
+	// Purges brings purges of the response cache to all nodes. Nil: they are refused.
+	Purges *purge.Spreader
 	// Metrics serves /metrics; nil: there is no such path.
 	Metrics http.Handler
 	// Debug adds further files to a debug bundle; nil: there are none.

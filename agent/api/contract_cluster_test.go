@@ -100,6 +100,8 @@ func clusterContracts() map[string]contract {
 	all["createAccess 412"], all["revokeAccess 404"] = create.on(created), revoke
 	end := request("POST", "/v1/revocations", `{"subject":"ann"}`)
 	all["revokeSessions 200"], all["revokeSessions 202"], all["revokeSessions 400"] = end, end.with(slow), request("POST", "/v1/revocations", `{}`)
+	all["purgeCache 200"], all["purgeCache 400"] = request("POST", "/v1/cache/purge", `{"tag":"news"}`), request("POST", "/v1/cache/purge", `{"route":"none"}`)
+	all["purgeCache 202"] = request("POST", "/v1/cache/purge?wait=all", `{"prefix":"/"}`).with(func(s *setup) { s.WaitBound = 1 })
 	all["listRevocations 200"] = request("GET", "/v1/revocations", "").on(func(n *node) { end.send(n) })
 	for status, err := range map[string]error{
 		" 409": &api.RefusedError{Reason: "it must not be"}, " 503": quorumLost, " 504": &api.UnknownOutcomeError{Err: kv.ErrClosed},

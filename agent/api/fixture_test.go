@@ -22,6 +22,7 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/agent/tunnel"
 	"grapevine/gateway"
+	"grapevine/internal/purge"
 	"grapevine/internal/tail"
 	"grapevine/internal/testutil"
 	"grapevine/kv"
@@ -102,6 +103,7 @@ func (n *node) open(s *setup) {
 	s.Secrets = n.secrets
 	s.Stats = stats.New(stats.Options{ID: nodeID, State: func() stats.NodeReport { return stats.NodeReport{} }})
 	s.Tail = &tail.Collector{Ask: func(_ context.Context, _ string, r tail.Request) (tail.Batch, error) { return n.gateway.Tail(r) }}
+	s.Purges = purge.NewSpreader(purge.NewLog(func(p purge.Purge) { n.gateway.PurgeCache(p) }), nodeID, silentGateway{})
 	n.gateway = gateway.New(gateway.Options{Source: n.store, Keeper: n.store, Secrets: n.secrets})
 	if err := n.gateway.Load(); err != nil {
 		n.t.Fatal(err)
@@ -269,3 +271,10 @@ func problem(t *testing.T, r reply, status int, code string) api.Problem {
 }
 
 const booking = `{"backends":["http://127.0.0.1:5010"],"path":"/booking/{**catch-all}"}`
+
+// silentGateway is a purge.Link to one other node, which confirms nothing.
+type silentGateway struct{ purge.Link }
+
+func (silentGateway) Gateways() (map[string]string, <-chan struct{}) {
+	return map[string]string{nodeID: "this", "other": "other"}, nil
+}

@@ -12,7 +12,7 @@ import (
 
 func operations(withMetrics bool) []operation {
 	ops := slices.Concat(keyOperations(), historyOperations(), snapshotOperations(), nodeOperations(), statsOperations(), clusterOperations(), instanceOperations(), maintenanceOperations(), memberOperations(), voterOperations(),
-		recoveryOperations(), admissionOperations(), accessOperations(), revocationOperations())
+		recoveryOperations(), admissionOperations(), accessOperations(), revocationOperations(), cacheOperations())
 	ops = slices.Concat(ops, eventOperations(), tailOperations(), planOperations(), debugOperations())
 	for i := range ops {
 		ops[i].params = append(ops[i].params, nodeParam)

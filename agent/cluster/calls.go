@@ -119,6 +119,7 @@ func (m *member) callServer() *http.Server {
 	calls.Stats.Serve(r, calls.Stats.Local(r))
 	calls.Tail.Serve(r, calls.Tail.Local(r))
 	calls.Session.Serve(r, calls.Session.Local(r))
+	calls.Purges.Serve(r, calls.Purges.Local(r))
 	calls.Usage.Serve(r, calls.Usage.Local(r))
 	calls.UsagePage.Serve(r, calls.UsagePage.Local(r))
 	calls.Events.Serve(r, calls.Events.Local(r))

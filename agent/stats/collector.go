@@ -130,15 +130,15 @@ func describe(err error) string {
 // local returns the report of this node alone.
 func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 	if c.o.Table != nil {
-		routes, err := c.meter.rates(ctx)
+		measured, err := c.meter.rates(ctx)
 		if err != nil {
 			return failed(c.o.ID, describe(err))
 		}
-		for _, rates := range routes {
+		for _, rates := range measured.routes {
 			r.Total = r.Total.plus(rates)
 		}
 		if q.Routes {
-			r.Routes = routes
+			r.Routes, r.Cache = measured.routes, measured.cache
 		}
 		if q.Health || q.Cluster != "" {
 			r.Health = healthOf(c.o.Name, c.o.Table().Clusters(), c.o.Failures(), q)

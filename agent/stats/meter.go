@@ -23,9 +23,15 @@ const (
 type meter struct {
 	read func() map[string]gateway.RequestCounts
 
-	mu      sync.Mutex       // guards the fields below
-	samples []sample         // oldest first
-	latest  map[string]Rates // the rates at the time of the last sample
+	mu      sync.Mutex  // guards the fields below
+	samples []sample    // oldest first
+	latest  measurement // at the time of the last sample
+}
+
+// measurement has the rates of the routes with recent requests. Its maps must not be changed.
+type measurement struct {
+	routes map[string]Rates
+	cache  map[string]CacheTraffic
 }
 
 type sample struct {
@@ -33,21 +39,20 @@ type sample struct {
 	counts map[string]gateway.RequestCounts
 }
 
-// rates returns the rates of the routes with recent requests. The caller must not change the map.
-func (m *meter) rates(ctx context.Context) (map[string]Rates, error) {
+func (m *meter) rates(ctx context.Context) (measurement, error) {
 	for {
 		rates, wait := m.measure()
 		if wait == 0 {
 			return rates, nil
 		}
 		if !sleep.For(ctx, wait) {
-			return nil, ctx.Err()
+			return rates, ctx.Err()
 		}
 	}
 }
 
 // measure returns the rates, or how long the caller must wait for them.
-func (m *meter) measure() (rates map[string]Rates, wait time.Duration) {
+func (m *meter) measure() (rates measurement, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.samples) == 0 {
@@ -58,13 +63,16 @@ func (m *meter) measure() (rates map[string]Rates, wait time.Duration) {
 		return m.latest, 0
 	}
 	if wait := minWindow - time.Since(first.at); wait > 0 {
-		return nil, wait
+		return rates, wait
 	}
 	last = m.addSample()
-	m.latest = map[string]Rates{}
+	m.latest = measurement{map[string]Rates{}, map[string]CacheTraffic{}}
 	for id, counts := range last.counts {
 		if r := ratesBetween(first.counts[id], counts, last.at.Sub(first.at).Seconds()); r != nil {
-			m.latest[id] = r
+			m.latest.routes[id] = r
+		}
+		if c := cacheBetween(first.counts[id], counts, last.at.Sub(first.at).Seconds()); c != (CacheTraffic{}) {
+			m.latest.cache[id] = c
 		}
 	}
 	return m.latest, 0
@@ -82,6 +90,6 @@ func (m *meter) dropOldest() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.samples = slices.Delete(m.samples, 0, 1); len(m.samples) == 0 {
-		m.latest = nil
+		m.latest = measurement{}
 	}
 }

@@ -15,6 +15,27 @@ type Traffic struct {
 	P99Ms             float64 `json:"p99Ms" doc:"99th percentile of the duration in milliseconds, estimated in the same way"`
 }
 
+// CacheTraffic describes the recent requests that could use the response cache.
+type CacheTraffic struct {
+	HitsPerSecond   float64 `json:"hitsPerSecond" doc:"requests per second that got a fresh response, or the response for another request"`
+	StalePerSecond  float64 `json:"stalePerSecond" doc:"requests per second that got a response after its lifetime"`
+	MissesPerSecond float64 `json:"missesPerSecond" doc:"requests per second that the backend responded to"`
+}
+
+func cacheBetween(before, now gateway.RequestCounts, seconds float64) CacheTraffic {
+	if wasReset(before, now) {
+		before = gateway.RequestCounts{}
+	}
+	rate := func(from, to uint64) float64 {
+		return math.Round(float64(to-min(from, to))*rateUnit/seconds) / rateUnit
+	}
+	return CacheTraffic{rate(before.CacheHits, now.CacheHits), rate(before.CacheStale, now.CacheStale), rate(before.CacheMisses, now.CacheMisses)}
+}
+
+func (c CacheTraffic) plus(other CacheTraffic) CacheTraffic {
+	return CacheTraffic{c.HitsPerSecond + other.HitsPerSecond, c.StalePerSecond + other.StalePerSecond, c.MissesPerSecond + other.MissesPerSecond}
+}
+
 // Rates is a histogram of requests per 1,000 seconds. Unlike percentiles, the histograms of nodes can be added. The
 // first element is the rate of errors. The others are the buckets of gateway.RequestCounts, without trailing zeros.
 // Rates are immutable.

@@ -32,6 +32,8 @@ type Report struct {
 	Total  Rates                 `json:"total,omitempty"`
 	Routes map[string]Rates      `json:"routes,omitempty"` // by route id; "" is for requests without a route
 	Health []HealthState         `json:"health,omitempty"` // sorted by cluster, address and state
+	// Cache has those of Routes that use the response cache. Nodes below feature level 2 drop it.
+	Cache map[string]CacheTraffic `json:"cache,omitempty"`
 	// Truncated means that Routes or Health had too many entries, and some were dropped.
 	Truncated bool `json:"truncated,omitempty"`
 }
@@ -50,13 +52,14 @@ type NodeReport struct {
 type RouteTraffic struct {
 	ID string `json:"id" doc:"id of the route; empty for requests without a route"`
 	Traffic
+	Cache CacheTraffic `json:"cache,omitzero" doc:"absent if no recent request could use the response cache"`
 }
 
 // Busiest returns the routes with the highest request rate first.
 func (r Report) Busiest() []RouteTraffic {
 	routes := make([]RouteTraffic, 0, len(r.Routes))
 	for id, rates := range r.Routes {
-		routes = append(routes, RouteTraffic{id, rates.Traffic()})
+		routes = append(routes, RouteTraffic{id, rates.Traffic(), r.Cache[id]})
 	}
 	slices.SortFunc(routes, func(a, b RouteTraffic) int {
 		return cmp.Or(cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond), cmp.Compare(a.ID, b.ID))
@@ -79,12 +82,15 @@ func failed(node, problem string) Report {
 
 // merge adds up the reports of different nodes.
 func merge(reports ...Report) Report {
-	sum := Report{Nodes: map[string]NodeReport{}, Routes: map[string]Rates{}}
+	sum := Report{Nodes: map[string]NodeReport{}, Routes: map[string]Rates{}, Cache: map[string]CacheTraffic{}}
 	for _, r := range reports {
 		maps.Copy(sum.Nodes, r.Nodes)
 		sum.Total = sum.Total.plus(r.Total)
 		for id, rates := range r.Routes {
 			sum.Routes[id] = sum.Routes[id].plus(rates)
+		}
+		for id, rates := range r.Cache {
+			sum.Cache[id] = sum.Cache[id].plus(rates)
 		}
 		sum.Health = append(sum.Health, r.Health...)
 		sum.Truncated = sum.Truncated || r.Truncated
@@ -95,6 +101,7 @@ func merge(reports ...Report) Report {
 	if keep := maxRoutes + 1; len(sum.Routes) > keep { // one more entry is for requests without a route
 		for _, route := range sum.Busiest()[keep:] {
 			delete(sum.Routes, route.ID)
+			delete(sum.Cache, route.ID)
 		}
 		sum.Truncated = true
 	}

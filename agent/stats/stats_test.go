@@ -118,7 +118,7 @@ func TestWorkOnlyOnDemand(t *testing.T) {
 		if calls, reads := nodes[0].calls.Load(), nodes[1].reads.Load(); calls != 2 || reads != 2 {
 			t.Errorf("got %d calls and %d reads, want a call for each query and one pair of reads", calls, reads)
 		}
-		if len(nodes[0].recent) > 0 || len(nodes[1].meter.samples) > 0 || nodes[1].meter.latest != nil {
+		if len(nodes[0].recent) > 0 || len(nodes[1].meter.samples) > 0 || nodes[1].meter.latest.routes != nil {
 			t.Error("idle nodes still keep results")
 		}
 	})

@@ -73,6 +73,7 @@ func TestSecondReleaseBlocksLevel2(t *testing.T) {
 		{"POST", "/v1/revocations", `{"subject":"ann"}`},
 		{"PUT", "/v1/kv/gateway/config/auth", fmt.Sprintf(provider, `,"userinfo":true`)},
 		{"PUT", "/v1/kv/gateway/routes/r", `{"path":"/r","respond":{},"auth":{"tokenQuery":"token"}}`},
+		{"PUT", "/v1/kv/gateway/routes/r", `{"path":"/r","backends":["http://127.0.0.1:1"],"cache":"on"}`},
 		{"PUT", "/v1/kv/gateway/policies/p", `{"limit":5,"by":"caller","scope":"cluster"}`},
 		{"PUT", "/v1/kv/gateway/config/edge", `{"permitLimit":5,"scope":"cluster"}`},
 		{"PUT", "/v1/kv/gateway/config/edge", `{"maxBodyBytes":"1MB"}`},
@@ -81,6 +82,9 @@ func TestSecondReleaseBlocksLevel2(t *testing.T) {
 		if code, body, err := leader.api(write[0], write[1], write[2]); err != nil || code != http.StatusConflict || !strings.Contains(body, "needs feature level 2") {
 			t.Errorf("%s: got %d %s %v, want a refusal", write[1], code, body, err)
 		}
+	}
+	if got := leader.must("POST", "/v1/cache/purge?wait=all", `{"prefix":"/"}`); !strings.Contains(got, `"nodes":2,"of":2`) {
+		t.Errorf("a purge, which the old node doesn't need: %s", got)
 	}
 	for _, by := range []string{"route", "tenant", "all"} {
 		leader.must("PUT", "/v1/kv/gateway/policies/"+by+"?wait=all", `{"limit":5,"by":"`+by+`","scope":"cluster"}`)

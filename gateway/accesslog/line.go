@@ -43,6 +43,7 @@ var fields = []field{
 	{name: "route", write: func(line []byte, e *entry) []byte { return appendText(line, e.Route) }},
 	{name: "cluster", write: func(line []byte, e *entry) []byte { return appendText(line, e.Cluster) }},
 	{name: "destination", write: func(line []byte, e *entry) []byte { return appendText(line, e.Destination) }},
+	{name: cacheField, write: func(line []byte, e *entry) []byte { return appendText(line, e.CacheResult().String()) }},
 	{name: "attempts", write: func(line []byte, e *entry) []byte { return strconv.AppendInt(line, int64(e.Attempts), 10) }},
 	{name: "bytesIn", write: func(line []byte, e *entry) []byte { return strconv.AppendInt(line, e.BytesIn, 10) }},
 	{name: "bytesOut", write: func(line []byte, e *entry) []byte { return strconv.AppendInt(line, e.BytesOut, 10) }},
@@ -60,6 +61,8 @@ var fields = []field{
 		return appendText(line, page)
 	}},
 }
+
+const cacheField = "cache"
 
 // clientGone is the logged status if the client did not wait for the response, as in nginx.
 const clientGone = 499
@@ -92,6 +95,9 @@ func (e *entry) parameters() string {
 func (p *Policy) appendLine(line []byte, e *entry) []byte {
 	line = append(line, `","level":"INFO","msg":"request"`...)
 	for i := range p.fields {
+		if p.fields[i].name == cacheField && e.CacheResult() == 0 {
+			continue
+		}
 		line = append(line, ',', '"')
 		line = append(line, p.fields[i].name...)
 		line = append(line, '"', ':')

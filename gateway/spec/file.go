@@ -45,6 +45,7 @@ type Node struct {
 	Region       Name `json:"region,omitzero" doc:"region of the node"`
 	MaxStoreSize Size `json:"maxStoreSize,omitzero" since:"1" range:"1MiB..992MiB" doc:"largest store that the node has memory for; the lowest value of all nodes is the cluster's limit; default: a quarter of the node's memory, or of its cgroup's limit"`
 	MaxMetricIDs int  `json:"maxMetricIds,omitzero" since:"2" range:"1..1000000" doc:"how many routes, and how many clusters, have metrics of their own; the rest share the label (other); default: 10000"`
+	CacheSize    Size `json:"cacheSize,omitzero" since:"2" range:"1MiB..1024GiB" doc:"memory for the responses of routes with a cache; default: 256MiB, at most a quarter of the node's memory"`
 	// Grace is a pointer because 0s differs from no value: it overrides the default under a service manager.
 	Grace *Duration `json:"grace,omitzero" since:"1" range:"0s..24h" doc:"how long a stopping node still accepts requests while it reports that it is not ready; default: 5s under a service manager, else 0s"`
 

@@ -194,6 +194,13 @@ func settle(t *rapid.T, value any) {
 		v.Refuse = slices.DeleteFunc(v.Refuse, func(s string) bool { return slices.Contains(v.Allow, s) || slices.Contains(v.Keep, s) })
 	case *Match:
 		*v = Match{Name: "n", Values: []string{fmt.Sprintf("%x", v.Name)}}
+	case *Cache:
+		if v.Query, v.Cookies = nil, nil; v.IgnoreQuery != nil {
+			v.IgnoreQuery = []string{"utm_*"}
+		} else {
+			v.Query, v.Cookies = []string{"page"}, []string{"lang"}
+		}
+		v.MaxResponseBytes = min(v.MaxResponseBytes, maxCacheResponse)
 	case *Retry:
 		v.Methods = slices.DeleteFunc(v.Methods, func(m Method) bool { return !slices.Contains(idempotent, m) })
 	case *Claim:
@@ -408,6 +415,7 @@ func settleRoute(t *rapid.T, r *Route) {
 	if r.Redirect != nil || r.Respond != nil || r.Static != nil {
 		r.Upgrades = nil
 		r.PathRemovePrefix, r.PathPrefix, r.Rewrite, r.Timeout, r.IdleTimeout, r.KeepAliveComments, r.Mirror, r.Retry, r.Limits = "", "", nil, 0, 0, 0, nil, nil, nil
+		r.Cache = nil
 		if r.Changes != nil {
 			r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix = nil, nil, false
 		}

@@ -60,6 +60,7 @@ type Route struct {
 	Hold              Duration         `json:"hold,omitzero" access:"none" range:"1ms..5m" since:"1" doc:"how long requests wait if no destination can be reached, for example while a service restarts or a container starts; absent: they fail at once"`
 	Retry             *Retry           `json:"retry,omitzero" access:"none" doc:"when a request is sent again"`
 	Fault             *Injection       `json:"fault,omitzero" access:"none" since:"2" doc:"delay some requests, or let them fail, until a certain time; for testing clients"`
+	Cache             *Cache           `json:"cache,omitzero" access:"none" since:"2" doc:"store responses in the memory of each node, and serve them after all access checks"`
 	CORS              *CORS            `json:"cors,omitzero" access:"grant" since:"1" doc:"which web pages of other origins may read responses (CORS); replaces gateway/config/cors completely"`
 	SecurityHeaders   *SecurityHeaders `json:"securityHeaders,omitzero" access:"none" since:"1" doc:"headers with which browsers protect their users; replaces gateway/config/securityHeaders completely"`
 	ErrorPages        *ErrorPages      `json:"errorPages,omitzero" access:"none" since:"1" doc:"pages that browsers get for errors, instead of those of gateway/config/errorPages"`

@@ -122,6 +122,7 @@ func (r *Route) refuseForwarding(c *checks) {
 		{"upgrades", len(r.Upgrades) > 0},
 		{"mirror", r.Mirror != nil},
 		{"retry", r.Retry != nil},
+		{"cache", r.Cache.IsEnabled()},
 		{"limits.maxConcurrent", limits.MaxConcurrent > 0},
 		{"limits.maxLongLived", limits.MaxLongLived > 0},
 		{"limits.maxBodyBytes", limits.MaxBodyBytes > 0},

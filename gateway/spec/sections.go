@@ -75,7 +75,7 @@ type Logging struct {
 type AccessLog struct {
 	Enabled *bool    `json:"enabled,omitzero" default:"true" bare:"true" doc:"false disables the access log without deleting the other fields; on and off can be written in place of all fields"`
 	Sample  *float64 `json:"sample,omitzero" range:"0..100" default:"100" doc:"percentage of successful requests that are logged"`
-	Fields  []string `json:"fields,omitzero" enum:"method|host|path|protocol|scheme|client|peer|status|reason|route|cluster|destination|attempts|bytesIn|bytesOut|durationMs|upstreamMs|correlationId|traceId|principal|tenant|listener|parameters|userAgent|referer" since:"1:traceId|principal|tenant,2:listener" doc:"fields of a line, in addition to time, level and msg; default: all except peer, principal (the caller, if known), tenant (unless tenancy is on), listener (unless the node has named listeners), parameters (the names of the query parameters), userAgent and referer (without its query)"`
+	Fields  []string `json:"fields,omitzero" enum:"method|host|path|protocol|scheme|client|peer|status|reason|route|cluster|destination|cache|attempts|bytesIn|bytesOut|durationMs|upstreamMs|correlationId|traceId|principal|tenant|listener|parameters|userAgent|referer" since:"1:traceId|principal|tenant,2:listener|cache" doc:"fields of a line, in addition to time, level and msg; cache is only in the lines of routes with a cache; default: all except peer, principal (the caller, if known), tenant (unless tenancy is on), listener (unless the node has named listeners), parameters (the names of the query parameters), userAgent and referer (without its query)"`
 }
 
 func (a *AccessLog) check(c *checks) {

@@ -8,6 +8,7 @@ import (
 	"grapevine/agent/internal/peer"
 	"grapevine/agent/jwks"
 	"grapevine/agent/stats"
+	"grapevine/internal/purge"
 	"grapevine/internal/tail"
 	"grapevine/internal/usage"
 )
@@ -19,6 +20,8 @@ var (
 	Tail    = peer.Post[tail.Request, tail.Batch]("/node/tail")
 	Events  = peer.Post[events.Request, events.Response]("/node/events")
 	Session = peer.Post[json.RawMessage, json.RawMessage]("/node/session") // package login defines the bodies
+
+	Purges = peer.Post[purge.Message, purge.Message]("/node/purges")
 
 	Usage     = peer.Post[usage.Report, peer.None]("/node/usage")
 	UsagePage = peer.Post[usage.Query, usage.Page]("/node/usage/page")

@@ -23,13 +23,14 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/replay"
+	"grapevine/internal/purge"
 	"grapevine/internal/tail"
 	"grapevine/kv"
 )
 
 // list returns the services of this node. A new service needs its own file and an entry here.
 func (s *Set) list() []service {
-	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService()}
+	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService(), s.purgeService()}
 	if s.gateway != nil {
 		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService())
 	}
@@ -82,6 +83,7 @@ type Set struct {
 	Stats  *stats.Collector
 	Tail   *tail.Collector
 	Events *events.Recorder
+	Purges *purge.Spreader
 
 	o        Options
 	env      Environment

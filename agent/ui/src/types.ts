@@ -5,6 +5,8 @@ export interface Traffic {
   errorsPerSecond: number
   p50Ms: number
   p99Ms: number
+  /** Only routes with a response cache have it. */
+  cache?: { hitsPerSecond: number; stalePerSecond: number; missesPerSecond: number }
 }
 
 export interface Member {

@@ -148,7 +148,7 @@ func (c *converter) authorization(r *importer.Route, n *source.Node) {
 func (c *converter) limits(r *importer.Route, n *source.Node) {
 	for name, advice := range map[string]string{
 		"CorsPolicy": "set cors in the route", "RateLimiterPolicy": "set limits.rate in the route",
-		"TimeoutPolicy": "set timeout in the route", "OutputCachePolicy": "responses are not cached",
+		"TimeoutPolicy": "set timeout in the route", "OutputCachePolicy": "set cache in the route",
 	} {
 		if policy := n.Get(name); policy.Text() != "" && !policy.Is("disable") {
 			c.Omit(policy, "the policy is in the program's code; "+advice)

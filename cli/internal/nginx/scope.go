@@ -51,7 +51,7 @@ var (
 		"proxy_next_upstream proxy_next_upstream_tries proxy_next_upstream_timeout":                                                               "set retry in the route",
 		"proxy_connect_timeout proxy_send_timeout send_timeout client_body_timeout client_header_timeout":                                         "see gateway/config/timeouts",
 		"proxy_ssl_server_name proxy_ssl_name proxy_ssl_verify proxy_ssl_trusted_certificate":                                                     "set tls in the cluster",
-		"proxy_cache proxy_cache_path proxy_cache_valid proxy_cache_key proxy_cache_bypass proxy_no_cache proxy_cache_use_stale proxy_cache_lock": "responses are not cached",
+		"proxy_cache proxy_cache_path proxy_cache_valid proxy_cache_key proxy_cache_bypass proxy_no_cache proxy_cache_use_stale proxy_cache_lock": "set cache in the route",
 		"absolute_redirect port_in_redirect server_name_in_redirect underscores_in_headers chunked_transfer_encoding proxy_pass_header":           "the gateway has no such setting",
 	}
 )

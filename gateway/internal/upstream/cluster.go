@@ -1,6 +1,8 @@
 package upstream
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"slices"
 	"sync/atomic"
 
@@ -9,6 +11,7 @@ import (
 	"grapevine/gateway/internal/adaptive"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 )
 
 // Cluster is a live cluster of destinations.
@@ -31,6 +34,26 @@ type Cluster struct {
 	// repeatedly.
 	byAddress map[string]*Destination
 	lookups   int
+	digest    atomic.Uint64 // 0 until Digest is called
+}
+
+// Digest identifies the cluster's configuration within this process. Announced instances are not a part of it.
+func (c *Cluster) Digest() uint64 {
+	if c.digest.Load() == 0 {
+		policy := *c.Planned.Policy
+		policy.Meta = spec.Meta{}
+		sum := sha256.Sum256(spec.Encode(&policy))
+		c.digest.Store(binary.LittleEndian.Uint64(sum[:]) | 1)
+	}
+	return c.digest.Load()
+}
+
+// AffinityCookie returns the name of the cookie for session affinity, or "".
+func (c *Cluster) AffinityCookie() string {
+	if c.affinity == nil {
+		return ""
+	}
+	return c.affinity.cookie
 }
 
 // newCluster returns a cluster with its state and its destinations. before is the replaced cluster, or nil. The caller

@@ -153,5 +153,19 @@ export function trafficColumns<T>(trafficOf: (row: T) => Traffic | undefined): C
     column('p50', (t) => t.p50Ms, duration),
     column('p99', (t) => t.p99Ms, duration),
     column('Errors', errorRatio, (ratio) => <span class={ratio > 0 ? 'bad' : 'muted'}>{percent(ratio)}</span>),
+    { title: 'Cache', optional: true, cell: (row) => cacheShares(trafficOf(row)) },
+  ]
+}
+
+/** Returns the shares of hits, stale responses and misses, or nothing for a route without a cache. */
+export function cacheShares(traffic: Traffic | undefined): Child {
+  if (!traffic?.cache) return undefined
+  const { hitsPerSecond: hits, stalePerSecond: stale, missesPerSecond: misses } = traffic.cache
+  const share = (rate: number) => percent(rate / (hits + stale + misses))
+  return [
+    `${share(hits)} hits`,
+    <small>
+      <span class={stale > 0 && 'bad'}>{share(stale)} stale</span>, {share(misses)} misses
+    </small>,
   ]
 }

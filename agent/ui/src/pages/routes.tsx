@@ -3,7 +3,7 @@ import { Card, Heading, Link, State } from '../components/basics'
 import { Chart, Metrics, trafficMetrics } from '../components/chart'
 import { explainView } from '../components/explain'
 import { RecentFailures } from '../components/failures'
-import { Table, trafficColumns, type Column } from '../components/table'
+import { cacheShares, Table, trafficColumns, type Column } from '../components/table'
 import { create, entryActions } from '../dialogs/edit'
 import { h, type Child } from '../lib/dom'
 import { count, names, valueText } from '../lib/format'
@@ -85,7 +85,11 @@ export function routePage(id: string): Page {
   let entry: Entry | undefined
   const series = new Series()
   const failures = new RecentFailures(id)
-  const sources = new Table<Route>({ columns, key, empty: 'This route does not exist, or is disabled.' })
+  const sources = new Table<Route>({
+    columns: [...columns, { title: 'Cache', optional: true, cell: (r) => !r.hidden && cacheShares(traffic.get(id)) }],
+    key,
+    empty: 'This route does not exist, or is disabled.',
+  })
   const readOnly = () =>
     !entry && Boolean(routes?.length) && 'This route comes from a file or an announcement. Change it there.'
   return {

@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"grapevine/agent/internal/calls"
+	"grapevine/internal/purge"
+	"grapevine/kv"
+)
+
+const purgeTimeout = 3 * time.Second
+
+// PurgeLink returns the way from n to the other gateways, for purges of the response cache.
+func PurgeLink(n *Node) purge.Link { return purgeLink{n} }
+
+type purgeLink struct{ n *Node }
+
+func (l purgeLink) Gateways() (map[string]string, <-chan struct{}) {
+	nodes, changed := l.n.Gateways()
+	names := make(map[string]string, len(nodes))
+	for _, node := range nodes {
+		names[node.ID] = node.Name
+	}
+	return names, changed
+}
+
+func (l purgeLink) Call(ctx context.Context, node string, own purge.Message) (purge.Message, error) {
+	m, err := l.n.in()
+	if err != nil {
+		return purge.Message{}, err
+	}
+	answer, err := calls.Purges.Within(purgeTimeout).Do(ctx, m.client, byID(kv.OwnerID(node)), own)
+	if errors.Is(err, statusError(http.StatusNotFound)) { // an earlier release has no cache, so it lacks nothing
+		return purge.Message{Heads: own.Heads}, nil
+	}
+	return answer, err
+}

@@ -1,0 +1,50 @@
+package services
+
+import (
+	"context"
+	"sync"
+
+	"grapevine/agent/cluster"
+	"grapevine/agent/internal/calls"
+	"grapevine/agent/internal/peer"
+	"grapevine/internal/purge"
+)
+
+// purgeService brings purges of the response cache to all gateways.
+func (s *Set) purgeService() service {
+	apply, link := func(purge.Purge) {}, purge.Link(alone{s.o.ID: s.o.Name})
+	var used <-chan struct{}
+	if s.gateway != nil {
+		apply, used = s.gateway.PurgeCache, s.gateway.CacheUsed()
+	}
+	if s.cluster != nil {
+		link = cluster.PurgeLink(s.cluster)
+	}
+	log := purge.NewLog(apply)
+	s.Purges = purge.NewSpreader(log, s.o.ID, link)
+	return service{
+		run: func(ctx context.Context) error {
+			var sending sync.WaitGroup
+			defer sending.Wait()
+			sending.Go(func() { s.Purges.Run(ctx) })
+			select {
+			case <-used:
+				s.Purges.Compare(ctx)
+			case <-ctx.Done():
+			}
+			return nil
+		},
+		register: func(r *peer.Router) {
+			calls.Purges.Register(r, func(_ context.Context, m purge.Message) (purge.Message, error) { return log.Answer(m), nil })
+		},
+	}
+}
+
+// alone is the purge.Link of a node without a cluster.
+type alone map[string]string
+
+func (a alone) Gateways() (map[string]string, <-chan struct{}) { return a, nil }
+
+func (alone) Call(context.Context, string, purge.Message) (purge.Message, error) {
+	return purge.Message{}, peer.ErrStarting
+}

@@ -1,0 +1,169 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"net/netip"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/identity"
+	"grapevine/gateway/internal/httpcache"
+	"grapevine/gateway/internal/maintenance"
+	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/purge"
+)
+
+// Purge selects responses in the cache, see Gateway.PurgeCache.
+type Purge = purge.Purge
+
+// PurgeCache removes responses from the cache of this gateway. Those that are being fetched won't be stored.
+func (g *Gateway) PurgeCache(p Purge) { g.responses.Purge(p) }
+
+// CacheUsed returns a channel that is closed when the first route uses the cache.
+func (g *Gateway) CacheUsed() <-chan struct{} { return g.responses.Used() }
+
+var (
+	cacheRequestsDesc = prometheus.NewDesc("grapevine_cache_requests_total",
+		"Requests to routes with a cache, by result: hit, stale, collapsed (it got the response for another request), revalidated, miss or bypass.", []string{"route", "result"}, nil)
+	cacheEntriesDesc = prometheus.NewDesc("grapevine_cache_entries", "Entries in the response cache, including the notes on responses that were not stored.", nil, nil)
+	cacheBytesDesc   = prometheus.NewDesc("grapevine_cache_bytes", "Size of these entries. Its maximum is two thirds of --cache-size.", nil, nil)
+)
+
+func (g *Gateway) cacheFeature() feature {
+	g.responses = httpcache.New(g.options.CacheSize, g.logger)
+	return feature{
+		route: (*compiler).useCache,
+		run: func(ctx context.Context) {
+			g.responses.Run(ctx, func(id string) *httpcache.Policy {
+				if r := g.Table().routes.Get(plan.RoutePrefix + id); r != nil {
+					return r.cache
+				}
+				return nil
+			})
+		},
+		close: g.responses.Close,
+		metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{cacheEntriesDesc, cacheBytesDesc}, Send: func(ch chan<- prometheus.Metric) {
+			entries, size := g.responses.Usage()
+			ch <- prometheus.MustNewConstMetric(cacheEntriesDesc, prometheus.GaugeValue, float64(entries))
+			ch <- prometheus.MustNewConstMetric(cacheBytesDesc, prometheus.GaugeValue, float64(size))
+		}}},
+	}
+}
+
+func (c *compiler) useCache(r, before *route) {
+	s := r.planned.Spec
+	if r.planned.Blocked || !s.Cache.IsEnabled() {
+		return
+	}
+	o := httpcache.Route{
+		ID: r.id, Cluster: r.target, Send: func(x *exchange.Exchange) { r.send(x) },
+		Identifies:      s.ForwardAuth != nil || len(s.Steps) > 0, // these steps may check callers without naming them
+		IdentityHeaders: identity.NewNames(append(c.plan.Settings.Identity.Reserved(), "Authorization", "X-API-Key")...),
+	}
+	if t := c.plan.Settings.Tenancy; t != nil {
+		o.TenantHeader = t.HeaderName()
+	}
+	var same *httpcache.Policy
+	if before != nil && before.cache != nil && (before.planned.Spec == s || bytes.Equal(contentOf(before.planned.Spec), contentOf(s))) {
+		same = before.cache
+	}
+	r.cache = c.gateway.responses.NewPolicy(s.Cache, o, same)
+}
+
+// contentOf encodes a route without the fields that are known not to change its responses.
+func contentOf(s *spec.Route) []byte {
+	r := *s
+	r.Meta, r.Split, r.SplitOn, r.Mirror, r.Fault = spec.Meta{}, nil, "", nil, nil
+	r.Timeout, r.IdleTimeout, r.Hold, r.Retry, r.Limits = 0, 0, 0, nil, nil
+	return spec.Encode(&r)
+}
+
+// unlessCached returns a step of maintenance. If the route serves stored responses during a maintenance, the step leaves
+// GET and HEAD to forwardStep, so that they pass all access checks first.
+func (r *route) unlessCached(step exchange.Step) exchange.Step {
+	if r.cache == nil || !r.planned.Spec.Cache.DuringMaintenance {
+		return step
+	}
+	return exchange.Step{Name: step.Name, Request: func(x *exchange.Exchange) bool { return httpcache.Reads(x) || step.Request(x) }}
+}
+
+// forwardStep returns the step that gets the backend's response, through the cache if the route has one.
+func (r *route) forwardStep(m *maintenance.State) exchange.Step {
+	if r.cache == nil {
+		return exchange.Step{Name: "forward", Request: func(x *exchange.Exchange) bool { return r.forward(x, m) }}
+	}
+	return exchange.Step{Name: cacheStep, Request: func(x *exchange.Exchange) bool {
+		refuses := func(client netip.Addr) bool { return m.Refuses("", client) || m.Refuses(x.Cluster, client) }
+		switch {
+		case refuses(netip.Addr{}):
+			if r.planned.Spec.Cache.DuringMaintenance && refuses(x.Request.Client) && r.serveInMaintenance(x) {
+				return false
+			}
+			// Admitted clients bypass the cache: they test the backend, and others must not see what they get.
+			return m.OfGateway.Request(x) && m.OfCluster.Request(x) && r.forward(x, m)
+		case x.DryRun != nil:
+			return !r.cache.Explain(x, r.target(x).Predict(r.anyPolicy()).Code != "") && r.forward(x, m)
+		}
+		r.cache.Serve(x)
+		r.forwarded(x, r.target(x), m)
+		return true
+	}}
+}
+
+const cacheStep = "cache"
+
+func (r *route) serveInMaintenance(x *exchange.Exchange) bool {
+	if x.DryRun != nil {
+		return r.cache.Explain(x, true)
+	}
+	return r.cache.ServeStored(x)
+}
+
+// invalidationStep returns the step that removes the stored responses which a request has changed.
+func (r *route) invalidationStep() exchange.Step {
+	if r.cache == nil {
+		return exchange.Step{}
+	}
+	return exchange.Step{Name: "invalidation", Response: r.cache.Invalidate}
+}
+
+// cacheNote returns a sentence on what the cache would do, or "".
+func cacheNote(steps []exchange.StepReport) string {
+	for _, step := range steps {
+		if step.Name == cacheStep && !step.Custom && step.Note != "" {
+			return " Cache " + step.Note + "."
+		}
+	}
+	return ""
+}
+
+// cacheCounts counts the requests of a route by exchange.CacheResult.
+type cacheCounts [exchange.CacheBypass + 1]atomic.Uint64
+
+func (s *routeSeries) countCache(result exchange.CacheResult) {
+	for ; s != nil && result != 0; s = s.merged {
+		if s.cached.Load() == nil {
+			s.cached.CompareAndSwap(nil, new(cacheCounts))
+		}
+		s.cached.Load()[result].Add(1)
+	}
+}
+
+// summary returns the values for RequestCounts. c may be nil.
+func (c *cacheCounts) summary() (hits, stale, misses uint64) {
+	if c == nil {
+		return 0, 0, 0
+	}
+	return c[exchange.CacheHit].Load() + c[exchange.CacheCollapsed].Load(), c[exchange.CacheStale].Load(), c[exchange.CacheMiss].Load() + c[exchange.CacheRevalidated].Load()
+}
+
+func (c *cacheCounts) collect(ch chan<- prometheus.Metric, route string) {
+	for result := exchange.CacheHit; c != nil && result <= exchange.CacheBypass; result++ {
+		ch <- prometheus.MustNewConstMetric(cacheRequestsDesc, prometheus.CounterValue, float64(c[result].Load()), route, result.String())
+	}
+}

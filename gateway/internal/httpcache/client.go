@@ -1,0 +1,182 @@
+package httpcache
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"grapevine/gateway/exchange"
+)
+
+// client is a request that waits for a fetch. It is also the body of a response that is still arriving.
+type client struct {
+	lookup *lookup
+	fetch  *fetch
+	leads  bool
+	at     int64 // in the body
+	left   bool
+	// stopCancel is set if the client has taken the fetch's own response.
+	stopCancel func() bool
+}
+
+// await responds with the result of the fetch. It returns false if that is not for this request. stale may be nil.
+func (c *client) await(stale *entry) bool {
+	l, f, x := c.lookup, c.fetch, c.lookup.x
+	x.Hold(l.cluster)
+	if !c.waitForHead() {
+		return true
+	}
+	e := f.entry
+	if !c.leads && (!f.shared || !e.isFresh() || e.key != string(appendVariant(l.key[:l.url], e.vary, x.Request.Fields))) {
+		e = nil
+	}
+	// A response that has begun can't be replaced if its body breaks off.
+	if e != nil && (stale.coversErrors() || x.Request.Fields.Has("Range")) && !c.wait(f.ended) {
+		return true
+	}
+	ended := isClosed(f.ended)
+	if (f.failed() && e == nil || ended && f.broken) && l.serveInsteadOfError("stale-if-error") {
+		c.Finished(x, nil)
+		return true
+	}
+	switch {
+	case e != nil && ended && f.whole:
+		c.Finished(x, nil)
+		l.respond(e, e.age())
+	case e != nil:
+		if l.respondHead(e, e.age(), f.length) {
+			x.Response.Body = c
+		} else {
+			c.Finished(x, nil)
+		}
+	case c.leads:
+		c.takeResponse()
+	default:
+		c.Finished(x, nil)
+		l.alone = f.failed() || f.shared && !f.entry.isFresh()
+		return false
+	}
+	c.report(stale != nil)
+	return true
+}
+
+func (c *client) waitForHead() bool {
+	f, x := c.fetch, c.lookup.x
+	arrived := c.wait(f.head)
+	if !c.leads {
+		return arrived
+	}
+	f.interimMu.Lock()
+	f.interim = nil
+	f.interimMu.Unlock()
+	if arrived {
+		x.Attempts, x.Destination, x.Upstream = f.attempts, f.destination, f.upstream
+		if x.Recording != nil {
+			x.Recording.Spans = append(x.Recording.Spans, f.spans...)
+		}
+	}
+	return arrived
+}
+
+// wait returns false if the exchange ends first.
+func (c *client) wait(done <-chan struct{}) bool {
+	x := c.lookup.x
+	select {
+	case <-done:
+		return true
+	case <-x.Context().Done():
+	}
+	if !x.Recalled() {
+		x.Reason = "client_gone"
+	}
+	x.SetCacheResult(exchange.CacheMiss)
+	c.Finished(x, x.Context().Err())
+	return false
+}
+
+// takeResponse gives the leader a response that is not stored.
+func (c *client) takeResponse() {
+	x, from, r := c.lookup.x, c.fetch.x, &c.lookup.x.Response
+	c.stopCancel = context.AfterFunc(x.Context(), c.fetch.cancel)
+	x.Reason, x.Detail, x.Cause = from.Reason, from.Detail, from.Cause
+	*r = from.Response
+	r.Fields, r.Trailers = cloneFields(r.Fields), cloneFields(r.Trailers)
+	if r.Status == http.StatusOK && isKnown(x.Request.Fields, r.Fields) { // the backend didn't get the client's conditions
+		r.Status, r.Body = http.StatusNotModified, nil
+	}
+	if r.Body != nil {
+		r.Body = c
+	}
+}
+
+func (c *client) report(hadStale bool) {
+	f, x := c.fetch, c.lookup.x
+	result, status := exchange.CacheMiss, "fwd=miss"
+	if hadStale {
+		status = "fwd=stale; fwd-status=" + strconv.Itoa(f.status)
+	}
+	if f.status == http.StatusNotModified {
+		result = exchange.CacheRevalidated
+	}
+	if !c.leads {
+		setStatus(x, exchange.CacheCollapsed, status+"; collapsed")
+		return
+	}
+	if x.Response.Fields = append(x.Response.Fields, f.cookies...); f.shared {
+		status += "; stored"
+	}
+	setStatus(x, result, status)
+}
+
+func (c *client) Read(p []byte) (int, error) { return c.ReadWithin(p, 0) }
+
+// ReadWithin is for the comments in event streams, see http1.Stream.
+func (c *client) ReadWithin(p []byte, d time.Duration) (n int, err error) {
+	f, x := c.fetch, c.lookup.x
+	exchange.WillBlock(x.Context())
+	if c.stopCancel == nil {
+		n, err = f.body.read(x.Context(), p, c.at)
+		if c.at += int64(n); err == io.EOF && f.body.trailers != nil {
+			x.Response.Trailers = cloneFields(f.body.trailers)
+		}
+		return n, err
+	}
+	if timed, ok := f.x.Response.Body.(interface {
+		ReadWithin([]byte, time.Duration) (int, error)
+	}); ok && d > 0 {
+		n, err = timed.ReadWithin(p, d)
+	} else {
+		n, err = f.x.Response.Body.Read(p)
+	}
+	if err == io.EOF {
+		x.Response.Trailers = cloneFields(f.x.Response.Trailers)
+	}
+	return n, err
+}
+
+// Close does nothing, because Finished knows how the exchange has ended.
+func (c *client) Close() error { return nil }
+
+// Finished leaves the fetch. It implements exchange.Hook, and may be called earlier too.
+func (c *client) Finished(x *exchange.Exchange, err error) {
+	f := c.fetch
+	if c.left {
+		return
+	}
+	c.left = true
+	if f.body.leave(c.at) && !f.background && !isClosed(f.head) {
+		c.lookup.policy.cache.mu.Lock()
+		f.retire()
+		c.lookup.policy.cache.mu.Unlock()
+		f.cancel()
+	}
+	if c.stopCancel != nil {
+		c.stopCancel()
+		f.x.BodyErr, f.x.BytesOut = x.BodyErr, x.BytesOut
+	}
+	if c.leads {
+		f.released <- err
+	}
+}

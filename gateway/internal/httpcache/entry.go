@@ -1,0 +1,259 @@
+package httpcache
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"grapevine/gateway/action"
+	"grapevine/gateway/exchange"
+	"grapevine/internal/purge"
+)
+
+const (
+	maxTags = 256
+	maxVary = 16
+	// maxHeuristic limits the lifetime that follows from Last-Modified (RFC 9111 §4.2.2).
+	maxHeuristic = 24 * time.Hour
+)
+
+// audience says what a request reveals about its user. A response is stored for, and served to, only requests up to its
+// own audience.
+type audience byte
+
+const (
+	anonymous  audience = iota // any response that HTTP allows
+	withCookie                 // the backend must give it a lifetime
+	identified                 // the backend must mark it as shareable
+)
+
+// entry is a stored response. It is immutable once it is stored. There are two other kinds, without a status: the Vary
+// of a URL, whose responses have longer keys; and a note on why a response was not stored.
+type entry struct {
+	key string
+	resource
+	vary []string
+	note string
+
+	status   int
+	fields   exchange.Fields
+	body     []byte
+	modified time.Time
+	audience audience
+
+	received time.Time
+	// The response had the age initial when it was received. The other two count from the end of its lifetime.
+	initial, lifetime, whileRevalidate, ifError time.Duration
+
+	refreshing atomic.Bool // a fetch in the background replaces it
+	removed    bool        // guarded by Cache.mu
+	links      []link      // guarded by index.mu
+}
+
+func (e *entry) age() time.Duration { return e.initial + time.Since(e.received) }
+
+func (e *entry) isFresh() bool { return e.age() < e.lifetime }
+
+// coversErrors reports whether the response may replace an error now. e may be nil.
+func (e *entry) coversErrors() bool { return e != nil && e.age() < e.lifetime+e.ifError }
+
+func (e *entry) isUseless() bool {
+	return e.status != 0 && e.age() >= e.lifetime+max(e.whileRevalidate, e.ifError) && !e.fields.Has("ETag") && e.modified.IsZero()
+}
+
+// weight returns the bytes that the entry keeps in memory.
+func (e *entry) weight() uint32 {
+	const bookkeeping = 200 // in otter and in the index
+	n := bookkeeping + int(unsafe.Sizeof(*e)+unsafe.Sizeof(link{})) + len(e.key) + len(e.at.Host) + len(e.at.Path) + len(e.at.Query) + len(e.note) + cap(e.body)
+	for _, f := range e.fields {
+		n += int(unsafe.Sizeof(f)) + len(f.Name) + len(f.Value)
+	}
+	for _, name := range slices.Concat(e.tags, e.vary) {
+		n += bookkeeping/2 + len(name)
+	}
+	return uint32(n)
+}
+
+// newEntry returns the entry for the head of a response that took delay, without its key and body. It shares the memory
+// of fields. If the response must not be stored for the audience, why is the reason.
+func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duration, who audience, affinity string) (e *entry, why string) {
+	e = &entry{status: status, fields: fields, received: time.Now(), modified: dateOf(fields, "Last-Modified")}
+	c := parseControl(fields)
+	p.setTimes(e, c, delay, who)
+	e.vary, e.tags = words(fields, "Vary"), words(fields, "Cache-Tag", "Surrogate-Key")
+	for i, name := range e.vary {
+		e.vary[i] = strings.ToLower(name)
+	}
+	slices.Sort(e.vary)
+	e.vary = slices.Compact(e.vary)
+	switch {
+	case c.noStore:
+		why = "it has Cache-Control: no-store"
+	case c.private:
+		why = "it has Cache-Control: private"
+	case !isStorable(status, c) || !isHeuristic(status) && !c.public && !hasLifetime(fields, c):
+		why = fmt.Sprintf("it has the status %d", status)
+	case slices.Contains(e.vary, "*") || len(e.vary) > maxVary:
+		why = fmt.Sprintf("its Vary has * or more than %d names", maxVary)
+	case len(e.tags) > maxTags:
+		why = fmt.Sprintf("it has more than %d tags", maxTags)
+	case action.IsEventStream(fields):
+		why = "it is an event stream"
+	case e.audience < who && who == identified:
+		why = "the request has an identity, and the response has neither public nor s-maxage in Cache-Control"
+	case e.audience < who:
+		why = "the request has a cookie that is not in the key, and the response has no lifetime of its own"
+	case setsCookie(fields, affinity) && (e.audience == anonymous || e.lifetime == 0):
+		why = "it sets a cookie, and has no lifetime of its own"
+	case e.isUseless():
+		why = "it has no lifetime left, and neither ETag nor Last-Modified"
+	}
+	return e, why
+}
+
+// setTimes sets the age, the lifetimes and the audience (RFC 9111 §4.2).
+func (p *Policy) setTimes(e *entry, c control, delay time.Duration, who audience) {
+	date := cmp.Or(dateOf(e.fields, "Date"), e.received)
+	age, _, _ := bytes.Cut(e.fields.Get("Age"), []byte(","))
+	// Date has whole seconds, which would otherwise take up to a second from each lifetime.
+	e.initial = max(min(e.received.Sub(date), purge.MaxAge)-time.Second, seconds(bytes.TrimSpace(age))+delay)
+	own := hasLifetime(e.fields, c)
+	switch {
+	case c.noCache:
+	case c.sharedMaxAge != absent:
+		e.lifetime = c.sharedMaxAge
+	case c.maxAge != absent:
+		e.lifetime = c.maxAge
+	case own:
+		e.lifetime = max(0, dateOf(e.fields, "Expires").Sub(date)) // an invalid date is in the past
+	case who != anonymous:
+	case p.spec.Lifetime > 0:
+		e.lifetime = time.Duration(p.spec.Lifetime)
+	case !e.modified.IsZero():
+		e.lifetime = min(max(0, date.Sub(e.modified)/10), maxHeuristic)
+	}
+	switch {
+	case !own && e.lifetime > 0:
+	case c.public || c.sharedMaxAge != absent:
+		e.audience = identified
+	case e.lifetime > 0:
+		e.audience = withCookie
+	}
+	if c.sharedMaxAge == absent { // it forbids stale responses that the backend doesn't allow itself (RFC 9111 §5.2.2.10)
+		e.whileRevalidate, e.ifError = time.Duration(p.spec.StaleWhileRevalidate), time.Duration(p.spec.StaleIfError)
+	}
+	if c.whileRevalidate != absent {
+		e.whileRevalidate = c.whileRevalidate
+	}
+	if c.ifError != absent {
+		e.ifError = c.ifError
+	}
+	if c.noCache || c.mustRevalidate {
+		e.whileRevalidate, e.ifError = 0, 0
+	}
+	e.lifetime = min(e.lifetime, purge.MaxAge)
+	e.whileRevalidate, e.ifError = min(e.whileRevalidate, purge.MaxAge-e.lifetime), min(e.ifError, purge.MaxAge-e.lifetime)
+}
+
+func hasLifetime(fields exchange.Fields, c control) bool {
+	return c.maxAge != absent || c.sharedMaxAge != absent || fields.Has("Expires")
+}
+
+// isStorable excludes the statuses that are about one request or client, whatever their lifetime is.
+func isStorable(status int, c control) bool {
+	switch status {
+	case 206, 304, 401, 407, 408, 412, 413, 416, 417, 421, 428, 429, 431, 511:
+		return false
+	}
+	return status >= 200 && (!c.mustUnderstand || http.StatusText(status) != "")
+}
+
+// isHeuristic reports whether a status may be stored without a lifetime from the backend (RFC 9110 §15.1).
+func isHeuristic(status int) bool {
+	return slices.Contains([]int{200, 203, 204, 300, 301, 308, 404, 405, 410, 414, 501}, status)
+}
+
+// isFailure reports whether a stale response may replace one with this status (RFC 5861 §4).
+func isFailure(status int) bool { return status == 500 || status >= 502 && status <= 504 }
+
+func isSetCookie(name []byte) bool {
+	return exchange.EqualName(name, "Set-Cookie") || exchange.EqualName(name, "Set-Cookie2")
+}
+
+// setsCookie ignores the gateway's own cookie for session affinity.
+func setsCookie(fields exchange.Fields, affinity string) bool {
+	return slices.ContainsFunc(fields, func(f exchange.Field) bool {
+		return isSetCookie(f.Name) && (affinity == "" || !bytes.HasPrefix(f.Value, []byte(affinity+"=")))
+	})
+}
+
+// words returns the elements of lists with commas or spaces.
+func words(fields exchange.Fields, names ...string) (all []string) {
+	for _, name := range names {
+		for line := range fields.Values(name) {
+			all = append(all, strings.FieldsFunc(string(line), func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })...)
+		}
+	}
+	return all
+}
+
+// detach gives the entry its own copy of the fields, without those that are for one client or one moment. It returns
+// the cookies.
+func (e *entry) detach() (cookies exchange.Fields) {
+	kept := make(exchange.Fields, 0, len(e.fields)+1)
+	for _, f := range e.fields {
+		if isSetCookie(f.Name) {
+			cookies = append(cookies, f)
+		} else if !exchange.EqualName(f.Name, "Age") {
+			kept = append(kept, f)
+		}
+	}
+	if !kept.Has("Date") { // RFC 9110 §6.6.1
+		kept.Add("Date", e.received.UTC().AppendFormat(nil, http.TimeFormat))
+	}
+	e.fields = cloneFields(kept)
+	return cloneFields(cookies)
+}
+
+// cloneFields copies fields into one block of memory.
+func cloneFields(fields exchange.Fields) exchange.Fields {
+	size := 0
+	for _, f := range fields {
+		size += len(f.Name) + len(f.Value)
+	}
+	memory, clone := make([]byte, 0, size), make(exchange.Fields, len(fields))
+	keep := func(b []byte) []byte {
+		memory = append(memory, b...)
+		return slices.Clip(memory[len(memory)-len(b):])
+	}
+	for i, f := range fields {
+		clone[i] = exchange.Field{Name: keep(f.Name), Value: keep(f.Value)}
+	}
+	return clone
+}
+
+// updated returns the fields of the entry after a 304 (RFC 9111 §3.2). Those that describe the stored bytes stay.
+func (e *entry) updated(by exchange.Fields) exchange.Fields {
+	by = slices.DeleteFunc(slices.Clone(by), func(f exchange.Field) bool {
+		return slices.ContainsFunc([]string{"ETag", "Content-Encoding", "Content-Range", "Content-MD5"}, func(name string) bool { return exchange.EqualName(f.Name, name) })
+	})
+	kept := slices.DeleteFunc(slices.Clone(e.fields), func(f exchange.Field) bool {
+		// The gateway may have added a name to the Vary of the 304, which must not replace the backend's names.
+		return by.Has(string(f.Name)) && !exchange.EqualName(f.Name, "Vary") || exchange.EqualName(f.Name, "Date")
+	})
+	for _, f := range by {
+		if !exchange.EqualName(f.Name, "Vary") {
+			kept = append(kept, f)
+		}
+	}
+	for _, name := range words(by, "Vary") {
+		kept.AddVary(name)
+	}
+	return kept
+}

@@ -1,0 +1,50 @@
+package httpcache
+
+import (
+	"fmt"
+	"time"
+
+	"grapevine/gateway/exchange"
+)
+
+// Explain notes what the cache would do with the request of a dry run. It responds and returns true if the backend is not
+// needed. failing is set if the backend is expected to fail.
+func (p *Policy) Explain(x *exchange.Exchange, failing bool) bool {
+	l, why := p.look(x)
+	if l == nil {
+		x.DryRun.Note("bypass: " + why)
+		return false
+	}
+	e, note := l.find(), ""
+	if n := l.get(l.slot()); n != nil {
+		note = fmt.Sprintf("; %s ago, a response was not stored because %s", time.Since(n.received).Round(time.Second), n.note)
+	}
+	if e == nil {
+		switch {
+		case len(x.AskedHost) == 0:
+			note = "; the host is in the key, so give a whole URL"
+		case note == "" && l.get(l.key) != nil:
+			note = "; the stored one is not for requests with a cookie or an identity"
+		}
+		x.DryRun.Note("miss: this node has no response for the request" + note)
+		return false
+	}
+	age := e.age()
+	past := (age - e.lifetime).Round(time.Second)
+	switch {
+	case age < e.lifetime:
+		x.DryRun.Note(fmt.Sprintf("hit: the stored response is fresh for another %s", -past))
+	case age < e.lifetime+e.whileRevalidate:
+		x.DryRun.Note(fmt.Sprintf("stale for %s: the stored response is served while it is fetched again%s", past, note))
+	case e.coversErrors():
+		x.DryRun.Note(fmt.Sprintf("stale for %s: the stored response is served if the backend fails%s", past, note))
+		if !failing {
+			return false
+		}
+	default:
+		x.DryRun.Note(fmt.Sprintf("stale for %s: the backend gets the request%s", past, note))
+		return false
+	}
+	l.respond(e, age)
+	return true
+}

@@ -1,0 +1,319 @@
+package httpcache
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/http"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/inflight"
+	"grapevine/gateway/trace"
+	"grapevine/internal/purge"
+)
+
+const (
+	// maxRefreshes limits the fetches that no client waits for, and that no limit of a route counts.
+	maxRefreshes = 256
+	tooLarge     = "its body is larger than cache.maxResponseBytes, or than an eighth of the node's cache"
+	// A note keeps the requests for a URL from waiting for each other, until a response could be stored. That isn't
+	// noticed for a body of unknown length, so such a note ends sooner.
+	noteLifetime     = purge.MaxAge
+	tooLargeLifetime = 10 * time.Minute
+)
+
+// fetch is a request to the backend whose response may be stored. It has its own exchange and goroutine, so that it
+// doesn't depend on the client that has started it, which is its leader.
+type fetch struct {
+	policy     *Policy
+	x          *exchange.Exchange
+	cancel     context.CancelFunc
+	url        string // the key without a variant
+	who        audience
+	affinity   string
+	stale      *entry // the response that it replaces, or nil
+	background bool   // it has no leader
+
+	// Cache.mu guards these.
+	resource
+	slot       string
+	tagged     bool     // the tags are known
+	purgedTags []string // until then
+
+	// head is closed when these are set. Without an entry, only the leader gets the response, from x.
+	head    chan struct{}
+	entry   *entry
+	shared  bool            // all clients may get the entry
+	cookies exchange.Fields // for the leader
+	outcome
+
+	// ended is closed when the entry has its body, or won't get it.
+	ended         chan struct{}
+	whole, broken bool
+	body          stream
+
+	// released receives the result of the leader's exchange, when it no longer needs x.
+	released chan error
+
+	interimMu sync.Mutex // guards interim
+	interim   func(int, exchange.Fields)
+}
+
+// outcome is what the leader's log and trace show of the attempts.
+type outcome struct {
+	status, attempts int
+	length           int64
+	destination      string
+	upstream         time.Duration
+	spans            []trace.Span
+}
+
+// join returns a client of the fetch for the request, and starts one if there is none. stale is the result of find. It
+// returns nil if a response has been stored since.
+func (l *lookup) join(stale *entry) *client {
+	c := l.policy.cache
+	exchange.WillBlock(l.x.Context())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var f *fetch
+	if !l.alone {
+		if l.find() != stale {
+			return nil
+		}
+		f = c.joinable[string(l.slot())]
+	}
+	own := &client{lookup: l, fetch: f, leads: f == nil}
+	if own.leads {
+		own.fetch = l.newFetch(stale)
+		own.fetch.interim = l.x.Interim
+		if l.x.Recording != nil {
+			own.fetch.x.Recording = &trace.Recording{Spans: slices.Clone(l.x.Recording.Spans[:1])}
+		}
+	}
+	own.fetch.body.join()
+	l.x.OnFinish(own)
+	if own.leads {
+		own.fetch.start(!l.alone)
+	}
+	return own
+}
+
+// refresh fetches the response in the background, unless that has begun. stale may be nil.
+func (l *lookup) refresh(stale *entry) {
+	c := l.policy.cache
+	if stale != nil && stale.refreshing.Load() { // so that the hits until then take no lock
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l.find() != stale || c.joinable[string(l.slot())] != nil || c.refreshing == maxRefreshes {
+		return
+	}
+	f := l.newFetch(stale)
+	f.background = true
+	c.refreshing++
+	if stale != nil {
+		stale.refreshing.Store(true)
+	} else if f.x.OnRetry != nil { // the request has been sent before
+		f.x.OnRetry(f.x)
+	}
+	f.start(true)
+}
+
+// newFetch copies the request, as one for the whole response or for the validation of stale.
+func (l *lookup) newFetch(stale *entry) *fetch {
+	from, x := l.x, new(exchange.Exchange)
+	f := &fetch{
+		policy: l.policy, x: x, url: string(l.key[:l.url]), slot: string(l.slot()), who: l.who, affinity: l.cluster.AffinityCookie(), stale: stale,
+		head: make(chan struct{}), ended: make(chan struct{}), released: make(chan error, 1),
+	}
+	f.scope = l.policy.scope
+	f.at, _ = purge.LocationOf(from.AskedHost, from.Asked) // the request has been routed by them
+	var ctx context.Context
+	ctx, f.cancel = context.WithCancel(l.policy.cache.ctx)
+	x.Reset(ctx)
+	x.Started, x.CorrelationID, x.TraceID, x.Route, x.Cluster = time.Now(), strings.Clone(from.CorrelationID), from.TraceID, from.Route, from.Cluster
+	x.Principal, x.Tenant, x.Identity, x.OnRetry = strings.Clone(from.Principal), strings.Clone(from.Tenant), from.Identity, from.OnRetry
+	x.Table, x.OwnCluster, x.Interim = from.Table, from.OwnCluster, f.relayInterim
+	inflight.Of(from).Attach(x)
+	r := &from.Request
+	x.Request = exchange.Request{
+		Method: http.MethodGet, Target: bytes.Clone(r.Target), Authority: bytes.Clone(r.Authority), Protocol: r.Protocol, Scheme: r.Scheme,
+		Fields: cloneFields(r.Fields), Withheld: cloneFields(r.Withheld), Peer: r.Peer, Client: r.Client, Listener: r.Listener,
+	}
+	fields := &x.Request.Fields
+	for _, name := range [...]string{"If-None-Match", "If-Modified-Since", "Range", "If-Range"} {
+		fields.DelFunc(func(each []byte) bool { return exchange.SameField(each, name) })
+	}
+	if stale != nil && stale.fields.Has("ETag") {
+		fields.Add("If-None-Match", stale.fields.Get("ETag"))
+	}
+	if stale != nil && !stale.modified.IsZero() {
+		fields.Add("If-Modified-Since", stale.fields.Get("Last-Modified"))
+	}
+	return f
+}
+
+func (f *fetch) relayInterim(status int, fields exchange.Fields) {
+	f.interimMu.Lock()
+	defer f.interimMu.Unlock()
+	if f.interim != nil {
+		f.interim(status, fields)
+	}
+}
+
+// start starts the goroutine. The caller holds Cache.mu.
+func (f *fetch) start(joinable bool) {
+	c := f.policy.cache
+	c.fetches[f] = struct{}{}
+	if joinable {
+		c.joinable[f.slot] = f
+	}
+	if c.closed { // its context is done, so it ends at once
+		go f.run()
+	} else {
+		c.workers.Go(f.run)
+	}
+}
+
+// retire keeps the fetch from further clients and from storing its response. It reports whether it could still do so.
+// The caller holds Cache.mu.
+func (f *fetch) retire() (active bool) {
+	c := f.policy.cache
+	_, active = c.fetches[f]
+	delete(c.fetches, f)
+	if c.joinable[f.slot] == f {
+		delete(c.joinable, f.slot)
+	}
+	return active && (f.stale == nil || !f.stale.removed)
+}
+
+func (f *fetch) run() {
+	defer f.cancel()
+	f.send()
+	f.decide()
+	close(f.head)
+	var err error
+	switch {
+	case f.shared && !f.whole:
+		err = f.fill()
+	case f.entry == nil && !f.background:
+		err = <-f.released
+	}
+	f.x.Finish(err)
+	if f.background {
+		c := f.policy.cache
+		c.mu.Lock()
+		c.refreshing--
+		c.mu.Unlock()
+		if f.stale != nil {
+			f.stale.refreshing.Store(false)
+		}
+	}
+}
+
+var errPanicked = errors.New(`a panic: the log line "request panicked" has the stack`)
+
+func (f *fetch) send() {
+	x := f.x
+	defer func() {
+		if cause := recover(); cause != nil {
+			f.policy.cache.logger.Error("request panicked", "route", x.Route, x.LogIDs(), "err", cause, "stack", string(debug.Stack()))
+			failure.Internal(x)
+			x.Cause = errPanicked
+		}
+		f.outcome = outcome{status: x.Response.Status, attempts: x.Attempts, length: x.Response.ContentLength, destination: x.Destination, upstream: x.Upstream}
+		if x.Recording != nil {
+			if f.spans = slices.Clone(x.Recording.Spans[1:]); len(f.spans) > 0 && f.spans[len(f.spans)-1].End.IsZero() {
+				f.spans[len(f.spans)-1].End = time.Now()
+			}
+		}
+	}()
+	f.policy.Send(x)
+}
+
+func (f *fetch) failed() bool { return f.status == 0 || isFailure(f.status) }
+
+// decide determines who gets the response, and stores what is known from its head.
+func (f *fetch) decide() {
+	p, c, r := f.policy, f.policy.cache, &f.x.Response
+	status, fields := r.Status, r.Fields
+	validated := status == http.StatusNotModified && f.stale != nil
+	if validated {
+		status, fields, f.length = f.stale.status, f.stale.updated(fields), int64(len(f.stale.body))
+	} else if r.Body == nil || status == http.StatusNoContent {
+		f.length = 0
+	}
+	e, why := p.newEntry(status, fields, f.upstream, f.who, f.affinity)
+	lifetime := noteLifetime
+	switch {
+	case f.x.Reason != "" || status == 0:
+		why, lifetime = "the request failed with "+f.x.FailureReason(context.Canceled), 0
+	case !validated && isFailure(status) && (why != "" || f.stale.coversErrors()):
+		why, lifetime = "the backend failed", 0
+	case why != "":
+	case len(r.Trailers) > 0:
+		why = "it has trailers"
+	case f.length > p.maxBody:
+		why, lifetime = tooLarge, tooLargeLifetime
+	case !validated && !f.reserve():
+		why, lifetime = "too many other responses were being fetched", 0
+	}
+	if why == "" || validated {
+		f.entry, f.cookies = e, e.detach()
+		e.key, e.scope, e.at = f.url, f.scope, f.at
+		if len(e.vary) > 0 {
+			e.key = string(appendVariant([]byte(f.url), e.vary, f.x.Request.Fields))
+		}
+	}
+	if validated {
+		e.body, f.whole = f.stale.body, true
+	}
+	if why != "" || validated {
+		defer close(f.ended)
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	joinable := c.joinable[f.slot] == f
+	f.tags, f.tagged = e.tags, true
+	if !f.retire() || slices.ContainsFunc(f.purgedTags, func(tag string) bool { return slices.Contains(e.tags, tag) }) {
+		if why == "" && !validated {
+			c.filling.Add(-f.body.reserved)
+			f.entry = nil
+		}
+		return
+	}
+	if why != "" {
+		f.note(why, lifetime)
+		// A response that no longer exists in this form must not cover a later error. Other statuses may concern one client.
+		if f.stale != nil && f.who == anonymous && lifetime > 0 && (status < 400 || status == 404 || status == 410) {
+			c.entries.Invalidate(f.stale.key)
+		}
+		return
+	}
+	f.shared = true
+	c.entries.Invalidate(f.slot)
+	if len(e.vary) > 0 {
+		c.put(&entry{key: f.url, resource: resource{scope: f.scope, at: f.at}, vary: e.vary})
+	}
+	if validated {
+		c.put(e)
+		return
+	}
+	c.fetches[f], f.slot = struct{}{}, e.key+string('0'+rune(f.who))
+	if joinable && c.joinable[f.slot] == nil {
+		c.joinable[f.slot] = f
+	}
+}
+
+// note stores why the response was not stored. The caller holds Cache.mu.
+func (f *fetch) note(why string, lifetime time.Duration) {
+	f.policy.cache.put(&entry{key: f.slot, resource: resource{scope: f.scope, at: f.at}, note: why, received: time.Now(), lifetime: lifetime})
+}

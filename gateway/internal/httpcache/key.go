@@ -1,0 +1,198 @@
+package httpcache
+
+import (
+	"bytes"
+	"encoding/binary"
+	"net/url"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/identity"
+	"grapevine/gateway/internal/headers"
+)
+
+// maxKey is the maximum length of a key without the values for Vary.
+const maxKey = 16 << 10
+
+// scope is one version of a route. Its entries don't refer to the Policy, which would keep old tables in memory.
+type scope struct {
+	id             uint64
+	route          string
+	query, ignored []string
+}
+
+func (s *scope) filters() bool { return len(s.query)+len(s.ignored) > 0 }
+
+// appendTarget appends a target without the parameters that are not in the key. An ambiguous query stays as it is.
+func (s *scope) appendTarget(b, target []byte) []byte {
+	if !s.filters() {
+		return append(b, target...)
+	}
+	path, raw, _ := bytes.Cut(target, []byte("?"))
+	query, err := exchange.ParseQuery(raw)
+	if err != nil {
+		return append(b, target...)
+	}
+	b, separator := append(b, path...), byte('?')
+	for parameter := range query.All() {
+		if lists(s.query, parameter) || len(s.query) == 0 && !lists(s.ignored, parameter) {
+			b, separator = append(append(b, separator), parameter.Raw...), '&'
+		}
+	}
+	return b
+}
+
+func lists(patterns []string, p exchange.Parameter) bool {
+	for _, pattern := range patterns {
+		prefix, open := strings.CutSuffix(pattern, "*")
+		switch {
+		case !open:
+			if p.Named(pattern) {
+				return true
+			}
+		case bytes.ContainsAny(p.Name, "%+"):
+			if name, _ := url.QueryUnescape(string(p.Name)); strings.HasPrefix(name, prefix) { // ParseQuery has checked the escapes
+				return true
+			}
+		case len(p.Name) >= len(prefix) && string(p.Name[:len(prefix)]) == prefix:
+			return true
+		}
+	}
+	return false
+}
+
+// redirecting are the headers from which backends take the URL or the method, usually without naming them in Vary. A
+// trusted proxy may pass on its client's values.
+var redirecting = identity.NewNames("X-Forwarded-*", "Forwarded", "X-Host", "X-Original-*", "X-Rewrite-URL", "X-HTTP-Method*", "X-Method-Override")
+
+// readRequest sets the key of the URL, and the audience. Each part of a key ends with a line feed, which none contains.
+func (l *lookup) readRequest() {
+	x, r, p := l.x, &l.x.Request, l.policy
+	k := binary.LittleEndian.AppendUint64(l.key[:0], p.scope.id)
+	k = binary.LittleEndian.AppendUint64(k, l.cluster.Digest())
+	for _, part := range [...]string{x.Cluster, r.Listener, r.Scheme, x.Tenant} {
+		k = append(binary.AppendUvarint(k, uint64(len(part))), part...)
+	}
+	k = append(append(k, x.AskedHost...), '\n')
+	if !bytes.Equal(r.Authority, x.AskedHost) {
+		k = append(k, r.Authority...)
+	}
+	k = p.scope.appendTarget(append(k, '\n'), x.Asked)
+	if k = append(k, '\n'); p.scope.filters() || !bytes.Equal(r.Target, x.Asked) {
+		k = append(k, r.Target...)
+	}
+	l.key, l.who = append(k, '\n'), anonymous
+	if p.Identifies || x.Principal != "" || x.Identity != nil || x.Granted != nil || x.QueryToken != nil || r.Certificate != nil {
+		l.who = identified
+	}
+	for i := range r.Fields {
+		l.readField(r.Fields[i].Name, r.Fields[i].Value)
+	}
+	for _, name := range p.spec.Headers {
+		l.key = appendField(l.key, string(name), r.Fields)
+	}
+	l.url = len(l.key)
+}
+
+func (l *lookup) readField(name, value []byte) {
+	x := l.x
+	switch {
+	case exchange.EqualName(name, "Cookie"):
+		l.readCookies(value)
+		return
+	case exchange.EqualName(name, l.policy.TenantHeader):
+		if string(value) == x.Tenant {
+			return
+		}
+	case l.policy.IdentityHeaders.Has(name):
+		l.who = identified
+		return
+	case !redirecting.Has(name),
+		exchange.EqualName(name, "X-Forwarded-For"), exchange.EqualName(name, "X-Original-Forwarded-For"),
+		exchange.EqualName(name, "X-Forwarded-Proto") && string(value) == x.Request.Scheme,
+		exchange.EqualName(name, "X-Forwarded-Host") && bytes.Equal(value, x.AskedHost),
+		exchange.EqualName(name, "X-Forwarded-Port") && bytes.Equal(value, headers.PortOf(x.AskedHost, x.Request.Scheme)):
+		return
+	case exchange.EqualName(name, "Forwarded"):
+		l.key = appendForwarded(l.key, value)
+		return
+	}
+	l.key = append(append(append(appendLower(l.key, name), ':'), value...), '\n')
+}
+
+// appendForwarded appends the parameters of Forwarded (RFC 7239), except for addresses, which differ for each client.
+func appendForwarded(k, value []byte) []byte {
+	k = append(k, "forwarded:"...)
+	for len(value) > 0 {
+		end := bytes.IndexAny(value, ",;") + 1
+		if end == 0 {
+			end = len(value)
+		}
+		name, address, _ := bytes.Cut(bytes.TrimSpace(value[:end]), []byte("="))
+		if !exchange.EqualName(name, "for") && !exchange.EqualName(name, "by") || bytes.ContainsAny(address, "= \t") {
+			k = append(k, value[:end]...)
+		} else if last := value[end-1]; last == ',' {
+			k = append(k, last)
+		}
+		value = value[end:]
+	}
+	return append(k, '\n')
+}
+
+func (l *lookup) readCookies(line []byte) {
+	for cookie := range bytes.SplitSeq(line, []byte(";")) {
+		cookie = bytes.TrimSpace(cookie)
+		name, value, _ := bytes.Cut(cookie, []byte("="))
+		switch {
+		case len(cookie) == 0:
+		case slices.ContainsFunc(l.policy.spec.Cookies, func(keyed string) bool { return keyed == string(name) }):
+			l.key = append(append(append(l.key, "cookie:"...), cookie...), '\n')
+		case len(name) > 0 && string(name) == l.cluster.AffinityCookie() && !bytes.Contains(value, []byte("=")):
+		default:
+			l.who = max(l.who, withCookie)
+		}
+	}
+}
+
+// appendVariant appends the values of the headers that Vary names.
+func appendVariant(k []byte, vary []string, fields exchange.Fields) []byte {
+	for _, name := range vary {
+		k = appendField(append(k, '~'), name, fields)
+	}
+	return k
+}
+
+// appendField appends the lines of a header, in each spelling that a backend may accept.
+func appendField(k []byte, name string, fields exchange.Fields) []byte {
+	k = append(k, name...)
+	separator := ": "
+	for i := range fields {
+		f := &fields[i]
+		if !exchange.SameField(f.Name, name) {
+			continue
+		}
+		if !exchange.EqualName(f.Name, name) {
+			k = append(append(k, '\r'), f.Name...)
+		}
+		k, separator = append(k, separator...), ", "
+		if !exchange.EqualName(f.Name, "Accept-Encoding") && !exchange.EqualName(f.Name, "Accept-Language") {
+			k = append(k, f.Value...)
+			continue
+		}
+		for element := range bytes.SplitSeq(f.Value, []byte(",")) { // case and spaces have no meaning in these
+			k = append(appendLower(k, bytes.TrimSpace(element)), ',')
+		}
+	}
+	return append(k, '\n')
+}
+
+func appendLower(k, text []byte) []byte {
+	for _, c := range text {
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		k = append(k, c)
+	}
+	return k
+}

@@ -1,0 +1,118 @@
+package httpcache
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/identity"
+	"grapevine/gateway/internal/upstream"
+	"grapevine/gateway/limit"
+	"grapevine/gateway/spec"
+	"grapevine/internal/connauth"
+)
+
+// Route is what the cache needs of a route.
+type Route struct {
+	ID string
+	// Cluster returns the cluster that gets a request, and Send sends the request to it.
+	Cluster func(*exchange.Exchange) *upstream.Cluster
+	Send    func(*exchange.Exchange)
+	// Identifies is set if all requests count as having an identity. Otherwise those with IdentityHeaders do, and those
+	// whose caller the gateway knows.
+	Identifies      bool
+	IdentityHeaders *identity.Names
+	// TenantHeader is the header with the tenant, or "".
+	TenantHeader string
+}
+
+// Policy is the cache of one route. It is immutable.
+type Policy struct {
+	Route
+	cache   *Cache
+	spec    *spec.Cache
+	scope   *scope
+	maxBody int64
+}
+
+// NewPolicy returns the policy of a route. It takes over the entries of same, which may be nil.
+func (c *Cache) NewPolicy(s *spec.Cache, r Route, same *Policy) *Policy {
+	c.opened.Do(c.open)
+	p := &Policy{Route: r, cache: c, spec: s, maxBody: min(int64(cmp.Or(s.MaxResponseBytes, spec.DefaultCacheResponse)), c.size/8)}
+	if same != nil {
+		p.scope = same.scope
+	} else {
+		p.scope = &scope{id: c.scopes.Add(1), route: r.ID, query: s.Query, ignored: s.IgnoreQuery}
+	}
+	return p
+}
+
+// Reads reports whether the cache may have a response for the request's method.
+func Reads(x *exchange.Exchange) bool {
+	return x.Request.Method == http.MethodGet || x.Request.Method == http.MethodHead
+}
+
+// QueryStep returns the step that removes the parameters which are not in the key. Otherwise one client could use them
+// to change the response for all.
+func (p *Policy) QueryStep() exchange.Step {
+	if p == nil || !p.scope.filters() {
+		return exchange.Step{}
+	}
+	return exchange.Step{Name: "cache key", Request: func(x *exchange.Exchange) bool {
+		if Reads(x) {
+			x.Request.Target = x.Keep(p.scope.appendTarget(x.Scratch(), x.Request.Target))
+		}
+		return true
+	}}
+}
+
+// Serve responds with a stored response, or with the backend's. There is no response if the exchange has ended.
+func (p *Policy) Serve(x *exchange.Exchange) {
+	l, _ := p.look(x)
+	switch {
+	case l != nil:
+		for attempt := 0; !l.serve(attempt); attempt++ {
+		}
+	case Reads(x):
+		p.Send(x)
+		setStatus(x, exchange.CacheBypass, "fwd=bypass")
+	default:
+		p.Send(x)
+		setStatus(x, exchange.CacheBypass, "fwd=method")
+	}
+}
+
+// ServeStored responds as if the backend failed, without a request to it. It returns false if it has no response.
+func (p *Policy) ServeStored(x *exchange.Exchange) bool {
+	l, _ := p.look(x)
+	return l != nil && l.serveInsteadOfError("maintenance")
+}
+
+// look returns the lookup for a request, or why it must bypass the cache.
+func (p *Policy) look(x *exchange.Exchange) (_ *lookup, why string) {
+	r, cluster := &x.Request, p.Cluster(x)
+	switch {
+	case !Reads(x):
+		return nil, "only GET and HEAD use it"
+	case r.Body != nil:
+		return nil, "the request has a body"
+	case r.Upgrade != "" || limit.IsLongLived(r):
+		return nil, "the request is for a long-lived connection"
+	case cluster.IsBound(r) || slices.ContainsFunc(r.Fields, authenticatesConnection):
+		return nil, "the request authenticates its connection"
+	case r.Fields.Has("If-Match") || r.Fields.Has("If-Unmodified-Since"):
+		return nil, "the request has a condition for the backend"
+	}
+	l := lookups.Get().(*lookup)
+	l.x, l.policy, l.cluster = x, p, cluster
+	x.OnFinish(l)
+	if l.readRequest(); len(l.key) > maxKey {
+		return nil, "the key is too long"
+	}
+	return l, ""
+}
+
+func authenticatesConnection(f exchange.Field) bool {
+	return exchange.EqualName(f.Name, "Authorization") && connauth.Named(f.Value)
+}

@@ -1,0 +1,67 @@
+package spec
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Cache configures the response cache for a route.
+type Cache struct {
+	Enabled              *bool        `json:"enabled,omitzero" default:"true" bare:"true" doc:"false disables it; on and off can be written in place of all fields"`
+	Lifetime             Duration     `json:"lifetime,omitzero" range:"1ms..720h" doc:"how long a response without max-age, s-maxage or Expires is fresh; never for requests with an identity, or with a cookie that cookies doesn't list; absent: a tenth of the time since Last-Modified, at most a day"`
+	StaleWhileRevalidate Duration     `json:"staleWhileRevalidate,omitzero" range:"1ms..720h" doc:"how long after its lifetime a response is served while it is fetched again, unless the backend sets stale-while-revalidate or forbids it"`
+	StaleIfError         Duration     `json:"staleIfError,omitzero" range:"1ms..720h" doc:"how long after its lifetime a response is served if the backend fails, unless the backend sets stale-if-error or forbids it"`
+	DuringMaintenance    bool         `json:"duringMaintenance,omitzero" doc:"during a maintenance, serve the responses that are fresh or would be served if the backend failed"`
+	MaxResponseBytes     Size         `json:"maxResponseBytes,omitzero" default:"8MiB" doc:"responses with a larger body are not stored; an eighth of a node's cache size is a limit too"`
+	Query                []string     `json:"query,omitzero" doc:"the only query parameters in the key; the others are removed from GET and HEAD requests; a * at the end stands for any further characters; absent: all"`
+	IgnoreQuery          []string     `json:"ignoreQuery,omitzero" doc:"instead of query: the parameters that are removed, such as utm_*, or * for all"`
+	Headers              []HeaderName `json:"headers,omitzero" doc:"request headers in the key, in addition to those that the response's Vary names"`
+	Cookies              []string     `json:"cookies,omitzero" doc:"names of the cookies in the key"`
+}
+
+// DefaultCacheResponse is the default of Cache.MaxResponseBytes.
+const DefaultCacheResponse = Size(8 << 20)
+
+// Limits of the size of a node's cache.
+const (
+	MinCacheSize = Size(1 << 20)
+	MaxCacheSize = Size(1 << 40)
+)
+
+const (
+	maxCacheResponse = Size(1 << 30)
+	maxKeyNames      = 64
+)
+
+// IsEnabled reports whether the cache is on. z may be nil.
+func (z *Cache) IsEnabled() bool { return z != nil && (z.Enabled == nil || *z.Enabled) }
+
+func (z *Cache) check(c *checks) {
+	c.exclusive(choice{"query", len(z.Query) > 0}, choice{"ignoreQuery", len(z.IgnoreQuery) > 0})
+	if z.Query != nil && len(z.Query) == 0 {
+		c.fault("query", `is empty: for a key without parameters, write ignoreQuery: ["*"]`)
+	}
+	if z.MaxResponseBytes > maxCacheResponse {
+		c.fault("maxResponseBytes", "must be at most %s", maxCacheResponse)
+	}
+	parameter := func(name string) bool { return name != "" && !strings.Contains(strings.TrimSuffix(name, "*"), "*") }
+	checkKeyNames(c, "query", z.Query, parameter, "must be the name of a parameter, with a * only at its end")
+	checkKeyNames(c, "ignoreQuery", z.IgnoreQuery, parameter, "must be the name of a parameter, with a * only at its end")
+	checkKeyNames(c, "cookies", z.Cookies, tokenSyntax.MatchString, "is not the name of a cookie")
+	checkKeyNames(c, "headers", z.Headers, func(name string) bool {
+		return !strings.EqualFold(name, "Cookie") && !isHost(name) && !isHopHeader(name)
+	},
+		"can't be in the key: the host always is, cookies lists the cookies, and headers of the connection reach no route")
+}
+
+func checkKeyNames[T ~string](c *checks, field string, names []T, valid func(string) bool, problem string) {
+	unique(c, field, names)
+	if len(names) > maxKeyNames {
+		c.fault(field, "has %d names, want at most %d", len(names), maxKeyNames)
+	}
+	for i, name := range names {
+		if at := fmt.Sprintf("%s[%d]", field, i); !valid(string(name)) && !c.failed(at) {
+			c.fault(at, "%s", problem)
+		}
+	}
+}

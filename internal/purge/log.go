@@ -1,0 +1,151 @@
+package purge
+
+import (
+	"crypto/rand"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// retention is how long nodes remember that a process has made purges. A cache must not use a response for longer
+	// than MaxAge without validation. The difference is for clocks.
+	retention = MaxAge + 24*time.Hour
+	MaxAge    = 30 * 24 * time.Hour
+	// maxOrigins and maxRecordBytes keep a Message below the limit for calls between nodes, even if JSON escapes all of it.
+	maxOrigins     = 4096
+	maxRecordBytes = 512 << 10
+	recordOverhead = 64
+)
+
+// Message tells another node which purges this one has applied. It is a format on the wire, from feature level 2.
+type Message struct {
+	// Heads has an element for each process that has made purges.
+	Heads map[string]Head `json:"heads,omitempty"`
+	// Complete means that Records are all that the sender has of the purges which the receiver lacks.
+	Complete bool     `json:"complete,omitempty"`
+	Records  []Record `json:"records,omitempty"`
+}
+
+// Head is the latest purge of a process. Its purges have the numbers from 1.
+type Head struct {
+	Seq uint64    `json:"seq"`
+	At  time.Time `json:"at"`
+}
+
+// Record is a purge and its number.
+type Record struct {
+	Origin string `json:"origin"`
+	Seq    uint64 `json:"seq"`
+	Purge
+}
+
+// Log has the purges that a node has applied. It is safe for concurrent use.
+type Log struct {
+	origin string
+	apply  func(Purge)
+	made   atomic.Uint64 // purges of this process
+
+	// mu guards the fields below. It is held during apply, so that a purge is in effect when heads shows it.
+	mu      sync.Mutex
+	heads   map[string]Head
+	records []Record // the latest ones, oldest first
+	bytes   int      // of records
+}
+
+// NewLog returns an empty log. It calls apply once for each purge, and with the zero Purge if some are lost.
+func NewLog(apply func(Purge)) *Log {
+	return &Log{origin: rand.Text(), apply: apply, heads: map[string]Head{}}
+}
+
+// add applies a purge of this process, and returns its number.
+func (l *Log) add(p Purge) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.record(Record{l.origin, l.made.Load() + 1, p}, time.Now())
+	l.forget()
+	return l.made.Add(1)
+}
+
+func (l *Log) record(r Record, at time.Time) {
+	l.apply(r.Purge)
+	l.heads[r.Origin] = Head{r.Seq, at}
+	l.records, l.bytes = append(l.records, r), l.bytes+r.size()+recordOverhead
+	for l.bytes > maxRecordBytes {
+		l.records, l.bytes = l.records[1:], l.bytes-l.records[0].size()-recordOverhead
+	}
+}
+
+// Answer applies the purges in another node's message, and returns those that the node lacks.
+func (l *Log) Answer(m Message) Message {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if m.Complete {
+		l.merge(m)
+	}
+	answer := Message{Heads: maps.Clone(l.heads), Complete: true}
+	for _, r := range l.records {
+		if _, known := l.heads[r.Origin]; known && r.Seq > m.Heads[r.Origin].Seq {
+			answer.Records = append(answer.Records, r)
+		}
+	}
+	return answer
+}
+
+func (l *Log) merge(m Message) {
+	horizon := l.forget()
+	for _, r := range m.Records {
+		if at := m.Heads[r.Origin].At; r.Seq == l.heads[r.Origin].Seq+1 && at.After(horizon) && r.Check() == nil {
+			l.record(r, at)
+		}
+	}
+	lost := false
+	for origin, head := range m.Heads {
+		if head.Seq > l.heads[origin].Seq && head.At.After(horizon) {
+			l.heads[origin], lost = head, true
+		}
+	}
+	if lost {
+		l.apply(Purge{})
+	}
+	l.forget()
+}
+
+// forget removes the heads that are too old or too many. Others with a time up to horizon would be removed at once.
+func (l *Log) forget() (horizon time.Time) {
+	horizon = time.Now().Add(-retention)
+	maps.DeleteFunc(l.heads, func(_ string, h Head) bool { return !h.At.After(horizon) })
+	for len(l.heads) >= maxOrigins {
+		oldest := ""
+		for origin, h := range l.heads {
+			if oldest == "" || h.At.Before(l.heads[oldest].At) {
+				oldest = origin
+			}
+		}
+		if len(l.heads) == maxOrigins {
+			return l.heads[oldest].At.Add(-1)
+		}
+		delete(l.heads, oldest)
+	}
+	return horizon
+}
+
+// sync exchanges purges with another node, in one call, or in two if the node lacks some.
+func (l *Log) sync(call func(Message) (Message, error)) error {
+	l.mu.Lock()
+	own := Message{Heads: maps.Clone(l.heads)}
+	l.mu.Unlock()
+	theirs, err := call(own)
+	if err != nil {
+		return err
+	}
+	own = l.Answer(theirs)
+	for origin, head := range own.Heads {
+		if head.Seq > theirs.Heads[origin].Seq {
+			_, err = call(own)
+			break
+		}
+	}
+	return err
+}
