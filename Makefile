@@ -88,10 +88,10 @@ fronts: ## the tests of package gateway in event loops, and on net/http's server
 
 CONFORMANCE = bin/conformance
 
-conformance: programs ## public test suites against a running agent: h2spec, gRPC interoperability, HTTP/2 servers, WebSockets, slow clients
+conformance: programs ## public test suites against a running agent: h2spec, gRPC interoperability, HTTP/2 servers, WebSockets, slow clients, the cache
 	@mkdir -p $(CONFORMANCE)
 	$(GO) build -modfile=tools/go.mod -o $(CONFORMANCE)/ github.com/summerwind/h2spec/cmd/h2spec google.golang.org/grpc/interop/client
-	GRAPEVINE_CONFORMANCE=$(CURDIR)/$(CONFORMANCE) GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^(TestConformance|TestHTTP2Servers|TestSlowClients|TestWebSocketsOfAnAgentThatStops)$$' ./cli/agent
+	GRAPEVINE_CONFORMANCE=$(CURDIR)/$(CONFORMANCE) GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^(TestConformance|TestCacheConformance|TestHTTP2Servers|TestSlowClients|TestWebSocketsOfAnAgentThatStops)$$' ./cli/agent
 	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^TestWebSocketIsTransparent$$' ./gateway
 
 APPS = $(CURDIR)/.tools/apps
