@@ -6,7 +6,7 @@ import "grapevine/cli/internal/command"
 var help = command.Help{
 	Tasks: []command.Task{
 		{Title: "start", Commands: []string{"run", "proxy", "init", "version", "completion"}},
-		{Title: "route requests", Commands: []string{"config", "reload", "routes", "clusters", "announce", "instances", "maintenance"}},
+		{Title: "route requests", Commands: []string{"config", "reload", "routes", "clusters", "announce", "instances", "maintenance", "cache"}},
 		{Title: "find problems", Commands: []string{"status", "doctor", "top", "tail", "events", "debug"}},
 		{Title: "control access", Commands: []string{"certs", "consumers", "sessions", "token"}},
 		{Title: "manage nodes", Commands: []string{"members", "join", "leave", "force-leave", "reachability", "raft", "snapshot", "alarms", "keyring", "tls"}},
@@ -110,6 +110,7 @@ var help = command.Help{
 		"consumers password": {"agent consumers password alice --password-file password.txt"},
 		"sessions revoke":    {"agent sessions revoke --subject alice", "agent sessions revoke --token-id 7f3a --provider main --ttl 1h"},
 		"sessions revoked":   {"agent sessions revoked"},
+		"cache purge":        {"agent cache purge https://shop.example.com/prices --wait all", "agent cache purge --prefix /images/", "agent cache purge --tag article-17"},
 		"tls ca":             {"agent tls ca --pem > ca.pem"},
 		"tls cert":           {"agent tls cert --node edge-1"},
 		"tls inspect":        {"agent tls inspect ca.pem"},

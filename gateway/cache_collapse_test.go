@@ -233,3 +233,27 @@ func TestLargeResponsesStreamPastTheCache(t *testing.T) {
 		s.wantExplained("larger than cache.maxResponseBytes", "/")
 	}
 }
+
+// loopContext fails the test if its exchange leaves an event loop.
+type loopContext struct {
+	context.Context
+	t *testing.T
+}
+
+func (c loopContext) Done() <-chan struct{} {
+	c.t.Error("the request has left its event loop")
+	return nil
+}
+
+func TestCacheHitStaysInItsLoop(t *testing.T) {
+	s := startCached(t, `"cache":"on"`)
+	s.want("1", "stored", "/", fresh)
+	x := new(exchange.Exchange)
+	x.Reset(loopContext{t.Context(), t})
+	x.Request = exchange.Request{Method: "GET", Target: []byte("/"), Authority: []byte("gateway.test"), Protocol: "1.1", Scheme: "http"}
+	s.gateway.Serve(x)
+	defer x.Finish(nil)
+	if body, ok := x.Response.Body.(interface{ Buffered() []byte }); !ok || string(body.Buffered()) != "1" {
+		t.Errorf("got %+v, want a body in memory", x.Response)
+	}
+}

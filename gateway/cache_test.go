@@ -215,9 +215,9 @@ func TestCacheKeyHasTenantClusterAndVersion(t *testing.T) {
 	s.want("1", "hit", "/")
 	s.want("3", "stored", "/", fresh, "X-Canary: 1")
 
-	s.setRoute(`"cache":"on","pathPrefix":"/v2"`)
+	s.setRoute(`"cache":"on"`)
 	s.want("4", "stored", "/", fresh)
-	s.setRoute(`"cache":"on","pathPrefix":"/v2","transforms":{"request":{"set":{"X-Mode":"new"}}}`)
+	s.setRoute(`"cache":"on","transforms":{"request":{"set":{"X-Mode":"new"}}}`)
 	s.want("5", "stored", "/", fresh)
 
 	s.txn(kv.Put("gateway/config/tenancy", []byte(`{"trustHeader":true}`)), kv.Put("gateway/config/headers", []byte(`{"trustedProxies":["127.0.0.1"]}`)),
@@ -225,6 +225,17 @@ func TestCacheKeyHasTenantClusterAndVersion(t *testing.T) {
 	s.want("6", "stored", "/t", fresh, "X-Tenant-Id: one")
 	s.want("7", "stored", "/t", fresh, "X-Tenant-Id: two")
 	s.want("6", "hit", "/t", "X-Tenant-Id: one")
+
+	versions := `{"destinations":{"a":{"address":%[1]q,"version":"1"},"b":{"address":%[1]q,"version":"2"}},"versions":{"default":%[2]q},"affinity":{"cookie":"sticky"}}`
+	s.txn(kv.Delete("gateway/config/tenancy"), kv.Put("gateway/clusters/a", fmt.Appendf(nil, versions, s.backend, "1")),
+		kv.Put("gateway/routes/r", []byte(`{"path":"/","cluster":"a","cache":{"lifetime":"1h"}}`)))
+	cookie, _, _ := strings.Cut(s.want("8", "stored", "/").Header.Get("Set-Cookie"), ";")
+	s.want("9", "stored", "/", "X-Api-Version: 2")
+	if a := s.want("8", "hit", "/", "Cookie: "+cookie); !strings.HasPrefix(cookie, "sticky=") || a.Header.Get("Set-Cookie") != "" {
+		t.Errorf("the cookie for affinity is %q, and the hit has %v", cookie, a.Header)
+	}
+	s.put("gateway/clusters/a", fmt.Sprintf(versions, s.backend, "2"))
+	s.want("10", "stored", "/")
 }
 
 func TestCacheRemovesParametersOutsideTheKey(t *testing.T) {

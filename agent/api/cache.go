@@ -31,6 +31,7 @@ func cacheOperations() []operation {
 		answers: []answer{
 			{status: 200, text: "the requested nodes have applied it", document: Purged{}},
 			{status: 202, text: "not all requested nodes have applied it yet", document: Purged{}},
+			{status: 400, text: "bad_request: the body or a parameter is not valid, or the route doesn't exist", document: Problem{}},
 		},
 	}}
 }

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"grapevine/internal/porttest"
 	"grapevine/internal/testutil"
 )
 
@@ -165,5 +166,45 @@ func TestCacheMemory(t *testing.T) {
 				t.Error("want at most 1.5")
 			}
 		})
+	}
+}
+
+// Each listener has its own responses, and the metrics and the command line show what the cache does.
+func TestCacheOnOneNode(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int64
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, requests.Add(1)) }))
+	defer backend.Close()
+	internal, client := porttest.Reserve(t), newLoadClient(t)
+	p := startAgent(t, t.TempDir(), "--listener", "internal=http://"+internal)
+	p.put("routes/site", fmt.Sprintf(`{"path":"/","listeners":["http","internal"],"backends":[%q],"cache":{"lifetime":"1h"}}`, backend.URL))
+	var bodies []byte
+	for _, address := range []string{"127.0.0.1:" + portOf(p.proxy), internal, internal} {
+		request, _ := http.NewRequest("GET", "http://"+address, nil)
+		request.Host = "site.test"
+		r, err := client.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ := io.ReadAll(r.Body)
+		r.Body.Close()
+		bodies = append(bodies, body...)
+	}
+	if string(bodies) != "122" {
+		t.Errorf("got the responses %s, want 122", bodies)
+	}
+	p.metric(`grapevine_cache_requests_total{result="hit",route="site"} 1`)
+	p.metric(`grapevine_cache_entries 2`)
+	for _, c := range [][2]string{
+		{"routes explain http://site.test/", "Cache hit: the stored response is fresh"},
+		{"cache purge --route sit", `no such route (did you mean "site"?)`},
+		{"cache purge --tag a /", "needs exactly one of"},
+		{"cache purge site.test/", "neither an http or https URL"},
+		{"cache purge http://site.test", "url http://site.test purged on this node"},
+		{"routes explain http://site.test/", "Cache miss"},
+	} {
+		if _, out, said := p.cli(strings.Fields(c[0])...); !strings.Contains(strings.Join(strings.Fields(out+said), " "), c[1]) {
+			t.Errorf("%s: got %s%s, want %q", c[0], out, said, c[1])
+		}
 	}
 }
