@@ -88,7 +88,10 @@ func TestCacheCollapsesMisses(t *testing.T) {
 	next := make(chan struct{})
 	s.use(func(w http.ResponseWriter, _ *http.Request) bool {
 		for _, part := range []string{"first", "second"} {
-			<-next
+			select {
+			case <-next:
+			case <-t.Context().Done():
+			}
 			io.WriteString(w, part)
 			w.(http.Flusher).Flush()
 		}

@@ -449,6 +449,37 @@ func TestCachePurge(t *testing.T) {
 	}
 }
 
+// A response that is not stored arrives as the backend sends it, and the backend notices when its client leaves.
+func TestCachePassesStreamsOn(t *testing.T) {
+	s := startCached(t, `"cache":{"lifetime":"1h"}`)
+	left := make(chan struct{})
+	s.use(func(w http.ResponseWriter, r *http.Request) bool {
+		io.WriteString(w, "data: a\n\n")
+		w.(http.Flusher).Flush()
+		if w.Header().Set(http.TrailerPrefix+"X-Sum", "7"); r.URL.Path == "/events" {
+			<-r.Context().Done()
+			left <- struct{}{}
+		}
+		return false
+	})
+	transport := new(http.Transport)
+	defer transport.CloseIdleConnections()
+	for range 2 { // the second request finds the note of the first
+		r := s.open(transport, "/events", "Set-Content-Type: text/event-stream")
+		if _, err := io.ReadFull(r.Body, make([]byte, 9)); err != nil {
+			t.Error(err)
+		}
+		r.Body.Close()
+		<-left
+		for target, field := range map[string]string{"/shared": fresh, "/private": "Set-Cache-Control: private"} {
+			r := s.open(transport, target, field)
+			if body := readAll(r); body != "data: a\n\n" || r.Trailer.Get("X-Sum") != "7" {
+				t.Errorf("%q: got %q with the trailers %v", target, body, r.Trailer)
+			}
+		}
+	}
+}
+
 func TestCacheHitAllocatesNothing(t *testing.T) {
 	if raceEnabled {
 		t.Skip("sync.Pool drops items at random under the race detector")

@@ -31,7 +31,7 @@ var (
 	cacheRequestsDesc = prometheus.NewDesc("grapevine_cache_requests_total",
 		"Requests to routes with a cache, by result: hit, stale, collapsed (it got the response for another request), revalidated, miss or bypass.", []string{"route", "result"}, nil)
 	cacheEntriesDesc = prometheus.NewDesc("grapevine_cache_entries", "Entries in the response cache, including the notes on responses that were not stored.", nil, nil)
-	cacheBytesDesc   = prometheus.NewDesc("grapevine_cache_bytes", "Size of these entries. Its maximum is two thirds of --cache-size.", nil, nil)
+	cacheBytesDesc   = prometheus.NewDesc("grapevine_cache_bytes", "Size of these entries. Its maximum is half to two thirds of --cache-size.", nil, nil)
 )
 
 func (g *Gateway) cacheFeature() feature {

@@ -127,7 +127,7 @@ func TestCacheMemory(t *testing.T) {
 	if os.Getenv("GRAPEVINE_LONG") == "" {
 		t.Skip("set GRAPEVINE_LONG=1")
 	}
-	for _, c := range []struct{ size, body int }{{64 << 20, 2 << 10}, {64 << 20, 64 << 10}, {256 << 20, 64 << 10}, {256 << 20, 1 << 20}} {
+	for _, c := range []struct{ size, body int }{{64 << 20, 2 << 10}, {32 << 20, 64 << 10}, {64 << 20, 64 << 10}, {128 << 20, 64 << 10}, {256 << 20, 64 << 10}, {256 << 20, 1 << 20}} {
 		t.Run(fmt.Sprintf("%d MiB of %d KiB", c.size>>20, c.body>>10), func(t *testing.T) {
 			body := make([]byte, c.body)
 			backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

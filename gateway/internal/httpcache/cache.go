@@ -60,13 +60,17 @@ func (c *Cache) open() {
 	c.size = cmp.Or(c.size, min(defaultSize, debug.SetMemoryLimit(-1)/4))
 	c.fetches, c.joinable = map[*fetch]struct{}{}, map[string]*fetch{}
 	c.entries = otter.Must(&otter.Options[string, *entry]{
-		MaximumWeight:    uint64(c.size) * 2 / 3, // the rest is for evicted entries, until the garbage is collected
+		MaximumWeight:    uint64(capacity(c.size)),
 		Weigher:          func(_ string, e *entry) uint32 { return e.weight() },
 		Executor:         func(evict func()) { evict() }, // in the background, a burst would double the size
 		OnAtomicDeletion: func(d otter.DeletionEvent[string, *entry]) { c.index.remove(d.Value) },
 	})
 	close(c.used)
 }
+
+// capacity returns the part of a size that entries may take. The rest is for evicted ones, until the garbage is
+// collected. The agent allows as much garbage as data up to 64 MiB, and later a third of the data.
+func capacity(size int64) int64 { return max(size/2, min(size*2/3, size-64<<20)) }
 
 // Used returns a channel that is closed when the first route uses the cache.
 func (c *Cache) Used() <-chan struct{} { return c.used }

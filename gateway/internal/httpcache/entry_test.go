@@ -59,14 +59,14 @@ func TestEntriesLeaveTheCacheAndItsIndex(t *testing.T) {
 		}
 		want := func(when string, least, most int) {
 			t.Helper()
-			if n, size := c.Usage(); n < least || n > most || size > 1<<20*2/3 || len(c.index.find("tag")) != n || len(c.index.first) != n+min(n, 1) {
+			if n, size := c.Usage(); n < least || n > most || size > 1<<19 || len(c.index.find("tag")) != n || len(c.index.first) != n+min(n, 1) {
 				t.Errorf("%s: %d entries with %d bytes, and %d labels", when, n, size, len(c.index.first))
 			}
 		}
 		for i := range 2000 {
 			put(fmt.Sprint("/", i%1000), p, time.Hour)
 		}
-		want("when it is full", 60, 69)
+		want("when it is full", 44, 52)
 		c.Purge(purge.Purge{Tag: "tag"})
 		want("after a purge", 0, 0)
 		put("/long", p, time.Hour)

@@ -95,7 +95,7 @@ func (p *Policy) look(x *exchange.Exchange) (_ *lookup, why string) {
 	switch {
 	case !Reads(x):
 		return nil, "only GET and HEAD use it"
-	case r.Body != nil:
+	case r.Body != nil && r.ContentLength != 0: // with HTTP/2, net/http gives each request a body
 		return nil, "the request has a body"
 	case r.Upgrade != "" || limit.IsLongLived(r):
 		return nil, "the request is for a long-lived connection"
