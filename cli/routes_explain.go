@@ -291,7 +291,7 @@ func writeState(b *strings.Builder, e gateway.Explanation) {
 		fmt.Fprintf(b, "%s of %s\n", row[0], command.Printable(row[1]))
 	}
 	for _, step := range e.Steps {
-		if step.Note != "" {
+		if step.Note != "" && (step.Name != "cache" || step.Custom) { // the detail has the note of the cache
 			fmt.Fprintf(b, "%s: %s\n", step.Name, command.Printable(step.Note))
 		}
 	}
