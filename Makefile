@@ -127,10 +127,11 @@ fuzz: ## fuzz each target for FUZZTIME (10s)
 bench: ## run the Go benchmarks and compare them with bench/base.txt if it is there
 	@GO='$(GO)' .ci/bench
 
-bench-peers: build ## measure beside nginx, HAProxy, Caddy and a relay; SWEEPS=20 DURATION=500ms PEERS= WORK= HTTPS= BEFORE= SMOKE= UPDATE=
+bench-peers: build ## measure beside nginx, HAProxy, Traefik and Varnish; SWEEPS=16 DURATION=400ms PEERS= WORK= BEFORE= SMOKE= UPDATE=
+	@.ci/peers $(CURDIR)/.tools/peers
 	$(GO) build -o bin/bench ./bench
-	bin/bench $(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION)) $(if $(PEERS),-peers '$(PEERS)') \
-		$(if $(WORK),-work '$(WORK)') $(if $(HTTPS),-https) $(if $(BEFORE),-before '$(BEFORE)') $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
+	PATH="$(CURDIR)/.tools/peers/bin:$$PATH" bin/bench $(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION)) $(if $(PEERS),-peers '$(PEERS)') \
+		$(if $(WORK),-work '$(WORK)') $(if $(BEFORE),-before '$(BEFORE)') $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
 
 clean: ## remove what build and run made
 	rm -rf bin grapevine-data .demo .tools

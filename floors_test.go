@@ -174,7 +174,7 @@ var floors = map[string]int{
 	"examples/spans":               0,  // prints traces, to try tracing without a collector
 	"examples/echo":                0,  // a backend to try things with
 	"examples/grpc":                0,  // a gRPC service to try things with
-	"bench/wire":                   0,  // backend, relay and load client of the bench
+	"bench/wire":                   0,  // backend and load client of the bench
 }
 
 // importers lists the packages that may import each third-party library, so that a
@@ -205,7 +205,7 @@ var importers = map[string][]string{
 	"go.opentelemetry.io":                   {"agent/tracing", "examples/spans"},
 	"golang.org/x/crypto":                   {"gateway/credentials", "gateway/certs"},
 	"golang.org/x/net":                      {"gateway/names", "gateway/spec", "gateway/http2/hpack", "gateway/http2", "gateway", "agent/tunnel", "bench/wire"}, // gateway and gateway/http2: only in tests
-	"github.com/quic-go/quic-go":            {"gateway/http3", "gateway", "cli/agent", "agent/agenttest"},                                                       // all but the first: only in tests
+	"github.com/quic-go/quic-go":            {"gateway/http3", "bench/wire", "gateway", "cli/agent", "agent/agenttest"},                                         // all but the first two: only in tests
 	"github.com/quic-go/qpack":              {"gateway/http3", "gateway"},                                                                                       // gateway: only in tests
 	"google.golang.org/grpc":                {"examples/grpc", "cli/agent"},                                                                                     // cli/agent: only in tests
 	"golang.org/x/term":                     {"cli/screen"},

@@ -27,8 +27,8 @@ func TestWrkOutput(t *testing.T) {
 		name, out string
 		want      row
 	}{
-		{"good", good, row{Client: "wrk", Requests: 84930, Seconds: 2.02, P50: 1000, P99: 20000}},
-		{"failures", good + failures, row{Client: "wrk", Requests: 84940, Failed: 15, Seconds: 2.02, P50: 1000, P99: 20000}},
+		{"good", good, row{Client: "wrk", Requests: 84930, Seconds: 2.02}},
+		{"failures", good + failures, row{Client: "wrk", Requests: 84940, Failed: 15, Seconds: 2.02}},
 	}
 	for _, test := range tests {
 		if got, err := parseWrk(test.out); err != nil || got != test.want {
@@ -47,11 +47,11 @@ Main benchmark duration is over for thread #0. Stopping all clients.
 finished in 504.50ms, 6728.00 req/s, 13.61MB/s
 requests: 3364 total, 3428 started, 3364 done, 3360 succeeded, 4 failed, 0 errored, 0 timeout
 `
-	if got, err := parseH2load(out); err != nil || got != (row{Client: "h2load", Requests: 3364, Failed: 4, Seconds: 0.5045}) {
+	if got, err := parseH2load(out, true); err != nil || got != (row{Client: "h2load", Requests: 3364, Failed: 4, Seconds: 0.5045}) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for _, bad := range []string{"", strings.Replace(out, "h2", "http/1.1", 1)} {
-		if _, err := parseH2load(bad); err == nil {
+		if _, err := parseH2load(bad, true); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
 	}
@@ -109,50 +109,6 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// An update replaces only the sections that were measured. The facts of a run are kept while a section refers to
-// it.
-func TestMerge(t *testing.T) {
-	const (
-		latency = "### Latency at 2,000 requests/s\n\nRun of 1 May 2026 10:00 UTC.\n\n| old |\n\n"
-		idle    = "### Memory of 5,000 idle connections\n\nRun of 1 May 2026 10:00 UTC.\n\n| old |\n\n"
-		https   = "### HTTPS, 1 worker, 64 connections\n\nRun of 2 May 2026 10:00 UTC.\n\n| new |\n\n"
-		first   = "### Run of 1 May 2026 10:00 UTC\n\nfacts\n\n"
-		second  = "### Run of 2 May 2026 10:00 UTC\n\nfacts\n\n"
-	)
-	tests := []struct{ name, old, fresh, want string }{
-		{"the first run", "\nold\n", latency + first, latency + first},
-		{"another section", "\n" + latency + first, https + second, https + latency + first + second},
-		{"the same section", "\n" + latency + idle + first, strings.ReplaceAll(idle, "1 May", "2 May") + second, latency + strings.ReplaceAll(idle, "1 May", "2 May") + first + second},
-		{"all sections", "\n" + strings.ReplaceAll(https, "2 May", "1 May") + first, https + second, https + second},
-	}
-	for _, test := range tests {
-		if got := merge(test.old, test.fresh); got != test.want {
-			t.Errorf("%s:\n%s\nwant:\n%s", test.name, got, test.want)
-		}
-	}
-}
-
-func TestPartOfASection(t *testing.T) {
-	for pattern, whole := range map[string]bool{"": true, "^https": true, "^https|^idle": true, "^open": true, "100$": false, "^https.*kept": false} {
-		works, err := chosenWork(pattern, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := checkWhole(works); (err == nil) != whole {
-			t.Errorf("%q: %v, want an error: %v", pattern, err, !whole)
-		}
-	}
-}
-
-// Each kind of work belongs to exactly one section of the page.
-func TestSections(t *testing.T) {
-	for _, w := range allWork() {
-		if n := len(slices.DeleteFunc(slices.Clone(sections), func(s section) bool { return !s.has(w) })); n != 1 {
-			t.Errorf("%s is in %d sections", w, n)
-		}
-	}
-}
-
 func TestPageWithoutMarks(t *testing.T) {
 	for _, page := range []string{"", markBegin + "\n", markEnd + "\n"} {
 		if got, err := between(page, "tables"); err == nil {
@@ -173,7 +129,7 @@ func TestBadOptions(t *testing.T) {
 	for _, args := range [][]string{
 		{"-sweeps", "0"},
 		{"-duration", "0s"},
-		{"-client", "ab"},
+		{"-update", "-work", "^http1$"},
 		{"surplus"},
 		{"-smoke", "-update"},
 		{"-peers", "nobody"},
@@ -191,10 +147,10 @@ func TestBadOptions(t *testing.T) {
 // Each work has its own name in the raw results.
 func TestWorkNames(t *testing.T) {
 	seen := map[string]bool{}
-	for _, w := range allWork() {
-		if seen[w.String()] {
-			t.Errorf("two measurements have the name %s", w)
+	for _, w := range allWork {
+		if seen[w.name] {
+			t.Errorf("two measurements have the name %s", w.name)
 		}
-		seen[w.String()] = true
+		seen[w.name] = true
 	}
 }

@@ -4,9 +4,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -17,44 +19,86 @@ import (
 	"grapevine/bench/wire"
 )
 
-// runPublic runs h2load for HTTP/2, and wrk otherwise. wrk accepts only whole seconds. Neither counts the requests
-// in progress at the end, which matters with many connections or large bodies.
-func (p *plan) runPublic(ctx context.Context, s setup, w work) (row, error) {
-	program, install, parse := "wrk", "apt-get install wrk", parseWrk
-	args := []string{fmt.Sprintf("-d%ds", (p.duration+time.Second-1)/time.Second), "--timeout", "10s", "--latency"}
-	if w.http2() {
-		program, install, parse = "h2load", "apt-get install nghttp2-client", parseH2load
-		args = []string{fmt.Sprintf("-D%dms", max(1, p.duration.Milliseconds())), fmt.Sprintf("-m%d", w.streams)}
+// browserFields are what Chrome sends with a page's request to an API of the same site.
+var browserFields = []string{
+	"User-Agent: Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Safari/537.36",
+	"Accept: application/json, text/plain, */*",
+	"Accept-Encoding: gzip, deflate, br, zstd",
+	"Accept-Language: en-US,en;q=0.9",
+	"Referer: " + origin + "/orders",
+	"Sec-Fetch-Dest: empty",
+	"Sec-Fetch-Mode: cors",
+	"Sec-Fetch-Site: same-origin",
+}
+
+func (s setup) fields() []string {
+	fields := slices.Clone(browserFields)
+	if !s.cache { // Varnish caches no request with a cookie
+		fields = append(fields, "Cookie: session="+strings.Repeat("6f1ed002ab", 29)+"; theme=dark")
 	}
-	file, err := lookPath(program, install)
+	if s.closes {
+		fields = append(fields, "Connection: close")
+	}
+	if s.token {
+		fields = append(fields, "Authorization: Bearer "+s.issuer.token)
+	}
+	return fields
+}
+
+// runPublic runs h2load for HTTP/2 and for a fixed rate, and wrk otherwise. Neither counts the requests in progress at the
+// end.
+func (p *plan) runPublic(ctx context.Context, s setup, duration time.Duration) (row, error) {
+	// wrk accepts only whole seconds, but prints its results when it is interrupted.
+	program, args, parse, interruptAfter := "wrk", []string{"-d1h", "--timeout", "10s"}, parseWrk, duration
+	if s.http2() || s.rate > 0 {
+		var err error
+		if args, err = h2loadArgs(s, duration); err != nil {
+			return row{}, err
+		}
+		program, parse = "h2load", func(out string) (row, error) { return parseH2load(out, s.http2()) }
+		interruptAfter += stopTimeout // it never ends if a handshake takes longer than the slice
+	}
+	ctx, cancel := context.WithTimeout(ctx, interruptAfter)
+	defer cancel()
+	file, err := lookPath(program)
 	if err != nil {
 		return row{}, err
 	}
-	fields := browserFields
-	if w.backend == "" {
-		fields = append([]string{"Host: " + wire.Host}, wire.Fields...)
-	}
-	for _, field := range fields {
+	for _, field := range s.fields() {
 		args = append(args, "-H", field)
 	}
-	args = slices.Concat([]string{"-c", p.load, file, "-t1", fmt.Sprintf("-c%d", w.conns)}, args, []string{s.url(w.path())})
+	args = slices.Concat([]string{"-c", p.load, file, "-t1", fmt.Sprintf("-c%d", s.conns)}, args, []string{s.url(s.path())})
 	cmd := exec.CommandContext(ctx, "taskset", args...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.Env = append(os.Environ(), opensslDefaults)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	out, err := cmd.CombinedOutput()
-	if err != nil {
+	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return row{}, fmt.Errorf("%s: %w: %s", program, err, out)
 	}
 	return parse(string(out))
 }
 
+func h2loadArgs(s setup, duration time.Duration) ([]string, error) {
+	args := []string{fmt.Sprintf("-D%dms", max(1, duration.Milliseconds()))}
+	if !s.http2() {
+		return append(args, "--h1", fmt.Sprintf("--rps=%d", s.rate/s.conns)), nil
+	}
+	args = append(args, fmt.Sprintf("-m%d", s.streams))
+	if !s.post {
+		return args, nil
+	}
+	body := filepath.Join(s.dir, "post.json")
+	return append(args, "-d", body), os.WriteFile(body, wire.Orders(1<<10), 0o600)
+}
+
 var h2loadTotal = regexp.MustCompile(`finished in ([\d.]+)(us|ms|s),.*\nrequests: .* (\d+) succeeded, (\d+) failed`)
 
 // parseH2load parses the output of h2load, for which a status of 400 or more is a failure.
-func parseH2load(out string) (row, error) {
+func parseH2load(out string, http2 bool) (row, error) {
 	m := h2loadTotal.FindStringSubmatch(out)
-	if m == nil || !strings.Contains(out, "Application protocol: h2\n") { // h2load falls back to HTTP/1.1
-		return row{}, fmt.Errorf("h2load printed no total for HTTP/2: %s", out)
+	if m == nil || http2 && !strings.Contains(out, "Application protocol: h2\n") { // h2load falls back to HTTP/1.1
+		return row{}, fmt.Errorf("h2load printed no total for its protocol: %s", out)
 	}
 	return row{Client: "h2load", Requests: number(m[3]) + number(m[4]), Failed: number(m[4]), Seconds: printedTime(m[1], m[2]).Seconds()}, nil
 }
@@ -63,7 +107,6 @@ var (
 	wrkTotal   = regexp.MustCompile(`(\d+) requests in ([\d.]+)(us|ms|s|m)`)
 	wrkStatus  = regexp.MustCompile(`Non-2xx or 3xx responses: (\d+)`)
 	wrkSockets = regexp.MustCompile(`Socket errors: connect (\d+), read (\d+), write (\d+), timeout (\d+)`)
-	wrkQuant   = regexp.MustCompile(`(?m)^\s+(50|99)%\s+([\d.]+)(us|ms|s|m)`)
 )
 
 // parseWrk parses the output of wrk. It counts requests with any status.
@@ -80,14 +123,6 @@ func parseWrk(out string) (row, error) {
 		for _, count := range m[1:] { // requests without a response, which are not in the total
 			got.Failed += number(count)
 			got.Requests += number(count)
-		}
-	}
-	for _, m := range wrkQuant.FindAllStringSubmatch(out, -1) {
-		took := int(printedTime(m[2], m[3]).Microseconds())
-		if m[1] == "50" {
-			got.P50 = took
-		} else {
-			got.P99 = took
 		}
 	}
 	return got, nil

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -143,4 +144,15 @@ func (r run) check() error {
 		return errors.New("the run was a smoke test (-smoke)")
 	}
 	return checkIdle(r.Others)
+}
+
+var modelName = regexp.MustCompile(`(?m)^model name\s*: (.*)$`)
+
+// cpuModel returns "" if the kernel doesn't name the model.
+func cpuModel() string {
+	text, _ := os.ReadFile("/proc/cpuinfo")
+	if m := modelName.FindSubmatch(text); m != nil {
+		return strings.NewReplacer("(R)", "", "(TM)", "", " Processor", "", "@", "at").Replace(string(m[1]))
+	}
+	return ""
 }

@@ -49,7 +49,7 @@ func TestBusy(t *testing.T) {
 
 func TestNoMeasurement(t *testing.T) {
 	for _, r := range []run{{}, {Smoke: true}, {Others: 0.5}} {
-		r.rows = series(backendWork[0], oursName, 1)
+		r.rows = series(allWork[0], oursName, 1)
 		if got, want := strings.Contains(r.tables(), "This is no measurement"), r.Smoke || r.Others > 0; got != want {
 			t.Errorf("smoke %v, others %v: warning %v, want %v", r.Smoke, r.Others, got, want)
 		}

@@ -1,14 +1,14 @@
 //go:build linux
 
-// Bench compares this gateway with nginx, HAProxy, Caddy, and a relay that copies bytes without parsing them. All of them
-// do the same work, in turns, on the same two CPUs.
+// Bench compares this gateway with nginx, HAProxy, Traefik and Varnish. All of them do the same work, in turns, on the same
+// two CPUs.
 //
 //	make bench-peers                            run everything; make help lists the variables
 //	go run ./bench -work ^backend/              run only the works with HTTPS and HTTP/2 backends
 //	go run ./bench -before old/agent            also compare with another build
 //	go run ./bench -smoke -sweeps 1             test that the benchmark works, even on a busy machine
-//	go run ./bench -update                      also write the tables into docs/performance.md
-//	go run ./bench -from bench/results/X/runs.jsonl -update    write the tables of an earlier run
+//	go run ./bench -update                      also write the tables and the chart of docs/performance.md
+//	go run ./bench -from bench/results/X/runs.jsonl -update    write those of an earlier run
 //
 // docs/performance.md explains the figures.
 package main
@@ -43,12 +43,12 @@ func main() {
 	}
 }
 
-// bench runs the benchmark, or one of its helper processes: backend, relay, service or load client.
+// bench runs the benchmark, or one of its helper processes: backend, service or load client.
 func bench(args []string, stdout, stderr io.Writer) error {
 	if len(args) > 0 {
 		switch args[0] {
-		case "backend", "relay", "load", "service":
-			return helper(args[0], args[1:], os.Stdin, stdout)
+		case "backend", "load", "service":
+			return helper(args[0], args[len(args)-1], os.Stdin, stdout)
 		}
 	}
 	o, err := parseOptions(args, stderr)
@@ -58,15 +58,11 @@ func bench(args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if o.from != "" {
-		chosen, err := chosenWork(o.work, o.https)
-		if err != nil {
-			return err
-		}
 		found, err := readRun(o.from)
 		if err != nil {
 			return err
 		}
-		return show(found.only(chosen), o, stdout)
+		return show(found, o, stdout)
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
@@ -80,27 +76,16 @@ func bench(args []string, stdout, stderr io.Writer) error {
 
 // helper runs a program of package wire. It does not check the arguments, because only this program passes them. The load
 // client prints a line when it is warm, and starts the measurement when it reads a line.
-func helper(what string, args []string, stdin io.Reader, stdout io.Writer) error {
-	text := func(i int) string {
-		if i < len(args) {
-			return args[i]
-		}
-		return ""
-	}
-	n := func(i int) int {
-		v, _ := strconv.Atoi(text(i))
-		return v
-	}
+func helper(what, arg string, stdin io.Reader, stdout io.Writer) error {
+	port, _ := strconv.Atoi(arg)
 	switch what {
 	case "backend":
-		return wire.Backend(n(0))
+		return wire.Backend(port)
 	case "service":
-		return runService(n(0))
-	case "relay":
-		return wire.Relay(n(0), n(1), n(2))
+		return runService(port)
 	}
-	duration, err := time.ParseDuration(text(4))
-	if err != nil {
+	var load wire.Load
+	if err := json.Unmarshal([]byte(arg), &load); err != nil {
 		return err
 	}
 	var stop atomic.Bool
@@ -110,7 +95,6 @@ func helper(what string, args []string, stdin io.Reader, stdout io.Writer) error
 		<-signals
 		stop.Store(true)
 	}()
-	load := wire.Load{Port: n(0), Path: text(1), Conns: n(2), Rate: float64(n(3)), Duration: duration, TLS: wire.TLS(text(5)), Streams: n(6), Origin: text(7)}
 	load.Warm = func() error {
 		_, err := fmt.Fprintln(stdout, `"warm"`)
 		return errors.Join(err, readLine(stdin))
@@ -135,8 +119,6 @@ type options struct {
 	duration time.Duration
 	peers    string
 	work     string
-	https    bool
-	client   string
 	results  string
 	from     string
 	update   bool
@@ -151,15 +133,13 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.agent, "agent", "bin/agent", "measure the gateway in `file`")
 	flags.StringVar(&o.before, "before", "", "also measure the gateway in `file`, as the peer \"before\"")
 	flags.BoolVar(&o.smoke, "smoke", false, "run even on a busy machine; the report says that it is no measurement")
-	flags.IntVar(&o.sweeps, "sweeps", 20, "repeat everything `n` times; a confidence interval needs 6")
-	flags.DurationVar(&o.duration, "duration", 500*time.Millisecond, "load each peer for `this long` at a time; wrk rounds up to seconds")
+	flags.IntVar(&o.sweeps, "sweeps", 16, "repeat the headline rows `n` times, and the others half as often; a confidence interval needs 6")
+	flags.DurationVar(&o.duration, "duration", 400*time.Millisecond, "load each peer for `this long` at a time")
 	flags.StringVar(&o.peers, "peers", "", "measure only these, `name,name`")
 	flags.StringVar(&o.work, "work", "", "run only the measurements whose name matches a regular `expression`")
-	flags.BoolVar(&o.https, "https", false, "run only the measurements of HTTPS with a plain backend")
-	flags.StringVar(&o.client, "client", "own", "use `wrk` for closed loops, to check the built-in load client")
 	flags.StringVar(&o.results, "results", "bench/results", "store the raw results below `folder`")
-	flags.StringVar(&o.from, "from", "", "don't measure; create the tables of the chosen measurements from the raw results in `file`")
-	flags.BoolVar(&o.update, "update", false, "replace these tables between the markers in the file of -page")
+	flags.StringVar(&o.from, "from", "", "don't measure; create the tables from the raw results in `file`")
+	flags.BoolVar(&o.update, "update", false, "replace the tables in the file of -page, and its chart")
 	flags.StringVar(&o.page, "page", "docs/performance.md", "`file` that -update changes")
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -173,8 +153,8 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("-duration %v: more than 0", o.duration)
 	case o.smoke && o.update:
 		return o, errors.New("-smoke with -update: a smoke test is no measurement")
-	case o.client != "wrk" && o.client != "own":
-		return o, fmt.Errorf("-client %q: wrk or own", o.client)
+	case o.update && (o.work != "" || o.peers != "" || o.before != ""):
+		return o, errors.New("-update with -work, -peers or -before: the page shows one whole run of one build")
 	}
 	return o, nil
 }
@@ -219,14 +199,9 @@ func measureAll(ctx context.Context, o options, progress io.Writer) (run, error)
 }
 
 func newPlan(o options, progress io.Writer) (*plan, error) {
-	chosen, err := chosenWork(o.work, o.https)
+	chosen, err := chosenWork(o.work)
 	if err != nil {
 		return nil, err
-	}
-	if o.update {
-		if err := checkWhole(chosen); err != nil {
-			return nil, err
-		}
 	}
 	if _, err := exec.LookPath("taskset"); err != nil {
 		return nil, fmt.Errorf("%w: install it with apt-get install util-linux", err)
@@ -237,11 +212,6 @@ func newPlan(o options, progress io.Writer) (*plan, error) {
 	}
 	if len(cpus) < 2 {
 		return nil, fmt.Errorf("%d CPUs: the benchmark needs one for the proxy and another one for the load", len(cpus))
-	}
-	if o.client == "wrk" {
-		if _, err := lookPath("wrk", "apt-get install wrk"); err != nil {
-			return nil, err
-		}
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -257,7 +227,7 @@ func newPlan(o options, progress io.Writer) (*plan, error) {
 	p := &plan{
 		work: chosen, sweeps: o.sweeps, duration: o.duration, dir: dir, self: self, progress: progress, cert: filepath.Join(dir, "cert.pem"),
 		load: strconv.Itoa(cpus[0]), proxies: strconv.Itoa(cpus[1]),
-		run: run{Start: time.Now(), Command: o.command, Sweeps: o.sweeps, Each: o.duration, CPUs: len(cpus), Go: runtime.Version(), Client: o.client, Smoke: o.smoke},
+		run: run{Start: time.Now(), Command: o.command, Sweeps: o.sweeps, Each: o.duration, CPUs: len(cpus), Go: runtime.Version(), Model: cpuModel(), Smoke: o.smoke},
 	}
 	if err := errors.Join(p.choosePeers(o), writeCert(p.cert)); err != nil {
 		os.RemoveAll(dir)
@@ -279,34 +249,31 @@ func (p *plan) choosePeers(o options) error {
 			return err
 		}
 	}
+	var names []string
 	wanted := slices.DeleteFunc(strings.Split(o.peers, ","), func(name string) bool { return name == "" })
 	for _, which := range allPeers(agent, before) {
-		name := which.name()
-		if i := slices.Index(wanted, strings.ReplaceAll(name, ",", "")); i >= 0 {
-			wanted = slices.Delete(wanted, i, i+1)
-		} else if o.peers != "" && name != beforeName {
+		names = append(names, which.name)
+		if o.peers != "" && !slices.Contains(wanted, which.name) && which.name != beforeName {
 			continue
 		}
-		facts := peerFacts{Name: name}
-		if err := which.find(); err != nil {
+		facts := peerFacts{Name: which.name, Product: which.product}
+		var err error
+		if which.file, err = lookPath(which.file); err == nil {
+			facts.Version, err = which.versionText()
+		}
+		if err == nil {
+			facts.SHA256, err = sum(which.file)
+		}
+		if err != nil {
 			facts.Skipped = err.Error()
-			fmt.Fprintf(p.progress, "%s is not measured: %v\n", name, err)
+			fmt.Fprintf(p.progress, "%s is not measured: %v\n", which.name, err)
 		} else {
-			file, _ := which.binary()
-			if facts.SHA256, err = sum(file); err != nil {
-				return err
-			}
-			facts.Version = version(which)
 			p.peers = append(p.peers, which)
 		}
 		p.run.Peers = append(p.run.Peers, facts)
 	}
-	if len(wanted) > 0 {
-		var names []string
-		for _, which := range allPeers(agent, before) {
-			names = append(names, strings.ReplaceAll(which.name(), ",", ""))
-		}
-		return fmt.Errorf("-peers: there is no peer %q; the peers are: %s", wanted, strings.Join(names, ","))
+	if unknown := slices.DeleteFunc(wanted, func(name string) bool { return slices.Contains(names, name) }); len(unknown) > 0 {
+		return fmt.Errorf("-peers: there is no peer %q; the peers are: %s", unknown, strings.Join(names, ","))
 	}
 	return nil
 }

@@ -3,11 +3,11 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -27,8 +27,9 @@ func show(found run, o options, stdout io.Writer) error {
 	if err := found.check(); err != nil {
 		return fmt.Errorf("%s is unchanged: %w", o.page, err)
 	}
-	if err := checkWhole(found.present(func(work) bool { return true })); err != nil {
-		return err
+	if slices.ContainsFunc(found.rows, row.hasProblem) || len(found.present(func(work) bool { return true })) < len(allWork) ||
+		slices.ContainsFunc(found.Peers, func(p peerFacts) bool { return p.Skipped != "" }) {
+		return fmt.Errorf("%s is unchanged: it shows one whole run, and this one lacks a peer or a measurement", o.page)
 	}
 	page, err := os.ReadFile(o.page)
 	if err != nil {
@@ -38,48 +39,16 @@ func show(found run, o options, stdout io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", o.page, err)
 	}
-	return os.WriteFile(o.page, []byte(changed), 0o644)
+	chart := filepath.Join(filepath.Dir(o.page), "images", "performance.svg")
+	return errors.Join(os.WriteFile(chart, []byte(found.chart()), 0o644), os.WriteFile(o.page, []byte(changed), 0o644))
 }
 
-// between merges the tables into the part of the page between the marks.
+// between replaces the part of the page between the marks.
 func between(page, tables string) (string, error) {
 	head, rest, begins := strings.Cut(page, markBegin+"\n")
-	old, tail, ends := strings.Cut(rest, markEnd)
+	_, tail, ends := strings.Cut(rest, markEnd)
 	if !begins || !ends {
 		return "", errors.New("the marker lines of the tables are missing")
 	}
-	return head + markBegin + "\n\n" + merge(old, tables) + markEnd + tail, nil
-}
-
-// heading is the Markdown prefix for the titles of sections.
-const heading = "### "
-
-// merge returns the sections of old and fresh. If both have a section with the same title, the result contains
-// the section from fresh. Some sections only describe a run of the benchmark, for example the versions of the
-// peers. merge removes such a section if no other section refers to it any more.
-func merge(old, fresh string) string {
-	order := map[string]int{}
-	for i, s := range sections {
-		order[s.title] = i - len(sections) // sections that describe a run have no entry in order, so they come last
-	}
-	byTitle := map[string]string{}
-	var titles []string
-	for part := range strings.SplitSeq("\n"+old+"\n"+fresh, "\n"+heading) {
-		title, body, ok := strings.Cut(part, "\n")
-		if !ok || title == "" { // the text before the first section
-			continue
-		}
-		if _, seen := byTitle[title]; !seen {
-			titles = append(titles, title)
-		}
-		byTitle[title] = strings.TrimSpace(body)
-	}
-	slices.SortStableFunc(titles, func(a, b string) int { return cmp.Compare(order[a], order[b]) })
-	var b strings.Builder
-	for _, title := range titles {
-		if order[title] < 0 || strings.Contains(b.String(), "\n"+title+".") {
-			fmt.Fprintf(&b, "%s%s\n\n%s\n\n", heading, title, byTitle[title])
-		}
-	}
-	return b.String()
+	return head + markBegin + "\n\n" + tables + markEnd + tail, nil
 }

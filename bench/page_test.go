@@ -3,17 +3,43 @@
 package main
 
 import (
+	"errors"
+	"io"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 )
 
-// The sections of the page have the titles that an update looks for, and each run that they name has its facts.
-func TestPageCanBeUpdated(t *testing.T) {
+// Only a whole run on an idle machine changes the page.
+func TestUpdate(t *testing.T) {
 	page, err := os.ReadFile("../docs/performance.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := between(string(page), ""); err != nil || got != string(page) {
-		t.Errorf("an update without measurements changes the page, %v:\n%s", err, got)
+	whole := run{Peers: []peerFacts{{Name: oursName, Product: ourProduct, Version: "abc123"}}}
+	for _, w := range allWork {
+		whole.rows = append(whole.rows, series(w, oursName, 20)...)
+	}
+	for name, change := range map[string]func(*run){
+		"whole":        func(*run) {},
+		"smoke":        func(r *run) { r.Smoke = true },
+		"busy":         func(r *run) { r.Others = 0.2 },
+		"missing work": func(r *run) { r.rows = r.rows[6:] },
+		"missing peer": func(r *run) { r.Peers = append(r.Peers, peerFacts{Name: "nginx", Skipped: "not installed"}) },
+		"problem":      func(r *run) { r.rows = append(r.rows, row{Work: "http1", Peer: "nginx", Problem: "it ended"}) },
+	} {
+		dir, found := t.TempDir(), whole
+		file := filepath.Join(dir, "page.md")
+		if err := errors.Join(os.Mkdir(filepath.Join(dir, "images"), 0o700), os.WriteFile(file, page, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		change(&found)
+		err := show(found, options{update: true, page: file}, io.Discard)
+		got, _ := os.ReadFile(file)
+		_, chartErr := os.Stat(filepath.Join(dir, "images", "performance.svg"))
+		if want := name == "whole"; strings.Contains(string(got), "Grapevine abc123") != want || (chartErr == nil) != want || (err == nil) != want {
+			t.Errorf("%s: %v, chart: %v, want an update: %v", name, err, chartErr, want)
+		}
 	}
 }

@@ -38,10 +38,12 @@ const (
 
 // process is a program that the benchmark started, in its own process group.
 type process struct {
-	cmd    *exec.Cmd
-	log    string
-	exited chan struct{}
-	http2  bool // the process is configured for HTTP/2
+	cmd     *exec.Cmd
+	log     string
+	exited  chan struct{}
+	stopped bool
+	http2   bool   // the process is configured for HTTP/2
+	token   string // its routes need this token, unless it is ""
 }
 
 // start runs a program on the given CPUs. Its output goes to a file next to its configuration.
@@ -55,7 +57,7 @@ func start(cpus string, dir string, args []string) (*process, error) {
 	p.cmd = exec.Command("taskset", append([]string{"-c", cpus}, args...)...)
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	p.cmd.Dir = dir
-	// Caddy writes to its home directory, which must be removed after the run.
+	// What a program writes to its home directory must be removed after the run.
 	p.cmd.Env = append(os.Environ(), opensslDefaults, "HOME="+dir, "XDG_CONFIG_HOME="+dir, "XDG_DATA_HOME="+dir)
 	// With its own process group, Ctrl-C reaches only the benchmark, which stops its children in order. The
 	// kernel kills them if the benchmark is killed.
@@ -72,6 +74,10 @@ func start(cpus string, dir string, args []string) (*process, error) {
 
 // stop ends the process and all its descendants.
 func (p *process) stop() {
+	if p.stopped {
+		return // another program may have its process id by now
+	}
+	p.stopped = true
 	p.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-p.exited:
@@ -92,7 +98,7 @@ func (p *process) said() string {
 func (p *process) awaitStatus(ctx context.Context, url string, status int) (unanswered int, err error) {
 	deadline := time.Now().Add(readyTimeout)
 	for {
-		got, err := get(ctx, url, p.http2)
+		got, err := get(ctx, url, p.http2, p.token)
 		if err != nil {
 			unanswered++
 		}
@@ -113,7 +119,7 @@ func (p *process) awaitStatus(ctx context.Context, url string, status int) (unan
 }
 
 // get sends one request on a new connection. It accepts any certificate.
-func get(ctx context.Context, url string, http2 bool) (int, error) {
+func get(ctx context.Context, url string, http2 bool, token string) (int, error) {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(!http2)
 	protocols.SetHTTP2(http2)
@@ -123,6 +129,9 @@ func get(ctx context.Context, url string, http2 bool) (int, error) {
 	request, err := http.NewRequestWithContext(ctx, "GET", url, nil)
 	if err != nil {
 		return 0, err
+	}
+	if token != "" {
+		request.Header.Set("Authorization", "Bearer "+token)
 	}
 	response, err := client.Do(request)
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -19,11 +18,11 @@ import (
 	"grapevine/internal/testutil"
 )
 
-// TestMain lets the test binary act as backend, relay and load client.
+// TestMain lets the test binary act as backend and load client.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
-		case "backend", "relay", "load", "service":
+		case "backend", "load", "service":
 			main()
 			return
 		}
@@ -33,8 +32,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// smokeOptions returns the options of the smallest run: Grapevine and the relay, without programs from outside
-// this repository.
+// smokeOptions returns the options of the smallest run: only Grapevine, without programs from outside this repository.
 func smokeOptions(t *testing.T, work string) options {
 	t.Helper()
 	if _, err := exec.LookPath("taskset"); err != nil {
@@ -47,7 +45,7 @@ func smokeOptions(t *testing.T, work string) options {
 	t.Setenv("TMPDIR", t.TempDir())         // checkNothingLeft looks for leftover files here
 	t.Setenv("GORACE", "atexit_sleep_ms=0") // the race detector would wait a second at each exit
 	o, err := parseOptions([]string{
-		"-smoke", "-agent", agent, "-peers", "grapevine,relay", "-sweeps", "1", "-duration", "100ms", "-client", "own",
+		"-smoke", "-agent", agent, "-peers", "grapevine", "-sweeps", "1", "-duration", "100ms",
 		"-results", filepath.Join(t.TempDir(), "results"), "-work", work,
 	}, io.Discard)
 	if err != nil {
@@ -57,109 +55,48 @@ func smokeOptions(t *testing.T, work string) options {
 }
 
 func TestSmoke(t *testing.T) {
-	o := smokeOptions(t, "^closed/1w/64c/(100|1m)$|^feature/1w/64c/all$|^https/|^open/|^service/.*/100$|^change/1000r$")
-	o.page = filepath.Join(t.TempDir(), "page.md")
-	if err := os.WriteFile(o.page, []byte("before\n"+markBegin+"\nold\n"+markEnd+"\nafter\n"), 0o600); err != nil {
-		t.Fatal(err)
+	o := smokeOptions(t, "^(two/small|features|https/new|http3|websocket|service/.*/100|latency.*|change)$")
+	checkRun(t, o, 10)
+	files, err := filepath.Glob(filepath.Join(o.results, "*", "runs.jsonl"))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("raw results: %v, %v", files, err)
 	}
-
-	found, err := measureAll(t.Context(), o, t.Output())
-	if err != nil {
-		t.Fatal(err)
+	var tables strings.Builder
+	if err := bench([]string{"-from", files[0]}, &tables, io.Discard); err != nil || !strings.Contains(tables.String(), "| HTTP/3") {
+		t.Errorf("tables from the raw results: %v\n%s", err, &tables)
 	}
-	checkNothingLeft(t)
-	for _, w := range found.present(func(work) bool { return true }) {
-		for _, peer := range []string{oursName, relayName} {
-			rows := found.of(w, peer)
-			if !w.isFor(peer) {
-				continue
-			}
-			if len(rows) != o.sweeps {
-				t.Errorf("%s on %s: %d rows, want %d", w, peer, len(rows), o.sweeps)
-			}
-			for _, row := range rows {
-				if row.Requests == 0 || row.Failed > 0 {
-					t.Errorf("%s on %s: %+v", w, peer, row)
-				}
-			}
-		}
-	}
-	for _, row := range found.rows {
-		if row.Problem != "" {
-			t.Errorf("%s on %s: %s", row.Work, row.Peer, row.Problem)
-		}
-	}
-	checkPage(t, o, found)
 }
 
-// TestBackends runs the works that need programs from outside this repository.
-func TestBackends(t *testing.T) {
+// TestPublicClients runs works that need programs from outside this repository.
+func TestPublicClients(t *testing.T) {
 	testutil.Slow(t)
 	for _, program := range []string{"nginx", "haproxy", "wrk", "h2load"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
 		}
 	}
-	o := smokeOptions(t, "^backend/")
-	o.peers, o.duration = "grapevine,control,nginx,HAProxy", time.Second
+	o := smokeOptions(t, "^(backend/h2|http2/post)$")
+	o.peers, o.duration = "grapevine,nginx,haproxy", time.Second
+	checkRun(t, o, 6)
+}
 
+func checkRun(t *testing.T, o options, rows int) {
+	t.Helper()
 	found, err := measureAll(t.Context(), o, t.Output())
-
-	if err != nil || len(found.rows) != 4*len(backendWork) {
-		t.Errorf("%d rows, %v", len(found.rows), err)
+	if err != nil || len(found.rows) != rows {
+		t.Errorf("%d rows, %v, want %d", len(found.rows), err, rows)
 	}
 	for _, row := range found.rows {
-		if row.Problem != "" || row.Failed > 0 || row.CPU == 0 {
+		if row.Problem != "" || row.Failed > 0 || row.Requests == 0 {
 			t.Errorf("%+v", row)
 		}
 	}
 	checkNothingLeft(t)
 }
 
-// checkPage creates the page from the raw results, and compares it with the tables of the run. It leaves out sections of
-// which only a part was measured.
-func checkPage(t *testing.T, o options, found run) {
-	t.Helper()
-	files, err := filepath.Glob(filepath.Join(o.results, "*", "runs.jsonl"))
-	if err != nil || len(files) != 1 {
-		t.Fatalf("raw results: %v, %v", files, err)
-	}
-	args := []string{"-from", files[0], "-update", "-page", o.page}
-	const whole = "^https/|^open/"
-	if err := bench(append(args, "-work", whole), io.Discard, io.Discard); err == nil {
-		t.Error("a smoke test updates the page")
-	}
-	raw, err := os.ReadFile(files[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	found.Smoke, found.Others = false, 0
-	raw = regexp.MustCompile(`"smoke":true,"others":[^,]+,`).ReplaceAll(raw, nil)
-	if err := os.WriteFile(files[0], raw, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := bench(args, io.Discard, io.Discard); err == nil {
-		t.Error("a part of a section replaces the section")
-	}
-	if err := bench(append(args, "-work", whole), io.Discard, io.Discard); err != nil {
-		t.Fatal(err)
-	}
-	works, err := chosenWork(whole, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	page, err := os.ReadFile(o.page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := "before\n" + markBegin + "\n\n" + found.only(works).tables() + markEnd + "\nafter\n"; string(page) != want {
-		t.Errorf("page created from the raw results:\n%s\nwant:\n%s", page, want)
-	}
-}
-
 // TestInterrupted interrupts a run in the middle.
 func TestInterrupted(t *testing.T) {
-	o := smokeOptions(t, "^closed/1w/64c/100$")
+	o := smokeOptions(t, "^two/small$")
 	o.sweeps = 1000
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -75,9 +75,9 @@ func ratio(dividends, divisors []row) estimate {
 // of each sweep would turn noise into an advantage of the peers.
 func (r run) betterPeer(w work) estimate {
 	var best estimate
-	for _, peer := range r.measured() {
-		switch e := ratio(r.of(w, peer), r.of(w, oursName)); {
-		case isGateway(peer) || peer == relayName || e == estimate{}:
+	for _, peer := range r.Peers {
+		switch e := ratio(r.of(w, peer.Name), r.of(w, oursName)); {
+		case peer.Product == ourProduct || e == estimate{}:
 		case best == estimate{}:
 			best = e
 		default:

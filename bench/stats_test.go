@@ -3,6 +3,7 @@
 package main
 
 import (
+	"encoding/xml"
 	"math"
 	"slices"
 	"strings"
@@ -29,34 +30,35 @@ func TestEstimate(t *testing.T) {
 func series(w work, peer string, costs ...time.Duration) []row {
 	var rows []row
 	for sweep := range 6 {
-		rows = append(rows, row{Work: w.String(), Peer: peer, Sweep: sweep, Requests: 2e6, Failed: 1e6, Seconds: 1, CPU: costs[sweep%len(costs)] * time.Second << sweep})
+		rows = append(rows, row{Work: w.name, Peer: peer, Sweep: sweep, Requests: 2e6, Failed: 1e6, Seconds: 1, CPU: costs[sweep%len(costs)] * time.Second << sweep})
 	}
 	return rows
 }
 
 func TestRatios(t *testing.T) {
-	w := backendWork[0]
-	direct := work{kind: closedLoop, body: "100", conns: 64, workers: 1, service: "direct"}
-	tunnel := direct
-	tunnel.service = "tunnel"
+	w, direct, tunnel := allWork[0], work{name: "service/direct/100"}, work{name: "service/tunnel/100"}
 	r := run{rows: slices.Concat(
-		series(w, oursName, 20), series(w, controlName, 19, 21), series(w, relayName, 10),
-		series(w, beforeName, 10)[1:], []row{{Work: w.String(), Peer: beforeName, Problem: "it ended"}},
-		series(w, nginxName, 30, 50), series(w, haproxyName, 44, 32),
-		series(w, caddyName, 100),
+		series(w, oursName, 20), series(w, controlName, 19, 23),
+		series(w, beforeName, 10)[1:], []row{{Work: w.name, Peer: beforeName, Problem: "it ended"}},
+		series(w, "nginx", 30, 50), series(w, "nginx-new", 60), series(w, "haproxy", 44, 32),
 		series(direct, oursName, 20), series(tunnel, oursName, 25),
 	)}
 	for _, peer := range allPeers("agent", "before") {
-		r.Peers = append(r.Peers, peerFacts{Name: peer.name()})
+		r.Peers = append(r.Peers, peerFacts{Name: peer.name, Product: peer.product})
 	}
-	tables := r.tables()
+	tables := strings.Join(strings.Fields(r.tables()+r.chart()), " ")
+	if err := xml.Unmarshal([]byte(r.chart()), new(struct{})); err != nil || strings.Contains(tables, "%!") {
+		t.Errorf("the chart is not valid: %v", err)
+	}
 	for _, want := range []string{
-		"| **better peer ÷ grapevine** | 1.90 [1.50–2.20] |",
-		"| control ÷ grapevine | 1.00 [0.95–1.05] |",
-		"| before ÷ grapevine | 0.50 [too few sweeps] |",
-		"| nginx ÷ grapevine | 2.00 [1.50–2.50] |",
-		"| tunnel ÷ direct, grapevine | – | 1.25 [1.25–1.25] |",
-		"- before, `backend/https`: it ended",
+		"| Grapevine | before | nginx | HAProxy | better peer ÷ Grapevine |",
+		"| 220 (6,000,000 failed) / 360 (6,000,000 failed) |",
+		"| 1.90 [1.50–2.20] |",
+		">1.90</text>",
+		"had ratios from 1.05 to 1.05",
+		"before ÷ Grapevine is 0.50 [too few sweeps]",
+		"1.25 [1.25–1.25] for 100 B",
+		"- before, `http1`: it ended",
 	} {
 		if !strings.Contains(tables, want) {
 			t.Errorf("%q is missing:\n%s", want, tables)

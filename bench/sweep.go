@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,14 +11,8 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
-	"syscall"
 	"time"
-
-	"grapevine/bench/wire"
 )
 
 type plan struct {
@@ -31,16 +26,10 @@ type plan struct {
 	proxies  string // CPU for the proxy
 	results  *json.Encoder
 	progress io.Writer
-	self     string // path of this program, for backend, relay and load client
-	backend  int    // its port
+	self     string // path of this program, for backend and load client
+	issuer   *issuer
 	run      run
-
-	nginxBackend int // port of the backend of the current work, if it has its own
 }
-
-// directName stands for the backend without a proxy. Its results show that backend and client are faster than
-// the proxies.
-const directName = "no proxy"
 
 type running struct {
 	peer    peer
@@ -49,213 +38,179 @@ type running struct {
 	setup   setup
 }
 
-func (p *plan) measure(ctx context.Context) error {
-	backend, err := p.startBackend(ctx)
-	if err != nil {
+// maxTries is how often a group of works is measured at most, if other programs disturb it or a measurement fails.
+const maxTries = 3
+
+func (p *plan) measure(ctx context.Context) (err error) {
+	if p.issuer, err = startIssuer(p.dir); err != nil {
 		return err
 	}
-	defer backend.stop()
+	defer p.issuer.Close()
 	for len(p.work) > 0 && ctx.Err() == nil {
-		first := p.work[0]
-		same := 1
-		for same < len(p.work) && first.sameSetup(p.work[same]) {
+		same := 1 // one process serves all works with a service, because they are compared with each other
+		for same < len(p.work) && p.work[0].service != "" && p.work[same].service != "" {
 			same++
 		}
-		group := p.work[:same]
-		p.work = p.work[same:]
-		others, err := p.watch(func() {
-			if first.fresh() {
-				p.measureFresh(ctx, first)
-			} else {
-				p.measureTogether(ctx, group)
-			}
-		})
-		if err != nil {
+		if err := p.measureGroup(ctx, p.work[:same]); err != nil {
 			return err
 		}
-		p.run.Others = max(p.run.Others, others)
+		p.work = p.work[same:]
 	}
 	return ctx.Err()
 }
 
-func (p *plan) startBackend(ctx context.Context) (*process, error) {
-	port, err := freePort()
-	if err != nil {
-		return nil, err
+func (p *plan) measureGroup(ctx context.Context, group []work) error {
+	kept := len(p.run.rows)
+	for try := 1; ; try++ {
+		p.run.rows = p.run.rows[:kept]
+		others, err := p.watch(func() { p.measureOnce(ctx, group) })
+		if err != nil {
+			return err
+		}
+		disturbed := checkIdle(others)
+		if i := slices.IndexFunc(p.run.rows[kept:], row.hasProblem); i >= 0 {
+			disturbed = errors.New(p.run.rows[kept+i].Problem)
+		}
+		if disturbed != nil && !p.run.Smoke && try < maxTries && ctx.Err() == nil {
+			fmt.Fprintf(p.progress, "%s is measured again: %v\n", group[0].name, disturbed)
+			continue
+		}
+		p.run.Others = max(p.run.Others, others)
+		for _, row := range p.run.rows[kept:] {
+			if err := p.results.Encode(row); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
-	p.backend = port
-	dir := filepath.Join(p.dir, "backend")
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return nil, err
-	}
-	backend, err := start(p.load, dir, []string{p.self, "backend", fmt.Sprint(port)})
-	if err != nil {
-		return nil, fmt.Errorf("backend: %w", err)
-	}
-	if _, err := backend.awaitStatus(ctx, setup{port: port}.url("/100"), http.StatusOK); err != nil {
-		backend.stop()
-		return nil, fmt.Errorf("backend: %w", err)
-	}
-	return backend, nil
 }
 
-// start starts a peer with the configuration for work w.
-func (p *plan) start(ctx context.Context, which peer, w work) (*running, error) {
+func (p *plan) measureOnce(ctx context.Context, group []work) {
+	w := group[0]
+	backend, port, err := p.startBackend(ctx, w)
+	if err != nil {
+		p.record(w, oursName, 0, row{Problem: "backend: " + err.Error()})
+		return
+	}
+	defer backend.stop()
+	peers := slices.DeleteFunc(slices.Clone(p.peers), func(which peer) bool { return !which.isFor(w) })
+	if w.fresh() {
+		p.measureFresh(ctx, peers, w, port)
+		return
+	}
+	var all []*running
+	for _, which := range peers {
+		r, err := p.start(ctx, which, w, port)
+		if err != nil {
+			p.record(w, which.name, 0, row{Problem: err.Error()})
+			continue
+		}
+		defer r.stop()
+		p.loadOn(ctx, r, w) // lets pools and caches fill
+		all = append(all, r)
+	}
+	if w.cache {
+		backend.stop() // a miss is now a failed request
+	}
+	p.sweep(ctx, all, slices.Clone(group))
+}
+
+// start starts a peer with the configuration for a work.
+func (p *plan) start(ctx context.Context, which peer, w work, upstream int) (*running, error) {
 	dir, err := os.MkdirTemp(p.dir, "peer")
 	if err != nil {
 		return nil, err
 	}
-	s := setup{dir: dir, upstream: p.backend, workers: w.workers, prefixes: prefixes(w.routes), http2: w.http2(), feature: w.feature, backend: w.backend}
-	if w.backend != "" {
-		s.upstream = p.nginxBackend
-	}
-	if w.https() {
-		s.cert = p.cert
-	}
-	for _, port := range []*int{&s.port, &s.admin} {
+	s := setup{work: w, dir: dir, upstream: upstream, prefixes: prefixes(w.routes), cert: p.cert, issuer: p.issuer}
+	for _, port := range []*int{&s.port, &s.plainPort, &s.admin} {
 		if *port, err = freePort(); err != nil {
 			return nil, err
 		}
 	}
-	command, config, err := which.configure(s)
+	args, config, err := which.configure(s)
 	if err != nil {
 		return nil, err
 	}
-	p.keepConfig(which.name(), w, config)
-	cpus := p.proxies
-	if w.workers > 1 {
-		cpus = p.load + "," + p.proxies
+	if w.routes == 0 {
+		p.results.Encode(object{"peer": which.name, "for": w.name, "config": config})
 	}
-	process, err := start(cpus, dir, command)
-	if err != nil {
+	cpus := p.proxies + when(w.twoWorkers, ","+p.load)
+	r := &running{peer: which, setup: s}
+	if r.process, err = start(cpus, dir, append([]string{which.file}, args...)); err != nil {
 		return nil, err
 	}
-	process.http2 = s.http2
-	if _, err := process.awaitStatus(ctx, s.url(w.path()), http.StatusOK); err != nil {
-		process.stop()
+	if err = p.awaitReady(ctx, r); err != nil {
+		r.stop()
 		return nil, err
-	}
-	r := &running{peer: which, process: process, setup: s}
-	if w.service != "" {
-		if err := p.startService(ctx, r); err != nil {
-			p.stopAll([]*running{r})
-			return nil, err
-		}
 	}
 	return r, nil
 }
 
-// keepConfig records the checksum of a configuration, and its text if it is short.
-func (p *plan) keepConfig(name string, w work, config string) {
-	if config == "" {
-		return
+func (p *plan) awaitReady(ctx context.Context, r *running) error {
+	s, path := r.setup, r.setup.path()
+	if s.webSocket() {
+		path = "/"
 	}
-	i := slices.IndexFunc(p.run.Peers, func(f peerFacts) bool { return f.Name == name })
-	key := fmt.Sprintf("%d workers, %d routes", w.workers, w.routes)
-	if w.https() {
-		key += ", HTTPS"
+	r.process.http2 = s.http2()
+	if s.token {
+		r.process.token = p.issuer.token
 	}
-	if w.http2() {
-		key += ", HTTP/2"
+	if _, err := r.process.awaitStatus(ctx, s.url(path), http.StatusOK); err != nil {
+		return err
 	}
-	if w.feature != "" {
-		key += ", " + w.feature
+	if s.token {
+		if status, err := get(ctx, s.url(path), false, p.issuer.token+"A"); err != nil || status/100 != 4 {
+			return fmt.Errorf("a request with an invalid token got status %d, %v", status, err)
+		}
 	}
-	if w.backend != "" {
-		key += ", " + w.backend + " backend"
+	if s.service != "" {
+		return p.startService(ctx, r)
 	}
-	if p.run.Peers[i].Configs[key] != "" {
-		return
-	}
-	if p.run.Peers[i].Configs == nil {
-		p.run.Peers[i].Configs = map[string]string{}
-	}
-	p.run.Peers[i].Configs[key] = sumText(config)
-	kept := map[string]string{"peer": name, "for": key, "configSha256": sumText(config)}
-	if w.routes <= 10 {
-		kept["config"] = config
-	}
-	p.results.Encode(kept)
+	return nil
 }
 
-func (p *plan) stopAll(all []*running) {
-	for _, r := range all {
-		if r.service != nil {
-			r.service.stop()
-		}
-		r.process.stop()
-		os.RemoveAll(r.setup.dir)
+func (r *running) stop() {
+	if r.service != nil {
+		r.service.stop()
 	}
+	r.process.stop()
+	os.RemoveAll(r.setup.dir)
 }
 
-// measureTogether starts all peers. In each sweep, it gives each of them one slice of a work before the next work, so
-// that a disturbance affects all peers alike. The order of the works alternates too, for ratios between works.
-func (p *plan) measureTogether(ctx context.Context, group []work) {
-	if group[0].backend != "" {
-		backend, err := p.startNginxBackend(ctx, group[0])
-		if err != nil {
-			p.problem(oursName, group, fmt.Errorf("backend: %w", err))
-			return
-		}
-		defer backend.stop()
-	}
-	var all []*running
-	defer func() { p.stopAll(all) }()
-	for _, which := range p.peers {
-		if !slices.ContainsFunc(group, func(w work) bool { return w.isFor(which.name()) }) {
-			continue
-		}
-		r, err := p.start(ctx, which, group[0])
-		if err != nil {
-			p.problem(which.name(), group, err)
-			continue
-		}
-		all = append(all, r)
-	}
-	direct := &running{setup: setup{port: p.backend}}
-	for sweep := range p.sweeps {
+// sweep gives each peer one slice of a work before the next work, so that a disturbance affects all peers alike. The order
+// of the works alternates too, for ratios between works.
+func (p *plan) sweep(ctx context.Context, all []*running, group []work) {
+	for sweep := range p.sweepsOf(group[0]) {
 		for _, w := range group {
-			order := slices.DeleteFunc(slices.Clone(all), func(r *running) bool { return !w.isFor(r.peer.name()) })
-			order = inTurn(order, sweep)
-			if w.kind == closedLoop && w.routes == 0 && !w.https() && !w.http2() && w.service == "" {
-				order = append(order, direct)
-			}
-			for _, r := range order {
+			for _, r := range inTurn(all, sweep) {
+				got := p.loadOn(ctx, r, w)
 				if ctx.Err() != nil {
 					return
 				}
-				got := p.loadOn(ctx, r, w)
-				if ctx.Err() != nil { // the run was interrupted
-					return
-				}
-				p.record(w, r, sweep, got)
+				p.record(w, r.peer.name, sweep, got)
 			}
 		}
 		slices.Reverse(group)
 	}
 }
 
-func (p *plan) problem(name string, group []work, err error) {
-	for _, w := range group {
-		if w.isFor(name) {
-			p.keep(row{Work: w.String(), Peer: name, Problem: err.Error()})
-		}
+// sweepsOf gives the headline rows most of the time. Memory hardly varies.
+func (p *plan) sweepsOf(w work) int {
+	switch {
+	case w.goal > 0:
+		return p.sweeps
+	case w.kind == idleConns:
+		return 1
+	case w.kind == oneChange:
+		return min(p.sweeps, 3)
 	}
+	return min(p.sweeps, max(6, p.sweeps/2)) // a confidence interval needs six
 }
 
-func (p *plan) record(w work, r *running, sweep int, got row) {
-	got.Work, got.Sweep = w.String(), sweep
-	got.Peer = directName
-	if r.peer != nil {
-		got.Peer = r.peer.name()
-	}
-	p.keep(got)
-}
-
-func (p *plan) keep(got row) {
+func (p *plan) record(w work, peer string, sweep int, got row) {
+	got.Work, got.Peer, got.Sweep = w.name, peer, sweep
 	p.run.rows = append(p.run.rows, got)
-	p.results.Encode(got)
-	fmt.Fprintf(p.progress, "%s  %-24s %-21s sweep %d  %7d requests, %d failed, %.1f CPU s per million %s\n",
+	fmt.Fprintf(p.progress, "%s  %-18s %-12s sweep %d  %7d requests, %d failed, %.1f µs of CPU each %s\n",
 		time.Now().Format("15:04:05"), got.Work, got.Peer, got.Sweep+1, got.Requests, got.Failed, perMillion(got), got.Problem)
 }
 
@@ -264,92 +219,27 @@ func (p *plan) keep(got row) {
 func (p *plan) loadOn(ctx context.Context, r *running, w work) row {
 	var before usage
 	look := func() (err error) {
-		if r.peer != nil {
-			before, err = r.process.usage()
-		}
+		before, err = r.process.usage()
 		return err
 	}
 	var got row
 	var err error
-	plain := w.kind == closedLoop && !w.https() && !w.http2() && w.feature == "" // no handshakes, and no Origin header
-	if w.backend != "" || p.run.Client == "wrk" && plain {
+	switch duration := w.slice(p.duration); {
+	case w.backend != "":
 		if err = look(); err == nil {
-			got, err = p.runPublic(ctx, r.setup, w)
+			got, err = p.runPublic(ctx, r.setup, duration)
 		}
-	} else {
-		got, err = p.runLoad(ctx, r.setup.port, w, p.duration, look, nil)
+	case w.kind == besidePlain:
+		got, err = p.runBesidePlain(ctx, r.setup, duration, look)
+	default:
+		got, err = p.runLoad(ctx, w.load(r.setup.port, duration), look, nil)
+	}
+	after, usageErr := r.process.usage()
+	if err = cmp.Or(err, usageErr); err == nil {
+		got.CPU, err = after.cpuSince(before)
 	}
 	if err != nil {
 		return row{Problem: err.Error()}
 	}
-	if r.peer == nil {
-		return got
-	}
-	after, err := r.process.usage()
-	if err != nil {
-		return row{Problem: err.Error()}
-	}
-	if got.CPU, err = after.cpuSince(before); err != nil {
-		return row{Problem: err.Error()}
-	}
-	got.Resident = after.resident
 	return got
-}
-
-// runLoad runs this program's own load client. It calls warm between the warm-up and the measurement. Closing
-// stop ends the load early.
-func (p *plan) runLoad(ctx context.Context, port int, w work, duration time.Duration, warm func() error, stop <-chan struct{}) (row, error) {
-	cmd := exec.CommandContext(ctx, "taskset", "-c", p.load, p.self, "load",
-		fmt.Sprint(port), w.path(), fmt.Sprint(w.conns), fmt.Sprint(w.rate), duration.String(), string(w.tls), fmt.Sprint(w.streams), w.origin())
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	var said strings.Builder
-	cmd.Stderr = &said
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return row{}, err
-	}
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		return row{}, err
-	}
-	if err := cmd.Start(); err != nil {
-		return row{}, err
-	}
-	ended := make(chan struct{})
-	defer close(ended)
-	if stop != nil {
-		go func() {
-			select {
-			case <-stop:
-				cmd.Process.Signal(syscall.SIGTERM)
-			case <-ended:
-			}
-		}()
-	}
-	result, err := listen(out, in, warm)
-	err = errors.Join(err, cmd.Wait())
-	if err != nil {
-		return row{}, fmt.Errorf("load: %w: %s", err, said.String())
-	}
-	return row{
-		Client: "own", Requests: result.Sent + result.Refused, Failed: result.Failed(), Seconds: result.Seconds,
-		P50: result.P50, P99: result.P99, P999: result.P999, Closed: result.Closed, Detail: &result,
-	}, nil
-}
-
-// listen waits until the load client is warm, calls warm, starts the measurement, and returns its result.
-func listen(out io.Reader, in io.WriteCloser, warm func() error) (result wire.Result, err error) {
-	defer in.Close() // a waiting load client exits
-	said := json.NewDecoder(out)
-	var word string
-	if err := said.Decode(&word); err != nil {
-		return result, err
-	}
-	if err := warm(); err != nil {
-		return result, err
-	}
-	if _, err := fmt.Fprintln(in); err != nil {
-		return result, err
-	}
-	return result, said.Decode(&result)
 }

@@ -10,7 +10,6 @@ import (
 	"path"
 	"path/filepath"
 	"strconv"
-	"strings"
 
 	"grapevine/announce"
 	"grapevine/bench/wire"
@@ -18,29 +17,6 @@ import (
 
 // services are the possible values of work.service. They are the ways in which the gateway reaches one Go service.
 var services = []string{"direct", "tunnel"}
-
-var tunnelSection = section{
-	"Through a tunnel", func(w work) bool { return w.service != "" }, func(r run, b *strings.Builder, works []work) {
-		paragraph(b, "1 worker, 64 connections, one node. The backend is a Go service with net/http, which shares its CPU with the load client. "+
-			"It is announced with an address (direct) or with a tunnel. Both use TCP on loopback, without TLS.")
-		paragraph(b, "Ratios of the gateway's CPU time per request. Median [95 %% confidence interval].")
-		name := func(w work) string { return w.service + ", " + bodyNames[w.body] }
-		header(b, "backend, body", works, name)
-		for _, peer := range r.measuredOn(works) {
-			ratios(b, "tunnel ÷ direct, "+peer, works, func(w work) estimate {
-				direct := w
-				direct.service = "direct"
-				if w == direct {
-					return estimate{}
-				}
-				return ratio(r.of(w, peer), r.of(direct, peer))
-			})
-		}
-		r.builds(b, works)
-		b.WriteString("\n")
-		r.costs(b, "backend, body", works, name)
-	},
-}
 
 // startService starts the Go service for a gateway, and waits until the gateway reaches it in each way.
 func (p *plan) startService(ctx context.Context, r *running) (err error) {

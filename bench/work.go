@@ -7,96 +7,141 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"time"
 
 	"grapevine/bench/wire"
 )
 
-type kind string
+// kind is what a work measures.
+type kind int
 
 const (
-	closedLoop kind = "closed" // each connection sends the next request after the response: CPU per request
-	openLoop   kind = "open"   // a fixed schedule: latency
-	idleConns  kind = "idle"   // idle connections: memory
-	oneChange  kind = "change" // adds one route under a fixed rate of requests: errors, and time until the route is live
+	cpuCost     kind = iota // CPU time per request
+	latency                 // p99 at a fixed rate
+	besidePlain             // p99 of one TLS client while plain clients saturate the proxy
+	idleConns               // memory per idle connection
+	oneChange               // time until an added route is served, and failed requests meanwhile
+)
+
+// These are the values of work.backend: the protocol in which a proxy reaches an nginx.
+const (
+	plainBackend = "http"
+	httpsBackend = "https" // HTTP/1.1 over TLS
+	h2Backend    = "h2"    // HTTP/2 without TLS, by prior knowledge
 )
 
 // work is one measurement that is made for each peer.
 type work struct {
-	kind    kind
-	body    string // name in wire.Bodies
+	name, title string
+	goal        float64 // for the better peer ÷ Grapevine; only headline rows have one
+	kind        kind
+	onlyOurs    bool
+
+	// With a backend, the load comes from wrk or h2load. Otherwise, client and backend are those of package wire.
+	backend string
+	body    string // name in wire.Bodies; "" is json
 	conns   int
-	workers int
-	routes  int // 0: one route for all paths
-	rate    int // requests per second, for openLoop and oneChange
+	streams int // concurrent requests on each HTTP/2 or HTTP/3 connection; 0: HTTP/1.1
+	rate    int // requests per second; 0: each client sends its next request after the response
 	tls     wire.TLS
-	streams int    // number of concurrent requests on each HTTP/2 connection; 0: HTTP/1.1
-	feature string // one of features, or ""
-	service string // one of services, or "" for the ordinary backend
-	backend string // httpsBackend, h2Backend, or "" for the ordinary backend
+	closes  bool // a new connection without TLS for each request
+	post    bool // requests have a body of 1 KiB
+	http3   bool
+
+	twoWorkers bool
+	routes     int  // 0: one route for all paths
+	token      bool // the route needs a JWT
+	features   bool // a rate limit, CORS and gzip
+	cache      bool
+	service    string // one of services, or "" for the ordinary backend
 }
 
-const (
-	// fixedRate is a rate that every peer can serve easily on one CPU.
-	fixedRate = 2000
-	// changeRate leaves CPU time for the change itself.
-	changeRate  = 1000
-	changeConns = 16
-	// idleCount is less than half of the usual limit on open files, because a relay needs two files per
-	// connection.
-	idleCount = 5000
-	// idleSweeps is the maximum number of sweeps for memory, which hardly varies.
-	idleSweeps = 3
-)
+// fixedRate is a rate that every peer can serve easily on one CPU.
+const fixedRate = 2000
 
-func (w work) String() string {
-	switch w.kind {
-	case idleConns:
-		return fmt.Sprintf("idle/%dc", w.conns)
-	case oneChange:
-		return fmt.Sprintf("change/%dr", w.routes)
+// allWork is in the order of the page.
+var allWork = []work{
+	{name: "http1", title: "HTTP/1.1", goal: 1.20, backend: plainBackend, conns: 64},
+	{name: "http1/new", title: "HTTP/1.1, a connection for each request", goal: 1.05, backend: plainBackend, conns: 32, closes: true},
+	{name: "http1/light", title: "HTTP/1.1, 2,000 requests/s", goal: 1.10, backend: plainBackend, conns: 20, rate: fixedRate},
+	{name: "https", title: "HTTPS", goal: 1.35, backend: plainBackend, conns: 64, tls: wire.Kept},
+	{name: "http2", title: "HTTP/2", goal: 1.25, backend: plainBackend, conns: 64, streams: 4, tls: wire.Kept},
+	{name: "http2/post", title: "HTTP/2, POST of 1 KiB", goal: 1.25, backend: plainBackend, conns: 64, streams: 4, tls: wire.Kept, post: true},
+	{name: "backend/https", title: "HTTPS to an HTTPS backend", goal: 1.10, backend: httpsBackend, conns: 64, tls: wire.Kept},
+	{name: "backend/h2", title: "HTTP/2 to an HTTP/2 backend", goal: 1.00, backend: h2Backend, conns: 16, streams: 4, tls: wire.Kept},
+	{name: "two/small", title: "two workers, 100 B", goal: 1.10, body: "100", conns: 64, twoWorkers: true},
+
+	{name: "two/logged", title: "two workers", backend: plainBackend, conns: 64, twoWorkers: true},
+	{name: "token", title: "a route with a token", backend: plainBackend, conns: 64, token: true},
+	{name: "large", title: "64 KiB", body: "64k", conns: 64},
+	{name: "features", title: "a limit, CORS and gzip", conns: 64, features: true},
+	{name: "routes", title: "10,000 routes", conns: 64, routes: 10000},
+	{name: "https/new", title: "HTTPS, a connection for each request", conns: 64, tls: wire.Full},
+	{name: "http3", title: "HTTP/3", conns: 16, streams: 4, tls: wire.Kept, http3: true},
+	{name: "websocket", title: "a WebSocket message and its reply", body: wire.WebSocketPath, conns: 64},
+	{name: "cache/2k", title: "cache hit, 2 KiB", backend: plainBackend, conns: 64, cache: true},
+	{name: "cache/64k", title: "cache hit, 64 KiB", backend: plainBackend, body: "64k", conns: 64, cache: true},
+
+	{name: "service/direct/100", body: "100", conns: 64, service: "direct", onlyOurs: true},
+	{name: "service/tunnel/100", body: "100", conns: 64, service: "tunnel", onlyOurs: true},
+	{name: "service/direct/64k", body: "64k", conns: 64, service: "direct", onlyOurs: true},
+	{name: "service/tunnel/64k", body: "64k", conns: 64, service: "tunnel", onlyOurs: true},
+
+	{name: "latency", title: "p99 at 2,000 requests/s, ms", kind: latency, conns: 64, rate: fixedRate},
+	{name: "latency/tls", title: "p99 of a TLS client beside 64 plain ones at full load, ms", kind: besidePlain, conns: 1, tls: wire.Kept},
+	{name: "change", title: "route 1,001 added under load: ms until served", kind: oneChange, body: "100", conns: 16, rate: 1000, routes: 1000},
+	{name: "idle/http1", title: "KiB for each of 10,000 idle HTTP/1.1 connections", kind: idleConns, conns: 10000},
+	{name: "idle/most", title: "of 19,000", kind: idleConns, conns: 19000, onlyOurs: true},
+	{name: "idle/https", title: "of 2,000 with TLS", kind: idleConns, conns: 2000, tls: wire.Kept},
+	{name: "idle/http2", title: "of 2,000 with TLS and HTTP/2", kind: idleConns, conns: 2000, streams: 1, tls: wire.Kept},
+	{name: "idle/websocket", title: "of 2,000 WebSockets with TLS", kind: idleConns, body: wire.WebSocketPath, conns: 2000, tls: wire.Kept},
+}
+
+// logged reports whether the proxies write an access log, set a correlation id and count requests for a rate limit.
+func (w work) logged() bool { return w.backend != "" && !w.cache }
+
+func (w work) limited() bool { return w.logged() || w.features }
+
+func (w work) https() bool { return w.tls != "" }
+
+func (w work) http2() bool { return w.streams > 0 && !w.http3 }
+
+func (w work) webSocket() bool { return w.body == wire.WebSocketPath }
+
+func (w work) workers() int {
+	if w.twoWorkers {
+		return 2
 	}
-	if w.backend != "" {
-		return "backend/" + w.backend
-	}
-	if w.service != "" {
-		return fmt.Sprintf("service/%s/%s", w.service, w.body)
-	}
-	if w.http2() {
-		name := fmt.Sprintf("h2/%dw/%dc/%ds/%s", w.workers, w.conns, w.streams, w.body)
-		if w.https() {
-			name += "/tls"
-		}
-		return name
-	}
-	if w.https() {
-		return fmt.Sprintf("https/%dw/%dc/%s/%s", w.workers, w.conns, w.body, w.tls)
-	}
-	if w.feature != "" {
-		return fmt.Sprintf("feature/%dw/%dc/%s", w.workers, w.conns, w.feature)
-	}
-	name := fmt.Sprintf("%s/%dw/%dc/%s", w.kind, w.workers, w.conns, w.body)
-	if w.routes > 0 {
-		name += fmt.Sprintf("/%dr", w.routes)
-	}
+	return 1
+}
+
+// fresh reports whether each measurement needs a new process of the peer.
+func (w work) fresh() bool { return w.kind == idleConns || w.kind == oneChange }
+
+// slice returns how long a peer gets load at a time. A fixed rate needs longer for enough requests.
+func (w work) slice(usual time.Duration) time.Duration {
 	if w.rate > 0 {
-		name += fmt.Sprintf("/%dps", w.rate)
+		return 2 * usual
 	}
-	return name
+	return usual
 }
 
 // path returns the path of the last route, which is the slowest if routes are tried in order.
 func (w work) path() string {
-	if w.backend != "" {
+	if w.logged() {
 		return "/api/orders/7?page=2"
 	}
-	prefixes := prefixes(w.routes)
-	if len(prefixes) == 0 {
-		return "/" + cmp.Or(w.service, "bench") + "/" + w.body
+	prefix := "/" + cmp.Or(w.service, "bench") + "/"
+	if w.routes > 0 {
+		prefix = prefixes(w.routes)[w.routes-1]
 	}
-	return prefixes[len(prefixes)-1] + w.body
+	return prefix + cmp.Or(w.body, "json")
 }
 
 func prefixes(n int) []string {
+	if n == 0 {
+		return []string{"/"}
+	}
 	var all []string
 	for i := range n {
 		all = append(all, fmt.Sprintf("/service%05d/v1/", i))
@@ -104,106 +149,31 @@ func prefixes(n int) []string {
 	return all
 }
 
-// fresh reports whether each measurement needs a new process of the peer.
-func (w work) fresh() bool { return w.kind == idleConns || w.kind == oneChange }
-
-func (w work) https() bool { return w.tls != "" }
-
-func (w work) http2() bool { return w.streams > 0 }
-
-// sameSetup reports whether a process of a peer can serve both works.
-func (w work) sameSetup(other work) bool {
-	return !w.fresh() && !other.fresh() && w.routes == other.routes && w.workers == other.workers && w.https() == other.https() && w.http2() == other.http2() && w.feature == other.feature &&
-		(w.service == "") == (other.service == "") && w.backend == other.backend
+// load returns the settings of the built-in client.
+func (w work) load(port int, duration time.Duration) wire.Load {
+	l := wire.Load{
+		Port: port, Path: w.path(), Conns: w.conns, Rate: float64(w.rate), TLS: w.tls, Streams: w.streams,
+		HTTP3: w.http3, WebSocket: w.webSocket(), Duration: duration,
+	}
+	if w.features {
+		l.Origin = origin
+	}
+	return l
 }
 
-// isFor reports whether the work is measured for a peer. A relay has no routes that could change, and supports neither
-// TLS nor HTTP/2. Caddy has no rate limit. Large buffers make a difference to nginx only if bodies are large. So nginx
-// with large buffers is not measured with features, and with HTTPS or HTTP/2 only for bodies of 64 KiB. The control is only for
-// works that have ratios.
-func (w work) isFor(peer string) bool {
-	if isGateway(peer) {
-		return peer != controlName || w.kind == closedLoop
-	}
-	if w.service != "" { // the others have no tunnels
-		return false
-	}
-	if w.backend != "" {
-		return peer == nginxName || peer == haproxyName
-	}
-	if w.feature != "" {
-		return peer != relayName && peer != nginxLargeName && (peer != caddyName || w.feature != "limit" && w.feature != "all")
-	}
-	switch peer {
-	case relayName:
-		return w.kind != oneChange && !w.https() && !w.http2()
-	case nginxLargeName:
-		return !w.https() && !w.http2() || w.body == "64k"
-	}
-	return true
-}
-
-// allWork is sorted so that works with the same configuration are adjacent.
-func allWork() []work {
-	var all []work
-	for _, workers := range []int{1, 2} {
-		for _, conns := range []int{64, 512} {
-			for _, body := range []string{"100", "1k", "64k", "1m"} {
-				all = append(all, work{kind: closedLoop, body: body, conns: conns, workers: workers})
-			}
-		}
-	}
-	all = append(all, work{kind: openLoop, body: "1k", conns: 64, workers: 1, rate: fixedRate})
-	for _, routes := range []int{10, 1000, 10000} {
-		all = append(all, work{kind: closedLoop, body: "100", conns: 64, workers: 1, routes: routes})
-	}
-	for _, routes := range []int{1000, 10000} {
-		all = append(all, work{kind: oneChange, body: "100", conns: changeConns, workers: 1, routes: routes, rate: changeRate})
-	}
-	all = append(all, work{kind: idleConns, body: "100", conns: idleCount, workers: 1})
-	for _, w := range []work{{body: "100", tls: wire.Kept}, {body: "64k", tls: wire.Kept}, {body: "100", tls: wire.Full}, {body: "100", tls: wire.Resumed}} {
-		w.kind, w.conns, w.workers = closedLoop, 64, 1
-		all = append(all, w)
-	}
-	for _, tls := range []wire.TLS{"", wire.Kept} {
-		for _, w := range []work{{body: "100", conns: 1, streams: 64}, {body: "100", conns: 64, streams: 10}, {body: "64k", conns: 64, streams: 10}} {
-			w.kind, w.workers, w.tls = closedLoop, 1, tls
-			all = append(all, w)
-		}
-	}
-	for _, feature := range features {
-		all = append(all, work{kind: closedLoop, body: "json", conns: 64, workers: 1, feature: feature})
-	}
-	slices.SortStableFunc(all, func(a, b work) int {
-		return cmp.Or(compareBool(a.fresh(), b.fresh()), compareBool(a.https(), b.https()), compareBool(a.http2(), b.http2()), cmp.Compare(slices.Index(features, a.feature), slices.Index(features, b.feature)), cmp.Compare(a.routes, b.routes), cmp.Compare(a.workers, b.workers))
-	})
-	for _, body := range []string{"100", "64k"} {
-		for _, service := range services {
-			all = append(all, work{kind: closedLoop, body: body, conns: 64, workers: 1, service: service})
-		}
-	}
-	return append(all, backendWork...)
-}
-
-func compareBool(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case b:
-		return -1
-	}
-	return 1
-}
-
-// chosenWork returns the works whose name matches a regular expression, and only those of HTTPS if https is set.
-func chosenWork(pattern string, https bool) ([]work, error) {
+// chosenWork returns the works whose name matches a regular expression.
+func chosenWork(pattern string) ([]work, error) {
 	choice, err := regexp.Compile(pattern)
 	if err != nil {
 		return nil, err
 	}
-	chosen := slices.DeleteFunc(allWork(), func(w work) bool { return !choice.MatchString(w.String()) || https && !httpsSection.has(w) })
+	chosen := slices.DeleteFunc(slices.Clone(allWork), func(w work) bool { return !choice.MatchString(w.name) })
 	if len(chosen) == 0 {
-		return nil, fmt.Errorf("no work matches %q; there are: %v", pattern, allWork())
+		var names []string
+		for _, w := range allWork {
+			names = append(names, w.name)
+		}
+		return nil, fmt.Errorf("no work matches %q; there are: %v", pattern, names)
 	}
 	return chosen, nil
 }

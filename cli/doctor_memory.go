@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// Bytes of memory, rounded up from "Memory of a connection" in docs/performance.md and from its large tables.
+// Bytes of memory, rounded up from the idle WebSocket with TLS and the routes in docs/performance.md.
 const (
 	emptyNode     = 100 << 20
 	perRoute      = 5 << 10

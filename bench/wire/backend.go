@@ -4,6 +4,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"syscall"
@@ -13,7 +14,7 @@ import (
 var Bodies = []struct {
 	Name string
 	Size int
-}{{"100", 100}, {"1k", 1 << 10}, {"64k", 64 << 10}, {"1m", 1 << 20}, {"json", 2 << 10}}
+}{{"100", 100}, {"1k", 1 << 10}, {"64k", 64 << 10}, {"1m", 1 << 20}, {"json", 2 << 10}, {WebSocketPath, 0}}
 
 // maxRequest is the maximum size of a request header, including what proxies add.
 const maxRequest = 16 << 10
@@ -25,10 +26,11 @@ type backend struct {
 }
 
 type backendConn struct {
-	fd   int
-	in   []byte // received, but not processed yet
-	out  []byte // the unsent part of the response
-	full bool   // the send buffer of the socket is full
+	fd        int
+	in        []byte // received, but not processed yet
+	out       []byte // the unsent part of the response
+	full      bool   // the send buffer of the socket is full
+	webSocket bool
 }
 
 // Backend responds to GET requests at port until the process ends. If the last segment is unknown, the body has
@@ -46,6 +48,7 @@ func Backend(port int) error {
 		}
 		b.responses[body.Name] = response(content)
 	}
+	b.responses[WebSocketPath] = switched
 	return poller.serve(port, b.accept, b.ready)
 }
 
@@ -102,23 +105,37 @@ func (b *backend) serve(c *backendConn, events uint32) error {
 // answer responds to all complete requests, in order, until the send buffer is full.
 func (b *backend) answer(c *backendConn) error {
 	for len(c.out) == 0 {
-		end := bytes.Index(c.in, []byte("\r\n\r\n"))
-		if end < 0 {
+		size := b.next(c)
+		if size == 0 {
 			if len(c.in) == cap(c.in) {
 				return errTooLarge
 			}
 			return nil
 		}
-		c.out = b.responses[lastSegment(c.in[:end])]
-		if c.out == nil {
-			c.out = b.responses[Bodies[0].Name]
-		}
-		c.in = c.in[:copy(c.in, c.in[end+len("\r\n\r\n"):])]
+		c.in = c.in[:copy(c.in, c.in[size:])]
 		if err := b.flush(c); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// next sets the response to the first request or message, and returns its size. It returns 0 if that is incomplete.
+func (b *backend) next(c *backendConn) (size int) {
+	if c.webSocket {
+		if len(c.in) < len(clientFrame) {
+			return 0
+		}
+		c.out = serverFrame
+		return len(clientFrame)
+	}
+	end := bytes.Index(c.in, []byte("\r\n\r\n"))
+	if end < 0 {
+		return 0
+	}
+	name := cmp.Or(lastSegment(c.in[:end]), Bodies[0].Name)
+	c.out, c.webSocket = b.responses[name], name == WebSocketPath
+	return end + len("\r\n\r\n")
 }
 
 var errTooLarge = fmt.Errorf("a request head of more than %d bytes", maxRequest)

@@ -16,17 +16,19 @@ import (
 
 // Load configures the load client. It sends GET requests over keep-alive connections, without retries.
 type Load struct {
-	Port     int
-	Path     string
-	Conns    int
-	Rate     float64 // requests per second on a fixed schedule; 0: each connection sends the next request after the response
-	TLS      TLS
-	Streams  int    // number of concurrent requests on each HTTP/2 connection; 0: HTTP/1.1
-	Origin   string // value of the header Origin; "": none. Only for HTTP/1.1 without TLS
-	Duration time.Duration
+	Port      int
+	Path      string
+	Conns     int
+	Rate      float64 // requests per second on a fixed schedule; 0: each connection sends the next request after the response
+	TLS       TLS
+	Streams   int    // number of concurrent requests on each HTTP/2 connection; 0: HTTP/1.1
+	Origin    string // value of the header Origin; "": none. Only for HTTP/1.1 without TLS
+	HTTP3     bool   // with Streams: HTTP/3 instead of HTTP/2
+	WebSocket bool   // each connection is a WebSocket, and a request is a message that the backend answers
+	Duration  time.Duration
 	// Warm is called after each connection has had a response, unless it is nil. Requests before the call are
 	// not counted. The measurement starts when it returns.
-	Warm func() error
+	Warm func() error `json:"-"`
 }
 
 // Result counts each request once, as OK or as one kind of failure.
@@ -46,6 +48,9 @@ type Result struct {
 
 // Failed returns the number of unsuccessful requests.
 func (r Result) Failed() int { return r.Status + r.Broken + r.Unanswered + r.Refused }
+
+// readBuffer is the maximum size of one read.
+const readBuffer = 64 << 10
 
 const endTimeout = 10 * time.Second
 
@@ -73,7 +78,7 @@ type client struct {
 	conns   table[clientConn]
 	idle    []*clientConn // first in, first out, so that all connections are used
 	request []byte
-	scratch [relayBuffer]byte
+	scratch [readBuffer]byte
 	due     []*clientConn // reused by sendDue
 	sending bool          // requests are still being sent
 	flying  int           // requests in flight
@@ -105,9 +110,11 @@ type reply struct {
 // ended.
 func (l Load) Run(stop *atomic.Bool) (Result, error) {
 	switch {
+	case l.HTTP3:
+		return l.runHTTP3(stop)
 	case l.Streams > 0:
 		return l.runHTTP2(stop)
-	case l.TLS != "":
+	case l.TLS != "" || l.WebSocket:
 		return l.runTLS(stop)
 	}
 	runtime.LockOSThread()
@@ -319,7 +326,7 @@ func (r *reply) add(got []byte) bool {
 }
 
 // maxResponse is the maximum size of a response header, with the part of the body that is read together with it.
-const maxResponse = relayBuffer + 16<<10
+const maxResponse = readBuffer + 16<<10
 
 // parseHead parses the response header and sets the length of the body. It returns the size of the header, or 0
 // if it is incomplete, and false if it is malformed.

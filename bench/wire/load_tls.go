@@ -32,13 +32,13 @@ type visitor struct {
 	config   *tls.Config
 	deadline time.Time // for all connections
 	request  []byte
-	conn     *tls.Conn // nil: the next request needs a new connection
+	conn     net.Conn // nil: the next request needs a new connection
 	reply    reply
 	buffer   [maxRecord]byte
 	tally
 }
 
-// runTLS is Run with TLS. It has a goroutine for each connection, because a handshake of crypto/tls can't wait in
+// runTLS is Run with TLS or WebSockets. It has a goroutine for each connection, because a handshake of crypto/tls can't wait in
 // an event loop.
 func (l Load) runTLS(stop *atomic.Bool) (Result, error) {
 	if l.Rate > 0 {
@@ -64,13 +64,15 @@ func newVisitor(l Load) *visitor {
 	if l.TLS == Resumed {
 		v.config.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	}
-	if l.TLS == Kept {
+	if v.keeps() {
 		v.request = request(l.Path)
 	} else {
 		v.request = request(l.Path, "Connection: close")
 	}
 	return v
 }
+
+func (v *visitor) keeps() bool { return v.load.TLS == "" || v.load.TLS == Kept }
 
 // forgetful is a tls.ClientSessionCache without sessions.
 type forgetful struct{}
@@ -99,7 +101,7 @@ func (v *visitor) run(end time.Time, stop *atomic.Bool) {
 				time.Sleep(reconnectPause)
 				continue
 			}
-			if err == nil && v.load.TLS == Resumed && !v.conn.ConnectionState().DidResume {
+			if err == nil && v.load.TLS == Resumed && !v.conn.(*tls.Conn).ConnectionState().DidResume {
 				err = errNotResumed
 			}
 			if err != nil {
@@ -135,11 +137,23 @@ func (v *visitor) connect() error {
 	if err != nil {
 		return err
 	}
-	v.conn = tls.Client(conn, v.config)
-	if err := errors.Join(conn.SetDeadline(v.deadline), v.conn.Handshake()); err != nil {
+	v.conn = conn
+	if err = conn.SetDeadline(v.deadline); err == nil && v.load.TLS != "" {
+		err = v.handshake()
+	}
+	if err == nil && v.load.WebSocket {
+		err = v.upgrade()
+	}
+	return err
+}
+
+func (v *visitor) handshake() error {
+	secure := tls.Client(v.conn, v.config)
+	v.conn = secure
+	if err := secure.Handshake(); err != nil {
 		return err
 	}
-	if got := v.conn.ConnectionState().CipherSuite; got != Cipher {
+	if got := secure.ConnectionState().CipherSuite; got != Cipher {
 		return fmt.Errorf("the server selected %s instead of %s", tls.CipherSuiteName(got), tls.CipherSuiteName(Cipher))
 	}
 	return nil
@@ -147,6 +161,9 @@ func (v *visitor) connect() error {
 
 // ask sends a request and receives the response. It closes the connection unless it is kept.
 func (v *visitor) ask() error {
+	if v.load.WebSocket {
+		return v.exchangeMessage()
+	}
 	if _, err := v.conn.Write(v.request); err != nil {
 		return err
 	}
@@ -160,7 +177,7 @@ func (v *visitor) ask() error {
 			return errMalformed
 		}
 	}
-	if v.load.TLS != Kept {
+	if !v.keeps() {
 		v.close()
 	}
 	return nil

@@ -4,6 +4,7 @@ package wire
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -62,4 +63,23 @@ func (l Load) runWorkers(all []worker, stop *atomic.Bool) (Result, error) {
 	}
 	sum.result.summarise(sum.took)
 	return sum.result, nil
+}
+
+// Hold opens l.Conns connections, one after another, and sends one request on each. They stay idle until release is
+// called, which must also be done after an error.
+func (l Load) Hold(ctx context.Context) (release func(), err error) {
+	var all []worker
+	for len(all) < l.Conns && err == nil {
+		var c worker = newVisitor(l)
+		if l.Streams > 0 {
+			c = &multiplexer{load: l, deadline: time.Now().Add(endTimeout)}
+		}
+		all = append(all, c)
+		err = cmp.Or(c.warmUp(), ctx.Err())
+	}
+	return func() {
+		for _, c := range all {
+			c.close()
+		}
+	}, err
 }

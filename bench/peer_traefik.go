@@ -1,0 +1,74 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+)
+
+// traefik reads its routes from a file, which it watches. Its free version has neither a cache nor a check of tokens.
+func traefik() peer {
+	return peer{
+		name: "traefik", product: "Traefik", file: "traefik", version: "version", configure: configureTraefik,
+		change: func(_ context.Context, _ *process, s setup) error {
+			_, _, err := configureTraefik(s)
+			return err
+		},
+		isFor: func(w work) bool { return !w.onlyOurs && !w.cache && !w.token },
+	}
+}
+
+func configureTraefik(s setup) ([]string, string, error) {
+	file := filepath.Join(s.dir, "routes.yaml")
+	args := []string{
+		"--global.checkNewVersion=false", "--global.sendAnonymousUsage=false", "--log.level=ERROR",
+		"--providers.file.filename=" + file, "--providers.providersThrottleDuration=1ms",
+		"--serversTransport.maxIdleConnsPerHost=1024", "--serversTransport.insecureSkipVerify",
+		fmt.Sprintf("--entryPoints.plain.address=127.0.0.1:%d", s.plain()), "--entryPoints.plain.transport.lifeCycle.graceTimeOut=1ms",
+	}
+	if s.https() {
+		args = append(args, fmt.Sprintf("--entryPoints.secure.address=127.0.0.1:%d", s.port), "--entryPoints.secure.http.tls",
+			"--entryPoints.secure.transport.lifeCycle.graceTimeOut=1ms")
+	}
+	if s.http3 {
+		args = append(args, "--entryPoints.secure.http3")
+	}
+	if s.logged() {
+		args = append(args, "--accessLog.filePath=access.log", "--accessLog.format=json", "--accessLog.bufferingSize=100")
+	}
+	config, err := json.Marshal(traefikRoutes(s))
+	if err != nil {
+		return nil, "", err
+	}
+	return args, fmt.Sprintf("%q\n%s", args, config), os.WriteFile(file, config, 0o600)
+}
+
+func traefikRoutes(s setup) object {
+	middlewares := object{
+		"limit": object{"rateLimit": object{"average": highLimit, "burst": highLimit, "period": "1m"}},
+		"cors": object{"headers": object{
+			"accessControlAllowOriginList": []string{origin}, "accessControlExposeHeaders": []string{"X-Correlation-ID"}, "addVaryHeader": true,
+		}},
+		"gzip": object{"compress": object{"encodings": []string{"gzip"}}},
+	}
+	routers := object{}
+	for _, prefix := range s.prefixes {
+		router := object{"rule": fmt.Sprintf("PathPrefix(`%s`)", prefix), "service": "backend"}
+		if s.features {
+			router["middlewares"] = []string{"limit", "cors", "gzip"}
+		} else if s.limited() {
+			router["middlewares"] = []string{"limit"}
+		}
+		routers[routeID(prefix)] = router
+	}
+	scheme := map[string]string{"": "http", plainBackend: "http", httpsBackend: "https", h2Backend: "h2c"}[s.backend]
+	servers := []object{{"url": fmt.Sprintf("%s://127.0.0.1:%d", scheme, s.upstream)}}
+	return object{
+		"http": object{"routers": routers, "middlewares": middlewares, "services": object{"backend": object{"loadBalancer": object{"servers": servers}}}},
+		"tls":  object{"stores": object{"default": object{"defaultCertificate": object{"certFile": s.cert, "keyFile": s.cert}}}},
+	}
+}
