@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"slices"
 
 	"grapevine/gateway/exchange"
 )
@@ -113,6 +114,11 @@ func (t *requestState) sendPlain(head []byte, length int64) error {
 	if length < 0 {
 		left = math.MaxInt64
 	}
+	if left > int64(cap(head)-len(head)) && t.c.raw != nil && !t.c.out.failed {
+		if body, ok := t.x.Response.Body.(buffered); ok && int64(len(body.Buffered())) == left {
+			return t.sendInPlace(head, body)
+		}
+	}
 	buf, large := t.bodyBuffer(head, left)
 	if large != nil {
 		defer large.release()
@@ -146,6 +152,28 @@ func (t *requestState) sendPlain(head []byte, length int64) error {
 		return nil
 	}
 	return unexpected(err)
+}
+
+// sendInPlace writes a response without TLS whose whole body is in memory, without copying the body.
+func (t *requestState) sendInPlace(head []byte, body buffered) (err error) {
+	c, data := t.c, body.Buffered()
+	t.begin()
+	sent := c.loop.task.Load().WriteBoth(head, data)
+	if sent < len(head) {
+		c.direct.More = true
+		err = c.write(head[sent:], c.s.writeTimeout())
+		c.direct.More, sent = false, len(head)
+	}
+	if sent -= len(head); err == nil {
+		t.x.BytesOut += int64(sent)
+	}
+	for piece := range slices.Chunk(data[sent:], writePiece) {
+		if err == nil {
+			err = t.sendBody(piece, len(piece))
+		}
+	}
+	body.Discard(len(data))
+	return err
 }
 
 // bodyBuffer returns memory that begins with the head and has space for a part of the body. left is the body's length.

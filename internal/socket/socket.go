@@ -22,6 +22,20 @@ func Send(fd uintptr, p []byte, flags uintptr) (int, syscall.Errno) {
 	return call(syscall.SYS_SENDTO, fd, p, syscall.MSG_NOSIGNAL|flags)
 }
 
+// SendBoth is like Send for two slices, which must not be empty.
+func SendBoth(fd uintptr, first, second []byte) (int, syscall.Errno) {
+	parts := [2]unix.Iovec{{Base: &first[0]}, {Base: &second[0]}}
+	parts[0].SetLen(len(first))
+	parts[1].SetLen(len(second))
+	message := unix.Msghdr{Iov: &parts[0], Iovlen: 2}
+	for {
+		n, _, errno := syscall.RawSyscall(unix.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&message)), syscall.MSG_DONTWAIT|syscall.MSG_NOSIGNAL)
+		if errno != syscall.EINTR {
+			return int(n), errno
+		}
+	}
+}
+
 // EndWrites is like [Conn.EndWrites] for a descriptor.
 func EndWrites(fd uintptr) { _, _, _ = syscall.RawSyscall(unix.SYS_SHUTDOWN, fd, unix.SHUT_WR, 0) }
 

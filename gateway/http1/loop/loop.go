@@ -162,7 +162,7 @@ func (l *loop) sendRequests() {
 	checked := len(l.polls) > 0 && socket.Poll(l.polls) == 0
 	for i, t := range l.requests {
 		if checked && l.polls[i].Revents == 0 {
-			t.result.Sent = l.io.send(t.socket, t.message)
+			t.result.Sent = l.io.send(t.socket, t.message, t.tail)
 		}
 		if t.result.Sent < len(t.message) {
 			t.result.Refused = t.result.Sent == 0
@@ -178,7 +178,7 @@ func (l *loop) sendRequests() {
 
 func (l *loop) sendWrites() {
 	for _, t := range l.writes {
-		t.result.Sent = l.io.send(t.socket, t.message)
+		t.result.Sent = l.io.send(t.socket, t.message, t.tail)
 		l.runnable.push(t)
 	}
 	l.writes = l.writes[:0]

@@ -1,16 +1,20 @@
 package loop
 
-import "grapevine/internal/socket"
+import (
+	"syscall"
+
+	"grapevine/internal/socket"
+)
 
 // rawIO reads and writes sockets that other goroutines may close at any time. The descriptor stays open during each
 // call. Otherwise, a new connection could reuse its number and receive the data.
 type rawIO struct {
 	read, write func(fd uintptr) // created once
 
-	socket  *Socket
-	done    bool
-	message []byte
-	sent    int
+	socket        *Socket
+	done          bool
+	message, tail []byte
+	sent          int
 }
 
 // receive calls the socket's receive function, unless the connection is closed.
@@ -23,16 +27,27 @@ func (r *rawIO) receive(s *Socket) (done, open bool) {
 	return r.done, open
 }
 
-// send returns the number of bytes that the socket took without waiting. That is 0 after an error.
-func (r *rawIO) send(s *Socket, message []byte) int {
+// send writes message and tail, which may be empty. It returns the number of bytes that the socket took without waiting.
+// That is 0 after an error.
+func (r *rawIO) send(s *Socket, message, tail []byte) int {
 	if r.write == nil {
-		r.write = func(fd uintptr) {
-			if n, errno := socket.Send(fd, r.message, 0); errno == 0 {
-				r.sent = n
-			}
-		}
+		r.write = r.sendNow
 	}
-	r.message, r.sent = message, 0
+	r.message, r.tail, r.sent = message, tail, 0
 	_ = s.raw.Control(r.write) // fails only if the connection is closed
+	r.tail = nil
 	return r.sent
+}
+
+func (r *rawIO) sendNow(fd uintptr) {
+	var n int
+	var errno syscall.Errno
+	if len(r.tail) == 0 {
+		n, errno = socket.Send(fd, r.message, 0)
+	} else {
+		n, errno = socket.SendBoth(fd, r.message, r.tail)
+	}
+	if errno == 0 {
+		r.sent = n
+	}
 }

@@ -21,6 +21,7 @@ type Task struct {
 	// The arguments and the result of the current operation.
 	socket  *Socket
 	message []byte
+	tail    []byte // follows message
 	onSent  func()
 	result  Result
 }
@@ -86,10 +87,14 @@ func (t *Task) Loop() ID {
 
 // Write writes p to the served socket at the end of the round. It never waits for the peer. n is less than len(p) if
 // the task is detached, or if the socket is full or has failed.
-func (t *Task) Write(p []byte) (n int) {
+func (t *Task) Write(p []byte) (n int) { return t.WriteBoth(p, nil) }
+
+// WriteBoth is like Write for p followed by tail. p must not be empty if tail isn't.
+func (t *Task) WriteBoth(p, tail []byte) (n int) {
 	if t.Loop().loop == nil {
 		return 0
 	}
+	t.tail = tail
 	return t.do(opWrite, t.client, p).Sent
 }
 
@@ -107,7 +112,7 @@ func (t *Task) RoundTrip(s *Socket, request []byte, onSent func()) Result {
 func (t *Task) do(op operation, s *Socket, message []byte) Result {
 	t.socket, t.message, t.result = s, message, Result{}
 	t.yield(op)
-	t.message, t.onSent = nil, nil
+	t.message, t.tail, t.onSent = nil, nil, nil
 	return t.result
 }
 
