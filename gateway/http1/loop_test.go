@@ -1,6 +1,7 @@
 package http1_test
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -251,5 +252,35 @@ func TestMixedRequestsInLoops(t *testing.T) {
 	}
 	if clients.Wait(); inLoop.Load() == 0 {
 		t.Error("no request was served in a loop")
+	}
+}
+
+// countedBody is a body in memory that reports how many of its bytes were sent.
+type countedBody struct {
+	*bytes.Buffer
+	sent chan int64
+}
+
+func (b countedBody) Buffered() []byte { return b.Bytes() }
+func (b countedBody) Discard(n int)    { b.Next(n) }
+func (countedBody) Close() error       { return nil }
+
+func (b countedBody) Finished(x *exchange.Exchange, _ error) { b.sent <- x.BytesOut }
+
+// The larger body doesn't fit into the socket, so a goroutine sends the rest.
+func TestBodyInMemoryInAndOutsideLoops(t *testing.T) {
+	for _, size := range []int{20 << 10, 16 << 20} {
+		want, counted := strings.Repeat("0123456789abcde\n", size/16), make(chan int64, 1)
+		p := newLoopProxy(t, loopOptions{step: onSpecial(func(x *exchange.Exchange) {
+			body := countedBody{bytes.NewBufferString(want), counted}
+			x.Response.Status, x.Response.ContentLength, x.Response.Body = 200, int64(size), body
+			x.OnFinish(body)
+		})})
+		for _, c := range []*client{dial(t, p.address), p.joined()} {
+			c.send(get("/special"))
+			c.mustReceive(want)
+			expect(t, "counted bytes", fmt.Sprint(<-counted), fmt.Sprint(size))
+			c.inLoop()
+		}
 	}
 }

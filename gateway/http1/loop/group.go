@@ -25,6 +25,7 @@ type Group struct {
 
 	checking atomic.Bool // timer is running
 	paused   atomic.Bool
+	waiters  atomic.Int32 // loops that wait for an event
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -71,7 +72,7 @@ func (g *Group) nextLoop() *loop {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.turn = min((g.turn+1)%runtime.GOMAXPROCS(0), len(g.loops)); g.turn == len(g.loops) {
-		l := &loop{group: g}
+		l := &loop{group: g, poller: poller{waiters: &g.waiters}}
 		if l.poller.open() != nil {
 			return nil
 		}

@@ -3,6 +3,7 @@ package loop
 import (
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"unsafe"
 
@@ -18,6 +19,8 @@ const (
 	// polls when it has nothing else to run, and otherwise only every 10 ms. So a loop that never waited would delay
 	// all sockets outside it.
 	yieldAfter = 32
+	// rareYields multiplies that number while another loop of the group waits. Its processor is probably polling then.
+	rareYields = 16
 	// wakeSlot identifies the events of poller.wake.
 	wakeSlot = -1
 )
@@ -34,6 +37,8 @@ type poller struct {
 	n       int // number of events of the last poll
 	backlog int
 	handled int // number of events since the loop has waited
+	waiting bool
+	waiters *atomic.Int32 // counts the pollers of the group for which waiting is set
 
 	// mu guards the fields below.
 	mu      sync.Mutex
@@ -100,6 +105,7 @@ func (p *poller) remove(s *Socket) {
 func (p *poller) poll(backlog int, readable func(*Socket)) bool {
 	p.backlog = backlog
 	if p.raw.Read(p.ready) != nil {
+		p.setWaiting(false)
 		return false
 	}
 	p.mu.Lock()
@@ -120,9 +126,8 @@ func (p *poller) poll(backlog int, readable func(*Socket)) bool {
 
 // pollNow polls without blocking. If it returns false, the runtime waits for the next event.
 func (p *poller) pollNow(fd uintptr) (done bool) {
-	// When the loop yields, the runtime serves all ready sockets outside the loop. For fairness, the loop first handles
-	// more events the longer its own backlog is.
-	if p.handled >= min(yieldAfter+p.backlog/2, maxEvents) {
+	p.setWaiting(false)
+	if p.mustYield() {
 		p.handled = 0
 		// Writing to the eventfd ends the wait at once. Its counter has 64 bits, so it never needs a reset.
 		one := uint64(1)
@@ -134,8 +139,27 @@ func (p *poller) pollNow(fd uintptr) (done bool) {
 	n, _, _ := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&p.events)), maxEvents, 0, 0, 0)
 	if p.n = max(int(n), 0); p.n+p.backlog == 0 {
 		p.handled = 0
+		p.setWaiting(true)
 		return false
 	}
 	p.handled += p.n
 	return true
+}
+
+// mustYield reports whether the runtime's poller gets a turn. It then serves all ready sockets outside the loop. For
+// fairness, the loop first handles more events the longer its own backlog is.
+func (p *poller) mustYield() bool {
+	due := yieldAfter + p.backlog/2
+	return p.handled >= min(rareYields*due, maxEvents) || p.handled >= due && p.waiters.Load() == 0
+}
+
+func (p *poller) setWaiting(waiting bool) {
+	switch {
+	case waiting == p.waiting:
+	case waiting:
+		p.waiters.Add(1)
+	default:
+		p.waiters.Add(-1)
+	}
+	p.waiting = waiting
 }
