@@ -255,6 +255,14 @@ func TestCacheRemovesParametersOutsideTheKey(t *testing.T) {
 	s.want("5", "stored", "/?page=1&b=2;page=2", fresh)
 }
 
+func TestCacheKeepsEncodingsApartWithoutVary(t *testing.T) {
+	s := startCached(t, `"cache":"on"`)
+	s.want("1", "stored", "/", fresh, "Accept-Encoding: br", "Set-Content-Encoding: br")
+	s.want("1", "hit", "/", "Accept-Encoding: br")
+	s.want("2", "stored", "/", fresh, "Accept-Encoding: identity")
+	s.want("2", "hit", "/", "Accept-Encoding: identity")
+}
+
 func TestCacheValidates(t *testing.T) {
 	s := startCached(t, `"cache":"on"`)
 	s.want("1", "stored", "/", fresh, aged, `Set-ETag: "v1"`, "Set-X-Kept: a", "Set-X-New: a")

@@ -90,6 +90,9 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 	for i, name := range e.vary {
 		e.vary[i] = strings.ToLower(name)
 	}
+	if fields.Has("Content-Encoding") { // some backends compress without Vary, such as nginx without gzip_vary
+		e.vary = append(e.vary, "accept-encoding")
+	}
 	slices.Sort(e.vary)
 	e.vary = slices.Compact(e.vary)
 	switch {
