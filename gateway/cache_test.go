@@ -417,6 +417,19 @@ func TestCacheInMaintenance(t *testing.T) {
 	}
 }
 
+func TestCachePurgeBehindAProxyThatChangesHost(t *testing.T) {
+	const forwarded = "X-Forwarded-Host: WWW.example.com:8443, edge.test"
+	s := startCached(t, `"cache":"on"`)
+	s.put("gateway/config/headers", `{"trustedProxies":["127.0.0.1"]}`)
+	s.want("1", "stored", "/a", fresh, forwarded)
+	s.gateway.PurgeCache(gateway.Purge{URL: "https://other.example.com/a"})
+	s.want("1", "hit", "/a", forwarded)
+	for i, p := range []gateway.Purge{{URL: "https://www.example.com/a"}, {Prefix: "https://www.example.com/"}, {URL: "http://gateway.test/a"}} {
+		s.gateway.PurgeCache(p)
+		s.want(fmt.Sprint(i+2), "stored", "/a", fresh, forwarded)
+	}
+}
+
 func TestCachePurge(t *testing.T) {
 	s := startCached(t, `"cache":"on"`)
 	pages := [][]string{

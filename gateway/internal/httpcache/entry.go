@@ -74,7 +74,7 @@ func (e *entry) weight() uint32 {
 	for _, f := range e.fields {
 		n += int(unsafe.Sizeof(f)) + len(f.Name) + len(f.Value)
 	}
-	for _, name := range slices.Concat(e.tags, e.vary) {
+	for _, name := range slices.Concat(e.tags, e.vary, e.aliases) {
 		n += bookkeeping/2 + len(name)
 	}
 	return uint32(n)

@@ -55,7 +55,7 @@ func TestEntriesLeaveTheCacheAndItsIndex(t *testing.T) {
 		put := func(path string, p *Policy, lifetime time.Duration) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.put(&entry{key: path, resource: resource{p.scope, purge.Location{Path: path}, []string{"tag"}}, status: 200, body: make([]byte, 10_000), received: time.Now(), lifetime: lifetime})
+			c.put(&entry{key: path, resource: resource{scope: p.scope, at: purge.Location{Path: path}, tags: []string{"tag"}}, status: 200, body: make([]byte, 10_000), received: time.Now(), lifetime: lifetime})
 		}
 		want := func(when string, least, most int) {
 			t.Helper()

@@ -135,6 +135,7 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 	}
 	f.scope = l.policy.scope
 	f.at, _ = purge.LocationOf(from.AskedHost, from.Asked) // the request has been routed by them
+	f.aliases = forwardedHosts(from.Request.Fields, f.at.Host)
 	var ctx context.Context
 	ctx, f.cancel = context.WithCancel(l.policy.cache.ctx)
 	x.Reset(ctx)
@@ -267,7 +268,7 @@ func (f *fetch) decide() {
 	}
 	if why == "" || validated {
 		f.entry, f.cookies = e, e.detach()
-		e.key, e.scope, e.at = f.url, f.scope, f.at
+		e.key, e.scope, e.at, e.aliases = f.url, f.scope, f.at, f.aliases
 		if len(e.vary) > 0 {
 			e.key = string(appendVariant([]byte(f.url), e.vary, f.x.Request.Fields))
 		}
@@ -301,7 +302,7 @@ func (f *fetch) decide() {
 	f.shared = true
 	c.entries.Invalidate(f.slot)
 	if len(e.vary) > 0 {
-		c.put(&entry{key: f.url, resource: resource{scope: f.scope, at: f.at}, vary: e.vary})
+		c.put(&entry{key: f.url, resource: resource{scope: f.scope, at: f.at, aliases: f.aliases}, vary: e.vary})
 	}
 	if validated {
 		c.put(e)
@@ -315,5 +316,5 @@ func (f *fetch) decide() {
 
 // note stores why the response was not stored. The caller holds Cache.mu.
 func (f *fetch) note(why string, lifetime time.Duration) {
-	f.policy.cache.put(&entry{key: f.slot, resource: resource{scope: f.scope, at: f.at}, note: why, received: time.Now(), lifetime: lifetime})
+	f.policy.cache.put(&entry{key: f.slot, resource: resource{scope: f.scope, at: f.at, aliases: f.aliases}, note: why, received: time.Now(), lifetime: lifetime})
 }

@@ -8,14 +8,27 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/routing"
 	"grapevine/internal/purge"
 )
 
 // resource is what purges know of an entry or a fetch.
 type resource struct {
 	*scope
-	at   purge.Location
-	tags []string
+	at      purge.Location
+	aliases []string // other hosts than at.Host, see forwardedHosts
+	tags    []string
+}
+
+// forwardedHosts returns the hosts in X-Forwarded-Host, except for own. Behind a proxy that changes Host, purges name
+// one of them.
+func forwardedHosts(fields exchange.Fields, own string) (hosts []string) {
+	for _, authority := range words(fields, "X-Forwarded-Host") {
+		if host, err := routing.Hostname([]byte(authority), nil); err == nil && string(host) != own {
+			hosts = append(hosts, string(host))
+		}
+	}
+	return hosts
 }
 
 // label returns the URL for the index. It has no query if the route removes parameters, which a purge may still have.
@@ -38,7 +51,7 @@ func (s *selector) selects(r *resource) bool {
 		return strings.EqualFold(s.Route, r.route)
 	case s.Tag != "":
 		return slices.Contains(r.tags, s.Tag)
-	case s.at.Host != "" && s.at.Host != r.at.Host:
+	case s.at.Host != "" && s.at.Host != r.at.Host && !slices.Contains(r.aliases, s.at.Host):
 		return false
 	case s.URL == "":
 		return strings.HasPrefix(r.at.Path, s.at.Path)
