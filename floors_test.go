@@ -174,7 +174,7 @@ var floors = map[string]int{
 	"examples/spans":               0,  // prints traces, to try tracing without a collector
 	"examples/echo":                0,  // a backend to try things with
 	"examples/grpc":                0,  // a gRPC service to try things with
-	"bench/wire":                   0,  // backend and load client of the bench
+	"bench/wire":                   0,  // backend, relay and load client of the bench
 }
 
 // importers lists the packages that may import each third-party library, so that a

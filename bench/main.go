@@ -43,11 +43,11 @@ func main() {
 	}
 }
 
-// bench runs the benchmark, or one of its helper processes: backend, service or load client.
+// bench runs the benchmark, or one of its helper processes: backend, relay, service or load client.
 func bench(args []string, stdout, stderr io.Writer) error {
 	if len(args) > 0 {
 		switch args[0] {
-		case "backend", "load", "service":
+		case "backend", "relay", "load", "service":
 			return helper(args[0], args[len(args)-1], os.Stdin, stdout)
 		}
 	}
@@ -83,6 +83,12 @@ func helper(what, arg string, stdin io.Reader, stdout io.Writer) error {
 		return wire.Backend(port)
 	case "service":
 		return runService(port)
+	case "relay":
+		var upstream, workers int
+		if _, err := fmt.Sscan(arg, &port, &upstream, &workers); err != nil {
+			return err
+		}
+		return wire.Relay(port, upstream, workers)
 	}
 	var load wire.Load
 	if err := json.Unmarshal([]byte(arg), &load); err != nil {

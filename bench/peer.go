@@ -68,6 +68,7 @@ const (
 	oursName    = "grapevine"
 	controlName = "control" // a second process of the same program
 	beforeName  = "before"
+	relayName   = "relay"
 	ourProduct  = "Grapevine"
 )
 
@@ -80,7 +81,18 @@ func allPeers(agent, before string) []peer {
 	}
 	return append(all,
 		nginx("nginx", false), nginx("nginx-new", false), nginx("nginx-http3", true),
-		haproxy("haproxy", false), haproxy("haproxy-new", true), traefik(), varnish())
+		haproxy("haproxy", false), haproxy("haproxy-new", true), traefik(), varnish(), relay())
+}
+
+// relay copies bytes without parsing them, so nearly all of its cost is the kernel's. It is no competitor.
+func relay() peer {
+	self, _ := os.Executable() // without it, the peer is reported as missing
+	return peer{
+		name: relayName, product: relayName, file: self, isFor: func(w work) bool { return w.name == "http1" || w.name == "http1/light" || w.name == "two/small" },
+		configure: func(s setup) ([]string, string, error) {
+			return []string{"relay", fmt.Sprint(s.port, s.upstream, s.workers())}, "", nil
+		},
+	}
 }
 
 func lookPath(program string) (string, error) {
@@ -115,6 +127,9 @@ var versionNumber = regexp.MustCompile(`\d+\.\d+\.\d+`)
 
 // versionText returns the program's version number, or the commit of an agent.
 func (p peer) versionText() (string, error) {
+	if p.version == "" {
+		return "", nil
+	}
 	out, err := exec.Command(p.file, p.version).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w: %s", p.file, p.version, err, out)

@@ -47,6 +47,7 @@ func (r run) tables() string {
 	r.table(&b, "µs of CPU for a request", r.present(func(w work) bool { return w.kind == cpuCost && !isHeadline(w) && w.service == "" }))
 	r.table(&b, "less is better", r.present(func(w work) bool { return w.kind != cpuCost }))
 	r.tunnels(&b)
+	r.relay(&b)
 	r.facts(&b)
 	r.problems(&b)
 	return b.String()
@@ -62,7 +63,7 @@ type column struct {
 func (r run) columns(works []work) []column {
 	var all []column
 	for _, p := range r.Peers {
-		if p.Name == controlName || !slices.ContainsFunc(works, func(w work) bool { return len(r.of(w, p.Name)) > 0 }) {
+		if p.Name == controlName || p.Name == relayName || !slices.ContainsFunc(works, func(w work) bool { return len(r.of(w, p.Name)) > 0 }) {
 			continue
 		}
 		title := p.Product
@@ -127,6 +128,16 @@ func (r run) tunnels(b *strings.Builder) {
 	}
 	if len(parts) > 0 {
 		paragraph(b, "CPU time through a tunnel of the Go client ÷ with a direct backend: %s.", strings.Join(parts, ", and "))
+	}
+}
+
+func (r run) relay(b *strings.Builder) {
+	var parts []string
+	for _, w := range r.present(func(w work) bool { return len(r.of(w, relayName)) > 0 }) {
+		parts = append(parts, fmt.Sprintf("%s µs in the row “%s”", r.cell(w, column{peers: []peerFacts{{Name: relayName}}}), w.title))
+	}
+	if len(parts) > 0 {
+		paragraph(b, "A relay that only copies bytes shows the kernel's share. It needs %s.", strings.Join(parts, ", "))
 	}
 }
 

@@ -22,7 +22,7 @@ import (
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
-		case "backend", "load", "service":
+		case "backend", "relay", "load", "service":
 			main()
 			return
 		}

@@ -77,7 +77,7 @@ func (r run) betterPeer(w work) estimate {
 	var best estimate
 	for _, peer := range r.Peers {
 		switch e := ratio(r.of(w, peer.Name), r.of(w, oursName)); {
-		case peer.Product == ourProduct || e == estimate{}:
+		case peer.Product == ourProduct || peer.Name == relayName || e == estimate{}:
 		case best == estimate{}:
 			best = e
 		default:

@@ -40,7 +40,7 @@ func TestRatios(t *testing.T) {
 	r := run{rows: slices.Concat(
 		series(w, oursName, 20), series(w, controlName, 19, 23),
 		series(w, beforeName, 10)[1:], []row{{Work: w.name, Peer: beforeName, Problem: "it ended"}},
-		series(w, "nginx", 30, 50), series(w, "nginx-new", 60), series(w, "haproxy", 44, 32),
+		series(w, relayName, 10), series(w, "nginx", 30, 50), series(w, "nginx-new", 60), series(w, "haproxy", 44, 32),
 		series(direct, oursName, 20), series(tunnel, oursName, 25),
 	)}
 	for _, peer := range allPeers("agent", "before") {

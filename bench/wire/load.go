@@ -49,9 +49,6 @@ type Result struct {
 // Failed returns the number of unsuccessful requests.
 func (r Result) Failed() int { return r.Status + r.Broken + r.Unanswered + r.Refused }
 
-// readBuffer is the maximum size of one read.
-const readBuffer = 64 << 10
-
 const endTimeout = 10 * time.Second
 
 // stopCheck is the interval at which a waiting client checks for a stop.
@@ -78,7 +75,7 @@ type client struct {
 	conns   table[clientConn]
 	idle    []*clientConn // first in, first out, so that all connections are used
 	request []byte
-	scratch [readBuffer]byte
+	scratch [relayBuffer]byte
 	due     []*clientConn // reused by sendDue
 	sending bool          // requests are still being sent
 	flying  int           // requests in flight
@@ -326,7 +323,7 @@ func (r *reply) add(got []byte) bool {
 }
 
 // maxResponse is the maximum size of a response header, with the part of the body that is read together with it.
-const maxResponse = readBuffer + 16<<10
+const maxResponse = relayBuffer + 16<<10
 
 // parseHead parses the response header and sets the length of the body. It returns the size of the header, or 0
 // if it is incomplete, and false if it is malformed.
