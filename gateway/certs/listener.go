@@ -59,6 +59,9 @@ type listener struct {
 	http2  *tls.Config
 }
 
+// NetListener returns the listener without TLS.
+func (l *listener) NetListener() net.Listener { return l.Listener }
+
 // OfferHTTP2 lets clients choose HTTP/2, unless the store's settings forbid it. Call it before the first Accept.
 func (l *listener) OfferHTTP2() { l.config = l.http2 }
 

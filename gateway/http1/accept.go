@@ -6,6 +6,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"grapevine/internal/socket"
 )
 
 // Pauses after failed accepts. Each is twice as long as the previous one.
@@ -79,6 +81,18 @@ func (s *Server) listen(l net.Listener) bool {
 	}
 	s.listeners[l] = struct{}{}
 	return true
+}
+
+// stopDeferring returns the time from which the kernel holds back no connection that its client considers open.
+func (s *Server) stopDeferring() (latest time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := range s.listeners {
+		if until := socket.StopDeferring(l); until.After(latest) {
+			latest = until
+		}
+	}
+	return latest
 }
 
 // canRetryAccept reports whether Serve can continue after an error of accept(2), because it affects only one

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/internal/notify"
+	"grapevine/internal/sleep"
 )
 
 // Defaults for fields of Server that are zero.
@@ -260,13 +261,20 @@ func (s *Server) ended() <-chan struct{} {
 // CloseAfterResponses makes the server close each HTTP/1.1 connection after its next response. The response tells
 // the client that the connection will be closed. New connections are still accepted. Call CloseAfterResponses some
 // time before Shutdown, because Shutdown closes idle connections without telling the client.
-func (s *Server) CloseAfterResponses() { s.lastResponses.Store(true) }
+func (s *Server) CloseAfterResponses() {
+	s.lastResponses.Store(true)
+	s.stopDeferring()
+}
 
 // Shutdown stops accepting connections and closes idle ones. It waits until the others have sent their responses
 // and the tunnels have ended. If ctx ends first, WebSockets get a close frame and tunnels are closed. If other
 // connections are still open then, it returns ctx's error, and they must be ended with Close. The server can't
 // be used again.
 func (s *Server) Shutdown(ctx context.Context) error {
+	s.lastResponses.Store(true)
+	if wait := time.Until(s.stopDeferring()); wait > 0 {
+		sleep.For(ctx, wait)
+	}
 	s.stopAccepting()
 	for _, c := range s.all() {
 		c.closeIfIdle()

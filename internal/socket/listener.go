@@ -98,7 +98,7 @@ func (l *listener) Close() error {
 	if l.closed.Swap(true) {
 		return net.ErrClosed
 	}
-	l.deferral.stop() // the socket may have other listeners
+	l.deferral.end() // the socket may have other listeners
 	return l.file.Close()
 }
 

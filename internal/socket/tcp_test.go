@@ -124,6 +124,14 @@ func testDeferral(t *testing.T) {
 		t.Error("a listener that is no longer busy defers connections")
 	}
 	accept(-time.Hour)
+	if wait := time.Until(StopDeferring(l)); wait != surfaceWithin || accept(-time.Hour) {
+		t.Errorf("a shutdown waits %v, want %v, or the listener defers again", wait, surfaceWithin)
+	}
+	if wait := time.Until(StopDeferring(second)); wait > 0 {
+		t.Errorf("a shutdown waits %v for a listener that was never busy", wait)
+	}
+	l = must(Copy(second)).(*listener)
+	accept(-time.Hour)
 	if l.Close(); option(second, unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT) != 0 {
 		t.Error("the option outlasts its listener")
 	}
