@@ -38,6 +38,8 @@ func (p Purge) Check() error {
 		return fmt.Errorf("tag %.80q: must be one tag, without a comma", value)
 	case strings.ContainsAny(p.Prefix, "?*"):
 		return fmt.Errorf("prefix %.80q: must be the beginning of a path, without a query or a wildcard, such as /images/", value)
+	case strings.HasSuffix(p.URL, "*"):
+		return fmt.Errorf("url %.80q: has no wildcards; to remove all URLs that begin with it, use a prefix", value)
 	case p.Route != "" || p.Tag != "":
 		return nil
 	}

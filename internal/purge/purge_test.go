@@ -20,7 +20,7 @@ func TestCheck(t *testing.T) {
 		{URL: "HTTPS://a.test?x"}: "", {Prefix: "/"}: "", {Route: "r"}: "", {Tag: "a:1"}: "",
 		{}: "exactly one", {URL: "/", Tag: "a"}: "exactly one", {URL: "a.test/x"}: "neither an http", {URL: "http:///x"}: "neither an http",
 		{URL: "/%zz"}: `url "/%zz"`, {URL: "/ü"}: "must be ASCII", {Tag: "a\x1b"}: `"a\x1b": must be ASCII`, {Tag: "a,b"}: "one tag",
-		{Prefix: "/a/*"}: "wildcard", {Tag: strings.Repeat("a", 9000)}: "at most 8192",
+		{Prefix: "/a/*"}: "wildcard", {URL: "/a/*"}: "use a prefix", {Tag: strings.Repeat("a", 9000)}: "at most 8192",
 	} {
 		if err := p.Check(); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%.40v: got %v, want %q", p, err, want)
