@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// Bytes of memory, rounded up from the idle WebSocket with TLS and the routes in docs/performance.md.
+// Bytes of memory, rounded from the idle WebSocket with TLS and the routes in docs/performance.md.
 const (
 	emptyNode     = 100 << 20
 	perRoute      = 5 << 10
