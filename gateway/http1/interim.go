@@ -48,6 +48,9 @@ func (t *requestState) waitsForContinue() bool {
 func (t *requestState) send(p []byte) error {
 	if !t.begun {
 		t.begin()
+		if c := t.c; c.below != nil && c.out.mayBatch && !c.out.failed {
+			return c.writeSealedInBatch(p, c.s.writeTimeout())
+		}
 		p = t.c.writeInBatch(p)
 	}
 	if p = t.c.writeInLoop(p); len(p) == 0 {

@@ -169,3 +169,21 @@ func TestShutdownClosesIdleTLS(t *testing.T) {
 	}
 	c.mustEnd()
 }
+
+// Responses to concurrent clients are written in batches, and each reaches its own client.
+func TestConcurrentClientsWithTLS(t *testing.T) {
+	address := listenTLS(t, &http1.Server{Handler: exchange.HandlerFunc(echo)})
+	clients := make([]*client, 32)
+	for i := range clients {
+		clients[i], _ = dialTLS(t, address)
+	}
+	for round := range 8 {
+		path := func(i int) string { return "/" + itoa(i) + strings.Repeat("a", 1000*round) } // the longer ones fit no batch
+		for i, c := range clients {
+			c.send(get(path(i)))
+		}
+		for i, c := range clients {
+			c.mustReceive("GET " + path(i) + "\n")
+		}
+	}
+}

@@ -33,6 +33,7 @@ type wire struct {
 	direct socket.Conn     // reads and writes conn if raw is not nil
 	clock  *atomic.Int64   // coarse time, in nanoseconds
 	raw    syscall.RawConn // nil if only conn's methods can be used
+	below  *socket.Conn    // carries the records of TLS; nil if that is unknown, or without TLS
 	loop   loopState
 
 	in struct {
@@ -44,11 +45,12 @@ type wire struct {
 		moving atomic.Int64 // the timeout while the kernel copies, else 0
 		acked  uint64       // bytes received by the client at the sweeper's last check
 
-		// mayBatch is set while serveReady serves a request without TLS, and so keeps fd open.
+		// mayBatch is set while serveReady serves a request, and so keeps fd open.
 		mayBatch bool
 		fd       uintptr
 		failed   bool // a write has failed; a batch would ignore its expired deadline
 		batch    batch.Writer
+		divert   func([]byte) int // method value of batchRecord, created once
 	}
 	poll struct {
 		socket syscall.RawConn // of the innermost connection; nil if there is none
@@ -65,6 +67,9 @@ func (w *wire) init(conn net.Conn, clock *atomic.Int64) {
 	}
 	if w.direct.Init(conn) { // other types of connections, such as TLS, can only be used through their methods
 		w.raw = w.poll.socket
+	} else if secure, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		w.below, _ = secure.NetConn().(*socket.Conn)
+		w.out.divert = w.batchRecord
 	}
 }
 
@@ -106,11 +111,21 @@ func (w *wire) write(p []byte, bound time.Duration) error {
 
 // writeInBatch tries to write p together with the messages of other connections. It returns what is left to write.
 func (w *wire) writeInBatch(p []byte) (rest []byte) {
-	if !w.out.mayBatch || w.out.failed || w.direct.More {
+	if !w.out.mayBatch || w.out.failed || w.direct.More || w.raw == nil {
 		return p
 	}
 	return p[w.out.batch.Write(w.out.fd, p):]
 }
+
+// writeSealedInBatch is like write for a connection with TLS. It tries to send the record in a batch.
+func (w *wire) writeSealedInBatch(p []byte, bound time.Duration) error {
+	w.below.Divert = w.out.divert
+	err := w.write(p, bound)
+	w.below.Divert = nil
+	return err
+}
+
+func (w *wire) batchRecord(record []byte) int { return w.out.batch.Write(w.out.fd, record) }
 
 // writeInLoop is like writeInBatch for a request that runs in a loop. Only its task may call it.
 func (w *wire) writeInLoop(p []byte) (rest []byte) {

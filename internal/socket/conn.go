@@ -18,6 +18,9 @@ type Conn struct {
 	// otherwise delay the acknowledgement by 40 ms, and a client without TCP_NODELAY may send nothing until it
 	// arrives. Read resets AckEarly.
 	AckEarly bool
+	// Divert, unless it is nil or More is set, gets the data of each Write first. It returns how many bytes it has written to
+	// the socket. Only the goroutine that writes may change it.
+	Divert func(p []byte) int
 
 	raw syscall.RawConn
 	in  transfer
@@ -84,6 +87,11 @@ func (c *Conn) Read(p []byte) (int, error) {
 // Write writes p.
 func (c *Conn) Write(p []byte) (int, error) {
 	c.out.begin(p)
+	if c.Divert != nil && !c.More {
+		if c.out.n = c.Divert(p); c.out.n == len(p) {
+			return c.out.end(nil)
+		}
+	}
 	return c.out.end(c.raw.Write(c.out.ready))
 }
 

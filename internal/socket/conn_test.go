@@ -65,6 +65,24 @@ func TestTransfer(t *testing.T) {
 	}
 }
 
+// Write sends what Divert has left.
+func TestDivert(t *testing.T) {
+	c, client := pair(t)
+	for _, taken := range []int{0, 2, 4} {
+		c.Divert = func(p []byte) int {
+			n, _ := c.Conn.Write(bytes.ToUpper(p[:taken]))
+			return n
+		}
+		if n, err := c.Write([]byte("abcd")); n != 4 || err != nil {
+			t.Errorf("%d bytes diverted: wrote %d, %v", taken, n, err)
+		}
+	}
+	c.Close()
+	if got, _ := io.ReadAll(client); string(got) != "abcdABcdABCD" {
+		t.Errorf("the peer reads %q", got)
+	}
+}
+
 // With AckEarly, a Read acknowledges earlier data before it waits.
 func TestAckEarly(t *testing.T) {
 	c, client := pair(t)
