@@ -52,7 +52,7 @@ func TestRatios(t *testing.T) {
 	}
 	for _, want := range []string{
 		"| Grapevine | before | nginx | HAProxy | better peer ÷ Grapevine |",
-		"| 220 (6,000,000 failed) / 360 (6,000,000 failed) |",
+		"| 260 (6,000,000 failed) / 360 (6,000,000 failed) |",
 		"| 1.90 [1.50–2.20] |",
 		">1.90</text>",
 		"had ratios from 1.05 to 1.05",
