@@ -6,6 +6,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"grapevine/gateway/exchange"
 )
@@ -244,6 +245,9 @@ func (b *requestBody) wasReadToEnd() bool {
 // drain reads the rest of a stopped body if it is small and arrives soon. It returns false if the beginning of
 // the next request can't be found.
 func (b *requestBody) drain() bool {
+	if b.abandoned.Load() && !b.resume() {
+		return false
+	}
 	if b.wasReadToEnd() {
 		return true
 	}
@@ -261,4 +265,17 @@ func (b *requestBody) drain() bool {
 		left -= int64(n)
 	}
 	return c.restRead() && err == io.EOF
+}
+
+// resume lets drain continue with a body that was abandoned after the response had promised to keep the connection. The
+// client may be sending its next request. Abandoning hides the errors of chunks, so a chunked body must have ended.
+func (b *requestBody) resume() bool {
+	if b.err != io.EOF && (b.framing != ByLength || b.err != nil && b.err != errAbandoned) {
+		return false
+	}
+	b.abandoned.Store(false) // stopped keeps other readers out
+	if b.interrupted = false; b.err == errAbandoned {
+		b.err = nil
+	}
+	return b.t.c.conn.SetReadDeadline(time.Time{}) == nil
 }

@@ -306,3 +306,28 @@ func TestHostileRequests(t *testing.T) {
 		})
 	}
 }
+
+// abandoning is a response body that abandons the request's body, as an upstream does when its response ends.
+type abandoning struct{ x *exchange.Exchange }
+
+func (a abandoning) Read(p []byte) (int, error) {
+	a.x.Request.Abandon()
+	return copy(p, "early"), io.EOF
+}
+
+func (abandoning) Close() error { return nil }
+
+// The head has promised to keep the connection, so the client may send its next request on it.
+func TestBodyAbandonedDuringResponse(t *testing.T) {
+	c := dial(t, serve(t, func(x *exchange.Exchange) {
+		if x.Request.Body == nil {
+			echo(x)
+			return
+		}
+		x.Response.Status, x.Response.ContentLength, x.Response.Body = 200, int64(len("early")), abandoning{x}
+	}))
+	c.send(strings.TrimSuffix(post("/a", "first, second"), "second"))
+	c.mustReceive("early")
+	c.send("second" + get("/next"))
+	c.mustReceive("GET /next\n")
+}
