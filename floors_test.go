@@ -147,6 +147,7 @@ var floors = map[string]int{
 	"internal/docker":              11, // announces labelled containers; its tests read gateway/spec
 	"internal/endpointtext":        2,  // announced endpoints in flags and labels
 	"internal/glewlwydtest":        1,  // a second OpenID provider for tests
+	"internal/discovery":           1,  // instances that another system lists
 	"internal/dockertest":          0,  // a Docker Engine without containers, for tests
 	"internal/systemd":             1,  // reports to systemd, and gets sockets from it
 	"internal/systemd/sdtest":      0,  // a fake systemd that receives the reports, for tests
