@@ -17,7 +17,7 @@ export GOTOOLCHAIN := auto
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs check race fronts conformance apps lint fmt fuzz bench bench-peers generate screenshots long chaos allocs clean
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance apps lint fmt fuzz bench bench-peers generate screenshots long chaos allocs clean
 
 help: ## print this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -43,6 +43,12 @@ test test-slow race long chaos conformance apps screenshots: export GRAPEVINE_PR
 programs:
 	@mkdir -p $(PROGRAMS)
 	$(GO) build -buildvcs=false -ldflags '-s -w' -o $(PROGRAMS)/ ./cli/agent ./examples/demo ./examples/echo ./examples/gateway ./examples/go-service
+
+SERVERS = $(CURDIR)/.tools/servers
+test test-slow race long: export PATH := $(SERVERS)/bin:$(PATH)
+
+servers: ## install a Kubernetes API server, Consul, dnsmasq and the tools for manifests; tests skip without them
+	@.ci/servers $(SERVERS)
 
 # Many tests wait, so three packages run at a time for every two processors. Each uses one: with more, fake time takes
 # a quarter more CPU time. make race uses all processors, except for FAKE_TIME.

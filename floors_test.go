@@ -160,6 +160,8 @@ var floors = map[string]int{
 	"internal/yamltext":            0,  // writes decoded JSON as YAML
 	"internal/btree":               0,  // a persistent B+ tree
 	"internal/cache":               0,  // a bounded cache with expiry
+	"internal/kube":                2,  // a client of the Kubernetes API
+	"internal/kubetest":            1,  // a real Kubernetes API server, for tests
 	"internal/outbound":            1,  // the HTTP client for providers, collectors and webhooks
 	"internal/notify":              0,  // wakes all goroutines that wait for a change
 	"internal/escape":              0,  // escapes control characters for terminals and logs
@@ -176,6 +178,8 @@ var floors = map[string]int{
 	"examples/echo":                0,  // a backend to try things with
 	"examples/grpc":                0,  // a gRPC service to try things with
 	"bench/wire":                   0,  // backend, relay and load client of the bench
+
+	"internal/discovery/kubernetes": 12, // the instances of Services, from EndpointSlices
 }
 
 // importers lists the packages that may import each third-party library, so that a
@@ -195,7 +199,7 @@ var importers = map[string][]string{
 	"github.com/hashicorp/raft":             {"kv/consensus"},
 	"github.com/hashicorp/go-hclog":         {"kv/consensus"},
 	"github.com/pelletier/go-toml/v2":       {"cli/importer/source"},
-	"go.yaml.in/yaml/v3":                    {"cli/importer/source", "gateway/openapi", "packaging/monitoring"},
+	"go.yaml.in/yaml/v3":                    {"cli/importer/source", "gateway/openapi", "packaging/monitoring", "internal/kube"},
 	"github.com/urfave/cli/v2":              {"cli", "cli/internal/command"},
 	"github.com/goccy/go-yaml":              {"gateway/spec", "cli", "cli/internal/command"},
 	"github.com/prometheus/client_golang":   {"gateway", "gateway/internal/metric", "gateway/internal/upstream", "gateway/internal/maintenance", "agent", "agent/api", "agent/internal/services"},
