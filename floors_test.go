@@ -180,13 +180,21 @@ var floors = map[string]int{
 	"bench/wire":                   0,  // backend, relay and load client of the bench
 
 	"internal/discovery/kubernetes": 12, // the instances of Services, from EndpointSlices
+
+	"internal/discovery/dnssrv":              12, // the instances in DNS SRV records
+	"internal/discovery/consul":              12, // the instances of services in Consul
+	"internal/discovery/internal/watches":    0,  // the goroutines of a source
+	"internal/discovery/internal/reporttest": 11, // records what a source reports, for tests
+	"internal/dnsmasqtest":                   2,  // a real DNS server, for tests
+	"internal/consultest":                    2,  // a real Consul, for tests
+	"internal/servertest":                    1,  // runs the servers of other projects, for tests
 }
 
 // importers lists the packages that may import each third-party library, so that a
 // library can be replaced in one place.
 var importers = map[string][]string{
 	"github.com/letsencrypt/pebble/v2":      {"agent/acme/acmetest"},
-	"github.com/miekg/dns":                  {"agent/acme/acmetest"},
+	"github.com/miekg/dns":                  {"agent/acme/acmetest", "internal/discovery/dnssrv"},
 	"github.com/caddyserver/certmagic":      {"agent/acme"},
 	"github.com/mholt/acmez/v3":             {"agent/acme"},
 	"github.com/maypok86/otter/v2":          {"gateway/internal/httpcache"},
