@@ -1,10 +1,12 @@
 package kube
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"path"
@@ -142,11 +144,14 @@ func (f *follower[T]) watch(ctx context.Context, listed bool) error {
 	for {
 		var e event
 		if err := d.Decode(&e); err != nil {
+			rest, _ := io.ReadAll(d.Buffered())
 			switch {
 			case response.ctx.Err() != nil:
 				return context.Cause(response.ctx)
 			case !response.ended || isMalformed(err):
 				return fmt.Errorf("event: %w", err)
+			case f.version == first && len(bytes.TrimSpace(rest)) > 0: // resuming might never get further
+				return fmt.Errorf("the first event is incomplete: %w", err)
 			case f.version == first && time.Since(began) < shortestWatch:
 				return fmt.Errorf("the watch has ended at once: %w", err)
 			}
