@@ -57,7 +57,7 @@ type tableChanges struct {
 func (g *Gateway) settle(t *tableChanges) {
 	g.upstreams.Settle(t.newClusters, t.oldClusters)
 	for _, route := range t.oldRoutes {
-		route.metrics.drop()
+		g.metrics.of(route).drop()
 	}
 }
 
@@ -68,6 +68,7 @@ type compiler struct {
 	// rebuildAll is set if a change affects all routes and clusters.
 	rebuildAll bool
 	changes    tableChanges
+	spare      *routeState // for the next route
 
 	routing   *routing.Edit
 	replacing *routing.Edit
@@ -185,11 +186,12 @@ func (c *compiler) forget(key string, before *route) {
 }
 
 func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
-	r := &route{id: planned.ID, planned: planned}
-	if before != nil {
-		r.metrics = before.metrics
-	} else {
-		r.metrics = c.gateway.metrics.route(planned.ID)
+	if c.spare == nil {
+		c.spare = new(routeState)
+	}
+	r := &route{id: planned.ID, planned: planned, routeState: c.spare}
+	if before != nil { // a request with the previous table may still be the first
+		r.metrics.Store(c.gateway.metrics.of(before))
 	}
 	r.rules = planned.Rules(r)
 	switch {
@@ -209,7 +211,11 @@ func (c *compiler) newRoute(planned *plan.Route, before *route) *route {
 			prepare(c, r, before)
 		}
 	}
-	r.resource = c.newResource(r)
+	if r.resource = c.newResource(r); *r.routeState == noState {
+		r.routeState = &noState
+	} else {
+		c.spare = nil
+	}
 	if !isPlain(planned) {
 		r.program.Store(c.newProgram(r))
 	}

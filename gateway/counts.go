@@ -40,7 +40,9 @@ func (t *Table) RequestCounts() map[string]RequestCounts {
 	}
 	add(t.unmatched)
 	for _, r := range t.routes.Under("") {
-		add(r.metrics)
+		if m := r.metrics.Load(); m != nil {
+			add(m)
+		}
 	}
 	return counts
 }
@@ -86,8 +88,10 @@ func (g *Gateway) collectRequests(ch chan<- prometheus.Metric) {
 	g.metrics.other.collect(ch, metric.Other)
 	if t := g.Table(); t != nil {
 		for _, r := range t.routes.Under("") {
-			if s := r.metrics.series.Bound(); s != nil && s.merged == nil {
-				s.collect(ch, r.id)
+			if m := r.metrics.Load(); m != nil {
+				if s := m.series.Bound(); s != nil && s.merged == nil {
+					s.collect(ch, r.id)
+				}
 			}
 		}
 	}

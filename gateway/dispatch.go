@@ -23,7 +23,7 @@ func (t *Table) dispatch(x *exchange.Exchange) {
 		return
 	}
 	x.Route = r.id
-	x.OnFinish(r.metrics)
+	x.OnFinish(t.gateway.metrics.of(r))
 	t.programOf(r).steps.Serve(x)
 }
 

@@ -40,6 +40,6 @@ func (c *compiler) injection(r *route, s *spec.Route, forwarded bool) exchange.S
 	if s.Fault == nil || r.planned.RespondsItself() == forwarded {
 		return exchange.Step{}
 	}
-	g, counts := c.gateway, r.metrics
+	g, counts := c.gateway, c.gateway.metrics.of(r)
 	return inject.New(s.Fault, &g.delayed, func(kind string) { counts.count(g.injected, kind) })
 }

@@ -82,7 +82,7 @@ func (c *compiler) limits(r *route, s *spec.Route) exchange.Step {
 	if s.Limits == nil {
 		return exchange.Step{}
 	}
-	counts, shed := r.metrics, c.gateway.limitMetrics.routeShed
+	counts, shed := c.gateway.metrics.of(r), c.gateway.limitMetrics.routeShed
 	return limit.New(s.Limits, r.inside, func() { counts.count(shed) })
 }
 

@@ -75,7 +75,7 @@ func (c *compiler) mirror(r *route, s *spec.Route) exchange.Step {
 	m := &mirroring{route: r.planned, maintenance: c.gateway.maintenance, settings: c.plan.Settings}
 	m.target = m.to(c.clustered.Get(plan.ClusterPrefix+string(s.Mirror.Cluster)), (*plan.Cluster).ClosedTo)
 	return mirror.New(s.Mirror, mirror.Options{
-		Share: r.mirrored, Copies: c.gateway.copies, Choose: m.choose, Counter: mirrorCounter{&c.gateway.mirrorState, r.metrics}, Logger: c.gateway.logger,
+		Share: r.mirrored, Copies: c.gateway.copies, Choose: m.choose, Counter: mirrorCounter{&c.gateway.mirrorState, c.gateway.metrics.of(r)}, Logger: c.gateway.logger,
 		Complete: headers.NewSecrets(r.planned.SecretHeaders(), true, c.plan.HeaderSecret).Insert,
 	})
 }

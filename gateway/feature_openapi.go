@@ -32,7 +32,9 @@ func (c *compiler) newOpenAPITrie() *routing.Trie {
 		return nil
 	}
 	edit := (*routing.Trie)(nil).Edit()
-	edit.Insert(c.newRoute(planned, &route{metrics: c.unmatched}).rules[0])
+	before := &route{routeState: &noState}
+	before.metrics.Store(c.unmatched)
+	edit.Insert(c.newRoute(planned, before).rules[0])
 	return edit.Done()
 }
 

@@ -73,8 +73,8 @@ func (g *guards) closed(inactive *route) *route {
 		return built.(*route)
 	}
 	t := g.compiler.Table
-	r := &route{id: inactive.id, planned: inactive.planned, metrics: t.routes.Get(inactive.planned.Key).metrics}
-	r.pages, r.cors = t.pages, t.cors
+	r := &route{id: inactive.id, planned: inactive.planned, routeState: &routeState{pages: t.pages, cors: t.cors}}
+	r.metrics.Store(t.gateway.metrics.of(t.routes.Get(inactive.planned.Key)))
 	r.program.Store(refusal(t.unrouted, t.cors.Request(), exchange.Step{Name: "schedule", Request: inactive.failInactive}))
 	built, _ := g.copies.LoadOrStore(key, r)
 	return built.(*route)

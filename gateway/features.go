@@ -118,6 +118,8 @@ type routeState struct {
 	files    *files.Files
 	resource *resource
 	cache    *httpcache.Policy
+	// guard is set in the copy of a route that serves the requests which it takes from this restricted route.
+	guard *route
 }
 
 // feature has the hooks of a feature. All are optional, and requests call none of them.

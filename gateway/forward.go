@@ -46,7 +46,7 @@ func (r *route) chosen(x *exchange.Exchange) (*upstream.Cluster, *upstream.Polic
 // forward sends the request to the chosen cluster. In a dry run nothing is sent.
 func (r *route) forward(x *exchange.Exchange, m *maintenance.State) bool {
 	if x.DryRun != nil {
-		r.metrics.explainStreams(x)
+		r.metrics.Load().explainStreams(x)
 		return true
 	}
 	r.forwarded(x, r.send(x), m)

@@ -90,7 +90,7 @@ func (t *Table) with(ops []kv.Op) *Table {
 			}
 		}
 		if planned := c.Now.GetRoute(); planned != nil {
-			r := &route{id: planned.ID, planned: planned}
+			r := &route{id: planned.ID, planned: planned, routeState: &noState}
 			r.rules = planned.Rules(r)
 			routes.Set(c.Key, r)
 			for _, rule := range r.rules {

@@ -103,6 +103,14 @@ func (m *metrics) route(id string) *routeMetrics {
 	return &routeMetrics{id: id, metrics: m, sampled: new(replay.Quota)}
 }
 
+// of returns the metrics of a route, which its first use creates.
+func (m *metrics) of(r *route) *routeMetrics {
+	if r.metrics.Load() == nil {
+		r.metrics.CompareAndSwap(nil, m.route(r.id))
+	}
+	return r.metrics.Load()
+}
+
 // Finished counts an exchange.
 func (r *routeMetrics) Finished(x *exchange.Exchange, _ error) {
 	if x.Reason == "" && x.Recalled() { // the log is written later, and would report that the client left

@@ -66,7 +66,7 @@ func (g *Gateway) plans(current, candidate kv.View) (before, after *plan.Plan) {
 func (t *Table) record(x *exchange.Exchange, target []byte, r *route) {
 	switch {
 	case r != nil:
-		t.gateway.options.Sample.Record(x, target, r.metrics.sampled, cmp.Or(string(r.planned.Spec.Path), string(r.planned.Spec.PathRegex)))
+		t.gateway.options.Sample.Record(x, target, t.gateway.metrics.of(r).sampled, cmp.Or(string(r.planned.Spec.Path), string(r.planned.Spec.PathRegex)))
 	case x.Response.Status != http.StatusBadRequest: // an invalid URL can have a secret in any place
 		t.gateway.options.Sample.Record(x, target, nil, "")
 	}

@@ -115,9 +115,11 @@ func (c *compiler) newGuardedRoute(pair guardedRoute) *route {
 	r, guard := pair.route, pair.guard
 	own := c.programOf(r)
 	guarded := &route{
-		id: r.id, planned: r.planned, rules: r.rules, policy: r.policy, metrics: r.metrics,
-		cluster: r.cluster, lazy: r.lazy, split: r.split, replaced: r.replaced, guard: guard, routeState: r.routeState,
+		id: r.id, planned: r.planned, rules: r.rules, policy: r.policy,
+		cluster: r.cluster, lazy: r.lazy, split: r.split, replaced: r.replaced, routeState: new(*r.routeState),
 	}
+	guarded.guard = guard
+	guarded.metrics.Store(c.gateway.metrics.of(r))
 	if pair.elsewhere {
 		guarded.program.Store(refusal(own.lastSteps(), exchange.Step{Name: "route of other listeners", Request: guarded.failElsewhere}))
 		return guarded
@@ -178,7 +180,7 @@ func (c *compiler) newReplacedRoute(planned *plan.Route, before *route) *route {
 	if planned == nil {
 		return nil
 	}
-	r := &route{id: planned.ID, planned: planned}
+	r := &route{id: planned.ID, planned: planned, routeState: new(routeState)}
 	r.rules = planned.Rules(r)
 	for _, rule := range r.rules {
 		c.replacing.Insert(rule)

@@ -23,8 +23,9 @@ func (r *route) noteStream(x *exchange.Exchange, c *upstream.Cluster) {
 	action.SendComments(x, time.Duration(r.planned.Spec.KeepAliveComments))
 	limit.BeginStream(x)
 	c.HoldStream(x)
-	r.metrics.streams(1)
-	x.OnFinish((*openStream)(r.metrics))
+	counts := r.metrics.Load()
+	counts.streams(1)
+	x.OnFinish((*openStream)(counts))
 }
 
 // EndStreams ends all WebSockets and event streams of a server. Until ctx is done, it also ends the WebSockets

@@ -47,7 +47,7 @@ type route struct {
 	planned *plan.Route
 	rules   []*routing.Rule // one; a blocked route may have none or several
 	policy  routing.Policy
-	metrics *routeMetrics
+	metrics atomic.Pointer[routeMetrics] // nil until it is needed, see metrics.of
 
 	program atomic.Pointer[program] // nil until a plain route is used, see Table.programOf
 
@@ -58,11 +58,12 @@ type route struct {
 
 	// replaced is the file's route that an announced route replaces, or nil. It only has rules and auth.
 	replaced *route
-	// guard is set in the copy of a route that serves the requests which it takes from this restricted route.
-	guard *route
 
-	routeState
+	*routeState
 }
+
+// noState is shared by the routes that use no feature with state.
+var noState routeState
 
 // Rev returns the revision of the operators' keys in the table.
 func (t *Table) Rev() kv.Rev { return t.plan.Rev() }

@@ -87,8 +87,17 @@ func (p *planner) changedKeys(previous *Plan) []string {
 }
 
 func staticKeys(file *spec.File) (keys []string) {
+	size := 0
 	for id := range file.Routes {
-		keys = append(keys, RoutePrefix+id)
+		size += len(RoutePrefix) + len(id)
+	}
+	var all strings.Builder // separate keys would keep the memory of the garbage between them
+	all.Grow(size)
+	for id := range file.Routes {
+		start := all.Len()
+		all.WriteString(RoutePrefix)
+		all.WriteString(id)
+		keys = append(keys, all.String()[start:])
 	}
 	for id := range file.Clusters {
 		keys = append(keys, ClusterPrefix+id)

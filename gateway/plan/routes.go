@@ -1,8 +1,10 @@
 package plan
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"grapevine/gateway/spec"
@@ -176,7 +178,10 @@ func (p *planner) serve(r *Route, json []byte, v *Verdict) {
 	}
 	p.acceptTokensForEndpoints(r, v)
 	p.checkMirror(r, v)
-	v.Sum = digestOf("route %s %v %s %v", r.ID, r.Blocked, json, r.Cluster != nil && r.Cluster.Named)
+	// With digestOf, the arguments would be garbage between the small parts of a large table, and keep its memory.
+	text := append(append(make([]byte, 0, 512), "route "...), r.ID...)
+	text = append(append(strconv.AppendBool(append(text, ' '), r.Blocked), ' '), json...)
+	v.Sum = sha256.Sum256(strconv.AppendBool(append(text, ' '), r.Cluster != nil && r.Cluster.Named))
 }
 
 // ClosedTo returns why the route can't use the cluster, or "". ClosedTo also works for clusters that the route

@@ -1,6 +1,10 @@
 package routing
 
-import "hash/maphash"
+import (
+	"hash/maphash"
+	"math/bits"
+	"slices"
+)
 
 // branch is a persistent hash table: a trie with 16 slots per level. A change copies the few branches on its
 // path, and a lookup reads one slot per level. Each branch stores the lowest rank below it. A nil *branch is an
@@ -9,8 +13,8 @@ import "hash/maphash"
 // Keys are not stored. Values with the same hash overwrite each other, so callers must check whether a found
 // value belongs to their key.
 type branch[T ranked] struct {
-	slots [1 << levelBits]slot[T]
-	used  int
+	slots []slot[T] // only those in use: most branches on the last level have two
+	used  uint16    // has a bit for each slot in use
 	least rank
 	edit  *edit
 }
@@ -21,16 +25,11 @@ type ranked interface {
 	lowest() rank // lastRank for the zero value
 }
 
-// slot is empty, or holds a value, or the branch for all hashes with the same bits so far.
+// slot holds a value, or the branch for all hashes with the same bits so far.
 type slot[T ranked] struct {
 	hash  uint64
 	value T
 	below *branch[T]
-}
-
-func (s *slot[T]) isFree() bool {
-	var zero T
-	return s.below == nil && s.value == zero
 }
 
 func (s *slot[T]) lowest() rank {
@@ -51,11 +50,19 @@ var seed = maphash.MakeSeed()
 // hashOf is a variable so that tests can force collisions.
 var hashOf = func(key []byte) uint64 { return maphash.Bytes(seed, key) }
 
-func place(hash uint64) uint64 { return hash % (1 << levelBits) }
+// find returns the index in slots at which the lowest bits of a hash belong, and their bit in used.
+func (b *branch[T]) find(hash uint64) (i int, bit uint16) {
+	bit = 1 << (hash % (1 << levelBits))
+	return bits.OnesCount16(b.used & (bit - 1)), bit
+}
 
 func (b *branch[T]) get(hash uint64) (value T) {
 	for rest := hash; b != nil; rest >>= levelBits {
-		s := &b.slots[place(rest)]
+		i, bit := b.find(rest)
+		if b.used&bit == 0 {
+			break
+		}
+		s := &b.slots[i]
 		if b = s.below; b == nil && s.hash == hash {
 			return s.value
 		}
@@ -68,7 +75,7 @@ func (b *branch[T]) each(visit func(T)) {
 	for i := 0; b != nil && i < len(b.slots); i++ {
 		if s := &b.slots[i]; s.below != nil {
 			s.below.each(visit)
-		} else if !s.isFree() {
+		} else {
 			visit(s.value)
 		}
 	}
@@ -82,17 +89,18 @@ func (b *branch[T]) set(e *edit, hash uint64, value T) *branch[T] {
 // put stores a slot. shift is the number of hash bits used by the levels above.
 func (b *branch[T]) put(e *edit, shift int, s slot[T]) *branch[T] {
 	b = b.writable(e)
-	at := &b.slots[place(s.hash>>shift)]
+	i, bit := b.find(s.hash >> shift)
+	if b.used&bit == 0 {
+		b.slots, b.used = slices.Insert(b.slots, i, s), b.used|bit
+	}
+	at := &b.slots[i]
 	switch {
 	case at.below != nil:
 		at.below = at.below.put(e, shift+levelBits, s)
-	case at.isFree():
-		b.used++
-		*at = s
 	case at.hash == s.hash:
 		*at = s
 	default:
-		var below *branch[T]
+		below := &branch[T]{slots: make([]slot[T], 0, 2), least: lastRank, edit: e}
 		below = below.put(e, shift+levelBits, *at)
 		*at = slot[T]{below: below.put(e, shift+levelBits, s)}
 	}
@@ -111,14 +119,14 @@ func (b *branch[T]) remove(e *edit, shift int, hash uint64) *branch[T] {
 	if b == nil {
 		return nil
 	}
-	if s := &b.slots[place(hash>>shift)]; s.isFree() || s.below == nil && s.hash != hash {
+	i, bit := b.find(hash >> shift)
+	if b.used&bit == 0 || b.slots[i].below == nil && b.slots[i].hash != hash {
 		return b
 	}
 	b = b.writable(e)
-	at := &b.slots[place(hash>>shift)]
+	at := &b.slots[i]
 	if at.below = at.below.remove(e, shift+levelBits, hash); at.below == nil {
-		*at = slot[T]{}
-		b.used--
+		b.slots, b.used = slices.Delete(b.slots, i, i+1), b.used&^bit
 	}
 	if b.used == 0 {
 		return nil
@@ -136,7 +144,7 @@ func (b *branch[T]) writable(e *edit) *branch[T] {
 		return b
 	default:
 		now := *b
-		now.edit = e
+		now.slots, now.edit = slices.Clone(b.slots), e
 		return &now
 	}
 }

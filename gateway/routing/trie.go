@@ -21,6 +21,7 @@ type group struct {
 	folded *node // tree for paths in lower case
 	// expressions are the rules with pathRegex, ranked.
 	expressions *list
+	edit        *edit
 }
 
 func (g *group) lowest() rank {
@@ -107,9 +108,12 @@ func (e *Edit) changeIn(groups *branch[*group], c *candidate, do func(*group, *e
 }
 
 func (e *Edit) changed(g *group, c *candidate, do func(*group, *edit, *candidate)) *group {
-	now := &group{host: c.host}
-	if g != nil {
-		*now = *g
+	now := g
+	if g == nil {
+		now = &group{host: c.host, edit: e.edit}
+	} else if g.edit != e.edit {
+		now = new(*g)
+		now.edit = e.edit
 	}
 	if c.host == now.host {
 		c.host = now.host

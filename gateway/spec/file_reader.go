@@ -16,7 +16,7 @@ type fileReader struct {
 
 	file     *File
 	places   map[string]*tree // by key
-	routes   []Route          // the current block, see routesInBlock
+	routes   routeBlock
 	sections map[string]*tree
 	faults   []found
 	notices  []found
@@ -271,19 +271,11 @@ func (r *fileReader) keys(name string, t *tree) {
 
 func (p place) String() string { return fmt.Sprintf("%s:%d:%d", p.file, p.line, p.column) }
 
-// routesInBlock is the maximum number of routes that are allocated together. The allocator would round a single one up by
-// an eighth, and the routes are the largest part of a large table.
-const routesInBlock = 1024
-
 func (r *fileReader) keep(key string, value any) {
 	id := key[strings.LastIndexByte(key, '/')+1:]
 	switch value := value.(type) {
 	case *Route:
-		if len(r.routes) == cap(r.routes) {
-			r.routes = make([]Route, 0, min(len(r.file.Routes)+1, routesInBlock))
-		}
-		r.routes = append(r.routes, *value)
-		r.file.Routes[id] = &r.routes[len(r.routes)-1]
+		r.routes.add(r.file.Routes, id, value)
 	case *Cluster:
 		r.file.Clusters[id] = value
 	case *Consumer:

@@ -2,16 +2,19 @@ package spec
 
 import (
 	"bytes"
+	"compress/flate"
 	"encoding/binary"
+	"io"
 	"maps"
 	"slices"
+	"sync"
 )
 
 // places keeps the trees of a file's keys, to locate faults that are found later. They are stored as bytes, because a tree
 // takes more memory than the route that it describes.
 type places struct {
-	packed  []byte   // for each key: its length, the key, and its tree
-	starts  []uint32 // of each key in packed, sorted by key
+	packed  *packedBytes // for each key: its length, the key, and its tree
+	starts  []uint32     // of each key in packed, sorted by key
 	sources []source
 }
 
@@ -22,13 +25,42 @@ func packPlaces(trees map[string]*tree) places {
 		p.starts = append(p.starts, uint32(len(b)))
 		b = p.appendTree(append(binary.AppendUvarint(b, uint64(len(key))), key...), trees[key])
 	}
-	p.packed = slices.Clone(b) // without spare capacity
+	p.packed = packBytes(b)
 	return p
+}
+
+// packedBytes keeps many bytes compressed until they are first needed. For a valid file, that is usually never.
+type packedBytes struct {
+	data   []byte
+	size   int // before compression; 0 if data is not compressed
+	expand sync.Once
+}
+
+func packBytes(data []byte) *packedBytes {
+	if len(data) < 1<<20 {
+		return &packedBytes{data: slices.Clone(data)}
+	}
+	var b bytes.Buffer
+	w, _ := flate.NewWriter(&b, flate.BestSpeed) // with a valid level and a buffer, nothing fails
+	_, _ = w.Write(data)
+	_ = w.Close()
+	return &packedBytes{data: slices.Clone(b.Bytes()), size: len(data)}
+}
+
+func (s *packedBytes) bytes() []byte {
+	s.expand.Do(func() {
+		if s.size > 0 {
+			r := flate.NewReader(bytes.NewReader(s.data))
+			s.data = make([]byte, s.size)
+			_, _ = io.ReadFull(r, s.data)
+		}
+	})
+	return s.data
 }
 
 // at returns the key at a start, and an unpacker for its tree.
 func (p *places) at(start uint32) (key []byte, u unpacker) {
-	u = unpacker{p.packed[start:], p.sources}
+	u = unpacker{p.packed.bytes()[start:], p.sources}
 	key = u.bytes()
 	return key, u
 }

@@ -3,7 +3,7 @@ package btree
 
 import (
 	"iter"
-	"slices"
+	"sort"
 	"strings"
 )
 
@@ -30,7 +30,9 @@ type node[T Item] struct {
 
 // find returns the position of a key in a leaf, or the position to insert it at, and whether it exists.
 func (n *node[T]) find(key string) (int, bool) {
-	return slices.BinarySearchFunc(n.items, key, func(item T, key string) int { return strings.Compare(item.SortKey(), key) })
+	// With strings.Compare, callers would allocate the keys that they concatenate.
+	i := sort.Search(len(n.items), func(i int) bool { return n.items[i].SortKey() >= key })
+	return i, i < len(n.items) && n.items[i].SortKey() == key
 }
 
 // child returns the position of the child whose range includes the key.
@@ -41,11 +43,7 @@ func (n *node[T]) child(key string) int {
 	} else if key < n.lows[1] {
 		return 0
 	}
-	i, equal := slices.BinarySearchFunc(n.lows[1:], key, strings.Compare)
-	if equal {
-		i++
-	}
-	return i
+	return sort.Search(len(n.lows)-1, func(i int) bool { return n.lows[i+1] > key })
 }
 
 // Len returns the number of items.
