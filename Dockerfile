@@ -8,11 +8,14 @@ ARG VERSION=devel TARGETARCH
 RUN GOARCH=$TARGETARCH make build VERSION=$VERSION
 RUN mkdir /data
 
-# The image has no shell. The agent only writes to /data, so the root file system can be read-only.
+# The image has no shell. The agent only writes to volumes, so the root file system can be read-only.
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /src/bin/agent /usr/bin/agent
 COPY --from=build --chown=65532:65532 --chmod=700 /data /data
+# A new volume gets the owner of its mount point. packaging/compose shares these two between containers.
+COPY --from=build --chown=65532:65532 --chmod=700 /data /voter-secret
+COPY --from=build --chown=65532:65532 --chmod=700 /data /edge-token
 ENV PATH=/usr/bin AGENT_DATA_DIR=/data AGENT_ADDR=unix:///data/agent.sock AGENT_GOSSIP=0.0.0.0:7946
 USER 65532:65532
 VOLUME /data

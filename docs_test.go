@@ -120,6 +120,7 @@ var triedBy = map[string]string{
 	"packaging/environment":       "packaging/debian_test.go TestDebianPackage",
 	"packaging/gateway.yaml":      "packaging/unit_test.go TestExamplesInConfiguration",
 	"packaging/grapevine.service": "packaging/unit_test.go TestServiceIsValid",
+	"packaging/helm":              "packaging/containers_test.go TestKubernetes",
 	"packaging/kubernetes":        "cli/manifests_test.go TestManifestsHaveValidCommandLines",
 	"packaging/monitoring":        "packaging/monitoring/live_test.go TestMetricsExist",
 	"packaging/nfpm.yaml":         "packaging/debian_test.go TestDebianPackage",

@@ -33,6 +33,7 @@ var floors = map[string]int{
 	"agent/internal/services":      38, // what a node does beside serving requests
 	"agent/internal/named":         38, // opens, serves and closes named listeners
 	"agent/cluster":                35, // one node's part in a cluster
+	"internal/joinstore":           34, // generates and renews the credentials of new nodes
 	"internal/bootstrap":           33, // new nodes with a shared secret form one cluster
 	"agent/internal/calls":         32, // the calls between nodes that services respond to
 	"agent/mux":                    30, // many protocols out of one port

@@ -30,6 +30,7 @@ import (
 	"grapevine/gateway/http3"
 	"grapevine/gateway/lines"
 	"grapevine/gateway/spec"
+	"grapevine/internal/joinstore"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )
@@ -59,7 +60,8 @@ type Agent struct {
 	metrics      *metrics
 	api          *api.API
 	listeners    *listeners
-	cluster      *cluster.Node // nil if the node is in no cluster
+	cluster      *cluster.Node        // nil if the node is in no cluster
+	edgeToken    *joinstore.EdgeToken // nil without KeepEdgeToken
 	// apiCertificates watches the file of Config.AdminCertificate. It is nil without one.
 	apiCertificates *certs.Watcher
 	leases          *announcing.Leases
@@ -136,7 +138,10 @@ func (a *Agent) open(ctx context.Context) (err error) {
 	for _, notice := range a.config.Notices {
 		a.logger.Warn("notice on the settings", "notice", notice)
 	}
-	if err := settings.cluster.noToken; err != nil {
+	if err := a.fetchSecret(ctx); err != nil {
+		return err
+	}
+	if err := a.settings.cluster.noToken; err != nil {
 		a.logger.Warn("starting without a join token, because this node is a member already", "err", err)
 	}
 	a.logNotices(file)

@@ -77,6 +77,9 @@ type Config struct {
 	// BootstrapExpect is the number of new nodes that found a cluster together; 0: this node founds one alone.
 	// Join then contains their addresses, and TokenFile is the file with their shared secret.
 	BootstrapExpect int
+	// KeepSecret replaces TokenFile for BootstrapExpect: the first node generates the secret there. KeepEdgeToken is where
+	// the node keeps a short-lived join token for edges. Each is file:PATH, or kubernetes:NAME for an existing Secret.
+	KeepSecret, KeepEdgeToken string
 	// Adopt allows the node to discard the keys of its own cluster when it joins another one.
 	Adopt bool
 	// LeaveOnStop makes an edge leave its cluster when it stops, so that the other nodes don't count it as failed.

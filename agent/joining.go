@@ -2,17 +2,20 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"grapevine/agent/cluster"
 	"grapevine/agent/identity"
 	"grapevine/internal/bootstrap"
 	"grapevine/internal/bounded"
+	"grapevine/internal/joinstore"
 	"grapevine/internal/secrettext"
 )
 
@@ -39,6 +42,9 @@ func (r *resolver) resolveCluster(c Config) (s clusterSettings) {
 		problem("%w", err)
 	}
 	s.join = join
+	if err := checkPlaces(c); err != nil {
+		problem("%w", err)
+	}
 	switch c.Voter {
 	case "", VoterAuto:
 	case VoterYes:
@@ -60,6 +66,53 @@ func (r *resolver) resolveCluster(c Config) (s clusterSettings) {
 	return s
 }
 
+func checkPlaces(c Config) error {
+	var faults []error
+	for _, setting := range [][2]string{{"--keep-secret", c.KeepSecret}, {"--keep-edge-token", c.KeepEdgeToken}} {
+		if setting[1] == "" {
+			continue
+		}
+		if err := joinstore.Place(setting[1]).Check(); err != nil {
+			faults = append(faults, fmt.Errorf("%s: %w", setting[0], err))
+		} else if c.BootstrapExpect == 0 {
+			faults = append(faults, fmt.Errorf("%s: only for voters with --bootstrap-expect; other nodes use --token-file", setting[0]))
+		}
+	}
+	if c.KeepSecret != "" && c.TokenFile != "" {
+		faults = append(faults, errors.New("--keep-secret and --token-file: give only one of them"))
+	}
+	if c.KeepEdgeToken != "" && slices.Contains([]string{c.KeepSecret, "file:" + c.TokenFile}, c.KeepEdgeToken) {
+		faults = append(faults, errors.New("--keep-edge-token: needs a place of its own, because edges must not read the voters' secret"))
+	}
+	return errors.Join(faults...)
+}
+
+// fetchSecret completes the settings of a node with KeepSecret. A member starts even if that fails.
+func (a *Agent) fetchSecret(ctx context.Context) error {
+	place, s := joinstore.Place(a.config.KeepSecret), &a.settings.cluster
+	if place == "" {
+		return nil
+	}
+	member, limit := isMember(a.settings.dataDir), time.Minute
+	if member {
+		limit = 5 * time.Second // it serves no requests meanwhile
+	}
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	secret, err := joinstore.Secret(limited, place)
+	switch {
+	case ctx.Err() != nil:
+		return errStopped
+	case err == nil:
+		s.join.Secret = secret
+	case member:
+		s.noToken, s.join = fmt.Errorf("--keep-secret %q: %w", place, err), &cluster.Join{Seeds: a.config.Join}
+	default:
+		return fmt.Errorf("--keep-secret %q: %w", place, err)
+	}
+	return nil
+}
+
 // isMember reports whether the data directory belongs to a member of a cluster.
 func isMember(dir string) bool {
 	if dir == "" {
@@ -79,9 +132,9 @@ func readBootstrap(c Config) (*cluster.Join, error) {
 	switch {
 	case c.BootstrapExpect < 1 || c.BootstrapExpect > bootstrap.MaxNodes:
 		return nil, fmt.Errorf("%s: not a number of nodes from 1 to %d", flag, bootstrap.MaxNodes)
-	case len(c.Join) == 0 || c.TokenFile == "" || slices.ContainsFunc(c.Join, func(word string) bool { return strings.HasPrefix(word, identity.TokenPrefix) }):
+	case len(c.Join) == 0 || c.TokenFile+c.KeepSecret == "" || slices.ContainsFunc(c.Join, func(word string) bool { return strings.HasPrefix(word, identity.TokenPrefix) }):
 		return nil, fmt.Errorf("%s: needs --join with the addresses of all nodes or a DNS name for them, such as nodes.example.com:7946, "+
-			"and --token-file with their shared secret; openssl rand -hex 32 prints one", flag)
+			"and --token-file with their shared secret; openssl rand -hex 32 prints one, or --keep-secret generates it", flag)
 	case len(c.Join) > bootstrap.MaxNodes || !hasName && len(c.Join) < c.BootstrapExpect-1:
 		return nil, fmt.Errorf("%s: --join has %d addresses, but must list all of these nodes, and at most %d", flag, len(c.Join), bootstrap.MaxNodes)
 	case c.Voter == VoterNo || c.NoGateway:
@@ -90,6 +143,8 @@ func readBootstrap(c Config) (*cluster.Join, error) {
 		return nil, fmt.Errorf("%s: only new nodes found a cluster; instead of --adopt, use an empty --data-dir", flag)
 	case c.inMemory():
 		return nil, fmt.Errorf("%s: needs a data directory; remove --dev", flag)
+	case c.KeepSecret != "":
+		return &cluster.Join{Seeds: c.Join, Expect: c.BootstrapExpect}, nil // fetchSecret adds the secret
 	}
 	text, err := bounded.ReadFile(c.TokenFile, bounded.Credential)
 	secret := secrettext.Of(text)

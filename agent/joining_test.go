@@ -39,6 +39,20 @@ func TestMemberStartsWithoutItsTokenFile(t *testing.T) {
 	testutil.Contains(t, fails(t, c, 2), "--leave-on-stop", "only on edges")
 }
 
+func TestOnlyMemberStartsWithoutItsKeptSecret(t *testing.T) {
+	alone := config(t)
+	alone.Gossip = "127.0.0.1:0"
+	c := alone
+	c.BootstrapExpect, c.Join, c.KeepSecret = 1, []string{"127.0.0.1:1"}, "file:"+filepath.Join(t.TempDir(), "missing", "secret")
+	testutil.Contains(t, fails(t, c, 1), "--keep-secret", "the directory must exist")
+	if err := start(t, alone).stopped(); err != nil {
+		t.Fatal(err)
+	}
+	n := start(t, c)
+	n.set("app/a", "1")
+	testutil.Contains(t, n.log.String(), "starting without a join token", "--keep-secret")
+}
+
 func TestNodeWithoutItsCertificateIsNotReady(t *testing.T) {
 	ca := certstest.NewAuthority(t, "Test Root")
 	a, b := ca.Issue(t, "a.example.com"), ca.Issue(t, "b.example.com")
@@ -77,6 +91,10 @@ func TestBootstrapSettings(t *testing.T) {
 		"must list all of these nodes": func(c *agent.Config) { c.BootstrapExpect = 5 },
 		"not a number of nodes from 1": func(c *agent.Config) { c.BootstrapExpect = 65 },
 		"an edge joins with the token": func(c *agent.Config) { c.Voter = agent.VoterNo },
+		"give only one of them":        func(c *agent.Config) { c.KeepSecret = "file:" + secret },
+		"--keep-secret: must be file:": func(c *agent.Config) { c.TokenFile, c.KeepSecret = "", secret },
+		"needs a place of its own":     func(c *agent.Config) { c.KeepEdgeToken = "file:" + secret },
+		"only for voters with":         func(c *agent.Config) { c.BootstrapExpect, c.KeepEdgeToken = 0, "file:"+secret+".edge" },
 		"instead of --adopt":           func(c *agent.Config) { c.Adopt = true },
 		"use the flag only on edges":   func(c *agent.Config) { c.LeaveOnStop = true },
 	} {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/agent/cluster"
+	"grapevine/internal/joinstore"
 	"grapevine/kv"
 )
 
@@ -31,6 +32,9 @@ func (a *Agent) openCluster(peers http.Handler) (err error) {
 		return err
 	}
 	a.entered = time.Now()
+	if place := a.config.KeepEdgeToken; place != "" {
+		a.edgeToken = &joinstore.EdgeToken{Place: joinstore.Place(place), Cluster: a.cluster, Logger: a.logger}
+	}
 	return nil
 }
 

@@ -40,7 +40,7 @@ func (a *Agent) nodeAlarms() (alarms []string) {
 		alarms = append(alarms, "the last reload was refused: "+last.Error)
 	}
 	_, closed := a.named.Closed()
-	alarms = slices.Concat(alarms, closed, a.certificateAlarms(), a.services.Alarms())
+	alarms = slices.Concat(alarms, closed, a.certificateAlarms(), a.edgeToken.Alarms(), a.services.Alarms())
 	if a.gateway != nil {
 		alarms = append(alarms, tableAlarms(a.gateway.Table())...)
 	}

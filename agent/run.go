@@ -94,6 +94,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	for _, run := range a.services.Runners() {
 		g.start(func() error { return run(compiling) })
 	}
+	if a.edgeToken != nil {
+		g.start(func() error { return a.edgeToken.Run(compiling) })
+	}
 	if a.apiCertificates != nil {
 		g.start(func() error { return a.apiCertificates.Run(compiling) })
 	}

@@ -56,6 +56,8 @@ func (p *program) run() *urfave.Command {
 			&urfave.StringSliceFlag{Name: "join", Usage: "join a cluster with `TOKEN`, or with a comma-separated list of node addresses and --token-file"},
 			&urfave.StringFlag{Name: "token-file", Usage: "read the join token, or the secret for --bootstrap-expect, from `FILE`"},
 			&urfave.StringFlag{Name: "bootstrap-expect", Usage: "form one cluster when `NUMBER` new nodes run at the addresses of --join, or join the one that exists there"},
+			&urfave.StringFlag{Name: "keep-secret", Usage: "read the secret for --bootstrap-expect from `PLACE`, and generate it if there is none; file:PATH, or kubernetes:NAME for a Secret"},
+			&urfave.StringFlag{Name: "keep-edge-token", Usage: "with --bootstrap-expect, keep a join token for edges in `PLACE`; it is valid for 24 hours, and replaced after 8"},
 			&urfave.StringFlag{Name: "voter", Usage: "whether the node votes; `WHEN` is auto (the cluster decides), yes or no"},
 			&urfave.BoolFlag{Name: "adopt", Usage: "discard this node's own cluster and its keys when joining another one"},
 			&urfave.BoolFlag{Name: "leave-on-stop", Usage: "leave the cluster when stopping, so that this node does not count as failed; only for edges"},

@@ -16,6 +16,7 @@ import (
 // clusterConfig reads the settings of the cluster. The agent checks their combination.
 func clusterConfig(c *urfave.Context, config *agent.Config) (err error) {
 	config.TokenFile = setting(c, "token-file")
+	config.KeepSecret, config.KeepEdgeToken = setting(c, "keep-secret"), setting(c, "keep-edge-token")
 	config.Advertise = setting(c, "advertise")
 	config.Voter = setting(c, "voter")
 	if config.Join, err = joinSetting(c); err != nil {

@@ -70,6 +70,15 @@ func TestKubernetesManifests(t *testing.T) {
 				b := new(policyv1.PodDisruptionBudget)
 				decode(b)
 				selectors["disruption budget "+b.Name] = b.Spec.Selector.MatchLabels
+			case "v1 Namespace", "v1 ServiceAccount", "kustomize.config.k8s.io/v1beta1 Kustomization",
+				"rbac.authorization.k8s.io/v1 Role", "rbac.authorization.k8s.io/v1 RoleBinding",
+				"rbac.authorization.k8s.io/v1 ClusterRole", "rbac.authorization.k8s.io/v1 ClusterRoleBinding":
+				// TestKubernetes in packaging checks these with an API server.
+			case "v1 Secret":
+				s := new(corev1.Secret)
+				if decode(s); len(s.Data)+len(s.StringData) > 0 {
+					t.Errorf("%s: the Secret %s has data", file, s.Name)
+				}
 			default:
 				t.Errorf("%s: unexpected %+v", file, kind)
 			}
@@ -150,9 +159,14 @@ func TestComposeFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, secrets := range map[string]int{"node-1": 0, "node-2": 1, "node-3": 1} {
-		if node, ok := project.Services[name]; !ok || len(node.Secrets) != secrets || len(node.Environment) != 2*secrets || !node.ReadOnly {
-			t.Errorf("%s: %+v", name, node)
+	for name, service := range project.Services {
+		for _, volume := range service.Volumes {
+			if !strings.HasPrefix(name, "node-") && (volume.Source == "voter-secret" || volume.Source == "edge-token" && !volume.ReadOnly) {
+				t.Errorf("%s is no voter, but has the volume %s", name, volume)
+			}
+		}
+		if name != "shop" && !service.ReadOnly {
+			t.Errorf("%s can write to its root file system", name)
 		}
 	}
 	// The command line of agent announce contains the name of the network.

@@ -1,4 +1,5 @@
-# Three nodes on one machine, and a service with labels for "agent announce --docker". See docs/operations/containers.md.
+# Three voters and an edge on one machine, and a service with labels for "agent announce --docker".
+# See docs/operations/containers.md.
 name: grapevine
 
 x-node: &node
@@ -10,29 +11,40 @@ x-node: &node
   stop_grace_period: 60s
   restart: unless-stopped
 
-# The first node founds the cluster, and the others join it. AGENT_JOIN contains the first node's name, because its
-# address can change.
-x-joining: &joining
+# The first voter generates the secret in the volume voter-secret. All keep a short-lived join token in edge-token.
+x-voter: &voter
   <<: *node
-  environment: {AGENT_JOIN: "node-1:7946", AGENT_TOKEN_FILE: /run/secrets/join}
-  secrets: [join]
+  environment:
+    AGENT_BOOTSTRAP_EXPECT: "3"
+    AGENT_JOIN: &voters "node-1:7946,node-2:7946,node-3:7946"
+    AGENT_KEEP_SECRET: file:/voter-secret/secret
+    AGENT_KEEP_EDGE_TOKEN: file:/edge-token/token
 
 services:
   node-1:
-    <<: *node
+    <<: *voter
+    build: ../.. # for all services, if the image is missing
     hostname: node-1
     ports: ["8081:8080"]
-    volumes: ["data-1:/data"]
+    volumes: ["data-1:/data", "voter-secret:/voter-secret", "edge-token:/edge-token"]
   node-2:
-    <<: *joining
+    <<: *voter
     hostname: node-2
     ports: ["8082:8080"]
-    volumes: ["data-2:/data"]
+    volumes: ["data-2:/data", "voter-secret:/voter-secret", "edge-token:/edge-token"]
   node-3:
-    <<: *joining
+    <<: *voter
     hostname: node-3
     ports: ["8083:8080"]
-    volumes: ["data-3:/data"]
+    volumes: ["data-3:/data", "voter-secret:/voter-secret", "edge-token:/edge-token"]
+
+  # Serves requests and never votes. "docker compose up --scale edge=N" sets the number, which may be 0.
+  edge:
+    <<: *node
+    environment: {AGENT_JOIN: *voters, AGENT_TOKEN_FILE: /edge-token/token, AGENT_LEAVE_ON_STOP: "true"}
+    depends_on: {node-1: {condition: service_healthy}}
+    ports: ["8080"]
+    volumes: ["edge-token:/edge-token:ro"]
 
   # Announces the containers of this machine to node-1. Access to Docker's socket is as powerful as root on the host.
   announce:
@@ -50,10 +62,9 @@ services:
       grapevine.path: /shop/{**rest}
       grapevine.path-remove-prefix: /shop
 
-secrets:
-  join: {file: join}
-
 volumes:
   data-1:
   data-2:
   data-3:
+  voter-secret:
+  edge-token:

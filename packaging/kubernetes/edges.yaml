@@ -37,7 +37,7 @@ spec:
             - run
             - --leave-on-stop
             - --join=grapevine-0.grapevine-peers:7946,grapevine-1.grapevine-peers:7946,grapevine-2.grapevine-peers:7946
-            - --token-file=/run/secrets/grapevine/edge
+            - --token-file=/run/secrets/grapevine/token
           env:
             - name: AGENT_NODE
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -73,8 +73,9 @@ spec:
       volumes:
         - name: data
           emptyDir: {}
+        # Because the key is named, the pod waits until the voters have stored the first token.
         - name: join
-          secret: {secretName: grapevine-join, defaultMode: 0440}
+          secret: {secretName: grapevine-edge-token, items: [{key: token, path: token}], defaultMode: 0440}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

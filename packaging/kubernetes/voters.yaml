@@ -1,5 +1,45 @@
 # The nodes that vote on changes, each with its own disk. They also serve requests. See docs/operations/containers.md.
 apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: grapevine
+  labels: {app.kubernetes.io/name: grapevine}
+---
+# The first voter generates the secret. This manifest has no data, so applying it again keeps the secret.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: grapevine-bootstrap
+  labels: {app.kubernetes.io/name: grapevine}
+---
+# The voters keep a short-lived join token for edges here.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: grapevine-edge-token
+  labels: {app.kubernetes.io/name: grapevine}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: grapevine
+  labels: {app.kubernetes.io/name: grapevine}
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [grapevine-bootstrap, grapevine-edge-token]
+    verbs: [get, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: grapevine
+  labels: {app.kubernetes.io/name: grapevine}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: grapevine}
+subjects:
+  - {kind: ServiceAccount, name: grapevine}
+---
+apiVersion: v1
 kind: Service
 metadata:
   name: grapevine-peers
@@ -30,7 +70,8 @@ spec:
       labels: {app.kubernetes.io/name: grapevine, app.kubernetes.io/component: voter}
     spec:
       enableServiceLinks: false
-      automountServiceAccountToken: false
+      serviceAccountName: grapevine
+      automountServiceAccountToken: true
       # A node stops after the grace period of 5 seconds, and at most 45 more seconds for requests in progress.
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
@@ -53,7 +94,8 @@ spec:
             - run
             - --bootstrap-expect=3
             - --join=grapevine-0.grapevine-peers:7946,grapevine-1.grapevine-peers:7946,grapevine-2.grapevine-peers:7946
-            - --token-file=/run/secrets/grapevine/secret
+            - --keep-secret=kubernetes:grapevine-bootstrap
+            - --keep-edge-token=kubernetes:grapevine-edge-token
           env:
             - name: AGENT_NODE
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -86,10 +128,6 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
-            - {name: bootstrap, mountPath: /run/secrets/grapevine, readOnly: true}
-      volumes:
-        - name: bootstrap
-          secret: {secretName: grapevine-bootstrap, defaultMode: 0440}
   volumeClaimTemplates:
     - metadata:
         name: data
