@@ -18,7 +18,7 @@ import (
 	"grapevine/announce"
 	"grapevine/announce/reach"
 	"grapevine/internal/bounded"
-	"grapevine/internal/sleep"
+	"grapevine/internal/discovery"
 )
 
 // resync is the interval at which all containers are read again. Announcements that the agent has refused are then
@@ -44,6 +44,7 @@ type watcher struct {
 	Config
 	log        *slog.Logger
 	engine     *engine
+	outage     reach.Outage
 	host       string
 	containers map[string]*tracked // by id
 	announced  sync.WaitGroup
@@ -74,34 +75,19 @@ func Run(ctx context.Context, config Config) error {
 			t.drain()
 		}
 	}()
-	var outage reach.Outage
-	var backoff reach.Backoff
-	for {
-		began := time.Now()
-		err := w.follow(ctx, func() {
-			if attempts, log := outage.Over(); log {
-				w.log.Info("watching containers", "docker", engine.host, "attempts", attempts)
-			}
-		})
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case errors.Is(err, os.ErrPermission):
-			return err
+	discovery.Follow(ctx, w.follow, func(failure error) (again bool) {
+		if errors.Is(failure, os.ErrPermission) {
+			err = failure
+		} else if suppressed, log := w.outage.Lost(); log {
+			w.log.Warn("containers can't be watched; trying again", "err", failure, "suppressed", suppressed)
 		}
-		if suppressed, log := outage.Lost(); log {
-			w.log.Warn("containers can't be watched; trying again", "err", err, "suppressed", suppressed)
-		}
-		backoff.Held(time.Since(began))
-		if !sleep.For(ctx, backoff.Pause()) {
-			return nil
-		}
-	}
+		return err == nil
+	})
+	return err
 }
 
-// follow handles events until the connection to the Engine fails. It calls the function begun when all containers are
-// known.
-func (w *watcher) follow(ctx context.Context, begun func()) error {
+// follow handles events until the connection to the Engine fails.
+func (w *watcher) follow(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if err := w.findHost(ctx); err != nil {
@@ -120,7 +106,9 @@ func (w *watcher) follow(ctx context.Context, begun func()) error {
 	if err := w.sync(ctx); err != nil {
 		return err
 	}
-	begun()
+	if attempts, log := w.outage.Over(); log {
+		w.log.Info("watching containers", "docker", w.engine.host, "attempts", attempts)
+	}
 	again := time.NewTicker(resync)
 	defer again.Stop()
 	for {
