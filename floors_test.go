@@ -45,6 +45,7 @@ var floors = map[string]int{
 	"agent/snapshot":               28, // the file format of backups
 	"agent/bundle":                 29, // an archive for bug reports, without secrets
 	"agent/announcing":             28, // the leases of announced instances, and the drain handshake
+	"agent/internal/discovering":   28, // which node watches a source, and which keeps its lists
 	"agent/ui":                     28, // the dashboard
 	"agent/stats":                  28, // live statistics of all nodes
 	"agent/access":                 28, // tokens for the API, and what they allow
@@ -113,6 +114,7 @@ var floors = map[string]int{
 	"gateway/lines":                11, // lines that wait for a slow output
 	"gateway/identity":             11, // headers that tell backends who the caller is
 	"gateway/keyset":               11, // public keys and endpoints of token issuers
+	"internal/discovery/lists":     11, // discovered instances in ephemeral keys
 	"internal/revocation":          11, // sessions and tokens that have ended early
 	"gateway/internal/shards":      10, // immutable maps for lookups by requests
 	"gateway/index":                10, // persistent maps

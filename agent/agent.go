@@ -116,7 +116,7 @@ func (a *Agent) open(ctx context.Context) (err error) {
 			err = exit(exitFailure, errors.Join(err, a.release()))
 		}
 	}()
-	if err := http1.CheckEnvironment(); err != nil {
+	if err := cmp.Or(http1.CheckEnvironment(), checkDiscoveryDNS(a.config.DiscoveryDNS)); err != nil {
 		return exit(exitUsage, err)
 	}
 	// Read the files first, so that errors in them are reported before anything is changed.
@@ -350,6 +350,7 @@ func (a *Agent) build() {
 // startServices must be called after the servers of the proxy are created, because statistics read them.
 func (a *Agent) startServices(log api.Log) {
 	env := services.Environment{Propose: log.Propose, Report: a.nodeReport, CertificateProblems: a.certificateProblems, DNSCommand: a.config.ACMEDNSCommand}
+	env.OpenSource, env.IsNamedListener = a.openSource, a.isNamedListener
 	if a.listeners.https != nil {
 		env.HTTPS = a.listeners.https.Addr()
 	}
@@ -401,5 +402,6 @@ func (a *Agent) node() api.Node {
 		PID: os.Getpid(), MemoryBytes: startMemory(), StartedAt: a.started, DataDir: absolute(a.settings.dataDir),
 		Listeners: a.Addresses(), ClosedListeners: closed, Reload: a.reload.Load(), LastGood: a.lastGood.Load(),
 		CertificateAlarms: append(a.certificateAlarms(), a.services.Alarms(services.ACME)...), ProviderAlarms: a.services.Alarms(services.KeySets),
+		DiscoveryAlarms: a.services.Alarms(services.Discovery),
 	}
 }

@@ -114,6 +114,10 @@ type Config struct {
 	// dns. Its arguments are present or cleanup, the name of a TXT record, and the record's value.
 	ACMEDNSCommand string
 
+	// DiscoveryDNS are the DNS servers for clusters that discover SRV records: IP addresses, each with an optional port.
+	// Without any, the node uses those of /etc/resolv.conf. With the single value "off", it leaves DNS to other nodes.
+	DiscoveryDNS []string
+
 	// StaticRoots are the directories from which routes in the store may serve files. If there are none, only routes in
 	// the static files can serve files.
 	StaticRoots []string

@@ -12,11 +12,11 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/agent/internal/named"
 	"grapevine/gateway"
-	"grapevine/gateway/endpoints"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/systemd"
+	"grapevine/kv"
 )
 
 // namedSettings are the settings of named listeners.
@@ -184,7 +184,7 @@ func (a *Agent) reserveNamed(file *spec.File, s namedSettings) (release func(), 
 func (a *Agent) clusterHasListener(name spec.ListenerName) bool {
 	for entry := range a.store.View().Under("gateway/nodes/") {
 		var facts cluster.NodeFacts
-		if endpoints.RouteOf(entry.Key) == "" && json.Unmarshal(entry.Value, &facts) == nil && facts.Addresses[string(name)] != "" {
+		if entry.Key == kv.Key("gateway/nodes/"+entry.Own.Owner) && json.Unmarshal(entry.Value, &facts) == nil && facts.Addresses[string(name)] != "" {
 			return true
 		}
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -52,7 +53,7 @@ func (s *session) runClustersList(c *urfave.Context) error {
 func clusterTable(clusters []gateway.LiveCluster) command.Table {
 	t := command.Table{Head: []string{"ID", "SOURCE", "BALANCING", "BREAKER", "USED", "INFLIGHT"}, Bad: brokenStates, Faint: halfOpen}
 	for _, cl := range clusters {
-		t.Rows = append(t.Rows, []string{cl.ID, cl.Source, cl.Balancing, breakerState(cl.Breaker), usageOf(cl), requestsOf(cl)})
+		t.Rows = append(t.Rows, []string{cl.ID, cmp.Or(cl.Discover, cl.Source), cl.Balancing, breakerState(cl.Breaker), usageOf(cl), requestsOf(cl)})
 	}
 	return t
 }
@@ -140,6 +141,9 @@ func (s *session) runClustersShow(c *urfave.Context) error {
 		return err
 	}
 	return command.PrintOne(s.Out, cl, cl.ID, func(w io.Writer) error {
+		if cl.Discover != "" {
+			s.Say("discovers %s", cl.Discover)
+		}
 		if b := cl.Breaker; b != nil {
 			s.Say("breaker %s, %d calls succeeded and %d failed", breakerState(b), b.Successes, b.Failures)
 			if hint := breakerHint(b); hint != "" {

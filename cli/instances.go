@@ -19,13 +19,14 @@ import (
 
 func (p *program) instances() *urfave.Command {
 	const named = "INSTANCE is a route and an instance, as warehouse/7f3a."
-	return &urfave.Command{Name: "instances", Usage: "show and drain announced instances of services", Subcommands: []*urfave.Command{
+	return &urfave.Command{Name: "instances", Usage: "show the instances of services, and drain announced ones", Subcommands: []*urfave.Command{
 		command.WithNode(&urfave.Command{
-			Name: "list", Usage: "list the announced instances, as seen by one node",
+			Name: "list", Usage: "list the announced and discovered instances, as seen by one node",
 			Description: "STATE is healthy, degraded, unhealthy, draining, or orphaned (its agent can't be reached).\n" +
 				"USED is whether this node sends requests to the instance: yes, no, or last (only if no other instance can be\n" +
 				"reached), and why. TUNNEL is the state of a tunnel, and the round-trip time between the instance and its owner.\n" +
-				"The owner also shows the last heartbeat: use --node.",
+				"The owner also shows the last heartbeat: use --node. SOURCE is the system that lists a discovered instance. Its\n" +
+				"ROUTE is the cluster, and its OWNER the node that watches the source.",
 			Flags:  []urfave.Flag{&urfave.StringFlag{Name: "route", Usage: "only instances of route `ID`"}},
 			Action: p.inSession((*session).runInstancesList),
 		}),
@@ -75,14 +76,20 @@ func instanceTable(instances []api.Instance, now time.Time) command.Table {
 		if i.Why != "" {
 			used += ": " + i.Why
 		}
-		t.Rows = append(t.Rows, []string{i.Route, i.Instance, cmp.Or(i.Address, "-"), i.State, i.Owner, since, cmp.Or(i.Version, "-"), used})
+		t.Rows = append(t.Rows, []string{i.Route, i.Instance, cmp.Or(i.Address, "-"), i.State, cmp.Or(i.Owner, "-"), since, cmp.Or(i.Version, "-"), used})
+	}
+	addColumn := func(name string, cell func(api.Instance) string) {
+		at := len(t.Head) - 1 // before USED, which can be long
+		t.Head = slices.Insert(t.Head, at, name)
+		for n, i := range instances {
+			t.Rows[n] = slices.Insert(t.Rows[n], at, cell(i))
+		}
+	}
+	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.Source != "" }) {
+		addColumn("SOURCE", func(i api.Instance) string { return cmp.Or(i.Source, "announced") })
 	}
 	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.Tunnel != nil }) {
-		at := len(t.Head) - 1 // before USED, which can be long
-		t.Head = slices.Insert(t.Head, at, "TUNNEL")
-		for n, i := range instances {
-			t.Rows[n] = slices.Insert(t.Rows[n], at, describeTunnel(i.Tunnel, now))
-		}
+		addColumn("TUNNEL", func(i api.Instance) string { return describeTunnel(i.Tunnel, now) })
 	}
 	return t
 }

@@ -44,6 +44,7 @@ func (p *program) run() *urfave.Command {
 			&urfave.StringSliceFlag{Name: "key", Usage: "private key `FILE`, unless --cert contains the key; one for each --cert, in the same order"},
 			&urfave.StringFlag{Name: "password-file", Usage: "read the password of encrypted keys and PKCS#12 files of --cert and --admin-cert from `FILE`"},
 			&urfave.StringFlag{Name: "acme-dns-command", Usage: "run the program `FILE` to change DNS records, if gateway/config/acme has the challenge dns"},
+			&urfave.StringSliceFlag{Name: "discovery-dns", Usage: "ask the DNS server at `ADDRESS` for the SRV records that clusters discover; may be repeated; off: leave them to other nodes (default: the servers in /etc/resolv.conf)"},
 			&urfave.StringSliceFlag{Name: "static-root", Usage: "allow routes in the store to serve the files below `DIRECTORY`; may be repeated (default: only routes in this node's configuration files can serve files)"},
 			&urfave.StringSliceFlag{Name: "socket-root", Usage: "allow routes in the store and announced services to use the unix sockets below `DIRECTORY`; may be repeated (default: only this node's configuration files can name sockets)"},
 			&urfave.StringFlag{Name: "admin", Usage: "listen on `ADDRESS` for requests to the API; addresses other than loopback use TLS, and require tokens or client certificates"},
@@ -139,6 +140,7 @@ func agentConfig(c *urfave.Context) (agent.Config, error) {
 	}
 	config.Listeners, config.ListenerRanges = filesSetting(c, "listener"), filesSetting(c, "listener-range")
 	config.AdminClientCA = setting(c, "admin-client-ca")
+	config.DiscoveryDNS = commaWords(strings.Join(filesSetting(c, "discovery-dns"), ","))
 	config.NeighborRegions = commaWords(strings.Join(filesSetting(c, "neighbor-region"), ","))
 	if config.Certificates, config.AdminCertificate, err = certificateSettings(c); err != nil {
 		return agent.Config{}, err

@@ -144,8 +144,11 @@ func lintCluster(key string, c *plan.Cluster, used, named bool) (found []spec.Fa
 		return nil
 	case !used:
 		found = append(found, spec.Fault{Key: key, Problem: "no route uses this cluster"})
-	case len(c.Destinations) == 0 && named:
+	case !c.HasOwnDestinations() && named:
 		found = append(found, spec.Fault{Key: key, Field: "destinations", Problem: "there are none, so every request gets 503"})
+	}
+	if c.Discovery != nil { // its destinations are not a part of the configuration
+		return found
 	}
 	weight := 0
 	for _, d := range c.Destinations {

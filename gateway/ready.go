@@ -148,7 +148,7 @@ func (t *Table) readyCluster(id string) ReadyCluster {
 // findCluster returns the live cluster with this id, preferably one with destinations, or nil.
 func (t *Table) findCluster(id string) *upstream.Cluster {
 	named := t.clusters.Get(plan.ClusterPrefix + id)
-	if named != nil && len(named.Planned.Destinations) > 0 {
+	if named != nil && named.Planned.HasOwnDestinations() {
 		return named
 	}
 	if r := t.routes.Get(plan.RoutePrefix + id); r != nil && r.clusterID() == id {

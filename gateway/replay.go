@@ -159,6 +159,9 @@ func (t *Table) tenantCluster(tenant, cluster string) *plan.Cluster {
 
 // describeCluster returns the name of a cluster, if it has one, and its first addresses.
 func describeCluster(c *plan.Cluster) string {
+	if c.Discovery != nil {
+		return fmt.Sprintf("cluster %s (%s)", c.ID, c.Discovery.Spec)
+	}
 	const most = 4
 	var addresses []string
 	for _, d := range c.Destinations[:min(len(c.Destinations), most)] {

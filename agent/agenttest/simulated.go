@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/identity"
+	"grapevine/agent/internal/discovering"
 	"grapevine/agent/internal/services"
 	"grapevine/agent/jwks"
 	"grapevine/agent/secrets"
@@ -41,6 +43,7 @@ type Simulated struct {
 	NoGateway bool
 
 	s        *Simulation
+	source   discovering.Source // of all kinds; nil: the node is configured for none
 	services *services.Set
 	dir      string
 	wiped    int // number of calls to Wipe
@@ -111,6 +114,7 @@ func (n *Simulated) TryStart() (err error) {
 	}
 	n.services.Start(services.Environment{
 		Propose: node.Propose, Report: func() stats.NodeReport { return stats.NodeReport{} }, CertificateProblems: func() []certs.Problem { return nil },
+		OpenSource: n.openSource, IsNamedListener: func(netip.AddrPort) bool { return false },
 	})
 	n.Cluster, n.Keys, n.up = node, n.services.Keys, true
 	var ctx context.Context
@@ -148,6 +152,13 @@ func (n *Simulated) open(logger *slog.Logger) (_ *cluster.Node, err error) {
 		return nil, err
 	}
 	return n.services.NewCluster(o)
+}
+
+func (n *Simulated) openSource(string) (discovering.Source, error) {
+	if n.source == nil {
+		return nil, discovering.ErrNotConfigured
+	}
+	return n.source, nil
 }
 
 func (n *Simulated) closeGateway() {
@@ -202,6 +213,7 @@ func (n *Simulated) end(ctx context.Context) error {
 		return nil
 	}
 	n.up = false
+	n.services.StopDiscovery()
 	n.services.StopEvents(ended())
 	err := n.Cluster.Close(ctx)
 	n.stop()

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/tunnel"
 	"grapevine/gateway"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -25,13 +27,14 @@ type InstanceList struct {
 	Instances []Instance `json:"instances" doc:"by route and id"`
 }
 
-// Instance is an announced instance as the answering node knows it.
+// Instance is an announced or discovered instance as the answering node knows it.
 type Instance struct {
-	Route    string          `json:"route" doc:"the route that it serves"`
+	Route    string          `json:"route" doc:"the route that it serves, or the cluster that has discovered it"`
 	Instance string          `json:"instance" doc:"its id"`
+	Source   string          `json:"source,omitempty" doc:"the system and the service that list it, such as kubernetes shop/orders; absent if it has announced itself"`
 	Address  string          `json:"address" doc:"its address, or tunnel://route/instance"`
 	State    string          `json:"state" doc:"healthy, degraded, unhealthy, draining (it gets no new requests) or orphaned (its node can't be reached; it is used only if no other instance can be)"`
-	Owner    string          `json:"owner" doc:"the name of the node at which it is announced, or its id if the name is unknown"`
+	Owner    string          `json:"owner" doc:"the name of the node at which it is announced or that watches its source, or its id if the name is unknown"`
 	OwnerID  string          `json:"ownerId" doc:"the id of that node"`
 	Since    time.Time       `json:"since,omitzero" doc:"when it started, by its own clock or that of its agent"`
 	Version  string          `json:"version,omitempty" doc:"its version"`
@@ -41,8 +44,8 @@ type Instance struct {
 	Use      string          `json:"use" doc:"whether this node sends it requests: yes, last (when none of the others can be reached) or no"`
 	Why      string          `json:"why,omitempty" doc:"why serves is false, or why it gets no requests at the moment"`
 	Tunnel   *tunnel.Status  `json:"tunnel,omitempty" doc:"the state of its tunnel; absent if it has an address"`
-	Key      string          `json:"key" doc:"the key of the announcement"`
-	Value    json.RawMessage `json:"value" doc:"the announced value"`
+	Key      string          `json:"key" doc:"the key of the announcement, or of the cluster that has discovered it"`
+	Value    json.RawMessage `json:"value" doc:"the announced value, or the weight and region of a discovered instance"`
 
 	EndpointCount int             `json:"endpointCount,omitempty" doc:"the number of endpoints that it announced"`
 	Endpoints     []spec.Endpoint `json:"endpoints,omitempty" doc:"these endpoints; only if the request names a route"`
@@ -60,8 +63,8 @@ func instanceOperations() []operation {
 		{
 			name: "listInstances", method: http.MethodGet, path: "/v1/instances", serve: (*API).instances,
 			role: access.RoleRead, scope: allKeys,
-			summary: "The announced instances",
-			text:    "All instances that the node knows of, announced to it or to other nodes.",
+			summary: "The announced and discovered instances",
+			text:    "All instances that the node knows of, announced to it or to other nodes. A node without a gateway lists no discovered instances.",
 			params:  []param{{name: "route", text: "only those of this route"}},
 			answers: []answer{{status: 200, text: "the instances", document: InstanceList{}}, badRequest},
 		},
@@ -116,8 +119,52 @@ func (a *API) instances(c *call) error {
 		}
 		list.Instances = append(list.Instances, i)
 	}
+	if discovered := a.discovered(c.query["route"], names); discovered != nil {
+		list.Instances = append(list.Instances, discovered...)
+		slices.SortStableFunc(list.Instances, func(a, b Instance) int {
+			return cmp.Or(cmp.Compare(a.Route, b.Route), cmp.Compare(a.Instance, b.Instance))
+		})
+	}
 	a.answer(c, http.StatusOK, list)
 	return nil
+}
+
+// discovered returns the discovered instances of a cluster, or with "" those of all clusters.
+func (a *API) discovered(cluster string, names map[string]string) (list []Instance) {
+	if a.Gateway == nil {
+		return nil
+	}
+	for d := range a.Gateway.Table().DiscoveredInstances {
+		if cluster != "" && !strings.EqualFold(cluster, d.Cluster) {
+			continue
+		}
+		list = append(list, Instance{
+			Route: d.Cluster, Instance: d.ID, Source: d.Source, Address: string(d.Address), State: cmp.Or(d.Status, "healthy"), Version: d.Version,
+			OwnerID: string(d.Watcher), Owner: cmp.Or(names[string(d.Watcher)], string(d.Watcher)), Draining: d.Status == plan.StatusDraining,
+			Serves: d.Serves, Use: d.Use, Why: d.Why, Key: plan.ClusterPrefix + d.Cluster, Value: spec.Encode(&spec.Destination{Address: d.Address, Weight: &d.Weight, Region: d.Region}),
+		})
+	}
+	return list
+}
+
+// howToDrain says, for each source, how an instance is taken out of service.
+var howToDrain = map[string]string{
+	spec.SourceKubernetes: "delete the pod, or let its readiness probe fail",
+	spec.SourceDNS:        "remove its SRV record",
+	spec.SourceConsul:     "use consul maint",
+}
+
+// checkNotDiscovered returns an error for an instance of a cluster that discovers its instances.
+func (a *API) checkNotDiscovered(cluster, instance string) error {
+	if a.Gateway == nil {
+		return nil
+	}
+	target := a.Gateway.Table().Discover(cluster)
+	if target == "" {
+		return nil
+	}
+	source, _, _ := strings.Cut(target, " ")
+	return fail(codeBadRequest, "instance %s/%s: only %s decides which instances of this cluster get requests; to drain one, %s", cluster, instance, target, howToDrain[source])
 }
 
 func newInstance(entry kv.Entry, names map[string]string) Instance {
@@ -169,6 +216,9 @@ func (a *API) undrainInstance(c *call) error {
 
 // atOwner executes a request on the node that announces the instance: here, or by forwarding it.
 func (a *API) atOwner(c *call, here func(kv.Key) error) error {
+	if err := a.checkNotDiscovered(c.named[0], c.named[1]); err != nil {
+		return err
+	}
 	text, err := spec.CanonicalKey(instancePrefix + c.named[0] + "/" + c.named[1])
 	if err != nil {
 		return fail(codeBadRequest, "%v", err)

@@ -70,7 +70,7 @@ func after(view kv.View, ops []kv.Op) (kv.View, error) {
 
 // coversReferences returns an error if a value that ops write refers to a secret or a certificate outside the token's
 // prefixes. That includes references that the value had before: its other fields decide who receives the secret. A
-// named listener as a backend is an error too.
+// named listener as a backend is an error too, and so is the field discover.
 func (a *API) coversReferences(c *call, candidate kv.View, ops []kv.Op) error {
 	for _, op := range ops {
 		entry, there := candidate.Get(op.Key)
@@ -83,6 +83,9 @@ func (a *API) coversReferences(c *call, candidate kv.View, ops []kv.Op) error {
 		}
 		if faults := a.backendsOnListeners(&decoded); faults != nil {
 			return c.limited("it can't write %s, whose field %s %s", op.Key, faults[0].Field, faults[0].Problem).about(string(op.Key))
+		}
+		if cluster, ok := decoded.Value.(*spec.Cluster); ok && cluster.Discover != nil {
+			return c.limited("it can't write %s, whose field discover uses the credentials of the nodes", op.Key).about(string(op.Key))
 		}
 		for _, r := range spec.SecretUses(decoded.Value) {
 			if !c.token.Covers(r.Key) {

@@ -77,3 +77,19 @@ func TestTokenForSomeKeysCannotDivertSecretsInHeaders(t *testing.T) {
 	want[api.Written](t, n.tcp.do("PUT", "/v1/kv/gateway/clusters/own", other, token), 200)
 	want[api.Written](t, n.tcp.do("PATCH", "/v1/kv/gateway/routes/own", `{"order":1}`, token), 200)
 }
+
+func TestTokenForSomeKeysCannotDiscover(t *testing.T) {
+	_, n, _ := twoNodes(t)
+	token := n.token(`{"name":"ci","role":"write","prefixes":["gateway/clusters/"]}`)
+	const value = `{"discover":{"consul":{"service":"shop"}}}`
+	want[api.Written](t, n.socket.do("PUT", "/v1/kv/gateway/clusters/shop", value), 201)
+	for _, row := range []struct{ method, path, body string }{
+		{"PUT", "/v1/kv/gateway/clusters/new", value},
+		{"PATCH", "/v1/kv/gateway/clusters/shop", `{"discover":{"consul":{"service":"vault"}}}`},
+		{"POST", "/v1/txn", `{"then":[{"put":{"key":"gateway/clusters/new","value":` + value + `}}]}`},
+	} {
+		if r := n.tcp.do(row.method, row.path, row.body, token); r.status != 403 || !strings.Contains(r.body, "field discover") {
+			t.Errorf("%s %s: %d, want 403 with the field: %s", row.method, row.path, r.status, r.body)
+		}
+	}
+}

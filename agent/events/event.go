@@ -19,6 +19,7 @@ const (
 	CertificateFailed    Kind = "certificate.failed"
 	CertificateExpiring  Kind = "certificate.expiring"
 	MaintenanceForgotten Kind = "maintenance.forgotten"
+	DiscoveryFailed      Kind = "discovery.failed"
 )
 
 // problemType describes the two events of a problem.
@@ -37,6 +38,7 @@ var problemTypes = map[Kind]problemType{
 	CertificateFailed:    {"certificate.recovered", "%s can't be obtained or renewed", "%s no longer fails", false},
 	CertificateExpiring:  {"certificate.replaced", "%s must be replaced", "%s was replaced or removed", false},
 	MaintenanceForgotten: {"maintenance.ended", "the maintenance of %s is still on", "the maintenance of %s was ended or replaced", false},
+	DiscoveryFailed:      {"discovery.recovered", "%s can't discover its instances", "the discovery of %s no longer fails", true},
 }
 
 // Selectors returns the words that Kind.Matches accepts, sorted: all kinds, and their parts before the dot.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/gateway/endpoints"
+	"grapevine/internal/discovery/lists"
 	"grapevine/internal/sse"
 	"grapevine/kv"
 )
@@ -14,12 +15,13 @@ import (
 // maxPending limits the size of a state or a change that is being received, in bytes.
 const maxPending = 1 << 30
 
-// instances is the prefix of the keys of instances. A gateway reads these and their endpoints. Other ephemeral keys
-// are only for nodes.
+// instances is the prefix of the keys of instances. A gateway reads these, their endpoints, and discovered lists.
+// Other ephemeral keys are only for nodes.
 const instances = "gateway/instances/"
 
 func isRelevant(key kv.Key) bool {
-	return strings.HasPrefix(string(key), "gateway/") && (!kv.Ephemeral(key) || strings.HasPrefix(string(key), instances) || endpoints.RouteOf(key) != "")
+	return strings.HasPrefix(string(key), "gateway/") && (!kv.Ephemeral(key) || strings.HasPrefix(string(key), instances) ||
+		endpoints.RouteOf(key) != "" || lists.LocationOf(key) != "")
 }
 
 // errReset means that the agent can't continue from the stream's revision.

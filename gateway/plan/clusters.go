@@ -15,6 +15,7 @@ type Cluster struct {
 	Layer        string // the source of its destinations, or of its policy if it has none
 	Policy       *spec.Cluster
 	Destinations []Destination // by id, in round-robin order
+	Discovery    *Discovery    // nil unless its destinations are discovered
 	Named        bool
 	Blocked      bool // no version of its key can be served
 	// guarded means that its destinations are instances that require a token.
@@ -66,6 +67,9 @@ func (p *planner) validateCluster(key string) *Verdict {
 	v.Cluster = newPlannedCluster(id, layer, policy)
 	v.Cluster.Blocked = len(v.Faults) > 0 && v.Good == nil // a static cluster that this version can't serve
 	v.Sum = digestOf("cluster %s %s %x", id, spec.Encode(policy), v.Cluster.useInstances(key, fleet, v))
+	if !v.Cluster.Blocked {
+		v.Sum.xor(p.discover(key, v.Cluster))
+	}
 	files, sum, _ := p.tlsFiles(key, policy.TLS)
 	v.Cluster.TLS = files
 	v.Sum.xor(sum)

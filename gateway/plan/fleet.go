@@ -21,6 +21,7 @@ type Fleet struct {
 	route        *spec.Route
 	destinations []Destination // the members that serve, by id
 	guarded      bool          // route requires a token
+	displaced    bool          // the cluster with its id discovers its instances, so no member serves
 	excluded     int           // number of members that don't serve
 	sum          digest        // of the route and its destinations
 	// lists contains the endpoints of the members, by digest.
@@ -65,7 +66,7 @@ func (p *Plan) fleetKeys() (keys []string) {
 // validateFleet decides which instances of a route id get requests, and which route they define. It returns nil if there
 // are no instances, unless the route is kept after its last instance is gone.
 func (p *planner) validateFleet(key string) *Verdict {
-	f := &Fleet{ID: IDOf(key)}
+	f := &Fleet{ID: IDOf(key), displaced: p.discovers(IDOf(key))}
 	size := 0
 	for range p.announced.instances.Under(key + "/") {
 		size++
@@ -74,6 +75,9 @@ func (p *planner) validateFleet(key string) *Verdict {
 	sound := make([]*Instance, 0, size)
 	for _, i := range p.announced.instances.Under(key + "/") {
 		m := Member{i, i.Problem}
+		if m.Why == "" && f.displaced { // otherwise its route would lead to the discovered instances
+			m.Why = "cluster " + f.ID + " discovers its instances; announce another route id"
+		}
 		if m.Why == "" {
 			m.Why = p.newerClaim(i)
 		}
@@ -88,7 +92,7 @@ func (p *planner) validateFleet(key string) *Verdict {
 	v := &Verdict{Fleet: f}
 	if len(sound) > 0 {
 		f.settle(elect(sound))
-	} else {
+	} else if !f.displaced {
 		p.linger(key, f)
 	}
 	p.noteLinger(key, f.Until)
@@ -259,7 +263,7 @@ func (f *Fleet) notice(key string) *spec.Fault {
 // may be nil. It returns the fleet's digest if its instances are used.
 func (c *Cluster) useInstances(key string, f *Fleet, v *Verdict) (sum digest) {
 	switch {
-	case !f.serves():
+	case !f.serves() || c.Policy.Discover != nil:
 	case c.Layer == LayerOperator && len(c.Destinations) > 0:
 		v.Notices = append(v.Notices, spec.Fault{
 			Key: key, Field: "destinations",

@@ -26,7 +26,7 @@ type Plan struct {
 	announced announced                  // the announced instances
 	Verdicts  index.Map[*Verdict]        // for each key of the operators and of the file, and for each fleet
 	Troubled  index.Map[*Verdict]        // verdicts with faults or notices
-	Users     index.Map[struct{}]        // entries "NEEDED KEY": the route, cluster or tenant KEY depends on NEEDED, which is a cluster id, a section, a secret, a certificate or the result of dependencyOnPolicy
+	Users     index.Map[struct{}]        // entries "NEEDED KEY": the route, cluster or tenant KEY depends on NEEDED, which is a cluster id, a section, a secret, a certificate, the location of discovered lists or the result of dependencyOnPolicy
 	names     index.Map[struct{}]        // entries "NAME KEY": the tenant KEY has a tenantName with the text NAME
 	guards    index.Map[[]*routing.Rule] // rules of the operators' routes that check clients, by key
 	Counts    counts
@@ -76,6 +76,7 @@ type counts struct {
 	Scheduled                      int // routes with activeFrom or activeUntil
 	// WithListeners counts the routes that name listeners.
 	WithListeners int
+	Discovering   int // clusters that discover their destinations
 }
 
 func (c *counts) add(v *Verdict, n int) {
@@ -83,6 +84,9 @@ func (c *counts) add(v *Verdict, n int) {
 		return
 	}
 	c.Hidden += n * len(v.Hidden)
+	if v.GetDiscovery() != nil {
+		c.Discovering += n
+	}
 	if v.Replaced != nil && v.Replaced.Restricted {
 		c.Restricted, c.RestrictedReplaced = c.Restricted+n, c.RestrictedReplaced+n
 	}
@@ -226,6 +230,14 @@ func (v *Verdict) GetCluster() *Cluster {
 		return nil
 	}
 	return v.Cluster
+}
+
+// GetDiscovery returns what the cluster of a verdict discovers, or nil. v may be nil.
+func (v *Verdict) GetDiscovery() *Discovery {
+	if c := v.GetCluster(); c != nil {
+		return c.Discovery
+	}
+	return nil
 }
 
 // GetRoute returns the route of a verdict, which may be nil.

@@ -136,6 +136,9 @@ func (p *planner) validate(keys []string) {
 		switch {
 		case strings.HasPrefix(key, ClusterPrefix):
 			clusters = append(clusters, key)
+			if id := IDOf(key); p.fleet(id) != nil && p.fleet(id).displaced != p.discovers(id) {
+				fleets, routes = append(fleets, InstancePrefix+id), append(routes, RoutePrefix+id)
+			}
 		case strings.HasPrefix(key, RoutePrefix):
 			routes = append(routes, key)
 		case strings.HasPrefix(key, InstancePrefix):
@@ -198,7 +201,7 @@ func (p *planner) validate(keys []string) {
 			routes = append(routes, p.allRoutes()...)
 		}
 	}
-	for _, key := range fleets {
+	for _, key := range sorted(fleets) {
 		p.record(key, p.validateFleet(key))
 	}
 	for _, key := range sorted(clusters) {

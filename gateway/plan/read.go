@@ -12,6 +12,7 @@ import (
 
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/spec"
+	"grapevine/internal/discovery/lists"
 	"grapevine/kv"
 )
 
@@ -58,6 +59,8 @@ func (p *planner) read(previous *Plan) (stale []string) {
 			instances = append(instances, key)
 		case endpoints.RouteOf(key) != "":
 			stale = append(stale, InstancePrefix+endpoints.RouteOf(key))
+		case lists.LocationOf(key) != "":
+			stale = append(stale, p.usersOf(string(lists.LocationOf(key)), ClusterPrefix)...)
 		}
 	}
 	return append(stale, p.readInstances(instances, previous)...)

@@ -194,6 +194,8 @@ func (c *Cluster) ClosedTo(r *Route) string {
 		return "has instances that require a token (requireAuth or claims), but the route does not"
 	case c.Layer == LayerAnnounced && len(c.Destinations) > 0:
 		return c.unlistedSecret(r, r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == c.ID, "has announced instances")
+	case c.Discovery != nil:
+		return c.unlistedSecret(r, r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == c.ID, "discovers its instances")
 	default:
 		return ""
 	}
@@ -209,7 +211,7 @@ func (p *planner) clusterOf(r *Route, v *Verdict) *Cluster {
 		return p.lookUp(string(r.Spec.Cluster))
 	}
 	named := p.lookUp(r.ID)
-	if named == nil || len(named.Destinations) == 0 {
+	if named == nil || !named.HasOwnDestinations() {
 		return p.withBackends(r.ID, r.Layer, r.Spec.Backends, named)
 	}
 	own, other := r.Layer, named.Layer
@@ -302,7 +304,7 @@ func (p *planner) checkRoute(key, layer string, r *spec.Route) spec.Faults {
 // neither has precedence.
 func (p *planner) clashes(id, layer string) bool {
 	named := p.lookUp(id)
-	return named != nil && len(named.Destinations) > 0 && named.Layer == layer
+	return named != nil && named.HasOwnDestinations() && named.Layer == layer
 }
 
 const noSuchCluster = "no such cluster"

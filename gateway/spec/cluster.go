@@ -8,11 +8,12 @@ import (
 )
 
 // Cluster is a set of interchangeable destinations with a common policy. Its key is
-// gateway/clusters/{clusterId}. Without destinations, it is the policy for the backends of the route with the
-// same id.
+// gateway/clusters/{clusterId}. Without destinations and discover, it is the policy for the backends of the
+// route with the same id.
 type Cluster struct {
 	Meta
 	Destinations   map[DestinationID]Destination `json:"destinations,omitzero" access:"none" doc:"destinations by name"`
+	Discover       *Discover                     `json:"discover,omitzero" access:"none" since:"2" doc:"take the destinations from Kubernetes, DNS or Consul; a token with prefixes can't set it"`
 	LoadBalancing  string                        `json:"loadBalancing,omitzero" access:"none" enum:"roundRobin|random|leastRequest|powerOfTwo|hash|latency" default:"roundRobin" doc:"how the next destination is chosen"`
 	HashOn         HashOn                        `json:"hashOn,omitzero" access:"none" default:"ip" doc:"part of a request that loadBalancing hash uses: ip, path, header:NAME, cookie:NAME or query:NAME"`
 	Affinity       *Affinity                     `json:"affinity,omitzero" access:"none" doc:"keep each client on the same destination"`
@@ -24,7 +25,7 @@ type Cluster struct {
 	PanicPercent   *int                          `json:"panicPercent,omitzero" access:"none" range:"0..100" default:"50" doc:"if a lower percentage of the destinations is healthy, all are used; 0: never"`
 	SlowStart      Duration                      `json:"slowStart,omitzero" access:"none" range:"0s..24h" doc:"time in which the share of a new destination grows to its weight; 0s: at once"`
 	TLS            *TLS                          `json:"tls,omitzero" access:"exact" since:"1" doc:"TLS settings for https destinations"`
-	AllowSecrets   []SecretRef                   `json:"allowSecrets,omitzero" access:"none" since:"2" doc:"secrets, as secret:NAME, that routes may send in headers if the destinations are announced instances, or if the cluster is a tenant's own; with other secrets, their requests get 503"`
+	AllowSecrets   []SecretRef                   `json:"allowSecrets,omitzero" access:"none" since:"2" doc:"secrets, as secret:NAME, that routes may send in headers if the destinations are announced or discovered instances, or if the cluster is a tenant's own; with other secrets, their requests get 503"`
 	HTTP2          string                        `json:"http2,omitzero" access:"none" since:"1" enum:"auto|on|off" default:"auto" doc:"auto: HTTP/2 for gRPC, and if TLS negotiates it; on: HTTP/2 for all requests except WebSockets, also without TLS; off: only HTTP/1.1"`
 	MaxConnections int                           `json:"maxConnections,omitzero" access:"none" range:"0..1000000" doc:"maximum number of requests, and thus connections, that a node has in flight to each destination; 0: unlimited"`
 	MaxConcurrent  int                           `json:"maxConcurrent,omitzero" access:"none" range:"0..10000000" doc:"maximum number of requests that a node has in flight to the whole cluster, without established long-lived connections; 0: unlimited"`
@@ -140,6 +141,9 @@ func DefaultFailureStatus() []Status { return []Status{502, 503, 504} }
 
 func (cl *Cluster) check(c *checks) {
 	cl.checkHashOn(c)
+	if cl.Discover != nil && len(cl.Destinations) > 0 {
+		c.fault("discover", "can't be combined with destinations: remove one of the two")
+	}
 	noticeMetadata(c, cl)
 }
 

@@ -253,6 +253,14 @@ func settle(t *rapid.T, value any) {
 		if v.HashOn != "" {
 			v.LoadBalancing = "hash"
 		}
+		if v.Discover != nil {
+			v.Destinations = nil
+		}
+	case *Discover:
+		one := []Discover{{Kubernetes: &KubernetesService{"shop", "web", "80"}}, {DNS: &DNSService{"_a._tcp.b"}}, {Consul: &ConsulService{Service: "web"}}}
+		scheme := v.Scheme
+		*v = rapid.SampledFrom(one).Draw(t, "source")
+		v.Scheme = scheme
 	case *CircuitBreaker:
 		v.FailureThreshold = rapid.SampledFrom([]float64{0, 0.1, 0.5, 1, 10}).Draw(t, "threshold")
 	case *ActiveHealth:

@@ -98,6 +98,13 @@ groups:
         annotations:
           summary: A maintenance without an end has been on for more than a day.
 
+      - alert: GrapevineDiscoveryFailing
+        expr: max by (job, source) (grapevine_discovery_failing_clusters) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Clusters can't discover their instances in {{ $labels.source }}.
+
       - alert: GrapevineCertExpiry
         expr: min by (job, name, source) (grapevine_certificate_expiry_timestamp_seconds) - time() < 14 * 24 * 3600
         for: 10m

@@ -43,7 +43,9 @@ func nodeWithAllMetrics(t *testing.T) *agenttest.Node {
 		}
 	}))
 	t.Cleanup(backend.Close)
+	t.Setenv("KUBECONFIG", t.TempDir()+"/missing")
 	n := agenttest.Start(t, 1)[0]
+	n.Set("gateway/clusters/found", `{"discover":{"kubernetes":{"service":"shop"}}}`, "all")
 	pair := certstest.NewAuthority(t, "CA").Issue(t, "shop.example.com")
 	n.Set("gateway/certs/shop", fmt.Sprintf(`{"cert":%q,"key":%q}`, pair.CertPEM(), pair.KeyPEM()), "all")
 	for _, id := range []string{"shop", "paused"} {

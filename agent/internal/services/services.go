@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 
@@ -14,6 +15,7 @@ import (
 	"grapevine/agent/acme"
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
+	"grapevine/agent/internal/discovering"
 	"grapevine/agent/internal/peer"
 	"grapevine/agent/jwks"
 	"grapevine/agent/secrets"
@@ -32,7 +34,8 @@ import (
 func (s *Set) list() []service {
 	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService(), s.purgeService()}
 	if s.gateway != nil {
-		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService())
+		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService(),
+			s.discoveryService())
 	}
 	return list
 }
@@ -72,10 +75,14 @@ type Environment struct {
 	EventsFile string
 	// UsageFile keeps the counts of rate limits across restarts; "": they are only in memory.
 	UsageFile string
+	// OpenSource and IsNamedListener: see Open and Refuses in discovering.Options.
+	OpenSource      func(name string) (discovering.Source, error)
+	IsNamedListener func(netip.AddrPort) bool
 }
 
 // Set is the services of one node. Call NewGateway and NewCluster if the node has these parts, then Start, and run
-// the Runners. To stop, call StopEvents before the cluster is closed, cancel the Runners, and call StopTracing.
+// the Runners. To stop, call StopDiscovery and StopEvents before the cluster is closed, cancel the Runners, and call
+// StopTracing.
 type Set struct {
 	Tunnels *tunnel.Hub
 	// Start sets these fields. Keys is nil without a gateway.
@@ -85,13 +92,14 @@ type Set struct {
 	Events *events.Recorder
 	Purges *purge.Spreader
 
-	o        Options
-	env      Environment
-	gateway  *gateway.Gateway // nil if the node runs none
-	cluster  *cluster.Node    // nil if the node is in none
-	acme     *acme.Manager
-	tracing  *tracing.Exporter
-	services []service
+	o         Options
+	env       Environment
+	gateway   *gateway.Gateway // nil if the node runs none
+	cluster   *cluster.Node    // nil if the node is in none
+	acme      *acme.Manager
+	discovery *discovering.Watcher // nil without a gateway
+	tracing   *tracing.Exporter
+	services  []service
 	// started is set when no field changes any more. The gateway may call its hooks earlier.
 	started    atomic.Bool
 	stopEvents func(context.Context)
@@ -182,8 +190,9 @@ func (s *Set) Metrics() (metrics []prometheus.Collector) {
 
 // Names for Alarms.
 const (
-	ACME    = "ACME"
-	KeySets = "key sets"
+	ACME      = "ACME"
+	KeySets   = "key sets"
+	Discovery = "discovery"
 )
 
 // Alarms returns the alarms of the named services, or of all if there are no names.

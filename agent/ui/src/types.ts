@@ -97,6 +97,7 @@ export interface Destination {
 }
 
 export interface Cluster {
+  discover?: string
   id: string
   source: string
   balancing: string
@@ -106,6 +107,7 @@ export interface Cluster {
 }
 
 export interface Instance {
+  source?: string
   route: string
   instance: string
   address: string

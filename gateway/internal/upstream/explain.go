@@ -33,7 +33,7 @@ type ForwardDestination struct {
 	Weight   int                   `json:"weight" doc:"share of the requests, relative to the other destinations; 0: none"`
 	InFlight int64                 `json:"inFlight" doc:"this node's requests in flight to it"`
 	Region   string                `json:"region,omitempty" doc:"its region"`
-	Instance string                `json:"instance,omitempty" doc:"id of the instance that announced itself; absent for a configured destination"`
+	Instance string                `json:"instance,omitempty" doc:"id of the instance that announced itself or was discovered; absent for a configured destination"`
 	Version  string                `json:"version,omitempty" doc:"its version"`
 	Orphaned bool                  `json:"orphaned,omitempty" doc:"the node to which the instance announced itself can't be reached"`
 	Status   string                `json:"status,omitempty" doc:"status set in the configuration, or announced by the instance: healthy, degraded, unhealthy or draining"`

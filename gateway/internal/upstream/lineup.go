@@ -129,7 +129,7 @@ func (c *Cluster) lineUpByGrades(grades []int, now time.Time) *lineup {
 func (c *Cluster) grade(d *Destination) int {
 	degraded, draining := d.status == plan.StatusDegraded, d.status == plan.StatusDraining
 	switch {
-	case d.weight <= 0 || d.pool.unreachable != nil || d.isShut() || draining && (d.instance == nil || !d.health.State().Usable()):
+	case d.weight <= 0 || d.pool.unreachable != nil || d.isShut() || draining && (d.instance == nil && c.Planned.Discovery == nil || !d.health.State().Usable()):
 		return gradeNone
 	case d.health.Refuses() && (d.health.State().Usable() || c.panicPercent() > 0):
 		return gradeRefusing

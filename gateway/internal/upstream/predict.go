@@ -60,6 +60,8 @@ func (c *Cluster) predict(l *lineup, x *exchange.Request, t timeout) Prediction 
 		return unavailable("circuit_open", "", "the circuit breaker of its cluster %s is open for another %s.", c.ID, time.Duration(b.OpenForMs)*time.Millisecond)
 	case none && l.noneUsable:
 		return unavailable(codeNoHealthy, c.addressSetting(), "its cluster %s has no healthy destination.%s", c.ID, c.firstProblem())
+	case none && c.Planned.Discovery != nil:
+		return unavailable(codeNoDestination, c.addressSetting(), "its cluster %s has no destination: %s.", c.ID, c.Planned.Discovery.WhyEmpty())
 	case none:
 		return unavailable(codeNoDestination, "", "its cluster %s has no destination.", c.ID)
 	}
@@ -119,6 +121,8 @@ func (c *Cluster) addressSetting() string {
 	switch {
 	case c.Planned.Layer == plan.LayerAnnounced:
 		return "the addresses that the instances announce; agent instances list shows them"
+	case c.Planned.Discovery != nil:
+		return "discover" + failure.InCluster + "; agent instances list shows what it finds"
 	case c.Planned.Named:
 		return "destinations and health" + failure.InCluster
 	}

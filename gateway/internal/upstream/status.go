@@ -12,6 +12,7 @@ import (
 type LiveCluster struct {
 	ID             string               `json:"id" doc:"id of the cluster, or of the route whose backends define it"`
 	Source         string               `json:"source" doc:"source of its destinations, or of its policy if it has none: operator, announced or static"`
+	Discover       string               `json:"discover,omitempty" doc:"the system and the service from which it takes its destinations, if it has the field discover"`
 	Balancing      string               `json:"balancing" doc:"load balancing policy"`
 	Breaker        *ForwardBreaker      `json:"breaker,omitempty" doc:"its circuit breaker, if it has one"`
 	Adaptive       *AdaptiveLimit       `json:"adaptive,omitempty" doc:"its adaptive concurrency, if it is on"`
@@ -27,9 +28,16 @@ type LiveCluster struct {
 func (c *Cluster) Status(source string) LiveCluster {
 	l, policy := c.lineup.Load(), c.Planned.Policy
 	return LiveCluster{
-		ID: c.ID, Source: source, Balancing: c.Planned.Balancing(), Breaker: c.breaker.explain(), Panic: l.panics, InFlight: c.inFlight(), LongLived: c.state.streams.Load(),
+		ID: c.ID, Source: source, Discover: c.discover(), Balancing: c.Planned.Balancing(), Breaker: c.breaker.explain(), Panic: l.panics, InFlight: c.inFlight(), LongLived: c.state.streams.Load(),
 		MaxConcurrent: policy.MaxConcurrent, MaxConnections: policy.MaxConnections, Adaptive: c.adaptiveLimit(), Destinations: c.explainDestinations(l),
 	}
+}
+
+func (c *Cluster) discover() string {
+	if d := c.Planned.Discovery; d != nil {
+		return d.Spec.String()
+	}
+	return ""
 }
 
 func (c *Cluster) explainDestinations(l *lineup) []ForwardDestination {
@@ -41,7 +49,9 @@ func (c *Cluster) explainDestinations(l *lineup) []ForwardDestination {
 			list[i].Health = health.Unhealthy.String()
 		}
 		list[i].Version = c.Planned.Destinations[i].Version
-		if c.Planned.Named && d.instance == nil {
+		if c.Planned.Discovery != nil {
+			list[i].Instance = c.Planned.Destinations[i].ID
+		} else if c.Planned.Named && d.instance == nil {
 			list[i].Name = c.Planned.Destinations[i].ID
 		}
 	}
@@ -76,14 +86,14 @@ func (c *Cluster) Usages() map[string]Usage {
 	}
 	uses, l := make(map[string]Usage, len(c.destinations)), c.lineup.Load()
 	for i, d := range c.destinations {
-		if d.instance == nil {
+		if d.instance == nil && c.Planned.Discovery == nil {
 			continue
 		}
 		u := Usage{Use: l.use(i, d)}
 		if u.Use != UseYes {
 			u.Why = d.unusedReason()
 		}
-		uses[d.instance.ID] = u
+		uses[c.Planned.Destinations[i].ID] = u
 	}
 	return uses
 }

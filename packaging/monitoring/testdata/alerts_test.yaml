@@ -135,6 +135,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'grapevine_discovery_failing_clusters{job="good",instance="a",source="dns"}', values: _x12 1+0x8}
+      - {series: 'grapevine_discovery_failing_clusters{job="bad",instance="a",source="dns"}', values: 2+0x20}
+    alert_rule_test:
+      - alertname: GrapevineDiscoveryFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: warning, source: dns}
+            exp_annotations: {summary: Clusters can't discover their instances in dns.}
+
+  - interval: 1m
+    input_series:
       - {series: 'grapevine_certificate_expiry_timestamp_seconds{job="good",instance="a",name="shop",source="file"}', values: 1300000+0x20}
       - {series: 'grapevine_certificate_expiry_timestamp_seconds{job="bad",instance="a",name="shop",source="file"}', values: 1200000+0x20}
     alert_rule_test:

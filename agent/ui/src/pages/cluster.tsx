@@ -28,7 +28,7 @@ export function clusterPage(id: string): Page {
     view: () => [
       <Heading
         title={`Cluster ${id}`}
-        detail={cluster && `Source: ${cluster.source} · Balancing: ${cluster.balancing}`}
+        detail={cluster && `Source: ${cluster.discover ?? cluster.source} · Balancing: ${cluster.balancing}`}
       >
         {cluster && maintenanceButton(id)}
         {entry && entryActions(entry)}
@@ -43,7 +43,11 @@ export function clusterPage(id: string): Page {
           destinationTable.view(cluster?.destinations)
         )}
       </Card>,
-      instances.length > 0 && <Card title="Announced instances">{instanceTable.view(instances)}</Card>,
+      instances.length > 0 && (
+        <Card title={cluster?.discover ? 'Discovered instances' : 'Announced instances'}>
+          {instanceTable.view(instances)}
+        </Card>
+      ),
       cluster?.breaker && (
         <Card title="Circuit breaker">
           <div class="padded">{statesByNode(undefined)}</div>
@@ -95,9 +99,9 @@ function newInstanceTable(): Table<Instance> {
       { title: 'Instance', cell: (i) => [<b>{i.instance}</b>, <small>{i.address}</small>] },
       { title: 'State', cell: (i) => [<State state={i.state} />, i.why && <small>{i.why}</small>] },
       { title: 'Version', cell: (i) => i.version ?? '–' },
-      { title: 'Owner', cell: (i) => i.owner },
+      { title: 'Owner', cell: (i) => [i.owner || '–', i.source && <small>{i.source}</small>] },
       { title: 'Started', cell: (i) => (i.since ? <Time at={i.since} /> : '–') },
-      { title: 'Action', cell: drainInstanceButton },
+      { title: 'Action', cell: (i) => (i.source ? 'Drain it in its source' : drainInstanceButton(i)) },
     ],
     key: (i) => i.instance,
     empty: 'No instance is announced.',

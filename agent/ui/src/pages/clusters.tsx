@@ -17,7 +17,7 @@ const complete = () => live.stats !== undefined && !live.stats.truncated
 
 const table = new Table<Cluster>({
   columns: [
-    { title: 'Cluster', cell: (c) => [<Link section="clusters" id={c.id} />, <small>{c.source}</small>] },
+    { title: 'Cluster', cell: (c) => [<Link section="clusters" id={c.id} />, <small>{c.discover ?? c.source}</small>] },
     {
       title: 'Destinations',
       cell: (c) => [count(c.destinations.length, 'destination'), <small>{names(addresses(c), undefined, 2)}</small>],
@@ -35,7 +35,7 @@ const table = new Table<Cluster>({
     { title: 'Circuit breaker', cell: breaker },
   ],
   key: (c) => c.id,
-  text: (c) => [c.id, c.source, ...addresses(c)].join(' '),
+  text: (c) => [c.id, c.discover ?? c.source, ...addresses(c)].join(' '),
   empty: 'There are no clusters yet. A route with backends or an announced service adds one.',
 })
 

@@ -1,0 +1,9 @@
+package agenttest
+
+import "grapevine/agent/internal/discovering"
+
+// UseSource makes the next start use source for all discovery. With nil, the node is configured for no source.
+func (n *Simulated) UseSource(source discovering.Source) { n.source = source }
+
+// Alarms returns the alarms of the node's services.
+func (n *Simulated) Alarms() []string { return n.services.Alarms() }

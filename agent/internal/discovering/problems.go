@@ -1,0 +1,75 @@
+package discovering
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"grapevine/gateway/spec"
+)
+
+// patience is how long a service may be without a watch before that is a problem. A takeover is shorter.
+const patience = 5 * time.Second
+
+// Problem is a cluster for which no node has the current list.
+type Problem struct {
+	Cluster, Source string
+	// Reason names the service, the cause and the age of the list.
+	Reason string
+	// Age is the time since the source reported the list that is served; 0 if there is none.
+	Age time.Duration
+}
+
+// setups say how a node is configured for a source.
+var setups = map[string]string{
+	spec.SourceKubernetes: ": run one in a pod with a service account, or set KUBECONFIG",
+	spec.SourceDNS:        ": start one without --discovery-dns off",
+	spec.SourceConsul:     ": set CONSUL_HTTP_ADDR",
+}
+
+// Problems returns the current problems, by cluster.
+func (w *Watcher) Problems() (problems []Problem) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := time.Now()
+	for _, t := range w.targets {
+		cause := t.cause(now)
+		if cause == "" || w.stopped {
+			continue
+		}
+		p, served := Problem{Source: t.source.name}, "there is no list yet, so requests get 503"
+		if t.list != nil {
+			p.Age = max(now.Sub(t.list.Time()), 0)
+			served = fmt.Sprintf("the last list is served, which is %s old", p.Age.Round(time.Second))
+		}
+		p.Reason = fmt.Sprintf("%s: %s; %s", t.spec, served, cause)
+		for _, p.Cluster = range t.clusters {
+			problems = append(problems, p)
+		}
+	}
+	slices.SortFunc(problems, func(a, b Problem) int { return cmp.Compare(a.Cluster, b.Cluster) })
+	return problems
+}
+
+// cause returns why no node has the current list, or "".
+func (t *target) cause(now time.Time) string {
+	if t.unknown.IsZero() {
+		return ""
+	}
+	cause := t.problem
+	for _, c := range t.others {
+		if t.quality(c) == failing {
+			cause = cmp.Or(cause, c.Problem)
+		}
+	}
+	switch {
+	case cause != "" || now.Sub(t.unknown) < patience:
+		return cause
+	case t.watch != nil:
+		return "the source has not responded yet"
+	case len(t.source.candidates) == 0:
+		return "no live gateway is configured for " + t.source.name + setups[t.source.name]
+	}
+	return "no gateway that is configured for " + t.source.name + " reports it; if the cluster is in a file, such a gateway needs that file too"
+}

@@ -1,0 +1,99 @@
+package services
+
+import (
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/agent/events"
+	"grapevine/agent/internal/discovering"
+	"grapevine/gateway"
+	"grapevine/kv"
+)
+
+// discoveryService watches the services that clusters discover.
+func (s *Set) discoveryService() service {
+	s.discovery = discovering.New(discovering.Options{
+		Node: kv.OwnerID(s.o.ID), Store: s.o.Store, Open: s.env.OpenSource, Gateways: s.gatewayIDs, Refuses: s.env.IsNamedListener, Logger: s.o.Logger,
+	})
+	var last *gateway.Table
+	return service{
+		name: Discovery, run: s.discovery.Run, alarms: s.discoveryAlarms, metrics: []prometheus.Collector{discoveryMetrics{s.discovery}},
+		onTable: func(t *gateway.Table) {
+			for id, d := range t.Discoveries(last) {
+				s.discovery.SetCluster(id, d)
+			}
+			last = t
+		},
+	}
+}
+
+// StopDiscovery leaves the sources to other nodes.
+func (s *Set) StopDiscovery() {
+	if s.discovery != nil {
+		s.discovery.Stop()
+	}
+}
+
+func (s *Set) gatewayIDs() (ids []kv.OwnerID) {
+	if s.cluster == nil {
+		return nil
+	}
+	nodes, _ := s.cluster.Gateways()
+	for _, node := range nodes {
+		ids = append(ids, kv.OwnerID(node.ID))
+	}
+	return ids
+}
+
+// maxDiscoveryAlarms limits the alarms of each source, whose failure can affect thousands of clusters.
+const maxDiscoveryAlarms = 5
+
+func (s *Set) discoveryAlarms() (alarms []string) {
+	counts, problems := map[string]int{}, s.discovery.Problems()
+	for _, p := range problems {
+		if counts[p.Source]++; counts[p.Source] <= maxDiscoveryAlarms {
+			alarms = append(alarms, fmt.Sprintf("cluster %s can't discover its instances: %s", p.Cluster, p.Reason))
+		}
+	}
+	if more := len(problems) - len(alarms); more > 0 {
+		alarms = append(alarms, fmt.Sprintf("%d more clusters can't discover their instances", more))
+	}
+	return alarms
+}
+
+func (s *Set) discoveryProblems() (problems []events.Problem) {
+	for _, p := range s.discovery.Problems() {
+		problems = append(problems, events.Problem{Kind: events.DiscoveryFailed, Subject: events.Subject{Cluster: p.Cluster}, Reason: p.Reason})
+	}
+	return problems
+}
+
+// discoveryMetrics collects the metrics about sources that fail.
+type discoveryMetrics struct{ watcher *discovering.Watcher }
+
+var (
+	failingDiscoveries = prometheus.NewDesc("grapevine_discovery_failing_clusters",
+		"Clusters for which no node has the current list of a source. There is no series for a source without problems. `agent status` has the reasons.", []string{"source"}, nil)
+	discoveredListAge = prometheus.NewDesc("grapevine_discovery_list_age_seconds",
+		"Age of the oldest list that the failing clusters of a source serve; 0 if they have none.", []string{"source"}, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (discoveryMetrics) Describe(to chan<- *prometheus.Desc) {
+	to <- failingDiscoveries
+	to <- discoveredListAge
+}
+
+// Collect implements prometheus.Collector.
+func (m discoveryMetrics) Collect(to chan<- prometheus.Metric) {
+	counts, ages := map[string]float64{}, map[string]float64{}
+	for _, p := range m.watcher.Problems() {
+		counts[p.Source]++
+		ages[p.Source] = max(ages[p.Source], p.Age.Seconds())
+	}
+	for source, n := range counts {
+		to <- prometheus.MustNewConstMetric(failingDiscoveries, prometheus.GaugeValue, n, source)
+		to <- prometheus.MustNewConstMetric(discoveredListAge, prometheus.GaugeValue, ages[source], source)
+	}
+}

@@ -1,0 +1,90 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/discovery/lists"
+)
+
+// Discovery is what a node knows about the service that a cluster discovers. It is immutable.
+type Discovery struct {
+	Spec   *spec.Discover
+	At     lists.Location
+	Copies []lists.Copy
+	// List is the latest list that this process has seen, even if no node stores it any more; nil: there is none yet.
+	List *lists.List
+	// Unused are the instances in List that must get no requests. The others are the cluster's destinations.
+	Unused []Destination
+}
+
+// discover makes the discovered instances the destinations of a cluster, if its policy says so. It returns their digest.
+func (p *planner) discover(key string, c *Cluster) (sum digest) {
+	if c.Policy.Discover == nil {
+		return sum
+	}
+	d := &Discovery{Spec: c.Policy.Discover, At: lists.Locate(c.Policy.Discover.String())}
+	c.Discovery = d
+	p.depends(string(d.At))
+	var before *Cluster
+	if p.before != nil {
+		before = p.before.Verdicts.Get(key).GetCluster()
+	}
+	var known *lists.List
+	if before != nil && before.Discovery != nil && before.Discovery.At == d.At {
+		known = before.Discovery.List
+	}
+	switch d.Copies, d.List = d.At.Read(p.View, known); {
+	case d.List == nil:
+		return sum
+	case known != nil && known.Digest == d.List.Digest && before.Discovery.Spec.Scheme == d.Spec.Scheme:
+		c.Destinations, d.Unused = before.Destinations, before.Discovery.Unused
+	default:
+		c.Destinations, d.Unused = d.destinations()
+	}
+	return digestOf("discovered %s %s", c.ID, d.List.Digest)
+}
+
+// destinations keeps unhealthy instances out of the cluster, which would use them if too few others are healthy.
+func (d *Discovery) destinations() (used, unused []Destination) {
+	instances := d.List.Instances()
+	used = make([]Destination, 0, len(instances))
+	for _, i := range instances {
+		to := Destination{
+			ID: i.ID, Address: spec.Address(cmp.Or(d.Spec.Scheme, i.Scheme, "http") + "://" + i.Address.String()),
+			Weight: i.Weight, Region: i.Region, Version: i.Version, Status: i.Status,
+		}
+		if i.Status == StatusUnhealthy || i.Status == lists.Refused {
+			unused = append(unused, to)
+		} else {
+			used = append(used, to)
+		}
+	}
+	return used, unused
+}
+
+// WhyEmpty returns why a cluster without usable destinations has none.
+func (d *Discovery) WhyEmpty() string {
+	if d.List != nil {
+		return fmt.Sprintf("%s lists no instance that can get requests", d.Spec)
+	}
+	for _, c := range d.Copies {
+		if c.Problem != "" && !c.Orphaned {
+			return fmt.Sprintf("no list has arrived from %s yet: %s", d.Spec, c.Problem)
+		}
+	}
+	return fmt.Sprintf("no list has arrived from %s yet; if this lasts, agent status shows why", d.Spec)
+}
+
+// discovers reports whether the named cluster with this id has the field discover, in the layer that has precedence.
+func (p *planner) discovers(id string) bool {
+	policy := p.Static.Clusters[id]
+	if current := p.versionEdit.Get(ClusterPrefix + id); current != nil {
+		policy, _ = current.Value.(*spec.Cluster)
+	}
+	return policy != nil && policy.Discover != nil
+}
+
+// HasOwnDestinations reports whether the cluster is more than a policy: it has destinations, or discovers them.
+func (c *Cluster) HasOwnDestinations() bool { return len(c.Destinations) > 0 || c.Discovery != nil }
