@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -71,17 +72,20 @@ func TestKubernetes(t *testing.T) {
 	apply := []string{"apply", "-k", "kubernetes", "--validate=strict", "--warnings-as-errors"} // Pod Security only warns about templates
 	k.kubectl(append(apply, "--server-side")...)
 
-	voters := []*container{k.pod("statefulset/grapevine", "grapevine-0", "192.0.2.10"), k.pod("statefulset/grapevine", "grapevine-1", "192.0.2.11")}
+	voter := k.pod("statefulset/grapevine", "grapevine-0", "192.0.2.10")
+	k.pod("statefulset/grapevine", "grapevine-1", "192.0.2.11")
 	secret := k.secret("grapevine-bootstrap")["secret"]
 	k.kubectl(append(apply, "--server-side")...)
 	k.kubectl(apply...)
 	k.pod("statefulset/grapevine", "grapevine-2", "192.0.2.12")
-	k.pod("deployment/grapevine-edge", "edge-a", "192.0.2.20").awaitMembers(t, "edge-a:edge grapevine-0:voter grapevine-1:voter grapevine-2:voter")
+	edge := k.pod("deployment/grapevine-edge", "edge-a", "192.0.2.20")
+	edge.awaitMembers(t, "edge-a:edge grapevine-0:voter grapevine-1:voter grapevine-2:voter")
 	if got := k.secret("grapevine-bootstrap")["secret"]; len(secret) < 32 || got != secret {
 		t.Errorf("the secret has changed from %q to %q", secret, got)
 	}
 	k.checkPermissions()
-	k.checkRenewal(voters[0])
+	k.checkDiscovery(voter, edge)
+	k.checkRenewal(voter)
 	installation{k.Server, t, "charted"}.checkHelm()
 	installation{k.Server, t, "default"}.checkSecrets()
 }
@@ -226,6 +230,34 @@ func (k installation) checkPermissions() {
 	}
 	if !slices.Equal(got, want) {
 		k.t.Errorf("the voters may do %q, want %q", got, want)
+	}
+}
+
+// checkDiscovery lets the edge, which has no token for the API server, follow a Service in another namespace.
+func (k installation) checkDiscovery(voter, edge *container) {
+	for _, entry := range [][2]string{
+		{"gateway/clusters/shop", "discover.kubernetes.namespace=default,discover.kubernetes.service=shop"},
+		{"gateway/routes/shop", "path=/shop/{**rest},cluster=shop"},
+	} {
+		testutil.Eventually(k.t, entry[0]+" to be written", func() bool { _, err := voter.agent(k.t, "config", "set", entry[0], entry[1]); return err == nil })
+	}
+	for _, ip := range []string{"192.0.2.100", "192.0.2.101"} {
+		listener, err := net.Listen("tcp", ip+":80")
+		if err != nil {
+			k.t.Fatal(err)
+		}
+		backend := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Pod", ip) })}
+		go backend.Serve(listener)
+		defer backend.Close()
+		k.SetEndpointSlice(kubetest.EndpointSlice{Service: "shop", Ports: []kubetest.Port{{Port: 80}}, Endpoints: []kubetest.Endpoint{{Address: ip}}})
+		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+		testutil.Eventually(k.t, "the edge to use "+ip, func() bool {
+			response, err := client.Head("http://" + edge.ip + ":8080/shop/")
+			return err == nil && response.Header.Get("Pod") == ip
+		})
+	}
+	if status, _ := edge.agent(k.t, "status"); strings.Contains(status, "service account") {
+		k.t.Errorf("the edge misses a service account:\n%s", status)
 	}
 }
 
