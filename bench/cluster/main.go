@@ -5,12 +5,16 @@
 //	go run ./bench/cluster                      both measurements
 //	go run ./bench/cluster -processes 0         only that of many nodes
 //	go run ./bench/cluster -nodes 0             only that of processes
+//	go run ./bench/cluster -services 5000       only that of services in Kubernetes
 //
 // The first measurement uses three agent processes with their own data directories. It writes through the API of the
 // leader and of another node, and waits until all nodes serve the change. The second one runs many nodes in this
 // process, connected by loopback sockets with TLS, and measures the time from a write's acknowledgement until the
 // last node serves it. For comparison, each measurement also sends the same payload back and forth over a TCP
 // connection, which shows how busy the host is.
+//
+// With -services, agent processes discover that many services in a real Kubernetes API server, which `make servers`
+// installs. It measures their memory, and then the time until all of them serve a changed EndpointSlice.
 package main
 
 import (
@@ -24,12 +28,16 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+	"testing"
 	"time"
+
+	"grapevine/internal/kubetest"
 )
 
 type options struct {
 	processes, writes int
 	nodes, changes    int
+	services          int
 	pause             time.Duration
 	payload           int
 	seed              uint64
@@ -41,17 +49,26 @@ type options struct {
 }
 
 func main() {
-	if err := measure(os.Args[1:], os.Stdout); err != nil {
+	o, err := parse(os.Args[1:])
+	if err == nil && o.services > 0 {
+		_ = flag.CommandLine.Parse(nil) // so that package testing ignores our flags
+		kubetest.Main(func(t *testing.T) {
+			if err := measure(t, o, os.Stdout); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	if err == nil {
+		err = measure(nil, o, os.Stdout)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "cluster:", err)
 		os.Exit(1)
 	}
 }
 
-func measure(args []string, out io.Writer) error {
-	o, err := parse(args)
-	if err != nil {
-		return err
-	}
+// measure needs t only with o.services.
+func measure(t *testing.T, o options, out io.Writer) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
 	dir, err := os.MkdirTemp(o.dir, "bench-cluster")
@@ -68,6 +85,9 @@ func measure(args []string, out io.Writer) error {
 		}
 		defer file.Close()
 		o.logger = slog.New(slog.NewTextHandler(file, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	}
+	if o.services > 0 {
+		return measureDiscovery(ctx, t, o, out)
 	}
 	fmt.Fprintf(out, "seed %d, payload %d bytes, load average %s\n", o.seed, o.payload, loadAverage())
 	if o.processes > 0 {
@@ -89,6 +109,7 @@ func parse(args []string) (o options, err error) {
 	flags.IntVar(&o.processes, "processes", 3, "number of agent processes in the first measurement; 0 skips it")
 	flags.IntVar(&o.writes, "writes", 200, "number of writes of each kind")
 	flags.IntVar(&o.nodes, "nodes", 100, "number of nodes in the second measurement; 0 skips it")
+	flags.IntVar(&o.services, "services", 0, "measure only discovery, with this many services of ten endpoints, up to 8,000")
 	flags.IntVar(&o.changes, "changes", 300, "changes")
 	flags.DurationVar(&o.pause, "pause", 100*time.Millisecond, "pause between two changes, or writes of an agent")
 	flags.IntVar(&o.payload, "payload", 300, "approximate size of a value in bytes")

@@ -19,6 +19,8 @@ type Problem struct {
 	Reason string
 	// Age is the time since the source reported the list that is served; 0 if there is none.
 	Age time.Duration
+	// Lasting means that it is more than a takeover or a reconnect.
+	Lasting bool
 }
 
 // setups say how a node is configured for a source.
@@ -38,9 +40,9 @@ func (w *Watcher) Problems() (problems []Problem) {
 		if cause == "" || w.stopped {
 			continue
 		}
-		p, served := Problem{Source: t.source.name}, "there is no list yet, so requests get 503"
-		if t.list != nil {
-			p.Age = max(now.Sub(t.list.Time()), 0)
+		p, served := Problem{Source: t.source.name, Lasting: now.Sub(t.unknown) >= patience}, "there is no list yet, so requests get 503"
+		if t.served != nil {
+			p.Age = max(now.Sub(t.served.Time()), 0)
 			served = fmt.Sprintf("the last list is served, which is %s old", p.Age.Round(time.Second))
 		}
 		p.Reason = fmt.Sprintf("%s: %s; %s", t.spec, served, cause)

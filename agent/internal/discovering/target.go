@@ -21,6 +21,7 @@ type target struct {
 	clusters []string     // their ids
 	others   []lists.Copy // of the other live nodes
 	list     *lists.List  // the latest one; nil: none yet
+	served   *lists.List  // the one in the live table
 
 	watch     *watch    // nil while this node doesn't watch
 	confirmed string    // digest of the list that the watch has reported; "": none, or it has failed since

@@ -227,7 +227,7 @@ func (w *Watcher) setCluster(id string, d *plan.Discovery, due map[*target]bool,
 	}
 	t.clusters, w.clusters[id], due[t] = append(t.clusters, id), t, true
 	t.others = slices.DeleteFunc(slices.Clone(d.Copies), func(c lists.Copy) bool { return c.Owner == w.o.Node || c.Orphaned })
-	if d.List.After(t.list) {
+	if t.served = d.List; d.List.After(t.list) {
 		t.list = d.List
 	}
 }

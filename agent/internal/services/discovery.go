@@ -64,7 +64,9 @@ func (s *Set) discoveryAlarms() (alarms []string) {
 
 func (s *Set) discoveryProblems() (problems []events.Problem) {
 	for _, p := range s.discovery.Problems() {
-		problems = append(problems, events.Problem{Kind: events.DiscoveryFailed, Subject: events.Subject{Cluster: p.Cluster}, Reason: p.Reason})
+		if p.Lasting {
+			problems = append(problems, events.Problem{Kind: events.DiscoveryFailed, Subject: events.Subject{Cluster: p.Cluster}, Reason: p.Reason})
+		}
 	}
 	return problems
 }

@@ -84,8 +84,9 @@ func New(found []discovery.Instance, refused func(netip.AddrPort) bool) (*List, 
 	instances := make([]Instance, len(found))
 	for n, f := range found {
 		host, _ := netip.ParseAddr(f.Host) // check rejects the zero address
+		id := strings.ReplaceAll(f.ID, "/", ":") // it is one segment of a path in the API
 		i := Instance{
-			ID: shorten(f.ID, maxText), Address: netip.AddrPortFrom(host.Unmap(), f.Port), Scheme: f.Scheme, Weight: min(f.Weight, maxWeight),
+			ID: shorten(id, maxText), Address: netip.AddrPortFrom(host.Unmap(), f.Port), Scheme: f.Scheme, Weight: min(f.Weight, maxWeight),
 			Region: shorten(f.Region, maxText), Version: shorten(f.Version, maxText), Status: statuses[f.Status],
 		}
 		if refused(i.Address) {
