@@ -83,7 +83,7 @@ type List struct {
 func New(found []discovery.Instance, refused func(netip.AddrPort) bool) (*List, error) {
 	instances := make([]Instance, len(found))
 	for n, f := range found {
-		host, _ := netip.ParseAddr(f.Host) // check rejects the zero address
+		host, _ := netip.ParseAddr(f.Host)       // check rejects the zero address
 		id := strings.ReplaceAll(f.ID, "/", ":") // it is one segment of a path in the API
 		i := Instance{
 			ID: shorten(id, maxText), Address: netip.AddrPortFrom(host.Unmap(), f.Port), Scheme: f.Scheme, Weight: min(f.Weight, maxWeight),
