@@ -16,6 +16,9 @@ func (e *examination) checkBackends() {
 		if c.Breaker != nil && c.Breaker.State == "open" {
 			e.add(levelProblem, show+"; the breaker closes when the backend works again", "the circuit breaker of cluster %s is open", c.ID)
 		}
+		if c.Discover != "" && len(c.Destinations) == 0 {
+			e.add(levelProblem, "start the service, or correct its name in discover; run agent instances list --route "+c.ID, "cluster %s has no destination from %s", c.ID, c.Discover)
+		}
 		switch i := slices.IndexFunc(c.Destinations, fails); {
 		case i < 0:
 		case slices.ContainsFunc(c.Destinations, works):

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/internal/discovery"
 	"grapevine/internal/discovery/lists"
+	"grapevine/internal/porttest"
 	"grapevine/internal/testutil"
 )
 
@@ -78,5 +79,36 @@ func TestSecretIsSentOnlyToListedDiscoveringClusters(t *testing.T) {
 	f.put("gateway/clusters/shop", `{`+inConsul+`,"allowSecrets":["secret:api"]}`)
 	if got := f.get("/r").seen(t); got.Header.Get("X-Key") != "hunter2" {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestPrioritiesAreUsedInOrder(t *testing.T) {
+	f := start(t, `{routes: {r: {path: /r, cluster: shop}}, clusters: {shop: {discover: {consul: shop}}}}`)
+	list := []discovery.Instance{found(t, "a", discovery.Healthy), found(t, "b", discovery.Healthy), found(t, "c", discovery.Healthy)}
+	list[0].Priority, list[1].Priority, list[2].Priority = 30, 20, 30
+	for _, id := range []string{"x", "y", "z", "zz"} { // enough for a panic
+		dead := netip.MustParseAddrPort(porttest.Reserve(t))
+		list = append(list, discovery.Instance{ID: id, Host: dead.Addr().String(), Port: dead.Port(), Weight: 1, Priority: 10})
+	}
+	announceTo(t, f).discover(1, list...)
+	for range 30 {
+		if got := f.get("/r").seen(t).Backend; got != "b" {
+			t.Fatalf("got instance %s, want b", got)
+		}
+	}
+}
+
+func TestAffinityLeavesATerminatingInstance(t *testing.T) {
+	f := start(t, `{routes: {r: {path: /r, cluster: shop}}, clusters: {shop: {discover: {consul: shop}, affinity: {cookie: c}}}}`)
+	a, old := announceTo(t, f), found(t, "a", discovery.Healthy)
+	a.discover(1, old)
+	cookie, _, _ := strings.Cut(f.get("/r").Header.Get("Set-Cookie"), ";")
+	next := found(t, "b", discovery.Healthy)
+	for stamp, want := range []string{"a", "b"} {
+		a.discover(int64(stamp+2), old, next)
+		if got := f.get("/r", "Cookie: "+cookie).seen(t).Backend; got != want {
+			t.Errorf("got instance %s, want %s", got, want)
+		}
+		old.Status = discovery.Draining
 	}
 }

@@ -331,3 +331,17 @@ func TestResolverWithoutTheNameKeepsTheList(t *testing.T) {
 		d.await("none", "a2")
 	})
 }
+
+func TestTakeoverAfterARestartOfConsulKeepsTheList(t *testing.T) {
+	discover(t, `{"consul":{"service":"shop"}}`, []bool{true, true}, func(t *testing.T, d discovering) {
+		d.await("a2", "none")
+		d.hold("a2", time.Minute) // the age in the alarm doesn't include this
+		d.sources[1].set(nil, nil)
+		d.sources[0].set(nil, errors.New("connection refused"))
+		d.hold("a2", 30*time.Second)
+		testutil.Contains(t, d.Nodes[1].Alarms()[0], "in case Consul has restarted", "which is 30s old")
+		d.hold("a2", discovery.SettleTime)
+		d.sources[1].set(nil, nil)
+		d.await("none", "a2")
+	})
+}

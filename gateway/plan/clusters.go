@@ -35,6 +35,8 @@ type Destination struct {
 	Region  string
 	Version string
 	Status  string // healthy, degraded, unhealthy or draining; "" means healthy
+	// Priority is that of an SRV record: lower numbers are used first.
+	Priority uint16
 	// Endpoints is nil if the destination accepts all requests.
 	Endpoints *endpoints.List
 	// Instance is the announcement behind the destination, or nil for a configured one.

@@ -53,7 +53,7 @@ func (d *Discovery) destinations() (used, unused []Destination) {
 	for _, i := range instances {
 		to := Destination{
 			ID: i.ID, Address: spec.Address(cmp.Or(d.Spec.Scheme, i.Scheme, "http") + "://" + i.Address.String()),
-			Weight: i.Weight, Region: i.Region, Version: i.Version, Status: i.Status,
+			Weight: i.Weight, Priority: i.Priority, Region: i.Region, Version: i.Version, Status: i.Status,
 		}
 		if i.Status == StatusUnhealthy || i.Status == lists.Refused {
 			unused = append(unused, to)
@@ -67,7 +67,7 @@ func (d *Discovery) destinations() (used, unused []Destination) {
 // WhyEmpty returns why a cluster without usable destinations has none.
 func (d *Discovery) WhyEmpty() string {
 	if d.List != nil {
-		return fmt.Sprintf("%s lists no instance that can get requests", d.Spec)
+		return fmt.Sprintf("%s lists no instance that can get requests, or the name is wrong", d.Spec)
 	}
 	for _, c := range d.Copies {
 		if c.Problem != "" && !c.Orphaned {

@@ -294,7 +294,7 @@ func (p *planner) checkRoute(key, layer string, r *spec.Route) spec.Faults {
 	case len(r.Backends) > 0 && p.clashes(IDOf(key), layer):
 		faults = append(faults, spec.Fault{
 			Key: key, Field: "backends", Value: string(r.Backends[0]),
-			Problem: fmt.Sprintf("%s%s lists destinations too; remove them from one of the two", ClusterPrefix, IDOf(key)),
+			Problem: fmt.Sprintf("%s%s lists destinations too, or discovers them; remove them from one of the two", ClusterPrefix, IDOf(key)),
 		})
 	}
 	return faults

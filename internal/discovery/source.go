@@ -13,13 +13,16 @@ import (
 // MaxInstances is the maximum length of one service's list. A source reports a longer list as an error.
 const MaxInstances = 10_000
 
+// SettleTime is how long Consul's agents may take to register their services again, in clusters with up to 256 nodes.
+const SettleTime = 2 * time.Minute
+
 // Status says whether an instance gets requests.
 type Status uint8
 
 const (
 	Healthy   Status = iota
 	Degraded         // used only if no instance is healthy
-	Draining         // completes its requests, and gets no new ones
+	Draining         // is about to stop; used only if no other instance can be
 	Unhealthy        // listed, but never used
 )
 
@@ -33,7 +36,9 @@ type Instance struct {
 	// Scheme is http or https if the source knows it, and otherwise empty.
 	Scheme string
 	// Weight is the share of the requests, relative to the others; 0: none.
-	Weight          int
+	Weight int
+	// Priority orders groups of instances. One with a higher number is used only if none with a lower number is usable.
+	Priority        uint16
 	Region, Version string
 	Status          Status
 }

@@ -17,7 +17,7 @@ type Problem struct {
 	Cluster, Source string
 	// Reason names the service, the cause and the age of the list.
 	Reason string
-	// Age is the time since the source reported the list that is served; 0 if there is none.
+	// Age is the time since the served list was last known to be current, or after a restart since its last change; 0 if there is none.
 	Age time.Duration
 	// Lasting means that it is more than a takeover or a reconnect.
 	Lasting bool
@@ -42,7 +42,9 @@ func (w *Watcher) Problems() (problems []Problem) {
 		}
 		p, served := Problem{Source: t.source.name, Lasting: now.Sub(t.unknown) >= patience}, "there is no list yet, so requests get 503"
 		if t.served != nil {
-			p.Age = max(now.Sub(t.served.Time()), 0)
+			if p.Age = max(now.Sub(t.served.Time()), 0); t.wasKnown {
+				p.Age = min(p.Age, now.Sub(t.unknown))
+			}
 			served = fmt.Sprintf("the last list is served, which is %s old", p.Age.Round(time.Second))
 		}
 		p.Reason = fmt.Sprintf("%s: %s; %s", t.spec, served, cause)

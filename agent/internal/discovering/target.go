@@ -35,6 +35,7 @@ type target struct {
 
 	// These are zero unless the node wants to watch, unless no live node stores list, and unless no node has the current list.
 	wanted, unstored, unknown time.Time
+	wasKnown                  bool // some node has had the current list since this process started
 }
 
 // Qualities of copies, the best first.
@@ -73,6 +74,14 @@ func (t *target) isCurrent() bool { return t.confirmed != "" && t.confirmed == t
 var errUnknownName = errors.New("the node that took over finds no records, and never has: if its DNS server doesn't know the name, " +
 	"set --discovery-dns; if the records are gone, remove discover from the cluster")
 
+// errNotSettled keeps a list when a node takes over from one that has lost Consul. The new watch has not seen that failure,
+// so it can't know that Consul may have lost its data. A watch of Consul repeats its result at least every 30 s.
+var errNotSettled = fmt.Errorf("a new watch finds no instances; waiting up to %v for them to be registered again, in case Consul has restarted", discovery.SettleTime)
+
+func (w *watch) isUnproven(now time.Time) bool {
+	return !w.reported && now.Sub(w.began) < discovery.SettleTime
+}
+
 // receive takes a result of the watch. Only a result gives a list a new stamp, so a node that returns with an old list
 // can't replace a later one.
 func (t *target) receive(r report, refuses func(netip.AddrPort) bool, now time.Time) {
@@ -82,6 +91,9 @@ func (t *target) receive(r report, refuses func(netip.AddrPort) bool, now time.T
 	}
 	if r.err == nil && list.IsEmpty() && !t.list.IsEmpty() && !t.found && t.spec.DNS != nil {
 		r.err = errUnknownName
+	}
+	if r.err == nil && list.IsEmpty() && !t.list.IsEmpty() && t.spec.Consul != nil && t.watch.isUnproven(now) {
+		r.err = errNotSettled
 	}
 	if r.err != nil {
 		t.fail(r.err, now)
@@ -95,6 +107,7 @@ func (t *target) receive(r report, refuses func(netip.AddrPort) bool, now time.T
 		t.list = list
 	}
 	t.confirmed, t.problem, t.found = list.Digest, "", t.found || !list.IsEmpty()
+	t.watch.reported = true
 }
 
 func (t *target) fail(err error, now time.Time) {
@@ -140,6 +153,7 @@ func (w *Watcher) decide(t *target, now time.Time) (waits bool) {
 	waits = w.decideWatch(t, watcher, now)
 	waits = w.decideCopy(t, now) || waits
 	since(&t.unknown, watcher == "" && !t.isCurrent(), now)
+	t.wasKnown = t.wasKnown || t.unknown.IsZero()
 	return waits
 }
 
@@ -165,7 +179,7 @@ func (w *Watcher) decideWatch(t *target, watcher kv.OwnerID, now time.Time) (wai
 		t.pause(err, now)
 		return true
 	}
-	begun := &watch{target: t}
+	begun := &watch{target: t, began: now}
 	t.watch = begun
 	begun.stop = s.open.Watch(t.spec, func(list []discovery.Instance, err error) {
 		w.post(func() { w.reports[begun] = report{list, err} })

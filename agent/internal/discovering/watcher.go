@@ -39,7 +39,7 @@ const (
 	// retryTime is the pause after a source could not be opened, or a list could not be stored.
 	retryTime = 5 * time.Second
 	// rewordTime is how long the text of a problem stays, because some errors differ at each attempt.
-	rewordTime = 30 * time.Second
+	rewordTime = 10 * time.Second
 	// maxKeys leaves a fifth of a node's ephemeral keys to announcements and health checks.
 	maxKeys = kv.MaxOwnedKeys * 4 / 5
 )
@@ -99,8 +99,10 @@ type source struct {
 
 // watch is one call of Source.Watch.
 type watch struct {
-	target *target
-	stop   func()
+	target   *target
+	stop     func()
+	began    time.Time
+	reported bool // one of its lists was accepted
 }
 
 type report struct {

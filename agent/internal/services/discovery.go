@@ -56,8 +56,8 @@ func (s *Set) discoveryAlarms() (alarms []string) {
 			alarms = append(alarms, fmt.Sprintf("cluster %s can't discover its instances: %s", p.Cluster, p.Reason))
 		}
 	}
-	if more := len(problems) - len(alarms); more > 0 {
-		alarms = append(alarms, fmt.Sprintf("%d more clusters can't discover their instances", more))
+	if len(problems) > len(alarms) {
+		alarms = append(alarms, fmt.Sprintf("in all, %d clusters can't discover their instances", len(problems)))
 	}
 	return alarms
 }

@@ -25,6 +25,7 @@ type Destination struct {
 	status     string // healthy, degraded, unhealthy or draining; empty is healthy
 	pool       *pool
 	load       *balance.Load
+	priority   uint16
 	needsTimes bool // the balancer needs response times
 	health     *health.Member
 	failing    *health.Statuses // status codes that count as failures
@@ -53,7 +54,7 @@ func (r *Registry) newDestinations(live, before *Cluster, tls *tlsclient.Setting
 		}
 		pool := r.pool(planned.Address, tls, live.Planned.Policy.HTTP2, access)
 		d := &Destination{
-			address: string(planned.Address), weight: planned.Weight, region: planned.Region, status: planned.Status,
+			address: string(planned.Address), weight: planned.Weight, region: planned.Region, status: planned.Status, priority: planned.Priority,
 			pool: pool, needsTimes: timed, health: r.unchecked, failing: failing,
 			instance: planned.Instance,
 		}

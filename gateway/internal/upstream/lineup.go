@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -80,7 +81,7 @@ const (
 	gradeHealthy         // healthy elsewhere
 	gradeDegraded        // reports itself as degraded
 	gradeOrphaned        // an instance whose node can't be reached
-	gradeLeaving         // a draining instance, used if there is no other
+	gradeLeaving         // a draining instance or a backup, used if there is no other
 	gradeBad             // unhealthy or ejected
 	gradeRefusing        // refuses connections
 	gradeNone            // draining or without weight, never used
@@ -104,6 +105,7 @@ func (c *Cluster) grades() []int {
 
 func (c *Cluster) lineUpByGrades(grades []int, now time.Time) *lineup {
 	c.preferDirect(grades)
+	c.preferPriority(grades)
 	l := &lineup{turn: &c.state.turn, keepsClients: make([]bool, len(grades)), refuses: make([]bool, len(grades))}
 	last := c.lastGrade(grades)
 	l.panics = last >= gradeBad
@@ -118,12 +120,34 @@ func (c *Cluster) lineUpByGrades(grades []int, now time.Time) *lineup {
 		l.refuses[i] = d.health.Refuses()
 		l.keepsClients[i] = grades[i] < gradeLeaving || targets[i].Weight > 0
 	}
-	slices.SortStableFunc(l.rest, func(a, b int) int { return grades[a] - grades[b] })
+	slices.SortStableFunc(l.rest, func(a, b int) int {
+		return cmp.Or(grades[a]-grades[b], cmp.Compare(c.destinations[a].priority, c.destinations[b].priority))
+	})
 	l.noneUsable = !slices.Contains(l.keepsClients, true) && (slices.ContainsFunc(grades, func(grade int) bool { return grade == gradeBad || grade == gradeRefusing }) ||
 		slices.ContainsFunc(c.destinations, (*Destination).notAllowed))
 	l.rampingUp = c.slowStart(targets, now)
 	l.balancer = balance.New(c.Planned.Policy.LoadBalancing, c.Planned.Policy.HashOn, targets)
 	return l
+}
+
+// preferPriority leaves the requests to the first priority with a usable destination. The failed destinations of other
+// priorities are left out, because they would make the cluster panic.
+func (c *Cluster) preferPriority(grades []int) {
+	first := -1
+	for i, d := range c.destinations {
+		if grades[i] < gradeLeaving && (first < 0 || int(d.priority) < first) {
+			first = int(d.priority)
+		}
+	}
+	for i, d := range c.destinations {
+		switch {
+		case first < 0 || int(d.priority) == first:
+		case grades[i] <= gradeLeaving:
+			grades[i] = gradeLeaving
+		default:
+			grades[i] = gradeNone
+		}
+	}
 }
 
 func (c *Cluster) grade(d *Destination) int {

@@ -113,6 +113,8 @@ func (d *Destination) unusedReason() string {
 		return strings.TrimSuffix("it is "+report.State.String()+": "+report.Why, ": ")
 	case d.status == plan.StatusUnhealthy || d.status == plan.StatusDegraded:
 		return "it reports that it is " + d.status
+	case d.priority > 0:
+		return "destinations with a lower priority number are usable"
 	case d.orphaned():
 		return "its node can't be reached"
 	case d.hasTunnel():

@@ -42,11 +42,11 @@ func TestInstancesInConsul(t *testing.T) {
 		tagged.Await("[node-1/b [2001:db8::1]:81 " + c[1] + " eu 1.2]")
 	}
 	server.Call("PUT", "/v1/agent/service/maintenance/b?enable=true", nil)
-	all.Await("[node-1/a 127.0.0.1:80 1 healthy, node-1/b [2001:db8::1]:81 2 draining eu 1.2]")
+	all.Await("[node-1/a 127.0.0.1:80 1 healthy, node-1/b [2001:db8::1]:81 2 unhealthy eu 1.2]")
 	server.Deregister("b")
 	tagged.Await("[]")
 	server.Call("PUT", "/v1/agent/maintenance?enable=true", nil)
-	all.Await("[node-1/a 127.0.0.1:80 1 draining]")
+	all.Await("[node-1/a 127.0.0.1:80 1 unhealthy]")
 	reporttest.Start(t, source, Target{Service: "shop", Datacenter: "dc2"}).Await("No path to datacenter")
 }
 

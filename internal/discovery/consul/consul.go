@@ -13,7 +13,7 @@
 // at least every 30 s, to its lowest address, IPv4 first. The service's meta keys "version" and "region" set these fields.
 //
 // An instance whose checks pass is healthy with Weights.Passing, and one with a warning is healthy with Weights.Warning. An
-// instance is draining while it or its node is in maintenance, and unhealthy if another check is critical. A healthy instance
+// instance is unhealthy if a check is critical, as while it or its node is in maintenance. A healthy instance
 // without a port or a usable address makes the list an error. Other such instances are left out.
 //
 // # Empty lists and errors
@@ -55,12 +55,11 @@ const (
 	maxShort    = 16
 	// maxWait ends a blocking query. It limits how long a dead connection, a changed permission and a new address of a
 	// hostname go unnoticed.
-	maxWait       = 30 * time.Second
-	pollInterval  = 2 * time.Second
-	pollSpacing   = 10 * time.Millisecond
-	readInterval  = 500 * time.Millisecond
-	readBurst     = 5
-	defaultSettle = 2 * time.Minute // agents of clusters with up to 256 nodes register again within this time
+	maxWait      = 30 * time.Second
+	pollInterval = 2 * time.Second
+	pollSpacing  = 10 * time.Millisecond
+	readInterval = 500 * time.Millisecond
+	readBurst    = 5
 )
 
 // Target selects a service.
@@ -84,7 +83,7 @@ type Source struct {
 
 // New returns a source. It reads CAFile, but doesn't contact Consul. It returns [ErrNotConfigured] if Address is empty.
 func New(o Options) (*Source, error) {
-	o.Settle = cmp.Or(o.Settle, defaultSettle)
+	o.Settle = cmp.Or(o.Settle, discovery.SettleTime)
 	if o.Resolver == nil {
 		o.Resolver = net.DefaultResolver
 	}

@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/discovery"
 	"grapevine/internal/discovery/internal/reporttest"
 	"grapevine/internal/testutil"
 )
@@ -177,7 +178,7 @@ func TestEmptyListAfterIndexReset(t *testing.T) {
 			}
 		}).watch(t)
 		w.Await("to be registered again")
-		if w.Await("[]"); time.Since(began) < defaultSettle {
+		if w.Await("[]"); time.Since(began) < discovery.SettleTime {
 			t.Errorf("the list was empty after %v", time.Since(began))
 		}
 	})

@@ -26,7 +26,7 @@ type entry struct {
 		Meta        struct{ Version, Region string }
 		Weights     *struct{ Passing, Warning int }
 	}
-	Checks []struct{ CheckID, Status string }
+	Checks []struct{ Status string }
 }
 
 // decodeEntries decodes one entry at a time, so that neither the text nor too many entries are kept in memory.
@@ -87,12 +87,10 @@ func (e entry) state() (status discovery.Status, weight int) {
 	}
 	weight = passing
 	for _, check := range e.Checks {
-		switch {
-		case check.Status == "passing":
-		case check.Status == "warning":
+		switch check.Status {
+		case "passing":
+		case "warning":
 			weight = warning
-		case check.CheckID == "_node_maintenance" || strings.HasPrefix(check.CheckID, "_service_maintenance:"):
-			status = max(status, discovery.Draining)
 		default:
 			status = discovery.Unhealthy
 		}

@@ -41,11 +41,11 @@ func TestRecordsOfDnsmasq(t *testing.T) {
 	}
 	server := dnsmasqtest.Start(t, lines...)
 	for name, want := range map[string]string{
-		"ranks.test":    "[192.0.2.1:80 192.0.2.1:80 3 healthy, 192.0.2.1:81 192.0.2.1:81 5 degraded, 192.0.2.1:82 192.0.2.1:82 1 degraded, 192.0.2.2:80 192.0.2.2:80 1 healthy]",
+		"ranks.test":    "[192.0.2.1:80 192.0.2.1:80 3 healthy@10, 192.0.2.1:81 192.0.2.1:81 5 healthy@20, 192.0.2.1:82 192.0.2.1:82 1 healthy@30, 192.0.2.2:80 192.0.2.2:80 1 healthy@10]",
 		"ZERO.test.":    "[192.0.2.1:80 192.0.2.1:80 1 healthy, 192.0.2.2:80 192.0.2.2:80 1 healthy]",
 		"mixed.test":    "[192.0.2.1:80 192.0.2.1:80 1 degraded, 192.0.2.2:80 192.0.2.2:80 7 healthy]",
 		"families.test": "[192.0.2.3:80 192.0.2.3:80 1 healthy, 192.0.2.4:80 192.0.2.4:80 2 healthy, 192.0.2.5:80 192.0.2.5:80 2 healthy, [2001:db8::6]:80 [2001:db8::6]:80 1 healthy]",
-		"twice.test":    "[192.0.2.1:80 192.0.2.1:80 9 healthy]",
+		"twice.test":    "[192.0.2.1:80 192.0.2.1:80 9 healthy@1]",
 		"none.test":     "[]",
 		"missing.test":  "[]",
 		"a.test":        "[]",

@@ -14,11 +14,8 @@
 // Each IPv4 address of a record's target is an instance with the record's port and weight. IPv6 addresses are used for
 // targets without an IPv4 address, so that gateways without IPv6 can reach dual-stack targets. The ID is ADDRESS:PORT.
 //
-// The records with the lowest priority number are healthy. All others are degraded, which makes them one group of backups.
-// They get requests if none of the healthy instances is usable, so the cluster needs health checks to switch to them. Set
-// its panicPercent to 0, too: otherwise the failed instances are used again if they are more than half of all instances.
-//
-// A record with weight 0 is a backup with weight 1, unless all records of its priority have weight 0: these share equally.
+// Instances have the priority of their record. A record with weight 0 is degraded and has weight 1, unless all records of its
+// priority have weight 0: these share equally.
 //
 // # Empty lists and errors
 //

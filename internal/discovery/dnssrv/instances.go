@@ -36,13 +36,13 @@ func (l *lookup) instances(ctx context.Context, name string) ([]discovery.Instan
 			}
 		}
 		status := discovery.Healthy
-		if record.Priority != records[0].Priority || record.Weight == 0 && weighted {
+		if record.Weight == 0 && weighted[record.Priority] {
 			status = discovery.Degraded
 		}
 		for _, address := range addresses[host] {
 			if id := netip.AddrPortFrom(address, record.Port).String(); !listed[id] {
 				listed[id] = true
-				list = append(list, discovery.Instance{ID: id, Host: address.String(), Port: record.Port, Weight: max(int(record.Weight), 1), Status: status})
+				list = append(list, discovery.Instance{ID: id, Host: address.String(), Port: record.Port, Weight: max(int(record.Weight), 1), Priority: record.Priority, Status: status})
 			}
 		}
 		if len(list) > discovery.MaxInstances {
@@ -54,17 +54,18 @@ func (l *lookup) instances(ctx context.Context, name string) ([]discovery.Instan
 }
 
 // rank returns the records that have a target, the preferred ones first. So the best record of an address counts, however
-// the server has shuffled them. weighted reports whether the best priority has a weight above 0.
-func rank(found []dns.RR) (records []*dns.SRV, weighted bool) {
+// the server has shuffled them. weighted contains the priorities that have a weight above 0.
+func rank(found []dns.RR) (records []*dns.SRV, weighted map[uint16]bool) {
+	weighted = map[uint16]bool{}
 	for _, rr := range found {
 		if record, ok := rr.(*dns.SRV); ok && record.Target != "." {
-			records = append(records, record)
+			records, weighted[record.Priority] = append(records, record), weighted[record.Priority] || record.Weight > 0
 		}
 	}
 	slices.SortFunc(records, func(a, b *dns.SRV) int {
 		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(b.Weight, a.Weight))
 	})
-	return records, len(records) > 0 && records[0].Weight > 0
+	return records, weighted
 }
 
 // addresses returns at least one address of host. An additional section with only IPv6 addresses is not enough, because a

@@ -47,7 +47,7 @@ func TestInstances(t *testing.T) {
 		{"conditions", "", list{v4(httpPort, a,
 			pod("b", "192.0.2.2", `"ready":false`), pod("c", "192.0.2.3", leaving), pod("d", "192.0.2.4", `"ready":false,"terminating":true`),
 			pod("e", "192.0.2.5", `"ready":false,"serving":false,"terminating":true`), pod("f", "192.0.2.6", `"ready":true,"serving":false,"terminating":true`),
-		)}, "a 192.0.2.1:8080; b 192.0.2.2:8080 unhealthy; c 192.0.2.3:8080 degraded; d 192.0.2.4:8080 degraded; e 192.0.2.5:8080 draining; f 192.0.2.6:8080"},
+		)}, "a 192.0.2.1:8080; b 192.0.2.2:8080 unhealthy; c 192.0.2.3:8080 draining; d 192.0.2.4:8080 draining; e 192.0.2.5:8080 unhealthy; f 192.0.2.6:8080"},
 		{"not a pod", "", list{v6(httpPort, `{"addresses":["2001:DB8::1","2001:db8::2"],"zone":"east","targetRef":{"kind":"Node","name":"n"}}`)}, "[2001:db8::1]:8080 [2001:db8::1]:8080 east"},
 		{"namesake in another namespace", "", list{v4(httpPort, a, `{"addresses":["192.0.2.2"],"targetRef":{"kind":"Pod","namespace":"bank","name":"a"}}`)}, "192.0.2.2:8080 192.0.2.2:8080; a 192.0.2.1:8080"},
 
@@ -68,7 +68,7 @@ func TestInstances(t *testing.T) {
 		{"in two slices", "", list{v4(httpPort, b, pod("a", "192.0.2.1", `"ready":false`)), v4(httpPort, a)}, "a 192.0.2.1:8080; b 192.0.2.2:8080"},
 		{"name reused", "", list{v4(httpPort, pod("b", "192.0.2.1", leaving)), v4(httpPort, b)}, "b 192.0.2.2:8080"},
 		{"address reused", "", list{v4(httpPort, pod("a", "192.0.2.2", leaving), b)}, "b 192.0.2.2:8080"},
-		{"dual stack", "", list{v4(httpPort, pod("a", "192.0.2.1", leaving)), v6(httpPort, pod("a", "2001:db8::1", ""), pod("b", "2001:db8::2", ""))}, "a 192.0.2.1:8080 degraded; b [2001:db8::2]:8080"},
+		{"dual stack", "", list{v4(httpPort, pod("a", "192.0.2.1", leaving)), v6(httpPort, pod("a", "2001:db8::1", ""), pod("b", "2001:db8::2", ""))}, "a 192.0.2.1:8080 draining; b [2001:db8::2]:8080"},
 		{"FQDN beside addresses", "", list{fqdn, v4(httpPort, a)}, "a 192.0.2.1:8080"},
 		{"only FQDN", "", list{fqdn, v4(httpPort)}, `error: EndpointSlice "names" has addressType "FQDN"; only IPv4 and IPv6 are supported, so list host names as destinations`},
 		{"invalid address", "", list{v4(httpPort, a), v4(httpPort, pod("b", "x\n", ""))}, `error: EndpointSlice "s": "x\n" is not an IP address`},

@@ -62,9 +62,9 @@ func TestRealAPIServer(t *testing.T) {
 	wantReachable(t, "192.0.2.10:8080", "[2001:db8::11]:8080")
 
 	set("more", kubetest.Endpoint{Address: "192.0.2.12", Pod: "c", Terminating: true})
-	web.await("a 192.0.2.10:8080 east; b [2001:db8::11]:8080; c 192.0.2.12:8080 degraded")
+	web.await("a 192.0.2.10:8080 east; b [2001:db8::11]:8080; c 192.0.2.12:8080 draining")
 	server.DeleteEndpointSlice("default", "v6")
-	const kept = "a 192.0.2.10:8080 east; c 192.0.2.12:8080 degraded"
+	const kept = "a 192.0.2.10:8080 east; c 192.0.2.12:8080 draining"
 	web.await(kept)
 
 	rotate("second")

@@ -49,12 +49,10 @@ func (c conditions) status() discovery.Status {
 	switch {
 	case c.Ready == nil || *c.Ready:
 		return discovery.Healthy
-	case !c.Terminating:
-		return discovery.Unhealthy
-	case c.Serving == nil || *c.Serving:
-		return discovery.Degraded
+	case c.Terminating && (c.Serving == nil || *c.Serving):
+		return discovery.Draining
 	}
-	return discovery.Draining
+	return discovery.Unhealthy
 }
 
 // slice is what is kept of an endpointSlice. It is immutable.

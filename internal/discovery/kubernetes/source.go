@@ -22,8 +22,7 @@
 // are not used. As for kube-proxy, missing conditions mean ready, serving and not terminating:
 //
 //	ready                          healthy
-//	terminating, but serving       degraded: used only if no endpoint is ready
-//	terminating, and not serving   draining
+//	terminating, but serving       draining: used only if no ready endpoint can be
 //	others                         unhealthy
 //
 // A pod with addresses of both families is used once, with IPv4. A pod or address that is in several slices is used once,

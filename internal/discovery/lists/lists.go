@@ -56,13 +56,14 @@ func digestOf(data []byte) string {
 
 // Instance is the stored form of a discovery.Instance.
 type Instance struct {
-	ID      string         `json:"id"`
-	Address netip.AddrPort `json:"address"`
-	Scheme  string         `json:"scheme,omitempty"`
-	Weight  int            `json:"weight"`
-	Region  string         `json:"region,omitempty"`
-	Version string         `json:"version,omitempty"`
-	Status  string         `json:"status,omitempty"` // degraded, draining, unhealthy or Refused; "": healthy
+	ID       string         `json:"id"`
+	Address  netip.AddrPort `json:"address"`
+	Scheme   string         `json:"scheme,omitempty"`
+	Weight   int            `json:"weight"`
+	Priority uint16         `json:"priority,omitempty"`
+	Region   string         `json:"region,omitempty"`
+	Version  string         `json:"version,omitempty"`
+	Status   string         `json:"status,omitempty"` // degraded, draining, unhealthy or Refused; "": healthy
 }
 
 // Refused is the status of an instance at an address that only an operator may publish.
@@ -87,7 +88,7 @@ func New(found []discovery.Instance, refused func(netip.AddrPort) bool) (*List, 
 		id := strings.ReplaceAll(f.ID, "/", ":") // it is one segment of a path in the API
 		i := Instance{
 			ID: shorten(id, maxText), Address: netip.AddrPortFrom(host.Unmap(), f.Port), Scheme: f.Scheme, Weight: min(f.Weight, maxWeight),
-			Region: shorten(f.Region, maxText), Version: shorten(f.Version, maxText), Status: statuses[f.Status],
+			Priority: f.Priority, Region: shorten(f.Region, maxText), Version: shorten(f.Version, maxText), Status: statuses[f.Status],
 		}
 		if refused(i.Address) {
 			i.Status = Refused

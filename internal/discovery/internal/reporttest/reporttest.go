@@ -41,6 +41,9 @@ func (w *Watch) record(list []discovery.Instance, err error) {
 	var items []string
 	for _, i := range list {
 		status := []string{"healthy", "degraded", "draining", "unhealthy"}[i.Status]
+		if i.Priority > 0 {
+			status += fmt.Sprint("@", i.Priority)
+		}
 		item := fmt.Sprintln(i.ID, net.JoinHostPort(i.Host, fmt.Sprint(i.Port)), i.Weight, status, i.Region, i.Version)
 		items = append(items, strings.TrimSpace(item))
 	}
