@@ -182,6 +182,11 @@ var floors = map[string]int{
 	"examples/grpc":                0,  // a gRPC service to try things with
 	"bench/wire":                   0,  // backend, relay and load client of the bench
 
+	"internal/kuberoutes/all":        13, // both translations
+	"internal/kuberoutes/gatewayapi": 12, // translates Gateway API
+	"internal/kuberoutes/ingress":    12, // translates Ingresses
+	"internal/kuberoutes":            11, // what the translations of Kubernetes resources share
+
 	"internal/discovery/kubernetes": 12, // the instances of Services, from EndpointSlices
 
 	"internal/discovery/dnssrv":              12, // the instances in DNS SRV records

@@ -1,0 +1,56 @@
+package kuberoutes
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+)
+
+// The kinds of the core API that translations read.
+var (
+	Namespaces = &Kind{Name: "Namespace", APIVersion: "v1", Resource: "namespaces", Global: true, New: func() Object { return new(Head) }}
+	Services   = &Kind{Name: "Service", APIVersion: "v1", Resource: "services", New: func() Object { return new(Service) }}
+	Secrets    = &Kind{Name: "Secret", APIVersion: "v1", Resource: "secrets", New: func() Object { return new(Secret) }}
+	ConfigMaps = &Kind{Name: "ConfigMap", APIVersion: "v1", Resource: "configmaps", New: func() Object { return new(ConfigMap) }}
+)
+
+// Service is a Service.
+type Service struct {
+	Head
+	Spec struct {
+		Type  string
+		Ports []ServicePort
+	}
+}
+
+// ServicePort is a port of a Service. Its Name is also that of the port in the EndpointSlices.
+type ServicePort struct {
+	Name, Protocol, AppProtocol string
+	Port                        int
+}
+
+// Secret is a Secret.
+type Secret struct {
+	Head
+	Type string
+	Data Used[[]byte]
+}
+
+// ConfigMap is a ConfigMap.
+type ConfigMap struct {
+	Head
+	Data Used[string]
+}
+
+// Used is the data of a Secret or a ConfigMap without the keys that no translation reads. So a node doesn't keep other
+// programs' credentials in memory.
+type Used[T any] map[string]T
+
+var usedKeys = []string{"tls.crt", "tls.key", "ca.crt", "auth"}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (u *Used[T]) UnmarshalJSON(data []byte) error {
+	err := json.Unmarshal(data, (*map[string]T)(u))
+	maps.DeleteFunc(*u, func(key string, _ T) bool { return !slices.Contains(usedKeys, key) })
+	return err
+}

@@ -1,0 +1,69 @@
+package kuberoutes
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"net/netip"
+	"strings"
+	"time"
+)
+
+// Controller is the controller's name in a GatewayClass or an IngressClass.
+const Controller = "grapevine.example/gateway"
+
+// Input is all that a translation depends on.
+type Input struct {
+	Objects Objects
+	// Now is the time for conditions that change.
+	Now time.Time
+	// Addresses are the ranges from which each Gateway gets an address.
+	Addresses []netip.Prefix
+	// Published are the IP addresses or host names of the default listeners, for the status of Ingresses.
+	Published []string
+	// Rejected contains why the gateway has rejected keys of an object. The object's status reports it, and its keys are
+	// replaced by ones that respond with an error.
+	Rejected map[Ref]string
+}
+
+// Output is the result of a translation. A later translation may return the same pointers for what has not changed.
+type Output struct {
+	Keys     []Key
+	Statuses []Status
+	Events   []Event
+}
+
+// Key is a key that the store must have.
+type Key struct {
+	Key string // such as gateway/routes/ID
+	// Value is a pointer to a type of package spec, with ManagedBy set. Its secrets are not encrypted yet. It is immutable.
+	Value any
+	Owner Ref
+}
+
+// Status is the status that an object must get. A translation returns it only if it differs from the present one.
+type Status struct {
+	Kind   *Kind
+	Object Object
+	Status any // encoded as JSON, it is the whole field status
+}
+
+// Event is a warning for the owner of an object. A translation returns it as long as it applies.
+type Event struct {
+	Kind            *Kind
+	Object          Object
+	Reason, Message string
+}
+
+// ID returns the id of a generated key. It begins with as much of the parts as fits, and ends with their hash, so that
+// no other parts have the same id.
+func ID(parts ...string) string {
+	const readable = 40 // ids have at most 63 characters
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	text := strings.Map(func(r rune) rune {
+		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' || r == '.' {
+			return r
+		}
+		return '-'
+	}, strings.ToLower("k8s."+strings.Join(parts, ".")))
+	return text[:min(len(text), readable)] + "." + hex.EncodeToString(sum[:10])
+}
