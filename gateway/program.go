@@ -51,6 +51,7 @@ func isPlain(r *plan.Route) bool {
 	rest := *r.Spec
 	rest.Meta, rest.RouteID, rest.Enabled, rest.Order, rest.Type = spec.Meta{}, "", nil, 0, ""
 	rest.Path, rest.Hosts, rest.Methods, rest.Headers, rest.Query, rest.CaseInsensitive = "", nil, nil, nil, nil, false
+	rest.ExactPath, rest.Listeners = false, nil
 	rest.Backends, rest.Cluster, rest.PathRemovePrefix, rest.PathPrefix = nil, "", "", ""
 	rest.Timeout, rest.IdleTimeout, rest.Retry, rest.AllowAnonymous = 0, 0, nil, false
 	return reflect.ValueOf(&rest).Elem().IsZero()

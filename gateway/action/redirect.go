@@ -18,6 +18,9 @@ type Redirect struct {
 	status   int
 	template spec.Template
 	to       spec.TargetParts
+	// With appendPath, the request's path follows, without its first segments.
+	appendPath bool
+	remove     int
 	// With the request's host, the origin is scheme + host + port.
 	ownHost      bool
 	scheme, port string
@@ -30,6 +33,7 @@ func NewRedirect(r *spec.Route) *Redirect {
 	redirect := &Redirect{
 		status:   cmp.Or(r.Redirect.Status, http.StatusPermanentRedirect),
 		template: r.Path.Template(), to: r.Redirect.To.Parts(),
+		appendPath: r.Redirect.AppendPath, remove: len(r.PathRemovePrefix.Template().Segments),
 	}
 	redirect.scheme, redirect.port, redirect.ownHost = strings.Cut(redirect.to.Origin, "{host}")
 	return redirect
@@ -120,6 +124,11 @@ func (r *Redirect) location(host, prefix, path, query []byte) []byte {
 			to = appendEscaped(to, captures[piece.Text])
 		} else {
 			to = append(to, piece.Text...)
+		}
+	}
+	if r.appendPath {
+		if rest := cutSegments(path, r.remove); len(rest) > 0 {
+			to = appendEscaped(bytes.TrimSuffix(to, []byte("/")), rest)
 		}
 	}
 	if r.to.Origin == "" {

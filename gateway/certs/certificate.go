@@ -22,6 +22,8 @@ type Certificate struct {
 	Source  string           // path of the file or key in the store
 	Default bool             // used if no certificate matches the requested host
 	TLS     *tls.Certificate // Leaf is set
+	// Scope is nil if the certificate is offered on all listeners, for its own names.
+	Scope *Scope
 }
 
 // Read finds the certificate that the private key in files belongs to, and returns it with the key and the

@@ -22,9 +22,9 @@ type ListenerSettings struct {
 func (s *Store) ConfigureListeners(byName map[string]ListenerSettings) {
 	all := map[string]listenerConfigs{}
 	for name, l := range byName {
-		own := listenerConfigs{s.newNamedConfigs(l.Settings), map[string]configs{}}
+		own := listenerConfigs{s.newNamedConfigs(name, l.Settings), map[string]configs{}}
 		for host, settings := range l.Hosts {
-			own.hosts[host] = s.newNamedConfigs(settings)
+			own.hosts[host] = s.newNamedConfigs(name, settings)
 		}
 		all[name] = own
 	}
@@ -38,11 +38,13 @@ type listenerConfigs struct {
 
 // newNamedConfigs returns configurations that use the store's current certificates and ticket keys. So a client can
 // present a ticket of another listener or host. crypto/tls resumes it only if the client's certificate is valid here.
-func (s *Store) newNamedConfigs(settings Settings) configs {
+func (s *Store) newNamedConfigs(listener string, settings Settings) configs {
 	return newConfigs(settings, &tls.Config{
-		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) { return s.table.Load().certificate(hello) },
-		WrapSession:    s.config.EncryptTicket,
-		UnwrapSession:  s.config.DecryptTicket,
+		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return s.table.Load().certificate(listener, hello)
+		},
+		WrapSession:   s.config.EncryptTicket,
+		UnwrapSession: s.config.DecryptTicket,
 	})
 }
 

@@ -36,6 +36,7 @@ type Store struct {
 	mu       sync.Mutex // guards the fields below
 	layers   [layers][]*Certificate
 	byHost   [layers]hostIndex
+	scoped   scoped
 	settings Settings
 
 	table      atomic.Pointer[table]
@@ -96,8 +97,9 @@ func (s *Store) Config() *tls.Config { return s.config }
 func (s *Store) Set(layer Layer, list []*Certificate) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.byHost[layer] = reindex(s.byHost[layer], s.layers[layer], list)
+	s.byHost[layer] = reindex(s.byHost[layer], unscoped(s.layers[layer]), unscoped(list))
 	s.layers[layer] = slices.Clone(list)
+	s.scoped = indexScoped(slices.Concat(s.layers[:]...))
 	s.build()
 }
 
@@ -139,7 +141,7 @@ func (s *Store) Expiring() (list []Status) {
 	lasts := func(c *Certificate) bool { return c.TLS.Leaf.NotAfter.After(limit) }
 	uncovered := func(host string) bool { return !slices.ContainsFunc(t.forHost(host), lasts) }
 	for layer, c := range t.all {
-		if !lasts(c) && (len(c.Hosts()) == 0 || slices.ContainsFunc(c.Hosts(), uncovered)) {
+		if !lasts(c) && (c.Scope != nil || len(c.Hosts()) == 0 || slices.ContainsFunc(c.Hosts(), uncovered)) {
 			list = append(list, status(layer, c, c == t.others))
 		}
 	}
@@ -151,6 +153,7 @@ type table struct {
 	configs
 	layers [layers][]*Certificate
 	byHost [layers]hostIndex
+	scoped scoped
 	others *Certificate // the default certificate, or nil
 	// These are computed on first use, so that a change doesn't have to describe all certificates.
 	status      func() []Status
@@ -201,8 +204,10 @@ func newConfigs(s Settings, c *tls.Config) configs {
 
 // build publishes a new table. s.mu must be held, except in NewStore.
 func (s *Store) build() {
-	t := &table{layers: s.layers, byHost: s.byHost, others: s.defaultCertificate()}
-	t.configs = newConfigs(s.settings, &tls.Config{GetCertificate: t.certificate})
+	t := &table{layers: s.layers, byHost: s.byHost, scoped: s.scoped, others: s.defaultCertificate()}
+	t.configs = newConfigs(s.settings, &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		return t.certificate(defaultListener, hello)
+	}})
 	t.status = sync.OnceValue(func() (list []Status) {
 		for layer, c := range t.all {
 			list = append(list, status(layer, c, c == t.others))
@@ -237,7 +242,7 @@ func refuseNegativeSerials(state tls.ConnectionState) error {
 // certificates.
 func (s *Store) defaultCertificate() *Certificate {
 	// The node's own files come first, so that a new certificate in the store does not change the default.
-	all := slices.Concat(s.layers[Files], s.layers[Keys], s.layers[ACME])
+	all := unscoped(slices.Concat(s.layers[Files], s.layers[Keys], s.layers[ACME]))
 	if at := slices.IndexFunc(all, func(c *Certificate) bool { return c.Default }); at >= 0 {
 		return all[at]
 	}
@@ -259,17 +264,33 @@ func status(layer Layer, c *Certificate, standard bool) Status {
 // ErrNone is the error of a handshake when the gateway has no certificate at all.
 var ErrNone = errors.New("the gateway has no certificate")
 
-// certificate selects the certificate for a client: one for the exact host, else one with a wildcard, else the
-// default.
-func (t *table) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+// choices returns the certificates for a host in lower case, the best list first: those for the exact host, then those
+// with a wildcard. Of each kind, certificates with a Scope come last, because less privileged parties may have written
+// them. standard is the default, or nil.
+func (t *table) choices(listener, host string) (lists [4][]*Certificate, standard *Certificate) {
+	own := t.scoped[listener]
+	if lists[1] = own[host]; lists[1] == nil {
+		lists[3], _ = ForHost(own, []byte(host))
+	}
+	if own == nil || listener == defaultListener {
+		lists[0], standard = t.forHost(host), t.others
+		if _, domain, ok := strings.Cut(host, "."); ok {
+			lists[2] = t.forHost("*." + domain)
+		}
+	}
+	if lists[3] == nil && lists[1] == nil {
+		lists[3] = own[anyHost]
+	}
+	return lists, standard
+}
+
+// certificate selects the certificate for a client.
+func (t *table) certificate(listener string, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	host := strings.ToLower(hello.ServerName)
 	if host == "" { // a client that connects to an IP address names no host
 		host = localIP(hello.Conn)
 	}
-	lists := [2][]*Certificate{t.forHost(host)}
-	if _, domain, ok := strings.Cut(host, "."); ok {
-		lists[1] = t.forHost("*." + domain)
-	}
+	lists, standard := t.choices(listener, host)
 	now := time.Now()
 	for _, list := range lists {
 		if c := best(hello, list, now); c != nil {
@@ -281,8 +302,8 @@ func (t *table) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 			return list[0].TLS, nil
 		}
 	}
-	if t.others != nil {
-		return t.others.TLS, nil
+	if standard != nil {
+		return standard.TLS, nil
 	}
 	return nil, ErrNone
 }
@@ -300,15 +321,31 @@ func best(hello *tls.ClientHelloInfo, list []*Certificate, now time.Time) *tls.C
 
 // Covers reports whether the certificate for serverName is also valid for host.
 func (s *Store) Covers(serverName, host string) bool {
+	return s.CoversOn(defaultListener, serverName, host)
+}
+
+// CoversOn is like Covers for a listener of ListenAs. A certificate with a Scope covers the hosts for which it is the
+// first choice.
+func (s *Store) CoversOn(listener, serverName, host string) bool {
 	t := s.table.Load()
-	list := t.forHost(strings.ToLower(serverName))
-	if _, domain, ok := strings.Cut(strings.ToLower(serverName), "."); ok && len(list) == 0 {
-		list = t.forHost("*." + domain)
+	first := func(host string) []*Certificate {
+		lists, standard := t.choices(listener, strings.ToLower(host))
+		for _, list := range lists {
+			if len(list) > 0 {
+				return list
+			}
+		}
+		if standard == nil {
+			return nil
+		}
+		return []*Certificate{standard}
 	}
-	if len(list) == 0 && t.others != nil {
-		list = []*Certificate{t.others}
-	}
-	return slices.ContainsFunc(list, func(c *Certificate) bool { return c.TLS.Leaf.VerifyHostname(host) == nil })
+	return slices.ContainsFunc(first(serverName), func(c *Certificate) bool {
+		if c.Scope != nil {
+			return slices.Contains(first(host), c)
+		}
+		return c.TLS.Leaf.VerifyHostname(host) == nil
+	})
 }
 
 func localIP(conn net.Conn) string {

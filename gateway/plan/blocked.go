@@ -19,13 +19,13 @@ func (r *Route) Rules(value any) (rules []*routing.Rule) {
 		rules = append(rules, routing.NewRule(r.ID, r.Spec, value))
 	}
 	for _, rule := range rules {
-		rule.Announced, rule.Restricted = r.Layer == LayerAnnounced, r.Restricted
+		rule.Announced, rule.Restricted, rule.Managed = r.Layer == LayerAnnounced, r.Restricted, r.Spec.ManagedBy != ""
 	}
 	return rules
 }
 
 // conditions are the fields of a route that routing.NewConditions reads.
-var conditions = []string{"methods", "headers", "query", "clients", "activeFrom", "activeUntil"}
+var conditions = []string{"methods", "headers", "query", "clients", "activeFrom", "activeUntil", "exactPath"}
 
 func unreadableSelection(faults spec.Faults) bool {
 	return mentions(faults, conditions...) || mentions(faults, "order", "hosts", "path", "pathRegex", "listeners")

@@ -100,7 +100,7 @@ func (m *Material) readStatic(key string, c *spec.Certificate) error {
 	if err != nil {
 		return err
 	}
-	certificate.Default = c.Default
+	certificate.Default, certificate.Scope = c.Default, certs.ScopeOf(c)
 	m.Certificate = certificate
 	m.PEM, _, err = certificate.PEM()
 	return err
@@ -124,7 +124,7 @@ func (p *planner) readMaterial(key string, value any) (*Material, *spec.Fault) {
 		if err != nil {
 			return nil, faultOf(key, "cert", err)
 		}
-		certificate.Source, certificate.Default = key, value.Default
+		certificate.Source, certificate.Default, certificate.Scope = key, value.Default, certs.ScopeOf(value)
 		return &Material{PEM: []byte(value.Cert), Certificate: certificate}, nil
 	default:
 		return nil, &spec.Fault{Key: key, Problem: unsupported}
@@ -149,6 +149,9 @@ func (m *Material) digest() digest {
 	d := digestOf("%s", m.PEM)
 	if m.Certificate != nil {
 		d.xor(digestOf("default %t", m.Certificate.Default))
+		if scope := m.Certificate.Scope; scope != nil {
+			d.xor(digestOf("scope %q %q", scope.Hosts, scope.Listeners))
+		}
 	}
 	return d
 }

@@ -140,7 +140,7 @@ func (p *Plan) asksLess(r, other *Route) bool {
 
 // checksAsMuch is like spec.AsStrict, but ignores which requests the routes select.
 func checksAsMuch(s *spec.Route, wanted spec.Route) bool {
-	wanted.ActiveFrom, wanted.ActiveUntil = s.ActiveFrom, s.ActiveUntil
+	wanted.ActiveFrom, wanted.ActiveUntil, wanted.ExactPath = s.ActiveFrom, s.ActiveUntil, s.ExactPath
 	wanted.Path, wanted.PathRegex, wanted.Order, wanted.CaseInsensitive, wanted.CORS = s.Path, s.PathRegex, s.Order, s.CaseInsensitive, s.CORS
 	wanted.Hosts, wanted.Methods, wanted.Headers, wanted.Query = s.Hosts, s.Methods, s.Headers, s.Query
 	return spec.AsStrict(s, &wanted)

@@ -23,6 +23,24 @@ type Conditions struct {
 	Schedule *Schedule
 	// Listeners are those on which the rule exists; empty: the default ones.
 	Listeners []spec.ListenerName
+	ending    ending
+}
+
+// ending is a rule's condition on the trailing slash of a path.
+type ending uint8
+
+const (
+	anyEnding    ending = iota
+	withoutSlash        // also the path "/"
+	withSlash
+	asInRegex // checked by Rule.matchesRegex
+)
+
+func endingOf[T ~string | ~[]byte](path T) ending {
+	if len(path) > 1 && path[len(path)-1] == '/' {
+		return withSlash
+	}
+	return withoutSlash
 }
 
 // Condition is a condition on a header or a query parameter. Exactly one of the fields after Name is set.
@@ -59,6 +77,11 @@ func NewConditions(r *spec.Route) *Conditions {
 	if r.IsScheduled() {
 		c.Schedule = &Schedule{r.ActiveFrom.Time, r.ActiveUntil.Time}
 	}
+	if r.ExactPath {
+		if c.ending = endingOf(r.Path); r.PathRegex != "" {
+			c.ending = asInRegex
+		}
+	}
 	if c.count() == 0 {
 		return nil
 	}
@@ -83,8 +106,8 @@ func newConditions(matches []spec.Match) []Condition {
 	return all
 }
 
-// count returns the number of conditions. The methods count as one, and so do the clients, the schedule and the
-// listeners.
+// count returns the number of conditions. The methods count as one, and so do the clients, the schedule, the
+// listeners and the trailing slash.
 func (c *Conditions) count() int {
 	if c == nil {
 		return 0
@@ -100,6 +123,9 @@ func (c *Conditions) count() int {
 		n++
 	}
 	if len(c.Listeners) > 0 {
+		n++
+	}
+	if c.ending != anyEnding {
 		n++
 	}
 	return n
@@ -118,6 +144,7 @@ type conditionKind uint8
 const (
 	holds conditionKind = iota
 	methodFailed
+	slashFailed
 	clientFailed
 	headerFailed
 	queryFailed
@@ -145,6 +172,9 @@ func (c *Conditions) evaluateRest(r *Request) verdict {
 }
 
 func (c *Conditions) evaluateRequest(r *Request) verdict {
+	if (c.ending == withSlash || c.ending == withoutSlash) && c.ending != endingOf(r.Path) {
+		return verdict{failed: slashFailed}
+	}
 	if len(c.Clients) > 0 && !slices.ContainsFunc(c.Clients, func(p netip.Prefix) bool { return p.Contains(r.Client) }) {
 		return verdict{failed: clientFailed}
 	}
@@ -261,6 +291,8 @@ func (c *Conditions) explain(v verdict, r *Request) string {
 	switch v.failed {
 	case methodFailed:
 		return fmt.Sprintf("method %s is not %s", r.Method, strings.Join(c.Methods, " or "))
+	case slashFailed:
+		return "the trailing slash differs, and exactPath is set"
 	case inactive:
 		return c.Schedule.WhyInactive(r.Now())
 	case clientFailed:
@@ -305,6 +337,7 @@ func (c *Conditions) implies(d *Conditions) bool {
 	}
 	c = cmp.Or(c, &Conditions{})
 	return impliesMethods(c.Methods, d.Methods) && impliesClients(c.Clients, d.Clients) && c.Schedule.within(d.Schedule) &&
+		(d.ending == anyEnding || d.ending == c.ending) &&
 		includes(c.Headers, d.Headers, foldedEqual) && includes(c.Query, d.Query, strings.Compare)
 }
 

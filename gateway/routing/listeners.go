@@ -42,7 +42,7 @@ func (c *Conditions) sharesListener(d *Conditions) bool {
 // reserves reports whether a rule keeps less privileged parties from serving its requests on other listeners. A rule for
 // all hosts and paths doesn't: it is only the default of its own listeners.
 func (r *Rule) reserves() bool {
-	return r.Conditions != nil && len(r.Conditions.Listeners) > 0 && (len(r.Hosts) > 0 || r.specificity() > 0)
+	return !r.Managed && r.Conditions != nil && len(r.Conditions.Listeners) > 0 && (len(r.Hosts) > 0 || r.specificity() > 0)
 }
 
 // Reserved returns the rule of another listener that reserves the host and path of r, or nil. A configured rule on the

@@ -26,6 +26,8 @@ type Rule struct {
 	Conditions *Conditions
 	// Announced is set if a service has announced the route, and Restricted if the route restricts access. See Guard.
 	Announced, Restricted bool
+	// Managed is set if the route was generated for a less privileged party. It reserves nothing on other listeners.
+	Managed bool
 	// Value is for the caller.
 	Value any
 }
@@ -69,9 +71,10 @@ type Request struct {
 	At time.Time
 }
 
-// matchesRegex reports whether Regex matches a canonical path. A trailing slash is ignored.
+// matchesRegex reports whether Regex matches a canonical path. A trailing slash is ignored, unless the route has exactPath.
 func (r *Rule) matchesRegex(path []byte) bool {
-	return r.Regex.Match(path) || len(path) > 1 && path[len(path)-1] == '/' && r.Regex.Match(path[:len(path)-1])
+	exact := r.Conditions != nil && r.Conditions.ending == asInRegex
+	return r.Regex.Match(path) || !exact && endingOf(path) == withSlash && r.Regex.Match(path[:len(path)-1])
 }
 
 // firstSegment splits "/a/b" into "a" and "/b".

@@ -3,6 +3,7 @@ package spec
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 	"time"
 )
@@ -115,6 +116,8 @@ type TLS struct {
 	Cert            TLSRef `json:"cert,omitzero" doc:"client certificate of the gateway: certs:NAME"`
 	Pins            []Pin  `json:"pins,omitzero" doc:"SHA-256 of the accepted certificates, in hex; all others are rejected"`
 	AllowSelfSigned bool   `json:"allowSelfSigned,omitzero" doc:"accept a pinned certificate that no trusted authority has issued, or that has formal defects; its name and dates are still checked"`
+
+	SubjectAltNames []string `json:"subjectAltNames,omitzero" since:"2" doc:"host names or URIs, such as spiffe://example.com/orders, of which the certificate must have one; serverName is then only sent in the handshake"`
 }
 
 // Defaults for fields of Cluster. They are documented there.
@@ -181,8 +184,17 @@ func (a *ActiveHealth) check(c *checks) {
 	}
 }
 
+const maxSubjectAltNames = 64
+
 func (t *TLS) check(c *checks) {
 	unique(c, "pins", t.Pins)
+	unique(c, "subjectAltNames", t.SubjectAltNames)
+	if len(t.SubjectAltNames) > maxSubjectAltNames || slices.Contains(t.SubjectAltNames, "") {
+		c.fault("subjectAltNames", "must have at most %d names, none of them empty", maxSubjectAltNames)
+	}
+	if t.AllowSelfSigned && len(t.SubjectAltNames) > 0 {
+		c.fault("subjectAltNames", "can't be combined with allowSelfSigned: remove one of the two")
+	}
 	if t.AllowSelfSigned && len(t.Pins) == 0 && !c.failed("pins") {
 		c.fault("allowSelfSigned", "needs pins: without them any certificate would be accepted")
 	}

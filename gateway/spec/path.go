@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Path is a template in its canonical form.
+// Path is a template in its canonical form. Only the path of a route with ExactPath can have a trailing slash.
 type Path string
 
 // UnmarshalText parses a template.

@@ -22,6 +22,7 @@ type Route struct {
 	Listeners []ListenerName `json:"listeners,omitzero" access:"allow" since:"2" doc:"names of the listeners on which the route exists; absent: http and https"`
 
 	CaseInsensitive bool        `json:"caseInsensitive,omitzero" access:"select" doc:"ignore case in the path; a pathRegex is used as with (?i)"`
+	ExactPath       bool        `json:"exactPath,omitzero" access:"select" since:"2" doc:"a trailing slash matters: the path /a then matches only /a, and the path /a/ only /a/; a pathRegex must match the path with its trailing slash"`
 	PathPolicy      *PathPolicy `json:"pathPolicy,omitzero" access:"fields" doc:"unusual spellings of paths that the route allows or refuses"`
 
 	Backends []Address   `json:"backends,omitzero" access:"none" doc:"addresses of all instances of the service, as scheme://host:port or unix:///path; used in round-robin order"`
@@ -100,6 +101,8 @@ type Share struct {
 type Redirect struct {
 	To     Target `json:"to" required:"true" doc:"a path or an http(s) URL; {name} in its path is replaced by the value of that parameter or catch-all of the route's path; the host {host} is replaced by the request's host without its port, as in https://{host}/{rest}; without a host, the request's is kept; without a query, the request's is kept, and a single ? at the end removes it"`
 	Status int    `json:"status,omitzero" range:"300..399" default:"308" doc:"301, 302, 303, 307 or 308"`
+
+	AppendPath bool `json:"appendPath,omitzero" since:"2" doc:"add the request's path, without pathRemovePrefix, to that of to; so https://{host}:8443 changes only the scheme and the port"`
 }
 
 // Respond responds with fixed content.

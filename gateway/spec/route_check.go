@@ -15,6 +15,7 @@ func (r *Route) check(c *checks) {
 	r.checkListeners(c)
 	r.checkTarget(c)
 	r.checkPaths(c)
+	r.checkExactPath(c)
 	r.checkStatic(c)
 	noticeLiterals(c, r.Path)
 	checkRedirect(c, r.Path, r.Redirect)
@@ -108,7 +109,7 @@ func (r *Route) refuseForwarding(c *checks) {
 	changes := cmp.Or(r.Changes, new(Transforms))
 	limits := cmp.Or(r.Limits, new(Limits))
 	for _, f := range []choice{
-		{"pathRemovePrefix", r.PathRemovePrefix != "" && r.Static == nil},
+		{"pathRemovePrefix", r.PathRemovePrefix != "" && r.Static == nil && (r.Redirect == nil || !r.Redirect.AppendPath)},
 		{"pathPrefix", r.PathPrefix != ""},
 		{"rewrite", r.Rewrite != nil},
 		{"pathPolicy.keep", r.PathPolicy != nil && len(r.PathPolicy.Keep) > 0},
@@ -190,6 +191,23 @@ func (r *Route) checkPaths(c *checks) {
 		if other.given && !c.failed(other.name) {
 			c.fault(other.name, "can't be combined with rewrite: let the rewrite do both")
 		}
+	}
+}
+
+// checkExactPath restores the trailing slash, which the canonical form of a Path lacks.
+func (r *Route) checkExactPath(c *checks) {
+	if !r.ExactPath || r.Path == "" {
+		return
+	}
+	written := c.n.find("path")
+	if written.kind == series && len(written.items) == 1 {
+		written = written.items[0]
+	}
+	switch {
+	case r.Path.Template().CatchAll():
+		c.fault("exactPath", "can't be combined with a catch-all, which matches any end of the path")
+	case strings.HasSuffix(written.text, "/") && !strings.HasSuffix(string(r.Path), "/"):
+		r.Path += "/"
 	}
 }
 

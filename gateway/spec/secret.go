@@ -17,6 +17,23 @@ type Certificate struct {
 	Cert    string `json:"cert" access:"none" required:"true" doc:"the certificate in PEM, followed by its intermediate certificates; the private key may be in the same text"`
 	Key     Sealed `json:"key,omitzero" access:"none" doc:"private key in PEM; it is stored encrypted, and shown as set/ID; absent: cert is a certificate authority that clusters can trust"`
 	Default bool   `json:"default,omitzero" access:"none" doc:"use this certificate if none matches the requested host, or if the client requests no host"`
+
+	Hosts     []Host         `json:"hosts,omitzero" access:"exact" since:"2" doc:"offer the certificate only to clients that request one of these hosts (SNI), whatever its own names are; *.example.com means all names below example.com"`
+	Listeners []ListenerName `json:"listeners,omitzero" access:"exact" since:"2" doc:"offer the certificate only on these listeners, for any host unless hosts is set; a named listener with such a certificate offers no others; default with hosts: https"`
+}
+
+func (cert *Certificate) check(c *checks) {
+	unique(c, "hosts", cert.Hosts)
+	unique(c, "listeners", cert.Listeners)
+	if len(cert.Hosts) > maxCertificateHosts {
+		c.fault("hosts", "has %d entries, at most %d are allowed: use wildcards", len(cert.Hosts), maxCertificateHosts)
+	}
+	if len(cert.Listeners) > MaxListeners {
+		c.fault("listeners", "has %d entries, at most %d are allowed", len(cert.Listeners), MaxListeners)
+	}
+	if cert.Default && len(cert.Hosts)+len(cert.Listeners) > 0 {
+		c.fault("default", "can't be combined with hosts or listeners: remove one of them")
+	}
 }
 
 // Secret is a text that other values refer to as secret:NAME. Its key is gateway/secrets/{name}.

@@ -14,6 +14,8 @@ import (
 type Settings struct {
 	// ServerName is the name or IP address that must be in the certificate. "" means the host of the address.
 	ServerName string
+	// AltNames are host names or URIs. If there are any, the certificate must have one of them instead of ServerName.
+	AltNames []string
 	// Roots are the trusted certificate authorities; nil: the system's.
 	Roots *x509.CertPool
 	// Pins lists the accepted certificates; nil: any trusted one.

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 
 	"grapevine/gateway/spec"
@@ -42,7 +43,11 @@ func (s *Settings) verify(name string, chain []*x509.Certificate) *Rejection {
 	if s.AllowSelfSigned {
 		return s.verifyPinned(name, leaf)
 	}
-	if err := leaf.VerifyHostname(name); err != nil {
+	if len(s.AltNames) > 0 {
+		if !slices.ContainsFunc(s.AltNames, func(name string) bool { return hasAltName(leaf, name) }) {
+			return &Rejection{reason: "wrong_name", text: "the certificate has none of tls.subjectAltNames"}
+		}
+	} else if err := leaf.VerifyHostname(name); err != nil {
 		if hasOnlyCommonName(leaf) {
 			return &Rejection{"wrong_name", fmt.Sprintf("the certificate has only the common name %q, which counts only with "+
 				"tls.allowSelfSigned and tls.pins set to its SHA-256, %s", leaf.Subject.CommonName, pinOf(leaf)), err}
@@ -56,6 +61,10 @@ func (s *Settings) verify(name string, chain []*x509.Certificate) *Rejection {
 		return s.verifyPin(leaf)
 	}
 	return nil
+}
+
+func hasAltName(leaf *x509.Certificate, name string) bool {
+	return leaf.VerifyHostname(name) == nil || slices.ContainsFunc(leaf.URIs, func(u *url.URL) bool { return u.String() == name })
 }
 
 func (s *Settings) verifyPin(leaf *x509.Certificate) *Rejection {

@@ -1,0 +1,60 @@
+package certs
+
+import (
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+)
+
+// Scope limits where a certificate is offered. Such a certificate is never the default, and its own names don't count.
+type Scope struct {
+	Hosts     []spec.Host         // empty: any host
+	Listeners []spec.ListenerName // empty: https
+}
+
+// ScopeOf returns nil if c has neither hosts nor listeners.
+func ScopeOf(c *spec.Certificate) *Scope {
+	if len(c.Hosts)+len(c.Listeners) == 0 {
+		return nil
+	}
+	return &Scope{c.Hosts, c.Listeners}
+}
+
+// scoped has the certificates with a Scope by listener, and then by the keys of ForHost or by anyHost.
+type scoped map[string]map[string][]*Certificate
+
+// anyHost is no name of a host, and no wildcard.
+const anyHost = "*"
+
+func indexScoped(list []*Certificate) scoped {
+	all := scoped{}
+	for _, c := range list {
+		if c.Scope == nil {
+			continue
+		}
+		listeners := c.Scope.Listeners
+		if len(listeners) == 0 {
+			listeners = []spec.ListenerName{defaultListener}
+		}
+		for _, listener := range listeners {
+			byHost := all[string(listener)]
+			if byHost == nil {
+				byHost = map[string][]*Certificate{}
+				all[string(listener)] = byHost
+			}
+			for _, host := range c.Scope.Hosts {
+				key := strings.TrimPrefix(string(host), "*")
+				byHost[key] = append(byHost[key], c)
+			}
+			if len(c.Scope.Hosts) == 0 {
+				byHost[anyHost] = append(byHost[anyHost], c)
+			}
+		}
+	}
+	return all
+}
+
+func unscoped(list []*Certificate) []*Certificate {
+	return slices.DeleteFunc(slices.Clone(list), func(c *Certificate) bool { return c.Scope != nil })
+}
