@@ -17,7 +17,7 @@ export GOTOOLCHAIN := auto
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance apps lint fmt fuzz bench bench-peers generate screenshots long chaos allocs clean
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers generate screenshots long chaos allocs clean
 
 help: ## print this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -45,7 +45,7 @@ programs:
 	$(GO) build -buildvcs=false -ldflags '-s -w' -o $(PROGRAMS)/ ./cli/agent ./examples/demo ./examples/echo ./examples/gateway ./examples/go-service
 
 SERVERS = $(CURDIR)/.tools/servers
-test test-slow race long: export PATH := $(SERVERS)/bin:$(PATH)
+test test-slow race long conformance-kubernetes: export PATH := $(SERVERS)/bin:$(PATH)
 
 servers: ## install a Kubernetes API server, Consul, dnsmasq and the tools for manifests; tests skip without them
 	@.ci/servers $(SERVERS)
@@ -99,6 +99,19 @@ conformance: programs ## public test suites against a running agent: h2spec, gRP
 	$(GO) build -modfile=tools/go.mod -o $(CONFORMANCE)/ github.com/summerwind/h2spec/cmd/h2spec google.golang.org/grpc/interop/client
 	GRAPEVINE_CONFORMANCE=$(CURDIR)/$(CONFORMANCE) GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^(TestConformance|TestCacheConformance|TestHTTP2Servers|TestSlowClients|TestWebSocketsOfAnAgentThatStops)$$' ./cli/agent
 	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^TestWebSocketIsTransparent$$' ./gateway
+
+# The suite of Gateway API has its own module, because it needs client-go. Without optimization, that compiles much faster.
+SUITE = $(GO) -C conformance/kubernetes
+SUITE_FLAGS = -ldflags '-s -w' $(foreach prefix,k8s.io sigs.k8s.io github.com google.golang.org,-gcflags '$(prefix)/...=-N -l -dwarf=false')
+SUITE_OUT = $(CURDIR)/bin/conformance-kubernetes
+GATEWAY_CRDS = $$($(SUITE) mod download sigs.k8s.io/gateway-api && $(SUITE) list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)/config/crd/standard
+
+conformance-kubernetes: servers ## the official suite of Gateway API against a real API server; TESTS='A|B' runs only these, UPDATE=1 updates the manual
+	$(SUITE) test -c -vet=off $(SUITE_FLAGS) -o $(SUITE_OUT)/suite .
+	$(SUITE) build $(SUITE_FLAGS) -o $(SUITE_OUT)/ sigs.k8s.io/gateway-api/conformance/echo-basic
+	$(GO) build -ldflags '-s -w' -o $(SUITE_OUT)/ ./cli/agent ./internal/kubetest/conformance
+	$(SUITE_OUT)/conformance -agent $(SUITE_OUT)/agent -suite $(SUITE_OUT)/suite -echo $(SUITE_OUT)/echo-basic -crds "$(GATEWAY_CRDS)" \
+		-out $(SUITE_OUT) $(if $(TESTS),-tests '$(TESTS)') $(if $(UPDATE),-update docs/guides/kubernetes.md)
 
 APPS = $(CURDIR)/.tools/apps
 

@@ -182,6 +182,8 @@ var floors = map[string]int{
 	"examples/grpc":                0,  // a gRPC service to try things with
 	"bench/wire":                   0,  // backend, relay and load client of the bench
 
+	"internal/kubetest/conformance": 2, // runs the conformance suite of Gateway API
+
 	"internal/kuberoutes/all":        13, // both translations
 	"internal/kuberoutes/gatewayapi": 12, // translates Gateway API
 	"internal/kuberoutes/ingress":    12, // translates Ingresses
@@ -215,7 +217,7 @@ var importers = map[string][]string{
 	"github.com/hashicorp/raft":             {"kv/consensus"},
 	"github.com/hashicorp/go-hclog":         {"kv/consensus"},
 	"github.com/pelletier/go-toml/v2":       {"cli/importer/source"},
-	"go.yaml.in/yaml/v3":                    {"cli/importer/source", "gateway/openapi", "packaging/monitoring", "internal/kube"},
+	"go.yaml.in/yaml/v3":                    {"cli/importer/source", "gateway/openapi", "packaging/monitoring", "internal/kubetest/conformance", "internal/kube"},
 	"github.com/urfave/cli/v2":              {"cli", "cli/internal/command"},
 	"github.com/goccy/go-yaml":              {"gateway/spec", "cli", "cli/internal/command"},
 	"github.com/prometheus/client_golang":   {"gateway", "gateway/internal/metric", "gateway/internal/upstream", "gateway/internal/maintenance", "agent", "agent/api", "agent/internal/services"},
@@ -241,7 +243,7 @@ func TestFloors(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (strings.HasPrefix(d.Name(), ".") && file != "." || d.Name() == "testdata"), file == "tools": // tools is another Go module
+		case d.IsDir() && (strings.HasPrefix(d.Name(), ".") && file != "." || d.Name() == "testdata"), file == "tools", file == "conformance": // these have other Go modules
 			return filepath.SkipDir
 		case d.IsDir() || !strings.HasSuffix(file, ".go") || filepath.Dir(file) == ".":
 			return nil
