@@ -36,6 +36,7 @@ var floors = map[string]int{
 	"internal/joinstore":           34, // generates and renews the credentials of new nodes
 	"internal/bootstrap":           33, // new nodes with a shared secret form one cluster
 	"agent/internal/calls":         32, // the calls between nodes that services respond to
+	"agent/internal/controller":    31, // writes the keys that are generated from Kubernetes resources
 	"agent/mux":                    30, // many protocols out of one port
 	"agent/acme":                   30, // obtains certificates for all nodes
 	"agent/jwks":                   30, // the same keys of token issuers for all nodes

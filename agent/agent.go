@@ -351,6 +351,7 @@ func (a *Agent) build() {
 func (a *Agent) startServices(log api.Log) {
 	env := services.Environment{Propose: log.Propose, Report: a.nodeReport, CertificateProblems: a.certificateProblems, DNSCommand: a.config.ACMEDNSCommand}
 	env.OpenSource, env.IsNamedListener = a.openSource, a.isNamedListener
+	env.Controller = a.settings.controller
 	if a.listeners.https != nil {
 		env.HTTPS = a.listeners.https.Addr()
 	}
@@ -402,6 +403,6 @@ func (a *Agent) node() api.Node {
 		PID: os.Getpid(), MemoryBytes: startMemory(), StartedAt: a.started, DataDir: absolute(a.settings.dataDir),
 		Listeners: a.Addresses(), ClosedListeners: closed, Reload: a.reload.Load(), LastGood: a.lastGood.Load(),
 		CertificateAlarms: append(a.certificateAlarms(), a.services.Alarms(services.ACME)...), ProviderAlarms: a.services.Alarms(services.KeySets),
-		DiscoveryAlarms: a.services.Alarms(services.Discovery),
+		DiscoveryAlarms: a.services.Alarms(services.Discovery), ControllerAlarms: a.services.Alarms(services.Controller),
 	}
 }

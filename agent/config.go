@@ -118,6 +118,16 @@ type Config struct {
 	// Without any, the node uses those of /etc/resolv.conf. With the single value "off", it leaves DNS to other nodes.
 	DiscoveryDNS []string
 
+	// KubernetesController lets the node generate keys from Ingress and Gateway API resources. One such node does at a time.
+	KubernetesController bool
+	// KubernetesAddresses are the ranges, in CIDR notation, from which each Gateway gets an address. The node opens listeners
+	// from the store on them, also without KubernetesController.
+	KubernetesAddresses []string
+	// KubernetesPublish are the IP addresses or host names for the status of Ingresses. KubernetesPublishService, as
+	// NAMESPACE/NAME, adds those of a Service's load balancer.
+	KubernetesPublish        []string
+	KubernetesPublishService string
+
 	// StaticRoots are the directories from which routes in the store may serve files. If there are none, only routes in
 	// the static files can serve files.
 	StaticRoots []string

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/agent/internal/controller"
 	"grapevine/gateway/spec"
 )
 
@@ -25,7 +26,8 @@ type settings struct {
 	socket               setting
 	clientCA             setting // see Config.AdminClientCA
 	cluster              clusterSettings
-	named                namedSettings // those of the files can change
+	named                namedSettings        // those of the files can change
+	controller           *controller.Settings // nil: the Kubernetes controller is off
 	grace                time.Duration
 	maxStoreSize         int64
 	maxMetricIDs         int
@@ -76,6 +78,9 @@ func (c Config) resolve(file *spec.File) (settings, error) {
 	s.metrics = r.address("metrics", c.Metrics, string(l.Metrics), "")
 	s.gossip = r.address("gossip", c.Gossip, string(l.Gossip), c.defaultGossip())
 	s.cluster, s.named = r.resolveCluster(c), r.resolveNamed(c)
+	var forGateways []spec.ListenerRange
+	s.controller, forGateways = r.resolveKubernetes(c)
+	s.named.ranges = append(forGateways, s.named.ranges...)
 	if s.clientCA = r.fromFlag("admin-client-ca", c.AdminClientCA); c.AdminClientCA == "" {
 		s.clientCA = r.fromFile("adminClientCA", l.AdminClientCA)
 	}

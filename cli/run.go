@@ -45,6 +45,10 @@ func (p *program) run() *urfave.Command {
 			&urfave.StringFlag{Name: "password-file", Usage: "read the password of encrypted keys and PKCS#12 files of --cert and --admin-cert from `FILE`"},
 			&urfave.StringFlag{Name: "acme-dns-command", Usage: "run the program `FILE` to change DNS records, if gateway/config/acme has the challenge dns"},
 			&urfave.StringSliceFlag{Name: "discovery-dns", Usage: "ask the DNS server at `ADDRESS` for the SRV records that clusters discover; may be repeated; off: leave them to other nodes (default: the servers in /etc/resolv.conf)"},
+			&urfave.BoolFlag{Name: "kubernetes-controller", Usage: "generate routes from Ingress and Gateway API resources; one of the nodes with this flag does it at a time"},
+			&urfave.StringSliceFlag{Name: "kubernetes-addresses", Usage: "give each Gateway an address from `CIDR`, and open listeners from the store on these addresses; may be repeated"},
+			&urfave.StringSliceFlag{Name: "kubernetes-publish", Usage: "write the IP address or host name `ADDRESS` to the status of Ingresses; may be repeated"},
+			&urfave.StringFlag{Name: "kubernetes-publish-service", Usage: "write the load balancer addresses of the Service `NAMESPACE/NAME` to the status of Ingresses"},
 			&urfave.StringSliceFlag{Name: "static-root", Usage: "allow routes in the store to serve the files below `DIRECTORY`; may be repeated (default: only routes in this node's configuration files can serve files)"},
 			&urfave.StringSliceFlag{Name: "socket-root", Usage: "allow routes in the store and announced services to use the unix sockets below `DIRECTORY`; may be repeated (default: only this node's configuration files can name sockets)"},
 			&urfave.StringFlag{Name: "admin", Usage: "listen on `ADDRESS` for requests to the API; addresses other than loopback use TLS, and require tokens or client certificates"},
@@ -141,6 +145,12 @@ func agentConfig(c *urfave.Context) (agent.Config, error) {
 	config.Listeners, config.ListenerRanges = filesSetting(c, "listener"), filesSetting(c, "listener-range")
 	config.AdminClientCA = setting(c, "admin-client-ca")
 	config.DiscoveryDNS = commaWords(strings.Join(filesSetting(c, "discovery-dns"), ","))
+	config.KubernetesAddresses = commaWords(strings.Join(filesSetting(c, "kubernetes-addresses"), ","))
+	config.KubernetesPublish = commaWords(strings.Join(filesSetting(c, "kubernetes-publish"), ","))
+	config.KubernetesPublishService = setting(c, "kubernetes-publish-service")
+	if config.KubernetesController, err = boolSetting(c, "kubernetes-controller"); err != nil {
+		return agent.Config{}, err
+	}
 	config.NeighborRegions = commaWords(strings.Join(filesSetting(c, "neighbor-region"), ","))
 	if config.Certificates, config.AdminCertificate, err = certificateSettings(c); err != nil {
 		return agent.Config{}, err

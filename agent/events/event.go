@@ -20,6 +20,7 @@ const (
 	CertificateExpiring  Kind = "certificate.expiring"
 	MaintenanceForgotten Kind = "maintenance.forgotten"
 	DiscoveryFailed      Kind = "discovery.failed"
+	ControllerFailed     Kind = "controller.failed"
 )
 
 // problemType describes the two events of a problem.
@@ -38,6 +39,7 @@ var problemTypes = map[Kind]problemType{
 	CertificateFailed:    {"certificate.recovered", "%s can't be obtained or renewed", "%s no longer fails", false},
 	CertificateExpiring:  {"certificate.replaced", "%s must be replaced", "%s was replaced or removed", false},
 	MaintenanceForgotten: {"maintenance.ended", "the maintenance of %s is still on", "the maintenance of %s was ended or replaced", false},
+	ControllerFailed:     {"controller.recovered", "the Kubernetes controller of %s fails", "the Kubernetes controller of %s no longer fails", true},
 	DiscoveryFailed:      {"discovery.recovered", "%s can't discover its instances", "the discovery of %s no longer fails", true},
 }
 

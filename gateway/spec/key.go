@@ -48,6 +48,7 @@ var kinds = []keyKind{
 	{name: "acme", refusal: laterVersion},
 	{name: "jwks", refusal: fetchedKeys, since: 1},
 	{name: "revocations", refusal: "is written by agent sessions revoke, and by the logouts of providers", since: 2},
+	{name: "controller", refusal: "is written by the controller with each change of generated keys", since: 2},
 	{name: "nodes", refusal: writtenByNodes, ephemeral: true},
 	{name: "health", refusal: writtenByNodes, ephemeral: true},
 	{name: "breakers", refusal: writtenByNodes, ephemeral: true},
@@ -113,8 +114,10 @@ func Ephemeral(key string) bool {
 func Fetched(key string) bool { return strings.HasPrefix(key, root+"/jwks/") }
 
 // Managed reports whether a key is in the operators' part of the store, but only nodes write it: the public keys of a
-// provider, or a revocation. Everyone may read it.
-func Managed(key string) bool { return Fetched(key) || strings.HasPrefix(key, root+"/revocations/") }
+// provider, a revocation, or ControllerKey. Everyone may read it.
+func Managed(key string) bool {
+	return Fetched(key) || strings.HasPrefix(key, root+"/revocations/") || key == ControllerKey
+}
 
 // lookUp returns the canonical key and an example of its value's type, which is nil for a free key.
 func lookUp(key string) (canonical string, shape any, fault *Fault) {

@@ -1,6 +1,10 @@
 package spec
 
-import "encoding/json"
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+)
 
 // Version is the version of the types in this package, and the only valid value of the field schema.
 const Version = 1
@@ -14,4 +18,19 @@ type Meta struct {
 
 	// Annotations holds the fields whose name starts with x-, as canonical JSON.
 	Annotations map[string]json.RawMessage `json:"-"`
+}
+
+// ControllerKey is part of every write of the controller, so that its revision tells whether another one has written.
+const ControllerKey = root + "/controller"
+
+// ManagerOf returns the field managedBy of a stored value. It is "" unless the controller has generated the key.
+func ManagerOf(key string, value []byte) string {
+	if !bytes.Contains(value, []byte(`"managedBy"`)) || !strings.HasPrefix(key, root+"/") || Ephemeral(key) || Managed(key) {
+		return ""
+	}
+	var meta struct {
+		ManagedBy string `json:"managedBy"`
+	}
+	_ = json.Unmarshal(value, &meta) // an unreadable value belongs to the operators, who can repair it
+	return meta.ManagedBy
 }

@@ -92,7 +92,7 @@ func (c *Client) Close() { c.close() }
 
 // Do sends a request such as GET, POST (create) or PUT (update) to a path such as /api/v1/namespaces/a/secrets/b. The
 // caller escapes the path. Unless they are nil, in is sent as JSON and out receives the response. See [StatusCode] for
-// failures such as 404 and 409.
+// failures such as 404 and 409. The body of PATCH is a JSON Patch (RFC 6902).
 func (c *Client) Do(ctx context.Context, method, path string, in, out any) error {
 	var body []byte
 	var err error
@@ -152,7 +152,9 @@ func (c *Client) send(ctx context.Context, method, path string, body []byte, tim
 		return nil, err
 	}
 	req.Header = http.Header{"Accept": {"application/json"}, "User-Agent": {"grapevine"}}
-	if body != nil {
+	if method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/json-patch+json")
+	} else if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	if token != "" {

@@ -21,6 +21,11 @@ type Service struct {
 		Type  string
 		Ports []ServicePort
 	}
+	Status struct {
+		LoadBalancer struct {
+			Ingress []struct{ IP, Hostname string }
+		}
+	}
 }
 
 // ServicePort is a port of a Service. Its Name is also that of the port in the EndpointSlices.

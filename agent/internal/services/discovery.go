@@ -28,8 +28,11 @@ func (s *Set) discoveryService() service {
 	}
 }
 
-// StopDiscovery leaves the sources to other nodes.
+// StopDiscovery leaves the sources and the Kubernetes controller to other nodes.
 func (s *Set) StopDiscovery() {
+	if s.controller != nil {
+		s.controller.Stop()
+	}
 	if s.discovery != nil {
 		s.discovery.Stop()
 	}

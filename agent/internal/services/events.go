@@ -87,7 +87,7 @@ func (s eventSource) Config() events.Config {
 }
 
 func (s eventSource) Problems() []events.Problem {
-	problems := slices.Concat(s.certificateProblems(), s.forgottenMaintenances(), s.discoveryProblems())
+	problems := slices.Concat(s.certificateProblems(), s.forgottenMaintenances(), s.discoveryProblems(), s.controllerProblems())
 	for _, f := range s.gateway.FailedDestinations() {
 		problems = append(problems, events.Problem{Kind: events.DestinationFailed, Subject: events.Subject{Cluster: f.Cluster, Destination: f.Address}, Reason: f.Reason})
 	}

@@ -15,6 +15,7 @@ import (
 	"grapevine/agent/acme"
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
+	"grapevine/agent/internal/controller"
 	"grapevine/agent/internal/discovering"
 	"grapevine/agent/internal/peer"
 	"grapevine/agent/jwks"
@@ -35,7 +36,7 @@ func (s *Set) list() []service {
 	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService(), s.purgeService()}
 	if s.gateway != nil {
 		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService(),
-			s.discoveryService())
+			s.discoveryService(), s.controllerService())
 	}
 	return list
 }
@@ -78,6 +79,8 @@ type Environment struct {
 	// OpenSource and IsNamedListener: see Open and Refuses in discovering.Options.
 	OpenSource      func(name string) (discovering.Source, error)
 	IsNamedListener func(netip.AddrPort) bool
+	// Controller is nil unless the node runs the Kubernetes controller.
+	Controller *controller.Settings
 }
 
 // Set is the services of one node. Call NewGateway and NewCluster if the node has these parts, then Start, and run
@@ -92,14 +95,15 @@ type Set struct {
 	Events *events.Recorder
 	Purges *purge.Spreader
 
-	o         Options
-	env       Environment
-	gateway   *gateway.Gateway // nil if the node runs none
-	cluster   *cluster.Node    // nil if the node is in none
-	acme      *acme.Manager
-	discovery *discovering.Watcher // nil without a gateway
-	tracing   *tracing.Exporter
-	services  []service
+	o          Options
+	env        Environment
+	gateway    *gateway.Gateway // nil if the node runs none
+	cluster    *cluster.Node    // nil if the node is in none
+	acme       *acme.Manager
+	discovery  *discovering.Watcher   // nil without a gateway
+	controller *controller.Controller // nil if it is off
+	tracing    *tracing.Exporter
+	services   []service
 	// started is set when no field changes any more. The gateway may call its hooks earlier.
 	started    atomic.Bool
 	stopEvents func(context.Context)
@@ -190,9 +194,10 @@ func (s *Set) Metrics() (metrics []prometheus.Collector) {
 
 // Names for Alarms.
 const (
-	ACME      = "ACME"
-	KeySets   = "key sets"
-	Discovery = "discovery"
+	ACME       = "ACME"
+	KeySets    = "key sets"
+	Discovery  = "discovery"
+	Controller = "controller"
 )
 
 // Alarms returns the alarms of the named services, or of all if there are no names.

@@ -1,0 +1,52 @@
+package agent
+
+import (
+	"net/netip"
+	"regexp"
+	"strings"
+
+	"grapevine/agent/internal/controller"
+	"grapevine/gateway/spec"
+	"grapevine/internal/kuberoutes"
+)
+
+var (
+	publishedHost    = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`)
+	publishedService = regexp.MustCompile(`^[-a-z0-9]+/[-a-z0-9]+$`)
+)
+
+// resolveKubernetes returns the settings of the controller, or nil if it is off, and the ranges for the listeners of Gateways.
+func (r *resolver) resolveKubernetes(c Config) (_ *controller.Settings, ranges []spec.ListenerRange) {
+	const noGateway, noController = "can't be combined with --no-gateway, which disables the proxy", "needs --kubernetes-controller"
+	s := &controller.Settings{Published: c.KubernetesPublish}
+	for _, text := range c.KubernetesAddresses {
+		var addresses spec.CIDR
+		flag := r.fromFlag("kubernetes-addresses", text)
+		if err := addresses.UnmarshalText([]byte(text)); err != nil {
+			flag.refuse(err.Error())
+			continue
+		}
+		one := spec.ListenerRange("[" + addresses.Prefix().String() + "]:1-65535")
+		r.refuse(c.NoGateway, flag, noGateway)
+		r.refuse(c.Dev && !one.IsLoopback(), flag, "--dev needs loopback addresses, such as 127.0.1.0/24")
+		s.Addresses, ranges = append(s.Addresses, addresses.Prefix()), append(ranges, one)
+	}
+	for _, text := range c.KubernetesPublish {
+		_, err := netip.ParseAddr(text)
+		flag := r.fromFlag("kubernetes-publish", text)
+		r.refuse(err != nil && !publishedHost.MatchString(text), flag, "must be an IP address or a host name in lower case, without a port")
+		r.refuse(!c.KubernetesController, flag, noController)
+	}
+	if text := c.KubernetesPublishService; text != "" {
+		flag := r.fromFlag("kubernetes-publish-service", text)
+		r.refuse(!publishedService.MatchString(text), flag, "must be NAMESPACE/NAME")
+		r.refuse(!c.KubernetesController, flag, noController)
+		namespace, name, _ := strings.Cut(text, "/")
+		s.PublishedService = kuberoutes.Name{Namespace: namespace, Name: name}
+	}
+	if !c.KubernetesController {
+		return nil, ranges
+	}
+	r.refuse(c.NoGateway, r.fromFlag("kubernetes-controller", "true"), noGateway)
+	return s, ranges
+}
