@@ -21,6 +21,7 @@ var floors = map[string]int{
 	"cli/agent":                    60, // main
 	"cli":                          50, // commands: words into API calls, results into tables
 	"cli/internal/command":         49, // arguments, help, output, failures and the API client of commands
+	"cli/internal/kubeimport":      48, // converts Kubernetes manifests
 	"cli/internal/nginx":           48, // converts nginx's configuration
 	"cli/importer/traefik":         48, // converts Traefik's configuration
 	"cli/importer/yarp":            48, // converts YARP's configuration
@@ -185,9 +186,10 @@ var floors = map[string]int{
 
 	"internal/kubetest/conformance": 2, // runs the conformance suite of Gateway API
 
-	"internal/kuberoutes/all":        13, // both translations
+	"internal/kuberoutes/all":        14, // both translations
 	"internal/kuberoutes/gatewayapi": 12, // translates Gateway API
-	"internal/kuberoutes/ingress":    12, // translates Ingresses
+	"internal/kuberoutes/ingress":    13, // translates Ingresses
+	"internal/pathregex":             11, // converts expressions for decoded paths
 	"internal/kuberoutes":            11, // what the translations of Kubernetes resources share
 
 	"internal/discovery/kubernetes": 12, // the instances of Services, from EndpointSlices
@@ -218,7 +220,7 @@ var importers = map[string][]string{
 	"github.com/hashicorp/raft":             {"kv/consensus"},
 	"github.com/hashicorp/go-hclog":         {"kv/consensus"},
 	"github.com/pelletier/go-toml/v2":       {"cli/importer/source"},
-	"go.yaml.in/yaml/v3":                    {"cli/importer/source", "gateway/openapi", "packaging/monitoring", "internal/kubetest/conformance", "internal/kube"},
+	"go.yaml.in/yaml/v3":                    {"cli/internal/kubeimport", "cli/importer/source", "gateway/openapi", "packaging/monitoring", "internal/kubetest/conformance", "internal/kube"},
 	"github.com/urfave/cli/v2":              {"cli", "cli/internal/command"},
 	"github.com/goccy/go-yaml":              {"gateway/spec", "cli", "cli/internal/command"},
 	"github.com/prometheus/client_golang":   {"gateway", "gateway/internal/metric", "gateway/internal/upstream", "gateway/internal/maintenance", "agent", "agent/api", "agent/internal/services"},

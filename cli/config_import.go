@@ -13,6 +13,7 @@ import (
 	"grapevine/cli/importer/traefik"
 	"grapevine/cli/importer/yarp"
 	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/kubeimport"
 	"grapevine/cli/internal/nginx"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
@@ -22,12 +23,13 @@ import (
 
 func (p *program) configImport() *urfave.Command {
 	return &urfave.Command{
-		Name: "import", Usage: "convert the configuration of nginx, Traefik or YARP, without an agent", ArgsUsage: "FILE [FILE...]",
+		Name: "import", Usage: "convert the configuration of nginx, Traefik or YARP, or Kubernetes manifests, without an agent", ArgsUsage: "FILE [FILE...]",
 		Description: "Prints a file for agent run --config or agent config apply. Each setting that is not converted is reported with its line.\n" +
 			"If such a setting may restrict access, its route is closed: it responds with 403 until you complete it.\n" +
-			"Give all files together, including Traefik's static file. For YARP, later files override earlier ones. - is the standard input.",
+			"Give all files together, including Traefik's static file. For YARP, later files override earlier ones. - is the standard input.\n" +
+			"For kubernetes, it shows what the controller would generate from Ingresses and Gateways of any class. Give their Services too.",
 		Flags: []urfave.Flag{
-			&urfave.StringFlag{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik or yarp"},
+			&urfave.StringFlag{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik, yarp or kubernetes"},
 			&urfave.StringSliceFlag{
 				Name: "entry-point", Usage: "convert only the routers of Traefik's entry point `NAME`, for the default listeners; default: " + strings.Join(traefik.DefaultEntryPoints(), ", ") + ", and others become named listeners",
 			},
@@ -89,10 +91,12 @@ func converterFor(c *urfave.Context) (func([]spec.Input) (*importer.Result, erro
 		return func(inputs []spec.Input) (*importer.Result, error) {
 			return traefik.Convert(inputs, traefik.Options{EntryPoints: names, Getenv: os.Getenv})
 		}, nil
-	case from != "yarp" && from != "nginx":
-		return nil, command.UsageError("config import: give --from yarp or --from traefik, or --from nginx; for other gateways, see docs/guides/migrate.md")
+	case from != "yarp" && from != "nginx" && from != "kubernetes":
+		return nil, command.UsageError("config import: give --from yarp or --from traefik, or --from nginx or --from kubernetes; for other gateways, see docs/guides/migrate.md")
 	case c.IsSet("entry-point"):
 		return nil, command.UsageError("config import: --entry-point needs --from traefik")
+	case from == "kubernetes":
+		return kubeimport.Convert, nil
 	case from == "nginx":
 		return nginx.Convert, nil
 	}

@@ -144,3 +144,26 @@ config:
 		t.Errorf("notices %v", e.Notices)
 	}
 }
+
+func TestUsersOfARouteReplaceConsumers(t *testing.T) {
+	f := start(t, "")
+	const password = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=" // of "password"
+	f.put("gateway/consumers/bob", `{"password":"`+password+`"}`)
+	f.put("gateway/routes/own", `{"path":"/own","backends":["`+backend(t, "b")+`"],"credentials":{"basic":true,"users":[{"name":"ann","password":"`+password+`"}]}}`)
+	f.put("gateway/routes/other", `{"path":"/other","respond":{},"credentials":{"basic":true}}`)
+	if got := f.get("/own", basicAuth("ann", "password")).seen(t).Header.Get("X-User-Id"); got != "own:ann" {
+		t.Errorf("got the caller %q", got)
+	}
+	f.get("/own", basicAuth("ann", "wrong")).wantProblem(t, 401, "credentials_wrong")
+	f.get("/own", basicAuth("bob", "password")).wantProblem(t, 401, "credentials_wrong")
+	f.get("/other", basicAuth("ann", "password")).wantProblem(t, 401, "credentials_wrong")
+}
+
+func TestHTTPSOnlyComesBeforeCredentials(t *testing.T) {
+	f := start(t, "config: {headers: {trustedProxies: [127.0.0.1]}}")
+	f.put("gateway/routes/r", `{"path":"/r","respond":{},"httpsOnly":true,"credentials":{"basic":true}}`)
+	if got := f.raw("GET /r?a HTTP/1.1\nHost: h:8080\nConnection: close\n\n"); got.StatusCode != 308 || got.Header.Get("Location") != "https://h/r?a" {
+		t.Errorf("got %d with %v", got.StatusCode, got.Header)
+	}
+	f.get("/r", "X-Forwarded-Proto: https").wantProblem(t, 401, "credentials_missing")
+}

@@ -88,6 +88,23 @@ func (h *https) respond(x *exchange.Exchange, port int) {
 	action.RedirectToHTTPS(x, cmp.Or(r.Status, http.StatusPermanentRedirect), string(r.Host), cmp.Or(r.Port, port, 443))
 }
 
+// httpsOnly returns the step of a route that redirects to https, or the zero Step.
+func (c *compiler) httpsOnly(s *spec.Route) exchange.Step {
+	if !s.HTTPSOnly {
+		return exchange.Step{}
+	}
+	port := 443
+	if r := c.plan.Settings.HTTPS.Redirect; r != nil {
+		port = cmp.Or(r.Port, port)
+	}
+	return exchange.Step{Name: "https only", Request: func(x *exchange.Exchange) bool {
+		if x.Request.Scheme != "https" {
+			action.RedirectToHTTPS(x, http.StatusPermanentRedirect, "", port)
+		}
+		return x.Request.Scheme == "https"
+	}}
+}
+
 // secure adds Strict-Transport-Security to a response, unless the backend or the route has set it. Browsers ignore it
 // over http (RFC 6797 §7.2).
 func (h *https) secure(x *exchange.Exchange) {

@@ -401,3 +401,20 @@ func TestExplainForwardAuth(t *testing.T) {
 		t.Errorf("the service is not listed: %+v", c)
 	}
 }
+
+func TestForwardAuthMadeForNginx(t *testing.T) {
+	service := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Saw", r.Header.Get("X-Original-Method")+" "+strings.Join(r.Header.Values("X-Original-URL"), ","))
+		w.WriteHeader(map[string]int{"": 401, "a=1": 403}[r.Header.Get("Cookie")])
+	})
+	f := start(t, "")
+	f.put("gateway/routes/r", `{"path":"/r","respond":{},"forwardAuth":{"url":"`+service+`","originalHeaders":true,"signIn":"https://{host}/start?rd={uri}&u={url}"}}`)
+	const request = "GET /r?a=1&b HTTP/1.1\nHost: h\nConnection: close\nX-Original-URL: /public\n"
+	got := f.raw(request + "\n")
+	if to := got.Header.Get("Location"); got.StatusCode != 302 || to != "https://h/start?rd=%2Fr%3Fa%3D1%26b&u=http%3A%2F%2Fh%2Fr%3Fa%3D1%26b" || got.Header.Get("Saw") != "GET http://h/r?a=1&b" {
+		t.Errorf("got %d with %v", got.StatusCode, got.Header)
+	}
+	if got := f.raw(request + "Cookie: a=1\n\n"); got.StatusCode != 403 {
+		t.Errorf("got %d, want 403", got.StatusCode)
+	}
+}

@@ -49,6 +49,8 @@ func (c *compiler) steps(r *route) *program {
 		r.guardNote(),
 		// Before every step that can respond, or pass the target on.
 		queryToken(s),
+		// Before any step asks for credentials.
+		c.httpsOnly(s),
 		// CORS preflights are answered first, because they have no credentials, and must also succeed during a
 		// maintenance.
 		r.cors.Request(),

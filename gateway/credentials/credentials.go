@@ -116,6 +116,13 @@ func (c *Checker) Step(route string, s *spec.Credentials) exchange.Step {
 	if s.APIKey != nil && s.APIKey.Header != "" {
 		r.header = string(s.APIKey.Header)
 	}
+	if s.Users != nil {
+		r.users = map[string]*consumer{}
+		for _, u := range slices.Backward(s.Users) { // the first one with a name counts, as in htpasswd
+			// No consumer has this name, so the author of a route can't create a caller that other routes trust.
+			r.users[u.Name] = &consumer{route + ":" + u.Name, &spec.Consumer{Password: u.Password}}
+		}
+	}
 	return exchange.Step{Name: "credentials", Request: r.check}
 }
 
@@ -125,6 +132,7 @@ type rule struct {
 	checker *Checker
 	route   string
 	header  string
+	users   map[string]*consumer // nil: passwords are those of consumers
 }
 
 // check identifies the consumer, or refuses the request. In a dry run, it records a refusal but continues, so
@@ -167,7 +175,10 @@ func (r *rule) identify(x *exchange.Exchange) (*consumer, *exchange.Problem) {
 		case count > 1:
 			return nil, r.refusal("credentials_ambiguous", "The request has several names and passwords.")
 		case count == 1:
-			found := only(consumers.byLogin.Get([]byte(strings.ToLower(name))))
+			found := r.users[name]
+			if r.users == nil {
+				found = only(consumers.byLogin.Get([]byte(strings.ToLower(name))))
+			}
 			ok, checked := r.checker.passwords.match(x.Context(), found, attempt{x.Request.Client, name, password})
 			switch {
 			case ok:

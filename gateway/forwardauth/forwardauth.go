@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
+	"net/url"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -126,6 +129,10 @@ func (a *checker) check(x *exchange.Exchange) bool {
 	case response.Status/100 == 2:
 		a.accept(x, sub)
 		return true
+	case response.Status == http.StatusUnauthorized && a.spec.SignIn != "":
+		a.refuse(x, sub)
+		a.signIn(x)
+		return false
 	case response.Status/100 == 3 || response.Status/100 == 4:
 		a.refuse(x, sub)
 		return false // sub is finished with x
@@ -180,6 +187,15 @@ func (a *checker) refuse(x, sub *exchange.Exchange) {
 	from.Body = nil // x closes it
 	x.Reason = reasonRefused
 	x.OnFinish((*refusal)(sub))
+}
+
+// signIn turns a refusal into a redirect. It keeps the service's cookies.
+func (a *checker) signIn(x *exchange.Exchange) {
+	r := &x.Request
+	values := strings.NewReplacer("{host}", string(r.Authority), "{uri}", url.QueryEscape(x.PathPrefix+string(r.Target)), "{url}", url.QueryEscape(string(originalURL(x))))
+	x.Response.Status = http.StatusFound
+	x.Response.Fields.Del("WWW-Authenticate")
+	x.Response.Fields.Set("Location", []byte(values.Replace(a.spec.SignIn)))
 }
 
 // refusal finishes a request to the service together with the client's request, because the client gets the service's

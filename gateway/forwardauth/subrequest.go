@@ -48,7 +48,17 @@ func (a *checker) subrequest(x *exchange.Exchange) *exchange.Exchange {
 	}
 	to.Fields.Add(forwardedMethod, x.Keep(append(x.Scratch(), from.Method...)))
 	to.Fields.Add(forwardedURI, x.Keep(append(append(x.Scratch(), x.PathPrefix...), from.Target...)))
+	if a.spec.OriginalHeaders {
+		to.Fields.Set("X-Original-URL", originalURL(x))
+		to.Fields.Set("X-Original-Method", x.Keep(append(x.Scratch(), from.Method...)))
+	}
 	return q
+}
+
+func originalURL(x *exchange.Exchange) []byte {
+	r := &x.Request
+	origin := append(append(append(x.Scratch(), r.Scheme...), "://"...), r.Authority...)
+	return x.Keep(append(append(origin, x.PathPrefix...), r.Target...))
 }
 
 // sends reports whether the service gets a field of the request.

@@ -37,7 +37,7 @@ const maxUsername = 255
 
 func (k *Consumer) check(c *checks) {
 	unique(c, "keys", k.Keys)
-	if isID(strings.ToLower(k.Username)) || len(k.Username) > maxUsername || strings.ContainsFunc(k.Username, func(r rune) bool { return r == ':' || !strconv.IsPrint(r) }) {
+	if isID(strings.ToLower(k.Username)) || !isUsername(k.Username) {
 		c.fault("username", "must have at most %d bytes, no colon and no invisible character; if it is a valid name of a consumer, use it as such", maxUsername)
 	}
 	if k.Password.IsWeak() {
@@ -82,6 +82,26 @@ type Credentials struct {
 	APIKey  *APIKey `json:"apiKey,omitzero" access:"grant" doc:"accept the API keys of consumers"`
 	Basic   bool    `json:"basic,omitzero" access:"grant" doc:"accept the names and passwords of consumers (basic authentication)"`
 	Forward bool    `json:"forward,omitzero" access:"grant" doc:"forward the key or password to the backend; otherwise it is removed"`
+
+	Users []User `json:"users,omitzero" access:"exact" since:"2" doc:"up to 1,000 names and passwords that basic accepts instead of those of consumers; the caller is named ROUTE:NAME"`
+}
+
+// User is a name and password for one route.
+type User struct {
+	Name     string       `json:"name" required:"true" doc:"its name; case matters"`
+	Password PasswordHash `json:"password" required:"true" doc:"hash of its password, as for a consumer"`
+}
+
+const maxUsers = 1000
+
+func (u *User) check(c *checks) {
+	if !isUsername(u.Name) {
+		c.fault("name", "must have at most %d bytes, no colon and no invisible character", maxUsername)
+	}
+}
+
+func isUsername(name string) bool {
+	return len(name) <= maxUsername && !strings.ContainsFunc(name, func(r rune) bool { return r == ':' || !strconv.IsPrint(r) })
 }
 
 // APIKey defines where clients send their API keys.
@@ -93,6 +113,9 @@ type APIKey struct {
 func (k *Credentials) check(c *checks) {
 	if k.APIKey == nil && !k.Basic && !c.failed("apiKey") && !c.failed("basic") {
 		c.fault("", "accepts nothing: set apiKey or basic")
+	}
+	if k.Users != nil && (!k.Basic || len(k.Users) == 0 || len(k.Users) > maxUsers) {
+		c.fault("users", "needs basic, and 1 to %d users", maxUsers)
 	}
 	if k.APIKey != nil && (isHopHeader(string(k.APIKey.Header)) || isHost(string(k.APIKey.Header))) {
 		c.fault("apiKey.header", "can't contain a key")

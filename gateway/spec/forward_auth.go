@@ -18,6 +18,9 @@ type ForwardAuth struct {
 	ResponseHeaders []HeaderName `json:"responseHeaders,omitzero" access:"require" doc:"headers of the service's response that the backend gets, such as Remote-User; the client's own headers of these names are always removed"`
 	ClientHeaders   []HeaderName `json:"clientHeaders,omitzero" access:"none" default:"Set-Cookie" doc:"headers of the service's response that the client gets if the request is accepted; if it is refused, the client gets the whole response"`
 	PrincipalHeader HeaderName   `json:"principalHeader,omitzero" access:"none" doc:"header of the service's response with the name of the caller, for the access log"`
+
+	SignIn          string `json:"signIn,omitzero" access:"none" since:"2" verbatim:"true" doc:"URL to which a 401 of the service redirects, for services that are made for auth_request of nginx; {host} is the request's host, and {uri} and {url} are its escaped target and URL"`
+	OriginalHeaders bool   `json:"originalHeaders,omitzero" access:"exact" since:"2" doc:"also send X-Original-URL and X-Original-Method, which services for auth_request of nginx read"`
 }
 
 // DefaultForwardAuthTimeout is the default of ForwardAuth.Timeout.
@@ -26,6 +29,12 @@ const DefaultForwardAuthTimeout = 5 * time.Second
 func (f *ForwardAuth) check(c *checks) {
 	if c.exclusive(choice{"url", f.URL != ""}, choice{"cluster", f.Cluster != ""}) == 0 {
 		c.fault("url", "is missing: the address of the service, or a cluster")
+	}
+	if f.SignIn != "" {
+		example := strings.NewReplacer("{host}", "example.com", "{uri}", "x", "{url}", "x").Replace(f.SignIn)
+		if len(example) > maxTemplate || strings.ContainsAny(example, "{}") || new(ServiceURL).UnmarshalText([]byte(example)) != nil {
+			c.fault("signIn", "must be an http or https URL, in which only {host}, {uri} and {url} are replaced")
+		}
 	}
 	if f.Path != "" && f.Cluster == "" && !c.failed("cluster") {
 		c.fault("path", "is for a cluster: add the path to url")

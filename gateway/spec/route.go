@@ -43,6 +43,7 @@ type Route struct {
 	IPDenyList           []CIDR       `json:"ipDenyList,omitzero" access:"deny" since:"1" doc:"client addresses that get 403, even if ipAllowList contains them"`
 	ForwardAuth          *ForwardAuth `json:"forwardAuth,omitzero" access:"require" since:"1" doc:"let a service such as oauth2-proxy or Authelia decide which requests are accepted"`
 	Credentials          *Credentials `json:"credentials,omitzero" access:"require" since:"1" doc:"refuse requests without a valid API key or password of a consumer"`
+	HTTPSOnly            bool         `json:"httpsOnly,omitzero" access:"require" since:"2" doc:"redirect requests over http to https with 308; the port is redirect.port of gateway/config/https, or else 443"`
 	RequireAuth          bool         `json:"requireAuth,omitzero" access:"require" since:"1" doc:"refuse requests without a valid token"`
 	AllowAnonymous       bool         `json:"allowAnonymous,omitzero" access:"grant" doc:"never require a token, whatever gateway/config/auth says; tokens are ignored, unless auth is set"`
 	Auth                 *RouteAuth   `json:"auth,omitzero" access:"require" since:"1" doc:"provider and claims of the required token"`

@@ -11,6 +11,9 @@ import (
 // Controller is the controller's name in a GatewayClass or an IngressClass.
 const Controller = "grapevine.example/gateway"
 
+// HostOwner is the label of an Ingress's routes with the namespace to which their host belongs.
+const HostOwner = "hostOwner"
+
 // Input is all that a translation depends on.
 type Input struct {
 	Objects Objects
@@ -20,6 +23,8 @@ type Input struct {
 	Addresses []netip.Prefix
 	// Published are the IP addresses or host names of the default listeners, for the status of Ingresses.
 	Published []string
+	// HostOwners returns the label HostOwner of the stored routes, by their host or by "" if they have none. It may be nil.
+	HostOwners func() map[string]string
 	// Rejected contains why the gateway has rejected keys of an object. The object's status reports it, and its keys are
 	// replaced by ones that respond with an error.
 	Rejected map[Ref]string

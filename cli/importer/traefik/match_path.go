@@ -10,6 +10,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/pathregex"
 )
 
 // literalPath is a Path or PathPrefix without variables. A prefix can end within a segment: /api matches /apis.
@@ -65,7 +66,7 @@ func (r *route) matchLiterals(wanted literalPath, excluded []literalPath) (possi
 		}
 	}
 	r.start, r.excludesPaths = wanted.text, rests != nil
-	switch quoted := importer.QuotePath(wanted.text); {
+	switch quoted := pathregex.QuotePath(wanted.text); {
 	case wanted == anyPath && rests == nil:
 		r.Path = importer.AllPaths
 	case wanted.prefix:
@@ -144,8 +145,8 @@ func (r *route) matchPattern(rule *source.Node, m matcher) {
 }
 
 // translate converts an expression for the decoded path.
-func (r *route) translate(regex string) (importer.Translation, bool) {
-	t, ok := importer.Translate(regex, importer.Runes)
+func (r *route) translate(regex string) (pathregex.Translation, bool) {
+	t, ok := pathregex.Translate(regex, pathregex.Runes)
 	r.needsUTF8 = r.needsUTF8 || ok && t.NeedsUTF8
 	return t, ok
 }

@@ -10,6 +10,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/pathregex"
 )
 
 // route is the result for one alternative of a router's rule, and one of its listeners.
@@ -22,7 +23,7 @@ type route struct {
 	// extraPaths are expressions for paths that only the route matches, because routes ignore a trailing slash.
 	extraPaths    []string
 	excludesPaths bool // the rule has a negated path
-	needsUTF8     bool // see importer.Translation
+	needsUTF8     bool // see pathregex.Translation
 	isGuard       bool // the route refuses the extraPaths of another route
 	precedes      int  // if the route takes a part of another route's requests: the position of the middleware that does so
 
@@ -187,7 +188,7 @@ func (c *converter) guardInvalidUTF8(r *route) {
 	guard := &route{Route: c.NewRoute(r.ID+"-utf8", r.From), priority: r.priority, isGuard: true}
 	guard.Route.Route = r.conditions()
 	directory := r.start[:strings.LastIndex(r.start, "/")+1]
-	guard.PathRegex, guard.Respond = spec.Regex(regexp.QuoteMeta(directory)+importer.InvalidUTF8), &spec.Respond{Status: 400}
+	guard.PathRegex, guard.Respond = spec.Regex(regexp.QuoteMeta(directory)+pathregex.InvalidUTF8), &spec.Respond{Status: 400}
 	c.Note(r.From, "an expression counts characters, so route %s responds with 400 to paths that are not UTF-8", guard.ID)
 	c.routes = append(c.routes, guard)
 }

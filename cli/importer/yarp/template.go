@@ -10,6 +10,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/pathregex"
 )
 
 // template is a route template of ASP.NET Core, such as /files/{id:int}/{name}.json.
@@ -162,7 +163,7 @@ var escapedLetters = regexp.MustCompile(`(?:%[89A-F][0-9A-F]){2,}|;`)
 func (p part) literalRegex() string {
 	return escapedLetters.ReplaceAllStringFunc(regexp.QuoteMeta(p.literal), func(escaped string) string {
 		text, _ := url.PathUnescape(escaped)
-		if t, ok := importer.Translate("(?i)"+text, importer.Runes); ok && (text == ";" || strings.ToLower(text) != strings.ToUpper(text)) {
+		if t, ok := pathregex.Translate("(?i)"+text, pathregex.Runes); ok && (text == ";" || strings.ToLower(text) != strings.ToUpper(text)) {
 			return "(?:" + t.Regex + ")"
 		}
 		return escaped

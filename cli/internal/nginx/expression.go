@@ -9,6 +9,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/pathregex"
 )
 
 var lookaround = regexp.MustCompile(`\(\?<?[=!](?:\\.|[^()\\]|\((?:\\.|[^()\\])*\))*\)`)
@@ -33,7 +34,7 @@ func (l location) asExpression(ignoreCase bool) location {
 	}
 	if !isValid(regex) || !isValid(l.regex) {
 		l.regex, l.problem = ".*", "this is not a regular expression of Go; the route matches all remaining paths"
-	} else if t, ok := importer.Translate(l.regex, importer.Bytes); ok {
+	} else if t, ok := pathregex.Translate(l.regex, pathregex.Bytes); ok {
 		l.regex = t.Regex
 	} else {
 		l.regex, l.problem = ".*", "this expression can't be applied to paths with escapes; the route matches all remaining paths"

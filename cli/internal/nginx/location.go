@@ -7,6 +7,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/pathregex"
 )
 
 type kind int
@@ -116,7 +117,7 @@ var modifier = regexp.MustCompile(`(?s)^(=|\^~|~\*|~)? ?(.*)$`)
 // escape returns a path of nginx, which has no escapes, in the form that routes match.
 func escape(path string) string { return importer.EscapePath(strings.ReplaceAll(path, "%", "%25")) }
 
-func quote(path string) spec.Regex { return spec.Regex(importer.QuotePath(escape(path))) }
+func quote(path string) spec.Regex { return spec.Regex(pathregex.QuotePath(escape(path))) }
 
 // paths returns the path or the pathRegex of a route. Prefixes of nginx are not whole segments, so most need the latter.
 func (l location) paths() (spec.Path, spec.Regex) {

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/pathregex"
 )
 
 // script converts the directives return, if, rewrite and set of a block. nginx runs them in order, before it checks
@@ -146,7 +147,7 @@ var group = regexp.MustCompile(`\$(\d)`)
 
 // rewritePath converts a rewrite with the flag break, which replaces the whole path.
 func (r *route) rewritePath(d *directive) {
-	t, ok := importer.Translate("^.*?(?:"+d.args[0]+")", importer.Bytes)
+	t, ok := pathregex.Translate("^.*?(?:"+d.args[0]+")", pathregex.Bytes)
 	ok = ok && isValid(d.args[0])
 	to := d.args[1]
 	if !strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "$") || strings.ContainsAny(group.ReplaceAllString(to, ""), "$?") || !ok {

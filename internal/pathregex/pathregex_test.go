@@ -1,4 +1,4 @@
-package importer_test
+package pathregex_test
 
 import (
 	"fmt"
@@ -8,7 +8,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"grapevine/cli/importer"
+	"grapevine/internal/pathregex"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 )
@@ -16,25 +16,25 @@ import (
 func TestImportedExpressionsMatchLikeOnDecodedPaths(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	pick := func(from ...string) string { return from[random.IntN(len(from))] }
-	invalid := spec.Regex(importer.InvalidUTF8).Whole()
+	invalid := spec.Regex(pathregex.InvalidUTF8).Whole()
 	count := 3000
 	if testing.Short() {
 		count = 300
 	}
 	for range count {
-		regex, unit := pick("/", "/", "(?i)/", ".*"), importer.Unit(random.IntN(2))
+		regex, unit := pick("/", "/", "(?i)/", ".*"), pathregex.Unit(random.IntN(2))
 		for range 1 + random.IntN(3) {
 			regex += pick(".", ".", "[^/]", "[^a]", "[^ ]", `\d`, `\w`, `\W`, "[ é]", "é", "2", "0", "a", "k", " ", "%", ";", `\+`, "(a|.+)", `(?:a\b)`) +
 				pick("", "", "*", "+", "?", "{2}", "+?")
 		}
-		translated, ok := importer.Translate(regex, unit)
-		if !ok && unit == importer.Runes && strings.HasPrefix(regex, "(?i)") && strings.Contains(regex, `\W`) {
+		translated, ok := pathregex.Translate(regex, unit)
+		if !ok && unit == pathregex.Runes && strings.HasPrefix(regex, "(?i)") && strings.Contains(regex, `\W`) {
 			continue // the class has all but two of the characters above ASCII
 		} else if !ok {
 			t.Fatalf("%s has no translation", regex)
 		}
 		decode := func(text string) string { // bytes become runes without case
-			if unit == importer.Runes {
+			if unit == pathregex.Runes {
 				return text
 			}
 			var runes []rune
@@ -69,7 +69,7 @@ func TestImportedExpressionsMatchLikeOnDecodedPaths(t *testing.T) {
 
 func TestImportKeepsCommonExpressions(t *testing.T) {
 	for _, regex := range []string{`^/api/.*`, `^/u/([^/]+)/x$`, `(?i).*\.(png|gif)$`, `^/v[0-9]+/(.+).*`, `^/admin\b.*`} {
-		if got, ok := importer.Translate(regex, importer.Bytes); !ok || got.Regex != regex {
+		if got, ok := pathregex.Translate(regex, pathregex.Bytes); !ok || got.Regex != regex {
 			t.Errorf("%s: got %s, %t", regex, got.Regex, ok)
 		}
 	}

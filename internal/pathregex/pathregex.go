@@ -1,4 +1,5 @@
-package importer
+// Package pathregex converts the regular expressions of other gateways, which match decoded paths.
+package pathregex
 
 import (
 	"fmt"

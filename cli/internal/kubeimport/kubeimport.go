@@ -1,0 +1,190 @@
+// Package kubeimport shows what the Kubernetes controller would make of manifest files.
+package kubeimport
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"grapevine/cli/importer"
+	"grapevine/cli/importer/source"
+	"grapevine/gateway/spec"
+	"grapevine/internal/kuberoutes"
+	"grapevine/internal/kuberoutes/all"
+	"grapevine/internal/kuberoutes/ingress"
+)
+
+// exampleAddresses stand for --kubernetes-addresses. They are reserved for documentation (RFC 5737).
+var exampleAddresses = netip.MustParsePrefix("192.0.2.0/24")
+
+type object = map[string]any
+
+// reader collects the objects of all files.
+type reader struct {
+	objects kuberoutes.Objects
+	places  map[kuberoutes.Ref]source.Message // without Text
+	result  importer.Result
+}
+
+// Convert translates all Ingresses and Gateways in the files, whatever their class.
+func Convert(inputs []spec.Input) (*importer.Result, error) {
+	r := &reader{objects: kuberoutes.Objects{}, places: map[kuberoutes.Ref]source.Message{}, result: importer.Result{Values: map[string][]byte{}}}
+	for _, input := range inputs {
+		if err := r.read(input); err != nil {
+			return nil, spec.Faults{{File: input.Name, Problem: err.Error()}}
+		}
+	}
+	out := new(all.Translator).Translate(kuberoutes.Input{Objects: r.objects, Addresses: []netip.Prefix{exampleAddresses}})
+	for _, e := range out.Events {
+		r.note(kuberoutes.RefOf(e.Kind, e.Object), e.Message)
+	}
+	for _, s := range out.Statuses {
+		r.noteConditions(kuberoutes.RefOf(s.Kind, s.Object), generic(s.Status))
+	}
+	for _, key := range out.Keys {
+		r.addKey(key)
+	}
+	if len(out.Keys) == 0 && len(r.result.Notices) == 0 {
+		return nil, spec.Faults{{File: inputs[0].Name, Problem: "has no Ingress and no Gateway; render a chart with helm template, or run kubectl get ingress,service -A -o yaml"}}
+	}
+	slices.SortStableFunc(r.result.Notices, func(a, b source.Message) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
+	r.result.Notices = slices.Compact(r.result.Notices)
+	return &r.result, nil
+}
+
+func (r *reader) read(input spec.Input) error {
+	text, err := spec.Text(input.Data)
+	if err != nil {
+		return err
+	}
+	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var document yaml.Node
+		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		var o object
+		if err := document.Decode(&o); err != nil {
+			return fmt.Errorf("line %d: not a Kubernetes object; render templates with helm template first", document.Content[0].Line)
+		}
+		items, isList := o["items"].([]any)
+		if !isList {
+			items = []any{o}
+		}
+		for _, item := range items {
+			o, _ := item.(object)
+			if err := r.add(o, source.Message{File: input.Name, Line: document.Content[0].Line}); err != nil {
+				return fmt.Errorf("line %d: %w", document.Content[0].Line, err)
+			}
+		}
+	}
+}
+
+// add adds an object, unless no translation reads its kind. Classes are replaced by ours.
+func (r *reader) add(o object, at source.Message) error {
+	name, _ := o["kind"].(string)
+	version, _ := o["apiVersion"].(string)
+	i := slices.IndexFunc(all.Kinds, func(k *kuberoutes.Kind) bool { return k.Name == name })
+	if i < 0 || name == "IngressClass" || name == "GatewayClass" {
+		return nil
+	}
+	kind := all.Kinds[i]
+	if group, _, _ := strings.Cut(kind.APIVersion, "/"); name == "Ingress" && version != kind.APIVersion {
+		return fmt.Errorf("an Ingress must have the apiVersion %s, not %.60q", kind.APIVersion, version)
+	} else if version != kind.APIVersion && !strings.HasPrefix(version, group+"/") {
+		return nil // another product's kind with the same name
+	}
+	if texts, ok := o["stringData"].(object); ok {
+		data, _ := o["data"].(object)
+		for key, text := range texts {
+			importer.Put(&data, key, any(fmt.Append(nil, text)))
+		}
+		o["data"] = data
+	}
+	delete(o, "status")
+	decoded, err := r.put(kind, o, at)
+	if err != nil {
+		return err
+	}
+	class, _ := o["spec"].(object)
+	if i, ok := decoded.(*ingress.Ingress); ok {
+		metadata := object{"name": i.ClassName(), "annotations": object{ingress.DefaultClass: fmt.Sprint(i.ClassName() == "")}}
+		_, err = r.put(ingress.Classes, object{"metadata": metadata, "spec": object{"controller": kuberoutes.Controller}}, at)
+	} else if name == "Gateway" {
+		classes := all.Kinds[slices.IndexFunc(all.Kinds, func(k *kuberoutes.Kind) bool { return k.Name == "GatewayClass" })]
+		_, err = r.put(classes, object{"metadata": object{"name": class["gatewayClassName"]}, "spec": object{"controllerName": kuberoutes.Controller}}, at)
+	}
+	return err
+}
+
+func (r *reader) put(kind *kuberoutes.Kind, o object, at source.Message) (kuberoutes.Object, error) {
+	decoded := kind.New()
+	data, err := json.Marshal(o)
+	if err == nil {
+		err = json.Unmarshal(data, decoded)
+	}
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return nil, fmt.Errorf("%s: the field %s has the wrong type; quote the values of annotations", kind.Name, wrong.Field)
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: %w", kind.Name, err)
+	}
+	if m := decoded.Meta(); !kind.Global {
+		m.Namespace = cmp.Or(m.Namespace, "default")
+	}
+	r.objects.Put(kind, decoded)
+	r.places[kuberoutes.RefOf(kind, decoded)] = at
+	return decoded, nil
+}
+
+func (r *reader) note(about kuberoutes.Ref, text string) {
+	m := r.places[about]
+	m.Field, m.Text = about.String(), text
+	r.result.Notices = append(r.result.Notices, m)
+}
+
+// noteConditions reports the conditions in a status that say that something doesn't work.
+func (r *reader) noteConditions(about kuberoutes.Ref, status any) {
+	switch v := status.(type) {
+	case []any:
+		for _, item := range v {
+			r.noteConditions(about, item)
+		}
+	case object:
+		if state, ok := v["status"]; ok && (state == "True") == (v["type"] == "Conflicted" || v["type"] == "PartiallyInvalid") {
+			r.note(about, fmt.Sprintf("%v is %v: %v: %v", v["type"], state, v["reason"], v["message"]))
+		}
+		for _, name := range []string{"conditions", "listeners", "parents", "ancestors"} {
+			r.noteConditions(about, v[name])
+		}
+	}
+}
+
+// addKey adds a key as an operator's own, without private keys.
+func (r *reader) addKey(key kuberoutes.Key) {
+	if c, ok := key.Value.(*spec.Certificate); ok && c.Key != "" {
+		r.note(key.Owner, "the controller would store its certificate and private key, which are left out here")
+		return
+	}
+	if _, ok := key.Value.(*spec.Listener); ok {
+		r.note(key.Owner, "its address is an example: the controller takes one from --kubernetes-addresses")
+	}
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(spec.Encode(key.Value), &fields) // Encode returns an object
+	fields["description"] = fields["managedBy"]
+	delete(fields, "managedBy")
+	r.result.Values[key.Key], _ = json.Marshal(fields) // they are valid JSON
+}
+
+func generic(value any) (result any) {
+	data, _ := json.Marshal(value) // a status is plain data
+	_ = json.Unmarshal(data, &result)
+	return result
+}
