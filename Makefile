@@ -17,7 +17,7 @@ export GOTOOLCHAIN := auto
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers generate screenshots long chaos allocs clean
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean
 
 help: ## print this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -151,6 +151,12 @@ bench-peers: build ## measure beside nginx, HAProxy, Traefik and Varnish; SWEEPS
 	$(GO) build -o bin/bench ./bench
 	PATH="$(CURDIR)/.tools/peers/bin:$$PATH" bin/bench $(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION)) $(if $(PEERS),-peers '$(PEERS)') \
 		$(if $(WORK),-work '$(WORK)') $(if $(BEFORE),-before '$(BEFORE)') $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
+
+bench-kubernetes: build servers ## measure new routes, changes and memory with Gateway API, beside Traefik; ROUTES=1000 PEERS= PATIENCE=30s
+	@.ci/peers $(CURDIR)/.tools/peers
+	$(GO) build -o bin/bench-cluster ./bench/cluster
+	PATH="$(SERVERS)/bin:$(CURDIR)/.tools/peers/bin:$$PATH" bin/bench-cluster -agent bin/agent -crds "$(GATEWAY_CRDS)" \
+		-routes $(or $(ROUTES),1000) -changes $(or $(ROUTES),1000) $(if $(PEERS),-peers '$(PEERS)') $(if $(PATIENCE),-patience $(PATIENCE))
 
 clean: ## remove what build and run made
 	rm -rf bin grapevine-data .demo .tools

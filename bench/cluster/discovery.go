@@ -55,23 +55,30 @@ func measureDiscovery(ctx context.Context, t *testing.T, o options, out io.Write
 
 // createServices creates endpoints that get no requests, in the range for benchmarks of RFC 2544.
 func createServices(server *kubetest.Server, services int) error {
+	return inParallel(services, func(s int) error {
+		slice := kubetest.EndpointSlice{Service: fmt.Sprint("service-", s), Ports: []kubetest.Port{{Name: "http", Port: podPort}}}
+		for n := s * podsOfService; n < (s+1)*podsOfService; n++ {
+			slice.Endpoints = append(slice.Endpoints, kubetest.Endpoint{
+				Address: fmt.Sprintf("198.%d.%d.%d", 18+n>>16, n>>8&255, n&255), Pod: fmt.Sprintf("%s-5d8f7b6c94-%05d", slice.Service, n), Zone: fmt.Sprint("eu-west-1-", n%3),
+			})
+		}
+		return server.PutEndpointSlice(slice)
+	})
+}
+
+// inParallel calls do with each number below n.
+func inParallel(n int, do func(int) error) error {
 	const workers = 8
 	failures := make([]error, workers)
-	var creating sync.WaitGroup
+	var working sync.WaitGroup
 	for w := range workers {
-		creating.Go(func() {
-			for s := w; s < services && failures[w] == nil; s += workers {
-				slice := kubetest.EndpointSlice{Service: fmt.Sprint("service-", s), Ports: []kubetest.Port{{Name: "http", Port: podPort}}}
-				for n := s * podsOfService; n < (s+1)*podsOfService; n++ {
-					slice.Endpoints = append(slice.Endpoints, kubetest.Endpoint{
-						Address: fmt.Sprintf("198.%d.%d.%d", 18+n>>16, n>>8&255, n&255), Pod: fmt.Sprintf("%s-5d8f7b6c94-%05d", slice.Service, n), Zone: fmt.Sprint("eu-west-1-", n%3),
-					})
-				}
-				failures[w] = server.PutEndpointSlice(slice)
+		working.Go(func() {
+			for i := w; i < n && failures[w] == nil; i += workers {
+				failures[w] = do(i)
 			}
 		})
 	}
-	creating.Wait()
+	working.Wait()
 	return errors.Join(failures...)
 }
 

@@ -6,6 +6,7 @@
 //	go run ./bench/cluster -processes 0         only that of many nodes
 //	go run ./bench/cluster -nodes 0             only that of processes
 //	go run ./bench/cluster -services 5000       only that of services in Kubernetes
+//	make bench-kubernetes                       only that of HTTPRoutes, beside Traefik
 //
 // The first measurement uses three agent processes with their own data directories. It writes through the API of the
 // leader and of another node, and waits until all nodes serve the change. The second one runs many nodes in this
@@ -15,6 +16,10 @@
 //
 // With -services, agent processes discover that many services in a real Kubernetes API server, which `make servers`
 // installs. It measures their memory, and then the time until all of them serve a changed EndpointSlice.
+//
+// With -routes, an agent and Traefik serve that many HTTPRoutes, one after the other and with default settings. It measures
+// the time until a new route is served, and failed requests while a route changes. Then each starts again with five times
+// as many routes, for the measurement of memory. The routes already have their statuses at a start, as after a restart.
 package main
 
 import (
@@ -37,7 +42,9 @@ import (
 type options struct {
 	processes, writes int
 	nodes, changes    int
-	services          int
+	services, routes  int
+	crds, peers       string
+	patience          time.Duration
 	pause             time.Duration
 	payload           int
 	seed              uint64
@@ -50,7 +57,7 @@ type options struct {
 
 func main() {
 	o, err := parse(os.Args[1:])
-	if err == nil && o.services > 0 {
+	if err == nil && (o.services > 0 || o.routes > 0) {
 		_ = flag.CommandLine.Parse(nil) // so that package testing ignores our flags
 		kubetest.Main(func(t *testing.T) {
 			if err := measure(t, o, os.Stdout); err != nil {
@@ -67,7 +74,7 @@ func main() {
 	}
 }
 
-// measure needs t only with o.services.
+// measure needs t only with o.services or o.routes.
 func measure(t *testing.T, o options, out io.Writer) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
@@ -88,6 +95,9 @@ func measure(t *testing.T, o options, out io.Writer) error {
 	}
 	if o.services > 0 {
 		return measureDiscovery(ctx, t, o, out)
+	}
+	if o.routes > 0 {
+		return measureRoutes(ctx, t, o, out)
 	}
 	fmt.Fprintf(out, "seed %d, payload %d bytes, load average %s\n", o.seed, o.payload, loadAverage())
 	if o.processes > 0 {
@@ -110,6 +120,10 @@ func parse(args []string) (o options, err error) {
 	flags.IntVar(&o.writes, "writes", 200, "number of writes of each kind")
 	flags.IntVar(&o.nodes, "nodes", 100, "number of nodes in the second measurement; 0 skips it")
 	flags.IntVar(&o.services, "services", 0, "measure only discovery, with this many services of ten endpoints, up to 8,000")
+	flags.IntVar(&o.routes, "routes", 0, "measure only Gateway API, with this many HTTPRoutes")
+	flags.StringVar(&o.crds, "crds", "", "with -routes: directory with the CRDs of Gateway API")
+	flags.StringVar(&o.peers, "peers", "grapevine,traefik", "with -routes: the implementations to measure")
+	flags.DurationVar(&o.patience, "patience", 30*time.Second, "with -routes: time limit for serving the routes after a start or a change")
 	flags.IntVar(&o.changes, "changes", 300, "changes")
 	flags.DurationVar(&o.pause, "pause", 100*time.Millisecond, "pause between two changes, or writes of an agent")
 	flags.IntVar(&o.payload, "payload", 300, "approximate size of a value in bytes")

@@ -27,10 +27,11 @@ type process struct {
 	client *http.Client // of its API
 }
 
-// startProcess starts an agent and waits until it responds.
-func startProcess(ctx context.Context, o options, binary string, i int, flags ...string) (*process, error) {
-	p := &process{name: fmt.Sprint("node-", i), exited: make(chan struct{})}
-	dir := filepath.Join(o.dir, "process-"+p.name)
+func (o options) dirOf(name string) string { return filepath.Join(o.dir, "process-"+name) }
+
+// launch starts a program, with its output in a file.
+func launch(o options, name, binary string, args ...string) (*process, error) {
+	p, dir := &process{name: name, exited: make(chan struct{})}, o.dirOf(name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -39,8 +40,6 @@ func startProcess(ctx context.Context, o options, binary string, i int, flags ..
 		return nil, err
 	}
 	defer log.Close()
-	const any = "127.0.0.1:0"
-	args := append([]string{"run", "--data-dir", dir, "--node", p.name, "--http", any, "--admin", any, "--gossip", any}, flags...)
 	p.cmd = exec.Command(binary, args...)
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
@@ -48,7 +47,19 @@ func startProcess(ctx context.Context, o options, binary string, i int, flags ..
 		return nil, err
 	}
 	go func() { p.cmd.Wait(); close(p.exited) }()
-	socket := filepath.Join(dir, "agent.sock")
+	return p, nil
+}
+
+// startProcess starts an agent and waits until it responds.
+func startProcess(ctx context.Context, o options, binary string, i int, flags ...string) (*process, error) {
+	const any = "127.0.0.1:0"
+	name := fmt.Sprint("node-", i)
+	args := append([]string{"run", "--data-dir", o.dirOf(name), "--node", name, "--http", any, "--admin", any, "--gossip", any}, flags...)
+	p, err := launch(o, name, binary, args...)
+	if err != nil {
+		return nil, err
+	}
+	socket := filepath.Join(o.dirOf(name), "agent.sock")
 	p.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
 	}}}
@@ -62,9 +73,13 @@ func (p *process) stop() {
 	select {
 	case <-p.exited:
 	case <-time.After(10 * time.Second):
-		_ = p.cmd.Process.Kill()
-		<-p.exited
+		p.kill()
 	}
+}
+
+func (p *process) kill() {
+	_ = p.cmd.Process.Kill() // it may have ended
+	<-p.exited
 }
 
 func (p *process) call(ctx context.Context, method, path, body string, out any) error {
@@ -96,13 +111,21 @@ type status struct {
 	}
 }
 
+func agentBinary(ctx context.Context, o options) (string, error) {
+	if o.agent != "" {
+		return o.agent, nil
+	}
+	binary := filepath.Join(o.dir, "agent")
+	if said, err := exec.CommandContext(ctx, "go", "build", "-o", binary, "grapevine/cli/agent").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("go build: %w: %s", err, said)
+	}
+	return binary, nil
+}
+
 func startProcesses(ctx context.Context, o options) (processes []*process, err error) {
-	binary := o.agent
-	if binary == "" {
-		binary = filepath.Join(o.dir, "agent")
-		if said, err := exec.CommandContext(ctx, "go", "build", "-o", binary, "grapevine/cli/agent").CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("go build: %w: %s", err, said)
-		}
+	binary, err := agentBinary(ctx, o)
+	if err != nil {
+		return nil, err
 	}
 	var join []string
 	for i := 1; i <= o.processes; i++ {

@@ -135,7 +135,8 @@ users: [{name: test, user: {tokenFile: %q}}]
 	return path
 }
 
-// Request sends body as JSON, with all permissions. A status of 300 or more is also an error. It is safe for concurrent use.
+// Request sends body as JSON, or as a merge patch, with all permissions. A status of 300 or more is also an error. It is
+// safe for concurrent use.
 func (s *Server) Request(method, path string, body any) (status int, response []byte, err error) {
 	var data []byte
 	if body != nil {
@@ -148,6 +149,9 @@ func (s *Server) Request(method, path string, body any) (status int, response []
 		return 0, nil, err
 	}
 	req.Header = http.Header{"Authorization": {"Bearer " + s.token}, "Content-Type": {"application/json"}}
+	if method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/merge-patch+json")
+	}
 	resp, err := s.client.Do(req)
 	if err != nil {
 		return 0, nil, err
