@@ -192,7 +192,7 @@ func (a *checker) refuse(x, sub *exchange.Exchange) {
 // signIn turns a refusal into a redirect. It keeps the service's cookies.
 func (a *checker) signIn(x *exchange.Exchange) {
 	r := &x.Request
-	values := strings.NewReplacer("{host}", string(r.Authority), "{uri}", url.QueryEscape(x.PathPrefix+string(r.Target)), "{url}", url.QueryEscape(string(originalURL(x))))
+	values := strings.NewReplacer("{host}", string(r.Authority), "{uri}", url.QueryEscape(string(x.PathPrefix)+string(r.Target)), "{url}", url.QueryEscape(string(originalURL(x))))
 	x.Response.Status = http.StatusFound
 	x.Response.Fields.Del("WWW-Authenticate")
 	x.Response.Fields.Set("Location", []byte(values.Replace(a.spec.SignIn)))
