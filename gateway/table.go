@@ -83,6 +83,15 @@ func (t *Table) Notices() spec.Faults { return t.plan.Notices() }
 // Static returns the configuration from files, with its secrets. The caller must not modify it.
 func (t *Table) Static() *spec.File { return t.plan.Static }
 
+// ConfiguredRoutes yields the routes of operators and files, including the invalid ones. The caller must not modify them.
+func (t *Table) ConfiguredRoutes(yield func(*spec.Route) bool) {
+	for _, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
+		if r := cmp.Or(v.Replaced, v.Route); r != nil && r.Layer != plan.LayerAnnounced && !yield(r.Spec) {
+			return
+		}
+	}
+}
+
 // quarantined returns the number of quarantined keys.
 func (t *Table) quarantined() (n int) {
 	for range t.plan.Quarantined() {

@@ -3,9 +3,13 @@ package kuberoutes
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"iter"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
+
+	"grapevine/gateway/spec"
 )
 
 // Controller is the controller's name in a GatewayClass or an IngressClass.
@@ -13,6 +17,25 @@ const Controller = "grapevine.example/gateway"
 
 // HostOwner is the label of an Ingress's routes with the namespace to which their host belongs.
 const HostOwner = "hostOwner"
+
+// Operator is the owner of a host that only an operator's routes name. No namespace has this name.
+const Operator = "(operator)"
+
+// OwnersOfHosts returns the result of Input.HostOwners for the present routes.
+func OwnersOfHosts(routes iter.Seq[*spec.Route]) map[string]string {
+	owners := map[string]string{}
+	for r := range routes {
+		if r.ManagedBy != "" && r.Labels[HostOwner] != "" {
+			owners[string(append(slices.Clip(r.Hosts), "")[0])] = r.Labels[HostOwner]
+		}
+		for _, host := range r.Hosts {
+			if r.ManagedBy == "" && r.OnDefaultListener() && owners[string(host)] == "" {
+				owners[string(host)] = Operator
+			}
+		}
+	}
+	return owners
+}
 
 // Input is all that a translation depends on.
 type Input struct {
@@ -23,7 +46,7 @@ type Input struct {
 	Addresses []netip.Prefix
 	// Published are the IP addresses or host names of the default listeners, for the status of Ingresses.
 	Published []string
-	// HostOwners returns the label HostOwner of the stored routes, by their host or by "" if they have none. It may be nil.
+	// HostOwners returns the present owners of hosts; "" stands for the rules without one. It may be nil.
 	HostOwners func() map[string]string
 	// Rejected contains why the gateway has rejected keys of an object. The object's status reports it, and its keys are
 	// replaced by ones that respond with an error.

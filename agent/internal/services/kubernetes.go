@@ -36,11 +36,19 @@ func (s *Set) controllerService() service {
 	s.controller = controller.New(controller.Options{
 		Settings: *s.env.Controller, Node: kv.OwnerID(s.o.ID), Name: s.o.Name, Store: s.o.Store, Secrets: s.o.Secrets, Logger: s.o.Logger,
 		Connect: func() (*kube.Client, error) { return kube.Load("") }, Kinds: all.Kinds,
-		NewTranslator: func() func(kuberoutes.Input) kuberoutes.Output { return new(all.Translator).Translate },
+		NewTranslator: s.newTranslator,
 		Prepare:       s.prepareController, Propose: s.env.Propose, Check: s.gateway.Check, Refuses: s.env.IsNamedListener,
 	})
 	one.run = s.controller.Run
 	return one
+}
+
+func (s *Set) newTranslator() func(kuberoutes.Input) kuberoutes.Output {
+	translator := new(all.Translator)
+	return func(in kuberoutes.Input) kuberoutes.Output {
+		in.HostOwners = func() map[string]string { return kuberoutes.OwnersOfHosts(s.gateway.Table().ConfiguredRoutes) }
+		return translator.Translate(in)
+	}
 }
 
 func (s *Set) prepareController(ctx context.Context) error {

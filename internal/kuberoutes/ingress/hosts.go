@@ -46,13 +46,15 @@ func (i *item) hostNames() (names []string) {
 // added to an Ingress of any age.
 func (t *translation) claimHosts(items []*item) {
 	var present map[string]string
-	if t.HostOwners != nil && slices.ContainsFunc(items, func(i *item) bool { return i.ref.Namespace != items[0].ref.Namespace }) {
+	if t.HostOwners != nil && len(items) > 0 {
 		present = t.HostOwners()
 	}
 	for _, owns := range []bool{true, false} {
 		for _, i := range items {
 			for _, name := range i.hostNames() {
-				if (present[name] == i.ref.Namespace) == owns {
+				if present[name] == kuberoutes.Operator && !grants(i.class, i.ref.Namespace) {
+					i.warn(reasonIgnored, "host %q belongs to an operator's route; the annotation %s of the IngressClass can share it", name, AllowNamespaces)
+				} else if (present[name] == i.ref.Namespace) == owns {
 					i.claim(name, owns, items)
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -220,8 +221,13 @@ func TestHostsBelongToNamespaces(t *testing.T) {
 	testutil.Contains(t, r.events, `second: host "h" belongs to another namespace`)
 
 	// An older Ingress that is edited doesn't take a host.
-	f.HostOwners = func() map[string]string { return map[string]string{"h": "b", "x.w": "b"} }
-	f.expect("h/a/b b/one  h/a 404  x.w/ b/one  y.w/ a/one")
+	ofB := spec.Meta{ManagedBy: "Ingress b/second", Labels: map[string]string{kuberoutes.HostOwner: "b"}}
+	present := []*spec.Route{{Hosts: []spec.Host{"h", "s"}}, {Meta: ofB, Hosts: []spec.Host{"h"}}, {Meta: ofB, Hosts: []spec.Host{"x.w"}}}
+	f.HostOwners = func() map[string]string { return kuberoutes.OwnersOfHosts(slices.Values(present)) }
+	r = f.expect("h/a/b b/one  h/a 404  x.w/ b/one  y.w/ a/one")
+	if testutil.Contains(t, r.events, `shared: host "s" belongs to an operator's route`); r.route("s/a").Hosts != nil {
+		t.Error("the operator's host has a route")
+	}
 }
 
 func TestCertificates(t *testing.T) {
