@@ -1,0 +1,46 @@
+// Package gatewayapi translates the resources of Gateway API v1.6, standard channel: GatewayClass, Gateway, ListenerSet,
+// HTTPRoute, GRPCRoute, ReferenceGrant and BackendTLSPolicy. The status of a GatewayClass lists the supported features.
+//
+// # Gateways
+//
+// Each Gateway gets one address from the ranges, the lowest free one, and keeps the one in its status. spec.addresses may
+// ask for one free address within the ranges. Each port becomes a named listener without probe paths. It offers only the
+// certificates of its Gateway, each for the hostname of its listener. A request belongs to the listener with the most
+// specific hostname, and gets 404 if no route of that listener matches.
+//
+// Frontend validation requires client certificates on the port. In the mode AllowInsecureFallback, none is requested.
+// A listener is not served if it has tls.options, an invalid certificate or an invalid authority, or if its protocol is
+// neither HTTP nor HTTPS. TCPRoutes, UDPRoutes and TLSRoutes only get a status that says so. A Gateway or a GatewayClass
+// with a parametersRef is not accepted.
+//
+// # Routes
+//
+// Each match of a rule becomes a route whose order is positive, so an operator's route on the same listener comes first
+// by default. The precedence is the specification's: hostname, exact path, regular expression (RE2, for the whole path),
+// longest prefix, method, number of headers, number of query parameters, age, name, and position of the rule. Only the
+// first 36 characters of namespace/name count. HTTPRoutes and GRPCRoutes may share a hostname.
+//
+// A rule responds with 500 if it has no backend, or a filter that can't be applied: ExtensionRef, ExternalAuth, an
+// unknown type, a filter of a backendRef, CORS with credentials for every origin, or a request header whose value has the
+// form secret:NAME. An invalid match receives no requests; if its rule also has such a filter, all rules of the resource
+// respond with 500. The status of the resource has the reason. Mirrors after the first, retry and sessionPersistence
+// are ignored, and cause an event.
+//
+// The timeouts request and backendRequest limit the time until the head of the response, and 0s means 24 hours.
+//
+// # Backends
+//
+// A backend must be a TCP port of a Service that is not of the type ExternalName. It becomes a cluster that discovers
+// its instances, and that all routes with the same settings share. The share of an invalid backend gets 500, through the
+// route's field fault if other backends are valid. The appProtocol kubernetes.io/h2c selects HTTP/2. The appProtocols
+// https and kubernetes.io/wss need a BackendTLSPolicy. While its policy is invalid, a backend is invalid.
+//
+// A Service, a Secret or a ConfigMap of another namespace needs a ReferenceGrant. Authorities are read from the key
+// ca.crt of a ConfigMap or a Secret.
+//
+// # Limits
+//
+// A Gateway has at most 16 ports and, with its ListenerSets, 1,024 listeners. All Gateways together have at most 256
+// ports; the oldest get them. A certificate with its key, or a set of authorities, has at most 128 KiB. An HTTPRoute or a
+// GRPCRoute is not accepted if it has more than 16 rules, or would need more than 1,024 routes.
+package gatewayapi
