@@ -66,7 +66,7 @@ func TestInvalidResourceAffectsOnlyItself(t *testing.T) {
 	f := newFixture(t)
 	const own = `{"path":"/own","respond":{}}`
 	f.write(kv.Put("gateway/routes/own", []byte(own)))
-	f.write(kv.Put("gateway/clusters/private", []byte(`{"destinations":[{"address":"http://127.0.0.1:1"}]}`)))
+	f.write(kv.Put("gateway/clusters/private", []byte(`{"destinations":{"one":{"address":"http://127.0.0.1:1"}}}`)))
 	f.thing("good", route("good", "hello"))
 	f.thing("dangling", `"routes/dangling":{"path":"/d","cluster":"none"}`)
 	f.thing("own", route("own", "taken"))
@@ -91,7 +91,7 @@ func TestInvalidResourceAffectsOnlyItself(t *testing.T) {
 
 func TestKeyThatAnOperatorUsesStays(t *testing.T) {
 	f := newFixture(t)
-	const cluster = `{"destinations":[{"address":"http://127.0.0.1:1"}]}`
+	const cluster = `{"destinations":{"one":{"address":"http://127.0.0.1:1"}}}`
 	f.thing("a", route("a", "one")+`,"clusters/used":`+cluster+`,"clusters/other":`+cluster)
 	f.run()
 	f.awaitStatus("a", "accepted")

@@ -196,7 +196,7 @@ func newFixture(t *testing.T) *fixture {
 	}
 	box, _ := secrets.NewBox(make([]byte, 32))
 	logger := slog.New(slog.DiscardHandler)
-	g := gateway.New(gateway.Options{Source: store, Static: new(spec.File), Secrets: box, Logger: logger})
+	g := gateway.New(gateway.Options{Source: store, Keeper: store, Static: new(spec.File), Secrets: box, Logger: logger})
 	if err := g.Load(); err != nil {
 		t.Fatal(err)
 	}
