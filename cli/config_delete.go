@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
@@ -15,11 +16,13 @@ import (
 
 func (p *program) configDelete() *urfave.Command {
 	return &urfave.Command{
-		Name: "delete", Usage: "delete a key, or all keys below it with -r", ArgsUsage: "KEY",
+		Name: "delete", Usage: "delete a key, or all keys below it with -r", ArgsUsage: "[KEY]",
 		Description: "A single key is deleted without confirmation. -r deletes the key and all keys below it in one revision, after it has\n" +
-			"printed their number and you have confirmed.",
+			"printed their number and you have confirmed.\n" +
+			"--generated, in place of KEY, deletes what the Kubernetes controller has left after it was switched off on all nodes.",
 		Flags: append(command.WriteFlags(),
 			&urfave.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "also delete all keys below it"},
+			&urfave.BoolFlag{Name: "generated", Usage: "delete all keys that are generated from Kubernetes resources"},
 			command.YesFlag(),
 		),
 		Action: p.inSession((*session).runConfigDelete),
@@ -27,6 +30,14 @@ func (p *program) configDelete() *urfave.Command {
 }
 
 func (s *session) runConfigDelete(c *urfave.Context) error {
+	switch generated := c.Bool("generated"); {
+	case generated && (c.Args().Present() || c.Bool("recursive") || c.IsSet("cas")):
+		return command.UsageError("config delete: --generated can't be used with a key, -r or --cas")
+	case generated:
+		return s.deleteGenerated(c)
+	case !c.Args().Present():
+		return command.UsageError("config delete: KEY is missing")
+	}
 	key := c.Args().First()
 	if c.Bool("recursive") {
 		key = strings.TrimSuffix(key, "/") // config list also accepts a slash at the end
@@ -45,6 +56,12 @@ func (s *session) runConfigDelete(c *urfave.Context) error {
 		}
 	}
 	return s.delete(c.Context, r, share)
+}
+
+// deleteGenerated prints the generated keys, and deletes them after a confirmation.
+func (s *session) deleteGenerated(c *urfave.Context) error {
+	r := command.Request{Method: http.MethodDelete, Path: "/v1/generated", Query: url.Values{}}
+	return s.restore(c, r, "delete", "the generated keys")
 }
 
 // delete sends the request of a command that deletes keys, and prints the result.

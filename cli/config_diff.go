@@ -145,7 +145,7 @@ func (s *session) diffFile(ctx context.Context, file *spec.File, prune bool) ([]
 	}
 	stored = slices.DeleteFunc(stored, func(e api.Envelope) bool {
 		_, listed := values[e.Key]
-		return !listed && (!prune || e.Key == keptByPrune)
+		return !listed && (!prune || e.Key == keptByPrune || spec.ManagerOf(e.Key, e.Value) != "")
 	})
 	for _, e := range stored {
 		if strings.Contains(string(e.Value), `"hidden"`) && hasHashes(e.Key) {

@@ -23,7 +23,8 @@ func (p *program) configExport() *urfave.Command {
 	return &urfave.Command{
 		Name: "export", Usage: "print the configuration of the cluster as a file",
 		Description: "The file is for agent config apply, which finds no difference to the cluster. The same configuration always gives the same\n" +
-			"text. Secrets, certificates, consumers and the tokens of services are left out. A comment lists what else is left out.",
+			"text. Secrets, certificates, consumers and the tokens of services are left out. A comment lists what else is left out,\n" +
+			"except for keys that are generated from Kubernetes resources.",
 		Flags: []urfave.Flag{
 			&urfave.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "write one file for each section to `DIRECTORY`, and replace older ones"},
 			&urfave.StringFlag{Name: "at", Usage: "the configuration at revision `REV`"},
@@ -56,7 +57,7 @@ func (s *session) runConfigExport(c *urfave.Context) error {
 		kind, section, id := splitKey(e.Key)
 		entries, ok := sections[section].(map[string]any)
 		switch {
-		case e.Class == "ephemeral", kind == "cluster", spec.Managed(e.Key):
+		case e.Class == "ephemeral", kind == "cluster", spec.Managed(e.Key), spec.ManagerOf(e.Key, e.Value) != "":
 			continue // written by nodes, not by users
 		case !ok || e.Key == keptByPrune:
 			left[kind]++

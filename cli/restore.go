@@ -73,8 +73,12 @@ func (s *session) previewRestore(c *urfave.Context, r *command.Request) (preview
 		return preview, command.UsageError("--prefix: is empty; leave it out to change all keys")
 	}
 	r.Bounded = true
-	r.Query.Set("include", include)
-	r.Query.Set("prefix", c.String("prefix"))
+	if include != "" {
+		r.Query.Set("include", include)
+	}
+	if c.IsSet("prefix") {
+		r.Query.Set("prefix", c.String("prefix"))
+	}
 	r.Query.Set("message", c.String("message"))
 	r.Query.Set("dryRun", "1")
 	err = s.Agent.Fetch(c.Context, *r, &preview)

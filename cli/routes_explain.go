@@ -181,7 +181,7 @@ func taker(e gateway.Explanation) string {
 	case e.Route == "":
 		return "taken by no route"
 	}
-	return "taken by route " + e.Route
+	return "taken by route " + e.Route + command.When(e.ManagedBy != "", fmt.Sprintf(" of %q", e.ManagedBy))
 }
 
 func candidateTable(candidates []gateway.Candidate) command.Table {
@@ -191,7 +191,7 @@ func candidateTable(candidates []gateway.Candidate) command.Table {
 	}
 	for i, c := range candidates {
 		t.Rows = append(t.Rows, []string{
-			fmt.Sprint(i + 1), c.ID, fmt.Sprint(c.Order), cmp.Or(c.Host, "-"), c.Path, c.Source, c.State, c.Why,
+			fmt.Sprint(i + 1), c.ID, fmt.Sprint(c.Order), cmp.Or(c.Host, "-"), c.Path, cmp.Or(c.ManagedBy, c.Source), c.State, c.Why,
 		})
 	}
 	return t

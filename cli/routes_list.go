@@ -47,7 +47,7 @@ func routeTable(routes []gateway.RouteStatus) command.Table {
 	for _, r := range routes {
 		t.Rows = append(t.Rows, []string{
 			r.ID, fmt.Sprint(r.Order), cmp.Or(strings.Join(r.Hosts, ","), "-"), cmp.Or(r.Path, "-"), cmp.Or(r.Target, "-"),
-			r.Source, cmp.Or(command.ShortRev(r.Rev), "-"), routeState(r),
+			cmp.Or(r.ManagedBy, r.Source), cmp.Or(command.ShortRev(r.Rev), "-"), routeState(r),
 		})
 	}
 	if slices.ContainsFunc(routes, func(r gateway.RouteStatus) bool { return r.Listeners != nil }) {

@@ -45,6 +45,7 @@ type Explanation struct {
 	Listener string `json:"listener,omitempty" doc:"listener that receives the request; absent unless it was given"`
 
 	Route        string `json:"route" doc:"id of the matching route; empty if there is none"`
+	ManagedBy    string `json:"managedBy,omitempty" doc:"the resource from which the matching route is generated, if any"`
 	RestrictedBy string `json:"restrictedBy,omitempty" doc:"id of the route that would get the request without announcements, if it restricts access; its restrictions apply"`
 	AnsweredBy   string `json:"answeredBy,omitempty" doc:"part of the gateway that responds before a route is chosen: http, health probe, https, limits, login or resource metadata; absent otherwise"`
 	Tenant       string `json:"tenant,omitempty" doc:"id of the tenant to which the request belongs, if there is one"`
@@ -67,13 +68,14 @@ type Explanation struct {
 
 // Candidate is a route whose host and path match the request.
 type Candidate struct {
-	ID     string `json:"id" doc:"id of the route"`
-	Order  int    `json:"order" doc:"lower values are tried first"`
-	Host   string `json:"host" doc:"host pattern that matched; empty if the route accepts any host"`
-	Path   string `json:"path" doc:"path template, or ~ and a regular expression"`
-	Source string `json:"source" doc:"operator, announced or static"`
-	State  string `json:"state" doc:"taken (the request matches it), failed (a condition is not met) or later (it comes after the taken route)"`
-	Why    string `json:"why" doc:"the failed condition, the rule because of which it comes later, or why it is taken"`
+	ID        string `json:"id" doc:"id of the route"`
+	Order     int    `json:"order" doc:"lower values are tried first"`
+	Host      string `json:"host" doc:"host pattern that matched; empty if the route accepts any host"`
+	Path      string `json:"path" doc:"path template, or ~ and a regular expression"`
+	Source    string `json:"source" doc:"operator, announced or static"`
+	ManagedBy string `json:"managedBy,omitempty" doc:"the resource from which the route is generated, if any"`
+	State     string `json:"state" doc:"taken (the request matches it), failed (a condition is not met) or later (it comes after the taken route)"`
+	Why       string `json:"why" doc:"the failed condition, the rule because of which it comes later, or why it is taken"`
 }
 
 // Values of Explanation.AnsweredBy.
@@ -329,17 +331,20 @@ func (q Question) exchange() (x *exchange.Exchange, path requestPath, query []by
 func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 	list := []Candidate{}
 	var winner *routing.Candidate
+	claim := t.guards.claim(ask, t.trie.Match(ask))
 	for _, c := range t.trie.Candidates(ask) {
 		r := c.Rule.Value.(*route)
 		row := Candidate{
 			ID: r.id, Order: c.Rule.Order, Host: c.Host, Path: pathOf(r.planned.Spec), Source: r.planned.Layer,
-			State: candidateFailed,
+			ManagedBy: r.planned.Spec.ManagedBy, State: candidateFailed,
 		}
 		var refused bool
 		row.Why, refused = c.Fails(ask)
 		switch {
 		case winner != nil:
 			row.State, row.Why = candidateLater, c.Behind(*winner)
+		case c.Rule.Managed && claim != nil:
+			row.Why = "route " + claim.id + " restricts access to this host and path, so no generated route receives the request"
 		case refused:
 			winner = &c
 		case row.Why == "":
@@ -376,7 +381,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, found match, err er
 	case found.route == nil:
 		t.failUnmatched(x, found)
 	default:
-		e.Route = found.route.id
+		e.Route, e.ManagedBy = found.route.id, found.route.planned.Spec.ManagedBy
 		if guard := found.route.guard; guard != nil {
 			e.RestrictedBy = guard.id
 		}

@@ -51,13 +51,13 @@ func (t *Table) answerChallenge(x *exchange.Exchange) bool {
 // ACME returns the section gateway/config/acme, or nil.
 func (t *Table) ACME() *spec.ACME { return t.plan.Settings.ACME }
 
-// Hosts returns the exact hosts of the live routes of operators and files, sorted. Announced hosts are left out, so that
-// services can't order certificates. So are the hosts of named listeners, because certificates publish their names.
+// Hosts returns the exact hosts of the live routes of operators and files, sorted. Announced and generated hosts are left
+// out, so that services can't order certificates. So are the hosts of named listeners, because certificates publish their names.
 func (t *Table) Hosts() []string {
 	hosts := map[string]bool{}
 	for _, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
 		r := cmp.Or(v.Replaced, v.Route)
-		if r == nil || r.Blocked || r.Layer == plan.LayerAnnounced || !r.Spec.OnDefaultListener() {
+		if r == nil || r.Blocked || r.Layer == plan.LayerAnnounced || r.Spec.ManagedBy != "" || !r.Spec.OnDefaultListener() {
 			continue
 		}
 		for _, host := range r.Spec.Hosts {

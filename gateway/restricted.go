@@ -29,9 +29,9 @@ type guardedRoute struct {
 	elsewhere    bool // the guard is on other listeners than the request
 }
 
-// newGuards returns nil if no route restricts access or has a schedule.
+// newGuards returns nil if no route restricts access or has a schedule, and none is generated.
 func (c *compiler) newGuards() *guards {
-	if own := c.plan.Settings.OpenAPIRoute; c.plan.Counts.Restricted+c.plan.Counts.Scheduled == 0 && (own == nil || !own.Restricted) {
+	if own := c.plan.Settings.OpenAPIRoute; c.plan.Counts.Restricted+c.plan.Counts.Scheduled+c.plan.Counts.Generated == 0 && (own == nil || !own.Restricted) {
 		return nil
 	}
 	return &guards{compiler: c.late}
@@ -39,6 +39,14 @@ func (c *compiler) newGuards() *guards {
 
 // route returns the route that serves a request, given its match in the table. g may be nil.
 func (g *guards) route(q *routing.Request, m routing.Match) (*route, error) {
+	if g.claim(q, m) != nil {
+		return g.withoutGenerated(q)
+	}
+	return g.unclaimed(q, m)
+}
+
+// unclaimed is route for a match that generated routes have not influenced, or may.
+func (g *guards) unclaimed(q *routing.Request, m routing.Match) (*route, error) {
 	if g == nil || m.Err != nil {
 		return routeOf(m.Rule), m.Err
 	}

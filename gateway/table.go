@@ -112,6 +112,7 @@ type RouteStatus struct {
 	Listeners   []string `json:"listeners,omitempty" doc:"listeners on which it exists; absent: http and https"`
 	Target      string   `json:"target" doc:"cluster or addresses that it forwards to, or its own response"`
 	Source      string   `json:"source" doc:"operator, announced or static"`
+	ManagedBy   string   `json:"managedBy,omitempty" doc:"the resource from which the route is generated, if any"`
 	Rev         string   `json:"rev" doc:"revision of the key; empty for announced and static routes"`
 	State       string   `json:"state" doc:"live, shadowed (gets no requests), inactive (outside activeFrom and activeUntil) or invalid"`
 	Problem     string   `json:"problem,omitempty" doc:"why it is shadowed, inactive or invalid"`
@@ -169,7 +170,7 @@ func (t *Table) shadowing(r *route) *routing.Rule {
 func statusOf(r *plan.Route) RouteStatus {
 	row := RouteStatus{
 		ID: r.ID, Order: r.Spec.Order, Hosts: []string{}, Path: pathOf(r.Spec),
-		Target: targetOf(r), Source: r.Layer, State: stateLive, Problem: r.Problem,
+		Target: targetOf(r), Source: r.Layer, ManagedBy: r.Spec.ManagedBy, State: stateLive, Problem: r.Problem,
 	}
 	for _, host := range r.Spec.Hosts {
 		row.Hosts = append(row.Hosts, string(host))

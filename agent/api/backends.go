@@ -73,6 +73,8 @@ func isSocket(address spec.Address, listener string) bool {
 func (a *API) checkAnnounced(c *call, wanted *announcing.Announcement) error {
 	key, address := string(wanted.Key), wanted.Instance.Address
 	switch _, ok := address.Socket(); {
+	case wanted.Instance.ManagedBy != "":
+		return spec.Faults{setsManagedBy(key, wanted.Instance.ManagedBy)}
 	case ok && c.listener == Remote:
 		return spec.Faults{{
 			Key: key, Field: "address", Value: string(address),

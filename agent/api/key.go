@@ -56,6 +56,9 @@ func deletable(prefix string) error {
 	if spec.Fetched(prefix + "/") {
 		return fail(codeBadKey, "%q: contains the public keys of providers; delete a provider in gateway/config/auth instead", prefix).about(prefix)
 	}
+	if prefix == spec.ControllerKey {
+		return fail(codeBadKey, "%q: belongs to the Kubernetes controller; agent config delete --generated deletes it", prefix).about(prefix)
+	}
 	if spec.Managed(prefix + "/") {
 		return fail(codeBadKey, "%q: contains revocations, which can't be undone; they expire by themselves", prefix).about(prefix)
 	}

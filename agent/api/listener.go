@@ -41,6 +41,8 @@ type call struct {
 	timeout time.Duration // the client's time limit, or 0
 	writes  int           // number of transactions sent for this request so far
 	audited bool          // the change is already in the audit log, or another node logs it
+	// deletesGenerated is set for the one operation that may change generated keys.
+	deletesGenerated bool
 }
 
 // Handler returns the handler for one kind of listener. The server must use this package's ConnContext.

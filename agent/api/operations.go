@@ -13,7 +13,7 @@ import (
 func operations(withMetrics bool) []operation {
 	ops := slices.Concat(keyOperations(), historyOperations(), snapshotOperations(), nodeOperations(), statsOperations(), clusterOperations(), instanceOperations(), maintenanceOperations(), memberOperations(), voterOperations(),
 		recoveryOperations(), admissionOperations(), accessOperations(), revocationOperations(), cacheOperations())
-	ops = slices.Concat(ops, eventOperations(), tailOperations(), planOperations(), debugOperations())
+	ops = slices.Concat(ops, eventOperations(), tailOperations(), planOperations(), generatedOperations(), debugOperations())
 	for i := range ops {
 		ops[i].params = append(ops[i].params, nodeParam)
 	}

@@ -36,7 +36,7 @@ func (a *API) validate(c *call) error {
 		}
 		verdict.Faults = append(verdict.Faults, faults[:min(len(faults), maxBatchFaults-len(verdict.Faults))]...)
 	}
-	err := a.checkScope(c, trial)
+	err := errors.Join(a.checkScope(c, trial), a.checkGenerated(c, trial))
 	if err == nil {
 		_, err = a.Log.Trial(c.r.Context(), trial)
 	}

@@ -145,7 +145,7 @@ func (c *call) share() (Share, error) {
 
 // propose executes the write, or validates it for a dry run.
 func (a *API) propose(c *call, t kv.Txn, dryRun bool) (kv.Result, error) {
-	if err := errors.Join(a.checkScope(c, t), sealed(t)); err != nil {
+	if err := errors.Join(a.checkScope(c, t), a.checkGenerated(c, t), sealed(t)); err != nil {
 		return kv.Result{}, err
 	}
 	bound := cmp.Or(c.timeout, a.Bound)

@@ -68,11 +68,11 @@ func Restorable(key kv.Key) bool {
 }
 
 // Select divides changes into those to write, and those to credentials whose kind is not in include. It drops the changes
-// to keys that can't be restored.
+// to keys that can't be restored, and to generated keys, which must follow their resources.
 func Select(changes []Change, include []Kind) (selected, skipped []Change) {
 	for _, c := range changes {
 		switch kind := KindOf(c.Key); {
-		case !Restorable(c.Key):
+		case !Restorable(c.Key), isGenerated(c.Before), isGenerated(c.After):
 		case kind == "" || slices.Contains(include, kind):
 			selected = append(selected, c)
 		default:
@@ -81,3 +81,5 @@ func Select(changes []Change, include []Kind) (selected, skipped []Change) {
 	}
 	return selected, skipped
 }
+
+func isGenerated(e *kv.Entry) bool { return e != nil && spec.ManagerOf(string(e.Key), e.Value) != "" }

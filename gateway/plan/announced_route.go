@@ -142,7 +142,7 @@ func (p *planner) announcedRoutes() (keys []string) {
 func (v *Verdict) guards() []*routing.Rule {
 	r := v.GetRoute()
 	switch {
-	case r == nil || r.Layer != LayerOperator:
+	case r == nil || r.Layer != LayerOperator || v.isGenerated(): // a namespace must not block announcements
 		return nil
 	case !(r.Restricted && checksClients(r.Spec)) && !concernsAccess(v.Faults): // checksClients copies the route
 		return nil

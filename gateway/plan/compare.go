@@ -20,14 +20,20 @@ func (p *Plan) Locate(faults spec.Faults) spec.Faults {
 
 // Worsened returns the faults that only after has, and all faults of touched keys. It adds a fault for each
 // route that is served in before but blocked in after, for example because the route needs a cluster that after
-// lacks.
+// lacks. Generated keys that are not touched only count in writes of the controller, so that they never block an operator.
 func Worsened(before, after *Plan, touched func(key string) bool) spec.Faults {
 	var worse spec.Faults
-	for c := range after.Since(before) {
-		worse = append(worse, c.worsened(touched(c.Key))...)
+	counts := func(key string) bool {
+		v := after.Versions.Get(key)
+		return v == nil || spec.ManagerOf(key, v.value) == "" || touched(key) || touched(spec.ControllerKey)
 	}
-	if _, faults := after.PassedHeaders(); len(faults) > 0 {
-		_, known := before.PassedHeaders()
+	for c := range after.Since(before) {
+		if faults := c.worsened(touched(c.Key)); faults != nil && counts(c.Key) {
+			worse = append(worse, faults...)
+		}
+	}
+	if _, faults := after.passedHeaders(counts); len(faults) > 0 {
+		_, known := before.passedHeaders(counts)
 		worse = append(worse, Change{IdentityKey, &Verdict{Faults: known}, &Verdict{Faults: faults}}.worsened(touched(IdentityKey))...)
 	}
 	SortFaults(worse)

@@ -156,6 +156,7 @@ func (i *Instance) route() *spec.Route {
 		Meta: s.Meta, Hosts: s.Hosts, Path: s.Path, PathRemovePrefix: s.PathRemovePrefix, Cluster: spec.ClusterID(id),
 		RequireAuth: s.RequireAuth, AllowAnonymous: s.AllowAnonymous,
 	}
+	r.ManagedBy = "" // an announcement must not pass for a generated route
 	if len(s.Claims) > 0 {
 		r.Auth = &spec.RouteAuth{Claims: s.Claims}
 	}

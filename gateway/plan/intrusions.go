@@ -87,7 +87,7 @@ func (p *Plan) intruded(r *Route, others []*routing.Rule) *Route {
 		}
 		// Requests for which an open route comes first never reach the guard.
 		if !slices.ContainsFunc(others, func(open *routing.Rule) bool {
-			return !open.Announced && open.Shields(rule, guard) && !p.bypasses(r, open.Value.(*Route))
+			return !open.Announced && !open.Managed && open.Shields(rule, guard) && !p.bypasses(r, open.Value.(*Route))
 		}) {
 			return route
 		}

@@ -77,6 +77,8 @@ type counts struct {
 	// WithListeners counts the routes that name listeners.
 	WithListeners int
 	Discovering   int // clusters that discover their destinations
+	// Generated counts the routes with managedBy. Guarding counts the other configured routes that may reject a caller.
+	Generated, Guarding int
 }
 
 func (c *counts) add(v *Verdict, n int) {
@@ -92,6 +94,11 @@ func (c *counts) add(v *Verdict, n int) {
 	}
 	if v.Route != nil && v.Route.Restricted {
 		c.Restricted += n
+	}
+	if r := cmp.Or(v.Replaced, v.Route); v.isGenerated() {
+		c.Generated += n
+	} else if r != nil && r.Layer != LayerAnnounced && (r.Restricted || r.Tokens != nil) {
+		c.Guarding += n
 	}
 	if v.Route != nil && v.Route.Spec.IsScheduled() {
 		c.Scheduled += n
@@ -239,6 +246,9 @@ func (v *Verdict) GetDiscovery() *Discovery {
 	}
 	return nil
 }
+
+// isGenerated reports whether v has a route that the controller has generated. v may be nil.
+func (v *Verdict) isGenerated() bool { return v.GetRoute() != nil && v.Route.Spec.ManagedBy != "" }
 
 // GetRoute returns the route of a verdict, which may be nil.
 func (v *Verdict) GetRoute() *Route {

@@ -33,6 +33,26 @@ func (t *Trie) Guard(r *Request, taken *Rule, replaced *Trie) Match {
 	return guardAmong(r, *all)
 }
 
+// Claim returns the first configured rule with the host and path of r for which guards returns true, whatever its conditions.
+// Otherwise, it returns the result of Reserved. replaced is as for Guard.
+func (t *Trie) Claim(r *Request, replaced *Trie, guards func(*Rule) bool) *Rule {
+	all := candidateLists.Get().(*[]*candidate)
+	defer func() {
+		clear(*all)
+		*all = (*all)[:0]
+		candidateLists.Put(all)
+	}()
+	t.collect(r, all)
+	replaced.collect(r, all)
+	slices.SortFunc(*all, (*candidate).compare)
+	for _, c := range *all {
+		if !c.rule.Announced && guards(c.rule) {
+			return c.rule
+		}
+	}
+	return t.Reserved(r)
+}
+
 func firstOfRule(rule *Rule, all []*candidate) (first *candidate) {
 	for _, c := range all {
 		if c.rule == rule && (first == nil || c.compare(first) < 0) {

@@ -154,7 +154,7 @@ func (s *search) cannotWin(c *candidate) bool {
 // matches compares the candidate with the host and the path. This is necessary because the search has compared
 // only hashes.
 func (s *search) matches(c *candidate) bool {
-	if string(c.host) != string(s.host) || !c.conditions.serves(s.Listener) && !s.everywhere {
+	if string(c.host) != string(s.host) || !c.conditions.serves(s.Listener) && !s.everywhere || s.WithoutManaged && c.rule.Managed {
 		return false
 	}
 	if c.rule.Regex != nil {

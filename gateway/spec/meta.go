@@ -23,6 +23,9 @@ type Meta struct {
 // ControllerKey is part of every write of the controller, so that its revision tells whether another one has written.
 const ControllerKey = root + "/controller"
 
+// ControllerStates is the prefix of the ephemeral keys of the nodes that have the controller.
+const ControllerStates = root + "/nodes/controllers/"
+
 // ManagerOf returns the field managedBy of a stored value. It is "" unless the controller has generated the key.
 func ManagerOf(key string, value []byte) string {
 	if !bytes.Contains(value, []byte(`"managedBy"`)) || !strings.HasPrefix(key, root+"/") || Ephemeral(key) || Managed(key) {

@@ -17,6 +17,7 @@ import (
 
 	"grapevine/agent/secrets"
 	"grapevine/announce/reach"
+	"grapevine/gateway/spec"
 	"grapevine/internal/escape"
 	"grapevine/internal/kube"
 	"grapevine/internal/kuberoutes"
@@ -25,8 +26,6 @@ import (
 )
 
 const (
-	// statePrefix begins the keys PREFIX{nodeId}.
-	statePrefix = "gateway/nodes/controllers/"
 	// turn is how long a node waits for each node before it, so that usually only one lists the resources.
 	turn     = time.Second
 	maxTurns = 10
@@ -77,7 +76,7 @@ type state struct {
 // states yields the states of the live nodes, ordered by id.
 func states(view kv.View) func(func(kv.OwnerID, state) bool) {
 	return func(yield func(kv.OwnerID, state) bool) {
-		for entry := range view.Under(statePrefix) {
+		for entry := range view.Under(spec.ControllerStates) {
 			var s state
 			if entry.Own != nil && !entry.Own.Orphaned && json.Unmarshal(entry.Value, &s) == nil && !yield(entry.Own.Owner, s) {
 				return
@@ -133,7 +132,21 @@ func (c *Controller) Stop() {
 	}
 }
 
-func (c *Controller) key() kv.Key { return kv.Key(statePrefix + c.o.Node) }
+func (c *Controller) key() kv.Key { return keyOf(c.o.Node) }
+
+func keyOf(node kv.OwnerID) kv.Key { return kv.Key(spec.ControllerStates + node) }
+
+// Resign removes the state that a node had before it was restarted without the controller. Other nodes may be waiting for it.
+func Resign(store *kv.Store, node kv.OwnerID) error {
+	if _, there := store.View().Get(keyOf(node)); !there {
+		return nil
+	}
+	own, err := store.Own(node)
+	if err != nil {
+		return err
+	}
+	return own.Withdraw(keyOf(node))
+}
 
 // Run works until ctx is done.
 func (c *Controller) Run(ctx context.Context) error {

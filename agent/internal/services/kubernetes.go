@@ -31,6 +31,9 @@ func (s *Set) controllerService() service {
 			func() bool { return s.controller != nil && s.controller.Working() }),
 	}}
 	if s.env.Controller == nil {
+		if err := controller.Resign(s.o.Store, kv.OwnerID(s.o.ID)); err != nil {
+			s.o.Logger.Error("can't tell other nodes that this one has no Kubernetes controller any more", "err", err)
+		}
 		return one
 	}
 	s.controller = controller.New(controller.Options{

@@ -22,7 +22,7 @@ const stateOf = (r: Route) => (r.maintenance && r.state === 'live' ? 'maintenanc
 const key = (r: Route) => `${r.id} ${r.source}`
 
 const columns: Column<Route>[] = [
-  { title: 'Route', cell: (r) => [<Link section="routes" id={r.id} />, <small>{r.source}</small>] },
+  { title: 'Route', cell: (r) => [<Link section="routes" id={r.id} />, <small>{r.managedBy ?? r.source}</small>] },
   { title: 'Path and host', cell: (r) => [<code>{r.path}</code>, <small>{names(r.hosts) || 'any host'}{r.listeners && `, on ${names(r.listeners)}`}</small>] },
   { title: 'Target', cell: target },
   { title: 'State', cell: (r) => [<State state={stateOf(r)} />, r.problem && <small>{r.problem}</small>] },
@@ -36,7 +36,7 @@ const table = new Table<Route>({
     { title: 'Trend', cell: (r) => !r.hidden && <Chart points={rates.points(r.id)} /> },
   ],
   key,
-  text: (r) => [r.id, ...r.hosts, ...(r.listeners ?? []), r.path, r.target, r.source, stateOf(r)].join(' '),
+  text: (r) => [r.id, ...r.hosts, ...(r.listeners ?? []), r.path, r.target, r.managedBy ?? r.source, stateOf(r)].join(' '),
   empty: 'There are no routes yet. Add one with “New route”, or announce a service.',
 })
 

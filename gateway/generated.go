@@ -1,0 +1,39 @@
+package gateway
+
+import "grapevine/gateway/routing"
+
+// claim returns the configured route that keeps generated routes away from a request, or nil. m is the request's match.
+// See docs/design/kubernetes.md#namespaces.
+func (g *guards) claim(q *routing.Request, m routing.Match) *route {
+	// A generated route must not come between an announced route and its guard either.
+	if g == nil || m.Rule == nil || !m.Rule.Managed && !m.Rule.Announced {
+		return nil
+	}
+	t := g.compiler.Table
+	if counts := &t.plan.Counts; counts.Generated == 0 || counts.Guarding == 0 && t.openAPI == nil && t.plan.Settings.Tenancy == nil {
+		return nil
+	}
+	q.WithoutManaged = true
+	defer func() { q.WithoutManaged = false }()
+	found := t.trie.Claim(q, t.replaced, func(rule *routing.Rule) bool {
+		return rule.Restricted || m.Rule.Managed && g.moreOpen(routeOf(m.Rule), routeOf(rule))
+	})
+	if found == nil && t.openAPI != nil {
+		if own := t.preferOpenAPI(q, routing.Match{}).Rule; own != nil && own.Restricted {
+			found = own
+		}
+	}
+	return routeOf(found)
+}
+
+// withoutGenerated returns the route that would serve a request if there were no generated routes.
+func (g *guards) withoutGenerated(q *routing.Request) (*route, error) {
+	q.WithoutManaged = true
+	defer func() { q.WithoutManaged = false }()
+	t := g.compiler.Table
+	m := t.trie.Match(q)
+	if t.openAPI != nil {
+		m = t.preferOpenAPI(q, m)
+	}
+	return g.unclaimed(q, m)
+}

@@ -1,0 +1,57 @@
+package gateway_test
+
+import (
+	"strings"
+	"testing"
+
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+const generatedRoute = `{"managedBy":"Ingress a/b","hosts":["gateway.test"],"path":"/{**rest}","respond":{"body":"generated"}}`
+
+func TestGeneratedRouteYieldsToRestrictedRoutes(t *testing.T) {
+	for _, c := range []struct {
+		fields string
+		want   int
+	}{
+		{`"ipAllowList":["192.0.2.0/24"]`, 403},
+		{`"ipAllowList":["127.0.0.0/8"]`, 204},
+		{`"ipAllowList":["192.0.2.0/24"],"methods":["POST"]`, 404},
+		{`"ipAllowList":["192.0.2.0/24"],"activeFrom":"2999-01-01T00:00:00Z"`, 404},
+		{`"clients":["192.0.2.0/24"]`, 404},
+		{`"listeners":["internal"]`, 404},
+		{`"ipAllowList":["invalid"]`, 503},
+		{`"description":"open"`, 200},
+	} {
+		f := start(t, "")
+		f.put("gateway/routes/generated", generatedRoute)
+		f.put("gateway/routes/admin", `{"path":"/admin/{**rest}","respond":{"status":204},`+c.fields+`}`)
+		if got := f.get("/admin/x").StatusCode; got != c.want {
+			t.Errorf("%s: got %d, want %d", c.fields, got, c.want)
+		}
+		if got := f.get("/shop").body; got != "generated" {
+			t.Errorf("%s: another path gets %q", c.fields, got)
+		}
+		e, err := f.gateway.Table().Explain(gateway.Question{URL: "http://gateway.test/admin/x"})
+		if err != nil || e.Candidates[0].ManagedBy != "Ingress a/b" || strings.Contains(e.Candidates[0].Why, "route admin restricts") == (c.want == 200) {
+			t.Errorf("%s: %+v, %v", c.fields, e.Candidates, err)
+		}
+	}
+}
+
+func TestGeneratedRouteBlocksNoOperator(t *testing.T) {
+	f := start(t, "")
+	f.put("gateway/clusters/c", `{"destinations":{"one":"http://127.0.0.1:1"}}`)
+	f.put("gateway/routes/generated", `{"managedBy":"Ingress a/b","hosts":["a.test"],"path":"/","cluster":"c"}`)
+	if err := f.check(kv.Delete("gateway/clusters/c")); err != nil {
+		t.Errorf("an operator: %v", err)
+	}
+	if err := f.check(kv.Delete("gateway/clusters/c"), kv.Put(spec.ControllerKey, []byte("{}"))); err == nil {
+		t.Error("the controller may break its own route")
+	}
+	if hosts := f.gateway.Table().Hosts(); len(hosts) > 0 {
+		t.Errorf("certificates would be ordered for %q", hosts)
+	}
+}
