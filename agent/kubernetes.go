@@ -2,6 +2,7 @@ package agent
 
 import (
 	"net/netip"
+	"path"
 	"regexp"
 	"strings"
 
@@ -12,7 +13,7 @@ import (
 
 var (
 	publishedHost    = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`)
-	publishedService = regexp.MustCompile(`^[-a-z0-9]+/[-a-z0-9]+$`)
+	publishedService = regexp.MustCompile(`^([-a-z0-9]+/)?[-a-z0-9]+$`)
 )
 
 // resolveKubernetes returns the settings of the controller, or nil if it is off, and the ranges for the listeners of Gateways.
@@ -39,10 +40,10 @@ func (r *resolver) resolveKubernetes(c Config) (_ *controller.Settings, ranges [
 	}
 	if text := c.KubernetesPublishService; text != "" {
 		flag := r.fromFlag("kubernetes-publish-service", text)
-		r.refuse(!publishedService.MatchString(text), flag, "must be NAMESPACE/NAME")
+		r.refuse(!publishedService.MatchString(text), flag, "must be NAME or NAMESPACE/NAME")
 		r.refuse(!c.KubernetesController, flag, noController)
-		namespace, name, _ := strings.Cut(text, "/")
-		s.PublishedService = kuberoutes.Name{Namespace: namespace, Name: name}
+		namespace, name := path.Split(text)
+		s.PublishedService = kuberoutes.Name{Namespace: strings.TrimSuffix(namespace, "/"), Name: name}
 	}
 	if !c.KubernetesController {
 		return nil, ranges

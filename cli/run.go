@@ -48,7 +48,7 @@ func (p *program) run() *urfave.Command {
 			&urfave.BoolFlag{Name: "kubernetes-controller", Usage: "generate routes from Ingress and Gateway API resources; one of the nodes with this flag does it at a time"},
 			&urfave.StringSliceFlag{Name: "kubernetes-addresses", Usage: "give each Gateway an address from `CIDR`, and open listeners from the store on these addresses; may be repeated"},
 			&urfave.StringSliceFlag{Name: "kubernetes-publish", Usage: "write the IP address or host name `ADDRESS` to the status of Ingresses; may be repeated"},
-			&urfave.StringFlag{Name: "kubernetes-publish-service", Usage: "write the load balancer addresses of the Service `NAMESPACE/NAME` to the status of Ingresses"},
+			&urfave.StringFlag{Name: "kubernetes-publish-service", Usage: "write the load balancer addresses of the Service `NAMESPACE/NAME` to the status of Ingresses; NAME alone is in the namespace of this node"},
 			&urfave.StringSliceFlag{Name: "static-root", Usage: "allow routes in the store to serve the files below `DIRECTORY`; may be repeated (default: only routes in this node's configuration files can serve files)"},
 			&urfave.StringSliceFlag{Name: "socket-root", Usage: "allow routes in the store and announced services to use the unix sockets below `DIRECTORY`; may be repeated (default: only this node's configuration files can name sockets)"},
 			&urfave.StringFlag{Name: "admin", Usage: "listen on `ADDRESS` for requests to the API; addresses other than loopback use TLS, and require tokens or client certificates"},

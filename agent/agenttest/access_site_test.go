@@ -33,6 +33,7 @@ type site struct {
 	backend, decider string
 	issuer           *jwttest.Issuer
 	authority        *certstest.Authority
+	kubernetes       *apiServer
 	teamToken        string // may write gateway/routes/team
 }
 
@@ -48,6 +49,7 @@ func startSite(t *testing.T) *site {
 		backend: serve(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Cache-Control", "public, max-age=3600") }),
 		decider: serve(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }),
 	}
+	s.kubernetes = startAPIServer(t, s.backend)
 	s.issuer.URL = serve(s.issuer.ServeHTTP)
 	pair, pem := s.authority.Issue(t, "site.test"), filepath.Join(dir, "site.pem")
 	s.write(pem, string(pair.CertPEM())+string(pair.KeyPEM()))
@@ -58,7 +60,7 @@ func startSite(t *testing.T) *site {
 		c.ConfigFiles, c.Certificates, c.HTTPS, c.HTTP3 = []string{s.file}, []certs.Location{{Cert: pem}}, porttest.Reserve(t), "127.0.0.1:0"
 		c.Steps = []gateway.StepFactory{refusingStep}
 		if i == 0 {
-			c.StaticRoots = []string{dir}
+			c.StaticRoots, c.KubernetesController = []string{dir}, true
 		} else {
 			c.Join = []string{s.nodes[0].Token("edge")}
 		}
@@ -75,6 +77,8 @@ func startSite(t *testing.T) *site {
 	var made struct{ Token string }
 	s.nodes[0].MustCall("POST", "/v1/access", object{"name": "team", "role": "write", "prefixes": []string{"gateway/routes/team"}}, &made)
 	s.teamToken = made.Token
+	s.kubernetes.put("ingresses", "first", ingress("", "Prefix", "/ingress")) // its cluster stays, so that later ones are ready at once
+	s.nodes[1].Await("an Ingress is served", func() bool { return s.clients[0].admitted(s.nodes[1], request{path: "/ingress"}) })
 	// This also shows that each client can be admitted at all.
 	valid := request{path: "/first", header: "Authorization", value: "Bearer " + s.issuer.Token(map[string]any{"aud": "api"})}
 	for _, n := range s.nodes {

@@ -154,6 +154,7 @@ func (s *scenario) run() {
 		{"an announcement below the route", s.announceBelow},
 		{"an announcement for the host", s.announceHost},
 		{"a write of a token with prefixes", s.shadow},
+		{"an Ingress of a namespace", s.createIngress},
 		{"a merge into a section of the files", s.merge},
 		{"a consumer without routes", s.writeEmptyConsumer},
 	}
@@ -332,6 +333,20 @@ func (s *scenario) shadow(r guardedRoute) {
 		value["listeners"] = []string{pick(s, "internal", "http")}
 	}
 	s.try(pick(s, s.nodes...), "PUT", "gateway/routes/team", value, s.teamToken)
+}
+
+// createIngress tries to take the requests of a route, or to come between it and an announcement.
+func (s *scenario) createIngress(r guardedRoute) {
+	value := ingress(pick(s, "", "site.test", "*.test"), pick(s, "Prefix", "Exact"), pick(s, "/", r.prefix, r.prefix+"/users", r.prefix+"/users/1"))
+	s.note("ingress %s", encode(value))
+	set := func(value object) {
+		s.kubernetes.put("ingresses", "intruder", value)
+		for _, n := range s.nodes {
+			awaitIngress(n, "intruder", value != nil)
+		}
+	}
+	set(value)
+	s.undo = append(s.undo, func() { set(nil) })
 }
 
 // merge changes an unrelated field as agent config set --merge does.

@@ -174,7 +174,7 @@ func TestOwnershipOfGeneratedKeys(t *testing.T) {
 	}
 
 	var entry struct{ Value struct{ Cluster string } }
-	n.MustCall("GET", "/v1/kv/"+key+"?meta=1", nil, &entry)
+	n.MustCall("GET", "/v1/kv/"+key+"?detail=1", nil, &entry)
 	n.Set("gateway/routes/own", `{"path":"/own","cluster":"`+entry.Value.Cluster+`"}`, "all")
 	wantStatus("/own", 200)
 	n.Set("gateway/maintenance/"+entry.Value.Cluster, `{}`, "all")

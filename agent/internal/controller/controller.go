@@ -39,7 +39,8 @@ type Settings struct {
 	// Addresses and Published: see kuberoutes.Input.
 	Addresses []netip.Prefix
 	Published []string
-	// PublishedService, unless it is zero, names a Service whose load balancer's addresses are published too.
+	// PublishedService, unless it is zero, names a Service whose load balancer's addresses are published too. Its default
+	// namespace is that of the client.
 	PublishedService kuberoutes.Name
 }
 

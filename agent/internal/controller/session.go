@@ -29,6 +29,7 @@ type session struct {
 	resources *resources
 	translate func(kuberoutes.Input) kuberoutes.Output
 	keys      *keys
+	service   kuberoutes.Name           // PublishedService with its namespace
 	rejected  map[kuberoutes.Ref]string // by the last reconcile
 }
 
@@ -46,6 +47,7 @@ func (c *Controller) session(ctx context.Context, fail func(error), tasks *sync.
 	defer client.Close()
 	// The keys are read first, so that the lists are at least as new as what any controller has written.
 	s := &session{Options: &c.o, keys: newKeys(&c.o), resources: newResources(len(c.o.Kinds)), translate: c.o.NewTranslator()}
+	s.service = kuberoutes.Name{Namespace: cmp.Or(c.o.PublishedService.Namespace, client.Namespace()), Name: c.o.PublishedService.Name}
 	for _, kind := range c.o.Kinds {
 		tasks.Go(func() { fail(s.resources.follow(ctx, client, kind)) })
 	}
@@ -152,7 +154,7 @@ func (s *session) translation(rejected map[kuberoutes.Ref]string) kuberoutes.Out
 	}
 	maps.Copy(rejected, r.unreadable)
 	in := kuberoutes.Input{Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, Published: s.Published, Rejected: maps.Clone(rejected)}
-	if service, ok := r.objects[kuberoutes.Services][s.PublishedService].(*kuberoutes.Service); ok {
+	if service, ok := r.objects[kuberoutes.Services][s.service].(*kuberoutes.Service); ok {
 		in.Published = slices.Clip(in.Published)
 		for _, address := range service.Status.LoadBalancer.Ingress {
 			in.Published = append(in.Published, cmp.Or(address.IP, address.Hostname))

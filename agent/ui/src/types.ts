@@ -72,6 +72,7 @@ export interface Route {
   path: string
   target: string
   source: string
+  managedBy?: string
   state: string
   problem?: string
   maintenance?: boolean

@@ -90,6 +90,10 @@ export function routePage(id: string): Page {
     key,
     empty: 'This route does not exist, or is disabled.',
   })
+  const generated = () => {
+    const owner = routes?.find((route) => route.managedBy)?.managedBy
+    return owner && `This route is generated from ${owner}. Change it in Kubernetes.`
+  }
   const readOnly = () =>
     !entry && Boolean(routes?.length) && 'This route comes from a file or an announcement. Change it there.'
   return {
@@ -106,8 +110,8 @@ export function routePage(id: string): Page {
       routes = (await loadRoutes(signal)).filter((route) => route.id === id)
     },
     view: () => [
-      <Heading title={`Route ${id}`} detail={entry?.key ?? readOnly()}>
-        {entry && entryActions(entry)}
+      <Heading title={`Route ${id}`} detail={generated() ?? entry?.key ?? readOnly()}>
+        {entry && !generated() && entryActions(entry)}
       </Heading>,
       <Metrics series={series} metrics={trafficMetrics} />,
       <Card title="Live state">{sources.view(routes)}</Card>,
