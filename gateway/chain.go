@@ -53,7 +53,8 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 		return
 	}
 	// This check comes before the routes, because the client may have chosen its certificate for another host.
-	if t.https.clients && t.refuseMisdirected(x) {
+	// A listener with its own certificates also keeps the connections of their hosts apart.
+	if (t.https.clients || t.listener != nil && t.gateway.certs.HasOwn(x.Request.Listener)) && t.refuseMisdirected(x) {
 		return
 	}
 	t.headers.StampVia(x)

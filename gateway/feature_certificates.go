@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 )
 
@@ -146,6 +147,10 @@ func appendSubject(b []byte, subject string) []byte {
 func (t *Table) refuseMisdirected(x *exchange.Exchange) bool {
 	r := &x.Request
 	if r.ServerName == "" || strings.HasPrefix(r.Protocol, "1.") || r.Client != r.Peer.Addr() {
+		return false
+	}
+	var buffer [256]byte
+	if host, _ := routing.Hostname(r.Authority, buffer[:0]); exchange.EqualName(host, r.ServerName) { // the usual case needs no allocation
 		return false
 	}
 	host := string(r.Authority)

@@ -171,3 +171,10 @@ func TestKeysThatLiftRestrictionsOfListenersAreReported(t *testing.T) {
 		t.Errorf("deleting a private route has the notices %v", found)
 	}
 }
+
+func TestManagedRoutesReserveNothing(t *testing.T) {
+	f := start(t, `listeners: {internal: "http://127.0.0.1:0"}`)
+	f.put("gateway/routes/generated", `{"path":"/shop","managedBy":"HTTPRoute a/b","listeners":["internal"],"respond":{}}`)
+	announceTo(t, f).announce("shop/1", "/shop", backend(t, "service"))
+	f.wantAnswer(200, "GET", "/shop")
+}

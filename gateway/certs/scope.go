@@ -55,6 +55,13 @@ func indexScoped(list []*Certificate) scoped {
 	return all
 }
 
+// HasOwn reports whether a listener of ListenAs offers only certificates whose Scope names it.
+func (s *Store) HasOwn(listener string) bool { return s.table.Load().hasOwn(listener) }
+
+func (t *table) hasOwn(listener string) bool {
+	return listener != defaultListener && t.scoped[listener] != nil
+}
+
 func unscoped(list []*Certificate) []*Certificate {
 	return slices.DeleteFunc(slices.Clone(list), func(c *Certificate) bool { return c.Scope != nil })
 }

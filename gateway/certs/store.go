@@ -272,7 +272,7 @@ func (t *table) choices(listener, host string) (lists [4][]*Certificate, standar
 	if lists[1] = own[host]; lists[1] == nil {
 		lists[3], _ = ForHost(own, []byte(host))
 	}
-	if own == nil || listener == defaultListener {
+	if !t.hasOwn(listener) {
 		lists[0], standard = t.forHost(host), t.others
 		if _, domain, ok := strings.Cut(host, "."); ok {
 			lists[2] = t.forHost("*." + domain)

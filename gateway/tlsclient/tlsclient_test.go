@@ -7,6 +7,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/hex"
 	"errors"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -80,6 +81,10 @@ func TestAcceptedCertificates(t *testing.T) {
 		return tlsclient.Settings{Roots: authority.Pool(), Pins: []spec.Pin{pin(itself), pin(c)}, AllowSelfSigned: true}
 	}
 	trusts := tlsclient.Settings{Roots: authority.Pool()}
+	named := func(names ...string) tlsclient.Settings {
+		return tlsclient.Settings{Roots: authority.Pool(), AltNames: names}
+	}
+	workload := authority.IssueWith(t, func(c *x509.Certificate) { c.URIs = []*url.URL{{Scheme: "spiffe", Host: "example", Path: "/b"}} }, hosts...)
 	for _, row := range []struct {
 		name     string
 		settings tlsclient.Settings
@@ -98,6 +103,10 @@ func TestAcceptedCertificates(t *testing.T) {
 		{"another address", trusts, "127.0.0.2", sent(good), "wrong_name", "tls.serverName"},
 		{"another host, with serverName", tlsclient.Settings{Roots: authority.Pool(), ServerName: "b.example"}, "c.example", sent(good), "", ""},
 		{"the host, but not serverName", tlsclient.Settings{Roots: authority.Pool(), ServerName: "c.example"}, "b.example", sent(good), "wrong_name", "c.example"},
+		{"an alternative name", named("c.example", "b.example"), "d.example", sent(good), "", ""},
+		{"an alternative URI", named("spiffe://example/b"), "d.example", sent(workload), "", ""},
+		{"the host, but no alternative name", named("spiffe://example/c"), "b.example", sent(workload), "wrong_name", "tls.subjectAltNames"},
+		{"an alternative name, but self-signed", named("b.example"), "b.example", sent(itself), "untrusted", ""},
 		{"expired", trusts, "b.example", sent(expired), "expired", "renew"},
 		{"for clients only", trusts, "b.example", sent(client), "invalid", "usage"},
 
