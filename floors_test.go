@@ -187,7 +187,7 @@ var floors = map[string]int{
 	"internal/kubetest/conformance": 2, // runs the conformance suite of Gateway API
 
 	"internal/kuberoutes/all":        14, // both translations
-	"internal/kuberoutes/gatewayapi": 12, // translates Gateway API
+	"internal/kuberoutes/gatewayapi": 13, // translates Gateway API
 	"internal/kuberoutes/ingress":    13, // translates Ingresses
 	"internal/pathregex":             11, // converts expressions for decoded paths
 	"internal/kuberoutes":            11, // what the translations of Kubernetes resources share

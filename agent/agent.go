@@ -351,7 +351,9 @@ func (a *Agent) build() {
 func (a *Agent) startServices(log api.Log) {
 	env := services.Environment{Propose: log.Propose, Report: a.nodeReport, CertificateProblems: a.certificateProblems, DNSCommand: a.config.ACMEDNSCommand}
 	env.OpenSource, env.IsNamedListener = a.openSource, a.isNamedListener
-	env.Controller = a.settings.controller
+	if env.Controller = a.settings.controller; env.Controller != nil {
+		env.Controller.TakenPorts = a.listeners.takenPorts()
+	}
 	if a.listeners.https != nil {
 		env.HTTPS = a.listeners.https.Addr()
 	}

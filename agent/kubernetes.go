@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"net"
 	"net/netip"
 	"path"
 	"regexp"
@@ -50,4 +51,18 @@ func (r *resolver) resolveKubernetes(c Config) (_ *controller.Settings, ranges [
 	}
 	r.refuse(c.NoGateway, r.fromFlag("kubernetes-controller", "true"), noGateway)
 	return s, ranges
+}
+
+// takenPorts returns the ports that no Gateway can have on its own address, with the names of their listeners.
+func (l *listeners) takenPorts() map[int]string {
+	taken := map[int]string{}
+	for name, listener := range map[string]net.Listener{"http": l.http, "https": l.https, "admin": l.admin, "gossip": l.cluster.Listener, "metrics": l.metrics} {
+		if listener == nil {
+			continue
+		}
+		if at := listener.Addr().(*net.TCPAddr); at.IP.IsUnspecified() || !spec.ListenerName(name).IsDefault() {
+			taken[at.Port] = name
+		}
+	}
+	return taken
 }

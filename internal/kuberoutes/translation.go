@@ -44,6 +44,8 @@ type Input struct {
 	Now time.Time
 	// Addresses are the ranges from which each Gateway gets an address.
 	Addresses []netip.Prefix
+	// TakenPorts are the ports that the node's own listeners have on all addresses, with the names of these listeners.
+	TakenPorts map[int]string
 	// Published are the IP addresses or host names of the default listeners, for the status of Ingresses.
 	Published []string
 	// HostOwners returns the present owners of hosts; "" stands for the rules without one. It may be nil.

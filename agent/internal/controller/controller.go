@@ -36,9 +36,10 @@ const (
 
 // Settings come from the node's flags.
 type Settings struct {
-	// Addresses and Published: see kuberoutes.Input.
-	Addresses []netip.Prefix
-	Published []string
+	// Addresses, TakenPorts and Published: see kuberoutes.Input.
+	Addresses  []netip.Prefix
+	TakenPorts map[int]string
+	Published  []string
 	// PublishedService, unless it is zero, names a Service whose load balancer's addresses are published too. Its default
 	// namespace is that of the client.
 	PublishedService kuberoutes.Name

@@ -117,7 +117,9 @@ func (s *server) put(resource, name, fields string) {
 	s.with(func() { s.record(resource, "MODIFIED", name, o) })
 }
 
-func (s *server) delete(name string) { s.with(func() { s.record("things", "DELETED", name, object{}) }) }
+func (s *server) delete(name string) {
+	s.with(func() { s.record("things", "DELETED", name, object{}) })
+}
 
 func (s *server) status(name string) string {
 	s.mu.Lock()

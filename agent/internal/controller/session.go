@@ -153,7 +153,9 @@ func (s *session) translation(rejected map[kuberoutes.Ref]string) kuberoutes.Out
 	default:
 	}
 	maps.Copy(rejected, r.unreadable)
-	in := kuberoutes.Input{Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, Published: s.Published, Rejected: maps.Clone(rejected)}
+	in := kuberoutes.Input{
+		Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, TakenPorts: s.TakenPorts, Published: s.Published, Rejected: maps.Clone(rejected),
+	}
 	if service, ok := r.objects[kuberoutes.Services][s.service].(*kuberoutes.Service); ok {
 		in.Published = slices.Clip(in.Published)
 		for _, address := range service.Status.LoadBalancer.Ingress {

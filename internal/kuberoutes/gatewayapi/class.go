@@ -12,7 +12,6 @@ var features = []string{
 	"GatewayAddressEmpty",
 	"GatewayBackendClientCertificate",
 	"GatewayFrontendClientCertificateValidation",
-	"GatewayFrontendClientCertificateValidationInsecureFallback",
 	"GatewayHTTPListenerIsolation",
 	"GatewayHTTPSListenerDetectMisdirectedRequests",
 	"GatewayPort8080",

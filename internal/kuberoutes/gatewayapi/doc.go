@@ -8,6 +8,9 @@
 // certificates of its Gateway, each for the hostname of its listener. A request belongs to the listener with the most
 // specific hostname, and gets 404 if no route of that listener matches.
 //
+// A Gateway can't have the port of the node's API, gossip or metrics, nor that of http or https if these listen on all
+// interfaces, as with the default :8080. Bind them to one address to share their ports with Gateways.
+//
 // Frontend validation requires client certificates on the port. In the mode AllowInsecureFallback, none is requested.
 // A listener is not served if it has tls.options, an invalid certificate or an invalid authority, or if its protocol is
 // neither HTTP nor HTTPS. TCPRoutes, UDPRoutes and TLSRoutes only get a status that says so. A Gateway or a GatewayClass

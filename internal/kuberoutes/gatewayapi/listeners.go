@@ -118,6 +118,8 @@ func (t *translation) claim(s *site, d *draft) problem {
 	case s.count == maxListeners:
 		return problemf(unsupportedValue, "A Gateway can have only %d listeners.", maxListeners)
 	case p != nil:
+	case t.TakenPorts[d.Port] != "":
+		return problemf("PortUnavailable", "The nodes' own listener %s has this port: choose another, or move that listener.", t.TakenPorts[d.Port])
 	case len(s.ports) == maxPorts:
 		return problemf("PortUnavailable", "A Gateway can have only %d ports.", maxPorts)
 	case t.ports+len(s.ports) >= spec.MaxListeners:

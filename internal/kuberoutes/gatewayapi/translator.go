@@ -52,7 +52,9 @@ func (tr *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
 	}
 	t.out.Keys = make([]kuberoutes.Key, 0, len(tr.routes)+len(tr.clusters)+len(tr.values.before)+8)
 	for name, o := range in.Objects[grants] {
-		t.grants[name.Namespace] = append(t.grants[name.Namespace], o.(*referenceGrant))
+		if _, incomplete := in.Rejected[kuberoutes.RefOf(grants, o)]; !incomplete { // without a name, it would grant more
+			t.grants[name.Namespace] = append(t.grants[name.Namespace], o.(*referenceGrant))
+		}
 	}
 	t.reportClasses()
 	owners, policies := t.translateGateways(), t.translatePolicies()
