@@ -27,9 +27,9 @@ type scoped map[string]map[string][]*Certificate
 // anyHost is no name of a host, and no wildcard.
 const anyHost = "*"
 
-func indexScoped(list []*Certificate) scoped {
+func indexScoped(lists [layers][]*Certificate) scoped {
 	all := scoped{}
-	for _, c := range list {
+	for _, c := range (&table{layers: lists}).all {
 		if c.Scope == nil {
 			continue
 		}
@@ -62,6 +62,12 @@ func (t *table) hasOwn(listener string) bool {
 	return listener != defaultListener && t.scoped[listener] != nil
 }
 
+func hasScope(c *Certificate) bool { return c.Scope != nil }
+
+// unscoped may return list itself.
 func unscoped(list []*Certificate) []*Certificate {
-	return slices.DeleteFunc(slices.Clone(list), func(c *Certificate) bool { return c.Scope != nil })
+	if !slices.ContainsFunc(list, hasScope) {
+		return list
+	}
+	return slices.DeleteFunc(slices.Clone(list), hasScope)
 }

@@ -99,7 +99,7 @@ func (s *Store) Set(layer Layer, list []*Certificate) {
 	defer s.mu.Unlock()
 	s.byHost[layer] = reindex(s.byHost[layer], unscoped(s.layers[layer]), unscoped(list))
 	s.layers[layer] = slices.Clone(list)
-	s.scoped = indexScoped(slices.Concat(s.layers[:]...))
+	s.scoped = indexScoped(s.layers)
 	s.build()
 }
 
@@ -242,7 +242,7 @@ func refuseNegativeSerials(state tls.ConnectionState) error {
 // certificates.
 func (s *Store) defaultCertificate() *Certificate {
 	// The node's own files come first, so that a new certificate in the store does not change the default.
-	all := unscoped(slices.Concat(s.layers[Files], s.layers[Keys], s.layers[ACME]))
+	all := slices.DeleteFunc(slices.Concat(s.layers[Files], s.layers[Keys], s.layers[ACME]), hasScope)
 	if at := slices.IndexFunc(all, func(c *Certificate) bool { return c.Default }); at >= 0 {
 		return all[at]
 	}

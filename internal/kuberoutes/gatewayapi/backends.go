@@ -138,13 +138,13 @@ func (b *builder) forward(s *spec.Route, a *action, client clientCertificate) (u
 	}
 	switch len(used) {
 	case 0:
-		s.Respond = failure
+		s.Respond = b.failure()
 		return nil
 	case 1:
 		s.Cluster, s.Split = used[0].id, nil
 	}
 	if lost > 0 {
-		s.Fault = &spec.Injection{Status: failure.Status, Percent: 100 * float64(lost) / float64(total), Until: forever}
+		s.Fault = &spec.Injection{Status: b.failure().Status, Percent: 100 * float64(lost) / float64(total), Until: forever}
 	}
 	if a.mirror != nil && a.mirrorPercent > 0 {
 		if c := b.clusterOf(*a.mirror, client); c != nil {

@@ -9,7 +9,8 @@
 // specific hostname, and gets 404 if no route of that listener matches.
 //
 // A Gateway can't have the port of the node's API, gossip or metrics, nor that of http or https if these listen on all
-// interfaces, as with the default :8080. Bind them to one address to share their ports with Gateways.
+// interfaces, as with the default :8080. Bind them to one address to share their ports with Gateways. A node opens a
+// Gateway's ports when the address is local to it, and until then raises an alarm; the Gateway's status doesn't show that.
 //
 // Frontend validation requires client certificates on the port. In the mode AllowInsecureFallback, none is requested.
 // A listener is not served if it has tls.options, an invalid certificate or an invalid authority, or if its protocol is
@@ -27,7 +28,7 @@
 // unknown type, a filter of a backendRef, CORS with credentials for every origin, or a request header whose value has the
 // form secret:NAME. An invalid match receives no requests; if its rule also has such a filter, all rules of the resource
 // respond with 500. The status of the resource has the reason. Mirrors after the first, retry and sessionPersistence
-// are ignored, and cause an event.
+// are ignored, and cause an event. A GRPCRoute responds with 503 instead of 500, which its clients report as UNAVAILABLE.
 //
 // The timeouts request and backendRequest limit the time until the head of the response, and 0s means 24 hours.
 //

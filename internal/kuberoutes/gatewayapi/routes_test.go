@@ -62,13 +62,14 @@ func TestMatches(t *testing.T) {
 		{path:{value:'/first'},headers:[{type:'RegularExpression',name:'x',value:'[0-9]'},{name:'X',value:'a'}]}],`+to("one")+`}`)
 	f.put(grpcRoutes, "a/r", `spec:{parentRefs:[{name:'g'}],hostnames:['grpc'],rules:[{matches:[{method:{method:'M'}}],`+to("one")+`},
 		{matches:[{method:{service:'p.S'}},{method:{type:'RegularExpression',service:'x|y'}}],`+to("two")+`},
-		{matches:[{method:{service:'p.S',method:'N'}}],`+to("one")+`}]}`)
+		{matches:[{method:{service:'p.S',method:'N'}}],`+to("one")+`},{matches:[{method:{service:'gone'}}]}]}`)
 	f.translate()
 	f.wantAnswers(80,
 		"GET h/exact -> a/one", "GET h/exact/ -> 404", "GET h/slash/ -> a/one", "GET h/slash -> 404",
 		"GET h/prefix -> a/one", "GET h/prefix/a -> a/one", "GET h/prefixes -> 404", "GET h/%7Bid%7D -> a/one",
 		"POST h/post -> a/one", "GET h/post -> 404", "GET h/first x=1 -> a/one", "GET h/first x=a -> 404",
-		"POST grpc/q.S/M -> a/one", "POST grpc/p.S/M -> a/two", "POST grpc/p.S/N -> a/one", "POST grpc/y/M -> a/two", "POST grpc/xy/N -> 404")
+		"POST grpc/q.S/M -> a/one", "POST grpc/p.S/M -> a/two", "POST grpc/p.S/N -> a/one", "POST grpc/y/M -> a/two", "POST grpc/xy/N -> 404",
+		"POST grpc/gone/N -> 503")
 }
 
 func TestFilters(t *testing.T) {

@@ -66,7 +66,7 @@ func (b *builder) addRule(index int, r *rule, places []placement) {
 				}
 				report(err)
 			}
-			s.Respond = failure
+			s.Respond = b.failure()
 			invalid = b.addKey(key, &s)
 		}
 		if invalid != nil {
@@ -81,8 +81,14 @@ func (b *builder) addRule(index int, r *rule, places []placement) {
 	}
 }
 
-// failure is the response of a rule that can't be served. The reason is only in the status, because it names resources.
-var failure = &spec.Respond{Status: 500, Body: "This route has no valid configuration.\n"}
+// failure returns the response of a rule that can't be served. The reason is only in the status, because it names resources.
+func (b *builder) failure() *spec.Respond {
+	r := &spec.Respond{Status: 500, Body: "This route has no valid configuration.\n"}
+	if b.kind == grpcRoutes {
+		r.Status = 503 // clients report it as UNAVAILABLE, which the specification requires
+	}
+	return r
+}
 
 // addRoute adds a route that selects requests like s, and treats them as the action says.
 func (b *builder) addRoute(key string, s spec.Route, a *action, prefix spec.Path, at placement) error {
