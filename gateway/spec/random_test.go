@@ -274,18 +274,29 @@ func settle(t *rapid.T, value any) {
 			v.Status = 503
 		}
 	case *TLS:
-		v.AllowSelfSigned = v.AllowSelfSigned && len(v.Pins) > 0
+		v.SubjectAltNames = slices.DeleteFunc(v.SubjectAltNames, func(s string) bool { return s == "" })
+		v.AllowSelfSigned = v.AllowSelfSigned && len(v.Pins) > 0 && len(v.SubjectAltNames) == 0
 		v.ServerName = Host(strings.TrimPrefix(string(v.ServerName), "*."))
+	case *Certificate:
+		v.Default = v.Default && len(v.Hosts)+len(v.Listeners) == 0
 	case *Access:
 		v.IPAllowList = listed(v.IPAllowList)
 	case *ForwardAuth:
+		if v.SignIn != "" {
+			v.SignIn = "https://{host}/start?rd={uri}"
+		}
 		if v.URL == "" {
 			v.Cluster = "auth"
 		} else {
 			v.Cluster, v.Path = "", ""
 		}
 	case *Credentials:
-		v.Basic = v.Basic || v.APIKey == nil
+		if v.Basic = v.Basic || v.APIKey == nil; !v.Basic || len(v.Users) == 0 {
+			v.Users = nil
+		}
+		for i := range v.Users {
+			v.Users[i].Name = fmt.Sprint("u", i)
+		}
 	case *Auth:
 		for name, provider := range v.Providers {
 			if name != v.Default() {
@@ -387,6 +398,9 @@ func settleRoute(t *rapid.T, r *Route) {
 	}
 	if r.Path == "" && r.PathRegex == "" {
 		r.Path = "/"
+	}
+	if r.ExactPath = r.ExactPath && !r.Path.Template().CatchAll(); r.ExactPath && len(r.Path) > 1 && rapid.Bool().Draw(t, "slash") {
+		r.Path += "/"
 	}
 	r.PathRemovePrefix = Path(Template{r.Path.Template().Segments[:min(1, r.Path.Template().Literals())]}.String())
 	if r.PathRegex != "" || r.Rewrite != nil {
