@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"runtime/debug"
@@ -15,6 +16,9 @@ const (
 	leastGarbage = 33
 	// freeGarbage is how many bytes of garbage are allowed however little data is in use.
 	freeGarbage = 64 << 20
+	// controllerGarbage replaces freeGarbage in a node with the Kubernetes controller. It has each route three times: as a
+	// resource, as its translation and in the table. Its heap would double even with a few thousand routes.
+	controllerGarbage = 24 << 20
 	// smallHeap is the minimum size of the heap at which garbage is collected. With the runtime's own minimum, a
 	// process with little data would collect garbage after every fifty new TLS connections.
 	smallHeap = 16 << 20
@@ -22,13 +26,13 @@ const (
 	runtimeHeap = 4 << 20
 )
 
-// garbagePercent returns the value of GOGC for a process that has this many bytes in use.
-func garbagePercent(live uint64) int {
-	if live <= freeGarbage {
+// garbagePercent returns the value of GOGC for a process that has live bytes in use, and may have free bytes of garbage.
+func garbagePercent(live, free uint64) int {
+	if live <= free {
 		times := smallHeap / max(live, runtimeHeap) // whole numbers, because each change of GOGC stops all goroutines
 		return defaultGarbage * max(1, int(times))
 	}
-	return max(leastGarbage, int(defaultGarbage*freeGarbage/live))
+	return max(leastGarbage, int(defaultGarbage*free/live))
 }
 
 // limitGarbage adapts GOGC to the amount of data in use, after each garbage collection. With the default of GOGC, a process
@@ -47,6 +51,7 @@ type garbageLimit struct {
 	mu      sync.Mutex // guards the fields below
 	percent int        // the current GOGC; 0 without limitGarbage
 	least   int        // lower limit of percent
+	free    uint64     // 0: freeGarbage
 }
 
 // setLeast keeps GOGC at or above percent. It has no effect without limitGarbage.
@@ -57,12 +62,19 @@ func (g *garbageLimit) setLeast(percent int) {
 	g.adapt()
 }
 
+// setFree replaces freeGarbage from the next collection on.
+func (g *garbageLimit) setFree(bytes uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.free = bytes
+}
+
 func (g *garbageLimit) adapt() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	live := []runtimemetrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	runtimemetrics.Read(live)
-	if percent := max(g.least, garbagePercent(live[0].Value.Uint64())); g.percent != 0 && percent != g.percent {
+	if percent := max(g.least, garbagePercent(live[0].Value.Uint64(), cmp.Or(g.free, freeGarbage))); g.percent != 0 && percent != g.percent {
 		debug.SetGCPercent(percent)
 		g.percent = percent
 	}

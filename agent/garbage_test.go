@@ -10,9 +10,12 @@ import (
 // With very little data, GOGC is above 100. With much data, it is below 100, but at least 33.
 func TestGarbagePercent(t *testing.T) {
 	for live, want := range map[uint64]int{0: 400, 4 << 20: 400, 5 << 20: 300, 9 << 20: 100, 64 << 20: 100, 128 << 20: 50, 1 << 30: 33} {
-		if got := garbagePercent(live); got != want {
+		if got := garbagePercent(live, freeGarbage); got != want {
 			t.Errorf("garbagePercent(%d MiB) = %d, want %d", live>>20, got, want)
 		}
+	}
+	if got := garbagePercent(48<<20, controllerGarbage); got != 50 {
+		t.Errorf("with the controller: got %d for 48 MiB, want 50", got)
 	}
 }
 

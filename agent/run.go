@@ -101,6 +101,9 @@ func (a *Agent) Run(ctx context.Context) error {
 		g.start(func() error { return a.apiCertificates.Run(compiling) })
 	}
 	g.start(a.leases.Run)
+	if a.settings.controller != nil {
+		garbage.setFree(controllerGarbage)
+	}
 	g.start(func() error { return garbage.giveBack(compiling, a.reloaded) })
 	g.start(func() error { return a.policy.follow(compiling) })
 	for name, listener := range a.listeners.all() {
