@@ -90,9 +90,14 @@ func startCluster(t *testing.T) {
 	start(t, "controllers", "kube-controller-manager", "--kubeconfig", server.Kubeconfig, "--secure-port=0", "--leader-elect=false",
 		"--kube-api-qps=200", "--controllers=deployment,replicaset,endpointslice,serviceaccount,namespace,garbagecollector")
 	startKubelet(t, server)
-	start(t, "agent", *agent, "run", "--data-dir", t.TempDir(), "--kubernetes-controller", "--kubernetes-addresses", gatewayAddresses)
+	start(t, "agent", *agent, append(agentArgs(), "--data-dir", t.TempDir())...)
 	server.Apply(`{apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: {name: ` + class + `}, spec: {controllerName: grapevine.example/gateway}}`)
 	server.Kubectl("", "wait", "--for=condition=Accepted", "--timeout=1m", "gatewayclass", class)
+}
+
+// agentArgs ends with the arguments that follow our own flags.
+func agentArgs() []string {
+	return append([]string{"run", "--kubernetes-controller", "--kubernetes-addresses", gatewayAddresses}, flags.Args()...)
 }
 
 // timeouts shortens the suite's waits of up to five minutes, which failing tests use up.

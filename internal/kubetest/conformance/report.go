@@ -94,7 +94,8 @@ func (r results) total() int { return r.Statistics.Passed + r.Statistics.Failed 
 func (r results) String() string { return fmt.Sprint(r.Statistics.Passed, " of ", r.total()) }
 
 func (r report) markdown() string {
-	text := fmt.Sprintf("Gateway API %s, %s channel. The suite runs an extended test only if its features are supported.\n\n", r.Version, r.Channel)
+	text := fmt.Sprintf("Gateway API %s, %s channel, with `agent %s`.\n", r.Version, r.Channel, strings.Join(agentArgs(), " "))
+	text += "The suite runs an extended test only if its features are supported.\n\n"
 	text += "| profile | core tests passed | extended tests passed |\n|---|---|---|\n"
 	var supported, unsupported, failed []string
 	for _, p := range []profile{r.profile(httpProfile), r.profile(grpcProfile)} {
