@@ -4,6 +4,7 @@ package packaging
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -68,7 +69,10 @@ func TestKubernetes(t *testing.T) {
 		return
 	}
 	k := installation{kubetest.Start(t), t, "grapevine"}
-	k.checkChartEqualsKustomization()
+	k.Apply(gatewayClasses)
+	k.kubectl("wait", "--for=condition=established", "crd", "--all")
+	k.checkChartEqualsKustomization("kubernetes")
+	k.checkChartEqualsKustomization(withController(t), "--set", "controller.enabled=true", "--api-versions", "gateway.networking.k8s.io/v1")
 	apply := []string{"apply", "-k", "kubernetes", "--validate=strict", "--warnings-as-errors"} // Pod Security only warns about templates
 	k.kubectl(append(apply, "--server-side")...)
 
@@ -87,6 +91,7 @@ func TestKubernetes(t *testing.T) {
 	k.checkDiscovery(voter, edge)
 	k.checkRenewal(voter)
 	installation{k.Server, t, "charted"}.checkHelm()
+	installation{k.Server, t, "controlled"}.checkController()
 	installation{k.Server, t, "default"}.checkSecrets()
 }
 
@@ -131,7 +136,7 @@ func (k installation) secret(name string) map[string]string {
 	return values
 }
 
-func (k installation) checkChartEqualsKustomization() {
+func (k installation) checkChartEqualsKustomization(dir string, values ...string) {
 	objects := func(manifest string) map[string]any {
 		all := map[string]any{}
 		text := k.Kubectl(manifest, "create", "--dry-run=client", "--validate=false", "--namespace", k.namespace, "-o", "json", "-f", "-")
@@ -144,7 +149,7 @@ func (k installation) checkChartEqualsKustomization() {
 		}
 		return all
 	}
-	plain, chart := objects(k.Kubectl("", "kustomize", "kubernetes")), objects(k.mustHelm("template", "grapevine", "./helm"))
+	plain, chart := objects(k.Kubectl("", "kustomize", dir)), objects(k.mustHelm(append([]string{"template", "grapevine", "./helm"}, values...)...))
 	delete(plain, "Namespace/grapevine") // Helm creates it
 	if diff := cmp.Diff(plain, chart); diff != "" || len(chart) == 0 {
 		k.t.Errorf("the kustomization (-) and the chart (+) differ:\n%s", diff)
@@ -296,6 +301,44 @@ func (k installation) checkHelm() {
 	if out, err := k.helm("template", "./helm", "--set", "voter.replicas=5"); err == nil {
 		k.t.Errorf("a misspelled value is accepted:\n%s", out)
 	}
+}
+
+// gatewayClasses is enough of Gateway API to install a GatewayClass.
+const gatewayClasses = `
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: gatewayclasses.gateway.networking.k8s.io, annotations: {api-approved.kubernetes.io: unapproved}}
+spec:
+  group: gateway.networking.k8s.io
+  scope: Cluster
+  names: {kind: GatewayClass, plural: gatewayclasses}
+  versions:
+    - {name: v1, served: true, storage: true, subresources: {status: {}}, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}
+`
+
+// withController returns a copy of the kustomization with the optional lines for the controller.
+func withController(t *testing.T) string {
+	dir := t.TempDir()
+	text, err := os.ReadFile("kubernetes/kustomization.yaml")
+	text = []byte(strings.NewReplacer("# - gatewayclass", "- gatewayclass", "# components", "components").Replace(string(text)))
+	if err = errors.Join(err, os.CopyFS(dir, os.DirFS("kubernetes")), os.WriteFile(dir+"/kustomization.yaml", text, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// checkController lets a voter of the chart write statuses, which needs the permission to list every kind.
+func (k installation) checkController() {
+	k.mustHelm("install", "grapevine", "./helm", "--create-namespace", "--set", "controller.enabled=true,discovery.enabled=false")
+	k.kubectl("patch", "service/grapevine", "--subresource=status", "-p", `{"status":{"loadBalancer":{"ingress":[{"ip":"192.0.2.99"}]}}}`)
+	k.kubectl("create", "ingress", "shop", "--class=grapevine", "--rule=/=missing:80")
+	k.kubectl("patch", "statefulset/grapevine", "--type=json", "-p", `[{"op":"replace","path":"/spec/template/spec/containers/0/args",`+
+		`"value":["run","--kubernetes-controller","--kubernetes-publish-service=grapevine"]}]`) // a cluster of its own
+	k.pod("statefulset/grapevine", "grapevine-0", "192.0.2.40")
+	testutil.Eventually(k.t, "the statuses and an event", func() bool {
+		got := k.kubectl("get", "ingress,gatewayclass,events", "-o", "yaml")
+		return strings.Contains(got, "ip: 192.0.2.99") && strings.Contains(got, "type: Accepted") && strings.Contains(got, "component: grapevine")
+	})
 }
 
 // checkSecrets applies voters.yaml beside a secret that an operator has created, and lets nodes race for a new one.

@@ -3,6 +3,7 @@ package agenttest_test
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -16,9 +17,11 @@ import (
 	"sync"
 	"testing"
 
+	"grapevine/agent"
 	"grapevine/agent/agenttest"
 	"grapevine/gateway"
 	"grapevine/internal/kuberoutes"
+	"grapevine/internal/porttest"
 	"grapevine/internal/testutil"
 )
 
@@ -177,11 +180,18 @@ func TestOwnershipOfGeneratedKeys(t *testing.T) {
 	n.MustCall("GET", "/v1/kv/"+key+"?detail=1", nil, &entry)
 	n.Set("gateway/routes/own", `{"path":"/own","cluster":"`+entry.Value.Cluster+`"}`, "all")
 	wantStatus("/own", 200)
-	n.Set("gateway/maintenance/"+entry.Value.Cluster, `{}`, "all")
+	n.Set("gateway/clusters/own", `{"destinations":{"a":"http://`+porttest.Reserve(t)+`"},"resilience":{"circuitBreaker":{"failureThreshold":1,"minimumThroughput":1}}}`, "all")
+	n.Set("gateway/routes/failing", `{"path":"/shop/failing","cluster":"own","order":-1000000}`, "all")
+	n.Await("the breaker opens", func() bool { _, body := n.Get("/shop/failing"); return strings.Contains(body, "circuit_open") })
+	wantStatus("/shop", 200)
+	n.Set("gateway/config/edge", `{"rateLimit":{"permitLimit":1,"window":"1h"}}`, "all")
+	n.Await("the limit applies", func() bool { status, _ := n.Get("/shop"); return status == 429 })
+	n.MustCall("DELETE", "/v1/kv/gateway/config/edge", nil, nil)
+	n.Set("gateway/maintenance/"+entry.Value.Cluster, `{"enabled":true}`, "all")
 	wantStatus("/shop", 503)
 
 	var restored struct{ Changes []struct{ Key string } }
-	if n.MustCall("POST", "/v1/rollback?wait=all&to="+earlier, object{}, &restored); len(restored.Changes) != 2 {
+	if n.MustCall("POST", "/v1/rollback?wait=all&to="+earlier, object{}, &restored); len(restored.Changes) != 4 {
 		t.Errorf("the rollback changes %v, want only the operator's keys", restored.Changes)
 	}
 	wantStatus("/shop", 200)
@@ -200,4 +210,22 @@ func TestOwnershipOfGeneratedKeys(t *testing.T) {
 	n.Await("the generated keys are deleted", func() bool { status, _ := n.Call("DELETE", "/v1/generated", nil, nil); return status == 200 })
 	wantStatus("/shop", 404)
 	testutil.Contains(t, edge.Log(), "runs the Kubernetes controller")
+}
+
+func TestKubernetesFlags(t *testing.T) {
+	for want, change := range map[string]func(*agent.Config){
+		"--kubernetes-addresses":        func(c *agent.Config) { c.KubernetesAddresses = []string{"10.0.0.0/33"} },
+		"without a port":                func(c *agent.Config) { c.KubernetesController, c.KubernetesPublish = true, []string{"a.test:80"} },
+		"needs --kubernetes-controller": func(c *agent.Config) { c.KubernetesPublishService = "a/b" },
+		"NAMESPACE/NAME":                func(c *agent.Config) { c.KubernetesController, c.KubernetesPublishService = true, "a/b/c" },
+	} {
+		config := agenttest.Config(t, 1)
+		change(&config)
+		testutil.ErrorContains(t, agent.New(config, io.Discard).Open(), want)
+	}
+	config := agenttest.Config(t, 1)
+	config.KubernetesAddresses = []string{"127.0.0.1/32"}
+	n, address := agenttest.Run(t, config), porttest.Reserve(t)
+	n.Set("gateway/listeners/a", `{"address":"http://`+address+`"}`, "all")
+	n.Await("the listener", func() bool { return n.Addresses()["a"] == address })
 }

@@ -62,8 +62,11 @@ func TestIngressController(t *testing.T) {
 	}
 	server := kubetest.Start(t)
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
+	server.Kubectl("", "create", "clusterrolebinding", "gateway", "--clusterrole=cluster-admin", "--serviceaccount=default:gateway")
+	token := server.Token("default", "gateway")
+	configs := []string{"", server.KubeconfigFor(token), server.KubeconfigFor(token)}
 	start := func(i int, dir string, flags ...string) *clusterNode {
-		if t.Setenv("KUBECONFIG", []string{"", server.Kubeconfig, server.Kubeconfig}[i]); i > 0 {
+		if t.Setenv("KUBECONFIG", configs[i]); i > 0 {
 			flags = append(flags, "--kubernetes-controller", "--kubernetes-publish", "gateway.test")
 		}
 		return startNode(t, fmt.Sprint("node-", i+1), dir, append(flags, "--gossip", fmt.Sprint("127.0.0.1:", 7001+i), "--https", fmt.Sprint("127.0.0.1:", 8441+i))...)
@@ -139,10 +142,22 @@ func TestIngressController(t *testing.T) {
 	testutil.Contains(t, run(0, "config", "rollback", "--yes", "--include", "all", earlier), "no differences")
 	testutil.Contains(t, run(0, "snapshot", "restore", "--yes", "--include", "all", filepath.Join(dir, "snapshot")), "no differences")
 
-	t.Log("the controlling node dies")
-	active := slices.IndexFunc(nodes, func(n *clusterNode) bool {
+	t.Log("the token of the controlling node is rejected")
+	isActive := func(n *clusterNode) bool {
 		return strings.Contains(n.must("GET", "/metrics", ""), "grapevine_kubernetes_controller_active 1")
-	})
+	}
+	rejected := slices.IndexFunc(nodes, isActive)
+	setToken := func(token string) {
+		if err := os.WriteFile(configs[rejected]+".token", []byte(token), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setToken("expired")
+	active := 3 - rejected
+	testutil.Eventually(t, "the other node works", func() bool { return isActive(nodes[active]) && !isActive(nodes[rejected]) })
+	setToken(token)
+
+	t.Log("the controlling node dies")
 	load.leave(active)
 	nodes[active].kill()
 	living := without(nodes, nodes[active])

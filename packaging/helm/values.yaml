@@ -23,5 +23,9 @@ edges:
 discovery:
   enabled: true
 
+# Serves Ingress and Gateway API resources of the class grapevine, and adds port 443. It lets the voters read all Secrets.
+controller:
+  enabled: false
+
 service:
   type: LoadBalancer # or NodePort, or ClusterIP

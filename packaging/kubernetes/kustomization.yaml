@@ -10,10 +10,15 @@ resources:
   - voters.yaml
   - discovery.yaml # optional
   - edges.yaml # optional
+  # - gatewayclass.yaml # for the controller, if the CRDs of Gateway API are installed
+# components: [controller] # serves Ingress and Gateway API resources; it lets the voters read all Secrets
 # These names are global, so they end with the namespace.
 replacements:
   - source: {kind: ServiceAccount, fieldPath: metadata.namespace}
     targets:
       - select: {name: grapevine-discovery-NAMESPACE}
+        fieldPaths: [metadata.name]
+        options: {delimiter: "-", index: 2}
+      - select: {name: grapevine-controller-NAMESPACE}
         fieldPaths: [metadata.name]
         options: {delimiter: "-", index: 2}

@@ -105,6 +105,13 @@ groups:
         annotations:
           summary: Clusters can't discover their instances in {{ $labels.source }}.
 
+      - alert: GrapevineControllerFailing
+        expr: max by (job) (grapevine_kubernetes_controller_failing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The Kubernetes controller can't write keys or statuses.
+
       - alert: GrapevineCertExpiry
         expr: min by (job, name, source) (grapevine_certificate_expiry_timestamp_seconds) - time() < 14 * 24 * 3600
         for: 10m

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -266,5 +267,29 @@ func TestEventsAreSentOnce(t *testing.T) {
 	f.put("things", "b", `{"warning":"odd"}`)
 	if f.await("b.", sent); strings.Count(sent(), "a.") != 1 {
 		t.Errorf("the events are %s", sent())
+	}
+}
+
+func TestPanicOfATranslationIsAProblem(t *testing.T) {
+	f := newFixture(t)
+	f.o.NewTranslator = func() func(kuberoutes.Input) kuberoutes.Output {
+		return func(kuberoutes.Input) kuberoutes.Output { panic("broken") }
+	}
+	f.run()
+	f.await("internal error", f.problem)
+}
+
+func TestKnownValuesAreNotEncodedAgain(t *testing.T) {
+	f := newFixture(t)
+	encoded := 0
+	f.o.Refuses = func(netip.AddrPort) bool { encoded++; return false }
+	var wanted []kuberoutes.Key
+	k := newKeys(&f.o)
+	for i := range 5 {
+		route := &spec.Route{Meta: spec.Meta{ManagedBy: "x"}, Path: "/", Backends: []spec.Address{"http://127.0.0.1:1"}}
+		wanted = append(wanted, kuberoutes.Key{Key: fmt.Sprint("gateway/routes/r", i), Value: route})
+		if err := k.write(t.Context(), wanted, nil); err != nil || encoded != len(wanted) {
+			t.Fatalf("%d routes were encoded %d times: %v", len(wanted), encoded, err)
+		}
 	}
 }

@@ -72,7 +72,6 @@ type server struct {
 	log     []logged
 	changed chan struct{}
 	refuse  map[string]int // the status for a resource, or for "status"
-	frozen  bool           // watches report nothing
 	events  []string       // the names in all requests to create one
 }
 
@@ -163,13 +162,13 @@ func (s *server) watch(w http.ResponseWriter, r *http.Request, resource string) 
 	next, _ := strconv.Atoi(r.URL.Query().Get("resourceVersion"))
 	for {
 		s.mu.Lock()
-		log, changed, refused, frozen := s.log, s.changed, s.refuse[resource], s.frozen
+		log, changed, refused := s.log, s.changed, s.refuse[resource]
 		s.mu.Unlock()
 		if refused != 0 {
 			fmt.Fprintf(w, `{"type":"ERROR","object":{"code":%d}}`, refused)
 			return
 		}
-		for ; next < len(log) && !frozen; next++ {
+		for ; next < len(log); next++ {
 			if log[next].resource == resource {
 				_, _ = w.Write(log[next].event)
 			}

@@ -135,7 +135,7 @@ func (k *keys) compare(wanted []kuberoutes.Key, skipped map[kv.Key]bool) (change
 	for i := range wanted {
 		want, key := &wanted[i], kv.Key(wanted[i].Key)
 		old := k.stored[key]
-		if skipped[key] {
+		if skipped[key] || old != nil && old.round == k.round {
 			continue
 		}
 		if old != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -95,7 +96,14 @@ func (s *session) waits() bool { return len(s.rejected)+len(s.keys.spared) > 0 }
 
 // reconcile writes the differences between the store and the translation, and returns the translation. It begins without
 // earlier rejections, because their cause may be in any resource or key.
-func (s *session) reconcile(ctx context.Context) (kuberoutes.Output, error) {
+func (s *session) reconcile(ctx context.Context) (_ kuberoutes.Output, err error) {
+	// Otherwise one resource could stop all nodes with the controller, one after another.
+	defer func() {
+		if cause := recover(); cause != nil {
+			s.Logger.Error("panic in the Kubernetes controller", "cause", cause, "stack", string(debug.Stack()))
+			err = errors.New("internal error; see the node's log")
+		}
+	}()
 	rejected, skipped := map[kuberoutes.Ref]string{}, map[kv.Key]bool{}
 	clear(s.keys.spared)
 	for ctx.Err() == nil {

@@ -31,6 +31,9 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
+        {{- if .Values.controller.enabled }}
+        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
+        {{- end }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}
@@ -42,6 +45,9 @@ spec:
             - --leave-on-stop
             - --join=grapevine-0.grapevine-peers:7946,grapevine-1.grapevine-peers:7946,grapevine-2.grapevine-peers:7946
             - --token-file=/run/secrets/grapevine/token
+            {{- if .Values.controller.enabled }}
+            - --https=:443
+            {{- end }}
           env:
             - name: AGENT_NODE
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -54,6 +60,9 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: peers, containerPort: 7946, protocol: TCP}
             - {name: peers-udp, containerPort: 7946, protocol: UDP}
+            {{- if .Values.controller.enabled }}
+            - {name: https, containerPort: 443}
+            {{- end }}
           startupProbe:
             httpGet: {path: /health/live, port: http}
             periodSeconds: 2

@@ -87,6 +87,9 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+        {{- if .Values.controller.enabled }}
+        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
+        {{- end }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}
@@ -99,6 +102,11 @@ spec:
             - --join=grapevine-0.grapevine-peers:7946,grapevine-1.grapevine-peers:7946,grapevine-2.grapevine-peers:7946
             - --keep-secret=kubernetes:grapevine-bootstrap
             - --keep-edge-token=kubernetes:grapevine-edge-token
+            {{- if .Values.controller.enabled }}
+            - --kubernetes-controller
+            - --kubernetes-publish-service=grapevine
+            - --https=:443
+            {{- end }}
           env:
             - name: AGENT_NODE
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -111,6 +119,9 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: peers, containerPort: 7946, protocol: TCP}
             - {name: peers-udp, containerPort: 7946, protocol: UDP}
+            {{- if .Values.controller.enabled }}
+            - {name: https, containerPort: 443}
+            {{- end }}
           # Loading a large store takes time.
           startupProbe:
             httpGet: {path: /health/live, port: http}
@@ -167,3 +178,6 @@ spec:
   selector: {app.kubernetes.io/name: grapevine}
   ports:
     - {name: http, port: 80, targetPort: http}
+    {{- if .Values.controller.enabled }}
+    - {name: https, port: 443, targetPort: https}
+    {{- end }}

@@ -146,6 +146,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'grapevine_kubernetes_controller_failing{job="good",instance="a"}', values: 0x12 1+0x8}
+      - {series: 'grapevine_kubernetes_controller_failing{job="bad",instance="a"}', values: 1+0x20}
+    alert_rule_test:
+      - alertname: GrapevineControllerFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: warning}
+            exp_annotations: {summary: The Kubernetes controller can't write keys or statuses.}
+
+  - interval: 1m
+    input_series:
       - {series: 'grapevine_certificate_expiry_timestamp_seconds{job="good",instance="a",name="shop",source="file"}', values: 1300000+0x20}
       - {series: 'grapevine_certificate_expiry_timestamp_seconds{job="bad",instance="a",name="shop",source="file"}', values: 1200000+0x20}
     alert_rule_test:

@@ -1,0 +1,19 @@
+# Adds the controller for Ingress and Gateway API, and port 443. See ../kustomization.yaml.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+resources:
+  - controller.yaml
+patches:
+  - target: {kind: StatefulSet, name: grapevine}
+    patch: |
+      - {op: add, path: /spec/template/spec/containers/0/args/-, value: --kubernetes-controller}
+      - {op: add, path: /spec/template/spec/containers/0/args/-, value: --kubernetes-publish-service=grapevine}
+  # Redirects to HTTPS name the port of the listener, so it must be that of the Service.
+  - target: {kind: StatefulSet|Deployment|DaemonSet}
+    patch: |
+      - {op: add, path: /spec/template/spec/containers/0/args/-, value: "--https=:443"}
+      - {op: add, path: /spec/template/spec/containers/0/ports/-, value: {name: https, containerPort: 443}}
+      - {op: add, path: /spec/template/spec/securityContext/sysctls, value: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]}
+  - target: {kind: Service, name: grapevine}
+    patch: |
+      - {op: add, path: /spec/ports/-, value: {name: https, port: 443, targetPort: https}}
