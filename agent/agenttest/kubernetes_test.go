@@ -184,7 +184,7 @@ func TestOwnershipOfGeneratedKeys(t *testing.T) {
 	n.Set("gateway/routes/failing", `{"path":"/shop/failing","cluster":"own","order":-1000000}`, "all")
 	n.Await("the breaker opens", func() bool { _, body := n.Get("/shop/failing"); return strings.Contains(body, "circuit_open") })
 	wantStatus("/shop", 200)
-	n.Set("gateway/config/edge", `{"rateLimit":{"permitLimit":1,"window":"1h"}}`, "all")
+	n.Set("gateway/config/edge", `{"permitLimit":1,"window":"1h"}`, "all")
 	n.Await("the limit applies", func() bool { status, _ := n.Get("/shop"); return status == 429 })
 	n.MustCall("DELETE", "/v1/kv/gateway/config/edge", nil, nil)
 	n.Set("gateway/maintenance/"+entry.Value.Cluster, `{"enabled":true}`, "all")

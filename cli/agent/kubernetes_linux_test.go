@@ -144,7 +144,7 @@ func TestIngressController(t *testing.T) {
 
 	t.Log("the token of the controlling node is rejected")
 	isActive := func(n *clusterNode) bool {
-		return strings.Contains(n.must("GET", "/metrics", ""), "grapevine_kubernetes_controller_active 1")
+		return strings.Contains(n.must("GET", "/metrics", ""), "\ngrapevine_kubernetes_controller_active 1")
 	}
 	rejected := slices.IndexFunc(nodes, isActive)
 	setToken := func(token string) {
