@@ -189,7 +189,7 @@ var floors = map[string]int{
 	"internal/kuberoutes/all":        14, // both translations
 	"internal/kuberoutes/gatewayapi": 13, // translates Gateway API
 	"internal/kuberoutes/ingress":    13, // translates Ingresses
-	"internal/pathregex":             11, // converts expressions for decoded paths
+	"internal/pathregex":             12, // converts expressions for decoded paths
 	"internal/kuberoutes":            11, // what the translations of Kubernetes resources share
 
 	"internal/discovery/kubernetes": 12, // the instances of Services, from EndpointSlices
