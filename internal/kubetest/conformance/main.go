@@ -55,7 +55,8 @@ func run(t *testing.T) {
 	startCluster(t)
 
 	args := []string{
-		"-test.v", "-test.timeout=30m", "-test.parallel=8", // tests mostly wait
+		"-test.v", "-test.timeout=30m", "-test.parallel=8", // subtests mostly wait
+		"-disable-parallel-tests", // the ReferenceGrants of one test would permit what another expects to be refused
 		"-gateway-class", class, "-conformance-profiles", httpProfile + "," + grpcProfile, "-cleanup-base-resources=false",
 		"-usable-address", usableAddress, "-unusable-address", unusableAddress, "-timeout-config-overrides", timeouts(),
 	}
