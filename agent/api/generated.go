@@ -16,7 +16,7 @@ func generatedOperations() []operation {
 		summary: "Delete the keys that the Kubernetes controller has generated",
 		text:    "Deletes all keys that have the field managedBy. No live node may run with --kubernetes-controller. A dry run lists the keys.",
 		params:  append(writeParams(), param{name: "base", text: "write nothing if a key was changed after this revision"}),
-		answers: writeAnswers(Restored{}, overtaken),
+		answers: writeAnswers(Restored{}, overtaken, answer{status: 409, text: "refused: a live node runs the controller", document: Problem{}}),
 	}}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/snapshot"
+	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
 
@@ -43,6 +44,21 @@ func historyContracts() map[string]contract {
 		for status, err := range map[string]error{" 409": needsUpgrade, " 503": kv.ErrReadOnly, " 504": &api.UnknownOutcomeError{Err: kv.ErrClosed}, " 507": kv.ErrDiskFull} {
 			all[name+status] = send("").with(func(s *setup) { s.Store, s.Log = storeWith("app/x"), refusing{err} })
 		}
+	}
+	remove := func(query string) contract { return request("DELETE", "/v1/generated?"+query, "") }
+	generated := func(n *node) {
+		commit, _, _ := n.store.View().Resolve(kv.Txn{Then: []kv.Op{kv.Put(spec.ControllerKey, []byte("{}"))}})
+		_ = n.store.Merge(commit) // otherwise the status differs
+	}
+	all["deleteGenerated 200"] = remove("").on(generated)
+	all["deleteGenerated 202"] = remove("").with(slow).on(generated)
+	all["deleteGenerated 400"] = remove("base=x")
+	all["deleteGenerated 412"] = remove("base=0").on(stored)
+	for status, err := range map[string]error{
+		"409": needsUpgrade, "422": spec.Faults{{Key: "gateway/routes/own", Problem: "no such cluster"}},
+		"503": kv.ErrReadOnly, "504": &api.UnknownOutcomeError{Err: kv.ErrClosed}, "507": kv.ErrDiskFull,
+	} {
+		all["deleteGenerated "+status] = remove("").with(func(s *setup) { s.Store, s.Log = storeWith(spec.ControllerKey), refusing{err} })
 	}
 	return all
 }
