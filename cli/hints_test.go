@@ -37,6 +37,9 @@ func TestHintsAreAccepted(t *testing.T) {
 		required, _ := command.Arity(c)
 		for _, argument := range []string{" nobody", " gateway/routes/new"} {
 			line := path + strings.Repeat(argument, len(required))
+			if path == "config delete" { // only --generated needs no key
+				line += argument
+			}
 			if command.FlagsByName(c.Flags)["yes"] != nil {
 				line += " --yes"
 			}
