@@ -8,9 +8,9 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"grapevine/internal/pathregex"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/pathregex"
 )
 
 func TestImportedExpressionsMatchLikeOnDecodedPaths(t *testing.T) {
