@@ -103,6 +103,8 @@ conformance: programs ## public test suites against a running agent: h2spec, gRP
 # The suite of Gateway API has its own module, because it needs client-go. Without optimization, that compiles much faster.
 SUITE = $(GO) -C conformance/kubernetes
 SUITE_FLAGS = -ldflags '-s -w' $(foreach prefix,k8s.io sigs.k8s.io github.com google.golang.org,-gcflags '$(prefix)/...=-N -l -dwarf=false')
+# With the default address, no Gateway could have port 8080.
+AGENT_FLAGS ?= --http 127.0.0.1:8080
 SUITE_OUT = $(CURDIR)/bin/conformance-kubernetes
 GATEWAY_CRDS = $$($(SUITE) mod download sigs.k8s.io/gateway-api && $(SUITE) list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)/config/crd/standard
 

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
+	"grapevine/kv"
 )
 
 // localCertificates is the local value with the certificate files that the node uses, one in each line.
@@ -107,6 +108,10 @@ func (a *Agent) certificateAlarms() (alarms []string) {
 		renew := "replace the file"
 		if c.Layer == certs.Keys {
 			renew = "run agent certs set " + c.Name + " --cert FILE"
+			entry, _ := a.store.View().Get(kv.Key(c.Source))
+			if owner := spec.ManagerOf(c.Source, entry.Value); owner != "" {
+				renew = fmt.Sprintf("renew the Secret that %q uses", owner)
+			}
 		}
 		alarms = append(alarms, fmt.Sprintf("certificate %s (%s) %s on %s; %s", c.Name, c.Source, verb, c.NotAfter.UTC().Format(time.RFC3339), renew))
 	}

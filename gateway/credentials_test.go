@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/credentials"
+	"grapevine/internal/testutil"
 )
 
 func keyHash(key string) string {
@@ -149,11 +150,12 @@ func TestUsersOfARouteReplaceConsumers(t *testing.T) {
 	f := start(t, "")
 	const password = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=" // of "password"
 	f.put("gateway/consumers/bob", `{"password":"`+password+`"}`)
-	f.put("gateway/routes/own", `{"path":"/own","backends":["`+backend(t, "b")+`"],"credentials":{"basic":true,"users":[{"name":"ann","password":"`+password+`"}]}}`)
+	f.put("gateway/routes/own", `{"path":"/own","backends":["`+backend(t, "b")+`"],"credentials":{"basic":true,"realm":"Staff","users":"ann:`+password+`"}}`)
 	f.put("gateway/routes/other", `{"path":"/other","respond":{},"credentials":{"basic":true}}`)
 	if got := f.get("/own", basicAuth("ann", "password")).seen(t).Header.Get("X-User-Id"); got != "own:ann" {
 		t.Errorf("got the caller %q", got)
 	}
+	testutil.Contains(t, f.get("/own").Header.Get("WWW-Authenticate"), `realm="Staff"`)
 	f.get("/own", basicAuth("ann", "wrong")).wantProblem(t, 401, "credentials_wrong")
 	f.get("/own", basicAuth("bob", "password")).wantProblem(t, 401, "credentials_wrong")
 	f.get("/other", basicAuth("ann", "password")).wantProblem(t, 401, "credentials_wrong")

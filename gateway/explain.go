@@ -344,7 +344,7 @@ func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 		case winner != nil:
 			row.State, row.Why = candidateLater, c.Behind(*winner)
 		case c.Rule.Managed && claim != nil:
-			row.Why = "route " + claim.id + " restricts access to this host and path, so no generated route receives the request"
+			row.Why = "route " + claim.id + " restricts access to this path or has this host, so no generated route receives the request"
 		case refused:
 			winner = &c
 		case row.Why == "":

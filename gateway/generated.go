@@ -1,6 +1,12 @@
 package gateway
 
-import "grapevine/gateway/routing"
+import (
+	"slices"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
 
 // claim returns the configured route that keeps generated routes away from a request, or nil. m is the request's match.
 // See docs/design/kubernetes.md#namespaces.
@@ -8,6 +14,9 @@ func (g *guards) claim(q *routing.Request, m routing.Match) *route {
 	// A generated route must not come between an announced route and its guard either.
 	if g == nil || m.Rule == nil || !m.Rule.Managed && !m.Rule.Announced {
 		return nil
+	}
+	if owner := g.ownerOfHost(q, m.Rule); owner != nil {
+		return owner
 	}
 	t := g.compiler.Table
 	if counts := &t.plan.Counts; counts.Generated == 0 || counts.Guarding == 0 && t.openAPI == nil && t.plan.Settings.Tenancy == nil {
@@ -24,6 +33,26 @@ func (g *guards) claim(q *routing.Request, m routing.Match) *route {
 		}
 	}
 	return routeOf(found)
+}
+
+// ownerOfHost returns a configured route that names the host of a request, if a generated route of the default listeners
+// would get it only through a wildcard, or because it has no hosts.
+func (g *guards) ownerOfHost(q *routing.Request, taken *routing.Rule) *route {
+	if !taken.Managed || !spec.ListenerName(q.Listener).IsDefault() && q.Listener != "" ||
+		slices.ContainsFunc(taken.Hosts, func(host string) bool { return host == string(q.Host) }) {
+		return nil
+	}
+	g.findHosts.Do(func() {
+		g.hosts = map[spec.Host]*route{}
+		for _, r := range g.compiler.routes.Under("") {
+			if own := r.configured().planned; own.Layer != plan.LayerAnnounced && own.Spec.ManagedBy == "" && own.Spec.OnDefaultListener() {
+				for _, host := range own.Spec.Hosts {
+					g.hosts[host] = r
+				}
+			}
+		}
+	})
+	return g.hosts[spec.Host(q.Host)]
 }
 
 // withoutGenerated returns the route that would serve a request if there were no generated routes.

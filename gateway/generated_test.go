@@ -55,3 +55,15 @@ func TestGeneratedRouteBlocksNoOperator(t *testing.T) {
 		t.Errorf("certificates would be ordered for %q", hosts)
 	}
 }
+
+func TestGeneratedCatchAllLeavesAnOperatorsHost(t *testing.T) {
+	for hosts, want := range map[string]int{``: 404, `"hosts":["*.test"],`: 404, `"hosts":["gateway.test"],`: 200} {
+		f := start(t, "")
+		f.put("gateway/routes/generated", `{"managedBy":"Ingress a/b",`+hosts+`"path":"/{**rest}","respond":{}}`)
+		before := f.get("/login").StatusCode
+		f.put("gateway/routes/own", `{"hosts":["gateway.test"],"path":"/own","respond":{}}`)
+		if got := f.get("/login").StatusCode; before != 200 || got != want {
+			t.Errorf("%s: got %d and then %d, want 200 and %d", hosts, before, got, want)
+		}
+	}
+}

@@ -22,6 +22,9 @@ type guards struct {
 	compiler *compiler
 	copies   sync.Map // from guardedRoute to *route
 	compared sync.Map // from guardedRoute to the result of moreOpen
+
+	findHosts sync.Once
+	hosts     map[spec.Host]*route // see ownerOfHost
 }
 
 type guardedRoute struct {

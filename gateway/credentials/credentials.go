@@ -3,6 +3,7 @@ package credentials
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -116,11 +117,13 @@ func (c *Checker) Step(route string, s *spec.Credentials) exchange.Step {
 	if s.APIKey != nil && s.APIKey.Header != "" {
 		r.header = string(s.APIKey.Header)
 	}
-	if s.Users != nil {
+	if s.Users != "" {
 		r.users = map[string]*consumer{}
-		for _, u := range slices.Backward(s.Users) { // the first one with a name counts, as in htpasswd
+	}
+	for name, password := range s.Users.All {
+		if r.users[name] == nil { // the first line with a name counts, as for nginx
 			// No consumer has this name, so the author of a route can't create a caller that other routes trust.
-			r.users[u.Name] = &consumer{route + ":" + u.Name, &spec.Consumer{Password: u.Password}}
+			r.users[name] = &consumer{route + ":" + name, &spec.Consumer{Password: password}}
 		}
 	}
 	return exchange.Step{Name: "credentials", Request: r.check}
@@ -220,7 +223,7 @@ func (r *rule) refusal(code, detail string) *exchange.Problem {
 		challenge(`ApiKey realm="` + r.route + `"`)
 	}
 	if r.Basic {
-		challenge(`Basic realm="` + r.route + `", charset="UTF-8"`)
+		challenge(`Basic realm="` + cmp.Or(r.Realm, r.route) + `", charset="UTF-8"`)
 	}
 	return p
 }

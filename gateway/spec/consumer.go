@@ -2,6 +2,7 @@ package spec
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -83,20 +84,38 @@ type Credentials struct {
 	Basic   bool    `json:"basic,omitzero" access:"grant" doc:"accept the names and passwords of consumers (basic authentication)"`
 	Forward bool    `json:"forward,omitzero" access:"grant" doc:"forward the key or password to the backend; otherwise it is removed"`
 
-	Users []User `json:"users,omitzero" access:"exact" since:"2" doc:"up to 1,000 names and passwords that basic accepts instead of those of consumers; the caller is named ROUTE:NAME"`
+	Users Users  `json:"users,omitzero" access:"exact" since:"2" verbatim:"true" doc:"up to 1,000 lines of NAME:HASH, as in an htpasswd file, that basic accepts instead of the passwords of consumers; the caller is named ROUTE:NAME"`
+	Realm string `json:"realm,omitzero" access:"none" since:"2" doc:"realm of basic authentication, for which browsers remember a password; default: the route's id"`
 }
 
-// User is a name and password for one route.
-type User struct {
-	Name     string       `json:"name" required:"true" doc:"its name; case matters"`
-	Password PasswordHash `json:"password" required:"true" doc:"hash of its password, as for a consumer"`
-}
+// Users are lines of NAME:HASH.
+type Users string
 
 const maxUsers = 1000
 
-func (u *User) check(c *checks) {
-	if !isUsername(u.Name) {
-		c.fault("name", "must have at most %d bytes, no colon and no invisible character", maxUsername)
+// UnmarshalText checks the lines.
+func (u *Users) UnmarshalText(text []byte) error {
+	count := 0
+	for name, hash := range Users(text).All {
+		if count++; name == "" || !isUsername(name) || new(PasswordHash).UnmarshalText([]byte(hash)) != nil {
+			return fmt.Errorf("line %d must have a name, a colon, and a hash as for a consumer", count)
+		}
+	}
+	if count == 0 || count > maxUsers {
+		return fmt.Errorf("must have 1 to %d lines", maxUsers)
+	}
+	*u = Users(text)
+	return nil
+}
+
+func (Users) pattern() string { return `^([^:\n]+:[^:\n]+\n?)+$` }
+
+// All yields the names and hashes.
+func (u Users) All(yield func(string, PasswordHash) bool) {
+	for line := range strings.Lines(string(u)) {
+		if name, hash, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":"); !yield(name, PasswordHash(hash)) {
+			return
+		}
 	}
 }
 
@@ -114,8 +133,11 @@ func (k *Credentials) check(c *checks) {
 	if k.APIKey == nil && !k.Basic && !c.failed("apiKey") && !c.failed("basic") {
 		c.fault("", "accepts nothing: set apiKey or basic")
 	}
-	if k.Users != nil && (!k.Basic || len(k.Users) == 0 || len(k.Users) > maxUsers) {
-		c.fault("users", "needs basic, and 1 to %d users", maxUsers)
+	if k.Users != "" && !k.Basic && !c.failed("basic") {
+		c.fault("users", "needs basic")
+	}
+	if len(k.Realm) > maxUsername || strings.ContainsFunc(k.Realm, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
+		c.fault("realm", "must have at most %d ASCII characters, without quotes and backslashes", maxUsername)
 	}
 	if k.APIKey != nil && (isHopHeader(string(k.APIKey.Header)) || isHost(string(k.APIKey.Header))) {
 		c.fault("apiKey.header", "can't contain a key")

@@ -156,6 +156,7 @@ var texts = map[reflect.Type]string{
 	reflect.TypeFor[HashOn]():        `ip|path|header:X-[a-z]|cookie:[a-z]|query:[a-z]{1,3}`,
 	reflect.TypeFor[TokenHash]():     `[0-9a-fA-F]{64}`,
 	reflect.TypeFor[PasswordHash]():  `\$2[aby]\$1[012]\$[./A-Za-z0-9]{53}`,
+	reflect.TypeFor[Users]():         `[a-z]{1,5}:\{SHA\}[A-Za-z0-9]{27}=`,
 	reflect.TypeFor[TLSRef]():        `certs:[a-z]{1,5}`,
 	reflect.TypeFor[WebhookURL]():    `secret:[a-z]{1,5}|https://[a-z]{1,5}/[a-z]{1,5}`,
 	reflect.TypeFor[SecretRef]():     `secret:[a-z]{1,5}`,
@@ -291,11 +292,11 @@ func settle(t *rapid.T, value any) {
 			v.Cluster, v.Path = "", ""
 		}
 	case *Credentials:
-		if v.Basic = v.Basic || v.APIKey == nil; !v.Basic || len(v.Users) == 0 {
-			v.Users = nil
+		if v.Basic = v.Basic || v.APIKey == nil; !v.Basic {
+			v.Users = ""
 		}
-		for i := range v.Users {
-			v.Users[i].Name = fmt.Sprint("u", i)
+		if v.Realm != "" {
+			v.Realm = "staff"
 		}
 	case *Auth:
 		for name, provider := range v.Providers {

@@ -165,7 +165,7 @@ func (a *annotations) readBackendTLS() {
 	a.take("proxy-ssl-verify")
 	a.take("proxy-ssl-server-name")
 	if name == "" {
-		a.warn(reasonIgnored, "the certificates of backends are always verified; unless a public authority has issued them, requests get 502: set proxy-ssl-secret and proxy-ssl-name")
+		a.warn(reasonIgnored, "the certificates of backends are always verified; unless a public authority has issued them, requests fail: set proxy-ssl-secret and proxy-ssl-name")
 		return
 	}
 	var err error

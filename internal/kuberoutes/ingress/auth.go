@@ -25,7 +25,7 @@ func (a *annotations) readBasic() {
 	if kind == "" && name == "" {
 		return
 	}
-	a.take("auth-realm")
+	realm := cmp.Or(a.take("auth-realm"), "Authentication required")
 	if kind != "basic" || format != "" && format != "auth-file" {
 		a.close("auth-type must be basic, and auth-secret-type auth-file")
 		return
@@ -35,20 +35,21 @@ func (a *annotations) readBasic() {
 		a.close("auth-secret %.260q: %v", name, err)
 		return
 	}
-	c := &spec.Credentials{Basic: true}
+	c := &spec.Credentials{Basic: true, Realm: realm}
+	var users strings.Builder
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
 		name, rest, _ := strings.Cut(line, ":")
 		hash, _, _ := strings.Cut(rest, ":") // a comment may follow
-		if user := (spec.User{Name: name}); name != "" && user.Password.UnmarshalText([]byte(hash)) == nil {
-			c.Users = append(c.Users, user)
+		if user := new(spec.Users); user.UnmarshalText([]byte(name+":"+hash+"\n")) == nil {
+			users.WriteString(string(*user))
 		} else {
 			a.warn(reasonIgnored, "auth-secret has a line without a hash of the types bcrypt (cost up to 12), $apr1$ or {SHA}")
 		}
 	}
-	if a.settings.route.Credentials = c; c.Users == nil { // the route would accept the operator's consumers
+	if c.Users, a.settings.route.Credentials = spec.Users(users.String()), c; c.Users == "" { // the route would accept the operator's consumers
 		a.close("auth-secret has no usable user")
 	}
 }

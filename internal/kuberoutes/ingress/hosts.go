@@ -79,6 +79,14 @@ func (i *item) claim(name string, owns bool, all []*item) {
 			return
 		}
 	}
+	if h == nil && !owns && strings.HasPrefix(name, "*") { // it would get the other namespace's future hosts
+		for _, other := range i.t.sortedHosts() {
+			if strings.HasSuffix(other.name, name[1:]) && !other.admits(i, all) {
+				i.warn(reasonIgnored, "host %q covers hosts of another namespace; its Ingresses can share them with the annotation %s: %s", name, AllowNamespaces, owner)
+				return
+			}
+		}
+	}
 	if h == nil {
 		h = &host{t: i.t, name: name, owner: owner}
 		i.t.hosts[name] = h

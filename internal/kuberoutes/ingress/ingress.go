@@ -145,7 +145,11 @@ func (t *translation) emit(keys ...kuberoutes.Key) {
 // publish sets the addresses in the status. Without any, it leaves the status to others.
 func (i *item) publish() {
 	var want status
+	served := slices.ContainsFunc(i.hostNames(), func(name string) bool { return i.host(name) != nil })
 	for _, text := range i.t.Published {
+		if !served { // external-dns would publish the host
+			break
+		}
 		a := address{Hostname: text}
 		if _, err := netip.ParseAddr(text); err == nil {
 			a = address{IP: text}

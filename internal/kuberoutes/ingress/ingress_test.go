@@ -168,7 +168,7 @@ func TestAnnotations(t *testing.T) {
 		"enable-cors=true\ncors-allow-origin=https://a.test":             `"credentials":true`,
 		"affinity=cookie\nsession-cookie-max-age=60":                     `"affinity":{"cookie":"INGRESSCOOKIE","ttl":"1m`,
 		"upstream-vhost=inner":                                           `"set":{"Host":"inner"}`,
-		"auth-type=basic\nauth-secret=a/users":                           `"users":[{"name":"ann","password":"{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="}]`,
+		"auth-type=basic\nauth-secret=a/users":                           `"users":"ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n"`,
 		"auth-url=http://two.a.svc.cluster.local/check?x":                `"path":"/check?x"`,
 		"auth-url=https://id.test/auth\nauth-signin=https://$host/start": `"signIn":"https://{host}/start?rd={url}"`,
 		"proxy-buffer-size=8k":                                           "proxy-buffer-size is not supported, and has no effect",
@@ -224,7 +224,7 @@ func TestHostsBelongToNamespaces(t *testing.T) {
 	ofB := spec.Meta{ManagedBy: "Ingress b/second", Labels: map[string]string{kuberoutes.HostOwner: "b"}}
 	present := []*spec.Route{{Hosts: []spec.Host{"h", "s"}}, {Meta: ofB, Hosts: []spec.Host{"h"}}, {Meta: ofB, Hosts: []spec.Host{"x.w"}}}
 	f.HostOwners = func() map[string]string { return kuberoutes.OwnersOfHosts(slices.Values(present)) }
-	r = f.expect("h/a/b b/one  h/a 404  x.w/ b/one  y.w/ a/one")
+	r = f.expect("h/a/b b/one  h/a 404  x.w/ b/one  y.w/ b/one") // a new wildcard can't cover x.w
 	if testutil.Contains(t, r.events, `shared: host "s" belongs to an operator's route`); r.route("s/a").Hosts != nil {
 		t.Error("the operator's host has a route")
 	}
