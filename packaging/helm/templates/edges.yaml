@@ -46,7 +46,7 @@ spec:
             - --join=grapevine-0.grapevine-peers:7946,grapevine-1.grapevine-peers:7946,grapevine-2.grapevine-peers:7946
             - --token-file=/run/secrets/grapevine/token
             {{- if .Values.controller.enabled }}
-            - --https=:443
+            - --https=:8443
             {{- end }}
           env:
             - name: AGENT_NODE
@@ -61,7 +61,7 @@ spec:
             - {name: peers, containerPort: 7946, protocol: TCP}
             - {name: peers-udp, containerPort: 7946, protocol: UDP}
             {{- if .Values.controller.enabled }}
-            - {name: https, containerPort: 443}
+            - {name: https, containerPort: 8443}
             {{- end }}
           startupProbe:
             httpGet: {path: /health/live, port: http}

@@ -105,7 +105,7 @@ spec:
             {{- if .Values.controller.enabled }}
             - --kubernetes-controller
             - --kubernetes-publish-service=grapevine
-            - --https=:443
+            - --https=:8443
             {{- end }}
           env:
             - name: AGENT_NODE
@@ -120,7 +120,7 @@ spec:
             - {name: peers, containerPort: 7946, protocol: TCP}
             - {name: peers-udp, containerPort: 7946, protocol: UDP}
             {{- if .Values.controller.enabled }}
-            - {name: https, containerPort: 443}
+            - {name: https, containerPort: 8443}
             {{- end }}
           # Loading a large store takes time.
           startupProbe:

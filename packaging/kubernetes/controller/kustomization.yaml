@@ -8,11 +8,11 @@ patches:
     patch: |
       - {op: add, path: /spec/template/spec/containers/0/args/-, value: --kubernetes-controller}
       - {op: add, path: /spec/template/spec/containers/0/args/-, value: --kubernetes-publish-service=grapevine}
-  # Redirects to HTTPS name the port of the listener, so it must be that of the Service.
+  # The ports 80 and 443 are left to Gateways, for which the sysctl lets the agent listen on them.
   - target: {kind: StatefulSet|Deployment|DaemonSet}
     patch: |
-      - {op: add, path: /spec/template/spec/containers/0/args/-, value: "--https=:443"}
-      - {op: add, path: /spec/template/spec/containers/0/ports/-, value: {name: https, containerPort: 443}}
+      - {op: add, path: /spec/template/spec/containers/0/args/-, value: "--https=:8443"}
+      - {op: add, path: /spec/template/spec/containers/0/ports/-, value: {name: https, containerPort: 8443}}
       - {op: add, path: /spec/template/spec/securityContext/sysctls, value: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]}
   - target: {kind: Service, name: grapevine}
     patch: |
