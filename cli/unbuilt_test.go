@@ -137,6 +137,7 @@ var samples = map[string]string{
 // later version.
 func TestEveryListedFlagIsSupported(t *testing.T) {
 	t.Chdir(t.TempDir())
+	t.Setenv("VISUAL", "true") // config edit finds the key that config set has written
 	n := startNode(t)
 	leaves(testTree(), "", func(c *urfave.Command, path string) {
 		required, _ := command.Arity(c)
