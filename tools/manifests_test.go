@@ -72,7 +72,8 @@ func TestKubernetesManifests(t *testing.T) {
 				selectors["disruption budget "+b.Name] = b.Spec.Selector.MatchLabels
 			case "v1 Namespace", "v1 ServiceAccount", "kustomize.config.k8s.io/v1beta1 Kustomization",
 				"rbac.authorization.k8s.io/v1 Role", "rbac.authorization.k8s.io/v1 RoleBinding",
-				"rbac.authorization.k8s.io/v1 ClusterRole", "rbac.authorization.k8s.io/v1 ClusterRoleBinding":
+				"rbac.authorization.k8s.io/v1 ClusterRole", "rbac.authorization.k8s.io/v1 ClusterRoleBinding",
+				"gateway.networking.k8s.io/v1 GatewayClass":
 				// TestKubernetes in packaging checks these with an API server.
 			case "v1 Secret":
 				s := new(corev1.Secret)
