@@ -96,8 +96,9 @@ func (l *Log) Answer(m Message) Message {
 func (l *Log) merge(m Message) {
 	horizon := l.forget()
 	for _, r := range m.Records {
-		if at := m.Heads[r.Origin].At; r.Seq == l.heads[r.Origin].Seq+1 && at.After(horizon) && r.Check() == nil {
-			l.record(r, at)
+		head := m.Heads[r.Origin]
+		if r.Seq == l.heads[r.Origin].Seq+1 && r.Seq <= head.Seq && head.At.After(horizon) && r.Check() == nil {
+			l.record(r, head.At)
 		}
 	}
 	lost := false

@@ -121,6 +121,7 @@ func TestMissedPurges(t *testing.T) {
 // A message has no further effect when it is repeated.
 func FuzzAnswer(f *testing.F) {
 	f.Add(`{"heads":{"a":{"seq":3,"at":"2999-01-01T00:00:00Z"}},"complete":true,"records":[{"origin":"a","seq":1,"url":"/a"}]}`)
+	f.Add(`{"heads":{"a":{"seq":3,"at":"2999-01-01T00:00:00Z"}},"complete":true,"records":[{"origin":"a","seq":4,"url":"/a"}]}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		var m purge.Message
 		if json.Unmarshal([]byte(text), &m) != nil {
