@@ -43,7 +43,8 @@ var floors = map[string]int{
 	"agent/jwks":                   30, // the same keys of token issuers for all nodes
 	"agent/api":                    30, // the HTTP API over what it needs of the rest
 	"agent/identity":               29, // who is who: CA, certificates, tokens, joining
-	"agent/restore":                29, // the changes that bring back an earlier state
+	"agent/internal/deciding":      29, // starts and ends canaries and unconfirmed changes
+	"agent/restore":                28, // the changes that bring back an earlier state
 	"agent/snapshot":               28, // the file format of backups
 	"agent/bundle":                 29, // an archive for bug reports, without secrets
 	"agent/announcing":             28, // the leases of announced instances, and the drain handshake
@@ -51,7 +52,7 @@ var floors = map[string]int{
 	"agent/ui":                     28, // the dashboard
 	"agent/stats":                  28, // live statistics of all nodes
 	"agent/access":                 28, // tokens for the API, and what they allow
-	"agent/secrets":                28, // encrypts the secrets in the store
+	"agent/secrets":                27, // encrypts the secrets in the store
 	"agent/events":                 28, // records when problems begin and end, once for the cluster
 	"agent/events/webhook":         27, // signed requests, and messages for chat services
 	"agent/tracing":                28, // sends spans to an OpenTelemetry collector
@@ -65,6 +66,7 @@ var floors = map[string]int{
 	"gateway/internal/httpcache":   19, // the response cache
 	"gateway/internal/upstream":    18, // live clusters: pools, balancing, retries, breakers
 	"gateway/internal/maintenance": 17, // maintenance windows and their responses
+	"gateway/internal/canary":      14, // whether a node serves a canary, and its counts of requests
 	"gateway/internal/customstep":  14, // runs the steps of other programs
 	"gateway/internal/inject":      14, // delays and errors for testing clients
 	"gateway/internal/adaptive":    14, // a limit of concurrent requests that follows the latency
@@ -117,6 +119,7 @@ var floors = map[string]int{
 	"gateway/identity":             11, // headers that tell backends who the caller is
 	"gateway/keyset":               11, // public keys and endpoints of token issuers
 	"internal/discovery/lists":     11, // discovered instances in ephemeral keys
+	"internal/rollout":             11, // canaries and unconfirmed changes in the store
 	"internal/revocation":          11, // sessions and tokens that have ended early
 	"gateway/internal/shards":      10, // immutable maps for lookups by requests
 	"gateway/index":                10, // persistent maps

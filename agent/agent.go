@@ -332,13 +332,14 @@ func (a *Agent) build() {
 		options.Check, options.StoreLimit, options.LowestLevel = a.cluster.Check, a.cluster.StoreLimit, a.cluster.LowestLevel
 		options.Readable = a.cluster.Readable
 	} else {
-		options.Log = consensus.NewSingle(a.store, a.check)
-		options.Check = a.check
+		single := consensus.NewSingle(a.store, a.check)
+		single.Amend = a.services.Rollouts.Amend
+		options.Log, options.Check = single, a.check
 		options.StoreLimit = func() (int64, string) { return a.settings.maxStoreSize, a.settings.node }
 	}
 	a.startServices(options.Log)
 	options.Stats, options.Tail, options.Events = a.services.Stats, a.services.Tail, a.services.Events
-	options.Purges = a.services.Purges
+	options.Purges, options.Rollouts = a.services.Purges, a.services.Rollouts
 	a.api = api.New(options)
 	a.servers = map[string]*http.Server{
 		"admin":   newServer("admin", ui.Handler(a.api.Handler(a.adminListener())), a.logger),
@@ -350,7 +351,7 @@ func (a *Agent) build() {
 // startServices must be called after the servers of the proxy are created, because statistics read them.
 func (a *Agent) startServices(log api.Log) {
 	env := services.Environment{Propose: log.Propose, Report: a.nodeReport, CertificateProblems: a.certificateProblems, DNSCommand: a.config.ACMEDNSCommand}
-	env.OpenSource, env.IsNamedListener = a.openSource, a.isNamedListener
+	env.OpenSource, env.IsNamedListener, env.Check = a.openSource, a.isNamedListener, a.check
 	if env.Controller = a.settings.controller; env.Controller != nil {
 		env.Controller.TakenPorts = a.listeners.takenPorts()
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
@@ -25,7 +26,7 @@ func (p *program) configApply() *urfave.Command {
 			"meanwhile. The files have the same form as those of agent run --config. Their sections routes, clusters, consumers, tenants, policies\n" +
 			"and config are written. --prune also deletes keys that the files don't have: only in the sections that they have, and after\n" +
 			"you have confirmed. It keeps gateway/config/announce, which has the tokens of services.",
-		Flags: append(filesFlags(), batchFlags()...), Action: p.inSession((*session).runConfigApply),
+		Flags: slices.Concat(filesFlags(), batchFlags(), rolloutFlags()), Action: p.inSession((*session).runConfigApply),
 	}
 }
 
@@ -37,6 +38,9 @@ func batchFlags() []urfave.Flag {
 func (s *session) runConfigApply(c *urfave.Context) error {
 	if _, err := api.ParseShare(c.String("wait")); err != nil {
 		return command.UsageError("--wait %v", err)
+	}
+	if err := addRollout(c, url.Values{}); err != nil {
+		return err
 	}
 	file, err := s.readConfiguration(c)
 	if err != nil {
@@ -67,6 +71,7 @@ func (s *session) runConfigApply(c *urfave.Context) error {
 func (s *session) writeBatch(c *urfave.Context, found []difference) error {
 	if len(found) == 0 {
 		s.Say("no differences: nothing to write")
+		s.sayPending(c.Context)
 		return s.printCommitted(api.Committed{Changed: []string{}, Notices: []spec.Fault{}, DryRun: c.Bool("dry-run")})
 	}
 	if err := s.preview(c, found); err != nil {
@@ -147,6 +152,9 @@ func (s *session) commit(c *urfave.Context, t api.Txn) error {
 	if message := c.String("message"); message != "" {
 		r.Query.Set("message", message)
 	}
+	if err := addRollout(c, r.Query); err != nil {
+		return err
+	}
 	var done api.Committed
 	if err := s.Change(c.Context, r, t, &done); err != nil {
 		return err
@@ -158,11 +166,7 @@ func (s *session) commit(c *urfave.Context, t api.Txn) error {
 	if err := s.printCommitted(done); err != nil {
 		return err
 	}
-	if done.DryRun {
-		s.Say("this was a dry run: nothing was written")
-		return nil
-	}
-	return s.Receipt(done.Rev, done.Applied, share)
+	return s.finishWrite(c.Context, written{done.Rev, done.Applied, done.DryRun, done.Rollout}, share)
 }
 
 // printCommitted prints the result in formats such as JSON. In the default format, table, it prints nothing.

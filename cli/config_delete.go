@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
@@ -20,11 +21,11 @@ func (p *program) configDelete() *urfave.Command {
 		Description: "A single key is deleted without confirmation. -r deletes the key and all keys below it in one revision, after it has\n" +
 			"printed their number and you have confirmed.\n" +
 			"--generated, in place of KEY, deletes what the Kubernetes controller has left after it was switched off on all nodes.",
-		Flags: append(command.WriteFlags(),
+		Flags: slices.Concat(command.WriteFlags(), []urfave.Flag{
 			&urfave.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "also delete all keys below it"},
 			&urfave.BoolFlag{Name: "generated", Usage: "delete all keys that are generated from Kubernetes resources"},
 			command.YesFlag(),
-		),
+		}, rolloutFlags()),
 		Action: p.inSession((*session).runConfigDelete),
 	}
 }
@@ -33,6 +34,8 @@ func (s *session) runConfigDelete(c *urfave.Context) error {
 	switch generated := c.Bool("generated"); {
 	case generated && (c.Args().Present() || c.Bool("recursive") || c.IsSet("cas")):
 		return command.UsageError("config delete: --generated can't be used with a key, -r or --cas")
+	case generated && (c.IsSet("canary") || c.IsSet("confirm-within")):
+		return command.UsageError("config delete: --generated can't be used with --canary or --confirm-within")
 	case generated:
 		return s.deleteGenerated(c)
 	case !c.Args().Present():
@@ -44,6 +47,9 @@ func (s *session) runConfigDelete(c *urfave.Context) error {
 	}
 	r, share, err := command.WriteTo(c, http.MethodDelete, key)
 	if err != nil {
+		return err
+	}
+	if err := addRollout(c, r.Query); err != nil {
 		return err
 	}
 	if c.Bool("recursive") {
@@ -78,8 +84,8 @@ func (s *session) delete(ctx context.Context, r command.Request, share api.Share
 		s.Say("%s: %s would be deleted; this was a dry run, nothing was written", d.Key, command.Plural(d.Deleted, "key"))
 		return nil
 	}
-	s.Say("%s: %s deleted", d.Key, command.Plural(d.Deleted, "key"))
-	return s.Receipt(d.Rev, d.Applied, share)
+	s.Say("%s: %s deleted%s", d.Key, command.Plural(d.Deleted, "key"), command.When(d.Rollout != nil && d.Rollout.Nodes != nil, " on the canary nodes"))
+	return s.finishWrite(ctx, written{rev: d.Rev, applied: d.Applied, started: d.Rollout}, share)
 }
 
 // confirmDelete asks for confirmation of a recursive delete, with the number of keys.

@@ -76,7 +76,7 @@ func (s *session) runConfigEdit(c *urfave.Context) error {
 		s.Say("no changes: nothing to write")
 		return nil
 	}
-	return s.printWritten(*w, share)
+	return s.printWritten(c.Context, *w, share)
 }
 
 func newDraft(e api.Envelope, text []byte) (draft, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 
 	urfave "github.com/urfave/cli/v2"
 
@@ -22,11 +23,11 @@ func (p *program) configSet() *urfave.Command {
 			"on or off. Files and the standard input contain JSON or YAML. The stored value is printed on stderr. It replaces the\n" +
 			"whole previous value; with --merge, fields that are not in VALUE stay as they are, and null removes one. If only a\n" +
 			"configuration file has the key, --merge starts from the value in that file.",
-		Flags: append(command.WriteFlags(),
+		Flags: slices.Concat(command.WriteFlags(), []urfave.Flag{
 			&urfave.BoolFlag{Name: "create", Usage: "only if the key doesn't exist"},
 			&urfave.BoolFlag{Name: "merge", Usage: "change only the fields in VALUE"},
 			command.MessageFlag(),
-		),
+		}, rolloutFlags()),
 		Action: p.inSession((*session).runConfigSet),
 	}
 }
@@ -48,21 +49,17 @@ func (s *session) runConfigSet(c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.printWritten(w, share)
+	return s.printWritten(c.Context, w, share)
 }
 
 // printWritten prints the stored value and the receipt.
-func (s *session) printWritten(w api.Written, share api.Share) error {
+func (s *session) printWritten(ctx context.Context, w api.Written, share api.Share) error {
 	s.SayFaults("notice", w.Notices)
 	s.Say("%s = %s", w.Key, command.CompactJSON(w.Value))
 	if err := command.PrintOne(s.Out, w, w.Key, func(io.Writer) error { return nil }); err != nil {
 		return err
 	}
-	if w.DryRun {
-		s.Say("this was a dry run: nothing was written")
-		return nil
-	}
-	return s.Receipt(w.Rev, w.Applied, share)
+	return s.finishWrite(ctx, written{w.Rev, w.Applied, w.DryRun, w.Rollout}, share)
 }
 
 // create writes the value of the request as a new key. config set --merge calls create if the key doesn't exist
@@ -112,6 +109,9 @@ func (p *program) setRequest(c *urfave.Context) (r command.Request, share api.Sh
 	}
 	if message := c.String("message"); message != "" {
 		r.Query.Set("message", message)
+	}
+	if err := addRollout(c, r.Query); err != nil {
+		return r, share, err
 	}
 	v, err := command.ReadValue(c.Args().Get(1), p.stdin)
 	if err != nil {

@@ -107,7 +107,7 @@ func eventTable(list []events.Event) command.Table {
 	for _, e := range list {
 		kind := fmt.Sprintf("%-*s", len(events.MaintenanceForgotten), e.Kind) // the longest kind, so that later rows of --watch are aligned
 		t.Rows = append(t.Rows, []string{e.Time.Local().Format(time.DateTime), kind, e.Text})
-		if e.Resolves == "" {
+		if e.IsBad() {
 			t.Bad = append(t.Bad, kind)
 		} else {
 			t.Good = append(t.Good, kind)

@@ -18,7 +18,8 @@ func (p *program) members() *urfave.Command {
 		Name: "members", Usage: "list the nodes of the cluster with status, role and revision",
 		Description: "APPLIED is the revision that a node serves, and LAG how many revisions and how long it is behind.\n" +
 			"A suspect node has not responded for a moment, and counts as alive. A node marked \"no UDP\" can be reached over TCP only.\n" +
-			"A node marked \"drifted\" serves the operators' keys differently from other nodes with the same version and revision.",
+			"A node marked \"drifted\" serves the operators' keys differently from other nodes with the same version and revision.\n" +
+			"A node marked \"canary\" serves the values of the running canary.",
 		Flags: watchFlags(
 			&urfave.BoolFlag{Name: "detailed", Usage: "also print the hash of the operators' keys, ids, the leader, and the node that answered"},
 		),
@@ -41,6 +42,7 @@ const (
 	behindMark = "<- behind"
 	noUDPMark  = "<- no UDP"
 	driftMark  = "<- drifted"
+	canaryMark = "<- canary"
 	// replacesMark marks a node that has the address of a dead node. The id of the dead node follows.
 	replacesMark = "<- replaces a dead node: agent force-leave "
 )
@@ -76,6 +78,9 @@ func memberTable(members []api.Member, detailed bool) command.Table {
 		}
 		if m.Drifted {
 			row = append(row, driftMark)
+		}
+		if m.Canary {
+			row = append(row, canaryMark)
 		}
 		if m.UDPBlocked {
 			row = append(row, noUDPMark)

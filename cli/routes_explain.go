@@ -137,6 +137,9 @@ func writeVerdict(b *strings.Builder, e gateway.Explanation) {
 		fmt.Fprintf(b, "setting: %s\n", command.Printable(e.Setting))
 	}
 	fmt.Fprintf(b, "%s %s, %s: %s\n", command.Printable(e.Method), command.Printable(e.Path), command.Printable(host), taker(e))
+	if e.Canary != "" {
+		fmt.Fprintf(b, "canary: %s\n", command.Printable(e.Canary))
+	}
 	if r := e.Recent; r != nil {
 		fmt.Fprintf(b, "such a request failed %s ago with %d: %s\n", command.Age(r.At, time.Now()), r.Status, command.Printable(problemOf(r)))
 		if r.Setting != "" {

@@ -15,6 +15,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/rollout"
 )
 
 func (p *program) status() *urfave.Command {
@@ -73,6 +74,13 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 	}
 	if st.Table.OperatorHash != "" {
 		rows = append(rows, []string{"hash", st.Table.OperatorHash + " of the operators' keys"})
+	}
+	if st.Table.Canary != "" {
+		rows = append(rows, []string{"canary", st.Table.Canary})
+	}
+	if r := st.Unconfirmed; r != nil {
+		rows = append(rows, []string{"unconfirmed", fmt.Sprintf("revision %s of %s is reverted at %s, unless you run agent config confirm: %s",
+			command.ShortRev(r.Rev), r.By, r.Deadline.Format(time.RFC3339), rollout.List(r.Keys))})
 	}
 	if st.Instances.All > 0 {
 		rows = append(rows, []string{"instances", fmt.Sprintf("%d announced, %d of them here", st.Instances.All, st.Instances.Here)})

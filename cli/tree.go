@@ -21,11 +21,12 @@ func (p *program) tree() *urfave.Command {
 				command.WithNode(p.configGet()), command.WithNode(p.configSet()), command.WithNode(p.configDelete()), command.WithNode(p.configList()),
 				command.WithNode(p.configWatch()), p.configValidate(), p.configImport(), command.WithNode(p.configDiff()), command.WithNode(p.configPlan()), command.WithNode(p.configApply()),
 				command.WithNode(p.configExport()),
-				command.WithNode(p.configEdit()), command.WithNode(p.configHistory()), command.WithNode(p.configRollback()),
+				command.WithNode(p.configEdit()), command.WithNode(p.configHistory()), command.WithNode(p.configRollback()), command.WithNode(p.configConfirm()),
 			}},
 			command.WithNode(&urfave.Command{Name: "routes", Usage: "show the live routes", Subcommands: []*urfave.Command{
 				p.routesList(), p.routesExplain(), p.routesLint(),
 			}}),
+			command.WithNode(p.canary()),
 			command.WithNode(p.maintenance()),
 			p.clusters(),
 			command.WithNode(p.status()),

@@ -18,6 +18,9 @@ func (t *Table) dispatch(x *exchange.Exchange) {
 	target := x.Request.Target // choose may replace it
 	r := t.choose(x)
 	t.record(x, target, r)
+	if t.meter != nil {
+		t.measure(x, target, r)
+	}
 	if r == nil {
 		x.OnFinish(t.unmatched)
 		return

@@ -37,6 +37,8 @@ type Explanation struct {
 	Rev  string `json:"rev" doc:"revision of the table"`
 	Hash string `json:"hash" doc:"hash of the table, equal on all nodes with the same live configuration"`
 
+	Canary string `json:"canary,omitempty" doc:"whether this node serves the new or the old values of the running canary; absent if there is none"`
+
 	Method   string `json:"method" doc:"request method"`
 	Host     string `json:"host" doc:"normalized host; empty if the request has none"`
 	Path     string `json:"path" doc:"path as sent"`
@@ -102,7 +104,7 @@ func (t *Table) Explain(q Question) (Explanation, error) {
 		e.Setting = failure.Setting(e.Code, e.Setting, e.owners())
 	}
 	if err == nil {
-		e.Recent = t.gateway.recentFailure(&e)
+		e.Recent, e.Canary = t.gateway.recentFailure(&e), t.CanaryNote()
 	}
 	return e, err
 }

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/files"
 	"grapevine/gateway/forwardauth"
 	"grapevine/gateway/index"
+	"grapevine/gateway/internal/canary"
 	"grapevine/gateway/internal/httpcache"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/internal/maintenance"
@@ -63,6 +64,7 @@ func (g *Gateway) listFeatures() []feature {
 		schedulesFeature(),
 		g.injectionFeature(),
 		g.listenersFeature(),
+		g.canaryFeature(),
 	}
 }
 
@@ -84,6 +86,7 @@ type gatewayState struct {
 	documents   *openapi.Cache
 	tail        *tail.Recorder
 	responses   *httpcache.Cache
+	canary      *canary.Node
 }
 
 // tableState is what the features add to a table.
@@ -92,6 +95,7 @@ type tableState struct {
 	headerTable
 	tenantTable
 	listenerTable
+	canaryTable
 	https     https
 	access    *access              // nil: no access log
 	tracer    *spans.Tracer        // nil: no request is traced

@@ -51,6 +51,8 @@ type Options struct {
 	Keeper Keeper
 	// Logger gets one line for each new table, and errors; nil: no log.
 	Logger *slog.Logger
+	// NodeID is the id of this node in its cluster. Without it, the gateway never serves the values of a canary.
+	NodeID string
 	// Region is the region of this node. Clusters may prefer destinations in it.
 	Region string
 	// NeighborRegions are preferred to all other regions except Region.
@@ -196,10 +198,13 @@ func (g *Gateway) Run(ctx context.Context) error {
 	}
 }
 
-// due returns a channel that fires when the next route without instances expires, and a function that stops its
-// timer.
+// due returns a channel that fires when the next route without instances or a canary expires, and a function that
+// stops its timer.
 func (g *Gateway) due() (fires <-chan time.Time, stop func()) {
 	until := g.Table().plan.LingersUntil()
+	if part := g.canary.Current(); part != nil && part.Overlay != nil && (until.IsZero() || part.Until.Before(until)) {
+		until = part.Until
+	}
 	if until.IsZero() {
 		return nil, func() {}
 	}
@@ -216,7 +221,7 @@ func (g *Gateway) refresh() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	due := g.live.LingersUntil()
-	if g.source.View().Is(g.live.View) && (due.IsZero() || time.Now().Before(due)) {
+	if g.view().Is(g.live.View) && (due.IsZero() || time.Now().Before(due)) {
 		return
 	}
 	if err := g.install(g.static, blockStaticFaults); err != nil {

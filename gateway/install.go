@@ -2,9 +2,11 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"grapevine/gateway/plan"
@@ -32,7 +34,23 @@ const (
 )
 
 // install builds a table from the static files and the store, and makes it live. The caller must hold g.mu.
-func (g *Gateway) install(static *spec.File, rule staticFaultRule) (err error) {
+func (g *Gateway) install(static *spec.File, rule staticFaultRule) error {
+	stored := g.source.View()
+	err := g.installView(static, rule, stored, g.canary.View(stored))
+	// The values of a canary must not keep this node from serving later revisions. Faults of a new file refuse the file.
+	if _, ofFile := errors.AsType[spec.Faults](err); err != nil && !ofFile && g.canary.Withdraw(firstLine(err)) {
+		return g.installView(static, rule, stored, stored)
+	}
+	return err
+}
+
+func firstLine(err error) string {
+	line, _, _ := strings.Cut(err.Error(), "\n")
+	return line
+}
+
+// installView is install for one view, which is stored or has its overlay.
+func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, view kv.View) (err error) {
 	g.computing.Lock()
 	defer g.computing.Unlock()
 	defer func() {
@@ -41,14 +59,16 @@ func (g *Gateway) install(static *spec.File, rule staticFaultRule) (err error) {
 		}
 	}()
 	start := time.Now()
-	view := g.source.View()
 	for _, f := range g.features {
 		if f.read != nil {
 			f.read(view)
 		}
 	}
 	p := plan.New(g.live, static, view, g.environment())
-	if p.IsSame(g.live) && !g.renewing {
+	if faults := g.faultsOfCanary(p, stored); len(faults) > 0 {
+		return fmt.Errorf("a value is invalid there: %s", faults[0].Error())
+	}
+	if p.IsSame(g.live) && view.Overlay() == g.live.View.Overlay() && !g.renewing {
 		g.live = p.InPlaceOf(g.live)
 		g.setLive(view)
 		return nil
@@ -72,6 +92,7 @@ func (g *Gateway) install(static *spec.File, rule staticFaultRule) (err error) {
 	g.metrics.live(t)
 	defer g.setLive(view) // last, so that a write is in effect everywhere on this node when Wait returns
 	g.settle(changes)
+	g.upstreams.Isolate(t.IsCanary())
 	g.logSwap(previous, t, changes)
 	if g.options.OnSwap != nil {
 		g.options.OnSwap(t)

@@ -58,7 +58,7 @@ func (g *Gateway) keepGood(p *plan.Plan) {
 	g.computing.Unlock()
 	defer g.computing.Lock()
 	for key := range g.kept {
-		if v := p.Verdicts.Get(string(key)); v == nil || !v.Quarantined {
+		if v := p.Verdicts.Get(string(key)); (v == nil || !v.Quarantined) && !p.View.Overlay().Has(key) {
 			delete(g.kept, key)
 			g.logIf(g.options.Keeper.DeleteLocal(keepPrefix+string(key)), "old last good version was not deleted from disk", key)
 		}
@@ -94,10 +94,15 @@ func (g *Gateway) environment() plan.Environment {
 	return plan.Environment{LastGood: g.lastGood, Secrets: g.options.Secrets, FileRoots: g.options.FileRoots, Steps: g.options.Steps, Listeners: g.options.Listeners}
 }
 
-// lastGood returns the last good version of a key: the live one, else the stored one, else nil.
+// lastGood returns the last good version of a key: the live one, else the stored one, else nil. It is never the value of
+// a canary.
 func (g *Gateway) lastGood(key kv.Key) *plan.Version {
-	if g.live != nil {
-		if v := g.live.Verdicts.Get(string(key)); v != nil && cmp.Or(v.Good, v.Last) != nil {
+	live := g.live
+	if live != nil && live.View.Overlay().Has(key) {
+		live = cmp.Or(g.Table().stable, &Table{}).plan
+	}
+	if live != nil {
+		if v := live.Verdicts.Get(string(key)); v != nil && cmp.Or(v.Good, v.Last) != nil {
 			return cmp.Or(v.Good, v.Last)
 		}
 	}

@@ -69,3 +69,10 @@ func admitsNobodyIfAbsent(value any) bool {
 	}
 	return false
 }
+
+// Tightens reports whether a key rejects requests with the value after that it accepts with the value before, or no longer
+// serves them. The arguments are those of Unenforced.
+func (t *Table) Tightens(key string, before, after []byte) bool {
+	removed := strings.HasPrefix(key, plan.RoutePrefix) && t.inEffect(key, before) != nil && t.inEffect(key, after) == nil
+	return removed || len(t.Unenforced(key, after, before)) > 0
+}

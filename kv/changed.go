@@ -32,6 +32,11 @@ func (v View) ChangedSince(before View) (keys []Key, ok bool) {
 		keys = append(keys, own...)
 		slices.Sort(keys)
 	}
+	if v.overlay != before.overlay {
+		keys = slices.Concat(keys, v.overlay.Keys(), before.overlay.Keys())
+		slices.Sort(keys)
+		keys = slices.Compact(keys)
+	}
 	return keys, true
 }
 

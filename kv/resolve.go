@@ -23,12 +23,18 @@ func (v View) Resolve(t Txn) (Commit, Result, error) {
 		ID: t.ID, Rev: v.head.Rev.Next(), Prev: v.head.Hash,
 		By: t.By, Message: t.Message, At: canonicalTime(t.At), Else: !succeeded,
 	}
-	commit.Effects = v.effects(ops, commit)
-	if len(commit.Effects) == 0 {
-		return Commit{}, Result{Succeeded: succeeded, Rev: v.head.Rev}, nil
+	commit, result := v.Revise(commit, ops)
+	return commit, result, nil
+}
+
+// Revise returns c with the effects of ops in place of its own. c is a result of v.Resolve, whose message may have been
+// changed. The limits of a transaction don't apply to ops, and Apply rejects invalid ones.
+func (v View) Revise(c Commit, ops []Op) (Commit, Result) {
+	if c.Effects = v.effects(ops, c); len(c.Effects) == 0 {
+		return Commit{}, Result{Succeeded: !c.Else, Rev: v.head.Rev}
 	}
-	commit.Hash = commit.hash()
-	return commit, commit.result(), nil
+	c.Hash = c.hash()
+	return c, c.result()
 }
 
 func (c Commit) result() Result {

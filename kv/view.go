@@ -13,6 +13,8 @@ type View struct {
 	keys  tree
 	trail trail
 	own   owned
+
+	overlay *Overlay // see With
 }
 
 // Head returns the view's position in the operators' history.
@@ -32,7 +34,9 @@ func (v View) Size() int64 { return v.keys.size }
 func (v View) LenOwned() int { return v.own.keys.entries.Len() }
 
 // Is reports whether two views of one store show the same state, including the ephemeral keys.
-func (v View) Is(other View) bool { return v.head == other.head && v.own.mark == other.own.mark }
+func (v View) Is(other View) bool {
+	return v.head == other.head && v.own.mark == other.own.mark && v.overlay == other.overlay
+}
 
 // Get returns the entry of a key, if it exists.
 func (v View) Get(key Key) (Entry, bool) {
@@ -87,7 +91,7 @@ func (v View) Apply(c Commit) (View, error) {
 		entry := c.entry(effect)
 		keys.set(&entry)
 	}
-	return View{head: c.Head(v.head.EpochID), keys: keys.done(), trail: v.trail.extend(c.Prev, c.keys()), own: v.own}, nil
+	return View{head: c.Head(v.head.EpochID), keys: keys.done(), trail: v.trail.extend(c.Prev, c.keys()), own: v.own, overlay: v.overlay}, nil
 }
 
 // follows returns an error unless c can be applied to v.

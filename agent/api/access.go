@@ -142,15 +142,17 @@ func (c *call) limited(format string, args ...any) *failure {
 	return f
 }
 
-// coversAll calls covers for all keys of a transaction.
+// coversAll calls covers for all keys of a transaction, except for the records of rollouts. No client can write these itself.
 func (c *call) coversAll(t kv.Txn) error {
+	ops := slices.Concat(t.Then, t.Else)
 	for _, compare := range t.Compare {
-		if err := c.covers(string(compare.Key)); err != nil {
+		own := isRecord(compare.Key) && slices.ContainsFunc(ops, func(op kv.Op) bool { return op.Key == compare.Key })
+		if err := c.covers(string(compare.Key)); err != nil && !own {
 			return err
 		}
 	}
-	for _, op := range slices.Concat(t.Then, t.Else) {
-		if err := c.covers(string(op.Key) + op.Prefix); err != nil {
+	for _, op := range ops {
+		if err := c.covers(string(op.Key) + op.Prefix); err != nil && !isRecord(op.Key) {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/bundle"
 	"grapevine/agent/events"
+	"grapevine/agent/internal/deciding"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
 	"grapevine/agent/tunnel"
@@ -117,6 +118,8 @@ type Options struct {
 	Tail *tail.Collector
 	// Purges brings purges of the response cache to all nodes. Nil: they are refused.
 	Purges *purge.Spreader
+	// Rollouts chooses the nodes of canaries. Log must use its Amend. Nil: canaries and unconfirmed changes are refused.
+	Rollouts *deciding.Decider
 	// Metrics serves /metrics; nil: there is no such path.
 	Metrics http.Handler
 	// Debug adds further files to a debug bundle; nil: there are none.

@@ -35,6 +35,7 @@ type Member struct {
 
 	OperatorHash string `json:"operatorHash,omitempty" doc:"the hash of the operators' keys as it serves them; absent if it has reported none"`
 	Drifted      bool   `json:"drifted,omitempty" doc:"its operatorHash differs from that of most nodes with the same version and revision"`
+	Canary       bool   `json:"canary,omitempty" doc:"it serves the values of a canary; its operatorHash is only compared with that of other such nodes"`
 }
 
 func (m Member) live() bool { return m.Status == StatusAlive || m.Status == StatusSuspect }

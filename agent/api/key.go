@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
 	"grapevine/kv"
 )
 
@@ -58,6 +59,9 @@ func deletable(prefix string) error {
 	}
 	if prefix == spec.ControllerKey {
 		return fail(codeBadKey, "%q: belongs to the Kubernetes controller; agent config delete --generated deletes it", prefix).about(prefix)
+	}
+	if _, owned := rollout.Owns(kv.Key(prefix + "/")); owned && !kv.Under(ownPrefix, kv.Key(prefix)) {
+		return fail(codeBadKey, "%q: belongs to a canary or an unconfirmed change; end it with agent canary abort or agent config confirm", prefix).about(prefix)
 	}
 	if spec.Managed(prefix + "/") {
 		return fail(codeBadKey, "%q: contains revocations, which can't be undone; they expire by themselves", prefix).about(prefix)

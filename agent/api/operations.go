@@ -13,7 +13,7 @@ import (
 func operations(withMetrics bool) []operation {
 	ops := slices.Concat(keyOperations(), historyOperations(), snapshotOperations(), nodeOperations(), statsOperations(), clusterOperations(), instanceOperations(), maintenanceOperations(), memberOperations(), voterOperations(),
 		recoveryOperations(), admissionOperations(), accessOperations(), revocationOperations(), cacheOperations())
-	ops = slices.Concat(ops, eventOperations(), tailOperations(), planOperations(), generatedOperations(), debugOperations())
+	ops = slices.Concat(ops, eventOperations(), tailOperations(), planOperations(), rolloutOperations(), generatedOperations(), debugOperations())
 	for i := range ops {
 		ops[i].params = append(ops[i].params, nodeParam)
 	}
@@ -60,7 +60,7 @@ func keyOperations() []operation {
 			text: "Under gateway/ the value is checked, brought into its canonical form and tried against the whole configuration before it is written. " +
 				"Any other key accepts any bytes, and only such keys accept application/octet-stream. The response has an ETag if the value was stored " +
 				"exactly as sent; it always has rev.",
-			params:  append(writeParams(), ifMatchParam, ifNoneMatchParam),
+			params:  append(changeParams(), ifMatchParam, ifNoneMatchParam),
 			body:    &body{types: []string{typeJSON, typeYAML, typeShorthand, typeBytes}, limit: maxValueBody},
 			answers: writeAnswers(Written{}, answer{status: 201, text: "the key is new; applied says which nodes serve it", document: Written{}}, tooOld, conflicting, tooLarge),
 		},
@@ -70,7 +70,7 @@ func keyOperations() []operation {
 			summary: "Change a part of a value",
 			text: "The body is a JSON merge patch (RFC 7396): null deletes a field, an object merges, anything else replaces. YAML and shorthand " +
 				"have the same effect.",
-			params:  append(writeParams(), ifMatchParam, ifNoneMatchParam),
+			params:  append(changeParams(), ifMatchParam, ifNoneMatchParam),
 			body:    &body{types: []string{typePatch, typeJSON, typeYAML, typeShorthand}, limit: maxValueBody},
 			answers: writeAnswers(Written{}, keyMissing, tooOld, conflicting, tooLarge),
 		},
@@ -79,7 +79,7 @@ func keyOperations() []operation {
 			role: access.RoleWrite, scope: keyInPath,
 			summary: "Delete a key or a prefix",
 			text:    "A prefix covers the key itself and everything below it: a/b covers a/b and a/b/c, but not a/bc. a/b/ covers only what is below.",
-			params:  append(writeParams(), recurseParam, ifMatchParam, ifNoneMatchParam),
+			params:  append(changeParams(), recurseParam, ifMatchParam, ifNoneMatchParam),
 			answers: writeAnswers(Deleted{}, keyMissing, conflicting),
 		},
 		{
@@ -95,7 +95,7 @@ func keyOperations() []operation {
 			role: access.RoleWrite, scope: keysInBody,
 			summary: "Write several keys, all or nothing",
 			text:    "If every compare holds, the operations in then are done, otherwise those in else. All of them get one revision.",
-			params:  writeParams(),
+			params:  changeParams(),
 			body:    &body{types: []string{typeJSON}, document: Txn{}, limit: maxBatchBody},
 			answers: writeAnswers(Committed{}, tooOld, tooLarge),
 		},

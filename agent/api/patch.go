@@ -81,7 +81,7 @@ func (a *API) patchOnce(c *call, key kv.Key, merge func(kv.Entry) (spec.Decoded,
 	case !w.result.Succeeded:
 		return false, a.within(c, func(ctx context.Context) error { return a.awaitRevision(ctx, w.result.Rev) })
 	}
-	if !w.dryRun {
+	if w.inStore() {
 		c.w.Header().Set("ETag", etag(w.result.Rev))
 	}
 	a.answerPut(c, w.status(), key, value, w)

@@ -41,11 +41,11 @@ func (a *API) put(c *call) error {
 		return conflict(a.Store.View(), key)
 	}
 	// The ETag is sent only if the value was stored exactly as it was received (RFC 9110 §9.3.4).
-	if !w.dryRun && bytes.Equal(data, value.JSON) {
+	if w.inStore() && bytes.Equal(data, value.JSON) {
 		c.w.Header().Set("ETag", etag(w.result.Rev))
 	}
 	status := w.status()
-	if created && !w.dryRun && status == http.StatusOK {
+	if created && w.inStore() && status == http.StatusOK {
 		status = http.StatusCreated
 	}
 	a.answerPut(c, status, key, value, w)
@@ -90,6 +90,6 @@ func (a *API) answerPut(c *call, status int, key kv.Key, value spec.Decoded, w w
 	shown, encoding := wireValue(value.JSON)
 	a.answer(c, status, Written{
 		Key: string(key), Rev: w.result.Rev.String(), Value: shown, Encoding: encoding,
-		Applied: w.applied, DryRun: w.dryRun, Notices: join(value.Notices, w.notices),
+		Applied: w.applied, DryRun: w.dryRun, Notices: join(value.Notices, w.notices), Rollout: w.started,
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
 	"grapevine/kv"
 )
 
@@ -122,8 +123,19 @@ func (r *restoration) plan(wanted iter.Seq[kv.Entry], box *secrets.Box) error {
 			errs.take(string(change.Key), r.prepare(change.After, box))
 		}
 	}
+	r.abortCanary()
 	r.txns = restore.Transactions(r.changes)
 	return errs.err()
+}
+
+// abortCanary adds the end of the running canary, unless all its keys are outside the prefix. Its values would otherwise
+// replace those of the earlier state a moment later.
+func (r *restoration) abortCanary() {
+	canary := rollout.Canary.Read(r.current)
+	if canary != nil && slices.ContainsFunc(canary.Keys(), func(key kv.Key) bool { return kv.Under(r.prefix, key) }) {
+		r.changes = append(r.changes, restore.Change{Key: canary.Start.Key, Before: &canary.Start})
+		r.notices = append(r.notices, spec.Fault{Problem: "the running canary is aborted"})
+	}
 }
 
 func isEmpty(entries iter.Seq[kv.Entry]) bool {

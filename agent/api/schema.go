@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/tunnel"
 	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
 	"grapevine/internal/tail"
 )
 
@@ -22,6 +23,10 @@ func nameOf(t reflect.Type) string {
 		return "Announcement" // the name Instance is taken by the instances that the API lists
 	case reflect.TypeFor[tunnel.Status]():
 		return "Tunnel" // the name Status is taken by the status of a node
+	case reflect.TypeFor[rollout.Outcome]():
+		return "RolloutOutcome"
+	case reflect.TypeFor[rollout.Node]():
+		return "RolloutNode"
 	case reflect.TypeFor[tail.Report]():
 		return "RequestReport"
 	case reflect.TypeFor[tail.Record]():

@@ -74,7 +74,7 @@ func after(view kv.View, ops []kv.Op) (kv.View, error) {
 func (a *API) coversReferences(c *call, candidate kv.View, ops []kv.Op) error {
 	for _, op := range ops {
 		entry, there := candidate.Get(op.Key)
-		if !there || isFreeKey(string(op.Key)) {
+		if !there || isFreeKey(string(op.Key)) || isRecord(op.Key) {
 			continue
 		}
 		decoded, err := spec.DecodeStored(string(op.Key), entry.Value)

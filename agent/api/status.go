@@ -8,11 +8,19 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
 	"grapevine/kv"
 )
 
 func (a *API) status(c *call) error {
-	a.answer(c, http.StatusOK, a.currentStatus())
+	s := a.currentStatus()
+	if r := rollout.Unconfirmed.Read(a.Store.View()); r != nil && c.coversKeys(r.Keys()) == nil {
+		s.Unconfirmed = describeRollout(r)
+	}
+	if len(c.prefixes()) > 0 {
+		s.Table.Canary = "" // it names keys
+	}
+	a.answer(c, http.StatusOK, s)
 	return nil
 }
 
@@ -68,7 +76,7 @@ func (a *API) isReady() (bool, string) {
 func tableStatus(table *gateway.Table) TableStatus {
 	return TableStatus{
 		Rev: table.Rev().String(), Hash: table.Hash(), OperatorHash: table.OperatorHash(), BuiltAt: table.BuiltAt(), Routes: table.Len(),
-		Faults: join(table.Faults()), Notices: join(table.Notices()),
+		Faults: join(table.Faults()), Notices: join(table.Notices()), Canary: table.CanaryNote(),
 	}
 }
 

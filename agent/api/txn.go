@@ -30,7 +30,7 @@ func (a *API) txn(c *call) error {
 	}
 	a.answer(c, w.status(), Committed{
 		Succeeded: w.result.Succeeded, Rev: w.result.Rev.String(), Changed: keyNames(w.result.Changed),
-		Applied: w.applied, DryRun: w.dryRun, Notices: join(b.notices, w.notices),
+		Applied: w.applied, DryRun: w.dryRun, Notices: join(b.notices, w.notices), Rollout: w.started,
 	})
 	return nil
 }

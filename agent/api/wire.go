@@ -45,6 +45,7 @@ type Written struct {
 	Applied  Applied         `json:"applied" doc:"the nodes that serve it"`
 	DryRun   bool            `json:"dryRun" doc:"nothing was written"`
 	Notices  []spec.Fault    `json:"notices" doc:"remarks on the values, for example that one was converted"`
+	Rollout  *Rollout        `json:"rollout,omitempty" doc:"the canary or the unconfirmed change that the write has started"`
 }
 
 // Deleted is the response to a DELETE.
@@ -55,6 +56,7 @@ type Deleted struct {
 	Applied Applied      `json:"applied" doc:"the nodes that serve the change"`
 	DryRun  bool         `json:"dryRun" doc:"nothing was written"`
 	Notices []spec.Fault `json:"notices" doc:"what is wrong with the remaining keys"`
+	Rollout *Rollout     `json:"rollout,omitempty" doc:"the canary or the unconfirmed change that the write has started"`
 }
 
 // Committed is the response to a transaction.
@@ -65,6 +67,7 @@ type Committed struct {
 	Applied   Applied      `json:"applied" doc:"the nodes that serve it"`
 	DryRun    bool         `json:"dryRun" doc:"nothing was written"`
 	Notices   []spec.Fault `json:"notices" doc:"remarks on the values, for example that one was converted"`
+	Rollout   *Rollout     `json:"rollout,omitempty" doc:"the canary or the unconfirmed change that the write has started"`
 }
 
 // Applied is the receipt of a write: how many of the live nodes serve it, if the request waited for them.
@@ -152,6 +155,7 @@ type Status struct {
 	Instances   InstanceCount               `json:"instances" doc:"the announced instances that the node knows"`
 	Table       TableStatus                 `json:"table" doc:"the live table"`
 	Maintenance []gateway.MaintenanceStatus `json:"maintenance" doc:"what is under maintenance"`
+	Unconfirmed *Rollout                    `json:"unconfirmed,omitempty" doc:"the change that is reverted unless it is confirmed"`
 	// Cluster is nil for a node without a cluster.
 	Cluster *ClusterStatus `json:"cluster,omitempty" doc:"the cluster, as the node sees it; absent if the node is in no cluster"`
 }
@@ -209,6 +213,7 @@ type TableStatus struct {
 	Notices []spec.Fault `json:"notices" doc:"remarks on the values, for example that one was converted"`
 
 	OperatorHash string `json:"operatorHash,omitempty" doc:"like hash, but only of the operators' keys: without static files and announced instances"`
+	Canary       string `json:"canary,omitempty" doc:"whether the table has the new or the old values of the running canary; absent if there is none"`
 }
 
 // Problem is the document of every error (RFC 9457), as application/problem+json.

@@ -35,7 +35,7 @@ func (a *API) del(c *call) error {
 	}
 	a.answer(c, w.status(), Deleted{
 		Key: string(op.Key) + op.Prefix, Rev: w.result.Rev.String(), Deleted: w.result.Deleted,
-		Applied: w.applied, DryRun: w.dryRun, Notices: join(w.notices),
+		Applied: w.applied, DryRun: w.dryRun, Notices: join(w.notices), Rollout: w.started,
 	})
 	return nil
 }
@@ -70,7 +70,11 @@ type writeResult struct {
 	// notices are the restrictions that the write has ended, the live table's faults in the written keys, and the
 	// findings of lint.
 	notices []spec.Fault
+	started *Rollout // nil for an ordinary write
 }
+
+// inStore reports whether the keys have their new values.
+func (w writeResult) inStore() bool { return !w.dryRun && (w.started == nil || w.started.Nodes == nil) }
 
 // status returns 202 if the requested receipt was not complete in time: the change is written, but not served
 // everywhere yet.
@@ -101,30 +105,46 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 	if c.writes++; c.writes > 1 { // the leader applies each transaction id only once
 		t.ID = rand.Text()
 	}
-	t.By, t.Message = a.by(c), c.query["message"]
+	t.By, t.Message = a.by(c), cmp.Or(t.Message, c.query["message"])
 	w := writeResult{dryRun: c.query.on("dryRun"), applied: a.unapplied()}
 	share, err := c.share()
 	if err != nil {
 		return w, err
 	}
-	if err := checkMessage(t.Message); err != nil {
+	if err := checkMessage(c.query["message"]); err != nil {
+		return w, err
+	}
+	start, err := parseRollout(c.query)
+	if err != nil {
 		return w, err
 	}
 	before := a.Store.View()
-	if w.result, err = a.propose(c, t, w.dryRun); err != nil {
+	if start == nil {
+		w.result, err = a.propose(c, t, w.dryRun)
+	} else {
+		w.result, err = a.proposeRollout(c, start, t, w.dryRun)
+	}
+	if err != nil {
 		return w, err
 	}
-	w.notices = a.unenforced(before, t, w.result)
-	if !w.dryRun && len(w.result.Changed) > 0 {
+	committed := !w.dryRun && len(w.result.Changed) > 0
+	a.noteRollouts(&w, start, t, before)
+	w.notices = append(w.notices, a.unenforced(before, t, w.result)...)
+	if committed {
 		a.Logger.Info("audit: changed", "by", c.author(), "keys", keyNames(w.result.Changed[:min(len(w.result.Changed), auditedKeys)]), "count", len(w.result.Changed),
 			"rev", w.result.Rev.String(), "reason", t.Message)
 	}
-	w.waited = !w.dryRun && share != Nobody && len(w.result.Changed) > 0
+	w.waited = committed && share != Nobody
 	if w.waited {
 		a.await(c, &w, share)
 	}
+	if w.started != nil && !w.dryRun { // the stored record has the leader's deadline, and the first id of a repeated request
+		if r := start.kind.Read(a.Store.View()); r != nil && r.Start.ModRev == w.result.Rev {
+			w.started = describeRollout(r)
+		}
+	}
 	written := w.result.Rev
-	if w.dryRun {
+	if !w.inStore() {
 		written = kv.Rev{}
 	}
 	w.notices = append(w.notices, a.lintWrite(c, branchOf(t, w.result), w.result.Changed, written)...)

@@ -120,6 +120,8 @@ func (m *member) callServer() *http.Server {
 	calls.Tail.Serve(r, calls.Tail.Local(r))
 	calls.Session.Serve(r, calls.Session.Local(r))
 	calls.Purges.Serve(r, calls.Purges.Local(r))
+	calls.Canary.Serve(r, calls.Canary.Local(r))
+	calls.CanaryProgress.Serve(r, calls.CanaryProgress.Local(r))
 	calls.Usage.Serve(r, calls.Usage.Local(r))
 	calls.UsagePage.Serve(r, calls.UsagePage.Local(r))
 	calls.Events.Serve(r, calls.Events.Local(r))

@@ -22,10 +22,20 @@ import (
 // hash of their whole table, which can't be compared.
 const operatorHashPrefix = "o:"
 
+// canaryHashPrefix replaces operatorHashPrefix for a table with the values of a canary. Such tables are compared only
+// with each other.
+const canaryHashPrefix = "c:"
+
+func servesCanary(report gossip.Applied) bool {
+	return strings.HasPrefix(report.TableHash, canaryHashPrefix)
+}
+
 // operatorHash returns the hash in a report, or "" if the report has none that can be compared.
 func operatorHash(report gossip.Applied) string {
-	if hash, ok := strings.CutPrefix(report.TableHash, operatorHashPrefix); ok {
-		return hash
+	for _, prefix := range [...]string{operatorHashPrefix, canaryHashPrefix} {
+		if hash, ok := strings.CutPrefix(report.TableHash, prefix); ok {
+			return hash
+		}
 	}
 	return ""
 }
@@ -58,7 +68,7 @@ type drift struct {
 
 // driftGroup contains the nodes that must have the same hash.
 type driftGroup struct {
-	version string
+	version string // with a suffix for the nodes of a canary
 	rev     kv.Rev
 }
 
@@ -153,7 +163,11 @@ func (m *member) drifted() map[string]bool {
 	var reports []driftReport
 	for _, member := range members {
 		if report := applied[member.ID]; alive(member) && operatorHash(report) != "" {
-			reports = append(reports, driftReport{driftGroup{member.Version, report.Rev}, string(member.ID), operatorHash(report), member.ID == leader})
+			version := member.Version
+			if servesCanary(report) {
+				version += " " + canaryHashPrefix
+			}
+			reports = append(reports, driftReport{driftGroup{version, report.Rev}, string(member.ID), operatorHash(report), member.ID == leader})
 		}
 	}
 	return m.drift.see(reports, driftDelay(string(leader) == m.n.o.ID, len(members)))

@@ -252,8 +252,12 @@ func (n *Node) Close(ctx context.Context) error {
 
 // Served reports to the other nodes what this node serves. hash is the OperatorHash of its table, or "" if it runs no
 // gateway.
-func (n *Node) Served(rev kv.Rev, hash string) {
-	hash = operatorHashPrefix + hash
+func (n *Node) Served(rev kv.Rev, hash string) { n.report(rev, operatorHashPrefix+hash) }
+
+// ServedCanary is like Served for a table with the values of a canary.
+func (n *Node) ServedCanary(rev kv.Rev, hash string) { n.report(rev, canaryHashPrefix+hash) }
+
+func (n *Node) report(rev kv.Rev, hash string) {
 	n.mu.Lock()
 	n.served = served{rev, hash}
 	n.mu.Unlock()

@@ -38,6 +38,8 @@ type Options struct {
 	Answers func(kv.Entry) bool
 	// Check validates writes when this node leads.
 	Check consensus.Check
+	// Amend may change them afterwards. Optional.
+	Amend consensus.Amend
 	// Gateway is the node's own gateway; nil if it runs none, and then no node waits for it.
 	Gateway Gateway
 	// Steps are the names of the gateway's custom steps. The leader refuses routes with other steps. Optional.

@@ -191,6 +191,7 @@ func (m *member) list() []api.Member {
 			Leader: string(member.ID) == leader && alive(member), Self: string(member.ID) == m.n.o.ID,
 			Demoted: isDemoted(m.n.o.Store, string(member.ID)), NoGateway: member.NoGateway,
 			UDPBlocked: member.UDPBlocked, OperatorHash: operatorHash(applied[member.ID]), Drifted: drifted[string(member.ID)],
+			Canary: alive(member) && servesCanary(applied[member.ID]),
 		}
 		if at.Epoch == newest.Epoch && at.Rev < newest.Rev {
 			row.Lag, row.LagMs = newest.Rev-at.Rev, m.behindSince(at)

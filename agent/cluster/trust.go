@@ -77,5 +77,6 @@ func (m *member) guardAPI(next http.Handler) http.Handler {
 }
 
 func writesKeys(path string) bool {
-	return strings.HasPrefix(path, "/v1/kv/") || path == "/v1/txn" || path == "/v1/validate"
+	return strings.HasPrefix(path, "/v1/kv/") || path == "/v1/txn" || path == "/v1/validate" ||
+		strings.HasPrefix(path, "/v1/canary/") || path == "/v1/confirm"
 }

@@ -23,6 +23,15 @@ const (
 	ControllerFailed     Kind = "controller.failed"
 )
 
+// Kinds of the events that report a verdict on a change. No problem begins or ends with them.
+const (
+	CanaryPromoted Kind = "canary.promoted"
+	CanaryAborted  Kind = "canary.aborted"
+	ChangeReverted Kind = "change.reverted"
+)
+
+var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted}
+
 // problemType describes the two events of a problem.
 type problemType struct {
 	end          Kind
@@ -48,6 +57,9 @@ func Selectors() (selectors []string) {
 	for kind, t := range problemTypes {
 		selectors = append(selectors, kind.group(), string(kind), string(t.end))
 	}
+	for _, kind := range verdictKinds {
+		selectors = append(selectors, kind.group(), string(kind))
+	}
 	slices.Sort(selectors)
 	return slices.Compact(selectors)
 }
@@ -69,6 +81,7 @@ type Subject struct {
 	Certificate string `json:"certificate,omitempty" doc:"host, name or file of the certificate"`
 	Node        string `json:"node,omitempty" doc:"name of the node"`
 	NodeID      string `json:"nodeId,omitempty" doc:"id of a node that has failed or recovered"`
+	Change      string `json:"change,omitempty" doc:"the first keys of a canary or a reverted change"`
 }
 
 func (s Subject) String() string {
@@ -76,6 +89,8 @@ func (s Subject) String() string {
 	switch {
 	case s.NodeID != "":
 		return "node " + s.Node
+	case s.Change != "":
+		text = "the change of " + s.Change
 	case s.Destination != "":
 		text = "destination " + s.Destination + " of cluster " + s.Cluster
 	case s.Cluster != "":
@@ -104,7 +119,7 @@ type problemKey struct {
 
 func (p Problem) key() problemKey { return problemKey{p.Kind, p.Subject} }
 
-// Event is the beginning or the end of a problem.
+// Event is the beginning or the end of a problem, or a verdict on a change.
 type Event struct {
 	ID         string              `json:"id" doc:"unique id, which is the same on all nodes and in all attempts to send the event"`
 	Time       time.Time           `json:"time" doc:"when it was recorded, by the reporter's clock"`
@@ -114,8 +129,13 @@ type Event struct {
 	Reason     string              `json:"reason,omitempty" doc:"why the problem began or ended"`
 	SeenBy     []string            `json:"seenBy,omitempty" doc:"names of up to five nodes that saw the problem first"`
 	Reporter   string              `json:"reporter" doc:"name of the node that recorded it"`
-	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event"`
+	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event; its own id: it reports a verdict on a change"`
 	Deliveries map[string]Delivery `json:"deliveries,omitempty" doc:"state of the delivery to each webhook"`
+}
+
+// IsBad reports whether a problem begins with the event, or a change has failed.
+func (e Event) IsBad() bool {
+	return e.Resolves == "" || e.Kind == CanaryAborted || e.Kind == ChangeReverted
 }
 
 // Delivery is the state of one event for one webhook.

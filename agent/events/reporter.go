@@ -73,7 +73,7 @@ func (r *reporter) round(ctx, requests context.Context) {
 		return
 	}
 	config := r.o.Gateway.Config()
-	r.record(r.changes(config), config)
+	r.record(append(r.changes(config), r.verdicts()...), config)
 	r.replicate(requests) // before the deliveries, so that a new reporter would repeat them with the same ids
 	r.deliver(requests, config)
 }
@@ -122,7 +122,7 @@ func (r *reporter) record(entries []entry, config Config) {
 	r.update(func(j journal) journal { return j.add(entries) })
 }
 
-// stamp sets the id, the time and the reporter of a new event.
+// stamp sets the time and the reporter of a new event, and its id unless it has one.
 func (r *Recorder) stamp(e *Event) {
-	e.ID, e.Time, e.Reporter = strings.ToLower(rand.Text()), time.Now().UTC().Truncate(time.Millisecond), r.o.Name
+	e.ID, e.Time, e.Reporter = cmp.Or(e.ID, strings.ToLower(rand.Text())), time.Now().UTC().Truncate(time.Millisecond), r.o.Name
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"iter"
+	"strings"
 
 	"grapevine/gateway/index"
 	"grapevine/gateway/routing"
@@ -256,4 +257,16 @@ func (v *Verdict) GetRoute() *Route {
 		return nil
 	}
 	return v.Route
+}
+
+// RoutesUsing yields the keys of the routes that use the cluster with this key. It yields nothing for other keys.
+func (p *Plan) RoutesUsing(key string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		id, isCluster := strings.CutPrefix(key, ClusterPrefix)
+		for name := range p.Users.Under(id + " " + RoutePrefix) {
+			if !isCluster || !yield(name[len(id)+1:]) {
+				return
+			}
+		}
+	}
 }

@@ -49,6 +49,8 @@ var kinds = []keyKind{
 	{name: "jwks", refusal: fetchedKeys, since: 1},
 	{name: "revocations", refusal: "is written by agent sessions revoke, and by the logouts of providers", since: 2},
 	{name: "controller", refusal: "is written by the controller with each change of generated keys", since: 2},
+	{name: "canary", refusal: "is written by --canary: the change that only some nodes serve", since: 2},
+	{name: "unconfirmed", refusal: "is written by --confirm-within: the values that a rollback would write", since: 2},
 	{name: "nodes", refusal: writtenByNodes, ephemeral: true},
 	{name: "health", refusal: writtenByNodes, ephemeral: true},
 	{name: "breakers", refusal: writtenByNodes, ephemeral: true},
@@ -114,9 +116,10 @@ func Ephemeral(key string) bool {
 func Fetched(key string) bool { return strings.HasPrefix(key, root+"/jwks/") }
 
 // Managed reports whether a key is in the operators' part of the store, but only nodes write it: the public keys of a
-// provider, a revocation, or ControllerKey. Everyone may read it.
+// provider, a revocation, ControllerKey, or the state of a canary or an unconfirmed change. Everyone may read it.
 func Managed(key string) bool {
-	return Fetched(key) || strings.HasPrefix(key, root+"/revocations/") || key == ControllerKey
+	return Fetched(key) || strings.HasPrefix(key, root+"/revocations/") || key == ControllerKey ||
+		strings.HasPrefix(key, root+"/canary/") || strings.HasPrefix(key, root+"/unconfirmed/")
 }
 
 // lookUp returns the canonical key and an example of its value's type, which is nil for a free key.

@@ -33,6 +33,8 @@ type Options struct {
 	Store *kv.Store
 	// Check validates writes when this node leads; nil accepts all.
 	Check Check
+	// Amend, if set, is called for each write that has passed Check.
+	Amend Amend
 	// Admit, if set, is called before every batch of writes. Its error refuses them. Callers can match it with errors.As.
 	// It is for reasons unrelated to the writes, such as a nearly full disk or an alarm.
 	Admit func() error

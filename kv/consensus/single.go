@@ -12,6 +12,9 @@ import (
 // Writes that arrive while the disk is busy wait in a queue. The first caller that gets its turn writes all of
 // them with one sync.
 type Single struct {
+	// Amend is optional, and must be set before the first write.
+	Amend Amend
+
 	store   *kv.Store
 	check   Check
 	waiting queue
@@ -33,7 +36,7 @@ func (s *Single) Trial(ctx context.Context, t kv.Txn) (kv.Result, error) {
 		return kv.Result{}, err
 	}
 	p := &proposal{txn: t}
-	s.check.try(p, s.store.View())
+	s.check.try(p, s.store.View(), s.Amend)
 	return p.result, p.err
 }
 
@@ -89,7 +92,7 @@ func (s *Single) merge(batch []*proposal) error {
 	view := s.store.View()
 	var commits []kv.Commit
 	for _, p := range batch {
-		if next, changed := s.check.try(p, view); changed {
+		if next, changed := s.check.try(p, view, s.Amend); changed {
 			commits = append(commits, p.commit)
 			view = next
 		}

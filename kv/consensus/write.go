@@ -128,7 +128,7 @@ func (r *Raft) decide(b *round, p *proposal) {
 		b.answered = append(b.answered, p)
 		return
 	}
-	next, changed := r.o.Check.try(p, b.view)
+	next, changed := r.o.Check.try(p, b.view, r.o.Amend)
 	if !changed {
 		p.decided = true
 		b.answered = append(b.answered, p)
@@ -278,7 +278,7 @@ func (r *Raft) trialHere(ctx context.Context, term uint64, t kv.Txn) (kv.Result,
 		return result, nil
 	}
 	p := &proposal{txn: t}
-	r.o.Check.try(p, r.o.Store.View())
+	r.o.Check.try(p, r.o.Store.View(), r.o.Amend)
 	return p.result, p.err
 }
 

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 
 	"grapevine/agent/events"
+	"grapevine/agent/internal/deciding"
 	"grapevine/agent/internal/peer"
 	"grapevine/agent/jwks"
 	"grapevine/agent/stats"
 	"grapevine/internal/purge"
+	"grapevine/internal/rollout"
 	"grapevine/internal/tail"
 	"grapevine/internal/usage"
 )
@@ -22,6 +24,9 @@ var (
 	Session = peer.Post[json.RawMessage, json.RawMessage]("/node/session") // package login defines the bodies
 
 	Purges = peer.Post[purge.Message, purge.Message]("/node/purges")
+
+	Canary         = peer.Post[rollout.Question, rollout.Report]("/node/canary")
+	CanaryProgress = peer.Get[deciding.Progress]("/node/canary/progress")
 
 	Usage     = peer.Post[usage.Report, peer.None]("/node/usage")
 	UsagePage = peer.Post[usage.Query, usage.Page]("/node/usage/page")

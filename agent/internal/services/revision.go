@@ -12,7 +12,13 @@ func (s *Set) revisionService() service {
 	case s.cluster == nil:
 		return service{}
 	case s.gateway != nil:
-		return service{onTable: func(t *gateway.Table) { s.cluster.Served(t.Rev(), t.OperatorHash()) }}
+		return service{onTable: func(t *gateway.Table) {
+			if t.IsCanary() {
+				s.cluster.ServedCanary(t.Rev(), t.OperatorHash())
+			} else {
+				s.cluster.Served(t.Rev(), t.OperatorHash())
+			}
+		}}
 	}
 	return service{run: func(ctx context.Context) error {
 		for ctx.Err() == nil {

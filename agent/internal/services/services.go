@@ -16,6 +16,7 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
 	"grapevine/agent/internal/controller"
+	"grapevine/agent/internal/deciding"
 	"grapevine/agent/internal/discovering"
 	"grapevine/agent/internal/peer"
 	"grapevine/agent/jwks"
@@ -36,7 +37,7 @@ func (s *Set) list() []service {
 	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService(), s.purgeService()}
 	if s.gateway != nil {
 		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService(),
-			s.discoveryService(), s.controllerService())
+			s.discoveryService(), s.controllerService(), s.rolloutService())
 	}
 	return list
 }
@@ -66,6 +67,8 @@ type Options struct {
 // Environment is what the services need of a node whose listeners are open. The functions are required.
 type Environment struct {
 	Propose func(context.Context, kv.Txn) (kv.Result, error)
+	// Check validates a write. Only a node without a cluster needs it.
+	Check func(current, candidate kv.View) error
 	// Report returns the node's statistics without its traffic.
 	Report func() stats.NodeReport
 	// CertificateProblems returns the certificate files that can't be used.
@@ -87,7 +90,8 @@ type Environment struct {
 // the Runners. To stop, call StopDiscovery and StopEvents before the cluster is closed, cancel the Runners, and call
 // StopTracing.
 type Set struct {
-	Tunnels *tunnel.Hub
+	Tunnels  *tunnel.Hub
+	Rollouts *deciding.Decider
 	// Start sets these fields. Keys is nil without a gateway.
 	Keys   *jwks.Manager
 	Stats  *stats.Collector
@@ -112,6 +116,7 @@ type Set struct {
 // New returns the services of a node. They do nothing until Start.
 func New(o Options) (s *Set, err error) {
 	s = &Set{o: o}
+	s.Rollouts = s.newDecider()
 	s.Tunnels, err = tunnel.New(tunnel.Options{Node: kv.OwnerID(o.ID), Store: o.Store, DialNode: s.dialRelay, Logger: o.Logger, OnlyHTTP2: s.onlyHTTP2})
 	return s, err
 }
@@ -120,7 +125,7 @@ func New(o Options) (s *Set, err error) {
 func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
 	s.tracing = tracing.New(tracing.Options{ID: s.o.ID, Name: s.o.Name, Version: s.o.Version, Logger: s.o.Logger})
 	o.Source, o.Keeper, o.Secrets, o.Logger, o.Sample = s.o.Store, s.o.Store, s.o.Secrets, s.o.Logger, new(replay.Sample)
-	o.RefreshKeys, o.Spans, o.Tunnels = s.refreshKeys, s.tracing.Add, s.Tunnels
+	o.RefreshKeys, o.Spans, o.Tunnels, o.NodeID = s.refreshKeys, s.tracing.Add, s.Tunnels, s.o.ID
 	onSwap := o.OnSwap
 	o.OnSwap = func(t *gateway.Table) {
 		if onSwap != nil {
@@ -140,7 +145,7 @@ func (s *Set) ClusterOptions() cluster.Options {
 		ID: s.o.ID, Name: s.o.Name, Version: s.o.Version, Store: s.o.Store, Secrets: s.o.Secrets, Logger: s.o.Logger, Relay: s.Tunnels.Relay,
 	}
 	if s.gateway != nil {
-		o.Check, o.Gateway, o.OnKeys = s.gateway.Check, s.gateway, s.reopenSecrets
+		o.Check, o.Amend, o.Gateway, o.OnKeys = s.gateway.Check, s.Rollouts.Amend, s.gateway, s.reopenSecrets
 	}
 	return o
 }

@@ -22,6 +22,7 @@ const (
 	ExitDenied      = 8
 	ExitWait        = 9  // written, but not live in time for --wait
 	ExitRefused     = 10 // not confirmed, and no --yes
+	ExitAborted     = 12 // the canary was aborted
 	ExitSignal      = 128
 )
 
@@ -39,6 +40,7 @@ func ExitCodes() [][]string {
 		{"9", "written, but not live in time on the nodes that --wait requires"},
 		{"10", "not confirmed, and no --yes"},
 		{"11", "another live node has this node's id"},
+		{"12", "the canary was aborted"},
 		{"125", "agent announce itself failed"},
 		{"126", "agent announce: the command can't be run"},
 		{"127", "agent announce: the command was not found"},
@@ -53,6 +55,7 @@ const (
 	nothingWritten Outcome = iota
 	Written
 	unknownOutcome // the request was sent, but there was no response
+	Explained      // the problem itself says what has happened
 )
 
 // Effect is what a command changes.
@@ -175,7 +178,7 @@ func besidesFaults(err error) (messages []string) {
 
 func (f *Failure) Tell(w io.Writer, style Style, effect Effect) {
 	problem := f.Problem
-	if effect != Reads {
+	if effect != Reads && f.Outcome != Explained {
 		problem = strings.TrimSuffix(problem, ".") + ". " + f.Outcome.after(effect)
 	}
 	fmt.Fprintf(w, "%s %s\n", style.Bad("error:"), Printable(problem))

@@ -64,6 +64,27 @@ func (r *Registry) ShareBreakers(ctx context.Context) {
 	}
 }
 
+// Isolate stops or resumes the exchange of hints. A node is isolated while its configuration differs from that of the
+// others. At the end, the breakers forget the failures of that time. Calls must not overlap.
+func (r *Registry) Isolate(on bool) {
+	openBefore := r.isolated.Load()
+	switch {
+	case on == (openBefore != nil):
+		return
+	case on:
+		r.isolated.Store(new(r.OpenBreakers()))
+	default:
+		for key := range r.withBreaker.Range {
+			c := key.(*Cluster)
+			if _, failures := c.breaker.Counts(); (failures > 0 || c.breaker.Tripped()) && !slices.Contains(*openBefore, c.ID) {
+				c.breaker.Reset()
+			}
+		}
+		r.isolated.Store(nil)
+	}
+	r.breakersChanged.Notify()
+}
+
 // takeHints tells each breaker how many other nodes report its cluster. It returns the clusters that this node must
 // report, and whether it has any breakers.
 func (r *Registry) takeHints(view kv.View, self string, living []string) (open []string, some bool) {
@@ -73,6 +94,10 @@ func (r *Registry) takeHints(view kv.View, self string, living []string) (open [
 			some, reported = true, readHints(view, self, living)
 		}
 		c := key.(*Cluster)
+		if r.isolated.Load() != nil {
+			c.breaker.SetHints(0)
+			continue
+		}
 		c.breaker.SetHints(reported[c.ID])
 		if c.breaker.Witnessed() {
 			open = append(open, c.ID)

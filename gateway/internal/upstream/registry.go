@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/health"
@@ -52,6 +53,8 @@ type Registry struct {
 	withBreaker sync.Map
 	// breakersChanged is notified when withBreaker or the state of a breaker has changed.
 	breakersChanged notify.Signal
+	// isolated has the clusters whose breakers were open when Isolate was switched on. It is nil while that is off.
+	isolated atomic.Pointer[[]string]
 	// withNotAllowed is the same for clusters with a socket outside the socket roots.
 	withNotAllowed sync.Map
 	// withLimiter is the same for clusters with adaptive concurrency.

@@ -1,0 +1,296 @@
+package api
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"grapevine/agent/internal/deciding"
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
+	"grapevine/kv"
+)
+
+// Defaults of a canary.
+const (
+	defaultPeriod        = time.Minute
+	defaultCanaryTimeout = 10 * time.Minute
+	defaultManualTimeout = time.Hour
+	defaultErrorIncrease = 0.02
+	defaultErrors        = 0.10
+	defaultSlowdown      = 1.5
+)
+
+const (
+	maxRolloutTimeout = 24 * time.Hour
+	// minCanaryMargin is the time that a canary needs beside its period, to start and to warm up.
+	minCanaryMargin = 5 * time.Second
+)
+
+// canaryParams are the parameters that need the parameter canary.
+var canaryParams = []param{
+	{name: "manual", text: "1: the figures neither promote nor abort the canary", values: switchValues()},
+	{name: "canaryPeriod", text: "how long the canary is measured before it is promoted; 1m by default"},
+	{name: "canaryTimeout", text: "when the canary is aborted unless it has been promoted; by default 10m or twice the period, with manual 1h; at most 24h"},
+	{name: "maxErrorIncrease", text: "by how many percentage points the share of 5xx responses may exceed that of the other nodes; 2% by default"},
+	{name: "maxErrors", text: "the highest share of 5xx responses for a changed key, whatever the other nodes have; 10% by default"},
+	{name: "maxSlowdown", text: "by which factor the median and the 90th percentile may exceed those of the other nodes; 1.5 by default"},
+	{name: "maxLatency", text: "the highest 90th percentile for a changed key, whatever the other nodes have; none by default"},
+}
+
+// changeParams returns the parameters of the writes that can start a rollout.
+func changeParams() []param {
+	return slices.Concat(writeParams(), []param{
+		{name: "confirmWithin", text: "revert the change unless POST /v1/confirm follows within this time; 1s to 24h"},
+		{name: "canary", text: "serve the change only on some gateways at first: a percentage, or names or ids of nodes, separated by commas"},
+	}, canaryParams)
+}
+
+// rolloutStart is what a request asks for with changeParams.
+type rolloutStart struct {
+	kind      rollout.Kind
+	record    rollout.Record
+	selection deciding.Selection
+	notices   []spec.Fault
+}
+
+// CheckRollout returns the error that an agent would respond with for the parameters of a canary or an unconfirmed change.
+func CheckRollout(params url.Values) error {
+	q := query{}
+	for name := range params {
+		q[name] = params.Get(name)
+	}
+	_, err := parseRollout(q)
+	return err
+}
+
+// parseRollout returns nil for an ordinary write.
+func parseRollout(q query) (s *rolloutStart, err error) {
+	nodes, isCanary := q["canary"]
+	_, isUnconfirmed := q["confirmWithin"]
+	for _, p := range canaryParams {
+		if _, given := q[p.name]; given && !isCanary {
+			return nil, fail(codeBadRequest, "%s: needs canary", p.name)
+		}
+	}
+	s = &rolloutStart{kind: rollout.Canary, record: rollout.Record{ID: strings.ToLower(rand.Text()), Manual: q.on("manual")}}
+	switch {
+	case isCanary && isUnconfirmed:
+		return nil, fail(codeBadRequest, "canary and confirmWithin can't be used together")
+	case isUnconfirmed:
+		s.kind = rollout.Unconfirmed
+		s.record.Timeout, err = q.duration("confirmWithin", 0, time.Second)
+		return s, err
+	case !isCanary:
+		return nil, nil
+	}
+	if s.selection, err = parseSelection(nodes); err != nil {
+		return nil, err
+	}
+	return s, s.parseLimits(q)
+}
+
+func parseSelection(text string) (s deciding.Selection, err error) {
+	if number, is := strings.CutSuffix(text, "%"); is {
+		if s.Percent, err = strconv.ParseFloat(number, 64); err != nil || !(s.Percent > 0 && s.Percent < 100) {
+			return s, fail(codeBadRequest, "canary %.80q: a percentage must be above 0%% and below 100%%", text)
+		}
+		return s, nil
+	}
+	for name := range strings.SplitSeq(text, ",") {
+		if name = strings.TrimSpace(name); name == "" {
+			return s, fail(codeBadRequest, "canary %.80q: must be a percentage such as 10%%, or nodes such as gw-1,gw-2", text)
+		}
+		s.Nodes = append(s.Nodes, name)
+	}
+	return s, nil
+}
+
+func (s *rolloutStart) parseLimits(q query) error {
+	l := &s.record.Limits
+	var errs [6]error
+	l.Period, errs[0] = q.duration("canaryPeriod", defaultPeriod, time.Second)
+	timeout := min(max(defaultCanaryTimeout, 2*l.Period), maxRolloutTimeout)
+	if s.record.Manual {
+		timeout = defaultManualTimeout
+	}
+	s.record.Timeout, errs[1] = q.duration("canaryTimeout", timeout, time.Second)
+	l.Latency, errs[2] = q.duration("maxLatency", 0, time.Millisecond)
+	l.ErrorIncrease, errs[3] = q.percentage("maxErrorIncrease", defaultErrorIncrease)
+	l.Errors, errs[4] = q.percentage("maxErrors", defaultErrors)
+	l.Slowdown = defaultSlowdown
+	if text, given := q["maxSlowdown"]; given {
+		if l.Slowdown, errs[5] = strconv.ParseFloat(text, 64); errs[5] != nil || !(l.Slowdown >= 1.1 && l.Slowdown <= 100) {
+			errs[5] = fail(codeBadRequest, "maxSlowdown %.80q: must be a factor from 1.1 to 100", text)
+		}
+	}
+	if err := cmp.Or(errs[:]...); err != nil {
+		return err
+	}
+	if !s.record.Manual && s.record.Timeout < l.Period+minCanaryMargin {
+		return fail(codeBadRequest, "canaryTimeout %s: must exceed canaryPeriod, which is %s, by at least %s", s.record.Timeout, l.Period, minCanaryMargin)
+	}
+	return nil
+}
+
+func (q query) duration(name string, fallback, least time.Duration) (time.Duration, error) {
+	text, given := q[name]
+	if !given {
+		return fallback, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < least || d > maxRolloutTimeout {
+		return 0, fail(codeBadRequest, "%s %.80q: must be a duration from %s to 24h, such as 5m", name, text, least)
+	}
+	return d, nil
+}
+
+// percentage returns a share from 0 to 1. It requires the percent sign, because 0.05 could mean either.
+func (q query) percentage(name string, fallback float64) (float64, error) {
+	text, given := q[name]
+	if !given {
+		return fallback, nil
+	}
+	number, hasSign := strings.CutSuffix(text, "%")
+	percent, err := strconv.ParseFloat(number, 64)
+	if !hasSign || err != nil || !(percent > 0 && percent <= 100) {
+		return 0, fail(codeBadRequest, "%s %.80q: must be a percentage above 0%% and up to 100%%, such as 2%%", name, text)
+	}
+	return percent / 100, nil
+}
+
+// proposeRollout is propose for a write that starts a rollout. It adds the record, and the leader does the rest.
+func (a *API) proposeRollout(c *call, s *rolloutStart, t kv.Txn, dryRun bool) (kv.Result, error) {
+	if a.Rollouts == nil {
+		return kv.Result{}, fail(codeRefused, "this node can't start a canary or an unconfirmed change")
+	}
+	if a.Readable != nil {
+		if err := a.Readable(string(s.kind.Key()), spec.Newer{Level: rollout.Level}); err != nil {
+			return kv.Result{}, err
+		}
+	}
+	if s.kind == rollout.Canary {
+		// Errors in the change come first, because choosing the nodes calls all gateways.
+		trial, err := a.propose(c, t, true)
+		if err != nil || len(trial.Changed) == 0 {
+			return trial, err
+		}
+		if err := a.chooseNodes(c, s, changedKeys(trial.Changed)); err != nil {
+			return kv.Result{}, err
+		}
+	}
+	value, err := json.Marshal(s.record)
+	if err != nil {
+		return kv.Result{}, err
+	}
+	for _, branch := range []*[]kv.Op{&t.Then, &t.Else} {
+		if len(*branch) > 0 {
+			*branch = append(slices.Clip(*branch), kv.Put(s.kind.Key(), value))
+		}
+	}
+	return a.propose(c, t, dryRun)
+}
+
+func (a *API) chooseNodes(c *call, s *rolloutStart, keys []kv.Key) (err error) {
+	for _, key := range keys {
+		if err := deciding.CheckKey(s.kind, key); err != nil {
+			return err
+		}
+	}
+	var notices []string
+	if s.record.Nodes, s.record.Baseline, notices, err = a.Rollouts.Choose(c.r.Context(), s.selection, keys); err != nil {
+		return fail(codeRefused, "%v", err)
+	}
+	for _, notice := range notices {
+		s.notices = append(s.notices, spec.Fault{Problem: notice})
+	}
+	return nil
+}
+
+// changedKeys returns the keys of a revision without those of rollouts.
+func changedKeys(all []kv.Key) []kv.Key {
+	return slices.DeleteFunc(slices.Clone(all), func(key kv.Key) bool {
+		_, owned := rollout.Owns(key)
+		return owned
+	})
+}
+
+// noteRollouts replaces the keys of rollouts in the result of a write by notices, and by w.started. s may be nil. before is this
+// node's view before the write.
+func (a *API) noteRollouts(w *writeResult, s *rolloutStart, t kv.Txn, before kv.View) {
+	all, ops := w.result.Changed, branchOf(t, w.result)
+	w.result.Changed = changedKeys(all)
+	if len(all) == len(w.result.Changed) {
+		return
+	}
+	if s != nil && s.kind == rollout.Canary {
+		for _, key := range all {
+			if changed, _ := rollout.Owns(key); changed != "" {
+				w.result.Changed = append(w.result.Changed, changed)
+			}
+		}
+		slices.Sort(w.result.Changed)
+		w.notices = slices.Concat(s.notices, a.stillOpen(before, ops, w.result.Changed))
+	} else if slices.Contains(all, rollout.Canary.Key()) && !isEnd(t) {
+		w.notices = append(w.notices, spec.Fault{Problem: endOfCanary(before, ops)})
+	}
+	w.result.Deleted = len(w.result.Changed) // only requests that delete read it
+	if s != nil {
+		by, _ := kv.AuthorOf(t.By)
+		w.started = &Rollout{
+			ID: s.record.ID, Rev: w.result.Rev.String(), By: by, Message: t.Message, Deadline: time.Now().Add(s.record.Timeout).UTC().Truncate(time.Second), Keys: w.result.Changed,
+			Nodes: s.record.Nodes, Baseline: s.record.Baseline, Manual: s.record.Manual, PeriodMs: s.record.Limits.Period.Milliseconds(),
+		}
+		return
+	}
+	if r := rollout.Unconfirmed.Read(before); r != nil && !isEnd(t) {
+		for _, key := range r.Keys() {
+			if _, found := slices.BinarySearch(w.result.Changed, key); found && len(w.notices) < maxFindings {
+				w.notices = append(w.notices, spec.Fault{Key: string(key), Problem: fmt.Sprintf("keeps this value even if revision %d is not confirmed", r.Start.ModRev.Rev)})
+			}
+		}
+	}
+}
+
+// isEnd reports whether a transaction without a start ends a rollout on purpose.
+func isEnd(t kv.Txn) bool {
+	return slices.ContainsFunc(t.Then, func(op kv.Op) bool { return isRecord(op.Key) })
+}
+
+func isRecord(key kv.Key) bool {
+	return key == rollout.Canary.Key() || key == rollout.Unconfirmed.Key()
+}
+
+func endOfCanary(before kv.View, ops []kv.Op) string {
+	if result, err := after(before, ops); err == nil {
+		if r := rollout.Canary.Read(before); r != nil && r.InEffect(result) {
+			return "the running canary is promoted, because this write has all its values"
+		}
+	}
+	return "the running canary is aborted, because this write conflicts with it; agent canary status has the details"
+}
+
+// stillOpen returns notices for the keys of a canary that reject requests which the other nodes still accept.
+func (a *API) stillOpen(before kv.View, ops []kv.Op, keys []kv.Key) (notices []spec.Fault) {
+	const others = "the other nodes still serve the old, more open value until the canary is promoted; write it without a canary if that is urgent"
+	var table *gateway.Table
+	if a.Gateway != nil {
+		table = a.Gateway.Table()
+	}
+	result, err := after(before, ops)
+	for _, key := range keys {
+		old, _ := before.Get(key)
+		next, _ := result.Get(key)
+		if err == nil && len(notices) < maxFindings && table.Tightens(string(key), old.Value, next.Value) {
+			notices = append(notices, spec.Fault{Key: string(key), Problem: "only the canary nodes enforce this: " + others})
+		}
+	}
+	return notices
+}

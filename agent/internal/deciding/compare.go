@@ -1,0 +1,228 @@
+package deciding
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"grapevine/internal/rollout"
+	"grapevine/kv"
+)
+
+const (
+	// The widths of the confidence intervals, in standard deviations. They are wide because each round tests them again.
+	promoteZ, abortZ = 3, 3.5
+	// minRequests is what each group needs before its figures can be evidence for a canary.
+	minRequests = 100
+	// clientErrorIncrease is the limit for the share of 4xx responses. It depends on the clients, which differ between nodes.
+	clientErrorIncrease = 0.05
+	// newClientErrors is the limit for the share of 4xx responses of a key that has no baseline.
+	newClientErrors = 0.5
+	// slowIncrease is the limit for the share of slow requests, and minSlowdown the smallest delay that makes one slow.
+	slowIncrease = 0.04
+	minSlowdown  = 2 * time.Millisecond
+)
+
+// role is what a subject has to do with the change.
+type role int
+
+const (
+	changed   role = iota // needs evidence
+	created               // needs evidence, and has no baseline unless files or announcements define it
+	deleted               // needs evidence if the baseline has requests for it; only a route then has some on canary nodes
+	affected              // a route of a changed cluster; it can only abort
+	wholeNode             // needs evidence; absolute limits don't apply, because any route can be broken
+)
+
+func roleOf(change kv.Effect, current kv.View) role {
+	old, existed := current.Get(change.Entry.Key)
+	disabled := func(value []byte) bool {
+		v := struct{ Enabled bool }{true}
+		return json.Unmarshal(value, &v) == nil && !v.Enabled
+	}
+	switch {
+	case change.Deleted || disabled(change.Entry.Value):
+		return deleted
+	case !existed || disabled(old.Value):
+		return created
+	}
+	return changed
+}
+
+// sample contains the counts of both groups by region.
+type sample struct{ canary, baseline map[string]*rollout.Counts }
+
+// of returns the counts to which a node's requests are added.
+func (s *sample) of(p *participant) *rollout.Counts {
+	if s.canary == nil {
+		s.canary, s.baseline = map[string]*rollout.Counts{}, map[string]*rollout.Counts{}
+	}
+	group := s.baseline
+	if p.isCanary {
+		group = s.canary
+	}
+	if group[p.Region] == nil {
+		group[p.Region] = new(rollout.Counts)
+	}
+	return group[p.Region]
+}
+
+func sum(byRegion map[string]*rollout.Counts) *rollout.Counts {
+	var all, none rollout.Counts
+	for _, c := range byRegion {
+		all.Add(c, &none)
+	}
+	return &all
+}
+
+// reference returns the counts with which a region's canary nodes are compared: those of its other nodes, or of all regions
+// if these have no requests.
+func (s *sample) reference(region string) *rollout.Counts {
+	if own := s.baseline[region]; own != nil && own.Requests() > 0 {
+		return own
+	}
+	return sum(s.baseline)
+}
+
+// share is a proportion, and the number of requests from which it is estimated.
+type share struct{ p, n float64 }
+
+// bounds returns Wilson's score interval, which also holds for few requests and shares near 0 or 1.
+func (s share) bounds(z float64) (low, high float64) {
+	if s.n == 0 {
+		return 0, 1
+	}
+	center, spread := s.p+z*z/(2*s.n), z*math.Sqrt(s.p*(1-s.p)/s.n+z*z/(4*s.n*s.n))
+	return (center - spread) / (1 + z*z/s.n), (center + spread) / (1 + z*z/s.n)
+}
+
+// signal is a kind of bad requests.
+type signal struct {
+	name string
+	// count returns how many of the requests in c are bad. usual are the counts of the region's baseline so far.
+	count func(c, usual *rollout.Counts, ofCanary bool) float64
+	// limit is for the canary's share minus the baseline's, or for the canary's share alone if absolute is set.
+	limit    float64
+	absolute bool
+}
+
+func serverErrors(c, _ *rollout.Counts, _ bool) float64 { return float64(c.ServerErrors) }
+func clientErrors(c, _ *rollout.Counts, _ bool) float64 { return float64(c.ClientErrors) }
+
+// slow counts the baseline's requests above its quantile q, and the canary's above a multiple of it. The shares are equal
+// if the canary is slower by exactly that factor.
+func slow(q, factor float64) func(c, usual *rollout.Counts, ofCanary bool) float64 {
+	return func(c, usual *rollout.Counts, ofCanary bool) float64 {
+		bound := usual.Quantile(q)
+		if ofCanary {
+			bound = max(time.Duration(float64(bound)*factor), bound+minSlowdown)
+		}
+		return c.Above(bound)
+	}
+}
+
+// signals returns what is checked for a subject.
+func (r role) signals(hasBaseline bool, l rollout.Limits) (signals []signal) {
+	switch {
+	case hasBaseline:
+		signals = []signal{
+			{name: "5xx responses", count: serverErrors, limit: l.ErrorIncrease},
+			{name: "4xx responses", count: clientErrors, limit: clientErrorIncrease},
+			{name: "median", count: slow(0.5, l.Slowdown), limit: slowIncrease},
+			{name: "p90", count: slow(0.9, l.Slowdown), limit: slowIncrease},
+		}
+	case r == created:
+		signals = []signal{{name: "4xx responses", count: clientErrors, limit: newClientErrors, absolute: true}}
+	}
+	if r == wholeNode {
+		return signals
+	}
+	signals = append(signals, signal{name: "5xx responses", count: serverErrors, limit: l.Errors, absolute: true})
+	if l.Latency > 0 {
+		above := func(c, _ *rollout.Counts, _ bool) float64 { return c.Above(l.Latency) }
+		signals = append(signals, signal{name: "requests above " + l.Latency.String(), count: above, limit: 0.1, absolute: true})
+	}
+	return signals
+}
+
+// shares returns the shares of bad requests in s, which is all or a part of it. The baseline's regions are weighted like the
+// canary's, so that a slow or broken region counts equally on both sides.
+func (g signal) shares(s, all *sample) (canary, baseline share) {
+	total, variance := float64(sum(s.canary).Requests()), 0.0
+	for _, region := range slices.Sorted(maps.Keys(s.canary)) {
+		own, other, usual := s.canary[region], s.reference(region), all.reference(region)
+		if own.Requests() == 0 {
+			continue
+		}
+		canary.p += g.count(own, usual, true) / total
+		if n, weight := float64(other.Requests()), float64(own.Requests())/total; n > 0 {
+			baseline.p += weight * g.count(other, usual, false) / n
+			variance += weight * weight / n
+		}
+	}
+	if variance > 0 {
+		baseline.n = 1 / variance
+	}
+	return share{min(canary.p, 1), total}, share{min(baseline.p, 1), baseline.n}
+}
+
+// excess returns the bounds of the value that g.limit applies to. For a difference, they are Newcombe's.
+func (g signal) excess(canary, baseline share, z float64) (low, high float64) {
+	low, high = canary.bounds(z)
+	if g.absolute {
+		return low, high
+	}
+	otherLow, otherHigh := baseline.bounds(z)
+	difference := canary.p - baseline.p
+	return difference - math.Hypot(canary.p-low, otherHigh-baseline.p), difference + math.Hypot(high-canary.p, baseline.p-otherLow)
+}
+
+// looksWorse reports whether the requests of one round exceed a limit, however few they are.
+func (r role) looksWorse(round, all *sample, l rollout.Limits) bool {
+	return slices.ContainsFunc(r.signals(sum(all.baseline).Requests() > 0, l), func(g signal) bool {
+		canary, baseline := g.shares(round, all)
+		if g.absolute {
+			baseline.p = 0
+		}
+		return canary.p-baseline.p > g.limit
+	})
+}
+
+// compare returns the figures and the verdict for a subject.
+func (r role) compare(name string, s *sample, l rollout.Limits) rollout.Comparison {
+	c := rollout.Comparison{Subject: name, Canary: sum(s.canary).Figures(), Baseline: sum(s.baseline).Figures(), Verdict: rollout.Good}
+	hasBaseline := c.Baseline.Requests > 0
+	for _, g := range r.signals(hasBaseline, l) {
+		canary, baseline := g.shares(s, s)
+		if low, _ := g.excess(canary, baseline, abortZ); low > g.limit {
+			c.Verdict, c.Detail = rollout.Worse, g.describe(c, canary, baseline, l)
+			return c
+		}
+		if _, high := g.excess(canary, baseline, promoteZ); high >= g.limit && c.Detail == "" {
+			c.Verdict, c.Detail = rollout.Inconclusive, g.describe(c, canary, baseline, l)
+		}
+	}
+	switch isRoute := kv.Under("gateway/routes", kv.Key(name)); {
+	case r == deleted && c.Canary.Requests == 0 && !(isRoute && hasBaseline):
+		c.Verdict, c.Detail = rollout.Unused, ""
+	case c.Canary.Requests < minRequests || c.Baseline.Requests < minRequests && (hasBaseline || r != created):
+		c.Verdict, c.Detail = rollout.TooFew, ""
+	}
+	return c
+}
+
+// describe returns the figures of a signal and its limit.
+func (g signal) describe(c rollout.Comparison, canary, baseline share, l rollout.Limits) string {
+	switch {
+	case g.name == "median":
+		return fmt.Sprintf("median of %g ms against %g ms, with a limit of %g times", c.Canary.P50Ms, c.Baseline.P50Ms, l.Slowdown)
+	case g.name == "p90":
+		return fmt.Sprintf("p90 of %g ms against %g ms, with a limit of %g times", c.Canary.P90Ms, c.Baseline.P90Ms, l.Slowdown)
+	case g.absolute:
+		return fmt.Sprintf("%.1f%% %s, with a limit of %.3g%%", 100*canary.p, g.name, 100*g.limit)
+	}
+	return fmt.Sprintf("%.1f%% %s against %.1f%%, with a limit of %.3g points more", 100*canary.p, g.name, 100*baseline.p, 100*g.limit)
+}

@@ -1,0 +1,69 @@
+package services
+
+import (
+	"context"
+
+	"grapevine/agent/cluster"
+	"grapevine/agent/events"
+	"grapevine/agent/internal/calls"
+	"grapevine/agent/internal/deciding"
+	"grapevine/agent/internal/peer"
+	"grapevine/internal/rollout"
+	"grapevine/kv"
+)
+
+// newDecider is called before the node has a gateway or a cluster, because the log needs it from its first write on.
+func (s *Set) newDecider() *deciding.Decider {
+	link := func() cluster.CanaryLink { return cluster.CanaryLink{Node: s.cluster} }
+	return deciding.New(deciding.Options{
+		Name: s.o.Name, Store: s.o.Store, Logger: s.o.Logger, Leads: s.leads,
+		Check: func(current, candidate kv.View) error {
+			if s.cluster == nil {
+				return s.env.Check(current, candidate)
+			}
+			return s.cluster.Check(current, candidate)
+		},
+		Propose: func(ctx context.Context, t kv.Txn) (kv.Result, error) { return s.env.Propose(ctx, t) },
+		Members: func() []deciding.Member {
+			if s.cluster == nil {
+				return nil
+			}
+			return link().Members()
+		},
+		Ask: func(ctx context.Context, node string, q rollout.Question) (rollout.Report, error) {
+			if node == s.o.ID {
+				return s.reportOnCanary(ctx, q)
+			}
+			return link().Ask(ctx, node, q)
+		},
+		AskProgress: func(ctx context.Context, node string) (deciding.Progress, error) {
+			return link().AskProgress(ctx, node)
+		},
+	})
+}
+
+// rolloutService ends canaries and unconfirmed changes while this node leads, and reports the gateway's requests.
+func (s *Set) rolloutService() service {
+	return service{
+		run: s.Rollouts.Run,
+		register: func(r *peer.Router) {
+			calls.Canary.Register(r, s.reportOnCanary)
+			calls.CanaryProgress.Register(r, func(context.Context, peer.None) (deciding.Progress, error) { return s.Rollouts.LocalProgress(), nil })
+		},
+	}
+}
+
+func (s *Set) reportOnCanary(ctx context.Context, q rollout.Question) (rollout.Report, error) {
+	return s.gateway.CanaryReport(ctx, q), nil
+}
+
+// Verdicts implements events.Historian.
+func (s eventSource) Verdicts() (verdicts []events.Event) {
+	kinds := map[string]events.Kind{rollout.Promoted: events.CanaryPromoted, rollout.Aborted: events.CanaryAborted, rollout.Reverted: events.ChangeReverted}
+	for _, o := range rollout.Outcomes(s.o.Store.View()) {
+		if kind := kinds[o.Result]; kind != "" {
+			verdicts = append(verdicts, events.Event{ID: o.ID, Time: o.At, Kind: kind, Text: o.Reason, Subject: events.Subject{Change: rollout.List(o.Keys)}})
+		}
+	}
+	return verdicts
+}

@@ -1,0 +1,153 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/canary"
+	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
+	"grapevine/internal/sleep"
+	"grapevine/kv"
+)
+
+// canaryTable is a table's part in a canary.
+type canaryTable struct {
+	running *rollout.Rollout // nil: there is no canary
+	meter   *canary.Meter    // nil unless the leader compares this node
+	// stable is the last table without the canary's values. It is nil unless this table has them, and if it is the first.
+	stable *Table
+}
+
+func (g *Gateway) canaryFeature() feature {
+	g.canary = &canary.Node{ID: g.options.NodeID, Disk: g.options.Keeper, Logger: g.logger}
+	return feature{
+		begin: (*compiler).useCanary,
+		metrics: metric.List{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "grapevine_table_canary", Help: "1 if the live table has the values of a canary, else 0.",
+		}, func() float64 {
+			if t := g.Table(); t != nil && t.IsCanary() {
+				return 1
+			}
+			return 0
+		})},
+	}
+}
+
+// view returns the configuration that this node should serve. The caller holds g.mu.
+func (g *Gateway) view() kv.View { return g.canary.View(g.source.View()) }
+
+// IsCanary reports whether the table has the values of a canary, which most nodes of its revision don't serve.
+func (t *Table) IsCanary() bool { return t.plan.View.Overlay() != nil }
+
+func (c *compiler) useCanary() {
+	part := c.gateway.canary.Current()
+	if part == nil {
+		return
+	}
+	c.running = part.Rollout
+	if id := c.gateway.options.NodeID; c.previous.meter != nil && c.previous.meter.Canary == part.ID {
+		c.meter = c.previous.meter
+	} else if c.IsCanary() || rollout.Includes(part.Baseline, id) {
+		c.meter = canary.NewMeter(part.Rollout, c.plan)
+	}
+	switch {
+	case !c.IsCanary() || c.previous.plan == nil:
+	case c.previous.IsCanary():
+		c.stable = c.previous.stable
+	default:
+		c.stable = c.previous
+	}
+}
+
+// measure counts a request for the canary. It is called after choose, with the request's original target.
+func (t *Table) measure(x *exchange.Exchange, target []byte, r *route) {
+	var before, now string
+	if r != nil {
+		now = r.id
+	}
+	if t.stable != nil {
+		if path, query, ok := t.stable.routedPath(target); ok {
+			if found, err := t.stable.match(&x.Request, path, query); err == nil && found.route != nil {
+				before = found.route.id
+			}
+		}
+	}
+	t.meter.Observe(x, before, now)
+}
+
+// faultsOfCanary returns the faults that a canary's values cause on this node, for example together with its files. The
+// leader has only validated them with its own.
+func (g *Gateway) faultsOfCanary(p *plan.Plan, stored kv.View) spec.Faults {
+	overlay := p.View.Overlay()
+	if overlay == nil {
+		return nil
+	}
+	if g.live == nil || g.live.View.Overlay() != overlay {
+		without := plan.New(g.live, p.Static, stored, g.environment())
+		return plan.Worsened(without, p, func(key string) bool { return overlay.Has(kv.Key(key)) })
+	}
+	for key, v := range p.Quarantined() {
+		if overlay.Has(key) {
+			return v.Faults
+		}
+	}
+	return nil
+}
+
+// busyWithin is how long CanaryReport waits for a request before it reports that the node has none.
+const busyWithin = 300 * time.Millisecond
+
+// CanaryReport answers the leader's question during a canary, or that of the node that starts one.
+func (g *Gateway) CanaryReport(ctx context.Context, q rollout.Question) (r rollout.Report) {
+	t := g.Table()
+	if q.Canary == "" {
+		before := t.requests()
+		sleep.For(ctx, busyWithin)
+		r.Used, r.Busy = slices.ContainsFunc(q.Keys, t.hasServed), g.Table().requests() != before
+	} else if t.meter != nil && t.meter.Canary == q.Canary {
+		r = t.meter.Report()
+	}
+	if part := g.canary.Current(); part != nil && part.ID == q.Canary {
+		r.Problem = part.Problem
+	}
+	_, r.Unready = g.Ready()
+	return r
+}
+
+// requests returns the number of all finished requests.
+func (t *Table) requests() (n uint64) {
+	for _, counts := range t.RequestCounts() {
+		for _, count := range counts.ByDuration {
+			n += count
+		}
+	}
+	return n
+}
+
+// hasServed reports whether a request has finished on the route with this key, or on a route of this cluster.
+func (t *Table) hasServed(key kv.Key) bool {
+	return slices.ContainsFunc(append(slices.Collect(t.plan.RoutesUsing(string(key))), string(key)), func(key string) bool {
+		r := t.routes.Get(key)
+		return r != nil && r.metrics.Load() != nil && r.metrics.Load().series.Bound() != nil
+	})
+}
+
+// CanaryNote returns a sentence on the running canary for this node, or "" if there is none.
+func (t *Table) CanaryNote() string {
+	switch r := t.running; {
+	case r == nil:
+		return ""
+	case t.IsCanary():
+		return fmt.Sprintf("this node serves the new values of %s; other nodes serve the old ones", rollout.List(r.Keys()))
+	default:
+		return fmt.Sprintf("this node serves the old values of %s; the new ones are for %s", rollout.List(r.Keys()), rollout.Names(r.Nodes))
+	}
+}

@@ -1,0 +1,103 @@
+// Package canary is a gateway's part in a canary: it decides whether the node serves the new values, and counts the
+// requests that the leader compares. See docs/design/changes.md.
+package canary
+
+import (
+	"fmt"
+	"iter"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"grapevine/internal/rollout"
+	"grapevine/kv"
+)
+
+// Disk stores values durably on this node.
+type Disk interface {
+	SetLocal(name string, value []byte) error
+	LocalUnder(prefix string) iter.Seq2[string, []byte]
+}
+
+// usedName is the local value with the id of the last canary that this node has begun to serve. It is never deleted,
+// because a store that has lost its last revisions in a crash may receive the canary again.
+const usedName = "canary"
+
+// Node is one node's state. Only Current may be called concurrently.
+type Node struct {
+	ID     string // "": the node takes part in no canary
+	Disk   Disk
+	Logger *slog.Logger
+
+	part atomic.Pointer[Part]
+}
+
+// Part is what a node does in a canary. It is immutable.
+type Part struct {
+	*rollout.Rollout
+	// Overlay is nil unless the node serves the new values. If it should but doesn't, Problem says why.
+	Overlay *kv.Overlay
+	Problem string
+	// Until is when the node stops serving them.
+	Until time.Time
+}
+
+// Current returns the node's part as of the last call of View, or nil if it has none.
+func (n *Node) Current() *Part { return n.part.Load() }
+
+// View returns the view that the node should serve.
+func (n *Node) View(stored kv.View) kv.View {
+	record, running := stored.Get(rollout.Canary.Key())
+	part := n.part.Load()
+	switch {
+	case !running || n.ID == "":
+		n.part.Store(nil)
+		return stored
+	case part == nil || part.Start.ModRev != record.ModRev || string(part.Start.Value) != string(record.Value):
+		part = n.join(rollout.Canary.Read(stored))
+		n.part.Store(part)
+	}
+	if part.Overlay != nil && !time.Now().Before(part.Until) {
+		n.Withdraw("the deadline has passed by its clock")
+	}
+	return stored.With(n.Current().Overlay)
+}
+
+func (n *Node) join(r *rollout.Rollout) *Part {
+	part := &Part{Rollout: r}
+	if !rollout.Includes(r.Nodes, n.ID) {
+		return part
+	}
+	if part.Problem = n.markUsed(r.ID); part.Problem != "" {
+		n.Logger.Warn("this node does not serve the canary", "canary", r.ID, "reason", part.Problem)
+		return part
+	}
+	// The result has a monotonic reading, so the timeout holds even if the wall clock is wrong.
+	part.Overlay, part.Until = r.Overlay(), time.Now().Add(min(r.Timeout, time.Until(r.Deadline)))
+	n.Logger.Info("this node serves a canary", "canary", r.ID, "keys", rollout.List(r.Keys()), "deadline", r.Deadline.UTC().Format(time.RFC3339))
+	return part
+}
+
+// markUsed ensures that the node uses a canary only once, because its values may have crashed the process.
+func (n *Node) markUsed(id string) (problem string) {
+	for name, used := range n.Disk.LocalUnder(usedName) {
+		if name == usedName && string(used) == id {
+			return "it was restarted"
+		}
+	}
+	if err := n.Disk.SetLocal(usedName, []byte(id)); err != nil {
+		return fmt.Sprintf("it can't write to its disk: %v", err)
+	}
+	return ""
+}
+
+// Withdraw makes the node serve the old values for the rest of the canary. It reports whether it served the new ones.
+func (n *Node) Withdraw(problem string) bool {
+	part := n.part.Load()
+	if part == nil || part.Overlay == nil {
+		return false
+	}
+	n.part.Store(&Part{Rollout: part.Rollout, Problem: problem})
+	n.Logger.Warn("this node does not serve the canary", "canary", part.ID, "reason", problem)
+	return true
+}

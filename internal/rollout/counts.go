@@ -1,0 +1,124 @@
+package rollout
+
+import (
+	"math"
+	"time"
+
+	"grapevine/kv"
+)
+
+// Subjects of counts that are not keys.
+const (
+	AllRequests = "all requests"
+	OtherKeys   = "other keys"
+)
+
+// MaxSubjects is the number of a canary's keys that are counted separately; the others are counted as OtherKeys. At most
+// as many further routes are counted because their clusters are changed.
+const MaxSubjects = 200
+
+// SubjectOf returns the subject that counts the requests of a canary's key. i is its index among the sorted keys.
+func SubjectOf(i int, key kv.Key) string {
+	if i >= MaxSubjects {
+		return OtherKeys
+	}
+	return string(key)
+}
+
+// Question asks a gateway for its Report.
+type Question struct {
+	// Canary is the id of the running canary. Before a start it is empty, and Keys are the keys of the change.
+	Canary string   `json:"canary,omitempty"`
+	Keys   []kv.Key `json:"keys,omitempty"`
+}
+
+// Report is a gateway's state with regard to a canary.
+type Report struct {
+	Unready string `json:"unready,omitempty"` // why the node is not ready
+
+	// These fields answer a question with Keys. Used: the node has had requests for them. Busy: it has any requests now.
+	Used bool `json:"used,omitempty"`
+	Busy bool `json:"busy,omitempty"`
+
+	// Problem is why a canary node can't serve the new values.
+	Problem string `json:"problem,omitempty"`
+	// Since is when the counts began, by the node's clock. It is zero while the live table doesn't know the canary.
+	Since  time.Time         `json:"since,omitzero"`
+	Counts map[string]Counts `json:"counts,omitempty"` // by subject; none without requests
+}
+
+// Bucket i of a histogram ends at shortest * 2^(i/perDoubling). The last one has no end.
+const (
+	Buckets     = 80
+	shortest    = 250 * time.Microsecond
+	perDoubling = 4
+)
+
+// position returns the place of a duration on the scale of the buckets, where bucket i is from i-1 to i.
+func position(d time.Duration) float64 {
+	return max(-1, perDoubling*math.Log2(float64(max(d, 1))/float64(shortest)))
+}
+
+// BucketOf returns the index of a duration in Counts.ByDuration.
+func BucketOf(d time.Duration) int { return min(max(0, int(math.Ceil(position(d)))), Buckets-1) }
+
+// Counts are the numbers of finished requests.
+type Counts struct {
+	ByDuration   [Buckets]uint64 `json:"byDuration"`
+	ServerErrors uint64          `json:"serverErrors"`
+	ClientErrors uint64          `json:"clientErrors"`
+}
+
+// Requests returns the number of all requests.
+func (c *Counts) Requests() (n uint64) {
+	for _, count := range c.ByDuration {
+		n += count
+	}
+	return n
+}
+
+// Follows reports whether c can be a later state of before.
+func (c *Counts) Follows(before *Counts) bool {
+	for i, count := range c.ByDuration {
+		if count < before.ByDuration[i] {
+			return false
+		}
+	}
+	return c.ServerErrors >= before.ServerErrors && c.ClientErrors >= before.ClientErrors
+}
+
+// Add adds the requests that now has in addition to before, which is an earlier state of it.
+func (c *Counts) Add(now, before *Counts) {
+	for i := range c.ByDuration {
+		c.ByDuration[i] += now.ByDuration[i] - before.ByDuration[i]
+	}
+	c.ServerErrors += now.ServerErrors - before.ServerErrors
+	c.ClientErrors += now.ClientErrors - before.ClientErrors
+}
+
+// Quantile returns the duration that a share q of the requests doesn't exceed, or 0 if there are none.
+func (c *Counts) Quantile(q float64) time.Duration {
+	rest := q * float64(c.Requests())
+	for i, count := range c.ByDuration {
+		if n := float64(count); n > 0 && rest <= n {
+			return time.Duration(float64(shortest) * math.Exp2((float64(i-1)+rest/n)/perDoubling))
+		}
+		rest -= float64(count)
+	}
+	return 0
+}
+
+// Above returns the number of requests that took longer than d. It interpolates within a bucket, as Quantile does.
+func (c *Counts) Above(d time.Duration) (n float64) {
+	at := position(d)
+	for i, count := range c.ByDuration {
+		n += float64(count) * min(1, max(0, float64(i)-at))
+	}
+	return n
+}
+
+// Figures summarizes c.
+func (c *Counts) Figures() Figures {
+	ms := func(q float64) float64 { return math.Round(c.Quantile(q).Seconds()*1e4) / 10 }
+	return Figures{Requests: c.Requests(), ServerErrors: c.ServerErrors, ClientErrors: c.ClientErrors, P50Ms: ms(0.5), P90Ms: ms(0.9)}
+}
