@@ -128,12 +128,12 @@ func writeFigures(w io.Writer, rows [][]string, comparisons []rollout.Comparison
 			return strings.Join(cells, " / ")
 		}
 		percent := func(n, of uint64) string { return fmt.Sprintf("%.1f%%", 100*float64(n)/float64(of)) }
+		millis := func(ms float64) string { return cmp.Or(command.When(ms > 0, fmt.Sprintf("%gms", ms)), "-") }
 		t.Rows = append(t.Rows, []string{
 			c.Subject, fmt.Sprintf("%d / %d", c.Canary.Requests, c.Baseline.Requests),
 			both(func(f rollout.Figures) string { return percent(f.ServerErrors, f.Requests) }),
 			both(func(f rollout.Figures) string { return percent(f.ClientErrors, f.Requests) }),
-			both(func(f rollout.Figures) string { return fmt.Sprintf("%gms", f.P50Ms) }),
-			both(func(f rollout.Figures) string { return fmt.Sprintf("%gms", f.P90Ms) }),
+			both(func(f rollout.Figures) string { return millis(f.P50Ms) }), both(func(f rollout.Figures) string { return millis(f.P90Ms) }),
 			c.Verdict + command.When(c.Detail != "", ": "+c.Detail),
 		})
 	}

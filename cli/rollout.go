@@ -161,7 +161,7 @@ func endRollout(path, done, check string) func(*session, *urfave.Context) error 
 				r.Query.Set(param, c.String(flag))
 			}
 		}
-		var ended api.Ended
+		var ended api.RolloutEnded
 		if err := s.Change(c.Context, r, api.Nothing{}, &ended); err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/agent/restore"
+	"grapevine/internal/rollout"
 	"grapevine/kv"
 )
 
@@ -134,7 +135,15 @@ func previous(rev kv.Rev) kv.Rev { return kv.Rev{Epoch: rev.Epoch, Rev: max(rev.
 func revisionOf(commit kv.Commit, prefix string) Revision {
 	r := Revision{Rev: commit.Rev.String(), At: commit.At, Reason: commit.Message}
 	r.By, r.Node = kv.AuthorOf(commit.By)
+	var own, ofRollouts []kv.Effect // the latter come last, so that a promotion is listed by its keys
 	for _, effect := range commit.Effects {
+		if _, owned := rollout.Owns(effect.Entry.Key); owned {
+			ofRollouts = append(ofRollouts, effect)
+		} else {
+			own = append(own, effect)
+		}
+	}
+	for _, effect := range append(own, ofRollouts...) {
 		if !kv.Under(prefix, effect.Entry.Key) {
 			continue
 		}

@@ -41,8 +41,8 @@ type RolloutStatus struct {
 	Applied  *Applied          `json:"applied,omitempty" doc:"with the parameter wait: the nodes that serve rev"`
 }
 
-// Ended is the response to a promotion, an abort or a confirmation.
-type Ended struct {
+// RolloutEnded is the response to a promotion, an abort or a confirmation.
+type RolloutEnded struct {
 	ID      string       `json:"id" doc:"the id of the canary or the change"`
 	Rev     string       `json:"rev" doc:"the revision that ended it"`
 	Keys    []kv.Key     `json:"keys" doc:"its keys"`
@@ -68,7 +68,7 @@ func rolloutOperations() []operation {
 			text:    "The prefixes of a token must cover all its keys.",
 			params:  append(writeParams(), param{name: "id", text: "write nothing unless it has this id"}),
 			body:    &body{types: []string{typeJSON}, document: Nothing{}, limit: maxSmallBody},
-			answers: writeAnswers(Ended{}, answer{status: 404, text: "not_found: there is none, or it has ended; detail says how", document: Problem{}}),
+			answers: writeAnswers(RolloutEnded{}, answer{status: 404, text: "not_found: there is none, or it has ended; detail says how", document: Problem{}}),
 		}
 	}
 	byHand := func(txn func(*rollout.Rollout, string) kv.Txn) func(*rollout.Rollout, string) kv.Txn {
@@ -177,7 +177,7 @@ func (a *API) endRollout(c *call, kind rollout.Kind, txn func(*rollout.Rollout, 
 		_ = a.within(c, a.Cluster.Read) // without it, the error only lacks the outcome
 		return c.noRollout(a.Store.View(), kind, r.ID)
 	}
-	a.answer(c, w.status(), Ended{ID: r.ID, Rev: w.result.Rev.String(), Keys: r.Keys(), Applied: w.applied, DryRun: w.dryRun, Notices: join(w.notices)})
+	a.answer(c, w.status(), RolloutEnded{ID: r.ID, Rev: w.result.Rev.String(), Keys: r.Keys(), Applied: w.applied, DryRun: w.dryRun, Notices: join(w.notices)})
 	return nil
 }
 

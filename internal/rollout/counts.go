@@ -64,13 +64,17 @@ func BucketOf(d time.Duration) int { return min(max(0, int(math.Ceil(position(d)
 
 // Counts are the numbers of finished requests.
 type Counts struct {
+	// ByDuration has the requests that are not errors. A fast error must not make a repaired route look slow.
 	ByDuration   [Buckets]uint64 `json:"byDuration"`
 	ServerErrors uint64          `json:"serverErrors"`
 	ClientErrors uint64          `json:"clientErrors"`
 }
 
 // Requests returns the number of all requests.
-func (c *Counts) Requests() (n uint64) {
+func (c *Counts) Requests() uint64 { return c.Successes() + c.ServerErrors + c.ClientErrors }
+
+// Successes returns the number of the requests that are not errors.
+func (c *Counts) Successes() (n uint64) {
 	for _, count := range c.ByDuration {
 		n += count
 	}
@@ -96,9 +100,9 @@ func (c *Counts) Add(now, before *Counts) {
 	c.ClientErrors += now.ClientErrors - before.ClientErrors
 }
 
-// Quantile returns the duration that a share q of the requests doesn't exceed, or 0 if there are none.
+// Quantile returns the duration that a share q of the successful requests doesn't exceed, or 0 if there are none.
 func (c *Counts) Quantile(q float64) time.Duration {
-	rest := q * float64(c.Requests())
+	rest := q * float64(c.Successes())
 	for i, count := range c.ByDuration {
 		if n := float64(count); n > 0 && rest <= n {
 			return time.Duration(float64(shortest) * math.Exp2((float64(i-1)+rest/n)/perDoubling))
@@ -108,7 +112,7 @@ func (c *Counts) Quantile(q float64) time.Duration {
 	return 0
 }
 
-// Above returns the number of requests that took longer than d. It interpolates within a bucket, as Quantile does.
+// Above returns the number of successful requests that took longer than d. It interpolates within a bucket, as Quantile does.
 func (c *Counts) Above(d time.Duration) (n float64) {
 	at := position(d)
 	for i, count := range c.ByDuration {

@@ -17,10 +17,10 @@ const (
 	promoteZ, abortZ = 3, 3.5
 	// minRequests is what each group needs before its figures can be evidence for a canary.
 	minRequests = 100
-	// clientErrorIncrease is the limit for the share of 4xx responses. It depends on the clients, which differ between nodes.
-	clientErrorIncrease = 0.05
-	// newClientErrors is the limit for the share of 4xx responses of a key that has no baseline.
-	newClientErrors = 0.5
+	// allErrorIncrease is the limit for the share of 4xx and 5xx responses. It depends on the clients, which differ between nodes.
+	allErrorIncrease = 0.05
+	// newErrors is the limit for that share of a key that has no baseline.
+	newErrors = 0.5
 	// slowIncrease is the limit for the share of slow requests, and minSlowdown the smallest delay that makes one slow.
 	slowIncrease = 0.04
 	minSlowdown  = 2 * time.Millisecond
@@ -80,8 +80,8 @@ func sum(byRegion map[string]*rollout.Counts) *rollout.Counts {
 
 // reference returns the counts with which a region's canary nodes are compared: those of its other nodes, or of all regions
 // if these have no requests.
-func (s *sample) reference(region string) *rollout.Counts {
-	if own := s.baseline[region]; own != nil && own.Requests() > 0 {
+func (s *sample) reference(region string, g signal) *rollout.Counts {
+	if own := s.baseline[region]; own != nil && g.among(own) > 0 {
 		return own
 	}
 	return sum(s.baseline)
@@ -107,10 +107,29 @@ type signal struct {
 	// limit is for the canary's share minus the baseline's, or for the canary's share alone if absolute is set.
 	limit    float64
 	absolute bool
+	// timed means that the share is one of the successful requests.
+	timed bool
 }
 
+// among returns the number of requests in c of which the signal is a share.
+func (g signal) among(c *rollout.Counts) float64 {
+	if g.timed {
+		return float64(c.Successes())
+	}
+	return float64(c.Requests())
+}
+
+type signalKey struct {
+	name     string
+	absolute bool
+}
+
+func (g signal) key() signalKey { return signalKey{g.name, g.absolute} }
+
 func serverErrors(c, _ *rollout.Counts, _ bool) float64 { return float64(c.ServerErrors) }
-func clientErrors(c, _ *rollout.Counts, _ bool) float64 { return float64(c.ClientErrors) }
+
+// allErrors includes 5xx responses, because a route that only has these shows none of its usual 4xx responses.
+func allErrors(c, _ *rollout.Counts, _ bool) float64 { return float64(c.ServerErrors + c.ClientErrors) }
 
 // slow counts the baseline's requests above its quantile q, and the canary's above a multiple of it. The shares are equal
 // if the canary is slower by exactly that factor.
@@ -125,17 +144,17 @@ func slow(q, factor float64) func(c, usual *rollout.Counts, ofCanary bool) float
 }
 
 // signals returns what is checked for a subject.
-func (r role) signals(hasBaseline bool, l rollout.Limits) (signals []signal) {
+func (r role) signals(baseline *rollout.Counts, l rollout.Limits) (signals []signal) {
 	switch {
-	case hasBaseline:
-		signals = []signal{
-			{name: "5xx responses", count: serverErrors, limit: l.ErrorIncrease},
-			{name: "4xx responses", count: clientErrors, limit: clientErrorIncrease},
-			{name: "median", count: slow(0.5, l.Slowdown), limit: slowIncrease},
-			{name: "p90", count: slow(0.9, l.Slowdown), limit: slowIncrease},
-		}
+	case baseline.Requests() > 0:
+		signals = []signal{{name: "5xx responses", count: serverErrors, limit: l.ErrorIncrease}, {name: "4xx or 5xx responses", count: allErrors, limit: allErrorIncrease}}
 	case r == created:
-		signals = []signal{{name: "4xx responses", count: clientErrors, limit: newClientErrors, absolute: true}}
+		signals = []signal{{name: "4xx or 5xx responses", count: allErrors, limit: newErrors, absolute: true}}
+	}
+	if n := baseline.Successes(); n >= minRequests || 2*n > baseline.Requests() {
+		signals = append(signals,
+			signal{name: "median", count: slow(0.5, l.Slowdown), limit: slowIncrease, timed: true},
+			signal{name: "p90", count: slow(0.9, l.Slowdown), limit: slowIncrease, timed: true})
 	}
 	if r == wholeNode {
 		return signals
@@ -143,7 +162,7 @@ func (r role) signals(hasBaseline bool, l rollout.Limits) (signals []signal) {
 	signals = append(signals, signal{name: "5xx responses", count: serverErrors, limit: l.Errors, absolute: true})
 	if l.Latency > 0 {
 		above := func(c, _ *rollout.Counts, _ bool) float64 { return c.Above(l.Latency) }
-		signals = append(signals, signal{name: "requests above " + l.Latency.String(), count: above, limit: 0.1, absolute: true})
+		signals = append(signals, signal{name: "requests above " + l.Latency.String(), count: above, limit: 0.1, absolute: true, timed: true})
 	}
 	return signals
 }
@@ -151,14 +170,14 @@ func (r role) signals(hasBaseline bool, l rollout.Limits) (signals []signal) {
 // shares returns the shares of bad requests in s, which is all or a part of it. The baseline's regions are weighted like the
 // canary's, so that a slow or broken region counts equally on both sides.
 func (g signal) shares(s, all *sample) (canary, baseline share) {
-	total, variance := float64(sum(s.canary).Requests()), 0.0
+	total, variance := g.among(sum(s.canary)), 0.0
 	for _, region := range slices.Sorted(maps.Keys(s.canary)) {
-		own, other, usual := s.canary[region], s.reference(region), all.reference(region)
-		if own.Requests() == 0 {
+		own, other, usual := s.canary[region], s.reference(region, g), all.reference(region, g)
+		if g.among(own) == 0 {
 			continue
 		}
 		canary.p += g.count(own, usual, true) / total
-		if n, weight := float64(other.Requests()), float64(own.Requests())/total; n > 0 {
+		if n, weight := g.among(other), g.among(own)/total; n > 0 {
 			baseline.p += weight * g.count(other, usual, false) / n
 			variance += weight * weight / n
 		}
@@ -166,7 +185,7 @@ func (g signal) shares(s, all *sample) (canary, baseline share) {
 	if variance > 0 {
 		baseline.n = 1 / variance
 	}
-	return share{min(canary.p, 1), total}, share{min(baseline.p, 1), baseline.n}
+	return share{min(canary.p, 1), total}, share{min(baseline.p, 1), baseline.n} // sums may exceed 1 by rounding
 }
 
 // excess returns the bounds of the value that g.limit applies to. For a difference, they are Newcombe's.
@@ -180,38 +199,47 @@ func (g signal) excess(canary, baseline share, z float64) (low, high float64) {
 	return difference - math.Hypot(canary.p-low, otherHigh-baseline.p), difference + math.Hypot(high-canary.p, baseline.p-otherLow)
 }
 
-// looksWorse reports whether the requests of one round exceed a limit, however few they are.
-func (r role) looksWorse(round, all *sample, l rollout.Limits) bool {
-	return slices.ContainsFunc(r.signals(sum(all.baseline).Requests() > 0, l), func(g signal) bool {
-		canary, baseline := g.shares(round, all)
+// countWorse counts for each signal whether the requests of one round exceed its limit, however few they are.
+func (s *subject) countWorse(round *sample, l rollout.Limits) {
+	rounds := map[signalKey]int{}
+	for _, g := range s.role.signals(sum(s.all.baseline), l) {
+		canary, baseline := g.shares(round, &s.all)
 		if g.absolute {
 			baseline.p = 0
 		}
-		return canary.p-baseline.p > g.limit
-	})
+		if canary.p-baseline.p > g.limit {
+			rounds[g.key()] = s.worseRounds[g.key()] + 1
+		}
+	}
+	s.worseRounds = rounds
 }
 
-// compare returns the figures and the verdict for a subject.
-func (r role) compare(name string, s *sample, l rollout.Limits) rollout.Comparison {
-	c := rollout.Comparison{Subject: name, Canary: sum(s.canary).Figures(), Baseline: sum(s.baseline).Figures(), Verdict: rollout.Good}
+// compare returns the figures and the verdict for a subject. lasting reports whether it is worse, and not only by a burst.
+func (s *subject) compare(name string, l rollout.Limits) (c rollout.Comparison, lasting bool) {
+	c = rollout.Comparison{Subject: name, Canary: sum(s.all.canary).Figures(), Baseline: sum(s.all.baseline).Figures(), Verdict: rollout.Good}
 	hasBaseline := c.Baseline.Requests > 0
-	for _, g := range r.signals(hasBaseline, l) {
-		canary, baseline := g.shares(s, s)
-		if low, _ := g.excess(canary, baseline, abortZ); low > g.limit {
+	for _, g := range s.role.signals(sum(s.all.baseline), l) {
+		canary, baseline := g.shares(&s.all, &s.all)
+		low, _ := g.excess(canary, baseline, abortZ)
+		_, high := g.excess(canary, baseline, promoteZ)
+		switch {
+		case low > g.limit && s.worseRounds[g.key()] >= minWorseRounds:
 			c.Verdict, c.Detail = rollout.Worse, g.describe(c, canary, baseline, l)
-			return c
-		}
-		if _, high := g.excess(canary, baseline, promoteZ); high >= g.limit && c.Detail == "" {
+			return c, true
+		case low > g.limit && c.Verdict != rollout.Worse:
+			c.Verdict, c.Detail = rollout.Worse, g.describe(c, canary, baseline, l)
+		case high >= g.limit && c.Verdict == rollout.Good:
 			c.Verdict, c.Detail = rollout.Inconclusive, g.describe(c, canary, baseline, l)
 		}
 	}
 	switch isRoute := kv.Under("gateway/routes", kv.Key(name)); {
-	case r == deleted && c.Canary.Requests == 0 && !(isRoute && hasBaseline):
+	case c.Verdict == rollout.Worse:
+	case s.role == deleted && c.Canary.Requests == 0 && !(isRoute && hasBaseline):
 		c.Verdict, c.Detail = rollout.Unused, ""
-	case c.Canary.Requests < minRequests || c.Baseline.Requests < minRequests && (hasBaseline || r != created):
+	case c.Canary.Requests < minRequests || c.Baseline.Requests < minRequests && (hasBaseline || s.role != created):
 		c.Verdict, c.Detail = rollout.TooFew, ""
 	}
-	return c
+	return c, false
 }
 
 // describe returns the figures of a signal and its limit.

@@ -16,8 +16,8 @@ const (
 	warmUp = 2 * time.Second
 	// maxSilence is how long a canary node may fail to report that it serves the new values.
 	maxSilence = 8 * time.Second
-	// minWorseRounds is the number of rounds that must each look worse before an early abort. Errors come in bursts, which
-	// a confidence interval takes for strong evidence.
+	// minWorseRounds is the number of rounds in a row that must look worse before an early abort. Errors come in bursts,
+	// which a confidence interval takes for strong evidence.
 	minWorseRounds = 3
 )
 
@@ -60,7 +60,7 @@ type participant struct {
 type subject struct {
 	role        role
 	all         sample
-	worseRounds int
+	worseRounds map[signalKey]int
 }
 
 // newTrial begins a measurement. current is a view with the old values.
@@ -144,8 +144,8 @@ func (t *trial) count(replies []reply) {
 		}
 	}
 	for name, round := range recent {
-		if s := t.subjects[name]; s.role.looksWorse(round, &s.all, t.Limits) {
-			s.worseRounds++
+		if s := t.subjects[name]; sum(round.canary).Requests() > 0 {
+			s.countWorse(round, t.Limits)
 		}
 	}
 }
@@ -160,8 +160,8 @@ func (t *trial) judge() verdict {
 	good := true
 	for _, name := range slices.Sorted(maps.Keys(t.subjects)) {
 		s := t.subjects[name]
-		c := s.role.compare(name, &s.all, t.Limits)
-		if c.Verdict == rollout.Worse && s.worseRounds >= minWorseRounds && (abort == "" || name != rollout.AllRequests) {
+		c, lasting := s.compare(name, t.Limits)
+		if lasting && (abort == "" || name != rollout.AllRequests) {
 			abort = name + ": " + c.Detail
 		}
 		good = good && (c.Verdict == rollout.Good || c.Verdict == rollout.Unused || s.role == affected && c.Verdict != rollout.Worse)

@@ -77,7 +77,6 @@ func (m *Meter) Observe(x *exchange.Exchange, before, route string) {
 func (m *Meter) Report() rollout.Report {
 	r := rollout.Report{Since: m.since, Counts: map[string]rollout.Counts{}}
 	for subject, c := range m.bySubject {
-		// The errors are read first and written last, so that they never exceed the requests.
 		counts := rollout.Counts{ServerErrors: c.serverErrors.Load(), ClientErrors: c.clientErrors.Load()}
 		for i := range c.byDuration {
 			counts.ByDuration[i] = c.byDuration[i].Load()
@@ -116,11 +115,12 @@ func (c *counter) add(x *exchange.Exchange) {
 	if cached := x.CacheResult(); cached == exchange.CacheHit || cached == exchange.CacheStale || cached == exchange.CacheCollapsed {
 		return
 	}
-	c.byDuration[rollout.BucketOf(time.Since(x.Started))].Add(1)
 	switch status := x.Response.Status; {
 	case status >= 500 || failure.BrokenByDestination(x):
 		c.serverErrors.Add(1)
 	case status >= 400:
 		c.clientErrors.Add(1)
+	default:
+		c.byDuration[rollout.BucketOf(time.Since(x.Started))].Add(1)
 	}
 }
