@@ -26,7 +26,7 @@ func (p *program) canary() *urfave.Command {
 			Name: "status", Usage: "compare the canary nodes with the others, or show how the last canary has ended",
 			Description: "agent config apply --canary starts a canary. Each cell has the figure of the canary nodes, and then that of the nodes with the\n" +
 				"old values.",
-			Flags:  watchFlags(&urfave.BoolFlag{Name: "wait", Usage: "wait until the canary ends; exit with 0 if it is promoted, and with 12 if it is aborted"}),
+			Flags:  watchFlags(&urfave.BoolFlag{Name: "await", Usage: "wait until the canary ends; exit with 0 if it is promoted, and with 12 if it is aborted"}),
 			Action: p.inSession(watchable((*session).runCanaryStatus)),
 		},
 		{
@@ -46,18 +46,18 @@ func (s *session) canaryStatus(ctx context.Context, query url.Values) (status ap
 }
 
 func (s *session) runCanaryStatus(c *urfave.Context) error {
-	if c.Bool("wait") && c.Bool("watch") {
-		return command.UsageError("--wait and --watch can't be used together")
+	if c.Bool("await") && c.Bool("watch") {
+		return command.UsageError("--await and --watch can't be used together")
 	}
 	status, err := s.canaryStatus(c.Context, nil)
 	switch {
 	case err != nil:
 		return err
-	case c.Bool("wait") && status.Running != nil:
+	case c.Bool("await") && status.Running != nil:
 		return s.awaitCanary(c.Context, status.Running, s.printOutcome)
-	case c.Bool("wait") && len(status.Outcomes) > 0:
+	case c.Bool("await") && len(status.Outcomes) > 0:
 		return cmp.Or(s.printOutcome(status.Outcomes[0]), s.verdict(status.Outcomes[0]))
-	case c.Bool("wait"):
+	case c.Bool("await"):
 		return &command.Failure{Code: command.ExitNotFound, Problem: "no canary is running", Next: "agent config apply --help"}
 	case status.Running != nil:
 		return command.PrintOne(s.Out, status, status.Running.ID, func(w io.Writer) error { return writeCanary(w, status.Running, s.Out.Style) })
@@ -70,7 +70,7 @@ func (s *session) runCanaryStatus(c *urfave.Context) error {
 		o := status.Outcomes[0]
 		rows := [][]string{
 			{"last", fmt.Sprintf("%s %s ago, in revision %s by %s", o.Result, command.Age(o.At, time.Now()), command.ShortRev(o.Rev), o.By)},
-			{"keys", rollout.List(o.Keys)}, {"reason", o.Reason},
+			{"keys", o.KeyList()}, {"reason", o.Reason},
 		}
 		return writeFigures(w, rows, o.Comparisons, s.Out.Style)
 	})

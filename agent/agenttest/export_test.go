@@ -1,6 +1,12 @@
 package agenttest
 
-import "grapevine/agent/internal/discovering"
+import (
+	"grapevine/agent/internal/deciding"
+	"grapevine/agent/internal/discovering"
+)
+
+// Rollouts returns the node's part in canaries.
+func (n *Simulated) Rollouts() *deciding.Decider { return n.services.Rollouts }
 
 // UseSource makes the next start use source for all discovery. With nil, the node is configured for no source.
 func (n *Simulated) UseSource(source discovering.Source) { n.source = source }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"net/http"
+
+	"grapevine/kv/consensus"
 )
 
 func clusterFailure(err error) *failure {
@@ -17,7 +19,7 @@ func clusterFailure(err error) *failure {
 		return fail(codeNotFound, "%v", err)
 	case errors.As(err, new(*NotReadyError)):
 		return fail(codeNotReady, "%v", err)
-	case errors.As(err, new(*RefusedError)):
+	case errors.As(err, new(*RefusedError)), errors.As(err, new(*consensus.RefusedError)):
 		return fail(codeRefused, "%v", err)
 	case errors.As(err, new(*UnreachableError)):
 		return fail(codeUnreachable, "%v", err)

@@ -70,6 +70,8 @@ func TestSecondReleaseBlocksLevel2(t *testing.T) {
 		return strings.Contains(leader.must("GET", "/v1/kv?prefix=gateway/nodes", ""), `"old"`)
 	})
 	for _, write := range [][3]string{
+		{"PUT", "/v1/kv/gateway/routes/r?canary=old", `{"path":"/r","respond":{}}`},
+		{"PUT", "/v1/kv/gateway/routes/r?confirmWithin=1h", `{"path":"/r","respond":{}}`},
 		{"POST", "/v1/revocations", `{"subject":"ann"}`},
 		{"PUT", "/v1/kv/gateway/config/auth", fmt.Sprintf(provider, `,"userinfo":true`)},
 		{"PUT", "/v1/kv/gateway/routes/r", `{"path":"/r","respond":{},"auth":{"tokenQuery":"token"}}`},

@@ -56,6 +56,9 @@ func (c Check) id() string {
 	if c.TLS != "" { // checks without TLS must have the same id as in the first release
 		sum = sha256.Sum256(append(sum[:], c.TLS...))
 	}
+	if c.HTTP2 {
+		sum = sha256.Sum256(append(sum[:], "h2"...))
+	}
 	return hex.EncodeToString(sum[:12])
 }
 

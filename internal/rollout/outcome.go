@@ -40,6 +40,7 @@ type Outcome struct {
 	At          time.Time    `json:"at" doc:"when it ended, by the leader's clock"`
 	By          string       `json:"by" doc:"the author of that revision"`
 	Keys        []kv.Key     `json:"keys" doc:"its first 20 keys"`
+	MoreKeys    int          `json:"moreKeys,omitempty" doc:"the number of its other keys"`
 	Comparisons []Comparison `json:"comparisons,omitempty" doc:"the first 20 of the last figures of a canary, the worst first"`
 }
 
@@ -90,6 +91,7 @@ func newestFirst(view kv.View) []kv.Entry {
 
 // Store returns the operations that add o to the outcomes in view, and delete the oldest.
 func (o Outcome) Store(view kv.View) []kv.Op {
+	o.MoreKeys = max(0, len(o.Keys)-MaxListed)
 	o.Keys, o.Comparisons = o.Keys[:min(len(o.Keys), MaxListed)], o.Comparisons[:min(len(o.Comparisons), MaxListed)]
 	value, _ := json.Marshal(o) // its numbers are finite
 	var ops []kv.Op
@@ -101,14 +103,19 @@ func (o Outcome) Store(view kv.View) []kv.Op {
 }
 
 // List returns the first names and the number of the others, for a message.
-func List[S ~string](names []S) string {
+func List[S ~string](names []S) string { return list(names, 0) }
+
+// KeyList is List for all keys of the rollout.
+func (o Outcome) KeyList() string { return list(o.Keys, o.MoreKeys) }
+
+func list[S ~string](names []S, others int) string {
 	const most = 3
 	var shown []string
 	for _, name := range names[:min(len(names), most)] {
 		shown = append(shown, string(name))
 	}
 	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), len(names)-most)
+		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), len(names)-most+others)
 	}
 	return strings.Join(shown, ", ")
 }

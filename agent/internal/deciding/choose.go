@@ -108,7 +108,9 @@ func choose(s Selection, candidates []candidate, spare int) (nodes, baseline []r
 	if len(alone) > 0 {
 		notices = append(notices, fmt.Sprintf("no other gateway is in the region of %s, so the latency is compared with that of other regions", rollout.Names(alone)))
 	}
-	slices.SortFunc(nodes, func(a, b rollout.Node) int { return cmp.Compare(a.Name, b.Name) })
+	for _, group := range [][]rollout.Node{nodes, baseline} {
+		slices.SortFunc(group, func(a, b rollout.Node) int { return cmp.Compare(a.Name, b.Name) })
+	}
 	return nodes, baseline, notices, nil
 }
 

@@ -62,7 +62,7 @@ func (s eventSource) Verdicts() (verdicts []events.Event) {
 	kinds := map[string]events.Kind{rollout.Promoted: events.CanaryPromoted, rollout.Aborted: events.CanaryAborted, rollout.Reverted: events.ChangeReverted}
 	for _, o := range rollout.Outcomes(s.o.Store.View()) {
 		if kind := kinds[o.Result]; kind != "" {
-			verdicts = append(verdicts, events.Event{ID: o.ID, Time: o.At, Kind: kind, Text: o.Reason, Subject: events.Subject{Change: rollout.List(o.Keys)}})
+			verdicts = append(verdicts, events.Event{ID: o.ID, Time: o.At, Kind: kind, Text: o.Reason, Subject: events.Subject{Change: o.KeyList()}})
 		}
 	}
 	return verdicts
