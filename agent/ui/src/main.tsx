@@ -1,6 +1,7 @@
 // This file starts the dashboard. The fragment of the URL selects the page, such as #/routes/shop.
 import { token } from './api'
 import { Badge, errorMessage } from './components/basics'
+import { canaryBanner, unconfirmedBanner } from './components/rollouts'
 import { SignIn, signOut } from './components/signin'
 import { dialogView, resultView, showResult } from './dialogs/dialog'
 import { maintenanceBanner } from './dialogs/maintenance'
@@ -84,6 +85,8 @@ function banners(): Child {
       </p>
     ),
     activeMaintenances().map(maintenanceBanner),
+    live.status?.unconfirmed && unconfirmedBanner(live.status.unconfirmed),
+    section !== overview && live.status?.table.canary && canaryBanner(live.status.table.canary),
   ]
 }
 

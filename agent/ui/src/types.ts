@@ -21,6 +21,7 @@ export interface Member {
   leader: boolean
   noGateway?: boolean
   drifted?: boolean
+  canary?: boolean
 }
 
 export interface NodeStats extends Member, Traffic {
@@ -60,9 +61,48 @@ export interface Maintenance {
 export interface Status {
   name: string
   rev: string
-  table: { builtAt?: string; routes: number }
+  table: { builtAt?: string; routes: number; canary?: string }
+  unconfirmed?: Rollout
   maintenance: Maintenance[] | null
   cluster?: { alive: number; members: number; tolerance: string }
+}
+
+/** A running canary, or a change that waits for its confirmation. */
+export interface Rollout {
+  id: string
+  rev: string
+  by: string
+  message?: string
+  deadline: string
+  keys: string[]
+  nodes?: { name: string }[]
+  baseline?: { name: string }[]
+  manual?: boolean
+  periodMs?: number
+  measuredMs?: number
+  comparisons?: Comparison[]
+  problem?: string
+}
+
+export interface Comparison {
+  subject: string
+  canary: Figures
+  baseline: Figures
+  verdict: string
+  detail?: string
+}
+
+export interface Figures {
+  requests: number
+  serverErrors: number
+  clientErrors: number
+  p50Ms: number
+  p90Ms: number
+}
+
+export interface RolloutStatus {
+  running?: Rollout
+  outcomes: { result: string; reason: string; rev: string; at: string; by: string; keys: string[] }[]
 }
 
 export interface Route {
@@ -85,6 +125,7 @@ export interface Explanation {
   code?: string
   detail: string
   setting?: string
+  canary?: string
   candidates: { id: string; host: string; path: string; state: string; why: string }[]
   forward?: { cluster: string; method: string; target: string }
 }

@@ -3,19 +3,21 @@ import { h, type Child } from '../lib/dom'
 import { relative } from '../lib/format'
 import type { Fault } from '../types'
 
-export type Tone = 'good' | 'warn' | 'bad' | 'plain'
+export type Tone = 'good' | 'warn' | 'bad' | 'plain' | 'accent'
 
 const statesByTone: [Tone, string[]][] = [
-  ['good', ['live', 'healthy', 'closed', 'taken', 'create']],
-  ['warn', ['shadowed', 'maintenance', 'draining', 'degraded', 'orphaned', 'half-open']],
-  ['bad', ['invalid', 'unhealthy', 'ejected', 'open', 'failed', 'delete']],
+  ['good', ['live', 'healthy', 'closed', 'taken', 'create', 'ok', 'promoted', 'confirmed']],
+  ['warn', ['shadowed', 'maintenance', 'draining', 'degraded', 'orphaned', 'half-open', 'inconclusive']],
+  ['bad', ['invalid', 'unhealthy', 'ejected', 'open', 'failed', 'delete', 'worse', 'aborted', 'reverted']],
 ]
+
+export const toneOf = (state: string): Tone => statesByTone.find(([, states]) => states.includes(state))?.[0] ?? 'plain'
 
 export const Badge = (p: { tone: Tone; children: Child }) => <span class={`badge ${p.tone}`}>{p.children}</span>
 
 /** Shows a state from the API in its color. */
 export function State({ state }: { state: string }) {
-  return <Badge tone={statesByTone.find(([, states]) => states.includes(state))?.[0] ?? 'plain'}>{state}</Badge>
+  return <Badge tone={toneOf(state)}>{state}</Badge>
 }
 
 export const href = (section: string, id: string): string => `#/${section}/${encodeURIComponent(id)}`

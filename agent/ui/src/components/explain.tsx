@@ -38,7 +38,7 @@ export function explainView(): () => Child {
   )
 }
 
-function explanation({ forward, status, code, detail, setting, candidates }: Explanation): Child {
+function explanation({ forward, status, code, detail, setting, canary, candidates }: Explanation): Child {
   return [
     <p>
       {forward && !status && (
@@ -52,6 +52,7 @@ function explanation({ forward, status, code, detail, setting, candidates }: Exp
       {(status || !forward) && <b>The gateway responds {status ? `with ${status} ${code ?? ''}` : 'itself'}</b>}
       <small>{detail}</small>
       {setting && <small>Setting: {setting}</small>}
+      {canary && <small>Canary: {canary}</small>}
     </p>,
     candidates.map((c) => (
       <div class="row">

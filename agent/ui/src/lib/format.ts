@@ -14,6 +14,14 @@ export function duration(ms: number): string {
   return ms < 999.5 ? `${compact(ms)} ms` : `${compact(ms / 1000)} s`
 }
 
+/** Returns a text such as "1 h 5 min" or "40 s". */
+export function period(ms: number): string {
+  const seconds = Math.round(ms / 1000)
+  const parts = { h: Math.floor(seconds / 3600), min: Math.floor(seconds / 60) % 60, s: seconds % 60 }
+  const shown = Object.entries(parts).filter(([, n]) => n > 0)
+  return shown.map(([unit, n]) => `${n} ${unit}`).join(' ') || '0 s'
+}
+
 /** Returns a revision without its epoch, as the command line prints it. */
 export const revision = (rev: string): string => rev.slice(rev.indexOf('.') + 1)
 

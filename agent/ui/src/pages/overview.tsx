@@ -1,5 +1,6 @@
 import { Badge, Card, Empty, Heading, Link, Loading, State, Time, type Tone } from '../components/basics'
 import { connectionsMetric, Metrics, trafficMetrics } from '../components/chart'
+import { Rollouts } from '../components/rollouts'
 import { Pager, Table, trafficColumns } from '../components/table'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
@@ -11,6 +12,7 @@ import type { NodeStats, Stats, Status } from '../types'
 type RouteTraffic = Stats['routes'][number]
 
 export function overviewPage(): Page {
+  const rollouts = new Rollouts()
   const nodes = new Pager(24)
   const problems = new Pager(5)
   const busiest = new Table<RouteTraffic>({
@@ -27,10 +29,12 @@ export function overviewPage(): Page {
   return {
     title: 'Overview',
     statsQuery: { routes: 5, health: 1 },
+    load: (signal, changed) => rollouts.load(signal, changed),
     view: () => [
       <Heading title="Overview" detail={live.status && summary(live.status)}>
         {maintenanceButton('')}
       </Heading>,
+      rollouts.view(),
       <Metrics series={totals} metrics={[...trafficMetrics, connectionsMetric]} />,
       <Card title="Nodes" actions={nodes.input('Filter nodes')}>
         {live.stats ? tiles(live.stats.nodes, nodes) : <Loading />}
@@ -62,12 +66,12 @@ function condition(n: NodeStats): { tone: Tone; text: string } {
   return { tone: 'good', text: 'up to date' }
 }
 
-/** Nodes with problems come first, so that they are on the first page in a large cluster. */
+/** Nodes with problems come first, then canary nodes, so that they are on the first page in a large cluster. */
 function tiles(nodes: NodeStats[], pager: Pager): Child {
   const rank = (n: NodeStats) => ['bad', 'warn', 'plain', 'good'].indexOf(condition(n).tone)
   const shown = pager.select(
-    nodes.toSorted((a, b) => rank(a) - rank(b)),
-    (n) => `${n.node} ${facts(n)} ${condition(n).text}`,
+    nodes.toSorted((a, b) => rank(a) - rank(b) || Number(!a.canary) - Number(!b.canary)),
+    (n) => `${n.node} ${facts(n)} ${condition(n).text} ${n.canary ? 'canary' : ''}`,
   )
   return shown.length > 0 ? (
     [<div class="tiles padded">{shown.map(tile)}</div>, pager.buttons()]
@@ -93,7 +97,10 @@ function tile(n: NodeStats): Child {
     <article class="tile stack" data-tone={tone} key={n.id} aria-label={n.node}>
       <div>
         <div class="row spread">
-          <h3>{n.node}</h3>
+          <div class="row">
+            <h3>{n.node}</h3>
+            {n.canary && <Badge tone="accent">canary</Badge>}
+          </div>
           <Badge tone={tone}>{text}</Badge>
         </div>
         <small>{facts(n)}</small>

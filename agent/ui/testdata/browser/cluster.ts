@@ -71,6 +71,16 @@ for (const [i, node] of nodes.entries()) {
   })
 }
 
+/** Changes the response of the route offer. params make that a canary or an unconfirmed change. */
+export async function tryRoute(respond: object, params: Record<string, string>): Promise<void> {
+  const then = [{ put: { key: 'gateway/routes/offer', value: { path: '/offer', respond } } }]
+  await first.call('POST', `/v1/txn?${new URLSearchParams({ ...params, timeout: '3m' })}`, { then })
+}
+
+/** Starts a manual canary on the third node. That is refused while the node is too busy to respond. */
+export const startCanary = (respond: object, message: string): Promise<void> =>
+  eventually(() => tryRoute(respond, { canary: third.name, manual: '1', canaryTimeout: '5h', message }))
+
 const traffic = new AbortController()
 export const stopTraffic = (): void => traffic.abort()
 atEnd(stopTraffic)

@@ -1,7 +1,7 @@
 // These tests cover tokens, large tables and failing nodes.
 import assert from 'node:assert/strict'
 import { press, dialog, go, inspect, page, region, row, shows, test } from './browser.js'
-import { dashboard, first, third } from './cluster.js'
+import { dashboard, first, startCanary, third } from './cluster.js'
 import { Agent } from './nodes.js'
 
 test(
@@ -32,6 +32,13 @@ test(
     await press('Review')
     await shows(dialog.getByRole('alert'), 'needs the role write')
     await press('Cancel')
+    await startCanary({ body: 'not for viewers' }, 'Try an offer')
+    await page.getByRole('link', { name: 'Show the canary' }).press('Enter')
+    await press('Promote')
+    await dialog.getByRole('button', { name: 'Promote' }).press('Enter')
+    await shows(dialog.getByRole('alert'), 'needs the role write')
+    await press('Cancel')
+    await first.call('POST', '/v1/canary/abort?timeout=3m')
     await press('Sign out')
     await page.getByLabel('Token').waitFor()
     await page.goto(dashboard)
