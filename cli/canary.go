@@ -70,7 +70,8 @@ func (s *session) runCanaryStatus(c *urfave.Context) error {
 		o := status.Outcomes[0]
 		rows := [][]string{
 			{"last", fmt.Sprintf("%s %s ago, in revision %s by %s", o.Result, command.Age(o.At, time.Now()), command.ShortRev(o.Rev), o.By)},
-			{"keys", o.KeyList()}, {"reason", o.Reason},
+			{"keys", o.KeyList()},
+			{"reason", o.Reason},
 		}
 		return writeFigures(w, rows, o.Comparisons, s.Out.Style)
 	})
