@@ -28,11 +28,11 @@ func TestCompletion(t *testing.T) {
 		want  []string
 	}{
 		{[]string{""}, []string{
-			"run", "proxy", "init", "announce", "instances", "config", "routes", "maintenance", "clusters", "status", "events", "top", "tail", "reload", "members", "join", "leave", "force-leave", "reachability", "raft", "snapshot", "token", "keyring", "alarms", "doctor", "debug", "certs", "consumers", "sessions", "cache", "tls",
+			"run", "proxy", "init", "announce", "instances", "config", "routes", "canary", "maintenance", "clusters", "status", "events", "top", "tail", "reload", "members", "join", "leave", "force-leave", "reachability", "raft", "snapshot", "token", "keyring", "alarms", "doctor", "debug", "certs", "consumers", "sessions", "cache", "tls",
 			"version", "completion",
 		}},
 		{[]string{"co"}, []string{"config", "consumers", "completion"}},
-		{[]string{"config", ""}, []string{"get", "set", "delete", "list", "watch", "validate", "import", "diff", "plan", "apply", "export", "edit", "history", "rollback"}},
+		{[]string{"config", ""}, []string{"get", "set", "delete", "list", "watch", "validate", "import", "diff", "plan", "apply", "export", "edit", "history", "rollback", "confirm"}},
 		{[]string{"-q", "config", "l"}, []string{"list"}},
 		{[]string{"--addr", n.address, "config", "l"}, []string{"list"}},
 		{[]string{"config", "set", "--d"}, []string{"--dry-run"}},

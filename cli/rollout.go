@@ -18,7 +18,7 @@ import (
 var rolloutOptions = []struct{ flag, param, usage string }{
 	{"confirm-within", "confirmWithin", "revert the change unless agent config confirm follows within `DURATION`"},
 	{"canary", "canary", "serve the change only on `NODES` at first, such as 10% or gw-1,gw-2, and wait for the verdict; exit with 12 if it is aborted"},
-	{"manual", "manual", "with --canary: return at once, and leave the verdict to agent canary promote or abort"},
+	{"manual", "manual", "with --canary: return immediately, and leave the verdict to agent canary promote or abort"},
 	{"canary-period", "canaryPeriod", "measure the canary for `DURATION` before it is promoted (default: 1m)"},
 	{"canary-timeout", "canaryTimeout", "abort the canary unless it is promoted within `DURATION` (default: 10m or twice the period; with --manual 1h)"},
 	{"max-error-increase", "maxErrorIncrease", "the canary may have `PERCENT` points more 5xx responses than the other nodes (default: 2%)"},

@@ -8,7 +8,7 @@ import (
 	"grapevine/internal/testutil"
 )
 
-// Package agenttest has the tests of canaries, which need a cluster.
+// Package cli/agent has the tests of canaries, which need a cluster.
 
 func TestRolloutFlags(t *testing.T) {
 	n := startNode(t)

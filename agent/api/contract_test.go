@@ -197,6 +197,7 @@ func contracts() map[string]contract {
 		})
 	}
 	maps.Copy(all, tunnelContracts())
+	maps.Copy(all, rolloutContracts())
 	maps.Copy(all, historyContracts())
 	maps.Copy(all, clusterContracts())
 	maps.Copy(all, announceContracts())

@@ -1,4 +1,4 @@
-package agenttest_test
+package main
 
 import (
 	"bytes"
@@ -17,6 +17,8 @@ import (
 	"grapevine/cli"
 	"grapevine/gateway"
 )
+
+const shopKey = "gateway/routes/shop"
 
 // commands runs the command line against a node.
 type commands struct {
@@ -84,9 +86,11 @@ func TestCanaryCommands(t *testing.T) {
 	run.want("canary status --await", 12, "canary aborted: slow")
 	run.want("canary promote", 4, "the last one ended at")
 
+	var before api.Status
+	leader.MustCall("GET", "/v1/status", nil, &before)
 	run.want(start, 0)
-	run.want("config rollback 1 --prefix app --yes", 0, "no differences")
-	run.want("config rollback 1 --yes --wait all", 0, "the running canary is aborted")
+	run.want("config rollback "+before.Rev+" --prefix app --yes", 0, "no differences")
+	run.want("config rollback "+before.Rev+" --yes --wait all", 0, "the running canary is aborted")
 	bodies("old old")
 	var history api.History
 	leader.MustCall("GET", "/v1/history?prefix=gateway/canary&limit=2", nil, &history)
