@@ -53,6 +53,8 @@ func (s *session) runCanaryStatus(c *urfave.Context) error {
 	switch {
 	case err != nil:
 		return err
+	case status.Hidden:
+		return &command.Failure{Code: command.ExitDenied, Problem: "a canary is running, but the prefixes of the token don't cover its keys"}
 	case c.Bool("await") && status.Running != nil:
 		return s.awaitCanary(c.Context, status.Running, s.printOutcome)
 	case c.Bool("await") && len(status.Outcomes) > 0:
@@ -105,6 +107,9 @@ func canaryState(r *api.Rollout) string {
 		state = "measured for " + measured
 	case r.MeasuredMs > r.PeriodMs:
 		state = "measured for " + measured + ", waiting for evidence"
+	}
+	if r.Problem != "" && time.Now().After(r.Deadline) {
+		return state + "; the deadline has passed, so its nodes serve the old values, and the next leader aborts it"
 	}
 	return fmt.Sprintf("%s; aborted at %s unless it is promoted%s", state, r.Deadline.Local().Format(time.TimeOnly), command.When(r.Manual, " by hand"))
 }

@@ -39,7 +39,7 @@ func (s *session) runConfigApply(c *urfave.Context) error {
 	if _, err := api.ParseShare(c.String("wait")); err != nil {
 		return command.UsageError("--wait %v", err)
 	}
-	if err := addRollout(c, url.Values{}); err != nil {
+	if err := addRollout(c, &command.Request{Query: url.Values{}}); err != nil {
 		return err
 	}
 	file, err := s.readConfiguration(c)
@@ -71,8 +71,9 @@ func (s *session) runConfigApply(c *urfave.Context) error {
 func (s *session) writeBatch(c *urfave.Context, found []difference) error {
 	if len(found) == 0 {
 		s.Say("no differences: nothing to write")
-		s.sayPending(c.Context)
-		return s.printCommitted(api.Committed{Changed: []string{}, Notices: []spec.Fault{}, DryRun: c.Bool("dry-run")})
+		notices := s.pendingNotices(c.Context)
+		s.SayFaults("notice", notices)
+		return s.printCommitted(api.Committed{Changed: []string{}, Notices: notices, DryRun: c.Bool("dry-run")})
 	}
 	if err := s.preview(c, found); err != nil {
 		return err
@@ -152,7 +153,7 @@ func (s *session) commit(c *urfave.Context, t api.Txn) error {
 	if message := c.String("message"); message != "" {
 		r.Query.Set("message", message)
 	}
-	if err := addRollout(c, r.Query); err != nil {
+	if err := addRollout(c, &r); err != nil {
 		return err
 	}
 	var done api.Committed
@@ -163,10 +164,7 @@ func (s *session) commit(c *urfave.Context, t api.Txn) error {
 		return s.overtaken(c.Context, t)
 	}
 	s.SayFaults("notice", done.Notices)
-	if err := s.printCommitted(done); err != nil {
-		return err
-	}
-	return s.finishWrite(c.Context, written{done.Rev, done.Applied, done.DryRun, done.Rollout}, share)
+	return s.finishWrite(c.Context, written{done.Rev, done.Applied, done.DryRun, done.Rollout}, share, func() error { return s.printCommitted(done) })
 }
 
 // printCommitted prints the result in formats such as JSON. In the default format, table, it prints nothing.

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -49,7 +48,7 @@ func (s *session) runConfigDelete(c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := addRollout(c, r.Query); err != nil {
+	if err := addRollout(c, &r); err != nil {
 		return err
 	}
 	if c.Bool("recursive") {
@@ -77,15 +76,13 @@ func (s *session) delete(ctx context.Context, r command.Request, share api.Share
 		return err
 	}
 	s.SayFaults("notice", d.Notices)
-	if err := command.PrintOne(s.Out, d, d.Key, func(io.Writer) error { return nil }); err != nil {
-		return err
-	}
+	print := func() error { return command.PrintOne(s.Out, d, d.Key, command.PrintNothing) }
 	if d.DryRun {
 		s.Say("%s: %s would be deleted; this was a dry run, nothing was written", d.Key, command.Plural(d.Deleted, "key"))
-		return nil
+		return print()
 	}
 	s.Say("%s: %s deleted%s", d.Key, command.Plural(d.Deleted, "key"), command.When(d.Rollout != nil && d.Rollout.Nodes != nil, " on the canary nodes"))
-	return s.finishWrite(ctx, written{rev: d.Rev, applied: d.Applied, started: d.Rollout}, share)
+	return s.finishWrite(ctx, written{rev: d.Rev, applied: d.Applied, started: d.Rollout}, share, print)
 }
 
 // confirmDelete asks for confirmation of a recursive delete, with the number of keys.

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"slices"
 
@@ -56,10 +55,7 @@ func (s *session) runConfigSet(c *urfave.Context) error {
 func (s *session) printWritten(ctx context.Context, w api.Written, share api.Share) error {
 	s.SayFaults("notice", w.Notices)
 	s.Say("%s = %s", w.Key, command.CompactJSON(w.Value))
-	if err := command.PrintOne(s.Out, w, w.Key, func(io.Writer) error { return nil }); err != nil {
-		return err
-	}
-	return s.finishWrite(ctx, written{w.Rev, w.Applied, w.DryRun, w.Rollout}, share)
+	return s.finishWrite(ctx, written{w.Rev, w.Applied, w.DryRun, w.Rollout}, share, func() error { return command.PrintOne(s.Out, w, w.Key, command.PrintNothing) })
 }
 
 // create writes the value of the request as a new key. config set --merge calls create if the key doesn't exist
@@ -110,7 +106,7 @@ func (p *program) setRequest(c *urfave.Context) (r command.Request, share api.Sh
 	if message := c.String("message"); message != "" {
 		r.Query.Set("message", message)
 	}
-	if err := addRollout(c, r.Query); err != nil {
+	if err := addRollout(c, &r); err != nil {
 		return r, share, err
 	}
 	v, err := command.ReadValue(c.Args().Get(1), p.stdin)

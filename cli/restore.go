@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/restore"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
 	"grapevine/kv"
 )
 
@@ -43,8 +44,14 @@ func (s *session) restore(c *urfave.Context, r command.Request, verb, origin str
 		result.DryRun = c.Bool("dry-run")
 		return s.printRestored(result)
 	}
-	if err := s.preview(c, differencesOf(result.Changes, origin)); err != nil {
-		return err
+	own := slices.DeleteFunc(slices.Clone(result.Changes), func(change api.KeyChange) bool { return change.Key == string(rollout.Canary.Key()) })
+	if len(own) > 0 {
+		if err := s.preview(c, differencesOf(own, origin)); err != nil {
+			return err
+		}
+	}
+	if len(own) < len(result.Changes) {
+		s.Say("1 canary to abort")
 	}
 	s.saySkipped(result.Skipped)
 	if result.Revisions > 1 {

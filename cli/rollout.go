@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -11,6 +13,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
 	"grapevine/internal/rollout"
 )
 
@@ -38,14 +41,15 @@ func rolloutFlags() (flags []urfave.Flag) {
 	return flags
 }
 
-// addRollout adds the flags of rolloutFlags to the parameters of a write. The error names the flag.
-func addRollout(c *urfave.Context, query url.Values) error {
+// addRollout adds the flags of rolloutFlags to a write. The error names the flag.
+func addRollout(c *urfave.Context, r *command.Request) error {
 	for _, o := range rolloutOptions {
 		if c.IsSet(o.flag) {
-			query.Set(o.param, c.String(o.flag))
+			r.Query.Set(o.param, c.String(o.flag))
+			r.Next, r.Check = "", "agent status" // the key itself doesn't show whether a canary has started
 		}
 	}
-	err := api.CheckRollout(query)
+	err := api.CheckRollout(r.Query)
 	if err == nil {
 		return nil
 	}
@@ -73,38 +77,37 @@ type written struct {
 	started *api.Rollout
 }
 
-// finishWrite prints the receipt of a write. It waits for the verdict on a canary, unless that is manual.
-func (s *session) finishWrite(ctx context.Context, w written, share api.Share) error {
+// finishWrite calls print, which prints the response, and prints the receipt. For a canary that is not manual, it first
+// waits for the verdict, and adds that to w.started.
+func (s *session) finishWrite(ctx context.Context, w written, share api.Share, print func() error) error {
 	r := w.started
 	if r != nil && r.Nodes != nil {
 		s.Say("canary on %s, compared with %s", rollout.Names(r.Nodes), rollout.Names(r.Baseline))
 	}
-	if w.dryRun {
+	if r != nil && r.Nodes != nil && !r.Manual && !w.dryRun {
+		s.Say("revision %s; waiting for the verdict, at most until %s", command.ShortRev(w.rev), r.Deadline.Local().Format(time.TimeOnly))
+		verdict := s.awaitCanary(ctx, r, func(o rollout.Outcome) error {
+			r.Outcome = &o
+			return nil
+		})
+		if err := cmp.Or(print(), verdict); err != nil || share == api.Nobody {
+			return err
+		}
+		return s.awaitPromotion(ctx, r.Outcome.Rev, share)
+	}
+	switch err := print(); {
+	case err != nil:
+		return err
+	case w.dryRun:
 		s.Say("this was a dry run: nothing was written")
 		return nil
-	}
-	if r == nil {
-		return s.Receipt(w.rev, w.applied, share)
-	}
-	deadline := r.Deadline.Local().Format(time.TimeOnly)
-	switch {
-	case r.Nodes == nil:
-		s.Say("the change is reverted at %s, unless you run: agent config confirm --id %s", deadline, r.ID)
-		return s.Receipt(w.rev, w.applied, share)
+	case r == nil:
 	case r.Manual:
-		s.Say("it is aborted at %s, unless you run: agent canary promote --id %s", deadline, r.ID)
-		return s.Receipt(w.rev, w.applied, share)
+		s.Say("it is aborted at %s, unless you run: agent canary promote --id %s", r.Deadline.Local().Format(time.TimeOnly), r.ID)
+	default:
+		s.Say("the change is reverted at %s, unless you run: agent config confirm --id %s", r.Deadline.Local().Format(time.TimeOnly), r.ID)
 	}
-	s.Say("revision %s; waiting for the verdict, at most until %s", command.ShortRev(w.rev), deadline)
-	var promotion string
-	err := s.awaitCanary(ctx, r, func(o rollout.Outcome) error {
-		promotion = o.Rev
-		return nil
-	})
-	if err != nil || share == api.Nobody {
-		return err
-	}
-	return s.awaitPromotion(ctx, promotion, share)
+	return s.Receipt(w.rev, w.applied, share)
 }
 
 // awaitPromotion gives --wait its meaning for a revision that the leader has written.
@@ -116,18 +119,20 @@ func (s *session) awaitPromotion(ctx context.Context, rev string, share api.Shar
 	return s.Receipt(rev, *status.Applied, share)
 }
 
-// sayPending warns that a key without differences may change by itself soon.
-func (s *session) sayPending(ctx context.Context) {
+// pendingNotices warn that keys without differences may change by themselves soon. The result is never nil.
+func (s *session) pendingNotices(ctx context.Context) []spec.Fault {
+	notices := []spec.Fault{}
 	for _, pending := range []struct{ path, notice string }{
-		{"/v1/canary", "notice: a canary with other values of %s is still running; agent canary abort ends it"},
-		{"/v1/unconfirmed", "notice: the change of %s is still reverted, unless you run agent config confirm"},
+		{"/v1/canary", "a canary with other values of %s is still running; agent canary abort ends it"},
+		{"/v1/unconfirmed", "the change of %s is still reverted, unless you run agent config confirm"},
 	} {
 		var status api.RolloutStatus
 		// Agents of earlier releases have neither.
 		if err := s.Agent.Fetch(ctx, command.Request{Method: http.MethodGet, Path: pending.path}, &status); err == nil && status.Running != nil {
-			s.Say(pending.notice, rollout.List(status.Running.Keys))
+			notices = append(notices, spec.Fault{Problem: fmt.Sprintf(pending.notice, rollout.List(status.Running.Keys))})
 		}
 	}
+	return notices
 }
 
 func (p *program) configConfirm() *urfave.Command {
@@ -167,9 +172,8 @@ func endRollout(path, done, check string) func(*session, *urfave.Context) error 
 		}
 		s.SayFaults("notice", ended.Notices)
 		s.Say("%s: %s%s", rollout.List(ended.Keys), command.When(ended.DryRun, "would be "), done)
-		if err := command.PrintOne(s.Out, ended, ended.ID, command.PrintNothing); err != nil {
-			return err
-		}
-		return s.finishWrite(c.Context, written{rev: ended.Rev, applied: ended.Applied, dryRun: ended.DryRun}, share)
+		return s.finishWrite(c.Context, written{rev: ended.Rev, applied: ended.Applied, dryRun: ended.DryRun}, share, func() error {
+			return command.PrintOne(s.Out, ended, ended.ID, command.PrintNothing)
+		})
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"grapevine/gateway"
 	"grapevine/internal/rollout"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -140,8 +142,8 @@ func TestCacheKeepsACanaryApart(t *testing.T) {
 		f.startCanary("a", key, value)
 		f.wantShop("new")
 		f.wantShop("new")
-		if counts := f.gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[key]; counts.Requests() != 1 {
-			t.Errorf("%s: %d requests are counted, want only the miss", key, counts.Requests())
+		if counts := f.gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[key]; counts.Successes() != 1 || counts.Cached != 1 {
+			t.Errorf("%s: %d requests are timed and %d cached, want one of each", key, counts.Successes(), counts.Cached)
 		}
 		f.txn(endCanary)
 		f.wantShop("old")
@@ -181,4 +183,53 @@ func TestCountsOfACanary(t *testing.T) {
 			t.Errorf("node %s:\n got %s\nwant %s", id, strings.Join(got, ", "), want)
 		}
 	}
+}
+
+func TestCanaryCountsWhatItsKeysHide(t *testing.T) {
+	arrived, release := make(chan struct{}), make(chan struct{})
+	hanging := serve(t, func(http.ResponseWriter, *http.Request) {
+		close(arrived)
+		<-release
+	})
+	f := startCanaryNode(t, "me", "")
+	f.txn(kv.Put("gateway/config/tenancy", []byte(`{"pathPrefix":"/t"}`)), kv.Put("gateway/tenants/acme", []byte("{}")), kv.Put(canaryRoute, []byte(responds("old"))))
+	f.startCanary("a", "gateway/tenants/acme", "", "gateway/routes/hangs", route("/hangs", hanging), "gateway/routes/thief", `{"path":"/shop","order":-1,"respond":{}}`)
+	f.get("/t/acme/shop")
+	f.get("/shop")
+	var waiting sync.WaitGroup
+	waiting.Go(func() { f.get("/hangs") })
+	<-arrived
+	counts := f.gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts
+	close(release)
+	waiting.Wait()
+	if tenant, displaced, hangs := counts["gateway/tenants/acme"], counts[canaryRoute], counts["gateway/routes/hangs"]; tenant.ClientErrors != 1 || displaced.Requests() != 2 || hangs.Unfinished() != 1 {
+		t.Errorf("%d errors of the tenant, %d requests of the displaced route, %d unfinished; want 1, 2 and 1", tenant.ClientErrors, displaced.Requests(), hangs.Unfinished())
+	}
+
+	other := startWith(t, f.store, gateway.Options{NodeID: "other"})
+	other.gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a", Keys: []kv.Key{canaryRoute}})
+	other.get("/shop")
+	if c := other.gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[canaryRoute]; c.Requests() != 1 {
+		t.Errorf("the baseline has counted %d requests of the route that the leader has named", c.Requests())
+	}
+}
+
+func TestEjectionsEndWithTheCanary(t *testing.T) {
+	picky := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/shop" {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+	})
+	f := startCanaryNode(t, "me", "")
+	f.put("gateway/clusters/c", `{"destinations":{"a":"`+picky+`","b":"`+backend(t, "b")+`"},"health":{"passive":{"ejectFor":"1h"}}}`)
+	f.put(canaryRoute, `{"path":"/shop","cluster":"c"}`)
+	f.startCanary("a", canaryRoute, `{"path":"/shop","cluster":"c","pathPrefix":"/wrong"}`)
+	for range 20 {
+		f.get("/shop")
+	}
+	if got := f.gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Failing; len(got) != 1 || got[0].Subject != canaryRoute || got[0].Address != picky || got[0].Old {
+		t.Fatalf("failing: %+v", got)
+	}
+	f.txn(endCanary)
+	testutil.Eventually(t, "the destination returns", func() bool { return len(f.gateway.FailedDestinations()) == 0 })
 }

@@ -56,7 +56,7 @@ func (c *compiler) useCanary() {
 	if id := c.gateway.options.NodeID; c.previous.meter != nil && c.previous.meter.Canary == part.ID {
 		c.meter = c.previous.meter
 	} else if c.IsCanary() || rollout.Includes(part.Baseline, id) {
-		c.meter = canary.NewMeter(part.Rollout, c.plan)
+		c.meter = canary.NewMeter(part.Rollout, c.plan, c.gateway.FailedDestinations())
 	}
 	switch {
 	case !c.IsCanary() || c.previous.plan == nil:
@@ -113,13 +113,30 @@ func (g *Gateway) CanaryReport(ctx context.Context, q rollout.Question) (r rollo
 		sleep.For(ctx, busyWithin)
 		r.Used, r.Busy = slices.ContainsFunc(q.Keys, t.hasServed), g.Table().requests() != before
 	} else if t.meter != nil && t.meter.Canary == q.Canary {
-		r = t.meter.Report()
+		for _, key := range q.Keys {
+			if t.routes.Get(string(key)) != nil {
+				t.meter.Include(plan.IDOf(string(key)))
+			}
+		}
+		r = t.meter.Report(g.FailedDestinations(), t.clustersOf)
 	}
 	if part := g.canary.Current(); part != nil && part.ID == q.Canary {
 		r.Problem = part.Problem
 	}
 	_, r.Unready = g.Ready()
 	return r
+}
+
+// clustersOf returns the ids of the clusters to which the route with an id forwards.
+func (t *Table) clustersOf(id string) (ids []string) {
+	r := t.routes.Get(plan.RoutePrefix + id)
+	if r == nil {
+		return nil
+	}
+	for _, share := range r.planned.Spec.Split {
+		ids = append(ids, string(share.Cluster))
+	}
+	return append(ids, r.clusterID())
 }
 
 // requests returns the number of all finished requests.

@@ -135,15 +135,18 @@ func previous(rev kv.Rev) kv.Rev { return kv.Rev{Epoch: rev.Epoch, Rev: max(rev.
 func revisionOf(commit kv.Commit, prefix string) Revision {
 	r := Revision{Rev: commit.Rev.String(), At: commit.At, Reason: commit.Message}
 	r.By, r.Node = kv.AuthorOf(commit.By)
-	var own, ofRollouts []kv.Effect // the latter come last, so that a promotion is listed by its keys
+	var own, staged, rest []kv.Effect // lists show only the first key, which should say what a rollout is about
 	for _, effect := range commit.Effects {
-		if _, owned := rollout.Owns(effect.Entry.Key); owned {
-			ofRollouts = append(ofRollouts, effect)
-		} else {
+		switch changed, owned := rollout.Owns(effect.Entry.Key); {
+		case !owned:
 			own = append(own, effect)
+		case changed != "":
+			staged = append(staged, effect)
+		default:
+			rest = append(rest, effect)
 		}
 	}
-	for _, effect := range append(own, ofRollouts...) {
+	for _, effect := range slices.Concat(own, staged, rest) {
 		if !kv.Under(prefix, effect.Entry.Key) {
 			continue
 		}

@@ -134,7 +134,7 @@ func (r *restoration) abortCanary() {
 	canary := rollout.Canary.Read(r.current)
 	if canary != nil && slices.ContainsFunc(canary.Keys(), func(key kv.Key) bool { return kv.Under(r.prefix, key) }) {
 		r.changes = append(r.changes, restore.Change{Key: canary.Start.Key, Before: &canary.Start})
-		r.notices = append(r.notices, spec.Fault{Problem: "the running canary is aborted"})
+		r.notices = append(r.notices, spec.Fault{Problem: "this aborts the running canary of " + rollout.List(canary.Keys())})
 	}
 }
 

@@ -31,12 +31,15 @@ type Rollout struct {
 	MeasuredMs  int64                `json:"measuredMs,omitempty" doc:"how long the current leader has measured; absent while the nodes warm up"`
 	Comparisons []rollout.Comparison `json:"comparisons,omitempty" doc:"the first 20 of the leader's figures, the worst first"`
 	Problem     string               `json:"problem,omitempty" doc:"why the leader's figures are not available"`
+
+	Outcome *rollout.Outcome `json:"outcome,omitempty" doc:"only in the output of a command that has waited for the verdict"`
 }
 
 // RolloutStatus is the response to GET /v1/canary and GET /v1/unconfirmed.
 type RolloutStatus struct {
 	Rev      string            `json:"rev" doc:"the revision of the store of the node that answers"`
 	Running  *Rollout          `json:"running,omitempty" doc:"absent if there is none"`
+	Hidden   bool              `json:"hidden,omitempty" doc:"there is one, but the prefixes of the token don't cover its keys"`
 	Outcomes []rollout.Outcome `json:"outcomes" doc:"how the last ones have ended, the newest first"`
 	Applied  *Applied          `json:"applied,omitempty" doc:"with the parameter wait: the nodes that serve rev"`
 }
@@ -92,7 +95,8 @@ func (a *API) showRollout(c *call, kind rollout.Kind) error {
 		return err
 	}
 	status := RolloutStatus{Rev: view.Rev().String(), Outcomes: c.outcomes(view, kind)}
-	if r := kind.Read(view); r != nil && c.coversKeys(r.Keys()) == nil {
+	r := kind.Read(view)
+	if status.Hidden = r != nil && c.coversKeys(r.Keys()) != nil; r != nil && !status.Hidden {
 		status.Running = describeRollout(r)
 		if kind == rollout.Canary && a.Rollouts != nil {
 			ctx, cancel := context.WithTimeout(c.r.Context(), progressTimeout)

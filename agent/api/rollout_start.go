@@ -171,6 +171,9 @@ func (a *API) proposeRollout(c *call, s *rolloutStart, t kv.Txn, dryRun bool) (k
 	if a.Rollouts == nil {
 		return kv.Result{}, fail(codeRefused, "this node can't start a canary or an unconfirmed change")
 	}
+	if n := len(t.Compare) + len(t.Then) + len(t.Else); n == kv.MaxTxnOps { // the record needs one more
+		return kv.Result{}, fail(codeTooLarge, "a change that can be undone has at most %d keys; divide it", deciding.MaxKeys)
+	}
 	if a.Readable != nil {
 		if err := a.Readable(string(s.kind.Key()), spec.Newer{Level: rollout.Level}); err != nil {
 			return kv.Result{}, err
@@ -239,7 +242,7 @@ func (a *API) noteRollouts(w *writeResult, s *rolloutStart, t kv.Txn, before kv.
 		slices.Sort(w.result.Changed)
 		w.notices = slices.Concat(s.notices, a.stillOpen(before, ops, w.result.Changed))
 	} else if slices.Contains(all, rollout.Canary.Key()) && !isEnd(t) {
-		w.notices = append(w.notices, spec.Fault{Problem: endOfCanary(before, ops)})
+		w.notices = append(w.notices, spec.Fault{Problem: endOfCanary(before, ops, w.dryRun)})
 	}
 	w.result.Deleted = len(w.result.Changed) // only requests that delete read it
 	if s != nil {
@@ -268,29 +271,34 @@ func isRecord(key kv.Key) bool {
 	return key == rollout.Canary.Key() || key == rollout.Unconfirmed.Key()
 }
 
-func endOfCanary(before kv.View, ops []kv.Op) string {
+func endOfCanary(before kv.View, ops []kv.Op, dryRun bool) string {
+	is := "the running canary is"
+	if dryRun {
+		is = "the running canary would be"
+	}
 	if result, err := after(before, ops); err == nil {
 		if r := rollout.Canary.Read(before); r != nil && r.InEffect(result) {
-			return "the running canary is promoted, because this write has all its values"
+			return is + " promoted, because this write has all its values"
 		}
 	}
-	return "the running canary is aborted, because this write conflicts with it; agent canary status has the details"
+	return is + " aborted, because this write changes one of its keys or makes its values invalid"
 }
 
-// stillOpen returns notices for the keys of a canary that reject requests which the other nodes still accept.
-func (a *API) stillOpen(before kv.View, ops []kv.Op, keys []kv.Key) (notices []spec.Fault) {
-	const others = "the other nodes still serve the old, more open value until the canary is promoted; write it without a canary if that is urgent"
+// stillOpen returns a notice if keys of a canary reject requests that the other nodes still accept.
+func (a *API) stillOpen(before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault {
 	var table *gateway.Table
 	if a.Gateway != nil {
 		table = a.Gateway.Table()
 	}
-	result, err := after(before, ops)
-	for _, key := range keys {
+	result, _ := after(before, ops) // the leader has accepted these operations
+	tightened := slices.DeleteFunc(slices.Clone(keys), func(key kv.Key) bool {
 		old, _ := before.Get(key)
 		next, _ := result.Get(key)
-		if err == nil && len(notices) < maxFindings && table.Tightens(string(key), old.Value, next.Value) {
-			notices = append(notices, spec.Fault{Key: string(key), Problem: "only the canary nodes enforce this: " + others})
-		}
+		return !table.Tightens(string(key), old.Value, next.Value)
+	})
+	if len(tightened) == 0 {
+		return nil
 	}
-	return notices
+	return []spec.Fault{{Problem: "the canary restricts or removes " + rollout.List(tightened) +
+		", but the other nodes still serve the old, more open configuration until it is promoted; if that is urgent, write it without a canary"}}
 }

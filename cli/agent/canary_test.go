@@ -63,11 +63,12 @@ func TestCanaryCommands(t *testing.T) {
 	run.want("canary status", 0, "no canary is running")
 	run.want("canary promote", 4, "no canary is running")
 	run.want(start+" --dry-run", 0, "canary on "+other.Config.Node, "nothing was written")
+	run.want(strings.Replace(start, "10%", "99%", 1)+" --dry-run", 0, "notice: the canary has 1 of 2 gateways and not 2")
 	run.want(start+" --create", 5)
 	run.want("config delete gateway/routes/none --canary 10%", 4)
 	run.want("config set gateway/routes/x path=/x,cluster=none --canary 10%", 3, "no such cluster")
 	run.want("config set gateway/policies/p limit=5 --canary 10%", 3, "only for routes, clusters and tenants")
-	run.want("config set "+shopKey+" path=/shop,respond.body=new --canary 10", 1, `node "10": is not a live gateway`)
+	run.want("config set "+shopKey+" path=/shop,respond.body=new --canary 10", 1, `node "10": is not a live gateway; for a percentage, add %`)
 	run.want("config set gateway/canary/record {}", 3, "is written by --canary")
 	bodies("old old")
 
@@ -90,7 +91,7 @@ func TestCanaryCommands(t *testing.T) {
 	leader.MustCall("GET", "/v1/status", nil, &before)
 	run.want(start, 0)
 	run.want("config rollback "+before.Rev+" --prefix app --yes", 0, "no differences")
-	run.want("config rollback "+before.Rev+" --yes --wait all", 0, "the running canary is aborted")
+	run.want("config rollback "+before.Rev+" --yes --wait all", 0, "1 canary to abort", "this aborts the running canary of "+shopKey)
 	bodies("old old")
 	var history api.History
 	leader.MustCall("GET", "/v1/history?prefix=gateway/canary&limit=2", nil, &history)
@@ -102,6 +103,7 @@ func TestCanaryCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	run.want("config apply -f "+file, 0, "no differences", "a canary with other values of "+shopKey+" is still running")
+	run.want("config set "+shopKey+" --merge order=1 --dry-run", 0, "the running canary would be aborted")
 	run.want("config delete "+shopKey+" --wait all", 0, ": 1 key deleted", "the running canary is aborted")
 
 	run.want("config apply -f "+file+" --canary "+other.Config.Node+" --manual -o name", 0, shopKey+"\n")
@@ -110,7 +112,7 @@ func TestCanaryCommands(t *testing.T) {
 	run.want("canary status --await", 0, "canary promoted: by hand")
 	run.want("config history "+shopKey, 0, "canary promoted")
 
-	const open = "the other nodes still serve the old, more open value"
+	const open = "the other nodes still serve the old, more open configuration"
 	const dry = " --canary 10% --dry-run"
 	run.want("config set "+shopKey+" --merge ipAllowList=10.0.0.0/8"+dry, 0, open)
 	run.want("config set "+shopKey+" --merge enabled=false"+dry, 0, open)
@@ -141,7 +143,7 @@ func TestCommandWaitsForTheVerdict(t *testing.T) {
 			_, err := leader.Call("POST", "/v1/canary/"+action, api.Nothing{}, nil)
 			ended <- err
 		}()
-		run.want("config set "+shopKey+" path=/shop,respond.body=new --canary 50% --wait all", exit, "by hand", map[int]string{0: "applied by 2/2 nodes"}[exit])
+		run.want("config set "+shopKey+" path=/shop,respond.body=new --canary 50% --wait all -o json", exit, `"result": "`+action, map[int]string{0: "applied by 2/2 nodes"}[exit])
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
@@ -165,8 +167,8 @@ func TestRolloutsWithLimitedTokens(t *testing.T) {
 		start = "config set " + shopKey + " path=/shop,respond.body=new " + start
 		run.want(start+blog, 8)
 		run.want(start+shop, 0)
-		for _, read := range []string{"canary status", "status"} {
-			if out := run.want(read+blog, 0); strings.Contains(out, shopKey) {
+		for read, exit := range map[string]int{"canary status": 8 * strings.Count(start, "--canary"), "status": 0} {
+			if out := run.want(read+blog, exit); strings.Contains(out, shopKey) {
 				t.Errorf("%s shows another team's key: %s", read, out)
 			}
 		}

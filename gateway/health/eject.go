@@ -1,6 +1,10 @@
 package health
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 type ejectionHistory struct {
 	ejections   int // number of consecutive ejections, which determines how long they last
@@ -48,6 +52,21 @@ func (g *Group) eject(m *Member, failures int32, status int, err error) bool {
 	g.monitor.show(m)
 	m.update()
 	return true
+}
+
+// EndEjections makes the ejections that have begun after a time end now.
+func (m *Monitor) EndEjections(since time.Time) {
+	m.mu.Lock()
+	failing := slices.Collect(maps.Keys(m.failing))
+	m.mu.Unlock()
+	for _, member := range failing {
+		member.group.mu.Lock()
+		if h := member.history; member.ejected && h.until.Add(-h.ejectedFor).After(since) {
+			h.until = time.Now()
+			h.timer.Reset(0)
+		}
+		member.group.mu.Unlock()
+	}
 }
 
 // endEjection ends an ejection whose time is over. If there are no active checks, the member must accept a

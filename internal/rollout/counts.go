@@ -14,7 +14,7 @@ const (
 )
 
 // MaxSubjects is the number of a canary's keys that are counted separately; the others are counted as OtherKeys. At most
-// as many further routes are counted because their clusters are changed.
+// as many further routes are counted because their clusters are changed, or because a changed route takes their requests.
 const MaxSubjects = 200
 
 // SubjectOf returns the subject that counts the requests of a canary's key. i is its index among the sorted keys.
@@ -27,7 +27,8 @@ func SubjectOf(i int, key kv.Key) string {
 
 // Question asks a gateway for its Report.
 type Question struct {
-	// Canary is the id of the running canary. Before a start it is empty, and Keys are the keys of the change.
+	// Canary is the id of the running canary. Keys are then further routes to count. Before a start it is empty, and Keys
+	// are the keys of the change.
 	Canary string   `json:"canary,omitempty"`
 	Keys   []kv.Key `json:"keys,omitempty"`
 }
@@ -36,7 +37,7 @@ type Question struct {
 type Report struct {
 	Unready string `json:"unready,omitempty"` // why the node is not ready
 
-	// These fields answer a question with Keys. Used: the node has had requests for them. Busy: it has any requests now.
+	// These fields answer a question before a start. Used: the node has had requests for them. Busy: it has any requests now.
 	Used bool `json:"used,omitempty"`
 	Busy bool `json:"busy,omitempty"`
 
@@ -45,6 +46,16 @@ type Report struct {
 	// Since is when the counts began, by the node's clock. It is zero while the live table doesn't know the canary.
 	Since  time.Time         `json:"since,omitzero"`
 	Counts map[string]Counts `json:"counts,omitempty"` // by subject; none without requests
+	// Failing are the first destinations of the counted routes and clusters that this node doesn't use.
+	Failing []Failing `json:"failing,omitempty"`
+}
+
+// Failing is a destination that is unhealthy, is ejected or refuses connections. The other destinations hide that from clients.
+type Failing struct {
+	Subject string `json:"subject"`
+	Address string `json:"address"`
+	Reason  string `json:"reason"`
+	Old     bool   `json:"old,omitempty"` // it failed on this node before the canary, too
 }
 
 // Bucket i of a histogram ends at shortest * 2^(i/perDoubling). The last one has no end.
@@ -62,18 +73,25 @@ func position(d time.Duration) float64 {
 // BucketOf returns the index of a duration in Counts.ByDuration.
 func BucketOf(d time.Duration) int { return min(max(0, int(math.Ceil(position(d)))), Buckets-1) }
 
-// Counts are the numbers of finished requests.
+// Counts are numbers of requests.
 type Counts struct {
-	// ByDuration has the requests that are not errors. A fast error must not make a repaired route look slow.
+	// ByDuration has the requests that are neither errors nor Cached. A fast error must not make a repaired route look slow.
 	ByDuration   [Buckets]uint64 `json:"byDuration"`
 	ServerErrors uint64          `json:"serverErrors"`
 	ClientErrors uint64          `json:"clientErrors"`
+	// Cached are the responses from the cache. A changed route begins with an empty one, so their durations can't be compared.
+	Cached uint64 `json:"cached"`
+	// Started includes the requests in progress. It is 0 for clusters and tenants, which are not known at the start.
+	Started uint64 `json:"started"`
 }
 
-// Requests returns the number of all requests.
-func (c *Counts) Requests() uint64 { return c.Successes() + c.ServerErrors + c.ClientErrors }
+// Unfinished returns by how many the requests in progress have grown.
+func (c *Counts) Unfinished() uint64 { return c.Started - min(c.Started, c.Requests()) }
 
-// Successes returns the number of the requests that are not errors.
+// Requests returns the number of all finished requests.
+func (c *Counts) Requests() uint64 { return c.Successes() + c.ServerErrors + c.ClientErrors + c.Cached }
+
+// Successes returns the number of the requests in ByDuration.
 func (c *Counts) Successes() (n uint64) {
 	for _, count := range c.ByDuration {
 		n += count
@@ -88,7 +106,7 @@ func (c *Counts) Follows(before *Counts) bool {
 			return false
 		}
 	}
-	return c.ServerErrors >= before.ServerErrors && c.ClientErrors >= before.ClientErrors
+	return c.ServerErrors >= before.ServerErrors && c.ClientErrors >= before.ClientErrors && c.Cached >= before.Cached && c.Started >= before.Started
 }
 
 // Add adds the requests that now has in addition to before, which is an earlier state of it.
@@ -98,6 +116,8 @@ func (c *Counts) Add(now, before *Counts) {
 	}
 	c.ServerErrors += now.ServerErrors - before.ServerErrors
 	c.ClientErrors += now.ClientErrors - before.ClientErrors
+	c.Cached += now.Cached - before.Cached
+	c.Started += now.Started - before.Started
 }
 
 // Quantile returns the duration that a share q of the successful requests doesn't exceed, or 0 if there are none.

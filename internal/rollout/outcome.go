@@ -65,12 +65,12 @@ type Comparison struct {
 	Detail   string  `json:"detail,omitempty" doc:"the figures that are worse or inconclusive"`
 }
 
-// Figures summarize requests. Responses from the cache are not counted.
+// Figures summarize requests.
 type Figures struct {
 	Requests     uint64  `json:"requests" doc:"number of finished requests"`
 	ServerErrors uint64  `json:"serverErrors" doc:"those with a 5xx status, or with a response that broke off"`
 	ClientErrors uint64  `json:"clientErrors" doc:"those with a 4xx status, including those without a route"`
-	P50Ms        float64 `json:"p50Ms" doc:"median duration of the other requests in milliseconds; 0 if there are none"`
+	P50Ms        float64 `json:"p50Ms" doc:"median duration in milliseconds, without errors and responses from the cache; 0 if there are none"`
 	P90Ms        float64 `json:"p90Ms" doc:"their 90th percentile"`
 }
 

@@ -59,8 +59,8 @@ func (w *write) touches(key kv.Key) bool {
 	return found
 }
 
-// maxKeys is the number of keys whose comparisons and operations fit into one transaction with those of the record.
-const maxKeys = kv.MaxTxnOps/2 - 1
+// MaxKeys is the number of keys whose comparisons and operations fit into one transaction with those of the record.
+const MaxKeys = kv.MaxTxnOps/2 - 1
 
 // start stores the changes of a rollout. The check has accepted the write as it is, so the new values are valid.
 func (w *write) start(kind rollout.Kind) (*consensus.Amendment, error) {
@@ -84,8 +84,8 @@ func (w *write) start(kind rollout.Kind) (*consensus.Amendment, error) {
 		size += 2 * len(staged[i].Key)
 	}
 	switch most := kv.MaxTxnBytes - 1<<10; { // the rest is for the key of the record
-	case len(staged) > maxKeys:
-		return nil, &kv.LimitError{What: "the number of keys of a change that can be undone", Got: len(staged), Max: maxKeys}
+	case len(staged) > MaxKeys:
+		return nil, &kv.LimitError{What: "the number of keys of a change that can be undone", Got: len(staged), Max: MaxKeys}
 	case size > most:
 		return nil, &kv.LimitError{What: "the size in bytes of a change that can be undone, with the values that it saves", Got: size, Max: most}
 	}

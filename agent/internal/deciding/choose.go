@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"grapevine/agent/internal/peer"
@@ -122,6 +123,8 @@ func named(names []string, candidates []candidate, spare int) (nodes []rollout.N
 	for _, name := range names {
 		matches := slices.DeleteFunc(slices.Clone(candidates), func(c candidate) bool { return c.Name != name && c.ID != name })
 		switch {
+		case len(matches) == 0 && strings.Trim(name, "0123456789.") == "":
+			return nil, fmt.Errorf("node %.80q: is not a live gateway; for a percentage, add %%", name)
 		case len(matches) == 0:
 			return nil, fmt.Errorf("node %.80q: is not a live gateway%s; agent members lists them", name, spec.DidYouMean(name, func(yield func(string) bool) {
 				for i := 0; i < len(candidates) && yield(candidates[i].Name); i++ {

@@ -17,10 +17,11 @@ const (
 	promoteZ, abortZ = 3, 3.5
 	// minRequests is what each group needs before its figures can be evidence for a canary.
 	minRequests = 100
-	// allErrorIncrease is the limit for the share of 4xx and 5xx responses. It depends on the clients, which differ between nodes.
+	// allErrorIncrease is the limit for the shares of 4xx and 5xx responses, and of unfinished requests. They depend on the
+	// clients, which differ between nodes.
 	allErrorIncrease = 0.05
-	// newErrors is the limit for that share of a key that has no baseline.
-	newErrors = 0.5
+	// These are the limits for a key that has no baseline.
+	newErrors, newUnfinished = 0.5, 0.25
 	// slowIncrease is the limit for the share of slow requests, and minSlowdown the smallest delay that makes one slow.
 	slowIncrease = 0.04
 	minSlowdown  = 2 * time.Millisecond
@@ -32,7 +33,7 @@ type role int
 const (
 	changed   role = iota // needs evidence
 	created               // needs evidence, and has no baseline unless files or announcements define it
-	deleted               // needs evidence if the baseline has requests for it; only a route then has some on canary nodes
+	deleted               // needs evidence if the baseline has requests for it, unless it is a cluster, whose routes have changed too
 	affected              // a route of a changed cluster; it can only abort
 	wholeNode             // needs evidence; absolute limits don't apply, because any route can be broken
 )
@@ -107,17 +108,23 @@ type signal struct {
 	// limit is for the canary's share minus the baseline's, or for the canary's share alone if absolute is set.
 	limit    float64
 	absolute bool
-	// timed means that the share is one of the successful requests.
-	timed bool
+	// of returns the number of requests of which the bad ones are a share; nil: the finished ones.
+	of func(*rollout.Counts) uint64
 }
 
-// among returns the number of requests in c of which the signal is a share.
 func (g signal) among(c *rollout.Counts) float64 {
-	if g.timed {
-		return float64(c.Successes())
+	if g.of == nil {
+		return float64(c.Requests())
 	}
-	return float64(c.Requests())
+	return float64(g.of(c))
 }
+
+var timed = (*rollout.Counts).Successes
+
+func started(c *rollout.Counts) uint64 { return c.Requests() + c.Unfinished() }
+
+// unfinished finds requests that hang. They would count as errors only at their timeout, which may be after the promotion.
+func unfinished(c, _ *rollout.Counts, _ bool) float64 { return float64(c.Unfinished()) }
 
 type signalKey struct {
 	name     string
@@ -147,14 +154,21 @@ func slow(q, factor float64) func(c, usual *rollout.Counts, ofCanary bool) float
 func (r role) signals(baseline *rollout.Counts, l rollout.Limits) (signals []signal) {
 	switch {
 	case baseline.Requests() > 0:
-		signals = []signal{{name: "5xx responses", count: serverErrors, limit: l.ErrorIncrease}, {name: "4xx or 5xx responses", count: allErrors, limit: allErrorIncrease}}
+		signals = []signal{
+			{name: "5xx responses", count: serverErrors, limit: l.ErrorIncrease},
+			{name: "4xx or 5xx responses", count: allErrors, limit: allErrorIncrease},
+			{name: "unfinished requests", count: unfinished, of: started, limit: allErrorIncrease},
+		}
 	case r == created:
-		signals = []signal{{name: "4xx or 5xx responses", count: allErrors, limit: newErrors, absolute: true}}
+		signals = []signal{
+			{name: "4xx or 5xx responses", count: allErrors, limit: newErrors, absolute: true},
+			{name: "unfinished requests", count: unfinished, of: started, limit: newUnfinished, absolute: true},
+		}
 	}
 	if n := baseline.Successes(); n >= minRequests || 2*n > baseline.Requests() {
 		signals = append(signals,
-			signal{name: "median", count: slow(0.5, l.Slowdown), limit: slowIncrease, timed: true},
-			signal{name: "p90", count: slow(0.9, l.Slowdown), limit: slowIncrease, timed: true})
+			signal{name: "median", count: slow(0.5, l.Slowdown), limit: slowIncrease, of: timed},
+			signal{name: "p90", count: slow(0.9, l.Slowdown), limit: slowIncrease, of: timed})
 	}
 	if r == wholeNode {
 		return signals
@@ -162,7 +176,7 @@ func (r role) signals(baseline *rollout.Counts, l rollout.Limits) (signals []sig
 	signals = append(signals, signal{name: "5xx responses", count: serverErrors, limit: l.Errors, absolute: true})
 	if l.Latency > 0 {
 		above := func(c, _ *rollout.Counts, _ bool) float64 { return c.Above(l.Latency) }
-		signals = append(signals, signal{name: "requests above " + l.Latency.String(), count: above, limit: 0.1, absolute: true, timed: true})
+		signals = append(signals, signal{name: "requests above " + l.Latency.String(), count: above, limit: 0.1, absolute: true, of: timed})
 	}
 	return signals
 }
@@ -223,18 +237,22 @@ func (s *subject) compare(name string, l rollout.Limits) (c rollout.Comparison, 
 		low, _ := g.excess(canary, baseline, abortZ)
 		_, high := g.excess(canary, baseline, promoteZ)
 		switch {
+		case canary.n == 0 && g.absolute: // for example, all responses come from the cache
 		case low > g.limit && s.worseRounds[g.key()] >= minWorseRounds:
 			c.Verdict, c.Detail = rollout.Worse, g.describe(c, canary, baseline, l)
 			return c, true
 		case low > g.limit && c.Verdict != rollout.Worse:
 			c.Verdict, c.Detail = rollout.Worse, g.describe(c, canary, baseline, l)
 		case high >= g.limit && c.Verdict == rollout.Good:
-			c.Verdict, c.Detail = rollout.Inconclusive, g.describe(c, canary, baseline, l)
+			c.Verdict, c.Detail = rollout.Inconclusive, "more requests are needed to judge "+g.describe(c, canary, baseline, l)
 		}
 	}
-	switch isRoute := kv.Under("gateway/routes", kv.Key(name)); {
+	switch isCluster := kv.Under("gateway/clusters", kv.Key(name)); {
+	case s.failing != "":
+		c.Verdict, c.Detail = rollout.Worse, s.failing
+		return c, s.failingRounds >= minWorseRounds
 	case c.Verdict == rollout.Worse:
-	case s.role == deleted && c.Canary.Requests == 0 && !(isRoute && hasBaseline):
+	case s.role == deleted && c.Canary.Requests == 0 && (isCluster || !hasBaseline):
 		c.Verdict, c.Detail = rollout.Unused, ""
 	case c.Canary.Requests < minRequests || c.Baseline.Requests < minRequests && (hasBaseline || s.role != created):
 		c.Verdict, c.Detail = rollout.TooFew, ""
@@ -246,9 +264,9 @@ func (s *subject) compare(name string, l rollout.Limits) (c rollout.Comparison, 
 func (g signal) describe(c rollout.Comparison, canary, baseline share, l rollout.Limits) string {
 	switch {
 	case g.name == "median":
-		return fmt.Sprintf("median of %g ms against %g ms, with a limit of %g times", c.Canary.P50Ms, c.Baseline.P50Ms, l.Slowdown)
+		return fmt.Sprintf("a median of %g ms against %g ms, with a limit of %g times", c.Canary.P50Ms, c.Baseline.P50Ms, l.Slowdown)
 	case g.name == "p90":
-		return fmt.Sprintf("p90 of %g ms against %g ms, with a limit of %g times", c.Canary.P90Ms, c.Baseline.P90Ms, l.Slowdown)
+		return fmt.Sprintf("a p90 of %g ms against %g ms, with a limit of %g times", c.Canary.P90Ms, c.Baseline.P90Ms, l.Slowdown)
 	case g.absolute:
 		return fmt.Sprintf("%.1f%% %s, with a limit of %.3g%%", 100*canary.p, g.name, 100*g.limit)
 	}

@@ -142,7 +142,7 @@ func (d *Decider) superviseCanary(ctx context.Context, r *rollout.Rollout, deadl
 		case len(overwritten) > 0:
 			v.reason = "another write has changed " + rollout.List(overwritten)
 		case time.Now().Before(deadline):
-			v = t.round(d.poll(ctx, r), time.Now())
+			v = t.round(d.poll(ctx, r, t.question()), time.Now())
 			d.progress.Store(new(t.progress()))
 		default:
 			v = t.expire()
@@ -157,7 +157,7 @@ func (d *Decider) superviseCanary(ctx context.Context, r *rollout.Rollout, deadl
 const pollTimeout = 2 * time.Second
 
 // poll asks the nodes of both groups for their reports.
-func (d *Decider) poll(ctx context.Context, r *rollout.Rollout) []reply {
+func (d *Decider) poll(ctx context.Context, r *rollout.Rollout, q rollout.Question) []reply {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	alive := map[string]bool{}
@@ -168,7 +168,7 @@ func (d *Decider) poll(ctx context.Context, r *rollout.Rollout) []reply {
 		if answer.dead = !alive[n.ID]; answer.dead {
 			return answer
 		}
-		answer.Report, answer.err = d.o.Ask(ctx, n.ID, rollout.Question{Canary: r.ID})
+		answer.Report, answer.err = d.o.Ask(ctx, n.ID, q)
 		return answer
 	})
 }

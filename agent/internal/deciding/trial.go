@@ -61,6 +61,9 @@ type subject struct {
 	role        role
 	all         sample
 	worseRounds map[signalKey]int
+	// failing describes a destination that has failed only on canary nodes in the last failingRounds rounds.
+	failing       string
+	failingRounds int
 }
 
 // newTrial begins a measurement. current is a view with the old values.
@@ -76,6 +79,17 @@ func newTrial(r *rollout.Rollout, current kv.View) *trial {
 		}
 	}
 	return t
+}
+
+// question names the routes that some nodes count, so that all do.
+func (t *trial) question() rollout.Question {
+	q := rollout.Question{Canary: t.ID}
+	for name, s := range t.subjects {
+		if s.role == affected {
+			q.Keys = append(q.Keys, kv.Key(name))
+		}
+	}
+	return q
 }
 
 // round takes the replies of the participants.
@@ -98,6 +112,7 @@ func (t *trial) round(replies []reply, now time.Time) verdict {
 	}
 	t.measured = now.Sub(t.began)
 	t.count(replies)
+	t.findFailing(replies)
 	return t.judge()
 }
 
@@ -144,8 +159,30 @@ func (t *trial) count(replies []reply) {
 		}
 	}
 	for name, round := range recent {
-		if s := t.subjects[name]; sum(round.canary).Requests() > 0 {
+		if s := t.subjects[name]; sum(round.canary).Requests()+sum(round.canary).Started > 0 {
 			s.countWorse(round, t.Limits)
+		}
+	}
+}
+
+// findFailing notes the destinations that only the change can have made fail.
+func (t *trial) findFailing(replies []reply) {
+	known, found := map[string]bool{}, map[string]string{}
+	for _, r := range replies[len(t.Nodes):] {
+		for _, f := range r.Failing {
+			known[f.Address] = true
+		}
+	}
+	for i, n := range t.Nodes {
+		for _, f := range replies[i].Failing {
+			if !f.Old && !known[f.Address] {
+				found[f.Subject] = oneLine(fmt.Sprintf("%s fails on node %s, but not on the baseline: %s", f.Address, n.Name, f.Reason))
+			}
+		}
+	}
+	for name, s := range t.subjects {
+		if s.failing, s.failingRounds = found[name], s.failingRounds+1; s.failing == "" {
+			s.failingRounds = 0
 		}
 	}
 }
@@ -212,7 +249,11 @@ func figures(comparisons []rollout.Comparison) string {
 	}
 	c := comparisons[0]
 	both := func(format string, a, b any) string { return fmt.Sprintf(format+"/"+format, a, b) }
-	return fmt.Sprintf(" (%s, canary/baseline: requests %s, 5xx %s, 4xx %s, median %s ms, p90 %s ms)", oneLine(c.Subject),
+	latency := ""
+	if c.Canary.P50Ms > 0 && c.Baseline.P50Ms > 0 {
+		latency = fmt.Sprintf(", median %s ms, p90 %s ms", both("%g", c.Canary.P50Ms, c.Baseline.P50Ms), both("%g", c.Canary.P90Ms, c.Baseline.P90Ms))
+	}
+	return fmt.Sprintf(" (%s, canary/baseline: requests %s, 5xx %s, 4xx %s%s)", oneLine(c.Subject),
 		both("%d", c.Canary.Requests, c.Baseline.Requests), both("%d", c.Canary.ServerErrors, c.Baseline.ServerErrors),
-		both("%d", c.Canary.ClientErrors, c.Baseline.ClientErrors), both("%g", c.Canary.P50Ms, c.Baseline.P50Ms), both("%g", c.Canary.P90Ms, c.Baseline.P90Ms))
+		both("%d", c.Canary.ClientErrors, c.Baseline.ClientErrors), latency)
 }

@@ -19,6 +19,7 @@ const shop = "gateway/routes/shop"
 type behavior struct {
 	median               time.Duration
 	errors, clientErrors float64
+	hangs, cached        float64
 }
 
 var usual = behavior{median: 20 * time.Millisecond, errors: 0.01}
@@ -82,11 +83,15 @@ func (s scenario) run(t *testing.T, seed uint64) (verdict, time.Duration) {
 	serve := func(node int, rate float64, b behavior, subjects ...string) {
 		var c rollout.Counts
 		for at := random.ExpFloat64(); at < rate/5; at += random.ExpFloat64() {
+			c.Started++
 			switch x := random.Float64(); {
 			case x < b.errors:
 				c.ServerErrors++
 			case x < b.errors+b.clientErrors:
 				c.ClientErrors++
+			case x < b.errors+b.clientErrors+b.hangs:
+			case x > 1-b.cached:
+				c.Cached++
 			default:
 				c.ByDuration[rollout.BucketOf(time.Duration(float64(b.median)*speed[node]*math.Exp(0.7*random.NormFloat64())))]++
 			}
@@ -161,6 +166,11 @@ func TestDecisions(t *testing.T) {
 		{"new route", scenario{rate: 100, busy: 100, isNew: true}, 100, 0, 0.02, deadline, ""},
 		{"new route with a wrong prefix", scenario{rate: 20, busy: 500, isNew: true, of: onCanary(behavior{clientErrors: 1})}, 100, 1, 1, time.Minute, shop + ": 100.0% 4xx"},
 		{"deleted route without requests", scenario{busy: 100, change: func(r *rollout.Rollout) { r.Changes[0].Deleted = true }}, 100, 0, 0.02, deadline, ""},
+		{"a fifth of the requests hang", scenario{rate: 100, of: onCanary(behavior{median: usual.median, hangs: 0.2})}, 100, 1, 1, time.Minute, "unfinished requests"},
+		{"only cache hits", scenario{rate: 100, of: func(int, time.Duration) behavior { return behavior{cached: 1} }}, 10, 0, 0, deadline, ""},
+		{"deleted route with only cache hits", scenario{rate: 100, of: func(node int, _ time.Duration) behavior {
+			return behavior{cached: 1, clientErrors: float64(1 - min(node, 1))}
+		}}, 10, 1, 1, 10 * time.Second, "100.0% 4xx"},
 		{"manual, good", scenario{rate: 100, manual: true}, 1, 1, 1, deadline, "nobody has promoted it"},
 		{"manual, bad", scenario{rate: 100, manual: true, of: onCanary(behavior{errors: 1})}, 1, 1, 1, deadline, "nobody has promoted it"},
 	} {
@@ -235,5 +245,31 @@ func TestCountsEachRequestOnce(t *testing.T) {
 	}
 	if c := trial.progress().Comparisons[0]; c.Subject != shop || c.Canary.Requests != 600 || c.Baseline.Requests != 1+2+4 {
 		t.Errorf("got %+v, want 600 and 7 requests", c)
+	}
+}
+
+// Failover hides a destination with a wrong port from the counts.
+func TestFailingDestinations(t *testing.T) {
+	began := time.Unix(1e9, 0)
+	wrong := rollout.Failing{Subject: shop, Address: "http://10.0.0.5:81", Reason: "refused"}
+	old := wrong
+	old.Old = true
+	for _, c := range []struct {
+		canary, baseline []rollout.Failing
+		want             string
+	}{
+		{[]rollout.Failing{wrong}, nil, shop + ": http://10.0.0.5:81 fails on node gw-0, but not on the baseline: refused"},
+		{[]rollout.Failing{wrong}, []rollout.Failing{wrong}, ""},
+		{[]rollout.Failing{old}, nil, ""},
+	} {
+		trial, replies := scenario{}.start(t), make([]reply, 5)
+		replies[0].Report, replies[4].Report = rollout.Report{Since: began, Failing: c.canary}, rollout.Report{Since: began, Failing: c.baseline}
+		var got verdict
+		for round := 0; round < 10 && got.reason == ""; round++ {
+			got = trial.round(replies, began.Add(time.Duration(round)*roundInterval))
+		}
+		if got.reason != c.want {
+			t.Errorf("%+v beside %+v: %q, want %q", c.canary, c.baseline, got.reason, c.want)
+		}
 	}
 }

@@ -1,12 +1,16 @@
 package canary
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/health"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/plan"
 	"grapevine/internal/rollout"
@@ -17,81 +21,122 @@ type Meter struct {
 	Canary string // its id
 	since  time.Time
 	all    *counter
-	// The maps are immutable. A counter can be in several places: see rollout.OtherKeys.
-	bySubject                 map[string]*counter
+	// These maps are immutable, and have the canary's own keys. A counter can be in several places: see rollout.OtherKeys.
 	routes, clusters, tenants map[string]*counter // by id
+	failedBefore              map[[2]string]bool  // cluster and address
+
+	adding   sync.Mutex
+	affected atomic.Pointer[map[string]*counter] // further routes by id; the map is immutable
 }
 
-// NewMeter returns a meter for the keys of a canary, and for the routes in p that use its clusters.
-func NewMeter(r *rollout.Rollout, p *plan.Plan) *Meter {
+// NewMeter returns a meter for the keys of a canary, and for the routes in p that use its clusters. failing are the
+// destinations that fail already.
+func NewMeter(r *rollout.Rollout, p *plan.Plan, failing []health.Failure) *Meter {
 	m := &Meter{
-		Canary: r.ID, since: time.Now(), bySubject: map[string]*counter{},
+		Canary: r.ID, since: time.Now(), failedBefore: map[[2]string]bool{},
 		routes: map[string]*counter{}, clusters: map[string]*counter{}, tenants: map[string]*counter{},
 	}
-	m.all = m.counter(rollout.AllRequests)
-	keys := r.Keys()
-	for i, key := range keys {
-		for prefix, byID := range map[string]map[string]*counter{plan.RoutePrefix: m.routes, plan.ClusterPrefix: m.clusters, plan.TenantPrefix: m.tenants} {
-			if id, is := strings.CutPrefix(string(key), prefix); is {
-				byID[id] = m.counter(rollout.SubjectOf(i, key))
-			}
+	m.all = &counter{meter: m, subject: rollout.AllRequests}
+	m.affected.Store(&map[string]*counter{})
+	for _, f := range failing {
+		m.failedBefore[[2]string{f.Cluster, f.Address}] = true
+	}
+	byPrefix := map[string]map[string]*counter{plan.RoutePrefix: m.routes, plan.ClusterPrefix: m.clusters, plan.TenantPrefix: m.tenants}
+	var c *counter
+	for i, key := range r.Keys() {
+		if subject := rollout.SubjectOf(i, key); c == nil || c.subject != subject {
+			c = &counter{meter: m, subject: subject}
+		}
+		id := plan.IDOf(string(key))
+		if byID := byPrefix[strings.TrimSuffix(string(key), id)]; byID != nil {
+			byID[id] = c
 		}
 	}
-	room := rollout.MaxSubjects
-	for _, key := range keys {
+	for _, key := range r.Keys() {
 		for route := range p.RoutesUsing(string(key)) {
-			if id := plan.IDOf(route); m.routes[id] == nil && room > 0 {
-				m.routes[id] = m.counter(route)
-				room--
-			}
+			m.Include(plan.IDOf(route))
 		}
 	}
 	return m
 }
 
-func (m *Meter) counter(subject string) *counter {
-	if m.bySubject[subject] == nil {
-		m.bySubject[subject] = &counter{meter: m}
+// Include counts the requests of another route from now on, unless there are too many.
+func (m *Meter) Include(route string) {
+	if m.route(route) != nil || len(*m.affected.Load()) >= rollout.MaxSubjects {
+		return
 	}
-	return m.bySubject[subject]
+	m.adding.Lock()
+	defer m.adding.Unlock()
+	if affected := maps.Clone(*m.affected.Load()); affected[route] == nil {
+		affected[route] = &counter{meter: m, subject: plan.RoutePrefix + route}
+		m.affected.Store(&affected)
+	}
 }
 
-// Observe counts a request when it ends. route is the id of its route. before is the route that it had with the old values,
-// which is preferred, because a deleted or renamed route has no requests of its own. Both may be empty.
+func (m *Meter) route(id string) *counter { return cmp.Or(m.routes[id], (*m.affected.Load())[id]) }
+
+// Observe counts a request. route is the id of its route. before is the route that it had with the old values, for which
+// it counts too: the baseline has it there, and a deleted route has no requests of its own. Both may be empty.
 func (m *Meter) Observe(x *exchange.Exchange, before, route string) {
-	old, now := m.routes[before], m.routes[route]
-	switch {
-	case old == nil && now == nil:
-		x.OnFinish(m.all)
-	case old == nil:
-		x.OnFinish(now)
-	case now == nil || now == old:
-		x.OnFinish(old)
-	default:
-		x.OnFinish(old)
-		x.OnFinish((*onlyRoute)(now))
+	if before != "" && before != route && m.routes[route] != nil {
+		m.Include(before)
+	}
+	first, second := m.route(before), m.route(route)
+	if first == nil || first == second {
+		first, second = cmp.Or(second, m.all), nil
+	}
+	if first.started.Add(1); first != m.all {
+		m.all.started.Add(1)
+	}
+	if x.OnFinish(first); second != nil {
+		second.started.Add(1)
+		x.OnFinish((*onlyRoute)(second))
 	}
 }
 
-// Report returns the counts since the meter was created.
-func (m *Meter) Report() rollout.Report {
+// Report returns the counts since the meter was created. clustersOf returns the ids of the clusters of a route.
+func (m *Meter) Report(failing []health.Failure, clustersOf func(route string) []string) rollout.Report {
 	r := rollout.Report{Since: m.since, Counts: map[string]rollout.Counts{}}
-	for subject, c := range m.bySubject {
-		counts := rollout.Counts{ServerErrors: c.serverErrors.Load(), ClientErrors: c.clientErrors.Load()}
-		for i := range c.byDuration {
-			counts.ByDuration[i] = c.byDuration[i].Load()
+	for _, counters := range []map[string]*counter{{"": m.all}, m.routes, m.clusters, m.tenants, *m.affected.Load()} {
+		for _, c := range counters {
+			if counts := c.counts(); counts.Started+counts.Requests() > 0 {
+				r.Counts[c.subject] = counts
+			}
 		}
-		if counts.Requests() > 0 {
-			r.Counts[subject] = counts
+	}
+	if len(failing) == 0 {
+		return r
+	}
+	byCluster := maps.Clone(m.clusters)
+	for _, route := range slices.Sorted(maps.Keys(m.routes)) {
+		for _, id := range clustersOf(route) {
+			byCluster[id] = cmp.Or(byCluster[id], m.routes[route])
+		}
+	}
+	slices.SortFunc(failing, func(a, b health.Failure) int {
+		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Address, b.Address))
+	})
+	for _, f := range failing {
+		if c := byCluster[f.Cluster]; c != nil && len(r.Failing) < rollout.MaxSubjects {
+			r.Failing = append(r.Failing, rollout.Failing{Subject: c.subject, Address: f.Address, Reason: f.Reason, Old: m.failedBefore[[2]string{f.Cluster, f.Address}]})
 		}
 	}
 	return r
 }
 
 type counter struct {
-	meter                      *Meter
-	byDuration                 [rollout.Buckets]atomic.Uint64
-	serverErrors, clientErrors atomic.Uint64
+	meter                                       *Meter
+	subject                                     string
+	byDuration                                  [rollout.Buckets]atomic.Uint64
+	started, cached, serverErrors, clientErrors atomic.Uint64
+}
+
+func (c *counter) counts() rollout.Counts {
+	counts := rollout.Counts{ServerErrors: c.serverErrors.Load(), ClientErrors: c.clientErrors.Load(), Cached: c.cached.Load(), Started: c.started.Load()}
+	for i := range c.byDuration {
+		counts.ByDuration[i] = c.byDuration[i].Load()
+	}
+	return counts
 }
 
 // Finished counts a request for c, and for its cluster, its tenant and the node.
@@ -103,6 +148,14 @@ func (c *counter) Finished(x *exchange.Exchange, _ error) {
 			each.add(x)
 		}
 	}
+	// A request that a change has left without its tenant doesn't say which one it had.
+	if x.Tenant == "" && strings.HasPrefix(x.Reason, "tenant_") {
+		for _, tenant := range m.tenants {
+			if tenant.subject != rollout.OtherKeys {
+				tenant.add(x)
+			}
+		}
+	}
 }
 
 // onlyRoute is the hook of a request that another hook counts for the node.
@@ -111,15 +164,13 @@ type onlyRoute counter
 func (c *onlyRoute) Finished(x *exchange.Exchange, _ error) { (*counter)(c).add(x) }
 
 func (c *counter) add(x *exchange.Exchange) {
-	// A changed route begins with an empty cache, so hits would make the baseline look faster.
-	if cached := x.CacheResult(); cached == exchange.CacheHit || cached == exchange.CacheStale || cached == exchange.CacheCollapsed {
-		return
-	}
-	switch status := x.Response.Status; {
+	switch status, cached := x.Response.Status, x.CacheResult(); {
 	case status >= 500 || failure.BrokenByDestination(x):
 		c.serverErrors.Add(1)
 	case status >= 400:
 		c.clientErrors.Add(1)
+	case cached == exchange.CacheHit || cached == exchange.CacheStale || cached == exchange.CacheCollapsed:
+		c.cached.Add(1)
 	default:
 		c.byDuration[rollout.BucketOf(time.Since(x.Started))].Add(1)
 	}

@@ -64,22 +64,29 @@ func (r *Registry) ShareBreakers(ctx context.Context) {
 	}
 }
 
+// isolation is the state at the beginning of Isolate.
+type isolation struct {
+	since time.Time
+	open  []string // clusters with an open breaker
+}
+
 // Isolate stops or resumes the exchange of hints. A node is isolated while its configuration differs from that of the
-// others. At the end, the breakers forget the failures of that time. Calls must not overlap.
+// others. At the end, breakers and ejections forget the failures of that time. Calls must not overlap.
 func (r *Registry) Isolate(on bool) {
-	openBefore := r.isolated.Load()
+	before := r.isolated.Load()
 	switch {
-	case on == (openBefore != nil):
+	case on == (before != nil):
 		return
 	case on:
-		r.isolated.Store(new(r.OpenBreakers()))
+		r.isolated.Store(&isolation{time.Now(), r.OpenBreakers()})
 	default:
 		for key := range r.withBreaker.Range {
 			c := key.(*Cluster)
-			if _, failures := c.breaker.Counts(); (failures > 0 || c.breaker.Tripped()) && !slices.Contains(*openBefore, c.ID) {
+			if _, failures := c.breaker.Counts(); (failures > 0 || c.breaker.Tripped()) && !slices.Contains(before.open, c.ID) {
 				c.breaker.Reset()
 			}
 		}
+		r.Health.EndEjections(before.since)
 		r.isolated.Store(nil)
 	}
 	r.breakersChanged.Notify()

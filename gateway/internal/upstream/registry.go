@@ -53,8 +53,7 @@ type Registry struct {
 	withBreaker sync.Map
 	// breakersChanged is notified when withBreaker or the state of a breaker has changed.
 	breakersChanged notify.Signal
-	// isolated has the clusters whose breakers were open when Isolate was switched on. It is nil while that is off.
-	isolated atomic.Pointer[[]string]
+	isolated        atomic.Pointer[isolation] // nil while Isolate is off
 	// withNotAllowed is the same for clusters with a socket outside the socket roots.
 	withNotAllowed sync.Map
 	// withLimiter is the same for clusters with adaptive concurrency.
