@@ -194,6 +194,8 @@ func TestImportRefusesInvalidFiles(t *testing.T) {
 		{"yarp", "{\n\u201ca\u201d: 1}", "f:2: not valid JSON: found a curly quote (U+201C)"},
 		{"traefik", "http:\n\u00a0\u00a0routers: {}", "f:2: <U+00A0><U+00A0>routers: the name contains a no-break space"},
 		{"traefik", "services:\n  a: {labels: [traefik.http.routers.a.rule=$UNSET]}", "f:2: services.a.labels[0]: has a variable without a value"},
+		{"traefik", "services:\n  a: {labels: ['traefik.http.routers.a[b.rule=Path(`/`)']}", `f:2: services.a: can't convert the router name "a[b"`},
+		{"traefik", "services:\n  a: {labels: [traefik.http.routers.i.rule=a, traefik.http.routers.\u0130.rule=a]}", "f:2: services.a: can't convert the router name"},
 		{"traefik", "http:\n\trouters: {}", "replace tabs"},
 		{"traefik", "http: &a {routers: *a}", "nested deeper"},
 		{"traefik", "http: {}\n---\nhttp: {}", "a second YAML document"},

@@ -131,6 +131,8 @@ func (c *converter) container(dynamic, n *source.Node, enabled bool, servers map
 	for _, name := range importer.Unique(routers) {
 		router := dynamic.Get("http", "routers", name)
 		switch {
+		case router == nil: // Set has read the name as an item of a list, or as another router's name
+			n.Fail("can't convert the router name %q: use only ASCII letters, digits, - and _", name)
 		case router.Get("service") != nil:
 		case len(services) == 1:
 			router.Set(router, "service", services[0])
