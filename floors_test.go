@@ -110,6 +110,7 @@ var floors = map[string]int{
 	"gateway/http1/batch":          11, // sends requests to backends together
 	"gateway/http1/epoll":          11, // waits for many idle connections with one goroutine
 	"gateway/http2/hpack":          11, // the compression of HTTP/2 header fields
+	"gateway/internal/fieldline":   11, // finds and copies ordinary header lines of HTTP/1.1
 	"gateway/internal/tlsconn":     11, // TLS connections to destinations
 	"gateway/internal/wsrelay":     11, // copies the bytes of a WebSocket in both directions
 	"gateway/internal/unixsock":    11, // connects to the unix sockets that a node allows

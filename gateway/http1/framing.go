@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/fieldline"
 )
 
 // Framing is the way in which the end of a message's body is determined (RFC 9112 §6.3).
@@ -67,31 +68,68 @@ func (h *Head) reset(fromClient bool) {
 // parseFields parses the field lines from pos up to the empty line. n is the end of the head, or 0 if it is
 // incomplete.
 func (h *Head) parseFields(b []byte, pos int) (n int, err error) {
-	for {
-		if empty, known, err := emptyLine(b, pos); err != nil || !known {
-			return 0, err
-		} else if empty {
-			return pos + 2, nil
-		}
-		name, value, next, err := parseField(b, pos, !h.fromClient)
-		if err != nil || next == 0 {
+	for ended := false; !ended; {
+		if pos, err = h.parseOrdinary(b, pos); err != nil {
 			return 0, err
 		}
-		if b[pos+len(name)] != ':' && framesMessage(name) {
-			return 0, errSpaceBeforeColon // other recipients may ignore such a field, and find a different end of the message
+		pos, ended, err = h.parseAny(b, pos)
+	}
+	return pos, err
+}
+
+// parseAny parses the line at pos. If ended is set, next and err are the results of parseFields.
+func (h *Head) parseAny(b []byte, pos int) (next int, ended bool, err error) {
+	if empty, known, err := emptyLine(b, pos); err != nil || !known {
+		return 0, true, err
+	} else if empty {
+		return pos + 2, true, nil
+	}
+	name, value, next, err := parseField(b, pos, !h.fromClient)
+	if err != nil || next == 0 {
+		return 0, true, err
+	}
+	if b[pos+len(name)] != ':' && framesMessage(name) {
+		return 0, true, errSpaceBeforeColon // other recipients may ignore such a field, and find a different end of the message
+	}
+	if h.count++; h.count > MaxFields {
+		return 0, true, errHeadCount
+	}
+	keep, err := h.note(name, value)
+	if err != nil {
+		return 0, true, err
+	}
+	if keep {
+		h.Fields.Append(name, value)
+	}
+	return next, false, nil
+}
+
+// parseOrdinary is a faster parseAny for the ordinary lines at pos, if there are any. It returns their end.
+func (h *Head) parseOrdinary(b []byte, pos int) (next int, err error) {
+	var lines [24]fieldline.Line
+	n := min(fieldline.Split(b, pos, lines[:]), MaxFields-h.count)
+	h.count += n
+	for _, line := range lines[:n] {
+		colon, end := int(line.Colon), int(line.End)
+		name, from := b[pos:colon:colon], colon+1
+		pos = end + len("\r\n")
+		for b[from] == ' ' { // CR ends this at the latest
+			from++
 		}
-		if h.count++; h.count > MaxFields {
-			return 0, errHeadCount
+		for end > from && b[end-1] == ' ' {
+			end--
 		}
-		keep, err := h.note(name, value)
-		if err != nil {
-			return 0, err
+		keep, value := true, b[from:end:end]
+		if notedNames.MayContain(name) {
+			if keep, err = h.note(name, value); err != nil {
+				return 0, err
+			}
 		}
 		if keep {
 			h.Fields.Append(name, value)
 		}
-		pos = next
 	}
+	return pos, nil
 }
 
 // framesMessage reports whether a field determines where its message ends.
@@ -99,7 +137,11 @@ func framesMessage(name []byte) bool {
 	return exchange.EqualName(name, "Content-Length") || exchange.EqualName(name, "Transfer-Encoding")
 }
 
-// note records what a field means for its message. keep is false if the field is removed from Fields.
+// notedNames contains the names that note looks for.
+var notedNames = fieldline.NewFilter("Host", "Expect", "Upgrade", "Trailer", "Connection", "Keep-Alive", "Content-Length", "Transfer-Encoding")
+
+// note records what a field means for its message. keep is false if the field is removed from Fields. Each name must
+// also be in notedNames.
 func (h *Head) note(name, value []byte) (keep bool, err error) {
 	switch len(name) {
 	case len("Host"):

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/fieldline"
 )
 
 // errUnwritable is the error for a field, request line or status line with a byte that would break the message
@@ -139,9 +140,13 @@ func appendChunked(dst []byte, trailers exchange.Fields) []byte {
 
 // appendFields appends all fields, except those that AppendRequestHead and AppendResponseHead generate.
 func appendFields(dst []byte, fields exchange.Fields) ([]byte, error) {
-	for i := range fields {
-		f := &fields[i]
-		if writtenByWriter(f.Name) {
+	for {
+		n, size := fieldline.Copy(dst[len(dst):cap(dst)], fields, &writersNames)
+		if dst = dst[:len(dst)+size]; n == len(fields) {
+			return dst, nil
+		}
+		f := &fields[n]
+		if fields = fields[n+1:]; writtenByWriter(f.Name) {
 			continue
 		}
 		if !validName(f.Name) || textEnd(f.Value, 0) < len(f.Value) {
@@ -149,7 +154,6 @@ func appendFields(dst []byte, fields exchange.Fields) ([]byte, error) {
 		}
 		dst = appendField(dst, f)
 	}
-	return dst, nil
 }
 
 func appendField(dst []byte, f *exchange.Field) []byte {
@@ -158,6 +162,9 @@ func appendField(dst []byte, f *exchange.Field) []byte {
 	dst = append(dst, f.Value...)
 	return append(dst, "\r\n"...)
 }
+
+// writersNames contains the names for which writtenByWriter returns true.
+var writersNames = fieldline.NewFilter("Host", "Upgrade", "Trailer", "Connection", "Content-Length", "Transfer-Encoding")
 
 // writtenByWriter reports whether the writer generates the field itself.
 func writtenByWriter(name []byte) bool {
