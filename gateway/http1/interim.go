@@ -46,17 +46,20 @@ func (t *requestState) waitsForContinue() bool {
 
 // send writes a part of the final response. After that, no interim responses are sent.
 func (t *requestState) send(p []byte) error {
-	if !t.begun {
+	c, first := t.c, !t.begun
+	if first {
 		t.begin()
-		if c := t.c; c.below != nil && c.out.mayBatch && !c.out.failed {
-			return c.writeSealedInBatch(p, c.s.writeTimeout())
-		}
-		p = t.c.writeInBatch(p)
 	}
-	if p = t.c.writeInLoop(p); len(p) == 0 {
+	switch {
+	case c.below != nil && c.maySeal(len(p), first):
+		return c.writeSealed(p, c.s.writeTimeout())
+	case first:
+		p = c.writeInBatch(p)
+	}
+	if p = c.writeInLoop(p); len(p) == 0 {
 		return nil
 	}
-	return t.c.write(p, t.c.s.writeTimeout())
+	return c.write(p, c.s.writeTimeout())
 }
 
 // begin is called before the final head is written.

@@ -7,8 +7,8 @@ import (
 	"grapevine/gateway/http1/loop"
 )
 
-// A connection without TLS can join an event loop. Its requests then run as tasks of the loop, with the same code as
-// in a goroutine. As soon as one of them must block, it is detached, and the connection returns to a goroutine.
+// A connection can join an event loop. Its requests then run as tasks of the loop, with the same code as in a
+// goroutine. As soon as one of them must block, it is detached, and the connection returns to a goroutine.
 
 // loopState is the state of a connection that can join a loop.
 type loopState struct {
@@ -22,6 +22,8 @@ type loopState struct {
 	// In a loop, streak is the number of requests since the connection joined. Outside a loop, it is the number of
 	// consecutive requests that didn't block. The connection joins a loop when streak reaches joinAfter.
 	streak, joinAfter int32
+
+	sealed *sealedRead // nil before the first call of receiveSealed
 }
 
 // beforeBlocking must be called before a request waits outside the loop. Any goroutine may call it.
@@ -38,8 +40,14 @@ func (c *conn) joinLoop() nextStep {
 	if !c.becomeIdle() {
 		return closeConn
 	}
+	if c.now != nil {
+		if step := c.receiveSealed(true); step != keepWaiting {
+			c.loop.joined.Store(false)
+			return step
+		}
+	}
 	if !c.in.exact.Load() { // only a waiting goroutine notices a short timeout
-		c.loop.socket.Init(c.raw, c.receiveInLoop)
+		c.loop.socket.Init(c.poll.socket, c.receiveInLoop)
 		if c.s.loops.Serve(&c.loop.socket, c.serveInLoop) {
 			return leaveParked
 		}
@@ -55,9 +63,10 @@ func (w *wire) interruptLoop() {
 	}
 }
 
-// receiveInLoop reads the beginning of a request. c.t stays nil if the connection must be closed.
+// receiveInLoop reads the beginning of a request. c.t stays nil if the connection must be closed. With TLS, the task
+// reads instead, because crypto/tls may have to write during a read, and only a task can be detached.
 func (c *conn) receiveInLoop(fd uintptr) (done bool) {
-	return c.receiveRequest(fd, true) != syscall.EAGAIN
+	return c.now != nil || c.receiveRequest(fd, true) != syscall.EAGAIN
 }
 
 // serveInLoop serves what receiveInLoop has read. If anything else must be done, it passes the connection to a new
@@ -76,6 +85,9 @@ func (c *conn) serveInLoop(task *loop.Task) (again bool) {
 	switch {
 	case task == nil:
 		step = keepWaiting
+	case c.now != nil:
+		c.loop.task.Store(task)
+		step = c.serveSealed()
 	case c.t != nil:
 		c.loop.task.Store(task)
 		step = c.serveReceived()

@@ -2,6 +2,7 @@ package http1_test
 
 import (
 	"cmp"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
@@ -23,12 +24,14 @@ type loopProxy struct {
 	*http1.Server
 	t        *testing.T
 	address  string
+	secure   bool
 	upstream *http1.Upstream
 }
 
 // loopOptions configure a loopProxy. The zero value works.
 type loopOptions struct {
-	loops int // 0: one, so that a request that blocks it stops all others
+	loops  int  // 0: one, so that a request that blocks it stops all others
+	secure bool // clients use TLS
 	// step runs before the round trip, which is skipped if step responds.
 	step exchange.HandlerFunc
 	// special answers the requests for /special at the destination, after their head. Other requests get their path
@@ -43,7 +46,7 @@ func newLoopProxy(t *testing.T, o loopOptions) *loopProxy {
 	t.Setenv(loopsVariable, "")
 	before := runtime.GOMAXPROCS(max(o.loops, 1))
 	t.Cleanup(func() { runtime.GOMAXPROCS(before) })
-	p := &loopProxy{t: t}
+	p := &loopProxy{t: t, secure: o.secure}
 	p.upstream = http1.NewUpstream(serveRaw(t, o.answer).origin(), http1.UpstreamOptions{})
 	t.Cleanup(p.upstream.Close)
 	p.Server = &http1.Server{Cooperative: true, HeadTimeout: waitTimeout, Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
@@ -60,8 +63,28 @@ func newLoopProxy(t *testing.T, o loopOptions) *loopProxy {
 	}
 	o.configure(p.Server)
 	p.LoopAtAnyRate()
-	p.address = listen(t, p.Server)
+	if o.secure {
+		p.address = listenTLS(t, p.Server)
+	} else {
+		p.address = listen(t, p.Server)
+	}
 	return p
+}
+
+// withAndWithoutTLS runs a test twice.
+func withAndWithoutTLS(t *testing.T, name string, test func(t *testing.T, secure bool)) {
+	t.Run(name, func(t *testing.T) { test(t, false) })
+	t.Run(name+" with TLS", func(t *testing.T) { test(t, true) })
+}
+
+func (p *loopProxy) dial() *client {
+	p.t.Helper()
+	c := dial(p.t, p.address)
+	if p.secure {
+		c.Conn = tls.Client(c.Conn, &tls.Config{InsecureSkipVerify: true})
+		c.in.Reset(c.Conn)
+	}
+	return c
 }
 
 func (o loopOptions) answer(c *visit) {
@@ -85,7 +108,7 @@ func (p *loopProxy) forward(x *exchange.Exchange) {
 // joined returns a client whose connection is in a loop.
 func (p *loopProxy) joined() *client {
 	p.t.Helper()
-	c := dial(p.t, p.address)
+	c := p.dial()
 	for !c.inLoop() { // the client's deadline ends this
 	}
 	return c

@@ -74,10 +74,11 @@ func (s *Server) configureLoops() error {
 
 func (c *conn) wantsLoop() bool {
 	l := &c.s.loops
-	return c.canPark && c.raw != nil && !l.off && (l.always || c.loop.streak >= c.loop.joinAfter && !l.light.Load())
+	able := c.raw != nil || c.below != nil && c.used // a loop does no handshake
+	return c.canPark && able && !l.off && (l.always || c.loop.streak >= c.loop.joinAfter && !l.light.Load())
 }
 
-// countRound is called by the sweeper with the number of requests without TLS in its last round. A round without requests
+// countRound is called by the sweeper with the number of requests in its last round. A round without requests
 // says nothing about the next ones.
 func (l *loops) countRound(requests int) {
 	switch rate := requests * int(time.Second/sweepEvery) / runtime.GOMAXPROCS(0); {

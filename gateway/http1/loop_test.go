@@ -122,9 +122,9 @@ func TestWaitsDoNotBlockLoop(t *testing.T) {
 		{"spliced body", get("/special"), strings.Replace(ok(large), "\r\n\r\n", "\r\n\r\n|", 1), large},
 		{"slow client", get("/special"), ok(large), large},
 	} {
-		t.Run(row.name, func(t *testing.T) {
+		withAndWithoutTLS(t, row.name, func(t *testing.T, secure bool) {
 			arrived, resume := make(chan struct{}), make(chan struct{})
-			p := newLoopProxy(t, loopOptions{special: func(c *visit) {
+			p := newLoopProxy(t, loopOptions{secure: secure, special: func(c *visit) {
 				first, rest, _ := strings.Cut(row.response, "|")
 				close(arrived)
 				c.say(first)
@@ -183,7 +183,7 @@ func TestConnectionsInLoopsEnd(t *testing.T) {
 		"idle timeout":  func(p *loopProxy, _ *client) { p.ExpireReads() },
 		"Close":         func(p *loopProxy, _ *client) { p.Close() },
 		"Shutdown":      func(p *loopProxy, _ *client) { p.Shutdown(t.Context()) },
-		"client leaves": func(_ *loopProxy, c *client) { c.Conn.(*net.TCPConn).CloseWrite() },
+		"client leaves": func(_ *loopProxy, c *client) { c.Conn.(interface{ CloseWrite() error }).CloseWrite() },
 		"last request": func(_ *loopProxy, c *client) {
 			c.send(get("/a", "Connection: close"))
 			c.mustReceive("/a")
@@ -193,8 +193,8 @@ func TestConnectionsInLoopsEnd(t *testing.T) {
 			c.mustReceive("")
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			p := newLoopProxy(t, loopOptions{step: onSpecial(func(x *exchange.Exchange) {
+		withAndWithoutTLS(t, name, func(t *testing.T, secure bool) {
+			p := newLoopProxy(t, loopOptions{secure: secure, step: onSpecial(func(x *exchange.Exchange) {
 				x.Response.Status = 204
 				x.OnFinish(nil)
 			})})
@@ -225,12 +225,14 @@ func TestShortIdleTimeoutInLoop(t *testing.T) {
 }
 
 // Each client gets its own responses, while connections and links move between loops and goroutines.
-func TestMixedRequestsInLoops(t *testing.T) {
-	p := newLoopProxy(t, loopOptions{loops: 4})
+func TestMixedRequestsInLoops(t *testing.T) { withAndWithoutTLS(t, "clients", testMixedRequests) }
+
+func testMixedRequests(t *testing.T, secure bool) {
+	p := newLoopProxy(t, loopOptions{loops: 4, secure: secure})
 	var clients sync.WaitGroup
 	var inLoop atomic.Int32
 	for id := range 50 {
-		c, random := dial(t, p.address), rand.New(rand.NewPCG(1, uint64(id)))
+		c, random := p.dial(), rand.New(rand.NewPCG(1, uint64(id)))
 		clients.Go(func() {
 			for i := range 100 {
 				path, body := fmt.Sprintf("/%d/%d", id, i), ""

@@ -62,7 +62,7 @@ type Server struct {
 	// HTTP2 serves the clients that use HTTP/2. If it is nil, these clients are refused.
 	HTTP2 HTTP2
 	// Cooperative promises that Handler and its hooks follow the rules below. Serve can then run small requests
-	// without TLS in event loops, which takes less CPU time.
+	// in event loops, which takes less CPU time.
 	//
 	//   - Before they wait or compute for long, they call [exchange.WillBlock]. A handler that blocks without it
 	//     delays other requests by up to 20 ms.

@@ -51,9 +51,7 @@ func (s *Server) sweepAll(stop, before <-chan struct{}, ended chan<- struct{}) {
 		requests := 0
 		for _, c := range all {
 			c.sweep(now)
-			if waits := c.watch(); c.raw != nil {
-				requests += waits
-			}
+			requests += c.watch()
 			parker.sweep(c)
 			if draining && now-c.acceptedAt > int64(freshFor) {
 				c.closeIfFresh()

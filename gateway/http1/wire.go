@@ -50,7 +50,7 @@ type wire struct {
 		fd       uintptr
 		failed   bool // a write has failed; a batch would ignore its expired deadline
 		batch    batch.Writer
-		divert   func([]byte) int // method value of batchRecord, created once
+		sealing  bool // writeSealed is running
 	}
 	poll struct {
 		socket syscall.RawConn // of the innermost connection; nil if there is none
@@ -68,8 +68,9 @@ func (w *wire) init(conn net.Conn, clock *atomic.Int64) {
 	if w.direct.Init(conn) { // other types of connections, such as TLS, can only be used through their methods
 		w.raw = w.poll.socket
 	} else if secure, ok := conn.(interface{ NetConn() net.Conn }); ok {
-		w.below, _ = secure.NetConn().(*socket.Conn)
-		w.out.divert = w.batchRecord
+		if w.below, _ = secure.NetConn().(*socket.Conn); w.below != nil {
+			w.below.Divert = w.divertRecord
+		}
 	}
 }
 
@@ -96,17 +97,23 @@ func (w *wire) write(p []byte, bound time.Duration) error {
 		w.loop.task.Load().Detach()
 		piece := p[:min(len(p), writePiece)]
 		p = p[len(piece):]
-		w.armWrite(bound)
-		err := w.writeOnce(piece)
-		if !w.restWrite() && err == nil {
-			err = errSlowClient
-		}
-		if err != nil {
-			w.out.failed = true
+		if err := w.writeWithin(piece, bound); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (w *wire) writeWithin(p []byte, bound time.Duration) error {
+	w.armWrite(bound)
+	err := w.writeOnce(p)
+	if !w.restWrite() && err == nil {
+		err = errSlowClient
+	}
+	if err != nil {
+		w.out.failed = true
+	}
+	return err
 }
 
 // writeInBatch tries to write p together with the messages of other connections. It returns what is left to write.
@@ -117,19 +124,39 @@ func (w *wire) writeInBatch(p []byte) (rest []byte) {
 	return p[w.out.batch.Write(w.out.fd, p):]
 }
 
-// writeSealedInBatch is like write for a connection with TLS. It tries to send the record in a batch.
-func (w *wire) writeSealedInBatch(p []byte, bound time.Duration) error {
-	w.below.Divert = w.out.divert
-	err := w.write(p, bound)
-	w.below.Divert = nil
+// maySeal reports whether writeSealed may write size bytes. first means that they begin the response. Both of its
+// cases imply that the whole request has been read, so no other goroutine uses the connection.
+func (w *wire) maySeal(size int, first bool) bool {
+	return size <= maxSealed && !w.out.failed && (first && w.out.mayBatch || w.loop.task.Load() != nil)
+}
+
+// writeSealed is like write for a connection with TLS. It tries to send the records in a batch or in the request's loop.
+func (w *wire) writeSealed(p []byte, bound time.Duration) error {
+	w.out.sealing = true
+	err := w.writeWithin(p, bound)
+	w.out.sealing = false
 	return err
 }
 
-func (w *wire) batchRecord(record []byte) int { return w.out.batch.Write(w.out.fd, record) }
+// divertRecord gets the records that crypto/tls writes. The rest of a record is written by a call that may wait.
+func (w *wire) divertRecord(record []byte) (n int) {
+	task := w.loop.task.Load()
+	switch {
+	case !w.out.sealing:
+	case w.out.mayBatch:
+		return w.out.batch.Write(w.out.fd, record)
+	default:
+		n = task.Write(record)
+	}
+	if n < len(record) {
+		task.Detach()
+	}
+	return n
+}
 
 // writeInLoop is like writeInBatch for a request that runs in a loop. Only its task may call it.
 func (w *wire) writeInLoop(p []byte) (rest []byte) {
-	if w.out.failed || w.direct.More {
+	if w.out.failed || w.direct.More || w.raw == nil {
 		return p
 	}
 	return p[w.loop.task.Load().Write(p):]
