@@ -17,7 +17,8 @@ import (
 // field is a possible field of a line. write appends its JSON value.
 type field struct {
 	name     string
-	optional bool // only included if the configuration names it
+	key      string // what precedes the value; only set in a Policy
+	optional bool   // only included if the configuration names it
 	write    func(line []byte, e *entry) []byte
 }
 
@@ -98,10 +99,7 @@ func (p *Policy) appendLine(line []byte, e *entry) []byte {
 		if p.fields[i].name == cacheField && e.CacheResult() == 0 {
 			continue
 		}
-		line = append(line, ',', '"')
-		line = append(line, p.fields[i].name...)
-		line = append(line, '"', ':')
-		line = p.fields[i].write(line, e)
+		line = p.fields[i].write(append(line, p.fields[i].key...), e)
 	}
 	return append(line, '}', '\n')
 }
@@ -113,9 +111,17 @@ func appendTrace(line []byte, id trace.ID) []byte {
 	return append(hex.AppendEncode(append(line, '"'), id[:]), '"')
 }
 
+// isPlain contains the bytes that a JSON string of the log has without an escape.
+var isPlain = func() (table [256]bool) {
+	for c := ' '; c < 0x7f; c++ {
+		table[c] = c != '"' && c != '\\'
+	}
+	return table
+}()
+
 func appendText[T string | []byte](line []byte, text T) []byte {
 	for i := range len(text) {
-		if c := text[i]; c < ' ' || c >= 0x7f || c == '"' || c == '\\' {
+		if !isPlain[text[i]] {
 			quoted, _ := json.Marshal(strings.ToValidUTF8(string(text), "\ufffd")) // a string always marshals
 			return append(line, escape.JSON(quoted)...)
 		}

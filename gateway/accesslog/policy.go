@@ -30,6 +30,7 @@ func NewPolicyWith(s *spec.AccessLog, defaults ...string) *Policy {
 	p := &Policy{below: uint64(percent / 100 * (1 << 32))}
 	for _, f := range fields {
 		if len(s.Fields) == 0 && (!f.optional || slices.Contains(defaults, f.name)) || slices.Contains(s.Fields, f.name) {
+			f.key = `,"` + f.name + `":`
 			p.fields = append(p.fields, f)
 		}
 	}

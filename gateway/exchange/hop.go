@@ -53,7 +53,9 @@ func (f *Fields) dropNamed() bool {
 		}
 		named := (*f)[i].Value
 		*f = append((*f)[:i], (*f)[i+1:]...)
-		f.DelFunc(func(name []byte) bool { return !EqualName(name, "Connection") && ListContains(named, name) })
+		if !EqualName(named, "keep-alive") { // the usual value, whose field DropHopByHop removes anyway
+			f.DelFunc(func(name []byte) bool { return !EqualName(name, "Connection") && ListContains(named, name) })
+		}
 		return true
 	}
 	return false

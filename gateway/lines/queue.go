@@ -16,8 +16,9 @@ const (
 	// MaxPending is the maximum number of bytes that wait to be written. When it is reached, new lines are
 	// dropped.
 	MaxPending = 4 << 20
-	// flushAt is the number of pending bytes that are written at once, without waiting for the delay.
-	flushAt = 32 << 10
+	// flushAt is the number of pending bytes that are written at once, without waiting for the delay. Each write
+	// wakes the runtime's monitor thread, which then polls for a millisecond, so writes should be rare.
+	flushAt = 256 << 10
 )
 
 // Queue holds lines until they are written. It is safe for concurrent use.

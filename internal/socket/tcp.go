@@ -114,6 +114,22 @@ func (c *TCP) release() {
 	_, _, _ = syscall.RawSyscall(unix.SYS_CLOSE, c.fd, 0, 0) // as above; it doesn't block, because SetLinger sets no time
 }
 
+// Acquire returns the descriptor, which stays open until Release. This is cheaper than RawConn.Control. It returns false
+// if c is nil, closed, or registered with the runtime.
+func (c *TCP) Acquire() (fd uintptr, ok bool) {
+	if c == nil || !c.acquire() {
+		return 0, false
+	}
+	if c.waiter.Load() != nil {
+		c.release()
+		return 0, false
+	}
+	return c.fd, true
+}
+
+// Release ends a successful Acquire.
+func (c *TCP) Release() { c.release() }
+
 // Close makes all current and later calls fail with net.ErrClosed.
 func (c *TCP) Close() error {
 	if !c.acquire() {
@@ -226,11 +242,10 @@ func (r *rawTCP) Control(f func(fd uintptr)) error {
 	return nil
 }
 
-// Unregister calls [TCP.Unregister] if raw belongs to a TCP.
-func Unregister(raw syscall.RawConn) {
-	if r, ok := raw.(*rawTCP); ok {
-		(*TCP)(r).Unregister()
-	}
+// TCPOf returns the connection that raw belongs to, or nil if that is no TCP.
+func TCPOf(raw syscall.RawConn) *TCP {
+	r, _ := raw.(*rawTCP)
+	return (*TCP)(r)
 }
 
 // SyscallConn implements syscall.Conn.

@@ -35,7 +35,8 @@ type loop struct {
 	writes   []*Task
 	free     []*Task // the most recently used one is last
 
-	// phase is odd while the loop resumes tasks. current is the task that it has resumed last.
+	// phase is odd while the loop resumes tasks. current is the task that is running. The goroutine that sets it to nil must
+	// keep the loop running.
 	phase        atomic.Uint64
 	current      atomic.Pointer[Task]
 	checkedPhase uint64 // guarded by the group's mu
@@ -93,7 +94,7 @@ func (l *loop) takeTask(client *Socket) (t *Task) {
 	if last := len(l.free) - 1; last >= 0 {
 		t, l.free = l.free[last], l.free[:last]
 	} else {
-		t = newTask()
+		t = newTask(l)
 	}
 	t.client = client
 	return t
@@ -134,9 +135,8 @@ func (l *loop) resumeAll() bool {
 // detached.
 func (l *loop) resume(t *Task) bool {
 	l.current.Store(t)
-	t.loop.Store(l)
 	op, _ := t.next()
-	if t.loop.Swap(nil) == nil {
+	if !l.current.CompareAndSwap(t, nil) {
 		t.finishDetached(op)
 		return false
 	}

@@ -1,10 +1,6 @@
 package loop
 
-import (
-	"syscall"
-
-	"grapevine/internal/socket"
-)
+import "grapevine/internal/socket"
 
 // rawIO reads and writes sockets that other goroutines may close at any time. The descriptor stays open during each
 // call. Otherwise, a new connection could reuse its number and receive the data.
@@ -19,6 +15,10 @@ type rawIO struct {
 
 // receive calls the socket's receive function, unless the connection is closed.
 func (r *rawIO) receive(s *Socket) (done, open bool) {
+	if fd, ok := s.tcp.Acquire(); ok {
+		defer s.tcp.Release()
+		return s.receive(fd), true
+	}
 	if r.read == nil {
 		r.read = func(fd uintptr) { r.done = r.socket.receive(fd) }
 	}
@@ -30,8 +30,12 @@ func (r *rawIO) receive(s *Socket) (done, open bool) {
 // send writes message and tail, which may be empty. It returns the number of bytes that the socket took without waiting.
 // That is 0 after an error.
 func (r *rawIO) send(s *Socket, message, tail []byte) int {
+	if fd, ok := s.tcp.Acquire(); ok {
+		defer s.tcp.Release()
+		return sendNow(fd, message, tail)
+	}
 	if r.write == nil {
-		r.write = r.sendNow
+		r.write = func(fd uintptr) { r.sent = sendNow(fd, r.message, r.tail) }
 	}
 	r.message, r.tail, r.sent = message, tail, 0
 	_ = s.raw.Control(r.write) // fails only if the connection is closed
@@ -39,15 +43,11 @@ func (r *rawIO) send(s *Socket, message, tail []byte) int {
 	return r.sent
 }
 
-func (r *rawIO) sendNow(fd uintptr) {
-	var n int
-	var errno syscall.Errno
-	if len(r.tail) == 0 {
-		n, errno = socket.Send(fd, r.message, 0)
+func sendNow(fd uintptr, message, tail []byte) (sent int) {
+	if len(tail) == 0 {
+		sent, _ = socket.Send(fd, message, 0)
 	} else {
-		n, errno = socket.SendBoth(fd, r.message, r.tail)
+		sent, _ = socket.SendBoth(fd, message, tail)
 	}
-	if errno == 0 {
-		r.sent = n
-	}
+	return max(sent, 0) // the owner gets the error from its own write
 }

@@ -11,6 +11,7 @@ import (
 // Interrupt.
 type Socket struct {
 	raw     syscall.RawConn
+	tcp     *socket.TCP // nil if raw belongs to another type of connection
 	receive func(fd uintptr) (done bool)
 
 	// When data arrives, the loop resumes task. If task is nil, the loop starts a new task that calls serve.
@@ -30,7 +31,7 @@ type Socket struct {
 // Init sets the connection. A loop calls receive when data may have arrived. receive reads once without blocking, and
 // returns false if there was nothing to read. If it leaves data in the socket, the loop may not report that data again.
 func (s *Socket) Init(raw syscall.RawConn, receive func(fd uintptr) (done bool)) {
-	s.raw, s.receive = raw, receive
+	s.raw, s.tcp, s.receive = raw, socket.TCPOf(raw), receive
 }
 
 // Interrupt makes the loop stop waiting for the socket. If the loop is not waiting, its next wait ends at once.
@@ -63,7 +64,9 @@ func (s *Socket) join(l *loop) bool {
 		return true
 	}
 	s.Leave()
-	socket.Unregister(s.raw) // otherwise, the kernel reports each event twice
+	if s.tcp != nil {
+		s.tcp.Unregister() // otherwise, the kernel reports each event twice
+	}
 	if l.poller.add(s) {
 		s.loop = l
 	}

@@ -1,16 +1,12 @@
 package loop
 
-import (
-	"iter"
-	"sync/atomic"
-)
+import "iter"
 
 // Task is a coroutine that serves one socket after data has arrived. Except for Detach, its methods may only be
 // called from the coroutine, and not while runtime.LockOSThread is in effect. A nil *Task behaves like a detached
 // task.
 type Task struct {
-	// loop is set while a loop is running the task. The goroutine that sets it to nil must keep that loop running.
-	loop atomic.Pointer[loop]
+	loop *loop // runs the task until it is detached
 
 	next  func() (operation, bool)
 	stop  func()
@@ -47,8 +43,8 @@ type Result struct {
 	Refused bool
 }
 
-func newTask() *Task {
-	t := new(Task)
+func newTask(l *loop) *Task {
+	t := &Task{loop: l}
 	t.next, t.stop = iter.Pull(t.run)
 	return t
 }
@@ -69,20 +65,17 @@ func (t *Task) run(yield func(operation) bool) {
 // Detach starts a new goroutine that takes over the task's loop. After that, the task may block. Any goroutine may
 // call Detach. It has no effect unless the task is running in a loop.
 func (t *Task) Detach() {
-	if t == nil {
-		return
-	}
-	if l := t.loop.Swap(nil); l != nil {
-		go l.run()
+	if t != nil && t.loop.current.CompareAndSwap(t, nil) {
+		go t.loop.run()
 	}
 }
 
 // Loop returns the task's loop, or the zero ID if the task is detached.
 func (t *Task) Loop() ID {
-	if t == nil {
+	if t == nil || t.loop.current.Load() != t {
 		return ID{}
 	}
-	return ID{t.loop.Load()}
+	return ID{t.loop}
 }
 
 // Write writes p to the served socket at the end of the round. It never waits for the peer. n is less than len(p) if
