@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"grapevine/gateway/exchange"
 )
 
 // Ordinary lines have their own parser. It must agree with the general one, whatever follows the input in its buffer.
@@ -39,5 +41,16 @@ func (h *Head) parseLineByLine(b []byte) (n int, err error) {
 		if pos, ended, err = h.parseAny(b, pos); ended {
 			return pos, err
 		}
+	}
+}
+
+// The buffer has spare capacity, so that the fields are offered to fieldline.Copy.
+func TestWriterOmitsItsOwnFields(t *testing.T) {
+	var fields exchange.Fields
+	for _, name := range []string{"host", "UPGRADE", "Trailer", "Connection", "Cookie", "Content-Length", "Transfer-Encoding", "Hint", "a_b"} {
+		fields.Add(name, []byte("1"))
+	}
+	if got, err := appendFields(make([]byte, 0, 256), fields); string(got) != "Cookie: 1\r\nHint: 1\r\na_b: 1\r\n" || err != nil {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
