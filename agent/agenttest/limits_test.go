@@ -109,7 +109,7 @@ func TestFullDiskLosesLeadership(t *testing.T) {
 		s.Nodes[0].MustSet("app/a", `"long ago"`)
 		full := s.AwaitLeader(10 * time.Second)
 		at := slices.Index(s.Nodes, full)
-		free[at].Store(1 << 30)
+		free[at].Store(1 << 29)
 		full.Await("another leader", 10*time.Second, func() bool { leader := s.Leader(); return leader != nil && leader != full })
 		if !hasAlarm(full, "disk is full") || !full.Cluster.Room().DiskFull {
 			t.Errorf("%s has the alarms %q", full.Name, full.Cluster.Standing().Alarms)
@@ -117,7 +117,7 @@ func TestFullDiskLosesLeadership(t *testing.T) {
 		full.MustSet("app/b", `"now"`)
 
 		for i := range free {
-			free[i].Store(1 << 30)
+			free[i].Store(1 << 29)
 		}
 		if _, err := full.Set("app/c", `"more"`, 10*time.Second); !errors.Is(err, kv.ErrDiskFull) {
 			t.Errorf("write with all disks full: %v", err)

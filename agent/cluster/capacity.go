@@ -40,10 +40,11 @@ func newCapacity(r *roster, o Options, facts func() allFacts) *capacity {
 }
 
 // lowWater returns how many bytes of a disk of this size must stay free. A voter whose disk is full can write
-// neither log entries nor its vote.
+// neither log entries nor its vote. The margin grows with the disk, because other programs fill a large one
+// faster, but not beyond the size of the largest store.
 func lowWater(size uint64) uint64 {
-	const least = 64 << 20
-	return min(max(least, size/50), size/4)
+	const least, most = 64 << 20, 1 << 30
+	return min(max(least, size/50), size/4, most)
 }
 
 // look updates the free space of the disk, and gives up the reserve if the disk is full.
