@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -41,5 +42,16 @@ func TestUpdate(t *testing.T) {
 		if want := name == "whole"; strings.Contains(string(got), "Grapevine abc123") != want || (chartErr == nil) != want || (err == nil) != want {
 			t.Errorf("%s: %v, chart: %v, want an update: %v", name, err, chartErr, want)
 		}
+	}
+}
+
+func TestCostOfSingleRequestsIsReported(t *testing.T) {
+	w := allWork[slices.IndexFunc(allWork, func(w work) bool { return w.kind == latency })]
+	found := run{
+		Peers: []peerFacts{{Name: oursName, Product: ourProduct}, {Name: "nginx", Product: "nginx"}},
+		rows:  slices.Concat(series(w, oursName, 20), series(w, "nginx", 15)),
+	}
+	if got := strings.Join(strings.Fields(found.tables()), " "); !strings.Contains(got, "CPU time ÷ Grapevine's is 0.75 [0.75–0.75]") {
+		t.Errorf("got %s", got)
 	}
 }

@@ -46,6 +46,7 @@ func (r run) tables() string {
 	r.table(&b, "µs of CPU for a request", r.present(isHeadline))
 	r.table(&b, "µs of CPU for a request", r.present(func(w work) bool { return w.kind == cpuCost && !isHeadline(w) && w.service == "" }))
 	r.table(&b, "less is better", r.present(func(w work) bool { return w.kind != cpuCost }))
+	r.singleRequests(&b)
 	r.tunnels(&b)
 	r.relay(&b)
 	r.facts(&b)
@@ -117,6 +118,13 @@ func (r run) cell(w work, c column) string {
 		}
 	}
 	return strings.Join(versions, " / ") + when(len(versions) == 0, "–")
+}
+
+// singleRequests reports the CPU time of the work for latency, which is the only one whose requests never arrive together.
+func (r run) singleRequests(b *strings.Builder) {
+	for _, w := range r.present(func(w work) bool { return w.kind == latency }) {
+		paragraph(b, "With the evenly spaced requests of the row “%s”, the better peer's CPU time ÷ Grapevine's is %s.", w.title, r.betterPeer(w))
+	}
 }
 
 func (r run) tunnels(b *strings.Builder) {
