@@ -51,7 +51,7 @@ func TestCostOfSingleRequestsIsReported(t *testing.T) {
 		Peers: []peerFacts{{Name: oursName, Product: ourProduct}, {Name: "nginx", Product: "nginx"}},
 		rows:  slices.Concat(series(w, oursName, 20), series(w, "nginx", 15)),
 	}
-	if got := strings.Join(strings.Fields(found.tables()), " "); !strings.Contains(got, "CPU time ÷ Grapevine's is 0.75 [0.75–0.75]") {
+	if got := strings.Join(strings.Fields(found.tables()), " "); !strings.Contains(got, "2,000 evenly spaced requests a second, the better peer needs 0.75 [0.75–0.75] times") {
 		t.Errorf("got %s", got)
 	}
 }

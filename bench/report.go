@@ -120,10 +120,10 @@ func (r run) cell(w work, c column) string {
 	return strings.Join(versions, " / ") + when(len(versions) == 0, "–")
 }
 
-// singleRequests reports the CPU time of the work for latency, which is the only one whose requests never arrive together.
+// singleRequests reports the CPU time of the latency test. Its requests arrive one at a time, so they can't be batched.
 func (r run) singleRequests(b *strings.Builder) {
 	for _, w := range r.present(func(w work) bool { return w.kind == latency }) {
-		paragraph(b, "With the evenly spaced requests of the row “%s”, the better peer's CPU time ÷ Grapevine's is %s.", w.title, r.betterPeer(w))
+		paragraph(b, "With %s evenly spaced requests a second, the better peer needs %s times as much CPU time as Grapevine.", thousands(w.rate), r.betterPeer(w))
 	}
 }
 
