@@ -208,6 +208,24 @@ func TestLife(t *testing.T) {
 	})
 }
 
+// Python runs a signal handler between any two lines of the main thread, also while that thread holds a lock.
+func TestPythonSignalAtEveryLine(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("python3 is not installed")
+	}
+	cmd := exec.Command("python3", "testdata/signal_every_line.py", "python/service.py", "--port", freePort(t))
+	p := run(t, cmd, "AGENT_ADDR=unix://"+filepath.Join(socketDir(t), "agent.sock"))
+	select {
+	case err := <-p.ended:
+		if err != nil {
+			t.Error(err)
+		}
+	case <-time.After(patience):
+		t.Fatalf("%s has not exited within %v", p, patience)
+	}
+}
+
 // If an example is killed, the end of its connection withdraws it.
 func TestKill(t *testing.T) {
 	t.Parallel()

@@ -9,6 +9,7 @@ import logging
 import signal
 import sys
 import threading
+import time
 
 from announce import Announcement
 
@@ -35,9 +36,15 @@ def main():
     options = parser.parse_args()
     logging.basicConfig(level=logging.INFO, format="%(message)s", stream=sys.stdout)
 
-    stop = threading.Event()
+    # Not a threading.Event: the handler can run while this thread holds the event's lock, and would deadlock.
+    stopping = False
+
+    def stop(*_: object) -> None:
+        nonlocal stopping
+        stopping = True
+
     for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: stop.set())
+        signal.signal(number, stop)
 
     # Listen first, then announce; drain first, then stop.
     server = http.server.ThreadingHTTPServer(("127.0.0.1", options.port), Hello)
@@ -49,8 +56,8 @@ def main():
         "address": options.address,
     }
     with Announcement(instance) as announcement:
-        while not stop.wait(0.2) and announcement.error is None:
-            pass
+        while not stopping and announcement.error is None:
+            time.sleep(0.1)
         announcement.drain(timeout=5)
     server.shutdown()
     return 0 if announcement.error is None else 1
