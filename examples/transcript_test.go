@@ -28,6 +28,7 @@ var (
 	yamlFile     = regexp.MustCompile("(?ms)^```yaml\n# (\\S+\\.yaml)\n(.*?)^```")
 	onlyReads    = regexp.MustCompile(`^(curl|cat|grep|bin/grpc call|agent (status|members|doctor|routes|clusters (list|show)|instances list|certs list|tail --recent|events|config diff))\b`)
 	varying      = regexp.MustCompile(`\b[0-9a-f]{32}\b|\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?Z?|\b\d\d:\d\d:\d\d(\.\d+)?|\b(?:in|another) (\d+[hm])*[\d.]+ ?(ms|µs|s)\b|\b\w+ ago\b`)
+	byJobNumber  = regexp.MustCompile(`\b(kill|wait)\b[^;|&]* %\d`)
 	blanks       = regexp.MustCompile(`[ \t]+`)
 )
 
@@ -123,6 +124,9 @@ func (s *shell) play(page string) {
 		must(s.t, os.WriteFile(filepath.Join(s.dir, file[1]), []byte(file[2]), 0o600))
 	}
 	for _, step := range stepsOf(page) {
+		if byJobNumber.MatchString(step.command) {
+			s.t.Fatalf("$ %s\nrefers to a job by its number, which bash doesn't always reuse; use $!", step.command)
+		}
 		for deadline := time.Now().Add(patience); ; <-time.After(50 * time.Millisecond) {
 			got, succeeded := s.run(step.command)
 			if step.matches(got, succeeded) {
