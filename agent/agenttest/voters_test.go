@@ -205,3 +205,28 @@ func TestHostWithNewDiskGetsVote(t *testing.T) {
 		back.Await("the new node is a voter", 10*time.Second, func() bool { return back.Role() == "voter" })
 	})
 }
+
+// The network fails while the leader hands over. Leave tries again, and TransferLeadership says that the outcome is unknown.
+func TestHandOverFails(t *testing.T) {
+	simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
+		isolateLeader := func() *agenttest.Simulated {
+			s.AwaitVoters(3)
+			<-time.After(30 * time.Second) // until all have heard from each other
+			leader := s.AwaitLeader(10 * time.Second)
+			s.Partition(leader)
+			time.AfterFunc(4*time.Second, func() { s.Network.Heal() })
+			return leader
+		}
+		ctx, cancel := within(5 * time.Minute)
+		defer cancel()
+		if _, err := isolateLeader().Cluster.TransferLeadership(ctx, ""); !errors.As(err, new(*api.UnknownOutcomeError)) {
+			t.Errorf("transfer-leadership: %v; want an unknown outcome", err)
+		}
+		leader := isolateLeader()
+		if err := leader.Cluster.Leave(ctx); err != nil {
+			t.Fatalf("leave: %v", err)
+		}
+		leader.Stop()
+		s.AwaitAll("the node is not a peer", 10*time.Second, func(other *agenttest.Simulated) bool { return !isPeer(other, leader) })
+	})
+}

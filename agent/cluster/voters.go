@@ -149,7 +149,11 @@ func (m *member) changeVoters(ctx context.Context, c voterChange) (voterResponse
 	case verbDemote:
 		err = m.demote(ctx, c.Node, server, there)
 	case verbRemove:
-		err = m.remove(ctx, c.Node, server, there)
+		err = m.told(m.remove(ctx, c.Node, server, there))
+		if errors.As(err, new(*api.UnknownOutcomeError)) && ctx.Err() == nil {
+			// A removal is idempotent, so the caller repeats it on the next leader, which may be this node again.
+			err = &errNotLeader{m.lead.response()}
+		}
 	default:
 		err = &api.RefusedError{Reason: fmt.Sprintf("%q is not an operation on voters", c.Verb)}
 	}
@@ -195,10 +199,14 @@ func (m *member) handOver(ctx context.Context, node string, server consensus.Pee
 	case m.voterCount() < 2:
 		return &api.RefusedError{Reason: "this node is the only voter; promote another first"}
 	}
-	if err := m.raft.TransferLeadership(ctx, server.ID); err != nil {
+	switch err := m.raft.TransferLeadership(ctx, server.ID); {
+	case err == nil:
+		return m.awaitLeader(ctx)
+	case errors.As(err, new(*consensus.NotLeaderError)), errors.Is(err, consensus.ErrNotMember), errors.Is(err, consensus.ErrClosed):
 		return err
+	default: // the other voter may still win its election
+		return &api.UnknownOutcomeError{Err: err}
 	}
-	return m.awaitLeader(ctx)
 }
 
 // awaitLeader waits until the node knows a leader other than itself.
