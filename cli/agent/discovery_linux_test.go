@@ -270,8 +270,8 @@ func TestDiscoveryInDNSBesideARelease(t *testing.T) {
 			return strings.Contains(keys, "/0001")
 		})
 		old.must("PUT", "/v1/kv/gateway/routes/other?wait=all", `{"path":"/other","respond":{"status":200}}`)
-		if code, body, _ := nodes[0].api("PUT", "/v1/kv/gateway/clusters/c", `{"discover":{"dns":{"srv":"`+name+`"}}}`); done(code) {
-			t.Errorf("the field was stored although a node can't read it: %s", body)
+		if code, body, _ := nodes[0].api("PUT", "/v1/kv/gateway/clusters/c", `{"discover":{"dns":{"srv":"`+name+`"}}}`); done(code) != (release.Level >= 2) {
+			t.Errorf("the field needs level 2, and beside a node of level %d its write returned %d: %s", release.Level, code, body)
 		}
 	})
 }

@@ -63,9 +63,9 @@ func TestUpgradeFromEachRelease(t *testing.T) {
 
 func testUpgrade(t *testing.T, release released.Release) {
 	old, issuer := release.Agent(t), newIssuer(t)
-	// The release can't read this value.
-	newerKey, newer := "/v1/kv/gateway/config/timeouts", `{"keepAlive":"5m"}`
-	if release.Level == 1 {
+	// Releases below level 2 can't read this value. No stored field needs level 3.
+	newerKey, newer, isUnreadable := "/v1/kv/gateway/config/timeouts", `{"keepAlive":"5m"}`, release.Level < 2
+	if release.Level > 0 {
 		newerKey, newer = "/v1/kv/gateway/config/auth", providerOf(issuer, `,"issuers":["https://other.test"]`)
 	}
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
@@ -96,9 +96,10 @@ func testUpgrade(t *testing.T, release released.Release) {
 	writeEverywhere(t, all, "new-leads")
 	code, body, err := edges[1].api("PUT", newerKey, newer)
 	has := fmt.Sprintf("(%s) has %d", release.Commit, release.Level)
-	if err != nil || code != http.StatusConflict || !strings.Contains(body, `"needs_upgrade"`) ||
-		!strings.Contains(body, fmt.Sprintf("needs feature level %d; nodes old-1 %s, old-3 %[2]s, old-edge %[2]s", release.Level+1, has)) {
-		t.Errorf("write of a value that old nodes can't read: %d %s %v", code, body, err)
+	isRejected := code == http.StatusConflict && strings.Contains(body, `"needs_upgrade"`) &&
+		strings.Contains(body, fmt.Sprintf("needs feature level %d; nodes old-1 %s, old-3 %[2]s, old-edge %[2]s", release.Level+1, has))
+	if err != nil || isUnreadable && !isRejected || !isUnreadable && !done(code) {
+		t.Errorf("write of a newer value beside old nodes: %d %s %v", code, body, err)
 	}
 
 	w := &clusterWriter{acknowledged: map[string]string{}}
@@ -138,6 +139,9 @@ func testUpgrade(t *testing.T, release released.Release) {
 	all = append(all, late)
 	first.await("all nodes", func(s clusterStatus) bool { return s.Alive == 6 })
 	writeEverywhere(t, all, "late")
+	if !isUnreadable {
+		return
+	}
 	first.must("PUT", newerKey, `{"description":"changed",`+newer[1:]) // accepted, because the stored value has the newer field already
 	testutil.Eventually(t, "the late node's feature level is known", func() bool {
 		first.must("DELETE", newerKey, "")
@@ -179,9 +183,13 @@ func testDowngrade(t *testing.T, release released.Release) {
 	n := startNode(t, "node-1", dir, "--gossip", "127.0.0.1:0")
 	n.must("PUT", "/v1/kv/gateway/routes/plain", `{"path":"/plain","respond":{"body":"x"}}`)
 	field, served := `"askBackend":true`, http.StatusOK
-	if release.Level == 1 {
+	if release.Level > 0 {
 		n.must("PUT", "/v1/kv/gateway/config/auth", providerOf(newIssuer(t), ""))
 		field, served = `"auth":{"tokenQuery":"token"}`, http.StatusUnauthorized
+	}
+	downgraded := http.StatusServiceUnavailable
+	if release.Level == 2 { // no stored field needs level 3
+		downgraded = served
 	}
 	n.must("PUT", "/v1/kv/gateway/routes/newer", fmt.Sprintf(`{"path":"/newer","backends":[%q],%s}`, backend.URL, field))
 	w := &clusterWriter{acknowledged: map[string]string{}}
@@ -209,7 +217,7 @@ func testDowngrade(t *testing.T, release released.Release) {
 		program string
 		kill    bool
 		newer   int // the status of the newer route
-	}{{old, false, 503}, {agentBinary(t), false, served}, {old, true, 503}, {agentBinary(t), true, served}} {
+	}{{old, false, downgraded}, {agentBinary(t), false, served}, {old, true, downgraded}, {agentBinary(t), true, served}} {
 		if next.kill {
 			n.kill()
 		} else {

@@ -26,6 +26,9 @@ const Commit = "d12cb4c"
 // SecondCommit is the commit of the second release, which has feature level 1.
 const SecondCommit = "8c76434a"
 
+// thirdCommit is the commit of the third release, which has feature level 2.
+const thirdCommit = "1518b88f"
+
 // decode is the source of a program that is built inside the source tree of the release.
 //
 //go:embed testdata/decode/main.go
@@ -54,7 +57,7 @@ func (r Release) Decode(t testing.TB) string { return program(t, r.Commit, "deco
 
 // Each runs test for each release, as parallel subtests.
 func Each(t *testing.T, test func(*testing.T, Release)) {
-	for _, r := range []Release{{Commit, 0}, {SecondCommit, 1}} {
+	for _, r := range []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}} {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)

@@ -10,7 +10,8 @@ import (
 
 func TestFunctionsAgreeWithEach(t *testing.T) {
 	released.Each(t, func(t *testing.T, r released.Release) {
-		if isFirst := r.Commit == released.Commit; (r.Decode(t) == released.Decode(t)) != isFirst || (r.Agent(t) == released.SecondAgent(t)) == isFirst {
+		isFirst, isSecond := r.Commit == released.Commit, r.Commit == released.SecondCommit
+		if (r.Decode(t) == released.Decode(t)) != isFirst || (r.Agent(t) == released.SecondAgent(t)) != isSecond {
 			t.Errorf("%s has the programs %s and %s", r.Commit, r.Agent(t), r.Decode(t))
 		}
 	})
