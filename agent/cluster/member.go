@@ -100,7 +100,7 @@ func (n *Node) enter(id *identity.Identity, seeds []string) (err error) {
 		return err
 	}
 	m.met.Store(m.gossip)
-	m.owners = newOwners(m.gossip, n.o)
+	m.owners = m.newOwners()
 	m.announcer = &announcer{
 		roster: m.roster, own: m.own, store: n.o.Store, client: m.client, gossip: m.gossip,
 		boot: m.boot, address: n.advertise.Address.String(), log: n.o.Logger,

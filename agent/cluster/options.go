@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"time"
 
 	"grapevine/agent/events"
 	"grapevine/agent/identity"
@@ -97,6 +98,8 @@ type Options struct {
 	// Timing and Gossip are for tests; zero means the defaults.
 	Timing consensus.Timing
 	Gossip gossip.Timings
+	// Now returns the time of the node's wall clock. Nil: time.Now. Simulations set it.
+	Now func() time.Time
 }
 
 // Gateway is the part of this node's gateway that other nodes call. owner is the calling node.

@@ -68,7 +68,8 @@ type claimed struct {
 	key   kv.Key
 }
 
-func newOwners(g *gossip.Peer, o Options) *owners {
+func (m *member) newOwners() *owners {
+	g, o := m.gossip, m.n.o
 	return &owners{
 		store: o.Store, self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, log: o.Logger,
 		looked: time.Now(), lives: map[kv.OwnerID]life{}, silent: map[claimed]time.Time{},

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -62,6 +63,8 @@ type Options struct {
 	Store             *kv.Store
 	Secrets           *secrets.Box
 	Logger            *slog.Logger
+	// Now returns the time of the node's wall clock. Nil: time.Now. Simulations set it.
+	Now func() time.Time
 }
 
 // Environment is what the services need of a node whose listeners are open. The functions are required.
@@ -143,6 +146,7 @@ func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
 func (s *Set) ClusterOptions() cluster.Options {
 	o := cluster.Options{
 		ID: s.o.ID, Name: s.o.Name, Version: s.o.Version, Store: s.o.Store, Secrets: s.o.Secrets, Logger: s.o.Logger, Relay: s.Tunnels.Relay,
+		Now: s.o.Now,
 	}
 	if s.gateway != nil {
 		o.Check, o.Amend, o.Gateway, o.OnKeys = s.gateway.Check, s.Rollouts.Amend, s.gateway, s.reopenSecrets
