@@ -24,8 +24,8 @@ type conn struct {
 func connect(h *Host, from *net.TCPAddr, other *Host, to *net.TCPAddr) (near, far *conn) {
 	near = &conn{host: h, local: from, remote: to}
 	far = &conn{host: other, local: to, remote: from}
-	there := &pipe{net: h.net, way: way{h.ip, other.ip}, to: far}
-	back := &pipe{net: h.net, way: way{other.ip, h.ip}, to: near}
+	there := &pipe{net: h.net, way: way{h.ip, other.ip}, dial: way{h.ip, other.ip}, to: far}
+	back := &pipe{net: h.net, way: way{other.ip, h.ip}, dial: there.dial, to: near}
 	near.peer, near.out, near.in = far, there, back
 	far.peer, far.out, far.in = near, back, there
 	h.net.pipes = append(h.net.pipes, there, back)
@@ -115,7 +115,7 @@ func (c *conn) write(b []byte) (n int, err error) {
 func (c *conn) push(b []byte) {
 	c.host.sent.Writes++
 	c.host.sent.Bytes += uint64(len(b))
-	c.out.send(item{bytes: slices.Clone(b)})
+	c.out.write(b)
 	if c.peer.gone && !c.peer.host.down {
 		c.peer.refuse()
 	}
@@ -171,7 +171,7 @@ func (c *conn) Close() error {
 func (c *conn) finish() {
 	if !c.ended {
 		c.ended = true
-		c.out.send(item{end: true})
+		c.out.end()
 	}
 }
 
@@ -181,11 +181,12 @@ func (c *conn) abort() {
 	c.vanish()
 }
 
-// refuse sends the peer a reset, which arrives after everything sent before.
+// refuse sends the peer a reset, which arrives after everything that has left the send buffer.
 func (c *conn) refuse() {
 	if !c.out.broken.arrival.IsZero() {
 		return
 	}
+	c.out.dropUnsent()
 	c.out.broken.arrival = time.Now().Add(c.host.net.delay(c.out.way))
 	if c.out.broken.arrival.Before(c.out.last) {
 		c.out.broken.arrival = c.out.last

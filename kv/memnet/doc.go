@@ -1,10 +1,10 @@
 // Package memnet simulates a network in memory for tests: hosts that listen, dial and send packets, with
-// configurable delays, losses, duplicates, partitions and crashes.
+// configurable delays, bandwidth, losses, duplicates, partitions and crashes.
 //
 //	Network ── Host 10.0.0.1 ── Listen, Dial       net.Conn: ordered, reliable, delayed
 //	        └─ Host 10.0.0.2 ── ListenPacket       net.PacketConn: lossy, in any order
 //
-// It starts no goroutines and works inside a testing/synctest bubble, because it only waits for channels and
+// It leaves no goroutines running and works inside a testing/synctest bubble, because it only waits for channels and
 // timers. Delays and losses of each link are derived from the network's seed, so that a run is reproducible as
 // far as the order of its goroutines is.
 //

@@ -30,6 +30,10 @@ type Host struct {
 	down      bool
 	loss      float64
 	sent      Sent
+
+	delay              time.Duration
+	firewalled         bool // see BlockTCP
+	sending, receiving bottleneck
 }
 
 // Sent counts what a host has sent, without headers: packets, and writes and bytes of streams.
@@ -115,12 +119,12 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort, remote *net.TCPAddr)
 	}
 	limit := time.Now().Add(DialTimeout)
 	there, back := way{h.ip, to.Addr().String()}, way{to.Addr().String(), h.ip}
-	if err := h.net.travel(ctx, there, limit); err != nil {
+	if err := h.net.travel(ctx, there, there, limit); err != nil {
 		return nil, err
 	}
 	l := h.net.hosts[there.to].listeners[int(to.Port())]
 	if l == nil || len(l.queue) >= backlog {
-		if err := h.net.travel(ctx, back, limit); err != nil {
+		if err := h.net.travel(ctx, back, there, limit); err != nil {
 			return nil, err
 		}
 		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
@@ -128,16 +132,17 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort, remote *net.TCPAddr)
 	near, far := connect(h, h.tcp(h.pick()), l.host, remote)
 	l.queue = append(l.queue, far)
 	l.changed.Notify()
-	if err := h.net.travel(ctx, back, limit); err != nil {
+	if err := h.net.travel(ctx, back, there, limit); err != nil {
 		near.abort()
 		return nil, err
 	}
 	return near, nil
 }
 
-// travel waits for the delay of one message, and while the link is blocked.
-func (n *Network) travel(ctx context.Context, w way, limit time.Time) error {
-	arrival := time.Now().Add(n.delay(w))
+// travel waits for the delay of one message, and while the link is blocked. dial is the direction of the dial.
+func (n *Network) travel(ctx context.Context, w, dial way, limit time.Time) error {
+	sent, _ := n.path(w).enqueue(0)
+	arrival := sent.Add(n.delay(w))
 	for {
 		switch {
 		case ctx.Err() != nil:
@@ -146,7 +151,7 @@ func (n *Network) travel(ctx context.Context, w way, limit time.Time) error {
 			return os.ErrDeadlineExceeded
 		case !passed(arrival):
 			n.wait(&n.topology, ctx.Done(), earliest(arrival, limit))
-		case n.open(w):
+		case n.open(w) && n.accepts(dial):
 			return nil
 		default:
 			n.wait(&n.topology, ctx.Done(), limit)
@@ -198,7 +203,7 @@ func (h *Host) powerOn() {
 	}
 	h.net.rewireLocked(func() { h.down = false })
 	for _, p := range h.net.pipes {
-		if p.way.to == h.ip && p.to.gone && len(p.items) > 0 {
+		if p.way.to == h.ip && p.to.gone && (len(p.items) > 0 || len(p.unsent) > 0) {
 			p.to.refuse()
 		}
 	}

@@ -22,6 +22,7 @@ type Network struct {
 	hosts    map[string]*Host
 	links    map[way]*rand.Rand
 	blocked  map[way]bool
+	settings map[way]*linkState
 	pipes    []*pipe // of connections with at least one open end
 	min, max time.Duration
 	loss     float64
@@ -35,10 +36,11 @@ type way struct{ from, to string }
 // New returns a network whose random choices are derived from seed.
 func New(seed uint64) *Network {
 	return &Network{
-		seed:    seed,
-		hosts:   map[string]*Host{},
-		links:   map[way]*rand.Rand{},
-		blocked: map[way]bool{},
+		seed:     seed,
+		hosts:    map[string]*Host{},
+		links:    map[way]*rand.Rand{},
+		blocked:  map[way]bool{},
+		settings: map[way]*linkState{},
 	}
 }
 
@@ -94,6 +96,11 @@ func (n *Network) Block(from, to string) {
 	n.rewire(func() { n.blocked[way{canonical(from), canonical(to)}] = true })
 }
 
+// Unblock opens one direction that Block or Partition has blocked.
+func (n *Network) Unblock(from, to string) {
+	n.rewire(func() { delete(n.blocked, way{canonical(from), canonical(to)}) })
+}
+
 // Partition blocks both directions between hosts of different groups, in addition to existing blocks. Hosts in
 // no group still reach all others.
 func (n *Network) Partition(groups ...[]string) {
@@ -134,6 +141,7 @@ func (n *Network) rewireLocked(change func()) {
 	change()
 	for _, p := range n.pipes {
 		p.resend(now)
+		p.transmit()
 	}
 	for _, h := range n.hosts {
 		h.dropInTransit(now)
@@ -161,7 +169,14 @@ func (n *Network) link(w way) *rand.Rand {
 }
 
 func (n *Network) delay(w way) time.Duration {
-	if w.from == w.to || n.max <= 0 {
+	if w.from == w.to {
+		return 0
+	}
+	return n.baseDelay(w) + n.extraDelay(w)
+}
+
+func (n *Network) baseDelay(w way) time.Duration {
+	if n.max <= 0 {
 		return 0
 	}
 	if n.max <= n.min {

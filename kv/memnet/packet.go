@@ -78,7 +78,7 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	n, w := c.host.net, way{c.host.ip, to.Addr().String()}
 	c.host.sent.Packets++
 	c.host.sent.Bytes += uint64(len(b))
-	if !n.open(w) || n.chance(w, n.lost(w)) {
+	if !n.open(w) || !n.fits(w, len(b)) || n.chance(w, n.lost(w)) {
 		return len(b), nil
 	}
 	c.deliver(w, int(to.Port()), b)
@@ -91,7 +91,11 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 // deliver queues a packet at its destination, if that exists and has room.
 func (c *packetConn) deliver(w way, port int, b []byte) {
 	n := c.host.net
-	p := packet{arrival: time.Now().Add(n.delay(w)), way: w, from: c.addr, bytes: slices.Clone(b)}
+	sent, ok := n.path(w).enqueuePacket(len(b))
+	if !ok {
+		return
+	}
+	p := packet{arrival: sent.Add(n.delay(w)), way: w, from: c.addr, bytes: slices.Clone(b)}
 	to := n.hosts[w.to].packets[port]
 	if to == nil || len(to.queue) >= packetQueue {
 		return

@@ -7,13 +7,15 @@ import (
 	"grapevine/internal/notify"
 )
 
-// window is the maximum number of unread bytes in one direction, including those in transit.
+// window is the maximum number of unread bytes in one direction, including those in transit and in the send
+// buffer.
 const window = 256 << 10
 
 // pipe is one direction of a connection. It holds the sent data that has not been read, in order.
 type pipe struct {
 	net   *Network
 	way   way
+	dial  way   // the direction in which the connection was opened
 	to    *conn // the end that reads
 	items []item
 	bytes int
@@ -21,6 +23,10 @@ type pipe struct {
 	// broken is a reset for the reading end; its arrival is zero if there is none.
 	broken  item
 	changed notify.Signal
+
+	unsent  []byte // the send buffer: data that waits for bandwidth or a larger MTU
+	ending  bool   // the end of the stream follows unsent
+	waiting bool   // the last burst is still in a bottleneck
 }
 
 // item is data or the end of a stream, in transit or unread. A reset is an item too.
@@ -31,34 +37,93 @@ type item struct {
 	end     bool
 }
 
-// send sends an item. It never arrives before earlier ones.
-func (p *pipe) send(i item) {
-	i.arrival = time.Now().Add(p.net.delay(p.way) + p.net.retransmission(p.way))
+// write sends data, or keeps it in the send buffer.
+func (p *pipe) write(b []byte) {
+	p.bytes += len(b)
+	p.unsent = append(p.unsent, b...)
+	p.transmit()
+}
+
+// end sends the end of the stream after all data.
+func (p *pipe) end() {
+	p.ending = true
+	p.transmit()
+}
+
+// transmit sends as much of the send buffer as the link allows now.
+func (p *pipe) transmit() {
+	if len(p.unsent) > 0 && !p.waiting && p.net.fits(p.way, min(len(p.unsent), segmentBytes)) {
+		p.sendBurst()
+	}
+	if len(p.unsent) == 0 && p.ending {
+		p.ending = false
+		p.send(item{end: true}, time.Now())
+	}
+}
+
+// sendBurst sends the next part of the send buffer. A stream has only one burst in a bottleneck, so that streams
+// take turns.
+func (p *pipe) sendBurst() {
+	path := p.net.path(p.way)
+	if len(path) > 0 && !p.open() {
+		return // it would use no bandwidth now, and arrive all at once later
+	}
+	size := min(len(p.unsent), path.burstBytes())
+	sent, next := path.enqueue(size)
+	p.send(item{bytes: p.unsent[:size]}, sent)
+	p.unsent = p.unsent[size:]
+	if len(p.unsent) == 0 {
+		p.unsent = nil
+	}
+	if len(path) > 0 {
+		p.waiting = true
+		time.AfterFunc(time.Until(next), p.resume)
+	}
+}
+
+func (p *pipe) resume() {
+	p.net.mu.Lock()
+	defer p.net.mu.Unlock()
+	p.waiting = false
+	p.transmit()
+}
+
+// dropUnsent empties the send buffer.
+func (p *pipe) dropUnsent() {
+	p.bytes -= len(p.unsent)
+	p.unsent, p.ending = nil, false
+}
+
+// open reports whether data can arrive.
+func (p *pipe) open() bool { return p.net.open(p.way) && p.net.accepts(p.dial) }
+
+// send sends an item that has passed all bottlenecks at the time sent. It never arrives before earlier ones.
+func (p *pipe) send(i item, sent time.Time) {
+	i.arrival = sent.Add(p.net.delay(p.way) + p.net.retransmission(p.way))
 	if i.arrival.Before(p.last) {
 		i.arrival = p.last
 	}
 	p.last = i.arrival
 	p.items = append(p.items, i)
-	p.bytes += len(i.bytes)
 	p.changed.Notify()
 }
 
 // arrived reports whether the reading end can see an item.
 func (p *pipe) arrived(i item) bool {
-	return i.landed || !i.arrival.IsZero() && passed(i.arrival) && p.net.open(p.way)
+	return i.landed || !i.arrival.IsZero() && passed(i.arrival) && p.open()
 }
 
 // due returns when the reading end has to check again.
 func (p *pipe) due() time.Time {
 	var due time.Time
-	if len(p.items) > 0 && p.net.open(p.way) {
+	if len(p.items) > 0 && p.open() {
 		due = p.items[0].arrival
 	}
 	return earliest(due, p.brokenDue())
 }
 
 func (p *pipe) brokenDue() time.Time {
-	if !p.net.open(p.way) {
+	if !p.open() {
 		return time.Time{}
 	}
 	return p.broken.arrival
@@ -91,12 +156,14 @@ func (p *pipe) unread() bool { return p.bytes > 0 }
 
 // drop discards everything, because the reading end is gone.
 func (p *pipe) drop() {
+	p.dropUnsent()
 	p.items, p.bytes = nil, 0
 	p.changed.Notify()
 }
 
 // dropInTransit discards data that has not arrived, because its sender is down and can't send it again.
 func (p *pipe) dropInTransit() {
+	p.dropUnsent()
 	p.items = slices.DeleteFunc(p.items, func(i item) bool { return !i.landed })
 	p.bytes = 0
 	for _, i := range p.items {
@@ -121,7 +188,7 @@ func (p *pipe) land(now time.Time) {
 // resend sets a new arrival time for delayed items, if the link is open.
 func (p *pipe) resend(now time.Time) {
 	defer p.changed.Notify()
-	if !p.net.open(p.way) {
+	if !p.open() {
 		return
 	}
 	again := func(i *item) {
