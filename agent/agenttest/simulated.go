@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/agent/api"
@@ -46,7 +47,8 @@ type Simulated struct {
 	source   discovering.Source // of all kinds; nil: the node is configured for none
 	services *services.Set
 	dir      string
-	wiped    int // number of calls to Wipe
+	wiped    int          // number of calls to Wipe
+	clock    atomic.Int64 // offset of the wall clock, as a time.Duration
 	join     *cluster.Join
 	log      *logFile
 	up       bool
@@ -76,6 +78,24 @@ func (n *Simulated) Wipe(token identity.Token) *Simulated {
 	}
 	return n.Joins(token)
 }
+
+// Move gives a stopped node a new IP address. Its old address no longer responds.
+func (n *Simulated) Move(ip string) *Simulated {
+	n.s.t.Helper()
+	if n.up {
+		n.s.t.Fatalf("%s: move to %s: the node is running", n.Name, ip)
+	}
+	n.s.Network.Host(n.IP).PowerOff()
+	n.IP = ip
+	return n
+}
+
+// SetClock sets how far the node's wall clock is ahead of the true time. It may be called at any time, and the offset
+// remains after a restart. Timers are not affected.
+func (n *Simulated) SetClock(offset time.Duration) { n.clock.Store(int64(offset)) }
+
+// now returns the time of the node's wall clock.
+func (n *Simulated) now() time.Time { return time.Now().Add(time.Duration(n.clock.Load())) }
 
 // Up reports whether the node is running.
 func (n *Simulated) Up() bool { return n.up }
@@ -137,7 +157,9 @@ func (n *Simulated) TryStart() (err error) {
 
 // open builds the table before the cluster starts, as an agent does.
 func (n *Simulated) open(logger *slog.Logger) (_ *cluster.Node, err error) {
-	n.services, err = services.New(services.Options{ID: n.ID, Name: n.Name, Version: "0.0.1", Store: n.Store, Secrets: n.Secrets, Logger: logger})
+	n.services, err = services.New(services.Options{
+		ID: n.ID, Name: n.Name, Version: "0.0.1", Store: n.Store, Secrets: n.Secrets, Logger: logger, Now: n.now,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +291,7 @@ func (n *Simulated) Delete(key string, within time.Duration) (kv.Rev, error) {
 func (n *Simulated) propose(op kv.Op, within time.Duration) (kv.Rev, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
-	result, err := n.Cluster.Propose(ctx, kv.Txn{Then: []kv.Op{op}, By: "test", At: time.Now()})
+	result, err := n.Cluster.Propose(ctx, kv.Txn{Then: []kv.Op{op}, By: "test", At: n.now()})
 	return result.Rev, err
 }
 
