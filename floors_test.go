@@ -172,6 +172,7 @@ var floors = map[string]int{
 	"internal/kube":                2,  // a client of the Kubernetes API
 	"internal/kubetest":            1,  // a real Kubernetes API server, for tests
 	"internal/outbound":            1,  // the HTTP client for providers, collectors and webhooks
+	"internal/clock":               0,  // the time of the cluster
 	"internal/notify":              0,  // wakes all goroutines that wait for a change
 	"internal/escape":              0,  // escapes control characters for terminals and logs
 	"internal/fsync":               0,  // makes new files survive a power failure

@@ -314,6 +314,7 @@ func (a *Agent) build() {
 		Store: a.store, Node: a.node, Logger: a.logger, Secrets: a.secrets, Reload: a.Reload, Metrics: scrape, Observe: a.metrics.observe, Leases: a.leases, Waiting: a.waiting, Level: cluster.FeatureLevel,
 		Tunnels:    a.services.Tunnels,
 		Debug:      a.addToBundle,
+		Now:        a.services.Clock.Now,
 		Reclaiming: func() time.Duration { return max(0, cluster.ReclaimTime-time.Since(a.started)) },
 	}
 	if a.gateway != nil {

@@ -18,7 +18,7 @@ import (
 // compile does not release what only the previous table used. After the new table has gone live, the caller must pass
 // the changes to settle.
 func (g *Gateway) compile(previous *Table, p *plan.Plan) (*Table, *tableChanges) {
-	t := &Table{gateway: g, plan: p, hash: p.Hash(), builtAt: time.Now(), probes: probePaths(&p.Settings.Ready), unmatched: g.metrics.route("")}
+	t := &Table{gateway: g, now: g.options.Now, plan: p, hash: p.Hash(), builtAt: time.Now(), probes: probePaths(&p.Settings.Ready), unmatched: g.metrics.route("")}
 	timeouts := &p.Settings.Timeouts
 	t.clientLimits = http1.Limits{
 		NoHTTP2:     p.Settings.HTTPS.HTTP2 == "off",

@@ -138,7 +138,7 @@ func (t *Table) matchAs(method string, announced []byte, req *exchange.Request, 
 	}
 	q.Method, q.Host, q.Path, q.Query, q.Announced = method, host, path.Canonical, query, announced
 	q.Fields, q.Client = req.Fields, req.Client.Unmap().WithZone("") // ranges have no zones
-	q.Listener = spec.ListenerName(req.Listener)
+	q.Listener, q.Clock = spec.ListenerName(req.Listener), t.now
 	if len(req.Withheld) > 0 {
 		q.fields = append(append(q.fields, req.Fields...), req.Withheld...)
 		q.Fields = q.fields

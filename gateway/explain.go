@@ -163,7 +163,7 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	}
 	ask := &routing.Request{
 		Method: x.Request.Method, Host: []byte(e.Host), Path: path.Canonical, Query: query, Fields: matched.Fields, Client: matched.Client,
-		Listener: spec.ListenerName(x.Request.Listener),
+		Listener: spec.ListenerName(x.Request.Listener), Clock: t.now,
 	}
 	if found.preflight {
 		ask.Method, ask.Announced = cors.Announced(&x.Request)

@@ -1,8 +1,6 @@
 package gateway
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/exchange"
@@ -25,7 +23,7 @@ func (g *Gateway) injectionFeature() feature {
 			if fault == nil || r.planned.Blocked {
 				return nil
 			}
-			if time.Now().Before(fault.Until.Time) {
+			if g.options.Now().Before(fault.Until.Time) {
 				return []spec.Fault{{Key: r.planned.Key, Field: "fault", Problem: "is in effect: " + inject.Describe(fault)}}
 			}
 			return []spec.Fault{{Key: r.planned.Key, Field: "fault.until", Problem: "is in the past, so no faults are injected; change the time, or remove fault"}}
@@ -41,5 +39,5 @@ func (c *compiler) injection(r *route, s *spec.Route, forwarded bool) exchange.S
 		return exchange.Step{}
 	}
 	g, counts := c.gateway, c.gateway.metrics.of(r)
-	return inject.New(s.Fault, &g.delayed, func(kind string) { counts.count(g.injected, kind) })
+	return inject.New(s.Fault, &g.delayed, func(kind string) { counts.count(g.injected, kind) }, g.options.Now)
 }

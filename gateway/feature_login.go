@@ -12,6 +12,7 @@ import (
 func (g *Gateway) loginFeature() feature {
 	g.logins = login.New(&g.keys, g.refreshKeys, g.tokens, g.logger)
 	g.logins.UseRevocations(&g.revoked)
+	g.logins.UseClock(g.options.Now)
 	return feature{
 		begin: func(c *compiler) { c.hasLogins = len(c.logins()) > 0 || c.hasInvalidAuth() },
 		install: func(t *Table) {

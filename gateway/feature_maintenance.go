@@ -14,7 +14,7 @@ import (
 )
 
 func (g *Gateway) maintenanceFeature() feature {
-	g.maintenance = maintenance.New(g.options.Keeper)
+	g.maintenance = maintenance.New(g.options.Keeper, g.options.Now)
 	return feature{
 		read: func(kv.View) {
 			if g.live == nil {

@@ -136,7 +136,7 @@ type documentedRoute struct {
 // serves implements openapi.Route.Serves. It matches the templates like paths, so a {parameter} matches no literal.
 func (d documentedRoute) serves(method, public, received string) (access openapi.Access, ok bool) {
 	path, err := routing.Canonical([]byte(public))
-	q := &routing.Request{Method: method, Host: d.host, Path: path.Canonical}
+	q := &routing.Request{Method: method, Host: d.host, Path: path.Canonical, Clock: d.table.now}
 	if err != nil || routeOf(d.table.trie.Match(q).Rule) != d.route || d.route.planned.Layer == plan.LayerAnnounced && d.table.trie.Reserved(q) != nil {
 		return access, false
 	}

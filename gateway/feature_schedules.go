@@ -12,8 +12,8 @@ import (
 // A schedule is a condition that each request compares with the clock. The table is the same before and after it.
 
 func schedulesFeature() feature {
-	return feature{lintRoute: func(_ *Table, r *route) []spec.Fault {
-		if !r.schedule().Ended(time.Now()) {
+	return feature{lintRoute: func(t *Table, r *route) []spec.Fault {
+		if !r.schedule().Ended(t.now()) {
 			return nil
 		}
 		return []spec.Fault{{
@@ -75,14 +75,15 @@ func (g *guards) closed(inactive *route) *route {
 	t := g.compiler.Table
 	r := &route{id: inactive.id, planned: inactive.planned, routeState: &routeState{pages: t.pages, cors: t.cors}}
 	r.metrics.Store(t.gateway.metrics.of(t.routes.Get(inactive.planned.Key)))
-	r.program.Store(refusal(t.unrouted, t.cors.Request(), exchange.Step{Name: "schedule", Request: inactive.failInactive}))
+	fail := func(x *exchange.Exchange) bool { return inactive.failInactive(x, t.now) }
+	r.program.Store(refusal(t.unrouted, t.cors.Request(), exchange.Step{Name: "schedule", Request: fail}))
 	built, _ := g.copies.LoadOrStore(key, r)
 	return built.(*route)
 }
 
-func (r *route) failInactive(x *exchange.Exchange) bool {
+func (r *route) failInactive(x *exchange.Exchange, now func() time.Time) bool {
 	if x.DryRun != nil {
-		why := r.rules[len(r.rules)-1].Schedule().WhyInactive(time.Now()) // of a blocked route, only the last rule has conditions
+		why := r.rules[len(r.rules)-1].Schedule().WhyInactive(now()) // of a blocked route, only the last rule has conditions
 		x.DryRun.GovernedBy("activeFrom and activeUntil in gateway/routes/" + r.id)
 		x.DryRun.Refuse(404, "no_route", fmt.Sprintf("Route %s is inactive: %s. It restricts access, so no more open route receives its requests.", r.id, why))
 	}

@@ -27,6 +27,7 @@ type tokenState struct {
 }
 
 func (g *Gateway) tokensFeature() feature {
+	g.revoked.Now = g.options.Now
 	f := feature{
 		read: func(view kv.View) {
 			g.keys.Read(view)

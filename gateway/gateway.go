@@ -97,6 +97,9 @@ type Options struct {
 	MaxMetricIDs int
 	// CacheSize is the memory for the response cache in bytes; 0: 256 MiB, or a quarter of the memory limit if that is less.
 	CacheSize int64
+	// Now returns the time with which stored times are compared, such as the end of a maintenance. Requests call it, so it
+	// must be fast. Nil: time.Now.
+	Now func() time.Time
 	// OnSwap is called with each new live table, one at a time; nil: no callback.
 	OnSwap func(*Table)
 }
@@ -139,6 +142,9 @@ type Gateway struct {
 // New returns a gateway that serves nothing until Load.
 func New(o Options) *Gateway {
 	o.Steps = slices.Clone(o.Steps)
+	if o.Now == nil {
+		o.Now = time.Now
+	}
 	g := &Gateway{options: o, source: o.Source, static: cmp.Or(o.Static, &spec.File{}), logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))}
 	g.metrics = newMetrics(g.newLabels("routes"))
 	g.upstreams = upstream.NewRegistry(upstream.Options{

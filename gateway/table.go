@@ -20,6 +20,7 @@ import (
 
 // Table is an immutable route table with everything that a request needs.
 type Table struct {
+	now       func() time.Time // Options.Now
 	gateway   *Gateway
 	plan      *plan.Plan
 	hash      string
@@ -147,11 +148,11 @@ const (
 // status describes a live route, which other routes may still hide.
 func (t *Table) status(r *route) RouteStatus {
 	row := statusOf(r.planned)
-	row.Maintenance = t.windows.ActiveFor(r.clusterID(), time.Now())
+	row.Maintenance = t.windows.ActiveFor(r.clusterID(), t.now())
 	if row.State != stateLive {
 		return row
 	}
-	if now := time.Now(); !r.schedule().Active(now) {
+	if now := t.now(); !r.schedule().Active(now) {
 		row.State, row.Problem = stateInactive, r.schedule().WhyInactive(now)
 	} else if by := t.shadowing(r); by != nil {
 		row.State, row.Problem = stateShadowed, fmt.Sprintf("route %q gets all its requests", by.ID)

@@ -31,7 +31,7 @@ func (a *API) authenticate(c *call, op operation) error {
 		return nil
 	}
 	behind := a.waitingReason() // before the store is read, because the token may arrive in between
-	token, err := access.Find(a.Store.View(), text, time.Now())
+	token, err := access.Find(a.Store.View(), text, a.Now())
 	if err != nil {
 		a.wrongTokens.wait(c.r.Context(), hostOf(c.r.RemoteAddr))
 		if ours && behind != "" {
@@ -50,7 +50,7 @@ func (a *API) authenticateCertificate(c *call) error {
 		return fail(codeUnauthorized, "this address needs a token: create one with agent token create on a node, and send it as Authorization: Bearer TOKEN; "+
 			"or a client certificate, if the node runs with --admin-client-ca")
 	}
-	token, err := access.OfCertificate(c.r.TLS.PeerCertificates[0], time.Now())
+	token, err := access.OfCertificate(c.r.TLS.PeerCertificates[0], a.Now())
 	if err != nil {
 		return fail(codeDenied, "%v", err)
 	}
@@ -102,7 +102,7 @@ func (a *API) endWithToken(ctx context.Context, cancel context.CancelFunc, token
 	defer cancel()
 	var expired <-chan time.Time
 	if !token.Expires.IsZero() {
-		timer := time.NewTimer(time.Until(token.Expires))
+		timer := time.NewTimer(token.Expires.Sub(a.Now()))
 		defer timer.Stop()
 		expired = timer.C
 	}
@@ -227,7 +227,7 @@ func (a *API) createAccess(c *call) error {
 	if err := c.document(maxSmallBody, &doc); err != nil {
 		return err
 	}
-	wanted, err := doc.token(time.Now())
+	wanted, err := doc.token(a.Now())
 	if err != nil {
 		return err
 	}
@@ -306,7 +306,7 @@ func (a *API) revokeAccess(c *call) error {
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		_, err := a.Log.Propose(ctx, kv.Txn{
-			Then: []kv.Op{kv.Delete(kv.Key(access.Prefix + c.rest))}, ID: c.id, By: a.by(c), At: time.Now(), Message: fmt.Sprintf("token %s revoked", c.rest),
+			Then: []kv.Op{kv.Delete(kv.Key(access.Prefix + c.rest))}, ID: c.id, By: a.by(c), At: a.Now(), Message: fmt.Sprintf("token %s revoked", c.rest),
 		})
 		if err == nil {
 			c.audited = true

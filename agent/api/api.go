@@ -102,6 +102,8 @@ type Options struct {
 	Secrets *secrets.Box
 	// Cluster is the node's cluster; nil: it is in none.
 	Cluster Cluster
+	// Now returns the cluster's time. Nil: time.Now.
+	Now func() time.Time
 	// CutOff returns the time since the node's last contact with the cluster's leader. If CutOff is nil, the node
 	// always counts as connected.
 	CutOff func() time.Duration
@@ -147,6 +149,9 @@ func New(o Options) *API {
 	o.Heartbeat = cmp.Or(o.Heartbeat, DefaultHeartbeat)
 	o.Bound = cmp.Or(o.Bound, DefaultBound)
 	o.WaitBound = cmp.Or(o.WaitBound, DefaultWaitBound)
+	if o.Now == nil {
+		o.Now = time.Now
+	}
 	if o.Reclaiming == nil {
 		o.Reclaiming = func() time.Duration { return 0 }
 	}

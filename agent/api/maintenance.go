@@ -133,7 +133,7 @@ func (a *API) maintenanceOf(c *call, key kv.Key) ([]byte, []spec.Fault, error) {
 	if !m.Enabled {
 		return nil, nil, invalidValues(codeInvalid, spec.Faults{{Key: string(key), Field: "enabled", Value: "false", Problem: "must be true; to end a maintenance, use DELETE"}})
 	}
-	now := time.Now()
+	now := a.Now()
 	if given := c.query["for"]; given != "" {
 		var span spec.Duration
 		switch err := span.UnmarshalText([]byte(given)); {

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"time"
 
 	"grapevine/agent/access"
 	"grapevine/gateway/replay"
@@ -48,7 +47,7 @@ func (a *API) plan(c *call) error {
 		return err
 	}
 	b := batch{epoch: a.epoch(), seal: a.seal}
-	trial := kv.Txn{ID: c.id, By: a.by(c), At: time.Now(), Then: b.ops("operations", doc.Operations)}
+	trial := kv.Txn{ID: c.id, By: a.by(c), At: a.Now(), Then: b.ops("operations", doc.Operations)}
 	if err := b.err(); err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func (a *API) revokeSessions(c *call) error {
 	if err := c.document(maxSmallBody, &doc); err != nil {
 		return err
 	}
-	entry, err := doc.entry(time.Now())
+	entry, err := doc.entry(a.Now())
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (r RevocationRequest) entry(now time.Time) (e revocation.Entry, err error) 
 func (a *API) listRevocations(c *call) error {
 	list := RevocationList{Revocations: []Revocation{}}
 	for stored, entry := range revocation.All(a.Store.View()) {
-		if time.Now().Before(entry.Expires) {
+		if a.Now().Before(entry.Expires) {
 			list.Revocations = append(list.Revocations, Revocation{*entry, stored.By})
 		}
 	}

@@ -248,7 +248,7 @@ func (a *API) noteRollouts(w *writeResult, s *rolloutStart, t kv.Txn, before kv.
 	if s != nil {
 		by, _ := kv.AuthorOf(t.By)
 		w.started = &Rollout{
-			ID: s.record.ID, Rev: w.result.Rev.String(), By: by, Message: t.Message, Deadline: time.Now().Add(s.record.Timeout).UTC().Truncate(time.Second), Keys: w.result.Changed,
+			ID: s.record.ID, Rev: w.result.Rev.String(), By: by, Message: t.Message, Deadline: a.Now().Add(s.record.Timeout).UTC().Truncate(time.Second), Keys: w.result.Changed,
 			Nodes: s.record.Nodes, Baseline: s.record.Baseline, Manual: s.record.Manual, PeriodMs: s.record.Limits.Period.Milliseconds(),
 		}
 		return

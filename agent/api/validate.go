@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -19,7 +18,7 @@ func (a *API) validate(c *call) error {
 		return err
 	}
 	verdict := Verdict{Faults: []spec.Fault{}, Notices: []spec.Fault{}}
-	trial := kv.Txn{ID: c.id, By: a.by(c), At: time.Now()}
+	trial := kv.Txn{ID: c.id, By: a.by(c), At: a.Now()}
 	for _, name := range slices.Sorted(maps.Keys(doc.Values)) {
 		if err := c.covers(name); err != nil {
 			return err

@@ -101,7 +101,7 @@ const auditedKeys = 10
 // write executes a transaction, or validates it for a dry run, and waits for the receipt.
 func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 	c.audited = true
-	t.ID, t.At = c.id, time.Now()
+	t.ID, t.At = c.id, a.Now()
 	if c.writes++; c.writes > 1 { // the leader applies each transaction id only once
 		t.ID = rand.Text()
 	}

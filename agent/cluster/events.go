@@ -68,5 +68,5 @@ func (n *Node) CertificateOverdue() (expires time.Time, overdue bool) {
 	if m == nil || m.id.Insecure() {
 		return time.Time{}, false
 	}
-	return m.id.Expires(), time.Until(m.id.Expires()) < certificateAlarm
+	return m.id.Expires(), m.id.Expires().Sub(n.o.Clock.Now()) < certificateAlarm
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"grapevine/agent/internal/peer"
 	"grapevine/agent/mux"
 	"grapevine/internal/bootstrap"
+	"grapevine/internal/clock"
 	"grapevine/kv"
 )
 
@@ -63,6 +65,7 @@ var errJoining = &api.NotReadyError{Reason: "this node has not joined its cluste
 // New returns a Node. A member of a cluster, and a node that founds one, has entered the cluster when New
 // returns, without waiting for other nodes. A node that joins a cluster does so in Run.
 func New(o Options) (_ *Node, err error) {
+	o.Clock = cmp.Or(o.Clock, clock.New(nil))
 	n := &Node{o: o, router: newRouter(o), entered: make(chan struct{})}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	defer func() {
@@ -188,7 +191,10 @@ func (n *Node) findAddress() (mux.Advertised, error) {
 }
 
 func (n *Node) identity() identity.Options {
-	return identity.Options{Path: n.file("identity"), Node: n.o.ID, Insecure: n.o.Insecure, Denied: func(node string) bool { return isDenied(n.o.Store, node) }}
+	return identity.Options{
+		Path: n.file("identity"), Node: n.o.ID, Insecure: n.o.Insecure, Clock: n.o.Clock,
+		Denied: func(node string) bool { return isDenied(n.o.Store, node) },
+	}
 }
 
 // file returns a path in the node's folder, or "" if everything is in memory.

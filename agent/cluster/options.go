@@ -8,13 +8,13 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"time"
 
 	"grapevine/agent/events"
 	"grapevine/agent/identity"
 	"grapevine/agent/jwks"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
+	"grapevine/internal/clock"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
@@ -98,8 +98,8 @@ type Options struct {
 	// Timing and Gossip are for tests; zero means the defaults.
 	Timing consensus.Timing
 	Gossip gossip.Timings
-	// Now returns the time of the node's wall clock. Nil: time.Now. Simulations set it.
-	Now func() time.Time
+	// Clock is the node's clock, which it keeps at the cluster's time. Optional.
+	Clock *clock.Clock
 }
 
 // Gateway is the part of this node's gateway that other nodes call. owner is the calling node.

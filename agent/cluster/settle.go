@@ -239,7 +239,7 @@ func (m *member) try(ops []kv.Op) error {
 // importKeys writes the keys of a node after the alarm is cleared.
 func (m *member) importKeys(ctx context.Context, node, by string, ops []kv.Op) (rev string, err error) {
 	for {
-		result, err := m.n.Propose(ctx, kv.Txn{Then: ops, By: by, At: time.Now(), Message: "what node " + node + " held, in place of what was there"})
+		result, err := m.n.Propose(ctx, kv.Txn{Then: ops, By: by, At: m.n.o.Clock.Now(), Message: "what node " + node + " held, in place of what was there"})
 		if err == nil {
 			return result.Rev.String(), nil
 		}

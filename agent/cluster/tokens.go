@@ -32,17 +32,17 @@ func (n *Node) CreateToken(ctx context.Context, wish api.TokenWish) (secret stri
 	if err != nil {
 		return "", api.Token{}, &api.RefusedError{Reason: err.Error()}
 	}
-	token, record, err := m.id.Cluster().NewToken(identity.TokenOptions{Role: role, Life: wish.TTL, Uses: wish.Uses, Seeds: m.seedAddresses()})
+	token, record, err := m.id.Cluster().NewToken(identity.TokenOptions{Role: role, Life: wish.TTL, Uses: wish.Uses, Seeds: m.seedAddresses(), Now: n.o.Clock.Now()})
 	if err != nil {
 		return "", api.Token{}, &api.RefusedError{Reason: err.Error()}
 	}
 	_, err = n.Propose(ctx, kv.Txn{
-		Then: []kv.Op{kv.Put(kv.Key(record.Key()), record.Encode())}, By: api.Author(ctx), At: time.Now(), Message: "join token for role " + string(role),
+		Then: []kv.Op{kv.Put(kv.Key(record.Key()), record.Encode())}, By: api.Author(ctx), At: n.o.Clock.Now(), Message: "join token for role " + string(role),
 	})
 	if err != nil {
 		return "", api.Token{}, err
 	}
-	return token.Encode(), shown(record), nil
+	return token.Encode(), n.shown(record), nil
 }
 
 // seedAddresses returns the addresses of this node and of some others, voters first.
@@ -56,10 +56,10 @@ func (m *member) seedAddresses() []string {
 	return seeds
 }
 
-func shown(r identity.TokenRecord) api.Token {
+func (n *Node) shown(r identity.TokenRecord) api.Token {
 	return api.Token{
 		ID: r.ID, Role: string(r.Role), Created: r.Created, Expires: r.Expires, Uses: r.Uses, Used: len(r.UsedBy),
-		State: string(r.State(time.Now())),
+		State: string(r.State(n.o.Clock.Now())),
 	}
 }
 
@@ -74,7 +74,7 @@ func (n *Node) Tokens(context.Context) ([]api.Token, error) {
 		if err != nil {
 			return nil, fmt.Errorf("key %s: %w", entry.Key, err)
 		}
-		tokens = append(tokens, shown(record))
+		tokens = append(tokens, n.shown(record))
 	}
 	slices.SortFunc(tokens, func(a, b api.Token) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID)) })
 	return tokens, nil
@@ -93,7 +93,7 @@ func (n *Node) RevokeToken(ctx context.Context, id string) error {
 		return &api.NotFoundError{What: "token", Name: id}
 	}
 	_, err = n.Propose(ctx, kv.Txn{
-		Then: []kv.Op{kv.Delete(kv.Key(identity.TokenPrefixKey + id))}, By: api.Author(ctx), At: time.Now(), Message: "token revoked",
+		Then: []kv.Op{kv.Delete(kv.Key(identity.TokenPrefixKey + id))}, By: api.Author(ctx), At: n.o.Clock.Now(), Message: "token revoked",
 	})
 	return err
 }
@@ -155,13 +155,13 @@ func (m *member) useToken(ctx context.Context, id, node string, key identity.Pub
 		if err != nil {
 			return err
 		}
-		used, changed, err := record.UseBy(node, key, time.Now())
+		used, changed, err := record.UseBy(node, key, m.n.o.Clock.Now())
 		if err != nil || !changed {
 			return err
 		}
 		result, err := m.n.Propose(ctx, kv.Txn{
 			Compare: []kv.Compare{{Key: entry.Key, Target: kv.TargetModRev, Rev: entry.ModRev}},
-			Then:    []kv.Op{kv.Put(entry.Key, used.Encode())}, At: time.Now(), Message: "join token used by node " + node,
+			Then:    []kv.Op{kv.Put(entry.Key, used.Encode())}, At: m.n.o.Clock.Now(), Message: "join token used by node " + node,
 		})
 		if err != nil {
 			return asRefusal(err)
@@ -224,7 +224,7 @@ func (m *member) askWithToken(ctx context.Context) ([]byte, error) {
 
 // certificateAlarmText returns "" unless this node's certificate has expired or will soon.
 func (m *member) certificateAlarmText() string {
-	left := time.Until(m.id.Expires())
+	left := m.id.Expires().Sub(m.n.o.Clock.Now())
 	switch {
 	case m.id.Insecure() || left >= certificateAlarm:
 		return ""

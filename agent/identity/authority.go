@@ -85,7 +85,7 @@ func (a *Authority) Sign(head []byte) [ed25519.SignatureSize]byte {
 }
 
 // issue returns a certificate for a node, valid for a year.
-func (a *Authority) issue(node string, role Role, key ed25519.PublicKey) ([]byte, error) {
+func (a *Authority) issue(node string, role Role, key ed25519.PublicKey, now time.Time) ([]byte, error) {
 	if err := CheckNodeID(node); err != nil {
 		return nil, err
 	}
@@ -93,7 +93,6 @@ func (a *Authority) issue(node string, role Role, key ed25519.PublicKey) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	now := time.Now()
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
 		Subject:               pkix.Name{CommonName: node},
 		DNSNames:              []string{a.cluster.nodeName(node), a.cluster.name()},
@@ -112,12 +111,12 @@ func (a *Authority) issue(node string, role Role, key ed25519.PublicKey) ([]byte
 
 // issueFor issues a certificate for the key in a request, which must be signed by that key. The other fields of
 // the request are ignored.
-func (a *Authority) issueFor(node string, role Role, request []byte) ([]byte, error) {
+func (a *Authority) issueFor(node string, role Role, request []byte, now time.Time) ([]byte, error) {
 	key, err := requestKey(request)
 	if err != nil {
 		return nil, err
 	}
-	return a.issue(node, role, key)
+	return a.issue(node, role, key, now)
 }
 
 func newRequest(node string, key ed25519.PrivateKey) ([]byte, error) {

@@ -18,7 +18,7 @@ func Forge(t testing.TB, forger, victim *Identity) *Identity {
 	ca := *victim.cluster.ca
 	ca.PublicKey = forger.cluster.ca.PublicKey
 	pretended := &Authority{cluster: &Cluster{ca: &ca, id: victim.cluster.id}, caKey: forger.authority.caKey}
-	der, err := pretended.issue(forger.self.Node, Voter, forger.key.Public().(ed25519.PublicKey))
+	der, err := pretended.issue(forger.self.Node, Voter, forger.key.Public().(ed25519.PublicKey), forger.time())
 	if err != nil {
 		t.Fatal(err)
 	}

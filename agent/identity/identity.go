@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/internal/clock"
 	"grapevine/kv"
 )
 
@@ -29,6 +30,8 @@ type Options struct {
 	// Denied reports whether a node was revoked; nil means that none is. It is called in each handshake and must
 	// be fast.
 	Denied func(node string) bool
+	// Clock is used to issue and verify certificates and tokens; nil: the system's.
+	Clock *clock.Clock
 }
 
 // Identity is this node's membership in a cluster, with its keys and certificates.
@@ -59,7 +62,7 @@ func Found(o Options) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	der, err := authority.issue(o.Node, Voter, key.Public().(ed25519.PublicKey))
+	der, err := authority.issue(o.Node, Voter, key.Public().(ed25519.PublicKey), o.Clock.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -215,6 +218,8 @@ func (i *Identity) change(to func(*holding) (*holding, error)) error {
 	i.now.Store(next)
 	return nil
 }
+
+func (i *Identity) time() time.Time { return i.options.Clock.Now() }
 
 func (i *Identity) denied(node string) bool {
 	return i.options.Denied != nil && i.options.Denied(node)

@@ -135,7 +135,7 @@ func (i *Identity) Provision(node string, role Role) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	der, err := i.authority.issue(node, role, key.Public().(ed25519.PublicKey))
+	der, err := i.authority.issue(node, role, key.Public().(ed25519.PublicKey), i.time())
 	if err != nil {
 		return nil, err
 	}

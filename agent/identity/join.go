@@ -171,7 +171,7 @@ func (j *Joining) request(ctx context.Context, o Options, key ed25519.PrivateKey
 	}
 	return AskToJoin(ctx, conn, &JoinRequest{
 		Cluster: j.Token.Cluster, Secret: j.Token.Secret, Node: o.Node, Role: j.Role,
-		Request: request, Version: j.Version, Address: j.Address, Time: time.Now(),
+		Request: request, Version: j.Version, Address: j.Address, Time: o.Clock.Now(),
 	})
 }
 
@@ -195,7 +195,7 @@ func (j *Joining) connect(ctx context.Context, o Options, address string) (net.C
 		// The CA is unknown until the peer sends it. VerifyConnection does the whole verification.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) (err error) {
-			peer, err = j.verify(state)
+			peer, err = j.verify(state, o.Clock.Now())
 			return err
 		},
 	})
@@ -207,7 +207,7 @@ func (j *Joining) connect(ctx context.Context, o Options, address string) (net.C
 }
 
 // verify checks that the peer's certificate was issued by the CA in the token.
-func (j *Joining) verify(state tls.ConnectionState) (Peer, error) {
+func (j *Joining) verify(state tls.ConnectionState, now time.Time) (Peer, error) {
 	i := slices.IndexFunc(state.PeerCertificates, func(c *x509.Certificate) bool { return sha256.Sum256(c.Raw) == j.Token.CA })
 	if i < 0 {
 		return Peer{}, fmt.Errorf("the node's certificate is not signed by CA %s of the join token: the node belongs to another cluster, or the connection is intercepted", j.Token.CA)
@@ -217,18 +217,18 @@ func (j *Joining) verify(state tls.ConnectionState) (Peer, error) {
 		return Peer{}, err
 	}
 	leaf := state.PeerCertificates[0]
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: cluster.roots, DNSName: cluster.name()}); err != nil {
-		return Peer{}, clockHint(leaf, err)
+	if _, err := leaf.Verify(x509.VerifyOptions{Roots: cluster.roots, DNSName: cluster.name(), CurrentTime: now}); err != nil {
+		return Peer{}, clockHint(leaf, now, err)
 	}
 	return cluster.peer(leaf)
 }
 
 // clockHint adds that this node's clock may be wrong.
-func clockHint(leaf *x509.Certificate, err error) error {
+func clockHint(leaf *x509.Certificate, now time.Time, err error) error {
 	var invalid x509.CertificateInvalidError
 	if errors.As(err, &invalid) && invalid.Reason == x509.Expired {
 		return fmt.Errorf("the node's certificate is valid from %s to %s, but this node's clock shows %s; is the clock correct?",
-			leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339), time.Now().UTC().Format(time.RFC3339))
+			leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	return err
 }

@@ -157,7 +157,7 @@ func (d *Door) checkToken(request *JoinRequest) (TokenRecord, error) {
 	if request.Role == Voter && record.Role != Voter {
 		return TokenRecord{}, refuse(ReasonRole, "join token %s: is for edges, but node %s wants to be a voter; join as an edge, or with a token for voters", id, request.Node)
 	}
-	now := time.Now()
+	now := d.Self.time()
 	if record.State(now) == TokenExpired {
 		return TokenRecord{}, refuse(ReasonExpired, "join token %s: expired at %s; agent token join prints a new one", id, record.Expires.Format(time.RFC3339))
 	}
@@ -191,7 +191,7 @@ func (d *Door) use(ctx context.Context, record TokenRecord, node string, key Pub
 	if !record.NeedsQuorum() {
 		return nil
 	}
-	if _, _, err := record.UseBy(node, key, time.Now()); err != nil {
+	if _, _, err := record.UseBy(node, key, d.Self.time()); err != nil {
 		return err
 	}
 	if d.Use == nil {
@@ -205,7 +205,7 @@ func (d *Door) use(ctx context.Context, record TokenRecord, node string, key Pub
 }
 
 func (d *Door) admit(authority *Authority, request *JoinRequest, key PublicKey) (*JoinAnswer, error) {
-	certificate, err := authority.issue(request.Node, request.Role, ed25519.PublicKey(key[:]))
+	certificate, err := authority.issue(request.Node, request.Role, ed25519.PublicKey(key[:]), d.Self.time())
 	if err != nil {
 		return nil, err
 	}
@@ -245,7 +245,7 @@ func (d *Door) voters(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	record, known := d.Token(request.Token)
-	if !known || record.Role != Voter || record.State(time.Now()) == TokenExpired {
+	if !known || record.Role != Voter || record.State(d.Self.time()) == TokenExpired {
 		reply(w, nil, refuse(ReasonUnknown, "join token %s: is not a valid token for voters on this node", shorten(request.Token)))
 		return
 	}

@@ -154,6 +154,7 @@ type TokenOptions struct {
 	Life  time.Duration // 0 is TokenLife
 	Uses  int           // 0 is any number
 	Seeds []string      // addresses of nodes to ask: 1 to 8
+	Now   time.Time     // when Life begins; zero is the time of the system
 }
 
 const maxTokenLife = 10 * certificateLife
@@ -164,7 +165,7 @@ func (c *Cluster) NewToken(o TokenOptions) (Token, TokenRecord, error) {
 	if err := o.check(); err != nil {
 		return Token{}, TokenRecord{}, fmt.Errorf("join token: %w", err)
 	}
-	now := time.Now().UTC().Truncate(time.Second)
+	now := cmp.Or(o.Now, time.Now()).UTC().Truncate(time.Second)
 	token := newToken(c, o.Role, now.Add(o.Life), o.Seeds)
 	record := token.Record()
 	record.Created, record.Uses = now, o.Uses

@@ -42,7 +42,7 @@ func (i *Identity) Renew(ctx context.Context, ask func(ctx context.Context, requ
 	}
 	var der []byte
 	if i.authority != nil {
-		der, err = i.authority.issueFor(i.self.Node, i.self.Role, request)
+		der, err = i.authority.issueFor(i.self.Node, i.self.Role, request, i.time())
 	} else {
 		der, err = ask(ctx, request)
 	}
@@ -53,7 +53,7 @@ func (i *Identity) Renew(ctx context.Context, ask func(ctx context.Context, requ
 }
 
 // Expired reports whether other nodes reject this node's certificate because of its age.
-func (i *Identity) Expired() bool { return !i.Insecure() && time.Now().After(i.Expires()) }
+func (i *Identity) Expired() bool { return !i.Insecure() && i.time().After(i.Expires()) }
 
 // AskWithToken asks each seed once for a new certificate, for Renew. It works with an expired certificate, because the
 // token authenticates the node. The node keeps its role.
@@ -87,7 +87,7 @@ func (i *Identity) KeepFresh(ctx context.Context, ask func(ctx context.Context, 
 func (i *Identity) awaitRenewal(ctx context.Context) error {
 	at := i.RenewAt().Add(rand.N(i.Expires().Sub(i.RenewAt()) / 10))
 	for i.authority == nil || i.valid() { // a voter renews an expired or not yet valid certificate immediately
-		left := time.Until(at)
+		left := at.Sub(i.time())
 		if left <= 0 {
 			break
 		}
@@ -100,7 +100,7 @@ func (i *Identity) awaitRenewal(ctx context.Context) error {
 
 // valid reports whether the certificate is valid according to this node's clock.
 func (i *Identity) valid() bool {
-	leaf, now := i.now.Load().leaf, time.Now()
+	leaf, now := i.now.Load().leaf, i.time()
 	return now.After(leaf.NotBefore) && now.Before(leaf.NotAfter)
 }
 
@@ -135,7 +135,7 @@ func (i *Identity) renewNow(ctx context.Context, ask func(context.Context, []byt
 }
 
 func (i *Identity) alarmStage() (stage int) {
-	left := time.Until(i.Expires())
+	left := i.Expires().Sub(i.time())
 	for _, alarm := range alarms {
 		if left <= alarm {
 			stage++
@@ -187,7 +187,7 @@ func (d *Door) renewed(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	if peer.Key != (PublicKey{}) && peer.Key != PublicKey(key) {
 		return nil, refuse(ReasonTaken, "renewal: node %s requested a different key; a node's id is bound to its key", peer.Node)
 	}
-	der, err := authority.issueFor(peer.Node, peer.Role, request)
+	der, err := authority.issueFor(peer.Node, peer.Role, request, d.Self.time())
 	if err != nil {
 		return nil, errors.Join(refuse(ReasonFault, "renewal: the voter could not sign"), err)
 	}

@@ -16,6 +16,7 @@ func (i *Identity) ServerConfig(protocols ...string) *tls.Config {
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return i.now.Load().certificate(), nil },
 		ClientAuth:     tls.VerifyClientCertIfGiven,
 		ClientCAs:      i.cluster.roots,
+		Time:           i.time,
 		// A resumed session would outlive a revocation.
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
@@ -33,6 +34,7 @@ func (i *Identity) ClientConfig(protocol, node string) *tls.Config {
 		NextProtos: []string{protocol},
 		ServerName: i.cluster.name(),
 		RootCAs:    i.cluster.roots,
+		Time:       i.time,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return i.now.Load().certificate(), nil
 		},

@@ -57,7 +57,7 @@ func (s *Sessions) begin(x *exchange.Exchange, p *provider, had cookies, access 
 		return
 	}
 	target := returnTarget(rawtarget.AppendASCII(nil, x.Asked))
-	a := attempt{State: s.newState(p, target), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Target: target, Ends: time.Now().Add(attemptLife).Unix(), Access: access}
+	a := attempt{State: s.newState(p, target), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Target: target, Ends: s.now().Add(attemptLife).Unix(), Access: access}
 	p.dropAttempts(x, had, maxAttempts-1)
 	s.keepAttempt(x, p, a)
 	options := []oauth2.AuthCodeOption{oauth2.SetAuthURLParam("nonce", a.Nonce), oauth2.S256ChallengeOption(a.Verifier), p.callback(x)}
@@ -73,7 +73,7 @@ func (s *Sessions) keepAttempt(x *exchange.Exchange, p *provider, a attempt) {
 	if err != nil { // strings and an int always marshal
 		panic(err)
 	}
-	p.set(x, attemptName(p.cookieName(&x.Request), a.State), s.box.seal(p.purpose+purposeAttempt, text), time.Until(time.Unix(a.Ends, 0)))
+	p.set(x, attemptName(p.cookieName(&x.Request), a.State), s.box.seal(p.purpose+purposeAttempt, text), time.Unix(a.Ends, 0).Sub(s.now()))
 }
 
 // callback returns the parameter with the redirect URI. The provider sends the browser there after the login.
@@ -194,7 +194,7 @@ func (s *Sessions) exchange(x *exchange.Exchange, p *provider, document *keyset.
 		s.logger.Warn("the provider has left claims out of the ID token, usually because the user has too many groups", "provider", p.Name, x.LogIDs())
 	}
 	sid, _ := identity.Claims["sid"].(string)
-	began := time.Now()
+	began := s.now()
 	if until := s.revoked.SessionsUntil(p.Name, identity.Subject, sid); began.Sub(until) < time.Millisecond {
 		began = until.Add(time.Millisecond) // this node's clock is behind, and the browser would log in again and again
 	}
@@ -216,7 +216,7 @@ func (s *Sessions) exchange(x *exchange.Exchange, p *provider, document *keyset.
 		return false
 	}
 	s.keepHint(x, p, token)
-	s.keepAttempt(x, p, attempt{State: a.State, Target: a.Target, Ends: time.Now().Add(completeLife).Unix()})
+	s.keepAttempt(x, p, attempt{State: a.State, Target: a.Target, Ends: s.now().Add(completeLife).Unix()})
 	redirect(x, a.Target)
 	return true
 }
@@ -225,7 +225,7 @@ func (s *Sessions) exchange(x *exchange.Exchange, p *provider, document *keyset.
 func (s *Sessions) attemptOf(x *exchange.Exchange, p *provider, had cookies, state string) *attempt {
 	text, _ := s.box.open(p.purpose+purposeAttempt, had.get(attemptName(p.cookieName(&x.Request), state)))
 	a := new(attempt)
-	if json.Unmarshal(text, a) != nil || !same(state, a.State) || time.Now().Unix() >= a.Ends {
+	if json.Unmarshal(text, a) != nil || !same(state, a.State) || s.now().Unix() >= a.Ends {
 		return nil
 	}
 	return a

@@ -36,7 +36,7 @@ func (s *Sessions) logOutByProvider(x *exchange.Exchange, p *provider) {
 		return
 	}
 	switch cluster := s.cluster.Load(); {
-	case time.Now().After(entry.Expires): // the sessions have ended by themselves
+	case s.now().After(entry.Expires): // the sessions have ended by themselves
 	case cluster == nil:
 		err = errors.New("this gateway can't write to the store: send back-channel logouts to an agent")
 	case s.revoked.Len() >= maxRevocations:
@@ -87,7 +87,7 @@ func (s *Sessions) readLogout(ctx context.Context, p *provider, r *exchange.Requ
 		return nil, "", errors.New("it has no claim iat")
 	}
 	// A token that is delivered late or replayed must not end the sessions that have begun since.
-	e.At = time.Now().UTC().Truncate(time.Millisecond)
+	e.At = s.now().UTC().Truncate(time.Millisecond)
 	if latest := issued + spec.DefaultClockSkew.Seconds(); latest < float64(e.At.Unix()) {
 		e.At = time.Unix(int64(latest), 0).UTC()
 	}

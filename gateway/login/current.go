@@ -11,7 +11,7 @@ import (
 // request needs the access token.
 func (s *Sessions) current(x *exchange.Exchange, p *provider, had cookies, access bool) *session {
 	found, first := s.open(p, p.session(&x.Request, had))
-	now := time.Now()
+	now := s.now()
 	switch {
 	case found == nil || !now.Before(p.ends(found)):
 		return nil
@@ -37,8 +37,8 @@ func (s *Sessions) current(x *exchange.Exchange, p *provider, had cookies, acces
 	}
 	// Without first, the cookie has a key that will be removed.
 	changed, used := next.Round != found.Round || next.Renew != found.Renew, !first || now.Sub(time.Unix(found.Seen, 0)) >= p.seenEvery()
-	if changed && !s.write(x, p, next.seen(), had) || !changed && used {
-		s.write(x, p, found.seen(), had)
+	if changed && !s.write(x, p, next.seen(now), had) || !changed && used {
+		s.write(x, p, found.seen(now), had)
 	}
 	return next
 }
@@ -46,7 +46,7 @@ func (s *Sessions) current(x *exchange.Exchange, p *provider, had cookies, acces
 // write sets the cookies of a session. It returns false if the session is too large.
 func (s *Sessions) write(x *exchange.Exchange, p *provider, session *session, had cookies) bool {
 	text, err := session.encode()
-	if err == nil && p.setSession(x, s.box.seal(p.purpose+purposeSession, text), time.Until(p.ends(session)), had) {
+	if err == nil && p.setSession(x, s.box.seal(p.purpose+purposeSession, text), p.ends(session).Sub(s.now()), had) {
 		return true
 	}
 	s.logger.Warn("session is too large for cookies: choose the claims to keep", "provider", p.Name, "bytes", len(text), x.LogIDs())

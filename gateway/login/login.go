@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
@@ -57,6 +58,7 @@ type Sessions struct {
 	settings atomic.Pointer[settings]
 	cluster  atomic.Pointer[Cluster]
 	revoked  *revocation.List
+	now      func() time.Time
 	// forwarded has the names of the providers whose access tokens a route has ever forwarded, as its keys.
 	forwarded sync.Map
 	// transport replaces the network in tests.
@@ -72,7 +74,7 @@ type settings struct {
 
 // New returns Sessions without providers. Until SetKeys is called, it uses a random key.
 func New(documents Documents, refresh keyset.Refresh, verifier Verifier, logger *slog.Logger) *Sessions {
-	s := &Sessions{documents: documents, fetch: refresh, verifier: verifier, logger: logger}
+	s := &Sessions{documents: documents, fetch: refresh, verifier: verifier, logger: logger, now: time.Now}
 	s.box.useRandomKey()
 	s.renewals.known.Capacity = maxKnown
 	s.opened.Store(&openedSessions{Capacity: maxOpened})
@@ -91,6 +93,10 @@ func (s *Sessions) SetKeys(keys [][32]byte) {
 
 // UseRevocations makes revoked sessions invalid. Call it before the first request.
 func (s *Sessions) UseRevocations(list *revocation.List) { s.revoked = list }
+
+// UseClock replaces time.Now for the beginning and the end of logins and sessions, on which all nodes must agree. Call it
+// before the first request.
+func (s *Sessions) UseClock(now func() time.Time) { s.now = now }
 
 // Use replaces the providers.
 func (s *Sessions) Use(providers []Provider) {

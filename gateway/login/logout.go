@@ -51,7 +51,7 @@ func (s *Sessions) logOut(x *exchange.Exchange, p *provider) {
 	}
 	had := s.settings.Load().take(x)
 	if ended, _ := s.open(p, p.session(&x.Request, had)); ended != nil {
-		p.set(x, p.cookieName(&x.Request)+endedSuffix, ended.ID, time.Until(ended.identity.Expires))
+		p.set(x, p.cookieName(&x.Request)+endedSuffix, ended.ID, ended.identity.Expires.Sub(s.now()))
 	}
 	p.deleteParts(x, 0, had)
 	p.dropAttempts(x, had, 0)

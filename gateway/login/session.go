@@ -63,7 +63,7 @@ const renewAhead = time.Minute
 // newSession returns a session without tokens and claims.
 func newSession(began time.Time, keepsAccess bool) *session {
 	return &session{head: head{
-		ID: rand.Text(), Started: began.Unix(), Millis: began.UnixMilli() % 1000, Seen: time.Now().Unix(), KeepsAccess: keepsAccess,
+		ID: rand.Text(), Started: began.Unix(), Millis: began.UnixMilli() % 1000, Seen: began.Unix(), KeepsAccess: keepsAccess,
 	}}
 }
 
@@ -107,10 +107,10 @@ func (s *session) hasAccess() bool {
 	return s.Access != "" && (s.Confirmed == 0 || time.Now().Unix() <= s.Confirmed)
 }
 
-// seen returns a copy of a session that was used just now.
-func (s *session) seen() *session {
+// seen returns a copy of a session that was last used at now.
+func (s *session) seen(now time.Time) *session {
 	again := *s
-	again.Seen = time.Now().Unix()
+	again.Seen = now.Unix()
 	return &again
 }
 

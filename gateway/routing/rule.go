@@ -69,6 +69,8 @@ type Request struct {
 	Announced []byte
 	// At is the time that is compared with schedules. If it is zero, the first comparison sets it, see Now.
 	At time.Time
+	// Clock provides At; nil: time.Now.
+	Clock func() time.Time
 	// WithoutManaged leaves out the rules that have Managed set.
 	WithoutManaged bool
 }

@@ -44,7 +44,11 @@ func (s *Schedule) within(other *Schedule) bool {
 
 // Now returns At, and sets it first if it is zero. So all decisions about a request use the same time.
 func (r *Request) Now() time.Time {
-	if r.At.IsZero() {
+	switch {
+	case !r.At.IsZero():
+	case r.Clock != nil:
+		r.At = r.Clock()
+	default:
 		r.At = time.Now()
 	}
 	return r.At

@@ -14,6 +14,9 @@ import (
 
 // List answers whether a session or a token is revoked. A nil or zero List is empty.
 type List struct {
+	// Now returns the time with which the expiry of entries is compared; nil: time.Now. Set it before Read.
+	Now func() time.Time
+
 	current atomic.Pointer[lookup] // nil: there are no entries
 
 	// Only Read uses these.
@@ -25,6 +28,7 @@ type List struct {
 type lookup struct {
 	bySubject, bySession, byToken index.Map[[]*Entry]
 	count                         int
+	now                           func() time.Time
 }
 
 // Read takes over the entries of a view. It must not be called concurrently. Its cost depends on the number of keys that
@@ -65,7 +69,10 @@ func (l *List) Read(view kv.View) {
 		l.current.Store(nil)
 		return
 	}
-	l.current.Store(&lookup{e.bySubject.Now(), e.bySession.Now(), e.byToken.Now(), len(l.entries)})
+	if l.Now == nil {
+		l.Now = time.Now
+	}
+	l.current.Store(&lookup{e.bySubject.Now(), e.bySession.Now(), e.byToken.Now(), len(l.entries), l.Now})
 }
 
 func isOurs(key kv.Key) bool { return strings.HasPrefix(string(key), Prefix) }
@@ -103,9 +110,9 @@ func (l *List) Len() int {
 
 // latest returns the latest At of the entries that apply to a provider, or the zero Time. Entries with a session id count
 // only if ofSessions is true.
-func latest(entries []*Entry, provider string, ofSessions bool) (at time.Time) {
+func (l *lookup) latest(entries []*Entry, provider string, ofSessions bool) (at time.Time) {
 	for _, e := range entries {
-		if (e.Provider == "" || e.Provider == provider) && (ofSessions || e.SessionID == "") && e.At.After(at) && time.Now().Before(e.Expires) {
+		if (e.Provider == "" || e.Provider == provider) && (ofSessions || e.SessionID == "") && e.At.After(at) && l.now().Before(e.Expires) {
 			at = e.At
 		}
 	}
@@ -123,7 +130,7 @@ func (l *List) SessionsUntil(provider, subject, id string) time.Time {
 }
 
 func (l *lookup) until(provider, subject, id string, anySession bool) time.Time {
-	user, session := latest(l.bySubject.Get(subject), provider, anySession), latest(l.bySession.Get(id), provider, true)
+	user, session := l.latest(l.bySubject.Get(subject), provider, anySession), l.latest(l.bySession.Get(id), provider, true)
 	if user.After(session) {
 		return user
 	}
@@ -137,7 +144,7 @@ func (l *List) Token(caller *exchange.Identity) bool {
 		return false
 	}
 	for _, claim := range [...]string{"jti", "uti"} { // uti is the name in Microsoft Entra ID
-		if id, _ := caller.Claims[claim].(string); !latest(now.byToken.Get(id), caller.Provider, true).IsZero() {
+		if id, _ := caller.Claims[claim].(string); !now.latest(now.byToken.Get(id), caller.Provider, true).IsZero() {
 			return true
 		}
 	}

@@ -90,7 +90,7 @@ func (w *write) start(kind rollout.Kind) (*consensus.Amendment, error) {
 		return nil, &kv.LimitError{What: "the size in bytes of a change that can be undone, with the values that it saves", Got: size, Max: most}
 	}
 	record := kind.Read(w.candidate).Record
-	record.Deadline = time.Now().Add(record.Timeout).UTC().Truncate(time.Millisecond)
+	record.Deadline = w.o.Now().Add(record.Timeout).UTC().Truncate(time.Millisecond)
 	value, err := json.Marshal(record)
 	if err != nil {
 		return nil, err
@@ -206,7 +206,7 @@ func (w *write) end(r *rollout.Rollout, o rollout.Outcome, figures string) {
 		o.Reason += figures
 		w.Message = strings.TrimPrefix(w.Message+"; "+o.Reason, "; ")
 	}
-	o.ID, o.Rev, o.At, o.Keys = r.ID, w.commit.Rev.String(), time.Now().UTC().Truncate(time.Millisecond), append(r.Keys(), r.Kept...)
+	o.ID, o.Rev, o.At, o.Keys = r.ID, w.commit.Rev.String(), w.o.Now().UTC().Truncate(time.Millisecond), append(r.Keys(), r.Kept...)
 	o.By, _ = kv.AuthorOf(w.commit.By)
 	w.Ops = slices.Concat(w.Ops, []kv.Op{kv.DeleteRange(string(r.Kind))}, o.Store(w.current))
 }

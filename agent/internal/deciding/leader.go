@@ -29,6 +29,8 @@ type Options struct {
 	Check   func(current, candidate kv.View) error
 	Propose func(context.Context, kv.Txn) (kv.Result, error)
 	Leads   func() bool
+	// Now returns the cluster's time.
+	Now func() time.Time
 	// Members returns the nodes that this one knows, including itself.
 	Members func() []Member
 	// Ask calls the gateway of the node with an id, which may be this one.
@@ -120,7 +122,7 @@ func (d *Decider) follow(ctx context.Context, kind rollout.Kind, supervise func(
 			peer.WhileLeader(running, checkInterval, d.o.Leads, func(ctx context.Context) {
 				if r := kind.Read(d.o.Store.View()); r != nil && r.Start.ModRev == start.ModRev {
 					// The monotonic clock limits the wait if this node's wall clock is behind that of the first leader.
-					supervise(ctx, r, time.Now().Add(min(time.Until(r.Deadline), r.Timeout-time.Since(seen))))
+					supervise(ctx, r, time.Now().Add(min(r.Deadline.Sub(d.o.Now()), r.Timeout-time.Since(seen))))
 				}
 			})
 		})

@@ -125,7 +125,7 @@ func (s eventSource) forgottenMaintenances() (problems []events.Problem) {
 	table := s.gateway.Table()
 	limit := cmp.Or(time.Duration(table.Events().ForgottenAfter), spec.DefaultForgottenAfter)
 	for _, m := range table.Maintenance() {
-		if m.Until != nil || time.Since(m.Since) < limit {
+		if m.Until != nil || s.Clock.Now().Sub(m.Since) < limit {
 			continue
 		}
 		p := events.Problem{Kind: events.MaintenanceForgotten, Subject: events.Subject{Cluster: m.Cluster}}

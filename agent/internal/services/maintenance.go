@@ -20,11 +20,11 @@ const (
 func (s *Set) maintenanceService() service { return service{run: s.clearMaintenance} }
 
 // clearMaintenance removes expired maintenances until ctx is done: the key if this node leads, and this node's
-// own ones. Nothing depends on it, because each node ends maintenances by its own clock.
+// own ones. Nothing depends on it, because each node ends maintenances itself.
 func (s *Set) clearMaintenance(ctx context.Context) error {
 	for sleep.For(ctx, clearEvery) {
 		for _, m := range s.gateway.Table().Maintenance() {
-			if m.Until == nil || time.Since(*m.Until) < clearAfter {
+			if m.Until == nil || s.Clock.Now().Sub(*m.Until) < clearAfter {
 				continue
 			}
 			if err := s.clear(ctx, m); err != nil && ctx.Err() == nil {
@@ -57,7 +57,7 @@ func (s *Set) clear(ctx context.Context, m gateway.MaintenanceStatus) error {
 	_, err = s.env.Propose(ctx, kv.Txn{
 		Compare: []kv.Compare{{Key: key, Target: kv.TargetModRev, Op: kv.Equal, Rev: rev}},
 		Then:    []kv.Op{kv.Delete(key)},
-		By:      "node:" + s.o.Name, At: time.Now(),
+		By:      "node:" + s.o.Name,
 		Message: fmt.Sprintf("ended as scheduled at %s", m.Until.Format(time.RFC3339)),
 	})
 	return err

@@ -28,6 +28,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/replay"
+	"grapevine/internal/clock"
 	"grapevine/internal/purge"
 	"grapevine/internal/tail"
 	"grapevine/kv"
@@ -93,6 +94,7 @@ type Environment struct {
 // the Runners. To stop, call StopDiscovery and StopEvents before the cluster is closed, cancel the Runners, and call
 // StopTracing.
 type Set struct {
+	Clock    *clock.Clock
 	Tunnels  *tunnel.Hub
 	Rollouts *deciding.Decider
 	// Start sets these fields. Keys is nil without a gateway.
@@ -118,7 +120,7 @@ type Set struct {
 
 // New returns the services of a node. They do nothing until Start.
 func New(o Options) (s *Set, err error) {
-	s = &Set{o: o}
+	s = &Set{o: o, Clock: clock.New(o.Now)}
 	s.Rollouts = s.newDecider()
 	s.Tunnels, err = tunnel.New(tunnel.Options{Node: kv.OwnerID(o.ID), Store: o.Store, DialNode: s.dialRelay, Logger: o.Logger, OnlyHTTP2: s.onlyHTTP2})
 	return s, err
@@ -128,7 +130,7 @@ func New(o Options) (s *Set, err error) {
 func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
 	s.tracing = tracing.New(tracing.Options{ID: s.o.ID, Name: s.o.Name, Version: s.o.Version, Logger: s.o.Logger})
 	o.Source, o.Keeper, o.Secrets, o.Logger, o.Sample = s.o.Store, s.o.Store, s.o.Secrets, s.o.Logger, new(replay.Sample)
-	o.RefreshKeys, o.Spans, o.Tunnels, o.NodeID = s.refreshKeys, s.tracing.Add, s.Tunnels, s.o.ID
+	o.RefreshKeys, o.Spans, o.Tunnels, o.NodeID, o.Now = s.refreshKeys, s.tracing.Add, s.Tunnels, s.o.ID, s.Clock.Now
 	onSwap := o.OnSwap
 	o.OnSwap = func(t *gateway.Table) {
 		if onSwap != nil {
@@ -146,7 +148,7 @@ func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
 func (s *Set) ClusterOptions() cluster.Options {
 	o := cluster.Options{
 		ID: s.o.ID, Name: s.o.Name, Version: s.o.Version, Store: s.o.Store, Secrets: s.o.Secrets, Logger: s.o.Logger, Relay: s.Tunnels.Relay,
-		Now: s.o.Now,
+		Clock: s.Clock,
 	}
 	if s.gateway != nil {
 		o.Check, o.Amend, o.Gateway, o.OnKeys = s.gateway.Check, s.Rollouts.Amend, s.gateway, s.reopenSecrets
@@ -163,6 +165,10 @@ func (s *Set) NewCluster(o cluster.Options) (_ *cluster.Node, err error) {
 // Start creates the services, and lets other nodes call them. The gateway must have a table, and must not run yet.
 func (s *Set) Start(env Environment) {
 	s.env = env
+	s.env.Propose = func(ctx context.Context, t kv.Txn) (kv.Result, error) {
+		t.At = s.Clock.Now()
+		return env.Propose(ctx, t)
+	}
 	s.services = s.list()
 	s.started.Store(true)
 	if s.gateway != nil {

@@ -41,7 +41,7 @@ func (s sessionCluster) Revoke(ctx context.Context, e *revocation.Entry, id stri
 	}
 	result, err := s.env.Propose(ctx, kv.Txn{
 		Compare: []kv.Compare{{Key: key, Target: kv.TargetAbsent, Op: kv.Equal}}, Then: []kv.Op{e.Put(key)},
-		By: "node:" + s.o.Name, At: time.Now(), Message: "logout at the provider " + e.Provider,
+		By: "node:" + s.o.Name, Message: "logout at the provider " + e.Provider,
 	})
 	if err != nil {
 		return err
@@ -56,12 +56,12 @@ const (
 	revocationsAtOnce = 1000
 )
 
-// deleteExpiredRevocations only saves space: each node ignores expired revocations by its own clock.
+// deleteExpiredRevocations only saves space: each node ignores expired revocations itself.
 func (s *Set) deleteExpiredRevocations(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for ops := range slices.Chunk(revocation.Expired(s.o.Store.View(), time.Now()), revocationsAtOnce) {
-		_, err := s.env.Propose(ctx, kv.Txn{Then: ops, By: "node:" + s.o.Name, At: time.Now(), Message: "revocations have expired"})
+	for ops := range slices.Chunk(revocation.Expired(s.o.Store.View(), s.Clock.Now()), revocationsAtOnce) {
+		_, err := s.env.Propose(ctx, kv.Txn{Then: ops, By: "node:" + s.o.Name, Message: "revocations have expired"})
 		if err != nil {
 			s.o.Logger.Warn("can't delete expired revocations; trying again later", "err", err)
 			return

@@ -13,7 +13,7 @@ func (s *Set) ticketService() service { return service{run: s.renewTickets} }
 
 func (s *Set) renewTickets(ctx context.Context) error {
 	for {
-		now := time.Now()
+		now := s.Clock.Now()
 		s.useTickets(now)
 		if !sleep.For(ctx, now.Truncate(secrets.TicketPeriod).Add(secrets.TicketPeriod).Sub(now)) {
 			return nil
@@ -29,5 +29,5 @@ func (s *Set) useTickets(now time.Time) {
 // reopenSecrets makes the gateway decrypt the secrets again. It is called when the node has received other keys.
 func (s *Set) reopenSecrets() {
 	s.gateway.ReopenSecrets()
-	s.useTickets(time.Now())
+	s.useTickets(s.Clock.Now())
 }

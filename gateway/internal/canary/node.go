@@ -28,6 +28,7 @@ type Node struct {
 	ID     string // "": the node takes part in no canary
 	Disk   Disk
 	Logger *slog.Logger
+	Now    func() time.Time // for the deadline
 
 	part atomic.Pointer[Part]
 }
@@ -73,7 +74,7 @@ func (n *Node) join(r *rollout.Rollout) *Part {
 		return part
 	}
 	// The result has a monotonic reading, so the timeout holds even if the wall clock is wrong.
-	part.Overlay, part.Until = r.Overlay(), time.Now().Add(min(r.Timeout, time.Until(r.Deadline)))
+	part.Overlay, part.Until = r.Overlay(), time.Now().Add(min(r.Timeout, r.Deadline.Sub(n.Now())))
 	n.Logger.Info("this node serves a canary", "canary", r.ID, "keys", rollout.List(r.Keys()), "deadline", r.Deadline.UTC().Format(time.RFC3339))
 	return part
 }

@@ -31,11 +31,11 @@ const (
 )
 
 // New returns the step for a fault, or the zero Step if fault is nil. delayed counts the waiting requests of all routes.
-func New(fault *spec.Injection, delayed *limit.Gate, count Counter) exchange.Step {
+func New(fault *spec.Injection, delayed *limit.Gate, count Counter, now func() time.Time) exchange.Step {
 	if fault == nil {
 		return exchange.Step{}
 	}
-	i := &injector{fault, delayed, count}
+	i := &injector{fault, delayed, count, now}
 	return exchange.Step{Name: "fault injection", Request: i.request}
 }
 
@@ -43,11 +43,12 @@ type injector struct {
 	*spec.Injection
 	delayed *limit.Gate
 	count   Counter
+	now     func() time.Time
 }
 
 func (i *injector) request(x *exchange.Exchange) bool {
 	switch {
-	case !time.Now().Before(i.Until.Time):
+	case !i.now().Before(i.Until.Time):
 		return true
 	case x.DryRun != nil:
 		x.DryRun.Note(Describe(i.Injection))

@@ -25,7 +25,7 @@ type site struct {
 func newSite(fault spec.Injection) *site {
 	s := new(site)
 	fault.Until.Time = time.Now().Add(time.Hour)
-	step := inject.New(&fault, &s.delayed, func(string) {})
+	step := inject.New(&fault, &s.delayed, func(string) {}, time.Now)
 	s.handler = stdhttp.Front{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
 		if x.Started = time.Now(); step.Request(x) {
 			x.Respond(200, "text/plain", nil)

@@ -72,7 +72,7 @@ func (m *State) ReadLocal(logger *slog.Logger) {
 
 // BeginLocal stores a local maintenance. The next call of Use puts it into effect.
 func (m *State) BeginLocal(cluster string, value []byte, by string) error {
-	k := keptWindow{By: by, At: time.Now().UTC(), Value: value}
+	k := keptWindow{By: by, At: m.now().UTC(), Value: value}
 	w, err := k.window(cluster)
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ func (ws *Windows) overdue(now time.Time) (overdue []*window, next time.Time) {
 	}
 	for _, w := range ws.list {
 		switch end := w.overdue(); {
-		case !w.active(now):
+		case !w.active(ws.now()):
 		case now.Before(end):
 			next = earlier(next, end)
 		default:

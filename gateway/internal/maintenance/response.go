@@ -54,7 +54,7 @@ func typeOf(body string) string {
 
 // AnswerRecalled responds to a request that had no response when the grace period of a maintenance ended.
 func (m *State) AnswerRecalled(x *exchange.Exchange, cluster string) {
-	now, ws := time.Now(), m.windows.Load()
+	now, ws := m.now(), m.windows.Load()
 	if w := cmp.Or(ws.refusing(cluster, x.Request.Client, now), ws.refusing("", x.Request.Client, now)); w != nil {
 		w.answer(x, now)
 		return

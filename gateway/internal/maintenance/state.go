@@ -20,14 +20,15 @@ type State struct {
 	OfGateway, OfCluster exchange.Step
 
 	keeper  Keeper
+	now     func() time.Time
 	local   map[string]*window      // by cluster
 	windows atomic.Pointer[Windows] // of the live table, or nil
 	changed notify.Signal
 }
 
-// New returns a State without maintenances.
-func New(keeper Keeper) *State {
-	m := &State{keeper: keeper, local: map[string]*window{}}
+// New returns a State without maintenances. now returns the time with which their ends are compared.
+func New(keeper Keeper, now func() time.Time) *State {
+	m := &State{keeper: keeper, now: now, local: map[string]*window{}}
 	m.OfGateway = exchange.Step{Name: "maintenance", Request: func(x *exchange.Exchange) bool { return m.admit(x, "") }}
 	m.OfCluster = exchange.Step{Name: "cluster maintenance", Request: func(x *exchange.Exchange) bool { return m.admit(x, x.Cluster) }}
 	return m
@@ -36,6 +37,9 @@ func New(keeper Keeper) *State {
 // Use puts the maintenances of a plan and the local ones into effect, and returns them.
 func (m *State) Use(p *plan.Plan, now time.Time) *Windows {
 	ws := newWindows(p, maps.Values(m.local), m.windows.Load(), now)
+	if ws != nil {
+		ws.now = m.now
+	}
 	m.windows.Store(ws)
 	m.changed.Notify()
 	return ws
@@ -44,7 +48,7 @@ func (m *State) Use(p *plan.Plan, now time.Time) *Windows {
 // Refuses reports whether the maintenance of a cluster keeps a client out.
 func (m *State) Refuses(cluster string, client netip.Addr) bool {
 	ws := m.windows.Load()
-	return ws != nil && ws.refusing(cluster, client, time.Now()) != nil
+	return ws != nil && ws.refusing(cluster, client, m.now()) != nil
 }
 
 // admit refuses a request while its cluster is under maintenance, or the whole gateway if cluster is empty. In a
@@ -54,7 +58,7 @@ func (m *State) admit(x *exchange.Exchange, cluster string) bool {
 	if ws == nil {
 		return true
 	}
-	now := time.Now()
+	now := m.now()
 	w := ws.refusing(cluster, x.Request.Client, now)
 	switch {
 	case w == nil:

@@ -59,9 +59,9 @@ func (w *window) status(now time.Time) MaintenanceStatus {
 
 // Statuses lists the maintenances that are switched on: the whole gateway's first, then by cluster.
 func (ws *Windows) Statuses() []MaintenanceStatus {
-	rows, now := []MaintenanceStatus{}, time.Now()
+	rows := []MaintenanceStatus{}
 	for i := 0; ws != nil && i < len(ws.list); i++ {
-		rows = append(rows, ws.list[i].status(now))
+		rows = append(rows, ws.list[i].status(ws.now()))
 	}
 	return rows
 }

@@ -49,8 +49,9 @@ type tally struct {
 
 // Windows are the maintenances of a table; nil if there are none.
 type Windows struct {
-	list      []*window // by cluster, the whole gateway first; a local one follows the shared one
-	all       []*window // those for the whole gateway
+	now       func() time.Time // see New
+	list      []*window        // by cluster, the whole gateway first; a local one follows the shared one
+	all       []*window        // those for the whole gateway
 	byCluster map[string][]*window
 }
 
@@ -98,7 +99,7 @@ func newWindow(cluster string, m *spec.Maintenance) *window {
 
 func (ws *Windows) add(w *window, previous *Windows, now time.Time) {
 	w.began = now
-	if old := previous.same(w); old != nil && old.active(now) {
+	if old := previous.same(w); old != nil && old.active(previous.now()) {
 		w.began, w.tally = old.began, old.tally
 	}
 	ws.list = append(ws.list, w)
