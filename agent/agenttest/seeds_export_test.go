@@ -1,0 +1,23 @@
+package agenttest
+
+import (
+	"log/slog"
+	"net/http"
+
+	"grapevine/agent/api"
+	"grapevine/agent/cluster"
+)
+
+// AdminHandler returns the API of the node's last start, as an agent serves it on its socket.
+func (n *Simulated) AdminHandler() http.Handler {
+	s, c := n.services, n.Cluster
+	return api.New(api.Options{
+		Store: n.Store, Secrets: n.Secrets, Gateway: n.Gateway, Logger: slog.New(slog.DiscardHandler), Level: cluster.FeatureLevel,
+		Node: func() api.Node { return api.Node{ID: n.ID, Name: n.Name} }, Reload: func() error { return nil },
+		Log: c, Cluster: c, CutOff: c.CutOff, Check: c.Check, StoreLimit: c.StoreLimit, LowestLevel: c.LowestLevel, Readable: c.Readable,
+		Events: s.Events, Purges: s.Purges, Rollouts: s.Rollouts, Now: s.Clock.Now,
+	}).Handler(api.Socket)
+}
+
+// VotersOf returns how many of n nodes that may vote become voters.
+func VotersOf(n int) int { return votersOf(n) }

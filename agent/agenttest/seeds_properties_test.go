@@ -1,0 +1,329 @@
+package agenttest_test
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/agent/api"
+	"grapevine/kv"
+)
+
+// The properties that TestSeeds checks.
+const (
+	writesAreKept       = "no acknowledged write is lost"
+	rejectionsHold      = "a rejected write changes nothing"
+	nodesCatchUp        = "a node with a path to a current node becomes current"
+	majorityWrites      = "writes succeed on a majority whose links work"
+	largeWritesSucceed  = "a large write succeeds if all links work"
+	lagIsReported       = "a node that is behind raises an alarm"
+	servicesAreKept     = "a node that is cut off keeps reachable services"
+	servicesReturn      = "all nodes use all services after healing"
+	successIsTrue       = "success for all nodes is true on all"
+	purgesArrive        = "a purge reaches every node with a path"
+	revocationsHold     = "a revocation ends present tokens"
+	timeToConfirmIsKept = "an unconfirmed change lasts as long as requested"
+	nodesKeepRunning    = "no node gives up"
+)
+
+const (
+	// recoveryTime is how long the cluster may take to react to a fault or its end, apart from transfers. It is far more
+	// than it needs, so that no order of goroutines fails a correct cluster.
+	recoveryTime = 2 * time.Minute
+	// stableAfter is how long a link must have worked before its nodes must know each other's services.
+	stableAfter = 15 * time.Second
+)
+
+// nodeObservations is the history of a node, as far as the properties need it.
+type nodeObservations struct {
+	// group has the nodes with which it can exchange packets, directly or through others, and itself.
+	group []*seedNode
+	// cutOffSince is when its group became a small part of the running nodes, and heardSince when it began to have a direct
+	// link to each node of its group. They are zero while that is not so.
+	cutOffSince, heardSince time.Time
+	// usedSince has the owners whose services it uses, and since when without interruption.
+	usedSince map[*seedNode]time.Time
+}
+
+// noteChange updates what follows from the model and from the set of running nodes.
+func (r *seedRun) noteChange() {
+	r.changed = time.Now()
+	running := r.running()
+	for _, n := range r.nodes {
+		group := r.reachable(n, r.model.hears)
+		if slices.ContainsFunc(group, func(other *seedNode) bool { return !slices.Contains(n.group, other) }) {
+			n.heardSince = time.Time{}
+		}
+		n.group = group
+		n.heardSince = heldSince(n.heardSince, linkedToAll(n, group, r.model.hears) && !slices.ContainsFunc(group, r.model.wrongDate))
+		n.cutOffSince = heldSince(n.cutOffSince, n.Up() && len(running) > 1 && len(group) <= max(1, len(running)/4))
+	}
+}
+
+// heldSince returns since when a condition has been true, or zero if it is false.
+func heldSince(since time.Time, holds bool) time.Time {
+	switch {
+	case !holds:
+		return time.Time{}
+	case since.IsZero():
+		return time.Now()
+	}
+	return since
+}
+
+// observe checks the properties that must hold at every moment.
+func (r *seedRun) observe() {
+	r.observeVoters()
+	for _, n := range r.running() {
+		if err, ended := n.Ended(); ended {
+			r.violated(nodesKeepRunning, "%s has ended: %v", n, err)
+		}
+		r.checkServices(n)
+		r.checkTimeToConfirm(n)
+	}
+}
+
+// checkServices checks that a node that is cut off still has the services that it used before.
+func (r *seedRun) checkServices(n *seedNode) {
+	if n.usedSince == nil {
+		n.usedSince = map[*seedNode]time.Time{}
+	}
+	view := n.Store.View()
+	for _, owner := range r.nodes {
+		entry, shown := view.Get(owner.serviceKey())
+		since := n.usedSince[owner]
+		switch {
+		case n.cutOffSince.IsZero() || !owner.Up() || slices.Contains(n.group, owner):
+			n.usedSince[owner] = heldSince(since, shown && !entry.Own.Orphaned && r.model.works(n, owner))
+		case !shown && !since.IsZero() && n.cutOffSince.Sub(since) >= stableAfter:
+			r.violated(servicesAreKept, "%s has dropped the service of %s, %v after it was cut off", n, owner, time.Since(n.cutOffSince))
+		}
+	}
+}
+
+// checkTimeToConfirm checks that a node has reverted no change too early.
+func (r *seedRun) checkTimeToConfirm(n *seedNode) {
+	const tolerance = 5 * time.Second
+	for _, c := range r.ledger.unconfirmed {
+		if c.rev != (kv.Rev{}) && time.Since(c.sent) < c.within-tolerance && n.has(c.rev) && n.Get(c.key) == "" {
+			r.violated(timeToConfirmIsKept, "%s was reverted after %v of %v", c.key, time.Since(c.sent), c.within)
+		}
+	}
+}
+
+func (n *seedNode) has(rev kv.Rev) bool { return n.served().Compare(rev) >= 0 }
+
+// checkTrueOnAll checks a command that has just reported success for all nodes. That means all live nodes, so a node with a
+// fault may be left out. But a node that is cut off must not take itself for the cluster.
+func (r *seedRun) checkTrueOnAll(e seedEffect, sent time.Time, applied api.Applied) {
+	cutOff := !e.through.cutOffSince.IsZero() && r.changed.Before(sent)
+	for _, n := range r.running() {
+		live := slices.Contains(e.through.group, n) && !n.heardSince.IsZero() && sent.Sub(n.heardSince) > recoveryTime/2
+		owed := n == e.through && r.changed.Before(sent) || live || cutOff && !slices.Contains(e.through.group, n)
+		if owed && !slices.Contains(applied.Missing, n.Name) && !(n.has(e.rev) && e.holds(n)) {
+			r.violated(successIsTrue, "%s through %s reported %d of %d nodes, but has no effect on %s", e.name, e.through, applied.Nodes, applied.Of, n)
+		}
+	}
+}
+
+// checkProgress checks what the cluster must achieve while the current faults last.
+func (r *seedRun) checkProgress() {
+	r.awaitCalls()
+	if r.checkMajorityWrites() && r.profile.name == "bandwidth" && r.chance(0.5) {
+		r.checkLargeWrite()
+	}
+	r.checkCatchUp()
+	r.checkEffects()
+	r.checkLagIsReported()
+}
+
+func (r *seedRun) awaitCalls() {
+	if !r.await(2*api.MaxBound+recoveryTime, func() bool { return r.calls == 0 }) {
+		r.t.Fatalf("%d calls have ignored their time limit", r.calls)
+	}
+}
+
+// patience returns the time limit for progress.
+func (r *seedRun) patience() time.Duration { return recoveryTime + r.transferTime() }
+
+// checkMajorityWrites checks that a majority of the voters accepts writes, if the links of any majority work. These need
+// not be the same voters, because a voter can't write if it has lost only its link to the leader. A voter with working links
+// to all running voters must accept them, too. The result reports whether writes have succeeded.
+func (r *seedRun) checkMajorityWrites() bool {
+	if r.observeVoters(); !r.voters.mustWrite(r.model) {
+		return false
+	}
+	written, writing := map[*seedNode]bool{}, map[*seedNode]bool{}
+	failures := map[*seedNode]adminResponse{}
+	next := map[*seedNode]time.Time{}
+	enough := r.await(r.patience(), func() bool {
+		voters, done := r.runningVoters(), true
+		for _, n := range voters {
+			done = done && (written[n] || !linkedToAll(n, voters, r.model.works))
+		}
+		if done && len(written) > min(len(r.voters.current), r.voters.wanted)/2 {
+			return true
+		}
+		for _, n := range voters {
+			if written[n] || writing[n] || time.Now().Before(next[n]) {
+				continue
+			}
+			writing[n], next[n] = true, time.Now().Add(10*time.Second)
+			r.writeThrough(n, 3000, 10*time.Second, false, func(response adminResponse) {
+				if writing[n], failures[n] = false, response; response.acknowledged() {
+					written[n] = true
+					delete(failures, n)
+				}
+			})
+		}
+		return false
+	})
+	if !enough && r.voters.mustWrite(r.model) {
+		r.violated(majorityWrites, "%d of the voters %v have accepted a write; failures: %.400s", len(written), r.voters.current, failures)
+	}
+	return enough
+}
+
+// checkLargeWrite checks that a large write succeeds on a stable cluster, however slow its links are.
+func (r *seedRun) checkLargeWrite() {
+	running := r.running()
+	if !r.model.hasClique(running, len(running)) {
+		return
+	}
+	r.checkCatchUp()
+	n, size := anyOf(r, running), r.largeSize()
+	r.writeThrough(n, size, api.MaxBound, false, func(response adminResponse) {
+		if !response.acknowledged() {
+			r.violated(largeWritesSucceed, "%d bytes through %s: %s", size, n, response)
+		}
+	})
+	r.awaitCalls()
+	r.checkMajorityWrites()
+}
+
+// checkCatchUp checks that each node gets the newest revision of the nodes to which it has a path.
+func (r *seedRun) checkCatchUp() {
+	goals := map[*seedNode]kv.Rev{}
+	for _, n := range r.running() {
+		for _, source := range r.reachable(n, r.model.calls) {
+			if source.served().Compare(goals[n]) > 0 {
+				goals[n] = source.served()
+			}
+		}
+	}
+	r.checkEventually(nodesCatchUp, "is behind", func(n *seedNode) bool { return n.has(goals[n]) })
+}
+
+// checkEventually checks that a condition becomes true at least once on each running node.
+func (r *seedRun) checkEventually(property, otherwise string, holds func(*seedNode) bool) {
+	failing, patience := r.running(), r.patience()
+	if !r.await(patience, func() bool {
+		failing = slices.DeleteFunc(failing, holds)
+		return len(failing) == 0
+	}) {
+		r.violated(property, "after %v, %v %s", patience, failing, otherwise)
+	}
+}
+
+// checkEffects checks that all acknowledged commands have their effect on the nodes that have their revision. A purge has
+// none, and must reach the nodes that have a path to the node that got it.
+func (r *seedRun) checkEffects() {
+	for _, e := range r.ledger.effects {
+		if e.property == purgesArrive {
+			r.checkEventually(e.property, "lacks "+e.name+" through "+e.through.Name, func(n *seedNode) bool {
+				return !slices.Contains(r.reachable(n, r.model.works), e.through) || e.holds(n)
+			})
+			continue
+		}
+		for _, n := range r.running() {
+			if n.has(e.rev) && !e.holds(n) {
+				r.violated(e.property, "%s through %s has revision %s, but no effect on %s at %s", e.name, e.through, e.rev, n, n.served())
+			}
+		}
+	}
+}
+
+// checkLagIsReported checks that each node that lacks an acknowledged write says so, or says that it has no leader.
+func (r *seedRun) checkLagIsReported() {
+	newest := r.ledger.newest
+	r.checkEventually(lagIsReported, "lacks revision "+newest.String()+" silently", func(n *seedNode) bool {
+		if n.has(newest) {
+			return true
+		}
+		s := n.Cluster.Standing()
+		return s.Stale || slices.ContainsFunc(s.Alarms, func(alarm string) bool { return strings.Contains(alarm, "behind") })
+	})
+}
+
+// checkHealed checks that the cluster recovers completely without faults.
+func (r *seedRun) checkHealed() {
+	r.checkProgress()
+	r.awaitCalls()
+	r.checkEventually(writesAreKept, "lacks revision "+r.ledger.newest.String(), func(n *seedNode) bool { return n.has(r.ledger.newest) })
+	r.checkEventually(servicesReturn, "lacks a service", func(n *seedNode) bool {
+		return !slices.ContainsFunc(r.nodes, func(owner *seedNode) bool { return instanceState(n.Simulated, owner.Name) != "active" })
+	})
+	for _, c := range r.ledger.unconfirmed {
+		if !c.confirmed && !r.await(c.within+recoveryTime, func() bool { return r.nodes[0].Get(c.key) == "" }) {
+			r.violated(timeToConfirmIsKept, "%s is not reverted after %v of %v", c.key, time.Since(c.sent), c.within)
+		}
+	}
+	if !r.await(recoveryTime, r.cluster.Equal) {
+		r.violated(nodesCatchUp, "the nodes differ after healing")
+	}
+	r.checkEffects()
+	for _, key := range r.ledger.rejected {
+		if r.nodes[0].Get(key) != "" {
+			r.violated(rejectionsHold, "%s exists", key)
+		}
+	}
+}
+
+// voterHistory follows Raft's configuration, as the leaders report it.
+type voterHistory struct {
+	wanted  int
+	current []*seedNode
+	// previous is the configuration before current, until current is certainly committed.
+	previous []*seedNode
+	changed  time.Time
+	// complete is the last committed configuration with the wanted number of voters.
+	complete []*seedNode
+}
+
+func (r *seedRun) observeVoters() {
+	const commitTime = 3 * time.Second // a leader without a quorum steps down sooner
+	leaders := r.nodesWhere(func(n *seedNode) bool { return n.Up() && n.Cluster.Leads() })
+	if len(leaders) != 1 {
+		r.voters.changed = time.Now()
+		return
+	}
+	peers, err := leaders[0].Cluster.Peers(r.t.Context())
+	if err != nil {
+		return
+	}
+	voters := r.nodesWhere(func(n *seedNode) bool {
+		return slices.ContainsFunc(peers, func(p api.Peer) bool { return p.ID == n.ID && p.Role == "voter" })
+	})
+	switch v := &r.voters; {
+	case !slices.Equal(voters, v.current):
+		r.note("%s has the voters %v", leaders[0], voters)
+		v.previous, v.current, v.changed = v.current, voters, time.Now()
+	case time.Since(v.changed) > commitTime:
+		if v.previous = nil; len(voters) == v.wanted {
+			v.complete = voters
+		}
+	}
+}
+
+// mustWrite reports whether the links of a majority of the voters work. A voter that is added to replace another must not
+// raise the size of that majority.
+func (v *voterHistory) mustWrite(m networkModel) bool {
+	majority := func(voters []*seedNode) bool { return m.hasClique(voters, len(voters)/2+1) }
+	if len(v.current) > v.wanted {
+		remaining := slices.DeleteFunc(slices.Clone(v.complete), func(n *seedNode) bool { return !slices.Contains(v.current, n) })
+		if m.hasClique(remaining, v.wanted/2+1) {
+			return true
+		}
+	}
+	return majority(v.current) && (v.previous == nil || majority(v.previous))
+}

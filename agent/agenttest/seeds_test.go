@@ -1,0 +1,317 @@
+package agenttest_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/agent/agenttest"
+	"grapevine/kv/memnet"
+)
+
+// TestSeeds runs random faults and operations on a cluster of 3 to 50 nodes for each seed, and checks the properties in
+// seeds_properties_test.go. GRAPEVINE_SEED repeats one seed. GRAPEVINE_SEEDS runs that many seeds, beginning with
+// GRAPEVINE_SEED, and prints one line for each that fails.
+//
+// A seed determines the cluster and the random choices, but not the order of goroutines. A repetition may thus have
+// another leader, and a rare failure may need -count.
+func TestSeeds(t *testing.T) {
+	if raceEnabled {
+		t.Skip("is too slow with the race detector; runs without it")
+	}
+	count := 12
+	if testing.Short() {
+		count = 2
+	}
+	first, repeated := numberInEnv(t, "GRAPEVINE_SEED", 1)
+	if repeated {
+		count = 1
+	}
+	count, many := numberInEnv(t, "GRAPEVINE_SEEDS", count)
+	workers := 1
+	if many {
+		workers = runtime.GOMAXPROCS(0)
+	}
+	defer debug.SetGCPercent(debug.SetGCPercent(300)) // trades memory for processor time
+	origin := startOrigin(t)
+	var taken atomic.Int64
+	var all sync.WaitGroup
+	for range workers {
+		all.Go(func() {
+			for i := int(taken.Add(1)); i <= count; i = int(taken.Add(1)) {
+				r := &seedRun{seed: first + i - 1, origin: origin, logged: repeated && !many}
+				t.Run(fmt.Sprint(r.seed), func(t *testing.T) {
+					defer r.report(t, !many)
+					synctest.Test(t, r.play)
+				})
+			}
+		})
+	}
+	all.Wait()
+}
+
+func numberInEnv(t *testing.T, name string, otherwise int) (number int, set bool) {
+	text := os.Getenv(name)
+	if text == "" {
+		return otherwise, false
+	}
+	number, err := strconv.Atoi(text)
+	if err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return number, true
+}
+
+// seedRun is the run of one seed. Only its main goroutine uses it, and calls of the API report to that through results.
+type seedRun struct {
+	seed   int
+	origin *seedOrigin
+	logged bool // the nodes keep their logs
+
+	t       *testing.T
+	random  *rand.Rand
+	profile seedProfile
+	cluster *agenttest.Simulation
+	nodes   []*seedNode
+	began   time.Time
+
+	faults  []*seedFault
+	moves   int
+	model   networkModel
+	changed time.Time // when a fault last began or ended, or a node started or stopped
+
+	results chan func()
+	calls   int // in progress
+	ledger  seedLedger
+	voters  voterHistory
+
+	schedule   []string
+	violations []seedViolation
+}
+
+type seedViolation struct{ property, detail string }
+
+// seedNode is a node with what the run knows about it.
+type seedNode struct {
+	*agenttest.Simulated
+	index int
+	admin *adminClient // of the current start
+	nodeObservations
+}
+
+// seedProfile names the faults and operations that a seed prefers. Failures that need several related steps would be too
+// rare if all seeds chose evenly.
+type seedProfile struct {
+	name       string
+	minNodes   int
+	faults     []func(*seedRun)
+	operations []func(*seedRun)
+}
+
+func seedProfiles() []seedProfile {
+	type steps = []func(*seedRun)
+	return []seedProfile{
+		{"links", 3, steps{(*seedRun).cutLink, (*seedRun).cutLink, (*seedRun).partition}, steps{(*seedRun).write, (*seedRun).revoke}},
+		{"clocks", 3, steps{(*seedRun).skewClock}, steps{(*seedRun).revoke, (*seedRun).writeUnconfirmed, (*seedRun).transfer}},
+		{"bandwidth", 3, steps{(*seedRun).slowDown}, steps{(*seedRun).writeLarge, (*seedRun).write}},
+		{"isolation", 3, steps{(*seedRun).isolate, (*seedRun).isolate, (*seedRun).restartOthers}, steps{(*seedRun).purge}},
+		{"voters", 4, steps{(*seedRun).crashDuringReplacement, (*seedRun).crash}, steps{(*seedRun).write, (*seedRun).transfer}},
+		{"middleboxes", 3, steps{(*seedRun).loseLargePackets, (*seedRun).loseLargePackets, (*seedRun).blockTCP}, steps{(*seedRun).write}},
+		{"restarts", 3, steps{(*seedRun).startWithWrongDate, (*seedRun).move, (*seedRun).stop, (*seedRun).restartOthers}, steps{(*seedRun).write}},
+	}
+}
+
+// choose returns a step of the run's profile, or sometimes of any profile.
+func (r *seedRun) choose(steps func(seedProfile) []func(*seedRun)) func(*seedRun) {
+	if r.chance(0.75) {
+		return anyOf(r, steps(r.profile))
+	}
+	return anyOf(r, steps(anyOf(r, seedProfiles())))
+}
+
+func anyOf[T any](r *seedRun, list []T) T { return list[r.random.IntN(len(list))] }
+
+func (r *seedRun) chance(p float64) bool { return r.random.Float64() < p }
+
+func (r *seedRun) between(least, most time.Duration) time.Duration {
+	return (least + time.Duration(r.random.Int64N(int64(most-least)))).Round(time.Millisecond)
+}
+
+// largeCluster is the size from which a run has fewer rounds and smaller writes, to save processor time.
+const largeCluster = 12
+
+func (r *seedRun) play(t *testing.T) {
+	r.t, r.began, r.results = t, time.Now(), make(chan func())
+	r.random = rand.New(rand.NewPCG(uint64(r.seed), 59))
+	r.profile = seedProfiles()[r.seed%len(seedProfiles())]
+	r.form()
+	r.configure()
+	rounds := 3
+	if len(r.nodes) >= largeCluster {
+		rounds = 1
+		r.isolate() // failure detection is slowest in large clusters
+		r.pause(3 * time.Minute)
+	}
+	for range rounds {
+		r.round()
+	}
+	r.healAll()
+	r.checkHealed()
+}
+
+// size returns the number of nodes. Most clusters are small, because the cost grows faster than the size.
+func (r *seedRun) size() int {
+	switch {
+	case r.seed%100 == 0:
+		return 36 + r.random.IntN(15)
+	case r.seed%20 == 0:
+		return 24 + r.random.IntN(12)
+	case r.chance(0.03):
+		return largeCluster + r.random.IntN(12)
+	case r.chance(0.2):
+		return 6 + r.random.IntN(6)
+	}
+	return max(3+r.random.IntN(3), r.profile.minNodes)
+}
+
+// form starts the cluster.
+func (r *seedRun) form() {
+	size := r.size()
+	capable := 3 + r.random.IntN(min(size, 9)-2)
+	if r.profile.name == "voters" {
+		capable = min(size, 9)
+	} else if r.chance(0.15) {
+		capable = 1 + r.random.IntN(2)
+	}
+	r.voters.wanted = agenttest.VotersOf(capable)
+	r.note("%d nodes, of which %d may vote; profile %s", size, capable, r.profile.name)
+
+	network := memnet.New(uint64(r.seed))
+	network.SetDelay(200*time.Microsecond, 2*time.Millisecond)
+	r.cluster = agenttest.NewSimulation(r.t, network, "10.0.0")
+	r.cluster.Quiet = !r.logged
+	if r.chance(0.3) {
+		r.cluster.History = 64 << 10 // nodes that are behind need snapshots
+	}
+	r.t.Cleanup(r.endCalls)
+	r.start(r.add())
+	r.cluster.AwaitLeader(time.Minute)
+	voter, edge := r.nodes[0].Token("voter"), r.nodes[0].Token("edge")
+	for i := 1; i < size; i++ {
+		n := r.add()
+		if n.Joins(edge); i < capable {
+			n.Joins(voter)
+		}
+		r.start(n)
+	}
+	r.cluster.AwaitMembers(size)
+	r.cluster.AwaitVoters(r.voters.wanted)
+}
+
+// round begins faults, runs operations while they last, and ends some of them.
+func (r *seedRun) round() {
+	for range 1 + r.random.IntN(2) {
+		r.observeVoters()
+		r.choose(func(p seedProfile) []func(*seedRun) { return p.faults })(r)
+		r.pause(anyOf(r, []time.Duration{r.between(0, 2*time.Second), r.between(2*time.Second, 15*time.Second), r.between(15*time.Second, 45*time.Second)}))
+		for range 1 + r.random.IntN(3) {
+			r.choose(func(p seedProfile) []func(*seedRun) { return p.operations })(r)
+			r.pause(r.between(0, 3*time.Second))
+		}
+	}
+	if r.chance(0.75) {
+		r.checkProgress()
+	}
+	for _, f := range slices.Clone(r.faults) {
+		if r.chance(0.7) {
+			r.heal(f)
+		}
+	}
+	r.pause(r.between(0, 10*time.Second))
+}
+
+// await handles the results of calls and checks the nodes every second, until done returns true or the time is over.
+func (r *seedRun) await(limit time.Duration, done func() bool) bool {
+	ticker, timeout := time.NewTicker(time.Second), time.After(limit)
+	defer ticker.Stop()
+	for !done() {
+		select {
+		case handle := <-r.results:
+			r.calls--
+			handle()
+		case <-ticker.C:
+			r.observe()
+		case <-timeout:
+			return done()
+		}
+	}
+	return true
+}
+
+func (r *seedRun) pause(d time.Duration) { r.await(d, func() bool { return false }) }
+
+// endCalls cancels the calls in progress, and discards their results.
+func (r *seedRun) endCalls() {
+	for _, n := range r.nodes {
+		n.admin.close()
+	}
+	for ; r.calls > 0; r.calls-- {
+		<-r.results
+	}
+}
+
+// note adds a line to the schedule.
+func (r *seedRun) note(format string, args ...any) {
+	r.schedule = append(r.schedule, time.Now().UTC().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
+}
+
+// violated records the first violation of each property. The run continues, so that one fault doesn't hide another.
+func (r *seedRun) violated(property, format string, args ...any) {
+	if slices.ContainsFunc(r.violations, func(v seedViolation) bool { return v.property == property }) {
+		return
+	}
+	v := seedViolation{property, fmt.Sprintf(format, args...)}
+	r.note("VIOLATED: %s: %s", v.property, v.detail)
+	for _, n := range r.running() {
+		s := n.Cluster.Standing()
+		r.note("    %s: %s at %s, leader %q, %d alive, stale %t, alarms %q", n.Name, n.Role(), n.served(), s.Leader, n.Alive(), s.Stale, s.Alarms)
+	}
+	v.detail += fmt.Sprintf(" (faults: %v)", r.faults)
+	r.violations = append(r.violations, v)
+}
+
+// report must be deferred. It also reports the panic by which synctest reports goroutines that never end.
+func (r *seedRun) report(t *testing.T, withSchedule bool) {
+	if cause := recover(); cause != nil {
+		r.violations = append(r.violations, seedViolation{"the run ends", fmt.Sprint(cause)})
+	}
+	var lines []string
+	for _, v := range r.violations {
+		lines = append(lines, v.property+": "+v.detail)
+	}
+	if len(lines) > 0 {
+		t.Errorf("seed %d violates: %s", r.seed, strings.Join(lines, " | "))
+	}
+	if withSchedule && (t.Failed() || r.logged) {
+		t.Logf("GRAPEVINE_SEED=%d repeats this schedule:\n%s", r.seed, strings.Join(r.schedule, "\n"))
+	}
+}
+
+func (r *seedRun) running() []*seedNode { return r.nodesWhere((*seedNode).Up) }
+
+func (r *seedRun) nodesWhere(holds func(*seedNode) bool) []*seedNode {
+	return slices.DeleteFunc(slices.Clone(r.nodes), func(n *seedNode) bool { return !holds(n) })
+}
+
+func (n *seedNode) String() string { return n.Name }
+
