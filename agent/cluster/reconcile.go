@@ -29,6 +29,8 @@ type sighting struct {
 	since  time.Time
 	server string // according to the node; empty: an edge
 	asked  bool   // the node has responded since it appeared
+	// couldVote means that the node is dead, and had a server id when it was alive.
+	couldVote bool
 	// broken and behind are the fields of consensus.Member. at is when broken was updated.
 	broken, behind bool
 	at             time.Time
@@ -52,6 +54,10 @@ func (m *member) withoutDiverged(members []consensus.Member) []consensus.Member 
 	return members
 }
 
+// countDeadFor is how long a dead node outside raft counts for the number of voters. Otherwise the removal of a dead
+// voter could make the cluster want fewer voters before the replacement has its vote.
+const countDeadFor = 10 * time.Minute
+
 // list returns the known nodes that may vote. Servers without a member are left alone.
 func (c *candidates) list(ctx context.Context) []consensus.Member {
 	inRaft, again := map[string]string{}, map[string]bool{} // by node
@@ -72,7 +78,7 @@ func (c *candidates) list(ctx context.Context) []consensus.Member {
 		s := c.seen[node]
 		server, votes := s.server, s.server != ""
 		if !s.asked { // it is dead or does not respond: assume that its role is unchanged
-			server, votes = inRaft[node], inRaft[node] != ""
+			server, votes = inRaft[node], inRaft[node] != "" || s.couldVote && time.Since(s.since) < countDeadFor
 		}
 		if !votes && inRaft[node] == "" {
 			continue // an edge
@@ -127,7 +133,7 @@ func (c *candidates) look(ctx context.Context, members []gossip.Member, again fu
 func (c *candidates) note(node string, alive bool) sighting {
 	s, known := c.seen[node]
 	if !known || s.alive != alive {
-		s = sighting{alive: alive, since: time.Now()}
+		s = sighting{alive: alive, since: time.Now(), couldVote: !alive && s.server != ""}
 		c.seen[node] = s
 	}
 	return s

@@ -244,7 +244,28 @@ func (m *member) promote(ctx context.Context, node string, server consensus.Peer
 	if err := m.awaitCaughtUp(ctx, node, server.ID); err != nil {
 		return err
 	}
+	if err := m.demoteFailed(ctx, node); err != nil {
+		return err
+	}
 	return m.change(ctx, consensus.Change{Kind: consensus.Promote, Server: server.ID})
+}
+
+// demoteFailed takes the vote of an unreachable voter before a working node gets or loses one. Otherwise that change
+// would lead to an even number of voters with a failed one, which tolerates one failure less than it could. The
+// demotion is not recorded, so the voter can be promoted again.
+func (m *member) demoteFailed(ctx context.Context, node string) error {
+	hearing, cancel := context.WithTimeout(ctx, hearingTime)
+	defer cancel()
+	for {
+		voters, unreachable := m.voters()
+		if len(voters)%2 == 0 || len(unreachable) == 0 || slices.Contains(unreachable, node) || 2*len(unreachable) > len(voters) {
+			return nil
+		}
+		if !sleep.For(hearing, hearingTime/20) {
+			failed, _ := m.serverOf(unreachable[0])
+			return m.change(ctx, consensus.Change{Kind: consensus.Demote, Server: failed.ID})
+		}
+	}
 }
 
 // unfit returns the error for a promotion of a node that can't take part in raft because of err.
@@ -341,6 +362,11 @@ func (m *member) demote(ctx context.Context, node string, server consensus.Peer,
 	if err := m.awaitQuorumWithout(ctx, node); err != nil {
 		return err
 	}
+	if votes {
+		if err := m.demoteFailed(ctx, node); err != nil {
+			return err
+		}
+	}
 	// Record the demotion first. Otherwise the node would be promoted again.
 	if err := m.setDemoted(ctx, node, true); err != nil || !votes {
 		return err
@@ -363,6 +389,10 @@ func (m *member) remove(ctx context.Context, node string, server consensus.Peer,
 			return err
 		}
 		return &errNotLeader{m.lead.response()}
+	case server.Role == consensus.RoleVoter:
+		if err := m.demoteFailed(ctx, node); err != nil {
+			return err
+		}
 	}
 	if err := m.change(ctx, consensus.Change{Kind: consensus.Remove, Server: server.ID}); err != nil {
 		return err

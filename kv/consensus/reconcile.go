@@ -31,9 +31,9 @@ const (
 // can't write when either is lost. Clusters of three to six nodes have three voters, and larger ones have five,
 // spread over regions. Up to two more learners are spares. Call Decide again after the step is committed.
 //
-// There is no step without a quorum, and none that would lose the quorum. No voter is replaced while another one
-// is unhealthy. A dead voter is removed only after its replacement has a vote. A node that left is removed
-// immediately. A demoted node counts as not capable, and may remain a learner in addition to the spares.
+// There is no step without a quorum, and none that would lose the quorum. No step makes the quorum larger while a
+// voter is unhealthy: a dead voter is removed when its replacement is ready, and then that gets the vote. A node that
+// left is removed immediately. A demoted node counts as not capable, and may remain a learner in addition to the spares.
 func Decide(s Standing) (step Change, why string, ok bool) {
 	d := &decider{Standing: s, voterSet: s.voters(), learnerSet: s.learners()}
 	d.want, d.spares = sizes(s.capable())
@@ -42,7 +42,7 @@ func Decide(s Standing) (step Change, why string, ok bool) {
 	}
 	for _, rule := range []func() (Change, string, bool){
 		d.replaceLeader, d.addressMoved, d.removeLearner, d.removeVoter,
-		d.promote, d.removeSurplusVoter, d.shrinkToOne, d.addLearner, d.removeSurplusLearner, d.balanceRegions,
+		d.promote, d.dropUselessVote, d.removeSurplusVoter, d.shrinkToOne, d.addLearner, d.removeSurplusLearner, d.balanceRegions,
 	} {
 		if step, why, ok = rule(); ok {
 			return step, why, true
@@ -129,9 +129,13 @@ func (d *decider) removeVoter() (Change, string, bool) {
 		if v.health == gone {
 			return newStep(Remove, v.ID, "its node left, came back under another server id, or another one has its address")
 		}
-		if v.health == healthy && (!v.Votes || v.Demoted) {
-			return newStep(Demote, v.ID, "its node may no longer vote")
+		if v.health == unknown || v.Votes && !v.Demoted {
+			continue
 		}
+		if failed, ok := d.failed(); ok && v.health == healthy {
+			return dropVote(failed, "another voter is about to lose its vote")
+		}
+		return newStep(Demote, v.ID, "its node may no longer vote")
 	}
 	return noStep()
 }
@@ -153,7 +157,42 @@ func (d *decider) promote() (Change, string, bool) {
 	if len(ready) == 0 {
 		return noStep()
 	}
-	return newStep(Promote, ready[0].Server, "the cluster needs %d voters", d.want)
+	if grows || len(d.voterSet)%2 == 0 {
+		return newStep(Promote, ready[0].Server, "the cluster needs %d voters", d.want)
+	}
+	// One more voter would make the quorum larger, and its failure could then stop writes.
+	if v, ok := d.failed(); ok && v.health == dead {
+		return dropVote(v, ready[0].Server+" is ready to replace it")
+	}
+	return noStep()
+}
+
+// failed returns the voter that has been unhealthy for the longest time.
+func (d *decider) failed() (v voter, ok bool) {
+	for _, other := range d.voterSet {
+		if (other.health == unhealthy || other.health == dead) && other.ID != d.Leader && (!ok || other.Since > v.Since) {
+			v, ok = other, true
+		}
+	}
+	return v, ok
+}
+
+// dropVote removes a dead voter, or demotes one that may return soon. The cluster then tolerates at least as many
+// failures as before.
+func dropVote(v voter, why string) (Change, string, bool) {
+	kind := Demote
+	if v.health == dead {
+		kind = Remove
+	}
+	return newStep(kind, v.ID, "it has not responded for %v, and %s", v.Since.Round(time.Second), why)
+}
+
+// dropUselessVote takes the vote of a failed voter if there are too many, or if that makes the quorum smaller.
+func (d *decider) dropUselessVote() (Change, string, bool) {
+	if v, ok := d.failed(); ok && (len(d.voterSet) > d.want || len(d.voterSet)%2 == 0) {
+		return dropVote(v, "the cluster does not need its vote")
+	}
+	return noStep()
 }
 
 // ready returns the learners that may be promoted, the best first.
@@ -171,13 +210,10 @@ func (d *decider) ready(alive time.Duration) []Member {
 	return ready
 }
 
-// removeSurplusVoter removes a dead voter that was replaced, or a vote in the region with the most.
+// removeSurplusVoter removes a vote in the region with the most, if all voters are healthy.
 func (d *decider) removeSurplusVoter() (Change, string, bool) {
-	if len(d.voterSet) <= d.want {
+	if len(d.voterSet) <= d.want || count(d.voterSet, isHealthy) < len(d.voterSet) {
 		return noStep()
-	}
-	if count(d.voterSet, isHealthy) < len(d.voterSet) {
-		return d.removeDead()
 	}
 	byNeed := regions(d.voterSet)
 	surplus := slices.DeleteFunc(slices.Clone(d.voterSet), func(v voter) bool {
@@ -190,19 +226,6 @@ func (d *decider) removeSurplusVoter() (Change, string, bool) {
 		return cmp.Or(cmp.Compare(byNeed[a.Region], byNeed[b.Region]), cmp.Compare(a.Node, b.Node))
 	})
 	return newStep(Demote, worst.ID, "the cluster needs %d voters", d.want)
-}
-
-// removeDead removes the only dead voter, if all others are healthy.
-func (d *decider) removeDead() (Change, string, bool) {
-	if count(d.voterSet, isHealthy) < len(d.voterSet)-1 {
-		return noStep()
-	}
-	for _, v := range d.voterSet {
-		if v.health == dead && canLose(d.voterSet, v) {
-			return newStep(Remove, v.ID, "it has been dead for %v and was replaced", v.Since.Round(time.Second))
-		}
-	}
-	return noStep()
 }
 
 // shrinkToOne removes one of two voters if there is no third node: two voters are worse than one.
