@@ -94,7 +94,7 @@ func TestPitfall20ABlipDeletesNothing(t *testing.T) {
 	})
 }
 
-// A node that loses several others at once keeps their instances, because it may itself be the isolated one.
+// A node that loses most others keeps their instances, because it may itself be the isolated one.
 func TestPitfall21MassDeathFreezes(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, 3, 2, func(t *testing.T, s *agenttest.Simulation) {
@@ -128,18 +128,11 @@ func TestPitfall21MassDeathFreezes(t *testing.T) {
 		}
 		alone.Await("it drops instances again", time.Minute, func() bool { return !alone.Cluster.Owners().Frozen })
 
-		// The instances of two crashed nodes are dropped later than those of one.
+		// The majority drops the instances of two crashed nodes.
 		s.Nodes[3].Crash()
 		s.Nodes[4].Crash()
 		awaitState(t, s, "3", "orphaned", 30*time.Second)
-		s.Nodes[0].Await("it keeps all instances", 20*time.Second, func() bool { return s.Nodes[0].Cluster.Owners().Frozen })
-		<-time.After(65 * time.Second)
-		for _, n := range s.Nodes[:3] {
-			if instanceState(n, "3") == "" {
-				t.Errorf("%s dropped an instance as if one node had died", n.Name)
-			}
-		}
-		awaitState(t, s, "3", "", 2*time.Minute)
+		awaitState(t, s, "3", "", 70*time.Second)
 	})
 }
 
@@ -181,10 +174,8 @@ func fiveOfSevenVoters(t *testing.T, s *agenttest.Simulation) (leader *agenttest
 	return leader, two
 }
 
-// If two of five voters die, neither is removed immediately. After a minute, two learners become voters as well.
-// Both dead voters keep their votes until one of them is back, because the votes may be needed if more nodes
-// die.
-func TestPitfall21VoterIsReplacedBeforeRemoval(t *testing.T) {
+// If two of five voters die, neither is removed immediately. After a minute, two learners take their places.
+func TestPitfall21DeadVotersAreReplaced(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, 7, 0, func(t *testing.T, s *agenttest.Simulation) {
 		leader, two := fiveOfSevenVoters(t, s)
@@ -199,21 +190,12 @@ func TestPitfall21VoterIsReplacedBeforeRemoval(t *testing.T) {
 			if time.Since(died) < time.Minute && !slices.Equal(now, before) {
 				t.Fatalf("after %v the voters are %q", time.Since(died), now)
 			}
-			for _, id := range before {
-				if !slices.Contains(now, id) {
-					t.Fatalf("after %v %s has no vote, but two voters are dead", time.Since(died), id)
-				}
-			}
 		}
-		leader.MustSet("app/k", "meanwhile")
-		if got := votes(t, leader); len(got) != 7 {
-			t.Fatalf("voters %q: want the two learners in addition", got)
+		if now := votes(t, leader); len(now) != 5 || slices.Contains(now, two[0].ID) || slices.Contains(now, two[1].ID) {
+			t.Fatalf("voters %q: want the five nodes that are alive", now)
 		}
 		two[0].Start()
-		s.AwaitVoters(5)
-		if now := votes(t, leader); slices.Contains(now, two[1].ID) {
-			t.Errorf("the dead node still has a vote: %q", now)
-		}
+		s.AwaitMembers(6)
 		leader.MustSet("app/k", "last")
 		s.AwaitEqual(5 * time.Second)
 	})

@@ -170,8 +170,7 @@ func TestReconcilerSetsVoters(t *testing.T) {
 				return p.Node == n.name && p.Role == consensus.RoleVoter
 			})
 		}
-		// Two of five voters die at once. Neither is removed for 50 s. Then the two learners are promoted. The
-		// dead voters are removed only when one of them has returned.
+		// Two of five voters die at once. Neither is removed for 50 s. Then the two learners take their places.
 		var dead []*node
 		for _, n := range c.others(c.leader()) {
 			if len(dead) < 2 && isVoter(n) {
@@ -188,14 +187,13 @@ func TestReconcilerSetsVoters(t *testing.T) {
 			}
 		}
 		<-time.After(20 * time.Second)
-		c.eventually("both dead voters are replaced", func() bool { v, l := c.leader().roles(); return v == 7 && l == 0 })
-		<-time.After(time.Minute)
-		if v, _ := c.leader().roles(); v != 7 {
-			t.Errorf("%d voters: one was removed while two are dead", v)
-		}
+		c.eventually("both dead voters are replaced", func() bool {
+			v, l := c.leader().roles()
+			return v == 5 && l == 0 && !slices.ContainsFunc(dead, isVoter)
+		})
 		dead[0].start()
 		follow(dead[0])
-		c.eventually("the dead voters and the surplus one are removed", func() bool { v, l := c.leader().roles(); return v == 5 && l == 1 })
+		c.eventually("the node that is back is a learner", func() bool { v, l := c.leader().roles(); return v == 5 && l == 1 })
 		c.agreeIn()
 	})
 }

@@ -115,7 +115,7 @@ func TestDecide(t *testing.T) {
 		{"broken learner is replaced", "a+, b-, c- broken, d", "remove c"},
 		{"broken node is not added", "a+, b-, c broken, d", "add learner d"},
 		{"voter silent for less than a minute is kept", "a+, b+, c+ mute=59s, d-", ""},
-		{"voter silent for a minute is replaced", "a+, b+, c+ mute=60s, d-", "promote d"},
+		{"voter silent for a minute is replaced", "a+, b+, c+ mute=60s, d-", "remove c"},
 		{"replaced silent voter is removed", "a+, b+, c+ mute=60s, d+", "remove c"},
 		{"broken voter counts as unhealthy", "a+, b+, c+ broken, d+ !90s", ""},
 		{"dead voter is removed if another node has its address", "a+, b+, c+ !5s, d at=c:1", "remove c"},
@@ -144,18 +144,23 @@ func TestDecide(t *testing.T) {
 		{"dead voter is kept without a replacement", "a+, b+, c+ !1h", ""},
 		{"replacement must be alive for ten seconds", "a+, b+, c+ !60s, d- ~9s", ""},
 		{"replacement must have caught up", "a+, b+, c+ !60s, d- lag=100", ""},
-		{"dead voter is replaced", "a+, b+, c+ !60s, d- ~10s", "promote d"},
+		{"dead voter is replaced", "a+, b+, c+ !60s, d- ~10s", "remove c"},
+		{"replacement is promoted after the removal", "a+, b+, c !61s, d- ~11s", "promote d"},
+		{"no growth while a voter is unhealthy", "a+, b+, c+ !5s, d-, e-, f, g", "add learner f"},
+		{"new fourth voter that fails is demoted", "a+, b+, c+, d+ !5s, e- lag=9, f, g", "demote d"},
+		{"unhealthy voter is the first surplus one", "a+, b+ !5s, c+, d+, e+", "demote b"},
+		{"unhealthy voter loses its vote before a demoted one", "a+, b+ !5s, c+ demoted, d+, e+, f-, g-, h", "demote b"},
 		{"replaced dead voter is removed", "a+, b+, c+ !70s, d+", "remove c"},
 		{"new node is added to replace a dead voter", "a+, b+, c+ !70s, d", "add learner d"},
-		{"dead voter is kept while another is unhealthy", "a+, b+, c+, d+ !70s, e+ !5s, f+, g-", ""},
-		{"first of two dead voters is replaced", "a+, b+, c+, d+ !70s, e+ !70s, f-, g-", "promote f"},
+		{"dead voter is removed before an unhealthy one", "a+, b+, c+, d+ !70s, e+ !5s, f+, g-", "remove d"},
+		{"first of two dead voters is replaced", "a+, b+, c+, d+ !70s, e+ !70s, f-, g-", "remove d"},
 		{"second of two dead voters is replaced", "a+, b+, c+, d+ !70s, e+ !70s, f+, g-", "promote g"},
-		{"neither of two dead voters is removed", "a+, b+, c+, d+ !70s, e+ !70s, f+, g+", ""},
+		{"two replaced dead voters are removed", "a+, b+, c+, d+ !70s, e+ !70s, f+, g+", "remove d"},
 		{"no step without a quorum", "a+, b+ !70s, c+ !70s, d-, e-", ""},
 		{"voter returns before it was replaced", "a+, b+, c+ ~1s, d-", ""},
 		{"voter returns after it was replaced", "a+, b+, c+, d+", "demote d"},
 		{"replacement has a lower feature level", "a+ level=2, b+ level=2, c+ !70s, d- level=1", ""},
-		{"replacement has a higher feature level", "a+ level=1, b+, c+ !70s, d- level=2", "promote d"},
+		{"replacement has a higher feature level", "a+ level=1, b+, c+ !70s, d- level=2", "remove c"},
 		{"unknown voter is kept", "a+, b+, c+ gone, d-", ""},
 		{"unknown learner is kept", "a+, b- gone", ""},
 
@@ -187,8 +192,8 @@ func TestDecide(t *testing.T) {
 		{"demoted learner gets no vote", "a+, b+, c+, d- demoted", ""},
 		{"two nodes besides a demoted one: one voter", "a+, b+, c- demoted", "demote b"},
 		{"two nodes besides a demoted one: done", "a+, b-, c- demoted", ""},
-		{"unhealthy demoted voter is kept", "a+, b+, c+, d+ demoted !5s", ""},
-		{"unhealthy demoted voter is replaced", "a+, b+ demoted !5s, c+, d-, e-", "promote d"},
+		{"unhealthy demoted voter loses its vote", "a+, b+, c+, d+ demoted !5s", "demote d"},
+		{"unhealthy demoted voter is replaced", "a+, b+ demoted !5s, c+, d-, e-", "demote b"},
 		{"another learner is promoted instead", "a+, b+, c- demoted, d-", "promote d"},
 		{"demoted learner does not count as a spare", "a+, b+, c+, d- demoted, e-, f", "add learner f"},
 		{"demoted node is not added", "a+, b+, c+, d demoted", ""},
@@ -263,7 +268,11 @@ func TestDecideTerminates(t *testing.T) {
 			if step.Address != "" && slices.ContainsFunc(s.Servers, func(other consensus.Server) bool { return other.Address == step.Address }) {
 				t.Fatalf("raft refuses the second server at %s: %v", step.Address, done)
 			}
+			before := s
 			s = apply(s, step)
+			if healthyVoters(before) < voters(before) && step.Kind == consensus.Promote && voters(s)/2 > voters(before)/2 {
+				t.Fatalf("the quorum grows while a voter is not healthy:\n%s", strings.Join(done, "\n"))
+			}
 			if voters(s) == 0 || healthyVoters(s)*2 <= voters(s) {
 				t.Fatalf("%d of %d voters are left after\n%s", healthyVoters(s), voters(s), strings.Join(done, "\n"))
 			}
