@@ -80,8 +80,8 @@ func (m clusterMetrics) Collect(to chan<- prometheus.Metric) {
 	gauges("owners", "Nodes that own ephemeral keys, by their state as this node sees it (active, orphaned, hidden).", "state",
 		values{"active": float64(o.Active), "orphaned": float64(o.Orphaned), "hidden": float64(o.Hidden)})
 	gauge("ephemeral_keys", "Ephemeral keys that are visible.", float64(o.Keys))
-	gauge("orphans_frozen", "1 while orphaned keys are kept longer than usual, because so many nodes failed at once that this node may be cut off.", one(o.Frozen))
-	counter("orphan_freezes_total", "How often orphaned keys were kept longer than usual because many nodes failed at once.", o.Freezes)
+	gauge("orphans_frozen", "1 while orphaned keys are kept longer than usual, because this node reaches at most half of the nodes and may be cut off.", one(o.Frozen))
+	counter("orphan_freezes_total", "How often orphaned keys were kept longer than usual because this node may have been cut off.", o.Freezes)
 	counter("orphans_silenced_total", "Orphaned keys that are no longer used because their instance did not respond.", o.Silenced)
 	counter("ephemeral_refused_total", "Changes to other nodes' ephemeral keys that were rejected because more than 12,288 nodes own such keys, or because the keys exceed 512 MiB.", o.Refused)
 

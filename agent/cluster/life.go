@@ -21,14 +21,6 @@ const (
 	silentTime = 30 * time.Second
 )
 
-// Limits of the mass-death guard. If more than massShare of the members, and at least massLeast, die within
-// massTime, this node may be the one that is isolated.
-const (
-	massTime  = 30 * time.Second
-	massShare = 0.3
-	massLeast = 2
-)
-
 // presence is an owner's state in the membership list.
 type presence int
 
@@ -49,7 +41,7 @@ type life struct {
 }
 
 // next returns the state after a period in which an owner had this presence. held means that the owner has
-// announced a restart, and frozen that this node may be isolated.
+// announced a restart, and frozen that this node may be cut off.
 func (l life) next(seen presence, held, frozen bool, passed time.Duration) life {
 	switch seen {
 	case presentNow:
@@ -75,6 +67,9 @@ func (l life) next(seen presence, held, frozen bool, passed time.Duration) life 
 			return life{state: kv.OwnerOrphaned}
 		}
 	case kv.OwnerOrphaned:
+		if frozen { // when the network is back, the owner needs time to return
+			l.waited = 0
+		}
 		if l.waited >= orphanTTL {
 			return life{state: kv.OwnerHidden}
 		}
@@ -82,33 +77,4 @@ func (l life) next(seen presence, held, frozen bool, passed time.Duration) life 
 		l.purge = l.waited >= hiddenTime
 	}
 	return l
-}
-
-// deathGuard detects that many members die at once.
-type deathGuard struct {
-	deaths []time.Time
-	frozen bool
-}
-
-// see updates the guard with the number of members that have just died, of living ones including this node, and
-// of known ones that have not left. It reports whether frozen has changed.
-//
-// The guard unfreezes when no member has died for massTime and this node reaches more than half of all: then the
-// others are really gone.
-func (g *deathGuard) see(now time.Time, died, living, known int) (changed bool) {
-	for range died {
-		g.deaths = append(g.deaths, now)
-	}
-	for len(g.deaths) > 0 && now.Sub(g.deaths[0]) > massTime {
-		g.deaths = g.deaths[1:]
-	}
-	many := len(g.deaths) >= massLeast && float64(len(g.deaths)) > massShare*float64(living+len(g.deaths))
-	was := g.frozen
-	switch {
-	case many:
-		g.frozen = true
-	case len(g.deaths) == 0 && 2*living > known:
-		g.frozen = false
-	}
-	return g.frozen != was
 }

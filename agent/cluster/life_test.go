@@ -45,36 +45,3 @@ func TestOwnerStates(t *testing.T) {
 		}
 	}
 }
-
-func TestDeathGuard(t *testing.T) {
-	start := time.Now()
-	at := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
-	type view struct {
-		at, died, living, known int
-		want                    bool
-	}
-	for name, views := range map[string][]view{
-		"one of two":                {{0, 1, 1, 2, false}},
-		"one of five":               {{0, 1, 4, 5, false}},
-		"two of five":               {{0, 2, 3, 5, true}, {29, 0, 3, 5, true}, {31, 0, 3, 5, false}},
-		"two of seven":              {{0, 2, 5, 7, false}},
-		"two of five, one by one":   {{0, 1, 4, 5, false}, {20, 1, 3, 5, true}},
-		"two of five, slowly":       {{0, 1, 4, 5, false}, {31, 1, 3, 5, false}},
-		"all others":                {{0, 4, 1, 5, true}, {3600, 0, 1, 5, true}, {3700, 0, 3, 5, false}},
-		"half of all":               {{0, 5, 5, 10, true}, {100, 0, 5, 10, true}, {200, 0, 6, 10, false}},
-		"the dead leave":            {{0, 3, 2, 5, true}, {100, 0, 2, 5, true}, {101, 0, 2, 3, false}},
-		"thirty of a hundred":       {{0, 30, 70, 100, false}},
-		"thirty-one of a hundred":   {{0, 31, 69, 100, true}},
-		"nobody":                    {{0, 0, 1, 1, false}},
-		"again after it was over":   {{0, 2, 3, 5, true}, {31, 0, 3, 5, false}, {60, 2, 1, 5, true}},
-		"more while it is frozen":   {{0, 2, 3, 5, true}, {25, 1, 2, 5, true}, {40, 0, 3, 5, true}, {56, 0, 3, 5, false}},
-		"return while it is frozen": {{0, 4, 1, 5, true}, {10, 0, 5, 5, true}, {31, 0, 5, 5, false}},
-	} {
-		var g deathGuard
-		for _, v := range views {
-			if g.see(at(v.at), v.died, v.living, v.known); g.frozen != v.want {
-				t.Errorf("%s: at %d s frozen is %v", name, v.at, g.frozen)
-			}
-		}
-	}
-}

@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -33,7 +35,7 @@ type Owners struct {
 	Active, Orphaned, Hidden int
 	// Keys is the number of shown ephemeral keys.
 	Keys int
-	// Frozen means that so many members died at once that this node may be the isolated one: orphaned keys are
+	// Frozen means that this node reaches at most half of the members, and so may be cut off: orphaned keys are
 	// kept until that is over. Freezes counts how often that happened.
 	Frozen  bool
 	Freezes uint64
@@ -52,11 +54,14 @@ type owners struct {
 	pace    func(context.Context)
 	answers func(kv.Entry) bool // nil: no checks
 	log     *slog.Logger
+	roster  *roster
+	client  *peer.Client
+	dial    func(ctx context.Context, protocol, node string) (net.Conn, error)
 
 	mu     sync.Mutex // guards the fields below
 	lives  map[kv.OwnerID]life
 	shown  map[kv.OwnerID]kv.OwnerMark // see showOnly
-	guard  deathGuard
+	recent map[kv.OwnerID]recentMember
 	looked time.Time
 	silent map[claimed]time.Time // since when an address has not responded
 	counts Owners
@@ -70,10 +75,14 @@ type claimed struct {
 
 func (m *member) newOwners() *owners {
 	g, o := m.gossip, m.n.o
-	return &owners{
+	all := &owners{
 		store: o.Store, self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, log: o.Logger,
-		looked: time.Now(), lives: map[kv.OwnerID]life{}, silent: map[claimed]time.Time{},
+		roster: m.roster, client: m.client, dial: m.dialNode,
+		looked: time.Now(), lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
 	}
+	all.loadRecent(all.looked)
+	callGone.Serve(m.n.router, all.gone)
+	return all
 }
 
 // follow checks the owners until ctx is done.
@@ -101,26 +110,16 @@ func (o *owners) follow(ctx context.Context) {
 	}
 }
 
-// look updates the owners from the membership list. It reports whether all owners are alive, and no member has
-// died recently.
+// look updates the owners from the membership list. It reports whether all owners are alive.
 func (o *owners) look(now time.Time) (calm bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	passed := now.Sub(o.looked)
 	o.looked = now
 	seen := map[kv.OwnerID]presence{}
-	known, living := 0, 0
 	for _, m := range o.members() {
-		s := presenceOf(m)
-		seen[kv.OwnerID(m.ID)] = s
-		if s != departed {
-			known++
-		}
-		if s == presentNow {
-			living++
-		}
+		seen[kv.OwnerID(m.ID)] = presenceOf(m)
 	}
-	o.protect(now, o.dying(seen), living, known)
 	statuses := o.store.Owners()
 	for _, status := range statuses {
 		if _, listed := seen[status.Owner]; !listed {
@@ -134,11 +133,15 @@ func (o *owners) look(now time.Time) (calm bool) {
 	for owner, s := range seen {
 		if owner != o.self {
 			o.decide(owner, s, held[owner], passed)
+			o.noteRecent(owner, s, now)
 		}
 	}
 	o.forget(seen)
 	o.count()
-	return o.counts.Orphaned+o.counts.Hidden == 0 && len(o.guard.deaths) == 0 && !o.guard.frozen && !o.anyLost()
+	if o.counts.Orphaned == 0 {
+		o.freeze(false)
+	}
+	return o.counts.Orphaned+o.counts.Hidden == 0 && !o.anyLost()
 }
 
 func (o *owners) anyLost() bool {
@@ -160,31 +163,6 @@ func presenceOf(m gossip.Member) presence {
 	return absent
 }
 
-// dying returns the number of owners that were alive at the last check and are dead now.
-func (o *owners) dying(seen map[kv.OwnerID]presence) (died int) {
-	for owner, l := range o.lives {
-		if s, listed := seen[owner]; l.state == kv.OwnerActive && !l.lost && listed && s == absent {
-			died++
-		}
-	}
-	return died
-}
-
-// protect stops the expiry of orphans while so many members die that this node may be the isolated one.
-func (o *owners) protect(now time.Time, died, living, known int) {
-	if !o.guard.see(now, died, living, known) {
-		return
-	}
-	o.counts.Frozen = o.guard.frozen
-	if o.guard.frozen {
-		o.counts.Freezes++
-		o.log.Warn("many members failed at once: keeping their ephemeral keys until more than half of all members are alive",
-			"within", massTime.String(), "living", living, "known", known)
-		return
-	}
-	o.log.Info("more than half of all members are alive: the ephemeral keys of failed members expire again", "living", living, "known", known)
-}
-
 // decide updates the state of one owner.
 func (o *owners) decide(owner kv.OwnerID, seen presence, status kv.OwnerStatus, passed time.Duration) {
 	before, known := o.lives[owner]
@@ -195,7 +173,7 @@ func (o *owners) decide(owner kv.OwnerID, seen presence, status kv.OwnerStatus, 
 	if seen != presentNow && before.state == kv.OwnerActive && !before.lost {
 		passed = 0
 	}
-	now := before.next(seen, status.Held, o.guard.frozen, passed)
+	now := before.next(seen, status.Held, o.counts.Frozen, passed)
 	if _, shown := o.shown[owner]; o.shown != nil && !shown && seen == noMember && before.state == kv.OwnerUnlisted && now.state == kv.OwnerOrphaned {
 		now.state = kv.OwnerHidden
 	}
@@ -225,6 +203,7 @@ func (o *owners) forget(seen map[kv.OwnerID]presence) {
 	for owner := range o.lives {
 		if _, there := seen[owner]; !there {
 			delete(o.lives, owner)
+			delete(o.recent, owner)
 			o.store.ForgetOwner(owner)
 		}
 	}
@@ -254,8 +233,11 @@ func (o *owners) now() Owners {
 	return counts
 }
 
-// ask regularly checks the addresses of orphaned keys until ctx is done.
+// ask regularly checks the addresses of orphaned keys, and whether this node is cut off, until ctx is done.
 func (o *owners) ask(ctx context.Context) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { o.watchIsolation(ctx) })
 	for o.answers != nil && sleep.For(ctx, askOrphans) {
 		o.askAll(time.Now())
 	}
@@ -286,13 +268,16 @@ func (o *owners) answered(c claimed, answers bool, now time.Time) {
 	switch {
 	case answers:
 		delete(o.silent, c)
+		if o.store.UnsilenceOwned(c.owner, c.key) {
+			o.log.Info("the instance of an orphaned key responds and is used again", "key", string(c.key), "owner", string(c.owner))
+		}
 	case !silent:
 		o.silent[c] = now
 	case now.Sub(since) >= silentTime:
 		o.counts.Silenced++
 		o.store.SilenceOwned(c.owner, c.key)
 		o.log.Info("the instance of an orphaned key does not respond and is no longer used", "key", string(c.key), "owner", string(c.owner))
-		o.silent[c] = now.Add(hiddenTime) // not again while it is orphaned
+		o.silent[c] = now.Add(recentTime) // not again while it is orphaned
 	}
 }
 
@@ -306,7 +291,7 @@ func (o *owners) keep(ctx context.Context) {
 				"owners", len(o.store.Owners()), "mostOwners", kv.MaxOwners, "mostBytes", kv.MaxOwnedBytes)
 		}
 		changed := o.store.OwnerChanged()
-		err := o.store.KeepOwned()
+		err := o.save()
 		if err != nil && err.Error() != told {
 			told = err.Error()
 			o.log.Warn("can't save the ephemeral keys for the next start", "err", err)
@@ -324,8 +309,11 @@ func (o *owners) keep(ctx context.Context) {
 		}
 		break
 	}
-	_ = o.store.KeepOwned() // errors have been logged above
+	_ = o.save() // errors have been logged above
 }
+
+// save stores the recent members before their keys, because the next start hides the keys of other owners.
+func (o *owners) save() error { return errors.Join(o.saveRecent(), o.store.KeepOwned()) }
 
 // Owners returns the state of the owners of ephemeral keys.
 func (n *Node) Owners() Owners {

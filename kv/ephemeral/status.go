@@ -171,5 +171,18 @@ func (k *Keys) SilenceOwned(owner OwnerID, key Key) {
 	k.expose([]Key{key})
 }
 
+// UnsilenceOwned undoes SilenceOwned. It reports whether the key was hidden by it.
+func (k *Keys) UnsilenceOwned(owner OwnerID, key Key) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	l := k.owners[owner]
+	if l == nil || l.live[key] == nil || !l.live[key].silent {
+		return false
+	}
+	l.live[key].silent = false
+	k.expose([]Key{key})
+	return true
+}
+
 // isSelf reports whether an owner is this node. The caller holds mu.
 func (k *Keys) isSelf(owner OwnerID) bool { return k.own != nil && k.own.log.owner == owner }

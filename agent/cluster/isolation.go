@@ -1,0 +1,209 @@
+package cluster
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"grapevine/agent/identity"
+	"grapevine/agent/internal/peer"
+	"grapevine/internal/sleep"
+	"grapevine/kv"
+	"grapevine/kv/gossip"
+)
+
+// This file detects that a node is cut off: it reaches at most half of the members that were recently alive.
+
+const (
+	// probeEvery is how often a node with orphaned keys probes probeSample members, each for up to probeTime.
+	probeEvery  = 10 * time.Second
+	probeSample = 16
+	probeTime   = 5 * time.Second
+	// recentTime is how long a missing member counts as recently alive, unless its keys are hidden earlier. It limits
+	// how long the keys are kept after most members have really died.
+	recentTime = 24 * time.Hour
+	// maxGoneAsked is the maximum number of owners in a call of callGone.
+	maxGoneAsked = 4096
+	// localRecent, followed by the id of a member that was recently alive, is the name of an empty local value.
+	localRecent = "cluster/recent/"
+)
+
+// callGone returns those of the owners whose keys a node has hidden or dropped. It exists from feature level 3.
+var callGone = peer.Post[[]kv.OwnerID, []kv.OwnerID]("/node/gone")
+
+// recentMember is a member that this node has seen alive, and whose keys it still shows.
+type recentMember struct {
+	met  bool      // it has been alive since this node started
+	lost time.Time // since when it is missing; zero if it is alive
+}
+
+// loadRecent restores the recent members, and hides the keys of other stored owners. The stored list includes this
+// node, so it is empty only if an earlier release wrote the store.
+func (o *owners) loadRecent(now time.Time) {
+	_, listed := o.store.Local(localRecent + string(o.self))
+	for _, status := range o.store.Owners() {
+		_, stored := o.store.Local(localRecent + string(status.Owner))
+		switch {
+		case status.Owner == o.self, status.Purged, status.State != kv.OwnerOrphaned:
+		case stored, !listed && !status.Held:
+			o.recent[status.Owner] = recentMember{lost: now}
+		case listed:
+			o.store.SetOwner(status.Owner, kv.OwnerHidden)
+		}
+	}
+}
+
+// saveRecent stores the changes of the recent members.
+func (o *owners) saveRecent() error {
+	changes := map[string][]byte{localRecent + string(o.self): {}}
+	o.mu.Lock()
+	for owner := range o.recent {
+		changes[localRecent+string(owner)] = []byte{}
+	}
+	o.mu.Unlock()
+	for name := range o.store.LocalUnder(localRecent) {
+		if _, stays := changes[name]; stays {
+			delete(changes, name)
+		} else {
+			changes[name] = nil
+		}
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return o.store.SetLocals(changes)
+}
+
+// noteRecent updates the recent members with an owner's presence and state. The caller holds mu.
+func (o *owners) noteRecent(owner kv.OwnerID, seen presence, now time.Time) {
+	r, recent := o.recent[owner]
+	switch {
+	case seen == presentNow:
+		o.recent[owner] = recentMember{met: true}
+	case !recent:
+	case r.lost.IsZero() && seen != departed:
+		o.recent[owner] = recentMember{met: true, lost: now}
+	case o.lives[owner].state == kv.OwnerHidden, now.Sub(r.lost) >= recentTime:
+		delete(o.recent, owner)
+	}
+}
+
+// missing returns the recent members that gossip lists neither as alive nor as left, and those of them that have not
+// been alive since this node started.
+func (o *owners) missing() (all, unmet []kv.OwnerID) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for owner, r := range o.recent {
+		if member, listed := o.roster.find(string(owner)); listed && presenceOf(member) != absent {
+			continue
+		}
+		if all = append(all, owner); !r.met {
+			unmet = append(unmet, owner)
+		}
+	}
+	return all, unmet
+}
+
+// stopped returns the owners whose last message was that they stop. Their absence says nothing about the network.
+func (o *owners) stopped() map[kv.OwnerID]bool {
+	stopped := map[kv.OwnerID]bool{}
+	for _, status := range o.store.Owners() {
+		if status.Held {
+			stopped[status.Owner] = true
+		}
+	}
+	return stopped
+}
+
+// watchIsolation checks whether the node is cut off, while there are orphaned keys, until ctx is done.
+func (o *owners) watchIsolation(ctx context.Context) {
+	for sleep.For(ctx, probeEvery) {
+		if o.now().Orphaned == 0 {
+			continue
+		}
+		reached, recent := o.probe(ctx)
+		o.mu.Lock()
+		if ctx.Err() == nil {
+			o.freeze(2*reached <= recent && o.counts.Orphaned > 0, "reached", reached, "members", recent)
+		}
+		o.mu.Unlock()
+	}
+}
+
+// probe estimates how many of the recent members this node reaches. Both numbers include itself. Gossip alone can't
+// tell, because a node that is cut off needs minutes to find all others dead.
+func (o *owners) probe(ctx context.Context) (reached, recent int) {
+	living := o.roster.others()
+	rand.Shuffle(len(living), func(i, j int) { living[i], living[j] = living[j], living[i] })
+	sample := living[:min(len(living), probeSample)]
+	responds := peer.Map(sample, probeSample, func(m gossip.Member) bool { return o.responds(ctx, string(m.ID)) })
+	if i := slices.Index(responds, true); i >= 0 {
+		o.forgetGone(ctx, string(sample[i].ID))
+		responded := len(slices.DeleteFunc(responds, func(ok bool) bool { return !ok }))
+		reached = len(living) * responded / len(sample)
+	}
+	missing, unmet := o.missing()
+	stopped := o.stopped()
+	for _, owner := range unmet {
+		delete(stopped, owner) // it may have started again while this node was off
+	}
+	missing = slices.DeleteFunc(missing, func(owner kv.OwnerID) bool { return stopped[owner] })
+	return 1 + reached, 1 + len(living) + len(missing)
+}
+
+// responds reports whether a node completes a handshake, which works with all releases and proves its id.
+func (o *owners) responds(ctx context.Context, node string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	conn, err := o.dial(ctx, identity.ProtocolPeer, node)
+	if err != nil {
+		return false
+	}
+	_ = conn.Close() // the handshake is the whole check
+	return true
+}
+
+// forgetGone asks another node which of the recent members have gone while this node was off.
+func (o *owners) forgetGone(ctx context.Context, node string) {
+	_, unmet := o.missing()
+	if len(unmet) == 0 {
+		return
+	}
+	gone, err := callGone.Within(probeTime).Do(ctx, o.client, byID(node), unmet[:min(len(unmet), maxGoneAsked)])
+	if err != nil {
+		return // the next round asks another node
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, owner := range gone {
+		if !o.recent[owner].met {
+			delete(o.recent, owner)
+		}
+	}
+}
+
+// gone responds to callGone.
+func (o *owners) gone(_ context.Context, asked []kv.OwnerID) ([]kv.OwnerID, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.DeleteFunc(asked[:min(len(asked), maxGoneAsked)], func(owner kv.OwnerID) bool {
+		_, recent := o.recent[owner]
+		l, known := o.lives[owner]
+		return recent || known && l.state != kv.OwnerHidden
+	}), nil
+}
+
+// freeze stops or resumes the expiry of orphaned keys. The caller holds mu.
+func (o *owners) freeze(frozen bool, attrs ...any) {
+	if frozen == o.counts.Frozen {
+		return
+	}
+	o.counts.Frozen = frozen
+	if frozen {
+		o.counts.Freezes++
+		o.log.Warn("this node may be cut off: keeping the ephemeral keys of failed members until it reaches more than half of all", attrs...)
+		return
+	}
+	o.log.Info("the ephemeral keys of failed members expire again", attrs...)
+}
