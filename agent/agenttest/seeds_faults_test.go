@@ -42,7 +42,7 @@ func (r *seedRun) healAll() {
 }
 
 func (r *seedRun) add() *seedNode {
-	n := &seedNode{Simulated: r.cluster.Add(), index: len(r.nodes)}
+	n := &seedNode{Simulated: r.cluster.Add()}
 	n.Change = func(o *cluster.Options) {
 		o.Answers = func(kv.Entry) bool { return true } // faults affect only the links between nodes
 	}
@@ -189,9 +189,19 @@ func (r *seedRun) startWithWrongDate() {
 
 func (r *seedRun) crash() { r.crashNode(r.victim()) }
 
+// crashNode cuts a node's power, or kills only its process. Its host then refuses connections, so others notice it sooner.
 func (r *seedRun) crashNode(n *seedNode) {
 	r.halt(n, n.Crash)
-	r.inject(n, nil, "%s has crashed", n)
+	if r.chance(0.4) {
+		r.inject(n, nil, "%s has lost power", n)
+		return
+	}
+	listener, err := r.cluster.Network.Host(n.IP).Listen(0) // turns the host on
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	listener.Close()
+	r.inject(n, nil, "%s was killed", n)
 }
 
 func (r *seedRun) stop() {
@@ -245,7 +255,7 @@ func (r *seedRun) crashDuringReplacement() {
 		return
 	}
 	r.crashNode(anyOf(r, r.runningVoters()))
-	before, anyChange := r.voters.current, r.chance(0.3)
+	before, anyChange := r.voters.current, r.chance(0.25)
 	added := func() []*seedNode {
 		return slices.DeleteFunc(r.runningVoters(), func(n *seedNode) bool { return slices.Contains(before, n) })
 	}
@@ -260,11 +270,13 @@ func (r *seedRun) crashDuringReplacement() {
 		}
 	}
 	candidates := added()
-	if len(candidates) == 0 || r.chance(0.3) {
+	if len(candidates) == 0 || r.chance(0.2) {
 		candidates = r.runningVoters()
 	}
-	r.pause(r.between(0, 1200*time.Millisecond))
-	if r.observeVoters(); len(candidates) > 0 {
+	r.pause(anyOf(r, []time.Duration{0, r.between(0, 1200*time.Millisecond)}))
+	r.observeVoters()
+	if len(candidates) > 0 {
 		r.crashNode(anyOf(r, candidates))
+		r.checkMajorityWrites()
 	}
 }

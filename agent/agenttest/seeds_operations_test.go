@@ -151,7 +151,7 @@ func (r *seedRun) write() {
 // largeSize returns the size of the next large write. The total is limited, because every node stores it.
 func (r *seedRun) largeSize() int {
 	const total = 30 << 20
-	return max(0, min(1<<20+r.random.IntN(2800<<10), total/len(r.nodes)-r.ledger.bytes))
+	return max(0, min(2<<20+r.random.IntN(1800<<10), total/len(r.nodes)-r.ledger.bytes))
 }
 
 func (r *seedRun) writeLarge() {

@@ -18,7 +18,7 @@ const (
 	largeWritesSucceed  = "a large write succeeds if all links work"
 	lagIsReported       = "a node that is behind raises an alarm"
 	servicesAreKept     = "a node that is cut off keeps reachable services"
-	servicesReturn      = "all nodes use all services after healing"
+	clusterRecovers     = "the cluster recovers after healing"
 	successIsTrue       = "success for all nodes is true on all"
 	purgesArrive        = "a purge reaches every node with a path"
 	revocationsHold     = "a revocation ends present tokens"
@@ -31,7 +31,7 @@ const (
 	// than it needs, so that no order of goroutines fails a correct cluster.
 	recoveryTime = 2 * time.Minute
 	// stableAfter is how long a link must have worked before its nodes must know each other's services.
-	stableAfter = 15 * time.Second
+	stableAfter = 5 * time.Second
 )
 
 // nodeObservations is the history of a node, as far as the properties need it.
@@ -129,7 +129,8 @@ func (r *seedRun) checkTrueOnAll(e seedEffect, sent time.Time, applied api.Appli
 // checkProgress checks what the cluster must achieve while the current faults last.
 func (r *seedRun) checkProgress() {
 	r.awaitCalls()
-	if r.checkMajorityWrites() && r.profile.name == "bandwidth" && r.chance(0.5) {
+	writable := r.checkMajorityWrites()
+	if writable && r.transferTime() > 0 && r.chance(0.5) {
 		r.checkLargeWrite()
 	}
 	r.checkCatchUp()
@@ -150,38 +151,58 @@ func (r *seedRun) patience() time.Duration { return recoveryTime + r.transferTim
 // not be the same voters, because a voter can't write if it has lost only its link to the leader. A voter with working links
 // to all running voters must accept them, too. The result reports whether writes have succeeded.
 func (r *seedRun) checkMajorityWrites() bool {
-	if r.observeVoters(); !r.voters.mustWrite(r.model) {
+	r.observeVoters()
+	if !r.voters.mustWrite(r.model) {
 		return false
 	}
-	written, writing := map[*seedNode]bool{}, map[*seedNode]bool{}
-	failures := map[*seedNode]adminResponse{}
-	next := map[*seedNode]time.Time{}
-	enough := r.await(r.patience(), func() bool {
-		voters, done := r.runningVoters(), true
-		for _, n := range voters {
-			done = done && (written[n] || !linkedToAll(n, voters, r.model.works))
-		}
-		if done && len(written) > min(len(r.voters.current), r.voters.wanted)/2 {
+	failures, enough := r.writeUntil(r.runningVoters, func(written []*seedNode) bool {
+		voters := r.runningVoters()
+		owed := func(n *seedNode) bool { return !slices.Contains(written, n) && linkedToAll(n, voters, r.model.works) }
+		return len(written) > min(len(r.voters.current), r.voters.wanted)/2 && !slices.ContainsFunc(voters, owed)
+	})
+	if !enough && r.voters.mustWrite(r.model) {
+		r.violated(majorityWrites, "the voters are %v, and writes fail on %.300s", r.voters.current, failures)
+	}
+	return enough
+}
+
+// checkAllWrite checks that every node accepts writes.
+func (r *seedRun) checkAllWrite() {
+	failures, enough := r.writeUntil(r.running, func(written []*seedNode) bool { return len(written) == len(r.nodes) })
+	if !enough {
+		r.violated(clusterRecovers, "writes fail on %.300s", failures)
+	}
+	r.awaitCalls()
+}
+
+// writeUntil repeats a write through each of the nodes until it succeeds, or enough have. It returns the last response of
+// the other nodes.
+func (r *seedRun) writeUntil(nodes func() []*seedNode, enough func(written []*seedNode) bool) (failures map[*seedNode]adminResponse, ok bool) {
+	const timeout = 10 * time.Second
+	var written []*seedNode
+	failures, sent := map[*seedNode]adminResponse{}, map[*seedNode]time.Time{}
+	return failures, r.await(r.patience(), func() bool {
+		if enough(written) {
 			return true
 		}
-		for _, n := range voters {
-			if written[n] || writing[n] || time.Now().Before(next[n]) {
+		for _, n := range nodes() {
+			if slices.Contains(written, n) || time.Since(sent[n]) < timeout {
 				continue
 			}
-			writing[n], next[n] = true, time.Now().Add(10*time.Second)
-			r.writeThrough(n, 3000, 10*time.Second, false, func(response adminResponse) {
-				if writing[n], failures[n] = false, response; response.acknowledged() {
-					written[n] = true
+			sent[n] = time.Now()
+			r.writeThrough(n, 3000, timeout, false, func(response adminResponse) {
+				switch {
+				case slices.Contains(written, n):
+				case response.acknowledged():
+					written = append(written, n)
 					delete(failures, n)
+				default:
+					failures[n] = response
 				}
 			})
 		}
 		return false
 	})
-	if !enough && r.voters.mustWrite(r.model) {
-		r.violated(majorityWrites, "%d of the voters %v have accepted a write; failures: %.400s", len(written), r.voters.current, failures)
-	}
-	return enough
 }
 
 // checkLargeWrite checks that a large write succeeds on a stable cluster, however slow its links are.
@@ -258,9 +279,13 @@ func (r *seedRun) checkLagIsReported() {
 // checkHealed checks that the cluster recovers completely without faults.
 func (r *seedRun) checkHealed() {
 	r.checkProgress()
-	r.awaitCalls()
+	r.checkAllWrite()
+	r.checkEventually(clusterRecovers, "is stale or has an alarm", func(n *seedNode) bool {
+		s := n.Cluster.Standing()
+		return !s.Stale && len(s.Alarms) == 0
+	})
 	r.checkEventually(writesAreKept, "lacks revision "+r.ledger.newest.String(), func(n *seedNode) bool { return n.has(r.ledger.newest) })
-	r.checkEventually(servicesReturn, "lacks a service", func(n *seedNode) bool {
+	r.checkEventually(clusterRecovers, "lacks a service", func(n *seedNode) bool {
 		return !slices.ContainsFunc(r.nodes, func(owner *seedNode) bool { return instanceState(n.Simulated, owner.Name) != "active" })
 	})
 	for _, c := range r.ledger.unconfirmed {
@@ -309,7 +334,8 @@ func (r *seedRun) observeVoters() {
 		r.note("%s has the voters %v", leaders[0], voters)
 		v.previous, v.current, v.changed = v.current, voters, time.Now()
 	case time.Since(v.changed) > commitTime:
-		if v.previous = nil; len(voters) == v.wanted {
+		v.previous = nil
+		if len(voters) == v.wanted {
 			v.complete = voters
 		}
 	}

@@ -83,7 +83,6 @@ type seedRun struct {
 	profile seedProfile
 	cluster *agenttest.Simulation
 	nodes   []*seedNode
-	began   time.Time
 
 	faults  []*seedFault
 	moves   int
@@ -95,16 +94,13 @@ type seedRun struct {
 	ledger  seedLedger
 	voters  voterHistory
 
-	schedule   []string
-	violations []seedViolation
+	schedule  []string
+	violation string
 }
-
-type seedViolation struct{ property, detail string }
 
 // seedNode is a node with what the run knows about it.
 type seedNode struct {
 	*agenttest.Simulated
-	index int
 	admin *adminClient // of the current start
 	nodeObservations
 }
@@ -124,8 +120,8 @@ func seedProfiles() []seedProfile {
 		{"links", 3, steps{(*seedRun).cutLink, (*seedRun).cutLink, (*seedRun).partition}, steps{(*seedRun).write, (*seedRun).revoke}},
 		{"clocks", 3, steps{(*seedRun).skewClock}, steps{(*seedRun).revoke, (*seedRun).writeUnconfirmed, (*seedRun).transfer}},
 		{"bandwidth", 3, steps{(*seedRun).slowDown}, steps{(*seedRun).writeLarge, (*seedRun).write}},
-		{"isolation", 3, steps{(*seedRun).isolate, (*seedRun).isolate, (*seedRun).restartOthers}, steps{(*seedRun).purge}},
-		{"voters", 4, steps{(*seedRun).crashDuringReplacement, (*seedRun).crash}, steps{(*seedRun).write, (*seedRun).transfer}},
+		{"isolation", 3, steps{(*seedRun).isolate}, steps{(*seedRun).purge, (*seedRun).purge, (*seedRun).restartOthers}},
+		{"voters", 4, steps{(*seedRun).crashDuringReplacement, (*seedRun).crashDuringReplacement, (*seedRun).crash}, steps{(*seedRun).write, (*seedRun).transfer}},
 		{"middleboxes", 3, steps{(*seedRun).loseLargePackets, (*seedRun).loseLargePackets, (*seedRun).blockTCP}, steps{(*seedRun).write}},
 		{"restarts", 3, steps{(*seedRun).startWithWrongDate, (*seedRun).move, (*seedRun).stop, (*seedRun).restartOthers}, steps{(*seedRun).write}},
 	}
@@ -151,16 +147,16 @@ func (r *seedRun) between(least, most time.Duration) time.Duration {
 const largeCluster = 12
 
 func (r *seedRun) play(t *testing.T) {
-	r.t, r.began, r.results = t, time.Now(), make(chan func())
+	r.t, r.results = t, make(chan func())
 	r.random = rand.New(rand.NewPCG(uint64(r.seed), 59))
 	r.profile = seedProfiles()[r.seed%len(seedProfiles())]
 	r.form()
 	r.configure()
-	rounds := 3
+	rounds := 2 + r.random.IntN(2)
 	if len(r.nodes) >= largeCluster {
 		rounds = 1
 		r.isolate() // failure detection is slowest in large clusters
-		r.pause(3 * time.Minute)
+		r.pause(150 * time.Second)
 	}
 	for range rounds {
 		r.round()
@@ -172,13 +168,13 @@ func (r *seedRun) play(t *testing.T) {
 // size returns the number of nodes. Most clusters are small, because the cost grows faster than the size.
 func (r *seedRun) size() int {
 	switch {
-	case r.seed%100 == 0:
+	case r.seed%200 == 100:
 		return 36 + r.random.IntN(15)
-	case r.seed%20 == 0:
+	case r.seed%100 == 20:
 		return 24 + r.random.IntN(12)
-	case r.chance(0.03):
+	case r.chance(0.015):
 		return largeCluster + r.random.IntN(12)
-	case r.chance(0.2):
+	case r.chance(0.15):
 		return 6 + r.random.IntN(6)
 	}
 	return max(3+r.random.IntN(3), r.profile.minNodes)
@@ -223,7 +219,7 @@ func (r *seedRun) round() {
 	for range 1 + r.random.IntN(2) {
 		r.observeVoters()
 		r.choose(func(p seedProfile) []func(*seedRun) { return p.faults })(r)
-		r.pause(anyOf(r, []time.Duration{r.between(0, 2*time.Second), r.between(2*time.Second, 15*time.Second), r.between(15*time.Second, 45*time.Second)}))
+		r.pause(anyOf(r, []time.Duration{r.between(0, 2*time.Second), r.between(2*time.Second, 12*time.Second), r.between(12*time.Second, 35*time.Second)}))
 		for range 1 + r.random.IntN(3) {
 			r.choose(func(p seedProfile) []func(*seedRun) { return p.operations })(r)
 			r.pause(r.between(0, 3*time.Second))
@@ -237,7 +233,7 @@ func (r *seedRun) round() {
 			r.heal(f)
 		}
 	}
-	r.pause(r.between(0, 10*time.Second))
+	r.pause(r.between(0, 5*time.Second))
 }
 
 // await handles the results of calls and checks the nodes every second, until done returns true or the time is over.
@@ -275,32 +271,24 @@ func (r *seedRun) note(format string, args ...any) {
 	r.schedule = append(r.schedule, time.Now().UTC().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
 }
 
-// violated records the first violation of each property. The run continues, so that one fault doesn't hide another.
+// violated ends the run because a property is violated.
 func (r *seedRun) violated(property, format string, args ...any) {
-	if slices.ContainsFunc(r.violations, func(v seedViolation) bool { return v.property == property }) {
-		return
-	}
-	v := seedViolation{property, fmt.Sprintf(format, args...)}
-	r.note("VIOLATED: %s: %s", v.property, v.detail)
+	r.violation = fmt.Sprintf("%s: %s (faults: %v)", property, fmt.Sprintf(format, args...), r.faults)
+	r.note("VIOLATED: %s", r.violation)
 	for _, n := range r.running() {
 		s := n.Cluster.Standing()
 		r.note("    %s: %s at %s, leader %q, %d alive, stale %t, alarms %q", n.Name, n.Role(), n.served(), s.Leader, n.Alive(), s.Stale, s.Alarms)
 	}
-	v.detail += fmt.Sprintf(" (faults: %v)", r.faults)
-	r.violations = append(r.violations, v)
+	r.t.FailNow()
 }
 
 // report must be deferred. It also reports the panic by which synctest reports goroutines that never end.
 func (r *seedRun) report(t *testing.T, withSchedule bool) {
 	if cause := recover(); cause != nil {
-		r.violations = append(r.violations, seedViolation{"the run ends", fmt.Sprint(cause)})
+		t.Errorf("seed %d: %v", r.seed, cause)
 	}
-	var lines []string
-	for _, v := range r.violations {
-		lines = append(lines, v.property+": "+v.detail)
-	}
-	if len(lines) > 0 {
-		t.Errorf("seed %d violates: %s", r.seed, strings.Join(lines, " | "))
+	if r.violation != "" {
+		t.Errorf("seed %d violates: %s", r.seed, r.violation)
 	}
 	if withSchedule && (t.Failed() || r.logged) {
 		t.Logf("GRAPEVINE_SEED=%d repeats this schedule:\n%s", r.seed, strings.Join(r.schedule, "\n"))
@@ -314,4 +302,3 @@ func (r *seedRun) nodesWhere(holds func(*seedNode) bool) []*seedNode {
 }
 
 func (n *seedNode) String() string { return n.Name }
-
