@@ -17,6 +17,8 @@ const (
 	maxOrigins     = 4096
 	maxRecordBytes = 512 << 10
 	recordOverhead = 64
+	// maxOriginBytes is the maximum length of an origin from another node.
+	maxOriginBytes = 64
 )
 
 // Message tells another node which purges this one has applied. It is a format on the wire, from feature level 2.
@@ -46,6 +48,7 @@ type Log struct {
 	origin string
 	apply  func(Purge)
 	made   atomic.Uint64 // purges of this process
+	stored *storedHeads  // nil: the heads are only in memory
 
 	// mu guards the fields below. It is held during apply, so that a purge is in effect when heads shows it.
 	mu      sync.Mutex
@@ -79,6 +82,7 @@ func (l *Log) record(r Record, at time.Time) {
 
 // Answer applies the purges in another node's message, and returns those that the node lacks.
 func (l *Log) Answer(m Message) Message {
+	defer l.save() // after the unlock
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if m.Complete {
@@ -95,6 +99,8 @@ func (l *Log) Answer(m Message) Message {
 
 func (l *Log) merge(m Message) {
 	horizon := l.forget()
+	m.Heads = maps.Clone(m.Heads)
+	maps.DeleteFunc(m.Heads, func(origin string, _ Head) bool { return len(origin) > maxOriginBytes })
 	for _, r := range m.Records {
 		head := m.Heads[r.Origin]
 		if r.Seq == l.heads[r.Origin].Seq+1 && r.Seq <= head.Seq && head.At.After(horizon) && r.Check() == nil {
@@ -132,11 +138,15 @@ func (l *Log) forget() (horizon time.Time) {
 	return horizon
 }
 
+func (l *Log) cloneHeads() map[string]Head {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return maps.Clone(l.heads)
+}
+
 // sync exchanges purges with another node, in one call, or in two if the node lacks some.
 func (l *Log) sync(call func(Message) (Message, error)) error {
-	l.mu.Lock()
-	own := Message{Heads: maps.Clone(l.heads)}
-	l.mu.Unlock()
+	own := Message{Heads: l.cloneHeads()}
 	theirs, err := call(own)
 	if err != nil {
 		return err

@@ -61,6 +61,7 @@ func NewSpreader(log *Log, self string, link Link) *Spreader {
 func (s *Spreader) Purge(ctx context.Context, p Purge, enough func(Receipt) bool) Receipt {
 	seq := s.log.add(p)
 	s.added.Notify()
+	s.log.save()
 	for {
 		confirmed := s.confirmed.Next()
 		nodes, changed := s.link.Gateways()

@@ -17,21 +17,24 @@ func (s *Set) purgeService() service {
 	if s.gateway != nil {
 		apply, used = s.gateway.PurgeCache, s.gateway.CacheUsed()
 	}
+	log, hasHeads := purge.NewLog(apply), false
 	if s.cluster != nil {
-		link = cluster.PurgeLink(s.cluster)
+		link, hasHeads = cluster.PurgeLink(s.cluster), log.Keep(s.o.Store, s.o.Logger)
 	}
-	log := purge.NewLog(apply)
 	s.Purges = purge.NewSpreader(log, s.o.ID, link)
 	return service{
 		run: func(ctx context.Context) error {
 			var sending sync.WaitGroup
 			defer sending.Wait()
 			sending.Go(func() { s.Purges.Run(ctx) })
-			select {
-			case <-used:
-				s.Purges.Compare(ctx)
-			case <-ctx.Done():
+			// Stored heads may be those of purges that no other node has, and nobody asks a node without a gateway.
+			if !hasHeads {
+				select {
+				case <-used:
+				case <-ctx.Done():
+				}
 			}
+			s.Purges.Compare(ctx)
 			return nil
 		},
 		register: func(r *peer.Router) {
