@@ -69,5 +69,6 @@ func (s *session) runCachePurge(c *urfave.Context) error {
 	default:
 		s.Say("%s purged on %d/%d nodes in %s (slowest: %s)", wanted, a.Nodes, a.Of, took, cmp.Or(a.Slowest, "unknown"))
 	}
+	s.SayUnreachable(a.Unreachable)
 	return nil
 }

@@ -133,6 +133,7 @@ func (s *session) runInstancesDrain(c *urfave.Context) error {
 	}
 	if handshake.Confirmed == handshake.Of {
 		s.Say("%s no longer gets requests: %d of %d gateways confirmed in %s", c.Args().First(), handshake.Confirmed, handshake.Of, handshake.Took)
+		s.SayUnreachable(handshake.Unreachable)
 		return nil
 	}
 	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent instances drain " + c.Args().First()}

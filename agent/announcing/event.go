@@ -76,6 +76,8 @@ type Handshake struct {
 	Of         int         `json:"of" doc:"live gateways"`
 	Stragglers []Straggler `json:"stragglers" doc:"the others"`
 	Took       string      `json:"took" doc:"time since the draining began, such as 120ms"`
+	// Unreachable is empty on a node that is cut off from most of the cluster: there they count as live.
+	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the gateways that are not counted, because they seem to be dead"`
 }
 
 // Straggler is a live gateway that has not confirmed.

@@ -23,17 +23,18 @@ const (
 )
 
 // handshake waits until all live gateways confirm that they no longer use a draining instance. Gateways that
-// membership reports as dead are dropped. New ones are included, because they may start with old data from their
-// disk.
+// membership reports as dead are dropped, unless this node is cut off. New ones are included, because they may start
+// with old data from their disk.
 type handshake struct {
 	began  time.Time
 	cancel context.CancelFunc
 
-	mu      sync.Mutex // guards the fields below
-	calls   map[string]*gatewayCall
-	took    time.Duration // time until all had confirmed
-	over    chan struct{} // closed when all have confirmed
-	changed notify.Signal // a gateway has responded
+	mu          sync.Mutex // guards the fields below
+	calls       map[string]*gatewayCall
+	unreachable []string
+	took        time.Duration // time until all had confirmed
+	over        chan struct{} // closed when all have confirmed
+	changed     notify.Signal // a gateway has responded
 }
 
 type gatewayCall struct {
@@ -59,14 +60,18 @@ func (h *handshake) run(ctx context.Context, l *Leases, key kv.Key) (whole bool)
 	defer cancel()
 	request := func(ctx context.Context, node string) error { return l.o.Gateways.Drained(ctx, node, key, mark) }
 	for {
-		nodes, others := l.o.Gateways.Gateways()
-		answered := h.update(nodes, func(a *gatewayCall) {
+		nodes, unreachable, others := l.awaited()
+		answered := h.update(nodes, unreachable, func(a *gatewayCall) {
 			var one context.Context
 			one, a.cancel = context.WithCancel(ctx)
 			group.Go(func() { h.call(one, a, request) })
 		})
-		if h.finish() {
-			return true
+		select {
+		case <-others: // a node that has just returned may be in neither list
+		default:
+			if h.finish() {
+				return true
+			}
 		}
 		select {
 		case <-others:
@@ -89,9 +94,10 @@ func (l *Leases) spreadMark(ctx context.Context) (mark kv.OwnerMark, ok bool) {
 
 // update begins to call nodes that are new in the list, and drops those that are no longer in it. The channel is
 // closed when the next gateway responds.
-func (h *handshake) update(nodes []Node, begin func(*gatewayCall)) (answered <-chan struct{}) {
+func (h *handshake) update(nodes []Node, unreachable []string, begin func(*gatewayCall)) (answered <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.unreachable = unreachable
 	live := map[string]bool{}
 	for _, node := range nodes {
 		live[node.ID] = true
@@ -169,7 +175,7 @@ func (h *handshake) await(ctx context.Context) (_ Handshake, whole bool) {
 func (h *handshake) result() Handshake {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	r := Handshake{Of: len(h.calls), Stragglers: []Straggler{}}
+	r := Handshake{Of: len(h.calls), Stragglers: []Straggler{}, Unreachable: h.unreachable}
 	for _, a := range h.calls {
 		if a.done {
 			r.Confirmed++

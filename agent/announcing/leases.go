@@ -39,7 +39,10 @@ type Gateway interface {
 	Effective(routeID string) (json.RawMessage, []string)
 }
 
-// Gateways provides access to the gateways of all live nodes.
+// Gateways provides access to the gateways of all live nodes. It may also have this method, which returns the gateways
+// that don't count as alive, and whether they are probably alive and must be waited for:
+//
+//	AbsentGateways() (absent []Node, cutOff bool)
 type Gateways interface {
 	// Gateways returns the live nodes that run a gateway, and a channel that is closed when they may have
 	// changed.

@@ -32,7 +32,7 @@ func (r *receipts) run(ctx context.Context) {
 	followed := map[string]context.CancelFunc{}
 	for {
 		wanted, moved := r.wanted.Next(), r.moved.Next()
-		nodes, others := r.l.o.Gateways.Gateways()
+		nodes, _, others := r.l.awaited()
 		_, announces := r.l.newest() // otherwise the node needs no goroutine for each gateway
 		live := map[string]bool{}
 		for _, node := range nodes {
@@ -144,4 +144,22 @@ func (r *receipts) tell(nodes []Node) {
 			lease.out.put(applied)
 		}
 	}
+}
+
+// awaited returns the gateways that have to confirm a change, the names of those that seem to be dead, and a channel
+// that is closed when they may have changed.
+func (l *Leases) awaited() (nodes []Node, unreachable []string, changed <-chan struct{}) {
+	nodes, changed = l.o.Gateways.Gateways()
+	cluster, knows := l.o.Gateways.(interface{ AbsentGateways() ([]Node, bool) })
+	if !knows {
+		return nodes, nil, changed
+	}
+	absent, cutOff := cluster.AbsentGateways()
+	if cutOff {
+		return append(nodes, absent...), nil, changed
+	}
+	for _, node := range absent {
+		unreachable = append(unreachable, node.Name)
+	}
+	return nodes, unreachable, changed
 }

@@ -65,6 +65,9 @@ func (a *API) purgeCache(c *call) error {
 	if share != Local {
 		w.applied.Nodes, w.applied.Slowest, w.applied.Missing = r.Nodes, r.Slowest, r.Missing
 	}
+	if share != Local && share != Nobody {
+		w.applied.Unreachable = r.Unreachable
+	}
 	a.answer(c, w.status(), Purged{p, w.applied})
 	return nil
 }

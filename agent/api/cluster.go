@@ -102,6 +102,9 @@ type Receipt struct {
 	Slowest string
 	// Missing are the names of the live nodes that don't, sorted.
 	Missing []string
+	// Unreachable are the names of the nodes that seem to be dead, sorted. If this node is cut off from most of the
+	// cluster, they count as live and missing instead.
+	Unreachable []string
 }
 
 // TokenWish configures a new join token.

@@ -73,10 +73,12 @@ type Committed struct {
 // Applied is the receipt of a write: how many of the live nodes serve it, if the request waited for them.
 type Applied struct {
 	Nodes   int      `json:"nodes" doc:"nodes that are known to serve the revision; 0 with wait=none; with wait=local at a node without a gateway, 1 once the node has the revision"`
-	Of      int      `json:"of" doc:"live nodes that run a gateway; at least 1"`
+	Of      int      `json:"of" doc:"live nodes that run a gateway, including the unreachable ones if this node is cut off from most of the cluster; at least 1"`
 	Ms      int64    `json:"ms" doc:"milliseconds from the commit until the last of them served it, or until the wait ended"`
 	Slowest string   `json:"slowest,omitempty" doc:"the name of the last node to serve it, if there are several"`
 	Missing []string `json:"missing,omitempty" doc:"the names of the nodes that did not serve it in time"`
+
+	Unreachable []string `json:"unreachable,omitempty" doc:"with wait=all or a percentage, the names of the nodes that are not counted, because they seem to be dead"`
 	// NoGateway refers to the answering node.
 	NoGateway bool `json:"noGateway,omitempty" doc:"the node that answers runs no gateway: it has stored the change, and other nodes serve it"`
 }

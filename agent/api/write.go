@@ -225,7 +225,8 @@ func (a *API) receipt(ctx context.Context, rev kv.Rev, share Share) (Applied, bo
 	}
 	r := a.Cluster.Await(ctx, rev, share)
 	return Applied{
-		Nodes: r.Nodes, Of: r.Of, Ms: r.Took.Milliseconds(), Slowest: r.Slowest, Missing: r.Missing, NoGateway: a.Gateway == nil,
+		Nodes: r.Nodes, Of: r.Of, Ms: r.Took.Milliseconds(), Slowest: r.Slowest, Missing: r.Missing, Unreachable: r.Unreachable,
+		NoGateway: a.Gateway == nil,
 	}, r.Nodes >= share.Of(r.Of)
 }
 

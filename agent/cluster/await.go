@@ -53,7 +53,25 @@ func (m *member) askReceipt(ctx context.Context, q awaitRequest) (api.Receipt, e
 	if deadline, bounded := ctx.Deadline(); bounded {
 		q.Patience = max(time.Until(deadline)-receiptMargin, time.Millisecond)
 	}
-	return callAwait.Do(ctx, m.client, byID(to.Node), q)
+	receipt, err := callAwait.Do(ctx, m.client, byID(to.Node), q)
+	if leader, known := m.n.facts().of[to.Node]; err == nil && known && leader.Level < absentLevel {
+		m.addAbsent(&receipt)
+	}
+	return receipt, err
+}
+
+// absentLevel is the first feature level whose receipts include the absent gateways.
+const absentLevel = 3
+
+// addAbsent adds the gateways that don't count as alive to a receipt.
+func (m *member) addAbsent(r *api.Receipt) {
+	absent, cutOff := m.absentGateways()
+	if !cutOff {
+		r.Unreachable = nodeNames(absent)
+		return
+	}
+	r.Of, r.Missing = r.Of+len(absent), append(r.Missing, nodeNames(absent)...)
+	slices.Sort(r.Missing)
 }
 
 // awaitHere waits for the reports that reach this node.
@@ -67,11 +85,15 @@ func (m *member) awaitHere(ctx context.Context, q awaitRequest) (api.Receipt, er
 	rev := kv.Rev{Epoch: q.Epoch, Rev: q.Rev}
 	seen := map[gossip.NodeID]bool{}
 	var receipt api.Receipt
+	enough := func() bool { return receipt.Nodes >= q.Share.Of(receipt.Of) }
 	for {
 		members, applied := m.gossip.Changed(), m.gossip.AppliedChanged()
 		m.count(&receipt, rev, seen, began)
-		if enough := receipt.Nodes >= q.Share.Of(receipt.Of); enough || ctx.Err() != nil {
-			if !enough {
+		if enough() || ctx.Err() != nil {
+			m.addAbsent(&receipt)
+		}
+		if enough() && members == m.gossip.Changed() || ctx.Err() != nil { // a node that has just returned is not counted yet
+			if !enough() {
 				receipt.Took = time.Since(began)
 			}
 			slices.Sort(receipt.Missing)
@@ -89,7 +111,7 @@ func (m *member) awaitHere(ctx context.Context, q awaitRequest) (api.Receipt, er
 // count updates a receipt. seen contains the nodes counted before.
 func (m *member) count(r *api.Receipt, rev kv.Rev, seen map[gossip.NodeID]bool, began time.Time) {
 	applied := m.gossip.Applied()
-	r.Nodes, r.Of, r.Missing = 0, 0, nil
+	r.Nodes, r.Of, r.Missing, r.Unreachable = 0, 0, nil, nil
 	var latest time.Time // of the reports that are counted for the first time
 	for member := range m.gossip.EachMember() {
 		if !serves(member) {

@@ -77,7 +77,7 @@ func (n *Node) askGateway(ctx context.Context, node string, call ownedCall, q ow
 	}
 	member, known := m.find(node)
 	if !known || !alive(member) {
-		return fmt.Errorf("node %s is unknown", node)
+		return errors.New("it can't be reached")
 	}
 	switch response, err := call.Do(ctx, m.client, byID(member.ID), q); {
 	case err != nil:

@@ -27,6 +27,17 @@ func (l purgeLink) Gateways() (map[string]string, <-chan struct{}) {
 	return names, changed
 }
 
+var _ purge.AbsentLink = purgeLink{}
+
+func (l purgeLink) Absent() (names []string, cutOff bool) {
+	absent, cutOff := l.n.AbsentGateways()
+	m, err := l.n.in()
+	if len(absent) == 0 && (err != nil || l.n.Joining() && len(m.others()) == 0) { // it has met no other node yet
+		return []string{"all other nodes"}, true
+	}
+	return nodeNames(absent), cutOff
+}
+
 func (l purgeLink) Call(ctx context.Context, node string, own purge.Message) (purge.Message, error) {
 	m, err := l.n.in()
 	if err != nil {

@@ -26,6 +26,12 @@ type Link interface {
 	Call(ctx context.Context, node string, m Message) (Message, error)
 }
 
+// AbsentLink is a Link that also knows the gateways that don't count as alive.
+type AbsentLink interface {
+	// Absent returns their names. cutOff means that they are probably alive, and so count as missing.
+	Absent() (names []string, cutOff bool)
+}
+
 // Spreader sends the purges of a node to all others, and fetches theirs.
 type Spreader struct {
 	log  *Log
@@ -49,6 +55,8 @@ type Receipt struct {
 	Nodes, Of int
 	Slowest   string
 	Missing   []string
+	// Unreachable are the gateways that are not counted, because they seem to be dead.
+	Unreachable []string
 }
 
 // NewSpreader returns the Spreader of the node with the id self. It sends nothing until Run.
@@ -66,7 +74,10 @@ func (s *Spreader) Purge(ctx context.Context, p Purge, enough func(Receipt) bool
 		confirmed := s.confirmed.Next()
 		nodes, changed := s.link.Gateways()
 		r := s.receipt(nodes, seq)
-		if enough(r) || ctx.Err() != nil {
+		if link, knows := s.link.(AbsentLink); knows && (enough(r) || ctx.Err() != nil) {
+			r.addAbsent(link.Absent())
+		}
+		if enough(r) && !isClosed(changed) || ctx.Err() != nil { // a node that has just returned is in neither list
 			return r
 		}
 		select {
@@ -74,6 +85,24 @@ func (s *Spreader) Purge(ctx context.Context, p Purge, enough func(Receipt) bool
 		case <-changed:
 		case <-ctx.Done():
 		}
+	}
+}
+
+func (r *Receipt) addAbsent(names []string, cutOff bool) {
+	if !cutOff {
+		r.Unreachable = names
+		return
+	}
+	r.Of, r.Missing = r.Of+len(names), append(r.Missing, names...)
+	slices.Sort(r.Missing)
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -106,7 +106,20 @@ func (s *Session) Receipt(rev string, applied api.Applied, share api.Share) erro
 	default:
 		s.Say("revision %s, applied by %s in %s (slowest: %s)", number, nodes, FormatMillis(applied.Ms), cmp.Or(applied.Slowest, "unknown"))
 	}
+	s.SayUnreachable(applied.Unreachable)
 	return nil
+}
+
+// SayUnreachable names the nodes that a command has not waited for, if there are any.
+func (s *Session) SayUnreachable(names []string) {
+	const most = 10
+	list := strings.Join(names[:min(len(names), most)], ", ")
+	if len(names) > most {
+		list += fmt.Sprintf(" and %d more", len(names)-most)
+	}
+	if list != "" {
+		s.Say("not confirmed by nodes that can't be reached: %s", list)
+	}
 }
 
 // appliedVerb returns the verb for a change on the node that responds: a node without a gateway only stores it.
