@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/sleep"
 	"grapevine/kv"
 )
 
@@ -78,7 +81,11 @@ func (m *member) readable(current, candidate kv.View) error {
 	var levels map[string]NodeFacts
 	var faults spec.Faults
 	for _, key := range changedKeys(current, candidate) {
-		for _, part := range addedParts(key, current, candidate) {
+		next, there := candidate.Get(key)
+		if !there {
+			continue
+		}
+		for _, part := range addedParts(key, next.Value, current) {
 			if levels == nil {
 				levels = m.n.facts().of
 			}
@@ -91,6 +98,80 @@ func (m *member) readable(current, candidate kv.View) error {
 		return &api.UpgradeError{Faults: faults}
 	}
 	return nil
+}
+
+// readableByVoters is readable for the node that sends a write. A leader that is too old for a part of it does not know
+// that the part is new: it reports an unknown field, or takes the value for something else. Any voter may lead when
+// the write arrives. Both branches of a transaction are checked, because only the leader knows which one applies.
+func (m *member) readableByVoters(ctx context.Context, t kv.Txn) (err error) {
+	var faults spec.Faults
+	current, lowest := m.n.o.Store.View(), -1
+	for _, op := range slices.Concat(t.Then, t.Else) {
+		if op.Kind != kv.OpPut {
+			continue
+		}
+		for _, part := range addedParts(op.Key, op.Value, current) {
+			if lowest < 0 {
+				if lowest, err = m.awaitVotersLevel(ctx); err != nil {
+					return err
+				}
+			}
+			if part.Level <= lowest {
+				continue
+			}
+			if behind := tooOld(m.n.facts().of, part.Level); behind != "" {
+				faults = append(faults, needsLevel(string(op.Key), part, behind))
+			}
+		}
+	}
+	if faults != nil {
+		return &api.UpgradeError{Faults: faults}
+	}
+	return nil
+}
+
+// awaitVotersLevel waits until votersLevel is known, which takes a moment after a start.
+func (m *member) awaitVotersLevel(ctx context.Context) (int, error) {
+	const pause = 50 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	for {
+		leader := m.lead.response().Node
+		level, known := m.votersLevel(leader)
+		switch {
+		case known:
+			return level, nil
+		case sleep.For(ctx, pause):
+		case leader == "":
+			return 0, m.noLeader(nil)
+		default:
+			return 0, &api.NotReadyError{Reason: fmt.Sprintf(
+				"the write needs a feature level, and this node has not learned that of the leader %s yet; try again, or write on that node", m.nameOf(leader))}
+		}
+	}
+}
+
+// votersLevel returns the lowest feature level that the leader and the voters have reported. It is known if the leader
+// has reported one or, without a leader, all voters.
+func (m *member) votersLevel(leader string) (lowest int, known bool) {
+	levels := m.n.facts().of
+	voters, _ := m.voters()
+	lowest, known = FeatureLevel, len(voters) > 0
+	for _, voter := range voters {
+		if facts, reported := levels[voter]; reported {
+			lowest = min(lowest, facts.Level)
+		} else if voter != m.n.o.ID {
+			known = false
+		}
+	}
+	switch leader {
+	case "":
+		return lowest, known
+	case m.n.o.ID:
+		return lowest, true
+	}
+	facts, known := levels[leader]
+	return min(lowest, facts.Level), known
 }
 
 // Readable is the check of writes for the parts of an ephemeral value, which passes no leader. The error is an
@@ -122,12 +203,11 @@ func changedKeys(current, candidate kv.View) []kv.Key {
 
 // addedParts returns the parts of a key's new value that need a newer feature level and are not in its present
 // value.
-func addedParts(key kv.Key, current, candidate kv.View) []spec.Newer {
-	next, there := candidate.Get(key)
-	if !there || spec.Ephemeral(string(key)) {
+func addedParts(key kv.Key, value []byte, current kv.View) []spec.Newer {
+	if spec.Ephemeral(string(key)) {
 		return nil
 	}
-	parts := spec.NewerParts(string(key), next.Value)
+	parts := spec.NewerParts(string(key), value)
 	if len(parts) == 0 {
 		return nil
 	}

@@ -10,12 +10,26 @@ import (
 
 // Propose executes a write on the leader. It retries until ctx is done.
 func (n *Node) Propose(ctx context.Context, t kv.Txn) (kv.Result, error) {
-	return inOrder(ctx, n, func(ctx context.Context, o order) (kv.Result, error) { return o.Propose(ctx, t) })
+	return n.write(ctx, t, order.Propose)
 }
 
 // Trial lets the leader validate a write without executing it.
 func (n *Node) Trial(ctx context.Context, t kv.Txn) (kv.Result, error) {
-	return inOrder(ctx, n, func(ctx context.Context, o order) (kv.Result, error) { return o.Trial(ctx, t) })
+	return n.write(ctx, t, order.Trial)
+}
+
+// write sends a write to the leader, unless the leader is too old to validate it.
+func (n *Node) write(ctx context.Context, t kv.Txn, send func(order, context.Context, kv.Txn) (kv.Result, error)) (kv.Result, error) {
+	m, err := n.in()
+	if err != nil {
+		return kv.Result{}, err
+	}
+	return inOrder(ctx, n, func(ctx context.Context, o order) (kv.Result, error) {
+		if err := m.readableByVoters(ctx, t); err != nil {
+			return kv.Result{}, err
+		}
+		return send(o, ctx, t)
+	})
 }
 
 // Check validates a write as the leader would, but on this node and for any state. Only the leader knows whether its disk
