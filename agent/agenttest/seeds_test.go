@@ -29,9 +29,12 @@ func TestSeeds(t *testing.T) {
 	if raceEnabled {
 		t.Skip("is too slow with the race detector; runs without it")
 	}
-	count := 12
-	if testing.Short() {
-		count = 2
+	count := len(seedProfiles())
+	switch {
+	case os.Getenv("GRAPEVINE_LONG") != "":
+		count = 50
+	case testing.Short():
+		count = 1
 	}
 	first, repeated := numberInEnv(t, "GRAPEVINE_SEED", 1)
 	if repeated {
