@@ -234,6 +234,9 @@ type NodeFacts struct {
 	DiskFull bool `json:"diskFull,omitempty"`
 	// Steps are the names of its gateway's custom steps. Nodes below feature level 2 have none, and ignore the field.
 	Steps []string `json:"steps,omitempty"`
+	// ClockSkew is the number of seconds that its wall clock is ahead of the cluster's time, or 0 if that is small or unknown.
+	// It is of feature level 3.
+	ClockSkew int64 `json:"clockSkew,omitempty"`
 }
 
 // nodePrefix is the prefix of the keys with NodeFacts.
@@ -245,7 +248,7 @@ func (m *member) tellFacts() {
 	value, err := json.Marshal(NodeFacts{
 		Name: o.Name, Version: o.Version, Build: o.Build, Region: o.Region, Role: m.role().String(),
 		Address: m.n.advertise.Address.String(), Addresses: m.addresses(),
-		Level: FeatureLevel, MaxStoreSize: o.MaxStoreSize, DiskFull: m.capacity.full(), Steps: o.Steps,
+		Level: FeatureLevel, MaxStoreSize: o.MaxStoreSize, DiskFull: m.capacity.full(), Steps: o.Steps, ClockSkew: m.time.skew.Load(),
 	})
 	if err == nil {
 		err = m.own.Put(kv.Key(nodePrefix+o.ID), value)

@@ -106,6 +106,7 @@ func (m *member) callServer() *http.Server {
 	callHead.Serve(r, func(context.Context, peer.None) (headResponse, error) { return m.head(), nil })
 	callPeers.Serve(r, func(context.Context, peer.None) ([]api.Peer, error) { return m.peersHere() })
 	callKeyring.Serve(r, func(context.Context, peer.None) (keyringResponse, error) { return m.keyring.response(), nil })
+	callClock.Serve(r, m.tellTime)
 	callKeys.Serve(r, m.keyring.give)
 	callAwait.Serve(r, asLeader(m, m.awaitHere))
 	callVoters.Serve(r, govern(m, asLeader(m, m.changeVoters)))

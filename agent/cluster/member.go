@@ -43,6 +43,7 @@ type member struct {
 	own        *kv.Own
 	owners     *owners
 	drift      drift
+	time       timekeeping
 	keyring    *keyring
 	capacity   *capacity
 	// announcer starts the announcement of own.
@@ -290,6 +291,7 @@ func (m *member) startTasks() {
 	m.tasks.Go(func() { m.owners.ask(ctx) })
 	m.tasks.Go(func() { m.owners.keep(ctx) })
 	m.tasks.Go(func() { m.followDrift(ctx) })
+	m.tasks.Go(func() { m.keepTime(ctx) })
 	m.start(func() error { return m.announcer.run(ctx) })
 	m.tasks.Go(func() { m.keyring.keep(ctx) })
 	if m.raft != nil {

@@ -60,6 +60,7 @@ func (m *member) alarms() []string {
 	alarms = append(alarms, m.n.formingAlarms()...)
 	alarms = append(alarms, m.unserved()...)
 	alarms = append(alarms, m.capacity.alarms()...)
+	alarms = append(alarms, m.clockAlarms()...)
 	if expires := m.certificateAlarmText(); expires != "" {
 		alarms = append(alarms, expires)
 	}

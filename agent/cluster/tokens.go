@@ -32,6 +32,9 @@ func (n *Node) CreateToken(ctx context.Context, wish api.TokenWish) (secret stri
 	if err != nil {
 		return "", api.Token{}, &api.RefusedError{Reason: err.Error()}
 	}
+	if err := n.SyncClock(ctx); err != nil {
+		return "", api.Token{}, err
+	}
 	token, record, err := m.id.Cluster().NewToken(identity.TokenOptions{Role: role, Life: wish.TTL, Uses: wish.Uses, Seeds: m.seedAddresses(), Now: n.o.Clock.Now()})
 	if err != nil {
 		return "", api.Token{}, &api.RefusedError{Reason: err.Error()}

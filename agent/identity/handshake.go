@@ -21,9 +21,11 @@ func (i *Identity) Server(ctx context.Context, conn net.Conn, protocols []string
 	}
 	secured := tls.Server(conn, i.ServerConfig(protocols...))
 	if err := secured.HandshakeContext(ctx); err != nil {
+		i.noteRejection(err)
 		return nil, "", "", err
 	}
 	peer, _ := PeerOf(secured)
+	i.noteAcceptance(peer.Node)
 	return tlsConn{secured}, secured.ConnectionState().NegotiatedProtocol, peer.Node, nil
 }
 
@@ -36,9 +38,11 @@ func (i *Identity) Client(ctx context.Context, conn net.Conn, protocol, node str
 	}
 	secured := tls.Client(conn, i.ClientConfig(protocol, node))
 	if err := secured.HandshakeContext(ctx); err != nil {
+		i.noteRejection(err)
 		return nil, "", clientError(err, protocol)
 	}
 	p, _ := PeerOf(secured)
+	i.noteAcceptance(p.Node)
 	return tlsConn{secured}, p.Node, nil
 }
 

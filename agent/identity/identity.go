@@ -45,6 +45,8 @@ type Identity struct {
 	// mu serializes changes of the file and of now.
 	mu  sync.Mutex
 	now atomic.Pointer[holding]
+
+	untimely atomic.Pointer[Untimely]
 }
 
 // Found creates a cluster with this node as its first voter. It returns an error if the node is already a member

@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"grapevine/agent/internal/peer"
+	"grapevine/kv/gossip"
+)
+
+// Each node reports the skew of its own clock in its facts, so no node has to ask all others.
+
+const (
+	// clockLevel is the first feature level whose nodes follow the cluster's time, and report their skew.
+	clockLevel = 3
+	// olderAtOnce is the number of other nodes below that level whose clocks the leader reads in each round, in addition to
+	// those that it has found wrong.
+	olderAtOnce = 8
+	// alarmSkew is the largest skew without an alarm.
+	alarmSkew = 3 * time.Second
+	// skewStep is the smallest change of a skew that is reported, because each report goes to all nodes.
+	skewStep = 2 * time.Second
+)
+
+// nextSkew returns the seconds to report after a measurement, or 0 if the clock is right.
+func nextSkew(reported int64, measured time.Duration) int64 {
+	seconds := int64(measured.Round(time.Second) / time.Second)
+	switch {
+	case measured.Abs() < skewStep, reported == 0 && measured.Abs() <= alarmSkew:
+		return 0
+	case (time.Duration(seconds-reported) * time.Second).Abs() < skewStep:
+		return reported
+	}
+	return seconds
+}
+
+func (m *member) reportSkew() {
+	t := &m.time
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if next := nextSkew(t.skew.Load(), cmp.Or(t.refused, m.n.o.Clock.Skew())); next != t.skew.Swap(next) {
+		m.tellFacts()
+	}
+}
+
+// measureOlderClocks reads the clocks of some nodes below clockLevel, if this node leads.
+func (m *member) measureOlderClocks(ctx context.Context) {
+	t := &m.time
+	t.mu.Lock()
+	before := t.older
+	t.mu.Unlock()
+	var nodes, others []string
+	if m.lead.leads() && m.time.known.Load() {
+		facts := m.n.facts().of
+		for _, other := range m.others() {
+			switch f, known := facts[string(other.ID)]; {
+			case !known || f.Level >= clockLevel:
+			case before[string(other.ID)] != 0 && len(nodes) < olderAtOnce:
+				nodes = append(nodes, string(other.ID))
+			default:
+				others = append(others, string(other.ID))
+			}
+		}
+	}
+	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	nodes = append(nodes, others[:min(len(others), olderAtOnce)]...)
+	skews := map[string]int64{}
+	for i, r := range peer.Map(nodes, peer.AllNodes, func(node string) *clockReading { return m.readClock(ctx, node) }) {
+		if skews[nodes[i]] = before[nodes[i]]; r != nil {
+			now := m.n.o.Clock.Now()
+			skews[nodes[i]] = nextSkew(before[nodes[i]], r.closest(r.Wall, now).Sub(now))
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.older = skews
+}
+
+// skewed is a node whose wall clock is ahead of the cluster's time, or behind it if skew is negative.
+type skewed struct {
+	name string
+	skew time.Duration
+}
+
+// skews returns the live nodes with a wrong clock, by name, and the number of all live nodes.
+func (m *member) skews() (found []skewed, live int) {
+	m.time.mu.Lock()
+	older := m.time.older
+	m.time.mu.Unlock()
+	facts := m.n.facts().of
+	for member := range m.gossip.EachMember() {
+		if !alive(member) {
+			continue
+		}
+		live++
+		seconds := cmp.Or(facts[string(member.ID)].ClockSkew, older[string(member.ID)])
+		if member.ID == gossip.NodeID(m.n.o.ID) {
+			seconds = m.time.skew.Load()
+		}
+		if seconds != 0 {
+			found = append(found, skewed{member.Name, time.Duration(seconds) * time.Second})
+		}
+	}
+	slices.SortFunc(found, func(a, b skewed) int { return cmp.Compare(a.name, b.name) })
+	return found, live
+}
+
+func describeSkews(nodes []skewed) string {
+	names := make([]string, len(nodes))
+	for i, n := range nodes {
+		direction := "ahead"
+		if n.skew < 0 {
+			direction = "behind"
+		}
+		amount := n.skew.Abs().String()
+		if days := n.skew.Abs().Round(24*time.Hour) / (24 * time.Hour); days > 2 {
+			amount = fmt.Sprintf("%d days", days)
+		}
+		names[i] = fmt.Sprintf("%s (%s %s)", n.name, amount, direction)
+	}
+	return firstNames(names)
+}
+
+// clockAlarms returns the alarms about skews, and about clocks that make handshakes fail.
+func (m *member) clockAlarms() (alarms []string) {
+	if nodes, _ := m.skews(); len(nodes) > 0 {
+		alarms = append(alarms, "clock skew: the clock of "+describeSkews(nodes)+
+			" differs from the cluster's time, which is the median of the voters' clocks; synchronize the clocks of all nodes, for example with NTP")
+	}
+	if c, there := m.id.Untimely(); there {
+		alarms = append(alarms, fmt.Sprintf("this node can't connect to node %s, whose certificate is valid from %s to %s, but not now according to this node's clock; "+
+			"check the clocks of both nodes, or else see agent status on that node", m.nameOf(c.Node), c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339)))
+	}
+	return alarms
+}
+
+// ClocksAhead names the nodes whose clocks are ahead of the cluster's time, or returns "". many means that these are at
+// least half of the live nodes, so that the cluster's time may well be the wrong one.
+func (n *Node) ClocksAhead() (nodes string, many bool) {
+	m := n.member.Load()
+	if m == nil {
+		return "", false
+	}
+	all, live := m.skews()
+	ahead := slices.DeleteFunc(all, func(s skewed) bool { return s.skew < 0 })
+	return describeSkews(ahead), len(ahead) > 0 && 2*len(ahead) >= live
+}
