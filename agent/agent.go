@@ -332,6 +332,7 @@ func (a *Agent) build() {
 		options.Log, options.Cluster, options.CutOff = a.cluster, a.cluster, a.cluster.CutOff
 		options.Check, options.StoreLimit, options.LowestLevel = a.cluster.Check, a.cluster.StoreLimit, a.cluster.LowestLevel
 		options.Readable = a.cluster.Readable
+		options.SyncClock, options.ClocksAhead = a.cluster.SyncClock, a.cluster.ClocksAhead
 	} else {
 		single := consensus.NewSingle(a.store, a.check)
 		single.Amend = a.services.Rollouts.Amend

@@ -55,6 +55,9 @@ func (s *session) runSessionsRevoke(c *urfave.Context) error {
 	if err := s.Change(c.Context, r, wanted, &made); err != nil {
 		return err
 	}
+	for _, notice := range made.Notices {
+		s.Say("notice: %s", notice.Problem)
+	}
 	s.Say("revoked %s until %s", revokedName(made.Revocation), made.Expires.Format(time.RFC3339))
 	if err := command.PrintOne(s.Out, made, made.Rev, command.PrintNothing); err != nil {
 		return err

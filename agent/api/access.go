@@ -227,7 +227,11 @@ func (a *API) createAccess(c *call) error {
 	if err := c.document(maxSmallBody, &doc); err != nil {
 		return err
 	}
-	wanted, err := doc.token(a.Now())
+	now, err := a.timeToStore(c)
+	if err != nil {
+		return err
+	}
+	wanted, err := doc.token(now)
 	if err != nil {
 		return err
 	}

@@ -104,6 +104,11 @@ type Options struct {
 	Cluster Cluster
 	// Now returns the cluster's time. Nil: time.Now.
 	Now func() time.Time
+	// SyncClock returns nil once Now is known to be the cluster's time. Nil: it always is.
+	SyncClock func(context.Context) error
+	// ClocksAhead names the nodes whose clocks are ahead of Now, or returns "". many means that Now may be the wrong time.
+	// Nil: there are no other nodes.
+	ClocksAhead func() (nodes string, many bool)
 	// CutOff returns the time since the node's last contact with the cluster's leader. If CutOff is nil, the node
 	// always counts as connected.
 	CutOff func() time.Duration

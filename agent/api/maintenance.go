@@ -60,7 +60,7 @@ func begins(name, path, summary string, more ...answer) operation {
 		role: access.RoleWrite, scope: allKeys,
 		text: "New requests get 503 with Retry-After. The body is a maintenance, and may be empty. The request does the same as writing the key, " +
 			"except that it accepts for and local, the cluster must exist, and until must not be in the past.",
-		params:  append(writeParams(), localParam, param{name: "for", text: "how long it lasts, such as 30m, by the clock of the node that answers"}),
+		params:  append(writeParams(), localParam, param{name: "for", text: "how long it lasts, such as 30m"}),
 		body:    &body{types: []string{typeJSON, typeYAML, typeShorthand}, limit: maxValueBody},
 		answers: writeAnswers(MaintenanceChange{}, append(more, tooLarge)...),
 	}
@@ -134,6 +134,11 @@ func (a *API) maintenanceOf(c *call, key kv.Key) ([]byte, []spec.Fault, error) {
 		return nil, nil, invalidValues(codeInvalid, spec.Faults{{Key: string(key), Field: "enabled", Value: "false", Problem: "must be true; to end a maintenance, use DELETE"}})
 	}
 	now := a.Now()
+	if ends := c.query["for"] != "" || !m.Until.IsZero(); ends && !c.query.on("local") {
+		if now, err = a.timeToStore(c); err != nil {
+			return nil, nil, err
+		}
+	}
 	if given := c.query["for"]; given != "" {
 		var span spec.Duration
 		switch err := span.UnmarshalText([]byte(given)); {

@@ -44,6 +44,7 @@ const (
 	codeDenied          code = "denied"
 	codeTooMany         code = "too_many_instances"
 	codeNeedsUpgrade    code = "needs_upgrade"
+	codeClockSkew       code = "clock_skew"
 )
 
 // statuses contains the HTTP status for each code. Codes that are missing here get 500.
@@ -63,6 +64,7 @@ var statuses = map[code]int{
 	codeInvalid:         http.StatusUnprocessableEntity,
 	codeRefused:         http.StatusConflict,
 	codeNeedsUpgrade:    http.StatusConflict,
+	codeClockSkew:       http.StatusConflict,
 	codeTooMany:         http.StatusTooManyRequests,
 	codeUnreachable:     http.StatusBadGateway,
 	codeReadOnly:        http.StatusServiceUnavailable,

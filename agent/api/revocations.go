@@ -34,8 +34,9 @@ type Revocation struct {
 // NewRevocation is the response to POST /v1/revocations.
 type NewRevocation struct {
 	Revocation
-	Rev     string  `json:"rev" doc:"the revision of the change"`
-	Applied Applied `json:"applied" doc:"the nodes that serve it"`
+	Rev     string       `json:"rev" doc:"the revision of the change"`
+	Applied Applied      `json:"applied" doc:"the nodes that serve it"`
+	Notices []spec.Fault `json:"notices,omitempty" doc:"clocks that differ, so that recent tokens may remain valid"`
 }
 
 // RevocationList is the response to GET /v1/revocations.
@@ -74,7 +75,11 @@ func (a *API) revokeSessions(c *call) error {
 	if err := c.document(maxSmallBody, &doc); err != nil {
 		return err
 	}
-	entry, err := doc.entry(a.Now())
+	now, err := a.timeToStore(c)
+	if err != nil {
+		return err
+	}
+	entry, err := doc.entry(now)
 	if err != nil {
 		return err
 	}
@@ -91,7 +96,13 @@ func (a *API) revokeSessions(c *call) error {
 	if err != nil {
 		return err
 	}
-	a.answer(c, w.status(), NewRevocation{Revocation: Revocation{entry, a.by(c)}, Rev: w.result.Rev.String(), Applied: w.applied})
+	made := NewRevocation{Revocation: Revocation{entry, a.by(c)}, Rev: w.result.Rev.String(), Applied: w.applied}
+	if entry.TokenID == "" {
+		if made.Notices, err = a.checkCutoff(entry.At); err != nil {
+			return err
+		}
+	}
+	a.answer(c, w.status(), made)
 	return nil
 }
 

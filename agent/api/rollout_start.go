@@ -179,6 +179,9 @@ func (a *API) proposeRollout(c *call, s *rolloutStart, t kv.Txn, dryRun bool) (k
 			return kv.Result{}, err
 		}
 	}
+	if _, err := a.timeToStore(c); err != nil { // the leader then knows the time too, and sets the deadline
+		return kv.Result{}, err
+	}
 	if s.kind == rollout.Canary {
 		// Errors in the change come first, because choosing the nodes calls all gateways.
 		trial, err := a.propose(c, t, true)
