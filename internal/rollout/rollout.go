@@ -38,7 +38,7 @@ const (
 // Record describes a rollout.
 type Record struct {
 	ID string `json:"id"`
-	// Timeout is the time from the start to Deadline. The leader sets Deadline by its clock.
+	// Timeout is the time from the start to Deadline. The leader sets Deadline by the cluster's time.
 	Timeout  time.Duration `json:"timeout"`
 	Deadline time.Time     `json:"deadline"`
 

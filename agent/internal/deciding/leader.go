@@ -29,8 +29,9 @@ type Options struct {
 	Check   func(current, candidate kv.View) error
 	Propose func(context.Context, kv.Txn) (kv.Result, error)
 	Leads   func() bool
-	// Now returns the cluster's time.
-	Now func() time.Time
+	// Now returns the cluster's time if KnowsTime returns true, and else that of this node.
+	Now       func() time.Time
+	KnowsTime func() bool
 	// Members returns the nodes that this one knows, including itself.
 	Members func() []Member
 	// Ask calls the gateway of the node with an id, which may be this one.
@@ -119,10 +120,14 @@ func (d *Decider) follow(ctx context.Context, kind rollout.Kind, supervise func(
 		running, end := context.WithCancel(ctx)
 		var leading sync.WaitGroup
 		leading.Go(func() {
+			var left time.Duration // from seen to the deadline
+			if r := kind.Read(d.o.Store.View()); r != nil {
+				left = d.timeLeft(running, r, seen)
+			}
 			peer.WhileLeader(running, checkInterval, d.o.Leads, func(ctx context.Context) {
 				if r := kind.Read(d.o.Store.View()); r != nil && r.Start.ModRev == start.ModRev {
-					// The monotonic clock limits the wait if this node's wall clock is behind that of the first leader.
-					supervise(ctx, r, time.Now().Add(min(r.Deadline.Sub(d.o.Now()), r.Timeout-time.Since(seen))))
+					// The cluster's time may have jumped since. That must not end the rollout early.
+					supervise(ctx, r, seen.Add(max(left, d.timeLeft(ctx, r, seen))))
 				}
 			})
 		})
@@ -130,6 +135,17 @@ func (d *Decider) follow(ctx context.Context, kind rollout.Kind, supervise func(
 		end()
 		leading.Wait()
 	}
+}
+
+// timeLeft returns how long after seen a rollout ends, once the node knows the cluster's time. The result is at most the
+// rollout's timeout, whatever the clocks show.
+func (d *Decider) timeLeft(ctx context.Context, r *rollout.Rollout, seen time.Time) time.Duration {
+	for !d.o.KnowsTime() {
+		if time.Since(seen) >= r.Timeout || !sleep.For(ctx, checkInterval) {
+			return r.Timeout
+		}
+	}
+	return min(r.Deadline.Add(time.Since(seen)).Sub(d.o.Now()), r.Timeout)
 }
 
 func (d *Decider) superviseCanary(ctx context.Context, r *rollout.Rollout, deadline time.Time) {

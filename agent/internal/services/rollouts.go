@@ -16,7 +16,7 @@ import (
 func (s *Set) newDecider() *deciding.Decider {
 	link := func() cluster.CanaryLink { return cluster.CanaryLink{Node: s.cluster} }
 	return deciding.New(deciding.Options{
-		Name: s.o.Name, Store: s.o.Store, Logger: s.o.Logger, Leads: s.leads, Now: s.Clock.Now,
+		Name: s.o.Name, Store: s.o.Store, Logger: s.o.Logger, Leads: s.leads, Now: s.Clock.Now, KnowsTime: s.knowsTime,
 		Check: func(current, candidate kv.View) error {
 			if s.cluster == nil {
 				return s.env.Check(current, candidate)

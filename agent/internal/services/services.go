@@ -228,6 +228,9 @@ func (s *Set) Alarms(names ...string) (alarms []string) {
 // leads reports whether this node leads its cluster, or is in none.
 func (s *Set) leads() bool { return s.cluster == nil || s.cluster.Leads() }
 
+// knowsTime reports whether Clock shows the cluster's time.
+func (s *Set) knowsTime() bool { return s.cluster == nil || s.cluster.KnowsTime() }
+
 // counterOf returns a counter without labels that reads its value from a function.
 func counterOf(name, help string, value func() uint64) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
