@@ -2,7 +2,9 @@ package identity
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -17,8 +19,8 @@ const (
 	leastRenewWait = time.Minute
 	mostRenewWait  = time.Hour
 	// renewCheck is how often the clock is checked, because it may be changed, and timers may stop while the
-	// host sleeps.
-	renewCheck   = time.Hour
+	// host sleeps. A node whose date was wrong is cut off until the next check.
+	renewCheck   = 15 * time.Second
 	renewTimeout = 30 * time.Second
 )
 
@@ -49,11 +51,19 @@ func (i *Identity) Renew(ctx context.Context, ask func(ctx context.Context, requ
 	if err != nil {
 		return err
 	}
-	return i.change(func(h *holding) (*holding, error) { return h.with(der) })
+	return i.change(func(h *holding) (*holding, error) {
+		next, err := h.with(der)
+		if err == nil && !isValid(next.leaf, i.time()) {
+			return nil, fmt.Errorf("new certificate: is valid from %s to %s, but not now; check the clocks of this node and the voters",
+				next.leaf.NotBefore.Format(time.RFC3339), next.leaf.NotAfter.Format(time.RFC3339))
+		}
+		return next, err
+	})
 }
 
-// Expired reports whether other nodes reject this node's certificate because of its age.
-func (i *Identity) Expired() bool { return !i.Insecure() && i.time().After(i.Expires()) }
+// Expired reports whether other nodes reject this node's certificate because of its age. That includes one from
+// the future, which was issued while the date was wrong.
+func (i *Identity) Expired() bool { return !i.Insecure() && !i.valid() }
 
 // AskWithToken asks each seed once for a new certificate, for Renew. It works with an expired certificate, because the
 // token authenticates the node. The node keeps its role.
@@ -86,7 +96,7 @@ func (i *Identity) KeepFresh(ctx context.Context, ask func(ctx context.Context, 
 // together don't renew together.
 func (i *Identity) awaitRenewal(ctx context.Context) error {
 	at := i.RenewAt().Add(rand.N(i.Expires().Sub(i.RenewAt()) / 10))
-	for i.authority == nil || i.valid() { // a voter renews an expired or not yet valid certificate immediately
+	for i.valid() {
 		left := at.Sub(i.time())
 		if left <= 0 {
 			break
@@ -99,12 +109,13 @@ func (i *Identity) awaitRenewal(ctx context.Context) error {
 }
 
 // valid reports whether the certificate is valid according to this node's clock.
-func (i *Identity) valid() bool {
-	leaf, now := i.now.Load().leaf, i.time()
+func (i *Identity) valid() bool { return isValid(i.now.Load().leaf, i.time()) }
+
+func isValid(leaf *x509.Certificate, now time.Time) bool {
 	return now.After(leaf.NotBefore) && now.Before(leaf.NotAfter)
 }
 
-// renewNow retries until it succeeds or ctx is done.
+// renewNow retries until it succeeds, a corrected clock makes it unnecessary, or ctx is done.
 func (i *Identity) renewNow(ctx context.Context, ask func(context.Context, []byte) ([]byte, error), logger *slog.Logger) error {
 	waits := sleep.Backoff{Least: leastRenewWait, Most: mostRenewWait}
 	urgent := sleep.Backoff{Least: leastJoinWait, Most: mostJoinWait}
@@ -125,10 +136,10 @@ func (i *Identity) renewNow(ctx context.Context, ask func(context.Context, []byt
 			logger.Log(ctx, levelOf(stage), "certificate not renewed", "expires", i.Expires(), "err", err)
 		}
 		wait := waits.Next()
-		if refusal, is := errors.AsType[*Refusal](err); i.Expired() && !(is && refusal.Final()) {
+		if refusal, is := errors.AsType[*Refusal](err); i.Expired() && !(is && refusal.Final() && refusal.Reason != ReasonClock) {
 			wait = urgent.Next() // the node is cut off until it succeeds
 		}
-		if !sleep.For(ctx, wait) {
+		if !sleep.For(ctx, wait) || i.valid() && i.time().Before(i.RenewAt()) {
 			return ctx.Err()
 		}
 	}
