@@ -73,10 +73,11 @@ func All(view kv.View) iter.Seq2[kv.Entry, *Entry] {
 // keepExpired is how long an expired entry stays in the store, in case the leader's clock is ahead.
 const keepExpired = 5 * time.Minute
 
-// Expired returns the operations that delete the entries which are no longer needed.
-func Expired(view kv.View, now time.Time) (ops []kv.Op) {
+// Expired returns the operations that delete the entries which are no longer needed. passed reports whether a time
+// is certainly over.
+func Expired(view kv.View, passed func(time.Time) bool) (ops []kv.Op) {
 	for stored, e := range All(view) {
-		if now.Sub(e.Expires) > keepExpired {
+		if passed(e.Expires.Add(keepExpired)) {
 			ops = append(ops, kv.Delete(stored.Key))
 		}
 	}

@@ -24,7 +24,7 @@ func (s *Set) maintenanceService() service { return service{run: s.clearMaintena
 func (s *Set) clearMaintenance(ctx context.Context) error {
 	for sleep.For(ctx, clearEvery) {
 		for _, m := range s.gateway.Table().Maintenance() {
-			if m.Until == nil || s.Clock.Now().Sub(*m.Until) < clearAfter {
+			if m.Until == nil || !s.passed(m.Until.Add(clearAfter)) {
 				continue
 			}
 			if err := s.clear(ctx, m); err != nil && ctx.Err() == nil {

@@ -231,6 +231,9 @@ func (s *Set) leads() bool { return s.cluster == nil || s.cluster.Leads() }
 // knowsTime reports whether Clock shows the cluster's time.
 func (s *Set) knowsTime() bool { return s.cluster == nil || s.cluster.KnowsTime() }
 
+// passed reports whether data that expired at t may be deleted.
+func (s *Set) passed(t time.Time) bool { return s.knowsTime() && s.Clock.Passed(t) }
+
 // counterOf returns a counter without labels that reads its value from a function.
 func counterOf(name, help string, value func() uint64) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(value()) })

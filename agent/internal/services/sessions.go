@@ -60,7 +60,7 @@ const (
 func (s *Set) deleteExpiredRevocations(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for ops := range slices.Chunk(revocation.Expired(s.o.Store.View(), s.Clock.Now()), revocationsAtOnce) {
+	for ops := range slices.Chunk(revocation.Expired(s.o.Store.View(), s.passed), revocationsAtOnce) {
 		_, err := s.env.Propose(ctx, kv.Txn{Then: ops, By: "node:" + s.o.Name, Message: "revocations have expired"})
 		if err != nil {
 			s.o.Logger.Warn("can't delete expired revocations; trying again later", "err", err)

@@ -8,14 +8,21 @@ import (
 	"grapevine/internal/sleep"
 )
 
+// ticketCheck is how often the period is checked, because the clock may be set.
+const ticketCheck = 15 * time.Second
+
 // ticketService gives the gateway new keys for TLS session tickets and session cookies at the start of each period.
 func (s *Set) ticketService() service { return service{run: s.renewTickets} }
 
 func (s *Set) renewTickets(ctx context.Context) error {
+	var period time.Time
 	for {
 		now := s.Clock.Now()
-		s.useTickets(now)
-		if !sleep.For(ctx, now.Truncate(secrets.TicketPeriod).Add(secrets.TicketPeriod).Sub(now)) {
+		if begin := now.Truncate(secrets.TicketPeriod); !begin.Equal(period) {
+			period = begin
+			s.useTickets(now)
+		}
+		if !sleep.For(ctx, min(period.Add(secrets.TicketPeriod).Sub(now), ticketCheck)) {
 			return nil
 		}
 	}
