@@ -24,6 +24,7 @@ import (
 type Node struct {
 	o         Options
 	advertise mux.Advertised
+	wasLocal  bool // the host had the advertised address at the start
 	router    *peer.Router
 	member    atomic.Pointer[member] // nil if not in a cluster
 	entered   chan struct{}          // closed when member is set
@@ -76,6 +77,9 @@ func New(o Options) (_ *Node, err error) {
 	}()
 	if n.advertise, err = n.findAddress(); err != nil {
 		return nil, err
+	}
+	if n.wasLocal, err = n.reachable().IsLocal(n.advertise.Address.Addr()); err != nil {
+		o.Logger.Warn("the addresses of this host can't be read, so a change will not be noticed", "err", err)
 	}
 	if err := n.openBootstrap(); err != nil {
 		return nil, err
@@ -187,7 +191,7 @@ func (n *Node) findAddress() (mux.Advertised, error) {
 	if n.o.Join != nil {
 		seeds = n.o.Join.seeds()
 	}
-	return mux.Reachable{Lookup: n.o.Port.Lookup}.Find(listen, n.o.Advertise, seeds)
+	return n.reachable().Find(listen, n.o.Advertise, seeds)
 }
 
 func (n *Node) identity() identity.Options {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 
 	"grapevine/agent/events"
 	"grapevine/agent/identity"
@@ -117,6 +118,8 @@ type Port struct {
 	Dial     func(ctx context.Context, address string) (net.Conn, error)
 	// Lookup returns the IP addresses of a name for Join.Expect. Nil: the system is asked.
 	Lookup func(ctx context.Context, host string) ([]string, error)
+	// Local returns the addresses of the host. Nil: the system is asked.
+	Local func() ([]netip.Addr, error)
 }
 
 // close closes the parts that are still open.

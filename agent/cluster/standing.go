@@ -61,6 +61,7 @@ func (m *member) alarms() []string {
 	alarms = append(alarms, m.unserved()...)
 	alarms = append(alarms, m.capacity.alarms()...)
 	alarms = append(alarms, m.clockAlarms()...)
+	alarms = append(alarms, m.n.addressAlarms()...)
 	if expires := m.certificateAlarmText(); expires != "" {
 		alarms = append(alarms, expires)
 	}

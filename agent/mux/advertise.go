@@ -55,6 +55,16 @@ func (r Reachable) Find(listen netip.AddrPort, wanted string, seeds []string) (A
 	return Advertised{netip.AddrPortFrom(ip, listen.Port()), how}, nil
 }
 
+// IsLocal reports whether an interface of this host has an address.
+func (r Reachable) IsLocal(ip netip.Addr) (bool, error) {
+	local := r.Local
+	if local == nil {
+		local = systemLocal
+	}
+	addresses, err := local()
+	return slices.ContainsFunc(addresses, func(a netip.Addr) bool { return a.Unmap() == ip.WithZone("") }), err
+}
+
 func unmap(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }
 
 func parseWanted(wanted string, port uint16) (netip.AddrPort, error) {

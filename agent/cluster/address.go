@@ -1,0 +1,29 @@
+package cluster
+
+import (
+	"fmt"
+
+	"grapevine/agent/mux"
+)
+
+func (n *Node) reachable() mux.Reachable {
+	return mux.Reachable{Lookup: n.o.Port.Lookup, Local: n.o.Port.Local}
+}
+
+// addressAlarms returns an alarm if the host has lost the address that the node advertises. An address that it didn't have
+// at the start is that of a NAT.
+func (n *Node) addressAlarms() []string {
+	if !n.wasLocal {
+		return nil
+	}
+	ip := n.advertise.Address.Addr()
+	if has, err := n.reachable().IsLocal(ip); has || err != nil { // without the list, nothing shows that it is lost
+		return nil
+	}
+	remedy := "restart the agent, which then finds the new address"
+	if how := n.advertise.How; how == "--advertise" || how == "--gossip" {
+		remedy = "restart the agent with the new address in " + how
+	}
+	return []string{fmt.Sprintf("this host no longer has the address %s that this node advertises, so other nodes can reach neither it nor the services that are announced with its address; "+
+		"restore the address, or %s", ip, remedy)}
+}
