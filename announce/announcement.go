@@ -45,7 +45,7 @@ func (a *Announcer) announcement() announcement {
 	c := &a.config
 	it := announcement{
 		RouteID: c.Route, InstanceID: a.status.Instance, Path: c.Path, PathRemovePrefix: c.PathRemovePrefix,
-		RequireAuth: c.RequireAuth, AllowAnonymous: c.AllowAnonymous, Claims: c.Claims, Address: c.Address,
+		RequireAuth: c.RequireAuth, AllowAnonymous: c.AllowAnonymous, Claims: c.Claims,
 		Version: c.Version, Region: c.Region, Description: c.Description, Labels: c.Labels,
 		Weight: a.weight, Status: a.health, StartedAt: a.started, Tunnel: c.Tunnel != nil,
 		Endpoints: c.Endpoints, OpenAPI: c.OpenAPI,

@@ -179,7 +179,12 @@ func (a *Announcer) connect(ctx context.Context) (*lease, error) {
 	if err != nil {
 		return nil, err
 	}
+	address, err := a.address(ctx)
+	if err != nil {
+		return nil, err
+	}
 	it := a.try()
+	it.Address = address
 	l, accepted, err := open(ctx, a.life, a.dial, p, a.config, it)
 	if err != nil {
 		a.mu.Lock()
@@ -190,6 +195,16 @@ func (a *Announcer) connect(ctx context.Context) (*lease, error) {
 	}
 	a.accept(l, accepted)
 	return l, nil
+}
+
+// address returns the present address of the instance.
+func (a *Announcer) address(ctx context.Context) (string, error) {
+	if a.config.FindAddress == nil {
+		return a.config.Address, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, attempt)
+	defer cancel()
+	return a.config.FindAddress(ctx)
 }
 
 // try returns the announcement to send. It also records that the gateways may know the instance from now on,

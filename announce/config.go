@@ -2,6 +2,7 @@ package announce
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -56,6 +57,9 @@ type Config struct {
 	// outside. ListenAndServe and Serve replace {port} with the port of the listener. A unix socket, such as
 	// unix:///run/app.sock, gets only the requests of the agent's own gateway, which must allow it with --socket-root.
 	Address string
+	// FindAddress replaces Address if the address can change. It is called before each connection to the agent, so also after
+	// each restart of the agent. After an error, the Announcer tries again.
+	FindAddress func(context.Context) (string, error)
 	// Tunnel serves the requests of an instance without an Address. They arrive through connections that the
 	// instance opens to the agent. ServeTunnel sets this field.
 	Tunnel http.Handler
@@ -129,8 +133,11 @@ func (c *Config) check() error {
 	if c.Path == "" && len(c.Hosts) == 0 {
 		fault("Path", ": is missing: the template of the paths it serves, such as /warehouse/{**catch-all}")
 	}
-	if problem := checkAddress(c.Address); problem != "" && c.Tunnel == nil {
+	if problem := checkAddress(c.Address); problem != "" && c.Tunnel == nil && c.FindAddress == nil {
 		fault("Address", "%s", problem)
+	}
+	if c.FindAddress != nil && (c.Address != "" || c.Tunnel != nil) {
+		fault("FindAddress", ": can't be combined with Address or Tunnel")
 	}
 	faults = append(faults, c.checkTunnel()...)
 	if c.Weight != nil && *c.Weight < 0 {

@@ -297,27 +297,13 @@ func (f *announceFlags) expand(flag string) string {
 	})
 }
 
-// findAddress gets the host that the agent advertises. It retries until the agent responds.
-func (w *wrapping) findAddress(ctx context.Context) error {
-	for told := false; w.config.Address == "" && !w.tunnel; {
-		host, err := w.hostOfAgent(ctx)
-		switch {
-		case err == nil:
-			w.config.Address = "http://" + net.JoinHostPort(host, strconv.Itoa(w.port))
-			return nil
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case !told:
-			told = true
-			w.config.Logger.Warn("the agent can't be reached; trying again", "err", err)
-		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+// addressOfPort returns the URL of the port on the host that the agent advertises.
+func (w *wrapping) addressOfPort(ctx context.Context) (string, error) {
+	host, err := w.hostOfAgent(ctx)
+	if err != nil {
+		return "", err
 	}
-	return nil
+	return "http://" + net.JoinHostPort(host, strconv.Itoa(w.port)), nil
 }
 
 func (w *wrapping) hostOfAgent(ctx context.Context) (string, error) {
@@ -327,6 +313,7 @@ func (w *wrapping) hostOfAgent(ctx context.Context) (string, error) {
 	}
 	var list api.MemberList
 	client := command.NewClient(place, w.timeout)
+	defer client.HTTP.CloseIdleConnections()
 	client.Token, client.HTTP.Transport.(*http.Transport).TLSClientConfig = w.config.Token, w.config.TLS
 	if err := client.Fetch(ctx, command.Request{Method: http.MethodGet, Path: "/v1/members"}, &list); err != nil {
 		return "", err

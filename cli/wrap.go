@@ -75,8 +75,8 @@ func (p *program) wrap(asked wrapping) error {
 // begin waits until the service is ready, and announces it.
 func (w *wrapper) begin(ctx context.Context) {
 	err := w.await(ctx)
-	if err == nil {
-		err = w.findAddress(ctx)
+	if w.port > 0 && !w.tunnel {
+		w.config.FindAddress = w.addressOfPort // the agent may restart at another address
 	}
 	var a *announce.Announcer
 	if err == nil {
