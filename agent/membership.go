@@ -33,7 +33,7 @@ func (a *Agent) openCluster(peers http.Handler) (err error) {
 	}
 	a.entered = time.Now()
 	if place := a.config.KeepEdgeToken; place != "" {
-		a.edgeToken = &joinstore.EdgeToken{Place: joinstore.Place(place), Cluster: a.cluster, Logger: a.logger}
+		a.edgeToken = &joinstore.EdgeToken{Place: joinstore.Place(place), Cluster: a.cluster, Logger: a.logger, Clock: a.services.Clock}
 	}
 	return nil
 }

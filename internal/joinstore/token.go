@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
+	"grapevine/internal/clock"
 	"grapevine/internal/sleep"
 )
 
@@ -39,6 +40,7 @@ type EdgeToken struct {
 	Place   Place
 	Cluster Cluster
 	Logger  *slog.Logger
+	Clock   *clock.Clock // nil: the system's
 
 	// created is the last token that this node has created. If it couldn't be stored, it is used again, so that a lasting
 	// failure doesn't fill the store with tokens.
@@ -95,10 +97,10 @@ func (e *EdgeToken) check(ctx context.Context) error {
 		if err := e.Cluster.Read(ctx); err != nil {
 			return "", err
 		}
-		if known, err = e.Cluster.Tokens(ctx); err != nil || isFresh(present, known) {
+		if known, err = e.Cluster.Tokens(ctx); err != nil || e.isFresh(present, known) {
 			return present, err
 		}
-		if !isFresh(e.created, known) {
+		if !e.isFresh(e.created, known) {
 			e.created, _, err = e.Cluster.CreateToken(ctx, api.TokenWish{Role: string(identity.Edge), TTL: identity.TokenLife})
 		}
 		return e.created, err
@@ -110,10 +112,10 @@ func (e *EdgeToken) check(ctx context.Context) error {
 }
 
 // isFresh reports whether text is a token that Run could have created recently, and that is not revoked.
-func isFresh(text string, known []api.Token) bool {
+func (e *EdgeToken) isFresh(text string, known []api.Token) bool {
 	token, err := identity.ParseToken(text)
 	return err == nil && slices.ContainsFunc(known, func(t api.Token) bool {
-		return t.ID == token.ID() && isLikeOurs(t) && time.Since(t.Created) < renewAfter
+		return t.ID == token.ID() && isLikeOurs(t) && e.Clock.Now().Sub(t.Created).Abs() < renewAfter
 	})
 }
 
@@ -124,7 +126,7 @@ func isLikeOurs(t api.Token) bool {
 // removeExpired keeps the list of tokens short. A replaced token stays until it expires, because edges may be about to use it.
 func (e *EdgeToken) removeExpired(ctx context.Context, known []api.Token) error {
 	for _, t := range known {
-		if isLikeOurs(t) && time.Now().After(t.Expires) {
+		if isLikeOurs(t) && e.Clock.Now().After(t.Expires) {
 			if err := e.Cluster.RevokeToken(ctx, t.ID); err != nil && !errors.As(err, new(*api.NotFoundError)) {
 				return err
 			}

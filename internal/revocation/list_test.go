@@ -78,7 +78,7 @@ func TestList(t *testing.T) {
 			}
 		}
 	}
-	expired := revocation.Expired(view, time.Now())
+	expired := revocation.Expired(view, time.Now().After)
 	if len(expired) != 1 || expired[0].Key != keys[6] {
 		t.Errorf("expired: %v", expired)
 	}
