@@ -25,6 +25,9 @@ import (
 // tried again, because an operator may have removed the cause.
 const resync = time.Minute
 
+// hostEvery is the interval at which the host's address is checked, because the agent may restart at another one.
+const hostEvery = 5 * time.Second
+
 // Config is the configuration of Run.
 type Config struct {
 	// Engine is the address of the Docker Engine, as in DOCKER_HOST. Empty means DefaultHost.
@@ -111,10 +114,14 @@ func (w *watcher) follow(ctx context.Context) error {
 	}
 	again := time.NewTicker(resync)
 	defer again.Stop()
+	checkHost := time.NewTicker(hostEvery)
+	defer checkHost.Stop()
 	for {
 		select {
 		case e := <-events:
 			err = w.handle(ctx, e)
+		case <-checkHost.C:
+			err = w.followHost(ctx)
 		case <-again.C:
 			if err := w.findHost(ctx); err != nil {
 				w.log.Warn("the address of this host may be outdated", "err", err)
@@ -153,6 +160,18 @@ func (w *watcher) findHost(ctx context.Context) error {
 		w.host = host
 	}
 	return err
+}
+
+// followHost announces the containers again if the host's address has changed.
+func (w *watcher) followHost(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, time.Second) // events wait meanwhile
+	defer cancel()
+	before := w.host
+	_ = w.findHost(limited) // the next resync logs a lasting failure
+	if w.host == before {
+		return nil
+	}
+	return w.sync(ctx)
 }
 
 // sync updates the announcements of all labelled containers, including containers that have stopped since the last
