@@ -40,7 +40,7 @@ func (p *program) maintenanceOn() *urfave.Command {
 		Description: "New requests receive 503 with Retry-After. Health checks are answered as before. Requests in flight may continue for the\n" +
 			"grace period; then they are ended, WebSockets with code 1001. CLUSTER is a key below gateway/clusters/, or a route with\n" +
 			"backends. Without CLUSTER, the whole gateway is affected, and the command asks for confirmation.\n" +
-			"The maintenance window ends with agent maintenance off, at --until or after --for, by each node's own clock.\n" +
+			"The maintenance window ends with agent maintenance off, at --until or after --for, by the cluster's time.\n" +
 			"The command returns when every live node has applied it, unless --wait requires less.",
 		Flags: append(maintenanceFlags(),
 			&urfave.StringFlag{Name: "reason", Usage: "reason, a `TEXT` for clients and the history"},

@@ -33,6 +33,7 @@ var (
 	compacted   = answer{status: 410, text: "compacted: the revision is no longer kept; rev is the oldest one that is", document: Problem{}}
 	conflicting = answer{status: 412, text: "conflict: the condition does not hold; rev is the key's revision", document: Problem{}}
 	tooOld      = answer{status: 409, text: "needs_upgrade: faults says what a node with an older release can't read, and which node that is", document: Problem{}}
+	clockSkew   = answer{status: 409, text: "clock_skew: it is stored, but the voters' clocks may be behind, so that recent tokens remain valid", document: Problem{}}
 	tooLarge    = answer{status: 413, text: "too_large: the body, a value or the transaction is too large", document: Problem{}}
 )
 

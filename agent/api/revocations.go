@@ -59,7 +59,7 @@ func revocationOperations() []operation {
 			text:    "Each node refuses them as soon as it has received the change. This can't be undone, but the user can log in again.",
 			params:  slices.DeleteFunc(writeParams(), func(p param) bool { return p.name == "dryRun" }),
 			body:    &body{types: []string{typeJSON}, document: RevocationRequest{}, limit: maxSmallBody},
-			answers: changeAnswers(NewRevocation{}, "the revocation", answer{status: 202, text: "it is stored, but not all requested nodes serve it yet", document: NewRevocation{}}),
+			answers: changeAnswers(NewRevocation{}, "the revocation", answer{status: 202, text: "it is stored, but not all requested nodes serve it yet", document: NewRevocation{}}, clockSkew),
 		},
 		{
 			name: "listRevocations", method: http.MethodGet, path: "/v1/revocations", serve: (*API).listRevocations,

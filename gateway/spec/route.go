@@ -16,7 +16,7 @@ type Route struct {
 	Query     []Match  `json:"query,omitzero" access:"narrow" doc:"conditions on query parameters, all of which must hold"`
 	Clients   []CIDR   `json:"clients,omitzero" access:"allow,orEmpty" doc:"client addresses for which the route applies; empty: any client; requests from others can match another route, while ipAllowList refuses them"`
 
-	ActiveFrom  Time `json:"activeFrom,omitzero" access:"exact" since:"2" doc:"when the route begins to receive requests, by each node's clock; before that, the next route is tried unless it is more open"`
+	ActiveFrom  Time `json:"activeFrom,omitzero" access:"exact" since:"2" doc:"when the route begins to receive requests, by the cluster's time; before that, the next route is tried unless it is more open"`
 	ActiveUntil Time `json:"activeUntil,omitzero" access:"exact" since:"2" doc:"when the route stops receiving requests; after that, the next route is tried unless it is more open"`
 
 	Listeners []ListenerName `json:"listeners,omitzero" access:"allow" since:"2" doc:"names of the listeners on which the route exists; absent: http and https"`

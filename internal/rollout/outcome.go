@@ -37,7 +37,7 @@ type Outcome struct {
 	Result      string       `json:"result" doc:"of a canary: promoted or aborted; of an unconfirmed change: confirmed, reverted, or superseded if later writes have changed all its keys"`
 	Reason      string       `json:"reason" doc:"one line for people, which is also in the history"`
 	Rev         string       `json:"rev" doc:"the revision that ended it"`
-	At          time.Time    `json:"at" doc:"when it ended, by the leader's clock"`
+	At          time.Time    `json:"at" doc:"when it ended, by the cluster's time"`
 	By          string       `json:"by" doc:"the author of that revision"`
 	Keys        []kv.Key     `json:"keys" doc:"its first 20 keys"`
 	MoreKeys    int          `json:"moreKeys,omitempty" doc:"the number of its other keys"`

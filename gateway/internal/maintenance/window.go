@@ -2,7 +2,7 @@
 //
 // During a maintenance, new requests get 503, and requests in flight are ended after a grace period (see
 // EndOverdue). Maintenances are part of the routing table. When one changes, clusters, connections and breakers are
-// kept. Each node ends a maintenance by its own clock, even if the cluster accepts no writes. agent/cluster deletes
+// kept. Each node ends a maintenance itself, even if the cluster accepts no writes. agent/cluster deletes
 // the key later.
 package maintenance
 
