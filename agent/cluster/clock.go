@@ -70,6 +70,7 @@ func (m *member) tellTime(context.Context, peer.None) (clockResponse, error) {
 func (m *member) keepTime(ctx context.Context) {
 	for {
 		_ = m.measureTime(ctx) // SyncClock returns the error to those who need the time
+		m.id.Recheck()
 		m.measureOlderClocks(ctx)
 		pause := clockEvery
 		if !m.time.known.Load() {

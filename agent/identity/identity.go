@@ -47,6 +47,7 @@ type Identity struct {
 	now atomic.Pointer[holding]
 
 	untimely atomic.Pointer[Untimely]
+	recheck  chan struct{} // holds one pending call of Recheck
 }
 
 // Found creates a cluster with this node as its first voter. It returns an error if the node is already a member
@@ -153,7 +154,7 @@ func (o Options) take(key ed25519.PrivateKey, self Peer, a admission) (*Identity
 }
 
 func (o Options) identity(h *holding) *Identity {
-	i := &Identity{options: o, cluster: h.cluster, authority: h.authority, key: h.key, self: h.peer}
+	i := &Identity{options: o, cluster: h.cluster, authority: h.authority, key: h.key, self: h.peer, recheck: make(chan struct{}, 1)}
 	i.now.Store(h)
 	return i
 }

@@ -19,8 +19,8 @@ const (
 	leastRenewWait = time.Minute
 	mostRenewWait  = time.Hour
 	// renewCheck is how often the clock is checked, because it may be changed, and timers may stop while the
-	// host sleeps. A node whose date was wrong is cut off until the next check.
-	renewCheck   = 15 * time.Second
+	// host sleeps.
+	renewCheck   = time.Hour
 	renewTimeout = 30 * time.Second
 )
 
@@ -92,6 +92,14 @@ func (i *Identity) KeepFresh(ctx context.Context, ask func(ctx context.Context, 
 	}
 }
 
+// Recheck makes KeepFresh renew the certificate at once if it has become invalid, as it does when a wrong date is corrected.
+func (i *Identity) Recheck() {
+	select {
+	case i.recheck <- struct{}{}:
+	default:
+	}
+}
+
 // awaitRenewal waits until the certificate should be renewed, plus a random time, so that nodes that joined
 // together don't renew together.
 func (i *Identity) awaitRenewal(ctx context.Context) error {
@@ -101,7 +109,10 @@ func (i *Identity) awaitRenewal(ctx context.Context) error {
 		if left <= 0 {
 			break
 		}
-		if !sleep.For(ctx, min(left, renewCheck)) {
+		select {
+		case <-time.After(min(left, renewCheck)):
+		case <-i.recheck:
+		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
