@@ -94,8 +94,14 @@ func (n *Node) KnowsTime() bool {
 // SyncClock returns nil once KnowsTime is true. Call it before a time is stored. Without a leader, it fails like a write.
 func (n *Node) SyncClock(ctx context.Context) error {
 	m, err := n.in()
-	if err != nil || m.time.known.Load() {
+	if err != nil {
 		return err
+	}
+	brief, cancel := context.WithTimeout(ctx, clockRetry)
+	defer cancel()
+	_ = m.measureTime(brief) // a clock may have been set just now, but an earlier measurement is good enough
+	if m.time.known.Load() {
+		return nil
 	}
 	if err := n.Read(ctx); err != nil {
 		return err

@@ -138,14 +138,14 @@ func (m *member) clockAlarms() (alarms []string) {
 	return alarms
 }
 
-// ClocksAhead names the nodes whose clocks are ahead of the cluster's time, or returns "". many means that these are at
-// least half of the live nodes, so that the cluster's time may well be the wrong one.
+// ClocksAhead names the nodes whose clocks are ahead of the cluster's time, or returns "". many means that there are such
+// nodes, and that no majority of the live nodes agrees with the cluster's time, which may well be the wrong one then.
 func (n *Node) ClocksAhead() (nodes string, many bool) {
 	m := n.member.Load()
 	if m == nil {
 		return "", false
 	}
 	all, live := m.skews()
-	ahead := slices.DeleteFunc(all, func(s skewed) bool { return s.skew < 0 })
-	return describeSkews(ahead), len(ahead) > 0 && 2*len(ahead) >= live
+	ahead := slices.DeleteFunc(slices.Clone(all), func(s skewed) bool { return s.skew < 0 })
+	return describeSkews(ahead), len(ahead) > 0 && 2*len(all) >= live
 }
