@@ -1,6 +1,8 @@
 package agenttest
 
 import (
+	"time"
+
 	"grapevine/agent/internal/deciding"
 	"grapevine/agent/internal/discovering"
 )
@@ -13,3 +15,6 @@ func (n *Simulated) UseSource(source discovering.Source) { n.source = source }
 
 // Alarms returns the alarms of the node's services.
 func (n *Simulated) Alarms() []string { return n.services.Alarms() }
+
+// ClusterTime returns the time that the node uses for stored times.
+func (n *Simulated) ClusterTime() time.Time { return n.services.Clock.Now() }

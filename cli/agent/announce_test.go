@@ -135,6 +135,19 @@ func (p *process) listed() map[string]string {
 	return found
 }
 
+func TestPortFollowsTheAgentToANewAddress(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, ip := range []string{"127.0.0.1", "127.0.0.2"} {
+		p := startAgent(t, dir, "--gossip", "127.0.0.1:0", "--advertise", ip)
+		if ip == "127.0.0.1" {
+			startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x", "--port", "9")
+		}
+		testutil.Eventually(t, "the instance at "+ip, func() bool { return p.listed()["http://"+ip+":9"] != "" })
+		p.stop()
+	}
+}
+
 func TestAnnounceReturnsExitCode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,6 +29,7 @@ type host struct {
 	agent  *announcetest.Agent
 	log    *testutil.Log
 	stop   func()
+	moved  atomic.Bool // the host has another address
 }
 
 func start(t *testing.T) *host {
@@ -36,13 +38,20 @@ func start(t *testing.T) *host {
 	return h
 }
 
+func (h *host) address(context.Context) (string, error) {
+	if h.moved.Load() {
+		return "10.0.0.2", nil
+	}
+	return "10.0.0.1", nil
+}
+
 // watch begins to announce the containers.
 func (h *host) watch() {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() {
 		ended <- Run(ctx, Config{
-			Engine: h.docker.Host(), Host: func(context.Context) (string, error) { return "10.0.0.1", nil },
+			Engine: h.docker.Host(), Host: h.address,
 			Announce: announce.Config{Agent: h.agent.Addr(), Region: "eu", Logger: slog.New(slog.NewTextHandler(h.log, nil))},
 		})
 	}()
@@ -94,6 +103,15 @@ func shop(id, port string) dockertest.Container {
 		ID: id, Name: "shop-" + id, Labels: map[string]string{"grapevine.path": "/shop/{**rest}", "grapevine.route": "shop"},
 		Ports: map[string][]string{"8080/tcp": {"0.0.0.0:" + port}}, Networks: map[string]string{"bridge": "172.17.0.2"},
 	}
+}
+
+func TestContainersFollowTheirHost(t *testing.T) {
+	t.Parallel()
+	h := start(t)
+	h.docker.Run(shop("a", "1001"))
+	h.announced("shop/a http://10.0.0.1:1001")
+	h.moved.Store(true)
+	h.announced("shop/a http://10.0.0.2:1001")
 }
 
 // Containers are announced while they run, even if they were started before the watcher.
