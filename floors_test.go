@@ -173,6 +173,7 @@ var floors = map[string]int{
 	"internal/kubetest":            1,  // a real Kubernetes API server, for tests
 	"internal/outbound":            1,  // the HTTP client for providers, collectors and webhooks
 	"internal/clock":               0,  // the time of the cluster
+	"internal/progress":            0,  // time limits that the progress of a transfer postpones
 	"internal/notify":              0,  // wakes all goroutines that wait for a change
 	"internal/escape":              0,  // escapes control characters for terminals and logs
 	"internal/fsync":               0,  // makes new files survive a power failure

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"grapevine/agent/cluster"
 )
@@ -19,15 +22,27 @@ const portTries = 16
 // cluster gets 20,000 reports a second, which would fill Linux's default buffer in a pause of 10 ms.
 const packetBuffer = 2 << 20
 
+// maxUnsent is how many bytes the kernel accepts for a connection beyond those that are on their way. By default it accepts
+// megabytes, and the writer then sees no progress while a slow link sends them.
+const maxUnsent = 64 << 10
+
+// limitUnsent sets maxUnsent on a socket. Accepted connections inherit it from their listener.
+func limitUnsent(_, _ string, c syscall.RawConn) error {
+	return c.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent) // some sandboxes lack the option
+	})
+}
+
 // listenPort opens a TCP port and the UDP port of the same number.
 func listenPort(address string) (cluster.Port, error) {
-	dialer := &net.Dialer{Timeout: 10 * time.Second}
+	dialer := &net.Dialer{Timeout: 10 * time.Second, Control: limitUnsent}
 	port := cluster.Port{Dial: func(ctx context.Context, address string) (net.Conn, error) {
 		return dialer.DialContext(ctx, "tcp", address)
 	}}
+	listening := net.ListenConfig{Control: limitUnsent}
 	var err error
 	for range portTries {
-		if port.Listener, err = net.Listen("tcp", address); err != nil {
+		if port.Listener, err = listening.Listen(context.Background(), "tcp", address); err != nil {
 			return port, bindError(err)
 		}
 		if port.Packets, err = net.ListenPacket("udp", port.Listener.Addr().String()); err == nil {

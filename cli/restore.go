@@ -79,7 +79,7 @@ func (s *session) previewRestore(c *urfave.Context, r *command.Request) (preview
 	if c.IsSet("prefix") && c.String("prefix") == "" { // for example, a variable of a script that is not set
 		return preview, command.UsageError("--prefix: is empty; leave it out to change all keys")
 	}
-	r.Bounded = true
+	r.Bounded, r.Restores = true, true
 	if include != "" {
 		r.Query.Set("include", include)
 	}

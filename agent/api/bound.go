@@ -5,7 +5,11 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
+
+	"grapevine/internal/progress"
+	"grapevine/kv"
 )
 
 // MaxBound is the maximum of the timeout parameter.
@@ -22,6 +26,18 @@ func (q query) timeout() (time.Duration, error) {
 		return 0, fail(codeBadRequest, "timeout %q: not a duration above zero and up to %s, like 5s", text, MaxBound)
 	}
 	return bound, nil
+}
+
+// transferTime returns what the size of a write adds to its default time limits, so that it succeeds on slow links.
+func transferTime(t kv.Txn) time.Duration {
+	size := 0
+	for _, compare := range t.Compare {
+		size += len(compare.Key) + len(compare.Value)
+	}
+	for _, op := range slices.Concat(t.Then, t.Else) {
+		size += len(op.Key) + len(op.Value)
+	}
+	return progress.Allowance(min(size, kv.MaxTxnBytes))
 }
 
 // ask calls a function with the request's time limit and author, and responds with the document that it returns.

@@ -71,6 +71,8 @@ type writeResult struct {
 	// findings of lint.
 	notices []spec.Fault
 	started *Rollout // nil for an ordinary write
+	// transferTime is added to the default time limit of the receipt.
+	transferTime time.Duration
 }
 
 // inStore reports whether the keys have their new values.
@@ -106,7 +108,7 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 		t.ID = rand.Text()
 	}
 	t.By, t.Message = a.by(c), cmp.Or(t.Message, c.query["message"])
-	w := writeResult{dryRun: c.query.on("dryRun"), applied: a.unapplied()}
+	w := writeResult{dryRun: c.query.on("dryRun"), applied: a.unapplied(), transferTime: transferTime(t)}
 	share, err := c.share()
 	if err != nil {
 		return w, err
@@ -168,7 +170,7 @@ func (a *API) propose(c *call, t kv.Txn, dryRun bool) (kv.Result, error) {
 	if err := errors.Join(a.checkScope(c, t), a.checkGenerated(c, t), sealed(t)); err != nil {
 		return kv.Result{}, err
 	}
-	bound := cmp.Or(c.timeout, a.Bound)
+	bound := cmp.Or(c.timeout, a.Bound+transferTime(t))
 	ctx, cancel := context.WithTimeout(c.r.Context(), bound)
 	defer cancel()
 	write := a.Log.Propose
@@ -198,7 +200,7 @@ func checkMessage(message string) error {
 // await waits for the receipt. A quarantined key counts as applied, because nothing more will happen to it; the
 // receipt mentions it.
 func (a *API) await(c *call, w *writeResult, share Share) {
-	ctx, cancel := context.WithTimeout(c.r.Context(), cmp.Or(c.timeout, a.WaitBound))
+	ctx, cancel := context.WithTimeout(c.r.Context(), cmp.Or(c.timeout, a.WaitBound+w.transferTime))
 	defer cancel()
 	w.applied, w.reached = a.receipt(ctx, w.result.Rev, share)
 	if a.Gateway == nil || a.Gateway.Table().Rev().Compare(w.result.Rev) < 0 {

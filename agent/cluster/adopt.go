@@ -15,6 +15,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
 	"grapevine/agent/internal/peer"
+	"grapevine/internal/progress"
 	"grapevine/internal/sleep"
 	"grapevine/kv"
 )
@@ -67,11 +68,9 @@ func (n *Node) adopt(id *identity.Identity, seeds []string) error {
 // stateOfAny tries one node after the other. An edge returns the leader's address, and the state is read from
 // there.
 func (n *Node) stateOfAny(id *identity.Identity, seeds []string) (*kv.Snapshot, error) {
-	ctx, cancel := context.WithTimeout(n.ctx, stateTime)
-	defer cancel()
 	var errs []error
 	for _, seed := range seeds {
-		snapshot, err := n.stateOf(ctx, id, seed)
+		snapshot, err := n.stateOf(n.ctx, id, seed)
 		if err == nil {
 			return snapshot, nil
 		}
@@ -116,11 +115,13 @@ func (n *Node) dialAs(ctx context.Context, id *identity.Identity, address string
 	if err != nil {
 		return nil, errors.Join(err, raw.Close())
 	}
-	return conn, nil
+	return progress.Conn(conn), nil
 }
 
 // getOver makes one GET call over a connection, and closes it.
 func getOver(ctx context.Context, conn net.Conn, path string, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, peer.DefaultTimeout)
+	defer cancel()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	defer conn.Close()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+path, nil)

@@ -12,6 +12,9 @@ import (
 // eventsLevel is the first feature level whose nodes serve calls.Events.
 const eventsLevel = 1
 
+// eventsTimeout limits how long a node that hangs can delay the reporter.
+const eventsTimeout = 3 * time.Second
+
 // Events returns the cluster for this node's recorder of events.
 func (n *Node) Events() events.Cluster { return eventCluster{n} }
 
@@ -59,7 +62,7 @@ func (c eventCluster) Call(ctx context.Context, to events.Member, request events
 	if err != nil {
 		return response, err
 	}
-	return calls.Events.Do(ctx, m.client, byID(to.ID), request)
+	return calls.Events.Within(eventsTimeout).Do(ctx, m.client, byID(to.ID), request)
 }
 
 // CertificateOverdue reports whether this node's own certificate should have been renewed, and when it expires.

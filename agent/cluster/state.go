@@ -21,8 +21,8 @@ const pathState = "/node/state"
 const (
 	// maxStateBytes is the maximum size of a received store, as in package gossip.
 	maxStateBytes = 1 << 30
-	// stateTime is the time limit for transferring a store.
-	stateTime = 10 * time.Minute
+	// stateTime is how long the transfer of a store may stall.
+	stateTime = time.Minute
 	// statesAtOnce is the maximum number of concurrent transfers.
 	statesAtOnce = 4
 )
@@ -58,6 +58,9 @@ func takeState(ctx context.Context, conn net.Conn, verify func(kv.Head) error) (
 func readState(ctx context.Context, conn net.Conn, verify func(kv.Head) error) (*kv.Snapshot, error) {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	defer conn.Close()
+	if err := conn.SetDeadline(time.Now().Add(stateTime)); err != nil {
+		return nil, err
+	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+pathState, nil)
 	if err != nil {
 		return nil, err

@@ -85,8 +85,9 @@ func (k problemKey) compare(other problemKey) int {
 		cmp.Compare(a.Certificate, b.Certificate), cmp.Compare(a.Node, b.Node))
 }
 
-// callTimeout limits how long a node that hangs can delay the reporter.
-const callTimeout = 3 * time.Second
+// callTimeout is long enough for a full journal on a slow link. Cluster.Call should fail earlier if nothing arrives, because
+// the reporter waits for it.
+const callTimeout = time.Minute
 
 // call calls a node, which may be this one, and merges the journal in its response.
 func (r *Recorder) call(ctx context.Context, to Member, request Request) (Response, error) {

@@ -100,7 +100,7 @@ func (m *Mux) shake(raw net.Conn, p *place) error {
 		left()
 		left = func() {}
 	}
-	c := &conn{Conn: shaken, raw: raw, mux: m, node: node, counted: protocol != m.o.Unlimited, left: left}
+	c := &conn{Conn: m.withProgress(shaken, protocol, node), raw: raw, mux: m, node: node, counted: protocol != m.o.Unlimited, left: left}
 	if err := m.track(c); err != nil {
 		left()
 		return err

@@ -3,6 +3,8 @@ package mux
 import (
 	"net"
 	"sync"
+
+	"grapevine/internal/progress"
 )
 
 type conn struct {
@@ -13,6 +15,15 @@ type conn struct {
 	counted  bool   // opened by the other side, and subject to maxOfNode
 	left     func() // called when the connection ends
 	once     sync.Once
+}
+
+// withProgress lets progress postpone the deadlines of a connection between nodes, so that large transfers succeed on slow
+// links. Strangers and the traffic of clients keep their deadlines.
+func (m *Mux) withProgress(c net.Conn, protocol, node string) net.Conn {
+	if node == "" || protocol == m.o.Unlimited {
+		return c
+	}
+	return progress.Conn(c)
 }
 
 // NetConn returns the wrapped connection, from which package identity can determine the peer.

@@ -8,5 +8,7 @@
 // connections, and when it is full it closes one from the source that has the most. Packets (UDP) are passed
 // through unchanged.
 //
+// On a connection between two nodes, a deadline is postponed while a large transfer makes progress.
+//
 // A Mux may be used concurrently. Close stops everything that it started, and closes every connection.
 package mux

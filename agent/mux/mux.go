@@ -206,7 +206,7 @@ func (m *Mux) DialNode(ctx context.Context, protocol, address, node string) (net
 		return nil, fmt.Errorf("%s at %s: %w", protocol, address, err)
 	}
 	shaken, peer, err := m.o.Handshaker.Client(ctx, raw, protocol, node)
-	c := &conn{Conn: shaken, raw: raw, mux: m, node: peer, left: func() {}}
+	c := &conn{Conn: m.withProgress(shaken, protocol, peer), raw: raw, mux: m, node: peer, left: func() {}}
 	if err == nil {
 		err = m.track(c)
 	}

@@ -18,8 +18,8 @@ const (
 	// snapshotFresh is the maximum age of the snapshot that a new server starts from. Later changes are sent as
 	// log entries.
 	snapshotFresh = time.Minute
-	// maxAppendBytes limits the entries in one message, so that it arrives within
-	// rpcTimeout on a slow line too. A single larger entry is still sent.
+	// maxAppendBytes limits the entries in one message, so that a broken
+	// connection loses little. A single larger entry is still sent.
 	maxAppendBytes = 8 << 20
 )
 
@@ -144,17 +144,4 @@ func fitting(entries []*raft.Log) []*raft.Log {
 		}
 	}
 	return entries
-}
-
-// progressing reads a snapshot that is being sent to a server. Each read marks the server as reachable, because
-// it responds only after the last byte.
-type progressing struct {
-	io.Reader
-	peers *peers
-	to    raft.ServerID
-}
-
-func (p progressing) Read(b []byte) (int, error) {
-	p.peers.heard(p.to)
-	return p.Reader.Read(b)
 }

@@ -60,6 +60,7 @@ func (r *Raft) watchLeadership(i *instance) {
 		var again <-chan time.Time
 		if elected := i.raft.State() == raft.Leader; !elected {
 			tell(false)
+			r.transport.streams.abortTransfers()
 		} else if _, err := i.settle(); err == nil {
 			tell(true)
 		} else {

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,6 +85,7 @@ func Open(o Options) (*Raft, error) {
 		return nil, errors.Join(err, r.closeStorage())
 	}
 	r.transport = newTransport(newStreams(o.Listener, o.Address, o.Dial, r.server), r.watch, o.Resolve, r.log)
+	r.transport.heartbeat = cmp.Or(o.Timing.Heartbeat, DefaultHeartbeat)
 	if err := r.begin(); err != nil {
 		r.transport.end()
 		return nil, errors.Join(err, r.closeStorage())

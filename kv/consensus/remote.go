@@ -7,8 +7,9 @@ import (
 	"grapevine/kv"
 )
 
-// maxCallTimeout is the maximum time that a leader spends on a call, because the caller may have disconnected.
-const maxCallTimeout = time.Minute
+// maxCallTimeout is the maximum time that a leader spends on a call, because the caller may have disconnected. The largest
+// write needs minutes on a slow link.
+const maxCallTimeout = 10 * time.Minute
 
 // Leader is the leader as a node knows it. It may be outdated.
 type Leader struct {

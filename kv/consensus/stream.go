@@ -7,9 +7,12 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"grapevine/internal/progress"
 )
 
 // Dial connects to another node for one purpose: raft's connections, or calls.
@@ -28,6 +31,9 @@ type streams struct {
 	address address
 	dial    Dial
 	server  func() string // this node's server id
+	// onSending and onReceiving are called after each step of a large call.
+	onSending   func(server string)
+	onReceiving func()
 
 	mu    sync.Mutex // guards all below
 	open  map[*stream]struct{}
@@ -135,16 +141,8 @@ func (s *streams) leave(server, address string) {
 			d.cancel()
 		}
 	}
-	var former []net.Conn
-	for conn := range s.open {
-		if conn.to.former(server, address) {
-			former = append(former, conn.Conn)
-		}
-	}
 	s.mu.Unlock()
-	for _, conn := range former {
-		conn.Close()
-	}
+	s.closeIf(func(c *stream) bool { return c.to.former(server, address) })
 }
 
 // addressMark separates a server's id from its address in the string that the transport passes to Dial.
@@ -171,16 +169,22 @@ func (s *streams) track(tracked *stream) (net.Conn, error) {
 }
 
 // drop closes the accepted connections. The other nodes will open new ones.
-func (s *streams) drop() {
+func (s *streams) drop() { s.closeIf(func(c *stream) bool { return c.accepted }) }
+
+// abortTransfers ends the large calls that this node is sending. Those of a former leader would only take the bandwidth
+// that the next one needs.
+func (s *streams) abortTransfers() { s.closeIf(func(c *stream) bool { return c.transfers.Load() }) }
+
+func (s *streams) closeIf(matches func(*stream) bool) {
 	s.mu.Lock()
-	var accepted []net.Conn
+	var found []net.Conn
 	for conn := range s.open {
-		if conn.accepted {
-			accepted = append(accepted, conn.Conn)
+		if matches(conn) {
+			found = append(found, conn.Conn)
 		}
 	}
 	s.mu.Unlock()
-	for _, conn := range accepted {
+	for _, conn := range found {
 		conn.Close()
 	}
 }
@@ -198,16 +202,26 @@ type stream struct {
 	// greeting is sent before the first write. Only the writing goroutine uses it, and only the reader greeted.
 	greeting []byte
 	greeted  bool
+	// transfers is set from the first step of a large call until its response.
+	transfers atomic.Bool
+	// received is the size of the call that is arriving on an accepted connection, so far.
+	received atomic.Int64
 }
 
 func (c *stream) Write(b []byte) (int, error) {
+	c.received.Store(0)
 	if c.greeting == nil {
-		return c.Conn.Write(b)
+		return progress.Write(c.Conn, b, c.sending)
 	}
-	n, err := c.Conn.Write(append(c.greeting, b...))
+	n, err := progress.Write(c.Conn, append(c.greeting, b...), c.sending)
 	n = max(0, n-len(c.greeting))
 	c.greeting = nil
 	return n, err
+}
+
+func (c *stream) sending() {
+	c.transfers.Store(true)
+	c.owner.onSending(c.to.server)
 }
 
 // Read returns io.EOF if the connection is for another server.
@@ -218,7 +232,12 @@ func (c *stream) Read(b []byte) (int, error) {
 		}
 		c.greeted = true
 	}
-	return c.Conn.Read(b)
+	n, err := c.Conn.Read(b)
+	c.transfers.Store(false)
+	if c.accepted && n > 0 && c.received.Add(int64(n)) >= progress.Step {
+		c.owner.onReceiving()
+	}
+	return n, err
 }
 
 func (c *stream) readGreeting() error {

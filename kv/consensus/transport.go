@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// rpcTimeout is the timeout of raft's calls. For a snapshot it applies to each 256 KiB.
+	// rpcTimeout is the timeout of raft's calls. For a snapshot it applies to each 256 KiB. A connection may postpone its
+	// deadline while a transfer makes progress.
 	rpcTimeout = 10 * time.Second
 	// idleConns is the number of idle connections to each peer: for heartbeats, entries and votes.
 	idleConns = 3
@@ -49,6 +50,8 @@ var (
 //
 // Entries are not pipelined, see callsInFlight.
 //
+// On slow links, heartbeats may be late, see lease.go.
+//
 // Each connection begins with the id of the server to call, because raft's own calls don't contain this id, see
 // streams.
 //
@@ -62,16 +65,26 @@ type transport struct {
 	resolve func(server string) (address string, ok bool)
 	log     *slog.Logger
 	peers   *peers
+
+	heartbeat  time.Duration // Timing.Heartbeat
+	heartbeats heartbeats
+	sent       atomic.Uint64 // number of the last call of sendEntries
+	leader     *leaderLink
 }
 
 func newTransport(s *streams, watch *watchdog, resolve func(string) (string, bool), log *slog.Logger) *transport {
-	return &transport{
-		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: s, MaxPool: idleConns, MaxRPCsInFlight: callsInFlight, Timeout: rpcTimeout,
-			Logger: newRaftLogger(log),
-		}),
+	t := &transport{
 		streams: s, calls: make(chan raft.RPC), watch: watch, resolve: resolve, log: log, peers: newPeers(),
+		heartbeat: DefaultHeartbeat, leader: newLeaderLink(),
+		heartbeats: heartbeats{pending: map[heartbeatTo]*heartbeatCall{}},
 	}
+	s.onSending = func(server string) { t.peers.responded(raft.ServerID(server), true) }
+	s.onReceiving = t.leader.receiving
+	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: s, MaxPool: idleConns, MaxRPCsInFlight: callsInFlight, Timeout: rpcTimeout,
+		Logger: newRaftLogger(log),
+	})
+	return t
 }
 
 // Consumer returns the channel from which raft receives its calls.
@@ -89,16 +102,21 @@ func (t *transport) end() { t.NetworkTransport.Close() }
 func (t *transport) cut() { t.streams.cut() }
 
 func (t *transport) resume() {
+	t.heartbeats.calls.Wait()
 	t.CloseStreams() // the pool still contains the connections that cut has closed
 	t.streams.resume()
 }
 
 // forward passes calls to an instance of raft until the instance ends or has to be restarted.
 func (t *transport) forward(i *instance) {
+	repeat := time.NewTicker(t.heartbeat / 2)
+	defer repeat.Stop()
 	for {
 		select {
 		case <-i.ending:
 			return
+		case <-repeat.C:
+			t.repeatHeartbeat(i)
 		case call := <-t.NetworkTransport.Consumer():
 			if !t.pass(i, call) {
 				return
@@ -182,6 +200,9 @@ func (t *transport) answer(i *instance, call raft.RPC) raft.RPCResponse {
 	if !ok {
 		drain(call)
 		answer = raft.RPCResponse{Error: errInstance}
+	}
+	if response, ok := answer.Response.(*raft.AppendEntriesResponse); ok && response.Success {
+		t.leader.accepted(call.Command.(*raft.AppendEntriesRequest), t.heartbeat)
 	}
 	call.RespChan <- answer
 	return answer
@@ -308,16 +329,38 @@ func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, request 
 	return t.NetworkTransport.TimeoutNow(id, t.to(id, to), request, response)
 }
 
-// AppendEntries also records the peer's progress.
 func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
 	if t.watch.hangs() {
 		return errHangs
 	}
+	if isHeartbeat(request) {
+		return t.sendHeartbeat(id, to, *request, response)
+	}
 	request.Entries = fitting(request.Entries) // raft continues after the last one that was sent
-	err := t.NetworkTransport.AppendEntries(id, t.to(id, to), request, response)
+	return t.sendEntries(id, to, request, response)
+}
+
+// sendEntries also records the peer's progress.
+func (t *transport) sendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+	number := t.sent.Add(1)
+	err := t.call(id, to, func(at raft.ServerAddress) error { return t.NetworkTransport.AppendEntries(id, at, request, response) })
+	if err != nil {
+		return err
+	}
+	t.peers.heardLast(id, response.LastLog, response.Success && len(request.Entries) > 0)
+	if response.Term == request.Term {
+		t.peers.confirmed(id, request.Term, number)
+	}
+	return nil
+}
+
+// call calls a server at its current address, and records the outcome.
+func (t *transport) call(id raft.ServerID, to raft.ServerAddress, send func(at raft.ServerAddress) error) error {
+	began := time.Now()
+	err := send(t.to(id, to))
 	t.called(id, to, err)
 	if err == nil {
-		t.peers.heardLast(id, response.LastLog, response.Success && len(request.Entries) > 0)
+		t.peers.responded(id, time.Since(began) > t.heartbeat/10)
 	}
 	return err
 }
@@ -326,7 +369,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, req
 	if t.watch.hangs() {
 		return errHangs
 	}
-	err := t.NetworkTransport.InstallSnapshot(id, t.to(id, to), request, response, progressing{data, t.peers, id})
+	err := t.NetworkTransport.InstallSnapshot(id, t.to(id, to), request, response, data)
 	if err == nil {
 		t.peers.heard(id)
 	}
@@ -339,96 +382,9 @@ func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, req
 }
 
 func (t *transport) RequestVote(id raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse) error {
-	err := t.NetworkTransport.RequestVote(id, t.to(id, to), request, response)
-	t.called(id, to, err)
-	if err == nil {
-		t.peers.heard(id)
-	}
-	return err
+	return t.call(id, to, func(at raft.ServerAddress) error { return t.NetworkTransport.RequestVote(id, at, request, response) })
 }
 
 func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) error {
-	err := t.NetworkTransport.RequestPreVote(id, t.to(id, to), request, response)
-	t.called(id, to, err)
-	if err == nil {
-		t.peers.heard(id)
-	}
-	return err
-}
-
-// peers holds the time of the last message from each server, and the end of its log.
-type peers struct {
-	mu   sync.Mutex // guards byID
-	byID map[raft.ServerID]progress
-}
-
-type progress struct {
-	heard time.Time
-	last  uint64 // index of the last entry in its log
-	// unsent is why no snapshot has reached the peer since unsentSince; nil if one has, or none was needed.
-	unsent      error
-	unsentSince time.Time
-	// silent is the time when the method silence first found the peer unreachable. It is zero if the peer is reachable.
-	silent time.Time
-	outage outage
-}
-
-func newPeers() *peers { return &peers{byID: map[raft.ServerID]progress{}} }
-
-func (p *peers) heard(id raft.ServerID) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	known := p.byID[id]
-	known.heard = time.Now()
-	p.byID[id] = known
-}
-
-// heardLast records a peer's response to AppendEntries: the index of the last entry in its log,
-// and whether it accepted new entries.
-func (p *peers) heardLast(id raft.ServerID, last uint64, accepted bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	known := p.byID[id]
-	known.heard, known.last = time.Now(), last
-	if accepted {
-		known.unsent = nil
-	}
-	p.byID[id] = known
-}
-
-// snapshotSent records that a snapshot has reached a peer (nil), or why it has not.
-func (p *peers) snapshotSent(id raft.ServerID, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	known := p.byID[id]
-	if err != nil && known.unsent == nil {
-		known.unsentSince = time.Now()
-	}
-	known.unsent = err
-	p.byID[id] = known
-}
-
-// silence returns how long a peer has been unreachable, or 0 if it is reachable. The time counts from the first
-// call of silence that finds it unreachable.
-func (p *peers) silence(id raft.ServerID) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	known := p.byID[id]
-	switch {
-	case time.Since(known.heard) <= reachableFor:
-		known.silent = time.Time{}
-	case known.silent.IsZero():
-		known.silent = time.Now()
-	}
-	p.byID[id] = known
-	if known.silent.IsZero() {
-		return 0
-	}
-	return max(time.Since(known.silent), 1)
-}
-
-func (p *peers) get(id raft.ServerID) progress {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.byID[id]
+	return t.call(id, to, func(at raft.ServerAddress) error { return t.NetworkTransport.RequestPreVote(id, at, request, response) })
 }

@@ -11,8 +11,8 @@ import (
 	"grapevine/kv"
 )
 
-// batchBytes is the approximate maximum size of a batch, so that a follower on a slow link can receive it within
-// raft's timeout. A larger write is sent alone.
+// batchBytes is the approximate maximum size of a batch, so that its first writes don't wait long for the others on a
+// slow link. A larger write is sent alone.
 const batchBytes = 4 << 20
 
 // write is the loop that executes the leader's writes, one batch at a time. Each batch is in the store, or has
@@ -309,7 +309,14 @@ func (r *Raft) readHere(ctx context.Context, term uint64) (kv.Rev, error) {
 // It returns false during a transfer of leadership, when responses from before the new leader's election may
 // still arrive.
 func (r *Raft) stillLeads(ctx context.Context, i *instance, term uint64) bool {
-	return i.awaitBy(ctx, func() raft.Future { return i.raft.VerifyLeader() }) == nil && i.raft.CurrentTerm() == term && !r.isHandingOver()
+	before := r.transport.sent.Load()
+	// VerifyLeader sends heartbeats at once. It may count earlier ones, and those that sendHeartbeat has responded to.
+	for i.awaitBy(ctx, func() raft.Future { return i.raft.VerifyLeader() }) == nil && i.raft.CurrentTerm() == term && !r.isHandingOver() {
+		if r.isConfirmed(i, term, before) {
+			return true
+		}
+	}
+	return false
 }
 
 // notLeader returns a NotLeaderError with the actual leader, if it is known.

@@ -62,6 +62,8 @@ func (p *Peer) applyPlane(from Member, c *planeState, list [][]byte, pulled bool
 func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onData func()) (err error) {
 	something, vector := false, []byte(nil)
 	defer func() { c.pulled(something && err == nil, len(vector)) }()
+	ctx, cancel := context.WithTimeout(ctx, pullTime)
+	defer cancel()
 	conn, _, err := p.openPull(ctx, source, onData)
 	if err != nil {
 		return err

@@ -68,7 +68,7 @@ func (k frameKind) maxBody() int {
 	return 0
 }
 
-// Time limits of a connection.
+// Time limits of a connection. A Wire may postpone them while a large frame makes progress.
 const (
 	// idleTime is how long a connection may be silent. Each side sends something every keepAlive.
 	idleTime  = 15 * time.Second

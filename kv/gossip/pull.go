@@ -16,7 +16,9 @@ import (
 )
 
 const (
-	// pullTime is the time limit of a pull, including a snapshot.
+	// pullTime is the time limit of a pull of changes, so that a faulty member can't occupy the puller forever. The next
+	// pull continues after the last complete frame. A snapshot can't be continued, and comes from a voter, so it has no
+	// limit while it makes progress.
 	pullTime = 10 * time.Minute
 	// pullIdleTimeout is how long a pull may receive nothing before another member is tried as well. After packet
 	// loss, a TCP connection may stall for many seconds.
@@ -273,6 +275,8 @@ func (p *Peer) pullFrom(ctx context.Context, s Stream, source Member, onData fun
 		return err
 	}
 	defer c.Close()
+	limit := time.AfterFunc(pullTime, func() { c.Close() })
+	defer limit.Stop()
 	before := s.Head()
 	if err := c.write(framePull, point{s.ID(), before}.encode()); err != nil {
 		return err
@@ -286,6 +290,7 @@ func (p *Peer) pullFrom(ctx context.Context, s Stream, source Member, onData fun
 		case frameChanges:
 			err = p.takeDelta(source, s, body)
 		case frameSnapshot:
+			limit.Stop()
 			return p.takeSnapshot(c, source, s, body)
 		case frameEnd:
 			if relate(before, s.Head()) == equal {

@@ -15,7 +15,7 @@ type pullFunc func(ctx context.Context, source Member, onData func()) error
 // connection. The first success ends all others. beside returns the next member to try, the zero Member if there
 // is none yet, and false if nothing is left to pull.
 func (q *puller) pullWithFallback(source Member, pull pullFunc, beside func() (Member, bool)) error {
-	ctx, cancel := context.WithTimeout(q.peer.ctx, pullTime)
+	ctx, cancel := context.WithCancel(q.peer.ctx)
 	defer cancel()
 	still := time.NewTimer(pullIdleTimeout)
 	defer still.Stop()

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// maxPushBytes is the maximum size of a push with more than one change. A neighbour that is further behind
-	// must pull, so slow neighbours need no queues.
+	// maxPushBytes is the maximum size of a push. A neighbour that is further behind must pull, so slow neighbours
+	// need no queues, and receive a large change only once.
 	maxPushBytes = 1 << 20
 	// maxPacketPush is the maximum size of a push that is also sent by packet, in bytes.
 	maxPacketPush = 1200
@@ -192,7 +192,7 @@ func (l *link) push(s *session, stream Stream) error {
 		return l.sendDigest(s)
 	}
 	list, upTo, err := stream.Delta(known, maxPushBytes)
-	if err != nil || relate(ours, upTo) == older {
+	if err != nil || relate(ours, upTo) == older || len(list) == 1 && len(list[0]) > maxPushBytes {
 		l.peer.counters.pushesSkipped.add(1)
 		l.setHead(stream.ID(), ours)
 		return l.sendDigest(s)

@@ -13,6 +13,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"grapevine/internal/progress"
 )
 
 const (
@@ -46,7 +48,7 @@ func Post[In, Out any](path string) Call[In, Out] {
 // Path returns the call's path.
 func (c Call[In, Out]) Path() string { return c.path }
 
-// Within returns the same call with a time limit for Do.
+// Within returns the same call with a time limit for Do. The progress of a large request or response postpones it.
 func (c Call[In, Out]) Within(timeout time.Duration) Call[In, Out] {
 	c.timeout = timeout
 	return c
@@ -61,28 +63,34 @@ type Client struct {
 
 // Do calls the node at an address.
 func (c Call[In, Out]) Do(ctx context.Context, client *Client, address string, in In) (out Out, err error) {
-	if c.timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.timeout)
-		defer cancel()
-	}
 	var body []byte
 	if c.method == http.MethodPost {
 		if body, err = json.Marshal(in); err != nil {
 			return out, err
 		}
 	}
-	err = client.do(ctx, c.method, address, c.path, body, &out)
+	err = client.do(ctx, c.method, address, c.path, c.timeout, body, &out)
 	return out, err
 }
 
-func (c *Client) do(ctx context.Context, method, address, path string, body []byte, out any) error {
+func (c *Client) do(ctx context.Context, method, address, path string, timeout time.Duration, body []byte, out any) error {
+	onStep := func() {}
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, onStep, cancel = progress.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+address+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
-	if deadline, ok := ctx.Deadline(); ok {
+	if len(body) >= progress.Step {
+		request.Body = io.NopCloser(progress.Reader(request.Body, onStep))
+	}
+	if deadline, ok := ctx.Deadline(); ok && (timeout <= 0 || time.Until(deadline) < timeout) {
 		request.Header.Set(timeoutHeader, time.Until(deadline).String())
+	} else if timeout > 0 {
+		request.Header.Set(timeoutHeader, timeout.String())
 	}
 	response, err := c.HTTP.Do(request)
 	if wrapped, is := errors.AsType[*url.Error](err); is {
@@ -92,7 +100,7 @@ func (c *Client) do(ctx context.Context, method, address, path string, body []by
 		return err
 	}
 	defer response.Body.Close()
-	data, err := io.ReadAll(io.LimitReader(response.Body, MaxBytes+1))
+	data, err := io.ReadAll(io.LimitReader(progress.Reader(response.Body, onStep), MaxBytes+1))
 	switch {
 	case err != nil:
 		return err

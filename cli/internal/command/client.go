@@ -22,6 +22,8 @@ import (
 	"grapevine/agent/snapshot"
 	"grapevine/announce/reach"
 	"grapevine/internal/bounded"
+	"grapevine/internal/progress"
+	"grapevine/kv"
 )
 
 // Client sends requests to the API of one agent.
@@ -34,6 +36,8 @@ type Client struct {
 	trace   io.Writer     // one line for each request, unless nil
 	HTTP    *http.Client
 	Changed atomic.Bool // at least one write was successful
+
+	isDefaultTimeout bool // the user has not set Timeout
 }
 
 func NewClient(p reach.Place, timeout time.Duration) *Client {
@@ -62,6 +66,8 @@ type Request struct {
 	// ReadOnly is set for a POST that changes nothing.
 	ReadOnly bool
 	Large    bool // it transfers or writes a whole store, and may take largeTimeout
+	// Restores means that the agent computes the write, which may be large although Body is not.
+	Restores bool
 }
 
 const largeTimeout = 30 * time.Minute
@@ -74,10 +80,19 @@ func (c *Client) requestTimeout(r Request) time.Duration {
 	if r.Large {
 		return max(largeTimeout, c.Timeout)
 	}
-	if r.Waits {
-		return 2 * c.Timeout
+	timeout := c.Timeout
+	if c.leavesTimeoutToAgent(r) {
+		timeout += progress.Allowance(kv.MaxTxnBytes)
 	}
-	return c.Timeout
+	if r.Waits {
+		return 2 * timeout
+	}
+	return timeout
+}
+
+// leavesTimeoutToAgent reports whether the agent's default time limit applies, which grows with the size of a write.
+func (c *Client) leavesTimeoutToAgent(r Request) bool {
+	return c.isDefaultTimeout && r.Bounded && (r.Restores || progress.Allowance(len(r.Body)) > 0)
 }
 
 func (r Request) writes() bool {
@@ -209,7 +224,7 @@ func (c *Client) queryOf(r Request) url.Values {
 	if c.node != "" {
 		query.Set("node", c.node)
 	}
-	if r.Bounded {
+	if r.Bounded && !c.leavesTimeoutToAgent(r) {
 		query.Set("timeout", min(c.Timeout, api.MaxBound).String())
 	}
 	return query

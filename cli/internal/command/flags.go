@@ -39,7 +39,7 @@ func GlobalFlags() []urfave.Flag {
 		},
 		&urfave.StringFlag{
 			Name: "timeout", Category: GlobalCategory, Value: "10s",
-			Usage: "give up after `DURATION` without a response",
+			Usage: "give up after `DURATION` without a response; by default, a large write has more time",
 		},
 		&urfave.BoolFlag{Name: "no-color", Category: GlobalCategory, Usage: "print without colours, like the environment variable NO_COLOR"},
 		&urfave.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Category: GlobalCategory, Usage: "print only errors"},

@@ -49,7 +49,7 @@ func NewSession(c *urfave.Context, stdin io.Reader, stdout, stderr io.Writer) (*
 		Out:      Output{Writer: stdout, Format: format, Style: StyleFor(stdout, c.Bool("no-color"))},
 		Quiet:    c.Bool("quiet"),
 	}
-	s.Agent.node = c.String("node")
+	s.Agent.node, s.Agent.isDefaultTimeout = c.String("node"), !c.IsSet("timeout")
 	if err := s.Agent.secure(c); err != nil {
 		return nil, err
 	}
