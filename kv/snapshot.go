@@ -24,6 +24,13 @@ func (s *state) snapshot() *Snapshot {
 // Head returns the head at which the snapshot was taken.
 func (s *Snapshot) Head() Head { return s.view.head }
 
+// WithIndex returns the same state with another raft index, which neither the hash nor the signature covers.
+func (s *Snapshot) WithIndex(index uint64) *Snapshot {
+	other := *s
+	other.view.head.Index = index
+	return &other
+}
+
 // View returns the state in the snapshot, to inspect it before it is restored. It does not know earlier changes,
 // see View.ChangedSince.
 func (s *Snapshot) View() View { return s.view }

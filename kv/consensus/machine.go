@@ -133,7 +133,7 @@ func (b *batch) merge() {
 		return
 	}
 	err := b.mergeInto(b.run...)
-	// Until a node knows that it is in raft, it also stores the changes that other nodes send.
+	// A node also stores the changes that other nodes send, until it knows that it is in raft and while raft stalls.
 	overtaken := err != nil && !follows(b.store.View().Head(), b.run[0])
 	switch {
 	case err == nil:

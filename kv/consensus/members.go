@@ -113,10 +113,9 @@ func roleOf(server raft.Server) Role {
 	return RoleLearner
 }
 
-// InRaft reports whether this node is in the newest configuration that it knows. While it is, its store gets
-// commits only from raft, even while raft restarts and after Shutdown: if the store accepted commits from other
-// nodes then, it would be ahead of the log, and the node would have to rejoin. This does not apply if raft can't
-// run, for example because the log is unreadable.
+// InRaft reports whether this node is in the newest configuration that it knows, even while raft restarts and after
+// Shutdown. It returns false if raft can't run, for example because the log is unreadable. Options.Store says what may
+// be merged meanwhile.
 func (r *Raft) InRaft() bool {
 	r.mu.Lock()
 	stopped, was := r.current == nil && r.problem == nil, r.wasMember

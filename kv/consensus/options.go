@@ -28,8 +28,8 @@ type Options struct {
 	// reached to elect one. 0 means until the request's context ends.
 	Patience time.Duration
 
-	// Store receives the commits. While the node is in raft's configuration, nothing else may merge or restore
-	// operators' keys.
+	// Store receives the commits. While the node is in raft's configuration, others may merge only what this cluster
+	// has committed, and must keep the store's raft index. With a higher index than the log's, the node has to rejoin.
 	Store *kv.Store
 	// Check validates writes when this node leads; nil accepts all.
 	Check Check

@@ -176,7 +176,7 @@ func (p *Peer) apply(from Member, s Stream, c changes) error {
 		return err
 	}
 	defer p.unlockApply()
-	if p.o.InRaft() {
+	if p.leftToRaft() {
 		return nil
 	}
 	before := s.Head()

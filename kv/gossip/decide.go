@@ -46,7 +46,8 @@ func isBlank(h kv.Head) bool { return h.Rev.Rev == 0 && h.Signature == [64]byte{
 
 // raftState is the state of a node that, together with the heads, determines what it may accept.
 type raftState struct {
-	inRaft    bool // this node gets changes only from raft
+	inRaft    bool // this node gets changes from raft
+	stalls    bool // raft delivers nothing
 	ownQuorum bool // this node's quorum responds and is in its epoch
 	leads     bool // this node leads, and its store has everything committed before
 }
@@ -92,7 +93,7 @@ func (s raftState) take(taking, others verdict) verdict {
 	switch {
 	case s.leads && taking == pull:
 		return leaderBehind
-	case s.inRaft:
+	case s.inRaft && !(s.stalls && taking == pull):
 		return others
 	}
 	return taking

@@ -143,6 +143,9 @@ func (p *Peer) consider(from Member, s Stream, theirs kv.Head, urgent bool) verd
 	// and must then be in ours too.
 	standing := p.raftState()
 	ours := s.Head()
+	if theirs.Rev.Compare(ours.Rev) > 0 {
+		p.sight(s, theirs)
+	}
 	v := decide(ours, theirs, standing)
 	switch v {
 	case nothing:
@@ -173,9 +176,14 @@ func alarmOf(v verdict) AlarmKind {
 
 // agrees ends the alarms about a node whose head equals this node's.
 func (p *Peer) agrees(from Member, s Stream, ours, theirs kv.Head) {
-	if relate(ours, theirs) == equal {
-		p.alarms.settle(from.ID, s.ID())
-		p.knows(from, s.ID(), theirs)
+	if relate(ours, theirs) != equal {
+		return
+	}
+	p.alarms.settle(from.ID, s.ID())
+	p.knows(from, s.ID(), theirs)
+	// Later revisions are not in the leader's history: a node that contradicted it has shown them.
+	if s.ID() == OperatorStream && p.Behind(s.Head().Rev) > contradictedAfter && from.ID == p.o.Leader() {
+		p.timeline.forgetAfter(ours.Rev)
 	}
 }
 

@@ -15,6 +15,8 @@ const historyStep = 64
 type operators struct {
 	store  *kv.Store
 	verify func(kv.Head) error
+	// keepsIndex means that changes from other nodes leave the store's raft index as it is.
+	keepsIndex bool
 	// last is the most recently encoded change, since the newest one is sent to all neighbours at once.
 	last atomic.Pointer[encoded]
 }
@@ -38,6 +40,12 @@ func (o *operators) encode(commit kv.Commit) []byte {
 // voter. It is called for every commit and snapshot from another node.
 func Operators(store *kv.Store, verify func(kv.Head) error) Stream {
 	return &operators{store: store, verify: verify}
+}
+
+// OperatorsBesideRaft is like Operators, for a store that raft writes too. Raft compares the store's index with its own
+// log. Indexes from other nodes are not signed and say nothing about that log, so this stream ignores them.
+func OperatorsBesideRaft(store *kv.Store, verify func(kv.Head) error) Stream {
+	return &operators{store: store, verify: verify, keepsIndex: true}
 }
 
 func (o *operators) ID() StreamID             { return OperatorStream }
@@ -100,6 +108,9 @@ func (o *operators) Apply(changes [][]byte) error {
 				return err
 			}
 		}
+		if o.keepsIndex {
+			commit.Index = ours.Index
+		}
 		commits[i] = commit
 	}
 	return o.store.MergeAhead(commits...)
@@ -122,6 +133,10 @@ func (o *operators) Restore(r io.Reader, welcome func(kv.Head) error) error {
 		ours := o.Head()
 		if err := welcome(snapshot.Head()); err != nil {
 			return err
+		}
+		// Another epoch has another log, for which the store has no index yet.
+		if o.keepsIndex && (ours.EpochID == snapshot.Head().EpochID || isBlank(ours)) {
+			snapshot = snapshot.WithIndex(ours.Index)
 		}
 		return o.store.RestoreOver(ours, snapshot)
 	})

@@ -54,9 +54,11 @@ type Options struct {
 	// progress may be on other nodes already. Both are optional: the default is no leader.
 	Leader func() NodeID
 	Leads  func() bool
-	// InRaft reports whether this node gets changes only from raft. Then it compares heads, but accepts nothing.
-	// Optional: the default is false.
-	InRaft func() bool
+	// InRaft reports whether this node gets changes from raft. Then it compares heads, but accepts nothing, unless
+	// RaftStalls reports that raft delivers nothing: then it accepts later changes of its epoch. Both are optional:
+	// the default is false.
+	InRaft     func() bool
+	RaftStalls func() bool
 	// OwnQuorum reports whether this node's quorum responds and is still in the epoch of this node's store. Then
 	// no higher epoch is accepted. Optional: the default is false.
 	OwnQuorum func() bool
@@ -190,6 +192,9 @@ func (o *Options) fill() {
 	}
 	if o.InRaft == nil {
 		o.InRaft = no
+	}
+	if o.RaftStalls == nil {
+		o.RaftStalls = no
 	}
 	if o.OwnQuorum == nil {
 		o.OwnQuorum = no

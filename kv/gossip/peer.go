@@ -24,6 +24,7 @@ type Peer struct {
 	members   *members
 	alarms    alarms
 	counters  counters
+	timeline  timeline
 
 	ctx   context.Context // done when the peer is closed
 	stop  context.CancelFunc
@@ -240,6 +241,9 @@ func (p *Peer) SetMeta(m Meta) error {
 func (p *Peer) watch(s Stream) {
 	for {
 		changed := s.Changed()
+		if s.ID() == OperatorStream {
+			p.timeline.note(s.Head().Rev)
+		}
 		p.updated.Notify()
 		select {
 		case <-changed:
@@ -299,8 +303,12 @@ func (p *Peer) self() Member {
 }
 
 func (p *Peer) raftState() raftState {
-	return raftState{inRaft: p.o.InRaft(), ownQuorum: p.o.OwnQuorum(), leads: p.o.Leads()}
+	inRaft := p.o.InRaft()
+	return raftState{inRaft: inRaft, stalls: inRaft && p.o.RaftStalls(), ownQuorum: p.o.OwnQuorum(), leads: p.o.Leads()}
 }
+
+// leftToRaft reports whether raft delivers this node's changes.
+func (p *Peer) leftToRaft() bool { return p.o.InRaft() && !p.o.RaftStalls() }
 
 func (p *Peer) digest() digest {
 	p.mu.Lock()

@@ -288,6 +288,9 @@ func (p *Peer) pullFrom(ctx context.Context, s Stream, source Member, onData fun
 		}
 		switch kind {
 		case frameChanges:
+			if p.leftToRaft() { // it has resumed, and needs the bandwidth
+				return nil
+			}
 			err = p.takeDelta(source, s, body)
 		case frameSnapshot:
 			limit.Stop()
