@@ -14,9 +14,14 @@ type NoQuorumError struct {
 	// Voters is the number of voters, and Unreachable the names of those that can't be reached.
 	Voters      int
 	Unreachable []string
+	// Via is the name of a node that can reach Leader, although this node can't. It is "" if none is known.
+	Via string
 }
 
 func (e *NoQuorumError) Error() string {
+	if e.Via != "" {
+		return fmt.Sprintf("this node can't reach the leader %s; node %s can, so send the request there", e.Leader, e.Via)
+	}
 	reachable := e.Voters - len(e.Unreachable)
 	voters := fmt.Sprintf("%d of %d voters can be reached", reachable, e.Voters)
 	if len(e.Unreachable) > 0 {

@@ -127,9 +127,17 @@ func (m *member) noLeader(last error) error {
 	voters, unreachable := m.voters()
 	e := &api.NoQuorumError{Leader: m.nameOf(m.lead.response().Node), Voters: len(voters), Unreachable: m.names(unreachable)}
 	if last == nil {
-		return e
+		return m.withDetour(e)
 	}
-	return fmt.Errorf("%w (%v)", e, last)
+	return fmt.Errorf("%w (%v)", m.withDetour(e), last)
+}
+
+// withDetour adds a node that can reach the leader, if only this node can't.
+func (m *member) withDetour(e *api.NoQuorumError) *api.NoQuorumError {
+	if d := m.links.current().detour; d.via != "" {
+		e.Leader, e.Via = m.nameOf(d.leader), m.nameOf(d.via)
+	}
+	return e
 }
 
 // told converts an error of package consensus to one of package api.
@@ -143,11 +151,14 @@ func (m *member) told(err error) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &unknown):
+		if cause := m.withDetour(&api.NoQuorumError{}); cause.Via != "" {
+			return &api.UnknownOutcomeError{Err: errors.New(cause.Error())} // a NoQuorumError would mean that nothing was changed
+		}
 		return &api.UnknownOutcomeError{Err: unknown.Err}
 	case errors.As(err, &unavailable):
-		return &api.NoQuorumError{
+		return m.withDetour(&api.NoQuorumError{
 			Leader: m.nameOfAddress(unavailable.Leader), Voters: len(unavailable.Voters), Unreachable: m.names(unavailable.Unreachable),
-		}
+		})
 	case errors.As(err, &refused):
 		return &api.RefusedError{Reason: refused.Message}
 	case errors.Is(err, consensus.ErrClosed):

@@ -219,8 +219,22 @@ func (l *leadership) ask(ctx context.Context) {
 		}
 	}
 	if ok && !l.hears() {
-		l.hear(l.askOne(ctx, own, askEvery))
+		l.hear(l.askForLeader(ctx, own))
 	}
+}
+
+// askForLeader asks a voter for the leader. That voter alone may be cut off, so the last leader is asked before it is
+// forgotten. Forgetting it would abort the writes that are on their way.
+func (l *leadership) askForLeader(ctx context.Context, voter gossip.Member) leaderResponse {
+	response := l.askOne(ctx, voter, askEvery)
+	if response.Address != "" {
+		return response
+	}
+	heard, _ := l.lastHeard()
+	if leader, known := l.find(heard.Node); known && alive(leader) && leader.ID != voter.ID {
+		return l.askOne(ctx, leader, askEvery/2)
+	}
+	return response
 }
 
 // askOne returns the leader according to a voter, or the zero value if the voter does not respond or is in another epoch.

@@ -44,6 +44,7 @@ type member struct {
 	owners     *owners
 	drift      drift
 	time       timekeeping
+	links      *links
 	keyring    *keyring
 	capacity   *capacity
 	// announcer starts the announcement of own.
@@ -80,6 +81,7 @@ func (n *Node) enter(id *identity.Identity, seeds []string) (err error) {
 	m.remote = consensus.NewClient(m.dialer(identity.ProtocolPeer), errorCodec{})
 	m.client = m.newClient()
 	m.lead = newLeadership(m.roster, n.o.Store, m.client)
+	m.links = &links{m: m}
 	m.capacity = newCapacity(m.roster, n.o, n.facts)
 	m.keyring = newKeyring(m.roster, id, n, m.client)
 	defer func() {
@@ -174,9 +176,9 @@ func (m *member) gossipOptions() gossip.Options {
 		Membership: gossip.Wire{Listener: m.mux.Listener(identity.ProtocolMembers), Dial: m.dialer(identity.ProtocolMembers)},
 		Spread:     gossip.Wire{Listener: m.mux.Listener(identity.ProtocolSpread), Dial: m.dialer(identity.ProtocolSpread)},
 		Identify:   m.identify,
-		Streams:    []gossip.Stream{gossip.Operators(n.o.Store, m.verify)},
+		Streams:    []gossip.Stream{m.operators()},
 		Planes:     []gossip.Plane{gossip.Own(n.o.Store)},
-		Leader:     m.lead.node, Leads: m.lead.hasAll, InRaft: m.inRaft, OwnQuorum: m.lead.ownQuorum,
+		Leader:     m.lead.node, Leads: m.lead.hasAll, InRaft: m.inRaft, RaftStalls: m.raftStalls, OwnQuorum: m.lead.ownQuorum,
 		Keeper: peersKeeper{n}, Logger: n.o.Logger, Timings: n.o.Gossip,
 	}
 }
@@ -292,6 +294,7 @@ func (m *member) startTasks() {
 	m.tasks.Go(func() { m.owners.keep(ctx) })
 	m.tasks.Go(func() { m.followDrift(ctx) })
 	m.tasks.Go(func() { m.keepTime(ctx) })
+	m.tasks.Go(func() { m.links.watch(ctx) })
 	m.start(func() error { return m.announcer.run(ctx) })
 	m.tasks.Go(func() { m.keyring.keep(ctx) })
 	if m.raft != nil {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
 )
@@ -38,6 +37,7 @@ func (m *member) alarms() []string {
 		alarms = append(alarms, fmt.Sprintf("%s: node %s is at revision %s, this one at %s (%d times since %s); agent alarms list",
 			a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev, a.Ours.Rev, a.Count, a.First.UTC().Format(time.RFC3339)))
 	}
+	alarms = append(alarms, m.links.alarms()...)
 	if blocked := udpAlarm(m.gossip.Members()); blocked != "" {
 		alarms = append(alarms, blocked)
 	}
@@ -196,22 +196,12 @@ func (m *member) list() []api.Member {
 			Canary: alive(member) && servesCanary(applied[member.ID]),
 		}
 		if at.Epoch == newest.Epoch && at.Rev < newest.Rev {
-			row.Lag, row.LagMs = newest.Rev-at.Rev, m.behindSince(at)
+			row.Lag, row.LagMs = newest.Rev-at.Rev, max(m.gossip.Behind(at).Milliseconds(), 1)
 		}
 		list = append(list, row)
 	}
 	slices.SortFunc(list, func(a, b api.Member) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID)) })
 	return list
-}
-
-// behindSince returns for how many milliseconds a revision after rev has existed, according to its author's
-// clock, or 0 if that is unknown.
-func (m *member) behindSince(rev kv.Rev) int64 {
-	next, err := m.n.o.Store.History("", rev, 1)
-	if err != nil || len(next) == 0 {
-		return 0
-	}
-	return max(time.Since(next[0].At).Milliseconds(), 1)
 }
 
 // Counts returns gossip's event counters since the node entered its cluster.

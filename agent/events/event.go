@@ -15,6 +15,8 @@ const (
 	DestinationFailed    Kind = "destination.failed"
 	BreakerOpened        Kind = "breaker.opened"
 	NodeFailed           Kind = "node.failed"
+	NodeBehind           Kind = "node.behind"
+	NodeUnreachable      Kind = "node.unreachable"
 	QuorumLost           Kind = "quorum.lost"
 	CertificateFailed    Kind = "certificate.failed"
 	CertificateExpiring  Kind = "certificate.expiring"
@@ -44,6 +46,8 @@ var problemTypes = map[Kind]problemType{
 	DestinationFailed:    {"destination.recovered", "%s fails", "%s no longer fails", true},
 	BreakerOpened:        {"breaker.closed", "the circuit breaker of %s is open", "the circuit breaker of %s is no longer open", true},
 	NodeFailed:           {"node.recovered", "%s is down", "%s is no longer down", true},
+	NodeBehind:           {"node.current", "%s serves an outdated configuration", "%s is no longer behind", true},
+	NodeUnreachable:      {"node.reachable", "%s is alive, but a link to it is broken", "%s can be reached again", true},
 	QuorumLost:           {"quorum.restored", "the configuration of %s can't be changed", "the configuration of %s can be changed again", false},
 	CertificateFailed:    {"certificate.recovered", "%s can't be obtained or renewed", "%s no longer fails", false},
 	CertificateExpiring:  {"certificate.replaced", "%s must be replaced", "%s was replaced or removed", false},
@@ -80,7 +84,7 @@ type Subject struct {
 	Destination string `json:"destination,omitempty" doc:"address of the destination"`
 	Certificate string `json:"certificate,omitempty" doc:"host, name or file of the certificate"`
 	Node        string `json:"node,omitempty" doc:"name of the node"`
-	NodeID      string `json:"nodeId,omitempty" doc:"id of a node that has failed or recovered"`
+	NodeID      string `json:"nodeId,omitempty" doc:"id of the node, in the events whose kind begins with node"`
 	Change      string `json:"change,omitempty" doc:"the first keys of a canary or a reverted change"`
 }
 

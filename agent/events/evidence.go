@@ -34,6 +34,10 @@ func (r *reporter) ended(begin Event, members []Member) (reason string, ended bo
 		return "", true
 	case NodeFailed:
 		return r.nodeFailureEnded(begin, members)
+	case NodeBehind, NodeUnreachable: // nobody reports these problems of a dead node
+		if slices.ContainsFunc(members, func(m Member) bool { return m.ID == begin.Subject.NodeID && m.Dead }) {
+			return "", false
+		}
 	}
 	var live, saw []*participant
 	for _, p := range r.peers {

@@ -88,6 +88,9 @@ func (s eventSource) Config() events.Config {
 
 func (s eventSource) Problems() []events.Problem {
 	problems := slices.Concat(s.certificateProblems(), s.forgottenMaintenances(), s.discoveryProblems(), s.controllerProblems())
+	if s.cluster != nil {
+		problems = append(problems, s.cluster.NodeProblems()...)
+	}
 	for _, f := range s.gateway.FailedDestinations() {
 		problems = append(problems, events.Problem{Kind: events.DestinationFailed, Subject: events.Subject{Cluster: f.Cluster, Destination: f.Address}, Reason: f.Reason})
 	}

@@ -1,0 +1,209 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"grapevine/agent/api"
+	"grapevine/agent/internal/peer"
+	"grapevine/internal/sleep"
+	"grapevine/kv/gossip"
+)
+
+const (
+	// linksEvery is the pause between two rounds of checks. linkTimeout is the time limit of a call in them.
+	linksEvery  = 2 * time.Second
+	linkTimeout = 5 * time.Second
+	// recheckEvery is how often a node asks others to probe, which costs a new connection each time.
+	recheckEvery = 30 * time.Second
+	// maxTroubled is the number of nodes whose problems one node follows.
+	maxTroubled = 8
+)
+
+// links finds the faults that gossip hides: a node counts as alive if small packets reach it by any way. In each round,
+// this node calls one random member, and the members that were unreachable or behind in the last round. So every node is
+// checked about once a round, and the work of a node doesn't grow with the cluster.
+type links struct {
+	m     *member
+	found atomic.Pointer[findings]
+}
+
+// findings is the result of a round. It is immutable.
+type findings struct {
+	troubled map[gossip.NodeID]trouble
+	inbound  inbound
+	detour   detour
+}
+
+// trouble is a problem of another node. The zero value means that there is none.
+type trouble struct {
+	since    time.Time
+	isBehind bool // otherwise it doesn't respond
+}
+
+// inbound says whether other nodes can connect to this one.
+type inbound struct {
+	checked time.Time
+	failing time.Time // since when; zero if the last check succeeded
+}
+
+// detour has the ids of a leader that this node can't reach, and of a node that can. The zero value means that none is
+// known.
+type detour struct {
+	leader, via string
+	checked     time.Time
+}
+
+func (l *links) current() findings {
+	if found := l.found.Load(); found != nil {
+		return *found
+	}
+	return findings{}
+}
+
+// watch runs the rounds until ctx is done.
+func (l *links) watch(ctx context.Context) {
+	next := findings{inbound: inbound{checked: time.Now().Add(-rand.N(recheckEvery))}}
+	for sleep.For(ctx, linksEvery/2+rand.N(linksEvery)) {
+		others := l.m.others()
+		next.troubled = l.checkOthers(ctx, others, next.troubled)
+		others = slices.DeleteFunc(others, func(other gossip.Member) bool {
+			t := next.troubled[other.ID]
+			return !t.since.IsZero() && !t.isBehind
+		})
+		next.inbound = l.checkInbound(ctx, others, next.inbound)
+		next.detour = l.findDetour(ctx, others, next)
+		published := next
+		l.found.Store(&published)
+	}
+}
+
+// checkOthers returns the nodes that have a problem now.
+func (l *links) checkOthers(ctx context.Context, others []gossip.Member, before map[gossip.NodeID]trouble) map[gossip.NodeID]trouble {
+	var due, rest []gossip.Member
+	for _, other := range others {
+		if _, was := before[other.ID]; was {
+			due = append(due, other)
+		} else {
+			rest = append(rest, other)
+		}
+	}
+	if other, ok := l.choose(rest); ok && len(due) < maxTroubled {
+		due = append(due, other)
+	}
+	troubled := map[gossip.NodeID]trouble{}
+	for i, t := range peer.Map(due, maxTroubled, func(other gossip.Member) trouble { return l.check(ctx, other) }) {
+		if was, ok := before[due[i].ID]; ok && was.isBehind == t.isBehind && !t.since.IsZero() {
+			t = was
+		}
+		troubled[due[i].ID] = t
+	}
+	maps.DeleteFunc(troubled, func(_ gossip.NodeID, t trouble) bool { return t.since.IsZero() })
+	return troubled
+}
+
+// choose returns the next node to check. The leader gets the reports of all nodes, so it prefers those that seem behind.
+func (l *links) choose(others []gossip.Member) (gossip.Member, bool) {
+	if l.m.lead.leads() {
+		applied := l.m.gossip.Applied()
+		isCurrent := func(other gossip.Member) bool { return l.m.gossip.Behind(applied[other.ID].Rev) < behindAfter }
+		if other, ok := anyOf(slices.DeleteFunc(slices.Clone(others), isCurrent)); ok {
+			return other, true
+		}
+	}
+	return anyOf(others)
+}
+
+func (l *links) check(ctx context.Context, other gossip.Member) trouble {
+	began := time.Now()
+	head, err := callHead.Within(linkTimeout).Do(ctx, l.m.client, byID(other.ID), peer.None{})
+	switch {
+	case err == nil && l.m.gossip.Behind(head.rev()) >= behindAfter:
+		return trouble{since: began, isBehind: true}
+	case err == nil, isAnswer(err), errors.As(err, new(statusError)):
+		return trouble{}
+	}
+	return trouble{since: began}
+}
+
+// checkInbound asks another node to connect to this one, because the node's own calls succeed behind a firewall.
+func (l *links) checkInbound(ctx context.Context, others []gossip.Member, before inbound) inbound {
+	other, ok := anyOf(others)
+	if !ok {
+		return inbound{checked: before.checked}
+	}
+	if before.failing.IsZero() && time.Since(before.checked) < recheckEvery {
+		return before
+	}
+	now := inbound{checked: time.Now()}
+	if probe := l.probeFrom(ctx, other, l.m.n.o.ID); probe != nil && !probe.OK {
+		now.failing = before.failing
+		if now.failing.IsZero() {
+			now.failing = now.checked
+		}
+	}
+	return now
+}
+
+// probeFrom returns whether one node can connect to another, or nil if that is unknown.
+func (l *links) probeFrom(ctx context.Context, from gossip.Member, node string) *api.Probe {
+	to, _ := l.m.find(node)
+	reaches, err := callProbe.Within(probeTimeout+linkTimeout).Do(ctx, l.m.client, byID(from.ID), []probeTarget{{Node: node, Address: to.Peer}})
+	if err != nil || len(reaches) != 1 {
+		return nil
+	}
+	return reaches[0].TCP
+}
+
+// findDetour returns a node that can reach the leader, if this node can't. It prefers a voter, because an edge can't pass on
+// changes of the cluster itself.
+func (l *links) findDetour(ctx context.Context, others []gossip.Member, found findings) detour {
+	if !l.mayLackLeader(found.troubled) {
+		return detour{}
+	}
+	isUsable := slices.ContainsFunc(others, func(other gossip.Member) bool { return string(other.ID) == found.detour.via })
+	if isUsable && time.Since(found.detour.checked) < recheckEvery {
+		return found.detour
+	}
+	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	voters := slices.DeleteFunc(slices.Clone(others), func(other gossip.Member) bool { return other.Role != gossip.Voter })
+	edges := slices.DeleteFunc(others, func(other gossip.Member) bool { return other.Role == gossip.Voter })
+	for _, other := range slices.Concat(voters[:min(len(voters), 2)], edges[:min(len(edges), 1)]) {
+		leader, err := callLeader.Within(linkTimeout).Do(ctx, l.m.client, byID(other.ID), peer.None{})
+		if err != nil || leader.Node == "" || leader.Node == string(other.ID) || !l.m.epochs.isOurs(leader.Epoch) {
+			continue
+		}
+		if l.reaches(ctx, leader.Node) {
+			break
+		}
+		if probe := l.probeFrom(ctx, other, leader.Node); probe != nil && probe.OK {
+			return detour{leader: leader.Node, via: string(other.ID), checked: time.Now()}
+		}
+	}
+	return detour{}
+}
+
+// mayLackLeader reports whether this node knows no leader, or its last call to the leader has failed.
+func (l *links) mayLackLeader(troubled map[gossip.NodeID]trouble) bool {
+	lead := l.m.lead
+	if !lead.answers() {
+		return true
+	}
+	leader, _ := l.m.find(string(lead.node()))
+	_, isTroubled := troubled[leader.ID]
+	return !lead.hears() && (isTroubled || !l.m.epochs.shares(leader))
+}
+
+// reaches reports whether this node's writes can reach the leader. A node in raft learns of the leader from its calls.
+func (l *links) reaches(ctx context.Context, leader string) bool {
+	if l.m.lead.hears() {
+		return l.m.lead.answers()
+	}
+	_, err := callLeader.Within(linkTimeout).Do(ctx, l.m.client, byID(leader), peer.None{})
+	return err == nil
+}
