@@ -80,6 +80,7 @@ func (l *links) watch(ctx context.Context) {
 		next.detour = l.findDetour(ctx, others, next)
 		published := next
 		l.found.Store(&published)
+		l.handOverUnreachable(ctx, next)
 	}
 }
 
@@ -137,11 +138,15 @@ func (l *links) checkInbound(ctx context.Context, others []gossip.Member, before
 	if !ok {
 		return inbound{checked: before.checked}
 	}
-	if before.failing.IsZero() && time.Since(before.checked) < recheckEvery {
+	every := recheckEvery
+	if l.m.lead.leads() { // all writes depend on it
+		every /= 6
+	}
+	if before.failing.IsZero() && time.Since(before.checked) < every {
 		return before
 	}
 	now := inbound{checked: time.Now()}
-	if probe := l.probeFrom(ctx, other, l.m.n.o.ID); probe != nil && !probe.OK {
+	if probe := l.probeFrom(ctx, other.ID, l.m.n.o.ID); probe != nil && !probe.OK {
 		now.failing = before.failing
 		if now.failing.IsZero() {
 			now.failing = now.checked
@@ -151,9 +156,9 @@ func (l *links) checkInbound(ctx context.Context, others []gossip.Member, before
 }
 
 // probeFrom returns whether one node can connect to another, or nil if that is unknown.
-func (l *links) probeFrom(ctx context.Context, from gossip.Member, node string) *api.Probe {
+func (l *links) probeFrom(ctx context.Context, from gossip.NodeID, node string) *api.Probe {
 	to, _ := l.m.find(node)
-	reaches, err := callProbe.Within(probeTimeout+linkTimeout).Do(ctx, l.m.client, byID(from.ID), []probeTarget{{Node: node, Address: to.Peer}})
+	reaches, err := callProbe.Within(probeTimeout+linkTimeout).Do(ctx, l.m.client, byID(from), []probeTarget{{Node: node, Address: to.Peer}})
 	if err != nil || len(reaches) != 1 {
 		return nil
 	}
@@ -181,7 +186,7 @@ func (l *links) findDetour(ctx context.Context, others []gossip.Member, found fi
 		if l.reaches(ctx, leader.Node) {
 			break
 		}
-		if probe := l.probeFrom(ctx, other, leader.Node); probe != nil && probe.OK {
+		if probe := l.probeFrom(ctx, other.ID, leader.Node); probe != nil && probe.OK {
 			return detour{leader: leader.Node, via: string(other.ID), checked: time.Now()}
 		}
 	}

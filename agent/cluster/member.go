@@ -300,6 +300,7 @@ func (m *member) startTasks() {
 	if m.raft != nil {
 		m.tasks.Go(func() { m.reconcile(ctx) })
 		m.tasks.Go(func() { m.giveWay(ctx) })
+		m.tasks.Go(func() { m.noticeRemoval(ctx) })
 		m.tasks.Go(func() { peer.WhileLeader(ctx, keyringStep, m.lead.leads, m.keyring.lead) })
 	}
 }
