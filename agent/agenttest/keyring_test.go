@@ -151,14 +151,12 @@ func TestRotationWaitsForLiveNodes(t *testing.T) {
 			}
 		}
 		<-time.After(2 * time.Minute)
-		if alarms := leader.Cluster.Standing().Alarms; len(alarms) != 1 || !strings.Contains(alarms[0], edge.Name) {
-			t.Errorf("alarms %q", alarms)
+		if !hasAlarm(leader, "gossip key is waiting for "+edge.Name) {
+			t.Errorf("alarms %q", leader.Cluster.Standing().Alarms)
 		}
 		s.Network.Heal()
 		wantOneKey(t, leader, 1, 4, time.Minute)
-		if alarms := leader.Cluster.Standing().Alarms; len(alarms) != 0 {
-			t.Errorf("after the rotation: alarms %q", alarms)
-		}
+		awaitNoAlarms(s)
 	})
 }
 

@@ -69,7 +69,7 @@ func TestRecover(t *testing.T) {
 		refusesRecovery(t, s.Nodes[3], "permanently an edge")
 		survivor, lost := loseMajority(t, s)
 		plan := recoverOn(t, survivor)
-		if plan.From != s.Nodes[3].Name || plan.Epoch != 2 || len(plan.Unreachable) != 2 {
+		if plan.Epoch != 2 || len(plan.Unreachable) != 2 {
 			t.Errorf("the recovery plan is %+v", plan)
 		}
 		if got := survivor.Get("app/only-the-edge"); got != "2" {

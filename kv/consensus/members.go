@@ -288,6 +288,8 @@ func (r *Raft) Change(ctx context.Context, c Change, previous uint64) error {
 	case ctx.Err() != nil, errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown), errors.Is(err, raft.ErrAbortedByRestore):
 		return &UnknownError{Err: fmt.Errorf("%s: %w", c, err)}
 	}
+	// If another change came first, Configuration must show it. An error only means that the caller can't try again.
+	_ = i.machine.wait(ctx, i.raft.CommitIndex())
 	return &RefusedError{Message: fmt.Sprintf("%s: %v", c, err)}
 }
 
