@@ -185,12 +185,19 @@ func TestNodeThatAcceptsNoTCPIsReported(t *testing.T) {
 }
 
 func TestLeaderThatAcceptsNoTCPHandsOver(t *testing.T) {
-	simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
-		leader, followers := leaderAndFollowers(s)
-		s.Network.Host(leader.IP).BlockTCP(true)
-		followers[0].Await("another leader", time.Minute, func() bool { return followers[0].Cluster.Leads() || followers[1].Cluster.Leads() })
-		awaitServed(leader, followers[0].MustSet("app/a", "1"), 10*time.Second)
-	})
+	for _, isAlsoCut := range []bool{false, true} {
+		t.Run(fmt.Sprint("also cut from a follower ", isAlsoCut), func(t *testing.T) {
+			simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
+				leader, followers := leaderAndFollowers(s)
+				s.Network.Host(leader.IP).BlockTCP(true)
+				if isAlsoCut {
+					cutBetween(s, leader, followers[1])
+				}
+				followers[0].Await("another leader", 90*time.Second, func() bool { return followers[0].Cluster.Leads() || followers[1].Cluster.Leads() })
+				awaitServed(leader, followers[0].MustSet("app/a", "1"), 20*time.Second)
+			})
+		})
+	}
 }
 
 func TestNodeThatStaysBehindIsReported(t *testing.T) {

@@ -20,29 +20,42 @@ func (l *links) handOverUnreachable(ctx context.Context, found findings) {
 	if !m.lead.leads() {
 		return
 	}
-	servers := slices.DeleteFunc(m.raft.Peers(), func(p consensus.Peer) bool { return p.Role != consensus.RoleVoter })
-	quorum := len(servers)/2 + 1
-	servers = slices.DeleteFunc(servers, func(p consensus.Peer) bool { return p.Node == m.n.o.ID || !p.Reachable })
+	others := slices.DeleteFunc(m.raft.Peers(), func(p consensus.Peer) bool { return p.Role != consensus.RoleVoter || p.Node == m.n.o.ID })
+	needed := (len(others) + 1) / 2 // other voters for a quorum
 	isOld := func(failure time.Time) bool { return !failure.IsZero() && time.Since(failure) >= handOverAfter }
-	isTroubled := func(p consensus.Peer) bool { return isOld(found.troubled[gossip.NodeID(p.Node)].since) }
-	if len(servers) < quorum || !isOld(found.inbound.failing) && !slices.ContainsFunc(servers, isTroubled) {
+	isTroubled := func(p consensus.Peer) bool { return p.Reachable && isOld(found.troubled[gossip.NodeID(p.Node)].since) }
+	if !isOld(found.inbound.failing) && !slices.ContainsFunc(others, isTroubled) {
 		return
 	}
-	// A call that fails is a sign of the same fault, because raft does reach these voters.
-	connects := peer.Map(servers, len(servers), func(from consensus.Peer) bool {
+	connecting := countVoters(others, func(from consensus.Peer) bool {
 		probe := l.probeFrom(ctx, gossip.NodeID(from.Node), m.n.o.ID)
 		return probe != nil && probe.OK
 	})
-	if len(slices.DeleteFunc(connects, func(ok bool) bool { return ok })) < quorum {
+	if connecting >= needed {
 		return
 	}
-	for i, to := range servers {
-		witness := servers[(i+1)%len(servers)]
-		if probe := l.probeFrom(ctx, gossip.NodeID(witness.Node), to.Node); probe != nil && !probe.OK {
-			continue
+	for _, to := range others {
+		if to.Reachable && l.couldLead(ctx, to, others, needed) {
+			err := m.raft.TransferLeadership(ctx, to.ID)
+			m.n.o.Logger.Warn("handing over the leadership, because most voters can't connect to this node", "to", m.nameOf(to.Node), "err", err)
+			return
 		}
-		err := m.raft.TransferLeadership(ctx, to.ID)
-		m.n.o.Logger.Warn("handing over the leadership, because most voters can't connect to this node", "to", m.nameOf(to.Node), "err", err)
-		return
 	}
+}
+
+// couldLead reports whether a voter can connect to enough of the others. If it can't be asked, as when its large packets to
+// this node are lost, those that raft reaches count.
+func (l *links) couldLead(ctx context.Context, voter consensus.Peer, others []consensus.Peer, needed int) bool {
+	return needed <= countVoters(others, func(to consensus.Peer) bool {
+		if to.ID == voter.ID {
+			return false
+		}
+		probe := l.probeFrom(ctx, gossip.NodeID(voter.Node), to.Node)
+		return probe == nil && to.Reachable || probe != nil && probe.OK
+	})
+}
+
+// countVoters calls holds for all voters at once, and returns how often it was true.
+func countVoters(voters []consensus.Peer, holds func(consensus.Peer) bool) int {
+	return len(slices.DeleteFunc(peer.Map(voters, peer.AllNodes, holds), func(held bool) bool { return !held }))
 }
