@@ -1,0 +1,99 @@
+package agenttest_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/agent/agenttest"
+	"grapevine/agent/announcing"
+	"grapevine/agent/api"
+)
+
+// wantAll sends a request that waits for all nodes. Either the other nodes are missing, or they are only named.
+func wantAll(t *testing.T, n *agenttest.Simulated, method, path, body string, succeeds bool, others ...string) {
+	t.Helper()
+	w, r := httptest.NewRecorder(), httptest.NewRequest(method, path+"?wait=all", strings.NewReader(body))
+	r.Header.Set("Content-Type", "application/json")
+	n.AdminHandler().ServeHTTP(w, r)
+	var got struct{ Applied api.Applied }
+	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil {
+		t.Fatal(err)
+	}
+	a, named := got.Applied, got.Applied.Missing
+	if succeeds {
+		named = a.Unreachable
+	}
+	if (w.Code != http.StatusAccepted) != succeeds || (a.Nodes == a.Of) != succeeds || !slices.Equal(named, others) {
+		t.Errorf("%s: %s: got %d %s, want success %v and the nodes %q", n.Name, path, w.Code, w.Body, succeeds, others)
+	}
+}
+
+func wantPurge(t *testing.T, n *agenttest.Simulated, succeeds bool, others ...string) {
+	t.Helper()
+	wantAll(t, n, "POST", "/v1/cache/purge", `{"tag":"a"}`, succeeds, others...)
+}
+
+func awaitAlive(n *agenttest.Simulated, want int) {
+	n.Await("the live nodes", 2*time.Minute, func() bool { return n.Alive() == want })
+}
+
+func TestPurgeOnACutOffNodeNamesTheOthers(t *testing.T) {
+	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
+		edge := s.Nodes[3]
+		<-time.After(5 * time.Second)
+		s.Partition(edge)
+		awaitAlive(edge, 1)
+		awaitAlive(s.Nodes[0], 3)
+		wantPurge(t, edge, false, "node-1", "node-2", "node-3")
+		wantPurge(t, s.Nodes[0], true, "node-4")
+		wantAll(t, s.Nodes[0], "PUT", "/v1/kv/app/a", "1", true, "node-4")
+		edge.Crash()
+		edge.Start()
+		wantPurge(t, edge, false, "node-1", "node-2", "node-3")
+		s.Network.Heal()
+		s.AwaitMembers(4)
+		wantPurge(t, edge, true)
+	})
+}
+
+// Of two nodes, the voter can't tell that it is cut off.
+func TestPurgeInTwoHalves(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		s.Partition(s.Nodes[1])
+		s.AwaitMembers(1)
+		wantPurge(t, s.Nodes[0], true, "node-2")
+		wantPurge(t, s.Nodes[1], false, "node-1")
+	})
+}
+
+func TestCutOffSoleVoterDoesNotClaimAllNodes(t *testing.T) {
+	simulate(t, 1, 2, func(t *testing.T, s *agenttest.Simulation) {
+		voter := s.Nodes[0]
+		leases, end := startLeases(t, voter)
+		defer end()
+		one := lease(t, leases, "one")
+		awaitState(t, s, "one", "active", 10*time.Second)
+		s.Partition(voter)
+		awaitAlive(voter, 1)
+		wantAll(t, voter, "PUT", "/v1/kv/app/a", "1", false, "node-2", "node-3")
+		ctx, cancel := within(5 * time.Second)
+		defer cancel()
+		if h, err := one.Drain(ctx, announcing.ByClient, "it ends"); err != nil || h.Confirmed != 1 || h.Of != 3 || len(h.Stragglers) != 2 {
+			t.Errorf("drain: %+v, %v", h, err)
+		}
+
+		// Nodes that have announced their stop are not waited for, however many they are.
+		s.Network.Heal()
+		s.AwaitMembers(3)
+		<-time.After(5 * time.Second)
+		s.Nodes[1].Stop()
+		s.Nodes[2].Stop()
+		awaitAlive(voter, 1)
+		wantAll(t, voter, "PUT", "/v1/kv/app/a", "2", true, "node-2", "node-3")
+	})
+}
