@@ -204,6 +204,10 @@ func (r *seedRun) writeUnconfirmed() {
 			c.rev = r.acknowledge(response)
 		}
 	})
+	if r.chance(0.7) { // the deadline must outlive its leader
+		r.pause(r.between(time.Second, 5*time.Second))
+		r.transfer()
+	}
 }
 
 // confirm confirms whichever change is waiting.
@@ -218,8 +222,10 @@ func (r *seedRun) confirm() {
 // transfer transfers the leadership, preferably to a voter with a fault.
 func (r *seedRun) transfer() {
 	var to api.Transfer
-	if n := r.client(); slices.Contains(r.voters.current, n) {
-		to.Node = n.Name
+	for _, f := range r.faults {
+		if slices.Contains(r.runningVoters(), f.node) && !f.node.Cluster.Leads() && r.chance(0.8) {
+			to.Node = f.node.Name
+		}
 	}
 	r.call(r.client(), http.MethodPost, "/v1/raft/transfer-leadership", to, func(adminResponse) {})
 }
