@@ -234,7 +234,7 @@ func (m *member) certificateAlarmText() string {
 	case left > 0:
 		return fmt.Sprintf("this node's certificate expires in %s and could not be renewed", left.Round(time.Minute))
 	}
-	text := fmt.Sprintf("this node's certificate expired at %s, so other nodes refuse its connections; restart it with --join and a valid token, unless its clock is wrong",
+	text := fmt.Sprintf("this node's certificate expired at %s, so other nodes refuse its connections; if its clock is right, restart it with --join and a valid token",
 		m.id.Expires().UTC().Format(time.RFC3339))
 	if err := m.notAdmitted.Load(); err != nil && *err != nil {
 		text += "; the last attempt: " + strings.Join(strings.Fields((*err).Error()), " ")
