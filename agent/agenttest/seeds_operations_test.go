@@ -180,12 +180,25 @@ func (r *seedRun) purge() {
 
 // revoke revokes the subject of a token that was issued a moment ago.
 func (r *seedRun) revoke() {
+	if r.timeIsUnknown() {
+		return
+	}
 	subject := r.newName()
 	token := r.origin.Token(map[string]any{"sub": subject, "iat": time.Now().Add(-10 * time.Second).Unix(), "exp": time.Now().Add(24 * time.Hour).Unix()})
 	e := seedEffect{name: "the revocation of " + subject, property: revocationsHold, through: r.client(), holds: func(n *seedNode) bool {
 		return n.get("/private", token).Code != http.StatusOK
 	}}
 	r.command(e, "/v1/revocations?timeout=10s", api.RevocationRequest{Subject: subject}, r.chance(0.7), nil)
+}
+
+// timeIsUnknown reports whether the clock of a sole voter is wrong, and the other nodes can't have told it so yet.
+func (r *seedRun) timeIsUnknown() bool {
+	const measuringTime = 15 * time.Second
+	if len(r.voters.current) != 1 {
+		return false
+	}
+	voter := r.voters.current[0]
+	return r.model.hosts[voter].clock != 0 && (time.Since(r.changed) < measuringTime || !linkedToAll(voter, r.nodes, r.model.works))
 }
 
 // writeUnconfirmed writes a change that must be confirmed, or confirms the last one.
