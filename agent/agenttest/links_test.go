@@ -203,7 +203,6 @@ func TestLeaderThatAcceptsNoTCPHandsOver(t *testing.T) {
 func TestNodeThatStaysBehindIsReported(t *testing.T) {
 	simulateWithEvents(t, 1, func(t *testing.T, s *agenttest.Simulation) {
 		leader, edge := s.Nodes[0], s.Nodes[1]
-		<-time.After(10 * time.Second) // the nodes connect, so that small calls continue to work
 		s.Network.SetLink(leader.IP, edge.IP, memnet.Link{MTU: 1280})
 		leader.MustSet("gateway/routes/r", respond("/r", strings.Repeat("x", 3000)))
 		<-time.After(12 * time.Second)
@@ -215,10 +214,22 @@ func TestNodeThatStaysBehindIsReported(t *testing.T) {
 			}
 		}
 		awaitAlarm(edge, "node "+edge.Name+" is behind", 10*time.Second)
+		awaitAlarm(leader, "node "+edge.Name, time.Minute) // handshakes are large too, so it may be unreachable
+		s.Network.SetLink(leader.IP, edge.IP, memnet.Link{})
+		s.AwaitEqual(30 * time.Second)
+		awaitNoAlarms(s)
+	})
+}
+
+// This link is too slow to deliver the write in a minute, but calls succeed.
+func TestOthersReportANodeThatIsBehind(t *testing.T) {
+	simulateWithEvents(t, 1, func(t *testing.T, s *agenttest.Simulation) {
+		leader, edge := s.Nodes[0], s.Nodes[1]
+		s.Network.SetLink(leader.IP, edge.IP, memnet.Link{BitsPerSecond: 100_000})
+		writeLarge(t, leader, "a", 1_200_000)
 		awaitAlarm(leader, "node "+edge.Name+" is behind", time.Minute)
 		awaitEvent(leader, "node.behind", edge)
 		s.Network.SetLink(leader.IP, edge.IP, memnet.Link{})
-		s.AwaitEqual(30 * time.Second)
 		awaitNoAlarms(s)
 		awaitEvent(leader, "node.current", edge)
 	})
