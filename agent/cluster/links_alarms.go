@@ -47,6 +47,7 @@ func (l *links) problems() (problems []nodeProblem) {
 		other, _ := m.find(string(id))
 		switch {
 		case time.Since(t.since) < troubleAfter || !alive(other):
+		case t.isBehind && m.gossip.Behind(m.gossip.Applied()[id].Rev) < behindAfter: // it has caught up since the last round
 		case t.isBehind:
 			add(events.NodeBehind, string(id), checkLinks, "node %s is behind: it lacks changes that are older than %s, and serves older routes and access rules", other.Name, behindAfter)
 		default:

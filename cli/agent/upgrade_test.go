@@ -63,10 +63,13 @@ func TestUpgradeFromEachRelease(t *testing.T) {
 
 func testUpgrade(t *testing.T, release released.Release) {
 	old, issuer := release.Agent(t), newIssuer(t)
-	// Releases below level 2 can't read this value. No stored field needs level 3.
-	newerKey, newer, isUnreadable := "/v1/kv/gateway/config/timeouts", `{"keepAlive":"5m"}`, release.Level < 2
-	if release.Level > 0 {
+	// The release can't read this value.
+	newerKey, newer := "/v1/kv/gateway/config/timeouts", `{"keepAlive":"5m"}`
+	switch release.Level {
+	case 1:
 		newerKey, newer = "/v1/kv/gateway/config/auth", providerOf(issuer, `,"issuers":["https://other.test"]`)
+	case 2:
+		newerKey, newer = "/v1/kv/gateway/config/events", fmt.Sprintf(`{"webhooks":{"ops":{"url":%q,"kinds":["node.behind"]}}}`, issuer.URL)
 	}
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	defer backend.Close()
@@ -96,10 +99,9 @@ func testUpgrade(t *testing.T, release released.Release) {
 	writeEverywhere(t, all, "new-leads")
 	code, body, err := edges[1].api("PUT", newerKey, newer)
 	has := fmt.Sprintf("(%s) has %d", release.Commit, release.Level)
-	isRejected := code == http.StatusConflict && strings.Contains(body, `"needs_upgrade"`) &&
-		strings.Contains(body, fmt.Sprintf("needs feature level %d; nodes old-1 %s, old-3 %[2]s, old-edge %[2]s", release.Level+1, has))
-	if err != nil || isUnreadable && !isRejected || !isUnreadable && !done(code) {
-		t.Errorf("write of a newer value beside old nodes: %d %s %v", code, body, err)
+	if err != nil || code != http.StatusConflict || !strings.Contains(body, `"needs_upgrade"`) ||
+		!strings.Contains(body, fmt.Sprintf("needs feature level %d; nodes old-1 %s, old-3 %[2]s, old-edge %[2]s", release.Level+1, has)) {
+		t.Errorf("write of a value that old nodes can't read: %d %s %v", code, body, err)
 	}
 
 	w := &clusterWriter{acknowledged: map[string]string{}}
@@ -126,7 +128,7 @@ func testUpgrade(t *testing.T, release released.Release) {
 		w.check(t, n)
 	}
 
-	if release.Level == 0 { // otherwise, the newer value has the provider
+	if release.Level != 1 { // otherwise, the newer value has the provider
 		first.must("PUT", "/v1/kv/gateway/config/auth", providerOf(issuer, ""))
 	}
 	testutil.Eventually(t, "the keys of the provider are stored", func() bool {
@@ -139,9 +141,6 @@ func testUpgrade(t *testing.T, release released.Release) {
 	all = append(all, late)
 	first.await("all nodes", func(s clusterStatus) bool { return s.Alive == 6 })
 	writeEverywhere(t, all, "late")
-	if !isUnreadable {
-		return
-	}
 	first.must("PUT", newerKey, `{"description":"changed",`+newer[1:]) // accepted, because the stored value has the newer field already
 	testutil.Eventually(t, "the late node's feature level is known", func() bool {
 		first.must("DELETE", newerKey, "")
@@ -188,7 +187,7 @@ func testDowngrade(t *testing.T, release released.Release) {
 		field, served = `"auth":{"tokenQuery":"token"}`, http.StatusUnauthorized
 	}
 	downgraded := http.StatusServiceUnavailable
-	if release.Level == 2 { // no stored field needs level 3
+	if release.Level == 2 { // no field of a route needs level 3
 		downgraded = served
 	}
 	n.must("PUT", "/v1/kv/gateway/routes/newer", fmt.Sprintf(`{"path":"/newer","backends":[%q],%s}`, backend.URL, field))
