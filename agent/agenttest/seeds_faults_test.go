@@ -134,9 +134,9 @@ func (r *seedRun) partition() {
 
 // loseLargePackets puts a path MTU black hole on one link of a node, or on all.
 func (r *seedRun) loseLargePackets() {
-	n := r.victim()
+	n := anyOf(r, r.nodes)
 	others := r.allExcept(n)
-	if r.chance(0.3) {
+	if r.chance(0.2) {
 		others = []*seedNode{anyOf(r, others)}
 	}
 	ways, arrow := r.directions([]*seedNode{n}, others)
@@ -145,6 +145,9 @@ func (r *seedRun) loseLargePackets() {
 			m.blackHoles[way] = true
 		}
 	}, "black hole %s %s %v", n, arrow, others)
+	if r.chance(0.5) { // it shows only while a write is on its way
+		r.checkProgress()
+	}
 }
 
 func (r *seedRun) injectAtHost(n *seedNode, change func(*hostModel), format string, args ...any) {

@@ -264,15 +264,19 @@ func (r *seedRun) checkEffects() {
 	}
 }
 
-// checkLagIsReported checks that each node that lacks an acknowledged write says so, or says that it has no leader.
+// checkLagIsReported checks that each node that lacks an acknowledged write says so, or says that it has no leader. A brief
+// report is not enough, because an operator would miss it.
 func (r *seedRun) checkLagIsReported() {
-	newest := r.ledger.newest
+	const lasting = 20 * time.Second
+	newest, since := r.ledger.newest, map[*seedNode]time.Time{}
 	r.checkEventually(lagIsReported, "lacks revision "+newest.String()+" silently", func(n *seedNode) bool {
 		if n.has(newest) {
 			return true
 		}
 		s := n.Cluster.Standing()
-		return s.Stale || slices.ContainsFunc(s.Alarms, func(alarm string) bool { return strings.Contains(alarm, "behind") })
+		reported := s.Stale || slices.ContainsFunc(s.Alarms, func(alarm string) bool { return strings.Contains(alarm, "behind") })
+		since[n] = heldSince(since[n], reported)
+		return reported && time.Since(since[n]) >= lasting
 	})
 }
 
