@@ -134,7 +134,7 @@ func (r *seedRun) partition() {
 
 // loseLargePackets puts a path MTU black hole on one link of a node, or on all.
 func (r *seedRun) loseLargePackets() {
-	n := anyOf(r, r.nodes)
+	n := anyOf(r, []*seedNode{r.victim(), r.nodes[len(r.nodes)-1]}) // the last node is the least likely to vote
 	others := r.allExcept(n)
 	if r.chance(0.2) {
 		others = []*seedNode{anyOf(r, others)}
@@ -145,7 +145,7 @@ func (r *seedRun) loseLargePackets() {
 			m.blackHoles[way] = true
 		}
 	}, "black hole %s %s %v", n, arrow, others)
-	if r.chance(0.5) { // it shows only while a write is on its way
+	if r.chance(0.8) { // it shows only while a write is on its way
 		r.checkProgress()
 	}
 }

@@ -189,7 +189,7 @@ func (r *seedRun) form() {
 	capable := 3 + r.random.IntN(min(size, 9)-2)
 	if r.profile.name == "voters" {
 		capable = min(size, 9)
-	} else if r.chance(0.15) {
+	} else if r.chance(0.15) || r.profile.name == "middleboxes" && r.chance(0.4) {
 		capable = 1 + r.random.IntN(2)
 	}
 	r.voters.wanted = agenttest.VotersOf(capable)
