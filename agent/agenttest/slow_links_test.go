@@ -1,13 +1,17 @@
 package agenttest_test
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
+	"net/http/httptest"
 	"testing"
 	"time"
 
 	"grapevine/agent/agenttest"
+	"grapevine/agent/api"
 	"grapevine/internal/progress"
 	"grapevine/kv"
 )
@@ -102,6 +106,28 @@ func TestLargestWriteOverSlowLinks(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The API's default time limits of 10 s grow with the size of a write.
+func TestLargeWriteNeedsNoTimeoutParameter(t *testing.T) {
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		slowest(s, s.Nodes...)
+		var txn api.Txn
+		for _, op := range largeTxn("a", 2_000_000).Then {
+			txn.Then = append(txn.Then, api.Op{Put: &api.PutOp{Key: string(op.Key), Value: op.Value}})
+		}
+		body, err := json.Marshal(txn)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := httptest.NewRequest("POST", "http://localhost/v1/txn?wait=all", bytes.NewReader(body))
+		request.Header.Set("Content-Type", "application/json")
+		response := httptest.NewRecorder()
+		s.Nodes[1].AdminHandler().ServeHTTP(response, request)
+		if response.Code != 200 {
+			t.Errorf("got %d %s", response.Code, response.Body)
+		}
+	})
 }
 
 // A new voter gets Raft's snapshot and another one from gossip. A new edge gets only the latter.

@@ -90,7 +90,7 @@ func (a *API) revokeSessions(c *call) error {
 		c.query["message"] = fmt.Sprintf("%.80q revoked", entry.Subject+entry.SessionID+entry.TokenID)
 	}
 	w, err := a.write(c, kv.Txn{Then: []kv.Op{entry.Put(entry.Key(rand.Text()))}})
-	if _, invalid := errors.AsType[spec.Faults](err); invalid && a.LowestLevel != nil && a.LowestLevel() < a.Level { // the leader doesn't know such keys
+	if _, invalid := errors.AsType[spec.Faults](err); invalid && a.LowestLevel != nil && a.LowestLevel() < 2 { // the leader doesn't know such keys
 		err = &UpgradeError{Faults: spec.Faults{{Key: "gateway/revocations", Problem: "needs feature level 2: upgrade all nodes first; agent members lists their versions"}}}
 	}
 	if err != nil {
