@@ -114,7 +114,7 @@ func TestLargeWriteNeedsNoTimeoutParameter(t *testing.T) {
 		slowest(s, s.Nodes...)
 		var txn api.Txn
 		for _, op := range largeTxn("a", 2_000_000).Then {
-			txn.Then = append(txn.Then, api.Op{Put: &api.PutOp{Key: string(op.Key), Value: op.Value}})
+			txn.Then = append(txn.Then, api.Op{Put: &api.PutOp{Key: string(op.Key), Value: fmt.Appendf(nil, "%q", op.Value)}})
 		}
 		body, err := json.Marshal(txn)
 		if err != nil {
