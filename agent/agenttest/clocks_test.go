@@ -102,6 +102,8 @@ func TestRevocationWithASlowClock(t *testing.T) {
 		voter.SetClock(-5 * time.Minute)
 		if w := revoke(); w.Code != 409 || !strings.Contains(w.Body.String(), "the clock of node-2 (5m0s ahead)") {
 			t.Errorf("with a slow voter: %d %s, want clock_skew", w.Code, w.Body)
+		} else if !strings.Contains(w.Body.String(), `"nothingWritten":false`) {
+			t.Errorf("the revocation is stored, but the response is %s", w.Body)
 		}
 	})
 }

@@ -182,7 +182,8 @@ func (f *failure) problem() Problem {
 		Type:   "urn:grapevine:" + strings.ReplaceAll(string(f.code), "_", "-"),
 		Title:  string(f.code),
 		Status: cmp.Or(statuses[f.code], http.StatusInternalServerError), Detail: f.detail, Code: string(f.code),
-		Key: f.key, Faults: f.faults, Rev: f.rev, File: f.file, Prefixes: f.prefixes, NothingWritten: f.code != codeUnknownOutcome,
+		Key: f.key, Faults: f.faults, Rev: f.rev, File: f.file, Prefixes: f.prefixes,
+		NothingWritten: f.code != codeUnknownOutcome && f.code != codeClockSkew,
 	}
 }
 

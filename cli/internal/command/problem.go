@@ -27,6 +27,8 @@ func responseFailure(r Request, response *http.Response, body []byte) error {
 		f.Outcome = unknownOutcome
 	}
 	switch {
+	case p.Code == "clock_skew":
+		f.Outcome, f.Next = Written, "agent status"
 	case p.Code == "unauthorized":
 		f.Next = "--api-token-file FILE with a token from agent token create, which needs access to the API of a node"
 	case len(p.Prefixes) > 0:
