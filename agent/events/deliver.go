@@ -45,8 +45,8 @@ func (r *reporter) deliver(ctx context.Context, config Config) {
 		case active[name] != nil:
 		case !exists:
 			r.giveUp(name, events, "the webhook was removed")
-		case time.Since(events[0].Time) > giveUpAfter:
-			expired := slices.DeleteFunc(events, func(e Event) bool { return time.Since(e.Time) <= giveUpAfter })
+		case r.age(events[0]) > giveUpAfter:
+			expired := slices.DeleteFunc(events, func(e Event) bool { return r.age(e) <= giveUpAfter })
 			r.giveUp(name, expired, "the webhook did not accept it within 24 hours")
 		default:
 			r.startSender(ctx, name, hook, config.Source, events)

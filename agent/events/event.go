@@ -126,7 +126,7 @@ func (p Problem) key() problemKey { return problemKey{p.Kind, p.Subject} }
 // Event is the beginning or the end of a problem, or a verdict on a change.
 type Event struct {
 	ID         string              `json:"id" doc:"unique id, which is the same on all nodes and in all attempts to send the event"`
-	Time       time.Time           `json:"time" doc:"when it was recorded, by the reporter's clock"`
+	Time       time.Time           `json:"time" doc:"when it was recorded, by the cluster's time"`
 	Kind       Kind                `json:"kind" doc:"what happened, such as destination.failed; docs/operations/monitoring.md#events lists the kinds"`
 	Subject    Subject             `json:"subject" doc:"what it is about; empty: the whole gateway"`
 	Text       string              `json:"text" doc:"one line for people, with the reason"`

@@ -52,7 +52,7 @@ func (r *reporter) ended(begin Event, members []Member) (reason string, ended bo
 		}
 	}
 	problem := Problem{Kind: begin.Kind, Subject: begin.Subject}
-	restarted := func(p *participant) bool { return p.started.After(begin.Time) }
+	restarted := func(p *participant) bool { return time.Since(p.started) < r.age(begin) }
 	if begin.Kind.needsTraffic() && (len(saw) == 0 || slices.ContainsFunc(saw, restarted)) {
 		r.doubts = append(r.doubts, problem)
 	}
@@ -93,7 +93,7 @@ func (r *reporter) nodeFailureEnded(begin Event, members []Member) (reason strin
 	i := slices.IndexFunc(members, func(m Member) bool { return m.ID == begin.Subject.NodeID })
 	switch {
 	case i < 0: // a reporter that has started later may not know the dead node
-		return notAMember, time.Since(begin.Time) > forgetNodeAfter
+		return notAMember, r.age(begin) > forgetNodeAfter
 	case members[i].Alive: // gossip may be out of date, so the node must respond
 		return "", !slices.ContainsFunc(r.peers, func(p *participant) bool {
 			return p.ID == members[i].ID && (p.started.IsZero() || !p.failingSince.IsZero())

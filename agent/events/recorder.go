@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/agent/events/webhook"
+	"grapevine/internal/clock"
 )
 
 // Options configure a Recorder. The functions may be called concurrently.
@@ -24,6 +25,8 @@ type Options struct {
 	// File stores the journal. If it is empty, the journal is kept in memory.
 	File   string
 	Logger *slog.Logger
+	// Clock provides the times of events; nil: the system's.
+	Clock *clock.Clock
 }
 
 // Gateway provides the configuration and the problems of this node. It is called every second.

@@ -122,7 +122,10 @@ func (r *reporter) record(entries []entry, config Config) {
 	r.update(func(j journal) journal { return j.add(entries) })
 }
 
+// age returns the time since an event, which another node may have recorded.
+func (r *Recorder) age(e Event) time.Duration { return r.o.Clock.Now().Sub(e.Time) }
+
 // stamp sets the time and the reporter of a new event, and its id unless it has one.
 func (r *Recorder) stamp(e *Event) {
-	e.ID, e.Time, e.Reporter = cmp.Or(e.ID, strings.ToLower(rand.Text())), time.Now().UTC().Truncate(time.Millisecond), r.o.Name
+	e.ID, e.Time, e.Reporter = cmp.Or(e.ID, strings.ToLower(rand.Text())), r.o.Clock.Now().UTC().Truncate(time.Millisecond), r.o.Name
 }

@@ -22,7 +22,7 @@ func (r *reporter) verdicts() (entries []entry) {
 	}
 	j := r.current().journal
 	for _, e := range slices.Backward(historian.Verdicts()) {
-		if time.Since(e.Time) > verdictLifetime || e.Time.UnixNano() <= j.Trimmed || slices.ContainsFunc(j.Entries, func(known entry) bool { return known.ID == e.ID }) {
+		if r.age(e) > verdictLifetime || e.Time.UnixNano() <= j.Trimmed || slices.ContainsFunc(j.Entries, func(known entry) bool { return known.ID == e.ID }) {
 			continue
 		}
 		// Nodes of all feature levels regard an event without Resolves as an open problem.

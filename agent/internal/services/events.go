@@ -20,7 +20,7 @@ import (
 
 // eventService records when problems begin and end, and sends these events to webhooks.
 func (s *Set) eventService() service {
-	o := events.Options{ID: s.o.ID, Name: s.o.Name, File: s.env.EventsFile, Logger: s.o.Logger}
+	o := events.Options{ID: s.o.ID, Name: s.o.Name, File: s.env.EventsFile, Logger: s.o.Logger, Clock: s.Clock}
 	if s.cluster != nil {
 		o.Cluster = s.cluster.Events()
 	}
