@@ -97,3 +97,40 @@ func TestCutOffSoleVoterDoesNotClaimAllNodes(t *testing.T) {
 		wantAll(t, voter, "PUT", "/v1/kv/app/a", "2", true, "node-2", "node-3")
 	})
 }
+
+// Gossip forgets dead members at a restart. Those that make --wait all fail must still be listed, and removable by name.
+func TestDeadMajorityCanBeRemovedAfterARestart(t *testing.T) {
+	simulate(t, 3, 4, func(t *testing.T, s *agenttest.Simulation) {
+		voters, edges := s.Nodes[:3], s.Nodes[3:]
+		<-time.After(5 * time.Second)
+		for _, n := range edges {
+			n.Crash()
+		}
+		s.AwaitMembers(3)
+		for _, n := range voters {
+			n.Stop()
+			n.Start()
+			s.AwaitMembers(3)
+			s.AwaitLeader(20 * time.Second)
+		}
+		<-time.After(time.Minute)
+		wantAll(t, voters[0], "PUT", "/v1/kv/app/a", "1", false, "node-4", "node-5", "node-6", "node-7")
+		for _, n := range edges {
+			if got := status(voters[0], n); got != api.StatusDead {
+				t.Errorf("%s is listed as %q", n.Name, got)
+			}
+			ctx, cancel := within(10 * time.Second)
+			if err := voters[0].Cluster.ForceLeave(ctx, n.Name, false); err != nil {
+				t.Error(err)
+			}
+			cancel()
+		}
+		for _, n := range voters {
+			wantAll(t, n, "PUT", "/v1/kv/app/a", "2", true)
+			wantPurge(t, n, true)
+			if members := n.Cluster.Members(); len(members) != 3 {
+				t.Errorf("%s lists %v", n.Name, members)
+			}
+		}
+	})
+}

@@ -112,6 +112,7 @@ func (m *member) callServer() *http.Server {
 	callVoters.Serve(r, govern(m, asLeader(m, m.changeVoters)))
 	callSettle.Serve(r, govern(m, asLeader(m, m.settle)))
 	callYield.Serve(r, govern(m, m.yield))
+	callForget.Serve(r, govern(m, m.forget))
 	callProbe.Serve(r, m.probe)
 	callOwner.Serve(r, m.announcer.response)
 	callApplied.Serve(r, m.appliedHere)

@@ -10,7 +10,6 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
 	"grapevine/kv"
-	"grapevine/kv/gossip"
 )
 
 // ErrVoterStays is the error of New for a node with Options.LeaveOnStop that may vote.
@@ -91,11 +90,8 @@ func (n *Node) ForceLeave(ctx context.Context, node string, revoke bool) error {
 	if _, err := onLeader(ctx, m, callVoters, voterChange{verbRemove, member.ID}, m.changeVoters); err != nil {
 		return err
 	}
-	err = m.gossip.ForceLeave(gossip.NodeID(member.ID))
-	if errors.Is(err, gossip.ErrMemberAlive) || errors.Is(err, gossip.ErrUnknownMember) {
-		return nil
-	}
-	return err
+	m.forgetEverywhere(ctx, member.ID)
+	return nil
 }
 
 // findGone finds a node to remove. A node that gossip has forgotten may still be known to raft, and for a

@@ -54,6 +54,7 @@ type owners struct {
 	pace    func(context.Context)
 	answers func(kv.Entry) bool // nil: no checks
 	log     *slog.Logger
+	started time.Time
 	roster  *roster
 	client  *peer.Client
 	dial    func(ctx context.Context, protocol, node string) (net.Conn, error)
@@ -77,7 +78,7 @@ func (m *member) newOwners() *owners {
 	g, o := m.gossip, m.n.o
 	all := &owners{
 		store: o.Store, self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, log: o.Logger,
-		roster: m.roster, client: m.client, dial: m.dialNode,
+		started: time.Now(), roster: m.roster, client: m.client, dial: m.dialNode,
 		looked: time.Now(), lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
 	}
 	all.loadRecent(all.looked)

@@ -183,7 +183,7 @@ func (m *member) list() []api.Member {
 			newest = a.Rev
 		}
 	}
-	var list []api.Member
+	list := m.remembered()
 	drifted := m.drifted()
 	for _, member := range m.gossip.Members() {
 		at := applied[member.ID].Rev
