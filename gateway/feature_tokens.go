@@ -6,6 +6,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -27,7 +28,14 @@ type tokenState struct {
 }
 
 func (g *Gateway) tokensFeature() feature {
-	g.revoked.Now = g.options.Now
+	// Tokens expire by the system's clock, so a revocation must last until it has expired by both.
+	g.revoked.Now = func() time.Time {
+		now := time.Now()
+		if cluster := g.options.Now(); cluster.Before(now) {
+			return cluster
+		}
+		return now
+	}
 	f := feature{
 		read: func(view kv.View) {
 			g.keys.Read(view)
