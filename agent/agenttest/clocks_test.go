@@ -65,6 +65,19 @@ func TestSkewIsReportedAndCorrected(t *testing.T) {
 	})
 }
 
+func TestNodeKnowsTheTimeWhenItIsReady(t *testing.T) {
+	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
+		awaitTrueTime(s)
+		for _, n := range []*agenttest.Simulated{otherVoter(s), s.Nodes[3]} {
+			restartWithClock(n, 20*time.Minute)
+			n.Await("its cluster's data", time.Minute, n.Cluster.CaughtUp)
+			if off := time.Until(n.ClusterTime()); off.Abs() > time.Second {
+				t.Errorf("%s is ready with a time that is off by %v", n.Name, off)
+			}
+		}
+	})
+}
+
 func TestDelayIsNoSkew(t *testing.T) {
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
 		leader, edge := s.AwaitLeader(time.Minute), s.Nodes[3]

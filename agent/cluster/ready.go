@@ -52,6 +52,9 @@ func (m *member) awaitCluster(ctx context.Context) {
 			return
 		}
 	}
+	timing, cancel := context.WithTimeout(ctx, catchUpCall)
+	_ = m.measureTime(timing) // windows and schedules need it; after an error, the node's own clock is used for a moment
+	cancel()
 	m.awaitInstances(ctx)
 	rev := n.o.Store.View().Rev()
 	for n.o.Gateway != nil && n.serves().rev.Compare(rev) < 0 && sleep.For(ctx, catchUpEvery/10) {
