@@ -170,6 +170,23 @@ func TestNodeWithoutLinkToTheLeaderNamesAnother(t *testing.T) {
 	})
 }
 
+// The last edge reaches only another one that can't reach the leader either.
+func TestNodeFarFromTheLeaderSaysSo(t *testing.T) {
+	simulate(t, 1, 3, func(t *testing.T, s *agenttest.Simulation) {
+		for i, a := range s.Nodes {
+			for _, b := range s.Nodes[min(i+2, len(s.Nodes)):] {
+				cutBetween(s, a, b)
+			}
+		}
+		<-time.After(time.Minute)
+		last := s.Nodes[3]
+		awaitServed(last, s.Nodes[0].MustSet("app/a", "1"), 30*time.Second)
+		if _, err := last.Set("app/a", "2", 10*time.Second); err == nil || !strings.Contains(err.Error(), "0 of 1 voters can be reached, not node-1") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 func TestNodeThatAcceptsNoTCPIsReported(t *testing.T) {
 	simulateWithEvents(t, 2, func(t *testing.T, s *agenttest.Simulation) {
 		leader, x, other := s.Nodes[0], s.Nodes[1], s.Nodes[2]

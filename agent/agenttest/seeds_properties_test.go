@@ -120,7 +120,9 @@ func (r *seedRun) checkTrueOnAll(e seedEffect, sent time.Time, applied api.Appli
 	for _, n := range r.running() {
 		live := slices.Contains(e.through.group, n) && !n.heardSince.IsZero() && sent.Sub(n.heardSince) > recoveryTime/2
 		owed := n == e.through && r.changed.Before(sent) || live || cutOff && !slices.Contains(e.through.group, n)
-		if owed && !slices.Contains(applied.Missing, n.Name) && !(n.has(e.rev) && e.holds(n)) {
+		// Of two nodes, the one with the quorum can't tell that it is cut off. It must name the other.
+		isNamed := slices.Contains(applied.Missing, n.Name) || len(r.running()) == 2 && slices.Contains(applied.Unreachable, n.Name)
+		if owed && !isNamed && !(n.has(e.rev) && e.holds(n)) {
 			r.violated(successIsTrue, "%s through %s reported %d of %d nodes, but has no effect on %s", e.name, e.through, applied.Nodes, applied.Of, n)
 		}
 	}

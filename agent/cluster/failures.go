@@ -8,6 +8,7 @@ import (
 	"io"
 	"log"
 	"net/http"
+	"slices"
 
 	"grapevine/agent/api"
 	"grapevine/agent/internal/peer"
@@ -132,8 +133,14 @@ func (m *member) noLeader(last error) error {
 	return fmt.Errorf("%w (%v)", m.withDetour(e), last)
 }
 
-// withDetour adds a node that can reach the leader, if only this node can't.
+// withDetour adds a node that can reach the leader, if only this node can't. Gossip counts a voter as reachable if any node
+// reaches it, so withDetour also adds those that don't respond to this one.
 func (m *member) withDetour(e *api.NoQuorumError) *api.NoQuorumError {
+	for _, voter := range m.otherVoters() {
+		if !m.inRaft() && m.epochs.reported(voter) == "" && len(e.Unreachable) < e.Voters && !slices.Contains(e.Unreachable, voter.Name) {
+			e.Unreachable = append(e.Unreachable, voter.Name)
+		}
+	}
 	if d := m.links.current().detour; d.via != "" {
 		e.Leader, e.Via = m.nameOf(d.leader), m.nameOf(d.via)
 	}

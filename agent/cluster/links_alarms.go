@@ -40,7 +40,7 @@ func (l *links) problems() (problems []nodeProblem) {
 		add(events.NodeBehind, self, checkLinks, "node %s is behind: it knows of changes that have not arrived within %s, and serves older routes and access rules", m.n.o.Name, behindAfter)
 	}
 	if failing := found.inbound.failing; !failing.IsZero() && time.Since(failing) >= troubleAfter {
-		add(events.NodeUnreachable, self, checkFirewall, "other nodes can't connect to node %s over TCP, so it misses purges and the counts of rate limits", m.n.o.Name)
+		add(events.NodeUnreachable, self, checkFirewall, "other nodes can't connect to node %s over TCP, so it may miss purges and the counts of rate limits", m.n.o.Name)
 	}
 	for _, id := range slices.Sorted(maps.Keys(found.troubled)) {
 		t := found.troubled[id]
