@@ -17,6 +17,7 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/internal/revocation"
 	"grapevine/internal/rollout"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -190,6 +191,7 @@ func TestNewLeaderWithAWrongClockKeepsTheDeadline(t *testing.T) {
 }
 
 func TestWrongDateAtTheStart(t *testing.T) {
+	testutil.Slow(t)
 	for _, role := range []string{"voter", "edge"} {
 		for _, offset := range []time.Duration{-fiveYears, fiveYears} {
 			t.Run(role+" "+offset.String(), func(t *testing.T) {
@@ -202,7 +204,7 @@ func TestWrongDateAtTheStart(t *testing.T) {
 					restartWithClock(n, offset)
 					n.Await("an alarm about the clock", time.Minute, func() bool { return alarmAbout(n, "according to this node's clock") != "" })
 					leader.MustSet(shopKey, respond("/shop", "new"))
-					time.Sleep(3 * time.Minute)
+					time.Sleep(90 * time.Second)
 
 					n.SetClock(0)
 					s.AwaitEqual(time.Minute)
@@ -215,6 +217,7 @@ func TestWrongDateAtTheStart(t *testing.T) {
 }
 
 func TestSoleVoterWithAWrongDateDeletesNothing(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
 		voter, edge := s.Nodes[0], s.Nodes[1]
 		entry := revocation.Entry{Subject: "ann", At: time.Now(), Expires: time.Now().Add(720 * time.Hour)}

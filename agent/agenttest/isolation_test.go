@@ -66,6 +66,7 @@ func TestCutOffNodeKeepsServices(t *testing.T) {
 
 // After most nodes have died, an instance is shown as long as it responds.
 func TestMostNodesDie(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 1, 4, func(t *testing.T, s *agenttest.Simulation) {
 		n, dead := s.Nodes[1], s.Nodes[2:]
 		var repaired atomic.Bool

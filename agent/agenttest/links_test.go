@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/memnet"
@@ -82,6 +83,9 @@ func TestServerWithoutLinkToTheLeaderCatchesUp(t *testing.T) {
 	for name, fault := range faults {
 		for _, role := range []string{"voter", "learner"} {
 			t.Run(name+"/"+role, func(t *testing.T) {
+				if role == "learner" {
+					testutil.Slow(t)
+				}
 				simulate(t, 4, 0, func(t *testing.T, s *agenttest.Simulation) {
 					leader := s.AwaitLeader(10 * time.Second)
 					var f *agenttest.Simulated
@@ -254,6 +258,7 @@ func TestOthersReportANodeThatIsBehind(t *testing.T) {
 
 // Restarts, deaths and new nodes are no faults of links.
 func TestOrdinaryChangesRaiseNoAlarm(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 3, 2, func(t *testing.T, s *agenttest.Simulation) {
 		token := s.Nodes[0].Token("edge")
 		for second := range 150 {
@@ -283,6 +288,7 @@ func TestOrdinaryChangesRaiseNoAlarm(t *testing.T) {
 
 // With eight nodes, the learners' places are taken when the voter returns, so the leader never calls it again.
 func TestVoterThatWasRemovedWhileAwayBecomesAnEdge(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 8, 0, func(t *testing.T, s *agenttest.Simulation) {
 		leader, followers := leaderAndFollowers(s)
 		away := followers[0]

@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/internal/progress"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -71,6 +72,7 @@ func watchLeader(t *testing.T, leader *agenttest.Simulated) (check func()) {
 
 // 5 MB take 40 s at 1 Mbit/s, so the time limit allows for one transfer, and not for two.
 func TestNodeBehindASlowLinkCatchesUp(t *testing.T) {
+	testutil.Slow(t)
 	for _, role := range []string{"voter", "edge"} {
 		t.Run(role, func(t *testing.T) {
 			simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
@@ -78,7 +80,8 @@ func TestNodeBehindASlowLinkCatchesUp(t *testing.T) {
 				n := map[string]*agenttest.Simulated{"voter": followers[0], "edge": s.Nodes[3]}[role]
 				n.Stop()
 				writeLarge(t, leader, "a", 1_000_000)
-				rev := writeLarge(t, leader, "b", 4_000_000)
+				writeLarge(t, leader, "b", 4_000_000)
+				rev := leader.MustSet("app/last", "1")
 				slowest(s, n)
 				defer watchLeader(t, leader)()
 				awaitServed(n.Start(), rev, 75*time.Second)
@@ -89,6 +92,7 @@ func TestNodeBehindASlowLinkCatchesUp(t *testing.T) {
 
 // The write crosses slow links three times: to the leader, to the followers, and back to the edge.
 func TestLargestWriteOverSlowLinks(t *testing.T) {
+	testutil.Slow(t)
 	for _, isFollowerDown := range []bool{false, true} {
 		t.Run(fmt.Sprint("follower down ", isFollowerDown), func(t *testing.T) {
 			simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
