@@ -60,7 +60,7 @@ func memberTable(members []api.Member, detailed bool) command.Table {
 		t.Head = append(t.Head, "ID", "LEADER", "ASKED")
 	}
 	for _, m := range members {
-		role := roleOf(m.Role, m.Demoted)
+		role := roleOf(m.Role, m.Demoted) + restrictions(m.ReadOnly, m.AllowAnnounce)
 		if m.NoGateway {
 			role += ", no gateway"
 		}

@@ -24,6 +24,8 @@ func (p *program) token() *urfave.Command {
 				"only the token.",
 			Flags: []urfave.Flag{
 				&urfave.StringFlag{Name: "role", Value: "voter", Usage: "`ROLE` of the new nodes: voter (the cluster decides whether they vote) or edge (never votes)"},
+				&urfave.BoolFlag{Name: "read-only", Usage: "with --role edge: other nodes let the new nodes change nothing"},
+				&urfave.BoolFlag{Name: "allow-announce", Usage: "with --read-only: the new nodes may announce instances, also with tunnels"},
 				&urfave.StringFlag{Name: "ttl", Usage: "valid for `DURATION` (default 24h)"},
 				&urfave.StringFlag{Name: "uses", Usage: "valid for `NUMBER` nodes (default: any number)"},
 			},
@@ -45,7 +47,13 @@ func (p *program) token() *urfave.Command {
 const tokensCheck = "agent token list"
 
 func (s *session) runTokenJoin(c *urfave.Context) error {
-	wish := api.TokenRequest{Role: c.String("role"), TTL: c.String("ttl")}
+	wish := api.TokenRequest{Role: c.String("role"), TTL: c.String("ttl"), ReadOnly: c.Bool("read-only"), AllowAnnounce: c.Bool("allow-announce")}
+	if wish.ReadOnly && wish.Role != "edge" {
+		return command.UsageError("--read-only: only an edge can be read-only; use --role edge")
+	}
+	if wish.AllowAnnounce && !wish.ReadOnly {
+		return command.UsageError("--allow-announce: only with --read-only, because other nodes may always announce")
+	}
 	if text := c.String("uses"); text != "" {
 		uses, err := strconv.ParseUint(text, 10, 16)
 		if err != nil || uses == 0 {
@@ -58,12 +66,23 @@ func (s *session) runTokenJoin(c *urfave.Context) error {
 	if err := s.Change(c.Context, r, wish, &made); err != nil {
 		return err
 	}
-	s.Say("token %s admits %s, each as %s, until %s", made.ID, admits(made.Uses), made.Role, made.Expires.Format(time.RFC3339))
+	s.Say("token %s admits %s, each as %s, until %s", made.ID, admits(made.Uses), made.Role+restrictions(made.ReadOnly, made.AllowAnnounce), made.Expires.Format(time.RFC3339))
 	s.Say("on a new node: agent run --join TOKEN")
 	return command.PrintOne(s.Out, made, made.Secret, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, made.Secret)
 		return err
 	})
+}
+
+// restrictions returns what follows the role of a read-only edge, or "" for other nodes.
+func restrictions(readOnly, allowAnnounce bool) string {
+	switch {
+	case allowAnnounce:
+		return ", read-only, may announce"
+	case readOnly:
+		return ", read-only"
+	}
+	return ""
 }
 
 func admits(uses int) string {
@@ -105,7 +124,7 @@ func tokenTable(tokens []listedToken, now time.Time) command.Table {
 			used = fmt.Sprintf("%d/%d", token.Used, token.Uses)
 		}
 		t.Rows = append(t.Rows, []string{
-			token.ID, token.Role, token.State, used, command.Age(token.Created, now), expires, token.Kind, prefixes,
+			token.ID, token.Role + restrictions(token.ReadOnly, token.AllowAnnounce), token.State, used, command.Age(token.Created, now), expires, token.Kind, prefixes,
 		})
 	}
 	return t

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"grapevine/agent"
+	"grapevine/agent/api"
+	"grapevine/agent/identity"
 	"grapevine/internal/porttest"
 )
 
@@ -187,13 +189,17 @@ func (n *Node) Get(path string) (int, string) {
 	return response.StatusCode, string(body)
 }
 
-// Token creates a join token for a role.
+// Token creates a join token for a role: voter, edge, read-only-edge or read-only-announcing-edge.
 func (n *Node) Token(role string) string {
 	n.t.Helper()
+	request := api.TokenRequest{Role: role}
+	if r := identity.Role(role); r.ReadOnly() {
+		request = api.TokenRequest{Role: string(identity.Edge), ReadOnly: true, AllowAnnounce: r == identity.AnnouncingEdge}
+	}
 	var made struct {
 		Token string `json:"token"`
 	}
-	n.MustCall(http.MethodPost, "/v1/tokens", map[string]any{"role": role}, &made)
+	n.MustCall(http.MethodPost, "/v1/tokens", request, &made)
 	return made.Token
 }
 

@@ -111,6 +111,8 @@ type Receipt struct {
 type TokenWish struct {
 	// Role is voter or edge.
 	Role string
+	// ReadOnly admits read-only edges, and AllowAnnounce lets those announce instances.
+	ReadOnly, AllowAnnounce bool
 	// TTL is the token's lifetime; zero means the cluster's default.
 	TTL time.Duration
 	// Uses is the number of nodes that it admits; zero means any number.

@@ -29,6 +29,9 @@ type Member struct {
 	Demoted   bool   `json:"demoted,omitempty" doc:"an operator demoted it: it gets no vote until it is promoted"`
 	NoGateway bool   `json:"noGateway,omitempty" doc:"it runs no gateway, so writes don't wait for it"`
 
+	ReadOnly      bool `json:"readOnly,omitempty" doc:"it is a read-only edge: other nodes let it change nothing"`
+	AllowAnnounce bool `json:"allowAnnounce,omitempty" doc:"it is a read-only edge that may announce instances"`
+
 	Replaces string `json:"replaces,omitempty" doc:"the id of the dead node that had this address before; force-leave removes that node"`
 
 	UDPBlocked bool `json:"udpBlocked,omitempty" doc:"the node that answers reaches it only over TCP: UDP packets are lost in one direction or both"`
@@ -86,4 +89,7 @@ type Token struct {
 	Uses    int       `json:"uses" doc:"how many nodes can join with it; 0: any number"`
 	Used    int       `json:"used" doc:"how many nodes have joined with it, if uses are counted"`
 	State   string    `json:"state" doc:"live, expired or used-up"`
+
+	ReadOnly      bool `json:"readOnly,omitempty" doc:"it admits read-only edges, which other nodes let change nothing"`
+	AllowAnnounce bool `json:"allowAnnounce,omitempty" doc:"these read-only edges may announce instances"`
 }

@@ -10,6 +10,9 @@ type TokenRequest struct {
 	Role string `json:"role,omitempty" doc:"what joining nodes may become: voter (the default), which may later vote, or edge, which never does"`
 	TTL  string `json:"ttl,omitempty" doc:"how long nodes can join with the token, such as 30m or 24h (the default)"`
 	Uses int    `json:"uses,omitempty" doc:"how many nodes can join with it; 0: any number"`
+
+	ReadOnly      bool `json:"readOnly,omitempty" doc:"with the role edge: other nodes let the joining nodes change nothing; needs feature level 3 on all nodes"`
+	AllowAnnounce bool `json:"allowAnnounce,omitempty" doc:"with readOnly: the joining nodes may announce instances, also with tunnels"`
 }
 
 // NewToken is the response to it.
@@ -44,13 +47,19 @@ func (a *API) createToken(c *call) error {
 }
 
 func (t TokenRequest) wish() (TokenWish, error) {
-	wish := TokenWish{Role: t.Role, Uses: t.Uses}
+	wish := TokenWish{Role: t.Role, Uses: t.Uses, ReadOnly: t.ReadOnly, AllowAnnounce: t.AllowAnnounce}
 	switch t.Role {
 	case "":
 		wish.Role = "voter"
 	case "voter", "edge":
 	default:
 		return wish, fail(codeBadRequest, "role %q: must be voter or edge", t.Role)
+	}
+	if t.ReadOnly && wish.Role != "edge" {
+		return wish, fail(codeBadRequest, "readOnly: only an edge can be read-only; set the role to edge")
+	}
+	if t.AllowAnnounce && !t.ReadOnly {
+		return wish, fail(codeBadRequest, "allowAnnounce: only for read-only edges, because other nodes may always announce")
 	}
 	if t.Uses < 0 {
 		return wish, fail(codeBadRequest, "uses %d: is below zero", t.Uses)

@@ -84,7 +84,7 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 		}
 	}
 	id, joined, err := identity.Join(ctx, n.identity(), identity.Joining{
-		Token: j.Token, Seeds: j.Seeds, Role: n.o.Role, Version: n.o.Version, Address: n.advertise.Address.String(),
+		Token: j.Token, Seeds: j.Seeds, Role: n.o.Role, Version: n.o.Version, Level: FeatureLevel, Address: n.advertise.Address.String(),
 		Adopt: true, // mayGiveUp has checked it
 		Dial:  n.dialToJoin, Logger: n.o.Logger,
 	})

@@ -28,9 +28,14 @@ func (n *Node) CreateToken(ctx context.Context, wish api.TokenWish) (secret stri
 	if err := m.mayGovern(); err != nil {
 		return "", api.Token{}, err
 	}
-	role, err := identity.ParseRole(wish.Role)
+	role, err := roleOf(wish)
 	if err != nil {
 		return "", api.Token{}, &api.RefusedError{Reason: err.Error()}
+	}
+	if role.ReadOnly() {
+		if err := m.awaitReadOnlyLevel(ctx); err != nil {
+			return "", api.Token{}, err
+		}
 	}
 	if err := n.SyncClock(ctx); err != nil {
 		return "", api.Token{}, err
@@ -48,6 +53,20 @@ func (n *Node) CreateToken(ctx context.Context, wish api.TokenWish) (secret stri
 	return token.Encode(), n.shown(record), nil
 }
 
+// roleOf returns the role in the certificates of the nodes that a token admits.
+func roleOf(wish api.TokenWish) (identity.Role, error) {
+	role, err := identity.ParseRole(wish.Role)
+	switch {
+	case err != nil || !wish.ReadOnly && !wish.AllowAnnounce:
+		return role, err
+	case role != identity.Edge || !wish.ReadOnly:
+		return "", errors.New("only an edge can be read-only, and only a read-only edge needs permission to announce")
+	case wish.AllowAnnounce:
+		return identity.AnnouncingEdge, nil
+	}
+	return identity.ReadOnlyEdge, nil
+}
+
 // seedAddresses returns the addresses of this node and of some others, voters first.
 func (m *member) seedAddresses() []string {
 	others := m.others()
@@ -60,10 +79,14 @@ func (m *member) seedAddresses() []string {
 }
 
 func (n *Node) shown(r identity.TokenRecord) api.Token {
-	return api.Token{
+	token := api.Token{
 		ID: r.ID, Role: string(r.Role), Created: r.Created, Expires: r.Expires, Uses: r.Uses, Used: len(r.UsedBy),
 		State: string(r.State(n.o.Clock.Now())),
 	}
+	if r.Role.ReadOnly() {
+		token.Role, token.ReadOnly, token.AllowAnnounce = string(identity.Edge), true, r.Role == identity.AnnouncingEdge
+	}
+	return token
 }
 
 // Tokens: see api.Cluster.
@@ -221,7 +244,7 @@ func (m *member) askWithToken(ctx context.Context) ([]byte, error) {
 	seeds := slices.Clone(n.o.Join.seeds())
 	rand.Shuffle(len(seeds), func(i, j int) { seeds[i], seeds[j] = seeds[j], seeds[i] }) // a silent one may use up the time
 	return m.id.AskWithToken(ctx, identity.Joining{
-		Token: n.o.Join.Token, Seeds: seeds, Version: n.o.Version, Address: n.advertise.Address.String(), Dial: n.dialToJoin,
+		Token: n.o.Join.Token, Seeds: seeds, Version: n.o.Version, Level: FeatureLevel, Address: n.advertise.Address.String(), Dial: n.dialToJoin,
 	})
 }
 

@@ -32,9 +32,10 @@ type Joining struct {
 	Token Token
 	// Seeds replace the token's seeds, if there are any.
 	Seeds []string
-	// Role is the requested role; "" means the token's.
+	// Role is the requested role; "" means the token's. With a token for read-only edges, Edge does too.
 	Role    Role
 	Version string
+	Level   int    // the program's feature level
 	Address string // that the node will advertise; "" to use the observed one
 	// Adopt allows the node to leave its current cluster. Its identity there is lost.
 	Adopt  bool
@@ -79,6 +80,9 @@ func Join(ctx context.Context, o Options, j Joining) (*Identity, Joined, error) 
 // prepare checks everything that needs no connection, and returns the node's key.
 func (j *Joining) prepare(o Options) (ed25519.PrivateKey, error) {
 	j.Role = cmp.Or(j.Role, j.Token.Role)
+	if j.Role == Edge && j.Token.Role.ReadOnly() {
+		j.Role = j.Token.Role
+	}
 	if len(j.Seeds) == 0 {
 		j.Seeds = j.Token.Seeds
 	}
@@ -127,8 +131,8 @@ func (j *Joining) round(ctx context.Context, o Options, key ed25519.PrivateKey) 
 	return nil, errors.Join(errs...)
 }
 
-// ask sends the request to one node. If the node is an edge and the token is for voters, it does not get the
-// token, but only returns the addresses of voters.
+// ask sends the request to one node. If the node is read-only, or an edge and the token is for voters, it does not get
+// the token, but only returns the addresses of voters.
 func (j *Joining) ask(ctx context.Context, o Options, key ed25519.PrivateKey, address string, redirect bool) (*JoinAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
@@ -136,7 +140,7 @@ func (j *Joining) ask(ctx context.Context, o Options, key ed25519.PrivateKey, ad
 	if err != nil {
 		return nil, err
 	}
-	if peer.Role == Voter || j.Token.Role != Voter {
+	if !peer.Role.ReadOnly() && peer.Role.includes(j.Token.Role) {
 		return j.request(ctx, o, key, conn)
 	}
 	var voters votersAnswer
@@ -171,7 +175,7 @@ func (j *Joining) request(ctx context.Context, o Options, key ed25519.PrivateKey
 	}
 	return AskToJoin(ctx, conn, &JoinRequest{
 		Cluster: j.Token.Cluster, Secret: j.Token.Secret, Node: o.Node, Role: j.Role,
-		Request: request, Version: j.Version, Address: j.Address, Time: o.Clock.Now(),
+		Request: request, Version: j.Version, Level: j.Level, Address: j.Address, Time: o.Clock.Now(),
 	})
 }
 

@@ -34,6 +34,8 @@ type DoorOptions struct {
 	Use func(ctx context.Context, id, node string, key PublicKey) error
 	// Holder returns the key of a known node, so that no other node can take over its id; nil: no node is known.
 	Holder func(node string) (PublicKey, bool)
+	// Check may refuse a request that has a valid token, before the token's use is counted; nil: none is refused.
+	Check func(*JoinRequest) *Refusal
 	// Seeds returns addresses of members, and Voters those of voters; each may be nil.
 	Seeds, Voters func() []string
 	// Forward sends a request to a voter if this node is an edge, using Dial with gv-join/1 and AskToJoin. nil:
@@ -122,6 +124,11 @@ func (d *Door) decide(ctx context.Context, request *JoinRequest) (*JoinAnswer, e
 	if err != nil {
 		return nil, err
 	}
+	if d.Check != nil {
+		if refusal := d.Check(request); refusal != nil {
+			return nil, refusal
+		}
+	}
 	if err := d.use(ctx, record, request.Node, key); err != nil {
 		return nil, err
 	}
@@ -156,6 +163,9 @@ func (d *Door) checkToken(request *JoinRequest) (TokenRecord, error) {
 	}
 	if request.Role == Voter && record.Role != Voter {
 		return TokenRecord{}, refuse(ReasonRole, "join token %s: is for edges, but node %s wants to be a voter; join as an edge, or with a token for voters", id, request.Node)
+	}
+	if !record.Role.includes(request.Role) {
+		return TokenRecord{}, refuse(ReasonRole, "join token %s: is for the role %s, but node %s wants the role %s", id, record.Role, request.Node, request.Role)
 	}
 	now := d.Self.time()
 	if record.State(now) == TokenExpired {
@@ -237,7 +247,7 @@ func (d *Door) forward(ctx context.Context, request *JoinRequest) (*JoinAnswer, 
 	return nil, refuse(ReasonVoter, "node %s is an edge, and could not reach a voter: %v", d.Self.Node(), err)
 }
 
-// voters returns the addresses of voters to the holder of a voter's token.
+// voters returns the addresses of voters to the holder of a token that this node must not see.
 func (d *Door) voters(w http.ResponseWriter, r *http.Request) {
 	var request votersRequest
 	if err := readBody(w, r, &request); err != nil {
@@ -245,7 +255,7 @@ func (d *Door) voters(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	record, known := d.Token(request.Token)
-	if !known || record.Role != Voter || record.State(d.Self.time()) == TokenExpired {
+	if !known || record.Role != Voter && !d.Self.Role().ReadOnly() || record.State(d.Self.time()) == TokenExpired {
 		reply(w, nil, refuse(ReasonUnknown, "join token %s: is not a valid token for voters on this node", shorten(request.Token)))
 		return
 	}

@@ -35,6 +35,8 @@ type JoinRequest struct {
 	Version string    `json:"version"` // of its program
 	Address string    `json:"address"` // that it will advertise, host:port; "" to use the observed one
 	Time    time.Time `json:"time"`    // by its clock
+	// Level is the feature level of its program. Programs below level 3 send none.
+	Level int `json:"level,omitempty"`
 	// Forwarded is set by a node that forwards the request. It is forwarded only once.
 	Forwarded bool `json:"forwarded,omitempty"`
 }
@@ -53,7 +55,7 @@ type JoinAnswer struct {
 	Observed string `json:"observed"`
 }
 
-// votersRequest contains the id of a voter's token, without its secret.
+// votersRequest contains the id of a token, without its secret.
 type votersRequest struct {
 	Token string `json:"token"`
 }

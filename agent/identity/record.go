@@ -62,7 +62,7 @@ func (r TokenRecord) Key() string { return TokenPrefixKey + r.ID }
 
 // NeedsQuorum reports whether the voters have to agree on an admission: if uses are counted, or the cluster's
 // private keys are handed out.
-func (r TokenRecord) NeedsQuorum() bool { return r.Uses > 0 || r.Role != Edge }
+func (r TokenRecord) NeedsQuorum() bool { return r.Uses > 0 || r.Role == Voter }
 
 // matches compares in constant time.
 func (r TokenRecord) matches(secret Secret) bool {

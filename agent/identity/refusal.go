@@ -15,10 +15,11 @@ const (
 	ReasonUnknown  Reason = "unknown-token" // revoked, or not replicated to this node yet
 	ReasonExpired  Reason = "expired"       // the token has expired
 	ReasonUsedUp   Reason = "used-up"       // the token has no uses left
-	ReasonRole     Reason = "role"          // an edge's token was used to request a voter
+	ReasonRole     Reason = "role"          // the token does not grant the requested role
 	ReasonClock    Reason = "clock"         // the clocks differ too much
 	ReasonRevoked  Reason = "revoked"       // the node was removed from the cluster
 	ReasonTaken    Reason = "taken"         // another key has the node's id
+	ReasonLevel    Reason = "level"         // read-only edges and older nodes would share the cluster
 	ReasonVoter    Reason = "ask-a-voter"   // only a voter can accept the node, and this node reaches none
 	ReasonNoQuorum Reason = "no-quorum"     // the voters could not agree in time
 	ReasonBusy     Reason = "busy"          // too many concurrent joins

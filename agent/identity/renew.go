@@ -69,6 +69,9 @@ func (i *Identity) Expired() bool { return !i.Insecure() && !i.valid() }
 // token authenticates the node. The node keeps its role.
 func (i *Identity) AskWithToken(ctx context.Context, j Joining) (certificate []byte, err error) {
 	j.Role = i.Role()
+	if j.Token.Role.ReadOnly() && !j.Token.Role.includes(j.Role) {
+		return nil, refuse(ReasonRole, "%s is for the role %s, but this node has the role %s", j.Token, j.Token.Role, j.Role)
+	}
 	if _, err := j.prepare(i.options); err != nil {
 		return nil, err
 	}

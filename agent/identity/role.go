@@ -15,11 +15,27 @@ const (
 	Voter Role = "voter"
 	// Edge serves, gossips and announces, and never votes.
 	Edge Role = "edge"
+	// ReadOnlyEdge serves, and other nodes let it change nothing. Nodes below feature level 3 reject its certificate.
+	ReadOnlyEdge Role = "read-only-edge"
+	// AnnouncingEdge is a ReadOnlyEdge that may announce instances.
+	AnnouncingEdge Role = "read-only-announcing-edge"
 )
+
+// allRoles lists the roles. Each has all rights of those after it.
+var allRoles = []Role{Voter, Edge, AnnouncingEdge, ReadOnlyEdge}
+
+// ReadOnly reports whether the role is that of a read-only edge, which may announce or not.
+func (r Role) ReadOnly() bool { return r == ReadOnlyEdge || r == AnnouncingEdge }
+
+// includes reports whether r has all rights of other.
+func (r Role) includes(other Role) bool {
+	i := slices.Index(allRoles, r)
+	return i >= 0 && slices.Contains(allRoles[i:], other)
+}
 
 // ParseRole reads a role's name.
 func ParseRole(s string) (Role, error) {
-	if role := Role(s); role == Voter || role == Edge {
+	if role := Role(s); slices.Contains(allRoles, role) {
 		return role, nil
 	}
 	return "", fmt.Errorf("role %q: want voter or edge", shorten(s))
@@ -37,11 +53,11 @@ const (
 
 // speakers maps protocols to the roles that may speak them, on either side. ProtocolJoin requires no role.
 var speakers = map[string][]Role{
-	ProtocolMembers: {Voter, Edge},
+	ProtocolMembers: {Voter, Edge, AnnouncingEdge, ReadOnlyEdge},
 	ProtocolRaft:    {Voter},
-	ProtocolTunnel:  {Voter, Edge},
-	ProtocolSpread:  {Voter, Edge},
-	ProtocolPeer:    {Voter, Edge},
+	ProtocolTunnel:  {Voter, Edge, AnnouncingEdge, ReadOnlyEdge},
+	ProtocolSpread:  {Voter, Edge, AnnouncingEdge, ReadOnlyEdge},
+	ProtocolPeer:    {Voter, Edge, AnnouncingEdge, ReadOnlyEdge},
 }
 
 // Peer is the node at the other end of a connection.

@@ -80,7 +80,7 @@ func newToken(c *Cluster, role Role, expires time.Time, seeds []string) Token {
 // Encode returns the token as a string: the prefix, then in base64url without padding
 //
 //	length   2 bytes, of everything after it
-//	role     1 byte, 1 voter, 2 edge
+//	role     1 byte, 1 voter, 2 edge, 3 read-only edge, 4 read-only edge that may announce
 //	expires  8 bytes, seconds since 1970
 //	cluster  16 bytes
 //	CA       32 bytes, its SHA-256
@@ -105,7 +105,7 @@ func (t Token) Encode() string {
 }
 
 var (
-	roleBytes  = map[Role]byte{Voter: 1, Edge: 2}
+	roleBytes  = map[Role]byte{Voter: 1, Edge: 2, ReadOnlyEdge: 3, AnnouncingEdge: 4}
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
 

@@ -120,7 +120,7 @@ func (e *EdgeToken) isFresh(text string, known []api.Token) bool {
 }
 
 func isLikeOurs(t api.Token) bool {
-	return t.Role == string(identity.Edge) && t.Uses == 0 && t.Expires.Sub(t.Created).Round(time.Minute) == identity.TokenLife
+	return t.Role == string(identity.Edge) && !t.ReadOnly && t.Uses == 0 && t.Expires.Sub(t.Created).Round(time.Minute) == identity.TokenLife
 }
 
 // removeExpired keeps the list of tokens short. A replaced token stays until it expires, because edges may be about to use it.
