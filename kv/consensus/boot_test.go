@@ -15,6 +15,7 @@ import (
 
 	"grapevine/kv"
 	"grapevine/kv/consensus"
+	"grapevine/kv/memnet"
 )
 
 // onDisk returns a cluster whose nodes store their data on disk.
@@ -375,6 +376,29 @@ func TestHandOver(t *testing.T) {
 		}
 		if err := alive.raft.TransferLeadership(t.Context(), ""); err == nil {
 			t.Error("leadership was transferred, but no other node is alive")
+		}
+	})
+}
+
+// A server that responds to heartbeats, but doesn't receive entries, can't take over. The leader continues.
+func TestWritesContinueAfterAFailedHandOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 17, 3)
+		defer c.stop()
+		c.begin()
+		leader := c.leader()
+		to := c.others(leader)[0]
+		c.net.SetLink(leader.ip, to.ip, memnet.Link{MTU: 1000})
+		for _, key := range []kv.Key{"a", "b"} {
+			leader.mustPut(key, strings.Repeat("x", 20_000))
+			if err := leader.raft.TransferLeadership(t.Context(), to.server); err == nil {
+				t.Fatal("a server that lacks entries has taken over")
+			}
+		}
+		began := time.Now()
+		leader.mustPut("c", "1")
+		if took := time.Since(began); took > 250*time.Millisecond {
+			t.Errorf("the next write took %v", took)
 		}
 	})
 }

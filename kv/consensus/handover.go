@@ -3,15 +3,21 @@ package consensus
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"grapevine/internal/sleep"
 )
 
 // maxTransferTries is the number of attempts. If the first server can't take over, another one may.
 const maxTransferTries = 2
+
+// lagPoll is how often a leader that hands over checks whether its successor has caught up.
+const lagPoll = 5 * time.Millisecond
 
 // TransferLeadership makes another voter the leader, if this node leads. to is the voter's server id. If it is
 // "", the most up-to-date reachable voter is chosen; raft itself might choose a dead one. It returns when the
@@ -62,6 +68,9 @@ func (r *Raft) targets(to string) []Peer {
 }
 
 func (r *Raft) handOverTo(ctx context.Context, i *instance, target Peer) error {
+	if err := r.awaitCurrent(ctx, target.ID); err != nil {
+		return fmt.Errorf("leadership to %s: %w", target.ID, err)
+	}
 	future := i.raft.LeadershipTransferToServer(raft.ServerID(target.ID), raft.ServerAddress(target.Address))
 	done := make(chan error, 1)
 	go func() { done <- i.await(future)[0] }()
@@ -76,6 +85,21 @@ func (r *Raft) handOverTo(ctx context.Context, i *instance, target Peer) error {
 	}
 	if err != nil {
 		return fmt.Errorf("leadership to %s: %w", target.ID, err)
+	}
+	return nil
+}
+
+// awaitCurrent waits until a server has the whole log. Raft would wait for that too, but its second attempt for a server
+// whose replication hangs may never end, and the node then rejects all writes whenever it leads.
+func (r *Raft) awaitCurrent(ctx context.Context, server string) error {
+	deadline := time.Now().Add(r.o.config("").ElectionTimeout)
+	for slices.ContainsFunc(r.Peers(), func(p Peer) bool { return p.ID == server && p.Lag > 0 }) {
+		if time.Now().After(deadline) {
+			return errors.New("the log of that server is behind, and has not caught up in time")
+		}
+		if !sleep.For(ctx, lagPoll) {
+			return ctx.Err()
+		}
 	}
 	return nil
 }
