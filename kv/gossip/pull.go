@@ -255,11 +255,14 @@ func (q *puller) record(s Stream, source Member, err error) {
 	if w == nil {
 		return
 	}
-	if errors.Is(err, errNotVoter) {
-		w.votersFirst = true
-	}
 	if !errors.Is(err, errBusy) {
 		delete(w.sources, source.ID)
+		if maySendSnapshot(source) { // another edge may have a longer history
+			w.votersFirst = false
+		}
+	}
+	if errors.Is(err, errNotVoter) {
+		w.votersFirst = true
 	}
 }
 
