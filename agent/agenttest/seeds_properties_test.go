@@ -1,6 +1,7 @@
 package agenttest_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -234,7 +235,18 @@ func (r *seedRun) checkCatchUp() {
 			}
 		}
 	}
-	r.checkEventually(nodesCatchUp, "is behind", func(n *seedNode) bool { return n.has(goals[n]) })
+	r.checkEventually(nodesCatchUp, "is behind", func(n *seedNode) bool {
+		return n.has(goals[n]) || slices.ContainsFunc(r.reachable(n, r.model.calls), r.needsVoter)
+	})
+}
+
+// needsVoter reports whether the neighbours that are ahead of a node could only send it a snapshot, and are all edges.
+func (r *seedRun) needsVoter(n *seedNode) bool {
+	ahead := r.nodesWhere(func(m *seedNode) bool { return m.Up() && r.model.calls(n, m) && m.served().Compare(n.served()) > 0 })
+	return len(ahead) > 0 && !slices.ContainsFunc(ahead, func(m *seedNode) bool {
+		_, err := m.Store.History("", n.served(), 1)
+		return m.Role() != "edge" || !errors.Is(err, kv.ErrCompacted)
+	})
 }
 
 // checkEventually checks that a condition becomes true at least once on each running node.

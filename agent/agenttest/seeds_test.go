@@ -289,6 +289,10 @@ func (r *seedRun) violated(property, format string, args ...any) {
 func (r *seedRun) report(t *testing.T, withSchedule bool) {
 	if cause := recover(); cause != nil {
 		t.Errorf("seed %d: %v", r.seed, cause)
+		if withSchedule {
+			stacks := make([]byte, 1<<20)
+			t.Logf("%s", stacks[:runtime.Stack(stacks, true)])
+		}
 	}
 	if r.violation != "" {
 		t.Errorf("seed %d violates: %s", r.seed, r.violation)
