@@ -251,6 +251,10 @@ func (e *examination) checkExposure() {
 			e.add(levelAdvice, row.fix, "%s: %s", row.what, some(row.names))
 		}
 	}
+	for _, name := range e.exposure.Trusting {
+		e.add(levelAdvice, "make sure that each of these proxies sets or removes the headers; otherwise remove it from trustedProxies in gateway/listeners/"+name,
+			"listener %s accepts identity headers, such as X-User-Id, from its own trustedProxies, because trustHeaders is set in gateway/config/identity", name)
+	}
 	for _, notice := range e.exposure.Notices {
 		e.add(levelAdvice, e.fixValue(notice), "%s", notice.Error())
 	}

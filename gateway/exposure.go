@@ -13,12 +13,14 @@ type Exposure struct {
 	Open      []string     `json:"open" doc:"ids of the live routes that forward requests of any client"`
 	Unlimited []string     `json:"unlimited" doc:"ids of the live routes that forward requests without limits"`
 	Unbound   []string     `json:"unbound" doc:"names of the consumers that may use every route that accepts their API key or password"`
+	Trusting  []string     `json:"trusting,omitempty" doc:"names of the listeners whose own trustedProxies may send identity headers, such as X-User-Id"`
 	Notices   []spec.Fault `json:"notices" doc:"remarks on the values in keys and files, for example on a setting that trusts every client"`
 }
 
 // Exposure checks every route and value, so call it only on request.
 func (t *Table) Exposure() Exposure {
 	e := Exposure{Open: []string{}, Unlimited: []string{}, Unbound: []string{}, Notices: []spec.Fault{}}
+	e.Trusting = t.trustingListeners()
 	access := t.plan.Settings.Access
 	everyone := access != nil && includesAll(access.IPAllowList)
 	for key, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {

@@ -2,8 +2,11 @@ package gateway
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/identity"
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/plan"
@@ -12,15 +15,16 @@ import (
 
 type headerTable struct {
 	headers  headers.Policy
-	proxied  headers.Proxies // peers whose connections may begin with a PROXY protocol header
-	setters  headers.Setters // of the routes
+	trust    headers.Trust         // see useTrust
+	isListed func(netip.Addr) bool // trust.Listed.Includes, which a request would have to allocate
+	setters  headers.Setters       // of the routes
 	identity *identity.Headers
 }
 
 func (g *Gateway) headersFeature() feature {
 	return feature{
 		begin: func(c *compiler) {
-			c.proxied, c.identity, c.setters = headers.NewProxies(c.plan.Settings.Headers.ProxyProtocol), newIdentity(c.plan), c.previous.setters
+			c.identity, c.setters = newIdentity(c.plan), c.previous.setters
 		},
 		count: func(c *compiler, r *route, n int) {
 			if c.setters.AddRoute(n, r.planned); r.replaced != nil {
@@ -30,6 +34,7 @@ func (g *Gateway) headersFeature() feature {
 		finish: func(c *compiler) {
 			passed, _ := c.plan.PassedHeaders()
 			c.headers = headers.NewPolicy(c.plan.Settings, c.setters, c.plan.Settings.Auth != nil || c.hasInvalidAuth(), passed)
+			c.useTrust(nil)
 		},
 		lint: func(t *Table) []spec.Fault {
 			_, removed := t.plan.PassedHeaders()
@@ -40,6 +45,37 @@ func (g *Gateway) headersFeature() feature {
 			return t.lintTrust(key, "trustHeaders", v.TrustHeaders)
 		}),
 	}
+}
+
+// useTrust applies the trust of a listener to all that depends on it. own may be nil.
+func (t *Table) useTrust(own *spec.Listener) {
+	t.trust = headers.NewTrust(&t.plan.Settings.Headers, own)
+	t.headers, t.isListed, t.tracer = t.headers.Trusting(t.trust), t.trust.Listed.Includes, t.newTracer()
+}
+
+// listedProxies implements tenancy.Options.OwnProxies. A dry run counts as a request of a listed proxy, if there is one.
+func listedProxies(x *exchange.Exchange) func(netip.Addr) bool {
+	t := x.Table.(*Table)
+	if x.DryRun != nil {
+		return func(netip.Addr) bool { return t.trust.Listed.Any() }
+	}
+	return t.isListed
+}
+
+// listsProxies reports whether a listener has listed proxies. It reads the plan, so it also works for the result of with.
+func (t *Table) listsProxies(name spec.ListenerName) bool {
+	return headers.NewTrust(&t.plan.Settings.Headers, t.plan.Settings.Listeners[name].Spec).Listed.Any()
+}
+
+// trustingListeners returns the listeners whose own proxies may send identity headers.
+func (t *Table) trustingListeners() (names []string) {
+	for name, l := range t.plan.Settings.Listeners {
+		if t.plan.Settings.Identity.TrustHeaders && l.Spec != nil && len(l.Spec.TrustedProxies) > 0 {
+			names = append(names, string(name))
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // newIdentity returns the headers that tell backends who the caller is.
@@ -60,7 +96,8 @@ func (g *Gateway) ProxyProtocol(peer netip.Addr) bool {
 
 // lintTrust checks a setting that trusts headers of the listed proxies.
 func (t *Table) lintTrust(key, field string, trusts bool) []spec.Fault {
-	if !trusts || len(t.plan.Settings.Headers.TrustedProxies) > 0 {
+	listeners := append(slices.Collect(maps.Keys(t.plan.Settings.Listeners)), spec.ListenerHTTP, spec.ListenerHTTPS)
+	if !trusts || slices.ContainsFunc(listeners, t.listsProxies) {
 		return nil
 	}
 	return []spec.Fault{{Key: key, Field: field, Problem: "has no effect: trustedProxies in gateway/config/headers lists no proxy"}}
@@ -68,6 +105,9 @@ func (t *Table) lintTrust(key, field string, trusts bool) []spec.Fault {
 
 // lintConditions finds conditions on headers that clients can't send.
 func (t *Table) lintConditions(r *route) (found []spec.Fault) {
+	if t.plan.Settings.Identity.TrustHeaders && slices.ContainsFunc(r.planned.Spec.ServedOn(), t.listsProxies) {
+		return nil
+	}
 	for i, condition := range r.planned.Spec.Headers {
 		absent := condition.Present != nil && !*condition.Present
 		if !absent && t.headers.Hides([]byte(condition.Name)) {

@@ -13,7 +13,6 @@ import (
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2"
 	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
@@ -37,8 +36,7 @@ type listenerTable struct {
 
 // listener is what a copy has in addition to a table.
 type listener struct {
-	invalid bool                  // its settings are invalid, so it serves no route
-	isProxy func(netip.Addr) bool // for its own trustedProxies; nil without them
+	invalid bool // its settings are invalid, so it serves no route
 	*listenerCounts
 }
 
@@ -106,14 +104,7 @@ func (c *compiler) copyFor(name spec.ListenerName, s *spec.Listener, subjects []
 		t.https.redirect = nil // it leads to the listener https, which has other routes
 	}
 	t.https.replaceWith(s, subjects)
-	if s.TrustedProxies != nil || s.TrustAllProxies {
-		t.headers = t.headers.Trusting(s.TrustedProxies, s.TrustAllProxies)
-		listed := headers.NewProxies(s.TrustedProxies)
-		t.tracer, t.listener.isProxy = t.newTracer(), listed.Includes
-	}
-	if s.ProxyProtocol != nil {
-		t.proxied = headers.NewProxies(s.ProxyProtocol)
-	}
+	t.useTrust(s)
 	t.probes = c.probesOn(name)
 	if s.Edge != nil {
 		var previous *rate.Edge
@@ -123,14 +114,6 @@ func (c *compiler) copyFor(name spec.ListenerName, s *spec.Listener, subjects []
 		t.edge, t.clientLimits.MaxConnections = c.newEdge(name, s.Edge, &t.listener.connections, previous), s.Edge.MaxConnections
 	}
 	return t
-}
-
-// listenerProxies implements tenancy.Options.OwnProxies.
-func listenerProxies(x *exchange.Exchange) func(netip.Addr) bool {
-	if l := x.Table.(*Table).listener; l != nil {
-		return l.isProxy
-	}
-	return nil
 }
 
 // on returns the table for a listener, or nil if a named one is unknown.
@@ -245,5 +228,5 @@ func (g *Gateway) tableOn(name spec.ListenerName) *Table {
 
 func (g *Gateway) proxyProtocolOn(name spec.ListenerName, peer netip.Addr) bool {
 	t := g.tableOn(name)
-	return t != nil && t.proxied.Includes(peer)
+	return t != nil && t.trust.Protocol.Includes(peer)
 }

@@ -12,7 +12,6 @@ import (
 	"grapevine/gateway/action"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
-	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
@@ -61,10 +60,9 @@ func (c *compiler) useTenancy(shed func()) {
 	}
 	c.tenancy = c.previous.tenancy
 	if c.rebuildAll {
-		listed := headers.NewProxies(c.plan.Settings.Headers.TrustedProxies) // with trustAllProxies, every client would be a trusted proxy
 		c.tenancy = tenancy.New(c.plan.Settings.Tenancy, tenancy.Options{
-			Tenants: func(x *exchange.Exchange) *tenancy.Tenants { return x.Table.(*Table).tenants }, IsProxy: listed.Includes, Logger: c.gateway.logger,
-			OwnProxies: listenerProxies,
+			Tenants: func(x *exchange.Exchange) *tenancy.Tenants { return x.Table.(*Table).tenants }, Logger: c.gateway.logger,
+			OwnProxies: listedProxies,
 			Rate: func(x *exchange.Exchange, policy string) bool {
 				step, there := x.Table.(*Table).tenantRates[policy]
 				return !there || step.Request(x) // if the policy is invalid, requests are not limited

@@ -8,12 +8,6 @@ import (
 	"grapevine/gateway/spec"
 )
 
-func (g *Gateway) tracingFeature() feature {
-	return feature{finish: func(c *compiler) {
-		c.tracer = c.newTracer()
-	}}
-}
-
 // Tracing returns the section gateway/config/tracing, or nil if tracing is off.
 func (t *Table) Tracing() *spec.Tracing { return t.plan.Settings.Tracing }
 
@@ -33,5 +27,5 @@ func (t *Table) correlate(x *exchange.Exchange) {
 }
 
 func (t *Table) newTracer() *spans.Tracer {
-	return spans.NewTracer(t.plan.Settings.Tracing, spans.Options{Export: t.gateway.options.Spans, Trusts: t.headers.Trusts, PathOf: t.pathOfRoute})
+	return spans.NewTracer(t.plan.Settings.Tracing, spans.Options{Export: t.gateway.options.Spans, Trusts: t.trust.Forwarding.Includes, PathOf: t.pathOfRoute})
 }

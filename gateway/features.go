@@ -40,7 +40,6 @@ func (g *Gateway) listFeatures() []feature {
 		g.upgradesFeature(),
 		g.accessLogFeature(),
 		g.tailFeature(),
-		g.tracingFeature(),
 		g.httpsFeature(),
 		g.certificatesFeature(),
 		g.maintenanceFeature(),

@@ -94,6 +94,7 @@ func (l *Listener) check(c *checks) {
 	if scheme == "unix" && len(l.TrustedProxies) > 0 {
 		c.fault("trustedProxies", "matches no client of a unix socket, because they have no address: set trustAllProxies")
 	}
+	checkProxies(c, l.TrustedProxies, l.ProxyProtocol)
 	if len(l.Hosts) > maxCertificateHosts {
 		c.fault("hosts", "has %d entries, at most %d are allowed: use wildcards", len(l.Hosts), maxCertificateHosts)
 	}

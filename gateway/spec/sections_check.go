@@ -33,18 +33,22 @@ func (p *ProbePaths) check(c *checks) {
 func (h *Headers) check(c *checks) {
 	unique(c, "trustedProxies", h.TrustedProxies)
 	unique(c, "proxyProtocol", h.ProxyProtocol)
-	for field, list := range map[string][]TrustedProxy{"trustedProxies": h.TrustedProxies, "proxyProtocol": h.ProxyProtocol} {
-		for i, proxy := range list {
-			if proxy != "" && proxy.Nets()[0].Bits() == 0 {
-				c.notice(fmt.Sprintf("%s[%d]", field, i), "contains all addresses, so that any client can forge its address: list only the addresses of your proxies")
-			}
-		}
-	}
+	checkProxies(c, h.TrustedProxies, h.ProxyProtocol)
 	switch {
 	case h.TrustAllProxies && len(h.TrustedProxies) > 0:
 		c.fault("trustAllProxies", "can't be combined with trustedProxies: a list means no others are trusted")
 	case h.TrustAllProxies:
 		c.notice("trustAllProxies", "every client can claim any address: only use this directly behind an ingress that sets X-Forwarded-* itself")
+	}
+}
+
+func checkProxies(c *checks, trusted, protocol []TrustedProxy) {
+	for field, list := range map[string][]TrustedProxy{"trustedProxies": trusted, "proxyProtocol": protocol} {
+		for i, proxy := range list {
+			if proxy != "" && proxy.Nets()[0].Bits() == 0 {
+				c.notice(fmt.Sprintf("%s[%d]", field, i), "contains all addresses, so that any client can forge its address: list only the addresses of your proxies")
+			}
+		}
 	}
 }
 

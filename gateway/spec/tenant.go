@@ -47,7 +47,7 @@ type Tenancy struct {
 	PathPrefix         Prefix     `json:"pathPrefix,omitzero" access:"exact" default:"/t" doc:"path before the tenant's name: with /t, requests for /t/acme/shop are of the tenant acme"`
 	KeepPath           bool       `json:"keepPath,omitzero" access:"exact" doc:"choose routes by the whole path, and forward it; by default, the prefix and the tenant's name are removed before a route is chosen"`
 	Header             HeaderName `json:"header,omitzero" access:"exact" default:"X-Tenant-Id" doc:"header with the tenant's name for the backend; a client's own is removed"`
-	TrustHeader        bool       `json:"trustHeader,omitzero" access:"grant" doc:"accept the header from the trustedProxies of gateway/config/headers; from a service for forward authentication, it is always accepted if it is among its responseHeaders"`
+	TrustHeader        bool       `json:"trustHeader,omitzero" access:"grant" doc:"accept the header from the trustedProxies of the listener, or else of gateway/config/headers; from a service for forward authentication, it is always accepted if it is among its responseHeaders"`
 
 	AcceptUnknown bool `json:"acceptUnknown,omitzero" access:"grant" doc:"accept tenants without a key under gateway/tenants/"`
 

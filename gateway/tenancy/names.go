@@ -112,7 +112,7 @@ func (p *Policy) written(source string, x *exchange.Exchange, tenants *Tenants, 
 				return fold(buffer, bytes.TrimSpace(value))
 			}
 		}
-		if source == spec.TenantByHeader && p.trustHeader && (x.DryRun != nil || p.fromProxy(x)) {
+		if source == spec.TenantByHeader && p.trustHeader && p.fromProxy(x) {
 			return fold(buffer, bytes.TrimSpace(x.Request.TenantHeader))
 		}
 	case selectedByHeader:
@@ -136,5 +136,5 @@ func (p *Policy) fromProxy(x *exchange.Exchange) bool {
 			return includes(x.Request.Peer.Addr())
 		}
 	}
-	return p.IsProxy(x.Request.Peer.Addr())
+	return x.DryRun != nil || p.IsProxy(x.Request.Peer.Addr())
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/spec"
 )
 
 // Forwarding fields. From an untrusted peer, they are removed in every spelling before the gateway sets its own.
@@ -26,11 +25,11 @@ var forwardingFields = []string{forwardedFor, forwardedProto, forwardedHost, for
 // headers, in the same pass over the fields.
 func (p *Policy) SetForwarded(x *exchange.Exchange) {
 	req := &x.Request
-	trusted := p.trust.Includes(req.Peer.Addr())
+	trusted := p.trust.Forwarding.Includes(req.Peer.Addr())
 	if trusted {
 		p.useForwardedFields(req)
 	}
-	p.reserved.remove(req, trusted)
+	p.reserved.remove(req, trusted, trusted && p.trust.Listed.Includes(req.Peer.Addr()))
 	if trusted || req.Client != req.Peer.Addr() {
 		stampForwarded(x)
 	} else {
@@ -58,7 +57,7 @@ func (p *Policy) useForwardedFields(req *exchange.Request) {
 	chain, hops := addresses(req.Fields.Values(forwardedFor)), 0
 	for _, address := range slices.Backward(chain) {
 		req.Client = address
-		if hops++; !p.trust.Includes(address) {
+		if hops++; !p.trust.Forwarding.Includes(address) {
 			break
 		}
 	}
@@ -177,31 +176,4 @@ func forwardingField(name []byte) bool {
 
 func isUnderscoreForm(name []byte) bool {
 	return bytes.IndexByte(name, '_') >= 0 && forwardingField(name)
-}
-
-// Proxies are the peers whose word about their clients counts. The zero value has none.
-type Proxies struct {
-	all  bool
-	nets []netip.Prefix
-}
-
-// NewProxies returns the listed proxies.
-func NewProxies(listed []spec.TrustedProxy) (t Proxies) {
-	for _, proxy := range listed {
-		t.nets = append(t.nets, proxy.Nets()...)
-	}
-	return t
-}
-
-// Includes reports whether peer is one of the proxies.
-func (t Proxies) Includes(peer netip.Addr) bool {
-	if t.all {
-		return true
-	}
-	for _, net := range t.nets {
-		if net.Contains(peer) {
-			return true
-		}
-	}
-	return false
 }

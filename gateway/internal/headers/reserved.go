@@ -11,13 +11,12 @@ import (
 // reserved removes headers that clients must not send, because backends trust these headers. They are the
 // forwarding fields and the headers that identify the caller.
 type reserved struct {
-	tenant        string // the header of gateway/config/tenancy, or ""
-	trustsProxies bool   // listed proxies may send identity headers
+	tenant string // the header of gateway/config/tenancy, or ""
 	// withheld are the removed headers that conditions still see.
 	withheld *identity.Names
 	// These functions report whether a field is removed: from the requests of clients, from those of trusted
-	// proxies, and from the trailers of both.
-	ofClients, ofProxies, trailers func(name []byte) bool
+	// proxies, from those of listed proxies, and from the trailers of all.
+	ofClients, ofProxies, ofListed, trailers func(name []byte) bool
 }
 
 // reservedNames returns the names of the headers that identify the caller, beginning with builtIn.
@@ -41,22 +40,25 @@ func newReserved(s *plan.Settings, withheld, passed *identity.Names) reserved {
 	r.trailers = found.Has
 	r.ofClients = func(name []byte) bool { return forwardingField(name) || found.Has(name) }
 	r.ofProxies = func(name []byte) bool { return isUnderscoreForm(name) || found.Has(name) }
-	// With trustAllProxies, every client is a trusted proxy, so only listed proxies may send identity headers.
-	if r.trustsProxies = s.Identity.TrustHeaders && len(s.Headers.TrustedProxies) > 0; r.trustsProxies {
+	r.ofListed = r.ofProxies
+	if s.Identity.TrustHeaders {
 		// A proxy replaces only the spelling that it knows. Another one comes from its client.
-		r.ofProxies = func(name []byte) bool { return isUnderscoreForm(name) || found.Misspells(name) }
+		r.ofListed = func(name []byte) bool { return isUnderscoreForm(name) || found.Misspells(name) }
 	}
 	return r
 }
 
-// remove removes the reserved headers and trailers from a request. trusted is set if the request comes from a
-// trusted proxy.
-func (r *reserved) remove(req *exchange.Request, trusted bool) {
+// remove removes the reserved headers and trailers from a request. trusted is set if its peer is in Trust.Forwarding,
+// and listed if it is in Trust.Listed.
+func (r *reserved) remove(req *exchange.Request, trusted, listed bool) {
 	if r.tenant != "" {
 		req.TenantHeader = req.Fields.Joined(r.tenant)
 	}
 	removed := r.ofClients
-	if trusted {
+	switch {
+	case listed:
+		removed = r.ofListed
+	case trusted:
 		removed = r.ofProxies
 	}
 	for i := range req.Fields {
