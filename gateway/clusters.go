@@ -67,8 +67,10 @@ func (t *Table) liveClusters(yield func(source string, c *upstream.Cluster) bool
 		if c := r.cluster; c != nil && !c.Planned.Named && !yield(r.planned.Layer, c) {
 			return
 		}
-		if c := r.ownAuthCluster(); c != nil && !yield(r.planned.Layer, c) {
-			return
+		for _, c := range [...]*upstream.Cluster{r.ownAuthCluster(), r.ownMirror} {
+			if c != nil && !yield(r.planned.Layer, c) {
+				return
+			}
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/exchange"
@@ -23,17 +25,33 @@ func (g *Gateway) mirrorFeature() feature {
 	g.mirrored = metric.Counter("grapevine_mirrored_total", "Copies of requests that were sent to the cluster of a route's mirror, by status class of the response (failed: there was no complete response).", "route", "class")
 	g.notMirrored = metric.Counter("grapevine_mirror_dropped_total", "Requests that were chosen for a route's mirror, but not copied, by reason.", "route", "reason")
 	return feature{
-		route: func(_ *compiler, r, before *route) {
+		route: func(c *compiler, r, before *route) {
 			if before != nil {
 				r.mirrored = before.mirrored
 			}
 			if r.mirrored == nil && r.planned.Spec.Mirror != nil {
 				r.mirrored = new(mirror.Share)
 			}
+			if own := r.planned.OwnMirror(); own != nil {
+				r.ownMirror = c.newCluster(own, before.mirrorCluster())
+			}
+		},
+		count: func(c *compiler, r *route, n int) {
+			if n < 0 {
+				c.release(r.ownMirror)
+			}
 		},
 		close:        g.copies.Close,
 		routeMetrics: []*prometheus.CounterVec{g.mirrored, g.notMirrored},
 	}
+}
+
+// mirrorCluster returns r.ownMirror. r may be nil.
+func (r *route) mirrorCluster() *upstream.Cluster {
+	if r == nil {
+		return nil
+	}
+	return r.ownMirror
 }
 
 // mirrorCounter implements mirror.Counter for a route.
@@ -73,7 +91,7 @@ func (c *compiler) mirror(r *route, s *spec.Route) exchange.Step {
 		return exchange.Step{}
 	}
 	m := &mirroring{route: r.planned, maintenance: c.gateway.maintenance, settings: c.plan.Settings}
-	m.target = m.to(c.clustered.Get(plan.ClusterPrefix+string(s.Mirror.Cluster)), (*plan.Cluster).ClosedTo)
+	m.target = m.to(cmp.Or(r.ownMirror, c.clustered.Get(plan.ClusterPrefix+string(s.Mirror.Cluster))), (*plan.Cluster).ClosedTo)
 	return mirror.New(s.Mirror, mirror.Options{
 		Share: r.mirrored, Copies: c.gateway.copies, Choose: m.choose, Counter: mirrorCounter{&c.gateway.mirrorState, c.gateway.metrics.of(r)}, Logger: c.gateway.logger,
 		Complete: headers.NewSecrets(r.planned.SecretHeaders(), true, c.plan.HeaderSecret).Insert,
@@ -82,7 +100,7 @@ func (c *compiler) mirror(r *route, s *spec.Route) exchange.Step {
 
 // to returns the target for a cluster, or nil if the cluster is nil or must not get the route's requests.
 func (m *mirroring) to(c *upstream.Cluster, closed func(*plan.Cluster, *plan.Route) string) *mirrorTarget {
-	if c == nil || closed(c.Planned, m.route) != "" {
+	if c == nil || c.Planned.Replaced() || closed(c.Planned, m.route) != "" {
 		return nil
 	}
 	return &mirrorTarget{c, upstream.NewSidePolicy(m.settings, m.route, c.Planned, mirror.Timeout(m.route.Spec.Mirror), nil)}

@@ -19,6 +19,7 @@ import (
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/internal/spans"
+	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/login"
 	"grapevine/gateway/mirror"
@@ -113,14 +114,15 @@ type tableState struct {
 
 // routeState is what the features add to a route. Each field is nil if the route doesn't use the feature.
 type routeState struct {
-	cors     *cors.Policy
-	pages    *errorpages.Pages
-	inside   *limit.Gates  // kept once the route has had limits
-	mirrored *mirror.Share // kept once the route has had a mirror
-	auth     *authService
-	files    *files.Files
-	resource *resource
-	cache    *httpcache.Policy
+	cors      *cors.Policy
+	pages     *errorpages.Pages
+	inside    *limit.Gates      // kept once the route has had limits
+	mirrored  *mirror.Share     // kept once the route has had a mirror
+	ownMirror *upstream.Cluster // see plan.Route.OwnMirror
+	auth      *authService
+	files     *files.Files
+	resource  *resource
+	cache     *httpcache.Policy
 	// guard is set in the copy of a route that serves the requests which it takes from this restricted route.
 	guard *route
 }

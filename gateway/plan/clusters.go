@@ -18,6 +18,7 @@ type Cluster struct {
 	Discovery    *Discovery    // nil unless its destinations are discovered
 	Named        bool
 	Blocked      bool // no version of its key can be served
+	reserved     bool // see planner.reserves
 	// guarded means that its destinations are instances that require a token.
 	guarded bool
 	claims  []spec.Claim // that the token must have
@@ -67,6 +68,7 @@ func (p *planner) validateCluster(key string) *Verdict {
 		policy, layer = defaultPolicy, LayerAnnounced
 	}
 	v.Cluster = newPlannedCluster(id, layer, policy)
+	v.Cluster.reserved = p.reserves(id, policy)
 	v.Cluster.Blocked = len(v.Faults) > 0 && v.Good == nil // a static cluster that this version can't serve
 	v.Sum = digestOf("cluster %s %s %x", id, spec.Encode(policy), v.Cluster.useInstances(key, fleet, v))
 	if !v.Cluster.Blocked {

@@ -40,6 +40,7 @@ type Route struct {
 // rareParts are the fields that few routes have. They are separate, because a table may have 100,000 routes.
 type rareParts struct {
 	secrets []spec.SecretHeader
+	mirror  *Cluster    // see OwnMirror
 	faults  spec.Faults // of a blocked operator's route
 }
 
@@ -229,20 +230,6 @@ func (p *planner) clusterOf(r *Route, v *Verdict) *Cluster {
 	return p.withBackends(r.ID, r.Layer, r.Spec.Backends, named)
 }
 
-// authCluster returns the cluster of the route's forward authentication, or nil.
-func (p *planner) authCluster(r *Route) *Cluster {
-	switch f := r.Spec.ForwardAuth; {
-	case f == nil:
-		return nil
-	case f.Cluster != "":
-		return p.lookUp(string(f.Cluster))
-	default:
-		address, _ := f.URL.Split()
-		// No other cluster has this id, because ids contain no colon.
-		return p.withBackends(r.ID+":forwardAuth", r.Layer, []spec.Address{address}, nil)
-	}
-}
-
 // checkMirror adds a notice if the cluster of the route's mirror can't be used. This is a notice and not a fault,
 // because the route itself can still be served.
 func (p *planner) checkMirror(r *Route, v *Verdict) {
@@ -250,7 +237,7 @@ func (p *planner) checkMirror(r *Route, v *Verdict) {
 		return
 	}
 	id, problem := string(r.Spec.Mirror.Cluster), noSuchCluster
-	if c := p.lookUp(id); c != nil {
+	if c := p.mirrorOf(r); c != nil {
 		switch closed := c.ClosedTo(r); {
 		case closed != "":
 			problem = "gets no copies: the cluster " + closed
@@ -285,9 +272,7 @@ func (p *planner) checkRoute(key, layer string, r *spec.Route) spec.Faults {
 			})
 		}
 	}
-	if f := r.ForwardAuth; f != nil && f.Cluster != "" && p.lookUp(string(f.Cluster)) == nil {
-		faults = append(faults, spec.Fault{Key: key, Field: "forwardAuth.cluster", Value: string(f.Cluster), Problem: noSuchCluster})
-	}
+	faults = append(faults, p.authClusterFaults(key, r.ForwardAuth)...)
 	switch {
 	case r.Cluster != "" && p.lookUp(string(r.Cluster)) == nil:
 		faults = append(faults, spec.Fault{Key: key, Field: "cluster", Value: string(r.Cluster), Problem: noSuchCluster})
