@@ -1,0 +1,75 @@
+package gateway_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"grapevine/kv"
+)
+
+func TestAnnouncerDoesNotBecomeTheAuthenticationService(t *testing.T) {
+	refusing := serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(401) })
+	listed := fmt.Sprintf(`{"destinations":{"a":%q}}`, refusing)
+	route := fmt.Sprintf(`{"path":"/r","backends":[%q],"forwardAuth":{"cluster":"auth"}}`, backend(t, "real"))
+	for name, c := range map[string]struct {
+		file, key string
+		want      int
+	}{
+		"in a file":                      {file: listed, want: 401},
+		"in the store":                   {key: listed, want: 401},
+		"missing":                        {want: 503},
+		"a key hides the file's":         {file: listed, key: `{}`, want: 503},
+		"generated without destinations": {key: `{"managedBy":"Service/shop/auth"}`, want: 503},
+		"left to announced instances":    {key: `{}`, want: 200},
+	} {
+		t.Run(name, func(t *testing.T) {
+			static := ""
+			if c.file != "" {
+				static = "clusters: {auth: " + c.file + "}"
+			}
+			f := announceTo(t, start(t, static))
+			if c.key != "" {
+				f.put("gateway/clusters/auth", c.key)
+			}
+			f.put("gateway/routes/r", route)
+			f.announce("auth/1", "/auth/{**rest}", backend(t, "announced"))
+			f.wantAnswer(c.want, "GET", "/r")
+			if c.key == "" {
+				f.wantServed("/auth/x", 1, "announced")
+			}
+			if c.file == "" && c.key != "" {
+				if f.check(kv.Delete("gateway/clusters/auth")) == nil {
+					t.Error("the cluster of an authentication service can be deleted")
+				}
+				f.delete("gateway/clusters/auth")
+				f.wantAnswer(503, "GET", "/r")
+			}
+		})
+	}
+}
+
+func TestInheritedAuthenticationKeepsTheServiceOfTheFile(t *testing.T) {
+	f := announceTo(t, start(t, fmt.Sprintf(`
+clusters: {auth: {destinations: {a: %q}}}
+routes: {r: {path: /r, backends: [%q], forwardAuth: {cluster: auth}}}
+`, serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(401) }), backend(t, "real"))))
+	f.announce("r/1", "/r", backend(t, "r"))
+	f.announce("auth/1", "/auth", backend(t, "announced"))
+	f.wantAnswer(401, "GET", "/r")
+	f.withdraw("auth/1")
+	f.wantAnswer(401, "GET", "/r")
+}
+
+func TestAnnouncerGetsNoCopiesInPlaceOfAFilesMirror(t *testing.T) {
+	own, announced := newShadow(t), newShadow(t)
+	f := announceTo(t, start(t, fmt.Sprintf("clusters: {shadow: {destinations: {a: %q}}}", own.url)))
+	f.setMirror(backend(t, "main"), "")
+	f.announce("shadow/1", "/shadow", announced.url)
+	f.get("/r/x")
+	select {
+	case <-own.got:
+	case <-announced.got:
+		t.Error("the announced instance got the copy")
+	}
+}
