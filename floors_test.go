@@ -49,6 +49,7 @@ var floors = map[string]int{
 	"agent/bundle":                 29, // an archive for bug reports, without secrets
 	"agent/announcing":             28, // the leases of announced instances, and the drain handshake
 	"agent/internal/discovering":   28, // which node watches a source, and which keeps its lists
+	"agent/internal/reviewing":     28, // what a write opens in the states that nodes serve or will serve
 	"agent/ui":                     28, // the dashboard
 	"agent/stats":                  28, // live statistics of all nodes
 	"agent/access":                 28, // tokens for the API, and what they allow

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/agent/internal/deciding"
+	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/rollout"
@@ -279,7 +280,7 @@ func endOfCanary(before kv.View, ops []kv.Op, dryRun bool) string {
 	if dryRun {
 		is = "the running canary would be"
 	}
-	if result, err := after(before, ops); err == nil {
+	if result, err := reviewing.After(before, ops); err == nil {
 		if r := rollout.Canary.Read(before); r != nil && r.InEffect(result) {
 			return is + " promoted, because this write has all its values"
 		}
@@ -293,7 +294,7 @@ func (a *API) stillOpen(before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault
 	if a.Gateway != nil {
 		table = a.Gateway.Table()
 	}
-	result, _ := after(before, ops) // the leader has accepted these operations
+	result, _ := reviewing.After(before, ops) // the leader has accepted these operations
 	tightened := slices.DeleteFunc(slices.Clone(keys), func(key kv.Key) bool {
 		old, _ := before.Get(key)
 		next, _ := result.Get(key)

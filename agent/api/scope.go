@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"grapevine/agent/access"
-	"grapevine/gateway"
+	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -45,7 +45,7 @@ func (a *API) checkScope(c *call, t kv.Txn) error {
 	}
 	current := a.Store.View()
 	for _, ops := range [][]kv.Op{t.Then, t.Else} {
-		candidate, err := after(current, ops)
+		candidate, err := reviewing.After(current, ops)
 		if err != nil {
 			return err
 		}
@@ -57,15 +57,6 @@ func (a *API) checkScope(c *call, t kv.Txn) error {
 		}
 	}
 	return nil
-}
-
-// after returns the view that results from ops.
-func after(view kv.View, ops []kv.Op) (kv.View, error) {
-	commit, _, err := view.Resolve(kv.Txn{Then: ops})
-	if err != nil || commit.Rev.IsZero() {
-		return view, err
-	}
-	return view.Apply(commit)
 }
 
 // coversReferences returns an error if a value that ops write refers to a secret or a certificate outside the token's
@@ -105,15 +96,23 @@ func (a *API) checkIntrusions(c *call, current, candidate kv.View, ops []kv.Op) 
 	}) {
 		return nil
 	}
-	intrusions := (*gateway.Gateway)(nil).Intrusions
-	if g, ok := a.Gateway.(intrusionFinder); ok {
-		intrusions = g.Intrusions
-	}
-	faults, err := intrusions(current, candidate, c.token.Covers)
+	faults, err := a.reviewer().Find(current, candidate, c.token.Covers)
 	if len(faults) == 0 {
 		return err
 	}
 	return c.limited("it can't write %s, because that %s", faults[0].Key, faults[0].Problem).about(faults[0].Key)
+}
+
+// reviewer has the live table. Call it before a write, because a table that is ahead of a view has to be planned again.
+func (a *API) reviewer() reviewing.Node {
+	n := reviewing.Of(nil)
+	if a.Gateway != nil {
+		n.Table = a.Gateway.Table()
+	}
+	if g, ok := a.Gateway.(intrusionFinder); ok {
+		n.Find = g.Intrusions
+	}
+	return n
 }
 
 // intrusionFinder is a Gateway that also knows the routes of its files.

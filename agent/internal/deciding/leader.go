@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"grapevine/agent/internal/peer"
+	"grapevine/agent/internal/reviewing"
 	"grapevine/internal/rollout"
 	"grapevine/internal/sleep"
 	"grapevine/kv"
@@ -26,7 +27,9 @@ type Options struct {
 		Changed() <-chan struct{}
 	}
 	// Check validates a write as the leader does. It is only called on nodes with a gateway.
-	Check   func(current, candidate kv.View) error
+	Check func(current, candidate kv.View) error
+	// Review returns what this node needs to review a write.
+	Review  func() reviewing.Node
 	Propose func(context.Context, kv.Txn) (kv.Result, error)
 	Leads   func() bool
 	// Now returns the cluster's time if KnowsTime returns true, and else that of this node.

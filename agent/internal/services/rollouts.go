@@ -23,6 +23,7 @@ func (s *Set) newDecider() *deciding.Decider {
 			}
 			return s.cluster.Check(current, candidate)
 		},
+		Review:  s.reviewer,
 		Propose: func(ctx context.Context, t kv.Txn) (kv.Result, error) { return s.env.Propose(ctx, t) },
 		Members: func() []deciding.Member {
 			if s.cluster == nil {

@@ -1,0 +1,76 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+// Published returns a notice for each route that keeps an announced route from the default listeners in before, but not
+// in after. A route does that by reserving its paths for other listeners, or by having its id.
+func Published(before, after *Plan) (notices spec.Faults) {
+	var announced, private []*Route
+	read := false
+	for c := range after.Since(before) {
+		if c.Old == nil || !c.Old.hidesServices() {
+			continue
+		}
+		if !read {
+			announced, private = after.announcedAndPrivate()
+			read = true
+		}
+		old := c.Old.Route
+		stays := old == nil || slices.ContainsFunc(private, func(r *Route) bool { return reservesAsMuch(r.Spec, old.Spec) })
+		for _, r := range announced {
+			if r.Key == c.Key && !slices.ContainsFunc(private, func(guard *Route) bool { return reservesAsMuch(guard.Spec, r.Spec) }) || !stays && overlaps(r, old) {
+				notices = append(notices, spec.Fault{Key: c.Key, Problem: fmt.Sprintf(
+					"no longer hides the announced route %q, which is served on the default listeners; to prevent that, stop its instances, or keep a route with listeners for its paths", r.ID)})
+				break
+			}
+		}
+	}
+	SortFaults(notices)
+	return notices
+}
+
+// hidesServices reports whether the verdict is that of a private route, or of a disabled one with the id of an announced route.
+func (v *Verdict) hidesServices() bool {
+	if v.Route != nil {
+		return v.Route.isPrivate()
+	}
+	return slices.ContainsFunc(v.Hidden, func(r *Route) bool { return r.Layer == LayerAnnounced })
+}
+
+// isPrivate reports whether a configured route is missing on one of the default listeners.
+func (r *Route) isPrivate() bool {
+	on := r.Spec.ServedOn()
+	return r.Spec.ManagedBy == "" && !(slices.Contains(on, spec.ListenerHTTP) && slices.Contains(on, spec.ListenerHTTPS))
+}
+
+func (p *Plan) announcedAndPrivate() (announced, private []*Route) {
+	for _, v := range p.Verdicts.Under(RoutePrefix) {
+		switch r := v.Route; {
+		case r == nil:
+		case r.Layer == LayerAnnounced && !r.Blocked:
+			announced = append(announced, r)
+		case r.isPrivate():
+			private = append(private, r)
+		}
+	}
+	return announced, private
+}
+
+// reservesAsMuch reports whether a private route certainly reserves the hosts and paths of another route.
+func reservesAsMuch(private, other *spec.Route) bool {
+	return private.Path == other.Path && private.PathRegex == other.PathRegex && private.ExactPath == other.ExactPath &&
+		slices.Equal(private.Hosts, other.Hosts) && (len(private.Hosts) > 0 || private.PathRegex != "" || private.Path.Template().Literals() > 0)
+}
+
+// overlaps reports whether an announced route may match requests that a private route reserves.
+func overlaps(announced, private *Route) bool {
+	guard := routing.NewRule(private.ID, private.Spec, nil)
+	guard.Order = lastOrder
+	return routing.NewRule(announced.ID, announced.Spec, nil).Opens(guard)
+}
