@@ -239,14 +239,17 @@ func (a *API) noteRollouts(w *writeResult, s *rolloutStart, t kv.Txn, before kv.
 	}
 	if s != nil && s.kind == rollout.Canary {
 		for _, key := range all {
-			if changed, _ := rollout.Owns(key); changed != "" {
+			if changed, _ := rollout.Owns(key); changed != "" && kv.Under(string(s.kind), key) {
 				w.result.Changed = append(w.result.Changed, changed)
 			}
 		}
 		slices.Sort(w.result.Changed)
 		w.notices = slices.Concat(s.notices, a.stillOpen(before, ops, w.result.Changed))
-	} else if slices.Contains(all, rollout.Canary.Key()) && !isEnd(t) {
+	} else if slices.Contains(all, rollout.Canary.Key()) && !isEnd(t, rollout.Canary) {
 		w.notices = append(w.notices, spec.Fault{Problem: endOfCanary(before, ops, w.dryRun)})
+	}
+	if r := rollout.Unconfirmed.Read(before); r != nil && !isEnd(t, r.Kind) {
+		w.notices = append(w.notices, keptKeys(r, all)...)
 	}
 	w.result.Deleted = len(w.result.Changed) // only requests that delete read it
 	if s != nil {
@@ -255,20 +258,27 @@ func (a *API) noteRollouts(w *writeResult, s *rolloutStart, t kv.Txn, before kv.
 			ID: s.record.ID, Rev: w.result.Rev.String(), By: by, Message: t.Message, Deadline: a.Now().Add(s.record.Timeout).UTC().Truncate(time.Second), Keys: w.result.Changed,
 			Nodes: s.record.Nodes, Baseline: s.record.Baseline, Manual: s.record.Manual, PeriodMs: s.record.Limits.Period.Milliseconds(),
 		}
-		return
-	}
-	if r := rollout.Unconfirmed.Read(before); r != nil && !isEnd(t) {
-		for _, key := range r.Keys() {
-			if _, found := slices.BinarySearch(w.result.Changed, key); found && len(w.notices) < maxFindings {
-				w.notices = append(w.notices, spec.Fault{Key: string(key), Problem: fmt.Sprintf("keeps this value even if revision %d is not confirmed", r.Start.ModRev.Rev)})
-			}
-		}
 	}
 }
 
+// keptKeys returns a notice for each key that a write exempts from an undo. changed are all keys of its revision.
+func keptKeys(r *rollout.Rollout, changed []kv.Key) (notices []spec.Fault) {
+	for _, change := range r.Changes {
+		if _, exempt := slices.BinarySearch(changed, r.Kind.Stage(change).Key); !exempt || len(notices) == maxFindings {
+			continue
+		}
+		problem := fmt.Sprintf("keeps this value even if revision %d is not confirmed", r.Start.ModRev.Rev)
+		if _, written := slices.BinarySearch(changed, change.Entry.Key); !written {
+			problem = fmt.Sprintf("keeps its value even if revision %d is not confirmed, because its undo would admit too much after this write", r.Start.ModRev.Rev)
+		}
+		notices = append(notices, spec.Fault{Key: string(change.Entry.Key), Problem: problem})
+	}
+	return notices
+}
+
 // isEnd reports whether a transaction without a start ends a rollout on purpose.
-func isEnd(t kv.Txn) bool {
-	return slices.ContainsFunc(t.Then, func(op kv.Op) bool { return isRecord(op.Key) })
+func isEnd(t kv.Txn, kind rollout.Kind) bool {
+	return slices.ContainsFunc(t.Then, func(op kv.Op) bool { return op.Key == kind.Key() })
 }
 
 func isRecord(key kv.Key) bool {
@@ -285,7 +295,7 @@ func endOfCanary(before kv.View, ops []kv.Op, dryRun bool) string {
 			return is + " promoted, because this write has all its values"
 		}
 	}
-	return is + " aborted, because this write changes one of its keys or makes its values invalid"
+	return is + " aborted, because this write changes one of its keys or makes its values invalid or unsafe"
 }
 
 // stillOpen returns a notice if keys of a canary reject requests that the other nodes still accept.

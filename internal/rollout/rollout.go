@@ -89,6 +89,8 @@ type Rollout struct {
 	Changes []kv.Effect
 	// Kept are the keys of an unconfirmed change that a later write has changed. They are not in Changes.
 	Kept []kv.Key
+	// Held are those of Kept that no write has changed, but whose undo would admit too much after a later write.
+	Held []kv.Key
 }
 
 // Read returns the rollout of a kind, or nil. A record that can't be decoded has no nodes, and its deadline has passed.
@@ -109,7 +111,9 @@ func (k Kind) Read(view kv.View) *Rollout {
 		case deletePrefix:
 			r.Changes = append(r.Changes, kv.Effect{Entry: kv.Entry{Key: entry.Key}, Deleted: true})
 		case keptPrefix:
-			r.Kept = append(r.Kept, entry.Key)
+			if r.Kept = append(r.Kept, entry.Key); len(entry.Value) > 0 {
+				r.Held = append(r.Held, entry.Key)
+			}
 		}
 	}
 	slices.SortFunc(r.Changes, func(a, b kv.Effect) int { return cmp.Compare(a.Entry.Key, b.Entry.Key) })
@@ -165,6 +169,13 @@ func (k Kind) Stage(change kv.Effect) kv.Op {
 // Keep returns the operations that move a key of an unconfirmed change from Rollout.Changes to Rollout.Kept.
 func Keep(change kv.Effect) []kv.Op {
 	return []kv.Op{kv.Delete(Unconfirmed.Stage(change).Key), kv.Put(kv.Key(Unconfirmed)+keptPrefix+change.Entry.Key, nil)}
+}
+
+// Hold is like Keep, and also adds the key to Rollout.Held. Nodes below feature level 3 ignore that.
+func Hold(change kv.Effect) []kv.Op {
+	ops := Keep(change)
+	ops[1].Value = []byte(`"held"`)
+	return ops
 }
 
 // Owns reports whether a key belongs to a rollout or an outcome. If it holds a change, changed is the key of that change.

@@ -151,11 +151,13 @@ func (w *write) followCanary() {
 	case len(touched) > 0:
 		outcome.Reason = verdict + ": another write has changed " + rollout.List(touched)
 	default:
-		err := w.checkOverlay(r)
-		if err == nil {
+		if err := w.checkOverlay(r); err != nil {
+			outcome.Reason = verdict + ": another write has made it invalid: " + oneLine(err.Error())
+		} else if unsafe := w.unsafeKeys(r); len(unsafe) > 0 {
+			outcome.Reason = verdict + ": together with another write, it would admit too much: " + rollout.List(unsafe)
+		} else {
 			return
 		}
-		outcome.Reason = verdict + ": another write has made it invalid: " + oneLine(err.Error())
 	}
 	if p := w.LocalProgress(); p.ID == r.ID {
 		outcome.Comparisons = p.Comparisons
@@ -163,9 +165,13 @@ func (w *write) followCanary() {
 	w.end(r, outcome, figures(outcome.Comparisons))
 }
 
+func (w *write) changesConfiguration() bool {
+	return slices.ContainsFunc(w.changes, func(e kv.Effect) bool { return kv.Under("gateway", e.Entry.Key) && !spec.Managed(string(e.Entry.Key)) })
+}
+
 // checkOverlay validates the values of a canary together with the write.
 func (w *write) checkOverlay(r *rollout.Rollout) error {
-	if !slices.ContainsFunc(w.changes, func(e kv.Effect) bool { return kv.Under("gateway", e.Entry.Key) && !spec.Managed(string(e.Entry.Key)) }) {
+	if !w.changesConfiguration() {
 		return nil
 	}
 	t := r.End(r.Changes, "")
@@ -177,7 +183,7 @@ func (w *write) checkOverlay(r *rollout.Rollout) error {
 }
 
 // followUnconfirmed ends an unconfirmed change if the write deletes its record. Otherwise, it exempts the keys of the
-// write from being reverted.
+// write from being reverted, and those whose undo would then admit too much.
 func (w *write) followUnconfirmed() {
 	r := rollout.Unconfirmed.Read(w.current)
 	if r == nil {
@@ -194,6 +200,25 @@ func (w *write) followUnconfirmed() {
 	default:
 		for _, change := range touched {
 			w.Ops = append(w.Ops, rollout.Keep(change)...)
+		}
+		w.hold(r, w.unsafeKeys(r), len(r.Changes)-len(touched))
+	}
+}
+
+// hold exempts sorted keys of an unconfirmed change from being reverted. If they are all that are left, the change ends.
+func (w *write) hold(r *rollout.Rollout, keys []kv.Key, left int) {
+	if len(keys) == 0 {
+		return
+	}
+	reason := "the undo of " + rollout.List(keys) + " would admit too much after this write"
+	if len(keys) == left {
+		w.end(r, rollout.Outcome{Result: rollout.Superseded, Reason: fmt.Sprintf("the unconfirmed revision %d is superseded: %s", r.Start.ModRev.Rev, reason)}, "")
+		return
+	}
+	w.Message = strings.TrimPrefix(w.Message+"; "+reason+", and is left out", "; ")
+	for _, change := range r.Changes {
+		if _, found := slices.BinarySearch(keys, change.Entry.Key); found {
+			w.Ops = append(w.Ops, rollout.Hold(change)...)
 		}
 	}
 }

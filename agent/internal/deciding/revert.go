@@ -31,10 +31,10 @@ func (d *Decider) superviseUnconfirmed(ctx context.Context, first *rollout.Rollo
 }
 
 // reversion returns the transaction that undoes as much of an unconfirmed change as it can. It leaves the keys that later
-// writes have changed, and those that these writes need.
+// writes have changed, those that these writes need, and those whose undo would then admit too much.
 func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 	var changes []restore.Change
-	kept := slices.Clone(r.Kept)
+	kept := slices.DeleteFunc(slices.Clone(r.Kept), func(key kv.Key) bool { return slices.Contains(r.Held, key) })
 	for _, old := range r.Changes {
 		change := restore.Change{Key: old.Entry.Key}
 		if isOverwritten(view, r, change.Key) {
@@ -54,13 +54,7 @@ func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 		undo = restore.Transactions(changes)[0] // the start was refused unless they fit into one
 	}
 	t := r.End(nil, "")
-	valid, needed := d.validPart(view, nil, undo.Then), []kv.Key(nil)
-	undone := keysOf(valid)
-	for _, op := range undo.Then {
-		if _, found := slices.BinarySearch(undone, op.Key); !found {
-			needed = append(needed, op.Key)
-		}
-	}
+	valid, needed, held := d.safePart(view, undo.Then, nil)
 	for _, old := range r.Changes { // a later write deletes the saved value of its key
 		t.Compare = append(t.Compare, kv.Compare{Key: rollout.Unconfirmed.Stage(old).Key, Target: kv.TargetAbsent, Op: kv.NotEqual})
 	}
@@ -71,6 +65,9 @@ func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 	}
 	if len(needed) > 0 {
 		t.Message += "; kept " + rollout.List(needed) + ", because the configuration would be invalid otherwise"
+	}
+	if held = append(held, r.Held...); len(held) > 0 {
+		t.Message += "; kept " + rollout.List(held) + ", because the configuration would admit too much otherwise"
 	}
 	return t
 }
