@@ -193,6 +193,7 @@ func (a *API) proposeRollout(c *call, s *rolloutStart, t kv.Txn, dryRun bool) (k
 			return kv.Result{}, err
 		}
 	}
+	s.record.Scope = append([]string{}, c.prefixes()...)
 	value, err := json.Marshal(s.record)
 	if err != nil {
 		return kv.Result{}, err

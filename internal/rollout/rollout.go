@@ -42,6 +42,10 @@ type Record struct {
 	Timeout  time.Duration `json:"timeout"`
 	Deadline time.Time     `json:"deadline"`
 
+	// Scope is the prefixes of the author's token. It is empty if the author may write all keys, and nil if a node below
+	// feature level 3 has written the record.
+	Scope []string `json:"scope,omitzero"`
+
 	// The other fields are those of a canary. Nodes serve its values, and Baseline are the nodes that they are compared with.
 	Nodes    []Node `json:"nodes,omitempty"`
 	Baseline []Node `json:"baseline,omitempty"`

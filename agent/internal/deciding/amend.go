@@ -100,6 +100,9 @@ func (w *write) start(kind rollout.Kind) (*consensus.Amendment, error) {
 	}
 	// A leader of a lower feature level may have left keys of an earlier rollout.
 	w.Ops = slices.Concat(w.Ops, []kv.Op{kv.DeleteRange(string(kind)), kv.Put(kind.Key(), value)}, staged)
+	if kind == rollout.Canary {
+		w.followCanaryStart()
+	}
 	result, err := after(w.current, w.commit, w.Ops)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ func (w *write) unsafeKeys(r *rollout.Rollout) (keys []kv.Key) {
 		return nil
 	}
 	keys = w.o.Review().Unsafe(w.edits(r), pendingEdits(w.candidate, slices.DeleteFunc(slices.Clone(r.Changes), w.touchesKeyOf)))
+	keys = append(keys, w.intrusiveKeys(r)...)
 	slices.Sort(keys)
 	return slices.Compact(keys)
 }
