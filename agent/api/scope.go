@@ -88,7 +88,7 @@ func (a *API) coversReferences(c *call, candidate kv.View, ops []kv.Op) error {
 }
 
 // checkIntrusions returns an error if a route or tenant that ops write takes requests from one outside the token's
-// prefixes, or if a cluster receives a secret outside them, see gateway.Gateway.Intrusions.
+// prefixes, or if a cluster receives a secret outside them, now or with pending values. See gateway.Gateway.Intrusions.
 func (a *API) checkIntrusions(c *call, current, candidate kv.View, ops []kv.Op) error {
 	if !slices.ContainsFunc(ops, func(op kv.Op) bool {
 		key := cmp.Or(op.Key, kv.Key(op.Prefix))
@@ -96,7 +96,7 @@ func (a *API) checkIntrusions(c *call, current, candidate kv.View, ops []kv.Op) 
 	}) {
 		return nil
 	}
-	faults, err := a.reviewer().Find(current, candidate, c.token.Covers)
+	faults, err := a.reviewer().Intrusions(current, candidate, c.prefixes())
 	if len(faults) == 0 {
 		return err
 	}
