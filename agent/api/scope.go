@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
 	"grapevine/kv"
 )
 
@@ -57,6 +59,21 @@ func (a *API) checkScope(c *call, t kv.Txn) error {
 		}
 	}
 	return nil
+}
+
+// checkUndo returns an error if the write of a token with prefixes would exempt other keys from an undo.
+func (a *API) checkUndo(ctx context.Context, c *call, t kv.Txn) error {
+	r := rollout.Unconfirmed.Read(a.Store.View())
+	if r == nil || c.coversKeys(r.Keys()) == nil {
+		return nil
+	}
+	result, err := a.Log.Trial(ctx, t)
+	for _, key := range result.Changed {
+		if changed, _ := rollout.Owns(key); kv.Under(string(r.Kind), key) && changed != "" && !c.token.Covers(string(changed)) {
+			return c.limited("this write would admit too much if the unconfirmed revision %d is reverted; repeat it when that has ended", r.Start.ModRev.Rev)
+		}
+	}
+	return err
 }
 
 // coversReferences returns an error if a value that ops write refers to a secret or a certificate outside the token's

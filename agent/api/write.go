@@ -177,7 +177,10 @@ func (a *API) propose(c *call, t kv.Txn, dryRun bool) (kv.Result, error) {
 	if dryRun {
 		write = a.Log.Trial
 	}
-	result, err := write(ctx, t)
+	result, err := kv.Result{}, a.checkUndo(ctx, c, t)
+	if err == nil {
+		result, err = write(ctx, t)
+	}
 	if failureOf(err) == nil && errors.Is(err, context.DeadlineExceeded) {
 		// The log guarantees that the write was not tried.
 		err = fail(codeTimeout, "the write was still queued after %s", bound)
