@@ -71,7 +71,7 @@ func (s *session) runConfigApply(c *urfave.Context) error {
 func (s *session) writeBatch(c *urfave.Context, found []difference) error {
 	if len(found) == 0 {
 		s.Say("no differences: nothing to write")
-		notices := s.pendingNotices(c.Context)
+		notices := s.pendingNotices(c.Context, nil)
 		s.SayFaults("notice", notices)
 		return s.printCommitted(api.Committed{Changed: []string{}, Notices: notices, DryRun: c.Bool("dry-run")})
 	}
@@ -163,6 +163,7 @@ func (s *session) commit(c *urfave.Context, t api.Txn) error {
 	if !done.Succeeded {
 		return s.overtaken(c.Context, t)
 	}
+	done.Notices = append(done.Notices, s.pendingNotices(c.Context, done.Rollout)...)
 	s.SayFaults("notice", done.Notices)
 	return s.finishWrite(c.Context, written{done.Rev, done.Applied, done.DryRun, done.Rollout}, share, func() error { return s.printCommitted(done) })
 }

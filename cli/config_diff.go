@@ -51,6 +51,9 @@ func (s *session) runConfigDiff(c *urfave.Context) error {
 	if len(found) == 0 {
 		s.Say("no differences")
 	}
+	if !c.IsSet("to") {
+		s.SayFaults("notice", s.pendingNotices(c.Context, nil))
+	}
 	name := func(d difference) string { return d.Key }
 	err = command.PrintList(s.Out, found, name, func(w io.Writer) error { return writeDifferences(w, found, s.Out.Style) })
 	if err != nil || len(found) == 0 {

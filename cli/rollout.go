@@ -119,8 +119,9 @@ func (s *session) awaitPromotion(ctx context.Context, rev string, share api.Shar
 	return s.Receipt(rev, *status.Applied, share)
 }
 
-// pendingNotices warn that keys without differences may change by themselves soon. The result is never nil.
-func (s *session) pendingNotices(ctx context.Context) []spec.Fault {
+// pendingNotices warn that keys without differences may change by themselves soon. own is the rollout that the command
+// has started, or nil. The result is never nil.
+func (s *session) pendingNotices(ctx context.Context, own *api.Rollout) []spec.Fault {
 	notices := []spec.Fault{}
 	for _, pending := range []struct{ path, notice string }{
 		{"/v1/canary", "a canary with other values of %s is still running; agent canary abort ends it"},
@@ -128,7 +129,7 @@ func (s *session) pendingNotices(ctx context.Context) []spec.Fault {
 	} {
 		var status api.RolloutStatus
 		// Agents of earlier releases have neither.
-		if err := s.Agent.Fetch(ctx, command.Request{Method: http.MethodGet, Path: pending.path}, &status); err == nil && status.Running != nil {
+		if err := s.Agent.Fetch(ctx, command.Request{Method: http.MethodGet, Path: pending.path}, &status); err == nil && status.Running != nil && (own == nil || own.ID != status.Running.ID) {
 			notices = append(notices, spec.Fault{Problem: fmt.Sprintf(pending.notice, rollout.List(status.Running.Keys))})
 		}
 	}

@@ -1,10 +1,26 @@
 package api
 
 import (
+	"slices"
+
+	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
+
+// opened returns the notices about what a write opens in any state. n and before are from before the write, and result
+// includes the keys of rollouts.
+func (a *API) opened(c *call, n reviewing.Node, before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
+	v := review{Node: n, before: before, ops: branchOf(t, result), changed: result.Changed}
+	if !slices.ContainsFunc(v.ops, isForGateways) {
+		return nil
+	}
+	v.after, _ = reviewing.After(before, v.ops) // the leader has accepted these operations
+	return v.pendingNotices(c)
+}
+
+func isForGateways(op kv.Op) bool { return kv.Under("gateway", op.Key+kv.Key(op.Prefix)) }
 
 // unenforced returns a notice for each restriction that a transaction has ended. before is this node's view before it.
 func (a *API) unenforced(before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {

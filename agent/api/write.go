@@ -120,7 +120,7 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 	if err != nil {
 		return w, err
 	}
-	before := a.Store.View()
+	reviewer, before := a.reviewer(), a.Store.View()
 	if start == nil {
 		w.result, err = a.propose(c, t, w.dryRun)
 	} else {
@@ -130,8 +130,9 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 		return w, err
 	}
 	committed := !w.dryRun && len(w.result.Changed) > 0
+	opened := a.opened(c, reviewer, before, t, w.result)
 	a.noteRollouts(&w, start, t, before)
-	w.notices = append(w.notices, a.unenforced(before, t, w.result)...)
+	w.notices = slices.Concat(w.notices, a.unenforced(before, t, w.result), opened)
 	if committed {
 		a.Logger.Info("audit: changed", "by", c.author(), "keys", keyNames(w.result.Changed[:min(len(w.result.Changed), auditedKeys)]), "count", len(w.result.Changed),
 			"rev", w.result.Rev.String(), "reason", t.Message)
