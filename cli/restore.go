@@ -44,14 +44,17 @@ func (s *session) restore(c *urfave.Context, r command.Request, verb, origin str
 		result.DryRun = c.Bool("dry-run")
 		return s.printRestored(result)
 	}
-	own := slices.DeleteFunc(slices.Clone(result.Changes), func(change api.KeyChange) bool { return change.Key == string(rollout.Canary.Key()) })
+	ends := map[string]string{string(rollout.Canary.Key()): "1 canary to abort", string(rollout.Unconfirmed.Key()): "1 unconfirmed change to end without its undo"}
+	own := slices.DeleteFunc(slices.Clone(result.Changes), func(change api.KeyChange) bool { return ends[change.Key] != "" })
 	if len(own) > 0 {
 		if err := s.preview(c, differencesOf(own, origin)); err != nil {
 			return err
 		}
 	}
-	if len(own) < len(result.Changes) {
-		s.Say("1 canary to abort")
+	for _, change := range result.Changes {
+		if text := ends[change.Key]; text != "" {
+			s.Say("%s", text)
+		}
 	}
 	s.saySkipped(result.Skipped)
 	if result.Revisions > 1 {

@@ -124,6 +124,7 @@ func (r *restoration) plan(wanted iter.Seq[kv.Entry], box *secrets.Box) error {
 		}
 	}
 	r.abortCanary()
+	r.cancelUndo()
 	r.txns = restore.Transactions(r.changes)
 	return errs.err()
 }
