@@ -46,6 +46,10 @@ type Record struct {
 	// feature level 3 has written the record.
 	Scope []string `json:"scope,omitzero"`
 
+	// Publishes is set if an unconfirmed change has hidden an announced route, so that its undo may serve one again. It is of
+	// feature level 3.
+	Publishes bool `json:"publishes,omitempty"`
+
 	// The other fields are those of a canary. Nodes serve its values, and Baseline are the nodes that they are compared with.
 	Nodes    []Node `json:"nodes,omitempty"`
 	Baseline []Node `json:"baseline,omitempty"`

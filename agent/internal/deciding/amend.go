@@ -91,6 +91,9 @@ func (w *write) start(kind rollout.Kind) (*consensus.Amendment, error) {
 	}
 	record := kind.Read(w.candidate).Record
 	record.Deadline = w.o.Now().Add(record.Timeout).UTC().Truncate(time.Millisecond)
+	if kind == rollout.Unconfirmed {
+		record.Publishes = len(w.o.Review().Table.Published(w.candidate, w.current)) > 0
+	}
 	value, err := json.Marshal(record)
 	if err != nil {
 		return nil, err

@@ -54,7 +54,7 @@ func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 		undo = restore.Transactions(changes)[0] // the start was refused unless they fit into one
 	}
 	t := r.End(nil, "")
-	valid, needed, held := d.safePart(view, undo.Then, nil)
+	valid, needed, held := d.safePart(view, undo.Then, d.hidingKeys(view, r))
 	for _, old := range r.Changes { // a later write deletes the saved value of its key
 		t.Compare = append(t.Compare, kv.Compare{Key: rollout.Unconfirmed.Stage(old).Key, Target: kv.TargetAbsent, Op: kv.NotEqual})
 	}
@@ -70,6 +70,17 @@ func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 		t.Message += "; kept " + rollout.List(held) + ", because the configuration would admit too much otherwise"
 	}
 	return t
+}
+
+// hidingKeys returns the keys whose undo would publish a service that has announced itself since the change.
+func (d *Decider) hidingKeys(view kv.View, r *rollout.Rollout) (keys []kv.Key) {
+	if r.Publishes {
+		return nil
+	}
+	for _, f := range d.o.Review().Table.Published(view, rollout.State{Stored: view, Pending: []*rollout.Rollout{r}}.View()) {
+		keys = append(keys, kv.Key(f.Key))
+	}
+	return keys
 }
 
 // validPart returns done, followed by those of ops that keep the configuration valid. Each of ops may depend on earlier ones.
