@@ -119,6 +119,8 @@ type Options struct {
 	// Readable returns an *UpgradeError if a node is too old for one of the parts of a key's value. Nil: there are no other
 	// nodes.
 	Readable func(key string, parts ...spec.Newer) error
+	// ListenerRanges are the addresses at which the node opens listeners of the store.
+	ListenerRanges []spec.ListenerRange
 	// Stats collects the statistics of all nodes. Nil: requests for them are refused.
 	Stats *stats.Collector
 	// Tail collects the live requests and recent failures of all nodes. Nil: requests for them are refused.

@@ -40,20 +40,14 @@ func (a *API) checkBackends(d *spec.Decoded) error {
 
 // backendsOnListeners returns a fault for each backend that is a named listener of this node. Only an operator may publish
 // its routes in this way.
-func (a *API) backendsOnListeners(d *spec.Decoded) (faults spec.Faults) {
-	listeners := a.Node().Listeners
-	for field, address := range spec.Backends(d.Value) {
-		for text, at := range listeners {
-			var name spec.ListenerName
-			if name.UnmarshalText([]byte(text)) == nil && !name.IsDefault() && (leadsTo(address, at) || isSocket(address, at)) {
-				faults = append(faults, spec.Fault{
-					Key: d.Key, Field: field, Value: string(address),
-					Problem: "is the address of the listener " + text + ", whose routes become reachable through this backend",
-				})
-			}
-		}
+func (a *API) backendsOnListeners(d *spec.Decoded) spec.Faults { return a.ownListeners().reachedBy(d) }
+
+func (a *API) ownListeners() listenerSet {
+	set := listenerSet{names: map[string]string{}}
+	for name, address := range a.Node().Listeners {
+		set.add(name, address, "")
 	}
-	return faults
+	return set
 }
 
 // isSocket reports whether address is the given unix socket, by any of its names.
@@ -90,15 +84,19 @@ func (a *API) checkAnnounced(c *call, wanted *announcing.Announcement) error {
 // addresses and the listener's own address.
 func leadsTo(address spec.Address, listener string) bool {
 	own, err := netip.ParseAddrPort(listener)
-	url := address.URL()
-	if err != nil || cmp.Or(url.Port(), map[string]string{"http": "80", "https": "443"}[url.Scheme]) != strconv.Itoa(int(own.Port())) {
+	if err != nil || portOf(address) != strconv.Itoa(int(own.Port())) {
 		return false
 	}
-	host, at := url.Hostname(), own.Addr().Unmap()
+	host, at := address.URL().Hostname(), own.Addr().Unmap()
 	if host == "localhost" {
 		return at.IsLoopback() || at.IsUnspecified()
 	}
 	to, err := netip.ParseAddr(host)
 	to = to.Unmap()
 	return err == nil && (to == at || to.IsUnspecified() || at.IsUnspecified() && to.IsLoopback())
+}
+
+func portOf(address spec.Address) string {
+	url := address.URL()
+	return cmp.Or(url.Port(), map[string]string{"http": "80", "https": "443"}[url.Scheme])
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 
 	"grapevine/agent/access"
 	"grapevine/agent/internal/reviewing"
@@ -78,8 +79,9 @@ func (a *API) checkUndo(ctx context.Context, c *call, t kv.Txn) error {
 
 // coversReferences returns an error if a value that ops write refers to a secret or a certificate outside the token's
 // prefixes. That includes references that the value had before: its other fields decide who receives the secret. A
-// named listener as a backend is an error too, and so is the field discover.
+// named listener as a backend is an error too, even if it is not open yet, and so is the field discover.
 func (a *API) coversReferences(c *call, candidate kv.View, ops []kv.Op) error {
+	listeners := sync.OnceValue(a.possibleListeners)
 	for _, op := range ops {
 		entry, there := candidate.Get(op.Key)
 		if !there || isFreeKey(string(op.Key)) || isRecord(op.Key) {
@@ -89,7 +91,7 @@ func (a *API) coversReferences(c *call, candidate kv.View, ops []kv.Op) error {
 		if err != nil {
 			return err
 		}
-		if faults := a.backendsOnListeners(&decoded); faults != nil {
+		if faults := listeners().reachedBy(&decoded); faults != nil {
 			return c.limited("it can't write %s, whose field %s %s", op.Key, faults[0].Field, faults[0].Problem).about(string(op.Key))
 		}
 		if cluster, ok := decoded.Value.(*spec.Cluster); ok && cluster.Discover != nil {

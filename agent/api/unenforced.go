@@ -17,7 +17,7 @@ func (a *API) opened(c *call, n reviewing.Node, before kv.View, t kv.Txn, result
 		return nil
 	}
 	v.after, _ = reviewing.After(before, v.ops) // the leader has accepted these operations
-	return slices.Concat(v.published(c), v.pendingNotices(c))
+	return slices.Concat(v.published(c), v.pendingNotices(c), v.backendsOfNewListeners(c))
 }
 
 func isForGateways(op kv.Op) bool { return kv.Under("gateway", op.Key+kv.Key(op.Prefix)) }

@@ -1,0 +1,124 @@
+package api
+
+import (
+	"encoding/json"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
+	"grapevine/kv"
+)
+
+// listenerSet is the addresses at which named listeners are open, or may open.
+type listenerSet struct {
+	names  map[string]string // by address or path
+	ranges []spec.ListenerRange
+}
+
+// possibleListeners returns the named listeners of all nodes, those that the store has in any state, and this node's ranges.
+func (a *API) possibleListeners() listenerSet {
+	set, view := a.ownListeners(), a.Store.View()
+	set.ranges = a.ListenerRanges
+	for entry := range view.Under(nodesPrefix) {
+		var facts struct { // of cluster.NodeFacts
+			Address   string
+			Addresses map[string]string
+		}
+		if entry.Own != nil && entry.Key == kv.Key(nodesPrefix+entry.Own.Owner) && json.Unmarshal(entry.Value, &facts) == nil {
+			for name, address := range facts.Addresses {
+				set.add(name, address, facts.Address)
+			}
+		}
+	}
+	for _, s := range rollout.States(view) {
+		for entry := range s.View().Under(plan.ListenerPrefix) {
+			set.addStored(entry.Key, entry.Value)
+		}
+	}
+	return set
+}
+
+const nodesPrefix = "gateway/nodes/"
+
+// add ignores listeners that are not named ones. node is an address of the listener's node, or "".
+func (s listenerSet) add(text, address, node string) {
+	var name spec.ListenerName
+	if name.UnmarshalText([]byte(text)) != nil || name.IsDefault() {
+		return
+	}
+	s.names[address] = text
+	at, _ := netip.ParseAddrPort(address)
+	if host, err := netip.ParseAddrPort(node); err == nil && at.Addr().IsUnspecified() {
+		s.names[netip.AddrPortFrom(host.Addr(), at.Port()).String()] = text
+	}
+}
+
+func (s listenerSet) addStored(key kv.Key, value []byte) {
+	decoded, _ := spec.DecodeStored(string(key), value) // an invalid listener may be repaired
+	if l, ok := decoded.Value.(*spec.Listener); ok && l.Address != "" {
+		if at, ok := l.Address.AddrPort(); ok {
+			s.add(plan.IDOf(string(key)), at.String(), "")
+		}
+	}
+}
+
+// reachedBy returns a fault for each address in a value that leads to one of the listeners.
+func (s listenerSet) reachedBy(d *spec.Decoded) (faults spec.Faults) {
+	addresses := maps.Collect(spec.Backends(d.Value))
+	if r, ok := d.Value.(*spec.Route); ok && r.ForwardAuth != nil && r.ForwardAuth.URL != "" { // clients get its refusals
+		addresses["forwardAuth.url"], _ = r.ForwardAuth.URL.Split()
+	}
+	for _, field := range slices.Sorted(maps.Keys(addresses)) {
+		if problem := s.problemOf(addresses[field]); problem != "" {
+			faults = append(faults, spec.Fault{Key: d.Key, Field: field, Value: string(addresses[field]), Problem: problem})
+		}
+	}
+	return faults
+}
+
+func (s listenerSet) problemOf(address spec.Address) string {
+	for at, name := range s.names {
+		if leadsTo(address, at) || isSocket(address, at) {
+			return "is the address of the listener " + name + ", whose routes become reachable through this backend"
+		}
+	}
+	// Any other host is probably not this node's, although a range such as *:443 has its address.
+	for _, r := range s.ranges {
+		for _, host := range []string{address.Hostname(), "127.0.0.1", "::1"} {
+			at := net.JoinHostPort(host, portOf(address))
+			if isLoopback(at) && leadsTo(address, at) && r.Allows(spec.ListenerURL("http://"+at)) {
+				return "is in this node's listener range " + string(r) + ", so a listener may open there; choose another port"
+			}
+		}
+	}
+	return ""
+}
+
+// backendsOfNewListeners returns a notice for each backend, in any state, that leads to a listener which the write adds or moves.
+func (v review) backendsOfNewListeners(c *call) (notices []spec.Fault) {
+	set := listenerSet{names: map[string]string{}}
+	for _, key := range v.changed {
+		if entry, there := v.after.Get(key); there && kv.Under(plan.ListenerPrefix, key) {
+			set.addStored(key, entry.Value)
+		}
+	}
+	if len(set.names) == 0 {
+		return nil
+	}
+	for _, s := range rollout.States(v.before) {
+		view := s.After(v.after)
+		for _, prefix := range []string{plan.RoutePrefix, plan.ClusterPrefix, plan.InstancePrefix} {
+			for entry := range view.Under(prefix) {
+				if len(notices) < maxFindings && c.covers(string(entry.Key)) == nil && (len(s.Pending) == 0 || view.Overlay().Has(entry.Key)) {
+					decoded, _ := spec.DecodeStored(string(entry.Key), entry.Value) // the readable part of an invalid value counts too
+					notices = append(notices, set.reachedBy(&decoded)...)
+				}
+			}
+		}
+	}
+	return notices
+}
