@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"grapevine/gateway/spec"
@@ -49,7 +50,9 @@ func (w *Watcher) Problems() (problems []Problem) {
 		}
 		p.Reason = fmt.Sprintf("%s: %s; %s", t.spec, served, cause)
 		for _, p.Cluster = range t.clusters {
-			problems = append(problems, p)
+			if !strings.HasSuffix(p.Cluster, baselineSuffix) { // the nodes that serve it report it
+				problems = append(problems, p)
+			}
 		}
 	}
 	slices.SortFunc(problems, func(a, b Problem) int { return cmp.Compare(a.Cluster, b.Cluster) })

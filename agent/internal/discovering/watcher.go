@@ -73,9 +73,10 @@ type Watcher struct {
 	wake chan struct{} // has a value while the inbox may not be empty
 
 	// inbox is separate from mu, because sources and the gateway must not wait.
-	inbox   sync.Mutex // guards changes and reports
-	changes map[string]*plan.Discovery
-	reports map[*watch]report
+	inbox    sync.Mutex // guards changes, baseline and reports
+	changes  map[string]*plan.Discovery
+	baseline map[string]*spec.Discover // see SetBaseline
+	reports  map[*watch]report
 
 	mu       sync.Mutex // guards the fields below, and all sources and targets
 	stopped  bool
@@ -120,6 +121,33 @@ func New(o Options) *Watcher {
 
 // SetCluster takes what the live table knows about a cluster's service; nil: it discovers none. It does not block.
 func (w *Watcher) SetCluster(id string, d *plan.Discovery) { w.post(func() { w.changes[id] = d }) }
+
+// baselineSuffix follows the id of a cluster in the version that other nodes serve. Ids contain no slash.
+const baselineSuffix = "/baseline"
+
+// SetBaseline takes, by cluster, the services that other nodes need while this one serves a canary's values. The node
+// treats them like its own, because it may be the only one that is configured for their source. It does not block.
+func (w *Watcher) SetBaseline(services map[string]*spec.Discover) {
+	w.post(func() {
+		for id := range w.baseline {
+			w.changes[id+baselineSuffix] = nil
+		}
+		w.baseline = services
+	})
+}
+
+// readBaseline adds the services of SetBaseline to changes. No table follows their copies, so it reads them from the store.
+func (w *Watcher) readBaseline(services map[string]*spec.Discover, changes map[string]*plan.Discovery) {
+	for id, service := range services {
+		d := &plan.Discovery{Spec: service, At: lists.Locate(service.String())}
+		var known *lists.List
+		if t := w.targets[d.At]; t != nil {
+			known = t.served
+		}
+		d.Copies, d.List = d.At.Read(w.o.Store.View(), known)
+		changes[id+baselineSuffix] = d
+	}
+}
 
 func (w *Watcher) post(add func()) {
 	w.inbox.Lock()
@@ -172,7 +200,7 @@ func (w *Watcher) Stop() {
 // step handles what has happened since the last one. It reports whether any source is used, and whether a tick is needed.
 func (w *Watcher) step(ticked bool) (used, waits bool) {
 	w.inbox.Lock()
-	changes, reports := w.changes, w.reports
+	changes, baseline, reports := w.changes, w.baseline, w.reports
 	w.changes, w.reports = map[string]*plan.Discovery{}, map[*watch]report{}
 	w.inbox.Unlock()
 
@@ -185,6 +213,7 @@ func (w *Watcher) step(ticked bool) (used, waits bool) {
 	if ticked {
 		due, w.waiting = w.waiting, due
 	}
+	w.readBaseline(baseline, changes)
 	for id, d := range changes {
 		w.setCluster(id, d, due, now)
 	}

@@ -8,6 +8,9 @@ import (
 	"grapevine/agent/events"
 	"grapevine/agent/internal/discovering"
 	"grapevine/gateway"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
 	"grapevine/kv"
 )
 
@@ -20,12 +23,38 @@ func (s *Set) discoveryService() service {
 	return service{
 		name: Discovery, run: s.discovery.Run, alarms: s.discoveryAlarms, metrics: []prometheus.Collector{discoveryMetrics{s.discovery}},
 		onTable: func(t *gateway.Table) {
+			// In this order, a service that both versions need in turn is never without a cluster, and keeps its watch.
+			if t.IsCanary() {
+				s.watchBaseline(t)
+			}
 			for id, d := range t.Discoveries(last) {
 				s.discovery.SetCluster(id, d)
+			}
+			if !t.IsCanary() && last != nil && last.IsCanary() {
+				s.discovery.SetBaseline(nil)
 			}
 			last = t
 		},
 	}
+}
+
+// watchBaseline tells the watcher what the clusters of a canary discover on the other nodes.
+func (s *Set) watchBaseline(t *gateway.Table) {
+	view, services := s.o.Store.View(), map[string]*spec.Discover{}
+	canary := rollout.Canary.Read(view)
+	if canary == nil { // the next table follows
+		return
+	}
+	for _, key := range canary.Keys() {
+		if !kv.Under(plan.ClusterPrefix, key) {
+			continue
+		}
+		stored, _ := view.Get(key)
+		if c, ok := t.ValueInEffect(string(key), stored.Value).(*spec.Cluster); ok && c.Discover != nil {
+			services[plan.IDOf(string(key))] = c.Discover
+		}
+	}
+	s.discovery.SetBaseline(services)
 }
 
 // StopDiscovery leaves the sources and the Kubernetes controller to other nodes.
