@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/bundle"
 	"grapevine/agent/events"
 	"grapevine/agent/internal/deciding"
+	"grapevine/agent/internal/reviewing"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
 	"grapevine/agent/tunnel"
@@ -119,6 +120,8 @@ type Options struct {
 	// Readable returns an *UpgradeError if a node is too old for one of the parts of a key's value. Nil: there are no other
 	// nodes.
 	Readable func(key string, parts ...spec.Newer) error
+	// OtherFiles asks the nodes with other files about writes. Nil: there are no other nodes.
+	OtherFiles *reviewing.Others
 	// ListenerRanges are the addresses at which the node opens listeners of the store.
 	ListenerRanges []spec.ListenerRange
 	// Stats collects the statistics of all nodes. Nil: requests for them are refused.

@@ -121,6 +121,10 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 		return w, err
 	}
 	reviewer, before := a.reviewer(), a.Store.View()
+	reports, err := a.reviewElsewhere(c, before, t)
+	if err != nil {
+		return w, err
+	}
 	if start == nil {
 		w.result, err = a.propose(c, t, w.dryRun)
 	} else {
@@ -133,6 +137,7 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 	opened := a.opened(c, reviewer, before, t, w.result)
 	a.noteRollouts(&w, start, t, before)
 	w.notices = slices.Concat(w.notices, a.unenforced(before, t, w.result), opened)
+	w.notices = append(w.notices, openedElsewhere(reports, w.result.Changed, w.notices)...)
 	if committed {
 		a.Logger.Info("audit: changed", "by", c.author(), "keys", keyNames(w.result.Changed[:min(len(w.result.Changed), auditedKeys)]), "count", len(w.result.Changed),
 			"rev", w.result.Rev.String(), "reason", t.Message)

@@ -124,6 +124,7 @@ func (m *member) callServer() *http.Server {
 	calls.Purges.Serve(r, calls.Purges.Local(r))
 	calls.Canary.Serve(r, calls.Canary.Local(r))
 	calls.CanaryProgress.Serve(r, calls.CanaryProgress.Local(r))
+	calls.Review.Serve(r, calls.Review.Local(r))
 	calls.Usage.Serve(r, calls.Usage.Local(r))
 	calls.UsagePage.Serve(r, calls.UsagePage.Local(r))
 	calls.Events.Serve(r, calls.Events.Local(r))

@@ -7,6 +7,7 @@ import (
 	"grapevine/agent/events"
 	"grapevine/agent/internal/deciding"
 	"grapevine/agent/internal/peer"
+	"grapevine/agent/internal/reviewing"
 	"grapevine/agent/jwks"
 	"grapevine/agent/stats"
 	"grapevine/internal/purge"
@@ -27,6 +28,8 @@ var (
 
 	Canary         = peer.Post[rollout.Question, rollout.Report]("/node/canary")
 	CanaryProgress = peer.Get[deciding.Progress]("/node/canary/progress")
+
+	Review = peer.Post[reviewing.Question, reviewing.Answer]("/node/review") // of feature level 3
 
 	Usage     = peer.Post[usage.Report, peer.None]("/node/usage")
 	UsagePage = peer.Post[usage.Query, usage.Page]("/node/usage/page")

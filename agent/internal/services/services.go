@@ -39,7 +39,7 @@ func (s *Set) list() []service {
 	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService(), s.purgeService()}
 	if s.gateway != nil {
 		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService(),
-			s.discoveryService(), s.controllerService(), s.rolloutService())
+			s.discoveryService(), s.controllerService(), s.rolloutService(), s.reviewService())
 	}
 	return list
 }

@@ -1,0 +1,55 @@
+package api
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"grapevine/agent/internal/reviewing"
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+// reviewElsewhere asks the nodes with other files about both branches of a write. It returns an error if the request's token
+// may not write it together with their files.
+func (a *API) reviewElsewhere(c *call, view kv.View, t kv.Txn) (reports []reviewing.Report, err error) {
+	if a.OtherFiles == nil || c.coversAll(t) != nil { // propose refuses it
+		return nil, nil
+	}
+	reports = a.OtherFiles.Review(c.r.Context(), view, t.Then, c.prefixes())
+	same := func(a, b kv.Op) bool { return a.Key == b.Key && a.Prefix == b.Prefix && bytes.Equal(a.Value, b.Value) }
+	if !slices.EqualFunc(t.Then, t.Else, same) {
+		reports = append(reports, a.OtherFiles.Review(c.r.Context(), view, t.Else, c.prefixes())...)
+	}
+	if len(c.prefixes()) == 0 {
+		return reports, nil
+	}
+	for _, r := range reports {
+		switch {
+		case len(r.Intrusions) > 0:
+			f := r.Intrusions[0]
+			return nil, c.limited("it can't write %s, because on %s that %s", f.Key, r.Nodes, f.Problem).about(f.Key)
+		case r.Err != nil && !errors.Is(r.Err, reviewing.ErrTooManyFiles): // that would refuse all its writes for good
+			return nil, fail(codeRefused, "the write of a token with prefixes must be compared with the files of %s: %v; nothing was written, try again", r.Nodes, r.Err)
+		}
+	}
+	return reports, nil
+}
+
+// openedElsewhere returns the notices of other nodes about the changed keys, except those that this node has too.
+func openedElsewhere(reports []reviewing.Report, changed []kv.Key, own []spec.Fault) (notices []spec.Fault) {
+	for _, r := range reports {
+		if r.Err != nil && len(changed) > 0 {
+			notices = append(notices, spec.Fault{Problem: fmt.Sprintf("not compared with the files of %s, whose restrictions it may lift: %v", r.Nodes, r.Err)})
+		}
+		for _, f := range r.Opened {
+			isOwn := slices.ContainsFunc(own, func(o spec.Fault) bool { return o.Key == f.Key && o.Field == f.Field && o.Problem == f.Problem })
+			if !isOwn && slices.Contains(changed, kv.Key(f.Key)) {
+				f.Problem += fmt.Sprintf(" (on %s, whose files differ from those of this node)", r.Nodes)
+				notices = append(notices, f)
+			}
+		}
+	}
+	return notices[:min(len(notices), maxFindings)]
+}

@@ -1,0 +1,18 @@
+package cluster
+
+import (
+	"context"
+
+	"grapevine/agent/internal/calls"
+	"grapevine/agent/internal/reviewing"
+	"grapevine/kv"
+)
+
+// AskReview asks another node what a write would do together with its files.
+func (n *Node) AskReview(ctx context.Context, node kv.OwnerID, q reviewing.Question) (reviewing.Answer, error) {
+	m, err := n.in()
+	if err != nil {
+		return reviewing.Answer{}, err
+	}
+	return calls.Review.Do(ctx, m.client, byID(string(node)), q)
+}
