@@ -51,6 +51,9 @@ func TestConfirmWithin(t *testing.T) {
 	want("config apply -f - --confirm-within 1h -o name", 0, "gateway/routes/blog\ngateway/routes/shop\n")
 	want("status", 0, "unless you run agent config confirm: gateway/routes/blog, gateway/routes/shop")
 	want("config apply -f -", 0, "is still reverted, unless you run agent config confirm")
+	want("config diff -f - --prune", 0, "is still reverted, unless you run agent config confirm")
+	n.must("config set gateway/routes/pruned path=/pruned,respond.body=a")
+	want("config apply -f - --prune --yes", 0, "is still reverted, unless you run agent config confirm")
 	want("config set app/a 1 --confirm-within 1h", command.ExitFailure, "is not confirmed yet")
 	want("config delete gateway/routes/blog", 0, "gateway/routes/blog: keeps this value even if revision 1 is not confirmed")
 	want("config confirm --id another", command.ExitNotFound, "is unknown")
@@ -60,6 +63,6 @@ func TestConfirmWithin(t *testing.T) {
 
 	want("config delete gateway/routes/shop --confirm-within 1s", 0, ": 1 key deleted")
 	testutil.Eventually(t, "the route is back", func() bool { return n.call("config get gateway/routes/shop").exit == 0 })
-	want("config confirm", command.ExitNotFound, "reverted revision 4, which was not confirmed within 1s")
+	want("config confirm", command.ExitNotFound, "reverted revision 6, which was not confirmed within 1s")
 	testutil.Eventually(t, "the event", func() bool { return strings.Contains(n.must("events").stdout, "change.reverted") })
 }
