@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent"
 	"grapevine/agent/agenttest"
+	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/porttest"
 )
 
@@ -145,9 +146,10 @@ func TestWritesNamePendingValues(t *testing.T) {
 }
 
 func TestWritesAreComparedWithTheFilesOfOtherNodes(t *testing.T) {
-	w := startWriters(t, `{"routes":{"pay":`+restrictedPay+`,"shop":`+openShop+`},"config":{"access":{`+elsewhere+`}},
-		"listeners":{"partners":{"address":"http://127.0.0.1:0","trustedProxies":["127.9.9.9"]}}}`, nil)
-	for key, value := range map[string]string{payKey: respond("/pay/{**r}", ""), accessKey: `{}`} {
+	ca, _ := json.Marshal(string(certstest.NewAuthority(t, "partners").CertPEM()))
+	w := startWriters(t, `{"secrets":{"ca":`+string(ca)+`},"routes":{"pay":`+restrictedPay+`,"shop":`+openShop+`},"config":{"access":{`+elsewhere+`}},
+		"listeners":{"https":{"clientCertificates":{"ca":"secret:ca"}}}}`, nil)
+	for key, value := range map[string]string{payKey: respond("/pay/{**r}", ""), accessKey: `{}`, "gateway/listeners/https": `{"minVersion":"1.3"}`} {
 		w.write("PUT "+key+"?dryRun=1", value, "is no longer enforced (on node-2, whose files differ")
 	}
 	w.call(w.voter, w.team, "PUT "+teamKey, refund, 403, "on node-2 that would take requests from "+payKey)
