@@ -22,7 +22,7 @@ func (a *Agent) openLeases(file *spec.File) error {
 		o.Gateway = a.gateway
 	}
 	if a.cluster != nil {
-		o.Gateways = a.cluster
+		o.Gateways, o.ReadOnly = a.cluster, !a.cluster.MayAnnounce()
 	} else {
 		o.Gateways = localGateway{a.id, a.settings.node, a.gateway}
 	}

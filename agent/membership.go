@@ -31,6 +31,9 @@ func (a *Agent) openCluster(peers http.Handler) (err error) {
 	} else if err != nil {
 		return err
 	}
+	if a.cluster.ReadOnly() && s.controller != nil {
+		return exit(exitUsage, errors.New("--kubernetes-controller: this node is a read-only edge, and can't write the generated keys; use the flag on another node"))
+	}
 	a.entered = time.Now()
 	if place := a.config.KeepEdgeToken; place != "" {
 		a.edgeToken = &joinstore.EdgeToken{Place: joinstore.Place(place), Cluster: a.cluster, Logger: a.logger, Clock: a.services.Clock}

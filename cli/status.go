@@ -129,7 +129,7 @@ func clusterRows(c *api.ClusterStatus) [][]string {
 	}
 	rows := [][]string{
 		{"cluster", c.ID},
-		{"role", c.Role + ", " + led(c.Leader)},
+		{"role", c.Role + restrictions(c.ReadOnly, false) + ", " + led(c.Leader)},
 		{"members", fmt.Sprintf("%d of %d alive", c.Alive, c.Members)},
 		{"voters", c.Tolerance},
 		{"applied", fmt.Sprintf("revision %s, %s", command.ShortRev(c.Applied), behind(c))},

@@ -68,6 +68,8 @@ type Options struct {
 	Gateways Gateways
 	Logger   *slog.Logger
 	Most     int
+	// ReadOnly denies all announcements, because other nodes would not accept them.
+	ReadOnly bool
 	// Tunnels opens the tunnels of instances. If it is nil, instances need an address.
 	Tunnels *tunnel.Hub
 	// ReadPolicy calls SetPolicy if the policy has changed. Announce calls it first, so that a new policy is in
@@ -151,6 +153,9 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 	defer l.mu.Unlock()
 	if l.closed {
 		return nil, &StoppingError{}
+	}
+	if l.o.ReadOnly {
+		return nil, &DeniedError{"this node is a read-only edge that may not announce instances: use another node, or add one with a token from agent token join --role edge --read-only --allow-announce"}
 	}
 	if err := allowed(l.policy, a, token); err != nil {
 		return nil, err

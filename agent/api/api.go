@@ -113,6 +113,8 @@ type Options struct {
 	// CutOff returns the time since the node's last contact with the cluster's leader. If CutOff is nil, the node
 	// always counts as connected.
 	CutOff func() time.Duration
+	// ReadOnly means that the node is a read-only edge.
+	ReadOnly bool
 	// Level is the agent's feature level: a number that increases when nodes of older versions could not read new data.
 	Level int
 	// LowestLevel returns the lowest feature level of the cluster's nodes. Nil: there are no other nodes.

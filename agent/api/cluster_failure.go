@@ -17,6 +17,8 @@ func clusterFailure(err error) *failure {
 		return fail(codeNoQuorum, "%v", err)
 	case errors.As(err, new(*NotFoundError)):
 		return fail(codeNotFound, "%v", err)
+	case errors.As(err, new(*ReadOnlyError)):
+		return fail(codeDenied, "%v", err)
 	case errors.As(err, new(*NotReadyError)):
 		return fail(codeNotReady, "%v", err)
 	case errors.As(err, new(*RefusedError)), errors.As(err, new(*consensus.RefusedError)):

@@ -126,6 +126,9 @@ func (a *API) admit(c *call) (operation, error) {
 	if err := a.authorize(c, op); err != nil {
 		return op, err
 	}
+	if err := a.checkReadOnly(c, op); err != nil {
+		return op, err
+	}
 	if c.timeout, err = c.query.timeout(); err != nil {
 		return op, err
 	}

@@ -6,6 +6,7 @@ import "fmt"
 type ClusterStatus struct {
 	ID        string   `json:"id" doc:"the cluster's id"`
 	Role      string   `json:"role" doc:"what the node is: voter, learner or edge"`
+	ReadOnly  bool     `json:"readOnly,omitempty" doc:"it is a read-only edge: other nodes let it change nothing"`
 	Leader    string   `json:"leader" doc:"the name of the leader; empty if the node knows of none"`
 	Alive     int      `json:"alive" doc:"how many nodes are live"`
 	Members   int      `json:"members" doc:"how many have not left"`
@@ -38,6 +39,7 @@ func (a *API) clusterStatus() *ClusterStatus {
 		}
 		if m.Self {
 			status.Role, status.Applied, status.Lag, status.LagMs = m.Role, m.Applied, m.Lag, m.LagMs
+			status.ReadOnly = m.ReadOnly
 		}
 	}
 	return status

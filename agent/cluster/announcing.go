@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/agent/identity"
 	"grapevine/agent/internal/peer"
 	"grapevine/internal/sleep"
 	"grapevine/kv"
@@ -122,7 +123,7 @@ func (a *announcer) run(ctx context.Context) error {
 func (a *announcer) meet(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, meetTime)
 	defer cancel()
-	_ = sleep.Until(ctx, a.gossip.Changed, func() bool { return len(a.others()) > 0 })
+	_ = sleep.Until(ctx, a.gossip.Changed, func() bool { return len(slices.DeleteFunc(a.others(), isReadOnly)) > 0 })
 }
 
 // askedAtStart is the number of nodes that are asked for this node's incarnation. All nodes know the same, and a
@@ -132,7 +133,7 @@ const askedAtStart = 16
 // askOthers asks some nodes for this node's highest known incarnation, and for the addresses of processes with
 // its id, because a new process knows few members itself.
 func (a *announcer) askOthers(ctx context.Context) (highest uint64, living []string) {
-	some := peers(a.others())
+	some := peers(slices.DeleteFunc(a.others(), isReadOnly))
 	rand.Shuffle(len(some), func(i, j int) { some[i], some[j] = some[j], some[i] })
 	for _, response := range a.askEach(ctx, some[:min(len(some), askedAtStart)]) {
 		highest, living = max(highest, response.Known), append(living, response.Living...)
@@ -237,6 +238,8 @@ type NodeFacts struct {
 	// ClockSkew is the number of seconds that its wall clock is ahead of the cluster's time, or 0 if that is small or unknown.
 	// It is of feature level 3.
 	ClockSkew int64 `json:"clockSkew,omitempty"`
+	// AllowAnnounce is set on a read-only edge that may announce instances. It is of feature level 3.
+	AllowAnnounce bool `json:"allowAnnounce,omitempty"`
 }
 
 // nodePrefix is the prefix of the keys with NodeFacts.
@@ -249,6 +252,7 @@ func (m *member) tellFacts() {
 		Name: o.Name, Version: o.Version, Build: o.Build, Region: o.Region, Role: m.role().String(),
 		Address: m.n.advertise.Address.String(), Addresses: m.addresses(),
 		Level: FeatureLevel, MaxStoreSize: o.MaxStoreSize, DiskFull: m.capacity.full(), Steps: o.Steps, ClockSkew: m.time.skew.Load(),
+		AllowAnnounce: m.id.Role() == identity.AnnouncingEdge,
 	})
 	if err == nil {
 		err = m.own.Put(kv.Key(nodePrefix+o.ID), value)

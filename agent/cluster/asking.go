@@ -19,12 +19,25 @@ func (n *Node) Ask(node string) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
+	client, readOnly := m.clientFor(member.ID)
 	return &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Scheme, r.Out.URL.Host = "http", byID(member.ID)
 			r.Out.Host = member.Address
+			if readOnly { // it must not learn the operator's credentials
+				r.Out.Header.Del("Authorization")
+				r.Out.Header.Del("Cookie")
+			}
 		},
-		Transport:     m.client.HTTP.Transport,
+		ModifyResponse: func(r *http.Response) error {
+			if readOnly { // a browser must not run its scripts with the dashboard's rights
+				r.Header.Set("Content-Security-Policy", "sandbox")
+				r.Header.Del("Set-Cookie")
+				r.Header.Del("Location")
+			}
+			return nil
+		},
+		Transport:     client.HTTP.Transport,
 		FlushInterval: -1, // send the events of watches immediately
 		ErrorLog:      discardLog,
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {

@@ -34,10 +34,10 @@ var (
 	callDrained = peer.Post[ownedRequest, ownedResponse]("/node/drained") // has the gateway stopped using an instance
 )
 
-// newClient returns the client for calls to other nodes, by HTTP/1.1 on gv-peer/1.
-func (m *member) newClient() *peer.Client {
+// newClient returns a client for calls to other nodes, by HTTP/1.1 on gv-peer/1.
+func newClient(dial dialFunc) *peer.Client {
 	return &peer.Client{ReadError: readFailure, HTTP: &http.Client{Transport: &http.Transport{
-		DialContext:     func(ctx context.Context, _, address string) (net.Conn, error) { return m.dialCall(ctx, address) },
+		DialContext:     func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) },
 		IdleConnTimeout: 90 * time.Second, // as net/http's own
 	}}}
 }
@@ -121,23 +121,24 @@ func (m *member) callServer() *http.Server {
 	calls.Stats.Serve(r, calls.Stats.Local(r))
 	calls.Tail.Serve(r, calls.Tail.Local(r))
 	calls.Session.Serve(r, calls.Session.Local(r))
-	calls.Purges.Serve(r, calls.Purges.Local(r))
+	calls.Logout.Serve(r, asLeader(m, calls.Logout.Local(r)))
+	calls.Purges.Serve(r, limitReadOnly(withoutPurges, calls.Purges.Local(r)))
 	calls.Canary.Serve(r, calls.Canary.Local(r))
 	calls.CanaryProgress.Serve(r, calls.CanaryProgress.Local(r))
 	calls.Review.Serve(r, calls.Review.Local(r))
 	calls.Usage.Serve(r, calls.Usage.Local(r))
 	calls.UsagePage.Serve(r, calls.UsagePage.Local(r))
-	calls.Events.Serve(r, calls.Events.Local(r))
+	calls.Events.Serve(r, limitReadOnly(withoutJournal, calls.Events.Local(r)))
 	r.HandleFunc("GET "+pathState, m.giveState(make(chan struct{}, statesAtOnce)))
 	r.Handle("/cluster/", m.joinServer.Handler())
 	if m.raft != nil {
 		r.Handle("/peer/v1/", m.raft.Handler(errorCodec{}))
 	}
 	if m.n.o.API != nil {
-		r.Handle("/v1/", m.guardAPI(m.n.o.API))
+		r.Handle(apiPrefix, m.guardAPI(m.n.o.API))
 	}
 	return &http.Server{
-		Handler: r, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		Handler: m.guardReadOnly(r), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		ConnContext: identity.ConnContext, ErrorLog: discardLog,
 	}
 }

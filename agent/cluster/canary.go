@@ -25,6 +25,7 @@ func (l CanaryLink) Members() (members []deciding.Member) {
 			members = append(members, deciding.Member{
 				Node:  rollout.Node{ID: string(member.ID), Name: member.Name, Region: member.Region},
 				Alive: alive(member), Gateway: !member.NoGateway, Voter: member.Role == gossip.Voter || member.ID == leader, Leader: member.ID == leader,
+				ReadOnly: member.ReadOnly,
 			})
 		}
 	}
@@ -37,7 +38,7 @@ func (l CanaryLink) Ask(ctx context.Context, node string, q rollout.Question) (r
 	if err != nil {
 		return rollout.Report{}, err
 	}
-	return calls.Canary.Do(ctx, m.client, byID(node), q)
+	return askAny(ctx, m.roster, calls.Canary, node, q)
 }
 
 // AskProgress returns the measurement of another node.

@@ -43,7 +43,7 @@ func (c eventCluster) Members() (members []events.Member) {
 	for other := range m.gossip.EachMember() {
 		members = append(members, events.Member{
 			ID: string(other.ID), Name: other.Name, Address: other.Peer,
-			Alive: alive(other), Dead: other.Status == gossip.Dead, Voter: other.Role == gossip.Voter,
+			Alive: alive(other), Dead: other.Status == gossip.Dead, Voter: other.Role == gossip.Voter, ReadOnly: other.ReadOnly,
 		})
 	}
 	return members
@@ -62,7 +62,12 @@ func (c eventCluster) Call(ctx context.Context, to events.Member, request events
 	if err != nil {
 		return response, err
 	}
-	return calls.Events.Within(eventsTimeout).Do(ctx, m.client, byID(to.ID), request)
+	client, readOnly := m.clientFor(to.ID)
+	response, err = calls.Events.Within(eventsTimeout).Do(ctx, client, byID(to.ID), request)
+	if readOnly {
+		response.Journal = nil
+	}
+	return response, err
 }
 
 // CertificateOverdue reports whether this node's own certificate should have been renewed, and when it expires.

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"grapevine/kv"
+	"grapevine/kv/gossip"
 )
 
 // allFacts contains the facts of all nodes. A dead node is included for an hour, as long as its keys are kept, because
@@ -51,6 +52,9 @@ func readFacts(store *kv.Store, before allFacts) allFacts {
 				continue
 			}
 			facts = decoded
+		}
+		if status.Mark.ReadOnly() { // it must not be able to stop writes
+			facts.Role, facts.Level, facts.MaxStoreSize = gossip.Edge.String(), FeatureLevel, 0
 		}
 		if all.of[id], all.values[id] = facts, value; facts.MaxStoreSize > 0 {
 			all.byLimit = append(all.byLimit, id)

@@ -79,7 +79,7 @@ func (n *Node) askGateway(ctx context.Context, node string, call ownedCall, q ow
 	if !known || !alive(member) {
 		return errors.New("it can't be reached")
 	}
-	switch response, err := call.Do(ctx, m.client, byID(member.ID), q); {
+	switch response, err := askAny(ctx, m.roster, call, member.ID, q); {
 	case err != nil:
 		return fmt.Errorf("node %s can't be reached: %w", member.Name, err)
 	case !response.Done:

@@ -138,8 +138,13 @@ func (o *owners) probe(ctx context.Context) (reached, recent int) {
 	rand.Shuffle(len(living), func(i, j int) { living[i], living[j] = living[j], living[i] })
 	sample := living[:min(len(living), probeSample)]
 	responds := peer.Map(sample, probeSample, func(m gossip.Member) bool { return o.responds(ctx, string(m.ID)) })
-	if i := slices.Index(responds, true); i >= 0 {
-		o.forgetGone(ctx, string(sample[i].ID))
+	for i, other := range sample {
+		if responds[i] && !other.ReadOnly {
+			o.forgetGone(ctx, string(other.ID))
+			break
+		}
+	}
+	if slices.Contains(responds, true) {
 		responded := len(slices.DeleteFunc(responds, func(ok bool) bool { return !ok }))
 		reached = len(living) * responded / len(sample)
 	}

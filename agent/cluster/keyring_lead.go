@@ -108,7 +108,7 @@ func (r *keyring) responseOf(ctx context.Context, of gossip.Member) (keyringResp
 	if string(of.ID) == r.node {
 		return r.response(), nil
 	}
-	return callKeyring.Within(censusCallTimeout).Do(ctx, r.client, byID(of.ID), peer.None{})
+	return askAny(ctx, r.roster, callKeyring.Within(censusCallTimeout), of.ID, peer.None{})
 }
 
 // ready reports whether a phase is complete on a node.

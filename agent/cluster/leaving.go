@@ -21,6 +21,8 @@ func (o Options) roleWith(id *identity.Identity) identity.Role {
 	switch {
 	case id != nil && o.Join.leadsTo(id):
 		return id.Role()
+	case o.Join.hasToken() && o.Join.Token.Role.ReadOnly() && o.Role == identity.Edge:
+		return o.Join.Token.Role
 	case o.Join.hasToken():
 		return cmp.Or(o.Role, o.Join.Token.Role)
 	}

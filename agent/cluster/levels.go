@@ -32,7 +32,7 @@ func (m *member) lowestLevel() int {
 		lowest = min(lowest, facts.Level)
 	}
 	for _, other := range m.members() {
-		if alive(other) {
+		if alive(other) && !other.ReadOnly {
 			lowest = min(lowest, levels[string(other.ID)].Level)
 		}
 	}

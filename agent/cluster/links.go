@@ -74,7 +74,7 @@ func (l *links) watch(ctx context.Context) {
 		next.troubled = l.checkOthers(ctx, others, next.troubled)
 		others = slices.DeleteFunc(others, func(other gossip.Member) bool {
 			t := next.troubled[other.ID]
-			return !t.since.IsZero() && !t.isBehind
+			return other.ReadOnly || !t.since.IsZero() && !t.isBehind
 		})
 		next.inbound = l.checkInbound(ctx, others, next.inbound)
 		next.detour = l.findDetour(ctx, others, next)
@@ -122,7 +122,7 @@ func (l *links) choose(others []gossip.Member) (gossip.Member, bool) {
 
 func (l *links) check(ctx context.Context, other gossip.Member) trouble {
 	began := time.Now()
-	head, err := callHead.Within(linkTimeout).Do(ctx, l.m.client, byID(other.ID), peer.None{})
+	head, err := askAny(ctx, l.m.roster, callHead.Within(linkTimeout), other.ID, peer.None{})
 	switch {
 	case err == nil && l.m.gossip.Behind(head.rev()) >= behindAfter:
 		return trouble{since: began, isBehind: true}

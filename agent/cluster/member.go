@@ -78,8 +78,9 @@ func (n *Node) enter(id *identity.Identity, seeds []string) (err error) {
 		Listener: n.o.Port.Listener, Packets: n.o.Port.Packets, Dial: n.o.Port.Dial, Handshaker: id, Logger: n.o.Logger,
 		Unlimited: identity.ProtocolTunnel,
 	})
-	m.remote = consensus.NewClient(m.dialer(identity.ProtocolPeer), errorCodec{})
-	m.client = m.newClient()
+	m.remote = consensus.NewClient(m.exceptReadOnly(m.dialer(identity.ProtocolPeer)), errorCodec{})
+	m.client = newClient(m.exceptReadOnly(m.dialCall))
+	m.trustedClient, m.readOnlyClient = m.client, newClient(m.dialCall)
 	m.lead = newLeadership(m.roster, n.o.Store, m.client)
 	m.links = &links{m: m}
 	m.capacity = newCapacity(m.roster, n.o, n.facts)
@@ -176,8 +177,9 @@ func (m *member) gossipOptions() gossip.Options {
 		Membership: gossip.Wire{Listener: m.mux.Listener(identity.ProtocolMembers), Dial: m.dialer(identity.ProtocolMembers)},
 		Spread:     gossip.Wire{Listener: m.mux.Listener(identity.ProtocolSpread), Dial: m.dialer(identity.ProtocolSpread)},
 		Identify:   m.identify,
+		Restrict:   m.restrict,
 		Streams:    []gossip.Stream{m.operators()},
-		Planes:     []gossip.Plane{gossip.Own(n.o.Store)},
+		Planes:     []gossip.Plane{m.plane()},
 		Leader:     m.lead.node, Leads: m.lead.hasAll, InRaft: m.inRaft, RaftStalls: m.raftStalls, OwnQuorum: m.lead.ownQuorum,
 		Keeper: peersKeeper{n}, Logger: n.o.Logger, Timings: n.o.Gossip,
 	}
@@ -199,7 +201,7 @@ func (m *member) identify(conn net.Conn) (gossip.NodeID, bool, error) {
 func (m *member) meta() gossip.Meta {
 	return gossip.Meta{
 		ID: gossip.NodeID(m.n.o.ID), Name: m.n.o.Name, Role: m.role(), Version: m.n.o.Version, Region: m.n.o.Region,
-		Peer: m.n.advertise.Address.String(), NoGateway: m.n.o.Gateway == nil,
+		Peer: m.n.advertise.Address.String(), NoGateway: m.n.o.Gateway == nil, ReadOnly: m.n.ReadOnly(),
 	}
 }
 
@@ -373,6 +375,7 @@ func (m *member) close(ctx context.Context) error {
 		}
 		m.remote.Close()
 		m.client.HTTP.CloseIdleConnections()
+		m.readOnlyClient.HTTP.CloseIdleConnections()
 		errs = append(errs, m.mux.Close())
 		m.tasks.Wait()
 		m.closed = errors.Join(errs...)

@@ -24,7 +24,8 @@ import (
 type Node struct {
 	o         Options
 	advertise mux.Advertised
-	wasLocal  bool // the host had the advertised address at the start
+	wasLocal  bool          // the host had the advertised address at the start
+	role      identity.Role // that it has, or will have after it has joined
 	router    *peer.Router
 	member    atomic.Pointer[member] // nil if not in a cluster
 	entered   chan struct{}          // closed when member is set
@@ -88,8 +89,12 @@ func New(o Options) (_ *Node, err error) {
 	if err != nil && !errors.Is(err, identity.ErrNoMember) {
 		return nil, err
 	}
-	if o.LeaveOnStop && o.roleWith(id) == identity.Voter {
+	n.role = o.roleWith(id)
+	if o.LeaveOnStop && n.role == identity.Voter {
 		return nil, ErrVoterStays
+	}
+	if err := n.restrictOwnKeys(); err != nil {
+		return nil, err
 	}
 	switch {
 	case errors.Is(err, identity.ErrNoMember) && o.Join != nil:

@@ -99,6 +99,8 @@ type Options struct {
 	// Timing and Gossip are for tests; zero means the defaults.
 	Timing consensus.Timing
 	Gossip gossip.Timings
+	// SkipOwnChecks is for tests: a read-only edge behaves like any other edge, as a compromised one could.
+	SkipOwnChecks bool
 	// Clock is the node's clock, which it keeps at the cluster's time. Optional.
 	Clock *clock.Clock
 }

@@ -59,6 +59,8 @@ type owners struct {
 	client  *peer.Client
 	dial    func(ctx context.Context, protocol, node string) (net.Conn, error)
 
+	markReadOnly func(gossip.NodeID)
+
 	mu     sync.Mutex // guards the fields below
 	lives  map[kv.OwnerID]life
 	shown  map[kv.OwnerID]kv.OwnerMark // see showOnly
@@ -78,7 +80,7 @@ func (m *member) newOwners() *owners {
 	g, o := m.gossip, m.n.o
 	all := &owners{
 		store: o.Store, self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, log: o.Logger,
-		started: time.Now(), roster: m.roster, client: m.client, dial: m.dialNode,
+		started: time.Now(), roster: m.roster, client: m.client, dial: m.dialNode, markReadOnly: g.MarkReadOnly,
 		looked: time.Now(), lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
 	}
 	all.loadRecent(all.looked)
@@ -130,6 +132,9 @@ func (o *owners) look(now time.Time) (calm bool) {
 	held := map[kv.OwnerID]kv.OwnerStatus{}
 	for _, status := range statuses {
 		held[status.Owner] = status
+		if status.Mark.ReadOnly() {
+			o.markReadOnly(gossip.NodeID(status.Owner))
+		}
 	}
 	for owner, s := range seen {
 		if owner != o.self {

@@ -8,7 +8,6 @@ import (
 
 	"grapevine/agent/internal/calls"
 	"grapevine/internal/purge"
-	"grapevine/kv"
 )
 
 const purgeTimeout = 3 * time.Second
@@ -27,7 +26,12 @@ func (l purgeLink) Gateways() (map[string]string, <-chan struct{}) {
 	return names, changed
 }
 
-var _ purge.AbsentLink = purgeLink{}
+var (
+	_ purge.AbsentLink = purgeLink{}
+	_ purge.RelayLink  = purgeLink{}
+)
+
+func (l purgeLink) Relays(node string) bool { return !l.n.IsReadOnly(node) }
 
 func (l purgeLink) Absent() (names []string, cutOff bool) {
 	absent, cutOff := l.n.AbsentGateways()
@@ -43,7 +47,11 @@ func (l purgeLink) Call(ctx context.Context, node string, own purge.Message) (pu
 	if err != nil {
 		return purge.Message{}, err
 	}
-	answer, err := calls.Purges.Within(purgeTimeout).Do(ctx, m.client, byID(kv.OwnerID(node)), own)
+	client, readOnly := m.clientFor(node)
+	answer, err := calls.Purges.Within(purgeTimeout).Do(ctx, client, byID(node), own)
+	if readOnly {
+		answer = withoutPurges(answer)
+	}
 	if errors.Is(err, statusError(http.StatusNotFound)) { // an earlier release has no cache, so it lacks nothing
 		return purge.Message{Heads: own.Heads}, nil
 	}

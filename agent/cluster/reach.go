@@ -61,7 +61,7 @@ func (m *member) probeFrom(ctx context.Context, from gossip.Member, targets []pr
 	if string(from.ID) == m.n.o.ID {
 		return m.probe(ctx, targets)
 	}
-	return callProbe.Do(ctx, m.client, byID(from.ID), targets)
+	return askAny(ctx, m.roster, callProbe, from.ID, targets)
 }
 
 // named replaces ids by names.

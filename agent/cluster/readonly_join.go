@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/identity"
 	"grapevine/internal/sleep"
+	"grapevine/kv/gossip"
 )
 
 // Older nodes reject the certificate of a read-only edge, but would give its relayed keys and its gossip the weight of any
@@ -34,4 +36,36 @@ func (m *member) awaitReadOnlyLevel(ctx context.Context) error {
 
 func needsReadOnlyLevel(behind string) string {
 	return fmt.Sprintf("read-only edges need feature level %d on all nodes; %s", readOnlyLevel, behind)
+}
+
+// checkJoin: see identity.DoorOptions.Check.
+func (m *member) checkJoin(request *identity.JoinRequest) *identity.Refusal {
+	refuse := func(reason identity.Reason, format string, args ...any) *identity.Refusal {
+		return &identity.Refusal{Reason: reason, Message: fmt.Sprintf(format, args...)}
+	}
+	// A voter doesn't know the keys of all nodes, so the holder of a read-only token could otherwise speak for one of them.
+	for _, owner := range m.n.o.Store.Owners() {
+		if string(owner.Owner) == request.Node && owner.Mark.ReadOnly() != request.Role.ReadOnly() {
+			return refuse(identity.ReasonTaken, "node id %s: a node can't become read-only, or stop being so; use a new data directory", request.Node)
+		}
+	}
+	if request.Role.ReadOnly() {
+		if behind := tooOld(m.n.facts().of, readOnlyLevel); behind != "" {
+			return refuse(identity.ReasonLevel, "%s", needsReadOnlyLevel(behind))
+		}
+	}
+	if request.Level >= readOnlyLevel {
+		return nil
+	}
+	var edges []string
+	for _, member := range m.list() {
+		if member.ReadOnly && member.Status != gossip.Left.String() {
+			edges = append(edges, member.Node)
+		}
+	}
+	if len(edges) > 0 {
+		return refuse(identity.ReasonLevel, "this node is below feature level %d, which a cluster with read-only edges needs: upgrade it, or first remove %s",
+			readOnlyLevel, nameNodes(edges))
+	}
+	return nil
 }

@@ -159,7 +159,7 @@ func (m *member) awaitInstances(ctx context.Context) {
 // askInstances returns instanceMarks of the leader or, if that is this node or unknown, of another node. Nodes below
 // feature level 2 return none.
 func (m *member) askInstances(ctx context.Context) (map[kv.OwnerID]kv.OwnerMark, error) {
-	others, leader := m.others(), m.lead.response().Node
+	others, leader := slices.DeleteFunc(m.others(), isReadOnly), m.lead.response().Node
 	if len(others) == 0 && leader != m.n.o.ID {
 		return nil, errors.New("no other node is known")
 	}

@@ -111,7 +111,7 @@ func (c *candidates) look(ctx context.Context, members []gossip.Member, again fu
 	var due []gossip.Member
 	for _, other := range members {
 		s := c.note(string(other.ID), alive(other))
-		if s.alive && (!s.asked || again(other) || s.broken && time.Since(s.at) > brokenFor) {
+		if s.alive && !other.ReadOnly && (!s.asked || again(other) || s.broken && time.Since(s.at) > brokenFor) {
 			due = append(due, other)
 		}
 	}

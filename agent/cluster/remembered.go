@@ -28,9 +28,10 @@ func (m *member) remembered() (list []api.Member) {
 		id := string(owner)
 		if _, listed := m.find(id); !listed {
 			facts := m.n.facts().of[id]
+			mark, _ := m.n.o.Store.OwnerMark(owner)
 			list = append(list, api.Member{
 				Node: cmp.Or(facts.Name, id), ID: id, Address: facts.Address, Status: api.StatusDead, Role: cmp.Or(facts.Role, gossip.Edge.String()),
-				Version: facts.Version, Applied: kv.Rev{}.String(), Region: facts.Region,
+				Version: facts.Version, Applied: kv.Rev{}.String(), Region: facts.Region, ReadOnly: mark.ReadOnly(), AllowAnnounce: facts.AllowAnnounce,
 			})
 		}
 	}
@@ -47,7 +48,7 @@ func (m *member) forgetEverywhere(ctx context.Context, node string) {
 	}
 	_, _ = m.forget(ctx, kv.OwnerID(node)) // never fails
 	peer.Each(others, peer.AllNodes, func(_ int, other gossip.Member) {
-		_, _ = callForget.Within(probeTimeout).Do(ctx, m.client, byID(other.ID), kv.OwnerID(node))
+		_, _ = askAny(ctx, m.roster, callForget.Within(probeTimeout), other.ID, kv.OwnerID(node))
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"grapevine/agent/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
@@ -15,6 +16,8 @@ type roster struct {
 	node   string // this node's id
 	met    atomic.Pointer[gossip.Peer]
 	epochs epochs
+	// See clientFor.
+	trustedClient, readOnlyClient *peer.Client
 }
 
 func newRoster(node string, store *kv.Store) *roster {
@@ -37,6 +40,8 @@ func (r *roster) find(node string) (gossip.Member, bool) {
 }
 
 func alive(m gossip.Member) bool { return m.Status == gossip.Alive || m.Status == gossip.Suspect }
+
+func isReadOnly(m gossip.Member) bool { return m.ReadOnly }
 
 func (r *roster) living() []gossip.Member {
 	return slices.DeleteFunc(r.members(), func(m gossip.Member) bool { return !alive(m) })

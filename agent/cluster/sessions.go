@@ -26,14 +26,14 @@ const (
 )
 
 // RenewSession: see login.Cluster. All nodes sort the gateways in the same order for a session (rendezvous hashing), and
-// ask the first one that responds.
+// ask the first one that responds. Read-only edges are not asked, because they would learn the tokens of all sessions.
 func (n *Node) RenewSession(ctx context.Context, session string, request json.RawMessage) (answer json.RawMessage, alone func() bool) {
 	m := n.member.Load()
 	if m == nil {
 		return nil, func() bool { return false }
 	}
 	skipped, silent := 0, 0
-	for _, node := range rank(slices.DeleteFunc(slices.Clone(m.members()), func(g gossip.Member) bool { return !serves(g) }), session) {
+	for _, node := range rank(slices.DeleteFunc(slices.Clone(m.members()), func(g gossip.Member) bool { return !serves(g) || g.ReadOnly }), session) {
 		if string(node) == n.o.ID || silent == sessionSilent || skipped == sessionSkipped {
 			break
 		}
@@ -46,7 +46,20 @@ func (n *Node) RenewSession(ctx context.Context, session string, request json.Ra
 		}
 		skipped++
 	}
-	return answer, func() bool { return skipped == 0 && m.lowestLevel() >= sessionLevel }
+	isFirst := skipped == 0 && (answer != nil || !n.ReadOnly()) // without another gateway, each read-only edge renews for itself
+	return answer, func() bool { return isFirst && m.lowestLevel() >= sessionLevel }
+}
+
+// PassLogout lets the leader verify a provider's logout token and write its revocation. It returns when this node's store has it.
+func (n *Node) PassLogout(ctx context.Context, provider, token string) error {
+	m, err := n.in()
+	if err != nil {
+		return err
+	}
+	if _, err := onLeader(ctx, m, calls.Logout, calls.LogoutToken{Provider: provider, Token: token}, calls.Logout.Local(n.router)); err != nil {
+		return err
+	}
+	return n.Read(ctx)
 }
 
 // rank returns the ids of nodes in an order that depends on a session.

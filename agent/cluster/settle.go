@@ -190,7 +190,7 @@ func (m *member) settle(ctx context.Context, s settlement) (settled api.Settled,
 			return settled, m.toldOfChange(err)
 		}
 	}
-	response, err := callYield.Do(ctx, m.client, byID(member.ID), yieldOrder{m.n.advertise.Address.String()})
+	response, err := askAny(ctx, m.roster, callYield, member.ID, yieldOrder{m.n.advertise.Address.String()})
 	if err != nil {
 		return settled, fmt.Errorf("node %q did not take over the cluster's state: %w", member.Node, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/agent/identity"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
 )
@@ -170,6 +171,7 @@ func (n *Node) Members() []api.Member {
 		return []api.Member{{
 			Node: n.o.Name, ID: n.o.ID, Address: n.advertise.Address.String(), Status: api.StatusAlive, Role: gossip.Edge.String(),
 			Version: n.o.Version, Applied: served.rev.String(), Region: n.o.Region, Self: true,
+			ReadOnly: n.role.ReadOnly(), AllowAnnounce: n.role == identity.AnnouncingEdge,
 		}}
 	}
 	return m.list()
@@ -184,7 +186,7 @@ func (m *member) list() []api.Member {
 		}
 	}
 	list := m.remembered()
-	drifted := m.drifted()
+	drifted, facts := m.drifted(), m.n.facts().of
 	for _, member := range m.gossip.Members() {
 		at := applied[member.ID].Rev
 		row := api.Member{
@@ -193,7 +195,8 @@ func (m *member) list() []api.Member {
 			Leader: string(member.ID) == leader && alive(member), Self: string(member.ID) == m.n.o.ID,
 			Demoted: isDemoted(m.n.o.Store, string(member.ID)), NoGateway: member.NoGateway,
 			UDPBlocked: member.UDPBlocked, OperatorHash: operatorHash(applied[member.ID]), Drifted: drifted[string(member.ID)],
-			Canary: alive(member) && servesCanary(applied[member.ID]),
+			Canary: alive(member) && servesCanary(applied[member.ID]), ReadOnly: member.ReadOnly,
+			AllowAnnounce: member.ReadOnly && facts[string(member.ID)].AllowAnnounce,
 		}
 		if at.Epoch == newest.Epoch && at.Rev < newest.Rev {
 			row.Lag, row.LagMs = newest.Rev-at.Rev, max(m.gossip.Behind(at).Milliseconds(), 1)

@@ -20,7 +20,7 @@ func (n *Node) AskStats(ctx context.Context, node string, r stats.Request) (repo
 	if !known || !alive(member) || node == n.o.ID {
 		return report, fmt.Errorf("%s does not see the node as alive", n.o.Name)
 	}
-	report, err = calls.Stats.Do(ctx, m.client, byID(member.ID), r)
+	report, err = askAny(ctx, m.roster, calls.Stats, member.ID, r)
 	if errors.Is(err, statusError(http.StatusNotFound)) {
 		err = fmt.Errorf("version %s reports no statistics; upgrade the node", member.Version)
 	}

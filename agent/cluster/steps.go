@@ -57,12 +57,12 @@ func writtenSteps(key kv.Key, current, candidate kv.View) []struct{ Name string 
 	return route.Steps
 }
 
-// gatewaysWithout names the live gateways that lack a step. It returns "" if there are none.
+// gatewaysWithout names the live gateways that lack a step, except read-only edges. It returns "" if there are none.
 func (m *member) gatewaysWithout(step string) string {
 	var names []string
 	all := m.n.facts().of
 	for _, member := range m.members() {
-		if facts, known := all[string(member.ID)]; known && serves(member) && !slices.Contains(facts.Steps, step) {
+		if facts, known := all[string(member.ID)]; known && serves(member) && !member.ReadOnly && !slices.Contains(facts.Steps, step) {
 			names = append(names, member.Name)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"grapevine/agent/internal/calls"
 	"grapevine/internal/tail"
-	"grapevine/kv"
 )
 
 // AskTail asks another node for its live requests or recent failures. Nodes serve this from feature level 2.
@@ -16,7 +15,7 @@ func (n *Node) AskTail(ctx context.Context, node string, r tail.Request) (tail.B
 	if err != nil {
 		return tail.Batch{}, err
 	}
-	batch, err := calls.Tail.Do(ctx, m.client, byID(kv.OwnerID(node)), r)
+	batch, err := askAny(ctx, m.roster, calls.Tail, node, r)
 	if errors.Is(err, statusError(http.StatusNotFound)) {
 		err = errors.New("its version is too old to report requests; upgrade the node")
 	}

@@ -67,9 +67,9 @@ func roleOf(wish api.TokenWish) (identity.Role, error) {
 	return identity.ReadOnlyEdge, nil
 }
 
-// seedAddresses returns the addresses of this node and of some others, voters first.
+// seedAddresses returns the addresses of this node and of some others that aren't read-only, voters first.
 func (m *member) seedAddresses() []string {
-	others := m.others()
+	others := slices.DeleteFunc(m.others(), isReadOnly)
 	slices.SortStableFunc(others, func(a, b gossip.Member) int { return cmp.Compare(a.Role, b.Role) })
 	seeds := []string{m.n.advertise.Address.String()}
 	for _, other := range others[:min(len(others), maxSeeds-1)] {
@@ -137,7 +137,7 @@ func (n *Node) token(id string) (identity.TokenRecord, bool) {
 // newJoinServer returns the door that admits new nodes.
 func (m *member) newJoinServer() *identity.Door {
 	return identity.NewDoor(identity.DoorOptions{
-		Self: m.id, Token: m.n.joinToken, Use: m.useToken, Holder: m.holder,
+		Self: m.id, Token: m.n.joinToken, Use: m.useToken, Holder: m.holder, Check: m.checkJoin,
 		Seeds: m.seedAddresses, Voters: m.voterAddresses, Forward: m.forwardJoin, Logger: m.n.o.Logger,
 	})
 }
@@ -210,7 +210,7 @@ func (m *member) forwardJoin(ctx context.Context, request *identity.JoinRequest)
 	if !ok {
 		return nil, errors.New("no voter is alive")
 	}
-	conn, err := m.mux.Dial(ctx, identity.ProtocolJoin, voter.Peer)
+	conn, err := m.exceptReadOnly(m.dialer(identity.ProtocolJoin))(ctx, voter.Peer) // the request contains a token
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +229,7 @@ func (m *member) askToRenew(ctx context.Context, request []byte) ([]byte, error)
 	if !ok {
 		return nil, errors.New("no voter is alive")
 	}
-	conn, err := m.mux.Dial(ctx, identity.ProtocolPeer, voter.Peer)
+	conn, err := m.exceptReadOnly(m.dialer(identity.ProtocolPeer))(ctx, voter.Peer)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 
 // This file restricts what an edge may do to its cluster. Edges are for hosts that are trusted less. A
 // compromised edge may write configuration, as every operator on it may. But it can neither make itself a voter,
-// which would give it the cluster's keys, nor readmit a revoked node.
+// which would give it the cluster's keys, nor readmit a revoked node. readonly.go restricts read-only edges further.
 
 // ownPrefix is the prefix of the keys about the cluster itself, such as tokens and revocations.
 const ownPrefix = "cluster"
@@ -24,6 +24,9 @@ const ownPrefix = "cluster"
 func (m *member) mayGovern() error {
 	if m.id.Role() == identity.Voter {
 		return nil
+	}
+	if m.n.ReadOnly() {
+		return &api.ReadOnlyError{Node: m.n.o.Name}
 	}
 	voters := m.voterAddresses()
 	if len(voters) == 0 {

@@ -27,7 +27,7 @@ func (l usageLink) Nodes() (self string, living []string, changed <-chan struct{
 func (l usageLink) Report(ctx context.Context, node string, r usage.Report) error {
 	m, err := l.n.in()
 	if err == nil {
-		_, err = calls.Usage.Within(usageTimeout).Do(ctx, m.client, byID(node), r)
+		_, err = askAny(ctx, m.roster, calls.Usage.Within(usageTimeout), node, r)
 	}
 	return err
 }
@@ -37,5 +37,5 @@ func (l usageLink) Fetch(ctx context.Context, node string, q usage.Query) (usage
 	if err != nil {
 		return usage.Page{}, err
 	}
-	return calls.UsagePage.Within(usageTimeout).Do(ctx, m.client, byID(node), q)
+	return askAny(ctx, m.roster, calls.UsagePage.Within(usageTimeout), node, q)
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"grapevine/agent/api"
 	"grapevine/kv"
 )
 
@@ -23,6 +24,9 @@ func (n *Node) write(ctx context.Context, t kv.Txn, send func(order, context.Con
 	m, err := n.in()
 	if err != nil {
 		return kv.Result{}, err
+	}
+	if n.ReadOnly() {
+		return kv.Result{}, &api.ReadOnlyError{Node: n.o.Name}
 	}
 	return inOrder(ctx, n, func(ctx context.Context, o order) (kv.Result, error) {
 		if err := m.readableByVoters(ctx, t); err != nil {

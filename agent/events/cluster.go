@@ -24,6 +24,8 @@ type Cluster interface {
 type Member struct {
 	ID, Name, Address  string
 	Alive, Dead, Voter bool
+	// ReadOnly means that it only reports its problems, and is never a replica.
+	ReadOnly bool
 }
 
 // minReplicas is the number of nodes that store the journal in a cluster with fewer live voters.
@@ -32,12 +34,14 @@ const minReplicas = 3
 // participants returns the live members that take part, in the order in which they replace the leader as the
 // reporter. The replicas store the journal, and the others don't.
 func participants(c Cluster) (replicas, others []Member) {
-	var voters, edges []Member
+	var voters, edges, readOnly []Member
 	members := c.Members()
 	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	for _, m := range members {
 		switch {
 		case !m.Alive || !c.Reports(m.ID):
+		case m.ReadOnly:
+			readOnly = append(readOnly, m)
 		case m.Voter:
 			voters = append(voters, m)
 		default:
@@ -45,7 +49,7 @@ func participants(c Cluster) (replicas, others []Member) {
 		}
 	}
 	n := min(len(edges), max(0, minReplicas-len(voters)))
-	return append(voters, edges[:n]...), edges[n:]
+	return append(voters, edges[:n]...), append(edges[n:], readOnly...)
 }
 
 // reporterOf returns the id of the node that should be the reporter, or "" if there is none.

@@ -32,15 +32,23 @@ type location struct {
 	reachable bool
 }
 
-// locate returns the tunnel that gets an instance's requests.
+// locate returns the tunnel that gets an instance's requests. That of a read-only edge counts only if the instance is its own.
 func locate(view kv.View, instance string) (best location) {
 	for entry := range view.Under(prefix + instance + "/") {
+		if entry.Own.Mark.ReadOnly() && !owns(view, entry.Own.Owner, instance) {
+			continue
+		}
 		l := location{node: entry.Own.Owner, reachable: !entry.Own.Orphaned}
 		if json.Unmarshal(entry.Value, &l.record) == nil && l.beats(best) {
 			best = l
 		}
 	}
 	return best
+}
+
+func owns(view kv.View, node kv.OwnerID, instance string) bool {
+	entry, there := view.Get(kv.Key(instancePrefix + instance))
+	return there && entry.Own.Owner == node
 }
 
 func (l location) beats(other location) bool {

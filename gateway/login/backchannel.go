@@ -30,21 +30,16 @@ func (s *Sessions) logOutByProvider(x *exchange.Exchange, p *provider) {
 	}
 	ctx, cancel := p.context(x.Context())
 	defer cancel()
-	entry, id, err := s.readLogout(ctx, p, &x.Request)
+	token, err := readLogoutToken(&x.Request)
+	var l logout
+	if err == nil {
+		l, err = s.verifyLogout(ctx, p, token)
+	}
 	if err != nil {
 		x.Fail(exchange.Problem{Status: http.StatusBadRequest, Code: "logout_token_invalid", Detail: "The logout token is not valid: " + describe(err) + "."})
 		return
 	}
-	switch cluster := s.cluster.Load(); {
-	case s.now().After(entry.Expires): // the sessions have ended by themselves
-	case cluster == nil:
-		err = errors.New("this gateway can't write to the store: send back-channel logouts to an agent")
-	case s.revoked.Len() >= maxRevocations:
-		err = errors.New("the list of revocations is full: shorten login.lifetime")
-	default:
-		err = (*cluster).Revoke(ctx, entry, id)
-	}
-	if err != nil {
+	if err := s.storeLogout(ctx, l); err != nil {
 		unavailable(x, "The logout can't be stored at the moment. The gateway's log has the reason.")
 		x.Cause = fmt.Errorf("back-channel logout of provider %s failed, so the session continues until its renewal: %w", p.Name, err)
 		return
@@ -53,26 +48,70 @@ func (s *Sessions) logOutByProvider(x *exchange.Exchange, p *provider) {
 	x.Response.Fields.Add("Cache-Control", []byte("no-store"))
 }
 
-// readLogout validates a logout token, and returns its revocation and its id.
-func (s *Sessions) readLogout(ctx context.Context, p *provider, r *exchange.Request) (e *revocation.Entry, id string, err error) {
+// LogoutPasser is a Cluster whose node may not write revocations.
+type LogoutPasser interface {
+	// PassLogout sends a logout token to a node that responds with Sessions.LogOut. It replaces Revoke.
+	PassLogout(ctx context.Context, provider, token string) error
+}
+
+// LogOut verifies a logout token that another node has received, and stores its revocation.
+func (s *Sessions) LogOut(ctx context.Context, provider, token string) error {
+	p := s.settings.Load().providers[provider]
+	if p == nil || len(token) > maxLogoutBody {
+		return fmt.Errorf("provider %.80q: has no login, or the logout token is too large", provider)
+	}
+	l, err := s.verifyLogout(ctx, p, token)
+	if err != nil {
+		return fmt.Errorf("the logout token is not valid: %w", err)
+	}
+	return s.storeLogout(ctx, l)
+}
+
+// logout is a valid logout token, with its revocation and its id.
+type logout struct {
+	*revocation.Entry
+	token, id string
+}
+
+func (s *Sessions) storeLogout(ctx context.Context, l logout) error {
+	cluster := s.cluster.Load()
+	switch {
+	case s.now().After(l.Expires): // the sessions have ended by themselves
+		return nil
+	case cluster == nil:
+		return errors.New("this gateway can't write to the store: send back-channel logouts to an agent")
+	case s.revoked.Len() >= maxRevocations:
+		return errors.New("the list of revocations is full: shorten login.lifetime")
+	}
+	if passer, ok := (*cluster).(LogoutPasser); ok {
+		return passer.PassLogout(ctx, l.Provider, l.token)
+	}
+	return (*cluster).Revoke(ctx, l.Entry, l.id)
+}
+
+func readLogoutToken(r *exchange.Request) (token string, err error) {
 	var body []byte
 	if r.Body != nil {
 		if body, err = bounded.ReadAll(r.Body, maxLogoutBody); err != nil {
-			return nil, "", errors.New("the request's body is too large or incomplete")
+			return "", errors.New("the request's body is too large or incomplete")
 		}
 	}
 	form, err := url.ParseQuery(string(body))
 	if err != nil || len(form["logout_token"]) != 1 {
-		return nil, "", errors.New("the request needs a form with one logout_token")
+		return "", errors.New("the request needs a form with one logout_token")
 	}
-	claims, err := s.verifySigned(ctx, p, form.Get("logout_token"))
+	return form.Get("logout_token"), nil
+}
+
+func (s *Sessions) verifyLogout(ctx context.Context, p *provider, token string) (logout, error) {
+	claims, err := s.verifySigned(ctx, p, token)
 	if err != nil {
-		return nil, "", err
+		return logout{}, err
 	}
-	e = &revocation.Entry{Provider: p.Name}
+	e := &revocation.Entry{Provider: p.Name}
 	e.Subject, _ = claims["sub"].(string)
 	e.SessionID, _ = claims["sid"].(string)
-	id, _ = claims["jti"].(string)
+	id, _ := claims["jti"].(string)
 	events, _ := claims["events"].(map[string]any)
 	number, _ := claims["iat"].(json.Number)
 	issued, err := number.Float64()
@@ -80,11 +119,11 @@ func (s *Sessions) readLogout(ctx context.Context, p *provider, r *exchange.Requ
 	_, hasNonce := claims["nonce"]
 	switch {
 	case !hasEvent || hasNonce:
-		return nil, "", errors.New("it is another kind of token")
+		return logout{}, errors.New("it is another kind of token")
 	case e.Subject == "" && e.SessionID == "", max(len(e.Subject), len(e.SessionID)) > revocation.MaxName:
-		return nil, "", errors.New("it names no user and no session")
+		return logout{}, errors.New("it names no user and no session")
 	case err != nil || issued <= 0:
-		return nil, "", errors.New("it has no claim iat")
+		return logout{}, errors.New("it has no claim iat")
 	}
 	// A token that is delivered late or replayed must not end the sessions that have begun since.
 	e.At = s.now().UTC().Truncate(time.Millisecond)
@@ -92,5 +131,5 @@ func (s *Sessions) readLogout(ctx context.Context, p *provider, r *exchange.Requ
 		e.At = time.Unix(int64(latest), 0).UTC()
 	}
 	e.Expires = e.At.Add(time.Duration(p.Lifetime))
-	return e, cmp.Or(id, form.Get("logout_token")), nil
+	return logout{e, token, cmp.Or(id, token)}, nil
 }

@@ -91,7 +91,7 @@ func (p *planner) validateFleet(key string) *Verdict {
 	}
 	v := &Verdict{Fleet: f}
 	if len(sound) > 0 {
-		f.settle(elect(sound))
+		f.settle(elect(preferTrusted(sound)))
 	} else if !f.displaced {
 		p.linger(key, f)
 	}

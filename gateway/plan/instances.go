@@ -250,7 +250,7 @@ func (p *planner) settleClaims(addresses []spec.Address) (fleets []string) {
 		if len(claims) == 0 {
 			continue
 		}
-		newest := slices.MinFunc(claims, newer)
+		newest := slices.MinFunc(preferTrusted(claims), newer)
 		for _, i := range claims {
 			by := newest
 			if i.sameProcess(newest) {

@@ -32,6 +32,11 @@ type AbsentLink interface {
 	Absent() (names []string, cutOff bool)
 }
 
+// RelayLink is a Link on which not all nodes pass on the purges of others.
+type RelayLink interface {
+	Relays(node string) bool
+}
+
 // Spreader sends the purges of a node to all others, and fetches theirs.
 type Spreader struct {
 	log  *Log
@@ -191,9 +196,11 @@ func (s *Spreader) sync(ctx context.Context, id string) error {
 
 // Compare fetches missed purges from random nodes until ctx is done. That covers purges whose node has stopped.
 func (s *Spreader) Compare(ctx context.Context) {
+	link, selects := s.link.(RelayLink)
+	isUseless := func(id string) bool { return id == s.self || selects && !link.Relays(id) }
 	for sleep.For(ctx, retryAfter) {
 		nodes, changed := s.link.Gateways()
-		if others := slices.DeleteFunc(slices.Collect(maps.Keys(nodes)), func(id string) bool { return id == s.self }); len(others) > 0 {
+		if others := slices.DeleteFunc(slices.Collect(maps.Keys(nodes)), isUseless); len(others) > 0 {
 			_ = s.sync(ctx, others[rand.IntN(len(others))]) // the next round asks another node
 		}
 		select {

@@ -219,6 +219,9 @@ func (l *ownerLog) entry(key Key) Entry {
 // Next, an owner that has announced a restart loses, because its instance may have moved to the other owner.
 // Otherwise, the highest incarnation wins, and then the highest id. No clocks are compared, so all nodes that agree on
 // the owners' states show the same entries.
+//
+// A read-only owner chooses its own incarnation, and can report others as dead. It therefore loses to every other kind of
+// owner, and to an equal one whose key arrived first.
 func (k *Keys) winner(key Key) (best *ownerLog) {
 	for _, l := range k.holders[key] {
 		if l.state.shown() && (l.state == Active || !l.live[key].silent) && (best == nil || l.beats(best)) {
@@ -230,10 +233,14 @@ func (k *Keys) winner(key Key) (best *ownerLog) {
 
 func (l *ownerLog) beats(other *ownerLog) bool {
 	switch {
+	case l.mark.ReadOnly() != other.mark.ReadOnly():
+		return other.mark.ReadOnly()
 	case l.state != other.state:
 		return l.state == Active
 	case (l.held > 0) != (other.held > 0):
 		return l.held == 0
+	case l.mark.ReadOnly():
+		return false
 	case l.mark.Incarnation != other.mark.Incarnation:
 		return l.mark.Incarnation > other.mark.Incarnation
 	}

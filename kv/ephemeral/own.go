@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"grapevine/internal/notify"
 	"grapevine/kv/keypath"
@@ -33,6 +34,7 @@ type Own struct {
 	all *Keys
 	// beginning is held while Begin writes the incarnation.
 	beginning sync.Mutex
+	check     atomic.Pointer[func(Key) error] // nil unless the node is read-only
 
 	// all.mu guards the fields below.
 	log     *ownerLog
@@ -117,6 +119,7 @@ func (o *Own) Begin(atLeast uint64) (uint64, error) {
 	stored, _ := strconv.ParseUint(string(text), 10, 64) // always a number, or empty: only this method writes it
 	above := max(atLeast, stored, o.Mark().Incarnation)
 	next := (above>>startBits+1)<<startBits | o.all.draw()&(1<<startBits-1)
+	next = withRole(next, o.check.Load() != nil)
 	if above > maxIncarnation || next > maxIncarnation {
 		return 0, fmt.Errorf("there is no valid incarnation above %d", above)
 	}
@@ -149,6 +152,11 @@ func (o *Own) PutDraining(key Key, value []byte) error { return o.put(key, value
 func (o *Own) put(key Key, value []byte, draining bool) error {
 	if err := checkValue(key, value); err != nil {
 		return err
+	}
+	if check := o.check.Load(); check != nil {
+		if err := (*check)(key); err != nil {
+			return err
+		}
 	}
 	return o.step(key, func(c *claim) (*Op, error) {
 		switch {

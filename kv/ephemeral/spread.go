@@ -55,10 +55,29 @@ func (k *Keys) OwnerDelta(vector []byte) (changes iter.Seq[[]byte], behind bool,
 	if err != nil {
 		return nil, false, err
 	}
+	changes, behind = k.delta(theirs, anyOwner)
+	return changes, behind, nil
+}
+
+func anyOwner(OwnerID) bool { return true }
+
+// delta is OwnerDelta for the changes of some owners. It holds mu while it calls include.
+func (k *Keys) delta(theirs map[OwnerID]vectorEntry, include func(OwnerID) bool) (changes iter.Seq[[]byte], behind bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	for owner, at := range theirs {
+		behind = behind || k.lacks(owner, at)
+	}
+	return k.lackedBy(theirs, include), behind
+}
+
+// lackedBy returns the changes that a node with this vector lacks. The caller holds mu.
+func (k *Keys) lackedBy(theirs map[OwnerID]vectorEntry, include func(OwnerID) bool) iter.Seq[[]byte] {
 	var all []*Change
 	for owner, l := range k.owners {
+		if !include(owner) {
+			continue
+		}
 		at := theirs[owner]
 		if at.floor && at.mark.Compare(l.mark) == 0 && l.state != Active {
 			continue // they purged it, and would do so again
@@ -73,11 +92,8 @@ func (k *Keys) OwnerDelta(vector []byte) (changes iter.Seq[[]byte], behind bool,
 			all = append(all, c)
 		}
 	}
-	for owner, at := range theirs {
-		behind = behind || k.lacks(owner, at)
-	}
 	slices.SortFunc(all, func(a, b *Change) int { return cmp.Compare(a.Owner, b.Owner) })
-	return encodedParts(all), behind, nil
+	return encodedParts(all)
 }
 
 // lacks reports whether another node has changes of an owner that this node needs. The caller holds mu.

@@ -42,7 +42,7 @@ func (p *Peer) serve(conn net.Conn) {
 	defer conn.Close()
 	stop := context.AfterFunc(p.ctx, func() { conn.Close() })
 	defer stop()
-	c := newConnection(conn)
+	c := p.connect(conn)
 	theirs, err := p.acceptHello(c)
 	<-p.greeting
 	if err != nil {
@@ -89,6 +89,9 @@ func (p *Peer) acceptHello(c *connection) (hello, error) {
 	if err == nil {
 		err = p.checkHello(c.Conn, theirs)
 	}
+	if err == nil && c.restricted != nil && len(p.connected) >= maxReadOnlyConnected {
+		err = errors.New("too many connections of read-only nodes")
+	}
 	if err == nil {
 		err = p.admit(theirs.digest.id)
 	}
@@ -128,7 +131,7 @@ func (p *Peer) takeFrame(s *session, kind frameKind, body []byte) error {
 		if err != nil {
 			return err
 		}
-		return p.takeFlood(p.sender(from), c, false)
+		return p.takeFlood(s.connection, p.sender(from), c, false)
 	}
 	return fmt.Errorf("unexpected frame of kind %d", kind)
 }

@@ -27,12 +27,12 @@ func (p *Peer) considerPlane(from Member, c *planeState, theirs uint64) {
 
 // takeFlood applies pushed changes of a plane, and forwards the new ones. A packet may have overtaken others, so
 // a gap in packets does not start a pull.
-func (p *Peer) takeFlood(from Member, b planeChanges, packet bool) error {
+func (p *Peer) takeFlood(conn *connection, from Member, b planeChanges, packet bool) error {
 	c := p.plane(b.plane)
 	if c == nil {
 		return fmt.Errorf("plane %d is unknown", b.plane)
 	}
-	fresh, gap, err := p.applyPlane(from, c, b.list, false)
+	fresh, gap, err := p.applyPlane(conn, from, c, b.list, false)
 	if fresh == 0 && !gap && err == nil {
 		p.counters.repeated.add(1)
 	}
@@ -43,12 +43,18 @@ func (p *Peer) takeFlood(from Member, b planeChanges, packet bool) error {
 }
 
 // applyPlane applies changes and adds the new ones to the flood.
-func (p *Peer) applyPlane(from Member, c *planeState, list [][]byte, pulled bool) (fresh int, gap bool, err error) {
+func (p *Peer) applyPlane(conn *connection, from Member, c *planeState, list [][]byte, pulled bool) (fresh int, gap bool, err error) {
+	plane, err := conn.planeFor(c)
+	if err != nil {
+		return 0, false, err
+	}
 	p.counters.received.add(len(list))
-	taken, gap, err := c.Apply(list)
+	taken, gap, err := plane.Apply(list)
 	p.counters.applied.add(len(taken))
 	if len(taken) > 0 {
-		c.flood.add(fullName(from.ID, from.boot), taken, pulled)
+		if !p.o.Meta.ReadOnly {
+			c.flood.add(fullName(from.ID, from.boot), taken, pulled)
+		}
 		c.remember()
 		p.updated.Notify()
 	}
@@ -61,7 +67,9 @@ func (p *Peer) applyPlane(from Member, c *planeState, list [][]byte, pulled bool
 // pullPlane fetches the missing changes of a plane from a member. It calls onData whenever data arrives.
 func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onData func()) (err error) {
 	something, vector := false, []byte(nil)
-	defer func() { c.pulled(something && err == nil, len(vector)) }()
+	if !source.ReadOnly {
+		defer func() { c.pulled(something && err == nil, len(vector)) }()
+	}
 	ctx, cancel := context.WithTimeout(ctx, pullTime)
 	defer cancel()
 	conn, _, err := p.openPull(ctx, source, onData)
@@ -89,7 +97,7 @@ func (p *Peer) pullPlane(ctx context.Context, c *planeState, source Member, onDa
 			if b.plane != c.ID() {
 				return fmt.Errorf("changes belong to plane %d, not %d", b.plane, c.ID())
 			}
-			fresh, _, err := p.applyPlane(source, c, b.list, true)
+			fresh, _, err := p.applyPlane(conn, source, c, b.list, true)
 			something = something || fresh > 0
 			if err != nil {
 				return err
@@ -114,7 +122,11 @@ func (p *Peer) answerVector(conn *connection, from Member, body []byte) error {
 	if c == nil {
 		return conn.write(frameRefusal, fmt.Appendf(nil, "plane %d is unknown", id))
 	}
-	list, behind, err := c.Delta(d.Rest)
+	plane, err := conn.planeFor(c)
+	if err != nil {
+		return conn.write(frameRefusal, []byte(err.Error()))
+	}
+	list, behind, err := plane.Delta(d.Rest)
 	if err != nil {
 		return errors.Join(err, conn.write(frameRefusal, []byte("the vector can't be read")))
 	}
@@ -145,6 +157,10 @@ func (p *Peer) answerVector(conn *connection, from Member, body []byte) error {
 
 // wantPlane schedules a pull of a plane from a member.
 func (q *puller) wantPlane(c *planeState, from Member) {
+	if from.ReadOnly {
+		q.peer.wantFromReadOnly(c, from)
+		return
+	}
 	q.mu.Lock()
 	q.planes[c] = from
 	q.mu.Unlock()

@@ -44,6 +44,13 @@ func (f *flood) add(from string, list [][]byte, pulled bool) {
 	f.list = slices.Delete(f.list, 0, drop)
 }
 
+// start returns the number of the oldest change.
+func (f *flood) start() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.first
+}
+
 // end returns the number of the next change.
 func (f *flood) end() uint64 {
 	f.mu.Lock()

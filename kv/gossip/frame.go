@@ -86,9 +86,10 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // connection reads and writes frames. One goroutine reads, one writes.
 type connection struct {
 	net.Conn
-	in     *bufio.Reader
-	onData func()    // called by the reader when data arrives; may be nil
-	key    packetKey // sent in this node's hello
+	restricted Plane // nil unless the other side is read-only, see Options.Restrict
+	in         *bufio.Reader
+	onData     func()    // called by the reader when data arrives; may be nil
+	key        packetKey // sent in this node's hello
 }
 
 func newConnection(conn net.Conn) *connection {

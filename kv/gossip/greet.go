@@ -15,7 +15,7 @@ func (p *Peer) open(ctx context.Context, member Member, why purpose) (*connectio
 	if err != nil {
 		return nil, hello{}, err
 	}
-	c := newConnection(conn)
+	c := p.connect(conn)
 	context.AfterFunc(ctx, func() { conn.Close() })
 	theirs, err := p.exchangeHellos(c, why)
 	if err == nil {

@@ -211,9 +211,10 @@ func (l *link) connected() *session {
 	return l.session
 }
 
-// run keeps the link connected. The member with the lower name dials, so that only one side does.
+// run keeps the link connected. The member with the lower name dials, so that only one side does. A read-only node
+// always dials, because the other side never does.
 func (l *link) run(ctx context.Context) {
-	dials := fullName(l.peer.o.Meta.ID, l.peer.o.Boot) < l.name
+	dials := fullName(l.peer.o.Meta.ID, l.peer.o.Boot) < l.name || l.peer.o.Meta.ReadOnly
 	pauses := sleep.Backoff{Least: 100 * time.Millisecond, Most: 5 * time.Second}
 	for first := true; ; first = false {
 		if !l.waitDisconnected(ctx, dials && first) {

@@ -30,6 +30,8 @@ type Member struct {
 	Region  string
 	// NoGateway means that the node runs no gateway.
 	NoGateway bool
+	// ReadOnly means that the node is an edge whose changes count only for itself.
+	ReadOnly bool
 	// UDPBlocked means that the member is alive, but responds to this node only over TCP.
 	UDPBlocked bool
 

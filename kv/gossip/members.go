@@ -69,6 +69,8 @@ type entry struct {
 	// the log has a line about it.
 	packetsLost int
 	udpLogged   bool
+	// provenReadOnly overrides its metadata, see Peer.MarkReadOnly.
+	provenReadOnly bool
 }
 
 // NotifyAlive makes memberlist ignore nodes with invalid metadata.
@@ -127,6 +129,9 @@ func (m *members) note(n *memberlist.Node, event string) {
 		ID: meta.ID, Name: meta.Name, Address: n.Address(), Peer: cmp.Or(meta.Peer, n.Address()), Status: e.Status,
 		Role: meta.Role, Version: meta.Version, Region: meta.Region, NoGateway: meta.NoGateway,
 		boot: strings.TrimPrefix(n.Name, string(meta.ID)+"-"),
+	}
+	if meta.ReadOnly || e.provenReadOnly {
+		e.ReadOnly, e.Role = true, Edge
 	}
 	e.sum = nameSum(n.Name + string(n.Meta))
 	m.toggleLiving(e)

@@ -56,6 +56,8 @@ type Meta struct {
 	Peer string
 	// NoGateway means that the node serves no requests, so writers don't wait for it to apply a change.
 	NoGateway bool
+	// ReadOnly means that the node relays no changes of planes. It must not change.
+	ReadOnly bool
 }
 
 // check rejects values that are too long, or that would garble a table or a log line.
@@ -96,8 +98,11 @@ func checkRole(r Role) error {
 	return nil
 }
 
-// flagNoGateway is the only flag of an encoded Meta.
-const flagNoGateway = 1
+// Flags of an encoded Meta. Nodes below feature level 3 ignore a member with flagReadOnly.
+const (
+	flagNoGateway = 1 << iota
+	flagReadOnly
+)
 
 // encodeMeta writes a valid Meta: u8 version, text id, text name, u8 role, text version, text region, text peer,
 // and u8 flags if any is set.
@@ -110,8 +115,15 @@ func encodeMeta(m Meta) []byte {
 	e.text(m.Version, maxVersionBytes)
 	e.text(m.Region, maxRegionBytes)
 	e.text(m.Peer, maxAddressBytes)
+	var flags uint8
 	if m.NoGateway {
-		e.U8(flagNoGateway)
+		flags |= flagNoGateway
+	}
+	if m.ReadOnly {
+		flags |= flagReadOnly
+	}
+	if flags != 0 {
+		e.U8(flags)
 	}
 	return e.Buf
 }
@@ -130,10 +142,11 @@ func decodeMeta(b []byte) (Meta, error) {
 		Peer:    d.text(maxAddressBytes),
 	}
 	if len(d.Rest) > 0 && d.Problem == "" {
-		m.NoGateway = true
-		if flags := d.U8(); flags != flagNoGateway {
-			return Meta{}, fmt.Errorf("node metadata has flags %#x, only %#x is known", flags, flagNoGateway)
+		flags := d.U8()
+		if flags == 0 || flags > flagNoGateway|flagReadOnly {
+			return Meta{}, fmt.Errorf("node metadata has flags %#x, only %#x and %#x are known", flags, flagNoGateway, flagReadOnly)
 		}
+		m.NoGateway, m.ReadOnly = flags&flagNoGateway != 0, flags&flagReadOnly != 0
 	}
 	if problem := d.End(); problem != "" {
 		return Meta{}, fmt.Errorf("node metadata %s", problem)

@@ -35,9 +35,13 @@ const (
 // an array sorted by hash, with the parent at a quarter of the index, all nodes behind it would move.
 //
 // The leader is above all others, because operators' changes start there. Nodes that get changes from raft are
-// below all others, because they forward nothing before raft has delivered it.
+// below all others, because they forward nothing before raft has delivered it. Read-only members are in no tree:
+// they choose three others, which don't choose them.
 func Trees(n Neighbourhood) []NodeID {
-	members := slices.Concat(n.Members, []Member{n.Self})
+	members := slices.DeleteFunc(slices.Concat(n.Members, []Member{n.Self}), func(m Member) bool { return m.ReadOnly })
+	if n.Self.ReadOnly {
+		return feeders(n.Self.ID, members)
+	}
 	var ids []NodeID
 	for salt := range byte(trees) {
 		for _, id := range inTree(places(members, n.Leader, salt), n.Self.ID) {

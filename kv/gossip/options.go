@@ -44,6 +44,9 @@ type Options struct {
 	// Identify returns the authenticated node id at the other end of a Spread connection, and whether the node
 	// may be a voter. Optional: without it, nodes are trusted, which is for private networks only.
 	Identify func(net.Conn) (id NodeID, voter bool, err error)
+	// Restrict returns nil, unless the node at the other end of a Spread connection is read-only. For such a node, the result
+	// replaces the plane with the same id, and other planes are closed. Optional: without it, no node is restricted.
+	Restrict func(net.Conn) Plane
 
 	// Streams are the streams to replicate: at most 4, with distinct ids.
 	Streams []Stream

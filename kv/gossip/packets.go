@@ -61,18 +61,18 @@ func pushPacket(message byte, from string, key *packetKey, body []byte) []byte {
 	return append(e.Buf, body...)
 }
 
-// validSeal reports whether a connected member made the seal.
-func (p *Peer) validSeal(from Member, seal packetSeal, body []byte) bool {
+// sealedBy returns the session whose key made the seal. It returns false unless that is the member's current one.
+func (p *Peer) sealedBy(from Member, seal packetSeal, body []byte) (*session, bool) {
 	l := p.linked(from)
 	if l == nil {
-		return false
+		return nil, false
 	}
 	s := l.connected()
 	if s == nil {
-		return false
+		return nil, false
 	}
 	want := s.theirs.key.seal(fullName(from.ID, from.boot), body)
-	return hmac.Equal(want[:], seal[:])
+	return s, hmac.Equal(want[:], seal[:])
 }
 
 // handlePush handles a push from a packet. The sender of a stream's changes is not authenticated.
@@ -97,14 +97,15 @@ func (p *Peer) handlePush(message byte, b []byte) error {
 	if d.Problem != "" {
 		return fmt.Errorf("push %s", d.Problem)
 	}
-	if !p.validSeal(from, seal, d.Rest) {
+	s, valid := p.sealedBy(from, seal, d.Rest)
+	if !valid {
 		return fmt.Errorf("push from node %s has an invalid seal", from.ID) // or the seal belongs to an earlier connection
 	}
 	c, err := decodePlaneChanges(d.Rest)
 	if err != nil {
 		return err
 	}
-	return p.takeFlood(from, c, true)
+	return p.takeFlood(s.connection, from, c, true)
 }
 
 const (

@@ -43,6 +43,8 @@ type Peer struct {
 	knownPeers knownPeers
 	listing    chan struct{} // semaphore for changing or closing memberlist, see lockList
 
+	readOnlyPulls chan readOnlyPull
+
 	mu       sync.Mutex // guards all below
 	meta     Meta
 	report   report
@@ -114,7 +116,7 @@ func newPeer(o Options) (*Peer, error) {
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	p.members = &members{log: p.log, entries: map[string]*entry{}, shunned: map[NodeID]bool{}}
 	p.alarms = alarms{log: p.log, changed: &p.members.changed, raised: &p.counters.alarms, list: map[alarmKey]*Alarm{}}
-	p.puller = newPuller(p)
+	p.puller, p.readOnlyPulls = newPuller(p), make(chan readOnlyPull, readOnlyPulls)
 	for _, plane := range o.Planes {
 		p.planes = append(p.planes, &planeState{Plane: plane})
 	}
@@ -129,6 +131,7 @@ func (p *Peer) start() {
 	p.group.Go(p.keepLinks)
 	p.group.Go(p.puller.run)
 	p.group.Go(p.puller.runPlanes)
+	p.group.Go(p.pullFromReadOnly)
 	p.group.Go(p.rejoin)
 	p.group.Go(p.remember)
 	p.group.Go(p.tidy)
@@ -299,7 +302,7 @@ func (p *Peer) plane(id StreamID) *planeState {
 func (p *Peer) self() Member {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return Member{ID: p.o.Meta.ID, Name: p.meta.Name, Role: p.meta.Role, boot: p.o.Boot}
+	return Member{ID: p.o.Meta.ID, Name: p.meta.Name, Role: p.meta.Role, ReadOnly: p.o.Meta.ReadOnly, boot: p.o.Boot}
 }
 
 func (p *Peer) raftState() raftState {

@@ -80,7 +80,10 @@ func (q *puller) want(from Member, s Stream, head kv.Head, urgent bool) {
 	case newer, first, higherEpoch:
 		w.head = head
 	}
-	w.last, w.urgent = from.ID, w.urgent || urgent
+	w.urgent = w.urgent || urgent
+	if !from.ReadOnly {
+		w.last = from.ID
+	}
 	if from.Address != "" {
 		w.sources[from.ID] = from
 	}
@@ -278,7 +281,7 @@ func (p *Peer) pullFrom(ctx context.Context, s Stream, source Member, onData fun
 		return err
 	}
 	defer c.Close()
-	limit := time.AfterFunc(pullTime, func() { c.Close() })
+	limit := time.AfterFunc(c.pullTime(), func() { c.Close() })
 	defer limit.Stop()
 	before := s.Head()
 	if err := c.write(framePull, point{s.ID(), before}.encode()); err != nil {

@@ -68,6 +68,9 @@ func (l *link) attach(s *session) error {
 	for _, c := range l.peer.planes {
 		// Earlier changes are in the digest of this node's hello, so the neighbour will pull them.
 		l.cursors[c.ID()] = c.flood.end()
+		if l.peer.o.Meta.ReadOnly { // its flood has only its own changes, and pulls from it are slow
+			l.cursors[c.ID()] = c.flood.start()
+		}
 	}
 	l.changed.Notify()
 	return nil

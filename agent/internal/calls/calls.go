@@ -16,6 +16,12 @@ import (
 	"grapevine/internal/usage"
 )
 
+// LogoutToken is a provider's logout token that a read-only edge has received.
+type LogoutToken struct {
+	Provider string `json:"provider"`
+	Token    string `json:"token"`
+}
+
 // Their paths and bodies are a format on the wire.
 var (
 	KeySet  = peer.Post[jwks.Question, jwks.Answer]("/node/keyset") // only the leader responds
@@ -23,6 +29,7 @@ var (
 	Tail    = peer.Post[tail.Request, tail.Batch]("/node/tail")
 	Events  = peer.Post[events.Request, events.Response]("/node/events")
 	Session = peer.Post[json.RawMessage, json.RawMessage]("/node/session") // package login defines the bodies
+	Logout  = peer.Post[LogoutToken, peer.None]("/node/logout")            // from feature level 3
 
 	Purges = peer.Post[purge.Message, purge.Message]("/node/purges")
 

@@ -56,7 +56,7 @@ func (d *Decider) Choose(ctx context.Context, s Selection, keys []kv.Key) (nodes
 		return candidate{m, report}
 	})
 	rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
-	return choose(s, candidates, spareVoters(members))
+	return chooseTrusted(s, candidates, spareVoters(members))
 }
 
 // spareVoters returns how many more voters can fail without the loss of the quorum.

@@ -47,7 +47,7 @@ type Options struct {
 // Member is a node of the cluster.
 type Member struct {
 	rollout.Node
-	Alive, Gateway, Voter, Leader bool
+	Alive, Gateway, Voter, Leader, ReadOnly bool
 }
 
 // Decider is a node's part in rollouts.

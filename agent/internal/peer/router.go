@@ -22,6 +22,24 @@ type Router struct {
 	MaxTimeout time.Duration
 
 	handlers sync.Map // path -> func(context.Context, In) (Out, error)
+	patterns sync.Map // of the ServeMux, as a set
+}
+
+// Handle is like that of http.ServeMux, and records the pattern.
+func (r *Router) Handle(pattern string, handler http.Handler) {
+	r.patterns.Store(pattern, true)
+	r.ServeMux.Handle(pattern, handler)
+}
+
+// HandleFunc is like Handle.
+func (r *Router) HandleFunc(pattern string, handler http.HandlerFunc) { r.Handle(pattern, handler) }
+
+// Patterns returns all patterns, so that a test can make every call.
+func (r *Router) Patterns() (patterns []string) {
+	for pattern := range r.patterns.Range {
+		patterns = append(patterns, pattern.(string))
+	}
+	return patterns
 }
 
 // Register sets the handler that Local calls, unless there is one already. A nil handler is ignored.

@@ -19,6 +19,9 @@ func (s *Set) discoveryService() service {
 	s.discovery = discovering.New(discovering.Options{
 		Node: kv.OwnerID(s.o.ID), Store: s.o.Store, Open: s.env.OpenSource, Gateways: s.gatewayIDs, Refuses: s.env.IsNamedListener, Logger: s.o.Logger,
 	})
+	if s.readOnly() { // other nodes would accept no list from it
+		return service{}
+	}
 	var last *gateway.Table
 	return service{
 		name: Discovery, run: s.discovery.Run, alarms: s.discoveryAlarms, metrics: []prometheus.Collector{discoveryMetrics{s.discovery}},
@@ -73,7 +76,9 @@ func (s *Set) gatewayIDs() (ids []kv.OwnerID) {
 	}
 	nodes, _ := s.cluster.Gateways()
 	for _, node := range nodes {
-		ids = append(ids, kv.OwnerID(node.ID))
+		if !s.cluster.IsReadOnly(node.ID) {
+			ids = append(ids, kv.OwnerID(node.ID))
+		}
 	}
 	return ids
 }

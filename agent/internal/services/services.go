@@ -228,6 +228,9 @@ func (s *Set) Alarms(names ...string) (alarms []string) {
 // leads reports whether this node leads its cluster, or is in none.
 func (s *Set) leads() bool { return s.cluster == nil || s.cluster.Leads() }
 
+// readOnly reports whether this node is a read-only edge.
+func (s *Set) readOnly() bool { return s.cluster != nil && s.cluster.ReadOnly() }
+
 // knowsTime reports whether Clock shows the cluster's time.
 func (s *Set) knowsTime() bool { return s.cluster == nil || s.cluster.KnowsTime() }
 

@@ -8,19 +8,29 @@ import (
 
 	"grapevine/agent/internal/calls"
 	"grapevine/agent/internal/peer"
+	"grapevine/gateway/login"
 	"grapevine/internal/revocation"
 	"grapevine/kv"
 )
 
 // sessionService shares the renewals and revocations of browsers' sessions with other nodes.
 func (s *Set) sessionService() service {
-	s.gateway.Sessions().SetCluster(sessionCluster{s})
+	var others login.Cluster = sessionCluster{s}
+	if s.readOnly() {
+		others = readOnlySessions{sessionCluster{s}}
+	}
+	s.gateway.Sessions().SetCluster(others)
 	return service{
 		run: func(ctx context.Context) error {
 			peer.WhileLeader(ctx, clearRevocationsEvery, s.leads, s.deleteExpiredRevocations)
 			return nil
 		},
-		register: func(r *peer.Router) { calls.Session.Register(r, s.gateway.Sessions().Renew) },
+		register: func(r *peer.Router) {
+			calls.Session.Register(r, s.gateway.Sessions().Renew)
+			calls.Logout.Register(r, func(ctx context.Context, l calls.LogoutToken) (peer.None, error) {
+				return peer.None{}, s.gateway.Sessions().LogOut(ctx, l.Provider, l.Token)
+			})
+		},
 	}
 }
 
@@ -47,6 +57,18 @@ func (s sessionCluster) Revoke(ctx context.Context, e *revocation.Entry, id stri
 		return err
 	}
 	return s.gateway.Wait(ctx, result.Rev)
+}
+
+// readOnlySessions implements login.LogoutPasser.
+type readOnlySessions struct{ sessionCluster }
+
+var _ login.LogoutPasser = readOnlySessions{}
+
+func (s readOnlySessions) PassLogout(ctx context.Context, provider, token string) error {
+	if err := s.cluster.PassLogout(ctx, provider, token); err != nil {
+		return err
+	}
+	return s.gateway.Wait(ctx, s.o.Store.View().Rev())
 }
 
 const (

@@ -20,6 +20,7 @@ export interface Member {
   lag: number
   leader: boolean
   noGateway?: boolean
+  readOnly?: boolean
   drifted?: boolean
   canary?: boolean
 }

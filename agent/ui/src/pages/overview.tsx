@@ -81,7 +81,7 @@ function tiles(nodes: NodeStats[], pager: Pager): Child {
 }
 
 const facts = (n: NodeStats) =>
-  [n.leader ? 'leader' : n.role, n.noGateway && 'no gateway', n.region, `version ${n.version}`]
+  [n.leader ? 'leader' : n.role, n.readOnly && 'read-only', n.noGateway && 'no gateway', n.region, `version ${n.version}`]
     .filter(Boolean)
     .join(' · ')
 

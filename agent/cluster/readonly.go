@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+
+	"grapevine/agent/api"
+	"grapevine/agent/events"
+	"grapevine/agent/identity"
+	"grapevine/agent/internal/calls"
+	"grapevine/agent/internal/peer"
+	"grapevine/internal/purge"
+	"grapevine/kv/gossip"
+)
+
+// This file restricts the calls of read-only edges, and those to them. Each node decides by the certificate at the other
+// end of the connection, and refuses what is not listed. docs/design/cluster.md#read-only-edges has the reasons.
+
+// apiPrefix begins the paths of the forwarded API.
+const apiPrefix = "/v1/"
+
+// fromReadOnly lists the paths that a read-only edge may call.
+var fromReadOnly = setOf(
+	// These only read.
+	callLeader.Path(), callHead.Path(), callPeers.Path(), callKeyring.Path(), callKeys.Path(), callClock.Path(), callAwait.Path(),
+	callOwner.Path(), callGone.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState, "/peer/v1/read",
+	calls.Stats.Path(), calls.CanaryProgress.Path(), calls.UsagePage.Path(),
+	// These only read after withoutPurges and withoutJournal.
+	calls.Purges.Path(), calls.Events.Path(),
+	// The provider decides the result of these.
+	calls.KeySet.Path(), calls.Session.Path(), calls.Logout.Path(),
+	calls.Usage.Path(), // rate limits need the counts of all gateways
+	identity.RenewPath, // the role stays the same
+)
+
+func setOf(paths ...string) map[string]bool {
+	set := map[string]bool{}
+	for _, path := range paths {
+		set[path] = true
+	}
+	return set
+}
+
+// ReadOnly reports whether this node is a read-only edge, or is joining as one.
+func (n *Node) ReadOnly() bool { return n.role.ReadOnly() && !n.o.SkipOwnChecks }
+
+// MayAnnounce reports whether other nodes accept the instances of this node.
+func (n *Node) MayAnnounce() bool { return !n.ReadOnly() || n.role == identity.AnnouncingEdge }
+
+// IsReadOnly reports whether a member is known to be a read-only edge.
+func (n *Node) IsReadOnly(node string) bool {
+	m := n.member.Load()
+	if m == nil {
+		return false
+	}
+	member, _ := m.find(node)
+	return member.ReadOnly
+}
+
+// readOnlyPeer returns the node at the other end of conn if it is read-only, and corrects what it may have claimed in gossip.
+func (r *roster) readOnlyPeer(conn net.Conn) (other identity.Peer, readOnly bool) {
+	other, _ = identity.PeerOf(conn)
+	if met := r.met.Load(); met != nil && other.Role.ReadOnly() {
+		met.MarkReadOnly(gossip.NodeID(other.Node))
+	}
+	return other, other.Role.ReadOnly()
+}
+
+// guardReadOnly refuses the calls of read-only edges that fromReadOnly doesn't list. An unknown call still gets 404.
+func (m *member) guardReadOnly(router *peer.Router) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		caller, _ := identity.PeerFrom(r.Context())
+		if !caller.Role.ReadOnly() || fromReadOnly[r.URL.Path] {
+			router.ServeHTTP(w, r)
+			return
+		}
+		err := &api.ReadOnlyError{Node: m.nameOf(caller.Node)}
+		switch _, pattern := router.Handler(r); {
+		case strings.HasPrefix(r.URL.Path, apiPrefix):
+			api.RefuseAsked(w, r, err)
+		case pattern == "":
+			http.NotFound(w, r)
+		default:
+			writeFailure(w, err)
+		}
+	})
+}
+
+// limitReadOnly passes the requests of read-only edges through strip.
+func limitReadOnly[In, Out any](strip func(In) In, do func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
+	return func(ctx context.Context, in In) (Out, error) {
+		if caller, _ := identity.PeerFrom(ctx); caller.Role.ReadOnly() {
+			in = strip(in)
+		}
+		return do(ctx, in)
+	}
+}
+
+// withoutPurges keeps only what the sender lacks. The heads of an incomplete message are not merged.
+func withoutPurges(m purge.Message) purge.Message { return purge.Message{Heads: m.Heads} }
+
+func withoutJournal(r events.Request) events.Request {
+	r.Journal = nil
+	return r
+}
+
+type dialFunc = func(ctx context.Context, address string) (net.Conn, error)
+
+// exceptReadOnly makes dial fail if a read-only edge responds. Only a read-only edge may call a process with its own id.
+func (m *member) exceptReadOnly(dial dialFunc) dialFunc {
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		if other, readOnly := m.readOnlyPeer(conn); readOnly && !(m.n.ReadOnly() && other.Node == m.n.o.ID) {
+			conn.Close()
+			return nil, &dialError{m.nameOf(other.Node), fmt.Errorf("node %s is a read-only edge, so it is not asked", m.nameOf(other.Node))}
+		}
+		return conn, nil
+	}
+}
+
+// clientFor returns the client for a call that read-only edges may answer too. trustedClient never reaches one, so a call is
+// closed to them unless it uses this method. Its request must then contain nothing that they must not know, and the caller
+// must believe the response only as far as it is about the edge itself.
+func (r *roster) clientFor(node string) (client *peer.Client, readOnly bool) {
+	if member, _ := r.find(node); member.ReadOnly {
+		return r.readOnlyClient, true
+	}
+	return r.trustedClient, false
+}
+
+// askAny makes a call to a node that may be a read-only edge, see clientFor.
+func askAny[In, Out any, ID ~string](ctx context.Context, r *roster, call peer.Call[In, Out], node ID, in In) (Out, error) {
+	client, _ := r.clientFor(string(node))
+	return call.Do(ctx, client, byID(node), in)
+}

@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"iter"
+	"net"
+	"strings"
+	"sync"
+
+	"grapevine/agent/identity"
+	"grapevine/gateway/endpoints"
+	"grapevine/kv"
+	"grapevine/kv/gossip"
+)
+
+// checkReadOnlyKey returns an error unless a read-only edge may own a key. A kind that is not listed here is refused.
+func checkReadOnlyKey(node string, role identity.Role, key kv.Key) error {
+	under := func(prefix string) bool { return strings.HasPrefix(string(key), prefix) }
+	named, announces := strings.HasSuffix(string(key), "/"+node), role == identity.AnnouncingEdge
+	parts := strings.Split(strings.TrimPrefix(string(key), endpoints.Prefix), "/") // route, digest, node, part
+	switch {
+	case string(key) == nodePrefix+node:
+	case named && (under("gateway/health/") || under("gateway/shares/")):
+	case announces && (under("gateway/instances/") || named && under("gateway/tunnels/")):
+	case announces && under(endpoints.Prefix) && len(parts) == 4 && parts[2] == node:
+	default:
+		return fmt.Errorf("key %.200q: other nodes don't accept it from a read-only edge", key)
+	}
+	return nil
+}
+
+// checkReadOnlyChange returns an error unless a change that a read-only edge has sent is its own, and has only its keys.
+func checkReadOnlyChange(from identity.Peer, c kv.OwnerChange) error {
+	if string(c.Owner) != from.Node {
+		return fmt.Errorf("the change belongs to node %s", c.Owner)
+	}
+	if !(kv.OwnerMark{Incarnation: c.Incarnation}).ReadOnly() {
+		return fmt.Errorf("incarnation %d is not that of a read-only edge", c.Incarnation)
+	}
+	for _, op := range c.Ops {
+		if err := checkReadOnlyKey(from.Node, from.Role, op.Key); err != nil {
+			return err
+		}
+		if string(op.Key) != nodePrefix+from.Node || op.Deleted {
+			continue
+		}
+		var facts NodeFacts
+		if json.Unmarshal(op.Value, &facts) != nil || facts.AllowAnnounce != (from.Role == identity.AnnouncingEdge) {
+			return fmt.Errorf("its facts don't match the role %s", from.Role)
+		}
+	}
+	return nil
+}
+
+// restrictOwnKeys keeps a read-only edge from writing keys for which other nodes would drop its changes.
+func (n *Node) restrictOwnKeys() error {
+	if !n.role.ReadOnly() {
+		return nil
+	}
+	own, err := n.o.Store.Own(kv.OwnerID(n.o.ID))
+	if err != nil {
+		return err
+	}
+	own.Restrict(func(key kv.Key) error {
+		if n.o.SkipOwnChecks {
+			return nil
+		}
+		return checkReadOnlyKey(n.o.ID, n.role, key)
+	})
+	return nil
+}
+
+// plane returns the ephemeral keys as this node offers them to others.
+func (m *member) plane() gossip.Plane {
+	if m.n.ReadOnly() {
+		return ownPlane{gossip.Own(m.n.o.Store), m.n.o.Store}
+	}
+	return gossip.Own(m.n.o.Store)
+}
+
+// ownPlane is the plane on a read-only edge, which offers only its own keys.
+type ownPlane struct {
+	gossip.Plane
+	store *kv.Store
+}
+
+func (p ownPlane) Delta(vector []byte) (iter.Seq[[]byte], bool, error) {
+	return p.store.OwnDelta(vector)
+}
+
+// restrict: see gossip.Options.Restrict.
+func (m *member) restrict(conn net.Conn) gossip.Plane {
+	from, readOnly := m.readOnlyPeer(conn)
+	if !readOnly {
+		return nil
+	}
+	return &restrictedPlane{Plane: m.plane(), m: m, from: from}
+}
+
+// restrictedPlane is the plane on one connection to a read-only edge.
+type restrictedPlane struct {
+	gossip.Plane
+	m      *member
+	from   identity.Peer
+	logged sync.Once
+}
+
+func (p *restrictedPlane) Delta(vector []byte) (iter.Seq[[]byte], bool, error) {
+	return p.m.n.o.Store.OwnerDeltaFor(kv.OwnerID(p.from.Node), vector)
+}
+
+// Apply drops the changes that the edge may not make.
+func (p *restrictedPlane) Apply(changes [][]byte) (fresh [][]byte, gap bool, err error) {
+	if p.from.Node == p.m.n.o.ID {
+		return nil, false, fmt.Errorf("a read-only edge has this node's id %s", p.from.Node)
+	}
+	var allowed [][]byte
+	for _, encoded := range changes {
+		c, err := kv.DecodeOwnerChange(encoded)
+		if err != nil {
+			return nil, false, err
+		}
+		if err := checkReadOnlyChange(p.from, c); err != nil {
+			p.logged.Do(func() {
+				p.m.n.o.Logger.Warn("a read-only edge has sent a change that it may not make; if it is compromised, use agent force-leave --revoke",
+					"from", p.from.Node, "err", err)
+			})
+			continue
+		}
+		allowed = append(allowed, encoded)
+	}
+	return p.Plane.Apply(allowed)
+}
