@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/internal/peer"
+	"grapevine/gateway/plan"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )
@@ -101,6 +102,9 @@ func (m *member) appliedHere(ctx context.Context, q ownedRequest) (ownedResponse
 }
 
 func (m *member) drainedHere(ctx context.Context, q ownedRequest) (ownedResponse, error) {
+	if !plan.IsInstance(q.Instance) {
+		return ownedResponse{}, fmt.Errorf("key %.200q: is not that of an instance", q.Instance)
+	}
 	return m.askedGateway(ctx, callDrained, q)
 }
 
