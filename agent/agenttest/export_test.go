@@ -5,10 +5,25 @@ import (
 
 	"grapevine/agent/internal/deciding"
 	"grapevine/agent/internal/discovering"
+	"grapevine/agent/tunnel"
+	"grapevine/internal/purge"
 )
 
 // Rollouts returns the node's part in canaries.
 func (n *Simulated) Rollouts() *deciding.Decider { return n.services.Rollouts }
+
+// Tunnels returns the node's tunnels.
+func (n *Simulated) Tunnels() *tunnel.Hub { return n.services.Tunnels }
+
+// Purges returns the node's part in purges.
+func (n *Simulated) Purges() *purge.Spreader { return n.services.Purges }
+
+// Log returns what the node has logged.
+func (n *Simulated) Log() string {
+	n.log.mu.Lock()
+	defer n.log.mu.Unlock()
+	return n.log.text.String()
+}
 
 // UseSource makes the next start use source for all discovery. With nil, the node is configured for no source.
 func (n *Simulated) UseSource(source discovering.Source) { n.source = source }

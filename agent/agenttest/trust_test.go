@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -76,16 +77,28 @@ func TestEdgesCantChangeTheCluster(t *testing.T) {
 // postAs sends a request to a node's peer protocol with the given identity.
 func postAs(t *testing.T, host *memnet.Host, id *identity.Identity, ip, path, body string) (int, string) {
 	t.Helper()
+	return callAs(t, host, id, ip, http.MethodPost, path, body)
+}
+
+// callAs is postAs for any method.
+func callAs(t *testing.T, host *memnet.Host, id *identity.Identity, ip, method, path, body string) (int, string) {
+	t.Helper()
 	raw, err := host.Dial(t.Context(), ip+":7946")
 	if err != nil {
 		t.Fatal(err)
 	}
+	return callOn(t, raw, id, method, path, body)
+}
+
+// callOn is callAs for a connection to a node's port, which it closes.
+func callOn(t *testing.T, raw net.Conn, id *identity.Identity, method, path, body string) (int, string) {
+	t.Helper()
 	defer raw.Close()
 	conn, _, err := id.Client(t.Context(), raw, identity.ProtocolPeer, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	request, err := http.NewRequest(http.MethodPost, "http://node"+path, strings.NewReader(body))
+	request, err := http.NewRequest(method, "http://node"+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
