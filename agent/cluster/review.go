@@ -14,5 +14,5 @@ func (n *Node) AskReview(ctx context.Context, node kv.OwnerID, q reviewing.Quest
 	if err != nil {
 		return reviewing.Answer{}, err
 	}
-	return calls.Review.Do(ctx, m.client, byID(string(node)), q)
+	return askAny(ctx, m.roster, calls.Review, node, q)
 }

@@ -163,10 +163,13 @@ var ErrTooManyFiles = errors.New("the nodes have too many different files")
 
 // groups returns the live gateways whose files differ from those of this node, by digest, and the names of all.
 func (o *Others) groups(view kv.View) (groups map[string][]kv.OwnerID, names map[kv.OwnerID]string) {
-	digests := map[kv.OwnerID]string{}
+	digests, kinds := map[kv.OwnerID]string{}, map[kv.OwnerID]string{}
 	for entry := range view.Under(FilesPrefix) {
 		if entry.Own != nil && entry.Key == kv.Key(FilesPrefix+entry.Own.Owner) {
 			digests[entry.Own.Owner] = string(entry.Value)
+			if entry.Own.Mark.ReadOnly() { // it must not answer for other kinds of nodes, nor be sorted before them
+				kinds[entry.Own.Owner] = "read-only "
+			}
 		}
 	}
 	if len(digests) == 0 {
@@ -175,7 +178,8 @@ func (o *Others) groups(view kv.View) (groups map[string][]kv.OwnerID, names map
 	groups, names = map[string][]kv.OwnerID{}, o.Gateways()
 	for _, id := range slices.Sorted(maps.Keys(names)) {
 		if digests[id] != digests[o.ID] {
-			groups[digests[id]] = append(groups[digests[id]], id)
+			group := kinds[id] + digests[id]
+			groups[group] = append(groups[group], id)
 		}
 	}
 	return groups, names
