@@ -68,7 +68,7 @@ var readOnlyCalls = map[string]bool{
 	"POST /peer/v1/read": true, "POST /cluster/renew": true,
 
 	"GET /node/self": false, "POST /node/voters": false, "POST /node/settle": false, "POST /node/yield": false, "POST /node/forget": false,
-	"POST /node/tail": false, "POST /node/canary": false,
+	"POST /node/tail": false, "POST /node/canary": false, "POST /node/review": false,
 	"POST /peer/v1/propose": false, "POST /peer/v1/trial": false, "POST /peer/v1/later": false,
 	"POST /cluster/join": false, "POST /cluster/voters": false, "POST /cluster/later": false,
 	"GET /v1/snapshot": false, "PUT /v1/kv/gateway/routes/a": false, "POST /v1/txn": false, "PUT /v1/maintenance": false,
@@ -128,6 +128,7 @@ func TestReadOnlyEdgeMakesEveryCall(t *testing.T) {
 var readOnlyKeys = map[string]string{
 	"gateway/health/shop/question/NODE":            readOnlyEdge,
 	"gateway/shares/policy/NODE":                   readOnlyEdge,
+	"gateway/nodes/files/NODE":                     readOnlyEdge,
 	"gateway/instances/shop/a":                     announcingEdge,
 	"gateway/tunnels/shop/a/NODE":                  announcingEdge,
 	"gateway/nodes/endpoints/shop/digest/NODE/000": announcingEdge,
@@ -303,7 +304,9 @@ func TestReadOnlyEdgesNeedNoRelay(t *testing.T) {
 		edge.Stop()
 		edge.Start()
 		s.AwaitMembers(len(s.Nodes))
-		s.AwaitAll("no alarm", time.Minute, func(n *agenttest.Simulated) bool { return n.Cluster.CaughtUp() && len(n.Cluster.Standing().Alarms) == 0 })
+		s.AwaitAll("no alarm", time.Minute, func(n *agenttest.Simulated) bool {
+			return n.Cluster.CaughtUp() && len(n.Cluster.Standing().Alarms) == 0
+		})
 		for _, m := range s.Nodes[3].Cluster.Members() {
 			if want := m.ID > s.Nodes[5].ID; m.ReadOnly != want || m.AllowAnnounce != want {
 				t.Errorf("member: %+v", m)
@@ -420,7 +423,10 @@ func TestCommandsOfAReadOnlyEdge(t *testing.T) {
 	config.Join, config.Voter = []string{voter.Token(readOnlyEdge)}, "no"
 	edge := agenttest.Run(t, config)
 	s.nodes = append(s.nodes, edge)
-	edge.Await("the route", func() bool { status, _ := edge.Get("/shop"); return status == http.StatusUnauthorized && edge.Leader() != "" })
+	edge.Await("the route", func() bool {
+		status, _ := edge.Get("/shop")
+		return status == http.StatusUnauthorized && edge.Leader() != ""
+	})
 	for call, body := range map[string]string{
 		"PUT /v1/kv/app/a": "1", "DELETE /v1/kv/gateway/routes/shop": "", "PUT /v1/maintenance": "{}", "POST /v1/canary/abort": "{}",
 		"POST /v1/revocations": `{"subject":"ann"}`, "POST /v1/cache/purge": `{"prefix":"/"}`, "POST /v1/clusters/reset-breaker": `{"cluster":"a"}`,
