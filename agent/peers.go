@@ -36,6 +36,14 @@ func (p *peers) Gateways() (self string, living []string, changed <-chan struct{
 	return p.a.id, living, changed
 }
 
+// LowestLevel returns the lowest feature level of the nodes, for the keys of shared rate limits.
+func (p *peers) LowestLevel() int {
+	if p.a.cluster == nil {
+		return 0
+	}
+	return p.a.cluster.LowestLevel()
+}
+
 // Put: see gateway.Peers.
 func (p *peers) Put(key kv.Key, value []byte) error { return p.own.Put(key, value) }
 

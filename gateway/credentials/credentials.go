@@ -153,7 +153,7 @@ func (r *rule) check(x *exchange.Exchange) bool {
 		x.Fail(*problem)
 		return false
 	}
-	x.Principal = found.name
+	x.Principal, x.Realm = found.name, exchange.Realm{Kind: "consumer"} // the name of a route's own user contains the route
 	if !r.Forward {
 		r.remove(x)
 	}

@@ -31,6 +31,8 @@ type Exchange struct {
 	Route, Cluster, Destination string
 	// Principal and Tenant identify the caller, or are "" if no step has authenticated it.
 	Principal, Tenant string
+	// Realm is where Principal comes from. Only both together identify a caller. The gateway sets it for custom steps.
+	Realm Realm
 	// Identity is the caller that a token or a session has authenticated, or nil. Principal is then its subject.
 	Identity *Identity
 	// PathTenant is the name of a tenant in the client's path, or nil. A later step determines the request's tenant,

@@ -17,6 +17,20 @@ type Identity struct {
 	Expires time.Time
 }
 
+// Realm is a source of callers' names. Callers of different realms are different, even if their names are equal.
+type Realm struct {
+	// Kind is consumer, provider, forwardAuth or step. It is "" for a name that a program's middleware has set.
+	Kind string
+	// Name is that of the provider, the service or the step, and Issuer the claim iss of a provider's caller.
+	Name, Issuer string
+}
+
+// Realm returns the realm of the caller. A subject is only unique for its issuer (RFC 7519 §4.1.2).
+func (i *Identity) Realm() Realm {
+	issuer, _ := i.Claims["iss"].(string)
+	return Realm{Kind: "provider", Name: i.Provider, Issuer: issuer}
+}
+
 // Claim returns a claim, or nil if there is none. A path such as realm_access.roles finds a claim within an object,
 // unless there is a claim with exactly this name. The names in a path may contain dots themselves, as URLs do.
 func (i *Identity) Claim(name string) any {

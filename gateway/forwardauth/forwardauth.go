@@ -54,6 +54,11 @@ func New(s *spec.ForwardAuth, o Options) Steps {
 		return Steps{}
 	}
 	a := &checker{Options: o, spec: s, clientHeaders: s.ClientHeaders, scope: spec.Encode(s)}
+	a.realm = exchange.Realm{Kind: "forwardAuth", Name: string(s.Cluster)}
+	if s.URL != "" { // without the path, in which routes often pass their own rules to the same service
+		address, _ := s.URL.Split()
+		a.realm.Name = string(address)
+	}
 	if a.clientHeaders == nil {
 		a.clientHeaders = []spec.HeaderName{"Set-Cookie"}
 	}
@@ -87,6 +92,7 @@ func (a *checker) setForBackend(x *exchange.Exchange) bool {
 
 type checker struct {
 	Options
+	realm         exchange.Realm
 	spec          *spec.ForwardAuth
 	clientHeaders []spec.HeaderName
 	set           *identity.Names // headers that only the service may set
@@ -111,7 +117,7 @@ func (a *checker) check(x *exchange.Exchange) bool {
 	sub := a.subrequest(x)
 	if a.caches.Load() {
 		if known, ok := a.Cache.decisions.Get(a.key(sub), time.Now()); ok {
-			known.apply(x)
+			known.apply(x, a.realm)
 			finish(sub, nil)
 			return true
 		}
@@ -158,7 +164,7 @@ func (a *checker) accept(x, sub *exchange.Exchange) {
 		a.Cache.put(a.key(sub), decision, time.Now().Add(lifetime))
 		a.caches.Store(true)
 	}
-	decision.apply(x)
+	decision.apply(x, a.realm)
 	drain(sub)
 	finish(sub, nil)
 }

@@ -133,9 +133,9 @@ func (a *checker) read(fields exchange.Fields) *decision {
 	return d
 }
 
-func (d *decision) apply(x *exchange.Exchange) {
+func (d *decision) apply(x *exchange.Exchange, realm exchange.Realm) {
 	x.Granted = &d.granted
 	if d.principal != "" {
-		x.Principal = d.principal
+		x.Principal, x.Realm = d.principal, realm
 	}
 }

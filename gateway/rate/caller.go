@@ -3,6 +3,8 @@ package rate
 import (
 	"hash/maphash"
 	"net/netip"
+
+	"grapevine/gateway/exchange"
 )
 
 // Callers are identified by 64-bit hashes. The random seed prevents clients from choosing a name that collides
@@ -18,3 +20,8 @@ func Address(client netip.Addr) uint64 {
 
 // Text identifies a caller by a name or another text, such as the value of a header.
 func Text(name []byte) uint64 { return maphash.Bytes(seed, name) }
+
+// principal identifies the authenticated caller of a request.
+func principal(x *exchange.Exchange) uint64 {
+	return maphash.Comparable(seed, [...]string{x.Realm.Kind, x.Realm.Name, x.Realm.Issuer, x.Principal})
+}

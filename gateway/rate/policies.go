@@ -20,6 +20,8 @@ type Policies struct {
 	peers   Peers                     // nil: none
 	usage   *usage.Set
 	edges   map[string]*together // by the name of the edge
+	// allKnowRealms is set while no node counts callers by their names alone.
+	allKnowRealms atomic.Bool
 }
 
 // Counter counts the requests that policies refuse, or can't attribute to a caller.
@@ -36,6 +38,8 @@ type Counter interface {
 // NewPolicies returns Policies without limits. peers are the other nodes, or nil.
 func NewPolicies(c Counter, peers Peers) *Policies {
 	p := &Policies{byName: map[string]*policy{}, counter: c, peers: peers, usage: usage.NewSet(), edges: map[string]*together{}}
+	_, mayBeOlder := peers.(leveled)
+	p.allKnowRealms.Store(!mayBeOlder)
 	p.listShared()
 	return p
 }
@@ -109,6 +113,7 @@ func (p *Policies) newPolicy(name string, s *spec.Policy, before *policy) *polic
 	if s.CountsCallersTogether() {
 		by := strings.ToLower(string(cmp.Or(s.By, "client")))
 		next.together = newTogether(p.usage, "policy/"+name+"/"+by, s.By, rule)
+		next.together.allKnowRealms = &p.allKnowRealms
 		next.refusal.rule += onAllNodes
 	}
 	if before != nil && before.together != nil && (next.together == nil || next.together.table != before.together.table) {
@@ -218,7 +223,7 @@ func callerBy(by spec.RateBy) func(x *exchange.Exchange) (id uint64, known bool)
 	case "caller":
 		return func(x *exchange.Exchange) (uint64, bool) {
 			if x.Principal != "" {
-				return Text([]byte(x.Principal)), true
+				return principal(x), true
 			}
 			return client(x)
 		}

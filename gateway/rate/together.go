@@ -3,6 +3,7 @@ package rate
 import (
 	"net/netip"
 	"strings"
+	"sync/atomic"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
@@ -13,14 +14,18 @@ import (
 type together struct {
 	table *usage.Table
 	// A caller is its principal or the value of a header, if one of these is set, or else its address.
-	principal bool
-	header    string
+	principal     bool
+	header        string
+	allKnowRealms *atomic.Bool // see Policies; only needed with principal
 }
 
 // These are the kinds of names for usage.Table.Key. All nodes must agree on them.
 const (
-	kindAddress = 'a'
-	kindText    = 't'
+	kindAddress   = 'a'
+	kindText      = 't'
+	kindRealm     = 'k'
+	kindRealmName = 'n'
+	kindIssuer    = 'i'
 )
 
 // newTogether opens the table with a name, which must be the same on all nodes.
@@ -41,17 +46,39 @@ func (t *together) close() {
 
 // take counts a request, or only returns the state of its caller in a dry run.
 func (t *together) take(x *exchange.Exchange) (r Result, known bool) {
+	if t.principal && x.Principal != "" {
+		return t.takePrincipal(x), true
+	}
 	key, known := t.keyOf(x)
 	if known {
-		r.OK, r.Remaining, r.Reset = t.table.Take(key, timeOf(x), x.DryRun != nil)
+		r = t.count(x, key)
 	}
 	return r, known
 }
 
-func (t *together) keyOf(x *exchange.Exchange) (key uint64, known bool) {
-	if t.principal && x.Principal != "" {
-		return t.table.Key(kindText, []byte(x.Principal)), true
+// takePrincipal counts a request under its caller's name and realm. Beside older nodes, it also counts it under the
+// name alone, as they do. So neither the end of an upgrade nor a restart, after which the level is unknown, resets a count.
+func (t *together) takePrincipal(x *exchange.Exchange) Result {
+	name := t.table.Key(kindText, []byte(x.Principal))
+	realm := t.table.Key(kindRealm, []byte(x.Realm.Kind)) ^ t.table.Key(kindRealmName, []byte(x.Realm.Name)) ^ t.table.Key(kindIssuer, []byte(x.Realm.Issuer))
+	if t.allKnowRealms.Load() {
+		return t.count(x, name^realm)
 	}
+	old := t.count(x, name)
+	if !old.OK {
+		return old
+	}
+	own := t.count(x, name^realm)
+	own.Remaining = min(own.Remaining, old.Remaining)
+	return own
+}
+
+func (t *together) count(x *exchange.Exchange, key uint64) (r Result) {
+	r.OK, r.Remaining, r.Reset = t.table.Take(key, timeOf(x), x.DryRun != nil)
+	return r
+}
+
+func (t *together) keyOf(x *exchange.Exchange) (key uint64, known bool) {
 	if t.header != "" {
 		if value := x.Request.FieldsFor(t.header).Get(t.header); len(value) > 0 {
 			return t.table.Key(kindText, value), true

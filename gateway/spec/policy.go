@@ -13,7 +13,7 @@ type Policy struct {
 	Limit  int      `json:"limit" access:"none" required:"true" range:"1..1000000000" doc:"maximum number of requests of a caller in each window"`
 	Window Duration `json:"window,omitzero" access:"none" range:"1s..24h" default:"1m" doc:"length of the window"`
 	Burst  int      `json:"burst,omitzero" access:"none" range:"0..1000000000" doc:"if set, requests are admitted evenly over the window (token bucket), and this many at once after a pause; absent: all requests of a window can come at once"`
-	By     RateBy   `json:"by,omitzero" access:"none" default:"client" doc:"what requests have in common that are counted together: client (its address), route, caller (the consumer or the subject of the token, or the client's address without either), tenant, header:NAME (the client's address if the header is absent), or all (all requests together)"`
+	By     RateBy   `json:"by,omitzero" access:"none" default:"client" doc:"what requests have in common that are counted together: client (its address), route, caller (the consumer, or the user of a provider or an authentication service, each counted separately; otherwise the client's address), tenant, header:NAME (the client's address if the header is absent), or all (all requests together)"`
 	Scope  string   `json:"scope,omitzero" access:"none" enum:"node|cluster" default:"node" doc:"node: each node admits this many requests; cluster: all nodes together do; with burst, that needs by=route, by=tenant or by=all"`
 }
 

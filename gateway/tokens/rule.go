@@ -88,7 +88,7 @@ func (c *check) identify(x *exchange.Exchange) bool {
 			return refuse(x, c.refusal(err))
 		}
 	}
-	x.Identity, x.Principal = caller, caller.Subject
+	x.Identity, x.Principal, x.Realm = caller, caller.Subject, caller.Realm()
 	if x.DryRun != nil {
 		x.DryRun.Note(fmt.Sprintf("%s of provider %s", cmp.Or(caller.Subject, "a caller without a subject"), caller.Provider))
 		if c.issuer.introspector.Load().appliesTo(caller) {

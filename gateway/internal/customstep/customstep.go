@@ -36,8 +36,11 @@ func (s *step) request(x *exchange.Exchange) (next bool) {
 	if s.Request == nil {
 		return true
 	}
-	tenant := x.Tenant
+	principal, realm, tenant := x.Principal, x.Realm, x.Tenant
 	s.run(x, func() { next = s.Request(x) })
+	if x.Principal != principal && x.Realm == realm {
+		x.Realm = exchange.Realm{Kind: "step", Name: s.factory.Name}
+	}
 	switch {
 	case s.hasTenancy && x.Tenant != tenant: // the request would reach another tenant's cluster
 		x.Tenant = tenant

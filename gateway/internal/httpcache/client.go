@@ -29,7 +29,7 @@ func (c *client) await(stale *entry) bool {
 		return true
 	}
 	e := f.entry
-	if !c.leads && (!f.shared || !e.isFresh() || e.key != string(appendVariant(l.key[:l.url], e.vary, x.Request.Fields))) {
+	if !c.leads && (!f.shared || !e.isFresh() || e.key != string(l.policy.appendVariant(l.key[:l.url], e.vary, x))) {
 		e = nil
 	}
 	// A response that has begun can't be replaced if its body breaks off.

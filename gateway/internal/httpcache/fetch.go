@@ -141,7 +141,7 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 	x.Reset(ctx)
 	x.Started, x.CorrelationID, x.TraceID, x.Route, x.Cluster = time.Now(), strings.Clone(from.CorrelationID), from.TraceID, from.Route, from.Cluster
 	x.Principal, x.Tenant, x.Identity, x.OnRetry = strings.Clone(from.Principal), strings.Clone(from.Tenant), from.Identity, from.OnRetry
-	x.Table, x.OwnCluster, x.Interim = from.Table, from.OwnCluster, f.relayInterim
+	x.Realm, x.Table, x.OwnCluster, x.Interim = from.Realm, from.Table, from.OwnCluster, f.relayInterim
 	inflight.Of(from).Attach(x)
 	r := &from.Request
 	x.Request = exchange.Request{
@@ -270,7 +270,7 @@ func (f *fetch) decide() {
 		f.entry, f.cookies = e, e.detach()
 		e.key, e.scope, e.at, e.aliases = f.url, f.scope, f.at, f.aliases
 		if len(e.vary) > 0 {
-			e.key = string(appendVariant([]byte(f.url), e.vary, f.x.Request.Fields))
+			e.key = string(f.policy.appendVariant([]byte(f.url), e.vary, f.x))
 		}
 	}
 	if validated {

@@ -90,7 +90,7 @@ func (l *lookup) readRequest() {
 		l.readField(r.Fields[i].Name, r.Fields[i].Value)
 	}
 	for _, name := range p.spec.Headers {
-		l.key = appendField(l.key, string(name), r.Fields)
+		l.key = p.appendHeader(l.key, string(name), x)
 	}
 	l.url = len(l.key)
 }
@@ -156,11 +156,21 @@ func (l *lookup) readCookies(line []byte) {
 }
 
 // appendVariant appends the values of the headers that Vary names.
-func appendVariant(k []byte, vary []string, fields exchange.Fields) []byte {
+func (p *Policy) appendVariant(k []byte, vary []string, x *exchange.Exchange) []byte {
 	for _, name := range vary {
-		k = appendField(append(k, '~'), name, fields)
+		k = p.appendHeader(append(k, '~'), name, x)
 	}
 	return k
+}
+
+// appendHeader is appendField for a request. A header that names the caller counts only together with the caller's realm.
+func (p *Policy) appendHeader(k []byte, name string, x *exchange.Exchange) []byte {
+	if x.Principal != "" && p.IdentityHeaders.Has([]byte(name)) {
+		for _, part := range [...]string{x.Realm.Kind, x.Realm.Name, x.Realm.Issuer} {
+			k = append(binary.AppendUvarint(k, uint64(len(part))), part...)
+		}
+	}
+	return appendField(k, name, x.Request.Fields)
 }
 
 // appendField appends the lines of a header, in each spelling that a backend may accept.

@@ -46,7 +46,7 @@ func (l *lookup) find() *entry {
 	l.key = l.key[:l.url]
 	e := l.get(l.key)
 	if e != nil && e.status == 0 {
-		l.key = appendVariant(l.key, e.vary, l.x.Request.Fields)
+		l.key = l.policy.appendVariant(l.key, e.vary, l.x)
 		e = l.get(l.key)
 	}
 	if e == nil || e.audience < l.who {
