@@ -46,6 +46,8 @@ func (g *Gateway) tokensFeature() feature {
 			if !t.hasInvalidAuth() { // otherwise the previous providers stay in use, like their logins
 				g.keys.Use(providers)
 			}
+			inFile, _ := t.plan.Static.SharedValue(authKey).(*spec.Auth)
+			g.tokens.UseFile(inFile)
 			g.tokens.Use(t.plan.Settings.Auth, providers, t.plan.Material) // after keys.Use, because it reads the keys
 		},
 		close:   func() { g.tokens.Use(nil, nil, nil) },

@@ -68,9 +68,10 @@ type Provider struct {
 	ClockSkew            *Duration `json:"clockSkew,omitzero" access:"exact" range:"0s..10m" default:"30s" doc:"how much the clocks of the issuer and the gateway may differ"`
 	// ImpliedScopes maps each scope to the scopes that it includes. A token with the scope also has the included
 	// scopes.
-	ImpliedScopes map[string][]string `json:"impliedScopes,omitzero" access:"grant" doc:"scopes that include others, such as orders: [orders:read, orders:write]"`
-	Introspection *Introspection      `json:"introspection,omitzero" access:"require" doc:"ask the provider about tokens with certain scopes on every request"`
-	Login         *Login              `json:"login,omitzero" access:"grant" since:"1" doc:"login of browsers"`
+	ImpliedScopes         map[string][]string `json:"impliedScopes,omitzero" access:"grant" doc:"scopes that include others, such as orders: [orders:read, orders:write]"`
+	AllowUncheckedBinding *bool               `json:"allowUncheckedBinding,omitzero" access:"grant" since:"3" default:"false" doc:"accept tokens that are bound to a key or a certificate (claim cnf) without their proof, because a backend or a load balancer checks it; if the store leaves it out, the value of a file's provider with the same name and authority applies"`
+	Introspection         *Introspection      `json:"introspection,omitzero" access:"require" doc:"ask the provider about tokens with certain scopes on every request"`
+	Login                 *Login              `json:"login,omitzero" access:"grant" since:"1" doc:"login of browsers"`
 }
 
 // DefaultClockSkew is the default of Provider.ClockSkew.

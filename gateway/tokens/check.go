@@ -22,11 +22,11 @@ func (c *Checker) CheckIntrospection(ctx context.Context, provider string, d *ke
 	if i == nil {
 		return keyset.Finding{}
 	}
-	active, err := i.ask(ctx, d, []byte("made-up-by-agent-doctor"))
+	said, err := i.ask(ctx, d, []byte("made-up-by-agent-doctor"))
 	const reach = "correct introspection.endpoint and ca, or let this node reach the endpoint"
 	setSecret := "store the client's secret with agent config set " + spec.TLSRef(i.settings.ClientSecret).Key() + " @FILE"
 	switch refused, responded := errors.AsType[*statusError](err); {
-	case active:
+	case said.Active:
 		return keyset.Finding{Problem: "the endpoint says that a made-up token is active", Fix: "set introspection.endpoint to the provider's endpoint for RFC 7662"}
 	case err == nil:
 		return keyset.Finding{}

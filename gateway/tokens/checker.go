@@ -33,8 +33,9 @@ type Checker struct {
 	logger  *slog.Logger
 	revoked *revocation.List
 
-	mu      sync.Mutex // guards issuers
+	mu      sync.Mutex // guards the fields below
 	issuers map[string]*issuer
+	inFile  map[spec.Name]*spec.Provider // see UseFile
 }
 
 // NewChecker returns a Checker without providers, which refuses all tokens. If refresh is nil, tokens with an unknown
@@ -64,6 +65,7 @@ func (c *Checker) Use(auth *spec.Auth, connections map[string]keyset.Provider, s
 	}
 	for name, settings := range providers {
 		i := c.issuer(string(name))
+		i.inFile.Store(c.inFile[name])
 		i.use(settings)
 		if settings.Introspection == nil {
 			i.introspect(nil)

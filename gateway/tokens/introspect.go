@@ -72,49 +72,55 @@ func (i *introspector) appliesTo(caller *exchange.Identity) bool {
 	})
 }
 
-// confirm returns nil only if the provider says that the token is active. d may be nil.
-func (i *introspector) confirm(ctx context.Context, d *keyset.Document, token []byte) error {
-	active, err := i.ask(ctx, d, token)
+// verdict is what a provider says about a token.
+type verdict struct {
+	Active  bool `json:"active"`
+	Binding any  `json:"cnf"` // RFC 8705 §3.2
+}
+
+// confirm returns an error unless the provider says that the token is active, and otherwise its binding. d may be nil.
+func (i *introspector) confirm(ctx context.Context, d *keyset.Document, token []byte) (cnf any, err error) {
+	said, err := i.ask(ctx, d, token)
 	if ctx.Err() != nil {
-		return errUnconfirmed // the client has left
+		return nil, errUnconfirmed // the client has left
 	}
 	i.report(err)
 	switch {
 	case err != nil:
-		return errUnconfirmed
-	case !active:
-		return errRevoked
+		return nil, errUnconfirmed
+	case !said.Active:
+		return nil, errRevoked
 	}
-	return nil
+	return said.Binding, nil
 }
 
 // ask returns what the provider says. Its errors contain no text of the request or the response. d may be nil.
-func (i *introspector) ask(ctx context.Context, d *keyset.Document, token []byte) (active bool, err error) {
+func (i *introspector) ask(ctx context.Context, d *keyset.Document, token []byte) (said verdict, err error) {
 	endpoint, offered := string(i.settings.Endpoint), false
 	if d != nil {
 		endpoint, offered = cmp.Or(endpoint, d.IntrospectionEndpoint), d.IntrospectionSecretInBody || d.IntrospectionEndpoint == "" && d.SecretInBody
 	}
 	switch {
 	case endpoint == "":
-		return false, errNoEndpoint
+		return said, errNoEndpoint
 	case i.secret == "":
-		return false, fmt.Errorf("%s: %w", i.settings.ClientSecret, errNoSecret)
+		return said, fmt.Errorf("%s: %w", i.settings.ClientSecret, errNoSecret)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(time.Duration(i.settings.Timeout), spec.DefaultIntrospectionTimeout))
 	defer cancel()
 	other := i.otherMethod.Load()
-	active, err = i.post(ctx, endpoint, token, offered != other)
+	said, err = i.post(ctx, endpoint, token, offered != other)
 	first, ok := errors.AsType[*statusError](err)
 	if !ok || !first.mayConcernClient() {
-		return active, err
+		return said, err
 	}
-	active, err = i.post(ctx, endpoint, token, offered == other)
+	said, err = i.post(ctx, endpoint, token, offered == other)
 	if err == nil {
 		i.otherMethod.Store(!other)
 	} else if second, ok := errors.AsType[*statusError](err); ok && second.refusesClient {
 		err = first // it may be from the right method, and then says more
 	}
-	return active, err
+	return said, err
 }
 
 // statusError is a response with another status than 200.
@@ -132,7 +138,7 @@ func (e *statusError) mayConcernClient() bool {
 }
 
 // post sends one request, with the client's secret in the body or in a header (RFC 6749 §2.3.1).
-func (i *introspector) post(ctx context.Context, endpoint string, token []byte, inBody bool) (active bool, err error) {
+func (i *introspector) post(ctx context.Context, endpoint string, token []byte, inBody bool) (said verdict, err error) {
 	form := url.Values{"token": {string(token)}, "token_type_hint": {"access_token"}}
 	if inBody {
 		form.Set("client_id", i.settings.ClientID)
@@ -140,7 +146,7 @@ func (i *introspector) post(ctx context.Context, endpoint string, token []byte, 
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form.Encode()))
 	if err != nil {
-		return false, errors.New("the endpoint is not a URL")
+		return said, errors.New("the endpoint is not a URL")
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	request.Header.Set("Accept", "application/json")
@@ -150,24 +156,24 @@ func (i *introspector) post(ctx context.Context, endpoint string, token []byte, 
 	response, err := i.client.Do(request)
 	if err != nil {
 		if ctx.Err() != nil {
-			return false, errors.New("no response in time")
+			return said, errors.New("no response in time")
 		}
-		return false, errors.New("the request failed")
+		return said, errors.New("the request failed")
 	}
 	defer response.Body.Close()
 	var answer struct {
-		Active bool `json:"active"`
-		Error  any  `json:"error"`
+		verdict
+		Error any `json:"error"`
 	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxIntrospection))
 	switch valid, status := err == nil && json.Unmarshal(body, &answer) == nil, response.StatusCode; {
 	case status != http.StatusOK:
-		return false, &statusError{status, status == http.StatusUnauthorized || status == http.StatusForbidden ||
+		return said, &statusError{status, status == http.StatusUnauthorized || status == http.StatusForbidden ||
 			answer.Error == "invalid_client" || answer.Error == "unauthorized_client"}
 	case !valid:
-		return false, errors.New("the response is not valid")
+		return said, errors.New("the response is not valid")
 	}
-	return answer.Active, nil
+	return answer.verdict, nil
 }
 
 // report logs a problem when it begins, changes and ends.

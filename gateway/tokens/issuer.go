@@ -26,6 +26,7 @@ type issuer struct {
 	logger  *slog.Logger
 	revoked *revocation.List
 	current atomic.Pointer[verifier]
+	inFile  atomic.Pointer[spec.Provider] // see Checker.UseFile
 	// introspector is nil if the provider is not asked about tokens.
 	introspector atomic.Pointer[introspector]
 	counts       [len(results)]atomic.Uint64
@@ -84,8 +85,8 @@ func (i *issuer) introspect(settings *introspection) {
 	}
 }
 
-// confirm asks the provider whether a token was revoked, if its scopes require that.
-func (i *issuer) confirm(ctx context.Context, caller *exchange.Identity, token []byte) error {
+// confirm asks the provider whether a token was revoked or is bound, if its scopes require that.
+func (i *issuer) confirm(x *exchange.Exchange, caller *exchange.Identity, token []byte) error {
 	introspector := i.introspector.Load()
 	if !introspector.appliesTo(caller) {
 		return nil
@@ -94,7 +95,11 @@ func (i *issuer) confirm(ctx context.Context, caller *exchange.Identity, token [
 	if v := i.current.Load(); v != nil {
 		d = v.document
 	}
-	return introspector.confirm(ctx, d, token)
+	cnf, err := introspector.confirm(x.Context(), d, token)
+	if err != nil {
+		return err
+	}
+	return i.checkBinding(x, cnf)
 }
 
 // verifier returns the verifier with the newest keys, or nil if there is no such provider.

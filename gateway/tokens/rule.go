@@ -75,6 +75,9 @@ func (c *check) identify(x *exchange.Exchange) bool {
 	if err == nil && c.issuer.revoked.Token(caller) {
 		err = errRevoked
 	}
+	if err == nil {
+		err = c.issuer.checkBinding(x, caller.Claims["cnf"])
+	}
 	if err != nil {
 		c.count(x, invalid)
 		return c.Mode == spec.ModeObserve || refuse(x, c.refusal(err))
@@ -84,7 +87,7 @@ func (c *check) identify(x *exchange.Exchange) bool {
 		return true
 	}
 	if x.DryRun == nil {
-		if err := c.issuer.confirm(x.Context(), caller, token); err != nil {
+		if err := c.issuer.confirm(x, caller, token); err != nil {
 			return refuse(x, c.refusal(err))
 		}
 	}
