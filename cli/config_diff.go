@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -151,15 +152,15 @@ func (s *session) diffFile(ctx context.Context, file *spec.File, prune bool) ([]
 		return !listed && (!prune || e.Key == keptByPrune || spec.ManagerOf(e.Key, e.Value) != "")
 	})
 	for _, e := range stored {
-		if strings.Contains(string(e.Value), `"hidden"`) && hasHashes(e.Key) {
+		if hasHiddenHashes(e) {
 			return nil, &command.Failure{Code: command.ExitDenied, Problem: e.Key + ": can't be compared, because this token may not read its hashes", Next: "a token of the role write or admin"}
 		}
 	}
 	return differences(stored, values), nil
 }
 
-// hasHashes reports whether the value of a key can contain hashes. The agent hides hashes from clients that may only
-// read.
-func hasHashes(key string) bool {
-	return key == keptByPrune || strings.HasPrefix(key, "gateway/consumers/")
+// hasHiddenHashes reports whether the agent has hidden hashes in a value, because the client may only read.
+func hasHiddenHashes(e api.Envelope) bool {
+	hidden, found := spec.HideCredentials(e.Key, e.Value)
+	return found && bytes.Count(hidden, []byte(`"hidden"`)) == bytes.Count(e.Value, []byte(`"hidden"`))
 }

@@ -53,6 +53,7 @@ func (s *session) runConfigExport(c *urfave.Context) error {
 		sections[name] = map[string]any{}
 	}
 	left := map[string]int{} // number of omitted keys by prefix
+	var hidden []api.Envelope
 	for _, e := range listing.Entries {
 		kind, section, id := splitKey(e.Key)
 		entries, ok := sections[section].(map[string]any)
@@ -61,6 +62,9 @@ func (s *session) runConfigExport(c *urfave.Context) error {
 			continue // written by nodes, not by users
 		case !ok || e.Key == keptByPrune:
 			left[kind]++
+			continue
+		case hasHiddenHashes(e):
+			hidden = append(hidden, e)
 			continue
 		}
 		value, err := fileValue(e)
@@ -72,6 +76,14 @@ func (s *session) runConfigExport(c *urfave.Context) error {
 	text := command.AppendYAML(remarks(left), sections)
 	if err := checkExport(text, listing.Entries); err != nil {
 		return err
+	}
+	for _, e := range hidden { // they are invalid, so that agent config apply can neither change nor prune them
+		_, section, id := splitKey(e.Key)
+		sections[section].(map[string]any)[id], _ = command.DecodeJSON(e.Value)
+		s.Say("notice: %s: its hashes are hidden from this token, so agent config apply rejects the file", e.Key)
+	}
+	if hidden != nil {
+		text = command.AppendYAML(remarks(left), sections)
 	}
 	if dir := c.String("file"); dir != "" {
 		return writeExport(dir, sections, remarks(left))

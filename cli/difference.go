@@ -142,14 +142,11 @@ func readable(key string, value json.RawMessage) any {
 
 // hash matches the hashes of API keys, tokens and passwords. Hashes are not printed, because a weak password can be
 // guessed from its hash.
-var hash = regexp.MustCompile(`^([0-9a-f]{64}|\$2[aby]\$[0-9]{2}\$[./A-Za-z0-9]{53})$`)
+var hash = regexp.MustCompile(`^[0-9a-f]{64}$|\$2[aby]\$[0-9]{2}\$[./A-Za-z0-9]{53}|\$apr1\$[./A-Za-z0-9$]{24,31}|\{SHA\}[+/A-Za-z0-9]{27}=`)
 
-// shortenHash replaces a hash with a short text, which is the same for equal hashes. Other texts stay unchanged.
+// shortenHash replaces each hash with a short text, which is the same for equal hashes. Other texts stay unchanged.
 func shortenHash(_, text string) string {
-	if hash.MatchString(text) {
-		return fmt.Sprintf("(hash %.4x)", sha256.Sum256([]byte(text)))
-	}
-	return text
+	return hash.ReplaceAllStringFunc(text, func(found string) string { return fmt.Sprintf("(hash %.4x)", sha256.Sum256([]byte(found))) })
 }
 
 // mapTexts replaces each string in a JSON value with the result of replace. field is the path of value, such as a.b[0],

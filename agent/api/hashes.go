@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"grapevine/agent/access"
+	"grapevine/gateway/spec"
+	"grapevine/internal/rollout"
 	"grapevine/kv"
 )
 
@@ -12,11 +14,11 @@ import (
 // requests from other nodes (Peers).
 const RoleHeader = "Grapevine-Role"
 
-// hashed are the prefixes of the keys whose values contain hashes of passwords, API keys and tokens.
-var hashed = []string{"gateway/consumers", "gateway/config/announce", "cluster/access", "cluster/tokens"}
+// hashed are the prefixes of the cluster's own keys with hashes of tokens. For the gateway's keys, package spec knows them.
+var hashed = []string{"cluster/access", "cluster/tokens"}
 
-// hashSyntax matches a SHA-256 in hexadecimal digits, and the forms of spec.PasswordHash.
-var hashSyntax = regexp.MustCompile(`"([0-9a-fA-F]{64}|\$2[aby]\$[0-9]{2}\$[./A-Za-z0-9]{53}|\$apr1\$[^"]+|\{SHA\}[^"]+)"`)
+// hashSyntax matches a SHA-256 in hexadecimal digits.
+var hashSyntax = regexp.MustCompile(`"[0-9a-fA-F]{64}"`)
 
 // role returns the role of the client, or "" if it has full access without a token.
 func (c *call) role() access.Role {
@@ -43,8 +45,16 @@ func (c *call) seesHashes(key kv.Key) bool {
 
 // visible returns an entry without the hashes that the client may not see.
 func (c *call) visible(e kv.Entry) kv.Entry {
-	if slices.ContainsFunc(hashed, func(prefix string) bool { return kv.Under(prefix, e.Key) }) && !c.seesHashes(e.Key) {
+	key := e.Key
+	if changed, _ := rollout.Owns(key); changed != "" { // the value of a canary, or of an undo
+		key = changed
+	}
+	switch {
+	case c.seesHashes(key):
+	case slices.ContainsFunc(hashed, func(prefix string) bool { return kv.Under(prefix, key) }):
 		e.Value = hashSyntax.ReplaceAll(e.Value, []byte(`"hidden"`))
+	default:
+		e.Value, _ = spec.HideCredentials(string(key), e.Value)
 	}
 	return e
 }

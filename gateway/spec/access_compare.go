@@ -93,6 +93,9 @@ func structOf(pointer reflect.Value) reflect.Value {
 
 // field compares two different values of a field.
 func (c *comparison) field(f *field, before, after reflect.Value, path string) {
+	if f.credential != "" {
+		defer c.hideValues(len(c.notices))
+	}
 	switch f.access.kind {
 	case accessSelect:
 		c.moved, c.leaves = true, append(c.leaves, path)
@@ -124,6 +127,13 @@ func (c *comparison) field(f *field, before, after reflect.Value, path string) {
 		} else if c.weaker = true; after.IsZero() || before.Kind() == reflect.String && !before.IsZero() {
 			c.lose(path, describe(before), notEnforced)
 		}
+	}
+}
+
+// hideValues removes the values from the notices, beginning with the one at index first.
+func (c *comparison) hideValues(first int) {
+	for i := first; i < len(c.notices); i++ {
+		c.notices[i].Value = ""
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 type Consumer struct {
 	Meta
 	Enabled  *bool          `json:"enabled,omitzero" access:"grant" default:"true" doc:"false: its keys and its password are refused"`
-	Keys     []TokenHash    `json:"keys,omitzero" access:"grant" doc:"SHA-256 of its API keys; two are allowed, so that clients can change to a new key; agent consumers key adds one"`
-	Password PasswordHash   `json:"password,omitzero" access:"grant" doc:"hash of its password, as bcrypt, or as $apr1$ or {SHA} from htpasswd; agent consumers password sets it"`
+	Keys     []TokenHash    `json:"keys,omitzero" access:"grant" credential:"consumers" doc:"SHA-256 of its API keys; two are allowed, so that clients can change to a new key; agent consumers key adds one"`
+	Password PasswordHash   `json:"password,omitzero" access:"grant" credential:"consumers" doc:"hash of its password, as bcrypt, or as $apr1$ or {SHA} from htpasswd; agent consumers password sets it"`
 	Username string         `json:"username,omitzero" access:"grant" since:"2" doc:"a further name for basic authentication that is not a valid name of a consumer, such as ann@example.com; if two consumers have the same, it is rejected"`
 	Routes   []RoutePattern `json:"routes,omitzero" access:"allow" doc:"ids of the routes that it may use, with * as a wildcard, such as shop-*; absent: all"`
 }
@@ -84,7 +84,7 @@ type Credentials struct {
 	Basic   bool    `json:"basic,omitzero" access:"grant" doc:"accept the names and passwords of consumers (basic authentication)"`
 	Forward bool    `json:"forward,omitzero" access:"grant" doc:"forward the key or password to the backend; otherwise it is removed"`
 
-	Users Users  `json:"users,omitzero" access:"exact" since:"2" verbatim:"true" doc:"up to 1,000 lines of NAME:HASH, as in an htpasswd file, that basic accepts instead of the passwords of consumers; the caller is named ROUTE:NAME"`
+	Users Users  `json:"users,omitzero" access:"exact" credential:"consumers,alone" since:"2" verbatim:"true" doc:"up to 1,000 lines of NAME:HASH, as in an htpasswd file, that basic accepts instead of the passwords of consumers; the caller is named ROUTE:NAME"`
 	Realm string `json:"realm,omitzero" access:"none" since:"2" doc:"realm of basic authentication, for which browsers remember a password; default: the route's id"`
 }
 
@@ -109,6 +109,11 @@ func (u *Users) UnmarshalText(text []byte) error {
 }
 
 func (Users) pattern() string { return `^([^:\n]+:[^:\n]+\n?)+$` }
+
+// nobody implements replaceable. No password is known for a hash that consists of zeros.
+func (Users) nobody() any {
+	return Users("(not restored without --include consumers):$2a$10$" + strings.Repeat(".", 53) + "\n")
+}
 
 // All yields the names and hashes.
 func (u Users) All(yield func(string, PasswordHash) bool) {

@@ -24,17 +24,18 @@ type plan struct {
 
 // field is a field of a struct, with the rules for its value.
 type field struct {
-	name     string
-	index    []int
-	typ      reflect.Type
-	doc      string
-	missing  string // description of the default
-	required bool
-	verbatim bool // ${name} is not an environment variable in this field
-	enum     []string
-	bounds   bounds
-	since    since
-	access   accessTag
+	name       string
+	index      []int
+	typ        reflect.Type
+	doc        string
+	missing    string // description of the default
+	required   bool
+	verbatim   bool // ${name} is not an environment variable in this field
+	enum       []string
+	bounds     bounds
+	since      since
+	access     accessTag
+	credential string // see credential_tag.go
 }
 
 // spelling is a name of a field. For an integer alias such as timeoutMs, unit is the unit of the integer. It is
@@ -128,16 +129,17 @@ func (p *plan) names() iter.Seq[string] {
 func newField(sf reflect.StructField) *field {
 	name, _, _ := strings.Cut(sf.Tag.Get("json"), ",")
 	f := &field{
-		name:     name,
-		index:    sf.Index,
-		typ:      sf.Type,
-		doc:      sf.Tag.Get("doc"),
-		missing:  sf.Tag.Get("default"),
-		required: sf.Tag.Get("required") == "true",
-		verbatim: sf.Tag.Get("verbatim") == "true",
-		bounds:   parseBounds(sf.Tag.Get("range")),
-		since:    parseSince(sf.Tag.Get("since")),
-		access:   parseAccess(sf.Tag.Get("access")),
+		name:       name,
+		index:      sf.Index,
+		typ:        sf.Type,
+		doc:        sf.Tag.Get("doc"),
+		missing:    sf.Tag.Get("default"),
+		required:   sf.Tag.Get("required") == "true",
+		verbatim:   sf.Tag.Get("verbatim") == "true",
+		bounds:     parseBounds(sf.Tag.Get("range")),
+		since:      parseSince(sf.Tag.Get("since")),
+		access:     parseAccess(sf.Tag.Get("access")),
+		credential: sf.Tag.Get("credential"),
 	}
 	if enum := sf.Tag.Get("enum"); enum != "" {
 		f.enum = strings.Split(enum, "|")

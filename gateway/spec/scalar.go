@@ -12,8 +12,12 @@ import (
 
 // text decodes a value whose type has its own syntax. Only numeric types accept a number without quotes.
 func (d *decoder) text(n *tree, v reflect.Value, path string, f *field) {
-	if isHash(v.Type()) {
+	if isHash(v.Type()) || f != nil && f.credential != "" {
 		defer d.hideValues(len(d.faults))
+		if n.text == hiddenCredential {
+			d.fault(n, path, "was hidden from a token that may only read: read the value with a token that may write it, or change single fields with --merge")
+			return
+		}
 	}
 	isNumber := n.kind == number && v.CanInt()
 	if !isNumber && n.kind != quoted && n.kind != plain {

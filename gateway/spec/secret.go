@@ -15,7 +15,7 @@ type Sealed string
 type Certificate struct {
 	Meta
 	Cert    string `json:"cert" access:"none" required:"true" doc:"the certificate in PEM, followed by its intermediate certificates; the private key may be in the same text"`
-	Key     Sealed `json:"key,omitzero" access:"none" doc:"private key in PEM; it is stored encrypted, and shown as set/ID; absent: cert is a certificate authority that clusters can trust"`
+	Key     Sealed `json:"key,omitzero" access:"none" credential:"certs" doc:"private key in PEM; it is stored encrypted, and shown as set/ID; absent: cert is a certificate authority that clusters can trust"`
 	Default bool   `json:"default,omitzero" access:"none" doc:"use this certificate if none matches the requested host, or if the client requests no host"`
 
 	Hosts     []Host         `json:"hosts,omitzero" access:"exact" since:"2" doc:"offer the certificate only to clients that request one of these hosts (SNI), whatever its own names are; *.example.com means all names below example.com"`
@@ -39,7 +39,7 @@ func (cert *Certificate) check(c *checks) {
 // Secret is a text that other values refer to as secret:NAME. Its key is gateway/secrets/{name}.
 type Secret struct {
 	Meta
-	Value Sealed `json:"value" access:"none" required:"true" bare:"true" doc:"the secret; it is stored encrypted, and shown as set/ID"`
+	Value Sealed `json:"value" access:"none" credential:"secrets" required:"true" bare:"true" doc:"the secret; it is stored encrypted, and shown as set/ID"`
 }
 
 // Confidential is implemented by values that contain secrets.

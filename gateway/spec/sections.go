@@ -93,7 +93,7 @@ type Announce struct {
 
 // Grant defines what the holder of a token may announce.
 type Grant struct {
-	Token  TokenHash `json:"token" access:"exact" required:"true" doc:"SHA-256 of the token, as printed by printf %s TOKEN | sha256sum"`
+	Token  TokenHash `json:"token" access:"exact" credential:"tokens" required:"true" doc:"SHA-256 of the token, as printed by printf %s TOKEN | sha256sum"`
 	Routes []string  `json:"routes,omitzero" access:"allow" doc:"route ids, which may end with * as a wildcard"`
 	Paths  []string  `json:"paths,omitzero" access:"allow" doc:"paths, which may end with /** for all paths below"`
 	Hosts  []Host    `json:"hosts,omitzero" access:"exact" since:"2" doc:"hosts, or *.example.com for all names below example.com; an announcement must have hosts, and only these; absent: it must have none"`
