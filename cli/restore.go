@@ -122,11 +122,14 @@ func (s *session) writeRestore(c *urfave.Context, r command.Request, base string
 func (s *session) saySkipped(skipped []api.KeyChange) {
 	byKind := map[restore.Kind][]string{}
 	for _, change := range skipped {
-		kind := restore.KindOf(kv.Key(change.Key))
+		kind := restore.KindIn(kv.Key(change.Key))
 		byKind[kind] = append(byKind[kind], change.Key)
 	}
 	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
 		keys := byKind[kind]
+		if restore.KindOf(kv.Key(keys[0])) == "" {
+			keys[0] = "the users of " + keys[0]
+		}
 		s.Say("notice: not changed without --include %s: %s%s", kind, keys[0], command.When(len(keys) > 1, fmt.Sprintf(" and %d more", len(keys)-1)))
 	}
 }

@@ -1,6 +1,8 @@
 package restore
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,14 +26,11 @@ const (
 
 var kinds = []Kind{Secrets, Certs, Consumers, Tokens, ACME}
 
+// credentials are the cluster's own. Those of the gateway have a tag in package spec.
 var credentials = []struct {
 	prefix string
 	kind   Kind
 }{
-	{"gateway/secrets", Secrets},
-	{"gateway/certs", Certs},
-	{"gateway/consumers", Consumers},
-	{"gateway/config/announce", Tokens},
 	{"cluster/access", Tokens},
 	{"cluster/acme", ACME},
 }
@@ -51,14 +50,23 @@ func ParseKinds(list string) (parsed []Kind, err error) {
 	return parsed, nil
 }
 
-// KindOf returns the kind of credentials in a key, or "" if it contains none.
+// KindOf returns the kind of credentials that a key consists of, or "".
 func KindOf(key kv.Key) Kind {
+	if kind, whole := spec.CredentialKind(string(key)); whole {
+		return Kind(kind)
+	}
 	for _, c := range credentials {
 		if kv.Under(c.prefix, key) {
 			return c.kind
 		}
 	}
 	return ""
+}
+
+// KindIn is like KindOf, but also for a key that has credentials beside other settings, such as a route.
+func KindIn(key kv.Key) Kind {
+	kind, _ := spec.CredentialKind(string(key))
+	return cmp.Or(Kind(kind), KindOf(key))
 }
 
 // Restorable reports whether a key can be restored. Keys that describe the running cluster can't: its members, its
@@ -68,18 +76,41 @@ func Restorable(key kv.Key) bool {
 }
 
 // Select divides changes into those to write, and those to credentials whose kind is not in include. It drops the changes
-// to keys that can't be restored, and to generated keys, which must follow their resources.
+// to keys that can't be restored, and to generated keys, which must follow their resources. A key with credentials
+// beside other settings can be in both lists.
 func Select(changes []Change, include []Kind) (selected, skipped []Change) {
 	for _, c := range changes {
-		switch kind := KindOf(c.Key); {
+		switch kind := KindIn(c.Key); {
 		case !Restorable(c.Key), isGenerated(c.Before), isGenerated(c.After):
 		case kind == "" || slices.Contains(include, kind):
 			selected = append(selected, c)
-		default:
+		case KindOf(c.Key) != "":
 			skipped = append(skipped, c)
+		default:
+			rest, withheld := c.withCurrentCredentials()
+			if withheld {
+				skipped = append(skipped, c)
+			}
+			if !withheld || c.Before == nil || !bytes.Equal(c.Before.Value, rest.After.Value) {
+				selected = append(selected, rest)
+			}
 		}
 	}
 	return selected, skipped
+}
+
+// withCurrentCredentials returns a change that brings back no credentials, and whether it differs from c.
+func (c Change) withCurrentCredentials() (rest Change, differs bool) {
+	if c.After == nil {
+		return c, false
+	}
+	var current []byte
+	if c.Before != nil {
+		current = c.Before.Value
+	}
+	after := *c.After
+	after.Value = spec.KeepCredentials(string(c.Key), after.Value, current)
+	return Change{c.Key, c.Before, &after}, !bytes.Equal(after.Value, c.After.Value)
 }
 
 func isGenerated(e *kv.Entry) bool { return e != nil && spec.ManagerOf(string(e.Key), e.Value) != "" }
