@@ -28,7 +28,10 @@ func (g *Gateway) observe(x *exchange.Exchange) {
 func (g *Gateway) Tail(r tail.Request) (tail.Batch, error) {
 	b, err := g.tail.Answer(r)
 	for i, shared := range b.Requests {
-		b.Requests[i] = withSetting(*shared)
+		record := withSetting(*shared)
+		if b.Requests[i] = record; !r.ShowVariables {
+			record.Hide(g.HideVariables)
+		}
 	}
 	return b, err
 }

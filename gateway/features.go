@@ -40,6 +40,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.headersFeature(),
 		g.upgradesFeature(),
 		g.accessLogFeature(),
+		g.variablesFeature(),
 		g.tailFeature(),
 		g.httpsFeature(),
 		g.certificatesFeature(),
@@ -77,6 +78,7 @@ type gatewayState struct {
 	mirrorState
 	injectionState
 	listenerState
+	variableState
 	challenges  atomic.Pointer[func(host, token string) string] // see SetChallenges
 	budget      inflight.Budget
 	maintenance *maintenance.State

@@ -63,7 +63,7 @@ func (a *API) stats(c *call) (err error) {
 			others = append(others, m.ID)
 		}
 	}
-	report := a.Stats.Collect(stats.Query{Routes: limit > 0, Health: c.query.on("health"), Cluster: c.query["cluster"]}, others)
+	report := a.Stats.Collect(stats.Query{Routes: limit > 0, Health: c.query.on("health"), Cluster: c.query["cluster"], ShowVariables: c.seesVariables()}, others)
 	s := Stats{
 		At: time.Now(), Rev: a.Store.View().Rev().String(), Traffic: report.Total.Traffic(), Nodes: nodeStats(members, report),
 		Routes: report.Busiest()[:min(limit, len(report.Routes))], Health: append([]stats.HealthState{}, report.Health...), Truncated: report.Truncated,

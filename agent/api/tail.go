@@ -43,6 +43,7 @@ func tailOperations() []operation {
 
 func (a *API) tailFilter(c *call) (tail.Filter, error) {
 	f := tail.Filter{Route: c.query["route"], Status: c.query["status"], Client: c.query["client"], ID: c.query["id"]}
+	f.ShowVariables = c.seesVariables()
 	if err := f.Check(); err != nil {
 		return f, fail(codeBadRequest, "%v", err)
 	}
@@ -98,6 +99,11 @@ func (a *API) tail(c *call) error {
 		if !connected {
 			s.connect()
 			connected = true
+		}
+		if v := a.hiddenVariables(c); v != nil { // for older nodes, which hide nothing but often have the same variables
+			for _, record := range r.Requests {
+				record.Hide(v.replacer.Replace)
+			}
 		}
 		s.event("report", "", r)
 		return s.flush()

@@ -18,9 +18,12 @@ type variables struct {
 	replacer *strings.Replacer
 }
 
-// hiddenVariables returns what the client must not see, or nil. Only administrators see the values of variables.
+// seesVariables reports whether the client may see the values of variables. Only administrators may.
+func (c *call) seesVariables() bool { return c.role() == "" || c.role() == access.RoleAdmin }
+
+// hiddenVariables returns what the client must not see, or nil.
 func (a *API) hiddenVariables(c *call) *variables {
-	if role := c.role(); role == "" || role == access.RoleAdmin || a.Gateway == nil {
+	if c.seesVariables() || a.Gateway == nil {
 		return nil
 	}
 	file := a.Gateway.Table().Static()

@@ -41,6 +41,8 @@ type Options struct {
 	Table func() Table
 	// Failures returns the destinations that fail on this node. It is required if Table is set.
 	Failures func() []health.Failure
+	// HideVariables replaces the values of the variables in this node's files. It is nil on a node without a gateway.
+	HideVariables func(string) string
 	// Ask calls Collector.Answer on the node with this id. It is nil on a node without a cluster.
 	Ask func(ctx context.Context, node string, r Request) (Report, error)
 }
@@ -129,6 +131,10 @@ func describe(err error) string {
 
 // local returns the report of this node alone.
 func (c *Collector) local(ctx context.Context, q Query) (r Report) {
+	hide := c.o.HideVariables
+	if hide == nil || q.ShowVariables {
+		hide = func(text string) string { return text }
+	}
 	if c.o.Table != nil {
 		measured, err := c.meter.rates(ctx)
 		if err != nil {
@@ -142,10 +148,13 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 		}
 		if q.Health || q.Cluster != "" {
 			r.Health = healthOf(c.o.Name, c.o.Table().Clusters(), c.o.Failures(), q)
+			for i, s := range r.Health {
+				r.Health[i].Address, r.Health[i].Why = hide(s.Address), hide(s.Why)
+			}
 		}
 	}
 	state := c.o.State()
-	state.Traffic, state.Alarms = r.Total.Traffic(), shorten(state.Alarms)
+	state.Traffic, state.Waiting, state.Alarms = r.Total.Traffic(), hide(state.Waiting), shorten(state.Alarms, hide)
 	r.Nodes = map[string]NodeReport{c.o.ID: state}
 	return r
 }

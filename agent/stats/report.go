@@ -24,6 +24,8 @@ type Query struct {
 	Health bool `json:"health,omitempty"`
 	// Cluster adds all destinations and the circuit breaker of the cluster with this id.
 	Cluster string `json:"cluster,omitempty"`
+	// ShowVariables keeps nodes from hiding the values of their files' variables, as they do from feature level 3 on.
+	ShowVariables bool `json:"showVariables,omitempty"`
 }
 
 // Report contains the statistics of one or more nodes. It must not be changed, because callers share it.
@@ -67,10 +69,10 @@ func (r Report) Busiest() []RouteTraffic {
 	return routes
 }
 
-// shorten limits the number and the length of alarms.
-func shorten(alarms []string) (short []string) {
+// shorten limits the number and the length of alarms, after it has applied hide to them.
+func shorten(alarms []string, hide func(string) string) (short []string) {
 	for _, alarm := range alarms[:min(len(alarms), maxAlarms)] {
-		short = append(short, fmt.Sprintf("%.500s", alarm))
+		short = append(short, fmt.Sprintf("%.500s", hide(alarm)))
 	}
 	return short
 }

@@ -16,6 +16,8 @@ type Filter struct {
 	Client string `json:"client,omitempty"`
 	// ID is a correlation id.
 	ID string `json:"id,omitempty"`
+	// ShowVariables selects nothing. Without it, nodes from feature level 3 on hide the values of their files' variables.
+	ShowVariables bool `json:"showVariables,omitempty"`
 }
 
 // maxRoute is more than the length of any route's id.

@@ -32,6 +32,11 @@ type Record struct {
 	TraceID       string     `json:"traceId,omitempty" doc:"id of the request's trace"`
 }
 
+// Hide applies hide to the texts that may contain a part of the configuration, except for ids.
+func (r *Record) Hide(hide func(string) string) {
+	r.Host, r.Path, r.Cause, r.Destination = hide(r.Host), hide(r.Path), hide(r.Cause), hide(r.Destination)
+}
+
 // The code and the status of a request whose client left, as in the access log.
 const (
 	clientGone       = "client_gone"

@@ -97,6 +97,11 @@ func (s eventSource) Problems() []events.Problem {
 	for _, id := range s.gateway.OpenBreakers() {
 		problems = append(problems, events.Problem{Kind: events.BreakerOpened, Subject: events.Subject{Cluster: id}, Reason: "too many requests failed"})
 	}
+	hide := s.gateway.HideVariables // an event is recorded once, for all readers and webhooks
+	for i := range problems {
+		p := &problems[i]
+		p.Subject.Destination, p.Subject.Certificate, p.Reason = hide(p.Subject.Destination), hide(p.Subject.Certificate), hide(p.Reason)
+	}
 	return problems
 }
 
@@ -152,12 +157,13 @@ func (s eventSource) Removed(e events.Event) bool {
 	if !found { // the cluster may exist only in the files of other nodes
 		return slices.Contains(e.SeenBy, s.o.Name)
 	}
-	return lacksSubject(cluster, e.Kind, e.Subject)
+	return lacksSubject(cluster, e.Kind, s.withAddress(cluster, e.Subject))
 }
 
 // Evidence implements events.Witness.
 func (s eventSource) Evidence(p events.Problem) events.Evidence {
 	cluster, found := s.gateway.Table().Cluster(p.Subject.Cluster)
+	p.Subject = s.withAddress(cluster, p.Subject)
 	switch {
 	case !found || lacksSubject(cluster, p.Kind, p.Subject):
 		return events.Absent
@@ -165,6 +171,17 @@ func (s eventSource) Evidence(p events.Problem) events.Evidence {
 		return events.Works
 	}
 	return events.Untried
+}
+
+// withAddress returns a subject with the real address of its destination, in which Problems has hidden variables.
+func (s eventSource) withAddress(c gateway.LiveCluster, subject events.Subject) events.Subject {
+	for _, d := range c.Destinations {
+		if s.gateway.HideVariables(d.Address) == subject.Destination {
+			subject.Destination = d.Address
+			break
+		}
+	}
+	return subject
 }
 
 // lacksSubject reports whether a cluster has lost the circuit breaker or the destination that a problem is about.

@@ -13,7 +13,7 @@ func (s *Set) statsService() service {
 	o := stats.Options{ID: s.o.ID, Name: s.o.Name, State: s.env.Report}
 	if s.gateway != nil {
 		o.Table = func() stats.Table { return s.gateway.Table() }
-		o.Failures = s.gateway.FailedDestinations
+		o.Failures, o.HideVariables = s.gateway.FailedDestinations, s.gateway.HideVariables
 	}
 	if s.cluster != nil {
 		o.Ask = s.cluster.AskStats

@@ -47,6 +47,7 @@ type healthReport struct {
 type peerHealth struct {
 	peers  Peers
 	source Source
+	hide   func(string) string // see Options.HideVariables
 
 	self     string
 	reports  map[kv.Key]*peerReport
@@ -62,11 +63,11 @@ type peerReport struct {
 }
 
 // newPeerHealth returns nil if there are no peers.
-func newPeerHealth(peers Peers, source Source) health.Peers {
+func newPeerHealth(peers Peers, source Source, hide func(string) string) health.Peers {
 	if peers == nil {
 		return nil
 	}
-	return &peerHealth{peers: peers, source: source, reports: map[kv.Key]*peerReport{}}
+	return &peerHealth{peers: peers, source: source, hide: hide, reports: map[kv.Key]*peerReport{}}
 }
 
 // Look implements health.Peers. It reads only keys that have changed.
@@ -156,6 +157,9 @@ const maxReason = 256
 
 // Tell implements health.Peers.
 func (o *peerHealth) Tell(f health.Finding) error {
+	if o.hide != nil {
+		f.Address, f.Why = o.hide(f.Address), o.hide(f.Why)
+	}
 	s := healthReport{Address: f.Address, State: health.Healthy.String(), Good: f.Good, Bad: f.Bad, Count: f.Count}
 	if !f.Up {
 		s.State, s.Why = health.Unhealthy.String(), f.Why[:min(len(f.Why), maxReason)]

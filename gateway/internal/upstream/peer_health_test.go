@@ -74,7 +74,7 @@ func (p *storePair) peersOf(id string) health.Peers {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	return newPeerHealth(testPeers{own, id}, p.stores[id])
+	return newPeerHealth(testPeers{own, id}, p.stores[id], nil)
 }
 
 var subject = health.Subject{Cluster: "c", Question: "00ff"}

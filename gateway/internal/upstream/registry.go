@@ -34,7 +34,8 @@ type Options struct {
 	Peers           Peers
 	Source          Source
 	SocketRoots     []string
-	Labels          *metric.Labels // of clusters; nil: the default number
+	Labels          *metric.Labels      // of clusters; nil: the default number
+	HideVariables   func(string) string // for the texts that other nodes get; may be nil
 }
 
 // Registry builds and releases clusters. It has what successive tables share: the connections to each address, and the
@@ -79,7 +80,7 @@ func NewRegistry(o Options) *Registry {
 		o.Labels = metric.NewLabels(0, func(int) {})
 	}
 	r := &Registry{
-		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source)), o: o, metrics: newMetrics(o.Labels),
+		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source, o.HideVariables)), o: o, metrics: newMetrics(o.Labels),
 		pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
 	}
 	r.plain, r.Sockets = r.protected.dialer(), unixsock.NewDialer(o.SocketRoots)
