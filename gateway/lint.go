@@ -21,6 +21,7 @@ func (t *Table) Lint() []spec.Fault {
 		used, named := t.usesOf(v.Cluster.ID)
 		found = append(found, lintCluster(key, v.Cluster, used, named)...)
 	}
+	found = append(found, t.lintBypasses(nil)...)
 	return t.located(append(found, t.lintFeatures()...))
 }
 

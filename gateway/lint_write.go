@@ -18,7 +18,7 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 	}
 	after := t.with(pending)
 	hasRoutes := slices.ContainsFunc(keys, func(key kv.Key) bool { return kv.Under(plan.RoutePrefix, key) })
-	written := map[string]bool{}
+	written, routes := map[string]bool{}, map[*route]bool{}
 	var rules []*routing.Rule
 	for _, key := range keys {
 		key := string(key)
@@ -26,12 +26,18 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 		switch v := after.plan.Verdicts.Get(key); {
 		case v == nil:
 		case strings.HasPrefix(key, plan.ClusterPrefix):
+			for user := range after.plan.RoutesUsing(key) {
+				if r := after.routes.Get(user); r != nil {
+					routes[r] = true
+				}
+			}
 			used, named := after.usesOf(v.Cluster.ID)
 			// A cluster must exist before its routes, so it is unused at first.
 			found = append(found, lintCluster(key, v.Cluster, used || !hasRoutes, named)...)
 		case strings.HasPrefix(key, plan.RoutePrefix):
 			found = append(found, after.lintRouteKey(key, v)...)
 			if r := after.routes.Get(key); r != nil {
+				routes[r] = true
 				if rules = append(rules, r.rules...); r.planned.Blocked && len(v.Faults) == 0 {
 					found = append(found, spec.Fault{Key: key, Problem: "responds with 503: " + r.planned.Problem})
 				}
@@ -43,6 +49,7 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 			found = append(found, after.lintShadowed(r)...)
 		}
 	}
+	found = append(found, after.lintBypasses(routes)...)
 	if written[readyKey] {
 		for _, r := range after.routes.Under("") {
 			if !written[r.planned.Key] {
