@@ -74,11 +74,10 @@ func (t *Table) groupByBackend(written map[*route]bool) (restricted []*route, en
 			if written != nil && !wanted[backend] {
 				continue
 			}
-			if !admitsAnyone(r.planned) {
+			if restricts(r.planned) && (restricted == nil || restricted[len(restricted)-1] != r) {
 				restricted = append(restricted, r)
-				break
 			}
-			if w := (way{backend, entranceOf(r.planned.Spec)}); !known[w] {
+			if w := (way{backend, entranceOf(r.planned.Spec)}); !known[w] && admitsAnyone(r.planned) {
 				known[w], entrances[backend] = true, append(entrances[backend], w.entrance)
 			}
 		}
@@ -86,9 +85,19 @@ func (t *Table) groupByBackend(written map[*route]bool) (restricted []*route, en
 	return restricted, entrances
 }
 
-// admitsAnyone is isOpen, which is slow, with a shortcut for most routes. A list of denied addresses is a restriction too.
+func restricts(r *plan.Route) bool {
+	return r.Restricted || r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired
+}
+
+// admitsAnyone is like isOpen, but also for a route that only requires HTTPS. Such a route also restricts.
 func admitsAnyone(r *plan.Route) bool {
-	return !r.Restricted && r.Tokens == nil || isOpen(r) && len(r.Spec.IPDenyList) == 0
+	if !restricts(r) {
+		return true
+	}
+	plain := *r
+	plain.Spec = new(*r.Spec)
+	plain.Spec.HTTPSOnly = false
+	return isOpen(&plain)
 }
 
 // backendsOf yields the ids of a route's named clusters, and the addresses of their destinations.
@@ -159,7 +168,7 @@ func (t *Table) bypass(guard *route, e entrance, backend string) (open *route, r
 	taken := entranceOf(o)
 	sameRequest := o.Rewrite == nil && taken.removed == e.removed && taken.added == e.added && slices.Contains(slices.Collect(backendsOf(open.planned)), backend)
 	onlyMethods := len(o.Methods) > 0 && o.Path == s.Path // such as public reads beside restricted writes
-	if !sameRequest || onlyMethods {
+	if !sameRequest || onlyMethods || admitsAnyone(guard.planned) && !t.plan.MoreOpen(open.planned, guard.planned) {
 		return nil, ""
 	}
 	return open, string(e.host) + strings.ReplaceAll(path, anySegment, "*")
