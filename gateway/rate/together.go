@@ -59,8 +59,8 @@ func (t *together) take(x *exchange.Exchange) (r Result, known bool) {
 // takePrincipal counts a request under its caller's name and realm. Beside older nodes, it also counts it under the
 // name alone, as they do. So neither the end of an upgrade nor a restart, after which the level is unknown, resets a count.
 func (t *together) takePrincipal(x *exchange.Exchange) Result {
-	name := t.table.Key(kindText, []byte(x.Principal))
-	realm := t.table.Key(kindRealm, []byte(x.Realm.Kind)) ^ t.table.Key(kindRealmName, []byte(x.Realm.Name)) ^ t.table.Key(kindIssuer, []byte(x.Realm.Issuer))
+	name := t.keyOfText(kindText, x.Principal)
+	realm := t.keyOfText(kindRealm, x.Realm.Kind) ^ t.keyOfText(kindRealmName, x.Realm.Name) ^ t.keyOfText(kindIssuer, x.Realm.Issuer)
 	if t.allKnowRealms.Load() {
 		return t.count(x, name^realm)
 	}
@@ -71,6 +71,11 @@ func (t *together) takePrincipal(x *exchange.Exchange) Result {
 	own := t.count(x, name^realm)
 	own.Remaining = min(own.Remaining, old.Remaining)
 	return own
+}
+
+func (t *together) keyOfText(kind byte, text string) uint64 {
+	var memory [256]byte // a conversion would allocate from 33 bytes on
+	return t.table.Key(kind, append(memory[:0], text...))
 }
 
 func (t *together) count(x *exchange.Exchange, key uint64) (r Result) {
