@@ -22,7 +22,7 @@ func Intrusions(before, after *Plan, owns func(key string) bool) (faults spec.Fa
 		if !owns(c.Key) {
 			continue
 		}
-		if problem := cmp.Or(after.foreignHost(c), divertedSecret(before, after, c.Key, owns)); problem != "" {
+		if problem := cmp.Or(after.foreignHost(c), divertedSecret(before, after, c.Key, owns), divertedAuth(before, after, c.Key, owns)); problem != "" {
 			faults = append(faults, spec.Fault{Key: c.Key, Problem: problem})
 		}
 		r, old := after.storedRoute(c.Key), before.storedRoute(c.Key)
