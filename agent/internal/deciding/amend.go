@@ -1,6 +1,7 @@
 package deciding
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -77,6 +78,9 @@ func (w *write) start(kind rollout.Kind) (*consensus.Amendment, error) {
 		}
 		if size += len(change.Entry.Value); kind == rollout.Unconfirmed {
 			old, existed := w.current.Get(change.Entry.Key)
+			if err := checkCredentials(change.Entry.Key, old.Value, change.Entry.Value); err != nil {
+				return nil, err
+			}
 			old.Key, size = change.Entry.Key, size+len(old.Value)
 			change = kv.Effect{Entry: old, Deleted: !existed}
 		}
@@ -134,6 +138,14 @@ func CheckKey(kind rollout.Kind, key kv.Key) error {
 		return spec.Fault{Key: string(key), Problem: "is never reverted automatically, because a revoked credential must not come back; write it separately, without --confirm-within"}
 	}
 	return nil
+}
+
+// checkCredentials returns a spec.Fault if an undo would replace the credentials within a value with earlier ones.
+func checkCredentials(key kv.Key, old, next []byte) error {
+	if _, has := spec.HideCredentials(string(key), next); !has || bytes.Equal(spec.KeepCredentials(string(key), old, next), old) {
+		return nil
+	}
+	return spec.Fault{Key: string(key), Problem: "its users are never reverted automatically, because a revoked credential must not come back; change them separately, without --confirm-within"}
 }
 
 // followCanary ends the canary if the write deletes its record, changes one of its keys, or makes its values invalid.
