@@ -3,8 +3,10 @@ package gateway_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
+	"grapevine/gateway/plan"
 	"grapevine/kv"
 )
 
@@ -71,5 +73,24 @@ func TestAnnouncerGetsNoCopiesInPlaceOfAFilesMirror(t *testing.T) {
 	case <-own.got:
 	case <-announced.got:
 		t.Error("the announced instance got the copy")
+	}
+}
+
+func TestTokenWithPrefixesDoesNotReplaceTheAuthenticationService(t *testing.T) {
+	file := parse(t, `
+clusters: {auth: {destinations: {a: "http://10.0.0.1:80"}}}
+routes: {r: {path: /r, respond: {}, forwardAuth: {cluster: auth}}}`)
+	view := newStore(t).View()
+	commit, _, _ := view.Resolve(kv.Txn{Then: []kv.Op{kv.Put("gateway/clusters/auth", []byte(`{"destinations":{"a":"http://10.0.0.2:80"}}`))}})
+	written, err := view.Apply(commit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }}
+	before, after := plan.New(nil, file, view, e), plan.New(nil, file, written, e)
+	for prefix, want := range map[string]int{"gateway/clusters/": 1, "gateway/": 0} {
+		if got := plan.Intrusions(before, after, func(key string) bool { return strings.HasPrefix(key, prefix) }); len(got) != want {
+			t.Errorf("with the prefix %s: got %v, want %d faults", prefix, got, want)
+		}
 	}
 }

@@ -46,7 +46,8 @@ func (h tokenHolder) readUntil(path, last string, each func()) (text string) {
 	h.t.Helper()
 	body := h.open(path)
 	defer body.Close()
-	for lines := bufio.NewScanner(body); lines.Scan(); each() {
+	lines := bufio.NewScanner(body)
+	for lines.Buffer(nil, 16<<20); lines.Scan(); each() {
 		if text += lines.Text(); strings.Contains(lines.Text(), last) {
 			break
 		}
@@ -118,6 +119,9 @@ func TestRollbackBringsBackNoUsersOfARoute(t *testing.T) {
 			t.Errorf("served %q, and skipped %v; want %q and %d", got, result.Skipped, want, skipped)
 		}
 	}
+	if _, err := n.Call(http.MethodPut, "/v1/kv/gateway/routes/r?confirmWithin=1h", routeWithUsers("new", "ann"), nil); err == nil || !strings.Contains(err.Error(), "never reverted") {
+		t.Fatalf("removing a user with an undo: %v", err)
+	}
 	n.Set("gateway/routes/r", routeWithUsers("new", "ann"), "all")
 	rollBack("", "ann:old ", 1)
 	rollBack("", "ann:old ", 1)
@@ -145,6 +149,9 @@ routes: {r: {path: /failing, backends: ["http://${HIDDEN_BACKEND}"]}, c: {path: 
 		"/v1/tail": "/failing", "/v1/failures": "/failing", "/v1/stats?cluster=c": `"cluster":"c"`,
 		"/v1/events": `"destination"`, "/v1/kv?prefix=gateway/health/": `"address"`,
 	} {
+		if testing.Short() && (path == "/v1/events" || strings.HasPrefix(path, "/v1/kv")) {
+			continue // these take seconds
+		}
 		var text string
 		first.Await(path, func() bool {
 			fail()
