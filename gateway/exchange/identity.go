@@ -1,6 +1,9 @@
 package exchange
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Identity describes an authenticated caller, with the content of its token or session. It is immutable, because many
 // requests of the same caller share it.
@@ -21,13 +24,17 @@ type Identity struct {
 type Realm struct {
 	// Kind is consumer, provider, forwardAuth or step. It is "" for a name that a program's middleware has set.
 	Kind string
-	// Name is that of the provider, the service or the step, and Issuer the claim iss of a provider's caller.
+	// Name is that of the provider, the service or the step, and Issuer a provider's issuer other than its authority.
 	Name, Issuer string
 }
 
-// Realm returns the realm of the caller. A subject is only unique for its issuer (RFC 7519 §4.1.2).
-func (i *Identity) Realm() Realm {
+// Realm returns the realm of the caller, whose provider has an authority. A subject is only unique for its issuer (RFC 7519
+// §4.1.2). A session may lack the claim iss, which then counts as the authority.
+func (i *Identity) Realm(authority string) Realm {
 	issuer, _ := i.Claims["iss"].(string)
+	if strings.TrimSuffix(issuer, "/") == strings.TrimSuffix(authority, "/") {
+		issuer = ""
+	}
 	return Realm{Kind: "provider", Name: i.Provider, Issuer: issuer}
 }
 

@@ -66,7 +66,7 @@ func (s *Sessions) setClaims(ctx context.Context, p *provider, d *keyset.Documen
 
 // keeps reports whether sessions keep a claim. A nested claim such as realm_access.roles keeps the whole object.
 func (p *provider) keeps(name string) bool {
-	chosen := len(p.Claims) == 0 || name == "sub" || name == "iss" || slices.ContainsFunc(p.Claims, func(each string) bool {
+	chosen := len(p.Claims) == 0 || name == "sub" || slices.ContainsFunc(p.Claims, func(each string) bool {
 		return each == name || strings.HasPrefix(each, name+".")
 	})
 	return chosen && !slices.Contains(protocolClaims, name)

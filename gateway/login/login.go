@@ -174,7 +174,7 @@ func (s *Sessions) step(provider string, optional, access bool) exchange.Step {
 		found := s.current(x, p, cookies, access)
 		switch {
 		case found != nil:
-			x.Identity, x.Principal, x.Realm = found.identity, found.identity.Subject, found.identity.Realm()
+			x.Identity, x.Principal, x.Realm = found.identity, found.identity.Subject, found.identity.Realm(p.Issuer.Authority)
 			return !access || forwardAccess(x, found)
 		case optional:
 			return true

@@ -15,7 +15,7 @@ type Login struct {
 	ClientSecret SecretRef         `json:"clientSecret,omitzero" doc:"the client's secret: secret:NAME; absent: the provider knows the gateway as a public client"`
 	Scopes       []string          `json:"scopes,omitzero" default:"openid, profile, email" doc:"scopes to request; some providers issue refresh tokens only with offline_access"`
 	Parameters   map[string]string `json:"parameters,omitzero" doc:"further parameters for the provider's login page, such as prompt"`
-	Claims       []string          `json:"claims,omitzero" doc:"claims that the session keeps, in addition to sub and iss; default: all"`
+	Claims       []string          `json:"claims,omitzero" doc:"claims that the session keeps, in addition to sub; default: all"`
 	Userinfo     bool              `json:"userinfo,omitzero" access:"grant" since:"2" doc:"add the claims from the provider's userinfo endpoint to those of the ID token, at the login and at each renewal"`
 
 	CallbackPath          Prefix `json:"callbackPath,omitzero" doc:"path to which the provider sends browsers back; it belongs to the gateway on every host; default: /.login/PROVIDER/callback"`

@@ -102,6 +102,14 @@ func (i *issuer) confirm(x *exchange.Exchange, caller *exchange.Identity, token 
 	return i.checkBinding(x, cnf)
 }
 
+// authority returns "" if the provider has been removed.
+func (i *issuer) authority() string {
+	if v := i.current.Load(); v != nil {
+		return string(v.settings.Authority)
+	}
+	return ""
+}
+
 // verifier returns the verifier with the newest keys, or nil if there is no such provider.
 func (i *issuer) verifier() *verifier {
 	v := i.current.Load()

@@ -91,7 +91,7 @@ func (c *check) identify(x *exchange.Exchange) bool {
 			return refuse(x, c.refusal(err))
 		}
 	}
-	x.Identity, x.Principal, x.Realm = caller, caller.Subject, caller.Realm()
+	x.Identity, x.Principal, x.Realm = caller, caller.Subject, caller.Realm(c.issuer.authority())
 	if x.DryRun != nil {
 		x.DryRun.Note(fmt.Sprintf("%s of provider %s", cmp.Or(caller.Subject, "a caller without a subject"), caller.Provider))
 		if c.issuer.introspector.Load().appliesTo(caller) {
