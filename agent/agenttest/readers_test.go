@@ -162,7 +162,9 @@ routes: {r: {path: /failing, backends: ["http://${HIDDEN_BACKEND}"]}, c: {path: 
 			t.Errorf("%s shows a reader %s", path, text)
 		}
 	}
-	var failures struct{ Requests []struct{ Destination string } }
+	var failures struct {
+		Requests []struct{ Destination string }
+	}
 	if err := json.Unmarshal([]byte(admin.read("/v1/failures?route=r")), &failures); err != nil || !strings.Contains(fmt.Sprint(failures), value) {
 		t.Errorf("an administrator sees %v, %v", failures, err)
 	}
