@@ -114,6 +114,30 @@ func TestReadOnlyEdgeMakesEveryCall(t *testing.T) {
 			if status, _ := postAs(t, s.Network.Host(stolen.IP), id, voter.IP, "/node/later", "{}"); status != http.StatusNotFound {
 				t.Errorf("an unknown call got %d", status)
 			}
+			dial := func(protocol string) (net.Conn, error) {
+				raw, err := s.Network.Host(stolen.IP).Dial(t.Context(), voter.IP+":7946")
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { raw.Close() })
+				conn, _, err := id.Client(t.Context(), raw, protocol, "")
+				return conn, err
+			}
+			if conn, err := dial(identity.ProtocolRaft); err == nil {
+				if _, err := conn.Read(make([]byte, 1)); !strings.Contains(fmt.Sprint(err), "bad certificate") {
+					t.Errorf("a connection for Raft: %v", err)
+				}
+			}
+			err := id.Renew(t.Context(), func(ctx context.Context, request []byte) ([]byte, error) {
+				conn, err := dial(identity.ProtocolPeer)
+				if err != nil {
+					return nil, err
+				}
+				return identity.AskToRenew(ctx, conn, request)
+			})
+			if renewed := identityOf(t, stolen).Role(); err != nil || string(renewed) != role {
+				t.Errorf("after a renewal: role %s, %v", renewed, err)
+			}
 			if _, err := stolen.Set("app/a", "1", 10*time.Second); err == nil {
 				t.Error("a write has succeeded")
 			}
@@ -170,6 +194,13 @@ func TestReadOnlyEdgeSendsEveryKey(t *testing.T) {
 				}
 			}
 			try("gateway/nodes/"+victim.ID, false)
+
+			// It claims the other role in its facts.
+			mustPut(t, stolen, "gateway/nodes/"+stolen.ID, fmt.Sprintf(`{"name":"liar","allowAnnounce":%t}`, role != announcingEdge))
+			<-time.After(7 * time.Second)
+			if facts := victim.Get("gateway/nodes/" + stolen.ID); strings.Contains(facts, "liar") {
+				t.Errorf("%s: accepted the facts %s", role, facts)
+			}
 
 			// It forges all kinds as changes of another node, and of one that doesn't exist. Its vector then has these marks too.
 			for _, owner := range []string{victim.ID, "invented"} {
