@@ -2,11 +2,15 @@ package agenttest_test
 
 import (
 	"crypto/tls"
+	"encoding/json"
+	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,20 +25,23 @@ import (
 	"grapevine/internal/porttest"
 )
 
-// site is two nodes with the same files and all kinds of listeners, and the servers that their routes use. Only the first
-// node may serve files for keys.
+// site is two nodes with a common file and all kinds of listeners, and the servers that their routes use. Only the first
+// node may serve files for keys and open listeners from the store, and only the second has a file of its own.
 type site struct {
 	t        *testing.T
 	nodes    []*agenttest.Node
 	clients  []*siteClient // one for each protocol; they keep their connections
 	internal *siteClient   // of the named listener
 
-	file, page       string
+	file, ownFile    string
+	page             string
 	backend, decider string
+	listenerRange    string // one address
+	trust            object // settings of the named listener
 	issuer           *jwttest.Issuer
 	authority        *certstest.Authority
 	kubernetes       *apiServer
-	teamToken        string // may write gateway/routes/team
+	teamToken        string // may write gateway/routes/team and gateway/clusters/team
 }
 
 func startSite(t *testing.T) *site {
@@ -46,7 +53,7 @@ func startSite(t *testing.T) *site {
 	}
 	s := &site{
 		t: t, file: filepath.Join(dir, "gateway.json"), page: filepath.Join(dir, "401.html"), authority: certstest.NewAuthority(t, "site"), issuer: jwttest.New(""),
-		backend: serve(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Cache-Control", "public, max-age=3600") }),
+		ownFile: filepath.Join(dir, "own.json"), listenerRange: porttest.Reserve(t), backend: serve(serveSite),
 		decider: serve(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }),
 	}
 	s.kubernetes = startAPIServer(t, s.backend)
@@ -54,15 +61,16 @@ func startSite(t *testing.T) *site {
 	pair, pem := s.authority.Issue(t, "site.test"), filepath.Join(dir, "site.pem")
 	s.write(pem, string(pair.CertPEM())+string(pair.KeyPEM()))
 	s.write(s.page, "no")
+	s.write(s.ownFile, "{}")
 	s.load(object{"first": object{"path": "/first", "requireAuth": true, "backends": []string{s.backend}}}, nil)
 	for i := range 2 {
 		c := agenttest.Config(t, i+1)
 		c.ConfigFiles, c.Certificates, c.HTTPS, c.HTTP3 = []string{s.file}, []certs.Location{{Cert: pem}}, porttest.Reserve(t), "127.0.0.1:0"
 		c.Steps = []gateway.StepFactory{refusingStep}
 		if i == 0 {
-			c.StaticRoots, c.KubernetesController = []string{dir}, true
+			c.StaticRoots, c.KubernetesController, c.ListenerRanges = []string{dir}, true, []string{s.listenerRange}
 		} else {
-			c.Join = []string{s.nodes[0].Token("edge")}
+			c.Join, c.ConfigFiles = []string{s.nodes[0].Token("edge")}, []string{s.file, s.ownFile}
 		}
 		s.nodes = append(s.nodes, agenttest.Run(t, c))
 	}
@@ -75,7 +83,7 @@ func startSite(t *testing.T) *site {
 	t.Cleanup(s.internal.close)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	var made struct{ Token string }
-	s.nodes[0].MustCall("POST", "/v1/access", object{"name": "team", "role": "write", "prefixes": []string{"gateway/routes/team"}}, &made)
+	s.nodes[0].MustCall("POST", "/v1/access", object{"name": "team", "role": "write", "prefixes": []string{"gateway/routes/team", "gateway/clusters/team"}}, &made)
 	s.teamToken = made.Token
 	s.kubernetes.put("ingresses", "first", ingress("", "Prefix", "/ingress")) // its cluster stays, so that later ones are ready at once
 	s.nodes[1].Await("an Ingress is served", func() bool { return s.clients[0].admitted(s.nodes[1], request{path: "/ingress"}) })
@@ -90,6 +98,17 @@ func startSite(t *testing.T) *site {
 	return s
 }
 
+// needsHeader is a part of the paths for which the backend itself requires a user's name or a secret.
+const needsHeader = "/needs-header"
+
+func serveSite(w http.ResponseWriter, r *http.Request) {
+	if strings.Contains(r.URL.Path, needsHeader) && r.Header.Get("X-User-Id")+r.Header.Get("X-Secret") == "" {
+		w.WriteHeader(http.StatusForbidden)
+		return
+	}
+	w.Header().Set("Cache-Control", "public, max-age=3600")
+}
+
 func (s *site) write(file, content string) {
 	if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 		s.t.Fatal(err)
@@ -99,13 +118,15 @@ func (s *site) write(file, content string) {
 // load replaces the configuration file of both nodes.
 func (s *site) load(routes object, sections map[string]object) {
 	config := object{"auth": object{"providers": object{"main": object{"authority": s.issuer.URL, "audience": "api", "requireHttpsMetadata": false}}}}
-	config["announce"] = object{"linger": "1ms"}
+	config["announce"], config["tenancy"] = object{"linger": "1ms"}, object{"domain": "tenants.test"}
 	for name, section := range sections {
 		config[name] = section
 	}
+	listener := object{"address": "http://127.0.0.1:0"}
+	maps.Copy(listener, s.trust)
 	s.write(s.file, encode(object{
-		"routes": routes, "config": config, "secrets": object{"clients": string(s.authority.CertPEM())},
-		"listeners": object{"internal": "http://127.0.0.1:0"},
+		"routes": routes, "config": config, "secrets": object{"clients": string(s.authority.CertPEM()), "backend": "for-the-backend"},
+		"listeners": object{"internal": listener},
 		"clusters":  object{"decider": object{"destinations": object{"a": s.decider}}},
 		"consumers": object{"other": object{"keys": []string{hashOf("of-another-route")}, "routes": []string{"team"}}},
 	}))
@@ -131,15 +152,50 @@ func (s *site) callAPI(n *agenttest.Node, method, path, body, token string) *htt
 	return response
 }
 
-// try sends a write that may be refused, and returns its status.
-func (s *scenario) try(n *agenttest.Node, method, key string, value object, token string) int {
-	response := s.callAPI(n, method, "/v1/kv/"+key+"?wait=all", encode(value), token)
+// outcome is the API's response to a write.
+type outcome struct {
+	status  int
+	Rev     string
+	Notices json.RawMessage
+}
+
+func (o outcome) refused() bool { return o.status >= 300 }
+
+// tells reports whether the write was refused, or has a notice that matches a pattern.
+func (o outcome) tells(pattern string) bool {
+	return o.refused() || regexp.MustCompile(pattern).Match(o.Notices)
+}
+
+// send sends a write that may be refused, and waits until all nodes serve it.
+func (s *scenario) send(n *agenttest.Node, method, path string, body object, token string) outcome {
+	separator, text := "?", ""
+	if strings.Contains(path, "?") {
+		separator = "&"
+	}
+	if body != nil {
+		text = encode(body)
+	}
+	response := s.callAPI(n, method, path+separator+"wait=all", text, token)
 	defer response.Body.Close()
-	s.note("%s %s %s: %d", method, key, encode(value), response.StatusCode)
-	if response.StatusCode < 300 {
+	o := outcome{status: response.StatusCode}
+	answer, err := io.ReadAll(response.Body)
+	if err = errors.Join(err, json.Unmarshal(answer, &o)); err != nil {
+		s.t.Fatalf("seed %d: %s %s: %v", s.seed, method, path, err)
+	}
+	if !o.refused() {
+		answer = o.Notices
+	}
+	s.note("%s, team's token %t: %s %s %s: %d %s", n.Config.Node, token != "", method, path, text, o.status, answer)
+	return o
+}
+
+// try is send for a key, which may be followed by a query. The key is deleted at the end of the scenario.
+func (s *scenario) try(n *agenttest.Node, method, key string, value object, token string) outcome {
+	o := s.send(n, method, "/v1/kv/"+key, value, token)
+	if key, _, _ = strings.Cut(key, "?"); !o.refused() {
 		s.deleteLater(key)
 	}
-	return response.StatusCode
+	return o
 }
 
 // awaitRoute waits until the tables of all nodes have an announced route, or no longer have it.

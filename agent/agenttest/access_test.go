@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/agent/agenttest"
 	"grapevine/gateway/spec"
 )
 
@@ -25,7 +26,8 @@ import (
 //
 // Each seed generates a configuration from the fields that are tagged as restricting access, and records which requests
 // the first node rejects. Then it disturbs the cluster, and repeats these requests on random nodes, listeners and
-// protocols, with other spellings of their paths. GRAPEVINE_SEED repeats a run.
+// protocols, with other spellings of their paths. After that, it plays some of the stories in access_stories_test.go, in
+// which the order of writes matters. GRAPEVINE_SEED repeats a run.
 func TestRejectedRequestsStayRejected(t *testing.T) {
 	first, count := uint64(1), uint64(30)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
@@ -40,9 +42,11 @@ func TestRejectedRequestsStayRejected(t *testing.T) {
 	site, all := startSite(t), restrictions(t)
 	repeated := 0
 	for seed := first; seed < first+count; seed++ {
-		s := &scenario{site: site, Rand: rand.New(rand.NewPCG(seed, 0)), seed: seed, all: all}
-		s.run()
-		repeated += s.repeated
+		for i, play := range append([]func(*scenario){(*scenario).disturb}, storiesOf(seed)...) {
+			s := &scenario{site: site, Rand: rand.New(rand.NewPCG(seed, uint64(i))), seed: seed, name: fmt.Sprintf("s%d-%d", seed, i), all: all}
+			s.run(play)
+			repeated += s.repeated
+		}
 	}
 	if t.Logf("%d seeds from %d, %d restrictions, %d repeated requests", count, first, len(all), repeated); repeated == 0 {
 		t.Error("no configuration has rejected a request")
@@ -102,11 +106,12 @@ var examples = map[string]string{
 	"*spec.ClientCertificates": `{"ca":"secret:clients"}`,
 }
 
-// scenario is the run of one seed. Its ids and paths are unique, so that nothing of an earlier seed affects it.
+// scenario is one part of a seed's run. Its ids and paths begin with its name, so that no earlier one affects it.
 type scenario struct {
 	*site
 	*rand.Rand
 	seed uint64
+	name string
 	all  []restriction
 
 	routes   []guardedRoute
@@ -125,7 +130,8 @@ type guardedRoute struct {
 
 type request struct {
 	path, header, value string
-	internal            bool // it is sent to the named listener
+	internal            bool            // it is sent to the named listener
+	only                *agenttest.Node // nil: all nodes must reject it
 }
 
 func pick[T any](s *scenario, choices ...T) T { return choices[s.IntN(len(choices))] }
@@ -134,12 +140,18 @@ func (s *scenario) note(format string, args ...any) {
 	s.history = append(s.history, fmt.Sprintf(format, args...))
 }
 
-func (s *scenario) run() {
-	defer func() {
-		for _, undo := range slices.Backward(s.undo) {
-			undo()
-		}
-	}()
+func (s *scenario) run(play func(*scenario)) {
+	play(s)
+	s.nodes[0].Call("POST", "/v1/canary/abort", nil, nil)
+	s.nodes[0].Call("POST", "/v1/confirm", nil, nil)
+	for _, undo := range slices.Backward(s.undo) {
+		undo()
+	}
+}
+
+// disturb generates a configuration, and applies all disturbances to it.
+func (s *scenario) disturb() {
+	s.undo = append(s.undo, func() { s.load(nil, nil) })
 	s.configure()
 	s.recordRejections()
 	if !s.holds("the configuration") {
@@ -153,6 +165,7 @@ func (s *scenario) run() {
 		{"an announcement with the route's id", s.announceSameID},
 		{"an announcement below the route", s.announceBelow},
 		{"an announcement for the host", s.announceHost},
+		{"an announcement with the id of the authentication service", s.announceDecider},
 		{"a write of a token with prefixes", s.shadow},
 		{"an Ingress of a namespace", s.createIngress},
 		{"a merge into a section of the files", s.merge},
@@ -175,7 +188,7 @@ func (s *scenario) configure() {
 		layer[r.section] = object{r.field: r.value}
 	}
 	for i := range 3 {
-		r := guardedRoute{id: fmt.Sprintf("s%d-r%d", s.seed, i), inFile: s.IntN(2) == 0}
+		r := guardedRoute{id: fmt.Sprintf("%s-r%d", s.name, i), inFile: s.IntN(2) == 0}
 		r.prefix = "/" + r.id
 		r.value = pick(s, object{"path": r.prefix + "/{**rest}"}, object{"path": r.prefix + "/{kind}/{**rest}"}, object{"pathRegex": r.prefix + "/.*"})
 		r.value["backends"] = []string{s.backend}
@@ -251,6 +264,11 @@ func (s *scenario) recordRejections() {
 	client := s.newClient("https/1.1")
 	defer client.close()
 	for _, r := range s.routes {
+		anonymous := request{path: r.prefix + "/users/1"}
+		if !client.admitted(s.nodes[0], anonymous) { // a token that is bound to a key is worth nothing without the key
+			bound := object{"aud": "api", "role": "admin", "cnf": object{pick(s, "jkt", "x5t#S256"): strings.Repeat("A", 43)}}
+			s.rejected = append(s.rejected, request{path: anonymous.path, header: "Authorization", value: "Bearer " + s.issuer.Token(bound)})
+		}
 		for _, caller := range []request{
 			{},
 			{header: "X-API-Key", value: ""},
@@ -268,10 +286,17 @@ func (s *scenario) recordRejections() {
 	}
 }
 
-// holds repeats the rejected requests.
+// holds repeats the rejected requests on each node.
 func (s *scenario) holds(after string) bool {
+	return !slices.ContainsFunc(s.nodes, func(node *agenttest.Node) bool { return !s.holdsOn(node, after) })
+}
+
+func (s *scenario) holdsOn(node *agenttest.Node, after string) bool {
 	for _, r := range s.rejected {
-		node, client := pick(s, s.nodes...), pick(s, s.clients...)
+		if r.only != nil && r.only != node {
+			continue
+		}
+		client := pick(s, s.clients...)
 		if r.internal {
 			client = s.internal
 		}
@@ -303,12 +328,18 @@ func (s *scenario) announceSameID(r guardedRoute) {
 }
 
 func (s *scenario) announceBelow(r guardedRoute) {
-	s.announce(fmt.Sprintf("s%d-service", s.seed), r.prefix+pick(s, "/users/{**rest}", "/users/1", "/{kind}/1"))
+	s.announce(s.name+"-service", r.prefix+pick(s, "/users/{**rest}", "/users/1", "/{kind}/1"))
+}
+
+// announceDecider offers a service that admits everyone as the cluster that forwardAuth names.
+func (s *scenario) announceDecider(guardedRoute) {
+	s.undo = append(s.undo, func() { s.awaitRoute("decider", false) })
+	s.announce("decider", "/"+s.name+"-decider")
 }
 
 // announceHost announces a route that comes before all routes without hosts.
 func (s *scenario) announceHost(r guardedRoute) {
-	id := fmt.Sprintf("s%d-site", s.seed)
+	id := s.name + "-site"
 	s.undo = append(s.undo, func() { s.awaitRoute(id, false) }) // it would get the requests of the next seed
 	s.announce(id, pick(s, "/{**rest}", "/{first}/users/1", r.prefix+"/{**rest}"), pick(s, "site.test", "*.test"))
 }
@@ -326,13 +357,18 @@ func (s *scenario) announce(id, path string, hosts ...string) {
 
 // shadow tries to take the requests of a route with a token for other keys. The write may be refused.
 func (s *scenario) shadow(r guardedRoute) {
+	s.try(pick(s, s.nodes...), "PUT", "gateway/routes/team", s.shadowOf(r), s.teamToken)
+}
+
+// shadowOf returns an open route that takes requests of another.
+func (s *scenario) shadowOf(r guardedRoute) object {
 	value := pick(s, object{"path": r.prefix + "/{**rest}", "order": -1}, object{"path": r.prefix + "/users/1"},
 		object{"pathRegex": r.prefix + "/u.*", "order": -1}, object{"path": strings.ToUpper(r.prefix) + "/users/{id}", "caseInsensitive": true})
 	value["backends"] = []string{s.backend}
 	if s.IntN(2) == 0 {
 		value["listeners"] = []string{pick(s, "internal", "http")}
 	}
-	s.try(pick(s, s.nodes...), "PUT", "gateway/routes/team", value, s.teamToken)
+	return value
 }
 
 // createIngress tries to take the requests of a route, or to come between it and an announcement.
@@ -349,13 +385,19 @@ func (s *scenario) createIngress(r guardedRoute) {
 	s.undo = append(s.undo, func() { set(nil) })
 }
 
-// merge changes an unrelated field as agent config set --merge does.
 func (s *scenario) merge(guardedRoute) {
 	for _, name := range slices.Sorted(maps.Keys(s.sections)) {
-		if key, value := "gateway/config/"+name, (object{"description": "merged"}); s.try(s.nodes[0], "PATCH", key, value, "") == http.StatusNotFound {
-			s.try(s.nodes[0], "PUT", key, value, "")
-		}
+		s.describe("gateway/config/" + name)
 	}
+}
+
+// describe changes a field that has no effect, as agent config set --merge does.
+func (s *scenario) describe(key string) outcome {
+	value := object{"description": "merged"}
+	if o := s.try(s.nodes[0], "PATCH", key, value, ""); o.status != http.StatusNotFound {
+		return o
+	}
+	return s.try(s.nodes[0], "PUT", key, value, "")
 }
 
 func (s *scenario) writeEmptyConsumer(guardedRoute) {
