@@ -18,6 +18,7 @@ import (
 	"github.com/quic-go/quic-go/http3"
 
 	"grapevine/agent/agenttest"
+	"grapevine/agent/identity"
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
@@ -25,8 +26,9 @@ import (
 	"grapevine/internal/porttest"
 )
 
-// site is two nodes with a common file and all kinds of listeners, and the servers that their routes use. Only the first
-// node may serve files for keys and open listeners from the store, and only the second has a file of its own.
+// site is three nodes with a common file and all kinds of listeners, and the servers that their routes use. Only the first
+// node may serve files for keys and open listeners from the store, and only the second has a file of its own. The third is
+// a read-only edge.
 type site struct {
 	t        *testing.T
 	nodes    []*agenttest.Node
@@ -41,7 +43,8 @@ type site struct {
 	issuer           *jwttest.Issuer
 	authority        *certstest.Authority
 	kubernetes       *apiServer
-	teamToken        string // may write gateway/routes/team and gateway/clusters/team
+	stolen           *identity.Identity // of the read-only edge
+	teamToken        string             // may write gateway/routes/team and gateway/clusters/team
 }
 
 func startSite(t *testing.T) *site {
@@ -63,14 +66,17 @@ func startSite(t *testing.T) *site {
 	s.write(s.page, "no")
 	s.write(s.ownFile, "{}")
 	s.load(object{"first": object{"path": "/first", "requireAuth": true, "backends": []string{s.backend}}}, nil)
-	for i := range 2 {
+	for i := range 3 {
 		c := agenttest.Config(t, i+1)
 		c.ConfigFiles, c.Certificates, c.HTTPS, c.HTTP3 = []string{s.file}, []certs.Location{{Cert: pem}}, porttest.Reserve(t), "127.0.0.1:0"
 		c.Steps = []gateway.StepFactory{refusingStep}
-		if i == 0 {
+		switch i {
+		case 0:
 			c.StaticRoots, c.KubernetesController, c.ListenerRanges = []string{dir}, true, []string{s.listenerRange}
-		} else {
+		case 1:
 			c.Join, c.ConfigFiles = []string{s.nodes[0].Token("edge")}, []string{s.file, s.ownFile}
+		case 2:
+			c.Join = []string{s.nodes[0].Token(readOnlyEdge)}
 		}
 		s.nodes = append(s.nodes, agenttest.Run(t, c))
 	}
@@ -90,12 +96,25 @@ func startSite(t *testing.T) *site {
 	// This also shows that each client can be admitted at all.
 	valid := request{path: "/first", header: "Authorization", value: "Bearer " + s.issuer.Token(map[string]any{"aud": "api"})}
 	for _, n := range s.nodes {
-		n.Await("both members", func() bool { return n.Alive() == 2 })
+		n.Await("all members", func() bool { return n.Alive() == len(s.nodes) })
 		for _, client := range s.clients {
 			n.Await("a token is accepted over "+client.protocol, func() bool { return client.admitted(n, valid) })
 		}
 	}
+	s.stolen = identityIn(t, s.nodes[2])
 	return s
+}
+
+// identityIn reads a node's key and certificate from its disk, as a thief would.
+func identityIn(t *testing.T, n *agenttest.Node) *identity.Identity {
+	t.Helper()
+	members := n.Members()
+	self := members[slices.IndexFunc(members, func(m agenttest.Member) bool { return m.Node == n.Config.Node })]
+	id, err := identity.Open(identity.Options{Path: filepath.Join(n.Config.DataDir, "identity"), Node: self.ID})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return id
 }
 
 // needsHeader is a part of the paths for which the backend itself requires a user's name or a secret.
@@ -115,7 +134,7 @@ func (s *site) write(file, content string) {
 	}
 }
 
-// load replaces the configuration file of both nodes.
+// load replaces the configuration file of all nodes.
 func (s *site) load(routes object, sections map[string]object) {
 	config := object{"auth": object{"providers": object{"main": object{"authority": s.issuer.URL, "audience": "api", "requireHttpsMetadata": false}}}}
 	config["announce"], config["tenancy"] = object{"linger": "1ms"}, object{"domain": "tenants.test"}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"os"
 	"reflect"
@@ -167,6 +168,7 @@ func (s *scenario) disturb() {
 		{"an announcement for the host", s.announceHost},
 		{"an announcement with the id of the authentication service", s.announceDecider},
 		{"a write of a token with prefixes", s.shadow},
+		{"a call with the certificate of a read-only edge", s.callAsStolenEdge},
 		{"an Ingress of a namespace", s.createIngress},
 		{"a merge into a section of the files", s.merge},
 		{"a consumer without routes", s.writeEmptyConsumer},
@@ -358,6 +360,20 @@ func (s *scenario) announce(id, path string, hosts ...string) {
 // shadow tries to take the requests of a route with a token for other keys. The write may be refused.
 func (s *scenario) shadow(r guardedRoute) {
 	s.try(pick(s, s.nodes...), "PUT", "gateway/routes/team", s.shadowOf(r), s.teamToken)
+}
+
+// callAsStolenEdge asks another node for a write that would open a route.
+func (s *scenario) callAsStolenEdge(r guardedRoute) {
+	to, key := pick(s, s.nodes[:2]...), pick(s, r.key(), r.key()+"-stolen")
+	raw, err := net.Dial("tcp", to.Addresses()["gossip"])
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	query := pick(s, "", "&confirmWithin=1h", "&manual=1&canary="+s.nodes[1].Config.Node)
+	status, answer := callOn(s.t, raw, s.stolen, "PUT", "/v1/kv/"+key+"?wait=all"+query, encode(s.shadowOf(r)))
+	if s.note("the read-only edge to %s: PUT %s%s: %d %s", to.Config.Node, key, query, status, answer); status < 300 {
+		s.deleteLater(key)
+	}
 }
 
 // shadowOf returns an open route that takes requests of another.

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -484,15 +483,11 @@ func TestCommandsOfAReadOnlyEdge(t *testing.T) {
 	// The voter verifies the token itself.
 	forged := s.sign(map[string]any{"sub": "bob", "events": events})
 	forged = forged[:len(forged)-8] + "AAAAAAAA"
-	id, err := identity.Open(identity.Options{Path: filepath.Join(config.DataDir, "identity"), Node: edge.Members()[1].ID})
-	if err != nil {
-		t.Fatal(err)
-	}
 	raw, err := net.Dial("tcp", voter.Addresses()["gossip"])
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, answer := callOn(t, raw, id, http.MethodPost, calls.Logout.Path(), `{"provider":"main","token":"`+forged+`"}`); !strings.Contains(answer, "is not valid") {
+	if _, answer := callOn(t, raw, identityIn(t, edge), http.MethodPost, calls.Logout.Path(), `{"provider":"main","token":"`+forged+`"}`); !strings.Contains(answer, "is not valid") {
 		t.Errorf("a forged logout token: %s", answer)
 	}
 	s.want("after a forged logout", bob, "[200 200]")
