@@ -61,7 +61,8 @@ type UpstreamOptions struct {
 	// IdleTimeout is how long a connection without requests stays open. Zero means exchange.IdleFor.
 	IdleTimeout time.Duration
 	// PingAfter is how long a connection may be silent before it gets a PING. It is closed after PingTimeout without
-	// a frame. Zero means that no PINGs are sent, because gRPC servers close connections with too many.
+	// a frame. Zero means that no PINGs are sent, because gRPC servers close connections with too many. A connection then
+	// gets no new requests after one has ended without any sign of the destination.
 	PingAfter, PingTimeout time.Duration
 	// ReportLost returns ErrLost even if the request could be sent again.
 	ReportLost bool

@@ -198,6 +198,7 @@ func (c *clientConn) begin(r *outgoing, picky bool) *call {
 	c.nextID += 2
 	c.retired = c.nextID > maxID
 	c.calls, c.used = append(c.calls, k), true
+	c.askedAt = cmp.Or(c.askedAt, k.progress)
 	k.sendHead(r)
 	c.flush()
 	return k
@@ -242,6 +243,7 @@ func (c *clientConn) remove(k *call, err error) {
 // abort resets the stream of a call, unless it is closed. See remove. c.mu is held.
 func (c *clientConn) abort(k *call, code errorCode, err error) {
 	if !k.closed {
+		c.retired = c.retired || code == codeCancel && c.seemsLost(k, err)
 		c.appendReset(k.id, code)
 		c.flush()
 		c.remove(k, err)

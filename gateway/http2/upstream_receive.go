@@ -46,7 +46,7 @@ func (c *clientConn) receive() error {
 		c.fail(code, err)
 		return err
 	}
-	c.have, c.heard = copy(c.in, rest), true
+	c.have, c.heard, c.askedAt = copy(c.in, rest), true, 0
 	c.flush()
 	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"grapevine/gateway/exchange"
 	"grapevine/internal/socket"
 )
 
@@ -19,6 +20,9 @@ const (
 	// use the connection to an unreachable host for 15 minutes. TCP_USER_TIMEOUT would also end the connection to a
 	// healthy destination that pauses in reading.
 	maxUnacknowledged = 20 * time.Second
+	// minSilence is how long a connection must be silent before a client that gives up can retire it. It limits the
+	// connections that impatient clients can cause.
+	minSilence = time.Second
 )
 
 var (
@@ -35,6 +39,7 @@ type watchdog struct {
 
 	used, heard     bool // since the last check, a call has begun; something has arrived
 	usedAt, heardAt int64
+	askedAt         int64 // when the first call began after which nothing has arrived
 	pingSentAt      int64
 	unacknowledged  int64 // since when every check has found that
 }
@@ -117,6 +122,20 @@ func (c *clientConn) check(now int64) {
 		c.out = appendPing(c.out, 0, []byte("awaiting"))
 		c.flush()
 	}
+}
+
+// seemsLost reports whether the connection was silent while a call waited that is now given up with err. A balancer that
+// has lost its far side still acknowledges data, so TCP doesn't notice. The destination may also just be slow, so the other
+// calls must continue. c.mu is held.
+func (c *clientConn) seemsLost(k *call, err error) bool {
+	if c.u.o.PingAfter > 0 {
+		return false
+	}
+	long := c.u.now() - int64(minSilence)
+	if err == exchange.ErrTimeout && k.deadline > c.clock { // the gateway's own timeout, not the client's deadline
+		return c.askedAt != 0 && c.askedAt <= max(k.progress, long) || !c.heard && c.heardAt <= long
+	}
+	return c.askedAt != 0 && c.askedAt <= long
 }
 
 // awaitsAcknowledgement reports whether TCP has sent data or a probe, and has received nothing since the last check.
