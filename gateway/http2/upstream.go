@@ -26,8 +26,6 @@ var (
 	ErrNoHTTP2 error = &http1.Refusal{Status: 502, Code: "no_http2", Detail: "the backend does not speak HTTP/2: set http2 of the cluster to auto"}
 )
 
-var errNoStreams = errors.New("the destination's new connection accepts no requests")
-
 // Upstream sends exchanges to one destination over HTTP/2. Requests share a connection, and more are opened if it is
 // full. It is safe for concurrent use.
 type Upstream struct {

@@ -78,13 +78,13 @@ type earlyRefusal struct{ error }
 
 func (e earlyRefusal) Unwrap() error { return e.error }
 
-// settle waits for the destination's settings, so that no request exceeds them. After an error, the connection has
-// ended.
+// settle waits for the destination's settings, so that no request exceeds them, and until they allow a stream (RFC 9113
+// §6.5.2). Meanwhile, requests wait for this connection and don't open others. After an error, the connection has ended.
 func (c *clientConn) settle(ctx context.Context) error {
 	go c.write() // ends with the connection
 	stop := context.AfterFunc(ctx, func() { c.conn.Close() })
 	var err error
-	for !c.settled && err == nil {
+	for (!c.settled || c.maxCalls == 0) && err == nil {
 		err = c.receive()
 	}
 	if !stop() {
@@ -92,9 +92,6 @@ func (c *clientConn) settle(ctx context.Context) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err == nil && c.maxCalls == 0 {
-		err = errNoStreams
-	}
 	if err == nil {
 		c.startWatchdog()
 		return nil
