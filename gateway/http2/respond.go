@@ -131,7 +131,8 @@ func (s *stream) respond() (err error) {
 	left := s.length
 	if ready, tells := r.Body.(buffered); tells {
 		data := ready.Buffered()
-		whole := int64(len(data)) == left && len(r.Trailers) == 0
+		// Buffered holds back the last bytes while trailers may follow, but an empty body has none to hold back.
+		whole := int64(len(data)) == left && len(r.Trailers) == 0 && (left > 0 || !isCall(r.Body))
 		// If the buffer of an HTTP/1.1 upstream is full, more data has probably arrived. That data is then sent
 		// together with this part.
 		more := left > int64(len(data)) && cap(data) == len(data) && !isCall(r.Body)
