@@ -15,6 +15,9 @@ import (
 const (
 	maxHeaderBytes = 64 << 10
 	idleTimeout    = 90 * time.Second // as in http.DefaultTransport
+	// pingAfter is how long an HTTP/2 connection may be silent before it gets a PING, and then before it is closed. A request
+	// that times out doesn't end it, so all later requests would use a connection that a balancer has lost.
+	pingAfter = 10 * time.Second
 )
 
 // Options are the settings of a client. The zero value is valid.
@@ -41,6 +44,7 @@ func NewClient(o Options) (client *http.Client, err error) {
 		Proxy: http.ProxyFromEnvironment, DialContext: o.Dial, TLSHandshakeTimeout: o.HandshakeTimeout,
 		DisableKeepAlives: o.SingleUse, ForceAttemptHTTP2: !o.SingleUse,
 		MaxResponseHeaderBytes: maxHeaderBytes, IdleConnTimeout: idleTimeout,
+		HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter},
 	}
 	if o.Roots != nil {
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
