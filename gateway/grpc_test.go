@@ -10,6 +10,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -149,6 +150,22 @@ func (f flushing) Write(p []byte) (int, error) {
 }
 
 // If a client cancels its call, for example at its deadline, the gateway cancels the call to the backend too.
+func TestGRPCStatusAfterALength(t *testing.T) {
+	f := start(t, "")
+	f.put("gateway/routes/r", route("/r", serveHTTP2(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		w.Header().Set("Content-Type", "application/grpc")
+		w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+		flushing{w}.Write(body)
+		w.Header().Set(trailer+"Grpc-Status", "7")
+	})))
+	for _, body := range []string{"", "message"} {
+		if response, got := f.mustCall(grpcClient(t), "/r", strings.NewReader(body)); got != body || response.Trailer.Get("Grpc-Status") != "7" {
+			t.Errorf("body %q: got %q and the trailers %v", body, got, response.Trailer)
+		}
+	}
+}
+
 func TestGRPCCancel(t *testing.T) {
 	f := start(t, "")
 	began, ended := make(chan struct{}), make(chan struct{})

@@ -297,14 +297,76 @@ func TestUpstreamFailsToConnect(t *testing.T) {
 	for want, play := range map[string]func(d *destination){
 		"connect: timed out": func(*destination) {},
 		"exchange: no_http2": func(d *destination) { io.WriteString(<-d.dials, "HTTP/1.1 400 Bad Request\r\n\r\n") },
-		"connect: waiting for the settings of HTTP/2: the destination's new connection accepts no requests": func(d *destination) {
-			d.accept(xhttp2.Setting{ID: xhttp2.SettingMaxConcurrentStreams})
-		},
 	} {
 		withDestination(t, plain, func(d *destination) {
 			r := d.send(ask("GET", "/", nil))
 			play(d)
 			r.want(want)
+		})
+	}
+}
+
+func TestUpstreamWaitsUntilAStreamIsAllowed(t *testing.T) {
+	none := xhttp2.Setting{ID: xhttp2.SettingMaxConcurrentStreams}
+	withDestination(t, plain, func(d *destination) {
+		r, c := d.send(ask("GET", "/", nil)), d.accept(none)
+		time.Sleep(time.Second)
+		d.wantDials(0)
+		c.must(c.framer.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingMaxConcurrentStreams, Val: 1}))
+		c.expect("1: GET / end")
+		c.respond(1, "ok")
+		r.want("200 ok")
+	})
+	withDestination(t, plain, func(d *destination) {
+		r := d.send(ask("GET", "/", nil))
+		d.accept(none)
+		r.want("connect: timed out")
+	})
+}
+
+// A balancer that has lost its far side still takes data.
+func TestUpstreamLeavesASilentConnection(t *testing.T) {
+	giveUpAfter := func(d *destination, patience time.Duration) {
+		ctx, cancel := context.WithCancel(d.Context())
+		defer time.AfterFunc(patience, cancel).Stop()
+		x := new(exchange.Exchange)
+		x.Reset(ctx)
+		x.Request = ask("GET", "/", nil).Request
+		d.send(x).want("client_gone: context canceled")
+	}
+	timeOut := func(d *destination) { d.send(ask("GET", "/", nil)).want("timeout: timed out") }
+	for name, row := range map[string]struct {
+		play  func(d *destination, c *client)
+		dials int
+	}{
+		"timeout":              {func(d *destination, _ *client) { timeOut(d) }, 1},
+		"a client gives up":    {func(d *destination, _ *client) { giveUpAfter(d, 2*time.Second) }, 1},
+		"one impatient client": {func(d *destination, _ *client) { giveUpAfter(d, time.Second/2) }, 0},
+		"impatient clients": {func(d *destination, _ *client) {
+			for range 3 {
+				giveUpAfter(d, 400*time.Millisecond)
+			}
+		}, 1},
+		"another stream has data": {func(d *destination, c *client) {
+			time.AfterFunc(bounds.Timeout-time.Second/2, func() { c.data(1, false, "a") })
+			timeOut(d)
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDestination(t, plain, func(d *destination) {
+				stream, c := d.send(ask("GET", "/", nil)), d.accept()
+				c.expect("1: GET / end")
+				c.request(1, false, ":status: 200")
+				go io.Copy(io.Discard, c.conn)
+				synctest.Wait()
+				row.play(d, c)
+				d.send(ask("GET", "/", nil))
+				d.wantDials(row.dials)
+				c.data(1, true, "") // the destination may just be slow, so its other streams continue
+				if got := <-stream.text; !strings.HasPrefix(got, "200") || strings.Contains(got, ":") {
+					t.Errorf("the other stream got %q", got)
+				}
+			})
 		})
 	}
 }
@@ -487,6 +549,26 @@ func TestTrailersThatWereNotAnnounced(t *testing.T) {
 		c.request(1, true, "grpc-status: 0")
 		front.expect("1: 200", `1: "a"`, `1: trailers [header field "grpc-status" = "0"] end`)
 	})
+}
+
+func TestTrailersAfterALengthOfZero(t *testing.T) {
+	for _, delay := range []time.Duration{0, 2 * time.Second} {
+		withDestination(t, plain, func(d *destination) {
+			near, far := net.Pipe()
+			defer near.Close()
+			go newServer(func(x *exchange.Exchange) {
+				d.RoundTrip(x, bounds)
+				time.Sleep(time.Second)
+			}).ServeConn(far, nil, netip.AddrPort{})
+			front := begin(d.T, near)
+			front.request(1, true, get...)
+			c := d.accept()
+			c.expect("1: GET / end")
+			c.request(1, false, ":status: 200", "content-length: 0")
+			time.AfterFunc(delay, func() { c.request(1, true, "grpc-status: 7") })
+			front.expect("1: 200", `1: trailers [header field "grpc-status" = "7"] end`)
+		})
+	}
 }
 
 func TestUpstreamPings(t *testing.T) {

@@ -1,15 +1,21 @@
 package outbound_test
 
 import (
+	"context"
 	"encoding/pem"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"grapevine/internal/outbound"
+	"grapevine/kv/memnet"
 )
 
 // get returns the status of the response, or the error.
@@ -71,4 +77,54 @@ func TestRoots(t *testing.T) {
 			t.Errorf("%s: got %v and %s, want %s", name, err, got, row.want)
 		}
 	}
+}
+
+// losing is a connection that discards what it should send, once it is lost.
+type losing struct {
+	net.Conn
+	lost *atomic.Bool
+}
+
+func (l losing) Write(p []byte) (int, error) {
+	if l.lost.Load() {
+		return len(p), nil
+	}
+	return l.Conn.Write(p)
+}
+
+func TestLostHTTP2ConnectionIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New(1).Host("127.0.0.1")
+		listener, err := host.Listen(443)
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.NotFoundHandler()}, EnableHTTP2: true}
+		server.StartTLS()
+		defer server.Close()
+		var lost *atomic.Bool // of the latest connection
+		client, _ := outbound.NewClient(outbound.Options{
+			Roots: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
+			Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
+				conn, err := host.Dial(ctx, address)
+				lost = new(atomic.Bool)
+				return losing{conn, lost}, err
+			},
+		})
+		client.Timeout = 5 * time.Second
+		defer client.CloseIdleConnections()
+		responds := func() bool {
+			response, err := client.Head(server.URL)
+			return err == nil && response.Body.Close() == nil && response.ProtoMajor == 2
+		}
+		if !responds() {
+			t.Fatal("the first request has failed")
+		}
+		lost.Store(true)
+		for began := time.Now(); !responds(); {
+			if time.Since(began) > 30*time.Second {
+				t.Fatal("the lost connection is still in use after 30s")
+			}
+		}
+	})
 }
