@@ -33,6 +33,7 @@ type part struct {
 // newSplit builds a route's split. before may be nil.
 func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 	s := &split{turn: new(atomic.Uint64)}
+	s.turn.Store(balance.FirstTurn())
 	if before != nil {
 		s.turn = before.turn
 	}

@@ -2,6 +2,7 @@ package balance
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 
 	"grapevine/gateway/exchange"
@@ -76,8 +77,12 @@ func meanWeight(targets []Target) float64 {
 // Failed for each request of a Load.
 func Timed(policy string) bool { return policy == "latency" }
 
-// Pick returns the index of the destination to try first, or -1 if no target has a positive weight. turn is the
-// number of earlier picks, which the callers count together. Only policy hash uses x.
+// FirstTurn returns a random turn at which to start counting picks. If all nodes started at the same turn, they would
+// choose the same destination at the same moment under even traffic.
+func FirstTurn() uint64 { return rand.Uint64() >> 1 } // an overflow would break the rotation
+
+// Pick returns the index of the destination to try first, or -1 if no target has a positive weight. turn is FirstTurn plus
+// the number of earlier picks, which the callers count together. Only policy hash uses x.
 func (b *Balancer) Pick(turn uint64, x *exchange.Request) int {
 	if b.shares.total == 0 {
 		return -1

@@ -1,21 +1,29 @@
 package balance
 
-import "grapevine/gateway/exchange"
+import (
+	"math/rand/v2"
 
-// leastLoaded returns the target with the lowest score, beginning with the next one in round-robin order, which
-// wins ties. If that one is idle it is returned at once. Otherwise the heaviest of the idle targets would get
-// all requests.
-func (b *Balancer) leastLoaded(turn uint64, _ *exchange.Request) int {
-	first := b.shares.targetForTurn(turn)
+	"grapevine/gateway/exchange"
+)
+
+// leastLoaded returns the target with the lowest score. It begins with a random one, by weight, which wins ties. If that
+// one is idle it is returned at once. Otherwise the heaviest of the idle targets would get all requests. Ties between
+// other targets are broken at random, so that nodes with the same loads don't all choose the same target.
+func (b *Balancer) leastLoaded(uint64, *exchange.Request) int {
+	first := b.shares.random()
 	best := b.scoreOf(first)
 	if best.load == 0 {
 		return first
 	}
-	at := first
-	for step := 1; step < len(b.targets); step++ {
-		i := (first + step) % len(b.targets)
-		if s := b.scoreOf(i); s.less(best) {
-			at, best = i, s
+	at, ties := first, 0
+	for i := range b.targets {
+		switch s := b.scoreOf(i); {
+		case s.less(best):
+			at, best, ties = i, s, 1
+		case at != first && !best.less(s):
+			if ties++; rand.IntN(ties) == 0 { // reservoir sampling
+				at = i
+			}
 		}
 	}
 	return at

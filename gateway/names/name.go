@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
@@ -77,6 +78,7 @@ type Name struct {
 // New returns a name. The first dial looks it up.
 func New(o Options) *Name {
 	n := &Name{Options: o, dial: o.Dialer.DialContext, avoid: map[netip.Addr]time.Time{}}
+	n.turn.Store(rand.Uint32() >> 1) // so that not all nodes connect to the same address first
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
 }

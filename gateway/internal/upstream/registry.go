@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/gateway/balance"
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/internal/unixsock"
@@ -198,6 +199,7 @@ func (r *Registry) state(id string) *clusterState {
 
 func (r *Registry) newState(id string) *clusterState {
 	s := &clusterState{metrics: r.metrics.cluster(id)}
+	s.turn.Store(balance.FirstTurn())
 	s.monitor = &clusterMonitor{id: id, logger: r.o.Logger, metrics: s.metrics}
 	s.monitor.health = r.Health.NewGroup(id, s.monitor.lineUp)
 	return s

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/gateway/balance"
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -110,7 +111,7 @@ func (c *Cluster) lineupOf(s subset) *lineup {
 	l := c.lineUpByGrades(grades, time.Now())
 	// With the cluster's counter, clients that alternate between two subsets would skip half of the destinations.
 	l.turn = new(atomic.Uint64)
-	l.turn.Store(c.state.turn.Add(1))
+	l.turn.Store(balance.FirstTurn())
 	stored, _ := known.LoadOrStore(key, l)
 	return stored.(*lineup)
 }
