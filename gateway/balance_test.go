@@ -15,6 +15,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/kv"
 )
 
 // clusterOf returns the value of a cluster's key. Destinations that weights doesn't contain get no weight field.
@@ -146,7 +147,7 @@ func TestWeights(t *testing.T) {
 	f := start(t, "")
 	addresses := map[string]string{"a": backend(t, "a"), "b": backend(t, "b"), "c": backend(t, "c"), "none": backend(t, "none")}
 	f.put("gateway/routes/r", `{"path":"/{**r}","cluster":"c"}`)
-	for _, policy := range []string{"", "roundRobin", "leastRequest", "hash header:X-Key"} { // all of these take turns if the loads are equal
+	for _, policy := range []string{"", "roundRobin", "hash header:X-Key"} { // all of these take turns
 		f.put("gateway/clusters/c", clusterOf(policy, map[string]int{"a": 3, "b": 2, "none": 0}, addresses))
 		for range 2 {
 			if got, want := f.count(6, "/"), (map[string]int{"a": 3, "b": 2, "c": 1}); !maps.Equal(got, want) {
@@ -155,7 +156,7 @@ func TestWeights(t *testing.T) {
 		}
 	}
 	// Random choice: the bounds fail less than once in 10^15 runs.
-	for _, policy := range []string{"random", "powerOfTwo"} {
+	for _, policy := range []string{"random", "powerOfTwo", "leastRequest"} {
 		f.put("gateway/clusters/c", clusterOf(policy, map[string]int{"a": 8, "none": 0}, map[string]string{"a": addresses["a"], "b": addresses["b"], "none": addresses["none"]}))
 		got := f.count(300, "/")
 		if got["none"] > 0 || got["a"] < 200 || got["b"] < 1 || got["a"]+got["b"] != 300 {
@@ -381,8 +382,33 @@ func TestRoundRobinSurvivesTableChange(t *testing.T) {
 		own += f.get("/own").outcome(t)
 		swap()
 	}
-	if named != "abcabc" || own != "abcabc" {
-		t.Errorf("turns %s and %s; want abcabc", named, own)
+	if rotations := []string{"abcabc", "bcabca", "cabcab"}; !slices.Contains(rotations, named) || !slices.Contains(rotations, own) {
+		t.Errorf("turns %s and %s; want one of %v", named, own, rotations)
+	}
+}
+
+// Otherwise all nodes would choose the same destination at the same moment under even traffic.
+func TestRotationsStartAtRandom(t *testing.T) {
+	f := start(t, "")
+	a, b := backend(t, "a"), backend(t, "b")
+	f.put("gateway/clusters/a", clusterOf("", nil, map[string]string{"a": a}))
+	f.put("gateway/clusters/b", clusterOf("", nil, map[string]string{"b": b}))
+	const routes = 40
+	var ops []kv.Op
+	for i := range routes {
+		own, split := fmt.Sprint("own", i), fmt.Sprint("split", i)
+		ops = append(ops, kv.Put(kv.Key("gateway/routes/"+own), []byte(route("/"+own, a, b))),
+			kv.Put(kv.Key("gateway/routes/"+split), []byte(`{"path":"/`+split+`","split":[{"cluster":"a","weight":1},{"cluster":"b","weight":1}]}`)))
+	}
+	f.txn(ops...)
+	for _, path := range []string{"/own", "/split"} {
+		first := ""
+		for i := range routes {
+			first += f.get(fmt.Sprint(path, i)).outcome(t)
+		}
+		if !strings.Contains(first, "a") || !strings.Contains(first, "b") {
+			t.Errorf("the first requests of the routes %s* went to %s", path, first)
+		}
 	}
 }
 

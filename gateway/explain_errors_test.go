@@ -310,6 +310,9 @@ func TestExplainNamesTheFailingPartOfASplit(t *testing.T) {
 	for range 4 {
 		f.get("/r")
 	}
+	if !f.explain("/r").Split[0].Chosen { // the rotation starts at random
+		f.get("/r")
+	}
 	testutil.Contains(t, f.explain("/r").Detail, "25% of the route's requests go to cluster bad, and fail with no_healthy_destination.")
 }
 

@@ -73,20 +73,20 @@ func TestExplainState(t *testing.T) {
 // Explain runs the same steps as a request, but changes no metric, round robin or limit.
 func TestExplainLeavesNoTrace(t *testing.T) {
 	f, h := start(t, ""), newHeldBackend(t)
-	f.put("gateway/clusters/a", `{"destinations":{"x":"`+h.url+`","y":"`+backend(t, "y")+`"},"resilience":{"circuitBreaker":{}}}`)
+	f.put("gateway/clusters/a", `{"destinations":{"x":"`+h.url+`","y":"`+serve(t, h.hold)+`"},"resilience":{"circuitBreaker":{}}}`)
 	f.put("gateway/clusters/b", `{"destinations":{"x":"`+backend(t, "b")+`"}}`)
 	f.put("gateway/routes/r", `{"path":"/r","cluster":"a","limits":{"maxConcurrent":1,"maxBodyBytes":"1KB"},"retry":{"attempts":2}}`)
 	f.put("gateway/routes/s", `{"path":"/s","split":[{"cluster":"a","weight":1},{"cluster":"b","weight":1}]}`)
 	first := f.occupy(h, "/r")
 
-	before := f.allSeries()
+	before, chosen := f.allSeries(), f.explainRequest("GET /s").Split[0].Chosen
 	for range 5 {
 		e := f.explainRequest("GET /r")
 		want := []exchange.StepReport{{Name: "maintenance"}, {Name: "limits", Refuses: true, Note: "1 of 1 requests in flight"}}
 		if e.Status != 503 || e.Code != "overloaded" || !slices.Equal(e.Steps, want) {
 			t.Errorf("a route at its limit: %+v", e)
 		}
-		if e := f.explainRequest("GET /s"); e.Status != 0 || !e.Split[0].Chosen {
+		if e := f.explainRequest("GET /s"); e.Status != 0 || e.Split[0].Chosen != chosen || e.Split[1].Chosen == chosen {
 			t.Errorf("a split: %+v", e)
 		}
 	}

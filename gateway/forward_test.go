@@ -156,8 +156,8 @@ func TestRoundRobin(t *testing.T) {
 	for range 6 {
 		got += f.get("/").seen(t).Backend
 	}
-	if got != "abcabc" {
-		t.Errorf("turns %s; want abcabc", got)
+	if len(got) != 6 || !strings.Contains("abcabcab", got) {
+		t.Errorf("turns %s; want a rotation of abcabc", got)
 	}
 }
 

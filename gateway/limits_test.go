@@ -26,15 +26,17 @@ type heldBackend struct {
 
 func newHeldBackend(t *testing.T) *heldBackend {
 	h := &heldBackend{began: make(chan struct{}, 100), release: make(chan struct{})}
-	h.url = serve(t, func(w http.ResponseWriter, r *http.Request) {
-		h.calls.Add(1)
-		h.began <- struct{}{}
-		select {
-		case <-h.release:
-		case <-r.Context().Done():
-		}
-	})
+	h.url = serve(t, h.hold)
 	return h
+}
+
+func (h *heldBackend) hold(_ http.ResponseWriter, r *http.Request) {
+	h.calls.Add(1)
+	h.began <- struct{}{}
+	select {
+	case <-h.release:
+	case <-r.Context().Done():
+	}
 }
 
 // occupy sends a request that waits at the backend. The channel gets the response status.

@@ -84,6 +84,18 @@ func (f *fixture) askFor(method, path string, fields ...string) int {
 	return response.StatusCode
 }
 
+// putStartingAt puts a route whose id and path are path, anew until its rotation starts at the address.
+func (f *fixture) putStartingAt(address, path, route string) {
+	f.t.Helper()
+	for range 100 {
+		if f.put("gateway/routes"+path, route); f.explain(path).Forward.Chosen == address {
+			return
+		}
+		f.delete("gateway/routes" + path)
+	}
+	f.t.Fatalf("the rotation of %s never starts at %s", path, address)
+}
+
 // The first destination fails in different ways. A POST is executed at most once (traefik#3285). Idempotent requests are
 // sent to the other destination as well, with their body if it was in memory.
 func TestRetry(t *testing.T) {
@@ -131,10 +143,10 @@ func TestRetry(t *testing.T) {
 					want.second, want.status = fmt.Sprintf("%s %s 2", tt.method, sent), 200
 				}
 				for within := 100 * time.Millisecond; ; within *= 4 {
-					path := fmt.Sprint("/r", routes) // each cluster begins with its first destination, which fails
+					path := fmt.Sprint("/r", routes)
 					routes++
 					policy := strings.Replace(retryAll, "1m", within.String(), 1)
-					f.put("gateway/routes"+path, strings.Replace(retrying(policy, bad.url, good.url), "/r", path, 1))
+					f.putStartingAt(bad.url, path, strings.Replace(retrying(policy, bad.url, good.url), "/r", path, 1))
 					response := f.askFor(tt.method, path, fields...)
 					got := attempts{strings.Join(bad.take(), ","), strings.Join(good.take(), ","), response}
 					if got == want {
@@ -155,7 +167,7 @@ func TestRetry(t *testing.T) {
 func TestRetryNeedsTheBody(t *testing.T) {
 	f := start(t, "")
 	bad, good := newRecorder(t, answering503), newRecorder(t, answering200)
-	f.put("gateway/routes/r", retrying(retryAll, bad.url, good.url))
+	f.putStartingAt(bad.url, "/r", retrying(retryAll, bad.url, good.url))
 	conn, err := net.Dial("tcp", f.address)
 	if err != nil {
 		t.Fatal(err)

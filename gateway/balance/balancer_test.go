@@ -74,7 +74,7 @@ func TestRoundRobinFollowsListOrder(t *testing.T) {
 		{nil, []int{-1}},
 		{[]int{0, 0}, []int{-1}},
 	} {
-		for _, policy := range []string{"", "roundRobin", "leastRequest"} {
+		for _, policy := range []string{"", "roundRobin"} {
 			b := balance.New(policy, "", targetsOf(tt.weights...))
 			got := picks(b, 0, len(tt.want))
 			if sorted := slices.Sorted(slices.Values(got)); tt.weights != nil && tt.weights[0] == 5 {
@@ -153,7 +153,7 @@ func checkShares(t *rapid.T, weights, picked []int, policy string) {
 	for i, weight := range weights {
 		share := float64(weight) / sum
 		most := n / 100
-		if policy != "roundRobin" && policy != "leastRequest" {
+		if policy != "roundRobin" {
 			most = 7*math.Sqrt(n*share*(1-share)) + 5 // plus 5 for very small shares
 		}
 		if math.Abs(got[i]-n*share) > most {
@@ -187,20 +187,16 @@ func TestSharesByWeightUnderLoad(t *testing.T) {
 	}
 }
 
-// leastReference is a reference implementation of leastRequest: it compares all targets one after another,
-// beginning at index first.
-func leastReference(targets []balance.Target, first int) int {
-	if targets[first].Load.Now() == 0 {
-		return first
+// leastReference returns the targets that leastRequest may pick: the idle ones, and those with the shortest wait.
+func leastReference(targets []balance.Target) (best []int) {
+	wait := func(t balance.Target) float64 { return float64(t.Load.Now()+1) / float64(t.Weight) }
+	least := math.Inf(1)
+	for _, t := range targets {
+		least = min(least, wait(t))
 	}
-	best, least := -1, math.Inf(1)
-	for step := range targets {
-		i := (first + step) % len(targets)
-		if targets[i].Weight == 0 {
-			continue
-		}
-		if wait := float64(targets[i].Load.Now()+1) / float64(targets[i].Weight); wait < least {
-			best, least = i, wait
+	for i, t := range targets {
+		if t.Weight > 0 && (t.Load.Now() == 0 || wait(t) == least) {
+			best = append(best, i)
 		}
 	}
 	return best
@@ -211,13 +207,30 @@ func TestLeastRequestMatchesReference(t *testing.T) {
 		weights := drawWeights(t, rapid.SampledFrom([]int{1, 3, 1_000_000}).Draw(t, "largest"))
 		targets := targetsOf(weights...)
 		setLoads(targets, rapid.SliceOfN(rapid.IntRange(0, 4), len(weights), len(weights)).Draw(t, "loads")...)
-		turns, least := balance.New("roundRobin", "", targets), balance.New("leastRequest", "", targets)
-		for turn := range uint64(50) {
-			if got, want := least.Pick(turn, nil), leastReference(targets, turns.Pick(turn, nil)); got != want {
-				t.Fatalf("turn %d: got %d, want %d", turn, got, want)
+		want := leastReference(targets)
+		for _, got := range picks(balance.New("leastRequest", "", targets), 0, 50) {
+			if !slices.Contains(want, got) {
+				t.Fatalf("got %d, want one of %v", got, want)
 			}
 		}
 	})
+}
+
+// Nodes with the same loads and the same count of picks must not all choose the same target.
+func TestLeastRequestBreaksTiesAtRandom(t *testing.T) {
+	for _, loads := range [][]int{{0, 0, 0}, {2, 2, 2}, {5, 5, 5, 0, 0, 0}, {5, 1, 5, 5, 1, 1}} {
+		targets := targetsOf(slices.Repeat([]int{1}, len(loads))...)
+		setLoads(targets, loads...)
+		b, got := balance.New("leastRequest", "", targets), make([]int, len(loads))
+		for range 9000 {
+			got[b.Pick(0, nil)]++
+		}
+		for _, i := range leastReference(targets) {
+			if got[i] < 2680 || got[i] > 3320 { // seven standard deviations
+				t.Errorf("loads %v: got %v picks, want about 3000 for each of the lowest", loads, got)
+			}
+		}
+	}
 }
 
 func TestPowerOfTwoPicksLessLoaded(t *testing.T) {

@@ -3,6 +3,7 @@ package names_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
@@ -11,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"grapevine/gateway/names"
 )
 
 // network is a fake network. delays holds the time after which an address answers. All
@@ -129,6 +132,26 @@ func TestDialFails(t *testing.T) {
 		}
 		if tried := strings.Fields(hosts.take()); len(tried) != 3 || slices.Compact(tried)[0] == "" {
 			t.Errorf("tried %q", tried)
+		}
+	})
+}
+
+func TestNodesBeginWithDifferentAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		z, first := &zone{}, map[string]bool{}
+		z.set(time.Minute, nil, "10.0.0.1", "10.0.0.2")
+		hosts := &network{delays: map[string]time.Duration{"10.0.0.1": 0, "10.0.0.2": 0}}
+		for range 40 {
+			n := names.New(names.Options{Dialer: new(net.Dialer), Host: "svc.example", Port: "80", Resolver: z, Logger: slog.New(slog.DiscardHandler), Drain: func(func(net.Addr) bool) int { return 0 }})
+			n.SetDial(hosts.dial)
+			if _, err := n.Dial(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			first[hosts.take()] = true
+			n.Close()
+		}
+		if len(first) != 2 {
+			t.Errorf("40 nodes began with %v", first)
 		}
 	})
 }

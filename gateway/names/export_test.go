@@ -9,3 +9,6 @@ import (
 func (n *Name) SetDial(dial func(ctx context.Context, network, address string) (net.Conn, error)) {
 	n.dial = dial
 }
+
+// StartAtFirstAddress replaces the random start of the rotation.
+func (n *Name) StartAtFirstAddress() { n.turn.Store(0) }

@@ -59,6 +59,7 @@ func watch(t *testing.T) *watched {
 		Host:   "svc.example", Port: "80", Resolver: w.zone,
 		Logger: slog.New(slog.NewTextHandler(w, nil)), Drain: w.drain,
 	})
+	w.StartAtFirstAddress()
 	t.Cleanup(w.Close)
 	return w
 }

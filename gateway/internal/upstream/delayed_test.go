@@ -188,6 +188,9 @@ func TestRetryPauses(t *testing.T) {
 		if got := f.get("/r"); got != 503 || len(a.at) != 3 || len(b.at) != 3 {
 			t.Fatalf("%d after %d and %d attempts; want 503 after 3 each", got, len(a.at), len(b.at))
 		}
+		if b.at[0].Before(a.at[0]) { // the rotation starts at random
+			a, b = b, a
+		}
 		for i, longest := range []time.Duration{50 * ms, 100 * ms} {
 			if pause := a.at[i+1].Sub(b.at[i].Add(ms)); pause < longest/2 || pause > longest {
 				t.Errorf("pause %d took %v; want %v to %v", i, pause, longest/2, longest)
