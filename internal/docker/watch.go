@@ -26,6 +26,7 @@ import (
 const resync = time.Minute
 
 // hostEvery is the interval at which the host's address is checked, because the agent may restart at another one.
+// Containers that could not be read are tried again as often.
 const hostEvery = 5 * time.Second
 
 // Config is the configuration of Run.
@@ -50,6 +51,7 @@ type watcher struct {
 	outage     reach.Outage
 	host       string
 	containers map[string]*tracked // by id
+	unread     map[string]error    // why the latest update of a container has failed, by id
 	announced  sync.WaitGroup
 }
 
@@ -72,6 +74,7 @@ func Run(ctx context.Context, config Config) error {
 		return err
 	}
 	w := &watcher{Config: config, log: cmp.Or(config.Announce.Logger, slog.Default()), engine: engine, containers: map[string]*tracked{}}
+	w.unread = map[string]error{}
 	defer w.announced.Wait()
 	defer func() {
 		for _, t := range w.containers {
@@ -119,8 +122,9 @@ func (w *watcher) follow(ctx context.Context) error {
 	for {
 		select {
 		case e := <-events:
-			err = w.handle(ctx, e)
+			w.handle(ctx, e)
 		case <-checkHost.C:
+			w.retry(ctx)
 			err = w.followHost(ctx)
 		case <-again.C:
 			if err := w.findHost(ctx); err != nil {
@@ -190,36 +194,56 @@ func (w *watcher) sync(ctx context.Context) error {
 	for id := range w.containers {
 		ids[id] = true
 	}
+	for id := range w.unread {
+		ids[id] = true
+	}
 	for id := range ids {
-		if err := w.update(ctx, id, event{}); err != nil {
-			return err
-		}
+		w.update(ctx, id, event{})
 	}
 	return nil
+}
+
+// retry updates the containers that could not be read. One for which the Engine hangs is left to the next resync, because
+// events wait meanwhile.
+func (w *watcher) retry(ctx context.Context) {
+	for id, err := range w.unread {
+		if !errors.Is(err, context.DeadlineExceeded) {
+			w.update(ctx, id, event{})
+		}
+	}
 }
 
 // handle updates the container of an event, and those that may use its network.
-func (w *watcher) handle(ctx context.Context, e event) error {
+func (w *watcher) handle(ctx context.Context, e event) {
 	id := e.container()
 	// A container joins its networks while it starts. Inspecting it would wait for that, and delay all other events.
 	if e.Type != "network" || w.containers[id] != nil {
-		if err := w.update(ctx, id, e); err != nil {
-			return err
-		}
+		w.update(ctx, id, e)
 	}
 	for other, t := range w.containers {
 		if t.shares && (t.owner == id || t.owner == "" && e.Action == "start") {
-			if err := w.update(ctx, other, event{}); err != nil {
-				return err
-			}
+			w.update(ctx, other, event{})
 		}
 	}
-	return nil
 }
 
-// update begins, changes or ends the announcement of a container, depending on the container's state. e is the event
+// update calls apply. A container that the Engine can't describe keeps its announcement, and doesn't stop the updates of
+// the others. If the Engine itself has failed, the stream of events ends too.
+func (w *watcher) update(ctx context.Context, id string, e event) {
+	err := w.apply(ctx, id, e)
+	if err == nil || ctx.Err() != nil {
+		delete(w.unread, id)
+		return
+	}
+	if w.unread[id] == nil {
+		w.log.Warn("a container can't be read, so its announcement is unchanged; trying again", "id", id, "err", err)
+	}
+	w.unread[id] = err
+}
+
+// apply begins, changes or ends the announcement of a container, depending on the container's state. e is the event
 // that caused the update, if any.
-func (w *watcher) update(ctx context.Context, id string, e event) error {
+func (w *watcher) apply(ctx context.Context, id string, e event) error {
 	c, err := w.engine.inspect(ctx, id)
 	t := w.containers[id]
 	if errors.Is(err, errNoContainer) {
