@@ -66,6 +66,11 @@ func (d *Discovery) destinations() (used, unused []Destination) {
 
 // WhyEmpty returns why a cluster without usable destinations has none.
 func (d *Discovery) WhyEmpty() string {
+	for _, c := range d.Copies {
+		if c.Skipped != "" && !c.Orphaned && !d.List.After(c.List) {
+			return fmt.Sprintf("%s lists no instance that can get requests: %s", d.Spec, c.Skipped)
+		}
+	}
 	if d.List != nil {
 		return fmt.Sprintf("%s lists no instance that can get requests, or the name is wrong", d.Spec)
 	}

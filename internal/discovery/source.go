@@ -28,11 +28,14 @@ const (
 
 // Instance is one copy of a service.
 type Instance struct {
-	// ID names the instance for operators, such as a pod's name. It is unique within a list, and does not change.
+	// ID names the instance for operators, such as a pod's name. It is unique within a list, and does not change. It is
+	// empty if it depends on an address that is unknown.
 	ID string
-	// Host is an IP address without brackets.
+	// Host is an IP address without brackets. It is empty if the lookup of Hostname has failed.
 	Host string
-	Port uint16
+	// Hostname is the name that was looked up for Host, if any.
+	Hostname string
+	Port     uint16
 	// Scheme is http or https if the source knows it, and otherwise empty.
 	Scheme string
 	// Weight is the share of the requests, relative to the others; 0: none.
@@ -43,9 +46,12 @@ type Instance struct {
 	Status          Status
 }
 
+// IsUnresolved reports whether the lookup of the instance's hostname has failed.
+func (i Instance) IsUnresolved() bool { return i.Host == "" && i.Hostname != "" }
+
 // Report receives either the complete list of a service, sorted by ID, or the reason why it is unknown. An empty list
-// without an error means that the source knows the service to have no instances. The receiver keeps the list. Report
-// must not block, or call the source.
+// without an error means that the source knows the service to have no instances. With [EntryErrors], the list is valid too,
+// even if it is empty. The receiver keeps the list. Report must not block, or call the source.
 type Report func(list []Instance, err error)
 
 // Source watches services in one system. T selects a service. A Source is safe for concurrent use.

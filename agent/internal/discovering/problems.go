@@ -13,7 +13,7 @@ import (
 // patience is how long a service may be without a watch before that is a problem. A takeover is shorter.
 const patience = 5 * time.Second
 
-// Problem is a cluster for which no node has the current list.
+// Problem is a cluster for which no node has the current list, or whose source has unusable entries.
 type Problem struct {
 	Cluster, Source string
 	// Reason names the service, the cause and the age of the list.
@@ -79,4 +79,34 @@ func (t *target) cause(now time.Time) string {
 		return "no live gateway is configured for " + t.source.name + setups[t.source.name]
 	}
 	return "no gateway that is configured for " + t.source.name + " reports it; if the cluster is in a file, such a gateway needs that file too"
+}
+
+// Skipped returns the clusters whose current list lacks unusable entries, or has old addresses, by cluster. Age and Lasting
+// are zero.
+func (w *Watcher) Skipped() (problems []Problem) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, t := range w.targets {
+		reason := t.skippedEntries()
+		for _, id := range t.clusters {
+			if reason != "" && !w.stopped && !strings.HasSuffix(id, baselineSuffix) {
+				problems = append(problems, Problem{Cluster: id, Source: t.source.name, Reason: fmt.Sprintf("%s: %s", t.spec, reason)})
+			}
+		}
+	}
+	slices.SortFunc(problems, func(a, b Problem) int { return cmp.Compare(a.Cluster, b.Cluster) })
+	return problems
+}
+
+// skippedEntries returns what the node with the current list says about single entries, or "".
+func (t *target) skippedEntries() string {
+	if t.isCurrent() {
+		return t.skipped
+	}
+	for _, c := range t.others {
+		if t.quality(c) == current {
+			return c.Skipped
+		}
+	}
+	return ""
 }

@@ -27,6 +27,7 @@ type target struct {
 	confirmed string    // digest of the list that the watch has reported; "": none, or it has failed since
 	found     bool      // a watch of this node has reported instances, even before a restart
 	problem   string    // why the watch fails
+	skipped   string    // the problems of single entries in the confirmed list
 	worded    time.Time // when problem was set
 	retry     time.Time // when to begin the watch again; zero: the source retries by itself
 
@@ -85,18 +86,17 @@ func (w *watch) isUnproven(now time.Time) bool {
 // receive takes a result of the watch. Only a result gives a list a new stamp, so a node that returns with an old list
 // can't replace a later one.
 func (t *target) receive(r report, refuses func(netip.AddrPort) bool, now time.Time) {
-	var list *lists.List
-	if r.err == nil {
-		list, r.err = lists.New(r.instances, refuses)
+	list, skipped, err := t.listOf(r, refuses)
+	// A source that lists only unusable entries knows the service.
+	emptied := err == nil && list.IsEmpty() && !t.list.IsEmpty() && (len(skipped) == 0 || len(r.instances) > 0)
+	if emptied && !t.found && t.spec.DNS != nil {
+		err = errUnknownName
 	}
-	if r.err == nil && list.IsEmpty() && !t.list.IsEmpty() && !t.found && t.spec.DNS != nil {
-		r.err = errUnknownName
+	if emptied && t.spec.Consul != nil && t.watch.isUnproven(now) {
+		err = errNotSettled
 	}
-	if r.err == nil && list.IsEmpty() && !t.list.IsEmpty() && t.spec.Consul != nil && t.watch.isUnproven(now) {
-		r.err = errNotSettled
-	}
-	if r.err != nil {
-		t.fail(r.err, now)
+	if err != nil {
+		t.fail(err, now)
 		return
 	}
 	if !t.isCurrent() || list.Digest != t.confirmed {
@@ -106,8 +106,25 @@ func (t *target) receive(r report, refuses func(netip.AddrPort) bool, now time.T
 		}
 		t.list = list
 	}
-	t.confirmed, t.problem, t.found = list.Digest, "", t.found || !list.IsEmpty()
+	t.confirmed, t.problem, t.skipped, t.found = list.Digest, "", "", t.found || !list.IsEmpty()
 	t.watch.reported = true
+	if len(skipped) > 0 {
+		t.skipped = lists.Problem(skipped)
+	}
+}
+
+// listOf returns the list of a report without a stamp, and the problems of single entries.
+func (t *target) listOf(r report, refuses func(netip.AddrPort) bool) (*lists.List, discovery.EntryErrors, error) {
+	skipped, valid := errors.AsType[discovery.EntryErrors](r.err)
+	if r.err != nil && !valid {
+		return nil, nil, r.err
+	}
+	list, err := lists.New(t.list.KeepAddresses(r.instances), refuses)
+	invalid, valid := errors.AsType[discovery.EntryErrors](err)
+	if err != nil && !valid {
+		return nil, nil, err
+	}
+	return list, slices.Concat(skipped, invalid), nil
 }
 
 func (t *target) fail(err error, now time.Time) {
@@ -200,6 +217,9 @@ func (w *Watcher) reconnect(s *source) {
 
 func (w *Watcher) decideCopy(t *target, now time.Time) (waits bool) {
 	own := lists.Copy{Owner: w.o.Node, List: t.list, Current: t.isCurrent(), Found: t.found, Problem: t.problem}
+	if own.Current {
+		own.Skipped = t.skipped
+	}
 	quality := t.quality(own)
 	stored, needless := false, quality == kept && t.list == nil
 	for _, c := range t.others {

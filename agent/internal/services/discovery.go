@@ -86,15 +86,22 @@ func (s *Set) gatewayIDs() (ids []kv.OwnerID) {
 // maxDiscoveryAlarms limits the alarms of each source, whose failure can affect thousands of clusters.
 const maxDiscoveryAlarms = 5
 
-func (s *Set) discoveryAlarms() (alarms []string) {
-	counts, problems := map[string]int{}, s.discovery.Problems()
+func (s *Set) discoveryAlarms() []string {
+	return append(
+		summarizeDiscovery(s.discovery.Problems(), "cluster %s can't discover its instances: %s", "in all, %d clusters can't discover their instances"),
+		summarizeDiscovery(s.discovery.Skipped(), "cluster %s has unusable entries in its source: %s", "in all, %d clusters have unusable entries in their sources")...)
+}
+
+// summarizeDiscovery returns alarms in the format one for the first problems, and in the format all if there are more.
+func summarizeDiscovery(problems []discovering.Problem, one, all string) (alarms []string) {
+	counts := map[string]int{}
 	for _, p := range problems {
 		if counts[p.Source]++; counts[p.Source] <= maxDiscoveryAlarms {
-			alarms = append(alarms, fmt.Sprintf("cluster %s can't discover its instances: %s", p.Cluster, p.Reason))
+			alarms = append(alarms, fmt.Sprintf(one, p.Cluster, p.Reason))
 		}
 	}
 	if len(problems) > len(alarms) {
-		alarms = append(alarms, fmt.Sprintf("in all, %d clusters can't discover their instances", len(problems)))
+		alarms = append(alarms, fmt.Sprintf(all, len(problems)))
 	}
 	return alarms
 }

@@ -13,8 +13,8 @@
 // at least every 30 s, to its lowest address, IPv4 first. The service's meta keys "version" and "region" set these fields.
 //
 // An instance whose checks pass is healthy with Weights.Passing, and one with a warning is healthy with Weights.Warning. An
-// instance is unhealthy if a check is critical, as while it or its node is in maintenance. A healthy instance
-// without a port or a usable address makes the list an error. Other such instances are left out.
+// instance is unhealthy if a check is critical, as while it or its node is in maintenance. An instance without a port or
+// an address is left out, and one whose hostname can't be looked up is unresolved. Both are reported as [discovery.EntryErrors].
 //
 // # Empty lists and errors
 //
@@ -40,7 +40,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -85,7 +84,7 @@ type Source struct {
 func New(o Options) (*Source, error) {
 	o.Settle = cmp.Or(o.Settle, discovery.SettleTime)
 	if o.Resolver == nil {
-		o.Resolver = net.DefaultResolver
+		o.Resolver = systemResolver{}
 	}
 	c, err := newClient(o)
 	if err != nil {
@@ -191,11 +190,11 @@ func (w *watch) update(ctx context.Context, wait time.Duration) error {
 		return nil
 	}
 	list, err := instances(ctx, w.source.Resolver, entries)
-	if err != nil {
-		return err
+	if ctx.Err() != nil { // it has made the lookups fail
+		return ctx.Err()
 	}
 	w.empty, w.nodes = len(entries) == 0, nodesOf(entries)
-	w.report(list, nil)
+	w.report(list, err)
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -61,23 +60,32 @@ func nodesOf(entries []entry) (nodes []string) {
 	return nodes
 }
 
+// instances returns the list. The error is nil or discovery.EntryErrors.
 func instances(ctx context.Context, resolver Resolver, entries []entry) (list []discovery.Instance, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
+	var skipped discovery.EntryErrors
+	hosts := lookUpHosts(ctx, resolver, entries)
 	for _, e := range entries {
 		i := discovery.Instance{
 			ID: escape.Line(e.Node.Node + "/" + e.Service.ID), Port: uint16(e.Service.Port),
 			Version: escape.Line(e.Service.Meta.Version), Region: escape.Line(e.Service.Meta.Region),
 		}
 		i.Status, i.Weight = e.state()
-		if i.Host, err = e.host(ctx, resolver); err == nil {
-			list = append(list, i)
-		} else if i.Status == discovery.Healthy {
-			return nil, fmt.Errorf("instance %.200s: %w", i.ID, err)
+		ip, name := e.address()
+		i.Host, i.Hostname = cmp.Or(ip, hosts[name].address), escape.Line(name)
+		switch {
+		case !e.hasPort():
+			skipped.Addf("instance %.200s: port %d: register it with a port from 1 to 65535", i.ID, e.Service.Port)
+			continue
+		case hosts[name].err != nil:
+			skipped.Addf("instance %.200s: the lookup of %.200q fails, so it keeps its last address, if any: %v", i.ID, name, hosts[name].err)
+		case i.Host == "":
+			skipped.Addf("instance %.200s: address %.200q: no such host; correct or deregister the instance", i.ID, name)
+			continue
 		}
+		list = append(list, i)
 	}
 	slices.SortStableFunc(list, func(a, b discovery.Instance) int { return strings.Compare(a.ID, b.ID) })
-	return slices.CompactFunc(list, func(a, b discovery.Instance) bool { return a.ID == b.ID }), nil
+	return slices.CompactFunc(list, func(a, b discovery.Instance) bool { return a.ID == b.ID }), skipped.Err()
 }
 
 func (e entry) state() (status discovery.Status, weight int) {
@@ -98,21 +106,13 @@ func (e entry) state() (status discovery.Status, weight int) {
 	return status, weight
 }
 
-// host returns the IP address of an instance, or an error if the address or the port is unusable.
-func (e entry) host(ctx context.Context, resolver Resolver) (string, error) {
-	if e.Service.Port < 1 || e.Service.Port > 65535 {
-		return "", fmt.Errorf("port %d: register it with a port from 1 to 65535", e.Service.Port)
+func (e entry) hasPort() bool { return e.Service.Port >= 1 && e.Service.Port <= 65535 }
+
+// address returns either the IP address or the hostname of an instance.
+func (e entry) address() (ip, hostname string) {
+	text := cmp.Or(e.Service.Address, e.Node.Address)
+	if ip, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil && ip.Zone() == "" {
+		return ip.Unmap().String(), ""
 	}
-	host := cmp.Or(e.Service.Address, e.Node.Address)
-	if ip, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil && ip.Zone() == "" {
-		return ip.Unmap().String(), nil
-	}
-	addresses, err := resolver.LookupNetIP(ctx, "ip", host)
-	if failed := new(net.DNSError); errors.As(err, &failed) {
-		err = errors.New(escape.Line(failed.Err)) // without the name, which is not escaped
-	}
-	if err != nil || len(addresses) == 0 {
-		return "", fmt.Errorf("address %.200q: %w; correct or deregister the instance", host, cmp.Or(err, errors.New("no such host")))
-	}
-	return slices.MinFunc(addresses, func(a, b netip.Addr) int { return a.Unmap().Compare(b.Unmap()) }).Unmap().WithZone("").String(), nil
+	return "", text
 }

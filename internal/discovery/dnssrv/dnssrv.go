@@ -4,8 +4,8 @@
 //
 // A name is complete, such as _http._tcp.shop.example.com: search domains and the hosts file are not used. CNAME records
 // are followed. The servers are those of /etc/resolv.conf unless others are given. They are tried in order, with a timeout
-// of 3 s for each query. A truncated response is requested again over TCP, which has room for 64 KiB. At most 32 names are
-// looked up at the same time.
+// of 3 s for each query, which is sent again every second. A truncated response is requested again over TCP, which has
+// room for 64 KiB. At most 32 services are looked up at the same time.
 //
 // A name is looked up again when the shortest TTL of its records ends, but after at least 1 s and at most 30 s.
 //
@@ -19,9 +19,10 @@
 //
 // # Empty lists and errors
 //
-// The list is empty if the name does not exist, has no SRV record, or has only the target ".". A timeout, any other response
-// code, a referral, port 0, or a target without an address is an error, never a shorter list. After a server has failed, only
-// an authoritative server can make the list empty: a public resolver that is listed as a fallback doesn't know private names.
+// The list is empty if the name does not exist or has no SRV record. A timeout, any other response code or a referral is an
+// error. A record with the target ".", port 0 or a target without an address is left out, and one whose target can't be
+// looked up is unresolved; both are reported as [discovery.EntryErrors]. After a server has failed, only an authoritative
+// server can say that records are absent: a public resolver that is listed as a fallback doesn't know private names.
 package dnssrv
 
 import (
@@ -46,6 +47,7 @@ import (
 const (
 	minTTL     = time.Second      // protects the servers; Consul and dnsmasq use a TTL of 0 by default
 	maxTTL     = 30 * time.Second // limits the delay of changes, as in gateway/names
+	retryAfter = 3 * time.Second  // after the lookup of a target has failed
 	maxLookups = 32
 	resolvConf = "/etc/resolv.conf"
 )
@@ -82,10 +84,13 @@ func (s *Source) Watch(target Target, report discovery.Report) (stop func()) {
 		discovery.Follow(ctx, func(ctx context.Context) error {
 			for {
 				list, ttl, err := s.lookUp(ctx, target.Name)
-				if err != nil {
+				if _, valid := errors.AsType[discovery.EntryErrors](err); err != nil && !valid {
 					return err
 				}
-				report(list, nil)
+				if ctx.Err() != nil { // it has made the lookups of targets fail
+					return ctx.Err()
+				}
+				report(list, err)
 				if !sleep.For(ctx, max(ttl, minTTL)) {
 					return ctx.Err()
 				}
@@ -100,7 +105,7 @@ func (s *Source) Watch(target Target, report discovery.Report) (stop func()) {
 // Close implements [discovery.Source].
 func (s *Source) Close() { s.watches.Close() }
 
-// lookUp returns the list from the first server that provides all of it.
+// lookUp returns the list from the first server that provides the SRV records. The error may be discovery.EntryErrors.
 func (s *Source) lookUp(ctx context.Context, name string) ([]discovery.Instance, time.Duration, error) {
 	if _, ok := dns.IsDomainName(name); !ok || name == "." {
 		return nil, 0, errors.New("not a DNS name; write it like _http._tcp.shop.example.com")
@@ -114,11 +119,11 @@ func (s *Source) lookUp(ctx context.Context, name string) ([]discovery.Instance,
 	}
 	defer s.lookups.Release()
 	var failures []string
-	for _, server := range servers {
-		l := lookup{dial: s.dial, server: server, fallback: len(failures) > 0, ttl: maxTTL}
+	for i, server := range servers {
+		l := lookup{dial: s.dial, server: server, later: servers[i+1:], fallback: len(failures) > 0, ttl: maxTTL}
 		list, err := l.instances(ctx, dns.Fqdn(name))
 		if err == nil {
-			return list, l.ttl, nil
+			return list, l.ttl, l.skipped.Err()
 		}
 		failures = append(failures, fmt.Sprintf("DNS server %s: %v", server, err))
 	}

@@ -11,11 +11,14 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"grapevine/internal/discovery"
 )
 
 const (
 	queryTimeout = 3 * time.Second
-	udpSize      = 1232 // fits into the smallest IPv6 packet, so it is never fragmented
+	resendAfter  = time.Second // a datagram or its response may be lost
+	udpSize      = 1232        // fits into the smallest IPv6 packet, so it is never fragmented
 	maxAliases   = 8
 )
 
@@ -23,8 +26,10 @@ const (
 type lookup struct {
 	dial     dialFunc
 	server   string
+	later    []string      // the servers after it, for the targets that it fails to look up
 	fallback bool          // an earlier server has failed
 	ttl      time.Duration // the shortest of the records used
+	skipped  discovery.EntryErrors
 }
 
 // records returns the records of name or of its canonical name, and the response that had them. No records and no error
@@ -83,6 +88,14 @@ func (l *lookup) absent(response *dns.Msg) error {
 	return nil
 }
 
+// checkAuthority returns nil if the server can be believed that a name has no records.
+func (l *lookup) checkAuthority(response *dns.Msg, name string) error {
+	if l.fallback && !response.Authoritative {
+		return fmt.Errorf("knows no records, but is only a fallback and not authoritative for %s", name)
+	}
+	return nil
+}
+
 // query returns a complete response with the code NOERROR or NXDOMAIN.
 func (l *lookup) query(ctx context.Context, name string, kind uint16) (*dns.Msg, error) {
 	response, err := l.exchange(ctx, "udp", new(dns.Msg).SetQuestion(name, kind).SetEdns0(udpSize, false))
@@ -115,6 +128,11 @@ func (l *lookup) exchange(ctx context.Context, network string, query *dns.Msg) (
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })() // the library only uses the deadline of a context
+	for wait := resendAfter; network == "udp" && wait < queryTimeout; wait += resendAfter {
+		// On the same socket, so that a late response to an earlier copy counts too. If the write fails, so does the read.
+		again := query.Copy()
+		defer time.AfterFunc(wait, func() { _ = (&dns.Conn{Conn: conn}).WriteMsg(again) }).Stop()
+	}
 	response, _, err := (&dns.Client{Timeout: queryTimeout}).ExchangeWithConnContext(limited, query, &dns.Conn{Conn: conn})
 	return response, err
 }

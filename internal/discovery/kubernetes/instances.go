@@ -15,24 +15,28 @@ import (
 
 const maxListedPorts = 20 // in an error
 
-// instances returns the list of a service from all its slices, in whatever order they are.
+// errSeveralPorts is a fault of the target, and not of the endpoints.
+var errSeveralPorts = errors.New("there are several ports")
+
+// instances returns the list of a service from all its slices, in whatever order they are. The error may be
+// discovery.EntryErrors.
 func instances(all []*slice, wanted string) ([]discovery.Instance, error) {
-	var unusable error
+	var skipped discovery.EntryErrors
 	hasEndpoints, hasPorts := false, false
 	for _, s := range all {
-		if s.err != nil {
-			return nil, s.err
-		}
-		unusable = cmp.Or(unusable, s.unusable)
+		skipped = append(skipped, s.skipped...)
 		hasEndpoints, hasPorts = hasEndpoints || len(s.endpoints) > 0, hasPorts || len(s.ports) > 0
 	}
 	// The slice of a Service without pods has no ports either.
-	if !hasEndpoints && (unusable != nil || !hasPorts) {
-		return nil, unusable
+	if !hasEndpoints && (len(skipped) > 0 || !hasPorts) {
+		return nil, skipped.Err()
 	}
 	matches, err := selectPort(all, wanted)
-	if err != nil {
+	if errors.Is(err, errSeveralPorts) && hasEndpoints {
 		return nil, err
+	}
+	if err != nil {
+		return nil, append(skipped, err.Error())
 	}
 	var found []candidate
 	for _, s := range all {
@@ -40,13 +44,15 @@ func instances(all []*slice, wanted string) ([]discovery.Instance, error) {
 			for _, e := range s.endpoints {
 				found = append(found, newCandidate(e, s.ports[i]))
 			}
+		} else if len(s.endpoints) > 0 {
+			skipped.Addf("the endpoints of EndpointSlice %.253q lack the port; check that their pods have the Service's targetPort", s.name)
 		}
 	}
 	list := distinct(found)
 	if len(list) > discovery.MaxInstances {
 		return nil, fmt.Errorf("%d endpoints exceed the limit of %d", len(list), discovery.MaxInstances)
 	}
-	return list, nil
+	return list, skipped.Err()
 }
 
 // selectPort returns a test for the wanted port, which at least one slice passes.
@@ -70,7 +76,7 @@ func selectPort(all []*slice, wanted string) (matches func(port) bool, err error
 	case has == "":
 		return nil, errors.New("its endpoints have no port; add one to the Service, and check that the pods have its targetPort")
 	case len(names) > 1:
-		return nil, fmt.Errorf("there are several ports; set port to one of %s", has)
+		return nil, fmt.Errorf("%w; set port to one of %s", errSeveralPorts, has)
 	case wanted == "":
 		return nil, fmt.Errorf("there is no TCP port, only %s", has)
 	case notNumber == nil:

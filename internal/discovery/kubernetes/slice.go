@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"unique"
 
@@ -60,8 +59,7 @@ type slice struct {
 	name, service string
 	ports         []port
 	endpoints     []endpoint
-	err           error // why the slice is invalid
-	unusable      error // why its endpoints are left out
+	skipped       discovery.EntryErrors // why endpoints are left out
 	size          int
 }
 
@@ -78,7 +76,7 @@ func (e *endpointSlice) compact() *slice {
 	s.size = sliceSize + len(s.name) + len(s.service)
 	if e.AddressType != "IPv4" && e.AddressType != "IPv6" {
 		if len(e.Endpoints) > 0 {
-			s.unusable = fmt.Errorf("EndpointSlice %.253q has addressType %.20q; only IPv4 and IPv6 are supported, so list host names as destinations", s.name, e.AddressType)
+			s.skip("EndpointSlice %.253q has addressType %.20q; only IPv4 and IPv6 are supported, so list host names as destinations", s.name, e.AddressType)
 		}
 		return s
 	}
@@ -89,9 +87,9 @@ func (e *endpointSlice) compact() *slice {
 			s.size += portSize + len(p.Name) + len(p.Protocol) + len(p.AppProtocol)
 		}
 	}
-	s.endpoints = make([]endpoint, len(e.Endpoints))
+	s.endpoints = make([]endpoint, 0, len(e.Endpoints))
 	s.size += endpointSize * len(e.Endpoints)
-	for i, from := range e.Endpoints {
+	for _, from := range e.Endpoints {
 		var text, pod string
 		if len(from.Addresses) > 0 {
 			text = from.Addresses[0] // the API gives further ones no meaning
@@ -101,15 +99,20 @@ func (e *endpointSlice) compact() *slice {
 		}
 		address, err := netip.ParseAddr(text)
 		if err != nil || address.Zone() != "" {
-			s.err = fmt.Errorf("EndpointSlice %.253q: %.60q is not an IP address", s.name, text)
-			break
+			s.skip("EndpointSlice %.253q: %.60q is not an IP address", s.name, text)
+			continue
 		}
 		if len(pod) > maxName || len(from.Zone) > maxName {
-			s.err = fmt.Errorf("EndpointSlice %.253q: the pod or zone of %s is longer than %d bytes", s.name, address, maxName)
-			break
+			s.skip("EndpointSlice %.253q: the pod or zone of %s is longer than %d bytes", s.name, address, maxName)
+			continue
 		}
-		s.endpoints[i] = endpoint{address.Unmap(), pod, unique.Make(from.Zone), from.Conditions.status()}
+		s.endpoints = append(s.endpoints, endpoint{address.Unmap(), pod, unique.Make(from.Zone), from.Conditions.status()})
 		s.size += len(pod) + len(from.Zone)
 	}
 	return s
+}
+
+func (s *slice) skip(format string, args ...any) {
+	s.skipped.Addf(format, args...)
+	s.size += len(s.skipped[len(s.skipped)-1])
 }

@@ -12,8 +12,8 @@
 // # Ports
 //
 // A target names a port of the Service, or gives the number on which the pods listen. That is the Service's targetPort,
-// not its port, which slices don't contain. The port may be omitted if there is only one TCP port. A port that no slice
-// has is an error, as is one for UDP or SCTP. If only some slices lack it, their endpoints are left out. The appProtocol
+// not its port, which slices don't contain. The port may be omitted if there is only one TCP port. Endpoints that lack
+// the port, or have it for UDP or SCTP, are left out and reported as [discovery.EntryErrors]. The appProtocol
 // https or kubernetes.io/wss means https; http, kubernetes.io/ws and kubernetes.io/h2c mean http.
 //
 // # Endpoints
@@ -26,7 +26,7 @@
 //	others                         unhealthy
 //
 // A pod with addresses of both families is used once, with IPv4. A pod or address that is in several slices is used once,
-// with its best status. Slices with addressType FQDN are left out; it is an error if a Service has no other endpoints.
+// with its best status. Endpoints without an IP address, as in slices with addressType FQDN, are left out and reported too.
 //
 // # Limits
 //

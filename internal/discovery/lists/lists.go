@@ -58,6 +58,7 @@ func digestOf(data []byte) string {
 type Instance struct {
 	ID       string         `json:"id"`
 	Address  netip.AddrPort `json:"address"`
+	Hostname string         `json:"hostname,omitempty"` // see KeepAddresses
 	Scheme   string         `json:"scheme,omitempty"`
 	Weight   int            `json:"weight"`
 	Priority uint16         `json:"priority,omitempty"`
@@ -80,29 +81,39 @@ type List struct {
 	encoded []byte
 }
 
-// New returns a list without a stamp. refused reports whether an address must not get requests.
+// New returns a list without a stamp. refused reports whether an address must not get requests. Invalid instances are left
+// out, and the list is then returned together with discovery.EntryErrors.
 func New(found []discovery.Instance, refused func(netip.AddrPort) bool) (*List, error) {
-	instances := make([]Instance, len(found))
-	for n, f := range found {
+	if len(found) > discovery.MaxInstances {
+		return nil, errTooMany
+	}
+	instances := make([]Instance, 0, len(found))
+	var invalid discovery.EntryErrors
+	for _, f := range found {
 		host, _ := netip.ParseAddr(f.Host)       // check rejects the zero address
 		id := strings.ReplaceAll(f.ID, "/", ":") // it is one segment of a path in the API
 		i := Instance{
 			ID: shorten(id, maxText), Address: netip.AddrPortFrom(host.Unmap(), f.Port), Scheme: f.Scheme, Weight: min(f.Weight, maxWeight),
 			Priority: f.Priority, Region: shorten(f.Region, maxText), Version: shorten(f.Version, maxText), Status: statuses[f.Status],
+			Hostname: shorten(f.Hostname, maxText),
 		}
 		if refused(i.Address) {
 			i.Status = Refused
 		}
-		instances[n] = i
-	}
-	if err := check(instances); err != nil {
-		return nil, err
+		if err := i.check(); err != nil {
+			invalid.Addf("%v", err)
+			continue
+		}
+		instances = append(instances, i)
 	}
 	encoded, err := json.Marshal(instances)
+	if err != nil {
+		return nil, err
+	}
 	if len(encoded) > maxBytes {
 		return nil, fmt.Errorf("the list of %d instances has more than %d bytes", len(instances), maxBytes)
 	}
-	return &List{Digest: digestOf(encoded), encoded: encoded}, err
+	return &List{Digest: digestOf(encoded), encoded: encoded}, invalid.Err()
 }
 
 // shorten returns a text as one printable line of up to most bytes.
@@ -111,18 +122,27 @@ func shorten(text string, most int) string {
 	return strings.ToValidUTF8(text[:min(len(text), most)], "")
 }
 
+var errTooMany = fmt.Errorf("the list has more than %d instances", discovery.MaxInstances)
+
 func check(instances []Instance) error {
 	if len(instances) > discovery.MaxInstances {
-		return fmt.Errorf("the list has more than %d instances", discovery.MaxInstances)
+		return errTooMany
 	}
-	odd := func(text string) bool { return text != shorten(text, maxText) }
 	for _, i := range instances {
-		switch {
-		case i.ID == "" || odd(i.ID) || odd(i.Region) || odd(i.Version) || i.Weight < 0 || i.Weight > maxWeight || !slices.Contains(statuses, i.Status):
-			return fmt.Errorf("instance %.80q has an invalid id, region, version, weight or status", i.ID)
-		case !i.Address.IsValid() || i.Address.Port() == 0 || i.Address.Addr().Zone() != "" || i.Scheme != "" && i.Scheme != "http" && i.Scheme != "https":
-			return fmt.Errorf("instance %.80q has an invalid address", i.ID)
+		if err := i.check(); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+func (i Instance) check() error {
+	odd := func(text string) bool { return text != shorten(text, maxText) }
+	switch {
+	case i.ID == "" || odd(i.ID) || odd(i.Region) || odd(i.Version) || i.Weight < 0 || i.Weight > maxWeight || !slices.Contains(statuses, i.Status):
+		return fmt.Errorf("instance %.80q has an invalid id, region, version, weight or status", i.ID)
+	case !i.Address.IsValid() || i.Address.Port() == 0 || i.Address.Addr().Zone() != "" || odd(i.Hostname) || i.Scheme != "" && i.Scheme != "http" && i.Scheme != "https":
+		return fmt.Errorf("instance %.80q has an invalid address", i.ID)
 	}
 	return nil
 }
@@ -165,6 +185,7 @@ type Copy struct {
 	Current  bool   // the node watches the service, and the source has confirmed List
 	Found    bool   // the node has itself received instances of the service before
 	Problem  string // why its watch fails, see the function Problem
+	Skipped  string // the entries that its current list lacks or has old addresses for, in the same form
 }
 
 // Problem returns an error as the text for Copy.Problem.
@@ -176,6 +197,7 @@ type head struct {
 	Current   bool            `json:"current,omitempty"`
 	Found     bool            `json:"found,omitempty"`
 	Problem   string          `json:"problem,omitempty"`
+	Skipped   string          `json:"skipped,omitempty"` // never together with Problem
 	Stamp     int64           `json:"stamp,omitempty"`
 	Digest    string          `json:"digest,omitempty"`
 	Instances json.RawMessage `json:"instances,omitempty"`
@@ -187,7 +209,7 @@ func (at Location) Head(owner kv.OwnerID) kv.Key { return kv.Key(string(at) + "/
 // Entries returns the keys of a copy. They must be written in this order, and before the previous ones are withdrawn.
 // Readers then switch from one complete list to the next with the last key.
 func (c Copy) Entries(target string) (entries []kv.Entry) {
-	key, h := Locate(target).Head(c.Owner), head{Target: shorten(target, maxText), Current: c.Current, Found: c.Found, Problem: c.Problem}
+	key, h := Locate(target).Head(c.Owner), head{Target: shorten(target, maxText), Current: c.Current, Found: c.Found, Problem: c.Problem, Skipped: c.Skipped}
 	if c.List != nil {
 		h.Stamp, h.Digest = c.List.Stamp, c.List.Digest
 	}
@@ -215,6 +237,7 @@ func (at Location) Read(view kv.View, known *List) (copies []Copy, latest *List)
 			continue
 		}
 		c := Copy{Owner: entry.Own.Owner, Orphaned: entry.Own.Orphaned, Current: h.Current, Found: h.Found, Problem: shorten(h.Problem, maxProblem)}
+		c.Skipped = shorten(h.Skipped, maxProblem)
 		if c.List = h.list(view, entry.Key, latest); c.List == nil && h.Digest != "" {
 			continue
 		}
