@@ -291,12 +291,40 @@ func TestClusterWithoutAFirstList(t *testing.T) {
 	})
 }
 
-func TestInvalidListIsAnError(t *testing.T) {
-	discover(t, inKubernetes, []bool{true}, func(t *testing.T, d discovering) {
+func TestUnusableEntriesAreSkipped(t *testing.T) {
+	for _, target := range []string{inKubernetes, `{"consul":{"service":"shop"}}`, `{"dns":{"srv":"_http._tcp.shop.test"}}`} {
+		discover(t, target, []bool{true, false}, func(t *testing.T, d discovering) {
+			d.await("a2", "none")
+			d.set(append(pods("b", 3), discovery.Instance{ID: "x", Host: "example.com", Port: 80}), discovery.EntryErrors{"y has no port"})
+			d.await("b3", "a2")
+			d.awaitAlarm("cluster shop has unusable entries", `instance "x" has an invalid address`, "y has no port")
+			d.set(nil, discovery.EntryErrors{"z has no port"})
+			d.await("none", "b3")
+			d.awaitAlarm("z has no port")
+			d.wantRefusal("z has no port")
+			d.set(pods("c", 1), nil)
+			d.await("c1", "none")
+			d.awaitWatcher(0)
+		})
+	}
+}
+
+func TestFailingLookupKeepsTheLastAddress(t *testing.T) {
+	discover(t, `{"consul":{"service":"shop"}}`, []bool{true, true}, func(t *testing.T, d discovering) {
 		d.await("a2", "none")
-		d.set([]discovery.Instance{{ID: "x", Host: "example.com", Port: 80}}, nil)
-		d.awaitAlarm(`instance "x" has an invalid address`)
-		d.hold("a2", time.Second)
+		list := pods("b", 3)
+		list[0].Hostname = "b.test"
+		d.set(list, nil)
+		d.await("b3", "a2")
+
+		list = pods("b", 5)
+		list[0].Host, list[0].Hostname = "", "b.test"
+		list[1].Host, list[1].Hostname = "", "new.test" // it has never had an address
+		d.set(list, discovery.EntryErrors{"two lookups fail"})
+		d.await("b4", "b3")
+		d.Nodes[0].Stop() // the node that takes over has never looked it up
+		d.hold("b4", 20*time.Second)
+		testutil.Contains(t, strings.Join(d.Nodes[1].Alarms(), "\n"), "two lookups fail")
 	})
 }
 

@@ -212,6 +212,24 @@ func TestEngineRestarts(t *testing.T) {
 	h.announced("shop/b http://10.0.0.1:1002", "shop/c http://10.0.0.1:1003")
 }
 
+func TestUnreadableContainerStopsNoOthers(t *testing.T) {
+	t.Parallel()
+	h := start(t)
+	h.docker.Run(shop("a", "1001"))
+	h.announced("shop/a http://10.0.0.1:1001")
+	broken := shop("a", "1009")
+	broken.Broken = true
+	h.docker.Run(broken)
+	h.docker.Run(shop("b", "1002"))
+	h.announced("shop/a http://10.0.0.1:1001", "shop/b http://10.0.0.1:1002")
+	h.logged("is unexpectedly nil")
+	if h.log.Count("containers can't be watched") > 0 {
+		t.Error("one container has ended the watch")
+	}
+	h.docker.Repair("a")
+	h.announced("shop/a http://10.0.0.1:1009", "shop/b http://10.0.0.1:1002")
+}
+
 // Each problem is logged once, and other containers are not affected.
 func TestProblemsAreLoggedOnce(t *testing.T) {
 	t.Parallel()

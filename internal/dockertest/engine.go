@@ -28,6 +28,7 @@ type Container struct {
 	Mode     string              // the network mode; empty: bridge
 	Health   string              // the result of the health check: starting, healthy or unhealthy; empty: the container has none
 	Signal   string              // the signal that stops it; empty: SIGTERM
+	Broken   bool                // inspecting it fails
 
 	status  string
 	started time.Time
@@ -145,6 +146,13 @@ func (e *Engine) SetHealth(id, health string) {
 	e.change(id, "health_status: "+health, nil, func(c *Container) { c.Health = health })
 }
 
+// Repair makes a broken container readable, without an event.
+func (e *Engine) Repair(id string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.containers[id].Broken = false
+}
+
 // Rename changes the name of a container.
 func (e *Engine) Rename(id, name string) {
 	e.change(id, "rename", nil, func(c *Container) { c.Name = name })
@@ -207,6 +215,7 @@ func (e *Engine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		path = "/" + rest
 	}
 	id, isContainer := strings.CutPrefix(path, "/containers/")
+	container := e.containers[strings.TrimSuffix(id, "/json")]
 	switch {
 	case r.Method != http.MethodGet:
 		respond(w, http.StatusMethodNotAllowed, map[string]any{"message": "only GET is expected"})
@@ -222,8 +231,10 @@ func (e *Engine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		respond(w, http.StatusOK, list)
 	case path == "/events":
 		e.stream(w, r)
-	case isContainer && e.containers[strings.TrimSuffix(id, "/json")] != nil:
-		respond(w, http.StatusOK, e.containers[strings.TrimSuffix(id, "/json")].inspect())
+	case isContainer && container != nil && container.Broken:
+		respond(w, http.StatusInternalServerError, map[string]any{"message": "RWLayer of container " + container.ID + " is unexpectedly nil"})
+	case isContainer && container != nil:
+		respond(w, http.StatusOK, container.inspect())
 	default:
 		respond(w, http.StatusNotFound, map[string]any{"message": "No such container: " + id})
 	}

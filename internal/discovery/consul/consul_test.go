@@ -23,12 +23,15 @@ import (
 	"grapevine/internal/testutil"
 )
 
-// hosts knows one name.
+// hosts knows one name, and fails for another.
 type hosts struct{}
 
 func (hosts) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
+	if host == "failing.test" {
+		return nil, &net.DNSError{Err: "server misbehaving", Name: host}
+	}
 	if host != "shop.test" {
-		return nil, &net.DNSError{Err: "no such host", Name: host}
+		return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
 	}
 	return []netip.Addr{netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("::ffff:192.0.2.2"), netip.MustParseAddr("192.0.2.3")}, nil
 }
@@ -93,8 +96,10 @@ func TestResponses(t *testing.T) {
 		{200, "", strings.TrimSuffix(oneEntry, "]"), "EOF"},
 		{200, "", "[" + strings.Repeat(entryAt("192.0.2.1", 80, "passing")+",", 10_001), "more than 10000 instances"},
 		{200, "", "[" + entryAt("shop.test", 80, "passing") + "," + entryAt("gone.test", 81, "critical") + "]", "[n/80 192.0.2.2:80 1 healthy]"},
-		{200, "", "[" + entryAt("gone\n", 80, "passing") + "]", `instance n/80: address "gone\n": no such host;`},
-		{200, "", "[" + entryAt("192.0.2.1", 0, "passing") + "]", "instance n/0: port 0"},
+		{200, "", "[" + entryAt("gone\n", 80, "passing") + "]", `[] skipped: instance n/80: address "gone\n": no such host;`},
+		{200, "", "[" + entryAt("192.0.2.1", 0, "passing") + "]", "[] skipped: instance n/0: port 0"},
+		{200, "", "[" + entryAt("192.0.2.1", 0, "passing") + "," + oneEntry[1:], "[n/80 192.0.2.1:80 1 healthy] skipped: instance n/0: port 0"},
+		{200, "", "[" + entryAt("failing.test", 81, "passing") + "," + oneEntry[1:], `[n/80 192.0.2.1:80 1 healthy, n/81 :81 1 healthy] skipped: instance n/81: the lookup of "failing.test" fails`},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			testutil.Contains(t, handler(func(w http.ResponseWriter, _ *http.Request) {

@@ -49,9 +49,9 @@ func TestRecordsOfDnsmasq(t *testing.T) {
 		"none.test":     "[]",
 		"missing.test":  "[]",
 		"a.test":        "[]",
-		"lost.test":     "the target missing.test. has no address",
-		"refused.test":  "address of a.example.: responded with REFUSED",
-		"portless.test": "has port 0",
+		"lost.test":     "[192.0.2.1:80 192.0.2.1:80 1 healthy] skipped: the target missing.test. has no address",
+		"refused.test":  "[:80 1 healthy, 192.0.2.1:80 192.0.2.1:80 1 healthy] skipped: the lookup of a.example. fails",
+		"portless.test": "[] skipped: the record for a.test. has port 0",
 		"shop.example":  `error: SRV records of "shop.example": DNS server ` + server.Address + ": responded with REFUSED",
 		"a..test":       "not a DNS name",
 	} {

@@ -27,7 +27,7 @@ func inMemory(t *testing.T, respond func(network string, response *dns.Msg) bool
 		client, server := net.Pipe()
 		go func() {
 			conn := dns.Conn{Conn: server}
-			if query, err := conn.ReadMsg(); err == nil {
+			for query, err := conn.ReadMsg(); err == nil; query, err = conn.ReadMsg() {
 				if response := new(dns.Msg).SetReply(query); respond(network, response) {
 					conn.WriteMsg(response)
 				}
@@ -52,6 +52,44 @@ func records(lines ...string) (all []dns.RR) {
 
 func complete(m *dns.Msg) {
 	m.Answer, m.Extra = records("s.test. SRV 0 1 80 a.test."), records("a.test. A 192.0.2.1", "other.test. A 192.0.2.9")
+}
+
+// withTarget is like complete, but adds a backup whose lookup gets the response code.
+func withTarget(m *dns.Msg, target string, code int) {
+	if m.Authoritative = true; m.Question[0].Name == target {
+		m.Rcode = code
+		return
+	}
+	complete(m)
+	m.Answer = append(m.Answer, records("s.test. SRV 10 1 80 "+target)...)
+}
+
+func TestLostQueryIsSentAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var queries atomic.Int32
+		source := inMemory(t, func(_ string, m *dns.Msg) bool { complete(m); return queries.Add(1) > 2 })
+		testutil.Contains(t, reporttest.Start(t, source, Target{"s.test"}).Next(), "[192.0.2.1:80")
+	})
+}
+
+func TestSilentTargetsDelayAListOnlyBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := inMemory(t, func(_ string, m *dns.Msg) bool {
+			if m.Question[0].Qtype != dns.TypeSRV {
+				return false
+			}
+			complete(m)
+			for i := range 400 {
+				m.Answer = append(m.Answer, records(fmt.Sprintf("s.test. SRV 0 1 80 %d.test.", i))...)
+			}
+			return true
+		})
+		began := time.Now()
+		list, _, _ := source.lookUp(t.Context(), "s.test")
+		if took := time.Since(began); took > 30*time.Second || len(list) != 401 || list[400].Host != "192.0.2.1" {
+			t.Errorf("got %d instances after %v", len(list), took)
+		}
+	})
 }
 
 func TestResponses(t *testing.T) {
@@ -83,6 +121,12 @@ func TestResponses(t *testing.T) {
 				"t.test.": records("t.test. CNAME u.test.", "u.test. SRV 0 1 80 a.test."),
 				"a.test.": records("a.test. CNAME b.test.", "b.test. A 192.0.2.1"),
 			}[m.Question[0].Name]
+		}},
+		{"target without an address", one + " skipped: the target gone.test. has no address", func(_ string, m *dns.Msg) { withTarget(m, "gone.test.", dns.RcodeNameError) }},
+		{"target whose lookup fails", "[:80 1 healthy@10, " + one[1:] + " skipped: the lookup of b.test. fails", func(_ string, m *dns.Msg) { withTarget(m, "b.test.", dns.RcodeServerFailure) }},
+		{"no usable target", "[] skipped: the target gone.test. has no address", func(_ string, m *dns.Msg) {
+			withTarget(m, "gone.test.", dns.RcodeNameError)
+			m.Answer = m.Answer[min(len(m.Answer), 1):]
 		}},
 		{"too many instances", "more than 10000 instances", func(_ string, m *dns.Msg) {
 			for i := range 101 {
@@ -174,7 +218,7 @@ func FuzzResponse(f *testing.F) {
 				t.Errorf("the error is not plain text: %q", err)
 			}
 			for _, i := range list {
-				if net.ParseIP(i.Host) == nil || slices.Contains([]int{int(i.Port), i.Weight}, 0) {
+				if net.ParseIP(i.Host) == nil && !i.IsUnresolved() || slices.Contains([]int{int(i.Port), i.Weight}, 0) {
 					t.Errorf("unusable instance: %+v", i)
 				}
 			}

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -30,7 +31,8 @@ func open(t testing.TB, kubeconfig string) *Source {
 
 // describe formats a report as one line.
 func describe(list []discovery.Instance, err error) string {
-	if err != nil {
+	_, valid := errors.AsType[discovery.EntryErrors](err)
+	if err != nil && !valid {
 		return "error: " + err.Error()
 	}
 	var parts []string
@@ -38,6 +40,9 @@ func describe(list []discovery.Instance, err error) string {
 		status := []string{"", "degraded", "draining", "unhealthy"}[i.Status]
 		words := []string{i.ID, net.JoinHostPort(i.Host, fmt.Sprint(i.Port)), i.Scheme, i.Region, status}
 		parts = append(parts, strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), " "))
+	}
+	if valid {
+		parts = append(parts, "skipped: "+err.Error())
 	}
 	return strings.Join(parts, "; ")
 }
@@ -77,6 +82,11 @@ func (r *reports) await(want string) {
 func (r *reports) awaitError(parts ...string) {
 	r.t.Helper()
 	testutil.Eventually(r.t, fmt.Sprintf("an error with %q", parts), func() bool { return len(r.log.Lines(append(parts, "error: ")...)) > 0 })
+}
+
+func (r *reports) awaitSkipped(parts ...string) {
+	r.t.Helper()
+	testutil.Eventually(r.t, fmt.Sprintf("skipped entries with %q", parts), func() bool { return len(r.log.Lines(append(parts, "skipped: ")...)) > 0 })
 }
 
 // wantOnly checks the lists that follow the first skip reports.

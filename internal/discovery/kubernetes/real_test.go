@@ -58,7 +58,7 @@ func TestRealAPIServer(t *testing.T) {
 	server.Apply(role("first", "list, watch"))
 	web.await("a 192.0.2.10:8080 east; b [2001:db8::11]:8080")
 	watch(t, source, Target{"default", "missing", ""}).await("")
-	watch(t, source, Target{"default", "web", "80"}).awaitError(`only "http" (8080)`)
+	watch(t, source, Target{"default", "web", "80"}).awaitSkipped(`only "http" (8080)`)
 	wantReachable(t, "192.0.2.10:8080", "[2001:db8::11]:8080")
 
 	set("more", kubetest.Endpoint{Address: "192.0.2.12", Pod: "c", Terminating: true})

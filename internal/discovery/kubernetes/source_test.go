@@ -101,7 +101,7 @@ func TestChanges(t *testing.T) {
 	late.want(listA)
 	late.stop()
 	late.stop()
-	watch(t, source, Target{"shop", "bad", ""}).awaitError("service shop/bad: ", "not an IP address")
+	watch(t, source, Target{"shop", "bad", ""}).awaitSkipped("service shop/bad: ", "not an IP address")
 	watch(t, source, Target{"bank", "web", ""}).awaitError("namespace bank: ", "403")
 
 	api.event("ADDED", sliceOf("2", "web", podA, podB))

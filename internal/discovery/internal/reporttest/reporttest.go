@@ -2,6 +2,7 @@
 package reporttest
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -14,7 +15,7 @@ import (
 )
 
 // Watch has the reports of one watch as text. An error begins with "error: ". A list has the form
-// "[ID ADDRESS WEIGHT STATUS REGION VERSION, ...]".
+// "[ID ADDRESS WEIGHT STATUS REGION VERSION, ...]", and is followed by " skipped: " and its entry errors, if any.
 type Watch struct {
 	Stop func()
 	t    testing.TB
@@ -48,7 +49,9 @@ func (w *Watch) record(list []discovery.Instance, err error) {
 		items = append(items, strings.TrimSpace(item))
 	}
 	text := "[" + strings.Join(items, ", ") + "]"
-	if err != nil {
+	if _, valid := errors.AsType[discovery.EntryErrors](err); valid {
+		text += " skipped: " + err.Error()
+	} else if err != nil {
 		text = "error: " + err.Error()
 	}
 	w.mu.Lock()
@@ -89,7 +92,7 @@ func (w *Watch) Await(part string) (report string) {
 // NeverEmpty fails the test if an empty list has been reported.
 func (w *Watch) NeverEmpty() {
 	w.t.Helper()
-	if slices.Contains(w.All(), "[]") {
+	if slices.ContainsFunc(w.All(), func(report string) bool { return strings.HasPrefix(report, "[]") }) {
 		w.t.Error("an empty list was reported")
 	}
 }
