@@ -122,7 +122,9 @@ func (c *compiler) subsetStep(r *route) exchange.Step {
 		live := c.clustered.Get(plan.ClusterPrefix + planned.ID)
 		return live.HasSubsets()
 	}
-	if r.cluster.HasSubsets() || slices.ContainsFunc(r.planned.Split, hasSubsets) {
+	// A tenant's own cluster checks the requests that it gets, but a hit in the cache doesn't reach it.
+	tenantsCached := r.cache != nil && c.tenancy != nil
+	if tenantsCached || r.cluster.HasSubsets() || slices.ContainsFunc(r.planned.Split, hasSubsets) {
 		return exchange.Step{Name: "version and endpoint", Request: func(x *exchange.Exchange) bool { return r.target(x).Admit(x, r.planned) }}
 	}
 	return exchange.Step{}
