@@ -2,6 +2,7 @@ package action
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"grapevine/gateway/exchange"
@@ -27,7 +28,7 @@ func NewRestore(r *spec.Route, own []string) exchange.Step {
 }
 
 func (r *restore) apply(x *exchange.Exchange) {
-	if x.Destination == "" { // the gateway's own responses already have paths for clients
+	if responder(x) == "" { // the gateway's own responses already have paths for clients
 		return
 	}
 	for i := range x.Response.Fields {
@@ -44,6 +45,9 @@ func (r *restore) apply(x *exchange.Exchange) {
 		}
 	}
 }
+
+// responder returns the destination that has sent the response, or "".
+func responder(x *exchange.Exchange) string { return cmp.Or(x.Response.StoredFrom, x.Destination) }
 
 // split splits the client's path into the removed segments and the rest. The removed segments are the PathPrefix and
 // the segments that the route removes.
@@ -111,8 +115,8 @@ func isName(reference []byte) bool {
 // isBackend reports whether an authority is the destination that responded. Servers also refer to themselves by
 // the Host or X-Forwarded-Host of the request, with the port of either side.
 func isBackend(x *exchange.Exchange, scheme, authority []byte) bool {
-	_, destination, _ := bytes.Cut([]byte(x.Destination), []byte("://"))
-	if _, ok := spec.Address(x.Destination).Socket(); ok {
+	_, destination, _ := bytes.Cut([]byte(responder(x)), []byte("://"))
+	if _, ok := spec.Address(responder(x)).Socket(); ok {
 		destination = []byte(spec.SocketHost)
 	}
 	host, port := hostPort(scheme, authority)

@@ -112,7 +112,7 @@ func (p *Pages) replaces(x *exchange.Exchange) bool {
 	if x.Reason != "" {
 		return string(x.Response.Fields.Get("Content-Type")) == exchange.ProblemType
 	}
-	return p.backends && x.Attempts > 0
+	return p.backends && (x.Attempts > 0 || x.Response.StoredFrom != "")
 }
 
 // prefersHTML reports whether the client is a browser that shows a page. Scripts and other programs accept any type, or

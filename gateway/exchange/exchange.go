@@ -227,6 +227,9 @@ type Response struct {
 	Correlated bool
 	// Routed is set after the steps of a route have handled the response.
 	Routed bool
+	// StoredFrom is the destination that has sent a response which comes from the gateway's cache, otherwise "". Steps
+	// must treat such a response like a forwarded one, although the exchange may have no attempt.
+	StoredFrom string
 
 	phrase   []byte
 	phraseOf int // the status that phrase belongs to
@@ -299,7 +302,7 @@ func (x *Exchange) DropResponse() {
 		r.Body.Close()
 	}
 	r.Status, r.SentStatus, r.Fields, r.Body, r.ContentLength, r.Trailers = 0, 0, x.responseFields(), nil, 0, nil
-	r.Correlated, r.Routed = false, false
+	r.Correlated, r.Routed, r.StoredFrom = false, false, ""
 	r.SetPhrase(nil)
 }
 

@@ -42,6 +42,8 @@ type entry struct {
 	note string
 
 	status   int
+	phrase   []byte
+	from     string // the destination
 	fields   exchange.Fields
 	body     []byte
 	modified time.Time
@@ -70,7 +72,7 @@ func (e *entry) isUseless() bool {
 // weight returns the bytes that the entry keeps in memory.
 func (e *entry) weight() uint32 {
 	const bookkeeping = 200 // in otter and in the index
-	n := bookkeeping + int(unsafe.Sizeof(*e)+unsafe.Sizeof(link{})) + len(e.key) + len(e.at.Host) + len(e.at.Path) + len(e.at.Query) + len(e.note) + cap(e.body)
+	n := bookkeeping + int(unsafe.Sizeof(*e)+unsafe.Sizeof(link{})) + len(e.key) + len(e.at.Host) + len(e.at.Path) + len(e.at.Query) + len(e.note) + len(e.phrase) + cap(e.body)
 	for _, f := range e.fields {
 		n += int(unsafe.Sizeof(f)) + len(f.Name) + len(f.Value)
 	}
@@ -241,10 +243,15 @@ func cloneFields(fields exchange.Fields) exchange.Fields {
 	return clone
 }
 
-// updated returns the fields of the entry after a 304 (RFC 9111 §3.2). Those that describe the stored bytes stay.
-func (e *entry) updated(by exchange.Fields) exchange.Fields {
+// updated returns the fields of the entry after a 304 of a destination (RFC 9111 §3.2). Those that describe the stored
+// bytes stay.
+func (e *entry) updated(by exchange.Fields, from string) exchange.Fields {
+	fixed := []string{"ETag", "Content-Encoding", "Content-Range", "Content-MD5"}
+	if from != e.from { // restorePaths finds only one destination's address in them
+		fixed = append(fixed, "Location", "Content-Location")
+	}
 	by = slices.DeleteFunc(slices.Clone(by), func(f exchange.Field) bool {
-		return slices.ContainsFunc([]string{"ETag", "Content-Encoding", "Content-Range", "Content-MD5"}, func(name string) bool { return exchange.EqualName(f.Name, name) })
+		return slices.ContainsFunc(fixed, func(name string) bool { return exchange.EqualName(f.Name, name) })
 	})
 	kept := slices.DeleteFunc(slices.Clone(e.fields), func(f exchange.Field) bool {
 		// The gateway may have added a name to the Vary of the 304, which must not replace the backend's names.

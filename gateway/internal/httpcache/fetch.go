@@ -247,7 +247,7 @@ func (f *fetch) decide() {
 	status, fields := r.Status, r.Fields
 	validated := status == http.StatusNotModified && f.stale != nil
 	if validated {
-		status, fields, f.length = f.stale.status, f.stale.updated(fields), int64(len(f.stale.body))
+		status, fields, f.length = f.stale.status, f.stale.updated(fields, f.destination), int64(len(f.stale.body))
 	} else if r.Body == nil || status == http.StatusNoContent {
 		f.length = 0
 	}
@@ -268,13 +268,14 @@ func (f *fetch) decide() {
 	}
 	if why == "" || validated {
 		f.entry, f.cookies = e, e.detach()
+		e.phrase, e.from = bytes.Clone(r.Phrase()), f.destination
 		e.key, e.scope, e.at, e.aliases = f.url, f.scope, f.at, f.aliases
 		if len(e.vary) > 0 {
 			e.key = string(f.policy.appendVariant([]byte(f.url), e.vary, f.x))
 		}
 	}
 	if validated {
-		e.body, f.whole = f.stale.body, true
+		e.phrase, e.from, e.body, f.whole = f.stale.phrase, f.stale.from, f.stale.body, true
 	}
 	if why != "" || validated {
 		defer close(f.ended)

@@ -32,6 +32,8 @@ func (l *lookup) respondHead(e *entry, age time.Duration, length int64) bool {
 	const spare = 12 // for the fields of later steps
 	l.fields = append(l.fields, make(exchange.Fields, spare)...)
 	r.Status, r.Fields, r.ContentLength = e.status, l.fields[:len(l.fields)-spare], length
+	r.StoredFrom = e.from
+	r.SetPhrase(e.phrase)
 	if e.status/100 == 2 && isKnown(x.Request.Fields, e.fields) {
 		r.Status = http.StatusNotModified
 		return false
