@@ -3,7 +3,11 @@ package gateway
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -60,11 +64,9 @@ func (c *compiler) useCache(r, before *route) {
 	if r.planned.Blocked || !s.Cache.IsEnabled() {
 		return
 	}
-	o := httpcache.Route{
-		ID: r.id, Cluster: r.target, Send: func(x *exchange.Exchange) { r.send(x) },
-		Identifies:      s.ForwardAuth != nil || len(s.Steps) > 0, // these steps may check callers without naming them
-		IdentityHeaders: identity.NewNames(append(c.plan.Settings.Identity.Reserved(), "Authorization", "X-API-Key")...),
-	}
+	o := httpcache.Route{ID: r.id, Cluster: r.target, Send: func(x *exchange.Exchange) { r.send(x) }}
+	c.describeCallers(&o, r.planned)
+	c.describeOwnFields(&o, r.planned)
 	if t := c.plan.Settings.Tenancy; t != nil {
 		o.TenantHeader = t.HeaderName()
 	}
@@ -73,6 +75,40 @@ func (c *compiler) useCache(r, before *route) {
 		same = before.cache
 	}
 	r.cache = c.gateway.responses.NewPolicy(s.Cache, o, same)
+}
+
+// describeCallers tells the cache how a route identifies its callers.
+func (c *compiler) describeCallers(o *httpcache.Route, r *plan.Route) {
+	s, carriers := r.Spec, []string{"Authorization", "X-API-Key"}
+	o.Identifies = s.ForwardAuth != nil || len(s.Steps) > 0 // these steps may check callers without naming them
+	o.IdentityHeaders = identity.NewNames(append(c.plan.Settings.Identity.Reserved(), carriers...)...)
+	if o.Consumers = s.Credentials != nil; o.Consumers && s.Credentials.APIKey != nil {
+		carriers, o.KeyQuery = append(carriers, string(s.Credentials.APIKey.Header)), s.Credentials.APIKey.Query
+	}
+	o.CredentialHeaders = identity.NewNames(append(carriers, "DPoP")...)
+	if s.Auth != nil {
+		o.TokenQuery = s.Auth.TokenQuery
+	}
+	if usesLogin(s) {
+		for _, p := range c.logins() {
+			o.Sessions = append(o.Sessions, []byte(p.Cookie))
+		}
+	}
+	o.RemovesFields = o.Identifies || o.Consumers || r.Tokens != nil || len(r.Steps) > 0 || s.ForwardAuthorization != nil || s.Changes != nil && s.Changes.Request != nil
+}
+
+// describeOwnFields tells the cache which fields a route adds to its requests.
+func (c *compiler) describeOwnFields(o *httpcache.Route, r *plan.Route) {
+	if r.Spec.Changes == nil || r.Spec.Changes.Request == nil {
+		return
+	}
+	var values []string
+	for _, own := range []map[spec.HeaderName]spec.HeaderValue{r.Spec.Changes.Request.Set, r.Spec.Changes.Request.Append} {
+		for _, name := range slices.Sorted(maps.Keys(own)) {
+			o.OwnFields, values = append(o.OwnFields, string(name)), append(values, own[name].WithSecrets(c.plan.HeaderSecret))
+		}
+	}
+	o.Secrets = sha256.Sum256(fmt.Appendf(nil, "%q", values))
 }
 
 // contentOf encodes a route without the fields that are known not to change its responses.

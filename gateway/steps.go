@@ -61,6 +61,8 @@ func (c *compiler) steps(r *route) *program {
 		c.limits(r, s),
 		c.clientAddresses(r, s),
 		c.rateLimit(s, beforeIdentity),
+		// Before the first step that removes a credential.
+		r.cache.RecordStep(),
 		// Session cookies are removed before the request is sent to a backend or an authentication service.
 		c.stripSessions(s),
 	}, c.customSteps(r.planned, beforeIdentity), callers, identified, c.customSteps(r.planned, afterIdentity), exchange.Steps{
@@ -79,8 +81,8 @@ func (c *compiler) steps(r *route) *program {
 		r.unlessCached(g.maintenance.OfCluster),
 		// Before the transforms, because the response to TRACE is the request as received.
 		headers.MaxForwards,
-		// Before the transforms, whose parameters are for the backend.
-		r.cache.QueryStep(),
+		// Before the transforms, whose parameters and cookies are for the backend.
+		r.cache.FilterStep(),
 		action.NewRequest(s),
 		// After the transforms, because endpoints have the paths that the instances receive.
 		c.subsetStep(r),

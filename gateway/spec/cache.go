@@ -17,6 +17,8 @@ type Cache struct {
 	IgnoreQuery          []string     `json:"ignoreQuery,omitzero" doc:"instead of query: the parameters that are removed, such as utm_*, or * for all"`
 	Headers              []HeaderName `json:"headers,omitzero" doc:"request headers in the key, in addition to those that the response's Vary names"`
 	Cookies              []string     `json:"cookies,omitzero" doc:"names of the cookies in the key"`
+	IgnoreCookies        []string     `json:"ignoreCookies,omitzero" since:"3" doc:"cookies that are removed from GET and HEAD requests, such as _ga*, or * for all; those in cookies and the cookie for affinity stay"`
+	PerCaller            bool         `json:"perCaller,omitzero" since:"3" doc:"keep a copy for each credential, also of private responses; not for callers whom only forward authentication or a custom step identifies"`
 }
 
 // DefaultCacheResponse is the default of Cache.MaxResponseBytes.
@@ -48,6 +50,8 @@ func (z *Cache) check(c *checks) {
 	checkKeyNames(c, "query", z.Query, parameter, "must be the name of a parameter, with a * only at its end")
 	checkKeyNames(c, "ignoreQuery", z.IgnoreQuery, parameter, "must be the name of a parameter, with a * only at its end")
 	checkKeyNames(c, "cookies", z.Cookies, tokenSyntax.MatchString, "is not the name of a cookie")
+	checkKeyNames(c, "ignoreCookies", z.IgnoreCookies, func(name string) bool { return tokenSyntax.MatchString(name) && parameter(name) },
+		"must be the name of a cookie, with a * only at its end")
 	checkKeyNames(c, "headers", z.Headers, func(name string) bool {
 		return !strings.EqualFold(name, "Cookie") && !isHost(name) && !isHopHeader(name)
 	},

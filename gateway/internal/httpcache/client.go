@@ -29,7 +29,7 @@ func (c *client) await(stale *entry) bool {
 		return true
 	}
 	e := f.entry
-	if !c.leads && (!f.shared || !e.isFresh() || e.key != string(l.policy.appendVariant(l.key[:l.url], e.vary, x))) {
+	if !c.leads && (!f.shared || !e.isFresh() || e.key != string(l.appendVariant(l.key[:l.url], e.vary))) {
 		e = nil
 	}
 	// A response that has begun can't be replaced if its body breaks off.

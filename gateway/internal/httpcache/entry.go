@@ -31,6 +31,7 @@ const (
 	anonymous  audience = iota // any response that HTTP allows
 	withCookie                 // the backend must give it a lifetime
 	identified                 // the backend must mark it as shareable
+	oneCaller                  // the key has the credential, so private responses are allowed too
 )
 
 // entry is a stored response. It is immutable once it is stored. There are two other kinds, without a status: the Vary
@@ -100,7 +101,7 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 	switch {
 	case c.noStore:
 		why = "it has Cache-Control: no-store"
-	case c.private:
+	case c.private && who != oneCaller:
 		why = "it has Cache-Control: private"
 	case !isStorable(status, c) || !isHeuristic(status) && !c.public && !hasLifetime(fields, c):
 		why = fmt.Sprintf("it has the status %d", status)
@@ -112,12 +113,15 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 		why = "it is an event stream"
 	case e.audience < who && who == identified:
 		why = "the request has an identity, and the response has neither public nor s-maxage in Cache-Control"
-	case e.audience < who:
+	case e.audience < who && who == withCookie:
 		why = "the request has a cookie that is not in the key, and the response has no lifetime of its own"
 	case setsCookie(fields, affinity) && (e.audience == anonymous || e.lifetime == 0):
 		why = "it sets a cookie, and has no lifetime of its own"
 	case e.isUseless():
 		why = "it has no lifetime left, and neither ETag nor Last-Modified"
+	}
+	if who == oneCaller {
+		e.audience = oneCaller
 	}
 	return e, why
 }
@@ -137,7 +141,7 @@ func (p *Policy) setTimes(e *entry, c control, delay time.Duration, who audience
 		e.lifetime = c.maxAge
 	case own:
 		e.lifetime = max(0, dateOf(e.fields, "Expires").Sub(date)) // an invalid date is in the past
-	case who != anonymous:
+	case who == withCookie || who == identified:
 	case p.spec.Lifetime > 0:
 		e.lifetime = time.Duration(p.spec.Lifetime)
 	case !e.modified.IsZero():

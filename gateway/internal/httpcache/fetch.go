@@ -31,11 +31,10 @@ const (
 // fetch is a request to the backend whose response may be stored. It has its own exchange and goroutine, so that it
 // doesn't depend on the client that has started it, which is its leader.
 type fetch struct {
-	policy     *Policy
+	request    // of the leader
 	x          *exchange.Exchange
 	cancel     context.CancelFunc
 	url        string // the key without a variant
-	who        audience
 	affinity   string
 	stale      *entry // the response that it replaces, or nil
 	background bool   // it has no leader
@@ -130,11 +129,11 @@ func (l *lookup) refresh(stale *entry) {
 func (l *lookup) newFetch(stale *entry) *fetch {
 	from, x := l.x, new(exchange.Exchange)
 	f := &fetch{
-		policy: l.policy, x: x, url: string(l.key[:l.url]), slot: string(l.slot()), who: l.who, affinity: l.cluster.AffinityCookie(), stale: stale,
+		request: l.detached(), x: x, url: string(l.key[:l.url]), slot: string(l.slot()), affinity: l.cluster.AffinityCookie(), stale: stale,
 		head: make(chan struct{}), ended: make(chan struct{}), released: make(chan error, 1),
 	}
 	f.scope = l.policy.scope
-	f.at, _ = purge.LocationOf(from.AskedHost, from.Asked) // the request has been routed by them
+	f.at, _ = f.locate(from.AskedHost, from.Asked) // the request has been routed by them
 	f.aliases = forwardedHosts(from.Request.Fields, f.at.Host)
 	var ctx context.Context
 	ctx, f.cancel = context.WithCancel(l.policy.cache.ctx)
@@ -271,7 +270,7 @@ func (f *fetch) decide() {
 		e.phrase, e.from = bytes.Clone(r.Phrase()), f.destination
 		e.key, e.scope, e.at, e.aliases = f.url, f.scope, f.at, f.aliases
 		if len(e.vary) > 0 {
-			e.key = string(f.policy.appendVariant([]byte(f.url), e.vary, f.x))
+			e.key = string(f.appendVariant([]byte(f.url), e.vary))
 		}
 	}
 	if validated {

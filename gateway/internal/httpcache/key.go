@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/identity"
 	"grapevine/gateway/internal/headers"
+	"grapevine/internal/purge"
 )
 
 // maxKey is the maximum length of a key without the values for Vary.
@@ -20,13 +21,21 @@ type scope struct {
 	id             uint64
 	route          string
 	query, ignored []string
+	credentials    []string // the parameters with an API key or a token
 }
 
-func (s *scope) filters() bool { return len(s.query)+len(s.ignored) > 0 }
+// filters reports whether appendTarget may remove parameters.
+func (s *scope) filters() bool { return s.filtersKey() || len(s.credentials) > 0 }
 
-// appendTarget appends a target without the parameters that are not in the key. An ambiguous query stays as it is.
-func (s *scope) appendTarget(b, target []byte) []byte {
-	if !s.filters() {
+func (s *scope) filtersKey() bool { return len(s.query)+len(s.ignored) > 0 }
+
+func (s *scope) keys(p exchange.Parameter) bool {
+	return lists(s.query, p) || len(s.query) == 0 && !lists(s.ignored, p)
+}
+
+// appendKeyed appends a target without the parameters that are not in the key. An ambiguous query stays as it is.
+func (s *scope) appendKeyed(b, target []byte) []byte {
+	if !s.filtersKey() {
 		return append(b, target...)
 	}
 	path, raw, _ := bytes.Cut(target, []byte("?"))
@@ -36,11 +45,37 @@ func (s *scope) appendTarget(b, target []byte) []byte {
 	}
 	b, separator := append(b, path...), byte('?')
 	for parameter := range query.All() {
-		if lists(s.query, parameter) || len(s.query) == 0 && !lists(s.ignored, parameter) {
+		if s.keys(parameter) {
 			b, separator = append(append(b, separator), parameter.Raw...), '&'
 		}
 	}
 	return b
+}
+
+// appendTarget appends a target as purges compare it: like appendKeyed, and without credentials.
+func (s *scope) appendTarget(b, target []byte) []byte {
+	return s.appendKeyed(b, s.withoutCredentials(target))
+}
+
+// withoutCredentials also removes them from an ambiguous query, because locations are sent to other nodes.
+func (s *scope) withoutCredentials(target []byte) []byte {
+	path, query, found := bytes.Cut(target, []byte("?"))
+	if !found || len(s.credentials) == 0 {
+		return target
+	}
+	b, separator := bytes.Clone(path), byte('?')
+	for parameter := range bytes.SplitSeq(query, []byte("&")) {
+		raw, _, _ := bytes.Cut(parameter, []byte("="))
+		if name, _ := url.QueryUnescape(string(raw)); len(parameter) > 0 && !slices.Contains(s.credentials, name) {
+			b, separator = append(append(b, separator), parameter...), '&'
+		}
+	}
+	return b
+}
+
+// locate returns the location of a request for purges.
+func (s *scope) locate(authority, target []byte) (purge.Location, error) {
+	return purge.LocationOf(authority, s.withoutCredentials(target))
 }
 
 func lists(patterns []string, p exchange.Parameter) bool {
@@ -72,25 +107,31 @@ func (l *lookup) readRequest() {
 	k := binary.LittleEndian.AppendUint64(l.key[:0], p.scope.id)
 	k = binary.LittleEndian.AppendUint64(k, l.cluster.Digest())
 	for _, part := range [...]string{x.Cluster, r.Listener, r.Scheme, x.Tenant} {
-		k = append(binary.AppendUvarint(k, uint64(len(part))), part...)
+		k = appendSized(k, part)
 	}
 	k = append(append(k, x.AskedHost...), '\n')
 	if !bytes.Equal(r.Authority, x.AskedHost) {
 		k = append(k, r.Authority...)
 	}
-	k = p.scope.appendTarget(append(k, '\n'), x.Asked)
-	if k = append(k, '\n'); p.scope.filters() || !bytes.Equal(r.Target, x.Asked) {
+	k = p.scope.appendKeyed(append(k, '\n'), x.Asked)
+	if k = append(k, '\n'); p.scope.filtersKey() || !bytes.Equal(r.Target, x.Asked) {
 		k = append(k, r.Target...)
 	}
-	l.key, l.who = append(k, '\n'), anonymous
-	if p.Identifies || x.Principal != "" || x.Identity != nil || x.Granted != nil || x.QueryToken != nil || r.Certificate != nil {
-		l.who = identified
+	if k = append(k, '\n'); p.keysToken {
+		k = appendSized(k, x.QueryToken)
 	}
-	for i := range r.Fields {
-		l.readField(r.Fields[i].Name, r.Fields[i].Value)
+	l.key, l.request = k, p.record(x, &l.unowned)
+	for _, f := range l.forwarded {
+		l.readField(f.Name, f.Value)
 	}
 	for _, name := range p.spec.Headers {
-		l.key = p.appendHeader(l.key, string(name), x)
+		l.key = l.appendHeader(l.key, string(name))
+	}
+	if len(p.spec.Cookies) > 0 {
+		l.key = l.appendNamedCookies(l.key)
+	}
+	if p.spec.PerCaller && l.hasCredential(x) {
+		l.key, l.who = l.appendCaller(append(l.key, '!')), oneCaller
 	}
 	l.url = len(l.key)
 }
@@ -141,14 +182,10 @@ func appendForwarded(k, value []byte) []byte {
 }
 
 func (l *lookup) readCookies(line []byte) {
-	for cookie := range bytes.SplitSeq(line, []byte(";")) {
-		cookie = bytes.TrimSpace(cookie)
-		name, value, _ := bytes.Cut(cookie, []byte("="))
+	for name, cookie := range cookiesOf(line) {
 		switch {
-		case len(cookie) == 0:
-		case slices.ContainsFunc(l.policy.spec.Cookies, func(keyed string) bool { return keyed == string(name) }):
-			l.key = append(append(append(l.key, "cookie:"...), cookie...), '\n')
-		case len(name) > 0 && string(name) == l.cluster.AffinityCookie() && !bytes.Contains(value, []byte("=")):
+		case l.policy.keysCookie(name):
+		case len(name) > 0 && string(name) == l.cluster.AffinityCookie() && bytes.Count(cookie, []byte("=")) <= 1:
 		default:
 			l.who = max(l.who, withCookie)
 		}
@@ -156,21 +193,11 @@ func (l *lookup) readCookies(line []byte) {
 }
 
 // appendVariant appends the values of the headers that Vary names.
-func (p *Policy) appendVariant(k []byte, vary []string, x *exchange.Exchange) []byte {
+func (r *request) appendVariant(k []byte, vary []string) []byte {
 	for _, name := range vary {
-		k = p.appendHeader(append(k, '~'), name, x)
+		k = r.appendHeader(append(k, '~'), name)
 	}
 	return k
-}
-
-// appendHeader is appendField for a request. A header that names the caller counts only together with the caller's realm.
-func (p *Policy) appendHeader(k []byte, name string, x *exchange.Exchange) []byte {
-	if x.Principal != "" && p.IdentityHeaders.Has([]byte(name)) {
-		for _, part := range [...]string{x.Realm.Kind, x.Realm.Name, x.Realm.Issuer} {
-			k = append(binary.AppendUvarint(k, uint64(len(part))), part...)
-		}
-	}
-	return appendField(k, name, x.Request.Fields)
 }
 
 // appendField appends the lines of a header, in each spelling that a backend may accept.

@@ -12,18 +12,18 @@ import (
 
 // lookup is the state of one request. It is also the body of a stored response.
 type lookup struct {
+	request
 	x       *exchange.Exchange
-	policy  *Policy
 	cluster *upstream.Cluster
-	who     audience
 	// key[:url] identifies the URL. find appends the variant, if responses for the URL vary.
 	key []byte
 	url int
 	// alone is set once the request has waited in vain for another one.
 	alone bool
 
-	fields exchange.Fields // memory for those of the response
-	rest   []byte          // of its body
+	unowned exchange.Fields // memory for request.forwarded
+	fields  exchange.Fields // memory for those of the response
+	rest    []byte          // of its body
 }
 
 var lookups = sync.Pool{New: func() any { return new(lookup) }}
@@ -31,7 +31,8 @@ var lookups = sync.Pool{New: func() any { return new(lookup) }}
 // Finished implements exchange.Hook.
 func (l *lookup) Finished(*exchange.Exchange, error) {
 	clear(l.fields)
-	if *l = (lookup{key: l.key[:0], fields: l.fields[:0]}); cap(l.key) <= 2*maxKey {
+	clear(l.unowned)
+	if *l = (lookup{key: l.key[:0], fields: l.fields[:0], unowned: l.unowned[:0]}); cap(l.key) <= 2*maxKey {
 		lookups.Put(l)
 	}
 }
@@ -46,7 +47,7 @@ func (l *lookup) find() *entry {
 	l.key = l.key[:l.url]
 	e := l.get(l.key)
 	if e != nil && e.status == 0 {
-		l.key = l.policy.appendVariant(l.key, e.vary, l.x)
+		l.key = l.appendVariant(l.key, e.vary)
 		e = l.get(l.key)
 	}
 	if e == nil || e.audience < l.who {

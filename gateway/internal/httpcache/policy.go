@@ -2,7 +2,9 @@ package httpcache
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"net/http"
+	"net/url"
 	"slices"
 
 	"grapevine/gateway/exchange"
@@ -23,6 +25,19 @@ type Route struct {
 	// whose caller the gateway knows.
 	Identifies      bool
 	IdentityHeaders *identity.Names
+	// CredentialHeaders are the headers that can carry a credential, and KeyQuery and TokenQuery such parameters, or "".
+	CredentialHeaders    *identity.Names
+	KeyQuery, TokenQuery string
+	// Consumers is set if all requests have a verified API key or password.
+	Consumers bool
+	// Sessions has the names of the session cookies, if the route accepts sessions.
+	Sessions [][]byte
+	// RemovesFields is set if a step before the cache may remove or replace a credential.
+	RemovesFields bool
+	// OwnFields has a name for each field that the route adds to all requests. They say nothing about a caller.
+	OwnFields []string
+	// Secrets is a digest of the secrets in these fields.
+	Secrets [sha256.Size]byte
 	// TenantHeader is the header with the tenant, or "".
 	TenantHeader string
 }
@@ -34,17 +49,21 @@ type Policy struct {
 	spec    *spec.Cache
 	scope   *scope
 	maxBody int64
+	// keysToken is set if the token in the query is a part of the key, like other parameters.
+	keysToken bool
 }
 
-// NewPolicy returns the policy of a route. It takes over the entries of same, which may be nil.
+// NewPolicy returns the policy of a route. It takes over the entries of same, which may be nil, unless a secret has changed.
 func (c *Cache) NewPolicy(s *spec.Cache, r Route, same *Policy) *Policy {
 	c.opened.Do(c.open)
 	p := &Policy{Route: r, cache: c, spec: s, maxBody: min(int64(cmp.Or(s.MaxResponseBytes, spec.DefaultCacheResponse)), c.size/8)}
-	if same != nil {
+	if same != nil && same.Secrets == r.Secrets {
 		p.scope = same.scope
 	} else {
 		p.scope = &scope{id: c.scopes.Add(1), route: r.ID, query: s.Query, ignored: s.IgnoreQuery}
+		p.scope.credentials = slices.DeleteFunc([]string{r.KeyQuery, r.TokenQuery}, func(name string) bool { return name == "" })
 	}
+	p.keysToken = r.TokenQuery != "" && p.scope.keys(exchange.Parameter{Name: []byte(url.QueryEscape(r.TokenQuery))})
 	return p
 }
 
@@ -53,15 +72,18 @@ func Reads(x *exchange.Exchange) bool {
 	return x.Request.Method == http.MethodGet || x.Request.Method == http.MethodHead
 }
 
-// QueryStep returns the step that removes the parameters which are not in the key. Otherwise one client could use them
-// to change the response for all.
-func (p *Policy) QueryStep() exchange.Step {
-	if p == nil || !p.scope.filters() {
+// FilterStep returns the step that removes the parameters which are not in the key, and the ignored cookies. Otherwise
+// one client could use them to change the response for all.
+func (p *Policy) FilterStep() exchange.Step {
+	if p == nil || !p.scope.filtersKey() && len(p.spec.IgnoreCookies) == 0 {
 		return exchange.Step{}
 	}
 	return exchange.Step{Name: "cache key", Request: func(x *exchange.Exchange) bool {
-		if Reads(x) {
-			x.Request.Target = x.Keep(p.scope.appendTarget(x.Scratch(), x.Request.Target))
+		if Reads(x) && p.scope.filtersKey() {
+			x.Request.Target = x.Keep(p.scope.appendKeyed(x.Scratch(), x.Request.Target))
+		}
+		if Reads(x) && len(p.spec.IgnoreCookies) > 0 {
+			p.removeCookies(x)
 		}
 		return true
 	}}
