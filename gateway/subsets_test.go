@@ -14,17 +14,21 @@ import (
 )
 
 // listed stores a list of endpoints of the route shop, and returns its digest as JSON.
-func (a *announcer) listed(list string) string {
+func (a *announcer) listed(list string) string { return a.listedFor("shop", list) }
+
+func (a *announcer) listedFor(route, list string) string {
 	a.t.Helper()
-	digest, parts := splitList(list)
+	digest, parts := splitListFor(route, list)
 	for _, part := range parts {
 		a.do(a.own.Put(part.Key, part.Value))
 	}
 	return digest
 }
 
-func splitList(list string) (digest string, parts []kv.Entry) {
-	at := endpoints.Location{Route: "shop", Digest: endpoints.Digest([]byte(list)), Owner: ownNode}
+func splitList(list string) (digest string, parts []kv.Entry) { return splitListFor("shop", list) }
+
+func splitListFor(route, list string) (digest string, parts []kv.Entry) {
+	at := endpoints.Location{Route: route, Digest: endpoints.Digest([]byte(list)), Owner: ownNode}
 	return strconv.Quote(at.Digest), at.Split([]byte(list))
 }
 
