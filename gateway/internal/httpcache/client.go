@@ -28,6 +28,13 @@ func (c *client) await(stale *entry) bool {
 	if !c.waitForHead() {
 		return true
 	}
+	if f.outdated {
+		c.Finished(x, nil)
+		if l.refetches = true; c.leads && x.OnRetry != nil {
+			x.OnRetry(x)
+		}
+		return false
+	}
 	e := f.entry
 	if !c.leads && (!f.shared || !e.isFresh() || e.key != string(l.appendVariant(l.key[:l.url], e.vary))) {
 		e = nil
@@ -44,6 +51,9 @@ func (c *client) await(stale *entry) bool {
 	switch {
 	case e != nil && ended && f.whole:
 		c.Finished(x, nil)
+		if e.doubted && c.leads && l.find() == e {
+			l.refresh(e)
+		}
 		l.respond(e, e.age())
 	case e != nil:
 		if l.respondHead(e, e.age(), f.length) {
@@ -58,7 +68,7 @@ func (c *client) await(stale *entry) bool {
 		l.alone = f.failed() || f.shared && !f.entry.isFresh()
 		return false
 	}
-	c.report(stale != nil)
+	c.report(f, stale != nil || l.refetches)
 	return true
 }
 
@@ -111,8 +121,8 @@ func (c *client) takeResponse() {
 	}
 }
 
-func (c *client) report(hadStale bool) {
-	f, x := c.fetch, c.lookup.x
+func (c *client) report(f *fetch, hadStale bool) {
+	x := c.lookup.x
 	result, status := exchange.CacheMiss, "fwd=miss"
 	if hadStale {
 		status = "fwd=stale; fwd-status=" + strconv.Itoa(f.status)

@@ -36,11 +36,12 @@ type fetch struct {
 	cancel     context.CancelFunc
 	url        string // the key without a variant
 	affinity   string
-	stale      *entry // the response that it replaces, or nil
-	background bool   // it has no leader
+	validates  bool // the request has the validators of stale
+	background bool // it has no leader
 
 	// Cache.mu guards these.
 	resource
+	stale      *entry // the response that it replaces, or nil; only the fetch's goroutine changes it
 	slot       string
 	tagged     bool     // the tags are known
 	purgedTags []string // until then
@@ -50,6 +51,8 @@ type fetch struct {
 	entry   *entry
 	shared  bool            // all clients may get the entry
 	cookies exchange.Fields // for the leader
+	// outdated means that there is no response: a 304 was for another one than stale.
+	outdated bool
 	outcome
 
 	// ended is closed when the entry has its body, or won't get it.
@@ -119,7 +122,8 @@ func (l *lookup) refresh(stale *entry) {
 	c.refreshing++
 	if stale != nil {
 		stale.refreshing.Store(true)
-	} else if f.x.OnRetry != nil { // the request has been sent before
+	}
+	if (stale == nil || stale.doubted) && f.x.OnRetry != nil { // the request has been sent before
 		f.x.OnRetry(f.x)
 	}
 	f.start(true)
@@ -151,10 +155,11 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 	for _, name := range [...]string{"If-None-Match", "If-Modified-Since", "Range", "If-Range"} {
 		fields.DelFunc(func(each []byte) bool { return exchange.SameField(each, name) })
 	}
-	if stale != nil && stale.fields.Has("ETag") {
+	f.validates = stale != nil && !stale.doubted && !l.refetches
+	if f.validates && stale.fields.Has("ETag") {
 		fields.Add("If-None-Match", stale.fields.Get("ETag"))
 	}
-	if stale != nil && !stale.modified.IsZero() {
+	if f.validates && !stale.modified.IsZero() {
 		fields.Add("If-Modified-Since", stale.fields.Get("Last-Modified"))
 	}
 	return f
@@ -197,10 +202,15 @@ func (f *fetch) retire() (active bool) {
 func (f *fetch) run() {
 	defer f.cancel()
 	f.send()
-	f.decide()
+	if f.outdated = f.isOutdated(); f.outdated {
+		f.discard()
+	} else {
+		f.decide()
+	}
 	close(f.head)
 	var err error
 	switch {
+	case f.outdated:
 	case f.shared && !f.whole:
 		err = f.fill()
 	case f.entry == nil && !f.background:
@@ -212,9 +222,6 @@ func (f *fetch) run() {
 		c.mu.Lock()
 		c.refreshing--
 		c.mu.Unlock()
-		if f.stale != nil {
-			f.stale.refreshing.Store(false)
-		}
 	}
 }
 
@@ -244,7 +251,7 @@ func (f *fetch) failed() bool { return f.status == 0 || isFailure(f.status) }
 func (f *fetch) decide() {
 	p, c, r := f.policy, f.policy.cache, &f.x.Response
 	status, fields := r.Status, r.Fields
-	validated := status == http.StatusNotModified && f.stale != nil
+	validated := status == http.StatusNotModified && f.validates
 	if validated {
 		status, fields, f.length = f.stale.status, f.stale.updated(fields, f.destination), int64(len(f.stale.body))
 	} else if r.Body == nil || status == http.StatusNoContent {
@@ -275,6 +282,7 @@ func (f *fetch) decide() {
 	}
 	if validated {
 		e.phrase, e.from, e.body, f.whole = f.stale.phrase, f.stale.from, f.stale.body, true
+		e.doubted = f.stale.isContradictedBy(r.Fields)
 	}
 	if why != "" || validated {
 		defer close(f.ended)
@@ -282,6 +290,17 @@ func (f *fetch) decide() {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	f.store(e, why, lifetime, validated)
+	if !f.shared || validated { // otherwise the stale response is needed if the body breaks off
+		renewed := f.shared && e.key == f.stale.key
+		f.releaseStale(!renewed && !f.failed() && f.x.Reason == "")
+	}
+}
+
+// store stores a validated entry, or a note that lives for lifetime, or lets further clients join while the body
+// arrives. The caller holds Cache.mu.
+func (f *fetch) store(e *entry, why string, lifetime time.Duration, validated bool) {
+	c := f.policy.cache
 	joinable := c.joinable[f.slot] == f
 	f.tags, f.tagged = e.tags, true
 	if !f.retire() || slices.ContainsFunc(f.purgedTags, func(tag string) bool { return slices.Contains(e.tags, tag) }) {
@@ -293,10 +312,6 @@ func (f *fetch) decide() {
 	}
 	if why != "" {
 		f.note(why, lifetime)
-		// A response that no longer exists in this form must not cover a later error. Other statuses may concern one client.
-		if f.stale != nil && f.who == anonymous && lifetime > 0 && (status < 400 || status == 404 || status == 410) {
-			c.entries.Invalidate(f.stale.key)
-		}
 		return
 	}
 	f.shared = true

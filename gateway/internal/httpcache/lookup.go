@@ -20,6 +20,8 @@ type lookup struct {
 	url int
 	// alone is set once the request has waited in vain for another one.
 	alone bool
+	// refetches is set once a validation for the request had no usable result.
+	refetches bool
 
 	unowned exchange.Fields // memory for request.forwarded
 	fields  exchange.Fields // memory for those of the response

@@ -188,4 +188,5 @@ func (f *fetch) end(data []byte, err error) {
 	default:
 		f.note("its body was cut off, had trailers, or arrived while too many others did", 0)
 	}
+	f.releaseStale(!f.broken)
 }

@@ -1,0 +1,53 @@
+package httpcache
+
+import (
+	"bytes"
+	"net/http"
+
+	"grapevine/gateway/exchange"
+)
+
+// isContradictedBy reports whether a 304 is about another response (RFC 9111 §4.3.4). Tags are compared weakly, because
+// servers make a tag weak when they compress. A tag has precedence, because replicas can have different dates.
+func (e *entry) isContradictedBy(fields exchange.Fields) bool {
+	weak := []byte("W/")
+	if tag := fields.Get("ETag"); tag != nil {
+		return !bytes.Equal(bytes.TrimPrefix(tag, weak), bytes.TrimPrefix(e.fields.Get("ETag"), weak))
+	}
+	modified := dateOf(fields, "Last-Modified")
+	return !modified.IsZero() && !e.modified.IsZero() && !modified.Equal(e.modified)
+}
+
+// isOutdated reports whether the response is a 304 that no client may get. If the request had no date, the backend has
+// accepted the stored tag itself, although it names another. Waiting clients then get the stored body, see entry.doubted.
+func (f *fetch) isOutdated() bool {
+	return f.status == http.StatusNotModified && f.validates && f.stale.isContradictedBy(f.x.Response.Fields) &&
+		(f.background || !f.stale.modified.IsZero())
+}
+
+// discard ends an outdated fetch. Its clients then try again.
+func (f *fetch) discard() {
+	f.x.Finish(nil) // first, so that it no longer counts for the cluster's limits
+	close(f.ended)
+	f.policy.cache.mu.Lock()
+	defer f.policy.cache.mu.Unlock()
+	f.retire()
+	f.releaseStale(true)
+}
+
+// releaseStale ends the fetch's use of the stale response. If the backend has replaced that, it is removed: it must not
+// be served again, even if the new one can't be stored. The caller holds Cache.mu.
+func (f *fetch) releaseStale(replaced bool) {
+	c, stale := f.policy.cache, f.stale
+	if stale == nil {
+		return
+	}
+	if current, _ := c.entries.GetIfPresent(stale.key); replaced && current == stale {
+		c.entries.Invalidate(stale.key)
+	}
+	stale.removed = stale.removed || replaced
+	if f.background {
+		stale.refreshing.Store(false)
+	}
+	f.stale = nil
+}
