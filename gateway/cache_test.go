@@ -364,7 +364,7 @@ func TestCacheCoversFailures(t *testing.T) {
 	for i, target := range []string{"/own", "/strict", "/gone"} {
 		s.want(fmt.Sprint(6+i), "fwd=", target, "Status: 503")
 	}
-	s.want("1", "hit; ttl=-4", "/a", "Status: 500", fresh)
+	s.want("1", "grapevine; fwd=stale; fwd-status=500; ttl=-4", "/a", "Status: 500", fresh)
 	s.use(func(w http.ResponseWriter, _ *http.Request) bool {
 		w.Header().Set("Content-Length", "100")
 		io.WriteString(w, "cut off")

@@ -44,7 +44,7 @@ func (c *client) await(stale *entry) bool {
 		return true
 	}
 	ended := isClosed(f.ended)
-	if (f.failed() && e == nil || ended && f.broken) && l.serveInsteadOfError("stale-if-error") {
+	if (f.failed() && e == nil || ended && f.broken) && l.serveInsteadOfError(c.failureStatus(), "stale-if-error") {
 		c.Finished(x, nil)
 		return true
 	}
@@ -119,6 +119,21 @@ func (c *client) takeResponse() {
 	if r.Body != nil {
 		r.Body = c
 	}
+}
+
+// failureStatus returns the parameters of Cache-Status for a stored response that replaces the fetch's.
+func (c *client) failureStatus() string {
+	f, status := c.fetch, "fwd=stale"
+	if f.attempts == 0 { // a limit or the circuit breaker has refused it
+		return "hit"
+	}
+	if f.answered {
+		status += "; fwd-status=" + strconv.Itoa(f.status)
+	}
+	if !c.leads {
+		status += "; collapsed"
+	}
+	return status
 }
 
 func (c *client) report(f *fetch, hadStale bool) {

@@ -70,6 +70,7 @@ type fetch struct {
 // outcome is what the leader's log and trace show of the attempts.
 type outcome struct {
 	status, attempts int
+	answered         bool // the status is the backend's
 	length           int64
 	destination      string
 	upstream         time.Duration
@@ -236,6 +237,7 @@ func (f *fetch) send() {
 			x.Cause = errPanicked
 		}
 		f.outcome = outcome{status: x.Response.Status, attempts: x.Attempts, length: x.Response.ContentLength, destination: x.Destination, upstream: x.Upstream}
+		f.answered = f.status != 0 && x.Reason == ""
 		if x.Recording != nil {
 			if f.spans = slices.Clone(x.Recording.Spans[1:]); len(f.spans) > 0 && f.spans[len(f.spans)-1].End.IsZero() {
 				f.spans[len(f.spans)-1].End = time.Now()
@@ -293,7 +295,7 @@ func (f *fetch) decide() {
 	f.store(e, why, lifetime, validated)
 	if !f.shared || validated { // otherwise the stale response is needed if the body breaks off
 		renewed := f.shared && e.key == f.stale.key
-		f.releaseStale(!renewed && !f.failed() && f.x.Reason == "")
+		f.releaseStale(!renewed && f.answered && !f.failed())
 	}
 }
 

@@ -126,7 +126,7 @@ func (l *lookup) pass(note *entry) {
 }
 
 // serveInsteadOfError returns false if no stored response may replace an error.
-func (l *lookup) serveInsteadOfError(detail string) bool {
+func (l *lookup) serveInsteadOfError(status, detail string) bool {
 	e := l.find() // again, because it may have been purged
 	if !e.coversErrors() {
 		return false
@@ -136,6 +136,6 @@ func (l *lookup) serveInsteadOfError(detail string) bool {
 		result = exchange.CacheHit
 	}
 	l.respond(e, age)
-	setStored(l.x, result, "hit", e.lifetime-age, detail)
+	setStored(l.x, result, status, e.lifetime-age, detail)
 	return true
 }

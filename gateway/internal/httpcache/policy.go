@@ -108,7 +108,7 @@ func (p *Policy) Serve(x *exchange.Exchange) {
 // ServeStored responds as if the backend failed, without a request to it. It returns false if it has no response.
 func (p *Policy) ServeStored(x *exchange.Exchange) bool {
 	l, _ := p.look(x)
-	return l != nil && l.serveInsteadOfError("maintenance")
+	return l != nil && l.serveInsteadOfError("hit", "maintenance")
 }
 
 // look returns the lookup for a request, or why it must bypass the cache.
