@@ -36,7 +36,7 @@ func (c *client) await(stale *entry) bool {
 		return false
 	}
 	e := f.entry
-	if !c.leads && (!f.shared || !e.isFresh() || e.key != string(l.appendVariant(l.key[:l.url], e.vary))) {
+	if !c.leads && (!f.shared || !e.isFresh() || e.key != string(l.appendCoding(l.appendVariant(l.key[:l.url], e.vary), e))) {
 		e = nil
 	}
 	// A response that has begun can't be replaced if its body breaks off.

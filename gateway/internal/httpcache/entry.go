@@ -96,7 +96,7 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 		e.vary[i] = strings.ToLower(name)
 	}
 	if fields.Has("Content-Encoding") { // some backends compress without Vary, such as nginx without gzip_vary
-		e.vary = append(e.vary, "accept-encoding")
+		e.vary = append(e.vary, acceptEncoding)
 	}
 	slices.Sort(e.vary)
 	e.vary = slices.Compact(e.vary)

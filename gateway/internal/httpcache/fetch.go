@@ -277,10 +277,7 @@ func (f *fetch) decide() {
 	if why == "" || validated {
 		f.entry, f.cookies = e, e.detach()
 		e.phrase, e.from = bytes.Clone(r.Phrase()), f.destination
-		e.key, e.scope, e.at, e.aliases = f.url, f.scope, f.at, f.aliases
-		if len(e.vary) > 0 {
-			e.key = string(f.appendVariant([]byte(f.url), e.vary))
-		}
+		e.key, e.scope, e.at, e.aliases = string(f.appendCoding(f.appendVariant([]byte(f.url), e.vary), e)), f.scope, f.at, f.aliases
 	}
 	if validated {
 		e.phrase, e.from, e.body, f.whole = f.stale.phrase, f.stale.from, f.stale.body, true
@@ -325,7 +322,7 @@ func (f *fetch) store(e *entry, why string, lifetime time.Duration, validated bo
 		c.put(e)
 		return
 	}
-	c.fetches[f], f.slot = struct{}{}, e.key+string('0'+rune(f.who))
+	c.fetches[f], f.slot = struct{}{}, string(append(f.appendVariant([]byte(f.url), e.vary), '0'+byte(f.who)))
 	if joinable && c.joinable[f.slot] == nil {
 		c.joinable[f.slot] = f
 	}

@@ -195,7 +195,11 @@ func (l *lookup) readCookies(line []byte) {
 // appendVariant appends the values of the headers that Vary names.
 func (r *request) appendVariant(k []byte, vary []string) []byte {
 	for _, name := range vary {
-		k = r.appendHeader(append(k, '~'), name)
+		if k = append(k, '~'); name == acceptEncoding {
+			k = r.appendCodings(k)
+		} else {
+			k = r.appendHeader(k, name)
+		}
 	}
 	return k
 }

@@ -50,7 +50,7 @@ func (l *lookup) find() *entry {
 	e := l.get(l.key)
 	if e != nil && e.status == 0 {
 		l.key = l.appendVariant(l.key, e.vary)
-		e = l.get(l.key)
+		return l.findVariant(e.vary)
 	}
 	if e == nil || e.audience < l.who {
 		return nil
