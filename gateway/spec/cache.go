@@ -19,6 +19,7 @@ type Cache struct {
 	Cookies              []string     `json:"cookies,omitzero" doc:"names of the cookies in the key"`
 	IgnoreCookies        []string     `json:"ignoreCookies,omitzero" since:"3" doc:"cookies that are removed from GET and HEAD requests, such as _ga*, or * for all; those in cookies and the cookie for affinity stay"`
 	PerCaller            bool         `json:"perCaller,omitzero" since:"3" doc:"keep a copy for each credential, also of private responses; not for callers whom only forward authentication or a custom step identifies"`
+	CDNCacheControl      bool         `json:"cdnCacheControl,omitzero" since:"3" doc:"obey a response's CDN-Cache-Control instead of its Cache-Control and Expires (RFC 9213)"`
 }
 
 // DefaultCacheResponse is the default of Cache.MaxResponseBytes.

@@ -16,41 +16,66 @@ type control struct {
 	maxAge, sharedMaxAge, whileRevalidate, ifError time.Duration
 
 	noStore, noCache, private, public, mustRevalidate, mustUnderstand bool
+
+	expires bool // the field Expires counts
 }
 
-// parseControl ignores the lists of fields in no-cache and private, so they apply to the whole response.
+func newControl() control {
+	return control{maxAge: absent, sharedMaxAge: absent, whileRevalidate: absent, ifError: absent}
+}
+
 func parseControl(fields exchange.Fields) control {
-	c := control{maxAge: absent, sharedMaxAge: absent, whileRevalidate: absent, ifError: absent}
+	c := newControl()
+	c.expires = fields.Has("Expires")
 	for line := range fields.Values("Cache-Control") {
 		for len(line) > 0 {
 			var directive []byte
 			directive, line = cutDirective(line)
 			name, value, _ := bytes.Cut(directive, []byte("="))
-			switch string(bytes.ToLower(bytes.TrimSpace(name))) {
-			case "max-age":
-				setSeconds(&c.maxAge, value)
-			case "s-maxage":
-				setSeconds(&c.sharedMaxAge, value)
-			case "stale-while-revalidate":
-				setSeconds(&c.whileRevalidate, value)
-			case "stale-if-error":
-				setSeconds(&c.ifError, value)
-			case "no-store":
-				c.noStore = true
-			case "no-cache":
-				c.noCache = true
-			case "private":
-				c.private = true
-			case "public":
-				c.public = true
-			case "must-revalidate", "proxy-revalidate":
-				c.mustRevalidate = true
-			case "must-understand":
-				c.mustUnderstand = true
-			}
+			c.set(string(bytes.ToLower(bytes.TrimSpace(name))), value)
 		}
 	}
 	return c
+}
+
+// set ignores the lists of fields in no-cache and private, so they apply to the whole response.
+func (c *control) set(name string, value []byte) {
+	if d := c.duration(name); d != nil {
+		setSeconds(d, value)
+	}
+	switch name {
+	case "no-store":
+		c.noStore = true
+	case "no-cache":
+		c.noCache = true
+	case "private":
+		c.private = true
+	case "public":
+		c.public = true
+	case "must-revalidate", "proxy-revalidate":
+		c.mustRevalidate = true
+	case "must-understand":
+		c.mustUnderstand = true
+	}
+}
+
+// duration returns the field of a directive with seconds, or nil for other directives.
+func (c *control) duration(name string) *time.Duration {
+	switch name {
+	case "max-age":
+		return &c.maxAge
+	case "s-maxage":
+		return &c.sharedMaxAge
+	case "stale-while-revalidate":
+		return &c.whileRevalidate
+	case "stale-if-error":
+		return &c.ifError
+	}
+	return nil
+}
+
+func (c *control) hasLifetime() bool {
+	return c.maxAge != absent || c.sharedMaxAge != absent || c.expires
 }
 
 // cutDirective cuts a list at its first comma outside a quoted string. A quote without an end hides nothing.

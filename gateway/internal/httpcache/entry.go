@@ -89,7 +89,7 @@ func (e *entry) weight() uint32 {
 // of fields. If the response must not be stored for the audience, why is the reason.
 func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duration, who audience, affinity string) (e *entry, why string) {
 	e = &entry{status: status, fields: fields, received: time.Now(), modified: dateOf(fields, "Last-Modified")}
-	c := parseControl(fields)
+	c := p.controlOf(fields)
 	p.setTimes(e, c, delay, who)
 	e.vary, e.tags = words(fields, "Vary"), words(fields, "Cache-Tag", "Surrogate-Key")
 	for i, name := range e.vary {
@@ -105,7 +105,7 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 		why = "it has Cache-Control: no-store"
 	case c.private && who != oneCaller:
 		why = "it has Cache-Control: private"
-	case !isStorable(status, c) || !isHeuristic(status) && !c.public && !hasLifetime(fields, c):
+	case !isStorable(status, c) || !isHeuristic(status) && !c.public && !c.hasLifetime():
 		why = fmt.Sprintf("it has the status %d", status)
 	case slices.Contains(e.vary, "*") || len(e.vary) > maxVary:
 		why = fmt.Sprintf("its Vary has * or more than %d names", maxVary)
@@ -134,7 +134,7 @@ func (p *Policy) setTimes(e *entry, c control, delay time.Duration, who audience
 	age, _, _ := bytes.Cut(e.fields.Get("Age"), []byte(","))
 	// Date has whole seconds, which would otherwise take up to a second from each lifetime.
 	e.initial = max(min(e.received.Sub(date), purge.MaxAge)-time.Second, seconds(bytes.TrimSpace(age))+delay)
-	own := hasLifetime(e.fields, c)
+	own := c.hasLifetime()
 	switch {
 	case c.noCache:
 	case c.sharedMaxAge != absent:
@@ -170,10 +170,6 @@ func (p *Policy) setTimes(e *entry, c control, delay time.Duration, who audience
 	}
 	e.lifetime = min(e.lifetime, purge.MaxAge)
 	e.whileRevalidate, e.ifError = min(e.whileRevalidate, purge.MaxAge-e.lifetime), min(e.ifError, purge.MaxAge-e.lifetime)
-}
-
-func hasLifetime(fields exchange.Fields, c control) bool {
-	return c.maxAge != absent || c.sharedMaxAge != absent || fields.Has("Expires")
 }
 
 // isStorable excludes the statuses that are about one request or client, whatever their lifetime is.

@@ -1,0 +1,54 @@
+package httpcache
+
+import (
+	"bytes"
+	"regexp"
+	"sync"
+
+	"grapevine/gateway/exchange"
+)
+
+// The syntax of a dictionary (RFC 8941 §3.2).
+const (
+	sfKey        = `[a-z*][a-z0-9_.*-]*`
+	sfItem       = `(?:-?\d{1,12}\.\d{1,3}|-?\d{1,15}|"(?:[ !#-\[\]-~]|\\["\\])*"|[A-Za-z*][\w!#$%&'*+.^\x60|~:/-]*|:[A-Za-z0-9+/=]*:|\?[01])`
+	sfParameters = `(?:; *` + sfKey + `(?:=` + sfItem + `)?)*`
+	sfInnerList  = `\( *(?:` + sfItem + sfParameters + `(?: +` + sfItem + sfParameters + `)* *)?\)`
+)
+
+// sfMember matches the key, the value and the following comma of the first member.
+var sfMember = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(` + sfKey + `)(?:=(` + sfItem + `|` + sfInnerList + `))?` + sfParameters + `[ \t]*(?:(,)[ \t]*|$)`)
+})
+
+// controlOf returns the directives of a response that apply to the route.
+func (p *Policy) controlOf(fields exchange.Fields) control {
+	if p.spec.CDNCacheControl {
+		if c, ok := parseTargeted(fields.Joined("CDN-Cache-Control")); ok {
+			return c
+		}
+	}
+	return parseControl(fields)
+}
+
+// parseTargeted parses a targeted field. It returns false for an empty or invalid one, which is ignored (RFC 9213 §2.1).
+func parseTargeted(text []byte) (c control, ok bool) {
+	members := map[string][]byte{} // the last of several counts
+	for text, more := bytes.TrimSpace(text), true; more; {
+		m := sfMember().FindSubmatch(text)
+		if m == nil {
+			return c, false
+		}
+		members[string(m[1])], text, more = m[2], text[len(m[0]):], m[3] != nil
+	}
+	c = newControl()
+	for name, value := range members {
+		if _, isNumber := number(value); !isNumber && c.duration(name) != nil {
+			return c, false
+		}
+		if string(value) != "?0" {
+			c.set(name, value)
+		}
+	}
+	return c, true
+}
