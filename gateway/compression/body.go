@@ -49,7 +49,8 @@ func (p *Policy) compress(x *exchange.Exchange) bool {
 	if !bytes.Try(wholeSize) {
 		return false
 	}
-	if source, ok := r.Body.(buffered); ok && r.ContentLength >= 0 {
+	// A large stored body is streamed like a forwarded one, or each slow client would hold a compressed copy.
+	if source, ok := r.Body.(buffered); ok && r.ContentLength >= 0 && (r.StoredFrom == "" || r.ContentLength <= wholeSize) {
 		if data := source.Buffered(); int64(len(data)) == r.ContentLength {
 			packed := pack(x.Coding, data)
 			x.Uncompressed = r.ContentLength

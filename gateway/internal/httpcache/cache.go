@@ -38,6 +38,7 @@ type Cache struct {
 	index   index
 	scopes  atomic.Uint64 // the last id
 	filling atomic.Int64  // bytes of the bodies that are being fetched
+	held    atomic.Int64  // bytes of the large bodies that only clients keep in memory
 	workers sync.WaitGroup
 
 	// mu guards all changes of entries, and the fields below.
@@ -60,10 +61,13 @@ func (c *Cache) open() {
 	c.size = cmp.Or(c.size, min(defaultSize, debug.SetMemoryLimit(-1)/4))
 	c.fetches, c.joinable = map[*fetch]struct{}{}, map[string]*fetch{}
 	c.entries = otter.Must(&otter.Options[string, *entry]{
-		MaximumWeight:    uint64(capacity(c.size)),
-		Weigher:          func(_ string, e *entry) uint32 { return e.weight() },
-		Executor:         func(evict func()) { evict() }, // in the background, a burst would double the size
-		OnAtomicDeletion: func(d otter.DeletionEvent[string, *entry]) { c.index.remove(d.Value) },
+		MaximumWeight: uint64(capacity(c.size)),
+		Weigher:       func(_ string, e *entry) uint32 { return e.weight() },
+		Executor:      func(evict func()) { evict() }, // in the background, a burst would double the size
+		OnAtomicDeletion: func(d otter.DeletionEvent[string, *entry]) {
+			c.index.remove(d.Value)
+			d.Value.users.add(-oneEntry)
+		},
 	})
 	close(c.used)
 }
@@ -119,6 +123,7 @@ func (c *Cache) Close() {
 // put stores an entry. The caller holds mu.
 func (c *Cache) put(e *entry) {
 	c.index.add(e)
+	e.users.add(oneEntry)
 	c.entries.Set(e.key, e)
 }
 
@@ -128,13 +133,4 @@ func (c *Cache) remove(e *entry) {
 	defer c.mu.Unlock()
 	e.removed = true
 	c.entries.Invalidate(e.key)
-}
-
-// reserve reports whether there is memory for further bytes of a body that is being fetched.
-func (c *Cache) reserve(bytes int64) bool {
-	if c.filling.Add(bytes) > c.size/4 {
-		c.filling.Add(-bytes)
-		return false
-	}
-	return true
 }

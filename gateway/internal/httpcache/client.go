@@ -13,10 +13,12 @@ import (
 // client is a request that waits for a fetch. It is also the body of a response that is still arriving.
 type client struct {
 	lookup *lookup
-	fetch  *fetch
+	fetch  *fetch // nil once the client has left it
 	leads  bool
 	at     int64 // in the body
-	left   bool
+	// source is the exchange whose body the client reads directly: the fetch's if it is not shared, or that of spare.
+	source *exchange.Exchange
+	spare  *spare
 	// stopCancel is set if the client has taken the fetch's own response.
 	stopCancel func() bool
 }
@@ -57,7 +59,7 @@ func (c *client) await(stale *entry) bool {
 		l.respond(e, e.age())
 	case e != nil:
 		if l.respondHead(e, e.age(), f.length) {
-			x.Response.Body = c
+			x.Response.Body, c.spare = c, f.newSpare(x)
 		} else {
 			c.Finished(x, nil)
 		}
@@ -109,7 +111,7 @@ func (c *client) wait(done <-chan struct{}) bool {
 // takeResponse gives the leader a response that is not stored.
 func (c *client) takeResponse() {
 	x, from, r := c.lookup.x, c.fetch.x, &c.lookup.x.Response
-	c.stopCancel = context.AfterFunc(x.Context(), c.fetch.cancel)
+	c.source, c.stopCancel = from, context.AfterFunc(x.Context(), c.fetch.cancel)
 	x.Reason, x.Detail, x.Cause = from.Reason, from.Detail, from.Cause
 	*r = from.Response
 	r.Fields, r.Trailers = cloneFields(r.Fields), cloneFields(r.Trailers)
@@ -159,24 +161,39 @@ func (c *client) Read(p []byte) (int, error) { return c.ReadWithin(p, 0) }
 
 // ReadWithin is for the comments in event streams, see http1.Stream.
 func (c *client) ReadWithin(p []byte, d time.Duration) (n int, err error) {
-	f, x := c.fetch, c.lookup.x
+	x := c.lookup.x
 	exchange.WillBlock(x.Context())
-	if c.stopCancel == nil {
-		n, err = f.body.read(x.Context(), p, c.at)
-		if c.at += int64(n); err == io.EOF && f.body.trailers != nil {
-			x.Response.Trailers = cloneFields(f.body.trailers)
+	if c.source == nil {
+		if n, err = c.readShared(p); err != errBehind {
+			return n, err
 		}
-		return n, err
+		if err = c.spare.resume(c.fetch, c.at); err != nil {
+			return 0, err
+		}
+		c.source = c.spare.x
 	}
-	if timed, ok := f.x.Response.Body.(interface {
+	from := &c.source.Response
+	if timed, ok := from.Body.(interface {
 		ReadWithin([]byte, time.Duration) (int, error)
 	}); ok && d > 0 {
 		n, err = timed.ReadWithin(p, d)
 	} else {
-		n, err = f.x.Response.Body.Read(p)
+		n, err = from.Body.Read(p)
 	}
 	if err == io.EOF {
-		x.Response.Trailers = cloneFields(f.x.Response.Trailers)
+		x.Response.Trailers = cloneFields(from.Trailers)
+	}
+	return n, err
+}
+
+func (c *client) readShared(p []byte) (int, error) {
+	s, x := &c.fetch.body, c.lookup.x
+	n, err := s.read(x.Context(), p, &c.at)
+	if c.spare != nil {
+		c.spare.sum.Write(p[:n])
+	}
+	if err == io.EOF && s.trailers != nil {
+		x.Response.Trailers = cloneFields(s.trailers)
 	}
 	return n, err
 }
@@ -187,11 +204,11 @@ func (c *client) Close() error { return nil }
 // Finished leaves the fetch. It implements exchange.Hook, and may be called earlier too.
 func (c *client) Finished(x *exchange.Exchange, err error) {
 	f := c.fetch
-	if c.left {
+	if f == nil {
 		return
 	}
-	c.left = true
-	if f.body.leave(c.at) && !f.background && !isClosed(f.head) {
+	c.fetch = nil // which may have a large body
+	if f.body.leave(&c.at) && !f.background && !isClosed(f.head) {
 		c.lookup.policy.cache.mu.Lock()
 		f.retire()
 		c.lookup.policy.cache.mu.Unlock()
@@ -199,7 +216,12 @@ func (c *client) Finished(x *exchange.Exchange, err error) {
 	}
 	if c.stopCancel != nil {
 		c.stopCancel()
-		f.x.BodyErr, f.x.BytesOut = x.BodyErr, x.BytesOut
+	}
+	if c.source != nil {
+		c.source.BodyErr, c.source.BytesOut = x.BodyErr, x.BytesOut
+	}
+	if c.spare != nil {
+		c.spare.x.Finish(err)
 	}
 	if c.leads {
 		f.released <- err

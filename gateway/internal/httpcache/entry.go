@@ -47,6 +47,7 @@ type entry struct {
 	from     string // the destination
 	fields   exchange.Fields
 	body     []byte
+	users    *users
 	modified time.Time
 	audience audience
 	// doubted means that a 304 with another tag has renewed the response. It is fetched again at once, without conditions.

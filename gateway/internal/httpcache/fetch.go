@@ -59,6 +59,7 @@ type fetch struct {
 	ended         chan struct{}
 	whole, broken bool
 	body          stream
+	reserved      int64 // for the body; it counts in Cache.filling until then
 
 	// released receives the result of the leader's exchange, when it no longer needs x.
 	released chan error
@@ -99,7 +100,7 @@ func (l *lookup) join(stale *entry) *client {
 			own.fetch.x.Recording = &trace.Recording{Spans: slices.Clone(l.x.Recording.Spans[:1])}
 		}
 	}
-	own.fetch.body.join()
+	own.fetch.body.join(&own.at)
 	l.x.OnFinish(own)
 	if own.leads {
 		own.fetch.start(!l.alone)
@@ -132,9 +133,9 @@ func (l *lookup) refresh(stale *entry) {
 
 // newFetch copies the request, as one for the whole response or for the validation of stale.
 func (l *lookup) newFetch(stale *entry) *fetch {
-	from, x := l.x, new(exchange.Exchange)
+	from := l.x
 	f := &fetch{
-		request: l.detached(), x: x, url: string(l.key[:l.url]), slot: string(l.slot()), affinity: l.cluster.AffinityCookie(), stale: stale,
+		request: l.detached(), url: string(l.key[:l.url]), slot: string(l.slot()), affinity: l.cluster.AffinityCookie(), stale: stale,
 		head: make(chan struct{}), ended: make(chan struct{}), released: make(chan error, 1),
 	}
 	f.scope = l.policy.scope
@@ -142,20 +143,12 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 	f.aliases = forwardedHosts(from.Request.Fields, f.at.Host)
 	var ctx context.Context
 	ctx, f.cancel = context.WithCancel(l.policy.cache.ctx)
-	x.Reset(ctx)
-	x.Started, x.CorrelationID, x.TraceID, x.Route, x.Cluster = time.Now(), strings.Clone(from.CorrelationID), from.TraceID, from.Route, from.Cluster
-	x.Principal, x.Tenant, x.Identity, x.OnRetry = strings.Clone(from.Principal), strings.Clone(from.Tenant), from.Identity, from.OnRetry
-	x.Realm, x.Table, x.OwnCluster, x.Interim = from.Realm, from.Table, from.OwnCluster, f.relayInterim
-	inflight.Of(from).Attach(x)
-	r := &from.Request
-	x.Request = exchange.Request{
-		Method: http.MethodGet, Target: bytes.Clone(r.Target), Authority: bytes.Clone(r.Authority), Protocol: r.Protocol, Scheme: r.Scheme,
-		Fields: cloneFields(r.Fields), Withheld: cloneFields(r.Withheld), Peer: r.Peer, Client: r.Client, Listener: r.Listener,
+	f.x = copyRequest(ctx, from)
+	f.x.Interim = f.relayInterim
+	if stale != nil {
+		stale.users.add(oneReader)
 	}
-	fields := &x.Request.Fields
-	for _, name := range [...]string{"If-None-Match", "If-Modified-Since", "Range", "If-Range"} {
-		fields.DelFunc(func(each []byte) bool { return exchange.SameField(each, name) })
-	}
+	fields := &f.x.Request.Fields
 	f.validates = stale != nil && !stale.doubted && !l.refetches
 	if f.validates && stale.fields.Has("ETag") {
 		fields.Add("If-None-Match", stale.fields.Get("ETag"))
@@ -164,6 +157,25 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 		fields.Add("If-Modified-Since", stale.fields.Get("Last-Modified"))
 	}
 	return f
+}
+
+// copyRequest returns a new exchange with a request for the whole response.
+func copyRequest(ctx context.Context, from *exchange.Exchange) *exchange.Exchange {
+	x := new(exchange.Exchange)
+	x.Reset(ctx)
+	x.Started, x.CorrelationID, x.TraceID, x.Route, x.Cluster = time.Now(), strings.Clone(from.CorrelationID), from.TraceID, from.Route, from.Cluster
+	x.Principal, x.Tenant, x.Identity, x.OnRetry = strings.Clone(from.Principal), strings.Clone(from.Tenant), from.Identity, from.OnRetry
+	x.Realm, x.Table, x.OwnCluster = from.Realm, from.Table, from.OwnCluster
+	inflight.Of(from).Attach(x)
+	r := &from.Request
+	x.Request = exchange.Request{
+		Method: http.MethodGet, Target: bytes.Clone(r.Target), Authority: bytes.Clone(r.Authority), Protocol: r.Protocol, Scheme: r.Scheme,
+		Fields: cloneFields(r.Fields), Withheld: cloneFields(r.Withheld), Peer: r.Peer, Client: r.Client, Listener: r.Listener,
+	}
+	for _, name := range [...]string{"If-None-Match", "If-Modified-Since", "Range", "If-Range"} {
+		x.Request.Fields.DelFunc(func(each []byte) bool { return exchange.SameField(each, name) })
+	}
+	return x
 }
 
 func (f *fetch) relayInterim(status int, fields exchange.Fields) {
@@ -228,23 +240,28 @@ func (f *fetch) run() {
 
 var errPanicked = errors.New(`a panic: the log line "request panicked" has the stack`)
 
-func (f *fetch) send() {
-	x := f.x
+// sendCopy sends a request of copyRequest, outside of the handler that recovers the panics of a client's exchange.
+func (p *Policy) sendCopy(x *exchange.Exchange) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			f.policy.cache.logger.Error("request panicked", "route", x.Route, x.LogIDs(), "err", cause, "stack", string(debug.Stack()))
+			p.cache.logger.Error("request panicked", "route", x.Route, x.LogIDs(), "err", cause, "stack", string(debug.Stack()))
 			failure.Internal(x)
 			x.Cause = errPanicked
 		}
-		f.outcome = outcome{status: x.Response.Status, attempts: x.Attempts, length: x.Response.ContentLength, destination: x.Destination, upstream: x.Upstream}
-		f.answered = f.status != 0 && x.Reason == ""
-		if x.Recording != nil {
-			if f.spans = slices.Clone(x.Recording.Spans[1:]); len(f.spans) > 0 && f.spans[len(f.spans)-1].End.IsZero() {
-				f.spans[len(f.spans)-1].End = time.Now()
-			}
-		}
 	}()
-	f.policy.Send(x)
+	p.Send(x)
+}
+
+func (f *fetch) send() {
+	x := f.x
+	f.policy.sendCopy(x)
+	f.outcome = outcome{status: x.Response.Status, attempts: x.Attempts, length: x.Response.ContentLength, destination: x.Destination, upstream: x.Upstream}
+	f.answered = f.status != 0 && x.Reason == ""
+	if x.Recording != nil {
+		if f.spans = slices.Clone(x.Recording.Spans[1:]); len(f.spans) > 0 && f.spans[len(f.spans)-1].End.IsZero() {
+			f.spans[len(f.spans)-1].End = time.Now()
+		}
+	}
 }
 
 func (f *fetch) failed() bool { return f.status == 0 || isFailure(f.status) }
@@ -280,7 +297,7 @@ func (f *fetch) decide() {
 		e.key, e.scope, e.at, e.aliases = string(f.appendCoding(f.appendVariant([]byte(f.url), e.vary), e)), f.scope, f.at, f.aliases
 	}
 	if validated {
-		e.phrase, e.from, e.body, f.whole = f.stale.phrase, f.stale.from, f.stale.body, true
+		e.phrase, e.from, e.body, e.users, f.whole = f.stale.phrase, f.stale.from, f.stale.body, f.stale.users, true
 		e.doubted = f.stale.isContradictedBy(r.Fields)
 	}
 	if why != "" || validated {
@@ -304,7 +321,7 @@ func (f *fetch) store(e *entry, why string, lifetime time.Duration, validated bo
 	f.tags, f.tagged = e.tags, true
 	if !f.retire() || slices.ContainsFunc(f.purgedTags, func(tag string) bool { return slices.Contains(e.tags, tag) }) {
 		if why == "" && !validated {
-			c.filling.Add(-f.body.reserved)
+			c.filling.Add(-f.reserved)
 			f.entry = nil
 		}
 		return

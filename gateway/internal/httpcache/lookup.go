@@ -26,12 +26,14 @@ type lookup struct {
 	unowned exchange.Fields // memory for request.forwarded
 	fields  exchange.Fields // memory for those of the response
 	rest    []byte          // of its body
+	users   *users          // of that body
 }
 
 var lookups = sync.Pool{New: func() any { return new(lookup) }}
 
 // Finished implements exchange.Hook.
 func (l *lookup) Finished(*exchange.Exchange, error) {
+	l.users.add(-oneReader)
 	clear(l.fields)
 	clear(l.unowned)
 	if *l = (lookup{key: l.key[:0], fields: l.fields[:0], unowned: l.unowned[:0]}); cap(l.key) <= 2*maxKey {

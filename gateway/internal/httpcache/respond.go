@@ -17,7 +17,8 @@ func (l *lookup) respond(e *entry, age time.Duration) {
 	if !l.respondHead(e, age, int64(len(e.body))) {
 		return
 	}
-	r.Body, l.rest = l, e.body
+	r.Body, l.rest, l.users = l, e.body, e.users
+	l.users.add(oneReader)
 	if value := l.x.Request.Fields.Get("Range"); value != nil && e.status == http.StatusOK && len(e.body) > 0 && isCurrent(l.x.Request.Fields, e) {
 		l.cutRange(value)
 	}

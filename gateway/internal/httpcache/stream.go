@@ -1,11 +1,8 @@
 package httpcache
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,55 +11,80 @@ import (
 	"grapevine/internal/sleep"
 )
 
-const (
-	firstBuffer = 16 << 10 // for a body of unknown length
-	// maxUnattended is how long a body may take if no client reads it.
-	maxUnattended = time.Minute
-)
+// maxPatience is how long a window waits for slower readers, in total. Without it, a reader that has merely been
+// scheduled late would need a request of its own.
+const maxPatience = 200 * time.Millisecond
 
-var errUnattended = errors.New("no client reads the response")
+var errBehind = errors.New("the client is too far behind the others")
 
-// stream is the body of a fetch, which any number of clients read while it arrives.
+// stream is the body of a fetch, which any number of clients read while it arrives. If it is too large to be stored,
+// data becomes a window that follows the fastest reader.
 type stream struct {
-	reserved int64 // of Cache.filling; only the fetch's goroutine uses it
-	changed  notify.Signal
+	changed  notify.Signal // for the readers
+	advanced notify.Signal // for slide
+	waited   time.Duration // by slide, for slower readers
 
-	mu       sync.Mutex // guards the fields below
+	mu       sync.Mutex // guards the fields below, and the positions of the readers
 	data     []byte
-	offset   int64 // of data in the body
-	readers  int
-	unread   int64 // the sum for all readers
-	err      error // io.EOF at the end
+	offset   int64               // of data in the body
+	readers  map[*int64]struct{} // by their positions, which are within data
+	sealed   bool
+	users    *users // of data; all readers count as one
+	err      error  // io.EOF at the end
 	trailers exchange.Fields
 }
 
-// join adds a reader at the beginning of the body, which must still be in memory.
-func (s *stream) join() {
+// join adds a reader at the beginning of the body. The stream must not be sealed.
+func (s *stream) join(at *int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.readers++
-	s.unread += int64(len(s.data))
+	if s.readers == nil {
+		s.readers = map[*int64]struct{}{}
+	}
+	s.readers[at] = struct{}{}
 }
 
-// leave removes the reader at a position, and reports whether it was the last one.
-func (s *stream) leave(at int64) bool {
-	defer s.changed.Notify()
+// leave removes a reader, and reports whether there is no other.
+func (s *stream) leave(at *int64) bool {
+	defer s.advanced.Notify()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.readers--
-	s.unread -= s.offset + int64(len(s.data)) - at
-	return s.readers == 0
+	delete(s.readers, at)
+	s.releaseUnread()
+	return len(s.readers) == 0
 }
 
-func (s *stream) read(ctx context.Context, p []byte, at int64) (n int, err error) {
+// seal is called when no further reader can join. From then on, the memory counts for u.
+func (s *stream) seal(u *users) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	u.add(oneReader)
+	s.sealed, s.users = true, u
+	s.releaseUnread()
+}
+
+// releaseUnread releases the memory if no client will read it. The caller holds mu.
+func (s *stream) releaseUnread() {
+	if s.sealed && len(s.readers) == 0 {
+		s.users.add(-oneReader)
+		s.data, s.users = nil, nil
+	}
+}
+
+// read returns errBehind if the window has passed the reader.
+func (s *stream) read(ctx context.Context, p []byte, at *int64) (n int, err error) {
 	if ended := sleep.Until(ctx, s.changed.Next, func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		n = copy(p, s.data[at-s.offset:])
-		if s.unread -= int64(n); n == 0 {
+		if *at < s.offset {
+			err = errBehind
+			return true
+		}
+		n = copy(p, s.data[*at-s.offset:])
+		if *at += int64(n); n == 0 {
 			err = s.err
-		} else if s.unread == 0 {
-			s.changed.Notify()
+		} else if s.sealed {
+			s.advanced.Notify()
 		}
 		return n > 0 || err != nil || len(p) == 0
 	}); ended != nil {
@@ -76,117 +98,56 @@ func (s *stream) publish(data []byte, err error) int {
 	defer s.changed.Notify()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unread += int64(len(data)-len(s.data)) * int64(s.readers)
 	s.data, s.err = data, err
-	return s.readers
+	s.releaseUnread()
+	return len(s.readers)
 }
 
-// drain waits until all readers have read data, and empties it.
-func (s *stream) drain(ctx context.Context) error {
-	return sleep.Until(ctx, s.changed.Next, func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.unread == 0 {
-			s.offset, s.data = s.offset+int64(len(s.data)), s.data[:0]
+// slide waits until a reader has read all of data, and frees at least half of it. The readers that need more are left
+// behind. It returns the new data.
+func (s *stream) slide(ctx context.Context) ([]byte, error) {
+	err := sleep.Until(ctx, s.advanced.Next, func() bool { first, _ := s.readiness(); return first })
+	if _, all := s.readiness(); err == nil && !all && s.waited < maxPatience {
+		start := time.Now()
+		patient, cancel := context.WithTimeout(ctx, maxPatience-s.waited)
+		_ = sleep.Until(patient, s.advanced.Next, func() bool { _, all := s.readiness(); return all }) // it goes on either way
+		cancel()
+		s.waited += time.Since(start)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
+		return s.data, err
+	}
+	end, keep := s.offset+int64(len(s.data)), 0
+	for at := range s.readers {
+		if unread := int(end - *at); unread > len(s.data)/2 {
+			delete(s.readers, at)
+		} else {
+			keep = max(keep, unread)
 		}
-		return s.unread == 0
-	})
+	}
+	tail, buffer := s.data[len(s.data)-keep:], s.data[:0]
+	if len(s.readers) <= 1 && keep <= smallBody/2 && cap(buffer) > smallBody { // one reader needs no large window
+		s.users.add(-oneReader)
+		buffer, s.users = make([]byte, 0, smallBody), nil
+	}
+	s.data, s.offset = append(buffer, tail...), end-int64(keep)
+	if len(s.readers) == 0 {
+		return s.data, errUnattended
+	}
+	return s.data, nil
 }
 
-// reserve reserves the memory for the body, or for more of it if its length is unknown.
-func (f *fetch) reserve() bool {
-	more := f.length
-	if more < 0 {
-		more = min(max(f.body.reserved, firstBuffer), f.policy.maxBody+1-f.body.reserved)
+// readiness reports whether a reader has read all of data, and whether all have read half of it. Both are true without
+// readers.
+func (s *stream) readiness() (first, all bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first, all = len(s.readers) == 0, true
+	for at := range s.readers {
+		unread := len(s.data) - int(*at-s.offset)
+		first, all = first || unread == 0, all && unread <= len(s.data)/2
 	}
-	if !f.policy.cache.reserve(more) {
-		return false
-	}
-	f.body.reserved += more
-	return true
-}
-
-// fill reads the body, and stores the entry. If the body turns out to be too large, the clients get the rest at the
-// pace of the slowest.
-func (f *fetch) fill() (err error) {
-	s, r := &f.body, &f.x.Response
-	defer func() { f.policy.cache.filling.Add(-s.reserved) }()
-	var data []byte
-	for storing := true; err == nil; {
-		if full := int64(len(data)) == s.reserved; full && f.length < 0 && storing && (s.reserved > f.policy.maxBody || !f.reserve()) {
-			storing = false
-			f.end(data, nil)
-		}
-		if !storing && int64(len(data)) == s.reserved {
-			if err = s.drain(f.x.Context()); err != nil {
-				s.publish(data, err)
-				break
-			}
-			data = data[:0]
-		}
-		data, err = f.read(slices.Grow(data, int(s.reserved)-len(data)))
-		if err == io.EOF && len(r.Trailers) > 0 {
-			s.trailers = cloneFields(r.Trailers)
-		}
-		if err != nil && storing { // first, so that a client's next request is a hit
-			f.end(data, err)
-		}
-		if s.publish(data, err) == 0 && err == nil && (!storing || time.Since(f.entry.received) > maxUnattended) {
-			if err = errUnattended; storing {
-				f.end(data, err)
-			}
-			s.publish(data, err) // for a client that has just joined
-		}
-	}
-	if err == io.EOF {
-		return nil
-	}
-	return err
-}
-
-// read appends the next part of the body. It returns the last part of a known length together with io.EOF.
-func (f *fetch) read(data []byte) (_ []byte, err error) {
-	body := f.x.Response.Body
-	if body == nil {
-		return data, io.EOF
-	}
-	if n := 0; int64(len(data)) < f.body.reserved {
-		n, err = body.Read(data[len(data):f.body.reserved])
-		data = data[:len(data)+n]
-	}
-	if int64(len(data)) == f.length && err == nil {
-		if _, err = io.ReadFull(body, make([]byte, 1)); err == nil {
-			err = errors.New("the body is longer than its Content-Length")
-		}
-	} else if int64(len(data)) < f.length && err == io.EOF {
-		err = io.ErrUnexpectedEOF
-	}
-	if err != nil && err != io.EOF {
-		f.x.BodyErr = err
-	}
-	return data, err
-}
-
-// end stores the entry if err is io.EOF. A nil error means that the body doesn't fit.
-func (f *fetch) end(data []byte, err error) {
-	defer close(f.ended)
-	c, large := f.policy.cache, int64(len(data)) > f.policy.maxBody
-	f.whole, f.broken = err == io.EOF && f.body.trailers == nil, err != nil && err != io.EOF
-	if f.whole {
-		if f.entry.body = data; f.length < 0 {
-			f.entry.body = bytes.Clone(data) // without the spare capacity
-		}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case !f.retire():
-	case large:
-		f.note(tooLarge, tooLargeLifetime)
-	case f.whole:
-		c.put(f.entry)
-	default:
-		f.note("its body was cut off, had trailers, or arrived while too many others did", 0)
-	}
-	f.releaseStale(!f.broken)
+	return first, all
 }

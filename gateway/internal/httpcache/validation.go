@@ -49,5 +49,6 @@ func (f *fetch) releaseStale(replaced bool) {
 	if f.background {
 		stale.refreshing.Store(false)
 	}
+	stale.users.add(-oneReader)
 	f.stale = nil
 }
