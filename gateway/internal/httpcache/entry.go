@@ -75,8 +75,8 @@ func (e *entry) isUseless() bool {
 
 // weight returns the bytes that the entry keeps in memory.
 func (e *entry) weight() uint32 {
-	const bookkeeping = 200 // in otter and in the index
-	n := bookkeeping + int(unsafe.Sizeof(*e)+unsafe.Sizeof(link{})) + len(e.key) + len(e.at.Host) + len(e.at.Path) + len(e.at.Query) + len(e.note) + len(e.phrase) + cap(e.body)
+	const bookkeeping = 240 // in otter and in the index
+	n := bookkeeping + int(unsafe.Sizeof(*e)+2*unsafe.Sizeof(link{})) + len(e.key) + len(e.at.Host) + len(e.at.Path) + len(e.at.Query) + len(e.note) + len(e.phrase) + cap(e.body)
 	for _, f := range e.fields {
 		n += int(unsafe.Sizeof(f)) + len(f.Name) + len(f.Value)
 	}

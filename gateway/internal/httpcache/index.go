@@ -1,16 +1,33 @@
 package httpcache
 
 import (
+	"fmt"
 	"hash/maphash"
+	"slices"
 	"sync"
+
+	"grapevine/internal/purge"
 )
 
 // index finds entries by their labels: the URL and the tags. Without it, each POST would have to visit all entries.
 type index struct {
 	// mu guards the fields below and all links. It is not Cache.mu, because a read of the entries may evict one.
-	mu    sync.Mutex
-	seed  maphash.Seed
-	first map[uint64]*link // by the hash of a label
+	mu      sync.Mutex
+	seed    maphash.Seed
+	first   map[uint64]*link   // by the hash of a label
+	filters map[string]*filter // by scope.filter
+}
+
+// filter is a way to remove parameters from queries. A URL has a label for each one that entries use.
+type filter struct {
+	scope   *scope // any that has it
+	entries int
+}
+
+// filterOf returns a text that is equal for scopes which remove the same parameters.
+func filterOf(s scope) string {
+	s.id, s.route = 0, ""
+	return fmt.Sprintf("%#v", s)
 }
 
 // link is an element of the list of the entries with one label.
@@ -21,17 +38,19 @@ type link struct {
 }
 
 func (ix *index) add(e *entry) {
+	labels := e.labels()
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	if ix.first == nil {
-		ix.seed, ix.first = maphash.MakeSeed(), map[uint64]*link{}
+		ix.seed, ix.first, ix.filters = maphash.MakeSeed(), map[uint64]*link{}, map[string]*filter{}
 	}
-	e.links = make([]link, 1+len(e.tags))
-	for i := range e.links {
-		l, label := &e.links[i], e.label()
-		if i > 0 {
-			label = e.tags[i-1]
-		}
+	if ix.filters[e.filter] == nil {
+		ix.filters[e.filter] = &filter{scope: e.scope}
+	}
+	ix.filters[e.filter].entries++
+	e.links = make([]link, len(labels))
+	for i, label := range labels {
+		l := &e.links[i]
 		l.label, l.entry = maphash.String(ix.seed, label), e
 		if l.next = ix.first[l.label]; l.next != nil {
 			l.next.prev = l
@@ -43,6 +62,13 @@ func (ix *index) add(e *entry) {
 func (ix *index) remove(e *entry) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
+	if e.links == nil {
+		return
+	}
+	f := ix.filters[e.filter]
+	if f.entries--; f.entries == 0 {
+		delete(ix.filters, e.filter)
+	}
 	for i := range e.links {
 		l := &e.links[i]
 		if l.next != nil {
@@ -58,6 +84,22 @@ func (ix *index) remove(e *entry) {
 		}
 	}
 	e.links = nil
+}
+
+// findURL returns the entries of a URL, and maybe others. Its cost doesn't depend on the other queries and hosts of the path.
+func (ix *index) findURL(at purge.Location) []*entry {
+	var scopes []*scope
+	ix.mu.Lock()
+	for _, f := range ix.filters {
+		scopes = append(scopes, f.scope)
+	}
+	ix.mu.Unlock()
+	labels := make([]string, len(scopes))
+	for i, s := range scopes {
+		labels[i] = at.Host + s.label(at)
+	}
+	slices.Sort(labels)
+	return ix.find(slices.Compact(labels)...)
 }
 
 // find returns the entries with one of the labels, and maybe others.

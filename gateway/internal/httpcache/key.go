@@ -20,6 +20,7 @@ const maxKey = 16 << 10
 type scope struct {
 	id             uint64
 	route          string
+	filter         string // see filterOf
 	query, ignored []string
 	credentials    []string // the parameters with an API key or a token
 }

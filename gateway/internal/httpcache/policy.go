@@ -62,6 +62,7 @@ func (c *Cache) NewPolicy(s *spec.Cache, r Route, same *Policy) *Policy {
 	} else {
 		p.scope = &scope{id: c.scopes.Add(1), route: r.ID, query: s.Query, ignored: s.IgnoreQuery}
 		p.scope.credentials = slices.DeleteFunc([]string{r.KeyQuery, r.TokenQuery}, func(name string) bool { return name == "" })
+		p.scope.filter = filterOf(*p.scope)
 	}
 	p.keysToken = r.TokenQuery != "" && p.scope.keys(exchange.Parameter{Name: []byte(url.QueryEscape(r.TokenQuery))})
 	return p

@@ -2,8 +2,6 @@ package httpcache
 
 import (
 	"cmp"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -31,12 +29,22 @@ func forwardedHosts(fields exchange.Fields, own string) (hosts []string) {
 	return hosts
 }
 
-// label returns the URL for the index. It has no query if the route removes parameters, which a purge may still have.
-func (r *resource) label() string {
-	if r.filters() {
-		return r.at.Path
+// label returns the path of a URL, and the parameters that count in this scope.
+func (s *scope) label(at purge.Location) string {
+	return at.Path + string(s.appendTarget(nil, []byte("?"+at.Query)))
+}
+
+// labels returns those for the index: the URL without a host and with each of its hosts, and the tags.
+func (r *resource) labels() []string {
+	target := r.label(r.at)
+	labels := []string{target}
+	if r.at.Host != "" {
+		labels = append(labels, r.at.Host+target)
 	}
-	return r.at.Path + "?" + r.at.Query
+	for _, alias := range r.aliases {
+		labels = append(labels, alias+target)
+	}
+	return append(labels, r.tags...)
 }
 
 // selector is a purge with its URL or prefix parsed.
@@ -56,7 +64,7 @@ func (s *selector) selects(r *resource) bool {
 	case s.URL == "":
 		return strings.HasPrefix(r.at.Path, s.at.Path)
 	}
-	return s.at.Path == r.at.Path && string(r.appendTarget(nil, []byte("?"+s.at.Query))) == string(r.appendTarget(nil, []byte("?"+r.at.Query)))
+	return s.at.Path == r.at.Path && r.label(s.at) == r.label(r.at)
 }
 
 // Purge removes responses, and keeps those that are being fetched from being stored. An invalid purge removes all.
@@ -84,7 +92,7 @@ func (c *Cache) purge(s *selector) {
 	if s.Tag != "" {
 		candidates = slices.Values(c.index.find(s.Tag))
 	} else if s.URL != "" {
-		candidates = slices.Values(c.index.find(s.at.Path, s.at.Path+"?"+s.at.Query))
+		candidates = slices.Values(c.index.findURL(s.at))
 	}
 	for e := range candidates {
 		if s.selects(&e.resource) {
@@ -100,37 +108,5 @@ func (f *fetch) purge(s *selector) {
 		f.purgedTags = append(f.purgedTags, s.Tag)
 	case s.Tag != "" && !f.tagged, s.selects(&f.resource):
 		f.retire()
-	}
-}
-
-// Invalidate removes what a successful request with an unsafe method has changed, on this node (RFC 9111 §4.4).
-func (p *Policy) Invalidate(x *exchange.Exchange) {
-	switch x.Request.Method {
-	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace, "QUERY":
-		return
-	}
-	if x.Attempts == 0 || x.Response.Status >= 400 {
-		return
-	}
-	own, err := purge.LocationOf(x.AskedHost, x.Asked)
-	if err != nil {
-		return
-	}
-	p.cache.purge(&selector{purge.Purge{URL: own.Path}, own})
-	for _, name := range [...]string{"Location", "Content-Location"} {
-		value := x.Response.Fields.Get(name)
-		if value == nil {
-			continue
-		}
-		base, err := url.ParseRequestURI(string(x.Asked))
-		if err != nil {
-			return
-		}
-		if other, err := base.Parse(string(value)); err == nil {
-			at, err := purge.LocationOf([]byte(cmp.Or(other.Host, string(x.AskedHost))), []byte(other.RequestURI()))
-			if err == nil && at.Host == own.Host { // one site must not empty the cache of another
-				p.cache.purge(&selector{purge.Purge{URL: at.Path}, at})
-			}
-		}
 	}
 }
