@@ -28,6 +28,11 @@ type Purge = purge.Purge
 // PurgeCache removes responses from the cache of this gateway. Those that are being fetched won't be stored.
 func (g *Gateway) PurgeCache(p Purge) { g.responses.Purge(p) }
 
+// OnCacheInvalidation sets the function that gets each URL which a write has removed on a route with
+// cache.invalidateAllNodes. It should bring the URL to PurgeCache of the other gateways. The response waits for it, so it
+// must not block.
+func (g *Gateway) OnCacheInvalidation(share func(url string)) { g.responses.OnInvalidation(share) }
+
 // CacheUsed returns a channel that is closed when the first route uses the cache.
 func (g *Gateway) CacheUsed() <-chan struct{} { return g.responses.Used() }
 

@@ -123,6 +123,7 @@ func (m *member) callServer() *http.Server {
 	calls.Session.Serve(r, calls.Session.Local(r))
 	calls.Logout.Serve(r, asLeader(m, calls.Logout.Local(r)))
 	calls.Purges.Serve(r, limitReadOnly(withoutPurges, calls.Purges.Local(r)))
+	calls.Invalidations.Serve(r, calls.Invalidations.Local(r))
 	calls.Canary.Serve(r, calls.Canary.Local(r))
 	calls.CanaryProgress.Serve(r, calls.CanaryProgress.Local(r))
 	calls.Review.Serve(r, calls.Review.Local(r))

@@ -15,6 +15,9 @@ const purgeTimeout = 3 * time.Second
 // PurgeLink returns the way from n to the other gateways, for purges of the response cache.
 func PurgeLink(n *Node) purge.Link { return purgeLink{n} }
 
+// InvalidationLink is like PurgeLink, for the URLs that writes have invalidated.
+func InvalidationLink(n *Node) purge.BatchLink { return purgeLink{n} }
+
 type purgeLink struct{ n *Node }
 
 func (l purgeLink) Gateways() (map[string]string, <-chan struct{}) {
@@ -56,4 +59,14 @@ func (l purgeLink) Call(ctx context.Context, node string, own purge.Message) (pu
 		return purge.Message{Heads: own.Heads}, nil
 	}
 	return answer, err
+}
+
+func (l purgeLink) Send(ctx context.Context, node string, b purge.Batch) error {
+	m, err := l.n.in()
+	if err != nil {
+		return err
+	}
+	client, _ := m.clientFor(node)
+	_, err = calls.Invalidations.Within(purgeTimeout).Do(ctx, client, byID(node), b)
+	return err
 }

@@ -20,6 +20,7 @@ type Cache struct {
 	IgnoreCookies        []string     `json:"ignoreCookies,omitzero" since:"3" doc:"cookies that are removed from GET and HEAD requests, such as _ga*, or * for all; those in cookies and the cookie for affinity stay"`
 	PerCaller            bool         `json:"perCaller,omitzero" since:"3" doc:"keep a copy for each credential, also of private responses; not for callers whom only forward authentication or a custom step identifies"`
 	CDNCacheControl      bool         `json:"cdnCacheControl,omitzero" since:"3" doc:"obey a response's CDN-Cache-Control instead of its Cache-Control and Expires (RFC 9213)"`
+	InvalidateAllNodes   bool         `json:"invalidateAllNodes,omitzero" since:"3" doc:"what a POST, PUT, PATCH or DELETE removes is also removed on the other nodes, shortly after the response"`
 }
 
 // DefaultCacheResponse is the default of Cache.MaxResponseBytes.

@@ -73,6 +73,18 @@ func (p Purge) String() string {
 // also finds the other spellings that a backend may accept.
 type Location struct{ Host, Path, Query string }
 
+// URL returns the text for which Parse returns l.
+func (l Location) URL() string {
+	url := l.Path
+	if l.Host != "" {
+		url = "http://" + l.Host + url
+	}
+	if l.Query != "" {
+		url += "?" + l.Query
+	}
+	return url
+}
+
 // LocationOf returns the location of a request. Host is empty if authority is.
 func LocationOf(authority, target []byte) (Location, error) {
 	host, err := routing.Hostname(authority, nil)

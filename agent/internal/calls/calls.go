@@ -31,7 +31,8 @@ var (
 	Session = peer.Post[json.RawMessage, json.RawMessage]("/node/session") // package login defines the bodies
 	Logout  = peer.Post[LogoutToken, peer.None]("/node/logout")            // from feature level 3
 
-	Purges = peer.Post[purge.Message, purge.Message]("/node/purges")
+	Purges        = peer.Post[purge.Message, purge.Message]("/node/purges")
+	Invalidations = peer.Post[purge.Batch, peer.None]("/node/invalidations") // from feature level 3
 
 	Canary         = peer.Post[rollout.Question, rollout.Report]("/node/canary")
 	CanaryProgress = peer.Get[deciding.Progress]("/node/canary/progress")

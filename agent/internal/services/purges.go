@@ -24,6 +24,9 @@ func (s *Set) purgeService() service {
 	s.Purges = purge.NewSpreader(log, s.o.ID, link)
 	return service{
 		run: func(ctx context.Context) error {
+			if s.invalidator != nil {
+				defer s.invalidator.Close()
+			}
 			var sending sync.WaitGroup
 			defer sending.Wait()
 			sending.Go(func() { s.Purges.Run(ctx) })

@@ -39,7 +39,7 @@ func (s *Set) list() []service {
 	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService(), s.purgeService()}
 	if s.gateway != nil {
 		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService(),
-			s.discoveryService(), s.controllerService(), s.rolloutService(), s.reviewService())
+			s.discoveryService(), s.controllerService(), s.rolloutService(), s.reviewService(), s.invalidationService())
 	}
 	return list
 }
@@ -116,6 +116,8 @@ type Set struct {
 	// started is set when no field changes any more. The gateway may call its hooks earlier.
 	started    atomic.Bool
 	stopEvents func(context.Context)
+	// invalidator is nil without a gateway or a cluster. The service for purges closes it.
+	invalidator *purge.Invalidator
 }
 
 // New returns the services of a node. They do nothing until Start.

@@ -40,6 +40,7 @@ type Cache struct {
 	filling atomic.Int64  // bytes of the bodies that are being fetched
 	held    atomic.Int64  // bytes of the large bodies that only clients keep in memory
 	workers sync.WaitGroup
+	share   atomic.Pointer[func(url string)] // see OnInvalidation
 
 	// mu guards all changes of entries, and the fields below.
 	mu         sync.Mutex

@@ -9,7 +9,7 @@ import (
 	"grapevine/internal/purge"
 )
 
-// Invalidate removes what a successful request with an unsafe method has changed, on this node (RFC 9111 §4.4).
+// Invalidate removes what a successful request with an unsafe method has changed (RFC 9111 §4.4).
 func (p *Policy) Invalidate(x *exchange.Exchange) {
 	switch x.Request.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace, "QUERY":
@@ -22,7 +22,7 @@ func (p *Policy) Invalidate(x *exchange.Exchange) {
 	if err != nil {
 		return
 	}
-	p.cache.purge(&selector{purge.Purge{URL: own.Path}, own})
+	p.invalidate(own)
 	for _, name := range [...]string{"Location", "Content-Location"} {
 		value := x.Response.Fields.Get(name)
 		if value == nil {
@@ -34,9 +34,19 @@ func (p *Policy) Invalidate(x *exchange.Exchange) {
 		}
 		if other, err := base.Parse(string(value)); err == nil {
 			at, err := p.scope.locate([]byte(cmp.Or(other.Host, string(x.AskedHost))), []byte(other.RequestURI()))
-			if err == nil && at.Host == own.Host { // one site must not empty the cache of another
-				p.cache.purge(&selector{purge.Purge{URL: at.Path}, at})
+			if err == nil && at.Host == own.Host && at != own { // one site must not empty the cache of another
+				p.invalidate(at)
 			}
 		}
 	}
 }
+
+func (p *Policy) invalidate(at purge.Location) {
+	p.cache.purge(&selector{purge.Purge{URL: at.Path}, at})
+	if share := p.cache.share.Load(); share != nil && p.spec.InvalidateAllNodes {
+		(*share)(at.URL())
+	}
+}
+
+// OnInvalidation sets the function that gets the URLs which routes with invalidateAllNodes have removed.
+func (c *Cache) OnInvalidation(share func(url string)) { c.share.Store(&share) }
