@@ -129,6 +129,7 @@ func (p *pool) dial(t *testing.T, n *names.Name) {
 func named(t *testing.T, z *zone, port string) (*names.Name, *pool) {
 	p := &pool{}
 	n := names.New(names.Options{Host: "svc.example", Port: port, Resolver: z, Dialer: new(net.Dialer), Logger: slog.New(slog.DiscardHandler), Drain: p.drain})
+	n.StartAtFirstAddress()
 	t.Cleanup(func() {
 		n.Close()
 		p.drain(func(net.Addr) bool { return false })
