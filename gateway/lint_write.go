@@ -18,7 +18,7 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 	}
 	after := t.with(pending)
 	hasRoutes := slices.ContainsFunc(keys, func(key kv.Key) bool { return kv.Under(plan.RoutePrefix, key) })
-	written, routes := map[string]bool{}, map[*route]bool{}
+	written := map[string]bool{}
 	var rules []*routing.Rule
 	for _, key := range keys {
 		key := string(key)
@@ -26,18 +26,12 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 		switch v := after.plan.Verdicts.Get(key); {
 		case v == nil:
 		case strings.HasPrefix(key, plan.ClusterPrefix):
-			for user := range after.plan.RoutesUsing(key) {
-				if r := after.routes.Get(user); r != nil {
-					routes[r] = true
-				}
-			}
 			used, named := after.usesOf(v.Cluster.ID)
 			// A cluster must exist before its routes, so it is unused at first.
 			found = append(found, lintCluster(key, v.Cluster, used || !hasRoutes, named)...)
 		case strings.HasPrefix(key, plan.RoutePrefix):
 			found = append(found, after.lintRouteKey(key, v)...)
 			if r := after.routes.Get(key); r != nil {
-				routes[r] = true
 				if rules = append(rules, r.rules...); r.planned.Blocked && len(v.Faults) == 0 {
 					found = append(found, spec.Fault{Key: key, Problem: "responds with 503: " + r.planned.Problem})
 				}
@@ -49,7 +43,7 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 			found = append(found, after.lintShadowed(r)...)
 		}
 	}
-	found = append(found, after.lintBypasses(routes)...)
+	found = append(found, after.lintBypasses(after.routesOf(keys))...)
 	if written[readyKey] {
 		for _, r := range after.routes.Under("") {
 			if !written[r.planned.Key] {
@@ -61,6 +55,29 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 		found = append(found, slices.DeleteFunc(t.lintFeatures(), func(f spec.Fault) bool { return !written[f.Key] })...)
 	}
 	return after.located(found)
+}
+
+// Bypasses returns the findings of LintWrite about open routes that bypass restricted ones, without positions in files. t is
+// nil on a node without a gateway, and the result is then empty.
+func (t *Table) Bypasses(keys []kv.Key, pending []kv.Op) []spec.Fault {
+	if t == nil {
+		return nil
+	}
+	after := t.with(pending)
+	return after.lintBypasses(after.routesOf(keys))
+}
+
+// routesOf returns the routes that have one of the keys, or use it as a cluster.
+func (t *Table) routesOf(keys []kv.Key) map[*route]bool {
+	routes := map[*route]bool{}
+	for _, key := range keys {
+		routes[t.routes.Get(string(key))] = true
+		for user := range t.plan.RoutesUsing(string(key)) {
+			routes[t.routes.Get(user)] = true
+		}
+	}
+	delete(routes, nil)
+	return routes
 }
 
 // maxHidden is the maximum number of hidden routes that LintWrite looks for, because one route can hide all others.

@@ -31,21 +31,25 @@ func (a *API) reviewElsewhere(c *call, view kv.View, t kv.Txn) (reports []review
 			f := r.Intrusions[0]
 			return nil, c.limited("it can't write %s, because on %s that %s", f.Key, r.Nodes, f.Problem).about(f.Key)
 		case r.Err != nil && !errors.Is(r.Err, reviewing.ErrTooManyFiles): // that would refuse all its writes for good
-			return nil, fail(codeRefused, "the write of a token with prefixes must be compared with the files of %s: %v; nothing was written, try again", r.Nodes, r.Err)
+			return nil, fail(codeRefused, "the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
 		}
 	}
 	return reports, nil
 }
 
 // openedElsewhere returns the notices of other nodes about the changed keys, except those that this node has too.
-func openedElsewhere(reports []reviewing.Report, changed []kv.Key, own []spec.Fault) (notices []spec.Fault) {
+func openedElsewhere(c *call, reports []reviewing.Report, changed []kv.Key, own []spec.Fault) (notices []spec.Fault) {
+	if len(changed) == 0 {
+		return nil
+	}
 	for _, r := range reports {
-		if r.Err != nil && len(changed) > 0 {
+		if r.Err != nil {
 			notices = append(notices, spec.Fault{Problem: fmt.Sprintf("not compared with the files of %s, whose restrictions it may lift: %v", r.Nodes, r.Err)})
 		}
-		for _, f := range r.Opened {
+		opened := slices.DeleteFunc(r.Opened, func(f spec.Fault) bool { return !slices.Contains(changed, kv.Key(f.Key)) })
+		for _, f := range slices.Concat(opened, r.Bypasses) {
 			isOwn := slices.ContainsFunc(own, func(o spec.Fault) bool { return o.Key == f.Key && o.Field == f.Field && o.Problem == f.Problem })
-			if !isOwn && slices.Contains(changed, kv.Key(f.Key)) {
+			if !isOwn && c.covers(f.Key) == nil {
 				f.Problem += fmt.Sprintf(" (on %s, whose files differ from those of this node)", r.Nodes)
 				notices = append(notices, f)
 			}

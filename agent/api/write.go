@@ -137,7 +137,6 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 	opened := a.opened(c, reviewer, before, t, w.result)
 	a.noteRollouts(&w, start, t, before)
 	w.notices = slices.Concat(w.notices, a.unenforced(before, t, w.result), opened)
-	w.notices = append(w.notices, openedElsewhere(reports, w.result.Changed, w.notices)...)
 	if committed {
 		a.Logger.Info("audit: changed", "by", c.author(), "keys", keyNames(w.result.Changed[:min(len(w.result.Changed), auditedKeys)]), "count", len(w.result.Changed),
 			"rev", w.result.Rev.String(), "reason", t.Message)
@@ -156,6 +155,7 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 		written = kv.Rev{}
 	}
 	w.notices = append(w.notices, a.lintWrite(c, branchOf(t, w.result), w.result.Changed, written)...)
+	w.notices = append(w.notices, openedElsewhere(c, reports, w.result.Changed, w.notices)...)
 	return w, nil
 }
 

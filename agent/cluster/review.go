@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"net/http"
 
 	"grapevine/agent/internal/calls"
 	"grapevine/agent/internal/reviewing"
@@ -14,5 +16,9 @@ func (n *Node) AskReview(ctx context.Context, node kv.OwnerID, q reviewing.Quest
 	if err != nil {
 		return reviewing.Answer{}, err
 	}
-	return askAny(ctx, m.roster, calls.Review, node, q)
+	answer, err := askAny(ctx, m.roster, calls.Review, node, q)
+	if errors.Is(err, statusError(http.StatusNotFound)) { // it has been downgraded, and so counts as having no files
+		return reviewing.Answer{}, nil
+	}
+	return answer, err
 }

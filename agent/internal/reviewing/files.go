@@ -1,6 +1,7 @@
 package reviewing
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -58,6 +59,7 @@ type Op struct {
 type Answer struct {
 	Opened     []spec.Fault `json:"opened,omitempty"`
 	Intrusions []spec.Fault `json:"intrusions,omitempty"`
+	Bypasses   []spec.Fault `json:"bypasses,omitempty"`
 }
 
 const (
@@ -91,9 +93,13 @@ func (n Node) Answer(current kv.View, q Question) (a Answer, err error) {
 	}
 	if err == nil {
 		keys, _ := candidate.ChangedSince(current) // it is the next revision
-		a.Opened = n.Opened(current, candidate, keys)
+		a.Opened, a.Bypasses = n.Opened(current, candidate, keys), n.Table.Bypasses(keys, ops)
 	}
-	return Answer{Opened: printable(a.Opened), Intrusions: printable(a.Intrusions)}, err
+	return a.printable(), err
+}
+
+func (a Answer) printable() Answer {
+	return Answer{Opened: printable(a.Opened), Intrusions: printable(a.Intrusions), Bypasses: printable(a.Bypasses)}
 }
 
 // printable limits faults that pass between nodes.
@@ -111,6 +117,7 @@ type Others struct {
 	// Gateways returns the names of the live gateways, by id.
 	Gateways func() map[kv.OwnerID]string
 	Ask      func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error)
+	Departed *Departures
 }
 
 // Report is the answer of the nodes that have the same files.
@@ -121,19 +128,20 @@ type Report struct {
 }
 
 // Review asks one node for each set of files about a write. It calls none if all nodes have the same files, or if files don't
-// matter: an operator only changes values that the store has already.
+// matter: an operator only changes values other than routes and clusters that the store has already.
 func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope Scope) []Report {
-	q, replacesFiles := Question{Scope: scope}, false
+	q, filesMatter := Question{Scope: scope}, len(scope) > 0
 	for _, op := range ops {
 		if key := op.Key + kv.Key(op.Prefix); kv.Under("gateway", key) && !spec.Managed(string(key)) && !plan.IsMaterial(string(key)) {
 			_, stored := view.Get(op.Key)
-			q.Ops, replacesFiles = append(q.Ops, Op{op.Key, op.Prefix, op.Value}), replacesFiles || !stored || op.Kind != kv.OpPut
+			q.Ops = append(q.Ops, Op{op.Key, op.Prefix, op.Value})
+			filesMatter = filesMatter || !stored || op.Kind != kv.OpPut || kv.Under(plan.RoutePrefix, key) || kv.Under(plan.ClusterPrefix, key)
 		}
 	}
-	if q.Ops == nil || !replacesFiles && len(scope) == 0 {
+	if q.Ops == nil || !filesMatter {
 		return nil
 	}
-	groups, names := o.groups(view)
+	groups := o.groups(view)
 	digests := slices.Sorted(maps.Keys(groups))
 	reports := make([]Report, min(len(digests), maxGroups+1))
 	peer.Each(reports, peer.AllNodes, func(i int, _ Report) {
@@ -150,8 +158,8 @@ func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope Sc
 			r.Answer, r.Err = o.askOne(ctx, nodes, q)
 		}
 		var shown []string
-		for _, id := range nodes {
-			shown = append(shown, names[id])
+		for _, n := range nodes {
+			shown = append(shown, n.name)
 		}
 		r.Nodes = rollout.List(shown)
 	})
@@ -161,38 +169,77 @@ func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope Sc
 // ErrTooManyFiles is the error of the nodes that Review leaves out.
 var ErrTooManyFiles = errors.New("the nodes have too many different files")
 
-// groups returns the live gateways whose files differ from those of this node, by digest, and the names of all.
-func (o *Others) groups(view kv.View) (groups map[string][]kv.OwnerID, names map[kv.OwnerID]string) {
-	digests, kinds := map[kv.OwnerID]string{}, map[kv.OwnerID]string{}
-	for entry := range view.Under(FilesPrefix) {
-		if entry.Own != nil && entry.Key == kv.Key(FilesPrefix+entry.Own.Owner) {
-			digests[entry.Own.Owner] = string(entry.Value)
-			if entry.Own.Mark.ReadOnly() { // it must not answer for other kinds of nodes, nor be sorted before them
-				kinds[entry.Own.Owner] = "read-only "
-			}
-		}
-	}
-	if len(digests) == 0 {
-		return nil, nil
-	}
-	groups, names = map[string][]kv.OwnerID{}, o.Gateways()
-	for _, id := range slices.Sorted(maps.Keys(names)) {
-		if digests[id] != digests[o.ID] {
-			group := kinds[id] + digests[id]
-			groups[group] = append(groups[group], id)
-		}
-	}
-	return groups, names
+// files is what a node's key says about its files.
+type files struct {
+	digest   string
+	readOnly bool
 }
 
-func (o *Others) askOne(ctx context.Context, nodes []kv.OwnerID, q Question) (a Answer, err error) {
-	for _, node := range nodes[:min(len(nodes), 2)] {
+// group returns a name for the nodes that may answer for each other. A read-only edge must not answer for other kinds of
+// nodes, nor be sorted before them.
+func (f files) group() string {
+	if f.readOnly {
+		return "read-only " + f.digest
+	}
+	return f.digest
+}
+
+func filesOfNodes(view kv.View) map[kv.OwnerID]files {
+	all := map[kv.OwnerID]files{}
+	for entry := range view.Under(FilesPrefix) {
+		if entry.Own != nil && entry.Key == kv.Key(FilesPrefix+entry.Own.Owner) {
+			all[entry.Own.Owner] = files{string(entry.Value), entry.Own.Mark.ReadOnly()}
+		}
+	}
+	return all
+}
+
+// member is a gateway in a group.
+type member struct {
+	id      kv.OwnerID
+	name    string
+	stopped bool
+}
+
+// groups returns the gateways whose files differ from those of this node. A gateway that has stopped recently is included
+// unless a running one has the same files.
+func (o *Others) groups(view kv.View) map[string][]member {
+	current, departed := filesOfNodes(view), o.Departed.record(view)
+	if len(current)+len(departed) == 0 {
+		return nil
+	}
+	groups, running, own := map[string][]member{}, o.Gateways(), current[o.ID].digest
+	for _, id := range slices.Sorted(maps.Keys(running)) {
+		if f := current[id]; f.digest != own {
+			groups[f.group()] = append(groups[f.group()], member{id: id, name: running[id]})
+		}
+	}
+	covered := maps.Clone(groups)
+	for id, f := range current {
+		if _, runs := running[id]; !runs { // its key ends a little later
+			departed[id] = lastFiles{files: f, name: nameOf(view, id)}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(departed)) {
+		// A node that runs without the key is starting or stopping, or no longer has files. It can answer for itself.
+		if f := departed[id]; id != o.ID && f.digest != own && covered[f.group()] == nil {
+			_, runs := running[id]
+			groups[f.group()] = append(groups[f.group()], member{id, cmp.Or(f.name, string(id)), !runs})
+		}
+	}
+	return groups
+}
+
+func (o *Others) askOne(ctx context.Context, nodes []member, q Question) (a Answer, err error) {
+	err = errStopped
+	running := slices.DeleteFunc(slices.Clone(nodes), func(n member) bool { return n.stopped })
+	for _, node := range running[:min(len(running), 2)] {
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
-		a, err = o.Ask(asking, node, q)
+		a, err = o.Ask(asking, node.id, q)
 		cancel()
 		if err == nil {
 			break
 		}
 	}
-	return Answer{Opened: printable(a.Opened), Intrusions: printable(a.Intrusions)}, err
+	return a.printable(), err
 }

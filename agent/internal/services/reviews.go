@@ -2,6 +2,7 @@ package services
 
 import (
 	"context"
+	"sync"
 
 	"grapevine/agent/internal/calls"
 	"grapevine/agent/internal/peer"
@@ -18,7 +19,7 @@ func (s *Set) OtherFiles() *reviewing.Others {
 	if s.cluster == nil {
 		return nil
 	}
-	return &reviewing.Others{ID: kv.OwnerID(s.o.ID), Ask: s.cluster.AskReview, Gateways: func() map[kv.OwnerID]string {
+	return &reviewing.Others{ID: kv.OwnerID(s.o.ID), Ask: s.cluster.AskReview, Departed: &s.departed, Gateways: func() map[kv.OwnerID]string {
 		names := map[kv.OwnerID]string{}
 		nodes, _ := s.cluster.Gateways()
 		for _, node := range nodes {
@@ -28,14 +29,22 @@ func (s *Set) OtherFiles() *reviewing.Others {
 	}}
 }
 
-// reviewService tells other nodes which files this one has, and what a write would do together with them.
+// reviewService tells other nodes which files this one has, and what a write would do together with them. A node without a
+// gateway has no table, and only remembers the files of the others.
 func (s *Set) reviewService() service {
 	if s.cluster == nil {
 		return service{}
 	}
 	swapped := make(chan struct{}, 1)
 	return service{
-		run: func(ctx context.Context) error { return s.tellFiles(ctx, swapped) },
+		run: func(ctx context.Context) error {
+			var following sync.WaitGroup
+			defer following.Wait()
+			ctx, stop := context.WithCancel(ctx)
+			defer stop()
+			following.Go(func() { s.departed.Follow(ctx, s.o.Store) })
+			return s.tellFiles(ctx, swapped)
+		},
 		onTable: func(*gateway.Table) {
 			select {
 			case swapped <- struct{}{}:

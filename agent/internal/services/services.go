@@ -20,6 +20,7 @@ import (
 	"grapevine/agent/internal/deciding"
 	"grapevine/agent/internal/discovering"
 	"grapevine/agent/internal/peer"
+	"grapevine/agent/internal/reviewing"
 	"grapevine/agent/jwks"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
@@ -36,10 +37,10 @@ import (
 
 // list returns the services of this node. A new service needs its own file and an entry here.
 func (s *Set) list() []service {
-	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService(), s.purgeService()}
+	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService(), s.purgeService(), s.reviewService()}
 	if s.gateway != nil {
 		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService(),
-			s.discoveryService(), s.controllerService(), s.rolloutService(), s.reviewService(), s.invalidationService())
+			s.discoveryService(), s.controllerService(), s.rolloutService(), s.invalidationService())
 	}
 	return list
 }
@@ -118,6 +119,7 @@ type Set struct {
 	stopEvents func(context.Context)
 	// invalidator is nil without a gateway or a cluster. The service for purges closes it.
 	invalidator *purge.Invalidator
+	departed    reviewing.Departures
 }
 
 // New returns the services of a node. They do nothing until Start.
