@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,7 +25,7 @@ func (a *Agent) Reload() error {
 	a.reloading.Lock()
 	defer a.reloading.Unlock()
 	defer a.tellReloading()()
-	err := a.reloadFiles()
+	opened, err := a.reloadFiles()
 	outcome := &api.Reload{At: time.Now()}
 	if err != nil {
 		outcome.Error = err.Error()
@@ -32,7 +33,7 @@ func (a *Agent) Reload() error {
 		a.logger.Error("reload rejected; the previous configuration stays in use", "err", err)
 	} else {
 		names, _ := a.config.fileNames() // reloadFiles has just read these files without an error
-		outcome.Files = len(names)
+		outcome.Files, outcome.Notice = len(names), a.logOpened(opened)
 		a.metrics.reloads.WithLabelValues(reloadDone).Inc()
 		a.logger.Info("reload done")
 	}
@@ -56,33 +57,37 @@ func (a *Agent) reloadMetric() prometheus.Collector {
 	})
 }
 
-func (a *Agent) reloadFiles() error {
+// reloadFiles returns a notice for each route that the new files make reachable through a key in the store.
+func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 	file, now, err := a.config.readFiles()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := file.Emptied(a.file); err != nil {
-		return err
+		return nil, err
 	}
 	if a.lastGood.Load() != nil && file.SaysNothing() {
-		return errSilent
+		return nil, errSilent
 	}
 	if err := a.settings.fixed(now, file); err != nil {
-		return err
+		return nil, err
 	}
 	useCertificates, err := a.prepareCertificates(file, now)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if a.gateway != nil {
 		release, err := a.reserveNamed(file, now.named)
 		defer release()
 		if err != nil {
-			return err
+			return nil, err
 		}
+		before, reached := a.gateway.Table(), a.api.ReachedListeners()
 		if err := a.gateway.SetStatic(file); err != nil {
-			return err
+			return nil, err
 		}
+		opened = slices.DeleteFunc(a.api.ReachedListeners(), func(f spec.Fault) bool { return slices.Contains(reached, f) })
+		opened = append(opened, a.gateway.Table().PublishedSince(before)...)
 	}
 	useCertificates()
 	a.policy.setStatic(file)
@@ -90,7 +95,23 @@ func (a *Agent) reloadFiles() error {
 	a.logNotices(file)
 	a.saveLastGood(file)
 	a.lastGood.Store(nil)
-	return nil
+	return opened, nil
+}
+
+// logOpened logs the first notices, and returns them as lines.
+func (a *Agent) logOpened(notices spec.Faults) string {
+	shown, more := notices.First()
+	var lines []string
+	for _, notice := range shown {
+		lines = append(lines, notice.Error())
+	}
+	if more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", more))
+	}
+	for _, line := range lines {
+		a.logger.Warn("notice on the configuration", "notice", line)
+	}
+	return strings.Join(lines, "\n")
 }
 
 // fixed returns an error with every changed setting that needs a restart.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"net/http"
+	"strings"
 	"time"
 
 	urfave "github.com/urfave/cli/v2"
@@ -25,6 +26,9 @@ func (s *session) runReload(c *urfave.Context) error {
 	r := command.Request{Method: http.MethodPost, Path: "/v1/reload", Body: []byte("{}"), Header: http.Header{"Content-Type": {"application/json"}}, Check: "agent status"}
 	if err := s.Agent.Fetch(c.Context, r, &done); err != nil {
 		return err
+	}
+	for line := range strings.Lines(done.Notice) {
+		s.Say("notice: %s", strings.TrimSpace(line))
 	}
 	if done.Files == 0 {
 		s.Say("this node has no configuration files: agent run --config FILE sets one")

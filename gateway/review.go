@@ -22,6 +22,11 @@ func (t *Table) Published(before, after kv.View) spec.Faults {
 	return plan.Published(old, plan.New(old, t.plan.Static, after, g.environment()))
 }
 
+// PublishedSince is like Published, for the change from an earlier table.
+func (t *Table) PublishedSince(earlier *Table) spec.Faults {
+	return plan.Published(earlier.plan, t.plan)
+}
+
 func hasInstances(view kv.View) bool {
 	for range view.Under(plan.InstancePrefix) {
 		return true

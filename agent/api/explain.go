@@ -19,7 +19,7 @@ type Lint struct {
 // lint returns notices about valid but probably unintended configuration in the live table.
 func (a *API) lint(c *call) error {
 	table := a.Gateway.Table()
-	a.answer(c, http.StatusOK, Lint{Rev: table.Rev().String(), Notices: join(table.Lint())})
+	a.answer(c, http.StatusOK, Lint{Rev: table.Rev().String(), Notices: join(table.Lint(), a.ReachedListeners())})
 	return nil
 }
 

@@ -106,16 +106,37 @@ func (v review) backendsOfNewListeners(c *call) (notices []spec.Fault) {
 			set.addStored(key, entry.Value)
 		}
 	}
-	if len(set.names) == 0 {
+	notices = slices.DeleteFunc(set.backendsIn(v.before, v.after), func(f spec.Fault) bool { return c.covers(f.Key) != nil })
+	return notices[:min(len(notices), maxFindings)]
+}
+
+// ReachedListeners returns a notice for each backend in the store that leads to a named listener of this node. A listener from
+// a flag or a file may be newer than such a backend, so that no write had this notice.
+func (a *API) ReachedListeners() []spec.Fault {
+	if a.Gateway == nil {
 		return nil
 	}
-	for _, s := range rollout.States(v.before) {
-		view := s.After(v.after)
+	set, view := a.ownListeners(), a.Store.View()
+	for name, l := range a.Gateway.Table().Static().NamedListeners { // after a reload, they may not be open yet
+		if at, ok := l.Address.AddrPort(); ok {
+			set.add(name, at.String(), "")
+		}
+	}
+	return set.backendsIn(view, view)
+}
+
+// backendsIn returns a notice for each backend that leads to one of the listeners, in any state after a write.
+func (s listenerSet) backendsIn(before, after kv.View) (notices []spec.Fault) {
+	if len(s.names) == 0 {
+		return nil
+	}
+	for _, state := range rollout.States(before) {
+		view := state.After(after)
 		for _, prefix := range []string{plan.RoutePrefix, plan.ClusterPrefix, plan.InstancePrefix} {
 			for entry := range view.Under(prefix) {
-				if len(notices) < maxFindings && c.covers(string(entry.Key)) == nil && (len(s.Pending) == 0 || view.Overlay().Has(entry.Key)) {
+				if len(state.Pending) == 0 || view.Overlay().Has(entry.Key) {
 					decoded, _ := spec.DecodeStored(string(entry.Key), entry.Value) // the readable part of an invalid value counts too
-					notices = append(notices, set.reachedBy(&decoded)...)
+					notices = append(notices, s.reachedBy(&decoded)...)
 				}
 			}
 		}

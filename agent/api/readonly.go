@@ -22,7 +22,7 @@ func (a *API) checkReadOnly(c *call, op operation) error {
 		return nil
 	}
 	switch op.name {
-	case "reload", "leave", "joinMembers", "checkProviders", "testWebhook", "plan":
+	case "reload", "leave", "joinMembers", "checkProviders", "testWebhook":
 		return nil
 	case "announce", "beat", "drainLease", "withdrawLease", "drainInstance", "undrainInstance": // Leases decides
 		return nil

@@ -48,7 +48,7 @@ func (a *API) reload(c *call) error {
 	}
 	done := Reload{At: time.Now()}
 	if last := a.Node().Reload; last != nil {
-		done.Files = last.Files
+		done.Files, done.Notice = last.Files, last.Notice
 	}
 	a.answer(c, http.StatusOK, done)
 	return nil

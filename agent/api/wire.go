@@ -200,9 +200,10 @@ type LastGood struct {
 
 // Reload is the outcome of a reload (SIGHUP).
 type Reload struct {
-	At    time.Time `json:"at" doc:"when the reload was tried"`
-	Files int       `json:"files,omitempty" doc:"number of configuration files"`
-	Error string    `json:"error,omitempty" doc:"why it was rejected; the previous configuration stays in use"`
+	At     time.Time `json:"at" doc:"when the reload was tried"`
+	Files  int       `json:"files,omitempty" doc:"number of configuration files"`
+	Error  string    `json:"error,omitempty" doc:"why it was rejected; the previous configuration stays in use"`
+	Notice string    `json:"notice,omitempty" doc:"what the new files have made reachable, with a line for each finding"`
 }
 
 // TableStatus is a summary of the live table.
