@@ -24,6 +24,8 @@ func (t *Table) Unenforced(key string, before, after []byte) spec.Faults {
 		notices = spec.Faults{{Problem: "tenants are no longer told apart: their own clusters, limits and enabled: false are no longer enforced"}}
 	case is == nil && admitsNobodyIfAbsent(was):
 		return nil
+	case t != nil && hasDestinations(was) && !hasDestinations(is):
+		notices = t.authenticatedBy(key)
 	}
 	notices = append(notices, spec.Unenforced(was, is)...)
 	for i := range notices {
@@ -75,4 +77,19 @@ func admitsNobodyIfAbsent(value any) bool {
 func (t *Table) Tightens(key string, before, after []byte) bool {
 	removed := strings.HasPrefix(key, plan.RoutePrefix) && t.inEffect(key, before) != nil && t.inEffect(key, after) == nil
 	return removed || len(t.Unenforced(key, after, before)) > 0
+}
+
+func hasDestinations(value any) bool {
+	c, is := value.(*spec.Cluster)
+	return is && (len(c.Destinations) > 0 || c.Discover != nil)
+}
+
+// authenticatedBy returns a notice if a cluster that loses its destinations is the authentication service of a route.
+func (t *Table) authenticatedBy(key string) spec.Faults {
+	for user := range t.plan.RoutesUsing(key) {
+		if r := t.routes.Get(user); r != nil && r.planned.Spec.ForwardAuth != nil && string(r.planned.Spec.ForwardAuth.Cluster) == plan.IDOf(key) {
+			return spec.Faults{{Field: "destinations", Problem: "there are none, so a service that announces this id becomes the authentication service of " + user}}
+		}
+	}
+	return nil
 }

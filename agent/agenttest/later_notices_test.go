@@ -159,6 +159,72 @@ func TestWritesAreComparedWithTheFilesOfOtherNodes(t *testing.T) {
 	w.call(w.edge, "", "DELETE "+payKey, "", 200, "is no longer enforced (on node-1, whose files differ")
 }
 
+func TestFilesOfAStoppedNodeStillCount(t *testing.T) {
+	w := startWriters(t, `{"routes":{"pay":`+restrictedPay+`}}`, nil)
+	w.call(w.voter, w.team, "PUT "+teamKey, refund, 403, "on node-2")
+	w.edge.Stop()
+	w.voter.Await("the edge's departure", func() bool { return w.voter.Alive() == 1 })
+	w.call(w.voter, w.team, "PUT "+teamKey, refund, 409, "files of node-2: the node is not running")
+	w.write("PUT "+payKey, respond("/pay/{**r}", ""), "not compared with the files of node-2")
+}
+
+func TestBypassOfARouteInAnotherNodesFile(t *testing.T) {
+	const backend = `"backends":["http://127.0.0.1:1"]`
+	w := startWriters(t, `{"routes":{"pay":{"path":"/pay/{**r}","credentials":{"apiKey":{}},`+backend+`}}}`, nil)
+	if text := w.write("PUT gateway/routes/all", `{"path":"/other",`+backend+`}`, ""); strings.Contains(text, "bypasses") {
+		t.Errorf("a route for another path: %s", text)
+	}
+	w.write("PUT gateway/routes/all", `{"path":"/{**r}","hosts":["gw.test"],`+backend+`}`, "(on node-2, whose files differ")
+}
+
+func TestFilesThatOpenARouteHaveANotice(t *testing.T) {
+	address := porttest.Reserve(t)
+	w := startWriters(t, `{"routes":{"adm":{"path":"/adm/{**r}","listeners":["internal"],"cluster":"adm"}},"clusters":{"adm":{}}}`, nil)
+	lease, err := http.Post("http://"+w.edge.Addresses()["admin"]+"/v1/announce", "application/json",
+		strings.NewReader(`{"routeId":"adm","path":"/adm/{**r}","address":"http://127.0.0.1:1"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lease.Body.Close()
+	w.call(w.voter, w.team, "PUT "+teamKey, `{"path":"/t/{**r}","backends":["http://`+address+`"]}`, 200, "")
+	w.edge.Await("the instance", func() bool {
+		return strings.Contains(w.call(w.edge, "", "GET /v1/clusters", "", 200, ""), `127.0.0.1:1"`)
+	})
+
+	if err := os.WriteFile(w.edge.Config.ConfigFiles[0], []byte(`{"listeners":{"internal":{"address":"http://`+address+`"}}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const reached = "is the address of the listener internal"
+	var done struct{ Notice string }
+	if w.edge.MustCall("POST", "/v1/reload", struct{}{}, &done); !strings.Contains(done.Notice, reached) || !strings.Contains(done.Notice, "no longer hides") {
+		t.Errorf("the reload has the notice %q", done.Notice)
+	}
+	w.call(w.edge, "", "GET /v1/routes/lint", "", 200, reached)
+	w.edge.Stop()
+	again := w.edge.Again()
+	again.Await("the notice in the log", func() bool { return strings.Contains(again.Log(), reached) })
+}
+
+func TestAuthenticationServiceWithoutDestinationsHasANotice(t *testing.T) {
+	w := startWriters(t, "", nil)
+	w.write("PUT gateway/clusters/auth", destination("1"), "")
+	w.write("PUT "+payKey, `{"path":"/pay","respond":{},"forwardAuth":{"cluster":"auth"}}`, "")
+	w.write("PUT gateway/clusters/auth", `{}`, "becomes the authentication service of "+payKey)
+}
+
+func TestNoticesShowNoHashes(t *testing.T) {
+	w := startWriters(t, "", nil)
+	const hash = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="
+	route := func(users string) string {
+		return `{"path":"/pay","respond":{},"credentials":{"basic":true,"users":"` + users + `"}}`
+	}
+	w.write("PUT "+payKey, route("ann:"+hash), "")
+	w.write("PUT "+payKey, route("ann:"+hash+`\nbob:`+hash), `"notices":[]`)
+	if text := w.write("DELETE "+payKey, "", "is no longer enforced"); strings.Contains(text, hash) {
+		t.Errorf("the notice has a hash: %s", text)
+	}
+}
+
 func TestListenersThatOpenLaterAreNoBackendsOfTokens(t *testing.T) {
 	inRange, ofEdge := porttest.Reserve(t), porttest.Reserve(t)
 	w := startWriters(t, "", func(voter, edge *agent.Config) {

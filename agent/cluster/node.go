@@ -158,6 +158,10 @@ func (n *Node) resume(id *identity.Identity) error {
 		return n.enterWhole(id, nil)
 	}
 	if n.o.Join.leadsTo(id) {
+		if n.o.Join.Token.Role.ReadOnly() && !id.Role().ReadOnly() {
+			n.o.Logger.Warn("the join token is for a read-only edge, but this node is a member already and keeps its rights: " +
+				"remove it with agent force-leave --revoke, and let it join with an empty --data-dir")
+		}
 		if err := n.o.Store.DeleteLocal(localLeft); err != nil {
 			return err
 		}

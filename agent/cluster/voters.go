@@ -335,6 +335,9 @@ func (m *member) addLearner(ctx context.Context, node string) (consensus.Peer, e
 		if string(other.ID) != node {
 			continue
 		}
+		if other.ReadOnly {
+			return consensus.Peer{}, &api.RefusedError{Reason: fmt.Sprintf("node %q is a read-only edge, and can't become a voter", other.Name)}
+		}
 		response, err := callSelf.Do(ctx, m.client, byID(node), peer.None{})
 		if err != nil {
 			return consensus.Peer{}, &api.UnreachableError{Node: other.Name, Err: err}

@@ -57,8 +57,11 @@ type LogoutPasser interface {
 // LogOut verifies a logout token that another node has received, and stores its revocation.
 func (s *Sessions) LogOut(ctx context.Context, provider, token string) error {
 	p := s.settings.Load().providers[provider]
-	if p == nil || len(token) > maxLogoutBody {
-		return fmt.Errorf("provider %.80q: has no login, or the logout token is too large", provider)
+	if p == nil {
+		return fmt.Errorf("the leader doesn't have provider %.80q with a login: define it in the store, or in the files of all voters", provider)
+	}
+	if len(token) > maxLogoutBody {
+		return errors.New("the logout token is too large")
 	}
 	l, err := s.verifyLogout(ctx, p, token)
 	if err != nil {

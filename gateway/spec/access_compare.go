@@ -93,7 +93,7 @@ func structOf(pointer reflect.Value) reflect.Value {
 
 // field compares two different values of a field.
 func (c *comparison) field(f *field, before, after reflect.Value, path string) {
-	if f.credential != "" {
+	if f.credential != "" || after.IsZero() && containsCredentials(before) {
 		defer c.hideValues(len(c.notices))
 	}
 	switch f.access.kind {
@@ -124,10 +124,17 @@ func (c *comparison) field(f *field, before, after reflect.Value, path string) {
 	default:
 		if f.typ == reflect.TypeFor[ListenerURL]() { // another address may be more public, but it is no restriction
 			c.weaker = true
-		} else if c.weaker = true; after.IsZero() || before.Kind() == reflect.String && !before.IsZero() {
+		} else if c.weaker = true; after.IsZero() || before.Kind() == reflect.String && !before.IsZero() && f.credential == "" {
 			c.lose(path, describe(before), notEnforced)
 		}
 	}
+}
+
+// containsCredentials reports whether a value is a pointer to a struct in which a field with the tag credential is set.
+func containsCredentials(v reflect.Value) bool {
+	return v.Kind() == reflect.Pointer && slices.ContainsFunc(credentialFields[v.Type().Elem()], func(c credential) bool {
+		return fieldAt(v.Interface(), c.path).IsValid()
+	})
 }
 
 // hideValues removes the values from the notices, beginning with the one at index first.
