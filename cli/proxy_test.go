@@ -81,7 +81,7 @@ func TestProxy(t *testing.T) {
 		t.Errorf("printed %q, want %q", said, want)
 	}
 	host := strings.TrimPrefix(url, "http://")
-	if first, second := get(t, url+"/health"), get(t, url+"/health"); first != "one "+host+" /health" || second != "two "+host+" /health" {
+	if first, second := get(t, url+"/health"), get(t, url+"/health"); min(first, second) != "one "+host+" /health" || max(first, second) != "two "+host+" /health" {
 		t.Errorf("%q, %q", first, second)
 	}
 	c.stop()

@@ -201,6 +201,9 @@ func settle(t *rapid.T, value any) {
 		} else {
 			v.Query, v.Cookies = []string{"page"}, []string{"lang"}
 		}
+		if v.IgnoreCookies != nil {
+			v.IgnoreCookies = []string{"_ga*"}
+		}
 		v.MaxResponseBytes = min(v.MaxResponseBytes, maxCacheResponse)
 	case *Retry:
 		v.Methods = slices.DeleteFunc(v.Methods, func(m Method) bool { return !slices.Contains(idempotent, m) })

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"grapevine/internal/outbound"
-	"grapevine/kv/memnet"
 )
 
 // get returns the status of the response, or the error.
@@ -92,23 +91,34 @@ func (l losing) Write(p []byte) (int, error) {
 	return l.Conn.Write(p)
 }
 
+// pipeListener accepts the connections that are sent to it. Unlike sockets, pipes work in fake time.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if conn, open := <-l; open {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (l pipeListener) Close() error { close(l); return nil }
+
+func (pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 443} }
+
 func TestLostHTTP2ConnectionIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		host := memnet.New(1).Host("127.0.0.1")
-		listener, err := host.Listen(443)
-		if err != nil {
-			t.Fatal(err)
-		}
+		listener := make(pipeListener)
 		server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.NotFoundHandler()}, EnableHTTP2: true}
 		server.StartTLS()
 		defer server.Close()
 		var lost *atomic.Bool // of the latest connection
 		client, _ := outbound.NewClient(outbound.Options{
 			Roots: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
-			Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
-				conn, err := host.Dial(ctx, address)
+			Dial: func(context.Context, string, string) (net.Conn, error) {
+				near, far := net.Pipe()
+				listener <- far
 				lost = new(atomic.Bool)
-				return losing{conn, lost}, err
+				return losing{near, lost}, nil
 			},
 		})
 		client.Timeout = 5 * time.Second
