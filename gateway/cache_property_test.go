@@ -121,13 +121,16 @@ var cacheExamples = map[string][]string{
 type twinRun struct {
 	*twins
 	*rand.Rand
+	// rarity is how many fields with one example there are for each that is chosen. Some faults need several fields, and
+	// others are hidden by most fields.
+	rarity int
 }
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
 // play returns the number of hits.
 func (p *twins) play(seed uint64) (hits int) {
-	r := twinRun{p, rand.New(rand.NewPCG(seed, 0))}
+	r := twinRun{p, rand.New(rand.NewPCG(seed, 0)), []int{12, 12, 40, 40}[seed%4]}
 	route, cache := r.configure()
 	site := &twinSite{seed: seed, cache: cache}
 	p.site.Store(site)
@@ -216,7 +219,8 @@ func (r twinRun) configure() (route map[string]json.RawMessage, cache *spec.Cach
 	return route, cache
 }
 
-// examples yields values for some fields of a type. Fields with more examples are chosen more often.
+// examples yields values for some fields of a type. Fields with more examples are chosen more often, and so is auth, on which
+// many checks depend.
 func (r twinRun) examples(of reflect.Type, all map[string][]string) func(func(string, json.RawMessage) bool) {
 	addresses := strings.NewReplacer("BACKEND", r.backend, "DECIDER", r.decider)
 	return func(yield func(string, json.RawMessage) bool) {
@@ -226,7 +230,8 @@ func (r twinRun) examples(of reflect.Type, all map[string][]string) func(func(st
 			if values == nil && name != "" && !slices.Contains(strings.Fields(notGenerated), name) {
 				r.t.Fatalf("add an example for the field %s of %s", name, of)
 			}
-			if values != nil && r.IntN(12) <= len(values) && !yield(name, []byte(addresses.Replace(oneOf(r.Rand, values...)))) {
+			chosen := r.IntN(r.rarity) <= len(values) || name == "auth" && r.IntN(2) == 0
+			if values != nil && chosen && !yield(name, []byte(addresses.Replace(oneOf(r.Rand, values...)))) {
 				return
 			}
 		}
@@ -269,12 +274,13 @@ type twinSite struct {
 	seed    uint64
 	cache   *spec.Cache
 	version atomic.Int64
+	control string // if set, it replaces the Cache-Control of all pages
 }
 
 // page returns the Cache-Control, the Vary and the status of a page.
 func (s *twinSite) page(name string) (control, vary string, status int) {
 	r := rand.New(rand.NewPCG(s.seed, uint64(len(name))))
-	return oneOf(r, "public, max-age=3600", "s-maxage=3600", "s-maxage=3600", "max-age=3600", "private, max-age=3600", "public, no-cache", ""),
+	return cmp.Or(s.control, oneOf(r, "public, max-age=3600", "s-maxage=3600", "s-maxage=3600", "max-age=3600", "private, max-age=3600", "public, no-cache", "")),
 		oneOf(r, "", "", "X-Theme", "Authorization", "X-API-Key", "X-Key", "Cookie", "X-User-Id", "Accept-Encoding"), oneOf(r, 200, 200, 200, 301, 404)
 }
 

@@ -34,8 +34,10 @@ const (
 )
 
 // startCached starts a site whose route has these fields.
-func startCached(t *testing.T, fields string) *cachedSite {
-	s := &cachedSite{fixture: start(t, "")}
+func startCached(t *testing.T, fields string) *cachedSite { return startCachedIn(start(t, ""), fields) }
+
+func startCachedIn(f *fixture, fields string) *cachedSite {
+	t, s := f.t, &cachedSite{fixture: f}
 	s.backend = serve(t, func(w http.ResponseWriter, r *http.Request) {
 		n := s.requests.Add(1)
 		s.last.Store(r)
