@@ -71,6 +71,14 @@ func TestCachePerCaller(t *testing.T) {
 	s.want("7", "fwd=miss", "/", "Authorization: Bearer ann", private)
 }
 
+func TestUsersOfOneKeyHaveTheirOwnCopies(t *testing.T) {
+	const private = "Set-Cache-Control: private, max-age=3600"
+	s := startWithConsumers(t, fmt.Sprintf(`"credentials":{"apiKey":{}},"cache":{"perCaller":true},"forwardAuth":{"url":%q}`, backend(t, "decider")))
+	s.want("1", "stored", "/", annsKey, private, "X-Token: carl", "X-Correlation-Id: a")
+	s.want("2", "stored", "/", annsKey, private, "X-Token: dora")
+	s.want("1", "hit", "/", annsKey, private, "X-Token: carl", "X-Correlation-Id: b", "Referer: /other")
+}
+
 func TestIgnoredCookies(t *testing.T) {
 	s := startCached(t, `"cache":{"lifetime":"1h","ignoreCookies":["_ga*"]}`)
 	s.want("1", "stored", "/", "Cookie: _ga=1; _ga_X=2")
@@ -78,6 +86,12 @@ func TestIgnoredCookies(t *testing.T) {
 	s.want("2", "fwd=miss", "/", "Cookie: _ga=3; session=ann")
 	if got := strings.Join(s.last.Load().Header.Values("Cookie"), "; "); got != "session=ann" {
 		t.Errorf("the backend got the cookies %q", got)
+	}
+	s.put("gateway/clusters/c", fmt.Sprintf(`{"destinations":{"a":%q},"loadBalancing":"hash","hashOn":"cookie:_ga"}`, s.backend))
+	s.put("gateway/routes/r", `{"path":"/","cluster":"c","cache":{"ignoreCookies":["_ga*"]}}`)
+	s.get("/", "Cookie: _ga=3; _ga_X=2")
+	if got := s.last.Load().Header.Get("Cookie"); got != "_ga=3" {
+		t.Errorf("with hashOn, the backend got the cookies %q", got)
 	}
 }
 

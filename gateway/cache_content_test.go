@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"grapevine/gateway"
+	"grapevine/internal/testutil"
 )
 
 func TestStoredRedirectHasItsPathRestored(t *testing.T) {
@@ -43,6 +44,29 @@ func TestNotModifiedWithAnotherTagRenewsNothing(t *testing.T) {
 	s.want("1", "fwd-status=304", "/", fresh, aged, `Set-ETag: W/"old"`)
 	s.want("4", "fwd=stale; fwd-status=200; stored", "/", fresh, modified, `Set-ETag: "new"`)
 	s.want("4", "hit", "/")
+}
+
+func TestDoubtedResponseEndsIfItsRefetchFails(t *testing.T) {
+	s := startCached(t, `"cache":"on"`)
+	s.want("1", "stored", "/", fresh, aged, `Set-ETag: "old"`)
+	s.use(func(w http.ResponseWriter, r *http.Request) bool {
+		if r.Header.Get("If-None-Match") != "" {
+			w.WriteHeader(http.StatusNotModified)
+		} else {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		return false
+	})
+	s.want("1", "fwd-status=304", "/", fresh, `Set-ETag: "new"`)
+	testutil.Eventually(t, "the end of the old body", func() bool { return s.get("/").StatusCode == http.StatusServiceUnavailable })
+}
+
+func TestWithdrawnPageEndsInAllCodings(t *testing.T) {
+	s := startCached(t, `"cache":{"staleIfError":"1h"}`)
+	s.want("1", "stored", "/", fresh, aged, "Accept-Encoding: gzip, br", "Set-Content-Encoding: br")
+	s.want("2", "stored", "/", fresh, aged, "Accept-Encoding: gzip", "Set-Content-Encoding: gzip")
+	s.want("3", "fwd=stale", "/", "Accept-Encoding: gzip, br", "Status: 404", "Set-Cache-Control: no-store")
+	s.want("4", "fwd=miss", "/", "Accept-Encoding: gzip, br", "Status: 503")
 }
 
 func TestClientsThatAcceptGzipShareAResponse(t *testing.T) {

@@ -44,11 +44,14 @@ func (r *request) appendCodings(k []byte) []byte {
 func (r *request) appendCoding(k []byte, e *entry) []byte {
 	for _, coding := range words(e.fields, "Content-Encoding") {
 		if isOptional([]byte(coding)) && exchange.ListContains(r.codings(), coding) {
-			k = appendLower(append(k, '='), []byte(coding))
-			k = append(k, '\n')
+			k = appendCodingKey(k, []byte(coding))
 		}
 	}
 	return k
+}
+
+func appendCodingKey(k, coding []byte) []byte {
+	return append(appendLower(append(k, '='), coding), '\n')
 }
 
 // isOptional reports whether a client that accepts gzip may lack a coding.
@@ -67,7 +70,7 @@ func (l *lookup) findVariant(vary []string) (best *entry) {
 	if slices.Contains(vary, acceptEncoding) {
 		for coding := range bytes.SplitSeq(l.codings(), []byte(",")) {
 			if coding = bytes.TrimSpace(coding); len(coding) > 0 && isOptional(coding) {
-				k := append(appendLower(append(l.key, '='), coding), '\n')
+				k := appendCodingKey(l.key, coding)
 				l.key = k[:len(l.key)] // keeps the memory
 				consider(l.get(k))
 			}

@@ -17,7 +17,8 @@ type control struct {
 
 	noStore, noCache, private, public, mustRevalidate, mustUnderstand bool
 
-	expires bool // the field Expires counts
+	expires bool   // the field Expires counts
+	field   string // that has the directives
 }
 
 func newControl() control {
@@ -26,7 +27,7 @@ func newControl() control {
 
 func parseControl(fields exchange.Fields) control {
 	c := newControl()
-	c.expires = fields.Has("Expires")
+	c.field, c.expires = "Cache-Control", fields.Has("Expires")
 	for line := range fields.Values("Cache-Control") {
 		for len(line) > 0 {
 			var directive []byte

@@ -53,16 +53,18 @@ func (p *Policy) isSession(name []byte) bool {
 	return slices.ContainsFunc(p.Sessions, func(session []byte) bool { return bytes.Contains(name, session) })
 }
 
-// removeCookies removes the ignored cookies from a request.
+// removeCookies removes the ignored cookies from a request, except those that choose its destination.
 func (p *Policy) removeCookies(x *exchange.Exchange) {
-	affinity, fields := p.Cluster(x).AffinityCookie(), x.Request.Fields
+	cluster, fields := p.Cluster(x), x.Request.Fields
+	affinity := cluster.AffinityCookie()
+	hashed, hashes := strings.CutPrefix(string(cluster.Planned.Policy.HashOn), "cookie:")
 	for i := range fields {
 		if !exchange.EqualName(fields[i].Name, "Cookie") {
 			continue
 		}
 		kept, separator := x.Scratch(), ""
 		for name, cookie := range cookiesOf(fields[i].Value) {
-			if !p.ignoresCookie(name) || affinity != "" && string(name) == affinity {
+			if !p.ignoresCookie(name) || affinity != "" && string(name) == affinity || hashes && string(name) == hashed {
 				kept, separator = append(append(kept, separator...), cookie...), "; "
 			}
 		}

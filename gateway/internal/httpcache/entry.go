@@ -103,9 +103,11 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 	e.vary = slices.Compact(e.vary)
 	switch {
 	case c.noStore:
-		why = "it has Cache-Control: no-store"
+		why = "it has " + c.field + ": no-store"
 	case c.private && who != oneCaller:
-		why = "it has Cache-Control: private"
+		if why = "it has " + c.field + ": private"; p.spec.PerCaller {
+			why += ", and perCaller needs a credential that the gateway knows"
+		}
 	case !isStorable(status, c) || !isHeuristic(status) && !c.public && !c.hasLifetime():
 		why = fmt.Sprintf("it has the status %d", status)
 	case slices.Contains(e.vary, "*") || len(e.vary) > maxVary:

@@ -83,7 +83,7 @@ func (p *Policy) FilterStep() exchange.Step {
 		if Reads(x) && p.scope.filtersKey() {
 			x.Request.Target = x.Keep(p.scope.appendKeyed(x.Scratch(), x.Request.Target))
 		}
-		if Reads(x) && len(p.spec.IgnoreCookies) > 0 {
+		if Reads(x) && x.Request.Upgrade == "" && len(p.spec.IgnoreCookies) > 0 {
 			p.removeCookies(x)
 		}
 		return true

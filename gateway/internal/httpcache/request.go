@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/identity"
 	"grapevine/gateway/spec"
 )
 
@@ -127,7 +128,7 @@ func (r *request) describeCaller(b []byte) []byte {
 		}
 	}
 	for _, f := range r.received {
-		if p.IdentityHeaders.Has(f.Name) || p.CredentialHeaders.Has(f.Name) {
+		if p.IdentityHeaders.Has(f.Name) || p.CredentialHeaders.Has(f.Name) || p.Identifies && mayIdentify(x, f) {
 			b = appendSized(appendSized(append(b, 'r'), f.Name), f.Value)
 		}
 	}
@@ -141,6 +142,16 @@ func (r *request) describeCaller(b []byte) []byte {
 		b = appendCookies(append(b, 'f'), r.forwarded, func([]byte) bool { return true })
 	}
 	return b
+}
+
+// aboutTheRequest are headers that differ between the requests of one caller. Cookies are compared one by one.
+var aboutTheRequest = identity.NewNames("Accept*", "Cache-Control", "Pragma", "If-*", "Range", "Referer", "Origin", "Priority", "Sec-Fetch-*",
+	"Upgrade-Insecure-Requests", "Cookie", "Forwarded", "X-Forwarded-For", "Traceparent", "Tracestate", "B3", "X-B3-*", "X-Request-Id")
+
+// mayIdentify reports whether forward authentication or a custom step may have identified the caller by a field. Users who
+// share an API key can differ in any other header.
+func mayIdentify(x *exchange.Exchange, f exchange.Field) bool {
+	return !aboutTheRequest.Has(f.Name) && string(f.Value) != x.CorrelationID
 }
 
 // isAdded reports whether a step has set a field that may describe the caller. The signed identity differs in each request.

@@ -42,6 +42,7 @@ func parseTargeted(text []byte) (c control, ok bool) {
 		members[string(m[1])], text, more = m[2], text[len(m[0]):], m[3] != nil
 	}
 	c = newControl()
+	c.field = "CDN-Cache-Control"
 	for name, value := range members {
 		if _, isNumber := number(value); !isNumber && c.duration(name) != nil {
 			return c, false

@@ -3,6 +3,7 @@ package httpcache
 import (
 	"bytes"
 	"net/http"
+	"slices"
 
 	"grapevine/gateway/exchange"
 )
@@ -36,14 +37,18 @@ func (f *fetch) discard() {
 }
 
 // releaseStale ends the fetch's use of the stale response. If the backend has replaced that, it is removed: it must not
-// be served again, even if the new one can't be stored. The caller holds Cache.mu.
+// be served again, even if the new one can't be stored. A doubted one is also removed after a failure. The caller holds Cache.mu.
 func (f *fetch) releaseStale(replaced bool) {
 	c, stale := f.policy.cache, f.stale
 	if stale == nil {
 		return
 	}
+	replaced = replaced || stale.doubted
 	if current, _ := c.entries.GetIfPresent(stale.key); replaced && current == stale {
 		c.entries.Invalidate(stale.key)
+	}
+	if replaced && slices.Contains(stale.vary, acceptEncoding) {
+		f.removeOtherCodings(stale.vary)
 	}
 	stale.removed = stale.removed || replaced
 	if f.background {
@@ -51,4 +56,20 @@ func (f *fetch) releaseStale(replaced bool) {
 	}
 	stale.users.add(-oneReader)
 	f.stale = nil
+}
+
+// removeOtherCodings removes the expired responses that the request would have accepted instead of the replaced one. The
+// caller holds Cache.mu.
+func (f *fetch) removeOtherCodings(vary []string) {
+	variant := f.appendVariant([]byte(f.url), vary)
+	keys := []string{string(variant)}
+	for coding := range bytes.SplitSeq(f.codings(), []byte(",")) {
+		keys = append(keys, string(appendCodingKey(variant, bytes.TrimSpace(coding))))
+	}
+	for _, key := range keys {
+		if e, found := f.policy.cache.entries.GetIfPresent(key); found && e != f.entry && !e.isFresh() {
+			e.removed = true
+			f.policy.cache.entries.Invalidate(key)
+		}
+	}
 }
