@@ -8,14 +8,15 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"grapevine/internal/socket"
 )
 
 const (
 	// socketMode allows access for the owner and the group.
 	socketMode = 0o660
-	// maxSocketPath is the kernel's maximum length minus the draft's ending (unix(7): 108 bytes including the
-	// terminating zero).
-	maxSocketPath = 107 - len(draftEnding)
+	// maxSocketPath is the kernel's maximum length minus the draft's ending.
+	maxSocketPath = socket.MaxPath - len(draftEnding)
 	draftEnding   = ".new"
 	aliveTimeout  = time.Second
 )

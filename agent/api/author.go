@@ -81,6 +81,18 @@ func hostOf(address string) string {
 	return address[:max(strings.LastIndexByte(address, ':'), 0)]
 }
 
+// peerUID returns the user id of the peer according to the kernel, so it can't be forged.
+func peerUID(conn *net.UnixConn) (uid int, err error) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	if controlErr := raw.Control(func(fd uintptr) { uid, err = uidOfPeer(int(fd)) }); controlErr != nil {
+		return 0, controlErr
+	}
+	return uid, err
+}
+
 func peerName(conn net.Conn) string {
 	socket, ok := conn.(*net.UnixConn)
 	if !ok {

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"grapevine/agent/api"
 	"grapevine/internal/sleep"
 	"grapevine/kv"
@@ -37,6 +39,15 @@ func newCapacity(r *roster, o Options, facts func() allFacts) *capacity {
 	}
 	c.look()
 	return c
+}
+
+// diskOf returns the size and the free space, in bytes, of the disk that holds dir.
+func diskOf(dir string) (size, free uint64, err error) {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(dir, &disk); err != nil {
+		return 0, 0, err
+	}
+	return disk.Blocks * uint64(disk.Bsize), disk.Bavail * uint64(disk.Bsize), nil
 }
 
 // lowWater returns how many bytes of a disk of this size must stay free. A voter whose disk is full can write

@@ -29,7 +29,7 @@ type fileState struct {
 func (f *file) state() fileState {
 	s := fileState{size: f.info.Size(), modified: f.info.ModTime().UnixNano()}
 	if status, ok := f.info.Sys().(*syscall.Stat_t); ok {
-		s.device, s.inode, s.written = uint64(status.Dev), status.Ino, status.Ctim.Nano()
+		s.device, s.inode, s.written = uint64(status.Dev), status.Ino, changeTime(status)
 	}
 	return s
 }

@@ -101,7 +101,7 @@ func (s *Server) stopDeferring() (latest time.Time) {
 func canRetryAccept(err error) bool {
 	return isShortage(err) || isErrno(err,
 		syscall.ECONNABORTED, syscall.EPERM, syscall.EINTR,
-		syscall.ENETDOWN, syscall.EPROTO, syscall.ENOPROTOOPT, syscall.EHOSTDOWN, syscall.ENONET, syscall.EHOSTUNREACH, syscall.EOPNOTSUPP, syscall.ENETUNREACH)
+		syscall.ENETDOWN, syscall.EPROTO, syscall.ENOPROTOOPT, syscall.EHOSTDOWN, socket.ErrNoNetwork, syscall.EHOSTUNREACH, syscall.EOPNOTSUPP, syscall.ENETUNREACH)
 }
 
 // isShortage reports whether the node has run out of descriptors or memory for a new connection.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway/http1/loop"
+	"grapevine/internal/socket"
 )
 
 // Joining and leaving a loop is expensive compared with what the loop saves on one request. So a connection joins
@@ -57,6 +58,9 @@ func loopsMode() (string, error) {
 	mode := os.Getenv(loopsVariable)
 	if mode != "" && mode != "off" && mode != "always" {
 		return "", fmt.Errorf(`environment variable %s is %q: set it to "off" or "always", or leave it empty`, loopsVariable, mode)
+	}
+	if mode == "always" && socket.Portable {
+		return "", fmt.Errorf(`environment variable %s is "always", but event loops need Linux: leave it empty`, loopsVariable)
 	}
 	return mode, nil
 }

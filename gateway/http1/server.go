@@ -17,6 +17,7 @@ import (
 	"grapevine/gateway/internal/inflight"
 	"grapevine/internal/notify"
 	"grapevine/internal/sleep"
+	"grapevine/internal/socket"
 )
 
 // Defaults for fields of Server that are zero.
@@ -182,7 +183,7 @@ func (s *Server) ServeConn(conn net.Conn) {
 // the connection's goroutine, which may therefore end before the connection.
 func (s *Server) admit(netConn net.Conn, ownGoroutine bool) *conn {
 	c := newConn(s, netConn)
-	c.canPark = ownGoroutine && (c.raw != nil || c.now != nil)
+	c.canPark = !socket.Portable && ownGoroutine && (c.raw != nil || c.now != nil)
 	if !s.add(c) {
 		netConn.Close()
 		return nil

@@ -38,7 +38,7 @@ type storedFile interface {
 // splice lets the kernel copy the next bytes of the body if possible. It returns 0 if not. An error ends the
 // response.
 func (t *requestState) splice(left int64) (n int64, err error) {
-	if t.c.raw == nil || t.c.s.writeTimeout() < exactBelow {
+	if socket.Portable || t.c.raw == nil || t.c.s.writeTimeout() < exactBelow {
 		return 0, nil
 	}
 	switch body := t.x.Response.Body.(type) {
@@ -118,10 +118,8 @@ func (w *wire) makesProgress() (some bool) {
 			some = true
 			return
 		}
-		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			some = info.Bytes_acked-w.out.acked >= writePiece
-			w.out.acked = info.Bytes_acked
-		}
+		acked := socket.StatsOf(fd).Acknowledged
+		some, w.out.acked = acked >= w.out.acked+writePiece, acked
 	})
 	return some
 }

@@ -2,9 +2,10 @@ package http1
 
 import (
 	"sync/atomic"
+	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"grapevine/internal/socket"
 )
 
 // copyProgress checks the progress of bytes that the kernel copies from a link to a client, since no read reports them.
@@ -41,11 +42,7 @@ func (f *copyProgress) extension(l *link) int64 {
 }
 
 func received(l *link) (n uint64) {
-	_ = l.raw.Control(func(fd uintptr) { // fails if the connection is closed, and then nothing arrives
-		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			n = info.Bytes_received
-		}
-	})
+	_ = l.raw.Control(func(fd uintptr) { n = socket.StatsOf(fd).Received }) // fails if the connection is closed, and then nothing arrives
 	return n
 }
 
@@ -53,8 +50,8 @@ func received(l *link) (n uint64) {
 func waiting(l *link) (some bool) {
 	_ = l.raw.Control(func(fd uintptr) { // as above
 		var b [1]byte
-		n, _, err := unix.Recvfrom(int(fd), b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
-		some = err == nil && n > 0
+		n, errno := socket.Receive(fd, b[:], syscall.MSG_PEEK)
+		some = errno == 0 && n > 0
 	})
 	return some
 }

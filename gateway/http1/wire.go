@@ -55,7 +55,7 @@ type wire struct {
 	poll struct {
 		socket syscall.RawConn // of the innermost connection; nil if there is none
 		look   func(fd uintptr)
-		fds    [1]unix.PollFd
+		hungUp bool // the result of look
 	}
 }
 
@@ -177,15 +177,10 @@ func (w *wire) hungUp() bool {
 	if w.poll.socket == nil {
 		return false
 	}
-	w.poll.fds[0].Revents = 0
-	err := w.poll.socket.Control(w.poll.look)
-	return err == nil && w.poll.fds[0].Revents&(unix.POLLRDHUP|unix.POLLHUP|unix.POLLERR) != 0
+	return w.poll.socket.Control(w.poll.look) == nil && w.poll.hungUp
 }
 
-func (w *wire) pollHangup(fd uintptr) {
-	w.poll.fds[0] = unix.PollFd{Fd: int32(fd), Events: unix.POLLRDHUP}
-	_, _ = unix.Poll(w.poll.fds[:], 0) // after an error there is no event
-}
+func (w *wire) pollHangup(fd uintptr) { w.poll.hungUp = socket.HasHungUp(fd) }
 
 // ended reports whether the client has closed its side or the whole connection, and all of its data has been
 // read. It returns false if that is unknown. Only the sweeper calls it.
@@ -193,11 +188,7 @@ func (w *wire) ended() (yes bool) {
 	if w.poll.socket == nil {
 		return false
 	}
-	err := w.poll.socket.Control(func(fd uintptr) {
-		var b [1]byte
-		n, errno := socket.Receive(fd, b[:], syscall.MSG_PEEK)
-		yes = n == 0 || errno != 0 && errno != syscall.EAGAIN
-	})
+	err := w.poll.socket.Control(func(fd uintptr) { yes = socket.HasEnded(fd) })
 	return err == nil && yes
 }
 

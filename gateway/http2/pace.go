@@ -6,9 +6,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-	"unsafe"
 
-	"golang.org/x/sys/unix"
+	"grapevine/internal/socket"
 )
 
 const (
@@ -58,27 +57,24 @@ func (p *pacer) wait() {
 // awaitPoll waits for an event that has already happened. The runtime notices it when it has nothing else to run.
 func (p *pacer) awaitPoll() (ok bool) {
 	if p.file == nil {
-		fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+		file, err := socket.OpenEvent()
 		if err != nil {
 			return false
 		}
-		p.file, p.step = os.NewFile(uintptr(fd), "eventfd"), p.signalOnce
+		p.file, p.step = file, p.signalOnce
 		p.raw, _ = p.file.SyscallConn() // fails only for a nil file
 	}
 	p.signaled = false
 	return p.raw.Read(p.step) == nil
 }
 
-// signalOnce causes an event in its first call, and ends the wait in its second. The eventfd's counter has 64 bits, so it
-// never needs a reset.
+// signalOnce causes an event in its first call, and ends the wait in its second.
 func (p *pacer) signalOnce(fd uintptr) (done bool) {
 	if p.signaled {
 		return true
 	}
-	one := uint64(1)
-	_, _, errno := syscall.RawSyscall(unix.SYS_WRITE, fd, uintptr(unsafe.Pointer(&one)), 8)
 	p.signaled = true
-	return errno != 0
+	return !socket.SignalEvent(fd)
 }
 
 // open is called before the server's first connection, and close after its last.

@@ -7,8 +7,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"grapevine/gateway/exchange"
 	"grapevine/internal/socket"
 )
@@ -146,8 +144,8 @@ func (c *clientConn) awaitsAcknowledgement() (waits bool) {
 	}
 	if raw, err := inner.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { // fails only if the connection is closed
-			info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-			waits = err == nil && (info.Unacked > 0 || info.Probes > 0) && int64(info.Last_ack_recv) >= checkEvery.Milliseconds()
+			stats := socket.StatsOf(fd)
+			waits = stats.Awaits && stats.Silence >= checkEvery
 		})
 	}
 	return waits

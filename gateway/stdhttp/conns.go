@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"grapevine/internal/socket"
 )
 
 // conns holds the open connections of an upstream, because a transport doesn't expose its own.
@@ -41,13 +41,13 @@ func (c *conns) connect(ctx context.Context, network, address string) (net.Conn,
 const maxSilence = 20 * time.Second
 
 func limitSilence(conn net.Conn) {
-	socket, ok := conn.(syscall.Conn)
+	inner, ok := conn.(syscall.Conn)
 	if !ok {
 		return
 	}
-	if raw, err := socket.SyscallConn(); err == nil {
+	if raw, err := inner.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { // errors are ignored, because the connection also works without the limit
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(maxSilence.Milliseconds()))
+			_ = socket.LimitSilence(fd, maxSilence)
 		})
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"io"
 	"net"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 // Conn is a TCP or unix connection with cheaper reads and writes. One goroutine may read while another one writes.
@@ -145,7 +143,7 @@ func (c *Conn) receive(fd uintptr) (done bool) {
 	case syscall.EAGAIN:
 		if c.AckEarly {
 			c.AckEarly = false
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) // an error only makes the client slower
+			acknowledgeNow(fd)
 		}
 		return false
 	default:
@@ -157,7 +155,7 @@ func (c *Conn) receive(fd uintptr) (done bool) {
 func (c *Conn) send(fd uintptr) (done bool) {
 	var flags uintptr
 	if c.More {
-		flags = syscall.MSG_MORE
+		flags = FlagMore
 	}
 	for c.out.n < len(c.out.p) {
 		n, errno := Send(fd, c.out.p[c.out.n:], flags)

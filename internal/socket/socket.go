@@ -1,43 +1,31 @@
 // Package socket reads and writes sockets with fewer and cheaper system calls than package net.
+//
+// What only Linux has is in the files that end with _linux.go. Other systems get portable.go instead, and so does Linux
+// with the build tag portable.
 package socket
 
 import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
 	"syscall"
-	"unsafe"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// Receive reads from a socket, and Send writes to one, without blocking. They return EAGAIN if there is no data
-// or no space. flags are the flags of recv(2) and send(2).
-//
-// Since they return immediately, they don't notify the scheduler, which would cost as much as the call itself.
-// They use the socket calls because read and write have additional overhead for files.
-func Receive(fd uintptr, p []byte, flags uintptr) (int, syscall.Errno) {
-	return call(syscall.SYS_RECVFROM, fd, p, flags)
-}
+// ErrNoCopy means that the kernel can't copy, because the process has no free descriptor or the file system doesn't
+// support it. The caller must read and write the bytes itself.
+var ErrNoCopy = errors.New("the kernel can't copy the data")
 
-// Send writes to a socket; see Receive.
-func Send(fd uintptr, p []byte, flags uintptr) (int, syscall.Errno) {
-	return call(syscall.SYS_SENDTO, fd, p, syscall.MSG_NOSIGNAL|flags)
+// Stats are the counters of a TCP connection.
+type Stats struct {
+	Acknowledged, Received uint64 // bytes
+	// Awaits is set if data or a probe is not yet acknowledged. Silence is the time since the last acknowledgement.
+	Awaits  bool
+	Silence time.Duration
 }
-
-// SendBoth is like Send for two slices, which must not be empty.
-func SendBoth(fd uintptr, first, second []byte) (int, syscall.Errno) {
-	parts := [2]unix.Iovec{{Base: &first[0]}, {Base: &second[0]}}
-	parts[0].SetLen(len(first))
-	parts[1].SetLen(len(second))
-	message := unix.Msghdr{Iov: &parts[0], Iovlen: 2}
-	for {
-		n, _, errno := syscall.RawSyscall(unix.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&message)), syscall.MSG_DONTWAIT|syscall.MSG_NOSIGNAL)
-		if errno != syscall.EINTR {
-			return int(n), errno
-		}
-	}
-}
-
-// EndWrites is like [Conn.EndWrites] for a descriptor.
-func EndWrites(fd uintptr) { _, _, _ = syscall.RawSyscall(unix.SYS_SHUTDOWN, fd, unix.SHUT_WR, 0) }
 
 // IsQuiet reports whether a socket has nothing to read: no data, no error, and not the end of its connection.
 func IsQuiet(fd uintptr) bool {
@@ -46,24 +34,56 @@ func IsQuiet(fd uintptr) bool {
 	return errno == syscall.EAGAIN
 }
 
-// Poll is like poll(2), but never waits.
-func Poll(fds []unix.PollFd) syscall.Errno {
-	for {
-		var timeout unix.Timespec
-		_, _, errno := syscall.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(unsafe.SliceData(fds))), uintptr(len(fds)),
-			uintptr(unsafe.Pointer(&timeout)), 0, 0, 0)
-		if errno != syscall.EINTR {
-			return errno
-		}
-	}
+// pollReadHangUp is POLLRDHUP of Linux. macOS doesn't use this bit, and reports POLLHUP instead.
+const pollReadHangUp = 0x2000
+
+// HasHungUp reports whether the peer has closed its side or the whole connection, even if some of its data is unread.
+func HasHungUp(fd uintptr) bool {
+	fds := [1]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN | pollReadHangUp}}
+	return Poll(fds[:]) == 0 && fds[0].Revents&(pollReadHangUp|unix.POLLHUP|unix.POLLERR) != 0
 }
 
-func call(number, fd uintptr, p []byte, flags uintptr) (int, syscall.Errno) {
-	for {
-		n, _, errno := syscall.RawSyscall6(number, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)),
-			syscall.MSG_DONTWAIT|flags, 0, 0)
-		if errno != syscall.EINTR {
-			return int(n), errno
-		}
+// HasEnded reports whether the peer has closed its side or the whole connection, and all of its data has been read.
+func HasEnded(fd uintptr) bool {
+	var b [1]byte
+	n, errno := Receive(fd, b[:], syscall.MSG_PEEK)
+	return n == 0 || errno != 0 && errno != syscall.EAGAIN
+}
+
+// Copy returns a second listener for the socket of l. Connections are queued until one of the two accepts them, and the socket
+// stays open until both are closed. Only one goroutine may call Accept of the copy. Its TCP connections have the type *TCP,
+// except in the portable version.
+func Copy(l net.Listener) (net.Listener, error) {
+	file, err := duplicate(l)
+	if err != nil {
+		return nil, err
 	}
+	if _, isTCP := l.Addr().(*net.TCPAddr); isTCP {
+		return newListener(file, l.Addr())
+	}
+	return plainListener(file)
+}
+
+func plainListener(file *os.File) (net.Listener, error) {
+	defer file.Close() // package net uses another copy
+	return net.FileListener(file)
+}
+
+// duplicate is like the method File of a listener, whose result can set the shared socket to blocking mode.
+func duplicate(l net.Listener) (file *os.File, err error) {
+	socket, ok := l.(syscall.Conn)
+	if !ok {
+		return nil, fmt.Errorf("listener %s: not a socket", l.Addr())
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	closedErr := raw.Control(func(fd uintptr) {
+		var second int
+		if second, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0); err == nil {
+			file = os.NewFile(uintptr(second), "listener")
+		}
+	})
+	return file, errors.Join(closedErr, os.NewSyscallError("fcntl", err))
 }

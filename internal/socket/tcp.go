@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -58,10 +59,11 @@ type file interface {
 	SetWriteDeadline(time.Time) error
 }
 
-// Adopt returns a *TCP that replaces conn, if conn is a *net.TCPConn. Otherwise, it returns conn.
+// Adopt returns a *TCP that replaces conn, if conn is a *net.TCPConn. Otherwise, and in the portable version, it returns
+// conn.
 func Adopt(conn net.Conn) net.Conn {
 	tcp, ok := conn.(*net.TCPConn)
-	if !ok {
+	if !ok || Portable {
 		return conn
 	}
 	raw, err := tcp.SyscallConn()
@@ -111,7 +113,7 @@ func (c *TCP) release() {
 		_ = w.Close() // the descriptor is gone, even if this fails
 		return
 	}
-	_, _, _ = syscall.RawSyscall(unix.SYS_CLOSE, c.fd, 0, 0) // as above; it doesn't block, because SetLinger sets no time
+	closeNow(c.fd) // SetLinger sets no time
 }
 
 // Acquire returns the descriptor, which stays open until Release. This is cheaper than RawConn.Control. It returns false
@@ -373,4 +375,15 @@ func (w *waiter) setDeadline(d direction, t time.Time) {
 	} else {
 		_ = w.SetWriteDeadline(t)
 	}
+}
+
+// zoneName returns the zone of a link-local IPv6 address: the name of the interface with this index.
+func zoneName(index uint32) string {
+	if index == 0 {
+		return ""
+	}
+	if found, err := net.InterfaceByIndex(int(index)); err == nil {
+		return found.Name
+	}
+	return strconv.FormatUint(uint64(index), 10)
 }

@@ -222,7 +222,12 @@ func (m *Manager) send(descriptors []int, assignments ...string) error {
 		return nil
 	}
 	// Package net is not used here, because it can't send descriptors on a connected socket.
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	syscall.ForkLock.RLock() // only Linux has SOCK_CLOEXEC
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM, 0)
+	if err == nil {
+		unix.CloseOnExec(fd)
+	}
+	syscall.ForkLock.RUnlock()
 	if err != nil {
 		return fmt.Errorf("NOTIFY_SOCKET: %w", err)
 	}

@@ -2,7 +2,6 @@ package batch
 
 import (
 	"sync"
-	"syscall"
 
 	"grapevine/internal/socket"
 )
@@ -37,7 +36,7 @@ func (w *Writer) write(fd uintptr, p []byte, last bool) (n int) {
 func (w *Writer) send() {
 	var flags uintptr
 	if w.last {
-		flags = syscall.MSG_MORE
+		flags = socket.FlagMore
 	}
 	if n, errno := socket.Send(w.fd, w.rest, flags); errno == 0 {
 		w.rest = w.rest[n:]

@@ -1,3 +1,5 @@
+//go:build !portable
+
 // Package epoll waits for data on many sockets with one goroutine.
 package epoll
 

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package socket
 
 import (
@@ -90,10 +92,6 @@ func SendFile(to syscall.RawConn, from *os.File, most int64) (written int64, err
 	}
 	return written, cmp.Or(closedErr, err)
 }
-
-// ErrNoCopy means that the kernel can't copy, because the process has no free descriptor or the file system doesn't
-// support it. The caller must read and write the bytes itself.
-var ErrNoCopy = errors.New("the kernel can't copy the data")
 
 // retry calls a system call on the descriptor of wait, and waits as long as it would block. n is 0 after an error.
 func retry(wait func(func(fd uintptr) bool) error, name string, call func(fd int) (int64, error)) (n int64, err error) {

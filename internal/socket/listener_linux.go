@@ -1,12 +1,11 @@
+//go:build !portable
+
 package socket
 
 import (
 	"encoding/binary"
-	"errors"
-	"fmt"
 	"net"
 	"os"
-	"strconv"
 	"sync/atomic"
 	"syscall"
 	"unsafe"
@@ -48,19 +47,9 @@ type listener struct {
 	errno    syscall.Errno
 }
 
-// Copy returns a second listener for the socket of l. Connections are queued until one of the two accepts them, and the socket
-// stays open until both are closed. The TCP connections of the copy have the type *TCP, and only one goroutine may call
-// its Accept.
-func Copy(l net.Listener) (net.Listener, error) {
-	file, err := duplicate(l)
-	if err != nil {
-		return nil, err
-	}
-	if _, isTCP := l.Addr().(*net.TCPAddr); !isTCP {
-		defer file.Close() // package net uses another copy
-		return net.FileListener(file)
-	}
-	second := &listener{file: file, addr: l.Addr()}
+// newListener takes over the file of a listening TCP socket.
+func newListener(file *os.File, addr net.Addr) (_ net.Listener, err error) {
+	second := &listener{file: file, addr: addr}
 	second.ready = second.acceptNow
 	second.raw, _ = file.SyscallConn() // fails only for a nil file
 	second.deferral.raw = second.raw
@@ -70,25 +59,6 @@ func Copy(l net.Listener) (net.Listener, error) {
 		return nil, err
 	}
 	return second, nil
-}
-
-// duplicate is like the method File of a listener, whose result can set the shared socket to blocking mode.
-func duplicate(l net.Listener) (file *os.File, err error) {
-	socket, ok := l.(syscall.Conn)
-	if !ok {
-		return nil, fmt.Errorf("listener %s: not a socket", l.Addr())
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	closedErr := raw.Control(func(fd uintptr) {
-		var second int
-		if second, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0); err == nil {
-			file = os.NewFile(uintptr(second), "listener")
-		}
-	})
-	return file, errors.Join(closedErr, os.NewSyscallError("fcntl", err))
 }
 
 func (l *listener) Addr() net.Addr                        { return l.addr }
@@ -141,15 +111,4 @@ func (l *listener) acceptNow(fd uintptr) (done bool) {
 			return true
 		}
 	}
-}
-
-// zoneName returns the zone of a link-local IPv6 address: the name of the interface with this index.
-func zoneName(index uint32) string {
-	if index == 0 {
-		return ""
-	}
-	if found, err := net.InterfaceByIndex(int(index)); err == nil {
-		return found.Name
-	}
-	return strconv.FormatUint(uint64(index), 10)
 }

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package loop
 
 import (
@@ -10,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"grapevine/gateway/http1/epoll"
+	"grapevine/internal/socket"
 )
 
 const (
@@ -129,9 +132,7 @@ func (p *poller) pollNow(fd uintptr) (done bool) {
 	p.setWaiting(false)
 	if p.mustYield() {
 		p.handled = 0
-		// Writing to the eventfd ends the wait at once. Its counter has 64 bits, so it never needs a reset.
-		one := uint64(1)
-		if _, _, errno := syscall.RawSyscall(unix.SYS_WRITE, uintptr(p.wake), uintptr(unsafe.Pointer(&one)), 8); errno == 0 {
+		if socket.SignalEvent(uintptr(p.wake)) { // this ends the wait at once
 			return false
 		}
 	}
