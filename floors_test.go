@@ -143,17 +143,17 @@ var floors = map[string]int{
 	"examples/demo":                1,  // three nodes to try things with, as processes
 	"cli/programs":                 0,  // the built programs, for tests
 	"cli/screen":                   0,  // text that changes, on the whole screen of a terminal
-	"cli/released":                 0,  // programs of earlier releases, for tests
+	"cli/released":                 1,  // programs of earlier releases, for tests
 	"agent/acme/acmetest":          0,  // an ACME server for tests
 	"gateway/login/logintest":      12, // an OpenID provider for tests
 	"gateway/certs/certstest":      0,  // certificates for tests
 	"gateway/tokens/jwttest":       0,  // an issuer of tokens for tests
 	"gateway/hostile":              0,  // requests that servers read in different ways, for tests
-	"gateway/keyset/oidctest":      1,  // an OpenID provider for tests
+	"gateway/keyset/oidctest":      2,  // an OpenID provider for tests
 	"internal/reqctx":              0,  // the context of a request, with few allocations
 	"internal/porttest":            0,  // reserves ports, for tests
 	"internal/testutil":            0,  // waits, logs and assertions that tests share
-	"internal/npm":                 0,  // packages for Node.js that tests use
+	"internal/npm":                 1,  // packages for Node.js that tests use
 	"internal/docker":              11, // announces labelled containers; its tests read gateway/spec
 	"internal/endpointtext":        2,  // announced endpoints in flags and labels
 	"internal/glewlwydtest":        1,  // a second OpenID provider for tests

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 var (
@@ -23,7 +25,7 @@ var (
 func TestLinks(t *testing.T) {
 	out, err := exec.Command("git", "ls-files", "--cached", "--others", "--exclude-standard").Output()
 	if err != nil {
-		t.Skipf("git can't list the files: %v", err)
+		testutil.Missing(t, "git can't list the files: %v", err)
 	}
 	for _, file := range strings.Fields(string(out)) {
 		text, err := os.ReadFile(file)

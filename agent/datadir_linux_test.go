@@ -1,8 +1,9 @@
+//go:build !portable
+
 package agent_test
 
 import (
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -146,15 +147,6 @@ func TestNewerDataIsRefusedAndUnchanged(t *testing.T) {
 	}
 }
 
-func readFile(t *testing.T, path string) string {
-	t.Helper()
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(data)
-}
-
 // A single node rebuilds a damaged store from raft's log, and keeps the damaged file.
 func TestDamagedStoreIsRebuilt(t *testing.T) {
 	c := config(t)
@@ -259,40 +251,12 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	n.stopped() // before the file system is unmounted
 }
 
-func mkdir(t *testing.T, path string) {
-	t.Helper()
-	if err := os.MkdirAll(path, 0o700); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// contents returns the contents of the files in a directory, by path.
-func contents(t *testing.T, folder string) map[string]string {
-	t.Helper()
-	files := map[string]string{}
-	err := filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		data, err := os.ReadFile(path)
-		files[path] = fmt.Sprintf("%d %x", len(data), data[:min(len(data), 64)])
-		if filepath.Base(path) == "agent.lock" {
-			files[path] = "" // the lock file contains the id of the last process
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return files
-}
-
 // mount mounts a tmpfs on a directory.
 func mount(t *testing.T, folder string, flags uintptr, options string) {
 	t.Helper()
 	mkdir(t, folder)
 	if err := syscall.Mount("tmpfs", folder, "tmpfs", flags, options); err != nil {
-		t.Skipf("mounting a tmpfs: %v", err)
+		testutil.Missing(t, "mounting a tmpfs: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(folder, 0); err != nil {

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package agent
 
 import (
@@ -9,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // rootVariable is the environment variable with the root directory for the process that TestMemoryOfCgroup
@@ -51,7 +55,7 @@ func TestMemoryOfCgroup(t *testing.T) {
 				t.Fatalf("%v\n%s", err, output)
 			}
 			if strings.Contains(string(output), "false") {
-				t.Skip("only root can change the root directory")
+				testutil.Missing(t, "only root can change the root directory")
 			}
 			if want := "result: 419430400 104857600 true"; !strings.Contains(string(output), want) {
 				t.Errorf("%s; want %s", output, want)

@@ -166,6 +166,7 @@ func TestReloadChangesListeners(t *testing.T) {
 }
 
 func TestListenersFromStore(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	closed := func(n *node) map[string]string {
 		return decode[api.Status](t, n.get("admin", "/v1/status")).ClosedListeners
 	}

@@ -18,13 +18,15 @@ import (
 
 	"grapevine/cli/internal/nginx"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testutil"
 )
 
 // The file requests of the archive has lines of the form METHOD URL | HEADER... The header From is the client's address.
 // A line that ends with => STATUS is for a request that the gateway answers with that status, unlike nginx.
 func TestImportedRoutesRespondLikeNginx(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	if _, err := exec.LookPath("nginx"); err != nil {
-		t.Skip("nginx is not installed")
+		testutil.Missing(t, "nginx is not installed")
 	}
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"grapevine/cli/internal/command"
+	"grapevine/internal/testutil"
 )
 
 // The manual page describes every command that the help lists, and man can format it.
@@ -20,7 +21,7 @@ func TestManual(t *testing.T) {
 		}
 	}
 	if _, err := exec.LookPath("man"); err != nil {
-		t.Skip("man is not installed")
+		testutil.Missing(t, "man is not installed")
 	}
 	check := exec.Command("man", "--warnings", "--local-file", "-")
 	check.Stdin = strings.NewReader(r.stdout)

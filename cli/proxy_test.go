@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/testutil"
 )
 
 // terminalCommand is a command that runs on a terminal.
@@ -121,6 +122,7 @@ func TestProxyChangesHost(t *testing.T) {
 }
 
 func TestProxyToSocket(t *testing.T) {
+	testutil.NeedsLinux(t, "backends on unix sockets")
 	path := t.TempDir() + "/s"
 	if got := checkBackend(t.Context(), spec.Address("unix://"+path)); !strings.Contains(got, "accepts no connections") {
 		t.Errorf("before the service runs: %q", got)

@@ -148,7 +148,7 @@ func each(t *testing.T, test func(*testing.T, example)) {
 		t.Run(e.name, func(t *testing.T) {
 			t.Parallel()
 			if _, err := exec.LookPath(e.needs); err != nil {
-				t.Skipf("%s is not installed, which examples/%s needs", e.needs, e.name)
+				testutil.Missing(t, "%s is not installed, which examples/%s needs", e.needs, e.name)
 			}
 			test(t, e)
 		})
@@ -212,7 +212,7 @@ func TestLife(t *testing.T) {
 func TestPythonSignalAtEveryLine(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("python3 is not installed")
+		testutil.Missing(t, "python3 is not installed")
 	}
 	cmd := exec.Command("python3", "testdata/signal_every_line.py", "python/service.py", "--port", freePort(t))
 	p := run(t, cmd, "AGENT_ADDR=unix://"+filepath.Join(socketDir(t), "agent.sock"))
@@ -359,7 +359,7 @@ func awaitAnswer(t *testing.T, url string) {
 func TestUnits(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip("systemd-analyze is not installed")
+		testutil.Missing(t, "systemd-analyze is not installed")
 	}
 	dir := t.TempDir()
 	script, err := filepath.Abs("sidecar/announce.sh")

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"grapevine/cli/programs"
+	"grapevine/internal/testutil"
 )
 
 var nginxBlock = regexp.MustCompile("(?s)```nginx\n(.*?)```")
@@ -21,7 +22,7 @@ var nginxBlock = regexp.MustCompile("(?s)```nginx\n(.*?)```")
 func TestComingFromNginx(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("nginx"); err != nil {
-		t.Skip("nginx is not installed")
+		testutil.Missing(t, "nginx is not installed")
 	}
 	page, err := os.ReadFile(guides + "migrate.md")
 	if err != nil {

@@ -95,7 +95,7 @@ func newLaptop(t *testing.T, page string) *laptop {
 	for _, found := range otherPrograms.FindAllStringSubmatch(page, -1) {
 		program := strings.Fields(found[1])[0]
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("%s is not installed", program)
+			testutil.Missing(t, "%s is not installed", program)
 		}
 		if program == "go" {
 			testutil.Slow(t)

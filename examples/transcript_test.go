@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"grapevine/internal/testutil"
 )
 
 // A transcript is the console blocks of a Markdown page. They are run in one shell, as a reader would type them:
@@ -80,7 +82,7 @@ type shell struct {
 func startShell(t *testing.T, dir string, env ...string) *shell {
 	t.Helper()
 	cmd := exec.Command("bash")
-	cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.Dir, cmd.SysProcAttr = dir, testutil.Bound(&syscall.SysProcAttr{Setpgid: true})
 	cmd.Env = append(append(os.Environ(), "PATH="+filepath.Join(dir, "bin")+":"+os.Getenv("PATH")), env...)
 	commands, err := cmd.StdinPipe()
 	must(t, err)

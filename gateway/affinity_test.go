@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"grapevine/gateway"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -99,7 +100,7 @@ func TestAffinityFallsOver(t *testing.T) {
 	if got := f.get("/r", stay); got.body != "other" {
 		t.Errorf("after the destination was ejected: %s", got.body)
 	}
-	f.put("gateway/clusters/c", `{"destinations":{"a":"`+unused(t)+`","b":"`+other.url+`"},"affinity":{"cookie":"gv"}}`)
+	f.put("gateway/clusters/c", `{"destinations":{"a":"`+testutil.RefusingURL()+`","b":"`+other.url+`"},"affinity":{"cookie":"gv"}}`)
 	for range 4 { // also from a destination that can't be reached
 		if got := f.get("/r", stay); got.body != "other" || got.cookie("gv") == nil {
 			t.Errorf("after the destination was removed: %s, %v", got.body, got.cookie("gv"))

@@ -18,6 +18,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -185,6 +186,7 @@ func TestLingerEnds(t *testing.T) {
 
 // The metric series of removed instances are deleted, however many there were (traefik#9836).
 func TestSeriesOfInstances(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	t.Parallel()
 	a := announceTo(t, start(t, ""))
 	a.put("gateway/config/announce", `{"linger":"1ms"}`)
@@ -236,7 +238,7 @@ func TestOrphanProbe(t *testing.T) {
 	entry := func(name, address string) kv.Entry {
 		return kv.Entry{Key: instanceKey(name), Value: []byte(values("/r", address)), Own: &kv.Ownership{Owner: "node2"}}
 	}
-	if !a.gateway.Answers(entry("r/1", backend(t, "a"))) || a.gateway.Answers(entry("r/1", unused(t))) {
+	if !a.gateway.Answers(entry("r/1", backend(t, "a"))) || a.gateway.Answers(entry("r/1", testutil.RefusingURL())) {
 		t.Error("without health checks, the result must depend on opening a connection")
 	}
 	if a.gateway.Answers(kv.Entry{Key: instanceKey("r/1"), Value: []byte("x"), Own: &kv.Ownership{}}) {

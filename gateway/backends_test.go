@@ -35,6 +35,9 @@ func TestBackendsBehaveAlike(t *testing.T) {
 			f := startFront(t, client)
 			for _, kind := range backendKinds {
 				t.Run(kind.name, func(t *testing.T) {
+					if kind.scheme == "unix" {
+						testutil.NeedsLinux(t, "backends on unix sockets")
+					}
 					for _, b := range behaviours {
 						t.Run(b.name, func(t *testing.T) {
 							t.Parallel()

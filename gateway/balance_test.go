@@ -15,6 +15,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -292,7 +293,7 @@ func TestHashAfterChanges(t *testing.T) {
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	f := start(t, "")
-	addresses := map[string]string{"a": unused(t), "b": unused(t), "c": unused(t), "up": backend(t, "up"), "zero": backend(t, "zero")}
+	addresses := map[string]string{"a": testutil.RefusingURL(), "b": testutil.RefusingURL(), "c": testutil.RefusingURL(), "up": backend(t, "up"), "zero": backend(t, "zero")}
 	f.put("gateway/routes/r", `{"path":"/{**r}","cluster":"c"}`)
 	for _, policy := range policies {
 		f.put("gateway/clusters/c", clusterOf(policy, map[string]int{"b": 5, "zero": 0}, addresses))
@@ -315,7 +316,7 @@ func TestFailover(t *testing.T) {
 // If a destination is down, all requests with the same key go to the same other destination.
 func TestFailoverOfHash(t *testing.T) {
 	f := start(t, "")
-	addresses := map[string]string{"down": unused(t)}
+	addresses := map[string]string{"down": testutil.RefusingURL()}
 	for _, name := range []string{"a", "b", "c"} {
 		addresses[name] = backend(t, name)
 	}
@@ -485,7 +486,7 @@ func TestLoadsEnd(t *testing.T) {
 	values := map[string]string{}
 	for id, to := range map[string]string{
 		"up": backend(t, "up"), "garbage": static("no http\r\n\r\n"), "nothing": static(""), "short": static("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc"),
-		"empty": static("HTTP/1.1 204 No Content\r\n\r\n"), "same": static("HTTP/1.1 304 Not Modified\r\n\r\n"), "down": unused(t),
+		"empty": static("HTTP/1.1 204 No Content\r\n\r\n"), "same": static("HTTP/1.1 304 Not Modified\r\n\r\n"), "down": testutil.RefusingURL(),
 	} {
 		values[id] = route("/"+id, to)
 	}
@@ -517,12 +518,7 @@ func TestLoadsEnd(t *testing.T) {
 			}
 			fallthrough
 		default:
-			for deadline := time.Now().Add(patience); f.inFlight(target)[held] != 1; {
-				if time.Now().After(deadline) {
-					t.Fatalf("%s: load %v; want 1", target, f.inFlight(target))
-				}
-				<-time.After(time.Millisecond)
-			}
+			testutil.Eventually(t, target+" has the load 1", func() bool { return f.inFlight(target)[held] == 1 })
 			conn.Close()
 		}
 		f.idle(target)

@@ -125,7 +125,7 @@ func TestBoundConnectionKeepsItsDestination(t *testing.T) {
 	f := start(t, "config: {headers: {trustedProxies: [loopback]}}")
 	one, two := serve(t, b.ServeHTTP), serve(t, b.ServeHTTP)
 	for _, id := range []string{"a", "b", "other"} {
-		f.put("gateway/clusters/"+id, `{"destinations":{"1":"`+one+`","2":"`+two+`","3":"`+unused(t)+`"}}`)
+		f.put("gateway/clusters/"+id, `{"destinations":{"1":"`+one+`","2":"`+two+`","3":"`+testutil.RefusingURL()+`"}}`)
 	}
 	f.put("gateway/routes/split", `{"path":"/split","split":[{"cluster":"a","weight":1},{"cluster":"b","weight":1}]}`)
 	f.put("gateway/routes/other", onCluster("/other", "other"))

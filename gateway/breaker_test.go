@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/testutil"
+	promtest "github.com/prometheus/client_golang/prometheus/testutil"
+
+	"grapevine/internal/testutil"
 )
 
 // statusBackend is a backend that responds with a status that the test sets, and counts requests.
@@ -98,7 +100,7 @@ func TestBreakerCounts(t *testing.T) {
 		name, backend, more string
 		opens               bool
 	}{
-		{"unreachable", unused(t), "", true},
+		{"unreachable", testutil.RefusingURL(), "", true},
 		{"hanging", hang, "", true},
 		{"garbage", broken("nonsense\r\n\r\n"), "", true},
 		{"halfbody", broken("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf"), "", true},
@@ -300,7 +302,7 @@ func TestBreakerRetryAfterAndPolicyChange(t *testing.T) {
 			t.Errorf("Retry-After is %q with a break of %d s", got.Header.Get("Retry-After"), longest)
 		}
 	}
-	if n := testutil.CollectAndCount(f.gateway.Collector(), "grapevine_breaker_state"); n != 1 {
+	if n := promtest.CollectAndCount(f.gateway.Collector(), "grapevine_breaker_state"); n != 1 {
 		t.Errorf("%d series of breaker states; want 1", n)
 	}
 }
@@ -331,7 +333,7 @@ func TestBreakerIsNotOpenedBy(t *testing.T) {
 	}
 	isClosed := func(what string) {
 		t.Helper()
-		if n := testutil.CollectAndCount(f.gateway.Collector(), "grapevine_breaker_transitions_total"); n != 0 {
+		if n := promtest.CollectAndCount(f.gateway.Collector(), "grapevine_breaker_transitions_total"); n != 0 {
 			t.Errorf("%s: a breaker changed its state", what)
 		}
 	}
@@ -451,7 +453,7 @@ func TestClientLeavesDuringResponse(t *testing.T) {
 	if got := f.get("/c"); got.StatusCode != 200 || len(got.body) != len(large) {
 		t.Errorf("after clients left: %d, %d bytes", got.StatusCode, len(got.body))
 	}
-	if n := testutil.CollectAndCount(f.gateway.Collector(), "grapevine_breaker_transitions_total"); n != 0 {
+	if n := promtest.CollectAndCount(f.gateway.Collector(), "grapevine_breaker_transitions_total"); n != 0 {
 		t.Error("the breaker changed its state")
 	}
 }

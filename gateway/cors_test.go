@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
+	"grapevine/internal/testutil"
 )
 
 const page = "Origin: https://app.example.com"
@@ -52,7 +53,7 @@ func TestCORSBeforeOtherSteps(t *testing.T) {
 		"token":   {`"requireAuth":true,` + to, 401, "token_missing"},
 		"client":  {`"ipDenyList":["127.0.0.1"],` + to, 403, "client_not_allowed"},
 		"rate":    {`"limits":{"rate":"one"},` + to, 429, "rate_limited"},
-		"down":    {`"backends":["` + unused(t) + `"]`, 503, "no_healthy_destination"},
+		"down":    {`"backends":["` + testutil.RefusingURL() + `"]`, 503, "no_healthy_destination"},
 		"broken":  {`"cluster":"none"`, 503, "route_quarantined"},
 		"stopped": {`"cluster":"stopped"`, 503, "maintenance"},
 	} {

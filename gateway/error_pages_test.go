@@ -38,10 +38,10 @@ config:
       429: {html: "<p>slow down</p>"}
 routes:
   files: {path: '/files/{**file}', static: '`+dir+`'}
-  down: {path: /down, backends: ['`+unused(t)+`']}
+  down: {path: /down, backends: ['`+testutil.RefusingURL()+`']}
   failing: {path: /failing, backends: ['`+failing+`']}
   replaced: {path: /replaced, backends: ['`+failing+`'], errorPages: {backends: true, pages: {503: {html: "own"}}}}
-  off: {path: /off, backends: ['`+unused(t)+`'], errorPages: {enabled: false}}
+  off: {path: /off, backends: ['`+testutil.RefusingURL()+`'], errorPages: {enabled: false}}
   fixed: {path: /fixed, respond: {status: 404, body: fixed}}
   strict: {path: /strict, ipAllowList: [10.9.9.9], respond: {}}
 `)
@@ -157,7 +157,7 @@ config:
   errorPages: {pages: {404: `+dir+`/404.html, 503: {html: sorry}, 405: `+dir+`/none.html}}
 routes:
   files: {path: '/files/{**file}', static: '`+dir+`'}
-  down: {path: /down, backends: ['`+unused(t)+`']}
+  down: {path: /down, backends: ['`+testutil.RefusingURL()+`']}
   refused: {path: /refused, methods: [PUT], respond: {}}
   off: {path: '/off/{**file}', static: '`+dir+`', errorPages: off}
   fixed: {path: /fixed, respond: {status: 404, body: fixed}}`)

@@ -133,7 +133,7 @@ func predictedErrors() []predictedError {
 		}},
 		{code: "no_endpoint", request: "GET /shop/b", setting: "endpoints in the announcements of route shop", before: func(f *fixture) {
 			a := announceTo(f.t, f)
-			a.announceShop("1", unused(f.t), "endpointsDigest", a.listed(`[{"method":"GET","path":"/a"}]`))
+			a.announceShop("1", testutil.RefusingURL(), "endpointsDigest", a.listed(`[{"method":"GET","path":"/a"}]`))
 		}},
 	}
 }
@@ -199,7 +199,7 @@ func (tt predictedError) start(t *testing.T) (f *fixture, request string) {
 	good, _ := streamBackend(t)
 	silent := tcp(t, func(c net.Conn) { io.Copy(io.Discard, c); c.Close() })
 	selfSigned := newTLSBackend(t, func(http.ResponseWriter, *http.Request) {})
-	fill := strings.NewReplacer("GOOD", good, "DEAD", unused(t), "SILENTTLS", strings.Replace(silent, "http", "https", 1), "SILENT", silent,
+	fill := strings.NewReplacer("GOOD", good, "DEAD", testutil.RefusingURL(), "SILENTTLS", strings.Replace(silent, "http", "https", 1), "SILENT", silent,
 		"BROKEN", tcp(t, func(c net.Conn) { c.Read(make([]byte, 4096)); c.Close() }), "SELFSIGNED", selfSigned.url, "SITE", site,
 		"TOKEN", bearer(issuer, nil), "CA", fmt.Sprintf("%q", certstest.NewAuthority(t, "CA").Chain())).Replace
 	f.put("gateway/jwks/main", issuer.Document())
@@ -263,7 +263,7 @@ func TestExplainForgetsFailures(t *testing.T) {
 
 // The cluster's status, its metric, the failures for events and Explain agree on a backend that accepts no connections.
 func TestOneStateOfADestination(t *testing.T) {
-	f, dead := start(t, ""), unused(t)
+	f, dead := start(t, ""), testutil.RefusingURL()
 	f.put("gateway/routes/r", route("/r", dead))
 	for range 5 {
 		f.get("/r").wantProblem(t, 503, "no_healthy_destination")
@@ -305,7 +305,7 @@ func TestDestinationThatKeepsFailing(t *testing.T) {
 func TestExplainNamesTheFailingPartOfASplit(t *testing.T) {
 	f := start(t, "")
 	f.put("gateway/clusters/good", `{"destinations":{"a":"`+backend(t, "a")+`"}}`)
-	f.put("gateway/clusters/bad", `{"destinations":{"a":"`+unused(t)+`"}}`)
+	f.put("gateway/clusters/bad", `{"destinations":{"a":"`+testutil.RefusingURL()+`"}}`)
 	f.put("gateway/routes/r", `{"path":"/r","split":[{"cluster":"good","weight":3},{"cluster":"bad","weight":1}]}`)
 	for range 4 {
 		f.get("/r")
@@ -318,7 +318,7 @@ func TestExplainNamesTheFailingPartOfASplit(t *testing.T) {
 
 func TestExplainForgetsAReplacedBackend(t *testing.T) {
 	f := start(t, "")
-	f.put("gateway/routes/r", route("/r", unused(t)))
+	f.put("gateway/routes/r", route("/r", testutil.RefusingURL()))
 	f.get("/r")
 	f.put("gateway/routes/r", route("/r", backend(t, "a")))
 	if e := f.explain("/r"); e.Status != 0 || e.Recent != nil {

@@ -102,7 +102,7 @@ func reportedErrors() []reportedError {
 		{"introspection_failed", "introspection of the provider", func(t *testing.T) *fixture {
 			f, issuer := startIssuer(t, "")
 			f.put("gateway/secrets/s", `{"value":"s"}`)
-			f.put("gateway/config/auth", provider(`,"requireHttpsMetadata":false,"introspection":{"scopes":["admin"],"endpoint":"`+unused(t)+`","clientId":"a","clientSecret":"secret:s"}`))
+			f.put("gateway/config/auth", provider(`,"requireHttpsMetadata":false,"introspection":{"scopes":["admin"],"endpoint":"`+testutil.RefusingURL()+`","clientId":"a","clientSecret":"secret:s"}`))
 			f.put("gateway/routes/r", `{"path":"/x","respond":{},"requireAuth":true}`)
 			f.get("/x", bearer(issuer, map[string]any{"scope": "admin"}))
 			return f

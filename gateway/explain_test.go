@@ -16,6 +16,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -364,7 +365,7 @@ func TestExplainPredictsResponses(t *testing.T) {
 	world := randomTables{serve(t, func(w http.ResponseWriter, r *http.Request) {
 		text, _ := json.Marshal(seen{r.Header.Get("X-Route"), r.Method, r.RequestURI, r.Host, "", r.Header})
 		w.Header().Set("X-Seen", string(text))
-	}), unused(t)}
+	}), testutil.RefusingURL()}
 	known := map[string]bool{}
 	rapid.Check(t, func(rt *rapid.T) {
 		f.swap(world.table(rt, known))

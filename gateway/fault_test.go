@@ -20,7 +20,7 @@ import (
 
 func TestUnreachable(t *testing.T) {
 	f := start(t, "")
-	f.put("gateway/routes/down", route("/down", unused(t)))
+	f.put("gateway/routes/down", route("/down", testutil.RefusingURL()))
 	f.get("/down").wantProblem(t, 503, "no_healthy_destination")
 	f.put("gateway/clusters/empty", `{"destinations":{}}`)
 	f.put("gateway/routes/empty", `{"path":"/empty","cluster":"empty"}`)
@@ -34,7 +34,7 @@ func TestUnreachable(t *testing.T) {
 // If a connection is refused, the next destination gets the request with its body.
 func TestRefusedDialTriesNextDestination(t *testing.T) {
 	f := start(t, "")
-	f.put("gateway/routes/r", route("/r", unused(t), backend(t, "up"), unused(t)))
+	f.put("gateway/routes/r", route("/r", testutil.RefusingURL(), backend(t, "up"), testutil.RefusingURL()))
 	for range 6 {
 		got := f.ask("POST", "/r", "Content-Length: 5", "", "hello")
 		if s := got.seen(t); s.Backend != "up" || s.Body != "hello" {

@@ -110,7 +110,7 @@ func TestLoginsAndMetadataStayOnTheirListeners(t *testing.T) {
 	f := start(t, `
 listeners: {internal: "http://127.0.0.1:0", other: "http://127.0.0.1:0"}
 secrets: {client: secret}
-config: {auth: {providers: {main: {authority: "`+unused(t)+`", requireHttpsMetadata: false, audience: api, login: {clientId: c, clientSecret: "secret:client"}}}}}
+config: {auth: {providers: {main: {authority: "`+testutil.RefusingURL()+`", requireHttpsMetadata: false, audience: api, login: {clientId: c, clientSecret: "secret:client"}}}}}
 routes:
   app: {path: /app, listeners: [internal], auth: {login: true}, respond: {}}
   api: {path: /api, listeners: [internal], auth: {resourceMetadata: true}, respond: {}}

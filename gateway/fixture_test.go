@@ -14,7 +14,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -339,14 +338,4 @@ func accept(t *testing.T, take func(net.Conn)) (address string) {
 		<-done
 	})
 	return fmt.Sprintf("http://%s", listener.Addr())
-}
-
-// refusing is the number of addresses that unused has returned.
-var refusing atomic.Uint32
-
-// unused returns an address that refuses connections. It is not a port that was just closed, because the system
-// could give that port to another test's server.
-func unused(t *testing.T) string {
-	t.Helper()
-	return fmt.Sprintf("http://127.0.2.%d:1", 1+refusing.Add(1)%250)
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 func TestForwardAuthPassesOnEveryRefusal(t *testing.T) {
@@ -17,7 +19,7 @@ func TestForwardAuthPassesOnEveryRefusal(t *testing.T) {
 		io.WriteString(w, "why")
 	})
 	f := start(t, "")
-	f.put("gateway/routes/shop", guarded("/shop", unused(t), auth))
+	f.put("gateway/routes/shop", guarded("/shop", testutil.RefusingURL(), auth))
 	for _, status := range []int{300, 304, 400, 404, 407, 418, 451, 499} {
 		got := f.get("/shop", fmt.Sprint("Status: ", status))
 		if got.StatusCode != status || (got.body == "why") == (status == 304) || got.Header.Get("Proxy-Authenticate") != "Basic" {

@@ -18,6 +18,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -120,7 +121,7 @@ func TestForwardAuthAccepts(t *testing.T) {
 func TestForwardAuthRefuses(t *testing.T) {
 	auth := startAuthService(t)
 	f := start(t, "")
-	f.put("gateway/routes/shop", guarded("/shop", unused(t), auth.url))
+	f.put("gateway/routes/shop", guarded("/shop", testutil.RefusingURL(), auth.url))
 	for range 3 { // the connections are used again
 		got := f.get("/shop?a=1")
 		if got.StatusCode != 302 || got.Header.Get("Location") != "https://login.example/?rd=/shop?a=1" || got.Header.Get("Set-Cookie") != "state=1" || got.body != "to the login" {
@@ -152,7 +153,7 @@ func TestForwardAuthFailsClosed(t *testing.T) {
 	f := start(t, "")
 	to := backend(t, "b")
 	for name, url := range map[string]string{
-		"dead": unused(t), "slow": slow, "hangs up": tcp(t, func(c net.Conn) { c.Close() }),
+		"dead": testutil.RefusingURL(), "slow": slow, "hangs up": tcp(t, func(c net.Conn) { c.Close() }),
 		"not HTTP": tcp(t, func(c net.Conn) { io.WriteString(c, "ready\r\n\r\n"); c.Close() }),
 	} {
 		f.put("gateway/routes/shop", strings.Replace(guarded("/shop", to, url), `"url"`, `"timeout":"50ms","url"`, 1))
@@ -250,7 +251,7 @@ func TestForwardAuthCache(t *testing.T) {
 func TestForwardAuthByCluster(t *testing.T) {
 	auth := startAuthService(t)
 	f := start(t, "")
-	f.put("gateway/clusters/auth", `{"destinations":{"a":"`+unused(t)+`","b":"`+auth.url+`"}}`)
+	f.put("gateway/clusters/auth", `{"destinations":{"a":"`+testutil.RefusingURL()+`","b":"`+auth.url+`"}}`)
 	f.put("gateway/routes/shop", `{"path":"/shop","backends":["`+backend(t, "b")+`"],"forwardAuth":{"cluster":"auth","path":"/check?a=b","requestHeaders":["cookie"]}}`)
 	for range 4 {
 		f.get("/shop", "Cookie: user=ann", "Accept: text/html").seen(t)
@@ -299,7 +300,7 @@ func TestForwardAuthEndsWithItsClient(t *testing.T) {
 		close(ended)
 	})
 	f := start(t, "")
-	f.put("gateway/routes/shop", strings.Replace(guarded("/shop", unused(t), auth), `"url"`, `"timeout":"5m","url"`, 1))
+	f.put("gateway/routes/shop", strings.Replace(guarded("/shop", testutil.RefusingURL(), auth), `"url"`, `"timeout":"5m","url"`, 1))
 	conn, err := net.Dial("tcp", f.address)
 	if err != nil {
 		t.Fatal(err)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // The backend receives the raw bytes of the target, without the prefix (tyk#3387, traefik#2382).
@@ -259,7 +261,7 @@ func TestRouteChangesTheCorrelationID(t *testing.T) {
 		`{"remove":["X-Other"]}`:                   "[mine]",
 	} {
 		f.put("gateway/routes/r", fmt.Sprintf(`{"path":"/r","backends":[%q],"transforms":{"response":%s}}`, backend, changes))
-		f.put("gateway/routes/fails", fmt.Sprintf(`{"path":"/fails","backends":[%q],"transforms":{"response":%s}}`, unused(t), changes))
+		f.put("gateway/routes/fails", fmt.Sprintf(`{"path":"/fails","backends":[%q],"transforms":{"response":%s}}`, testutil.RefusingURL(), changes))
 		for target, status := range map[string]int{"/r": 200, "/fails": 503} {
 			a := f.get(target, "X-Correlation-ID: mine")
 			if got := fmt.Sprint(a.Header.Values("X-Correlation-ID")); got != want || a.StatusCode != status {

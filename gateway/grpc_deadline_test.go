@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/testutil"
 )
 
 // grpcStatus sends a call with further header lines, and returns its status and message once the gateway has finished it.
@@ -70,7 +71,7 @@ func TestGRPCDeadline(t *testing.T) {
 	})
 	f.put("gateway/clusters/c", `{"destinations":{"a":"`+backend+`"},"health":{"passive":{"consecutiveFailures":1,"maxEjectedPercent":100}},"resilience":{"circuitBreaker":{}}}`)
 	f.put("gateway/routes/r", `{"path":"/{**r}","cluster":"c"}`)
-	f.put("gateway/routes/held", `{"path":"/held","backends":["`+unused(t)+`"],"hold":"1m"}`)
+	f.put("gateway/routes/held", `{"path":"/held","backends":["`+testutil.RefusingURL()+`"],"hold":"1m"}`)
 	f.put("gateway/routes/own", `{"path":"/own","backends":["`+backend+`"],"timeout":"20ms"}`)
 	endless, writer := io.Pipe()
 	defer writer.Close()

@@ -198,9 +198,9 @@ func TestGRPCCancel(t *testing.T) {
 // gRPC clients get errors of the gateway as a gRPC status and a message, with the HTTP status 200.
 func TestGRPCErrors(t *testing.T) {
 	f := start(t, "")
-	f.put("gateway/routes/down", route("/down", unused(t)))
+	f.put("gateway/routes/down", route("/down", testutil.RefusingURL()))
 	f.put("gateway/routes/ill", `{"path":"/ill","backends":["http://127.0.0.1:1"],"limits":{"maxBodyBytes":3}}`)
-	f.put("gateway/clusters/m", `{"destinations":{"one":"`+unused(t)+`"}}`)
+	f.put("gateway/clusters/m", `{"destinations":{"one":"`+testutil.RefusingURL()+`"}}`)
 	f.put("gateway/routes/m", `{"path":"/m","cluster":"m"}`)
 	f.maintain("m", `enabled:true,reason:"100 % new"`)
 	client := grpcClient(t)

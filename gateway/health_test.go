@@ -114,7 +114,7 @@ func TestLeavingClientsCauseNoEjection(t *testing.T) {
 		arrived <- struct{}{}
 		<-r.Context().Done()
 	})
-	f.put("gateway/clusters/c", `{"destinations":{"a":"`+slow+`","b":"`+unused(t)+`"},"health":{"passive":{"consecutiveFailures":1,"maxEjectedPercent":100}}}`)
+	f.put("gateway/clusters/c", `{"destinations":{"a":"`+slow+`","b":"`+testutil.RefusingURL()+`"},"health":{"passive":{"consecutiveFailures":1,"maxEjectedPercent":100}}}`)
 	f.put("gateway/routes/r", `{"path":"/r","cluster":"c"}`)
 	for range 5 {
 		conn, err := net.Dial("tcp", f.address)
@@ -162,11 +162,11 @@ func TestActiveHealthChecks(t *testing.T) {
 	one.status.Store(200)
 	f.awaitMetric(t, healthy, 1)
 	f.awaitMetric(t, `grapevine_cluster_panic{cluster="c"}`, 0)
-	f.put("gateway/clusters/c", `{"destinations":{"b":"`+other.url+`"}}`)
+	f.put("gateway/clusters/c", `{"destinations":{"b":"`+other.url+`"},"health":{"active":{"path":"/alive","interval":"200ms"}}}`)
 	f.awaitMetric(t, healthy, -1)
 	f.awaitMetric(t, `grapevine_health_checks_total{destination="`+one.url+`",result="good"}`, -1)
-	checks := one.checks.Load()
-	<-time.After(250 * time.Millisecond)
+	checks, others := one.checks.Load(), other.checks.Load()
+	testutil.Eventually(t, "three checks of the other destination", func() bool { return other.checks.Load() >= others+3 })
 	if n := one.checks.Load() - checks; n > 1 { // one may have been in progress
 		t.Errorf("%d health checks after the removal", n)
 	}
@@ -175,7 +175,7 @@ func TestActiveHealthChecks(t *testing.T) {
 // If no destination is healthy and the panic threshold doesn't apply, the response says so.
 func TestNoHealthyDestination(t *testing.T) {
 	f := start(t, "")
-	f.put("gateway/clusters/c", `{"destinations":{"a":"`+unused(t)+`"},"panicPercent":0,"health":{"active":{"interval":"100ms"}}}`)
+	f.put("gateway/clusters/c", `{"destinations":{"a":"`+testutil.RefusingURL()+`"},"panicPercent":0,"health":{"active":{"interval":"100ms"}}}`)
 	f.put("gateway/routes/r", `{"path":"/r","cluster":"c"}`)
 	f.awaitMetric(t, `grapevine_health_checks_total{destination="`+f.explain("/r").Forward.Destinations[0].Address+`",result="good"}`, 0)
 	f.requestUntil("/r", func() bool { return strings.Contains(f.get("/r").body, "no_healthy_destination") })
@@ -258,6 +258,7 @@ func (z *zone) Lookup(_ context.Context, host string) ([]netip.Addr, time.Durati
 // A hostname is resolved again from time to time. Connections to its old address are closed without losing a
 // request.
 func TestHostname(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	t.Parallel() // DNS answers are cached for at least five seconds
 	var ends sync.Map
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -32,7 +32,7 @@ func TestInjectedErrorsSpareTheBackend(t *testing.T) {
 
 func TestFaultsFollowTheAccessChecks(t *testing.T) {
 	f := start(t, "")
-	for _, target := range []string{`"respond":{}`, `"backends":["` + unused(t) + `"]`} {
+	for _, target := range []string{`"respond":{}`, `"backends":["` + testutil.RefusingURL() + `"]`} {
 		f.put("gateway/routes/r", `{"path":"/r",`+target+`,"credentials":{"apiKey":{}},`+injected(`"status":500`)+`}`)
 		f.put("gateway/consumers/app", `{"keys":["`+keyHash("k")+`"],"routes":["r"]}`)
 		f.get("/r").wantProblem(t, 401, "credentials_missing")
@@ -54,7 +54,7 @@ func TestInjectedDelayEndsWithTheClient(t *testing.T) {
 func TestFaultsInGRPC(t *testing.T) {
 	f, client := start(t, ""), grpcClient(t)
 	for fields, want := range map[string]string{`"status":503`: "14", `"status":429`: "8", `"delay":"5m"`: "4"} {
-		f.put("gateway/routes/r", `{"path":"/r","backends":["`+unused(t)+`"],`+injected(fields)+`}`)
+		f.put("gateway/routes/r", `{"path":"/r","backends":["`+testutil.RefusingURL()+`"],`+injected(fields)+`}`)
 		r, err := http.NewRequest("POST", "http://"+f.address+"/r", nil)
 		mustSucceed(t, err)
 		r.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, "Grpc-Timeout": {"10m"}}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -129,7 +130,7 @@ func TestMirrorWithBrokenShadow(t *testing.T) {
 		address string
 		metric  string
 	}{
-		"refuses": {unused(t), fmt.Sprintf(mirrored, "failed")},
+		"refuses": {testutil.RefusingURL(), fmt.Sprintf(mirrored, "failed")},
 		"resets":  {tcp(t, func(c net.Conn) { c.(*net.TCPConn).SetLinger(0); c.Close() }), fmt.Sprintf(mirrored, "failed")},
 		"garbage": {tcp(t, func(c net.Conn) { io.WriteString(c, "SSH-2.0-x\r\n\r\n"); c.Close() }), fmt.Sprintf(mirrored, "failed")},
 		"half": {serve(t, func(w http.ResponseWriter, _ *http.Request) {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // documented starts a backend whose document at /doc has a GET operation for each path.
@@ -45,7 +47,7 @@ func TestOpenAPIDescribesWhatIsForwarded(t *testing.T) {
 	f.put("gateway/config/auth", provider(""))
 	a := announceTo(t, f)
 	a.announceShop("1", documented(t, "/orders/{id}", "/orders/export", "/unlisted"), "openapi", `"/doc"`, "version", `"1.0.0"`, "endpointsDigest", a.listed(shopEndpoints))
-	a.announce("down/1", "/down", unused(t), "openapi", `"/doc"`)
+	a.announce("down/1", "/down", testutil.RefusingURL(), "openapi", `"/doc"`)
 	a.wantOperations(`/shop/orders/export[{"token-main":["export"]}]`, "/shop/orders/{id}")
 	if body := a.get("/openapi.json").body; !strings.Contains(body, `"x-omitted-routes":{"down"`) {
 		t.Errorf("the failed service is not reported: %s", body)

@@ -5,14 +5,17 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // If most destinations of a large cluster refuse connections, requests soon go only to the destinations that
 // accept them.
 func TestMostDestinationsRefuse(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	const size, well = 100, 2
 	f := start(t, "")
-	_, port, _ := strings.Cut(strings.TrimPrefix(unused(t), "http://"), ":")
+	_, port, _ := strings.Cut(strings.TrimPrefix(testutil.RefusingURL(), "http://"), ":")
 	destinations := map[string]string{}
 	for i := range size - well {
 		destinations[fmt.Sprintf("dead%d", i)] = fmt.Sprintf("http://127.0.1.%d:%s", i+1, port)
@@ -46,8 +49,9 @@ func TestMostDestinationsRefuse(t *testing.T) {
 
 // If all destinations refuse connections, a request tries only a few of them.
 func TestAllDestinationsRefuse(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	f := start(t, "")
-	_, port, _ := strings.Cut(strings.TrimPrefix(unused(t), "http://"), ":")
+	_, port, _ := strings.Cut(strings.TrimPrefix(testutil.RefusingURL(), "http://"), ":")
 	var backends []string
 	for i := range 20 {
 		backends = append(backends, fmt.Sprintf("http://127.0.1.%d:%s", i+1, port))

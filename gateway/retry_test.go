@@ -13,7 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
+	promtest "github.com/prometheus/client_golang/prometheus/testutil"
+
+	"grapevine/internal/testutil"
 )
 
 // recorder is a backend that records the requests that it received.
@@ -175,7 +177,7 @@ func TestRetryNeedsTheBody(t *testing.T) {
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(patience))
 	io.WriteString(conn, "PUT /r HTTP/1.1\r\nHost: x\r\nContent-Length: 6\r\n\r\nhel")
-	<-time.After(50 * time.Millisecond)
+	testutil.Eventually(t, "the request is forwarded", func() bool { return f.inFlight("/r")[bad.url] == 1 })
 	io.WriteString(conn, "lo!")
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil || response.StatusCode != 503 {
@@ -204,7 +206,7 @@ func TestRetryDestinations(t *testing.T) {
 	if got, had := f.get("/r"), only.take(); got.StatusCode != 200 || !slices.Equal(had, []string{"GET  ", "GET  2", "GET  3"}) {
 		t.Errorf("got %d after %q", got.StatusCode, had)
 	}
-	dead := unused(t)
+	dead := testutil.RefusingURL()
 	f.put("gateway/routes/r", retrying(`{"attempts":2}`, dead))
 	f.get("/r").wantProblem(t, 503, "no_healthy_destination")
 	f.ask("POST", "/r", "Content-Length: 1", "", "x").wantProblem(t, 503, "no_healthy_destination") // this request reached no backend either
@@ -213,7 +215,7 @@ func TestRetryDestinations(t *testing.T) {
 grapevine_upstream_retries_total{cluster="r",reason="connect"} 4
 grapevine_upstream_retries_total{cluster="r",reason="status"} 2
 `
-	if err := testutil.CollectAndCompare(f.gateway.Collector(), strings.NewReader(want), "grapevine_upstream_retries_total"); err != nil {
+	if err := promtest.CollectAndCompare(f.gateway.Collector(), strings.NewReader(want), "grapevine_upstream_retries_total"); err != nil {
 		t.Error(err)
 	}
 }
@@ -222,9 +224,9 @@ grapevine_upstream_retries_total{cluster="r",reason="status"} 2
 func TestRetryBudget(t *testing.T) {
 	t.Parallel()
 	f := start(t, "")
-	var calls, now, most atomic.Int64
+	var calls, now, most, ended atomic.Int64
 	const clients = 50
-	arrived := make(chan struct{})
+	arrived, decided := make(chan struct{}), make(chan struct{})
 	backend := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("X-Gateway-Attempt") == "" {
 			if calls.Add(1) == clients {
@@ -235,7 +237,7 @@ func TestRetryBudget(t *testing.T) {
 			if n := now.Add(1); n > most.Load() {
 				most.Store(n)
 			}
-			<-time.After(100 * time.Millisecond)
+			<-decided
 			now.Add(-1)
 		}
 		w.WriteHeader(503)
@@ -247,13 +249,16 @@ func TestRetryBudget(t *testing.T) {
 			if got := f.get("/r"); got.StatusCode != 503 {
 				t.Errorf("got %d", got.StatusCode)
 			}
+			ended.Add(1)
 		})
 	}
+	testutil.Eventually(t, "each request is retried or has ended", func() bool { return now.Load()+ended.Load() == clients })
+	close(decided)
 	all.Wait()
 	if n := most.Load(); n == 0 || n > clients/10 {
 		t.Errorf("%d concurrent retries of %d requests", n, clients)
 	}
-	if n := testutil.CollectAndCount(f.gateway.Collector(), "grapevine_upstream_retries_denied_total"); n != 1 {
+	if n := promtest.CollectAndCount(f.gateway.Collector(), "grapevine_upstream_retries_denied_total"); n != 1 {
 		t.Error("no retry was denied")
 	}
 }
@@ -341,7 +346,7 @@ func TestRetrySeesTheBreakerOpen(t *testing.T) {
 // responds, the breaker stays closed.
 func TestBreakerCountsRequests(t *testing.T) {
 	f := start(t, "")
-	f.put("gateway/clusters/c", clusterWithBreaker("", unused(t), newStatusBackend(t).url))
+	f.put("gateway/clusters/c", clusterWithBreaker("", testutil.RefusingURL(), newStatusBackend(t).url))
 	f.put("gateway/routes/r", onCluster("/r", "c"))
 	for range 12 {
 		if got := f.get("/r"); got.StatusCode != 200 {

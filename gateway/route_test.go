@@ -651,7 +651,7 @@ func TestResponseHeaders(t *testing.T) {
 				w.Header()[name] = []string{"a"}
 			}
 		})),
-		"down":     forwarding(`"path":"/down",`+changes, unused(t)),
+		"down":     forwarding(`"path":"/down",`+changes, testutil.RefusingURL()),
 		"none":     `{"path":"/none","cluster":"none",` + changes + `}`,
 		"redirect": `{"path":"/redirect","redirect":{"to":"/up"},"transforms":{"response":` + headerChanges + `}}`,
 		"respond":  `{"path":"/respond","respond":{"body":"hi","headers":{"X-Set":"a","X-Gone":"a","X-List":"a","X-Kept":"a"}},"transforms":{"response":` + headerChanges + `}}`,
@@ -694,7 +694,7 @@ func TestErrorsAreNotCached(t *testing.T) {
 	for value, onErrors := range map[string]string{"public, max-age=31536000": "", "max-age=60": "", "no-store": "no-store", "No-Cache": "No-Cache"} {
 		changes := `"transforms":{"response":{"set":{"Cache-Control":"` + value + `","Expires":"Thu, 01 Dec 2050 16:00:00 GMT","X-A":"a"},"append":{"CDN-Cache-Control":"max-age=60"}}}`
 		f.routes(map[string]string{
-			"down":    forwarding(`"path":"/down",`+changes, unused(t)),
+			"down":    forwarding(`"path":"/down",`+changes, testutil.RefusingURL()),
 			"missing": forwarding(`"path":"/missing",`+changes, missing),
 			"respond": `{"path":"/respond","respond":{"status":404},` + changes + `}`,
 			"refused": `{"path":"/refused","ipAllowList":["10.9.9.9"],"respond":{},` + changes + `}`,

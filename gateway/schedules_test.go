@@ -107,7 +107,7 @@ func TestInactiveRouteThatNeedsTheDefaultToken(t *testing.T) {
 	f := start(t, "")
 	f.put("gateway/config/auth", `{"providers":{"main":{"authority":"https://login.test","mode":"required"}}}`)
 	f.put("gateway/routes/all", `{"path":"/{**r}","respond":{},"allowAnonymous":true}`)
-	f.put("gateway/routes/r", `{"path":"/r","backends":["`+unused(t)+`"],`+ended+`}`)
+	f.put("gateway/routes/r", `{"path":"/r","backends":["`+testutil.RefusingURL()+`"],`+ended+`}`)
 	f.wantStatus("/other", 200)
 	f.get("/r").wantProblem(t, 404, "no_route")
 }

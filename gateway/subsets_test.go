@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/exchange"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -61,7 +62,7 @@ func TestVersions(t *testing.T) {
 
 	a.put("gateway/clusters/shop", `{"versions":{"default":"1.0.0","header":"V"}}`)
 	a.wantServed("/shop", 4, "1a", "1b")
-	a.announceShop("3", unused(t), "version", `"3"`)
+	a.announceShop("3", testutil.RefusingURL(), "version", `"3"`)
 	a.get("/shop", "V: 3").wantProblem(t, 503, "no_healthy_destination") // no other version is tried
 	e, err := a.gateway.Table().Explain(gateway.Question{URL: "/shop", Fields: exchange.Fields{{Name: []byte("V"), Value: []byte("4")}}})
 	if err != nil || e.Status != 503 || e.Forward.Version != "4" || e.Forward.Chosen != "" {
@@ -88,7 +89,7 @@ func TestNeighborRegions(t *testing.T) {
 		a.announceShop(region, backend(t, region), "region", strconv.Quote(region))
 	}
 	a.wantServed("/shop", 4, "de")
-	a.announceShop("de", unused(t), "region", `"de"`)
+	a.announceShop("de", testutil.RefusingURL(), "region", `"de"`)
 	if got := strings.Join(a.served("/shop", 8), " "); strings.Contains(got, "au") {
 		t.Errorf("while the own region refuses connections, requests go to %s", got)
 	}

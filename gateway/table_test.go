@@ -277,12 +277,7 @@ func TestConnectionsAcrossSwaps(t *testing.T) {
 	}
 	f.awaitMetric(t, `grapevine_upstream_attempts_total{cluster="r"}`, 5)
 	f.delete("gateway/routes/r")
-	for deadline := time.Now().Add(patience); closed.Load() != 1; {
-		if time.Now().After(deadline) {
-			t.Fatal("the connection of the removed destination stays open")
-		}
-		<-time.After(time.Millisecond)
-	}
+	testutil.Eventually(t, "the connection of the removed destination is closed", func() bool { return closed.Load() == 1 })
 	f.awaitMetric(t, `grapevine_upstream_attempts_total{cluster="r"}`, -1)
 	f.awaitMetric(t, `grapevine_requests_total{class="2xx",route="r"}`, -1)
 }
@@ -473,11 +468,8 @@ func TestSavingLastGoodVersionIsRetried(t *testing.T) {
 	f.put("gateway/routes/r", `{"path":"/r","fromTheFuture":1}`)
 	keeper.broken.Store(false)
 	f.put("app/any", "change")
-	for range 1000 { // the version is saved shortly after the table has gone live
-		if _, kept := store.Local("quarantine/gateway/routes/r"); kept {
-			return
-		}
-		<-time.After(time.Millisecond)
-	}
-	t.Error("the last good version is not on disk")
+	testutil.Eventually(t, "the last good version is on disk", func() bool {
+		_, kept := store.Local("quarantine/gateway/routes/r")
+		return kept
+	})
 }

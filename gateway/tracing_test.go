@@ -17,6 +17,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/trace"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -177,7 +178,7 @@ func TestSpansOfFailures(t *testing.T) {
 	f.put("gateway/routes/retry", fmt.Sprintf(`{"path":"/retry","backends":[%q],"retry":{"attempts":1,"on":["503"]}}`, second.url))
 	f.put("gateway/routes/500", route("/500", serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(500) })))
 	f.put("gateway/routes/404", route("/404", serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(404) })))
-	f.put("gateway/routes/down", route("/down", unused(t)))
+	f.put("gateway/routes/down", route("/down", testutil.RefusingURL()))
 	f.put("gateway/routes/closes", route("/closes", closes))
 	f.put("gateway/routes/cut", route("/cut", cutOff))
 	f.put("gateway/routes/invalid", route("/invalid", tcp(t, func(conn net.Conn) {

@@ -16,6 +16,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/tunneled"
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -167,7 +168,7 @@ func TestAddressIsPreferredToTunnel(t *testing.T) {
 	a := startWithTunnel(t, tunnelTo(t, func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.Proto) }))
 	a.announce("shop/d", "/shop", backend(t, "direct"))
 	a.wantServed("/shop", 4, "direct")
-	a.announce("shop/d", "/shop", unused(t))
+	a.announce("shop/d", "/shop", testutil.RefusingURL())
 	if got := a.get("/shop"); got.body != "HTTP/2.0" {
 		t.Errorf("the address refuses connections: got %d %q from the tunnel", got.StatusCode, got.body)
 	}

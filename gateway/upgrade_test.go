@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -57,7 +58,7 @@ func TestWebSocket(t *testing.T) {
 	}
 	expect("earlyfirst")
 	f.awaitMetric(t, `grapevine_upstream_in_flight{cluster="ws"}`, 1)
-	f.put("gateway/routes/other", route("/other", unused(t)))
+	f.put("gateway/routes/other", route("/other", testutil.RefusingURL()))
 	io.WriteString(conn, "again")
 	expect("again")
 	conn.Close()
@@ -151,7 +152,7 @@ func TestOtherUpgrades(t *testing.T) {
 	}
 
 	for _, protocol := range []string{"h2c", "H2C", "h2c-14", "h2", "HTTP/2.0", "TLS/1.2", "tcp, h2c", ""} {
-		if f.check(kv.Put("gateway/routes/r", []byte(forwarding(`"path":"/r","upgrades":["`+protocol+`"]`, unused(t))))) == nil {
+		if f.check(kv.Put("gateway/routes/r", []byte(forwarding(`"path":"/r","upgrades":["`+protocol+`"]`, testutil.RefusingURL())))) == nil {
 			t.Errorf("%q was accepted", protocol)
 		}
 	}

@@ -3,12 +3,14 @@ package gateway_test
 import (
 	"runtime"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // Only a successful request shows that a destination without health checks works.
 func TestWorks(t *testing.T) {
 	f := start(t, "")
-	live, dead := backend(t, "b"), unused(t)
+	live, dead := backend(t, "b"), testutil.RefusingURL()
 	f.put("gateway/routes/live", route("/live", live))
 	f.put("gateway/routes/dead", route("/dead", dead))
 	if f.gateway.Works("live", live) || f.gateway.Works("live", "") {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
+
+	"grapevine/internal/testutil"
 )
 
 // If the sync of a write fails, the write returns an error and readers never see it. If the disk was full and
@@ -93,24 +95,9 @@ func TestFileTruncatedWhileOpen(t *testing.T) {
 	}
 }
 
-// smallDisk returns a folder on a file system of 1 MiB.
-func smallDisk(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
-		t.Skipf("a small tmpfs can't be mounted: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(dir, 0); err != nil {
-			t.Error(err)
-		}
-	})
-	return dir
-}
-
 // On a full disk, writes fail. They succeed again when there is space.
 func TestFullDisk(t *testing.T) {
-	dir := smallDisk(t)
+	dir := testutil.SmallDisk(t, "size=1m")
 	path, ballast := filepath.Join(dir, "kv.db"), filepath.Join(dir, "ballast")
 	fill(t, ballast)
 	if _, err := Open(Options{Path: path}); !errors.Is(err, ErrDiskFull) {
@@ -157,7 +144,7 @@ func fill(t *testing.T, path string) {
 // The history keeps deleted values, so a delete needs space. If the disk is full, the file's history is removed
 // instead, and the delete succeeds.
 func TestDeleteOnFullDisk(t *testing.T) {
-	dir := smallDisk(t)
+	dir := testutil.SmallDisk(t, "size=1m")
 	path, ballast := filepath.Join(dir, "kv.db"), filepath.Join(dir, "ballast")
 	s := openStore(t, Options{Path: path})
 	for _, key := range []Key{"a/1", "a/2", "a/3", "b"} {
@@ -214,7 +201,7 @@ func TestLargeDelete(t *testing.T) {
 
 // A write that fails because the disk is full takes no space on it afterwards.
 func TestFailedWriteTakesNoSpace(t *testing.T) {
-	dir := smallDisk(t)
+	dir := testutil.SmallDisk(t, "size=1m")
 	s := openStore(t, Options{Path: filepath.Join(dir, "kv.db")})
 	put(t, s, "a", make([]byte, 90<<10))
 	before := spaceOf(t, dir)

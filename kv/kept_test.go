@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"grapevine/internal/testutil"
 )
 
 // keptFiles lists the files in a folder that hold replaced states.
@@ -74,7 +76,7 @@ func TestRestoreKeepsReplacedState(t *testing.T) {
 
 // On a full disk, Restore replaces nothing and leaves no files behind. It succeeds when there is space.
 func TestRestoreOnAFullDisk(t *testing.T) {
-	folder := smallDisk(t)
+	folder := testutil.SmallDisk(t, "size=1m")
 	s := openStore(t, Options{Path: filepath.Join(folder, "kv.db")})
 	put(t, s, "a", make([]byte, 10_000))
 	before, ballast := contentOf(t, s), filepath.Join(folder, "ballast")

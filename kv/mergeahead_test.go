@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // On a full disk, readers see the commits that other nodes sent. The file gets them when deletes have made the
@@ -13,7 +15,7 @@ import (
 func TestMergeAheadOnAFullDisk(t *testing.T) {
 	for _, deletes := range []bool{true, false} {
 		t.Run(fmt.Sprintf("deletes %t", deletes), func(t *testing.T) {
-			dir := smallDisk(t)
+			dir := testutil.SmallDisk(t, "size=1m")
 			options, ballast := Options{Path: filepath.Join(dir, "kv.db")}, filepath.Join(dir, "ballast")
 			s, source := openStore(t, options), openStore(t, Options{})
 			take := func() {

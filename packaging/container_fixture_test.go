@@ -30,7 +30,7 @@ func inNamespace(t *testing.T, tools ...string) bool {
 	t.Helper()
 	for _, tool := range tools {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not in the PATH; make servers installs it", tool)
+			testutil.Missing(t, "%s is not in the PATH; make servers installs it", tool)
 		}
 	}
 	t.Parallel()
@@ -38,7 +38,7 @@ func inNamespace(t *testing.T, tools ...string) bool {
 		return false
 	}
 	if out, err := exec.Command("unshare", "--mount", "--uts", "mount", "--bind", t.TempDir(), t.TempDir()).CombinedOutput(); err != nil {
-		t.Skipf("directories can't be mounted in a namespace: %v: %s", err, out)
+		testutil.Missing(t, "directories can't be mounted in a namespace: %v: %s", err, out)
 	}
 	return true
 }

@@ -1,3 +1,5 @@
+//go:build linux
+
 package packaging
 
 import (
@@ -17,6 +19,7 @@ import (
 
 	"grapevine/cli/released"
 	"grapevine/internal/systemd/sdtest"
+	"grapevine/internal/testutil"
 )
 
 // TestDebianPackage installs and runs the package in a second test process, and sets these environment variables for
@@ -36,7 +39,7 @@ func TestDebianPackage(t *testing.T) {
 	}
 	t.Parallel()
 	if os.Getuid() != 0 {
-		t.Skip("needs root, for chroot and namespaces")
+		testutil.Missing(t, "needs root, for chroot and namespaces")
 	}
 	release := released.Agent(t)
 	root, err := os.MkdirTemp("", "debian")
@@ -51,7 +54,7 @@ func TestDebianPackage(t *testing.T) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) {
-		t.Skip("this machine allows no network namespaces")
+		testutil.Missing(t, "this machine allows no network namespaces")
 	}
 	t.Logf("%s", out)
 	if err != nil {
@@ -67,7 +70,7 @@ func debian(t *testing.T) string {
 		return dir
 	}
 	if _, err := exec.LookPath("debootstrap"); err != nil {
-		t.Skip("debootstrap is not installed; it makes the Debian into which the package is installed")
+		testutil.Missing(t, "debootstrap is not installed; it makes the Debian into which the package is installed")
 	}
 	draft := dir + ".new"
 	run(t, ".", "rm", "-rf", draft)

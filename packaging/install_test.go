@@ -60,7 +60,7 @@ func TestArchiveIsReproducible(t *testing.T) {
 	var sums []string
 	for range 2 {
 		source := clone(t)
-		run(t, source, "make", "dist", "ARCHS=amd64")
+		run(t, source, "make", "dist", "SYSTEMS=linux", "ARCHS=amd64")
 		sum, err := os.ReadFile(filepath.Join(source, "bin/dist/SHA256SUMS"))
 		if err != nil {
 			t.Fatal(err)

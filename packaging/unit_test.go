@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/testutil"
 )
 
 // maxExposure is the highest accepted score of "systemd-analyze security", from 0 (safe) to 10.
@@ -18,7 +19,7 @@ const maxExposure = 2.0
 func needAnalyze(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip("systemd-analyze is not installed")
+		testutil.Missing(t, "systemd-analyze is not installed")
 	}
 }
 

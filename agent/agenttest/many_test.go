@@ -24,7 +24,7 @@ func TestManyKeysLetANodeJoinAndServe(t *testing.T) {
 		keys, routes int
 		within       time.Duration
 	}{
-		{"1,000 routes among 100,000 keys", 100_000, 1_000, joinsWithin},
+		{"1,000 of 100,000 keys", 100_000, 1_000, joinsWithin},
 		{"100,000 routes", 100_000, 100_000, agenttest.Patience},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

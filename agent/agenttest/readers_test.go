@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testutil"
 )
 
 // tokenHolder calls a node's API with a token.
@@ -134,6 +135,7 @@ func TestRollbackBringsBackNoUsersOfARoute(t *testing.T) {
 }
 
 func TestNodesHideTheirVariablesFromReadersOfOtherNodes(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	const value = "127.0.2.77:1"
 	t.Setenv("HIDDEN_BACKEND", value)
 	first, config := agenttest.Start(t, 1)[0], agenttest.Config(t, 2)

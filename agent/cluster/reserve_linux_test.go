@@ -1,3 +1,5 @@
+//go:build !portable
+
 package cluster
 
 import (
@@ -7,20 +9,14 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // If the disk has no free byte, deleting the reserve makes room for writes. The reserve is created again
 // later.
 func TestReserve(t *testing.T) {
-	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64m"); err != nil {
-		t.Skipf("a small tmpfs can't be mounted: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(dir, 0); err != nil {
-			t.Error(err)
-		}
-	})
+	dir := testutil.SmallDisk(t, "size=64m")
 	r := &capacity{dir: dir, disk: diskOf}
 	there := func() bool {
 		_, err := os.Stat(filepath.Join(dir, reserveFile))

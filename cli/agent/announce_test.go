@@ -1,9 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,6 +20,7 @@ import (
 	"time"
 
 	"grapevine/internal/testutil"
+	"grapevine/kv"
 )
 
 // serviceVariable has the address of a service. If it is set, this test binary acts as that service: see
@@ -67,13 +71,17 @@ func startWrapped(t *testing.T, env []string, args ...string) *wrapped {
 	w := &wrapped{t: t, cmd: exec.Command(agentBinary(t), append([]string{"announce"}, args...)...), output: &testutil.Log{}, exited: make(chan struct{})}
 	w.cmd.Env = append(os.Environ(), env...)
 	w.cmd.Stdout, w.cmd.Stderr = w.output, w.output
-	w.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	w.cmd.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{})
 	if err := w.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	go func() { w.cmd.Wait(); close(w.exited) }()
 	t.Cleanup(func() {
-		w.cmd.Process.Kill()
+		if testutil.Portable { // only Linux kills the command together with its parent
+			w.cmd.Process.Signal(syscall.SIGTERM)
+		} else {
+			w.cmd.Process.Kill()
+		}
 		<-w.exited
 		if t.Failed() {
 			t.Logf("output of agent announce:\n%s", w.output)
@@ -136,6 +144,7 @@ func (p *process) listed() map[string]string {
 }
 
 func TestPortFollowsTheAgentToANewAddress(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	t.Parallel()
 	dir := t.TempDir()
 	for _, ip := range []string{"127.0.0.1", "127.0.0.2"} {
@@ -238,6 +247,7 @@ func TestAnnounceWaitsForAHost(t *testing.T) {
 
 // The service is killed if agent announce is killed, and withdrawn at once.
 func TestServiceEndsWithAnnounce(t *testing.T) {
+	testutil.NeedsLinux(t, "a signal for the death of a parent")
 	t.Parallel()
 	p := startAgent(t, t.TempDir())
 	w, address := service(t, p)
@@ -261,8 +271,7 @@ func TestInstancesSurviveAgentRestart(t *testing.T) {
 	_, address := service(t, p, "--instance", "one")
 	want := "warehouse/one healthy"
 	testutil.Eventually(t, "the instance is announced", func() bool { return p.listed()["http://"+address] == want })
-	// Announcements are on disk within a second.
-	<-time.After(1500 * time.Millisecond)
+	p.awaitInstancesOnDisk()
 	for _, end := range []func(){p.stop, func() { p.kill() }} {
 		end()
 		p = startAgent(t, dir)
@@ -275,8 +284,32 @@ func TestInstancesSurviveAgentRestart(t *testing.T) {
 			}
 		}
 		testutil.Eventually(t, "its client is back", func() bool { return leasesOf(p) == 1 })
-		<-time.After(1500 * time.Millisecond)
+		p.awaitInstancesOnDisk()
 	}
+}
+
+// awaitInstancesOnDisk waits until a copy of the agent's store has all instances that the agent lists.
+func (p *process) awaitInstancesOnDisk() {
+	p.t.Helper()
+	listed, copied := p.listed(), filepath.Join(p.t.TempDir(), "kv.db")
+	testutil.Eventually(p.t, "the instances are on disk", func() bool {
+		data, err := os.ReadFile(filepath.Join(filepath.Dir(p.socket), "kv.db"))
+		if err = errors.Join(err, os.WriteFile(copied, data, 0o600)); err != nil {
+			p.t.Fatal(err)
+		}
+		store, err := kv.Open(kv.Options{Path: copied})
+		if err != nil { // the agent was writing
+			return false
+		}
+		defer store.Close()
+		missing := maps.Clone(listed)
+		for _, owner := range store.Owners() {
+			for _, entry := range store.OwnedBy(owner.Owner) {
+				maps.DeleteFunc(missing, func(address, _ string) bool { return bytes.Contains(entry.Value, []byte(address+`"`)) })
+			}
+		}
+		return len(missing) == 0
+	})
 }
 
 // leasesOf returns the number of connections that announce an instance.

@@ -14,12 +14,13 @@ import (
 	"strings"
 
 	"grapevine/internal/porttest"
+	"grapevine/internal/testutil"
 )
 
 func testS3(a *app) {
 	a.need("weed", "python3")
 	if exec.Command("python3", "-c", "import boto3").Run() != nil {
-		a.Skip("boto3 is not installed")
+		testutil.Missing(a, "boto3 is not installed")
 	}
 	address := porttest.Reserve(a)
 	identities := `{"identities":[{"name":"test","credentials":[{"accessKey":"key","secretKey":"secret"}],"actions":["Admin"]}]}`
@@ -61,6 +62,7 @@ func testEtcd(a *app) {
 		}
 		follow := func(args ...string) *bufio.Scanner {
 			cmd := exec.CommandContext(a.Context(), "etcdctl", append(flags, args...)...)
+			cmd.Stderr = a.Output()
 			out, err := cmd.StdoutPipe()
 			if err == nil {
 				err = cmd.Start()

@@ -13,6 +13,7 @@ import (
 
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/porttest"
+	"grapevine/internal/testutil"
 )
 
 // TestApps lets real clients use real servers, first directly and then through the gateway, and compares what they
@@ -55,7 +56,7 @@ func (a *app) megabytes() int {
 func (a *app) need(programs ...string) {
 	for _, program := range programs {
 		if _, err := exec.LookPath(program); err != nil {
-			a.Skipf("%s is not installed", program)
+			testutil.Missing(a, "%s is not installed", program)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"grapevine/internal/npm"
 	"grapevine/internal/porttest"
+	"grapevine/internal/testutil"
 )
 
 func testGunicorn(a *app) {
@@ -37,7 +38,7 @@ func testGunicorn(a *app) {
 			curl("/upload", "--upload-file", large, "--header", "Transfer-Encoding: chunked") +
 			fmt.Sprintln(checksumOf(strings.NewReader(curl(fmt.Sprint("/download?", a.megabytes())))))
 		stream := exec.CommandContext(a.Context(), "curl", append(flags, origin+"/stream")...)
-		stream.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		stream.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{})
 		out, err := stream.StdoutPipe()
 		if err == nil {
 			err = stream.Start()
@@ -61,7 +62,7 @@ func testPrometheus(a *app) {
 		program, _ := exec.LookPath("prometheus")
 		assets := filepath.Join(program, "../../share/prometheus/web")
 		if _, err := os.Stat(assets); err != nil {
-			a.Skip("the test needs Debian's prometheus, with its pages")
+			testutil.Missing(a, "the test needs Debian's prometheus, with its pages")
 		}
 		address := porttest.Reserve(a)
 		startListening(a.T, address, program, append(flags, "--web.listen-address", address, "--web.external-url", "/prometheus",

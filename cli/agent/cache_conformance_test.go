@@ -33,6 +33,7 @@ func TestCacheConformance(t *testing.T) {
 	if conformanceTools == "" {
 		t.Skip("run make conformance")
 	}
+	t.Parallel()
 	const files = "testdata/cache-tests"
 	suite := filepath.Join(npm.Install(t, "http-cache-tests", os.DirFS(files)), "node_modules", "http-cache-tests")
 	p, origin := startAgent(t, t.TempDir()), porttest.Reserve(t)

@@ -18,12 +18,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"grapevine/announce"
 	"grapevine/internal/sleep"
+	"grapevine/internal/testutil"
 )
 
 const (
@@ -151,12 +151,11 @@ func (c *clusterChaos) say(text string, args ...any) {
 // newDisk returns a node that has a disk but is not started yet.
 func (c *clusterChaos) newDisk() *chaosNode {
 	n := &chaosNode{disk: c.t.TempDir()}
-	if err := syscall.Mount("tmpfs", n.disk, "tmpfs", 0, fmt.Sprint("size=", chaosDisk)); err != nil {
+	if err := testutil.Mount(c.t, n.disk, fmt.Sprint("size=", chaosDisk)); err != nil {
 		c.say("running without full disks: a small tmpfs can't be mounted: %v", err)
 		return n
 	}
 	n.small = true
-	c.t.Cleanup(func() { syscall.Unmount(n.disk, syscall.MNT_DETACH) })
 	return n
 }
 

@@ -63,7 +63,7 @@ func testClusterUpgrade(t *testing.T, release released.Release) {
 		balancers = append(balancers, b)
 	}
 	if balancers == nil {
-		t.Skip("neither haproxy nor nginx is installed")
+		testutil.Missing(t, "neither haproxy nor nginx is installed")
 	}
 
 	upgrade := func(n *clusterNode, program string) {
@@ -155,7 +155,7 @@ func (b *balancer) start(t *testing.T, nodes []*clusterNode) {
 	cmd := exec.Command(b.name, append(b.args, path)...)
 	said := &testutil.Log{}
 	cmd.Stdout, cmd.Stderr = said, said
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{Setpgid: true})
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

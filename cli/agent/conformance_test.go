@@ -32,14 +32,20 @@ var grpcCases = []string{
 	"unimplemented_method", "unimplemented_service",
 }
 
-// A running agent passes h2spec and gRPC's interoperability tests, with and without TLS on both sides and through tunnels.
-func TestConformance(t *testing.T) {
+func startForConformance(t *testing.T) (p *process, secure *backendTLS, plainPort, securePort string) {
 	if conformanceTools == "" {
 		t.Skip("run make conformance")
 	}
-	secure := newBackendTLS(t)
-	p := startAgent(t, t.TempDir(), "--https", "127.0.0.1:0", "--cert", secure.certFile, "--key", secure.keyFile)
+	secure = newBackendTLS(t)
+	p = startAgent(t, t.TempDir(), "--https", "127.0.0.1:0", "--cert", secure.certFile, "--key", secure.keyFile)
 	p.put("config/timeouts", `{"connect":"2m","timeout":"2m"}`)
+	return p, secure, portOf(p.proxy), portOf(p.awaitStatus().Listeners.HTTPS)
+}
+
+// A running agent passes h2spec, with and without TLS.
+func TestH2spec(t *testing.T) {
+	t.Parallel()
+	p, _, plainPort, securePort := startForConformance(t)
 	// Many cases send an invalid frame on a stream whose request is incomplete. An earlier response would end the stream,
 	// and the frame would be ignored (RFC 9113 §5.1). So the response waits for the end of the request.
 	hello := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -48,10 +54,13 @@ func TestConformance(t *testing.T) {
 	}))
 	t.Cleanup(hello.Close)
 	p.put("routes/hello", fmt.Sprintf(`{"path":"/","backends":[%q]}`, hello.URL))
-	plainPort, securePort := portOf(p.proxy), portOf(p.awaitStatus().Listeners.HTTPS)
 	t.Run("h2spec", func(t *testing.T) { h2spec(t, h2specPlain, "-p", plainPort) })
 	t.Run("h2spec with TLS", func(t *testing.T) { h2spec(t, nil, "-p", securePort, "-t", "-k") })
+}
 
+// A running agent passes gRPC's interoperability tests, with and without TLS on both sides and through tunnels.
+func TestGRPCConformance(t *testing.T) {
+	p, secure, plainPort, securePort := startForConformance(t)
 	backend, n := startGRPC(t), &clusterNode{process: p}
 	p.put("clusters/plain", fmt.Sprintf(`{"destinations":{"a":"http://%s"}}`, backend))
 	p.put("clusters/secure", secure.cluster(startGRPC(t, grpc.Creds(credentials.NewServerTLSFromCert(&secure.certificate)))))

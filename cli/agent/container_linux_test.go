@@ -1,3 +1,5 @@
+//go:build !portable
+
 package main
 
 import (
@@ -167,7 +169,7 @@ func (i *image) command(words []string, env ...string) *exec.Cmd {
 func TestImage(t *testing.T) {
 	testutil.Slow(t)
 	if os.Geteuid() != 0 {
-		t.Skip("only root can change the root directory")
+		testutil.Missing(t, "only root can change the root directory")
 	}
 	t.Parallel()
 	i := readImage(t)

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"grapevine/internal/testutil"
 )
 
 const (
@@ -270,7 +272,7 @@ func TestNoPostIsSentTwice(t *testing.T) {
 	one, other := httptest.NewServer(b), httptest.NewServer(b)
 	defer one.Close()
 	defer other.Close()
-	p.put("clusters/orders", fmt.Sprintf(`{"destinations":{"a":%q,"b":%q,"dead":%q},"health":{"passive":{"enabled":false}}}`, one.URL, other.URL, dead(t)))
+	p.put("clusters/orders", fmt.Sprintf(`{"destinations":{"a":%q,"b":%q,"dead":%q},"health":{"passive":{"enabled":false}}}`, one.URL, other.URL, testutil.RefusingURL()))
 	p.put("routes/orders", `{"path":"/orders/{**rest}","cluster":"orders","timeout":"2s","retry":
 		{"attempts":3,"on":["connect","reset","timeout","502","503","504"],"perTryTimeout":"50ms","budgetPercent":100}}`)
 

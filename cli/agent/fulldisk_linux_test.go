@@ -1,3 +1,5 @@
+//go:build !portable
+
 package main
 
 import (
@@ -9,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"grapevine/internal/testutil"
 )
 
 // The disks of a cluster become full. First the leader's disk, so that another node becomes the leader. When all
@@ -88,15 +92,7 @@ func allFull(nodes []*clusterNode) bool {
 // smallDisk returns a directory on a tmpfs of the given size.
 func smallDisk(t *testing.T, megabytes int) string {
 	t.Helper()
-	mount := t.TempDir()
-	if err := syscall.Mount("tmpfs", mount, "tmpfs", 0, fmt.Sprintf("size=%dm", megabytes)); err != nil {
-		t.Skipf("a small tmpfs can't be mounted: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(mount, 0); err != nil {
-			t.Error(err)
-		}
-	})
+	mount := testutil.SmallDisk(t, fmt.Sprintf("size=%dm", megabytes))
 	dir := filepath.Join(mount, "data")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)

@@ -248,11 +248,11 @@ func startNginxServer(t *testing.T, service http.Handler, secure *backendTLS) (a
 // startListening runs a program until the test ends, and waits until it listens on address.
 func startListening(t *testing.T, address, program string, args ...string) {
 	if _, err := exec.LookPath(program); err != nil {
-		t.Skipf("%s is not installed", program)
+		testutil.Missing(t, "%s is not installed", program)
 	}
 	cmd, said, exited := exec.Command(program, args...), new(testutil.Log), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = said, said
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{})
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

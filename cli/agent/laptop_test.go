@@ -31,14 +31,17 @@ func TestMakeRun(t *testing.T) {
 	cmd, output := exec.Command(filepath.Join(dir, "examples/laptop/run")), &testutil.Log{}
 	cmd.Env = append(os.Environ(), "AGENT_ADMIN=127.0.0.1:0", "AGENT_GOSSIP=127.0.0.1:0")
 	cmd.Stdout, cmd.Stderr = output, output
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = testutil.Bound(&syscall.SysProcAttr{Setpgid: true})
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
 		cmd.Process.Signal(syscall.SIGTERM)
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("make run exited with %v:\n%s", err, output)
+			t.Errorf("make run exited with %v", err)
+		}
+		if t.Failed() {
+			t.Logf("make run said:\n%s", output)
 		}
 		if syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) == nil {
 			t.Error("make run left processes behind")

@@ -29,9 +29,6 @@ func TestMain(m *testing.M) {
 	if address := os.Getenv(serviceVariable); address != "" && len(os.Args) == 1 {
 		runService(address)
 	}
-	if program := os.Getenv(subreaperVariable); program != "" {
-		panic(becomeSubreaper(program))
-	}
 	os.Setenv("AGENT_GOSSIP", freeGossip)
 	os.Setenv("AGENT_GRACE", "0s")                            // the default depends on whether a service manager runs the tests
 	if err := flag.Set("test.parallel", atOnce); err != nil { // unless it is set on the command line

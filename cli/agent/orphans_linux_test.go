@@ -1,3 +1,5 @@
+//go:build !portable
+
 package main
 
 import (
@@ -18,6 +20,12 @@ import (
 // subreaperVariable names a program. If it is set, this test binary becomes a subreaper and executes that program, which
 // then gets orphaned processes as process 1 of a container does.
 const subreaperVariable = "GRAPEVINE_TEST_SUBREAPER"
+
+func init() {
+	if program := os.Getenv(subreaperVariable); program != "" {
+		panic(becomeSubreaper(program))
+	}
+}
 
 // becomeSubreaper replaces this process with the program. It returns only after an error.
 func becomeSubreaper(program string) error {

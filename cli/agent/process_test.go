@@ -75,7 +75,7 @@ func startWithOutput(t *testing.T, dir string, cmd *exec.Cmd, stdout io.Writer) 
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}
-	cmd.SysProcAttr.Setpgid, cmd.SysProcAttr.Pdeathsig = true, syscall.SIGKILL
+	testutil.Bound(cmd.SysProcAttr).Setpgid = true
 	p.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", p.socket)
 	}}}

@@ -71,16 +71,6 @@ func (b *behaving) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// refusing counts the addresses that dead has returned.
-var refusing atomic.Uint32
-
-// dead returns an address that refuses connections. It doesn't use a port that was just closed, because the
-// system could assign it to the server of another test.
-func dead(t *testing.T) string {
-	t.Helper()
-	return fmt.Sprintf("http://127.0.2.%d:1", 1+refusing.Add(1)%250)
-}
-
 // raw is a backend that reads the header of a request, and then calls a function with the connection.
 func raw(t *testing.T, do func(net.Conn, *http.Request)) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -203,9 +193,7 @@ func TestFaultsOfBackends(t *testing.T) {
 		var left sync.WaitGroup
 		before := b.gets.Load()
 		left.Go(func() { p.ask(ctx, "GET", "/hang", "") })
-		for b.gets.Load() == before {
-			<-time.After(5 * time.Millisecond)
-		}
+		testutil.Eventually(t, "the request arrives", func() bool { return b.gets.Load() > before })
 		if got := p.ask(t.Context(), "GET", "/hang", ""); got.status != 503 || got.code() != "overloaded" || got.header.Get("Retry-After") == "" {
 			t.Errorf("while another request hangs: %d %s", got.status, got.body)
 		}
@@ -222,7 +210,7 @@ func TestFaultsOfBackends(t *testing.T) {
 
 	t.Run("refuses", func(t *testing.T) {
 		b := newBehaving(t)
-		p.put("clusters/refuses", fmt.Sprintf(`{"destinations":{"dead":%q,"b":%q},"health":{"passive":{"enabled":false}}}`, dead(t), b.url))
+		p.put("clusters/refuses", fmt.Sprintf(`{"destinations":{"dead":%q,"b":%q},"health":{"passive":{"enabled":false}}}`, testutil.RefusingURL(), b.url))
 		p.put("routes/refuses", `{"path":"/refuses","cluster":"refuses"}`)
 		for range 10 {
 			if got := p.ask(t.Context(), "POST", "/refuses", "order"); got.status != 200 {
@@ -274,7 +262,7 @@ func TestFaultsOfBackends(t *testing.T) {
 	t.Run("all are bad", func(t *testing.T) {
 		b := newBehaving(t)
 		b.mode.Store("503")
-		p.put("clusters/allbad", fmt.Sprintf(`{"destinations":{"a":%q,"b":%q},"health":{"active":{"path":"/alive","interval":"100ms","unhealthyAfter":1}}}`, b.url, dead(t)))
+		p.put("clusters/allbad", fmt.Sprintf(`{"destinations":{"a":%q,"b":%q},"health":{"active":{"path":"/alive","interval":"100ms","unhealthyAfter":1}}}`, b.url, testutil.RefusingURL()))
 		p.put("routes/allbad", `{"path":"/allbad","cluster":"allbad"}`)
 		p.metric(`grapevine_cluster_panic{cluster="allbad"} 1`)
 		if got := p.ask(t.Context(), "GET", "/allbad", ""); got.status != 503 || got.body != "" || b.gets.Load() == 0 {
@@ -432,10 +420,10 @@ func TestSharedHealthChecks(t *testing.T) {
 		}
 	}
 	health("healthy", 2)
-	before := b.asked.Load()
-	<-time.After(4 * time.Second)
-	if n := b.asked.Load() - before; n < 5 || n > 11 {
-		t.Errorf("%d checks in 4 s; want 8, from one node", n)
+	began, before := time.Now(), b.asked.Load()
+	testutil.Eventually(t, "eight checks", func() bool { return b.asked.Load() >= before+8 })
+	if took := time.Since(began); took < 2*time.Second { // three nodes would take a third of the time
+		t.Errorf("8 checks in %v; want 4 s, from one node", took)
 	}
 	code, stdout, stderr := nodes[0].cli("clusters", "show", "shared", "--all")
 	if code != 0 || strings.Count(stdout, "healthy by others") != 2 || strings.Count(stdout, "node-") != 3 {

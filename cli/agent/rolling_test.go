@@ -236,8 +236,7 @@ func killedAgent(t *testing.T, nodes []*clusterNode) {
 	}
 	startFleet(t, nodes, 3)
 	rest, gone := nodes[:2], nodes[2]
-	// Announcements are on disk within a second.
-	<-time.After(1500 * time.Millisecond)
+	gone.awaitInstancesOnDisk()
 	tr := startTraffic(t, rest)
 	gone.kill()
 	for until := time.Now().Add(down); time.Now().Before(until); <-time.After(50 * time.Millisecond) {

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/internal/testutil"
 )
 
 // slowClients is the number of connections of slow clients.
@@ -24,7 +26,7 @@ func TestSlowClients(t *testing.T) {
 	t.Parallel() // it spends its time waiting for slow clients
 	tool, err := exec.LookPath("slowhttptest")
 	if err != nil {
-		t.Skip("slowhttptest is not installed (Debian: apt-get install slowhttptest)")
+		testutil.Missing(t, "slowhttptest is not installed (Debian: apt-get install slowhttptest)")
 	}
 	large := bytes.Repeat([]byte("x"), 32<<20)
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // strace returns a command that runs the agent under strace. It skips the test if that is not possible.
@@ -16,10 +18,10 @@ func strace(t *testing.T, dir string, options ...string) *exec.Cmd {
 	t.Helper()
 	path, err := exec.LookPath("strace")
 	if err != nil {
-		t.Skip("strace is not installed")
+		testutil.Missing(t, "strace is not installed")
 	}
 	if out, err := exec.Command(path, "-o", "/dev/null", "true").CombinedOutput(); err != nil {
-		t.Skipf("strace does not work here: %v %s", err, out)
+		testutil.Missing(t, "strace does not work here: %v %s", err, out)
 	}
 	args := append([]string{"-f", "-y", "-qq"}, options...)
 	args = append(args, agentBinary(t), "run", "--data-dir", dir, "--http", "127.0.0.1:0", "--admin", "127.0.0.1:0")

@@ -18,6 +18,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // Commit is the commit of the first release.
@@ -76,7 +78,7 @@ func program(t testing.TB, commit, name string) string {
 	dir, err := programs(commit)
 	switch {
 	case errors.Is(err, errNoHistory):
-		t.Skip(err)
+		testutil.Missing(t, "%v", err)
 	case err != nil:
 		t.Fatal(err)
 	}

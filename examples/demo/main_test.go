@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"grapevine/cli/programs"
+	"grapevine/internal/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -27,6 +28,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestDemo(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	dir := t.TempDir()
 	if err := os.Symlink(programs.Folder(t, "agent", "demo", "echo"), filepath.Join(dir, "bin")); err != nil {
 		t.Fatal(err)
@@ -183,7 +185,9 @@ func startDemo(t *testing.T, dir string) *running {
 	}()
 	t.Cleanup(func() {
 		d.cmd.Process.Kill()
-		<-d.exited
+		if <-d.exited; t.Failed() {
+			t.Logf("the demo said:\n%s", d.output)
+		}
 	})
 	return d
 }

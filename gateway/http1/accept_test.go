@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/internal/socket"
 )
 
 // scripted is a net.Listener for tests. Accept returns the next connection or error from the channel script, or
@@ -33,7 +34,7 @@ func (l scripted) Accept() (net.Conn, error) {
 // Serve continues after errors of accept(2) that are temporary or concern only the new connection.
 func TestAcceptContinuesAfterTemporaryErrors(t *testing.T) {
 	for _, errno := range []syscall.Errno{
-		syscall.ENETDOWN, syscall.EPROTO, syscall.ENOPROTOOPT, syscall.EHOSTDOWN, syscall.ENONET, syscall.EHOSTUNREACH, syscall.EOPNOTSUPP, syscall.ENETUNREACH,
+		syscall.ENETDOWN, syscall.EPROTO, syscall.ENOPROTOOPT, syscall.EHOSTDOWN, socket.ErrNoNetwork, syscall.EHOSTUNREACH, syscall.EOPNOTSUPP, syscall.ENETUNREACH,
 		syscall.ECONNABORTED, syscall.EPERM, syscall.EINTR, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM,
 	} {
 		synctest.Test(t, func(t *testing.T) {

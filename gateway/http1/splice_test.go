@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/internal/testutil"
 )
 
 // socketBody is a body of known length that is read from a socket.
@@ -38,6 +39,7 @@ func (b *socketBody) End(n int64, err error) {
 // time.
 func spliceServer(t *testing.T, size, lack int64, pause time.Duration) (address string, ended chan error, body *socketBody) {
 	t.Helper()
+	testutil.NeedsLinux(t, "splice")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

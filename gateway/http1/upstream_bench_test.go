@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/internal/testutil"
 )
 
 // echoServer responds to each write with response, without allocations, so that the destination does not affect
@@ -123,6 +124,7 @@ const benchResponse = "HTTP/1.1 200 OK\r\nDate: Mon, 30 Nov 2026 09:00:00 GMT\r\
 	"0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789"
 
 func TestUpstreamRoundTripAllocatesNothing(t *testing.T) {
+	testutil.NeedsLinux(t, "a check of idle connections without an allocation")
 	if underRace {
 		t.Skip("with the race detector, sync.Pool drops items at random")
 	}
@@ -171,6 +173,7 @@ const worldResponse = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Le
 const postRequest = "POST /api/v1/orders HTTP/1.1\r\nHost: shop.example.com\r\nContent-Length: 13\r\n\r\n{\"lines\":[1]}"
 
 func TestUpstreamBehindServerAllocatesNothing(t *testing.T) {
+	testutil.NeedsLinux(t, "a check of idle connections without an allocation")
 	if underRace {
 		t.Skip("with the race detector, sync.Pool drops items at random")
 	}

@@ -182,6 +182,7 @@ func TestUpstreamConnectTimeout(t *testing.T) {
 // While the kernel copies a body, the idle timeout still applies. It is not exceeded if bytes arrive slowly, or
 // if the client reads slowly.
 func TestUpstreamIdleTimeoutOfSplicedBodies(t *testing.T) {
+	testutil.NeedsLinux(t, "splice")
 	const size = 1 << 40
 	pieces, full := make(chan int), make(chan int)
 	d := serveRaw(t, func(c *visit) {

@@ -6,10 +6,13 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // A reader without credit lets a goroutine run first whose data has arrived, although the runtime has not noticed that yet.
 func TestResponsesOvertakeNewRequests(t *testing.T) {
+	testutil.NeedsLinux(t, "eventfd")
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	var p pacer
 	p.open()

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"grapevine/gateway/names"
+	"grapevine/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -139,6 +140,7 @@ func named(t *testing.T, z *zone, port string) (*names.Name, *pool) {
 
 // All addresses are used in turn. An address that can't be reached causes no errors.
 func TestAllAddresses(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
 	z := &zone{}
 	z.set(time.Minute, nil, "127.0.0.1", "127.0.0.2", "127.0.0.3")
 	n, p := named(t, z, listening(t, "127.0.0.1", "127.0.0.2")) // nothing listens at .3

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"grapevine/internal/porttest"
+	"grapevine/internal/testutil"
 )
 
 // startTimeout is the timeout for the start.
@@ -93,11 +94,11 @@ database = { type = "sqlite3"; path = "%[4]s" }
 func installation(t testing.TB) string {
 	t.Helper()
 	if _, err := exec.LookPath("sqlite3"); err != nil {
-		t.Skip("sqlite3 is not installed, which glewlwyd needs")
+		testutil.Missing(t, "sqlite3 is not installed, which glewlwyd needs")
 	}
 	program, err := exec.LookPath("glewlwyd")
 	if err != nil {
-		t.Skip("glewlwyd is not installed")
+		testutil.Missing(t, "glewlwyd is not installed")
 	}
 	if program, err = filepath.EvalSymlinks(program); err != nil {
 		t.Fatal(err)
@@ -109,7 +110,7 @@ func createDatabase(t testing.TB, usr, path string) {
 	t.Helper()
 	schema, err := os.ReadFile(filepath.Join(usr, "share/dbconfig-common/data/glewlwyd/install/sqlite3"))
 	if err != nil {
-		t.Skipf("glewlwyd is not from Debian's package: %v", err)
+		testutil.Missing(t, "glewlwyd is not from Debian's package: %v", err)
 	}
 	sqlite := exec.Command("sqlite3", "-bail", path)
 	// Otherwise each statement waits for the disk several times.

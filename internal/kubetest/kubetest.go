@@ -48,7 +48,7 @@ type Server struct {
 func Start(t testing.TB) *Server {
 	t.Helper()
 	if err := findPrograms(); err != nil {
-		t.Skip(err)
+		testutil.Missing(t, "%v", err)
 	}
 	address, etcd, peer := porttest.Reserve(t), "http://"+porttest.Reserve(t), "http://"+porttest.Reserve(t)
 	s := &Server{URL: "https://" + address, t: t, dir: t.TempDir(), token: rand.Text()}

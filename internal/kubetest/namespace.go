@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"grapevine/internal/testutil"
 )
 
 // outerVariable has the network namespace of the process that started this one in a new namespace.
@@ -33,7 +35,7 @@ func InNamespace(t *testing.T) bool {
 		return true
 	}
 	if err := findPrograms("ip"); err != nil {
-		t.Skip(err)
+		testutil.Missing(t, "%v", err)
 	}
 	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
 	args := []string{"-test.v", "-test.run=" + pattern, fmt.Sprint("-test.short=", testing.Short())}
@@ -43,9 +45,9 @@ func InNamespace(t *testing.T) bool {
 	output, err := again(args).CombinedOutput()
 	switch {
 	case isRefused(err):
-		t.Skipf("a network namespace is not permitted: %v", err)
+		testutil.Missing(t, "a network namespace is not permitted: %v", err)
 	case err == nil && strings.Contains(string(output), "--- SKIP: "+t.Name()+" ("):
-		t.Skipf("%s", output)
+		testutil.Missing(t, "%s", output)
 	case err != nil || !strings.Contains(string(output), "--- PASS: "+t.Name()+" ("):
 		t.Fatalf("in the network namespace: %v\n%s", err, output)
 	}
@@ -117,6 +119,6 @@ func addAddresses(t testing.TB) {
 		if !testing.Testing() {
 			t.Fail()
 		}
-		t.Skipf("addresses can't be added in a network namespace: %v: %s", err, output)
+		testutil.Missing(t, "addresses can't be added in a network namespace: %v: %s", err, output)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // Chromium returns the path of the browser. If there is none, or with -short, the test is skipped.
@@ -19,7 +21,7 @@ func Chromium(t *testing.T) string {
 			return path
 		}
 	}
-	t.Skip("chromium is not installed")
+	testutil.Missing(t, "chromium is not installed")
 	return ""
 }
 

@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"grapevine/internal/testutil"
 )
 
 // Install returns the folder in which the packages are installed. files must contain package.json and
@@ -19,7 +21,7 @@ func Install(t testing.TB, name string, files fs.FS) (dir string) {
 	t.Helper()
 	for _, program := range []string{"node", "npm"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("needs %s for %s: %v", program, name, err)
+			testutil.Missing(t, "needs %s for %s: %v", program, name, err)
 		}
 	}
 	lock, err := fs.ReadFile(files, "package-lock.json")
@@ -52,7 +54,7 @@ func Install(t testing.TB, name string, files fs.FS) (dir string) {
 	npm.Dir = making
 	if output, err := npm.CombinedOutput(); err != nil {
 		if os.Getenv("CI") == "" {
-			t.Skipf("npm can't install %s: %v\n%s", name, err, output)
+			testutil.Missing(t, "npm can't install %s: %v\n%s", name, err, output)
 		}
 		t.Fatalf("npm ci: %v\n%s", err, output)
 	}

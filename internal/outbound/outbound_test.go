@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -92,22 +93,28 @@ func (l losing) Write(p []byte) (int, error) {
 }
 
 // pipeListener accepts the connections that are sent to it. Unlike sockets, pipes work in fake time.
-type pipeListener chan net.Conn
+type pipeListener struct {
+	conns   chan net.Conn
+	closing sync.Once
+}
 
-func (l pipeListener) Accept() (net.Conn, error) {
-	if conn, open := <-l; open {
+func (l *pipeListener) Accept() (net.Conn, error) {
+	if conn, open := <-l.conns; open {
 		return conn, nil
 	}
 	return nil, net.ErrClosed
 }
 
-func (l pipeListener) Close() error { close(l); return nil }
+func (l *pipeListener) Close() error {
+	l.closing.Do(func() { close(l.conns) })
+	return nil
+}
 
-func (pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 443} }
+func (*pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 443} }
 
 func TestLostHTTP2ConnectionIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		listener := make(pipeListener)
+		listener := &pipeListener{conns: make(chan net.Conn)}
 		server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.NotFoundHandler()}, EnableHTTP2: true}
 		server.StartTLS()
 		defer server.Close()
@@ -116,7 +123,7 @@ func TestLostHTTP2ConnectionIsLeft(t *testing.T) {
 			Roots: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
 			Dial: func(context.Context, string, string) (net.Conn, error) {
 				near, far := net.Pipe()
-				listener <- far
+				listener.conns <- far
 				lost = new(atomic.Bool)
 				return losing{near, lost}, nil
 			},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"syscall"
 	"testing"
 
@@ -12,7 +13,8 @@ import (
 )
 
 // Reserve returns an address on loopback that the system assigns to no other TCP socket until the test ends. So the
-// address stays free while its server is down. Its UDP port is free when Reserve returns.
+// address stays free while its server is down. Its UDP port is free when Reserve returns. Without Linux, a socket can't
+// share its port with a server, so the address is only free when Reserve returns.
 func Reserve(t testing.TB) string {
 	t.Helper()
 	for {
@@ -22,7 +24,11 @@ func Reserve(t testing.TB) string {
 			t.Fatal(err)
 		}
 		unix.CloseOnExec(fd)
-		t.Cleanup(func() { unix.Close(fd) })
+		if runtime.GOOS != "linux" {
+			defer unix.Close(fd)
+		} else {
+			t.Cleanup(func() { unix.Close(fd) })
+		}
 		// The socket is bound, but does not listen. With SO_REUSEADDR, which package net also sets, a server can still
 		// listen on the port.
 		err = errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1), unix.Bind(fd, address))

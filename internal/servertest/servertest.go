@@ -17,7 +17,7 @@ import (
 func Start(t testing.TB, ready func(output *testutil.Log) bool, program string, args ...string) (stop func()) {
 	t.Helper()
 	if _, err := exec.LookPath(program); err != nil {
-		t.Skipf("%s is not in the PATH; make servers installs it", program)
+		testutil.Missing(t, "%s is not in the PATH; make servers installs it", program)
 	}
 	cmd, output, exited := exec.Command(program, args...), &testutil.Log{}, make(chan struct{})
 	cmd.Stdout, cmd.Stderr, cmd.Env = output, output, []string{}

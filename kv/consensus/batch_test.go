@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )
@@ -170,15 +170,7 @@ func TestPanickingCheck(t *testing.T) {
 
 // If a batch does not fit on the disk, its small writes still succeed.
 func TestFullDiskRejectsOnlyLargeWrites(t *testing.T) {
-	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
-		t.Skipf("a small tmpfs can't be mounted: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(dir, 0); err != nil {
-			t.Error(err)
-		}
-	})
+	dir := testutil.SmallDisk(t, "size=1m")
 	synctest.Test(t, func(t *testing.T) {
 		store, err := kv.Open(kv.Options{Path: filepath.Join(dir, "kv.db")})
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/memnet"
@@ -294,15 +295,7 @@ func TestRecoverAlone(t *testing.T) {
 // If the disk with a node's store is full, the other nodes continue without that node. It recovers without
 // intervention when there is space.
 func TestFullDisk(t *testing.T) {
-	small := t.TempDir()
-	if err := syscall.Mount("tmpfs", small, "tmpfs", 0, "size=64m"); err != nil {
-		t.Skipf("a small tmpfs can't be mounted: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(small, 0); err != nil {
-			t.Error(err)
-		}
-	})
+	small := testutil.SmallDisk(t, "size=64m")
 	synctest.Test(t, func(t *testing.T) {
 		c := onDisk(t, 16, 3)
 		defer c.stop()

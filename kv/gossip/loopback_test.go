@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/testutil"
 	"grapevine/kv"
 )
 
@@ -69,6 +70,7 @@ func loopbackNode(t *testing.T, id NodeID, role Role) *loopback {
 // onePort listens on one port: at 127.0.0.1 for memberlist's packets and streams, and at 127.0.0.2 for this
 // package's streams. If the port is not free for all of them, it tries another.
 func onePort(t *testing.T) (packets net.PacketConn, streams, spread net.Listener) {
+	testutil.NeedsLoopbackNetwork(t)
 	t.Helper()
 	var err error
 	for range 100 {

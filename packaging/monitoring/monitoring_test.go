@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"grapevine/internal/testutil"
 )
 
 func read(t *testing.T, file string) []byte {
@@ -25,7 +27,7 @@ func read(t *testing.T, file string) []byte {
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
 	if _, err := exec.LookPath("promtool"); err != nil {
-		t.Skip("needs promtool, which is part of Prometheus")
+		testutil.Missing(t, "needs promtool, which is part of Prometheus")
 	}
 	if out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput(); err != nil {
 		t.Fatalf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)

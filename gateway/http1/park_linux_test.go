@@ -1,3 +1,5 @@
+//go:build !portable
+
 package http1_test
 
 import (
