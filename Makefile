@@ -1,5 +1,6 @@
 # The targets below are for people; .ci/run calls some of them.
-# `make help` prints the comment that follows "##" behind each target.
+# `make help` prints the comment that follows "##" behind each target, in the groups of HELP. This file must work with the
+# tools of macOS, which has GNU Make 3.81.
 
 GO      ?= go
 ifndef VERSION
@@ -16,11 +17,22 @@ ifneq ($(filter local,$(or $(GOTOOLCHAIN),local)),)
 export GOTOOLCHAIN := auto
 endif
 
+# The temporary directory of macOS is so deep that the paths of the tests' unix sockets would be too long.
+ifeq ($(shell uname -s),Darwin)
+export TMPDIR := /tmp
+endif
+
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable protocols seeds vulnerabilities
+
+HELP  = Everyday: help build run demo test lint fmt generate clean;
+HELP += Further tests: test-slow race fronts portable allocs fuzz seeds long chaos check vulnerabilities servers;
+HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages screenshots;
+HELP += Benchmarks: bench bench-peers bench-kubernetes;
+HELP += Packages and releases: share install uninstall deb dist image chart release publish;
 
 help: ## print this list
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' -v groups='$(HELP)' -f .ci/help.awk $(MAKEFILE_LIST)
 
 build: ## build bin/agent and bin/echo
 	@mkdir -p bin
@@ -38,7 +50,7 @@ include packaging/rules.mk
 
 # What tests start as processes, built once for all packages. Package cli/programs has the same list.
 PROGRAMS = bin/test
-test test-slow race long chaos conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/$(PROGRAMS)
+test test-slow race long chaos protocols conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/$(PROGRAMS)
 
 programs:
 	@mkdir -p $(PROGRAMS)
@@ -92,12 +104,29 @@ fronts: ## the tests of package gateway in event loops, and on net/http's server
 	GRAPEVINE_HTTP1_LOOPS=always $(GO) test -count=1 -vet=off -timeout 20m ./gateway
 	GRAPEVINE_FRONT=nethttp $(GO) test -count=1 -vet=off -timeout 20m ./gateway
 
+# Other systems than Linux get the portable version of internal/socket. Without optimization, macOS's packages compile faster.
+portable: ## test the request path and a cluster without the features of Linux, and vet all code for macOS
+	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=-N -l' ./...
+	$(RUN_TESTS) -tags portable -short ./gateway ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/socket
+	$(RUN_TESTS) -tags portable -short -run '^(TestChangeIsServedEverywhere|TestLeaderStops)$$' ./agent/agenttest
+
+seeds: ## run a cluster under the random faults of SEEDS (500) seeds
+	GRAPEVINE_SEEDS=$(or $(SEEDS),500) $(GO) test -count=1 -vet=off -timeout 110m -run 'TestSeeds$$' ./agent/agenttest
+
+vulnerabilities: ## look for known vulnerabilities in the dependencies; needs Go's vulnerability database
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+
 CONFORMANCE = bin/conformance
+
+protocols: programs ## the public suites for HTTP/2 and the cache
+	@mkdir -p $(CONFORMANCE)
+	$(GO) build -modfile=tools/go.mod -o $(CONFORMANCE)/ github.com/summerwind/h2spec/cmd/h2spec
+	GRAPEVINE_CONFORMANCE=$(CURDIR)/$(CONFORMANCE) $(GO) test -count=1 -vet=off -timeout 20m -run '^(TestH2spec|TestCacheConformance)$$' ./cli/agent
 
 conformance: programs ## public test suites against a running agent: h2spec, gRPC interoperability, HTTP/2 servers, WebSockets, slow clients, the cache
 	@mkdir -p $(CONFORMANCE)
 	$(GO) build -modfile=tools/go.mod -o $(CONFORMANCE)/ github.com/summerwind/h2spec/cmd/h2spec google.golang.org/grpc/interop/client
-	GRAPEVINE_CONFORMANCE=$(CURDIR)/$(CONFORMANCE) GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^(TestConformance|TestCacheConformance|TestHTTP2Servers|TestSlowClients|TestWebSocketsOfAnAgentThatStops)$$' ./cli/agent
+	GRAPEVINE_CONFORMANCE=$(CURDIR)/$(CONFORMANCE) GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^(TestH2spec|TestGRPCConformance|TestCacheConformance|TestHTTP2Servers|TestSlowClients|TestWebSocketsOfAnAgentThatStops)$$' ./cli/agent
 	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^TestWebSocketIsTransparent$$' ./gateway
 
 # The suite of Gateway API has its own module, because it needs client-go. Without optimization, that compiles much faster.
@@ -124,13 +153,14 @@ apps: programs ## an S3 server, etcd, git, gunicorn and Prometheus, directly and
 allocs: ## the tests that count allocations, of which the race detector makes more
 	$(GO) test -count=1 -run 'AllocatesNothing' ./gateway/...
 
-lint: ## gofumpt, vet, staticcheck, deadcode, tidy, apidiff
+lint: ## gofumpt, vet, staticcheck, deadcode, tidy, apidiff, actionlint
 	@out=$$($(GO) tool gofumpt -l .); test -z "$$out" || { echo "gofumpt would change:"; echo "$$out"; exit 1; }
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 	@out=$$($(GO) tool deadcode -test ./...); test -z "$$out" || { echo "unreachable:"; echo "$$out"; exit 1; }
 	$(GO) mod tidy -diff
 	@GO='$(GO)' .ci/apidiff
+	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yaml
 
 fmt: ## format with gofumpt
 	$(GO) tool gofumpt -l -w .

@@ -2,9 +2,12 @@
 
 PREFIX  ?= /usr/local
 INSTALL ?= install
-# ARCH is the architecture of the package. ARCHS are the architectures of the archives. Both use Go's names.
+# ARCH is the architecture of the package. Archives are built for each of SYSTEMS and ARCHS. All use Go's names.
 ARCH    ?= $(shell $(GO) env GOARCH)
 ARCHS   ?= amd64 arm64
+SYSTEMS ?= linux darwin
+# IMAGE is the container image that the chart uses, and that make publish pushes.
+IMAGE   ?= $(if $(REGISTRY),$(REGISTRY)/)grapevine:$(VERSION)
 # All files in packages have the time of the commit. So builds of the same commit with the same version of Go are identical.
 ifndef SOURCE_DATE_EPOCH
 export SOURCE_DATE_EPOCH := $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
@@ -13,7 +16,7 @@ endif
 SHARE = bin/share
 NFPM  = $(GO) tool -modfile=tools/go.mod nfpm
 
-.PHONY: share built install uninstall deb dist image try-packages
+.PHONY: share built install uninstall deb dist image chart release publish try-packages
 
 # The program prints its own manual and completions, so they are always up to date.
 share: build ## build what make install copies
@@ -29,7 +32,8 @@ define tree
 	$(INSTALL) -d $(1)/bin $(1)/lib/systemd/system $(1)/share/grapevine/monitoring
 	$(INSTALL) -m 755 $(2) $(1)/bin/grapevine
 	ln -sf grapevine $(1)/bin/agent
-	cd $(SHARE) && find . -type f -exec $(INSTALL) -D -m 644 {} $(abspath $(1))/share/{} \;
+	cd $(SHARE) && for file in $$(find . -type f); do \
+		$(INSTALL) -d "$(abspath $(1))/share/$${file%/*}" && $(INSTALL) -m 644 $$file "$(abspath $(1))/share/$$file" || exit; done
 	ln -sf grapevine.1 $(1)/share/man/man1/agent.1
 	ln -sf grapevine $(1)/share/bash-completion/completions/agent
 	ln -sf grapevine.fish $(1)/share/fish/vendor_completions.d/agent.fish
@@ -65,19 +69,37 @@ try-packages: deb ## install, start, upgrade and remove the package in a fresh D
 	ARCH=$(ARCH) VERSION=0.0.0~earlier $(NFPM) package --packager deb --config packaging/nfpm.yaml --target bin/deb/earlier.deb
 	GRAPEVINE_LONG=1 GRAPEVINE_PACKAGES=$(CURDIR)/bin/deb $(GO) test -count=1 -timeout 30m -v ./packaging
 
-dist: share ## build bin/dist: an archive for each of ARCHS (amd64 arm64), and their checksums
+dist: share ## build bin/dist: an archive for each of SYSTEMS (linux darwin) and ARCHS (amd64 arm64), and their checksums
 	@rm -rf bin/dist && mkdir -p bin/dist
-	$(foreach arch,$(ARCHS),$(call archive,$(arch),grapevine-$(VERSION)-linux-$(arch)))
+	$(foreach system,$(SYSTEMS),$(foreach arch,$(ARCHS),$(call archive,$(arch),grapevine-$(VERSION)-$(system)-$(arch),$(system))))
 	cd bin/dist && sha256sum *.tar.gz >SHA256SUMS
 
 image: ## build the container image grapevine:VERSION with DOCKER (docker)
 	$(or $(DOCKER),docker) build --build-arg VERSION=$(VERSION) --tag grapevine:$(VERSION) .
 
+chart: ## build bin/grapevine-VERSION.tgz: the Helm chart, with IMAGE as its default; needs helm
+	@rm -rf bin/chart bin/grapevine-*.tgz && mkdir -p bin && cp -R packaging/helm bin/chart
+	sed 's|^image: .*|image: $(IMAGE)|' packaging/helm/values.yaml >bin/chart/values.yaml
+	helm package bin/chart --version '$(PACKAGE_VERSION)' --app-version '$(VERSION)' --destination bin
+
+release: dist chart ## build the files of a release in bin/dist: archives, Debian packages, the chart and checksums
+	for arch in $(ARCHS); do $(MAKE) deb ARCH=$$arch && mv bin/grapevine_*.deb bin/dist/ || exit; done
+	mv bin/grapevine-*.tgz bin/dist/
+	cd bin/dist && sha256sum grapevine* >SHA256SUMS
+
+# The release comes last, so that it exists only if its image and its chart do.
+publish: ## after make release, push the image and the chart to REGISTRY, and create the release of the tag; needs docker, helm and gh
+	@test -n '$(REGISTRY)' || { echo 'set REGISTRY, as for make release' >&2; exit 2; }
+	$(or $(DOCKER),docker) buildx build $(ARCHS:%=--platform linux/%) --build-arg VERSION=$(VERSION) --tag $(IMAGE) --push .
+	helm push bin/dist/grapevine-$(PACKAGE_VERSION).tgz oci://$(REGISTRY)/charts
+	gh release create $(VERSION) --verify-tag --generate-notes bin/dist/*
+
 # The archive contains only files and links. If it contained directories, tar would change the owner and mode of existing
 # directories, such as /usr/local/bin.
 define archive
-	GOOS=linux GOARCH=$(1) $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/dist/program ./cli/agent
+	GOOS=$(3) GOARCH=$(1) $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/dist/program ./cli/agent
 	$(call tree,bin/dist/$(2),bin/dist/program,/usr/local)
+	$(if $(filter darwin,$(3)),rm -r bin/dist/$(2)/lib bin/dist/$(2)/share/grapevine/environment)
 	cd bin/dist && find $(2) ! -type d | LC_ALL=C sort | tar --owner=0 --group=0 --numeric-owner --mtime=@$(SOURCE_DATE_EPOCH) -T - -cf - | gzip -9n >$(2).tar.gz
 	rm -rf bin/dist/$(2) bin/dist/program
 
