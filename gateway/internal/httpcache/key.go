@@ -25,9 +25,6 @@ type scope struct {
 	credentials    []string // the parameters with an API key or a token
 }
 
-// filters reports whether appendTarget may remove parameters.
-func (s *scope) filters() bool { return s.filtersKey() || len(s.credentials) > 0 }
-
 func (s *scope) filtersKey() bool { return len(s.query)+len(s.ignored) > 0 }
 
 func (s *scope) keys(p exchange.Parameter) bool {
