@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"grapevine/gateway"
-	"grapevine/internal/testutil"
 )
 
 func TestStoredRedirectHasItsPathRestored(t *testing.T) {
@@ -46,7 +45,7 @@ func TestNotModifiedWithAnotherTagRenewsNothing(t *testing.T) {
 	s.want("4", "hit", "/")
 }
 
-func TestDoubtedResponseEndsIfItsRefetchFails(t *testing.T) {
+func TestContradictedResponseEndsEvenIfItsRefetchFails(t *testing.T) {
 	s := startCached(t, `"cache":"on"`)
 	s.want("1", "stored", "/", fresh, aged, `Set-ETag: "old"`)
 	s.use(func(w http.ResponseWriter, r *http.Request) bool {
@@ -57,8 +56,9 @@ func TestDoubtedResponseEndsIfItsRefetchFails(t *testing.T) {
 		}
 		return false
 	})
-	s.want("1", "fwd-status=304", "/", fresh, `Set-ETag: "new"`)
-	testutil.Eventually(t, "the end of the old body", func() bool { return s.get("/").StatusCode == http.StatusServiceUnavailable })
+	if a := s.get("/", fresh, `Set-ETag: "new"`); a.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("got %d %q, want the 503 of the second fetch", a.StatusCode, a.body)
+	}
 }
 
 func TestWithdrawnPageEndsInAllCodings(t *testing.T) {

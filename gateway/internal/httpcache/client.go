@@ -53,9 +53,6 @@ func (c *client) await(stale *entry) bool {
 	switch {
 	case e != nil && ended && f.whole:
 		c.Finished(x, nil)
-		if e.doubted && c.leads && l.find() == e {
-			l.refresh(e)
-		}
 		l.respond(e, e.age())
 	case e != nil:
 		if l.respondHead(e, e.age(), f.length) {

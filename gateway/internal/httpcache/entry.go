@@ -50,8 +50,6 @@ type entry struct {
 	users    *users
 	modified time.Time
 	audience audience
-	// doubted means that a 304 with another tag has renewed the response. It is fetched again at once, without conditions.
-	doubted bool
 
 	received time.Time
 	// The response had the age initial when it was received. The other two count from the end of its lifetime.

@@ -125,7 +125,7 @@ func (l *lookup) refresh(stale *entry) {
 	if stale != nil {
 		stale.refreshing.Store(true)
 	}
-	if (stale == nil || stale.doubted) && f.x.OnRetry != nil { // the request has been sent before
+	if stale == nil && f.x.OnRetry != nil { // the request has been sent before
 		f.x.OnRetry(f.x)
 	}
 	f.start(true)
@@ -149,7 +149,7 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 		stale.users.add(oneReader)
 	}
 	fields := &f.x.Request.Fields
-	f.validates = stale != nil && !stale.doubted && !l.refetches
+	f.validates = stale != nil && !l.refetches
 	if f.validates && stale.fields.Has("ETag") {
 		fields.Add("If-None-Match", stale.fields.Get("ETag"))
 	}
@@ -298,7 +298,6 @@ func (f *fetch) decide() {
 	}
 	if validated {
 		e.phrase, e.from, e.body, e.users, f.whole = f.stale.phrase, f.stale.from, f.stale.body, f.stale.users, true
-		e.doubted = f.stale.isContradictedBy(r.Fields)
 	}
 	if why != "" || validated {
 		defer close(f.ended)

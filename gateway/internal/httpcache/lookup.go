@@ -73,9 +73,6 @@ func (l *lookup) serve(attempt int) bool {
 	if e != nil {
 		switch age := e.age(); {
 		case age < e.lifetime:
-			if e.doubted {
-				l.refresh(e)
-			}
 			l.respond(e, age)
 			setStored(x, exchange.CacheHit, "hit", e.lifetime-age, "")
 			return true

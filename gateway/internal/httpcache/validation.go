@@ -19,11 +19,9 @@ func (e *entry) isContradictedBy(fields exchange.Fields) bool {
 	return !modified.IsZero() && !e.modified.IsZero() && !modified.Equal(e.modified)
 }
 
-// isOutdated reports whether the response is a 304 that no client may get. If the request had no date, the backend has
-// accepted the stored tag itself, although it names another. Waiting clients then get the stored body, see entry.doubted.
+// isOutdated reports whether the response is a 304 that no client may get.
 func (f *fetch) isOutdated() bool {
-	return f.status == http.StatusNotModified && f.validates && f.stale.isContradictedBy(f.x.Response.Fields) &&
-		(f.background || !f.stale.modified.IsZero())
+	return f.status == http.StatusNotModified && f.validates && f.stale.isContradictedBy(f.x.Response.Fields)
 }
 
 // discard ends an outdated fetch. Its clients then try again.
@@ -37,13 +35,12 @@ func (f *fetch) discard() {
 }
 
 // releaseStale ends the fetch's use of the stale response. If the backend has replaced that, it is removed: it must not
-// be served again, even if the new one can't be stored. A doubted one is also removed after a failure. The caller holds Cache.mu.
+// be served again, even if the new one can't be stored. The caller holds Cache.mu.
 func (f *fetch) releaseStale(replaced bool) {
 	c, stale := f.policy.cache, f.stale
 	if stale == nil {
 		return
 	}
-	replaced = replaced || stale.doubted
 	if current, _ := c.entries.GetIfPresent(stale.key); replaced && current == stale {
 		c.entries.Invalidate(stale.key)
 	}
