@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"grapevine/agent/api"
 )
 
-// serversTimeout limits the wait for API requests, for all listeners together. Watches have ended by then, and other requests
-// are short.
-const serversTimeout = 5 * time.Second
+// serversTimeout limits the wait for API requests, for all listeners together. Watches have ended by then. A write without a
+// quorum needs its whole time limit before it gets an error.
+const serversTimeout = api.DefaultBound + time.Second
 
 const (
 	// eventsTimeout is the longest time that a stopping agent waits for webhooks and for the nodes that store the events.
