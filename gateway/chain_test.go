@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -205,7 +206,10 @@ func (c *chain) agree(t *testing.T) {
 			t.Errorf("only the second node saw %v", ms)
 		}
 	}
-	for id, ms := range c.checker.byID {
+	c.checker.mu.Lock() // the backend may still be reading an aborted request
+	received := maps.Clone(c.checker.byID)
+	c.checker.mu.Unlock()
+	for id, ms := range received {
 		if len(c.second.byID[id]) == 0 {
 			t.Errorf("only the backend saw %v", ms)
 		}

@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -109,8 +110,9 @@ func FuzzInstances(f *testing.F) {
 			all = append(all, o.compact())
 		}
 		list, err := instances(all, port)
-		if err != nil && (list != nil || strings.ContainsAny(err.Error(), "\n\r\x1b")) {
-			t.Errorf("got %v and %q, want only an error of one line", list, err)
+		_, onlySkipped := errors.AsType[discovery.EntryErrors](err)
+		if err != nil && (list != nil && !onlySkipped || strings.ContainsAny(err.Error(), "\n\r\x1b")) {
+			t.Errorf("got %v and %q, want an error of one line, and a list only beside skipped entries", list, err)
 		}
 		for i, instance := range list {
 			if instance.Port == 0 || instance.Weight != 1 || i > 0 && list[i-1].ID >= instance.ID {
