@@ -124,7 +124,8 @@ func TestPausedClientsHoldLimitedMemory(t *testing.T) {
 	for i := range clients {
 		w := s.begin(fmt.Sprint("/", i), fresh)
 		w.read(int64(len(body) - 1))
-		if paused = append(paused, w); strings.Contains(string(w.x.Response.Fields.Get("Cache-Status")), "stored") {
+		paused = append(paused, w)
+		if strings.Contains(string(w.x.Response.Fields.Get("Cache-Status")), "stored") {
 			buffered += len(body)
 			s.get(fmt.Sprint("/", i), "Range: bytes=0-0") // waits until the response is stored
 		}
@@ -146,7 +147,8 @@ func TestPausedClientDelaysNoOther(t *testing.T) {
 		s := startCached(t, `"cache":{"maxResponseBytes":"20KB"}`)
 		large, resumed := strings.Repeat("0123456789", 30_000), make(chan struct{})
 		s.use(func(w http.ResponseWriter, _ *http.Request) bool {
-			if <-resumed; changes && s.requests.Load() > 1 {
+			<-resumed
+			if changes && s.requests.Load() > 1 {
 				io.WriteString(w, "new")
 			}
 			io.WriteString(w, large)

@@ -185,7 +185,8 @@ func startDemo(t *testing.T, dir string) *running {
 	}()
 	t.Cleanup(func() {
 		d.cmd.Process.Kill()
-		if <-d.exited; t.Failed() {
+		<-d.exited
+		if t.Failed() {
 			t.Logf("the demo said:\n%s", d.output)
 		}
 	})

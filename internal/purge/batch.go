@@ -33,7 +33,8 @@ func (b Batch) Apply(apply func(Purge)) error {
 func firstBatch(urls [][]byte) [][]byte {
 	bytes := 0
 	for i, url := range urls {
-		if bytes += len(url); bytes > maxBatchBytes || i == maxBatchURLs {
+		bytes += len(url)
+		if bytes > maxBatchBytes || i == maxBatchURLs {
 			return urls[:i]
 		}
 	}

@@ -32,7 +32,8 @@ func (c *client) await(stale *entry) bool {
 	}
 	if f.outdated {
 		c.Finished(x, nil)
-		if l.refetches = true; c.leads && x.OnRetry != nil {
+		l.refetches = true
+		if c.leads && x.OnRetry != nil {
 			x.OnRetry(x)
 		}
 		return false

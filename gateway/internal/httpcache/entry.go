@@ -103,7 +103,8 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 	case c.noStore:
 		why = "it has " + c.field + ": no-store"
 	case c.private && who != oneCaller:
-		if why = "it has " + c.field + ": private"; p.spec.PerCaller {
+		why = "it has " + c.field + ": private"
+		if p.spec.PerCaller {
 			why += ", and perCaller needs a credential that the gateway knows"
 		}
 	case !isStorable(status, c) || !isHeuristic(status) && !c.public && !c.hasLifetime():

@@ -215,7 +215,8 @@ func (f *fetch) retire() (active bool) {
 func (f *fetch) run() {
 	defer f.cancel()
 	f.send()
-	if f.outdated = f.isOutdated(); f.outdated {
+	f.outdated = f.isOutdated()
+	if f.outdated {
 		f.discard()
 	} else {
 		f.decide()

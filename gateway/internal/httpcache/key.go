@@ -193,7 +193,8 @@ func (l *lookup) readCookies(line []byte) {
 // appendVariant appends the values of the headers that Vary names.
 func (r *request) appendVariant(k []byte, vary []string) []byte {
 	for _, name := range vary {
-		if k = append(k, '~'); name == acceptEncoding {
+		k = append(k, '~')
+		if name == acceptEncoding {
 			k = r.appendCodings(k)
 		} else {
 			k = r.appendHeader(k, name)

@@ -37,7 +37,8 @@ func (s *spare) resume(f *fetch, at int64) error {
 	if s.sent {
 		return errChanged
 	}
-	if s.sent = true; s.x.OnRetry != nil {
+	s.sent = true
+	if s.x.OnRetry != nil {
 		s.x.OnRetry(s.x)
 	}
 	f.policy.sendCopy(s.x)

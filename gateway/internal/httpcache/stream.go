@@ -81,7 +81,8 @@ func (s *stream) read(ctx context.Context, p []byte, at *int64) (n int, err erro
 			return true
 		}
 		n = copy(p, s.data[*at-s.offset:])
-		if *at += int64(n); n == 0 {
+		*at += int64(n)
+		if n == 0 {
 			err = s.err
 		} else if s.sealed {
 			s.advanced.Notify()
