@@ -57,7 +57,7 @@ programs:
 	$(GO) build -buildvcs=false -ldflags '-s -w' -o $(PROGRAMS)/ ./cli/agent ./examples/demo ./examples/echo ./examples/gateway ./examples/go-service
 
 SERVERS = $(CURDIR)/.tools/servers
-test test-slow race long conformance-kubernetes: export PATH := $(SERVERS)/bin:$(PATH)
+test test-slow race long conformance-kubernetes try-packages chart: export PATH := $(SERVERS)/bin:$(PATH)
 
 servers: ## install a Kubernetes API server, Consul, dnsmasq and the tools for manifests; tests skip without them
 	@.ci/servers $(SERVERS)
