@@ -65,7 +65,7 @@ func TestReportsToSystemd(t *testing.T) {
 	want("RELOADING=1", "MONOTONIC_USEC=")
 	want("READY=1")
 	n.stop()
-	want("STOPPING=1", "EXTEND_TIMEOUT_USEC=50000000", "STATUS=Not ready: the node is draining")
+	want("STOPPING=1", "EXTEND_TIMEOUT_USEC=56000000", "STATUS=Not ready: the node is draining")
 }
 
 func TestFeedsWatchdog(t *testing.T) {
