@@ -43,7 +43,7 @@ func (p *Policy) RecordStep() exchange.Step {
 		if Reads(x) {
 			r := receivedPool.Get().(*receivedFields)
 			r.fields = append(r.fields, x.Request.Fields...) // steps replace values, but don't change their bytes
-			if p.Identifies { // most fields are then in the caller's digest, and net/http yields them in random order
+			if p.Identifies {                                // most fields are then in the caller's digest, and net/http yields them in random order
 				slices.SortStableFunc(r.fields, func(a, b exchange.Field) int { return bytes.Compare(a.Name, b.Name) })
 			}
 			received.Set(x, r)
