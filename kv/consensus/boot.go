@@ -244,7 +244,7 @@ func (h *storage) bootstrap(store *kv.Store, servers []Server) error {
 	if err != nil {
 		return err
 	}
-	if err := (snapshot{store.Snapshot()}).Persist(sink); err != nil {
+	if err := persist(store.Snapshot(), sink); err != nil {
 		return err
 	}
 	return h.backend.SetUint64([]byte(termName), bootTerm)

@@ -68,6 +68,15 @@ func TestLogStoreMatchesModel(t *testing.T) {
 					"":       func(t *rapid.T) { checkLog(t, log, m) },
 					"append": func(t *rapid.T) { appendSome(t, log, m) },
 					"cut":    func(t *rapid.T) { cutSome(t, log, m) },
+					"cut before the log": func(t *rapid.T) {
+						high := rapid.Uint64Range(0, 5000).Draw(t, "high")
+						if len(m.entries) > 0 {
+							high = min(high, m.entries[0].Index-1)
+						}
+						if err := log.DeleteRange(0, high); err != nil {
+							t.Fatal(err)
+						}
+					},
 					"set": func(t *rapid.T) {
 						key, value := rapid.SampledFrom([]string{"CurrentTerm", "b"}).Draw(t, "key"), rapid.StringN(0, 20, -1).Draw(t, "value")
 						if err := log.Set([]byte(key), []byte(value)); err != nil {

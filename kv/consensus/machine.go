@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -49,6 +50,10 @@ type machine struct {
 	// checkSpace is Options.Room. If it is nil, there is always enough space.
 	checkSpace func(bytes int64) error
 
+	// replacing is held while raft stores a snapshot of this node, or restores one. restores counts the latter.
+	replacing chan struct{}
+	restores  atomic.Uint64
+
 	mu      sync.Mutex // guards all below
 	stopped error
 	applied uint64        // index of the last processed entry
@@ -59,7 +64,7 @@ type machine struct {
 }
 
 func newMachine(store *kv.Store, durable bool, watch *watchdog, failed func(error)) *machine {
-	return &machine{store: store, durable: durable, watch: watch, failed: failed}
+	return &machine{store: store, durable: durable, watch: watch, failed: failed, replacing: make(chan struct{}, 1)}
 }
 
 func (m *machine) Apply(entry *raft.Log) any { return m.ApplyBatch([]*raft.Log{entry})[0] }
@@ -279,24 +284,51 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 			return nil, err
 		}
 	}
-	return snapshot{s}, nil
+	return &ownSnapshot{machine: m, content: s, restores: m.restores.Load()}, nil
 }
 
-type snapshot struct{ *kv.Snapshot }
+// errOvertaken cancels a snapshot of this node that is older than one from the leader.
+var errOvertaken = errors.New("a snapshot from the leader was installed in the meantime")
 
-func (s snapshot) Persist(sink raft.SnapshotSink) error {
+// ownSnapshot is a snapshot that this node takes. Raft takes it concurrently with installing one from the leader, and
+// regards whichever ends last as the newest. So the two exclude each other, and an overtaken one is cancelled.
+type ownSnapshot struct {
+	machine  *machine
+	content  *kv.Snapshot
+	restores uint64 // of the machine, when content was taken
+	holding  bool   // machine.replacing
+}
+
+func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
+	s.machine.replacing <- struct{}{}
+	s.holding = true
+	if s.machine.restores.Load() != s.restores {
+		return errors.Join(errOvertaken, sink.Cancel())
+	}
+	return persist(s.content, sink)
+}
+
+// Release is called after raft has recorded the snapshot and shortened its log.
+func (s *ownSnapshot) Release() {
+	if s.holding {
+		<-s.machine.replacing
+	}
+}
+
+func persist(s *kv.Snapshot, sink raft.SnapshotSink) error {
 	if _, err := s.WriteTo(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
 }
 
-func (s snapshot) Release() {}
-
 // Restore replaces the store's state with a snapshot. If other nodes have already sent the
 // store that state or a later one, Restore does not read the snapshot's entries.
 func (m *machine) Restore(from io.ReadCloser) error {
 	defer m.watch.enterFor(restoreFor)()
+	m.replacing <- struct{}{}
+	defer func() { <-m.replacing }()
+	m.restores.Add(1)
 	return m.store.RestoreLocal(func() error {
 		content := bufio.NewReader(from)
 		prefix, err := content.Peek(kv.SnapshotPrefixBytes)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
@@ -375,6 +376,49 @@ func FuzzEntry(f *testing.F) {
 		c, err := decodeEntry(data)
 		if err == nil && !bytes.Equal(encodeEntry(c), data) {
 			t.Errorf("%x becomes %x", data, encodeEntry(c))
+		}
+	})
+}
+
+// Raft regards the snapshot that ends last as its newest one.
+func TestOwnSnapshotAndLeadersExcludeEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(storeAt(t, 5), false, newWatchdog(), func(error) {})
+		fromLeader, snapshots := bytesOf(t, m.store), &memorySnapshots{}
+		begin := func() (raft.FSMSnapshot, raft.SnapshotSink) {
+			own, err := m.Snapshot()
+			if err != nil {
+				t.Fatal(err)
+			}
+			sink, err := snapshots.Create(raft.SnapshotVersionMax, 5, 1, raft.Configuration{}, 1, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return own, sink
+		}
+
+		own, sink := begin()
+		if err := m.Restore(reader(fromLeader)); err != nil {
+			t.Fatal(err)
+		}
+		if err := own.Persist(sink); !errors.Is(err, errOvertaken) || snapshots.meta != nil {
+			t.Errorf("an overtaken snapshot: got %v, stored %v; want it cancelled", err, snapshots.meta)
+		}
+		own.Release()
+
+		own, sink = begin()
+		if err := own.Persist(sink); err != nil {
+			t.Fatal(err)
+		}
+		restored := make(chan error, 1)
+		go func() { restored <- m.Restore(reader(fromLeader)) }()
+		synctest.Wait()
+		if len(restored) > 0 {
+			t.Error("the leader's snapshot was restored before raft had recorded its own")
+		}
+		own.Release()
+		if err := <-restored; err != nil {
+			t.Error(err)
 		}
 	})
 }

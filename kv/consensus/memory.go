@@ -27,6 +27,18 @@ func (m memoryLog) StoreLogs(entries []*raft.Log) error {
 	return m.InmemStore.StoreLogs(entries)
 }
 
+// DeleteRange ignores the part of the range that is outside the log. Raft also shortens a log that is empty, and
+// InmemStore would then set its last index to the largest number.
+func (m memoryLog) DeleteRange(low, high uint64) error {
+	first, _ := m.FirstIndex() // neither fails
+	last, _ := m.LastIndex()
+	low, high = max(low, first), min(high, last)
+	if first == 0 || low > high {
+		return nil
+	}
+	return m.InmemStore.DeleteRange(low, high)
+}
+
 func (m memoryLog) Get(name []byte) ([]byte, error) {
 	value, err := m.InmemStore.Get(name)
 	if err != nil {
