@@ -153,8 +153,22 @@ func (o *owners) probe(ctx context.Context) (reached, recent int) {
 	for _, owner := range unmet {
 		delete(stopped, owner) // it may have started again while this node was off
 	}
-	missing = slices.DeleteFunc(missing, func(owner kv.OwnerID) bool { return stopped[owner] })
-	return 1 + reached, 1 + len(living) + len(missing)
+	return 1 + reached, 1 + countRecent(living, missing, stopped)
+}
+
+// countRecent returns the number of members that are living, or missing without having stopped. A member that was
+// found dead during the probe is in both lists, and counts once.
+func countRecent(living []gossip.Member, missing []kv.OwnerID, stopped map[kv.OwnerID]bool) int {
+	counted := map[kv.OwnerID]bool{}
+	for _, member := range living {
+		counted[kv.OwnerID(member.ID)] = true
+	}
+	for _, owner := range missing {
+		if !stopped[owner] {
+			counted[owner] = true
+		}
+	}
+	return len(counted)
 }
 
 // responds reports whether a node completes a handshake, which works with all releases and proves its id.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/kv"
+	"grapevine/kv/gossip"
 )
 
 // The keys of a dead majority are not kept forever.
@@ -20,5 +21,13 @@ func TestMissingMemberCountsForADay(t *testing.T) {
 		if _, recent := o.recent["a"]; recent != step.recent {
 			t.Errorf("after %v: recent is %v, want %v", step.after, recent, step.recent)
 		}
+	}
+}
+
+func TestMemberThatDiesDuringProbeCountsOnce(t *testing.T) {
+	living := []gossip.Member{{ID: "a"}, {ID: "b"}, {ID: "dying"}}
+	missing := []kv.OwnerID{"dying", "dead", "stopped"}
+	if got := countRecent(living, missing, map[kv.OwnerID]bool{"stopped": true}); got != 4 {
+		t.Errorf("got %d recent members, want 4", got)
 	}
 }
