@@ -23,7 +23,7 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable protocols seeds vulnerabilities
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp protocols seeds vulnerabilities
 
 HELP  = Everyday: help build run demo test lint fmt generate clean;
 HELP += Further tests: test-slow race fronts portable allocs fuzz seeds long chaos check vulnerabilities servers;
@@ -64,16 +64,20 @@ servers: ## install a Kubernetes API server, Consul, dnsmasq and the tools for m
 
 # Many tests wait, so three packages run at a time for every two processors. Each uses one: with more, fake time takes
 # a quarter more CPU time. make race uses all processors, except for FAKE_TIME.
-RUN_TESTS = $(GO) test -vet=off -timeout 60m -cpu 1 -p $$(($$(getconf _NPROCESSORS_ONLN) * 3 / 2))
+PACKAGES_AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) * 3 / 2))
+RUN_TESTS = $(GO) test -vet=off -timeout 60m -cpu 1 -p $(PACKAGES_AT_ONCE)
 
 test: programs ## all packages in their short form, in a few minutes: what to wait for before you push
-	$(RUN_TESTS) -short $(SLOWEST) ./...
+	$(RUN_TESTS) -short $(call except,$(TEST_SKIP),$(SLOWEST) ./...)
 	cd tools && $(GO) test -count=1 ./... # not cached, because it reads files outside its module
 
 test-slow: programs ## the packages with tests that make test skips: real browsers, large clusters and the earlier releases
-	GRAPEVINE_RELEASES=1 $(RUN_TESTS) $$($(HAS_SLOW))
+	GRAPEVINE_RELEASES=1 $(RUN_TESTS) $(filter $(SLOW),$(SLOWEST)) $(SLOW)
 
-HAS_SLOW = grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|without -short' --include='*_test.go' . | xargs -n1 dirname | sort -u
+SLOW = $(shell grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|without -short' --include='*_test.go' . | xargs -n1 dirname | sort -u)
+
+# except lists the packages $(2) that are not among $(1).
+except = $(if $(1),$$($(GO) list $(2) | grep -vxF "$$($(GO) list $(1))"),$(2))
 
 # go test starts packages in the order of its arguments. One of these would otherwise run alone at the end.
 SLOWEST = ./agent/agenttest ./cli/agent ./gateway ./kv/gossip ./examples ./gateway/http1 ./kv/consensus
@@ -82,7 +86,7 @@ check: lint allocs long fuzz ## what make test, test-slow and race leave out: li
 
 race: programs ## make test with the race detector, which needs gcc; RACE_SKIP= lists packages to leave out
 	@command -v $${CC:-gcc} >/dev/null || { echo "the race detector needs a C compiler: apt-get install gcc, or dnf install gcc"; exit 1; }
-	CGO_ENABLED=1 $(GO) test -short -race -vet=off -timeout 20m $$($(GO) list ./... | grep -vxF "$$($(GO) list $(FAKE_TIME) $(RACE_SKIP))")
+	CGO_ENABLED=1 $(GO) test -short -race -vet=off -timeout 20m -p $(PACKAGES_AT_ONCE) $(call except,$(FAKE_TIME) $(RACE_SKIP),$(SLOWEST) ./...)
 	CGO_ENABLED=1 $(GO) test -short -race -vet=off -timeout 20m -cpu 1 -p $(words $(FAKE_TIME)) $(FAKE_TIME)
 
 # These packages simulate clusters in fake time. The race detector runs only their short form, on one processor: in
@@ -100,15 +104,29 @@ long: programs ## the tests in their full length
 chaos: programs ## kill, wipe, fill, replace and move the voters of a cluster with 100 MB of data, and scale its edges, for CHAOS=60s under traffic; SEED= repeats a run
 	GRAPEVINE_CHAOS=$(or $(CHAOS),60s) GRAPEVINE_SEED=$(SEED) $(GO) test -count=1 -timeout $(or $(CHAOS),60s)10m -v -run '^TestClusterChaos$$' ./cli/agent
 
+# Both runs wait for half of their time.
 fronts: ## the tests of package gateway in event loops, and on net/http's server
+	@$(MAKE) -j2 -k front-loops front-nethttp
+
+front-loops:
 	GRAPEVINE_HTTP1_LOOPS=always $(GO) test -count=1 -vet=off -timeout 20m ./gateway
+
+front-nethttp:
 	GRAPEVINE_FRONT=nethttp $(GO) test -count=1 -vet=off -timeout 20m ./gateway
 
-# Other systems than Linux get the portable version of internal/socket. Without optimization, macOS's packages compile faster.
+# Other systems than Linux get the portable version of internal/socket.
 portable: ## test the request path and a cluster without the features of Linux, and vet all code for macOS
-	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=-N -l' ./...
-	$(RUN_TESTS) -tags portable -short ./gateway ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/socket
+	$(GO) -C tools build -o $(CURDIR)/.tools/vet ./vet
+	GOOS=darwin GOARCH=arm64 .tools/vet ./...
+	$(RUN_TESTS) -tags portable -short $(REQUEST_PATH)
 	$(RUN_TESTS) -tags portable -short -run '^(TestChangeIsServedEverywhere|TestLeaderStops)$$' ./agent/agenttest
+
+REQUEST_PATH = ./gateway ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/socket
+
+# precompile only fills the build cache for make race and make portable.
+precompile:
+	CGO_ENABLED=1 $(GO) list -p 1 -export -test -race $(call except,$(RACE_SKIP),./...) >/dev/null
+	$(GO) list -p 1 -export -test -tags portable $(REQUEST_PATH) ./agent/agenttest >/dev/null
 
 seeds: ## run a cluster under the random faults of SEEDS (500) seeds
 	GRAPEVINE_SEEDS=$(or $(SEEDS),500) $(GO) test -count=1 -vet=off -timeout 110m -run 'TestSeeds$$' ./agent/agenttest

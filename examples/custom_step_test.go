@@ -108,7 +108,8 @@ func buildCustomStep(t *testing.T) string {
 		t.Helper()
 		cmd := exec.Command("sh", "-ec", script)
 		// With the settings of make programs and the checkout's real path, Go reuses the compiled packages.
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS=-buildvcs=false -ldflags=-s", "CHECKOUT="+root)
+		flags := os.Getenv("GOFLAGS") + " -buildvcs=false -ldflags=-s"
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS="+flags, "CHECKOUT="+root)
 		var stderr strings.Builder
 		cmd.Stderr = &stderr
 		out, err := cmd.Output()

@@ -27,7 +27,7 @@ func run(t *testing.T, dir, name string, args ...string) string {
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &out, &problems
 	// -buildvcs=true overrides this machine's default, because the tests check the commit that the program prints. With
 	// -trimpath, Go can reuse packages that it has compiled for another clone.
-	cmd.Env = append(os.Environ(), "GOFLAGS=-buildvcs=true -trimpath", "GOWORK=off")
+	cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=true -trimpath", "GOWORK=off")
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("%s: %v\n%s%s", cmd, err, &out, &problems)
 	}

@@ -53,6 +53,9 @@ func (h tokenHolder) readUntil(path, last string, each func()) (text string) {
 			break
 		}
 	}
+	if err := lines.Err(); err != nil {
+		h.t.Fatalf("reading %s: %v", path, err)
+	}
 	return text
 }
 

@@ -33,6 +33,9 @@ func start(t *testing.T, n int, delay time.Duration) []string {
 		lines.Scan()
 		addresses = append(addresses, strings.TrimPrefix(lines.Text(), "echo listens on "))
 	}
+	if err := lines.Err(); err != nil {
+		t.Fatal(err)
+	}
 	return addresses
 }
 
