@@ -15,9 +15,10 @@ import (
 
 // cacheFailures are the required and optimal tests of http-cache-tests that fail, by reason.
 var cacheFailures = map[string]string{
-	"RFC 9111 §5.1, which is newer than the suite, ignores an invalid Age":     "age-parse-nonnumeric age-parse-negative age-parse-float age-parse-parameter age-parse-numeric-parameter",
-	"RFC 9111 §5.1 uses the first of several values of Age":                    "age-parse-prefix-twoline age-parse-dup-0 age-parse-dup-0-twoline age-parse-dup-old",
-	"a 304 with another ETag must not renew a response (RFC 9111 §4.3.4)":      "304-etag-update-response-ETag",
+	"RFC 9111 §5.1, which is newer than the suite, ignores an invalid Age": "age-parse-nonnumeric age-parse-negative age-parse-float age-parse-parameter age-parse-numeric-parameter",
+	"RFC 9111 §5.1 uses the first of several values of Age":                "age-parse-prefix-twoline age-parse-dup-0 age-parse-dup-0-twoline age-parse-dup-old",
+	"a 304 with another ETag must not renew a response (RFC 9111 §4.3.4)":  "304-etag-update-response-ETag",
+
 	"cookies are never stored":                                                 "headers-store-Set-Cookie headers-store-Set-Cookie2 304-etag-update-response-Set-Cookie 304-etag-update-response-Set-Cookie2",
 	"the gateway rejects a response with an unknown transfer coding":           "headers-store-Transfer-Encoding",
 	"they need a stale response that neither the backend nor the route allows": "stale-close-must-revalidate stale-close-proxy-revalidate stale-close-no-cache stale-close-s-maxage=2",
