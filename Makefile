@@ -114,14 +114,14 @@ front-loops:
 front-nethttp:
 	GRAPEVINE_FRONT=nethttp $(GO) test -count=1 -vet=off -timeout 20m ./gateway
 
-# Other systems than Linux get the portable version of internal/socket.
+# Other systems than Linux get the portable version of internal/base/socket.
 portable: ## test the request path and a cluster without the features of Linux, and vet all code for macOS
 	$(GO) -C tools build -o $(CURDIR)/.tools/vet ./vet
 	GOOS=darwin GOARCH=arm64 .tools/vet ./...
 	$(RUN_TESTS) -tags portable -short $(REQUEST_PATH)
 	$(RUN_TESTS) -tags portable -short -run '^(TestChangeIsServedEverywhere|TestLeaderStops)$$' ./agent/agenttest
 
-REQUEST_PATH = ./gateway ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/socket
+REQUEST_PATH = ./gateway ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/base/socket
 
 # precompile only fills the build cache for make race and make portable.
 precompile:
@@ -158,7 +158,7 @@ GATEWAY_CRDS = $$($(SUITE) mod download sigs.k8s.io/gateway-api && $(SUITE) list
 conformance-kubernetes: servers ## the official suite of Gateway API against a real API server; TESTS='A|B' runs only these, UPDATE=1 updates the manual
 	$(SUITE) test -c -vet=off $(SUITE_FLAGS) -o $(SUITE_OUT)/suite .
 	$(SUITE) build $(SUITE_FLAGS) -o $(SUITE_OUT)/ sigs.k8s.io/gateway-api/conformance/echo-basic
-	$(GO) build -ldflags '-s -w' -o $(SUITE_OUT)/ ./cli/agent ./internal/kubetest/conformance
+	$(GO) build -ldflags '-s -w' -o $(SUITE_OUT)/ ./cli/agent ./internal/testing/kubetest/conformance
 	$(SUITE_OUT)/conformance -agent $(SUITE_OUT)/agent -suite $(SUITE_OUT)/suite -echo $(SUITE_OUT)/echo-basic -crds "$(GATEWAY_CRDS)" \
 		-out $(SUITE_OUT) $(if $(TESTS),-tests '$(TESTS)') $(if $(UPDATE),-update docs/guides/kubernetes.md) -- $(AGENT_FLAGS)
 

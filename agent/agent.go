@@ -30,7 +30,7 @@ import (
 	"grapevine/gateway/http3"
 	"grapevine/gateway/lines"
 	"grapevine/gateway/spec"
-	"grapevine/internal/joinstore"
+	"grapevine/internal/feature/bootstrap/joinstore"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )

@@ -10,7 +10,7 @@ import (
 
 	"grapevine/agent"
 	"grapevine/agent/api"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestStaticRouteIsServed(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
-	"grapevine/internal/systemd"
+	"grapevine/internal/base/systemd"
 )
 
 const (

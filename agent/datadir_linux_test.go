@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestSecondAgentIsRefused(t *testing.T) {

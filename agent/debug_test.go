@@ -14,7 +14,7 @@ import (
 
 	"grapevine/agent/bundle"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // Each planted secret begins with "hush". It is short and looks like a word, so that no heuristic finds it.

@@ -7,17 +7,17 @@ import (
 	"os"
 	"slices"
 
-	"grapevine/agent/internal/discovering"
 	"grapevine/gateway/spec"
-	"grapevine/internal/discovery"
-	"grapevine/internal/discovery/consul"
-	"grapevine/internal/discovery/dnssrv"
-	"grapevine/internal/discovery/kubernetes"
-	"grapevine/internal/kube"
+	"grapevine/internal/feature/discovery"
+	"grapevine/internal/feature/discovery/consul"
+	"grapevine/internal/feature/discovery/discoveryservice"
+	"grapevine/internal/feature/discovery/dnssrv"
+	"grapevine/internal/feature/discovery/kubernetes"
+	"grapevine/internal/feature/kubernetes/kube"
 )
 
 // openSource returns a source of instances. Its address and credentials come only from this node's environment and flags.
-func (a *Agent) openSource(name string) (discovering.Source, error) {
+func (a *Agent) openSource(name string) (discoveryservice.Source, error) {
 	switch name {
 	case spec.SourceKubernetes:
 		return openKubernetes()
@@ -27,10 +27,10 @@ func (a *Agent) openSource(name string) (discovering.Source, error) {
 	return openDNS(a.config.DiscoveryDNS)
 }
 
-func openKubernetes() (discovering.Source, error) {
+func openKubernetes() (discoveryservice.Source, error) {
 	client, err := kube.Load("")
 	if errors.Is(err, kube.ErrNotConfigured) {
-		return nil, discovering.ErrNotConfigured
+		return nil, discoveryservice.ErrNotConfigured
 	}
 	if err != nil {
 		return nil, err
@@ -40,10 +40,10 @@ func openKubernetes() (discovering.Source, error) {
 	}}, nil
 }
 
-func openConsul() (discovering.Source, error) {
+func openConsul() (discoveryservice.Source, error) {
 	source, err := consul.FromEnvironment(os.Getenv)
 	if errors.Is(err, consul.ErrNotConfigured) {
-		return nil, discovering.ErrNotConfigured
+		return nil, discoveryservice.ErrNotConfigured
 	}
 	if err != nil {
 		return nil, err
@@ -54,9 +54,9 @@ func openConsul() (discovering.Source, error) {
 // noDNS is the value of Config.DiscoveryDNS for a node that leaves SRV records to others.
 const noDNS = "off"
 
-func openDNS(servers []string) (discovering.Source, error) {
+func openDNS(servers []string) (discoveryservice.Source, error) {
 	if slices.Contains(servers, noDNS) {
-		return nil, discovering.ErrNotConfigured
+		return nil, discoveryservice.ErrNotConfigured
 	}
 	source := dnssrv.New(dnssrv.Options{Servers: servers})
 	return adapter[dnssrv.Target]{source, func() {}, func(d *spec.Discover) dnssrv.Target { return dnssrv.Target{Name: d.DNS.SRV} }}, nil

@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 // readFiles reads the static files. It returns the configuration, which is empty if there are no files, and the settings

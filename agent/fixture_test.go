@@ -19,7 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"grapevine/agent"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // TestMain checks for leaked goroutines. It ignores those that raft leaks when it stops without answering them.

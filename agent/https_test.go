@@ -15,7 +15,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // secureGet sends a request over a new TLS connection, and returns the response and the host of the certificate.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/fsync"
+	"grapevine/internal/base/fsync"
 )
 
 // nodeID returns the node's id, and creates it at the first start.

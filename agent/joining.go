@@ -13,10 +13,10 @@ import (
 
 	"grapevine/agent/cluster"
 	"grapevine/agent/identity"
-	"grapevine/internal/bootstrap"
-	"grapevine/internal/bounded"
-	"grapevine/internal/joinstore"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/secrettext"
+	"grapevine/internal/feature/bootstrap"
+	"grapevine/internal/feature/bootstrap/joinstore"
 )
 
 // DefaultGossip is the default address for other nodes. With --dev there is no default.

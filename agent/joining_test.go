@@ -10,7 +10,7 @@ import (
 	"grapevine/agent"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestMemberStartsWithoutItsTokenFile(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"regexp"
 	"strings"
 
-	"grapevine/agent/internal/controller"
 	"grapevine/gateway/spec"
-	"grapevine/internal/kuberoutes"
+	"grapevine/internal/feature/kubernetes/controller"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
-	"grapevine/internal/fsync"
+	"grapevine/internal/base/fsync"
 )
 
 // lastGoodFile is the file in the data directory with the last accepted static configuration. Its variables are filled in,

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // A node that starts with invalid files serves the last good configuration, and reports this until a reload accepts the

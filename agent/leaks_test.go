@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // firstLine sends a request with a new token of a role, and returns the first line of the response.

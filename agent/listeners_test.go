@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"grapevine/agent"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // occupied returns an address on which another listener is open.

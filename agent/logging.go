@@ -10,7 +10,7 @@ import (
 
 	"grapevine/agent/bundle"
 	"grapevine/gateway/spec"
-	"grapevine/internal/escape"
+	"grapevine/internal/base/escape"
 )
 
 // logs is a slog.Handler whose level and format follow gateway/config/logging, including in loggers derived from

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/escape"
+	"grapevine/internal/base/escape"
 )
 
 // terminalLog is a slog.Handler that writes human-readable lines: the time of day, the level, the message, and then the

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"grapevine/agent/cluster"
-	"grapevine/internal/joinstore"
+	"grapevine/internal/feature/bootstrap/joinstore"
 	"grapevine/kv"
 )
 

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // rootVariable is the environment variable with the root directory for the process that TestMemoryOfCgroup

@@ -15,7 +15,7 @@ import (
 	"grapevine/gateway/http1"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/systemd"
+	"grapevine/internal/base/systemd"
 	"grapevine/kv"
 )
 

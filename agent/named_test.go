@@ -16,9 +16,9 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/porttest"
-	"grapevine/internal/systemd/sdtest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/sdtest"
+	"grapevine/internal/testing/testutil"
 )
 
 // withFile starts a node with a configuration file, and returns a function that replaces the file and reloads it.

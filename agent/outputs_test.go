@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // gate is an output that blocks until it is opened, like a full pipe.

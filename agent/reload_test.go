@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // reloadable starts a node whose configuration file has a route. It returns the path and the content of the file.

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/certs"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 // remote reports whether other hosts can reach the API. If they can, the API uses TLS and every request needs a

@@ -12,7 +12,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // remoteClient sends requests to the API of a node that other hosts can reach.

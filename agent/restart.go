@@ -9,8 +9,8 @@ import (
 
 	"grapevine/agent/internal/named"
 	"grapevine/gateway"
-	"grapevine/internal/sleep"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/socket"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/internal/controller"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/kubernetes/controller"
 )
 
 // settings can't change while the node runs. Flags take precedence over files, and files over defaults.

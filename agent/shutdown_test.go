@@ -14,8 +14,8 @@ import (
 	"grapevine/agent"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/systemd"
-	"grapevine/internal/testutil"
+	"grapevine/internal/base/systemd"
+	"grapevine/internal/testing/testutil"
 )
 
 // held is a backend that delays its responses until the test releases them.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"net"
 
-	"grapevine/internal/socket"
-	"grapevine/internal/systemd"
+	"grapevine/internal/base/socket"
+	"grapevine/internal/base/systemd"
 )
 
 // proxySockets contains the proxy's sockets. systemd keeps them open while the agent restarts, so that no connection is

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // The agent's own socket is no backend, even in a directory that is allowed.

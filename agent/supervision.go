@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"grapevine/internal/sleep"
-	"grapevine/internal/systemd"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/systemd"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"grapevine/agent"
-	"grapevine/internal/systemd"
-	"grapevine/internal/systemd/sdtest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/base/systemd"
+	"grapevine/internal/testing/sdtest"
+	"grapevine/internal/testing/testutil"
 )
 
 // manager returns the Manager of an agent that the fake systemd sd starts. The Manager contains the sockets that

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // collect starts a test server that accepts spans like an OpenTelemetry collector. received gets the path, the

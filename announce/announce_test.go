@@ -12,7 +12,7 @@ import (
 
 	"grapevine/announce"
 	"grapevine/announce/announcetest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // patience limits each wait. It is so long that a wait only reaches it if something is broken.

@@ -15,7 +15,7 @@ import (
 
 	"grapevine/announce/announcetest"
 	"grapevine/announce/reach"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // wire is an agent in memory, for tests with fake time.

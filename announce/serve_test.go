@@ -14,7 +14,7 @@ import (
 
 	"grapevine/announce"
 	"grapevine/announce/announcetest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // service runs Serve in a goroutine.

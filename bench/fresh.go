@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // measureFresh starts a new process of each peer for each measurement.

@@ -15,7 +15,7 @@ import (
 	"time"
 	"unsafe"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"grapevine/cli/programs"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // TestMain lets the test binary act as backend and load client.

@@ -21,8 +21,8 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/secrettext"
 )
 
 func (p *program) announce() *urfave.Command {

@@ -5,7 +5,7 @@ import (
 
 	"grapevine/announce"
 	"grapevine/gateway/spec"
-	"grapevine/internal/endpointtext"
+	"grapevine/internal/feature/docker/endpointtext"
 )
 
 // endpoints replaces the endpoints of the file by those of the flags, if there are any.

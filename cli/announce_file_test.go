@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // An unset variable in a template must not admit every role.

@@ -16,7 +16,7 @@ import (
 
 	"grapevine/announce"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/porttest"
+	"grapevine/internal/testing/porttest"
 )
 
 // All errors in the flags of agent announce are reported together.

@@ -11,8 +11,8 @@ import (
 	"grapevine/announce/reach"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/localproxy"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/localproxy"
+	"grapevine/internal/base/sleep"
 )
 
 // tunnel reads the flags for tunnels. It must be called before the method address.

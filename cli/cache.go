@@ -11,7 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 func (p *program) cache() *urfave.Command {

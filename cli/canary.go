@@ -15,8 +15,8 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/rollout"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

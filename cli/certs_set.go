@@ -15,7 +15,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/plan"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 func (p *program) certsSet() *urfave.Command {

@@ -16,7 +16,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 	"grapevine/kv"
 )
 

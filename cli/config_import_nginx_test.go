@@ -18,7 +18,7 @@ import (
 
 	"grapevine/cli/internal/nginx"
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // The file requests of the archive has lines of the form METHOD URL | HEADER... The header From is the client's address.

@@ -12,7 +12,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 func (p *program) configValidate() *urfave.Command {

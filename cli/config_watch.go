@@ -20,7 +20,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/sse"
+	"grapevine/internal/base/sse"
 	"grapevine/kv"
 )
 

@@ -18,7 +18,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/credentials"
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 func (p *program) consumers() *urfave.Command {

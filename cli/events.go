@@ -16,7 +16,7 @@ import (
 	"grapevine/agent/events"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 func (p *program) events() *urfave.Command {

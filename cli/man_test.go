@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"grapevine/cli/internal/command"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // The manual page describes every command that the help lists, and man can format it.

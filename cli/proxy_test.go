@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // terminalCommand is a command that runs on a terminal.

@@ -14,7 +14,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 )
 
 // rolloutOptions are the flags that start a canary or an unconfirmed change, with their parameters in the API.

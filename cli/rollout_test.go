@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"grapevine/cli/internal/command"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // Package cli/agent has the tests of canaries, which need a cluster.

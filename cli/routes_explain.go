@@ -16,7 +16,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/tail"
+	"grapevine/internal/feature/tail"
 )
 
 func (p *program) routesExplain() *urfave.Command {

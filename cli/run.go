@@ -12,7 +12,7 @@ import (
 	"grapevine/agent"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/systemd"
+	"grapevine/internal/base/systemd"
 )
 
 func (p *program) run() *urfave.Command {

@@ -21,9 +21,9 @@ import (
 	"grapevine/agent/secrets"
 	"grapevine/agent/snapshot"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/bounded"
-	"grapevine/internal/fsync"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/secrettext"
 	"grapevine/kv"
 )
 

@@ -15,7 +15,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 )
 
 func (p *program) status() *urfave.Command {

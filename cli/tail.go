@@ -15,8 +15,8 @@ import (
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/cli/internal/command"
-	"grapevine/internal/sse"
-	"grapevine/internal/tail"
+	"grapevine/internal/base/sse"
+	"grapevine/internal/feature/tail"
 )
 
 func (p *program) tail() *urfave.Command {

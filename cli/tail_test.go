@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"grapevine/agent/agenttest"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestTailShowsAllNodes(t *testing.T) {

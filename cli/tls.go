@@ -13,7 +13,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 func (p *program) tls() *urfave.Command {

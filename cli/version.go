@@ -10,7 +10,7 @@ import (
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/cli/internal/command"
-	"grapevine/internal/revision"
+	"grapevine/internal/base/revision"
 )
 
 // version is set by the linker (-X grapevine/cli.version=...). If it is empty, versionOf determines the version.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // panickingStep is added to the example's package.

@@ -22,7 +22,7 @@ import (
 
 	"grapevine/announce/announcetest"
 	"grapevine/cli/programs"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // patience is a timeout that is only reached if something is broken.

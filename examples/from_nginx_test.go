@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"grapevine/cli/programs"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 var nginxBlock = regexp.MustCompile("(?s)```nginx\n(.*?)```")

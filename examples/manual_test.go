@@ -21,8 +21,8 @@ import (
 	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/tokens/jwttest"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 const guides = "../docs/guides/"

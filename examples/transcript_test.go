@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // A transcript is the console blocks of a Markdown page. They are run in one shell, as a reader would type them:

@@ -5,7 +5,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/accesslog"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestAccessLogHasTheTenantWithTenancy(t *testing.T) {

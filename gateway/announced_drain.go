@@ -9,7 +9,7 @@ import (
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

@@ -22,7 +22,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

@@ -26,8 +26,8 @@ import (
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http3"
 	"grapevine/gateway/tunneled"
-	"grapevine/internal/rawtarget"
-	"grapevine/internal/testutil"
+	"grapevine/internal/base/rawtarget"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

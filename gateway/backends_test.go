@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // Clients can't tell how the gateway reaches a backend, and backends can't tell how clients reach the gateway.

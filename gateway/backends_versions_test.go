@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

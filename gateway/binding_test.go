@@ -14,7 +14,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/hostile"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // windows is a backend that knows a user as long as the connection lasts, like IIS. A login has two legs: "hello", and

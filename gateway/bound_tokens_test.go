@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // withCertificate sends a request as if its connection had a verified client certificate.

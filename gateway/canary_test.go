@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"grapevine/gateway"
-	"grapevine/internal/rollout"
-	"grapevine/internal/testutil"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

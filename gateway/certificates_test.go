@@ -20,7 +20,7 @@ import (
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

@@ -8,7 +8,7 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rawtarget"
+	"grapevine/internal/base/rawtarget"
 )
 
 // serve runs the steps that every request passes around those of its route. Their order is defined here and in answer.

@@ -7,7 +7,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 const page = "Origin: https://app.example.com"

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/credentials"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func keyHash(key string) string {

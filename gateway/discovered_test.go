@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/discovery"
-	"grapevine/internal/discovery/lists"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/feature/discovery"
+	"grapevine/internal/feature/discovery/lists"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 const inConsul = `"discover":{"consul":{"service":"shop"}}`

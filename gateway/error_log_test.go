@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"grapevine/gateway"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestOwnErrorsAreLogged(t *testing.T) {

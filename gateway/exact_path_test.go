@@ -3,7 +3,7 @@ package gateway_test
 import (
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

@@ -16,8 +16,8 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rawtarget"
-	"grapevine/internal/tail"
+	"grapevine/internal/base/rawtarget"
+	"grapevine/internal/feature/tail"
 )
 
 // Question is a hypothetical request for Explain.

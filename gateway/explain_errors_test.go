@@ -14,7 +14,7 @@ import (
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/tokens/jwttest"
 	"grapevine/gateway/tunneled"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // predictedError is a request that fails in a way that Explain can know before the request is sent again.

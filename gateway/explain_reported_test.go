@@ -25,8 +25,8 @@ import (
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/login/logintest"
 	"grapevine/gateway/tokens/jwttest"
-	"grapevine/internal/tail"
-	"grapevine/internal/testutil"
+	"grapevine/internal/feature/tail"
+	"grapevine/internal/testing/testutil"
 )
 
 // reportedError is a failure that depends on more than a Question has: on bytes that are not HTTP, a body, a connection or

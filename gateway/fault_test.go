@@ -14,7 +14,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

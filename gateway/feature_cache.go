@@ -19,7 +19,7 @@ import (
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 // Purge selects responses in the cache, see Gateway.PurgeCache.

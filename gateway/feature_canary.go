@@ -13,8 +13,8 @@ import (
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
-	"grapevine/internal/discovery/lists"
+	"grapevine/internal/feature/discovery/lists"
 	"grapevine/kv"
 )
 

@@ -11,7 +11,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
-	"grapevine/internal/usage"
+	"grapevine/internal/feature/usage"
 )
 
 type limitState struct {

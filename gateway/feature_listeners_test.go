@@ -7,7 +7,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // on returns a fixture whose requests go to a named listener.

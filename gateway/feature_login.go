@@ -5,7 +5,7 @@ import (
 	"grapevine/gateway/login"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/secrettext"
 )
 
 // loginFeature must come after tokensFeature.

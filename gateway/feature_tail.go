@@ -9,7 +9,7 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/tail"
+	"grapevine/internal/feature/tail"
 )
 
 func (g *Gateway) tailFeature() feature {

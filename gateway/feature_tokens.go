@@ -15,8 +15,8 @@ import (
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
-	"grapevine/internal/revocation"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/secrettext"
+	"grapevine/internal/feature/revocation"
 	"grapevine/kv"
 )
 

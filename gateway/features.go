@@ -27,7 +27,7 @@ import (
 	"grapevine/gateway/rate"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/tail"
+	"grapevine/internal/feature/tail"
 	"grapevine/kv"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestForwardAuthPassesOnEveryRefusal(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // The backend receives the raw bytes of the target, without the prefix (tyk#3387, traefik#2382).

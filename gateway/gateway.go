@@ -27,8 +27,8 @@ import (
 	"grapevine/gateway/stdhttp"
 	"grapevine/gateway/trace"
 	"grapevine/gateway/tunneled"
-	"grapevine/internal/notify"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

@@ -9,7 +9,7 @@ import (
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

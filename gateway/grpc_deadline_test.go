@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // grpcStatus sends a call with further header lines, and returns its status and message once the gateway has finished it.

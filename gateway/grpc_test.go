@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 
 	"golang.org/x/net/http2"
 )

@@ -16,7 +16,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/hostile"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // Requests over HTTP/2 behave like others: maintenance ends them after the grace period, and a backend's request

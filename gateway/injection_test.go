@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func injected(fields string) string {

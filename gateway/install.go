@@ -11,7 +11,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

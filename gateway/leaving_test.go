@@ -9,7 +9,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // end describes how an exchange ended.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // heldBackend is a backend that holds its requests until the test releases them.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"grapevine/gateway"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestMetricsMergeRoutesAndClustersPastTheLimit(t *testing.T) {

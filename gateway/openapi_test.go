@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // documented starts a backend whose document at /doc has a GET operation for each path.

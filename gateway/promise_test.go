@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // If a response begins while the client is still sending its body, the client receives it in at least 99 of 100

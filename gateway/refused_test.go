@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // If most destinations of a large cluster refuse connections, requests soon go only to the destinations that

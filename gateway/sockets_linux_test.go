@@ -18,7 +18,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

@@ -11,7 +11,7 @@ import (
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/limit"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // noteStream counts an exchange as a long-lived connection of the route if the response starts a WebSocket or an

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/localproxy"
+	"grapevine/internal/base/localproxy"
 
 	"grapevine/gateway"
 )

@@ -16,7 +16,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/tunneled"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

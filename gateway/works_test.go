@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // Only a successful request shows that a destination without health checks works.

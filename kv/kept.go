@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/fsync"
+	"grapevine/internal/base/fsync"
 )
 
 // keptStates is the number of replaced states kept beside a store's file. The latest ones are kept.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // keptFiles lists the files in a folder that hold replaced states.

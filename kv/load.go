@@ -5,7 +5,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"grapevine/internal/btree"
+	"grapevine/internal/base/btree"
 )
 
 // loadInto returns a function that reads all records and verifies them against the ledger.

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"strings"
 
-	"grapevine/internal/btree"
+	"grapevine/internal/base/btree"
 )
 
 // MaxLocalNameBytes is the maximum length of a local name. There is room for a key and a prefix.

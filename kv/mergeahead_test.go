@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // On a full disk, readers see the commits that other nodes sent. The file gets them when deletes have made the

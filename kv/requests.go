@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sort"
 
-	"grapevine/internal/btree"
+	"grapevine/internal/base/btree"
 	"grapevine/kv/codec"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"grapevine/internal/fsync"
+	"grapevine/internal/base/fsync"
 )
 
 const (

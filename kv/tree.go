@@ -3,7 +3,7 @@ package kv
 import (
 	"strings"
 
-	"grapevine/internal/btree"
+	"grapevine/internal/base/btree"
 )
 
 // tree holds entries sorted by key. It is immutable: an edit creates another tree, which shares all unchanged

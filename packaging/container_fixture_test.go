@@ -15,9 +15,9 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/programs"
-	"grapevine/internal/kubetest"
-	"grapevine/internal/servertest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/kubetest"
+	"grapevine/internal/testing/servertest"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestMain(m *testing.M) {

@@ -19,9 +19,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/joinstore"
-	"grapevine/internal/kubetest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/feature/bootstrap/joinstore"
+	"grapevine/internal/testing/kubetest"
+	"grapevine/internal/testing/testutil"
 )
 
 // The Compose file's services form a cluster, given nothing but empty volumes.

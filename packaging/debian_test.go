@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"grapevine/cli/released"
-	"grapevine/internal/systemd/sdtest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/sdtest"
+	"grapevine/internal/testing/testutil"
 )
 
 // TestDebianPackage installs and runs the package in a second test process, and sets these environment variables for

@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/systemd"
-	"grapevine/internal/systemd/sdtest"
+	"grapevine/internal/base/systemd"
+	"grapevine/internal/testing/sdtest"
 )
 
 // host is a Debian system in a directory. systemd doesn't run there. Instead, the methods start and stop do what

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // maxExposure is the highest accepted score of "systemd-analyze security", from 0 (safe) to 10.

@@ -20,7 +20,7 @@ import (
 	"grapevine/agent/acme/acmetest"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/certs"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // commandTimeout is the time limit for one call of the command.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/caddyserver/certmagic"
 
-	"grapevine/agent/internal/peer"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/certs"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/caddyserver/certmagic"
 
 	"grapevine/agent/secrets"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

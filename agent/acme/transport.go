@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"grapevine/internal/outbound"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/outbound"
+	"grapevine/internal/base/sleep"
 )
 
 const (

@@ -23,7 +23,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/tokens/jwttest"
-	"grapevine/internal/porttest"
+	"grapevine/internal/testing/porttest"
 )
 
 // site is three nodes with a common file and all kinds of listeners, and the servers that their routes use. Only the first

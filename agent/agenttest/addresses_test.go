@@ -11,7 +11,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/cluster"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // restartAt crashes nodes at the same time, and starts each with the IP at its index.

@@ -22,7 +22,7 @@ import (
 	"grapevine/agent"
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
-	"grapevine/internal/porttest"
+	"grapevine/internal/testing/porttest"
 )
 
 // Patience is the time limit for waits in tests. Only a failure makes a wait last this long.

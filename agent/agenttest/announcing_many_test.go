@@ -12,7 +12,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/announcing"
 	"grapevine/gateway"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // Every node knows all instances of all agents, and every gateway sends them requests. Instances of dead agents are

@@ -9,7 +9,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/announcing"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

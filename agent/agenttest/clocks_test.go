@@ -15,9 +15,9 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/internal/revocation"
-	"grapevine/internal/rollout"
-	"grapevine/internal/testutil"
+	"grapevine/internal/feature/revocation"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )

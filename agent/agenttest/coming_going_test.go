@@ -10,7 +10,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // A new node counts as joining until its table has the cluster's routes and announced instances, however long that takes,

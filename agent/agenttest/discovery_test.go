@@ -13,8 +13,8 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/discovery"
-	"grapevine/internal/testutil"
+	"grapevine/internal/feature/discovery"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )

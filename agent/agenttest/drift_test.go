@@ -9,7 +9,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // A drift shows during steady writes, whether or not they change the hash. Writes alone are no drift.

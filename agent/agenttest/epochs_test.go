@@ -7,7 +7,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // After a recovery, the old voters return and have a leader. An edge of the new epoch never calls it: not while it

@@ -3,14 +3,14 @@ package agenttest
 import (
 	"time"
 
-	"grapevine/agent/internal/deciding"
-	"grapevine/agent/internal/discovering"
 	"grapevine/agent/tunnel"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/discovery/discoveryservice"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/rollout/rolloutservice"
 )
 
 // Rollouts returns the node's part in canaries.
-func (n *Simulated) Rollouts() *deciding.Decider { return n.services.Rollouts }
+func (n *Simulated) Rollouts() *rolloutservice.Decider { return n.services.Rollouts }
 
 // Tunnels returns the node's tunnels.
 func (n *Simulated) Tunnels() *tunnel.Hub { return n.services.Tunnels }
@@ -26,7 +26,7 @@ func (n *Simulated) Log() string {
 }
 
 // UseSource makes the next start use source for all discovery. With nil, the node is configured for no source.
-func (n *Simulated) UseSource(source discovering.Source) { n.source = source }
+func (n *Simulated) UseSource(source discoveryservice.Source) { n.source = source }
 
 // Alarms returns the alarms of the node's services.
 func (n *Simulated) Alarms() []string { return n.services.Alarms() }

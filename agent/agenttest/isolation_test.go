@@ -9,7 +9,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/cluster"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

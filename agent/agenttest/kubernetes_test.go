@@ -20,9 +20,9 @@ import (
 	"grapevine/agent"
 	"grapevine/agent/agenttest"
 	"grapevine/gateway"
-	"grapevine/internal/kuberoutes"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // apiServer lists and watches objects in the namespace team. It accepts all writes, and ignores them.

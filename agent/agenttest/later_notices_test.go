@@ -13,7 +13,7 @@ import (
 	"grapevine/agent"
 	"grapevine/agent/agenttest"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/porttest"
+	"grapevine/internal/testing/porttest"
 )
 
 // writers is a voter and an edge, and a token for the keys of the team.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"grapevine/agent"
 	"grapevine/agent/agenttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

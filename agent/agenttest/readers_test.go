@@ -13,7 +13,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // tokenHolder calls a node's API with a token.

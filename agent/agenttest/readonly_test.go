@@ -19,8 +19,8 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/agent/identity"
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 

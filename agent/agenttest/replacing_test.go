@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // withVote returns the running nodes other than the leader that have a vote, or those that have none.

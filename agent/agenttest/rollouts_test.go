@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
-	"grapevine/agent/internal/deciding"
-	"grapevine/internal/rollout"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/kv"
 )
 
@@ -65,7 +65,7 @@ func (c *rollouts) record(kind rollout.Kind, r rollout.Record) kv.Op {
 // canary starts a canary with a deadline of a minute on an edge, which it returns.
 func (c *rollouts) canary(manual bool, ops ...kv.Op) *agenttest.Simulated {
 	c.t.Helper()
-	nodes, baseline, _, err := c.Nodes[0].Rollouts().Choose(context.Background(), deciding.Selection{Percent: 10}, []kv.Key{shopKey})
+	nodes, baseline, _, err := c.Nodes[0].Rollouts().Choose(context.Background(), rolloutservice.Selection{Percent: 10}, []kv.Key{shopKey})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -265,7 +265,7 @@ func TestCanaryNodeIsCutOff(t *testing.T) {
 		// A node that has missed the promotion is behind until it reconnects.
 		canary = c.canary(true, put(shopKey, respond("/shop", "new")))
 		c.Partition(canary)
-		if _, err := c.propose(deciding.Promotion(rollout.Canary.Read(canary.Store.View()), "by hand")); err != nil {
+		if _, err := c.propose(rolloutservice.Promotion(rollout.Canary.Read(canary.Store.View()), "by hand")); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
@@ -362,7 +362,7 @@ func TestUnconfirmedChangeIsReverted(t *testing.T) {
 func TestConfirmedChangeStays(t *testing.T) {
 	withRollouts(t, func(t *testing.T, c *rollouts) {
 		c.unconfirmed(put(shopKey, respond("/shop", "new")))
-		if _, err := c.propose(deciding.Confirmation(rollout.Unconfirmed.Read(c.Nodes[0].Store.View()), "works")); err != nil {
+		if _, err := c.propose(rolloutservice.Confirmation(rollout.Unconfirmed.Read(c.Nodes[0].Store.View()), "works")); err != nil {
 			t.Fatal(err)
 		}
 		c.awaitEnd(time.Second, rollout.Confirmed, "works")

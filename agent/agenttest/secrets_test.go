@@ -8,7 +8,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 	"grapevine/kv"
 )
 

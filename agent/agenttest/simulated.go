@@ -16,13 +16,13 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/discovering"
 	"grapevine/agent/internal/services"
 	"grapevine/agent/jwks"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
+	"grapevine/internal/feature/discovery/discoveryservice"
 	"grapevine/kv"
 )
 
@@ -44,7 +44,7 @@ type Simulated struct {
 	NoGateway bool
 
 	s        *Simulation
-	source   discovering.Source // of all kinds; nil: the node is configured for none
+	source   discoveryservice.Source // of all kinds; nil: the node is configured for none
 	services *services.Set
 	dir      string
 	wiped    int          // number of calls to Wipe
@@ -176,9 +176,9 @@ func (n *Simulated) open(logger *slog.Logger) (_ *cluster.Node, err error) {
 	return n.services.NewCluster(o)
 }
 
-func (n *Simulated) openSource(string) (discovering.Source, error) {
+func (n *Simulated) openSource(string) (discoveryservice.Source, error) {
 	if n.source == nil {
-		return nil, discovering.ErrNotConfigured
+		return nil, discoveryservice.ErrNotConfigured
 	}
 	return n.source, nil
 }

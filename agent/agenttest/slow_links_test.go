@@ -12,8 +12,8 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
-	"grapevine/internal/progress"
-	"grapevine/internal/testutil"
+	"grapevine/internal/base/progress"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

@@ -11,7 +11,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // block replaces the folder of a node's snapshots by a file, so that no snapshot can be written.

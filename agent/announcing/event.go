@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // Events of a lease. Each is a line of its stream. Clients ignore unknown events.

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/notify"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

@@ -12,16 +12,16 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/bundle"
 	"grapevine/agent/events"
-	"grapevine/agent/internal/deciding"
-	"grapevine/agent/internal/reviewing"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
 	"grapevine/agent/tunnel"
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
-	"grapevine/internal/purge"
-	"grapevine/internal/tail"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/review"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/feature/tail"
 	"grapevine/kv"
 )
 
@@ -123,7 +123,7 @@ type Options struct {
 	// nodes.
 	Readable func(key string, parts ...spec.Newer) error
 	// OtherFiles asks the nodes with other files about writes. Nil: there are no other nodes.
-	OtherFiles *reviewing.Others
+	OtherFiles *review.Others
 	// ListenerRanges are the addresses at which the node opens listeners of the store.
 	ListenerRanges []spec.ListenerRange
 	// Stats collects the statistics of all nodes. Nil: requests for them are refused.
@@ -133,7 +133,7 @@ type Options struct {
 	// Purges brings purges of the response cache to all nodes. Nil: they are refused.
 	Purges *purge.Spreader
 	// Rollouts chooses the nodes of canaries. Log must use its Amend. Nil: canaries and unconfirmed changes are refused.
-	Rollouts *deciding.Decider
+	Rollouts *rolloutservice.Decider
 	// Metrics serves /metrics; nil: there is no such path.
 	Metrics http.Handler
 	// Debug adds further files to a debug bundle; nil: there are none.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/progress"
+	"grapevine/internal/base/progress"
 	"grapevine/kv"
 )
 

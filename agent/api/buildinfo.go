@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"runtime"
 
-	"grapevine/internal/revision"
+	"grapevine/internal/base/revision"
 )
 
 // BuildInfo describes how the agent's binary was built.

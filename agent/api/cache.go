@@ -11,7 +11,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 // Purged is the response to POST /v1/cache/purge.

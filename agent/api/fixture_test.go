@@ -22,9 +22,9 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/agent/tunnel"
 	"grapevine/gateway"
-	"grapevine/internal/purge"
-	"grapevine/internal/tail"
-	"grapevine/internal/testutil"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/tail"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )

@@ -6,7 +6,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/agent/restore"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 
@@ -99,7 +99,7 @@ func (s listenerSet) problemOf(address spec.Address) string {
 }
 
 // backendsOfNewListeners returns a notice for each backend, in any state, that leads to a listener which the write adds or moves.
-func (v review) backendsOfNewListeners(c *call) (notices []spec.Fault) {
+func (v writeReview) backendsOfNewListeners(c *call) (notices []spec.Fault) {
 	set := listenerSet{names: map[string]string{}}
 	for _, key := range v.changed {
 		if entry, there := v.after.Get(key); there && kv.Under(plan.ListenerPrefix, key) {

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"slices"
 
-	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/review"
 	"grapevine/kv"
 )
 
 // reviewElsewhere asks the nodes with other files about both branches of a write. It returns an error if the request's token
 // may not write it together with their files.
-func (a *API) reviewElsewhere(c *call, view kv.View, t kv.Txn) (reports []reviewing.Report, err error) {
+func (a *API) reviewElsewhere(c *call, view kv.View, t kv.Txn) (reports []review.Report, err error) {
 	if a.OtherFiles == nil || c.coversAll(t) != nil { // propose refuses it
 		return nil, nil
 	}
@@ -30,7 +30,7 @@ func (a *API) reviewElsewhere(c *call, view kv.View, t kv.Txn) (reports []review
 		case len(r.Intrusions) > 0:
 			f := r.Intrusions[0]
 			return nil, c.limited("it can't write %s, because on %s that %s", f.Key, r.Nodes, f.Problem).about(f.Key)
-		case r.Err != nil && !errors.Is(r.Err, reviewing.ErrTooManyFiles): // that would refuse all its writes for good
+		case r.Err != nil && !errors.Is(r.Err, review.ErrTooManyFiles): // that would refuse all its writes for good
 			return nil, fail(codeRefused, "the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
 		}
 	}
@@ -38,7 +38,7 @@ func (a *API) reviewElsewhere(c *call, view kv.View, t kv.Txn) (reports []review
 }
 
 // openedElsewhere returns the notices of other nodes about the changed keys, except those that this node has too.
-func openedElsewhere(c *call, reports []reviewing.Report, changed []kv.Key, own []spec.Fault) (notices []spec.Fault) {
+func openedElsewhere(c *call, reports []review.Report, changed []kv.Key, own []spec.Fault) (notices []spec.Fault) {
 	if len(changed) == 0 {
 		return nil
 	}

@@ -4,22 +4,22 @@ import (
 	"fmt"
 	"slices"
 
-	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/review"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 
-// review compares the store before and after a write with the states that nodes serve or will serve.
-type review struct {
-	reviewing.Node
+// writeReview compares the store before and after a write with the states that nodes serve or will serve.
+type writeReview struct {
+	review.Node
 	before, after kv.View
 	ops           []kv.Op
 	changed       []kv.Key // all keys of the revision, sorted
 }
 
 // pendingNotices returns what the canary and the undo that outlast the write admit beyond its result.
-func (v review) pendingNotices(c *call) (notices []spec.Fault) {
+func (v writeReview) pendingNotices(c *call) (notices []spec.Fault) {
 	for _, s := range rollout.States(v.before) {
 		if len(s.Pending) != 1 || v.ends(s.Pending[0].Kind) {
 			continue
@@ -37,12 +37,12 @@ func (v review) pendingNotices(c *call) (notices []spec.Fault) {
 	return notices
 }
 
-func (v review) changes(key kv.Key) bool {
+func (v writeReview) changes(key kv.Key) bool {
 	_, found := slices.BinarySearch(v.changed, key)
 	return found
 }
 
-func (v review) ends(kind rollout.Kind) bool { return v.changes(kind.Key()) }
+func (v writeReview) ends(kind rollout.Kind) bool { return v.changes(kind.Key()) }
 
 // withCondition returns the first notices about the values of a rollout, with the way to prevent them.
 func withCondition(notices []spec.Fault, kind rollout.Kind) []spec.Fault {
@@ -52,7 +52,7 @@ func withCondition(notices []spec.Fault, kind rollout.Kind) []spec.Fault {
 	}
 	notices = notices[:min(len(notices), maxFindings)]
 	for i := range notices {
-		notices[i].Problem = fmt.Sprintf("%s (%s; %s)", notices[i].Problem, reviewing.When(kind), remedy)
+		notices[i].Problem = fmt.Sprintf("%s (%s; %s)", notices[i].Problem, review.When(kind), remedy)
 	}
 	return notices
 }

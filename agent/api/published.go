@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 
 // published returns a notice for each route that stops hiding an announced one: by the write, by the end of a canary, or by the
 // undo that the write starts.
-func (v review) published(c *call) []spec.Fault {
+func (v writeReview) published(c *call) []spec.Fault {
 	notices := v.Table.Published(v.before, v.after)
 	if r := rollout.Canary.Read(v.before); r != nil && v.ends(r.Kind) {
 		for _, f := range v.Opened(rollout.State{Stored: v.before, Pending: []*rollout.Rollout{r}}.View(), v.after, r.Keys()) {
@@ -27,7 +27,7 @@ func (v review) published(c *call) []spec.Fault {
 }
 
 // opposite returns the changes that undo the write.
-func (v review) opposite() (changes []kv.Effect) {
+func (v writeReview) opposite() (changes []kv.Effect) {
 	for _, key := range changedKeys(v.changed) {
 		old, existed := v.before.Get(key)
 		changes = append(changes, kv.Effect{Entry: kv.Entry{Key: key, Value: old.Value}, Deleted: !existed})

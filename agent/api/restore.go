@@ -12,7 +12,7 @@ import (
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
-	"grapevine/internal/revocation"
+	"grapevine/internal/feature/revocation"
 	"grapevine/kv"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"grapevine/agent/access"
-	"grapevine/agent/internal/deciding"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/kv"
 )
 
@@ -79,10 +79,10 @@ func rolloutOperations() []operation {
 	}
 	return []operation{
 		show("showCanary", "/v1/canary", rollout.Canary, "The running canary with the figures of both groups of nodes"),
-		end("promoteCanary", "/v1/canary/promote", rollout.Canary, "Write the values of the canary for all nodes", byHand(deciding.Promotion)),
-		end("abortCanary", "/v1/canary/abort", rollout.Canary, "Discard the values of the canary", byHand(deciding.Abortion)),
+		end("promoteCanary", "/v1/canary/promote", rollout.Canary, "Write the values of the canary for all nodes", byHand(rolloutservice.Promotion)),
+		end("abortCanary", "/v1/canary/abort", rollout.Canary, "Discard the values of the canary", byHand(rolloutservice.Abortion)),
 		show("showUnconfirmed", "/v1/unconfirmed", rollout.Unconfirmed, "The change that waits for its confirmation"),
-		end("confirm", "/v1/confirm", rollout.Unconfirmed, "Keep the change that was written with confirmWithin", deciding.Confirmation),
+		end("confirm", "/v1/confirm", rollout.Unconfirmed, "Keep the change that was written with confirmWithin", rolloutservice.Confirmation),
 	}
 }
 

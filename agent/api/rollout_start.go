@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/internal/deciding"
-	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/review"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/kv"
 )
 
@@ -58,7 +58,7 @@ func changeParams() []param {
 type rolloutStart struct {
 	kind      rollout.Kind
 	record    rollout.Record
-	selection deciding.Selection
+	selection rolloutservice.Selection
 	notices   []spec.Fault
 }
 
@@ -98,7 +98,7 @@ func parseRollout(q query) (s *rolloutStart, err error) {
 	return s, s.parseLimits(q)
 }
 
-func parseSelection(text string) (s deciding.Selection, err error) {
+func parseSelection(text string) (s rolloutservice.Selection, err error) {
 	if number, is := strings.CutSuffix(text, "%"); is {
 		if s.Percent, err = strconv.ParseFloat(number, 64); err != nil || !(s.Percent > 0 && s.Percent < 100) {
 			return s, fail(codeBadRequest, "canary %.80q: a percentage must be above 0%% and below 100%%", text)
@@ -173,7 +173,7 @@ func (a *API) proposeRollout(c *call, s *rolloutStart, t kv.Txn, dryRun bool) (k
 		return kv.Result{}, fail(codeRefused, "this node can't start a canary or an unconfirmed change")
 	}
 	if n := len(t.Compare) + len(t.Then) + len(t.Else); n == kv.MaxTxnOps { // the record needs one more
-		return kv.Result{}, fail(codeTooLarge, "a change that can be undone has at most %d keys; divide it", deciding.MaxKeys)
+		return kv.Result{}, fail(codeTooLarge, "a change that can be undone has at most %d keys; divide it", rolloutservice.MaxKeys)
 	}
 	if a.Readable != nil {
 		if err := a.Readable(string(s.kind.Key()), spec.Newer{Level: rollout.Level}); err != nil {
@@ -208,7 +208,7 @@ func (a *API) proposeRollout(c *call, s *rolloutStart, t kv.Txn, dryRun bool) (k
 
 func (a *API) chooseNodes(c *call, s *rolloutStart, keys []kv.Key) (err error) {
 	for _, key := range keys {
-		if err := deciding.CheckKey(s.kind, key); err != nil {
+		if err := rolloutservice.CheckKey(s.kind, key); err != nil {
 			return err
 		}
 	}
@@ -291,7 +291,7 @@ func endOfCanary(before kv.View, ops []kv.Op, dryRun bool) string {
 	if dryRun {
 		is = "the running canary would be"
 	}
-	if result, err := reviewing.After(before, ops); err == nil {
+	if result, err := review.After(before, ops); err == nil {
 		if r := rollout.Canary.Read(before); r != nil && r.InEffect(result) {
 			return is + " promoted, because this write has all its values"
 		}
@@ -305,7 +305,7 @@ func (a *API) stillOpen(before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault
 	if a.Gateway != nil {
 		table = a.Gateway.Table()
 	}
-	result, _ := reviewing.After(before, ops) // the leader has accepted these operations
+	result, _ := review.After(before, ops) // the leader has accepted these operations
 	tightened := slices.DeleteFunc(slices.Clone(keys), func(key kv.Key) bool {
 		old, _ := before.Get(key)
 		next, _ := result.Get(key)

@@ -7,7 +7,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

@@ -10,8 +10,8 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/tunnel"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
-	"grapevine/internal/tail"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/tail"
 )
 
 type schemas map[string]any

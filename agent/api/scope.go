@@ -8,10 +8,10 @@ import (
 	"sync"
 
 	"grapevine/agent/access"
-	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/review"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 
@@ -48,7 +48,7 @@ func (a *API) checkScope(c *call, t kv.Txn) error {
 	}
 	current := a.Store.View()
 	for _, ops := range [][]kv.Op{t.Then, t.Else} {
-		candidate, err := reviewing.After(current, ops)
+		candidate, err := review.After(current, ops)
 		if err != nil {
 			return err
 		}
@@ -123,8 +123,8 @@ func (a *API) checkIntrusions(c *call, current, candidate kv.View, ops []kv.Op) 
 }
 
 // reviewer has the live table. Call it before a write, because a table that is ahead of a view has to be planned again.
-func (a *API) reviewer() reviewing.Node {
-	n := reviewing.Of(nil)
+func (a *API) reviewer() review.Node {
+	n := review.Of(nil)
 	if a.Gateway != nil {
 		n.Table = a.Gateway.Table()
 	}

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

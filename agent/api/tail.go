@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"grapevine/agent/access"
-	"grapevine/internal/tail"
+	"grapevine/internal/feature/tail"
 )
 
 func tailOperations() []operation {

@@ -3,20 +3,20 @@ package api
 import (
 	"slices"
 
-	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/review"
 	"grapevine/kv"
 )
 
 // opened returns the notices about what a write opens in any state. n and before are from before the write, and result
 // includes the keys of rollouts.
-func (a *API) opened(c *call, n reviewing.Node, before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
-	v := review{Node: n, before: before, ops: branchOf(t, result), changed: result.Changed}
+func (a *API) opened(c *call, n review.Node, before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
+	v := writeReview{Node: n, before: before, ops: branchOf(t, result), changed: result.Changed}
 	if !slices.ContainsFunc(v.ops, isForGateways) {
 		return nil
 	}
-	v.after, _ = reviewing.After(before, v.ops) // the leader has accepted these operations
+	v.after, _ = review.After(before, v.ops) // the leader has accepted these operations
 	return slices.Concat(v.published(c), v.pendingNotices(c), v.backendsOfNewListeners(c))
 }
 

@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // boundUnsent closes the connection if sent data is not acknowledged within bound (tcp(7), RFC 5482).

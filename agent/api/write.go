@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

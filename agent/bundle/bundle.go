@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 // Bundle collects the files of an archive. It is not safe for concurrent use.

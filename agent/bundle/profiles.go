@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // MaxProfile is the maximum duration of a CPU profile or an execution trace.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/internal/mask"
+	"grapevine/internal/base/mask"
 )
 
 const (

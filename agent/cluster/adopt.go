@@ -14,9 +14,9 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/progress"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/progress"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 

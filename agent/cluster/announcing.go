@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

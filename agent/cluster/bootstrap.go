@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/bootstrap"
+	"grapevine/internal/feature/bootstrap"
 )
 
 // openBootstrap sets n.forming if the node has Join.Expect.

@@ -12,8 +12,8 @@ import (
 	"grapevine/agent/events"
 	"grapevine/agent/identity"
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 )
 
 // Calls between nodes, in addition to those of packages calls, consensus (/peer/v1/), identity (/cluster/) and api (/v1/).

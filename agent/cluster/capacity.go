@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"grapevine/agent/api"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )

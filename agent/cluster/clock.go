@@ -15,8 +15,8 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 )
 
 // This file keeps Options.Clock at the cluster's time. The leader takes the median of the voters' wall clocks, and all

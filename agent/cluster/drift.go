@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

@@ -11,8 +11,8 @@ import (
 	"slices"
 
 	"grapevine/agent/api"
-	"grapevine/agent/internal/peer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/peer"
 	"grapevine/kv/consensus"
 )
 

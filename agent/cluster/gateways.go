@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
-	"grapevine/agent/internal/peer"
 	"grapevine/gateway/plan"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

@@ -13,9 +13,9 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/peer"
 	"grapevine/agent/secrets"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

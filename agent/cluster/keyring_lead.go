@@ -10,8 +10,8 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

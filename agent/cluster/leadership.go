@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/notify"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"

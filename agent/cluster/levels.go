@@ -10,7 +10,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv/gossip"
 )
 

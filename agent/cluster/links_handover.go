@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/agent/internal/peer"
+	"grapevine/internal/peer"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
 )

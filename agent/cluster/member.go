@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/peer"
 	"grapevine/agent/mux"
-	"grapevine/internal/bootstrap"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/bootstrap"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"

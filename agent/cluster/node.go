@@ -13,10 +13,10 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/peer"
 	"grapevine/agent/mux"
-	"grapevine/internal/bootstrap"
-	"grapevine/internal/clock"
+	"grapevine/internal/base/clock"
+	"grapevine/internal/feature/bootstrap"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 

@@ -15,7 +15,7 @@ import (
 	"grapevine/agent/jwks"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
-	"grapevine/internal/clock"
+	"grapevine/internal/base/clock"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/internal/calls"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 const purgeTimeout = 3 * time.Second

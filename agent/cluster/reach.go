@@ -8,7 +8,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/peer"
+	"grapevine/internal/peer"
 	"grapevine/kv/gossip"
 )
 

@@ -11,8 +11,8 @@ import (
 	"grapevine/agent/events"
 	"grapevine/agent/identity"
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/peer"
 	"grapevine/kv/gossip"
 )
 

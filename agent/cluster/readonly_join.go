@@ -7,7 +7,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv/gossip"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/internal/peer"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

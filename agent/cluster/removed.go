@@ -9,7 +9,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // removedEvery is how often a server without a leader asks whether it has been removed.

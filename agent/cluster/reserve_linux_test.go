@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // If the disk has no free byte, deleting the reserve makes room for writes. The reserve is created again

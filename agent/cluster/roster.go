@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"grapevine/agent/internal/peer"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
+	"grapevine/internal/peer"
 	"grapevine/kv/gossip"
 )
 

@@ -10,7 +10,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
 	"grapevine/gateway/spec"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/agent/internal/peer"
+	"grapevine/internal/peer"
 	"grapevine/kv/gossip"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"grapevine/agent/internal/calls"
-	"grapevine/internal/tail"
+	"grapevine/internal/feature/tail"
 )
 
 // AskTail asks another node for its live requests or recent failures. Nodes serve this from feature level 2.

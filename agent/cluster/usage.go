@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/agent/internal/calls"
-	"grapevine/internal/usage"
+	"grapevine/internal/feature/usage"
 )
 
 // usageTimeout limits a call with the counts of rate limits.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"

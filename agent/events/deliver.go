@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"grapevine/agent/events/webhook"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"grapevine/internal/fsync"
+	"grapevine/internal/base/fsync"
 )
 
 // load reads the journal's file. A damaged file does not prevent the start, because requests don't depend on events.

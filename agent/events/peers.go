@@ -7,7 +7,7 @@ import (
 	"time"
 	"unique"
 
-	"grapevine/agent/internal/peer"
+	"grapevine/internal/peer"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"grapevine/agent/events/webhook"
-	"grapevine/internal/clock"
+	"grapevine/internal/base/clock"
 )
 
 // Options configure a Recorder. The functions may be called concurrently.

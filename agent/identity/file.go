@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 
-	"grapevine/internal/fsync"
+	"grapevine/internal/base/fsync"
 	"grapevine/kv"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestOpenReturnsSavedIdentity(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv/memnet"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"grapevine/internal/clock"
+	"grapevine/internal/base/clock"
 	"grapevine/kv"
 )
 

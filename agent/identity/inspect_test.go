@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestInspectTellsWhatIsThere(t *testing.T) {

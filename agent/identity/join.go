@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // Waits between the rounds of a join, and the time limit for one seed.

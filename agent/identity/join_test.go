@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestJoinAsEdgeAndAsVoter(t *testing.T) {

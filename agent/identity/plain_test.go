@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // insecure returns a voter and an edge of a cluster without TLS.

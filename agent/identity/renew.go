@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

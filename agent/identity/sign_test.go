@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func newToken(t testing.TB, o identity.TokenOptions) (identity.Token, identity.TokenRecord) {

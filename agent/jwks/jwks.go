@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"grapevine/gateway/keyset"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

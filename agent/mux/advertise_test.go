@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"grapevine/agent/mux"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestFindAdvertisedAddress(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"grapevine/agent/identity"
 	"grapevine/agent/mux"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv/memnet"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"grapevine/internal/progress"
+	"grapevine/internal/base/progress"
 )
 
 type conn struct {

@@ -17,7 +17,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 	"grapevine/kv"
 )
 

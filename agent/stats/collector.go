@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/agent/internal/peer"
 	"grapevine/gateway"
 	"grapevine/gateway/health"
+	"grapevine/internal/peer"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"grapevine/gateway/trace"
-	"grapevine/internal/outbound"
+	"grapevine/internal/base/outbound"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"grapevine/gateway/trace"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // scripted is a collector without a network, so that tests can fake the time.

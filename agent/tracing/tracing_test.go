@@ -21,7 +21,7 @@ import (
 
 	"grapevine/agent/tracing"
 	"grapevine/gateway/trace"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

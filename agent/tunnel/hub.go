@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"grapevine/gateway/tunneled"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

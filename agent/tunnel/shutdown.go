@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // moveTimeout limits a shutdown while an instance has not moved to another node. New requests for this instance wait

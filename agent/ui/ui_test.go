@@ -12,7 +12,7 @@ import (
 	"grapevine/agent/ui"
 	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/npm"
+	"grapevine/internal/testing/npm"
 )
 
 var browserTests = os.DirFS("testdata/browser")

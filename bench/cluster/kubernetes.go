@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/kubetest"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/testing/kubetest"
 )
 
 const (

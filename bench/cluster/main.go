@@ -36,7 +36,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/kubetest"
+	"grapevine/internal/testing/kubetest"
 )
 
 type options struct {

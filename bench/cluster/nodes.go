@@ -18,7 +18,7 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/agent/identity"
 	"grapevine/gateway"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 type process struct {

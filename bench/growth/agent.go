@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const anyPort = "127.0.0.1:0"

@@ -21,7 +21,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 var objectColumns = []string{"objects", "number", "until ready", "its CPU time", "memory", "CPU time while idle", "for a request", "for a scrape", "one more is served after", "its CPU time"}

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/dockertest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/dockertest"
+	"grapevine/internal/testing/testutil"
 )
 
 // agent announce --docker announces a container that has labels. The gateway then forwards requests to the container.

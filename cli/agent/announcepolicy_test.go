@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // stream is a connection that announces an instance.

@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 func testS3(a *app) {

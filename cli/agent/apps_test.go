@@ -12,8 +12,8 @@ import (
 	"github.com/rogpeppe/go-internal/diff"
 
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // TestApps lets real clients use real servers, first directly and then through the gateway, and compares what they

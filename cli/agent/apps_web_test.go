@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 
-	"grapevine/internal/npm"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/npm"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 func testGunicorn(a *app) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // badInput is a command that must fail, and its expected error.

@@ -18,7 +18,7 @@ import (
 	"github.com/coder/websocket"
 
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/npm"
+	"grapevine/internal/testing/npm"
 )
 
 // TestBrowser runs the tests in testdata/browser, which send requests to the gateway from a real browser. The expected

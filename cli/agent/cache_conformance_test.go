@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/npm"
-	"grapevine/internal/porttest"
+	"grapevine/internal/testing/npm"
+	"grapevine/internal/testing/porttest"
 )
 
 // cacheFailures are the required and optimal tests of http-cache-tests that fail, by reason.

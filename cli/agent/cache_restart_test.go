@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // A node misses a purge, and the only node that has it is killed right after it has confirmed it.

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // fetchCached returns the body and the Cache-Status of a response with the status 200.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // chaosFaults are the faults of voters. Each also does what an operator would do about it. n and other are the voters

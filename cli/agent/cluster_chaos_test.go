@@ -22,8 +22,8 @@ import (
 	"time"
 
 	"grapevine/announce"
-	"grapevine/internal/sleep"
-	"grapevine/internal/testutil"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/testing/testutil"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // The routes of TestClusterChaos: to an address, through tunnels, and with a limit for all nodes.

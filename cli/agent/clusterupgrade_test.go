@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"grapevine/cli/released"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // A cluster of an earlier release is upgraded node by node. HAProxy and nginx forward requests to the cluster, with the

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // image is the container image that the last stage of the Dockerfile describes.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // An operator promotes nodes that are dead, and removes one whose host is back with a new disk. The short forms are

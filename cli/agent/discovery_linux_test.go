@@ -18,11 +18,11 @@ import (
 
 	"grapevine/cli/programs"
 	"grapevine/cli/released"
-	"grapevine/internal/consultest"
-	"grapevine/internal/dnsmasqtest"
-	"grapevine/internal/kubetest"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/consultest"
+	"grapevine/internal/testing/dnsmasqtest"
+	"grapevine/internal/testing/kubetest"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 const discoveringRoute = `{"path":"/warehouse/{**rest}","cluster":"warehouse"}`

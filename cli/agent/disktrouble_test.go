@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // batches is the number of batches that the test writes. Each has 1,000 keys of 1 KB.

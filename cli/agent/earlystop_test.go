@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // An agent that is still reading its files exits immediately after a signal.

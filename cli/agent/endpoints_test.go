@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"grapevine/cli/released"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // announceLargeService announces a route with 1,000 open endpoints and a protected one. Its list of endpoints and

@@ -15,7 +15,7 @@ import (
 
 	"grapevine/agent/events"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // eventReceiver is a webhook.

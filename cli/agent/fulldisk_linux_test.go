@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // The disks of a cluster become full. First the leader's disk, so that another node becomes the leader. When all

@@ -17,8 +17,8 @@ import (
 	"testing"
 
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // clusterTimeout is the timeout for elections and for starting nodes.

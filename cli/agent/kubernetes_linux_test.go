@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/kubetest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/kubetest"
+	"grapevine/internal/testing/testutil"
 )
 
 func ingressTo(name, path, service string) string {

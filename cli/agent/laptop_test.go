@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/porttest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
 )
 
 // The script of make run serves its route from the echo backends, and leaves no process behind.

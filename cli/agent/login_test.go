@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"grapevine/gateway/keyset/oidctest"
-	"grapevine/internal/glewlwydtest"
-	"grapevine/internal/npm"
+	"grapevine/internal/testing/glewlwydtest"
+	"grapevine/internal/testing/npm"
 )
 
 // Users log in with Chromium at real providers, through a cluster of three nodes. The settings are those of

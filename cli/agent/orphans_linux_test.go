@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 
 	"golang.org/x/sys/unix"
 )

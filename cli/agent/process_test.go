@@ -18,7 +18,7 @@ import (
 
 	"grapevine/cli"
 	"grapevine/cli/programs"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // waitTimeout is the timeout for events that normally happen immediately.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // behaving is a backend whose behaviour can be changed. It counts requests by method.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/systemd/sdtest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/sdtest"
+	"grapevine/internal/testing/testutil"
 )
 
 // A node restarts several times while clients send requests. systemd keeps the node's listening socket open. Even

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // workers is the number of clients. Each sends one request at a time.

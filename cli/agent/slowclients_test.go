@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // slowClients is the number of connections of slow clients.

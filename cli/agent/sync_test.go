@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // strace returns a command that runs the agent under strace. It skips the test if that is not possible.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/systemd/sdtest"
+	"grapevine/internal/testing/sdtest"
 )
 
 // The agent gets a listening socket that systemd has opened for a .socket unit. It also responds to a client that

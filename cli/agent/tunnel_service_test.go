@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 
 	"github.com/coder/websocket"
 	"google.golang.org/grpc"

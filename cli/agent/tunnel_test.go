@@ -21,7 +21,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/announce"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // The cases run one after another in the same cluster.

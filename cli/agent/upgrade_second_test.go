@@ -10,7 +10,7 @@ import (
 
 	"grapevine/cli/released"
 	"grapevine/gateway/certs/certstest"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // A node of the second release stores values that new writes can't have any more. It forms a cluster with a node of

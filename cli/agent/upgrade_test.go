@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"grapevine/cli/released"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // token creates a join token for a role.

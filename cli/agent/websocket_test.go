@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 
 	"github.com/coder/websocket"
 )

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // Commit is the commit of the first release.

@@ -1,5 +1,5 @@
 // Package kubernetes has the official conformance suite of Gateway API. `make conformance-kubernetes` compiles it, and
-// internal/kubetest/conformance runs it.
+// internal/testing/kubetest/conformance runs it.
 package kubernetes
 
 import (

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"grapevine/cli/programs"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestMain(m *testing.M) {

@@ -11,7 +11,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/trace"
-	"grapevine/internal/escape"
+	"grapevine/internal/base/escape"
 )
 
 // field is a possible field of a line. write appends its JSON value.

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/internal/bom"
+	"grapevine/internal/base/bom"
 )
 
 // Types of PEM blocks (RFC 7468).

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // sketch returns a certificate that has only what a Store reads.

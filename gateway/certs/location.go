@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/internal/bom"
+	"grapevine/internal/base/bom"
 )
 
 // Location contains the paths of certificate files. Either Cert or Directory is set.

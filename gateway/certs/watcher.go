@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // watchEvery is the interval at which a Watcher reads its files. It compares their contents, because a changed

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/cache"
+	"grapevine/internal/base/cache"
 )
 
 const (

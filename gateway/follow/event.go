@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/sse"
+	"grapevine/internal/base/sse"
 	"grapevine/kv"
 )
 

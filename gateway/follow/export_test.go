@@ -6,7 +6,7 @@ import (
 	"net"
 
 	"grapevine/announce/reach"
-	"grapevine/internal/sse"
+	"grapevine/internal/base/sse"
 	"grapevine/kv"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"grapevine/announce/reach"
-	"grapevine/internal/sse"
+	"grapevine/internal/base/sse"
 	"grapevine/kv"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/follow"
-	"grapevine/internal/sse"
+	"grapevine/internal/base/sse"
 	"grapevine/kv"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"grapevine/gateway/endpoints"
-	"grapevine/internal/discovery/lists"
-	"grapevine/internal/sse"
+	"grapevine/internal/base/sse"
+	"grapevine/internal/feature/discovery/lists"
 	"grapevine/kv"
 )
 

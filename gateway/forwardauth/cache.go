@@ -10,7 +10,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/trace"
-	"grapevine/internal/cache"
+	"grapevine/internal/base/cache"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/rawtarget"
+	"grapevine/internal/base/rawtarget"
 )
 
 // Dial connects to a destination. For https, this includes the TLS handshake. It returns when ctx ends.

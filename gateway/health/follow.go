@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // Follow exchanges check results with the peers until ctx ends. Without peers it returns at once. Call it once.

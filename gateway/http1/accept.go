@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // Pauses after failed accepts. Each is twice as long as the previous one.

@@ -11,7 +11,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // scripted is a net.Listener for tests. Accept returns the next connection or error from the channel script, or

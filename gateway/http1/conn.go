@@ -11,7 +11,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1/epoll"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // States of a connection.

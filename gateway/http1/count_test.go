@@ -9,7 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // counts receives the numbers of body bytes.

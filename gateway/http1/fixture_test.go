@@ -18,7 +18,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 func TestMain(m *testing.M) {

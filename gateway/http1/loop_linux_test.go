@@ -19,7 +19,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // The other tests of the package, with the hostile requests, also pass if each connection begins in a loop.

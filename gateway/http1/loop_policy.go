@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway/http1/loop"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // Joining and leaving a loop is expensive compared with what the loop saves on one request. So a connection joins

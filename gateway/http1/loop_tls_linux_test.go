@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // Requests that arrive together wait inside crypto/tls, where no event reports them. One of the bursts crosses the

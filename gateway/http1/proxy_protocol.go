@@ -14,7 +14,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // A PROXY protocol header precedes everything else on a connection, including the TLS handshake. It is read

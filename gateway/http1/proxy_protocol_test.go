@@ -14,7 +14,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // proxyHeader returns a header for a client with the given IP address and port 4000.

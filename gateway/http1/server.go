@@ -15,9 +15,9 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/inflight"
-	"grapevine/internal/notify"
-	"grapevine/internal/sleep"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/socket"
 )
 
 // Defaults for fields of Server that are zero.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 const (

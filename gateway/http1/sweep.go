@@ -3,7 +3,7 @@ package http1
 import (
 	"time"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // sweepEvery is the interval of the sweeper's rounds. It notices in the second round at the latest that a client

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"grapevine/gateway/http1/batch"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // errUnusable means that an idle link has received data or has ended, and that nothing was sent on it.

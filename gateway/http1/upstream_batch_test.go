@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/http1"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // Concurrent requests skip the connections that have received data or have ended. Each request is sent once, and gets

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // copyProgress checks the progress of bytes that the kernel copies from a link to a client, since no read reports them.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // A destination that receives Expect decides by the head alone whether it gets the body.

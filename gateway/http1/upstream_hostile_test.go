@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // hostileResponse is a response that readers may interpret differently. The result is a failed phase, a complete

@@ -11,7 +11,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1/loop"
 	"grapevine/gateway/internal/tlsconn"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // Special values of link.due. The negative values are final: the goroutine that sets one of them closes the

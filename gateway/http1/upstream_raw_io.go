@@ -6,7 +6,7 @@ import (
 
 	"grapevine/gateway/http1/batch"
 	"grapevine/gateway/internal/tlsconn"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // rawIO is the state of sendAndRead and read while they use the link's descriptor.

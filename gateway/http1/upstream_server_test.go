@@ -10,7 +10,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // gatewayTo returns the address of a server that forwards to an upstream, both from this package.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/http1"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // numbers returns n bytes that are different at each position.

@@ -12,7 +12,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // Every timeout ends its wait in time: not early, and at most two rounds of the sweeper late.

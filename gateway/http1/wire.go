@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"grapevine/gateway/http1/batch"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 const (

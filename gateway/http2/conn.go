@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"grapevine/gateway/internal/inflight"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // conn is a client's connection. One goroutine reads from it, see serve. The goroutines of its requests write to it.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 const (

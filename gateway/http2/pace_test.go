@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 // A reader without credit lets a goroutine run first whose data has arrived, although the runtime has not noticed that yet.

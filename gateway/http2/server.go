@@ -15,7 +15,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // DefaultMaxStreams is the default for Server.MaxStreams.

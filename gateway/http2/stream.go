@@ -9,7 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
-	"grapevine/internal/reqctx"
+	"grapevine/internal/base/reqctx"
 )
 
 // stream is a request and its response. Its method run calls the handler and sends the response, in a goroutine

@@ -13,7 +13,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // Errors that an *exchange.AttemptError of an Upstream may wrap.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 const (

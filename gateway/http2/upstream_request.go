@@ -13,7 +13,7 @@ import (
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
 	"grapevine/gateway/internal/inflight"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

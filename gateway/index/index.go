@@ -3,7 +3,7 @@ package index
 import (
 	"iter"
 
-	"grapevine/internal/btree"
+	"grapevine/internal/base/btree"
 )
 
 // Map is a persistent map, sorted by key. A changed map shares its unchanged parts with the original, so a

@@ -20,7 +20,7 @@ import (
 	"github.com/MicahParks/jwkset"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/outbound"
+	"grapevine/internal/base/outbound"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

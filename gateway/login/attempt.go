@@ -16,7 +16,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
-	"grapevine/internal/rawtarget"
+	"grapevine/internal/base/rawtarget"
 )
 
 // attempt is what the callback needs to complete a login. Each login has a cookie of its own, so that several tabs can

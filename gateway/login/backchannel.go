@@ -12,8 +12,8 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
-	"grapevine/internal/revocation"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/feature/revocation"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 // protocolClaims are claims of an ID token that only its verification needs.

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 
-	"grapevine/internal/revocation"
+	"grapevine/internal/feature/revocation"
 )
 
 // Cluster is what sessions need of the other nodes.

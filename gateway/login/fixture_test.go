@@ -26,7 +26,7 @@ import (
 	"grapevine/gateway/login/logintest"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/stdhttp"
-	"grapevine/internal/revocation"
+	"grapevine/internal/feature/revocation"
 )
 
 const (

@@ -21,7 +21,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
-	"grapevine/internal/revocation"
+	"grapevine/internal/feature/revocation"
 )
 
 // Verifier verifies ID tokens.

@@ -4,7 +4,7 @@ import (
 	"crypto/sha256"
 	"time"
 
-	"grapevine/internal/cache"
+	"grapevine/internal/base/cache"
 )
 
 // maxOpened is the maximum total length of the cookies whose sessions are remembered, in bytes. The decoded claims take

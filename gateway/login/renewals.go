@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/cache"
+	"grapevine/internal/base/cache"
 )
 
 // outcome is what is known about a session.

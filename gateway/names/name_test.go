@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"grapevine/gateway/names"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strconv"
 
-	"grapevine/internal/yamltext"
+	"grapevine/internal/base/yamltext"
 )
 
 var yamlStyle = yamltext.Style{Scalar: yamlScalar, Expand: decoded}

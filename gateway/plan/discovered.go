@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/discovery/lists"
+	"grapevine/internal/feature/discovery/lists"
 )
 
 // Discovery is what a node knows about the service that a cluster discovers. It is immutable.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/secrettext"
 )
 
 // eventsKey is the key of the section whose webhooks refer to secrets and certificate authorities.

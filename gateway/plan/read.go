@@ -12,7 +12,7 @@ import (
 
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/spec"
-	"grapevine/internal/discovery/lists"
+	"grapevine/internal/feature/discovery/lists"
 	"grapevine/kv"
 )
 

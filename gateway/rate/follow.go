@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // realmsSince is the first feature level whose nodes include the realm of a caller in the keys of shared counts.

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
-	"grapevine/internal/usage"
+	"grapevine/internal/feature/usage"
 )
 
 // Policies are the named rate limits that routes use. If several routes use the same rate limit, their requests are

@@ -7,7 +7,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
-	"grapevine/internal/usage"
+	"grapevine/internal/feature/usage"
 )
 
 // together counts the requests of each caller on all nodes together.

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
-	"grapevine/internal/mask"
+	"grapevine/internal/base/mask"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestDiscover(t *testing.T) {

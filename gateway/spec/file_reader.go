@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 // fileReader collects the sections of all inputs, and then decodes each.

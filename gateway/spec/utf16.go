@@ -5,7 +5,7 @@ import (
 	"errors"
 	"unicode/utf8"
 
-	"grapevine/internal/bom"
+	"grapevine/internal/base/bom"
 )
 
 // asUTF8 returns the text in UTF-8, without a byte order mark. It converts UTF-16 if

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 // variable matches ${NAME} and ${NAME:-default}. With another $ in front, as in

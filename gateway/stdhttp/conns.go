@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // conns holds the open connections of an upstream, because a transport doesn't expose its own.

@@ -11,7 +11,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/inflight"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // An HTTP/2 server can refuse a stream, for example because too many streams are open, or because it is closing

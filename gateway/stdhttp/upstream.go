@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/rawtarget"
+	"grapevine/internal/base/rawtarget"
 )
 
 const (

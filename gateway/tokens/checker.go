@@ -15,8 +15,8 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
-	"grapevine/internal/revocation"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/secrettext"
+	"grapevine/internal/feature/revocation"
 )
 
 // Keys has the newest keys of the providers.

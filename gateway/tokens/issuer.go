@@ -12,7 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
-	"grapevine/internal/revocation"
+	"grapevine/internal/feature/revocation"
 )
 
 // refreshTimeout is the longest time that a request waits for new keys.

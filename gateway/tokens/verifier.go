@@ -16,8 +16,8 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
-	"grapevine/internal/cache"
-	"grapevine/internal/revocation"
+	"grapevine/internal/base/cache"
+	"grapevine/internal/feature/revocation"
 )
 
 // maxToken is the maximum length of a token, in bytes. Tokens of usual providers have less than 4 KB.

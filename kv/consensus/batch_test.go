@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )

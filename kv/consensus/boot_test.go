@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/memnet"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // maxTransferTries is the number of attempts. If the first server can't take over, another one may.

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	bolt "go.etcd.io/bbolt"
 
-	"grapevine/internal/fsync"
+	"grapevine/internal/base/fsync"
 	"grapevine/kv"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 	"grapevine/kv"
 )
 

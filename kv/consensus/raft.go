@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 	"grapevine/kv"
 )
 

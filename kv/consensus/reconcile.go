@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"grapevine/internal/fsync"
+	"grapevine/internal/base/fsync"
 	"grapevine/kv"
 )
 

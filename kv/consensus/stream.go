@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"grapevine/internal/progress"
+	"grapevine/internal/base/progress"
 )
 
 // Dial connects to another node for one purpose: raft's connections, or calls.

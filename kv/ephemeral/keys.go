@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 	"grapevine/kv/keypath"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

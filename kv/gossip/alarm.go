@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 	"grapevine/kv"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"grapevine/internal/testutil"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )

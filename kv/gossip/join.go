@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv/codec"
 )
 

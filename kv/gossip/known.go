@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // Nodes that are gone stay in the list of members for a limited time and up to a maximum number. Serf keeps

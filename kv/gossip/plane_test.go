@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 	"grapevine/kv"
 	"grapevine/kv/codec"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // pullFunc pulls from a member, and calls onData whenever data arrives.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // A read-only member relays no changes of planes, so it is in no tree. It connects to a few other members, its feeders,

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // backlog is the number of connections that may wait for Accept; more are refused.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // Network connects hosts. A new one has no delay and loses nothing.

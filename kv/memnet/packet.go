@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // Limits of packets.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // window is the maximum number of unread bytes in one direction, including those in transit and in the send

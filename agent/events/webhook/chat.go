@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"grapevine/internal/escape"
+	"grapevine/internal/base/escape"
 )
 
 // Chat is the message format of a chat service.

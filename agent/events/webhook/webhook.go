@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/outbound"
+	"grapevine/internal/base/outbound"
 )
 
 // Target describes a receiver. Only URL is required.

@@ -5,15 +5,15 @@ import (
 	"encoding/json"
 
 	"grapevine/agent/events"
-	"grapevine/agent/internal/deciding"
-	"grapevine/agent/internal/peer"
-	"grapevine/agent/internal/reviewing"
 	"grapevine/agent/jwks"
 	"grapevine/agent/stats"
-	"grapevine/internal/purge"
-	"grapevine/internal/rollout"
-	"grapevine/internal/tail"
-	"grapevine/internal/usage"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/review"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/feature/tail"
+	"grapevine/internal/feature/usage"
+	"grapevine/internal/peer"
 )
 
 // LogoutToken is a provider's logout token that a read-only edge has received.
@@ -35,9 +35,9 @@ var (
 	Invalidations = peer.Post[purge.Batch, peer.None]("/node/invalidations") // from feature level 3
 
 	Canary         = peer.Post[rollout.Question, rollout.Report]("/node/canary")
-	CanaryProgress = peer.Get[deciding.Progress]("/node/canary/progress")
+	CanaryProgress = peer.Get[rolloutservice.Progress]("/node/canary/progress")
 
-	Review = peer.Post[reviewing.Question, reviewing.Answer]("/node/review") // of feature level 3
+	Review = peer.Post[review.Question, review.Answer]("/node/review") // of feature level 3
 
 	Usage     = peer.Post[usage.Report, peer.None]("/node/usage")
 	UsagePage = peer.Post[usage.Query, usage.Page]("/node/usage/page")

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"grapevine/gateway/http1"
-	sockets "grapevine/internal/socket"
+	sockets "grapevine/internal/base/socket"
 )
 
 // The methods in this file apply those of http1.Server to the servers of all listeners, including removed ones that

@@ -14,9 +14,9 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/spec"
-	"grapevine/internal/sleep"
-	sockets "grapevine/internal/socket"
-	"grapevine/internal/systemd"
+	"grapevine/internal/base/sleep"
+	sockets "grapevine/internal/base/socket"
+	"grapevine/internal/base/systemd"
 )
 
 // retryEvery is the time between attempts to open a listener whose address was in use.

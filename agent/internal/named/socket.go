@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"grapevine/gateway"
-	"grapevine/internal/systemd"
+	"grapevine/internal/base/systemd"
 )
 
 // socket stays open while any listener has its address, so that a new name or scheme loses no connection.

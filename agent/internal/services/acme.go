@@ -14,7 +14,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/secrettext"
 	"grapevine/kv"
 )
 

@@ -6,17 +6,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/events"
-	"grapevine/agent/internal/discovering"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/discovery/discoveryservice"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 
 // discoveryService watches the services that clusters discover.
 func (s *Set) discoveryService() service {
-	s.discovery = discovering.New(discovering.Options{
+	s.discovery = discoveryservice.New(discoveryservice.Options{
 		Node: kv.OwnerID(s.o.ID), Store: s.o.Store, Open: s.env.OpenSource, Gateways: s.gatewayIDs, Refuses: s.env.IsNamedListener, Logger: s.o.Logger,
 	})
 	if s.readOnly() { // other nodes would accept no list from it
@@ -93,7 +93,7 @@ func (s *Set) discoveryAlarms() []string {
 }
 
 // summarizeDiscovery returns alarms in the format one for the first problems, and in the format all if there are more.
-func summarizeDiscovery(problems []discovering.Problem, one, all string) (alarms []string) {
+func summarizeDiscovery(problems []discoveryservice.Problem, one, all string) (alarms []string) {
 	counts := map[string]int{}
 	for _, p := range problems {
 		if counts[p.Source]++; counts[p.Source] <= maxDiscoveryAlarms {
@@ -116,7 +116,7 @@ func (s *Set) discoveryProblems() (problems []events.Problem) {
 }
 
 // discoveryMetrics collects the metrics about sources that fail.
-type discoveryMetrics struct{ watcher *discovering.Watcher }
+type discoveryMetrics struct{ watcher *discoveryservice.Watcher }
 
 var (
 	failingDiscoveries = prometheus.NewDesc("grapevine_discovery_failing_clusters",

@@ -11,11 +11,11 @@ import (
 	"grapevine/agent/events"
 	"grapevine/agent/events/webhook"
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/secrettext"
+	"grapevine/internal/peer"
 )
 
 // eventService records when problems begin and end, and sends these events to webhooks.

@@ -7,8 +7,8 @@ import (
 
 	"grapevine/agent/cluster"
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/peer"
 )
 
 // invalidationService brings what writes remove from the response cache to the other gateways, for cache.invalidateAllNodes.

@@ -8,9 +8,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
 	"grapevine/agent/jwks"
 	"grapevine/gateway/keyset"
+	"grapevine/internal/peer"
 )
 
 // keySetService keeps the public keys of token issuers up to date.

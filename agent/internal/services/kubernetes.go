@@ -7,10 +7,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/events"
-	"grapevine/agent/internal/controller"
-	"grapevine/internal/kube"
-	"grapevine/internal/kuberoutes"
-	"grapevine/internal/kuberoutes/all"
+	"grapevine/internal/feature/kubernetes/controller"
+	"grapevine/internal/feature/kubernetes/kube"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/internal/feature/kubernetes/kuberoutes/all"
 	"grapevine/kv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"grapevine/agent/cluster"
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/peer"
 )
 
 // purgeService brings purges of the response cache to all gateways.

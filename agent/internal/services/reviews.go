@@ -5,21 +5,21 @@ import (
 	"sync"
 
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
-	"grapevine/agent/internal/reviewing"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/review"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 
-func (s *Set) reviewer() reviewing.Node { return reviewing.Of(s.gateway) }
+func (s *Set) reviewer() review.Node { return review.Of(s.gateway) }
 
 // OtherFiles returns the way to the nodes with other files, or nil if the node is in no cluster.
-func (s *Set) OtherFiles() *reviewing.Others {
+func (s *Set) OtherFiles() *review.Others {
 	if s.cluster == nil {
 		return nil
 	}
-	return &reviewing.Others{ID: kv.OwnerID(s.o.ID), Ask: s.cluster.AskReview, Departed: &s.departed, Gateways: func() map[kv.OwnerID]string {
+	return &review.Others{ID: kv.OwnerID(s.o.ID), Ask: s.cluster.AskReview, Departed: &s.departed, Gateways: func() map[kv.OwnerID]string {
 		names := map[kv.OwnerID]string{}
 		nodes, _ := s.cluster.Gateways()
 		for _, node := range nodes {
@@ -52,7 +52,7 @@ func (s *Set) reviewService() service {
 			}
 		},
 		register: func(r *peer.Router) {
-			calls.Review.Register(r, func(_ context.Context, q reviewing.Question) (reviewing.Answer, error) {
+			calls.Review.Register(r, func(_ context.Context, q review.Question) (review.Answer, error) {
 				return s.reviewer().Answer(s.o.Store.View(), q)
 			})
 		},
@@ -65,7 +65,7 @@ func (s *Set) tellFiles(ctx context.Context, swapped <-chan struct{}) error {
 	if err != nil {
 		return err
 	}
-	key := kv.Key(reviewing.FilesPrefix + s.o.ID)
+	key := kv.Key(review.FilesPrefix + s.o.ID)
 	for told := (*spec.File)(nil); ; {
 		select {
 		case <-ctx.Done():
@@ -77,7 +77,7 @@ func (s *Set) tellFiles(ctx context.Context, swapped <-chan struct{}) error {
 			continue
 		}
 		told = file
-		if digest := reviewing.Digest(file); digest == "" {
+		if digest := review.Digest(file); digest == "" {
 			err = own.Withdraw(key)
 		} else {
 			err = own.Put(key, []byte(digest))

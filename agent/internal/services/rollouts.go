@@ -6,16 +6,16 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/deciding"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 
 // newDecider is called before the node has a gateway or a cluster, because the log needs it from its first write on.
-func (s *Set) newDecider() *deciding.Decider {
+func (s *Set) newDecider() *rolloutservice.Decider {
 	link := func() cluster.CanaryLink { return cluster.CanaryLink{Node: s.cluster} }
-	return deciding.New(deciding.Options{
+	return rolloutservice.New(rolloutservice.Options{
 		Name: s.o.Name, Store: s.o.Store, Logger: s.o.Logger, Leads: s.leads, Now: s.Clock.Now, KnowsTime: s.knowsTime,
 		Check: func(current, candidate kv.View) error {
 			if s.cluster == nil {
@@ -25,7 +25,7 @@ func (s *Set) newDecider() *deciding.Decider {
 		},
 		Review:  s.reviewer,
 		Propose: func(ctx context.Context, t kv.Txn) (kv.Result, error) { return s.env.Propose(ctx, t) },
-		Members: func() []deciding.Member {
+		Members: func() []rolloutservice.Member {
 			if s.cluster == nil {
 				return nil
 			}
@@ -37,7 +37,7 @@ func (s *Set) newDecider() *deciding.Decider {
 			}
 			return link().Ask(ctx, node, q)
 		},
-		AskProgress: func(ctx context.Context, node string) (deciding.Progress, error) {
+		AskProgress: func(ctx context.Context, node string) (rolloutservice.Progress, error) {
 			return link().AskProgress(ctx, node)
 		},
 	})
@@ -49,7 +49,9 @@ func (s *Set) rolloutService() service {
 		run: s.Rollouts.Run,
 		register: func(r *peer.Router) {
 			calls.Canary.Register(r, s.reportOnCanary)
-			calls.CanaryProgress.Register(r, func(context.Context, peer.None) (deciding.Progress, error) { return s.Rollouts.LocalProgress(), nil })
+			calls.CanaryProgress.Register(r, func(context.Context, peer.None) (rolloutservice.Progress, error) {
+				return s.Rollouts.LocalProgress(), nil
+			})
 		},
 	}
 }

@@ -16,11 +16,6 @@ import (
 	"grapevine/agent/acme"
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
-	"grapevine/agent/internal/controller"
-	"grapevine/agent/internal/deciding"
-	"grapevine/agent/internal/discovering"
-	"grapevine/agent/internal/peer"
-	"grapevine/agent/internal/reviewing"
 	"grapevine/agent/jwks"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
@@ -29,9 +24,14 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/replay"
-	"grapevine/internal/clock"
-	"grapevine/internal/purge"
-	"grapevine/internal/tail"
+	"grapevine/internal/base/clock"
+	"grapevine/internal/feature/discovery/discoveryservice"
+	"grapevine/internal/feature/kubernetes/controller"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/review"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/feature/tail"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 
@@ -84,8 +84,8 @@ type Environment struct {
 	EventsFile string
 	// UsageFile keeps the counts of rate limits across restarts; "": they are only in memory.
 	UsageFile string
-	// OpenSource and IsNamedListener: see Open and Refuses in discovering.Options.
-	OpenSource      func(name string) (discovering.Source, error)
+	// OpenSource and IsNamedListener: see Open and Refuses in discoveryservice.Options.
+	OpenSource      func(name string) (discoveryservice.Source, error)
 	IsNamedListener func(netip.AddrPort) bool
 	// Controller is nil unless the node runs the Kubernetes controller.
 	Controller *controller.Settings
@@ -97,7 +97,7 @@ type Environment struct {
 type Set struct {
 	Clock    *clock.Clock
 	Tunnels  *tunnel.Hub
-	Rollouts *deciding.Decider
+	Rollouts *rolloutservice.Decider
 	// Start sets these fields. Keys is nil without a gateway.
 	Keys   *jwks.Manager
 	Stats  *stats.Collector
@@ -110,8 +110,8 @@ type Set struct {
 	gateway    *gateway.Gateway // nil if the node runs none
 	cluster    *cluster.Node    // nil if the node is in none
 	acme       *acme.Manager
-	discovery  *discovering.Watcher   // nil without a gateway
-	controller *controller.Controller // nil if it is off
+	discovery  *discoveryservice.Watcher // nil without a gateway
+	controller *controller.Controller    // nil if it is off
 	tracing    *tracing.Exporter
 	services   []service
 	// started is set when no field changes any more. The gateway may call its hooks earlier.
@@ -119,7 +119,7 @@ type Set struct {
 	stopEvents func(context.Context)
 	// invalidator is nil without a gateway or a cluster. The service for purges closes it.
 	invalidator *purge.Invalidator
-	departed    reviewing.Departures
+	departed    review.Departures
 }
 
 // New returns the services of a node. They do nothing until Start.

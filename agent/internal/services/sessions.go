@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
 	"grapevine/gateway/login"
-	"grapevine/internal/revocation"
+	"grapevine/internal/feature/revocation"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 

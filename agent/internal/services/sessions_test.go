@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/revocation"
+	"grapevine/internal/feature/revocation"
 	"grapevine/kv"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
 	"grapevine/agent/stats"
+	"grapevine/internal/peer"
 )
 
 // statsService collects statistics when somebody asks for them.

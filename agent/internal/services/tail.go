@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/tail"
+	"grapevine/internal/feature/tail"
+	"grapevine/internal/peer"
 )
 
 // tailService reports live requests and recent failures when somebody asks for them.

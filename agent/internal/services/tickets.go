@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/agent/secrets"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // ticketCheck is how often the period is checked, because the clock may be set.

@@ -9,7 +9,7 @@ import (
 	"grapevine/agent/tracing"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/secrettext"
 )
 
 // tracingService sends spans to an OpenTelemetry collector.

@@ -6,8 +6,8 @@ import (
 
 	"grapevine/agent/cluster"
 	"grapevine/agent/internal/calls"
-	"grapevine/agent/internal/peer"
-	"grapevine/internal/usage"
+	"grapevine/internal/feature/usage"
+	"grapevine/internal/peer"
 )
 
 // usageService shares the counts of rate limits for callers with other nodes, and keeps them across restarts.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 // NewRoot returns an empty tree for a file.

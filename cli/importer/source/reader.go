@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 // Options are the inputs of Convert other than files.

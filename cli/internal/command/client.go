@@ -21,8 +21,8 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/snapshot"
 	"grapevine/announce/reach"
-	"grapevine/internal/bounded"
-	"grapevine/internal/progress"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/progress"
 	"grapevine/kv"
 )
 

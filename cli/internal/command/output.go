@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/escape"
+	"grapevine/internal/base/escape"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"grapevine/agent/identity"
 	"grapevine/announce/reach"
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
-	"grapevine/internal/secrettext"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/secrettext"
 )
 
 // Session has what most commands need: the client of the agent, the output for data, and the one for messages.

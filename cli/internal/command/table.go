@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"grapevine/internal/escape"
+	"grapevine/internal/base/escape"
 )
 
 // Table is aligned text. Cells are never wrapped or truncated.

@@ -15,7 +15,7 @@ import (
 	"grapevine/agent/identity"
 	"grapevine/announce/reach"
 	"grapevine/gateway/certs"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 // secure applies the flags for TLS.

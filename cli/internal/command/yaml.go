@@ -10,7 +10,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"grapevine/internal/yamltext"
+	"grapevine/internal/base/yamltext"
 )
 
 // toYAML converts JSON to YAML, with the fields in their order. Package yaml leaves some texts unquoted that need

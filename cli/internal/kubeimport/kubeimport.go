@@ -16,9 +16,9 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
-	"grapevine/internal/kuberoutes"
-	"grapevine/internal/kuberoutes/all"
-	"grapevine/internal/kuberoutes/ingress"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/internal/feature/kubernetes/kuberoutes/all"
+	"grapevine/internal/feature/kubernetes/kuberoutes/ingress"
 )
 
 // exampleAddresses stand for --kubernetes-addresses. They are reserved for documentation (RFC 5737).

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
-	"grapevine/internal/bounded"
+	"grapevine/internal/base/bounded"
 )
 
 const (

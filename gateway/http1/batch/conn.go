@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // Result is what has happened to a request. After any result but Sent, the connection must not be used again.

@@ -3,7 +3,7 @@ package batch
 import (
 	"sync"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // Writer writes the responses of one connection in batches, one at a time. The zero value is ready for use.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"grapevine/gateway/http1/epoll"
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 const (

@@ -1,6 +1,6 @@
 package loop
 
-import "grapevine/internal/socket"
+import "grapevine/internal/base/socket"
 
 // rawIO reads and writes sockets that other goroutines may close at any time. The descriptor stays open during each
 // call. Otherwise, a new connection could reuse its number and receive the data.

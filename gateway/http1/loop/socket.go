@@ -4,7 +4,7 @@ import (
 	"sync"
 	"syscall"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // Socket is a connection for which a loop can wait. It has one owner at a time. Other goroutines may only call

@@ -13,7 +13,7 @@ import (
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/plan"
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 )
 
 // Meter counts a node's requests during one canary. It is safe for concurrent use.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"grapevine/internal/rollout"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 

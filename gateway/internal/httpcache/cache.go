@@ -15,7 +15,7 @@ import (
 
 	"github.com/maypok86/otter/v2"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"grapevine/gateway/action"
 	"grapevine/gateway/exchange"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 const (

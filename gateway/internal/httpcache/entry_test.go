@@ -9,7 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 func parseFields(lines string) (fields exchange.Fields) {

@@ -15,7 +15,7 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/trace"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 const (

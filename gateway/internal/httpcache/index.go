@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 // index finds entries by their labels: the URL and the tags. Without it, each POST would have to visit all entries.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"grapevine/gateway/spec"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 func TestIndexFindsOnlyTheEntriesOfAURL(t *testing.T) {

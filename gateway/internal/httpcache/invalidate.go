@@ -6,7 +6,7 @@ import (
 	"net/url"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 // Invalidate removes what a successful request with an unsafe method has changed (RFC 9111 §4.4).

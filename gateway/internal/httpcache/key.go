@@ -10,7 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/identity"
 	"grapevine/gateway/internal/headers"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 // maxKey is the maximum length of a key without the values for Vary.

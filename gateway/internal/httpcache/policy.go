@@ -12,7 +12,7 @@ import (
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/spec"
-	"grapevine/internal/connauth"
+	"grapevine/internal/base/connauth"
 )
 
 // Route is what the cache needs of a route.

@@ -7,7 +7,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/routing"
-	"grapevine/internal/purge"
+	"grapevine/internal/feature/purge"
 )
 
 // resource is what purges know of an entry or a fetch.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/notify"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
 )
 
 // maxPatience is how long a window waits for slower readers, in total. Without it, a reader that has merely been

@@ -10,7 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/spec"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // MaxDelayed is the maximum number of requests that are delayed on a node at the same time. Further ones aren't, so that

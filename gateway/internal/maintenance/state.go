@@ -10,7 +10,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // State has the maintenances of a node. It outlives tables. Its methods for local maintenances and Use must not be

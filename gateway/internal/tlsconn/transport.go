@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"grapevine/internal/socket"
+	"grapevine/internal/base/socket"
 )
 
 // source is where a transport gets the bytes that crypto/tls asks for.

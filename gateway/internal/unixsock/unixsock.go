@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // Denied is the error for a socket that the node must not connect to. It says what to change.

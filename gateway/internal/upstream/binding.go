@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/exchange"
-	"grapevine/internal/connauth"
+	"grapevine/internal/base/connauth"
 )
 
 // NTLM, Negotiate and Kerberos authenticate a connection (RFC 4559 §6). So a request with such credentials never uses a

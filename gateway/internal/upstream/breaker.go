@@ -10,7 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/failure"
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // clusterBreaker is a cluster's circuit breaker with the rules for what counts as a failure. The breaker is kept in the

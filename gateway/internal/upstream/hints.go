@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"
 )

@@ -6,7 +6,7 @@ import (
 
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 const (

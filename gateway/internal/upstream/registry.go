@@ -21,7 +21,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tlsclient"
 	"grapevine/gateway/tunneled"
-	"grapevine/internal/notify"
+	"grapevine/internal/base/notify"
 )
 
 // Options configure a Registry. The fields have the meaning of those in gateway.Options. Logger is required, and Source

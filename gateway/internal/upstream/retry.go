@@ -13,7 +13,7 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/spec"
-	"grapevine/internal/sleep"
+	"grapevine/internal/base/sleep"
 )
 
 // If a request could not reach a destination, it is sent to each of the other destinations once. This is safe

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/npm"
+	"grapevine/internal/testing/npm"
 )
 
 //go:embed testdata

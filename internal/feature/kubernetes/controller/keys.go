@@ -1,0 +1,304 @@
+package controller
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/agent/restore"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/discovery/lists"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/kv"
+)
+
+// Author is the author of generated keys in the history.
+const Author = "controller:kubernetes"
+
+// discoverTime limits how long routes wait for the instances of their new clusters.
+const discoverTime = 2 * time.Second
+
+// errConflict means that a key has changed since it was read.
+var errConflict = errors.New("a key was changed by another write")
+
+// keys compares the generated keys in the store with the wanted ones, and writes the differences.
+type keys struct {
+	*Options
+	view   kv.View
+	fence  kv.Rev // of spec.ControllerKey, after the last write that this session knows
+	stored map[kv.Key]*generated
+	round  uint64 // counts the comparisons
+	// deleting are the keys that the last write tried to delete. spared are those that the next attempt leaves.
+	deleting []kv.Key
+	spared   map[kv.Key]bool
+}
+
+// generated describes a generated key in the view.
+type generated struct {
+	rev   kv.Rev
+	owner string
+	value any    // the translation's value that it is known to equal, or nil
+	round uint64 // the last one in which it was wanted
+}
+
+func newKeys(o *Options) *keys {
+	k := &keys{Options: o, stored: map[kv.Key]*generated{}, spared: map[kv.Key]bool{}}
+	k.refresh()
+	k.fence = k.revOf(spec.ControllerKey)
+	return k
+}
+
+func (k *keys) revOf(key kv.Key) kv.Rev {
+	entry, _ := k.view.Get(key)
+	return entry.ModRev
+}
+
+// refresh reads the store's changes. It reports whether any concerns a controller.
+func (k *keys) refresh() (concerned bool) {
+	before := k.view
+	if k.view = k.Store.View(); k.view.Head() == before.Head() {
+		return false
+	}
+	changed, known := k.view.ChangedSince(before)
+	if !known {
+		changed = slices.Collect(maps.Keys(k.stored))
+		for entry := range k.view.Under("gateway") {
+			changed = append(changed, entry.Key)
+		}
+	}
+	for _, key := range changed {
+		entry, _ := k.view.Get(key)
+		switch owner, old := spec.ManagerOf(string(key), entry.Value), k.stored[key]; {
+		case owner == "":
+			delete(k.stored, key)
+			concerned = concerned || old != nil
+		case old == nil || old.rev != entry.ModRev || !known:
+			k.stored[key], concerned = &generated{rev: entry.ModRev, owner: owner}, true
+		}
+	}
+	return concerned || k.revOf(spec.ControllerKey) != k.fence
+}
+
+// change is a difference. want is nil for a deletion.
+type change struct {
+	restore.Change
+	want  *kuberoutes.Key
+	owner string
+}
+
+// write makes the generated keys equal to the wanted ones, without the skipped ones. The error may be spec.Faults,
+// errConflict or errOvertaken.
+func (k *keys) write(ctx context.Context, wanted []kuberoutes.Key, skipped map[kv.Key]bool) error {
+	if k.refresh(); k.revOf(spec.ControllerKey) != k.fence {
+		return errOvertaken
+	}
+	changes, faults := k.compare(wanted, skipped)
+	if faults != nil {
+		return faults
+	}
+	first, rest, awaited := k.divide(changes)
+	early, late := transactions(first), transactions(rest)
+	if all := slices.Concat(early, late); len(all) > 1 { // otherwise the first ones would be written and undone again and again
+		result, err := restore.Result(k.view, all)
+		if err == nil {
+			err = k.Check(k.view, result)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := k.commit(ctx, early, first); err != nil {
+		return err
+	}
+	waiting, cancel := context.WithTimeout(ctx, discoverTime)
+	defer cancel()
+	// If discovery fails, it has its own alarm.
+	_ = sleep.Until(waiting, k.Store.Changed, func() bool {
+		awaited = slices.DeleteFunc(awaited, k.isListed)
+		return len(awaited) == 0
+	})
+	return k.commit(ctx, late, rest)
+}
+
+// compare returns the changes that lead to the wanted keys. It encodes only values that it has not seen.
+func (k *keys) compare(wanted []kuberoutes.Key, skipped map[kv.Key]bool) (changes []change, faults spec.Faults) {
+	k.round++
+	for i := range wanted {
+		want, key := &wanted[i], kv.Key(wanted[i].Key)
+		old := k.stored[key]
+		if skipped[key] || old != nil && old.round == k.round {
+			continue
+		}
+		if old != nil {
+			if old.round = k.round; old.value == want.Value {
+				continue
+			}
+		}
+		entry, exists := k.view.Get(key)
+		if exists && old == nil {
+			faults = append(faults, spec.Fault{Key: want.Key, Problem: "an operator's key has the id " + plan.IDOf(want.Key)})
+			continue
+		}
+		value, invalid := k.encode(want, entry.Value)
+		c := change{restore.Change{Key: key, After: &kv.Entry{Value: value}}, want, want.Owner.String()}
+		switch {
+		case invalid != nil:
+			faults = append(faults, invalid...)
+		case !exists:
+			changes = append(changes, c)
+		case bytes.Equal(value, entry.Value):
+			old.value = want.Value
+		default:
+			c.Before = &entry
+			changes = append(changes, c)
+		}
+	}
+	k.deleting = nil
+	for key, old := range k.stored {
+		if old.round != k.round && !k.spared[key] {
+			entry, _ := k.view.Get(key)
+			changes, k.deleting = append(changes, change{Change: restore.Change{Key: key, Before: &entry}, owner: old.owner}), append(k.deleting, key)
+		}
+	}
+	return changes, faults
+}
+
+// spare keeps the keys that an operator's keys still need, if the faults are about those. It reports whether there are any.
+// Routes are always deleted, because nothing refers to them.
+func (k *keys) spare(faults spec.Faults) bool {
+	needed := slices.DeleteFunc(slices.Clone(k.deleting), func(key kv.Key) bool { return kv.Under(plan.RoutePrefix, key) })
+	named := slices.DeleteFunc(slices.Clone(needed), func(key kv.Key) bool {
+		return !slices.ContainsFunc(faults, func(f spec.Fault) bool { return strings.Contains(f.Value+f.Problem, plan.IDOf(string(key))) })
+	})
+	if len(named) > 0 {
+		needed = named
+	}
+	for _, key := range needed {
+		k.spared[key] = true
+	}
+	return len(needed) > 0
+}
+
+// divide returns the changes that must be written before the rest: new clusters whose instances are not known yet, with the
+// new keys that they may refer to. Their routes would respond with 503 until the awaited lists exist.
+func (k *keys) divide(changes []change) (first, rest []change, awaited []lists.Location) {
+	for _, c := range changes {
+		if c.Before != nil || kv.Under(plan.RoutePrefix, c.Key) || kv.Under(plan.ListenerPrefix, c.Key) {
+			rest = append(rest, c)
+			continue
+		}
+		first = append(first, c)
+		if cluster, ok := c.want.Value.(*spec.Cluster); ok && cluster.Discover != nil && !k.isListed(lists.Locate(cluster.Discover.String())) {
+			awaited = append(awaited, lists.Locate(cluster.Discover.String()))
+		}
+	}
+	if awaited == nil {
+		return nil, changes, nil
+	}
+	return first, rest, awaited
+}
+
+func (k *keys) isListed(at lists.Location) bool {
+	for range k.Store.View().Under(string(at)) {
+		return true
+	}
+	return false
+}
+
+// transactions returns one transaction if the changes fit, with room for the fence. Otherwise, no key refers to a missing one
+// in between, and routes that restrict access are the first to be written and the last to be deleted.
+func transactions(changes []change) (txns []kv.Txn) {
+	const reserve = 4 << 10 // bytes for the fence
+	var sorted [2][]restore.Change
+	for _, c := range changes {
+		position := 0
+		if kv.Under(plan.RoutePrefix, c.Key) {
+			var route *spec.Route
+			if c.want != nil {
+				route, _ = c.want.Value.(*spec.Route)
+			} else {
+				route, _ = plan.Decode(c.Key, c.Before.Value, kv.Rev{}).Value.(*spec.Route)
+			}
+			if closed := route == nil || route.RestrictsAccess() || route.Respond != nil; closed == (c.want == nil) {
+				position = 1
+			}
+		}
+		sorted[position] = append(sorted[position], c.Change)
+	}
+	size := 0
+	for _, t := range restore.Transactions(slices.Concat(sorted[:]...)) {
+		for i, op := range t.Then {
+			more := 2*len(op.Key) + len(op.Value)
+			if size += more; txns == nil || size > kv.MaxTxnBytes-reserve || len(txns[len(txns)-1].Then) == kv.MaxTxnOps/2-1 {
+				txns, size = append(txns, kv.Txn{}), more
+			}
+			last := &txns[len(txns)-1]
+			last.Compare, last.Then = append(last.Compare, t.Compare[i]), append(last.Then, op)
+		}
+	}
+	return txns
+}
+
+// commit writes the transactions of the changes, and waits until this node has them.
+func (k *keys) commit(ctx context.Context, txns []kv.Txn, changes []change) error {
+	byKey := make(map[kv.Key]*change, len(changes))
+	for i, c := range changes {
+		byKey[c.Key] = &changes[i]
+	}
+	for _, t := range txns {
+		ops, owners := t.Then, map[string]bool{}
+		for _, op := range ops {
+			owners[byKey[op.Key].owner] = true
+		}
+		t.ID, t.By, t.At, t.Message = rand.Text(), kv.ByOn(Author, k.Name), time.Now(), message(owners)
+		t.Compare = append(t.Compare, kv.Compare{Key: spec.ControllerKey, Target: kv.TargetModRev, Op: kv.Equal, Rev: k.fence})
+		t.Then = append(t.Then, kv.Put(spec.ControllerKey, []byte("{}")))
+		rev, err := k.propose(ctx, t)
+		if err != nil {
+			return err
+		}
+		k.fence = rev
+		k.refresh()
+		for _, op := range ops {
+			if now := k.stored[op.Key]; now != nil && now.rev == rev {
+				now.value = byKey[op.Key].want.Value
+			}
+		}
+	}
+	return nil
+}
+
+func (k *keys) propose(ctx context.Context, t kv.Txn) (kv.Rev, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	result, err := k.Propose(ctx, t)
+	if err == nil {
+		err = sleep.Until(ctx, k.Store.Changed, func() bool { return k.Store.View().Rev().Compare(result.Rev) >= 0 })
+	}
+	switch {
+	case err != nil:
+		return kv.Rev{}, fmt.Errorf("can't write the generated keys: %w", err)
+	case !result.Succeeded:
+		return kv.Rev{}, errConflict
+	}
+	return result.Rev, nil
+}
+
+// message names the resources of a write. It is short, because it counts towards the size of each written key.
+func message(owners map[string]bool) string {
+	const named = 3
+	names := slices.SortedFunc(maps.Keys(owners), cmp.Compare)
+	if len(names) > named {
+		names = append(names[:named], fmt.Sprintf("and %d more", len(names)-named))
+	}
+	return shorten(strings.Join(names, ", "), maxReason)
+}

@@ -1,0 +1,174 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"time"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/kv"
+)
+
+const (
+	// retryEvery is the interval at which rejected keys, statuses and events are tried again.
+	retryEvery = 10 * time.Second
+	// callTimeout limits each call to the leader.
+	callTimeout = 30 * time.Second
+	maxReason   = 1000 // bytes; an event's message has at most 1 KiB
+)
+
+// session is the work on one set of lists. Any failure ends it, so that nothing is written from outdated resources.
+type session struct {
+	*Options
+	resources *resources
+	translate func(kuberoutes.Input) kuberoutes.Output
+	keys      *keys
+	service   kuberoutes.Name           // PublishedService with its namespace
+	rejected  map[kuberoutes.Ref]string // by the last reconcile
+}
+
+// session returns its first error. Its goroutines are added to tasks, and end with ctx. They report errors to fail.
+func (c *Controller) session(ctx context.Context, fail func(error), tasks *sync.WaitGroup) error {
+	preparing, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := c.o.Prepare(preparing); err != nil {
+		return err
+	}
+	client, err := c.o.Connect()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	// The keys are read first, so that the lists are at least as new as what any controller has written.
+	s := &session{Options: &c.o, keys: newKeys(&c.o), resources: newResources(len(c.o.Kinds)), translate: c.o.NewTranslator()}
+	s.service = kuberoutes.Name{Namespace: cmp.Or(c.o.PublishedService.Namespace, client.Namespace()), Name: c.o.PublishedService.Name}
+	for _, kind := range c.o.Kinds {
+		tasks.Go(func() { fail(s.resources.follow(ctx, client, kind)) })
+	}
+	select {
+	case <-s.resources.complete:
+	case <-ctx.Done():
+		return nil
+	}
+	statuses, events := newStatusSender(client), newEventSender(client, c.o.Name)
+	statuses.start(ctx, tasks)
+	events.start(ctx, tasks)
+	retry := time.NewTicker(retryEvery)
+	defer retry.Stop()
+	for ctx.Err() == nil {
+		out, err := s.reconcile(ctx)
+		if err != nil {
+			return err
+		}
+		statuses.set(out.Statuses)
+		events.set(limitEvents(out.Events))
+		for due := false; !due; {
+			changed := c.o.Store.Changed()
+			c.report(true, cmp.Or(statuses.problem(), events.problem()))
+			if before := s.keys.view.Rev(); s.keys.refresh() || s.waits() && s.keys.view.Rev() != before {
+				break
+			}
+			select {
+			case <-changed:
+			case <-statuses.changed:
+			case <-events.changed:
+			case <-s.resources.changed:
+				due = true
+			case <-retry.C:
+				due = true
+			case <-ctx.Done():
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// waits reports whether a change of an operator's key may let the session write more.
+func (s *session) waits() bool { return len(s.rejected)+len(s.keys.spared) > 0 }
+
+// reconcile writes the differences between the store and the translation, and returns the translation. It begins without
+// earlier rejections, because their cause may be in any resource or key.
+func (s *session) reconcile(ctx context.Context) (_ kuberoutes.Output, err error) {
+	// Otherwise one resource could stop all nodes with the controller, one after another.
+	defer func() {
+		if cause := recover(); cause != nil {
+			s.Logger.Error("panic in the Kubernetes controller", "cause", cause, "stack", string(debug.Stack()))
+			err = errors.New("internal error; see the node's log")
+		}
+	}()
+	rejected, skipped := map[kuberoutes.Ref]string{}, map[kv.Key]bool{}
+	clear(s.keys.spared)
+	for ctx.Err() == nil {
+		out := s.translation(rejected)
+		err := s.keys.write(ctx, out.Keys, skipped)
+		faults, invalid := errors.AsType[spec.Faults](err)
+		switch {
+		case err == nil:
+			for owner, reason := range rejected {
+				if s.rejected[owner] != reason {
+					s.Logger.Warn("the keys of a Kubernetes resource are rejected", "resource", owner.String(), "reason", reason)
+				}
+			}
+			s.rejected = rejected
+			return out, nil
+		case errors.Is(err, errConflict):
+		case !invalid:
+			return out, err
+		case !s.blame(faults, out.Keys, rejected, skipped):
+			return out, fmt.Errorf("the generated keys are rejected: %w", err)
+		}
+	}
+	return kuberoutes.Output{}, context.Cause(ctx)
+}
+
+// blame rejects the owners of invalid keys. If an owner was rejected already, it skips the key. It reports whether the next
+// attempt differs from this one.
+func (s *session) blame(faults spec.Faults, wanted []kuberoutes.Key, rejected map[kuberoutes.Ref]string, skipped map[kv.Key]bool) (differs bool) {
+	first := map[string]spec.Fault{}
+	for _, f := range slices.Backward(faults) {
+		first[f.Key] = f
+	}
+	before := maps.Clone(rejected)
+	for _, k := range wanted {
+		f, invalid := first[k.Key]
+		if !invalid || skipped[kv.Key(k.Key)] {
+			continue
+		}
+		if differs = true; before[k.Owner] != "" {
+			skipped[kv.Key(k.Key)] = true
+		} else if rejected[k.Owner] == "" {
+			rejected[k.Owner] = reasonOf(f)
+		}
+	}
+	return differs || s.keys.spare(faults)
+}
+
+// translation returns the translation of the present resources.
+func (s *session) translation(rejected map[kuberoutes.Ref]string) kuberoutes.Output {
+	r := s.resources
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	select {
+	case <-r.changed: // it is part of this translation
+	default:
+	}
+	maps.Copy(rejected, r.unreadable)
+	in := kuberoutes.Input{
+		Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, TakenPorts: s.TakenPorts, Published: s.Published, Rejected: maps.Clone(rejected),
+	}
+	if service, ok := r.objects[kuberoutes.Services][s.service].(*kuberoutes.Service); ok {
+		in.Published = slices.Clip(in.Published)
+		for _, address := range service.Status.LoadBalancer.Ingress {
+			in.Published = append(in.Published, cmp.Or(address.IP, address.Hostname))
+		}
+	}
+	return s.translate(in)
+}

@@ -1,0 +1,67 @@
+package gatewayapi
+
+import "grapevine/internal/feature/kubernetes/kuberoutes"
+
+// features are the features whose conformance tests pass. The specification requires alphabetical order.
+var features = []string{
+	"BackendTLSPolicy",
+	"BackendTLSPolicySANValidation",
+	"GRPCRoute",
+	"GRPCRouteNamedRouteRule",
+	"Gateway",
+	"GatewayAddressEmpty",
+	"GatewayBackendClientCertificate",
+	"GatewayFrontendClientCertificateValidation",
+	"GatewayHTTPListenerIsolation",
+	"GatewayHTTPSListenerDetectMisdirectedRequests",
+	"GatewayPort8080",
+	"GatewayStaticAddresses",
+	"HTTPRoute",
+	"HTTPRoute303RedirectStatusCode",
+	"HTTPRoute307RedirectStatusCode",
+	"HTTPRoute308RedirectStatusCode",
+	"HTTPRouteBackendProtocolH2C",
+	"HTTPRouteBackendProtocolWebSocket",
+	"HTTPRouteBackendTimeout",
+	"HTTPRouteDestinationPortMatching",
+	"HTTPRouteHostRewrite",
+	"HTTPRouteMethodMatching",
+	"HTTPRouteNamedRouteRule",
+	"HTTPRouteParentRefPort",
+	"HTTPRoutePathRedirect",
+	"HTTPRoutePathRewrite",
+	"HTTPRoutePortRedirect",
+	"HTTPRouteQueryParamMatching",
+	"HTTPRouteRequestMirror",
+	"HTTPRouteRequestPercentageMirror",
+	"HTTPRouteRequestTimeout",
+	"HTTPRouteResponseHeaderModification",
+	"HTTPRouteSchemeRedirect",
+	"ListenerSet",
+	"ReferenceGrant",
+}
+
+func (c *gatewayClass) isOurs() bool {
+	return c != nil && c.Spec.ControllerName == kuberoutes.Controller
+}
+
+func (c *gatewayClass) problem() problem {
+	if c.Spec.ParametersRef != nil {
+		return problem{"InvalidParameters", "The controller has no parameters: remove parametersRef from the GatewayClass."}
+	}
+	return problem{}
+}
+
+func (t *translation) reportClasses() {
+	for _, o := range t.Objects[classes] {
+		c := o.(*gatewayClass)
+		if !c.isOurs() {
+			continue
+		}
+		status := classStatus{Conditions: t.conditions(c, c.Status.Conditions, c.problem().denies(accepted))}
+		for _, name := range features {
+			status.SupportedFeatures = append(status.SupportedFeatures, reference{Name: name})
+		}
+		t.setStatus(classes, c, c.Status, status)
+	}
+}

@@ -1,0 +1,172 @@
+package gatewayapi
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+)
+
+// owner is a Gateway or a ListenerSet during its translation.
+type owner struct {
+	kind            *kuberoutes.Kind
+	object          kuberoutes.Object
+	ref             kuberoutes.Ref
+	present, status gatewayStatus // status lacks the listeners
+	drafts          []*draft
+	parent          *parent
+	// refused is why it is not accepted, and idle is why it serves nothing.
+	refused, idle problem
+}
+
+func newOwner(kind *kuberoutes.Kind, o kuberoutes.Object, present gatewayStatus) *owner {
+	return &owner{kind: kind, object: o, ref: kuberoutes.RefOf(kind, o), present: present}
+}
+
+// site is a Gateway with its ListenerSets.
+type site struct {
+	*gateway
+	address netip.Addr
+	owners  []*owner // the Gateway, then its ListenerSets by age
+	ports   map[int]*port
+	count   int // of listeners
+	client  clientCertificate
+}
+
+// clientCertificate identifies a Gateway to backends. The zero value means none.
+type clientCertificate struct {
+	ref     spec.TLSRef
+	invalid bool
+}
+
+const listenersNotValid = "ListenersNotValid"
+
+// translateGateways returns this controller's Gateways and their ListenerSets.
+func (t *translation) translateGateways() (owners []*owner) {
+	list := slices.DeleteFunc(kuberoutes.ByAge[*gateway](t.Objects, gateways), func(g *gateway) bool { return !t.classOf(g).isOurs() })
+	sets := map[kuberoutes.Name][]*listenerSet{}
+	for _, s := range kuberoutes.ByAge[*listenerSet](t.Objects, listenerSets) {
+		if r := s.Spec.ParentRef; r.is(group, gateways.Name, gateways.Name) {
+			name := kuberoutes.Name{Namespace: cmp.Or(r.Namespace, s.Metadata.Namespace), Name: r.Name}
+			sets[name] = append(sets[name], s)
+		}
+	}
+	for i, a := range assignAddresses(list, t.Addresses) {
+		m := list[i].Meta()
+		owners = append(owners, t.translateGateway(list[i], a, sets[kuberoutes.Name{Namespace: m.Namespace, Name: m.Name}])...)
+	}
+	return owners
+}
+
+func (t *translation) classOf(g *gateway) *gatewayClass {
+	return kuberoutes.Get[*gatewayClass](t.Objects, classes, "", g.Spec.GatewayClassName)
+}
+
+func (t *translation) translateGateway(g *gateway, a assignment, sets []*listenerSet) []*owner {
+	o := newOwner(gateways, g, g.Status)
+	s := &site{gateway: g, address: a.address, owners: []*owner{o}, ports: map[int]*port{}}
+	t.draftListeners(s, o, g.Spec.Listeners)
+	acceptance := t.acceptGateway(s, a)
+	o.idle = cmp.Or(a.problem, t.rejection("Invalid", o.ref))
+	if o.refused.exists() {
+		o.idle = problem{"Invalid", o.refused.message}
+	}
+	for _, set := range sets {
+		t.addListenerSet(s, set)
+	}
+	unresolved := t.openSite(s)
+
+	attachedSets := 0
+	for _, each := range s.owners {
+		if !each.idle.exists() && !slices.ContainsFunc(each.drafts, (*draft).isValid) {
+			each.idle = problem{"Invalid", "No listener is valid."}
+		}
+		t.publish(s, each)
+		if each != o {
+			each.status.Conditions = []condition{each.refused.denies(accepted), each.idle.denies(programmed)}
+			if !each.refused.exists() {
+				attachedSets++
+			}
+		}
+	}
+	o.status.AttachedListenerSets = &attachedSets
+	o.status.Conditions = []condition{acceptance, o.idle.denies(programmed), unresolved.denies(resolvedRefs)}
+	if slices.ContainsFunc(g.Spec.Listeners, func(l listenerSpec) bool { return g.validationOf(l.Port).isInsecure() }) {
+		o.status.Conditions = append(o.status.Conditions,
+			problem{"ConfigurationChanged", "Clients need no certificate, because the mode is AllowInsecureFallback."}.affirms(insecureFrontend))
+	}
+	if a.address.IsValid() {
+		o.status.Addresses = []address{{"IPAddress", a.address.String()}}
+	}
+	return s.owners
+}
+
+// acceptGateway sets the Gateway's field refused, and returns its condition Accepted.
+func (t *translation) acceptGateway(s *site, a assignment) condition {
+	o := s.owners[0]
+	refused := slices.IndexFunc(o.drafts, func(d *draft) bool { return d.refused.exists() })
+	switch o.refused = t.classOf(s.gateway).problem(); {
+	case o.refused.exists():
+	case s.Spec.Infrastructure.ParametersRef != nil:
+		o.refused = problem{"InvalidParameters", "The controller has no parameters: remove infrastructure.parametersRef."}
+	case a.problem.reason == unsupportedAddress:
+		o.refused = a.problem
+	case !slices.ContainsFunc(o.drafts, func(d *draft) bool { return !d.refused.exists() }):
+		o.refused = problem{listenersNotValid, "No listener is accepted."}
+	case refused >= 0:
+		return problemf(listenersNotValid, "The listener %s is not accepted.", o.drafts[refused].Name).affirms(accepted)
+	}
+	return o.refused.denies(accepted)
+}
+
+func (t *translation) addListenerSet(s *site, set *listenerSet) {
+	o, g := newOwner(listenerSets, set, set.Status), s.owners[0]
+	s.owners = append(s.owners, o)
+	switch {
+	case !t.selects(s.Spec.AllowedListeners.Namespaces, g.ref.Namespace, o.ref.Namespace):
+		o.refused = problem{"NotAllowed", "The Gateway's allowedListeners don't include this namespace."}
+	case g.refused.exists():
+		o.refused = problem{"ParentNotAccepted", "The Gateway is not accepted."}
+	default:
+		if t.draftListeners(s, o, set.Spec.Listeners); !slices.ContainsFunc(o.drafts, (*draft).isValid) {
+			o.refused = problem{listenersNotValid, "No listener is valid."}
+		}
+	}
+	if o.idle = cmp.Or(o.refused, t.rejection("Invalid", o.ref)); !o.idle.exists() && g.idle.exists() {
+		o.idle = problem{"ParentNotProgrammed", "The Gateway is not programmed."}
+	}
+}
+
+// publish makes the listeners of o available to routes.
+func (t *translation) publish(s *site, o *owner) {
+	p := &parent{gateway: s.owners[0].ref, client: s.client}
+	for _, d := range o.drafts {
+		l := &listener{name: d.Name, hostname: d.Hostname, port: d.Port, kinds: d.kinds, namespaces: d.AllowedRoutes.Namespaces}
+		if l.namespaces.From = cmp.Or(l.namespaces.From, "Same"); d.isValid() && !o.idle.exists() {
+			l.socket = s.ports[d.Port].socket
+		}
+		p.listeners = append(p.listeners, l)
+	}
+	o.parent = t.parents.keep(o.ref, p)
+}
+
+// reportListeners completes the status of o.
+func (t *translation) reportListeners(o *owner) {
+	status := o.status
+	status.Conditions = t.conditions(o.object, o.present.Conditions, status.Conditions...)
+	for i, d := range o.drafts {
+		l := listenerStatus{Name: d.Name, AttachedRoutes: t.attached[o.parent.listeners[i]], SupportedKinds: []reference{}}
+		for _, kind := range d.kinds {
+			l.SupportedKinds = append(l.SupportedKinds, reference{Group: new(group), Kind: kind})
+		}
+		var present []condition
+		if at := slices.IndexFunc(o.present.Listeners, func(p listenerStatus) bool { return p.Name == d.Name }); at >= 0 {
+			present = o.present.Listeners[at].Conditions
+		}
+		l.Conditions = t.conditions(o.object, present, d.conditions()...)
+		status.Listeners = append(status.Listeners, l)
+	}
+	t.setStatus(o.kind, o.object, o.present, status)
+}

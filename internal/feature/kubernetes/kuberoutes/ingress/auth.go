@@ -1,0 +1,161 @@
+package ingress
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+)
+
+// external has the annotations for external authentication.
+type external struct {
+	url, signIn string
+	headers     []spec.HeaderName
+}
+
+func (a *annotations) readBasic() {
+	kind, name, format := a.take("auth-type"), a.take("auth-secret"), a.take("auth-secret-type")
+	if kind == "" && name == "" {
+		return
+	}
+	realm := cmp.Or(a.take("auth-realm"), "Authentication required")
+	if kind != "basic" || format != "" && format != "auth-file" {
+		a.close("auth-type must be basic, and auth-secret-type auth-file")
+		return
+	}
+	text, err := a.secret(name, "auth")
+	if err != nil {
+		a.close("auth-secret %.260q: %v", name, err)
+		return
+	}
+	c := &spec.Credentials{Basic: true, Realm: realm}
+	var users strings.Builder
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		name, rest, _ := strings.Cut(line, ":")
+		hash, _, _ := strings.Cut(rest, ":") // a comment may follow
+		if user := new(spec.Users); user.UnmarshalText([]byte(name+":"+hash+"\n")) == nil {
+			users.WriteString(string(*user))
+		} else {
+			a.warn(reasonIgnored, "auth-secret has a line without a hash of the types bcrypt (cost up to 12), $apr1$ or {SHA}")
+		}
+	}
+	if c.Users, a.settings.route.Credentials = spec.Users(users.String()), c; c.Users == "" { // the route would accept the operator's consumers
+		a.close("auth-secret has no usable user")
+	}
+}
+
+// secret returns one value of a Secret, which must be in the namespace of the Ingress.
+func (a *annotations) secret(reference, key string) (string, error) {
+	name := strings.TrimPrefix(reference, a.ref.Namespace+"/")
+	secret := kuberoutes.Get[*kuberoutes.Secret](a.t.Objects, kuberoutes.Secrets, a.ref.Namespace, name)
+	switch {
+	case secret == nil:
+		return "", errNoSecret
+	case len(secret.Data[key]) == 0:
+		return "", fmt.Errorf("it has no key %s", key)
+	}
+	return string(secret.Data[key]), nil
+}
+
+var (
+	hostVariables = strings.NewReplacer("$host", "{host}", "$http_host", "{host}", "$best_http_host", "{host}")
+	urlVariables  = strings.NewReplacer(
+		"$scheme://{host}$request_uri", "{url}", "$scheme://{host}$escaped_request_uri", "{url}", "$escaped_request_uri", "{uri}", "$request_uri", "{uri}")
+	serviceName = regexp.MustCompile(`^([a-z0-9-]+)\.([a-z0-9-]+)\.svc(\.cluster\.local)?\.?$`)
+)
+
+func (a *annotations) readExternal() {
+	e := &external{url: a.take("auth-url")}
+	if e.url == "" {
+		return
+	}
+	a.settings.auth, e.headers = e, list[spec.HeaderName](a.take("auth-response-headers"))
+	parameter := cmp.Or(a.take("auth-signin-redirect-param"), "rd")
+	if e.signIn = urlVariables.Replace(hostVariables.Replace(a.take("auth-signin"))); e.signIn == "" {
+		return
+	}
+	if strings.Contains(e.signIn, "$") {
+		a.close("auth-signin may have only the variables $host, $request_uri and $escaped_request_uri, and $scheme://$host$request_uri")
+	}
+	if _, query, has := strings.Cut(e.signIn, "?"); !has {
+		e.signIn += "?" + parameter + "={url}"
+	} else if !strings.Contains("&"+query, "&"+parameter+"=") {
+		e.signIn += "&" + parameter + "={url}"
+	}
+}
+
+// authenticate lets a route ask the service of auth-url. A namespace must not reach arbitrary addresses through the gateway,
+// because the service's refusals are passed to the client.
+func (b *builder) authenticate(e *external) error {
+	if e == nil {
+		return nil
+	}
+	text := hostVariables.Replace(e.url)
+	own := strings.Contains(text, "://{host}/")
+	u, err := url.Parse(strings.Replace(text, "://{host}/", "://own/", 1))
+	if err != nil || strings.ContainsAny(u.String(), "$") || u.Scheme != "http" && u.Scheme != "https" {
+		return fmt.Errorf("auth-url %.200q must be an http or https URL, with no other variable than $host", e.url)
+	}
+	f := &spec.ForwardAuth{ResponseHeaders: e.headers, SignIn: e.signIn, OriginalHeaders: true, Path: spec.Prefix(u.RequestURI())}
+	b.route.ForwardAuth = f
+	served := b.t.hosts[u.Hostname()]
+	if own {
+		served = b.host
+	}
+	_, notAddress := netip.ParseAddr(u.Hostname())
+	switch service := serviceName.FindStringSubmatch(u.Hostname()); {
+	case service != nil:
+		f.Cluster, err = b.authService(service[2], service[1], u)
+	case served != nil && u.Hostname() != "":
+		f.Cluster, err = b.authPath(served, u.Path)
+	case u.Scheme == "https" && notAddress != nil:
+		f.URL, f.Path = spec.ServiceURL(u.String()), ""
+	default:
+		err = errors.New("it must name SERVICE.NAMESPACE.svc, the host of an Ingress, or another host name with https")
+	}
+	if err != nil {
+		return fmt.Errorf("auth-url %.200q: %w", e.url, err)
+	}
+	return nil
+}
+
+func (b *builder) authService(namespace, name string, u *url.URL) (spec.ClusterID, error) {
+	i := b.path.item
+	service := kuberoutes.Get[*kuberoutes.Service](b.t.Objects, kuberoutes.Services, namespace, name)
+	if namespace != i.ref.Namespace && (service == nil || !grants(service, i.ref.Namespace)) {
+		return "", fmt.Errorf("a Service in another namespace needs the annotation %s: %s", AllowNamespaces, i.ref.Namespace)
+	}
+	var to backend
+	to.Service.Name = name
+	to.Service.Port.Number, _ = strconv.Atoi(cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
+	return b.cluster(i, namespace, &to, &settings{source: "auth " + u.Scheme, backendTLS: u.Scheme == "https", backendName: u.Hostname()})
+}
+
+// authPath returns the cluster to which a host sends a path. Anybody can reach it there, so it needs no grant.
+func (b *builder) authPath(h *host, text string) (spec.ClusterID, error) {
+	var longest *path
+	for _, p := range h.paths {
+		matches := p.text == text || p.kind == characters && strings.HasPrefix(text, p.text) || p.kind == segments && strings.HasPrefix(text, p.text+"/")
+		if p.kind == expression {
+			regex, err := regexp.Compile("(?i)^(?:" + p.text + ")")
+			matches = err != nil || regex.MatchString(text)
+		}
+		if matches && p.item.settings.canary == nil && (longest == nil || len(p.text) > len(longest.text) || p.kind == exact) {
+			longest = p
+		}
+	}
+	if longest == nil || h.closer != nil || longest.item.closed || longest.item.settings.restricts() || longest.item.settings.rewrite != "" {
+		return "", errors.New("no Ingress serves this path without restrictions and without rewrite-target")
+	}
+	return b.cluster(b.path.item, longest.item.ref.Namespace, longest.backend, &longest.item.settings)
+}

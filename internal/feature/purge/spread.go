@@ -1,0 +1,212 @@
+package purge
+
+import (
+	"context"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
+)
+
+const (
+	// compareEvery is the interval at which a node with a cache asks a random other one for purges that it has missed.
+	compareEvery = time.Second
+	retryAfter   = 250 * time.Millisecond
+)
+
+// Link is the way to the other nodes.
+type Link interface {
+	// Gateways returns the names of the live nodes with a gateway by id, and a channel that is closed when they change.
+	Gateways() (nodes map[string]string, changed <-chan struct{})
+	// Call passes a message to Log.Answer on a node. It has a time limit.
+	Call(ctx context.Context, node string, m Message) (Message, error)
+}
+
+// AbsentLink is a Link that also knows the gateways that don't count as alive.
+type AbsentLink interface {
+	// Absent returns their names. cutOff means that they are probably alive, and so count as missing.
+	Absent() (names []string, cutOff bool)
+}
+
+// RelayLink is a Link on which not all nodes pass on the purges of others.
+type RelayLink interface {
+	Relays(node string) bool
+}
+
+// Spreader sends the purges of a node to all others, and fetches theirs.
+type Spreader struct {
+	log  *Log
+	self string
+	link Link
+
+	added, confirmed notify.Signal
+
+	mu    sync.Mutex // guards peers and its elements
+	peers map[string]*peer
+}
+
+type peer struct {
+	has     uint64 // how many of this process's purges it has confirmed
+	at      time.Time
+	sending bool
+}
+
+// Receipt says which nodes have applied a purge.
+type Receipt struct {
+	Nodes, Of int
+	Slowest   string
+	Missing   []string
+	// Unreachable are the gateways that are not counted, because they seem to be dead.
+	Unreachable []string
+}
+
+// NewSpreader returns the Spreader of the node with the id self. It sends nothing until Run.
+func NewSpreader(log *Log, self string, link Link) *Spreader {
+	return &Spreader{log: log, self: self, link: link, peers: map[string]*peer{}}
+}
+
+// Purge applies a valid purge on this node. It returns when the receipt is enough, or ctx is done. The other nodes get
+// the purge in any case.
+func (s *Spreader) Purge(ctx context.Context, p Purge, enough func(Receipt) bool) Receipt {
+	seq := s.log.add(p)
+	s.added.Notify()
+	s.log.save()
+	for {
+		confirmed := s.confirmed.Next()
+		nodes, changed := s.link.Gateways()
+		r := s.receipt(nodes, seq)
+		if link, knows := s.link.(AbsentLink); knows && (enough(r) || ctx.Err() != nil) {
+			r.addAbsent(link.Absent())
+		}
+		if enough(r) && !isClosed(changed) || ctx.Err() != nil { // a node that has just returned is in neither list
+			return r
+		}
+		select {
+		case <-confirmed:
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (r *Receipt) addAbsent(names []string, cutOff bool) {
+	if !cutOff {
+		r.Unreachable = names
+		return
+	}
+	r.Of, r.Missing = r.Of+len(names), append(r.Missing, names...)
+	slices.Sort(r.Missing)
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func (s *Spreader) receipt(nodes map[string]string, seq uint64) Receipt {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r, last := Receipt{Of: len(nodes)}, time.Time{}
+	for id, name := range nodes {
+		if p := s.peers[id]; p != nil && p.has >= seq {
+			if p.at.After(last) {
+				r.Slowest, last = name, p.at
+			}
+		} else if id != s.self {
+			r.Missing = append(r.Missing, name)
+		}
+	}
+	r.Nodes = r.Of - len(r.Missing)
+	slices.Sort(r.Missing)
+	return r
+}
+
+// Run sends this node's purges to each node until it has confirmed them. It returns when ctx is done.
+func (s *Spreader) Run(ctx context.Context) {
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	for {
+		added := s.added.Next()
+		var changed <-chan struct{}
+		if s.log.made.Load() > 0 {
+			var nodes map[string]string
+			nodes, changed = s.link.Gateways()
+			for id, p := range s.track(nodes) {
+				senders.Go(func() { s.send(ctx, id, p) })
+			}
+		}
+		select {
+		case <-added:
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// track returns the peers that need a sender. Each has at most one, so a node that hangs delays no other.
+func (s *Spreader) track(nodes map[string]string) map[string]*peer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.peers, func(id string, _ *peer) bool { _, lives := nodes[id]; return !lives })
+	idle := map[string]*peer{}
+	for id := range nodes {
+		if id == s.self {
+			continue
+		}
+		if s.peers[id] == nil {
+			s.peers[id] = new(peer)
+		}
+		if p := s.peers[id]; !p.sending && p.has < s.log.made.Load() {
+			p.sending, idle[id] = true, p
+		}
+	}
+	return idle
+}
+
+func (s *Spreader) send(ctx context.Context, id string, p *peer) {
+	for more := true; more; {
+		made := s.log.made.Load()
+		err := s.sync(ctx, id)
+		if err != nil && !sleep.For(ctx, retryAfter) {
+			return
+		}
+		s.mu.Lock()
+		if err == nil {
+			p.has, p.at = made, time.Now()
+		}
+		p.sending = s.peers[id] == p && p.has < s.log.made.Load()
+		more = p.sending
+		s.mu.Unlock()
+		s.confirmed.Notify()
+	}
+}
+
+func (s *Spreader) sync(ctx context.Context, id string) error {
+	return s.log.sync(func(m Message) (Message, error) { return s.link.Call(ctx, id, m) })
+}
+
+// Compare fetches missed purges from random nodes until ctx is done. That covers purges whose node has stopped.
+func (s *Spreader) Compare(ctx context.Context) {
+	link, selects := s.link.(RelayLink)
+	isUseless := func(id string) bool { return id == s.self || selects && !link.Relays(id) }
+	for sleep.For(ctx, retryAfter) {
+		nodes, changed := s.link.Gateways()
+		if others := slices.DeleteFunc(slices.Collect(maps.Keys(nodes)), isUseless); len(others) > 0 {
+			_ = s.sync(ctx, others[rand.IntN(len(others))]) // the next round asks another node
+		}
+		select {
+		case <-time.After(compareEvery - retryAfter):
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}

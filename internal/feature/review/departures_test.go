@@ -1,0 +1,45 @@
+package review
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/kv"
+)
+
+func TestFilesCountForAWhileAfterTheirKeyHasEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, err := kv.Open(kv.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		o := Others{ID: "self", Departed: new(Departures), Gateways: func() map[kv.OwnerID]string { return nil }}
+		go o.Departed.Follow(t.Context(), store)
+		edge, err := store.Own("edge")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = edge.Begin(0)
+		if err = errors.Join(err, edge.Put("gateway/nodes/edge", []byte(`{"name":"edge-1"}`)), edge.Put(FilesPrefix+"edge", []byte(`"1"`))); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if err := edge.WithdrawAll(); err != nil {
+			t.Fatal(err)
+		}
+		review := func() []Report {
+			return o.Review(t.Context(), store.View(), []kv.Op{kv.Delete("gateway/routes/r")}, nil)
+		}
+		time.Sleep(keepDeparted - time.Second)
+		if reports := review(); len(reports) != 1 || reports[0].Nodes != "edge-1" || !errors.Is(reports[0].Err, errStopped) {
+			t.Errorf("shortly after the stop: %+v", reports)
+		}
+		time.Sleep(2 * time.Second)
+		if reports := review(); len(reports) != 0 {
+			t.Errorf("later: %+v", reports)
+		}
+	})
+}

@@ -1,0 +1,175 @@
+package review
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+// Edit is a change of a key's stored value. A nil value means that the store lacks the key.
+type Edit struct {
+	Key      kv.Key
+	From, To []byte
+	// Separate is set unless the key belongs to the same change as the pending edits. Both must then lift a restriction to count.
+	Separate bool
+}
+
+// Unsafe returns the keys of the pending edits that must not be applied after the made ones, because the two together
+// may admit a request that each alone rejects. An example is a restriction that has moved from one key to another, and would
+// be in neither. Leaving out a pending edit counts as making its opposite.
+func (n Node) Unsafe(made, pending []Edit) (keys []kv.Key) {
+	var queue, left []effect
+	for _, e := range made {
+		if effect := n.effectOf(e); effect.lifts || !e.Separate && (effect.weakens || effect.redirects) {
+			queue = append(queue, effect)
+		}
+	}
+	if len(queue) == 0 {
+		return nil
+	}
+	for _, e := range pending {
+		left = append(left, n.effectOf(e))
+	}
+	for ; len(queue) > 0; queue = queue[1:] {
+		first := queue[0]
+		left = slices.DeleteFunc(left, func(e effect) bool {
+			if first.Separate && !e.lifts || !first.compounds(&e) {
+				return false
+			}
+			keys, queue = append(keys, e.Key), append(queue, n.effectOf(Edit{Key: e.Key, From: e.To, To: e.From}))
+			return true
+		})
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// effect is what an edit does to access. In doubt, it does more.
+type effect struct {
+	Edit
+	weakens   bool // it may admit more
+	lifts     bool // it ends a restriction
+	redirects bool // requests get other destinations or another rate limit
+
+	// These fields are for routes.
+	rules   []*routing.Rule // of both versions
+	uses    []string        // keys of the clusters and the rate limit of the new version
+	newUses bool            // they differ from those of the old version
+}
+
+func (n Node) effectOf(edit Edit) effect {
+	key := string(edit.Key)
+	e := effect{Edit: edit, lifts: len(n.Table.Unenforced(key, edit.From, edit.To)) > 0}
+	from, to := n.Table.ValueInEffect(key, edit.From), n.Table.ValueInEffect(key, edit.To)
+	switch {
+	case !kv.Under("gateway", edit.Key) || spec.Managed(key) || from == nil && to == nil:
+	case kv.Under(plan.RoutePrefix, edit.Key):
+		old, _ := from.(*spec.Route)
+		next, _ := to.(*spec.Route)
+		e.setRoute(old, next)
+	case kv.Under(plan.ClusterPrefix, edit.Key):
+		old, next := orZero(from, to).(*spec.Cluster), orZero(to, from).(*spec.Cluster)
+		e.redirects = !slices.Equal(addresses(old), addresses(next)) || !reflect.DeepEqual(old.Discover, next.Discover) || !spec.AsStrict(next, old)
+	case kv.Under(plan.PolicyPrefix, edit.Key):
+		e.redirects = !bytes.Equal(edit.From, edit.To)
+	default:
+		// The empty value of a tenant or a listener is not the same as none.
+		appears := (from == nil || to == nil) && !kv.Under("gateway/config", edit.Key)
+		e.weakens = e.lifts || appears || !spec.AsStrict(orZero(to, from), orZero(from, to))
+	}
+	return e
+}
+
+// orZero returns value or, if that is nil, an empty value of the type of other.
+func orZero(value, other any) any {
+	if value != nil {
+		return value
+	}
+	return reflect.New(reflect.TypeOf(other).Elem()).Interface()
+}
+
+func addresses(value any) (all []spec.Address) {
+	for _, address := range spec.Backends(value) {
+		all = append(all, address)
+	}
+	return all
+}
+
+// setRoute describes the edit of a route. One of the versions may be nil.
+func (e *effect) setRoute(old, next *spec.Route) {
+	id := plan.IDOf(string(e.Key))
+	for _, r := range []*spec.Route{old, next} {
+		if r != nil {
+			e.rules = append(e.rules, routing.NewRule(id, r, nil))
+		}
+	}
+	switch {
+	case next == nil:
+		e.lifts = e.lifts || old.RestrictsAccess()
+		e.weakens = e.lifts
+	case old == nil:
+		e.weakens, e.uses = true, usedBy(id, next)
+	default:
+		e.weakens, e.uses = !spec.AsStrict(next, old) || !spec.SameRequests(next, old), usedBy(id, next)
+		e.newUses = !slices.Equal(e.uses, usedBy(id, old))
+		e.redirects = e.newUses || !slices.Equal(old.Backends, next.Backends)
+	}
+	if old != nil && old.Respond != nil && (next == nil || next.Respond == nil) { // a fixed response can close a path
+		e.weakens = true
+	}
+}
+
+func usedBy(id string, r *spec.Route) (keys []string) {
+	add := func(cluster spec.ClusterID) {
+		if cluster != "" {
+			keys = append(keys, plan.ClusterPrefix+string(cluster))
+		}
+	}
+	add(r.Cluster)
+	if len(r.Backends) > 0 {
+		add(spec.ClusterID(id))
+	}
+	for _, share := range r.Split {
+		add(share.Cluster)
+	}
+	if r.Mirror != nil {
+		add(r.Mirror.Cluster)
+	}
+	if r.ForwardAuth != nil {
+		add(r.ForwardAuth.Cluster)
+	}
+	if r.Limits != nil && r.Limits.Rate != "" {
+		keys = append(keys, plan.PolicyPrefix+strings.ToLower(string(r.Limits.Rate)))
+	}
+	return keys
+}
+
+// compounds reports whether two edits together may admit a request that each alone rejects.
+func (e *effect) compounds(other *effect) bool {
+	switch {
+	case e.rules == nil && other.rules != nil:
+		return other.compounds(e)
+	case other.rules != nil: // two routes
+		return e.weakens && other.weakens && slices.ContainsFunc(e.rules, func(a *routing.Rule) bool {
+			return slices.ContainsFunc(other.rules, func(b *routing.Rule) bool { return overlap(a, b) })
+		})
+	case e.rules != nil && other.redirects: // a route, and a cluster or a rate limit
+		return (e.weakens || e.newUses) && slices.Contains(e.uses, string(other.Key))
+	}
+	// Sections, listeners and tenants can affect any request.
+	return e.weakens && (other.weakens || other.redirects) || e.redirects && other.weakens
+}
+
+// overlap reports whether two rules may match the same request. It ignores their conditions, including the listeners.
+func overlap(a, b *routing.Rule) bool {
+	first, second := *a, *b
+	first.Conditions, second.Conditions = nil, nil
+	first.Order, second.Order = 0, 1
+	return first.Opens(&second) || second.Opens(&first)
+}

@@ -1,0 +1,245 @@
+package review
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/peer"
+	"grapevine/kv"
+)
+
+// FilesPrefix is followed by the id of a node whose files have values that keys can replace. The ephemeral key has their
+// Digest. It is of feature level 3.
+const FilesPrefix = "gateway/nodes/files/"
+
+// Digest returns a JSON string that is equal for files with the same shared values and settings of listeners, or "" if they
+// have none.
+func Digest(file *spec.File) string {
+	values := file.SharedValues()
+	for name, l := range file.NamedListeners {
+		settings := *l
+		settings.Address = "" // each node has its own
+		values[plan.ListenerPrefix+name] = spec.Encode(&settings)
+	}
+	if len(values) == 0 {
+		return ""
+	}
+	sum := sha256.New()
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		fmt.Fprintf(sum, "%s %s\n", key, values[key])
+	}
+	return fmt.Sprintf(`"%x"`, sum.Sum(nil)[:16])
+}
+
+// Question asks a node about a write. It and Answer are formats on the wire.
+type Question struct {
+	Ops   []Op  `json:"ops"`
+	Scope Scope `json:"scope,omitempty"` // none: the author may write all keys
+}
+
+// Op deletes a prefix, or else deletes a key if it has no value, or else puts it.
+type Op struct {
+	Key    kv.Key          `json:"key,omitempty"`
+	Prefix string          `json:"prefix,omitempty"`
+	Value  json.RawMessage `json:"value,omitempty"`
+}
+
+// Answer is what a write does together with a node's files. Each list has up to maxFaults elements.
+type Answer struct {
+	Opened     []spec.Fault `json:"opened,omitempty"`
+	Intrusions []spec.Fault `json:"intrusions,omitempty"`
+	Bypasses   []spec.Fault `json:"bypasses,omitempty"`
+}
+
+const (
+	maxFaults = 20
+	maxText   = 500 // bytes of a part of a fault from another node
+	// maxGroups limits the calls for one write. Files with variables can differ on each node.
+	maxGroups = 64
+	// askTimeout limits a call. If it fails, a second node with the same files is asked.
+	askTimeout = 2 * time.Second
+)
+
+// Answer responds to a question with the node's current view.
+func (n Node) Answer(current kv.View, q Question) (a Answer, err error) {
+	ops := make([]kv.Op, len(q.Ops))
+	for i, op := range q.Ops {
+		switch {
+		case op.Prefix != "":
+			ops[i] = kv.DeleteRange(op.Prefix)
+		case op.Value == nil:
+			ops[i] = kv.Delete(op.Key)
+		default:
+			ops[i] = kv.Put(op.Key, op.Value)
+		}
+	}
+	candidate, err := After(current, ops)
+	if err != nil {
+		return a, err
+	}
+	if len(q.Scope) > 0 {
+		a.Intrusions, err = n.Intrusions(current, candidate, q.Scope)
+	}
+	if err == nil {
+		keys, _ := candidate.ChangedSince(current) // it is the next revision
+		a.Opened, a.Bypasses = n.Opened(current, candidate, keys), n.Table.Bypasses(keys, ops)
+	}
+	return a.printable(), err
+}
+
+func (a Answer) printable() Answer {
+	return Answer{Opened: printable(a.Opened), Intrusions: printable(a.Intrusions), Bypasses: printable(a.Bypasses)}
+}
+
+// printable limits faults that pass between nodes.
+func printable(faults []spec.Fault) (limited []spec.Fault) {
+	line := func(text string) string { return escape.Line(text[:min(len(text), maxText)]) }
+	for _, f := range faults[:min(len(faults), maxFaults)] {
+		limited = append(limited, spec.Fault{Key: line(f.Key), Field: line(f.Field), Value: line(f.Value), Problem: line(f.Problem)})
+	}
+	return limited
+}
+
+// Others asks the nodes whose files differ from those of this one.
+type Others struct {
+	ID kv.OwnerID // of this node
+	// Gateways returns the names of the live gateways, by id.
+	Gateways func() map[kv.OwnerID]string
+	Ask      func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error)
+	Departed *Departures
+}
+
+// Report is the answer of the nodes that have the same files.
+type Report struct {
+	Answer
+	Nodes string // their names, for a message
+	Err   error  // why they have not answered
+}
+
+// Review asks one node for each set of files about a write. It calls none if all nodes have the same files, or if files don't
+// matter: an operator only changes values other than routes and clusters that the store has already.
+func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope Scope) []Report {
+	q, filesMatter := Question{Scope: scope}, len(scope) > 0
+	for _, op := range ops {
+		if key := op.Key + kv.Key(op.Prefix); kv.Under("gateway", key) && !spec.Managed(string(key)) && !plan.IsMaterial(string(key)) {
+			_, stored := view.Get(op.Key)
+			q.Ops = append(q.Ops, Op{op.Key, op.Prefix, op.Value})
+			filesMatter = filesMatter || !stored || op.Kind != kv.OpPut || kv.Under(plan.RoutePrefix, key) || kv.Under(plan.ClusterPrefix, key)
+		}
+	}
+	if q.Ops == nil || !filesMatter {
+		return nil
+	}
+	groups := o.groups(view)
+	digests := slices.Sorted(maps.Keys(groups))
+	reports := make([]Report, min(len(digests), maxGroups+1))
+	peer.Each(reports, peer.AllNodes, func(i int, _ Report) {
+		r, nodes := &reports[i], groups[digests[i]]
+		switch {
+		case i == maxGroups:
+			for _, digest := range digests[i+1:] {
+				nodes = append(nodes, groups[digest]...)
+			}
+			r.Err = ErrTooManyFiles
+		case digests[i] == "": // or their release doesn't say, so that they may have files that allow the write
+			r.Answer, r.Err = Of(nil).Answer(view, Question{Ops: q.Ops})
+		default:
+			r.Answer, r.Err = o.askOne(ctx, nodes, q)
+		}
+		var shown []string
+		for _, n := range nodes {
+			shown = append(shown, n.name)
+		}
+		r.Nodes = rollout.List(shown)
+	})
+	return reports
+}
+
+// ErrTooManyFiles is the error of the nodes that Review leaves out.
+var ErrTooManyFiles = errors.New("the nodes have too many different files")
+
+// files is what a node's key says about its files.
+type files struct {
+	digest   string
+	readOnly bool
+}
+
+// group returns a name for the nodes that may answer for each other. A read-only edge must not answer for other kinds of
+// nodes, nor be sorted before them.
+func (f files) group() string {
+	if f.readOnly {
+		return "read-only " + f.digest
+	}
+	return f.digest
+}
+
+func filesOfNodes(view kv.View) map[kv.OwnerID]files {
+	all := map[kv.OwnerID]files{}
+	for entry := range view.Under(FilesPrefix) {
+		if entry.Own != nil && entry.Key == kv.Key(FilesPrefix+entry.Own.Owner) {
+			all[entry.Own.Owner] = files{string(entry.Value), entry.Own.Mark.ReadOnly()}
+		}
+	}
+	return all
+}
+
+// member is a gateway in a group.
+type member struct {
+	id      kv.OwnerID
+	name    string
+	stopped bool
+}
+
+// groups returns the gateways whose files differ from those of this node. A gateway that has stopped recently is included
+// unless a running one has the same files.
+func (o *Others) groups(view kv.View) map[string][]member {
+	current, departed := filesOfNodes(view), o.Departed.record(view)
+	if len(current)+len(departed) == 0 {
+		return nil
+	}
+	groups, running, own := map[string][]member{}, o.Gateways(), current[o.ID].digest
+	for _, id := range slices.Sorted(maps.Keys(running)) {
+		if f := current[id]; f.digest != own {
+			groups[f.group()] = append(groups[f.group()], member{id: id, name: running[id]})
+		}
+	}
+	covered := maps.Clone(groups)
+	for id, f := range current {
+		if _, runs := running[id]; !runs { // its key ends a little later
+			departed[id] = lastFiles{files: f, name: nameOf(view, id)}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(departed)) {
+		// A node that runs without the key is starting or stopping, or no longer has files. It can answer for itself.
+		if f := departed[id]; id != o.ID && f.digest != own && covered[f.group()] == nil {
+			_, runs := running[id]
+			groups[f.group()] = append(groups[f.group()], member{id, cmp.Or(f.name, string(id)), !runs})
+		}
+	}
+	return groups
+}
+
+func (o *Others) askOne(ctx context.Context, nodes []member, q Question) (a Answer, err error) {
+	err = errStopped
+	running := slices.DeleteFunc(slices.Clone(nodes), func(n member) bool { return n.stopped })
+	for _, node := range running[:min(len(running), 2)] {
+		asking, cancel := context.WithTimeout(ctx, askTimeout)
+		a, err = o.Ask(asking, node.id, q)
+		cancel()
+		if err == nil {
+			break
+		}
+	}
+	return a.printable(), err
+}

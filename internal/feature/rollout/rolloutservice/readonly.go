@@ -1,0 +1,28 @@
+package rolloutservice
+
+import (
+	"fmt"
+	"slices"
+
+	"grapevine/internal/feature/rollout"
+)
+
+// chooseTrusted is like choose, but leaves out read-only edges, whose false counts could decide the canary. They take
+// part only if the selection is impossible without them, and a notice says so.
+func chooseTrusted(s Selection, candidates []candidate, spare int) (nodes, baseline []rollout.Node, notices []string, err error) {
+	trusted := slices.DeleteFunc(slices.Clone(candidates), func(c candidate) bool { return c.ReadOnly })
+	nodes, baseline, notices, err = choose(s, trusted, spare)
+	if err == nil || len(trusted) == len(candidates) {
+		return nodes, baseline, notices, err
+	}
+	if nodes, baseline, notices, err = choose(s, candidates, spare); err != nil {
+		return nil, nil, nil, err
+	}
+	counted := slices.DeleteFunc(slices.Concat(nodes, baseline), func(n rollout.Node) bool {
+		return slices.ContainsFunc(trusted, func(c candidate) bool { return c.ID == n.ID })
+	})
+	if len(counted) > 0 {
+		notices = append(notices, fmt.Sprintf("the counts of read-only edges help to decide this canary: %s", rollout.Names(counted)))
+	}
+	return nodes, baseline, notices, nil
+}

@@ -1,0 +1,91 @@
+package usage
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"log/slog"
+	"time"
+
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/sleep"
+)
+
+// A file has fileMagic, the time of day in Unix milliseconds and Counts.Clock (8 bytes each), Counts.Data, and a CRC-32
+// of all that.
+const (
+	fileMagic = "grapevine usage 1\n"
+	maxFile   = 256 << 20
+	// The pause after a save is saveEvery, and a second more for each saveRate bytes.
+	saveEvery = 5 * time.Second
+	saveRate  = 256 << 10
+)
+
+// Load merges the counts in a file into the open tables. A missing file has no counts.
+func (s *Set) Load(path string) error {
+	if len(*s.tables.Load()) == 0 {
+		return nil
+	}
+	data, err := bounded.ReadFile(path, maxFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	rest, known := bytes.CutPrefix(data, []byte(fileMagic))
+	if !known || len(rest) < 8+8+4 || crc32.ChecksumIEEE(data[:len(data)-4]) != binary.BigEndian.Uint32(data[len(data)-4:]) {
+		return fmt.Errorf("%s is damaged, or from a later version", path)
+	}
+	r := reader{data: rest[:len(rest)-4]}
+	saved, clock := int64(r.fixed(8)), int64(r.fixed(8))
+	return s.merge(Counts{Clock: clock + max(time.Now().UnixMilli()-saved, 0), Data: r.data})
+}
+
+// Keep saves the counts to a file while they change, and once more when ctx is done.
+func (s *Set) Keep(ctx context.Context, path string, logger *slog.Logger) {
+	for pause, failed := saveEvery, false; ctx.Err() == nil; {
+		if changed := s.changed.Next(); len(*s.tables.Load()) > 0 {
+			sleep.For(ctx, pause)
+		} else {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+		if !s.unsaved.Swap(false) {
+			continue
+		}
+		size, err := s.save(path)
+		if err != nil {
+			s.unsaved.Store(true)
+			if !failed {
+				logger.Warn("can't save the counts of rate limits; trying again later", "err", err)
+			}
+		}
+		pause, failed = saveEvery+time.Duration(size/saveRate)*time.Second, err != nil
+	}
+	if s.unsaved.Load() { // counts that changed during the last save
+		if _, err := s.save(path); err != nil {
+			logger.Warn("can't save the counts of rate limits", "err", err)
+		}
+	}
+}
+
+func (s *Set) save(path string) (size int, err error) {
+	data := binary.BigEndian.AppendUint64([]byte(fileMagic), uint64(time.Now().UnixMilli()))
+	data = binary.BigEndian.AppendUint64(data, uint64(s.now()))
+	for _, t := range *s.tables.Load() {
+		for shard := range shards {
+			if data = t.appendShard(data, shard, false); len(data)+4 > maxFile {
+				return len(data), fmt.Errorf("they need more than %s", bounded.Size(maxFile))
+			}
+		}
+	}
+	return len(data), fsync.WriteFile(path, binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data)))
+}

@@ -1,0 +1,105 @@
+package usage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"grapevine/internal/base/sleep"
+)
+
+// Query asks for the counts of a table, from a position on.
+type Query struct {
+	Table uint64 `json:"table,string"`
+	From  int    `json:"from,omitempty"`
+	// OnlyOwn leaves out what the node knows about other nodes.
+	OnlyOwn bool `json:"onlyOwn,omitempty"`
+}
+
+// Page is the response to a Query.
+type Page struct {
+	Counts
+	// Next is the position of the next page, or 0 if this is the last one.
+	Next int `json:"next,omitempty"`
+}
+
+// Page responds to the query of another node. An unknown table has no counts.
+func (s *Set) Page(q Query) (p Page, err error) {
+	if q.From < 0 || q.From >= shards {
+		return p, fmt.Errorf("the position %d is not between 0 and %d", q.From, shards-1)
+	}
+	if t := (*s.tables.Load())[q.Table]; t != nil {
+		for p.Next = q.From; p.Next < shards && len(p.Data) < fullMessage; p.Next++ {
+			p.Data = t.appendShard(p.Data, p.Next, q.OnlyOwn)
+		}
+	}
+	p.Clock, p.Next = s.now(), p.Next%shards
+	return p, nil
+}
+
+// markStale has the counts of a node fetched. The caller holds s.mu.
+func (s *Set) markStale(p *peer) {
+	p.stale = true
+	signal(s.stale)
+}
+
+const (
+	// completeFetches is how many nodes are asked for all that they know, which includes the counts of processes that have
+	// ended. The others are asked only for their own counts.
+	completeFetches = 2
+	// pagePause keeps a repair from using all of the network and a processor.
+	pagePause = 20 * time.Millisecond
+)
+
+// repair fetches the counts of the nodes whose reports may have been missed, from one node at a time.
+func (s *Set) repair(ctx context.Context, link Link) {
+	for {
+		select {
+		case <-s.stale:
+		case <-ctx.Done():
+			return
+		}
+		s.mu.Lock()
+		peers := slices.Collect(maps.Values(s.peers))
+		s.mu.Unlock()
+		fetched, failed := 0, false
+		for _, p := range peers {
+			s.mu.Lock()
+			stale := p.stale && s.peers[p.id] == p
+			p.stale = false
+			s.mu.Unlock()
+			switch {
+			case !stale:
+			case s.fetch(ctx, link, p.id, fetched >= completeFetches) == nil:
+				fetched++
+			default:
+				failed = true
+				s.mu.Lock()
+				s.markStale(p)
+				s.mu.Unlock()
+			}
+		}
+		if failed && !sleep.For(ctx, retryPause) {
+			return
+		}
+	}
+}
+
+func (s *Set) fetch(ctx context.Context, link Link, node string, onlyOwn bool) error {
+	for id := range *s.tables.Load() {
+		for q := (Query{Table: id, OnlyOwn: onlyOwn}); ; sleep.For(ctx, pagePause) {
+			page, err := link.Fetch(ctx, node, q)
+			if err = errors.Join(err, s.mergeMessage(page.Counts)); err != nil {
+				return err
+			}
+			if page.Next <= q.From || page.Next >= shards {
+				break
+			}
+			q.From = page.Next
+		}
+	}
+	return nil
+}
