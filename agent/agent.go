@@ -341,7 +341,7 @@ func (a *Agent) build() {
 	}
 	a.startServices(options.Log)
 	options.Stats, options.Tail, options.Events = a.services.Stats, a.services.Tail, a.services.Events
-	options.ListenerRanges, options.OtherFiles = a.settings.named.ranges, a.services.OtherFiles()
+	options.ListenerRanges, options.OtherFiles = a.settings.named.ranges, a.services.OtherFiles
 	options.Purges, options.Rollouts = a.services.Purges, a.services.Rollouts
 	a.api = api.New(options)
 	a.servers = map[string]*http.Server{

@@ -45,7 +45,7 @@ func (a *Agent) shutdown(g *group, grace time.Duration, stopCompiling, stopLoggi
 	errs = append(errs, a.stopServing())
 
 	// Leave the sources to other nodes only now, because this may be the only node that is configured for them.
-	a.services.StopDiscovery()
+	a.services.HandOver()
 
 	// Stop the API after the proxy, so that operators can see what the node waits for. First end watches,
 	// which would never end otherwise; their last event contains the reason.

@@ -18,8 +18,8 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/calls"
 	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/purge/purgeservice"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 )
@@ -35,7 +35,7 @@ func addStolen(s *agenttest.Simulation, role string) *agenttest.Simulated {
 	n.Change = func(o *cluster.Options) { o.SkipOwnChecks = true }
 	n.Start()
 	s.AwaitAll("the stolen edge", time.Minute, func(other *agenttest.Simulated) bool {
-		return other == n || other.Cluster.IsReadOnly(n.ID) && other.Get("gateway/nodes/"+n.ID) != ""
+		return other == n || isReadOnly(other, n.ID) && other.Get("gateway/nodes/"+n.ID) != ""
 	})
 	s.AwaitMembers(len(s.Nodes))
 	return n
@@ -283,7 +283,7 @@ func TestReadOnlyEdgeSpreadsNoPurge(t *testing.T) {
 		voter := s.Nodes[0]
 		stolen := addStolen(s, readOnlyEdge)
 		origins := func(n *agenttest.Simulated) int {
-			answer, err := calls.Purges.Local(n.Cluster.Router())(t.Context(), purge.Message{})
+			answer, err := purgeservice.Call.Local(n.Cluster.Router())(t.Context(), purge.Message{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -487,8 +487,30 @@ func TestCommandsOfAReadOnlyEdge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, answer := callOn(t, raw, identityIn(t, edge), http.MethodPost, calls.Logout.Path(), `{"provider":"main","token":"`+forged+`"}`); !strings.Contains(answer, "is not valid") {
+	if _, answer := callOn(t, raw, identityIn(t, edge), http.MethodPost, "/node/logout", `{"provider":"main","token":"`+forged+`"}`); !strings.Contains(answer, "is not valid") {
 		t.Errorf("a forged logout token: %s", answer)
 	}
 	s.want("after a forged logout", bob, "[200 200]")
+}
+
+func isReadOnly(seenBy *agenttest.Simulated, node string) bool {
+	member, _ := seenBy.Cluster.Link().Member(node)
+	return member.ReadOnly
+}
+
+// A caller takes 404 for an older version, which lacks no purge and has no files. A node that is starting must not look like one.
+func TestCallsOfAStartingNodeAreNotUnknown(t *testing.T) {
+	simulate(t, 2, 0, func(t *testing.T, s *agenttest.Simulation) {
+		ask := func() error {
+			_, err := peer.Get[peer.None]("/node/later").Ask(t.Context(), s.Nodes[0].Cluster.Link(), s.Nodes[1].ID, peer.None{})
+			return err
+		}
+		if err := ask(); !errors.Is(err, peer.ErrUnknownCall) {
+			t.Errorf("after the start: got %v, want status 404", err)
+		}
+		s.Nodes[1].Cluster.Router().Complete.Store(false)
+		if err := ask(); fmt.Sprint(err) != peer.ErrStarting.Error() {
+			t.Errorf("during the start: got %v, want %v", err, peer.ErrStarting)
+		}
+	})
 }

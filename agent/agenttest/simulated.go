@@ -235,7 +235,7 @@ func (n *Simulated) end(ctx context.Context) error {
 		return nil
 	}
 	n.up = false
-	n.services.StopDiscovery()
+	n.services.HandOver()
 	n.services.StopEvents(ended())
 	err := n.Cluster.Close(ctx)
 	n.stop()

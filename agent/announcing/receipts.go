@@ -7,6 +7,7 @@ import (
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 
@@ -19,41 +20,28 @@ type receipts struct {
 	wanted notify.Signal // this node has a new change
 	moved  notify.Signal // reached has changed
 
-	mu      sync.Mutex // guards reached
-	reached map[string]kv.OwnerMark
+	mu      sync.Mutex // guards the marks in reached
+	reached peer.Senders[kv.OwnerMark]
 }
 
-func newReceipts(l *Leases) *receipts { return &receipts{l: l, reached: map[string]kv.OwnerMark{}} }
+func newReceipts(l *Leases) *receipts { return &receipts{l: l} }
 
 // run tracks the gateways and notifies the leases until ctx is done.
 func (r *receipts) run(ctx context.Context) {
-	var group sync.WaitGroup
-	defer group.Wait()
-	followed := map[string]context.CancelFunc{}
+	defer r.reached.Wait()
 	for {
 		wanted, moved := r.wanted.Next(), r.moved.Next()
 		nodes, _, others := r.l.awaited()
 		_, announces := r.l.newest() // otherwise the node needs no goroutine for each gateway
-		live := map[string]bool{}
+		var followed []string
 		for _, node := range nodes {
-			if live[node.ID] = true; announces && followed[node.ID] == nil {
-				var one context.Context
-				one, followed[node.ID] = context.WithCancel(ctx)
-				group.Go(func() { r.follow(one, node.ID) })
+			if announces || r.reached.Of[node.ID] != nil {
+				followed = append(followed, node.ID)
 			}
 		}
-		for id, cancel := range followed {
-			if !live[id] {
-				cancel()
-				delete(followed, id)
-				r.forget(id)
-			}
-		}
+		r.reached.Update(ctx, followed, func(string) *kv.OwnerMark { return new(kv.OwnerMark) }, r.follow)
 		r.tell(nodes)
 		if !sleep.For(ctx, receiptInterval) {
-			for _, cancel := range followed {
-				cancel()
-			}
 			return
 		}
 		select {
@@ -65,19 +53,13 @@ func (r *receipts) run(ctx context.Context) {
 	}
 }
 
-func (r *receipts) forget(node string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.reached, node)
-}
-
 // follow calls one gateway until it has the latest change, and again after each further change.
-func (r *receipts) follow(ctx context.Context, node string) {
+func (r *receipts) follow(ctx context.Context, node string, reached *kv.OwnerMark) {
 	pause := sleep.Backoff{Least: firstPause, Most: longestPause}
 	for {
 		wanted := r.wanted.Next()
 		newest, some := r.l.newest()
-		if !some || newest.Compare(r.at(node)) <= 0 {
+		if !some || newest.Compare(*reached) <= 0 {
 			select {
 			case <-wanted:
 				continue
@@ -97,7 +79,7 @@ func (r *receipts) follow(ctx context.Context, node string) {
 			return
 		case err == nil:
 			pause.Reset()
-			r.reach(node, mark)
+			r.reach(reached, mark)
 		case pause.Wait(ctx) != nil:
 			return
 		}
@@ -107,13 +89,16 @@ func (r *receipts) follow(ctx context.Context, node string) {
 func (r *receipts) at(node string) kv.OwnerMark {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.reached[node]
+	if mark := r.reached.Of[node]; mark != nil {
+		return *mark
+	}
+	return kv.OwnerMark{}
 }
 
-func (r *receipts) reach(node string, mark kv.OwnerMark) {
+func (r *receipts) reach(reached *kv.OwnerMark, mark kv.OwnerMark) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.reached[node] = mark
+	*reached = mark
 	r.moved.Notify()
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"slices"
+	"time"
 
 	"grapevine/agent/api"
 )
@@ -59,4 +60,13 @@ func (n *Node) Certificates() ([]api.Certificate, error) {
 		return nil, nil
 	}
 	return api.ReadCertificates(slices.Concat(m.id.Cluster().CertificatePEM(), m.id.CertificatePEM()))
+}
+
+// CertificateOverdue reports whether this node's own certificate should have been renewed, and when it expires.
+func (n *Node) CertificateOverdue() (expires time.Time, overdue bool) {
+	m := n.member.Load()
+	if m == nil || m.id.Insecure() {
+		return time.Time{}, false
+	}
+	return m.id.Expires(), m.id.Expires().Sub(n.o.Clock.Now()) < certificateAlarm
 }

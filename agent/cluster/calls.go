@@ -9,16 +9,14 @@ import (
 	"time"
 
 	"grapevine/agent/api"
-	"grapevine/agent/events"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/calls"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/peer"
 )
 
-// Calls between nodes, in addition to those of packages calls, consensus (/peer/v1/), identity (/cluster/) and api (/v1/).
+// Calls between nodes, in addition to those of features, and of packages consensus (/peer/v1/), identity (/cluster/) and api (/v1/).
 var (
-	callLeader  = peer.Get[leaderResponse]("/node/leader")
+	callLeader  = peer.Get[leaderResponse](peer.Ping.Path())
 	callSelf    = peer.Get[selfResponse]("/node/self")
 	callPeers   = peer.Get[[]api.Peer]("/node/peers") // raft's servers
 	callHead    = peer.Get[headResponse]("/node/head")
@@ -40,23 +38,6 @@ func newClient(dial dialFunc) *peer.Client {
 		DialContext:     func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) },
 		IdleConnTimeout: 90 * time.Second, // as net/http's own
 	}}}
-}
-
-// newRouter returns a router in which the hooks of o are registered.
-func newRouter(o Options) *peer.Router {
-	r := &peer.Router{WriteError: writeFailure, MaxTimeout: api.MaxBound}
-	calls.KeySet.Register(r, o.AnswerKeys)
-	calls.Stats.Register(r, o.AnswerStats)
-	calls.Session.Register(r, o.RenewSession)
-	if o.Events != nil {
-		calls.Events.Register(r, func(_ context.Context, request events.Request) (events.Response, error) {
-			if recorder := o.Events(); recorder != nil {
-				return recorder.Answer(request), nil
-			}
-			return events.Response{}, peer.ErrStarting
-		})
-	}
-	return r
 }
 
 // Router returns where the agent's services register for calls. Other programs use the hooks in Options, which take
@@ -109,27 +90,14 @@ func (m *member) callServer() *http.Server {
 	callClock.Serve(r, m.tellTime)
 	callKeys.Serve(r, m.keyring.give)
 	callAwait.Serve(r, asLeader(m, m.awaitHere))
-	callVoters.Serve(r, govern(m, asLeader(m, m.changeVoters)))
-	callSettle.Serve(r, govern(m, asLeader(m, m.settle)))
-	callYield.Serve(r, govern(m, m.yield))
-	callForget.Serve(r, govern(m, m.forget))
+	callVoters.Serve(r, onlyFromVoters(m, asLeader(m, m.changeVoters)))
+	callSettle.Serve(r, onlyFromVoters(m, asLeader(m, m.settle)))
+	callYield.Serve(r, onlyFromVoters(m, m.yield))
+	callForget.Serve(r, onlyFromVoters(m, m.forget))
 	callProbe.Serve(r, m.probe)
 	callOwner.Serve(r, m.announcer.response)
 	callApplied.Serve(r, m.appliedHere)
 	callDrained.Serve(r, m.drainedHere)
-	calls.KeySet.Serve(r, asLeader(m, calls.KeySet.Local(r)))
-	calls.Stats.Serve(r, calls.Stats.Local(r))
-	calls.Tail.Serve(r, calls.Tail.Local(r))
-	calls.Session.Serve(r, calls.Session.Local(r))
-	calls.Logout.Serve(r, asLeader(m, calls.Logout.Local(r)))
-	calls.Purges.Serve(r, limitReadOnly(withoutPurges, calls.Purges.Local(r)))
-	calls.Invalidations.Serve(r, calls.Invalidations.Local(r))
-	calls.Canary.Serve(r, calls.Canary.Local(r))
-	calls.CanaryProgress.Serve(r, calls.CanaryProgress.Local(r))
-	calls.Review.Serve(r, calls.Review.Local(r))
-	calls.Usage.Serve(r, calls.Usage.Local(r))
-	calls.UsagePage.Serve(r, calls.UsagePage.Local(r))
-	calls.Events.Serve(r, limitReadOnly(withoutJournal, calls.Events.Local(r)))
 	r.HandleFunc("GET "+pathState, m.giveState(make(chan struct{}, statesAtOnce)))
 	r.Handle("/cluster/", m.joinServer.Handler())
 	if m.raft != nil {
@@ -139,7 +107,7 @@ func (m *member) callServer() *http.Server {
 		r.Handle(apiPrefix, m.guardAPI(m.n.o.API))
 	}
 	return &http.Server{
-		Handler: m.guardReadOnly(r), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		Handler: m.guardCalls(r), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		ConnContext: identity.ConnContext, ErrorLog: discardLog,
 	}
 }
@@ -148,6 +116,18 @@ func (m *member) callServer() *http.Server {
 type errNotLeader struct{ leader leaderResponse }
 
 func (e *errNotLeader) Error() string { return "this node is not the leader" }
+
+// checkLeader returns an error unless this node leads.
+func (n *Node) checkLeader() error {
+	m := n.member.Load()
+	if m == nil {
+		return peer.ErrStarting
+	}
+	if !m.lead.leads() {
+		return &errNotLeader{m.lead.response()}
+	}
+	return nil
+}
 
 // asLeader returns an error unless this node leads.
 func asLeader[In, Out any](m *member, do func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {

@@ -79,7 +79,7 @@ func (e *callError) Error() string { return e.message }
 func readFailure(status int, data []byte) error {
 	var f failure
 	if status != http.StatusConflict || json.Unmarshal(data, &f) != nil {
-		return fmt.Errorf("%w: %.200s", statusError(status), data)
+		return fmt.Errorf("%w: %.200s", peer.StatusError(status), data)
 	}
 	switch f.Kind {
 	case kindNotLeader:
@@ -101,11 +101,6 @@ func readFailure(status int, data []byte) error {
 	}
 	return &callError{f.Message}
 }
-
-// statusError is an unexpected HTTP status. A node of an older version responds with 404 to calls that it lacks.
-type statusError int
-
-func (e statusError) Error() string { return fmt.Sprintf("status %d", int(e)) }
 
 func asNotLeader(err error) (leaderResponse, bool) {
 	var other *errNotLeader

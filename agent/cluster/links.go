@@ -126,7 +126,7 @@ func (l *links) check(ctx context.Context, other gossip.Member) trouble {
 	switch {
 	case err == nil && l.m.gossip.Behind(head.rev()) >= behindAfter:
 		return trouble{since: began, isBehind: true}
-	case err == nil, isAnswer(err), errors.As(err, new(statusError)):
+	case err == nil, isAnswer(err), errors.As(err, new(peer.StatusError)):
 		return trouble{}
 	}
 	return trouble{since: began}

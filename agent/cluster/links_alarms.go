@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/agent/events"
+	"grapevine/internal/peer"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 
 // nodeProblem is a problem with the text of its alarm.
 type nodeProblem struct {
-	kind         events.Kind
+	behind       bool
 	node         string // id
 	what, advice string
 }
@@ -32,15 +32,15 @@ func (l *links) problems() (problems []nodeProblem) {
 		checkFirewall = "check the firewall and the MTU for the port of --gossip, with agent reachability"
 	)
 	m, found := l.m, l.current()
-	add := func(kind events.Kind, node, advice, format string, values ...any) {
-		problems = append(problems, nodeProblem{kind, node, fmt.Sprintf(format, values...), advice})
+	add := func(behind bool, node, advice, format string, values ...any) {
+		problems = append(problems, nodeProblem{behind, node, fmt.Sprintf(format, values...), advice})
 	}
 	self, have := m.n.o.ID, m.n.o.Store.View().Rev()
 	if m.gossip.Behind(have) >= behindAfter && !m.lead.leads() {
-		add(events.NodeBehind, self, checkLinks, "node %s is behind: it knows of changes that have not arrived within %s, and serves older routes and access rules", m.n.o.Name, behindAfter)
+		add(true, self, checkLinks, "node %s is behind: it knows of changes that have not arrived within %s, and serves older routes and access rules", m.n.o.Name, behindAfter)
 	}
 	if failing := found.inbound.failing; !failing.IsZero() && time.Since(failing) >= troubleAfter {
-		add(events.NodeUnreachable, self, checkFirewall, "other nodes can't connect to node %s over TCP, so it may miss purges and the counts of rate limits", m.n.o.Name)
+		add(false, self, checkFirewall, "other nodes can't connect to node %s over TCP, so it may miss purges and the counts of rate limits", m.n.o.Name)
 	}
 	for _, id := range slices.Sorted(maps.Keys(found.troubled)) {
 		t := found.troubled[id]
@@ -49,9 +49,9 @@ func (l *links) problems() (problems []nodeProblem) {
 		case time.Since(t.since) < troubleAfter || !alive(other):
 		case t.isBehind && m.gossip.Behind(m.gossip.Applied()[id].Rev) < behindAfter: // it has caught up since the last round
 		case t.isBehind:
-			add(events.NodeBehind, string(id), checkLinks, "node %s is behind: it lacks changes that are older than %s, and serves older routes and access rules", other.Name, behindAfter)
+			add(true, string(id), checkLinks, "node %s is behind: it lacks changes that are older than %s, and serves older routes and access rules", other.Name, behindAfter)
 		default:
-			add(events.NodeUnreachable, string(id), checkFirewall, "node %s counts as alive, but doesn't respond to node %s over TCP", other.Name, m.n.o.Name)
+			add(false, string(id), checkFirewall, "node %s counts as alive, but doesn't respond to node %s over TCP", other.Name, m.n.o.Name)
 		}
 	}
 	return problems
@@ -69,13 +69,13 @@ func (l *links) alarms() (alarms []string) {
 }
 
 // NodeProblems returns the nodes that are behind or can't be reached, as far as this node knows.
-func (n *Node) NodeProblems() (problems []events.Problem) {
+func (n *Node) NodeProblems() (problems []peer.Problem) {
 	m := n.member.Load()
 	if m == nil {
 		return nil
 	}
 	for _, p := range m.links.problems() {
-		problems = append(problems, events.Problem{Kind: p.kind, Subject: events.Subject{Node: m.nameOf(p.node), NodeID: p.node}, Reason: p.what})
+		problems = append(problems, peer.Problem{ID: p.node, Name: m.nameOf(p.node), Reason: p.what, Behind: p.behind})
 	}
 	return problems
 }

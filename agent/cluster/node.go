@@ -68,7 +68,9 @@ var errJoining = &api.NotReadyError{Reason: "this node has not joined its cluste
 // returns, without waiting for other nodes. A node that joins a cluster does so in Run.
 func New(o Options) (_ *Node, err error) {
 	o.Clock = cmp.Or(o.Clock, clock.New(nil))
-	n := &Node{o: o, router: newRouter(o), entered: make(chan struct{})}
+	n := &Node{o: o, entered: make(chan struct{})}
+	n.router = &peer.Router{WriteError: writeFailure, MaxTimeout: api.MaxBound, CheckLeader: n.checkLeader}
+	serveHooks(n.router, o)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {

@@ -8,10 +8,7 @@ import (
 	"strings"
 
 	"grapevine/agent/api"
-	"grapevine/agent/events"
 	"grapevine/agent/identity"
-	"grapevine/agent/internal/calls"
-	"grapevine/internal/feature/purge"
 	"grapevine/internal/peer"
 	"grapevine/kv/gossip"
 )
@@ -22,17 +19,11 @@ import (
 // apiPrefix begins the paths of the forwarded API.
 const apiPrefix = "/v1/"
 
-// fromReadOnly lists the paths that a read-only edge may call.
+// fromReadOnly lists the calls of this package that a read-only edge may make. Those of features use Call.FromReadOnly.
 var fromReadOnly = setOf(
 	// These only read.
 	callLeader.Path(), callHead.Path(), callPeers.Path(), callKeyring.Path(), callKeys.Path(), callClock.Path(), callAwait.Path(),
 	callOwner.Path(), callGone.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState, "/peer/v1/read",
-	calls.Stats.Path(), calls.CanaryProgress.Path(), calls.UsagePage.Path(),
-	// These only read after withoutPurges and withoutJournal.
-	calls.Purges.Path(), calls.Events.Path(),
-	// The provider decides the result of these.
-	calls.KeySet.Path(), calls.Session.Path(), calls.Logout.Path(),
-	calls.Usage.Path(), // rate limits need the counts of all gateways
 	identity.RenewPath, // the role stays the same
 )
 
@@ -50,16 +41,6 @@ func (n *Node) ReadOnly() bool { return n.role.ReadOnly() && !n.o.SkipOwnChecks 
 // MayAnnounce reports whether other nodes accept the instances of this node.
 func (n *Node) MayAnnounce() bool { return !n.ReadOnly() || n.role == identity.AnnouncingEdge }
 
-// IsReadOnly reports whether a member is known to be a read-only edge.
-func (n *Node) IsReadOnly(node string) bool {
-	m := n.member.Load()
-	if m == nil {
-		return false
-	}
-	member, _ := m.find(node)
-	return member.ReadOnly
-}
-
 // readOnlyPeer returns the node at the other end of conn if it is read-only, and corrects what it may have claimed in gossip.
 func (r *roster) readOnlyPeer(conn net.Conn) (other identity.Peer, readOnly bool) {
 	other, _ = identity.PeerOf(conn)
@@ -69,42 +50,27 @@ func (r *roster) readOnlyPeer(conn net.Conn) (other identity.Peer, readOnly bool
 	return other, other.Role.ReadOnly()
 }
 
-// guardReadOnly refuses the calls of read-only edges that fromReadOnly doesn't list. An unknown call still gets 404.
-func (m *member) guardReadOnly(router *peer.Router) http.Handler {
+// guardCalls refuses the calls of read-only edges that are not open to them. An unknown call gets 404, by which callers
+// recognize an older version, but only when all services have started.
+func (m *member) guardCalls(router *peer.Router) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, _ := identity.PeerFrom(r.Context())
-		if !caller.Role.ReadOnly() || fromReadOnly[r.URL.Path] {
-			router.ServeHTTP(w, r)
-			return
-		}
-		err := &api.ReadOnlyError{Node: m.nameOf(caller.Node)}
+		complete := router.Complete.Load() // before the lookup, because a handler may be added in between
 		switch _, pattern := router.Handler(r); {
+		case pattern == "" && !complete && strings.HasPrefix(r.URL.Path, "/node/"):
+			writeFailure(w, peer.ErrStarting)
+		case !caller.Role.ReadOnly():
+			router.ServeHTTP(w, r)
+		case fromReadOnly[r.URL.Path] || router.ServesReadOnly(r.URL.Path):
+			router.ServeHTTP(w, r.WithContext(peer.WithReadOnlyCaller(r.Context())))
 		case strings.HasPrefix(r.URL.Path, apiPrefix):
-			api.RefuseAsked(w, r, err)
+			api.RefuseAsked(w, r, &api.ReadOnlyError{Node: m.nameOf(caller.Node)})
 		case pattern == "":
 			http.NotFound(w, r)
 		default:
-			writeFailure(w, err)
+			writeFailure(w, &api.ReadOnlyError{Node: m.nameOf(caller.Node)})
 		}
 	})
-}
-
-// limitReadOnly passes the requests of read-only edges through strip.
-func limitReadOnly[In, Out any](strip func(In) In, do func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
-	return func(ctx context.Context, in In) (Out, error) {
-		if caller, _ := identity.PeerFrom(ctx); caller.Role.ReadOnly() {
-			in = strip(in)
-		}
-		return do(ctx, in)
-	}
-}
-
-// withoutPurges keeps only what the sender lacks. The heads of an incomplete message are not merged.
-func withoutPurges(m purge.Message) purge.Message { return purge.Message{Heads: m.Heads} }
-
-func withoutJournal(r events.Request) events.Request {
-	r.Journal = nil
-	return r
 }
 
 type dialFunc = func(ctx context.Context, address string) (net.Conn, error)

@@ -57,8 +57,8 @@ func (m *member) permit(ctx context.Context, t kv.Txn) error {
 	return nil
 }
 
-// govern rejects calls from edges.
-func govern[In, Out any](m *member, do func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
+// onlyFromVoters rejects calls from edges.
+func onlyFromVoters[In, Out any](m *member, do func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
 		if node, edge := asksAsEdge(ctx); edge {
 			return out, &api.RefusedError{Reason: fmt.Sprintf("node %s is an edge, and edges can't change the cluster itself", m.nameOf(node))}

@@ -33,6 +33,8 @@ type None struct{}
 type Call[In, Out any] struct {
 	method, path string
 	timeout      time.Duration
+
+	toReadOnly, fromReadOnly, ofLeader bool
 }
 
 // Get returns a call without a request body.
@@ -53,6 +55,33 @@ func (c Call[In, Out]) Within(timeout time.Duration) Call[In, Out] {
 	c.timeout = timeout
 	return c
 }
+
+// ToReadOnly returns the same call, which Ask also sends to read-only edges. Its request must contain nothing that they must not
+// know, and the caller must believe the response only as far as it is about the edge itself.
+func (c Call[In, Out]) ToReadOnly() Call[In, Out] {
+	c.toReadOnly = true
+	return c
+}
+
+// FromReadOnly returns the same call, which Serve also accepts from read-only edges. See CallerIsReadOnly.
+func (c Call[In, Out]) FromReadOnly() Call[In, Out] {
+	c.fromReadOnly = true
+	return c
+}
+
+// OfLeader returns the same call, to which only the leader responds. See AskLeader.
+func (c Call[In, Out]) OfLeader() Call[In, Out] {
+	c.ofLeader = true
+	return c
+}
+
+// StatusError is an unexpected HTTP status.
+type StatusError int
+
+func (e StatusError) Error() string { return fmt.Sprintf("status %d", int(e)) }
+
+// ErrUnknownCall is the response of a node whose version lacks a call.
+const ErrUnknownCall StatusError = http.StatusNotFound
 
 // Client sends calls.
 type Client struct {

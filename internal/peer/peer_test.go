@@ -25,7 +25,7 @@ func serve(t *testing.T) (*Router, *Client, string) {
 	}}, server.Listener.Addr().String()
 }
 
-func TestStartingUntilRegistered(t *testing.T) {
+func TestFirstHandlerServes(t *testing.T) {
 	r, client, address := serve(t)
 	expect := func(want string) {
 		t.Helper()
@@ -34,11 +34,12 @@ func TestStartingUntilRegistered(t *testing.T) {
 		}
 	}
 	expect("0 404 404 page not found")
-	double.Serve(r, double.Local(r))
-	double.Register(r, nil)
-	expect("0 409 " + ErrStarting.Error())
-	double.Register(r, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
-	double.Register(r, func(context.Context, int) (int, error) { return 0, errors.New("the second handler") })
+	double.Serve(r, nil)
+	if _, err := double.Local(r)(t.Context(), 21); !errors.Is(err, ErrStarting) {
+		t.Errorf("without a handler: got %v", err)
+	}
+	double.Serve(r, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	double.Serve(r, func(context.Context, int) (int, error) { return 0, errors.New("the second handler") })
 	expect("42 <nil>")
 }
 
@@ -96,6 +97,34 @@ func TestWhileLeader(t *testing.T) {
 			if synctest.Wait(); works.Load() != want {
 				t.Errorf("leads is %t, but works is not", want)
 			}
+		}
+	})
+}
+
+func TestSendersFollowTheNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var senders Senders[atomic.Bool]
+		ctx, cancel := context.WithCancel(t.Context())
+		update := func(nodes ...string) {
+			senders.Update(ctx, nodes, func(string) *atomic.Bool { return new(atomic.Bool) }, func(ctx context.Context, node string, runs *atomic.Bool) {
+				if runs.Swap(true) {
+					t.Errorf("%s has two senders", node)
+				}
+				<-ctx.Done()
+				runs.Store(false)
+			})
+			synctest.Wait()
+		}
+		update("a", "b", "b")
+		a, b := senders.Of["a"], senders.Of["b"]
+		update("b", "c")
+		if a.Load() || !b.Load() || senders.Of["b"] != b || !senders.Of["c"].Load() || len(senders.Of) != 2 {
+			t.Errorf("after a has left and c has joined: a runs %v, b runs %v, all: %v", a.Load(), b.Load(), senders.Of)
+		}
+		cancel()
+		senders.Wait()
+		if b.Load() {
+			t.Error("Wait has returned before a sender")
 		}
 	})
 }

@@ -15,33 +15,34 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/service"
 	"grapevine/kv"
 )
 
 // acmeService obtains certificates for clients and answers the challenges of ACME servers.
-func (s *Set) acmeService() service {
+func (s *Set) acmeService() service.Service {
 	o := acme.Options{
-		Name: s.o.Name, Store: s.o.Store, Propose: s.env.Propose, Secrets: s.o.Secrets,
-		Spread: func(context.Context, kv.Rev) {}, Leads: s.leads,
-		Config:         perTable(s.gateway.Table, acmeConfig),
-		OnCertificates: func(list []*certs.Certificate) { s.gateway.Certificates().Set(certs.ACME, list) },
-		DNSCommand:     s.env.DNSCommand, HTTPS: s.env.HTTPS, Logger: s.o.Logger,
+		Name: s.Name, Store: s.Store, Propose: s.Propose, Secrets: s.Secrets,
+		Spread: func(context.Context, kv.Rev) {}, Leads: s.Leads,
+		Config:         perTable(s.Gateway.Table, acmeConfig),
+		OnCertificates: func(list []*certs.Certificate) { s.Gateway.Certificates().Set(certs.ACME, list) },
+		DNSCommand:     s.env.DNSCommand, HTTPS: s.env.HTTPS, Logger: s.Logger,
 	}
 	if s.cluster != nil {
 		o.Spread = func(ctx context.Context, rev kv.Rev) { s.cluster.Await(ctx, rev, everyNode) }
 	}
 	s.acme = acme.New(o)
-	s.gateway.SetChallenges(s.acme.HTTPAnswer)
-	s.gateway.Certificates().SetChallenges(s.acme.TLSAnswer)
-	return service{
-		name: ACME, run: s.acme.Run,
-		alarms: func() (alarms []string) {
+	s.Gateway.SetChallenges(s.acme.HTTPAnswer)
+	s.Gateway.Certificates().SetChallenges(s.acme.TLSAnswer)
+	return service.Service{
+		Name: ACME, Run: s.acme.Run,
+		Alarms: func() (alarms []string) {
 			for _, p := range s.acme.Problems() {
 				alarms = append(alarms, p.String())
 			}
 			return alarms
 		},
-		metrics: []prometheus.Collector{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Metrics: []prometheus.Collector{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "grapevine_acme_problems", Help: "Hosts whose certificate can't be obtained or renewed by ACME. `agent status` has the reasons.",
 		}, func() float64 { return float64(len(s.acme.Problems())) })},
 	}

@@ -10,22 +10,23 @@ import (
 
 	"grapevine/agent/events"
 	"grapevine/agent/events/webhook"
-	"grapevine/agent/internal/calls"
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/secrettext"
-	"grapevine/internal/peer"
+	"grapevine/internal/feature/eventservice"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/service"
 )
 
 // eventService records when problems begin and end, and sends these events to webhooks.
-func (s *Set) eventService() service {
-	o := events.Options{ID: s.o.ID, Name: s.o.Name, File: s.env.EventsFile, Logger: s.o.Logger, Clock: s.Clock}
+func (s *Set) eventService() service.Service {
+	o := events.Options{ID: s.ID, Name: s.Name, File: s.env.EventsFile, Logger: s.Logger, Clock: s.Clock}
 	if s.cluster != nil {
-		o.Cluster = s.cluster.Events()
+		o.Cluster = eventservice.Cluster{Cluster: s.Peers}
 	}
-	if s.gateway != nil {
-		o.Gateway = eventSource{s, webhook.Client{Dial: s.gateway.DialContext, UserAgent: "grapevine/" + s.o.Version}}
+	if s.Gateway != nil {
+		o.Gateway = eventSource{s, webhook.Client{Dial: s.Gateway.DialContext, UserAgent: "grapevine/" + s.Version}}
 	}
 	s.Events = events.New(o)
 	running, finish := context.WithCancel(context.Background())
@@ -35,18 +36,17 @@ func (s *Set) eventService() service {
 		defer context.AfterFunc(ctx, abort)()
 		<-finishing.Done()
 	}
-	answer := func(_ context.Context, r events.Request) (events.Response, error) { return s.Events.Answer(r), nil }
-	return service{
-		run: func(ctx context.Context) error {
+	eventservice.Serve(s.Router, func() *events.Recorder { return s.Events })
+	return service.Service{
+		Run: func(ctx context.Context) error {
 			s.Events.Run(running, finishing)
 			abort()
 			<-ctx.Done()
 			return nil
 		},
-		register: func(r *peer.Router) { calls.Events.Register(r, answer) },
-		metrics: []prometheus.Collector{
-			counterOf("grapevine_events_total", "Events that this node has recorded for the cluster. `agent events` lists them.", s.Events.Recorded),
-			counterOf("grapevine_webhook_failures_total", "Failed attempts of this node to send events to a webhook. `agent events` has the reasons.", s.Events.WebhookFailures),
+		Metrics: []prometheus.Collector{
+			service.Counter("grapevine_events_total", "Events that this node has recorded for the cluster. `agent events` lists them.", s.Events.Recorded),
+			service.Counter("grapevine_webhook_failures_total", "Failed attempts of this node to send events to a webhook. `agent events` has the reasons.", s.Events.WebhookFailures),
 		},
 	}
 }
@@ -61,7 +61,7 @@ type eventSource struct {
 }
 
 func (s eventSource) Config() events.Config {
-	table := s.gateway.Table()
+	table := s.Gateway.Table()
 	secret := func(ref spec.SecretRef) string { return secrettext.Of(table.Secret(spec.TLSRef(ref))) }
 	section := table.Events()
 	config := events.Config{
@@ -87,17 +87,28 @@ func (s eventSource) Config() events.Config {
 }
 
 func (s eventSource) Problems() []events.Problem {
-	problems := slices.Concat(s.certificateProblems(), s.forgottenMaintenances(), s.discoveryProblems(), s.controllerProblems())
-	if s.cluster != nil {
-		problems = append(problems, s.cluster.NodeProblems()...)
+	problems := slices.Concat(s.certificateProblems(), s.forgottenMaintenances())
+	for _, one := range s.services {
+		if one.Problems != nil {
+			problems = append(problems, one.Problems()...)
+		}
 	}
-	for _, f := range s.gateway.FailedDestinations() {
+	if s.cluster != nil {
+		for _, p := range s.cluster.NodeProblems() {
+			kind := events.NodeUnreachable
+			if p.Behind {
+				kind = events.NodeBehind
+			}
+			problems = append(problems, events.Problem{Kind: kind, Subject: events.Subject{Node: p.Name, NodeID: p.ID}, Reason: p.Reason})
+		}
+	}
+	for _, f := range s.Gateway.FailedDestinations() {
 		problems = append(problems, events.Problem{Kind: events.DestinationFailed, Subject: events.Subject{Cluster: f.Cluster, Destination: f.Address}, Reason: f.Reason})
 	}
-	for _, id := range s.gateway.OpenBreakers() {
+	for _, id := range s.Gateway.OpenBreakers() {
 		problems = append(problems, events.Problem{Kind: events.BreakerOpened, Subject: events.Subject{Cluster: id}, Reason: "too many requests failed"})
 	}
-	hide := s.gateway.HideVariables // an event is recorded once, for all readers and webhooks
+	hide := s.Gateway.HideVariables // an event is recorded once, for all readers and webhooks
 	for i := range problems {
 		p := &problems[i]
 		p.Subject.Destination, p.Subject.Certificate, p.Reason = hide(p.Subject.Destination), hide(p.Subject.Certificate), hide(p.Reason)
@@ -116,21 +127,21 @@ func (s eventSource) certificateProblems() (problems []events.Problem) {
 	for _, p := range s.env.CertificateProblems() {
 		add(events.CertificateFailed, p.Path, p.Text)
 	}
-	for _, c := range s.gateway.Certificates().Expiring() {
+	for _, c := range s.Gateway.Certificates().Expiring() {
 		if c.Layer != certs.ACME { // these are renewed automatically
 			add(events.CertificateExpiring, c.Name, validUntil(c.NotAfter))
 		}
 	}
 	if s.cluster != nil {
 		if expires, overdue := s.cluster.CertificateOverdue(); overdue {
-			add(events.CertificateFailed, "of node "+s.o.Name, validUntil(expires))
+			add(events.CertificateFailed, "of node "+s.Name, validUntil(expires))
 		}
 	}
 	return problems
 }
 
 func (s eventSource) forgottenMaintenances() (problems []events.Problem) {
-	table := s.gateway.Table()
+	table := s.Gateway.Table()
 	limit := cmp.Or(time.Duration(table.Events().ForgottenAfter), spec.DefaultForgottenAfter)
 	for _, m := range table.Maintenance() {
 		if m.Until != nil || s.Clock.Now().Sub(m.Since) < limit {
@@ -142,7 +153,7 @@ func (s eventSource) forgottenMaintenances() (problems []events.Problem) {
 			p.Reason += " (" + m.Reason + ")"
 		}
 		if m.Scope == gateway.ScopeNode {
-			p.Subject.Node = s.o.Name
+			p.Subject.Node = s.Name
 		}
 		problems = append(problems, p)
 	}
@@ -153,21 +164,21 @@ func (s eventSource) Removed(e events.Event) bool {
 	if e.Kind != events.DestinationFailed && e.Kind != events.BreakerOpened {
 		return false
 	}
-	cluster, found := s.gateway.Table().Cluster(e.Subject.Cluster)
+	cluster, found := s.Gateway.Table().Cluster(e.Subject.Cluster)
 	if !found { // the cluster may exist only in the files of other nodes
-		return slices.Contains(e.SeenBy, s.o.Name)
+		return slices.Contains(e.SeenBy, s.Name)
 	}
 	return lacksSubject(cluster, e.Kind, s.withAddress(cluster, e.Subject))
 }
 
 // Evidence implements events.Witness.
 func (s eventSource) Evidence(p events.Problem) events.Evidence {
-	cluster, found := s.gateway.Table().Cluster(p.Subject.Cluster)
+	cluster, found := s.Gateway.Table().Cluster(p.Subject.Cluster)
 	p.Subject = s.withAddress(cluster, p.Subject)
 	switch {
 	case !found || lacksSubject(cluster, p.Kind, p.Subject):
 		return events.Absent
-	case s.gateway.Works(p.Subject.Cluster, p.Subject.Destination):
+	case s.Gateway.Works(p.Subject.Cluster, p.Subject.Destination):
 		return events.Works
 	}
 	return events.Untried
@@ -176,7 +187,7 @@ func (s eventSource) Evidence(p events.Problem) events.Evidence {
 // withAddress returns a subject with the real address of its destination, in which Problems has hidden variables.
 func (s eventSource) withAddress(c gateway.LiveCluster, subject events.Subject) events.Subject {
 	for _, d := range c.Destinations {
-		if s.gateway.HideVariables(d.Address) == subject.Destination {
+		if s.Gateway.HideVariables(d.Address) == subject.Destination {
 			subject.Destination = d.Address
 			break
 		}
@@ -191,3 +202,6 @@ func lacksSubject(c gateway.LiveCluster, kind events.Kind, subject events.Subjec
 	}
 	return !slices.ContainsFunc(c.Destinations, func(d gateway.ForwardDestination) bool { return d.Address == subject.Destination })
 }
+
+// Verdicts implements events.Historian.
+func (s eventSource) Verdicts() []events.Event { return rolloutservice.Verdicts(s.Store.View()) }

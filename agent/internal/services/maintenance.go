@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/service"
 	"grapevine/kv"
 )
 
@@ -17,18 +18,18 @@ const (
 	clearAfter = 5 * time.Minute
 )
 
-func (s *Set) maintenanceService() service { return service{run: s.clearMaintenance} }
+func (s *Set) maintenanceService() service.Service { return service.Service{Run: s.clearMaintenance} }
 
 // clearMaintenance removes expired maintenances until ctx is done: the key if this node leads, and this node's
 // own ones. Nothing depends on it, because each node ends maintenances itself.
 func (s *Set) clearMaintenance(ctx context.Context) error {
 	for sleep.For(ctx, clearEvery) {
-		for _, m := range s.gateway.Table().Maintenance() {
-			if m.Until == nil || !s.passed(m.Until.Add(clearAfter)) {
+		for _, m := range s.Gateway.Table().Maintenance() {
+			if m.Until == nil || !s.Passed(m.Until.Add(clearAfter)) {
 				continue
 			}
 			if err := s.clear(ctx, m); err != nil && ctx.Err() == nil {
-				s.o.Logger.Warn("can't delete the key of a maintenance that has ended; trying again later", "cluster", m.Cluster, "scope", m.Scope, "err", err)
+				s.Logger.Warn("can't delete the key of a maintenance that has ended; trying again later", "cluster", m.Cluster, "scope", m.Scope, "err", err)
 			}
 		}
 	}
@@ -37,10 +38,10 @@ func (s *Set) clearMaintenance(ctx context.Context) error {
 
 func (s *Set) clear(ctx context.Context, m gateway.MaintenanceStatus) error {
 	if m.Scope == gateway.ScopeNode {
-		_, err := s.gateway.EndLocal(m.Cluster)
+		_, err := s.Gateway.EndLocal(m.Cluster)
 		return err
 	}
-	if !s.leads() {
+	if !s.Leads() {
 		return nil
 	}
 	rev, err := kv.ParseRev(m.Rev, 0)
@@ -54,10 +55,10 @@ func (s *Set) clear(ctx context.Context, m gateway.MaintenanceStatus) error {
 	ctx, cancel := context.WithTimeout(ctx, clearEvery)
 	defer cancel()
 	// Delete only this revision, because a new maintenance may have begun.
-	_, err = s.env.Propose(ctx, kv.Txn{
+	_, err = s.Propose(ctx, kv.Txn{
 		Compare: []kv.Compare{{Key: key, Target: kv.TargetModRev, Op: kv.Equal, Rev: rev}},
 		Then:    []kv.Op{kv.Delete(key)},
-		By:      "node:" + s.o.Name,
+		By:      "node:" + s.Name,
 		Message: fmt.Sprintf("ended as scheduled at %s", m.Until.Format(time.RFC3339)),
 	})
 	return err

@@ -17,33 +17,33 @@ func TestExpiredMaintenanceIsDeleted(t *testing.T) {
 	s := startAlone(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	ran := make(chan error, 1)
-	go func() { ran <- s.gateway.Run(ctx) }()
+	go func() { ran <- s.Gateway.Run(ctx) }()
 	defer func() { cancel(); <-ran }()
 	const key = "gateway/maintenance/booking"
 	write := func(value string) {
 		t.Helper()
-		result, err := s.env.Propose(ctx, kv.Txn{Then: []kv.Op{kv.Put(key, []byte(value))}, At: time.Now()})
+		result, err := s.Propose(ctx, kv.Txn{Then: []kv.Op{kv.Put(key, []byte(value))}, At: time.Now()})
 		if err == nil {
-			err = s.gateway.Wait(ctx, result.Rev)
+			err = s.Gateway.Wait(ctx, result.Rev)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	write(`{"enabled":true,"until":"2001-01-01T00:00:00Z"}`)
-	seen := s.gateway.Table().Maintenance()[0]
+	seen := s.Gateway.Table().Maintenance()[0]
 	write(`{"enabled":true}`)
 	if err := s.clear(ctx, seen); err != nil {
 		t.Fatal(err)
 	}
-	if _, there := s.o.Store.View().Get(key); !there {
+	if _, there := s.Store.View().Get(key); !there {
 		t.Error("a new maintenance was deleted")
 	}
 	write(`{"enabled":true,"until":"2001-01-01T00:00:00Z"}`)
-	if err := s.clear(ctx, s.gateway.Table().Maintenance()[0]); err != nil {
+	if err := s.clear(ctx, s.Gateway.Table().Maintenance()[0]); err != nil {
 		t.Fatal(err)
 	}
-	if _, there := s.o.Store.View().Get(key); there {
+	if _, there := s.Store.View().Get(key); there {
 		t.Error("the expired maintenance was not deleted")
 	}
 }

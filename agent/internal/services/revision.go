@@ -4,15 +4,16 @@ import (
 	"context"
 
 	"grapevine/gateway"
+	"grapevine/internal/service"
 )
 
 // revisionService tells the other nodes which revision this one serves.
-func (s *Set) revisionService() service {
+func (s *Set) revisionService() service.Service {
 	switch {
 	case s.cluster == nil:
-		return service{}
-	case s.gateway != nil:
-		return service{onTable: func(t *gateway.Table) {
+		return service.Service{}
+	case s.Gateway != nil:
+		return service.Service{OnTable: func(t *gateway.Table) {
 			if t.IsCanary() {
 				s.cluster.ServedCanary(t.Rev(), t.OperatorHash())
 			} else {
@@ -20,10 +21,10 @@ func (s *Set) revisionService() service {
 			}
 		}}
 	}
-	return service{run: func(ctx context.Context) error {
+	return service.Service{Run: func(ctx context.Context) error {
 		for ctx.Err() == nil {
-			changed := s.o.Store.Changed()
-			s.cluster.Served(s.o.Store.View().Rev(), "")
+			changed := s.Store.Changed()
+			s.cluster.Served(s.Store.View().Rev(), "")
 			select {
 			case <-changed:
 			case <-ctx.Done():

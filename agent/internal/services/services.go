@@ -23,40 +23,41 @@ import (
 	"grapevine/agent/tunnel"
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
+	"grapevine/gateway/keyset"
 	"grapevine/gateway/replay"
 	"grapevine/internal/base/clock"
 	"grapevine/internal/feature/discovery/discoveryservice"
+	"grapevine/internal/feature/keysetservice"
 	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/purge/purgeservice"
 	"grapevine/internal/feature/review"
+	"grapevine/internal/feature/revocation/revocationservice"
 	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/feature/statsservice"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/feature/tail/tailservice"
+	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/peer"
+	"grapevine/internal/service"
 	"grapevine/kv"
 )
 
-// list returns the services of this node. A new service needs its own file and an entry here.
-func (s *Set) list() []service {
-	list := []service{s.revisionService(), s.tunnelService(), s.statsService(), s.tailService(), s.eventService(), s.purgeService(), s.reviewService()}
-	if s.gateway != nil {
-		list = append(list, s.acmeService(), s.keySetService(), s.sessionService(), s.ticketService(), s.maintenanceService(), s.tracingService(), s.usageService(),
-			s.discoveryService(), s.controllerService(), s.rolloutService(), s.invalidationService())
+// list creates the services of this node. A new service needs an entry here.
+func (s *Set) list() (list []service.Service) {
+	var purges service.Service
+	s.Stats, s.Tail = statsservice.New(s.Node, s.env.Report), tailservice.New(s.Node)
+	s.Purges, purges = purgeservice.New(s.Node)
+	s.OtherFiles = review.NewOthers(s.Node)
+	list = append(list, s.revisionService(), s.tunnelService(), s.eventService(), purges, s.OtherFiles.Service(s.Node))
+	if s.Gateway == nil {
+		return list
 	}
-	return list
-}
-
-// service is work that a node does beside serving requests. All fields are optional.
-type service struct {
-	name string
-	// run works until ctx is done. An error stops the node.
-	run     func(ctx context.Context) error
-	metrics []prometheus.Collector
-	// alarms returns the problems that need an operator.
-	alarms func() []string
-	// onTable is called with the live table, and then with each new one. It must not block.
-	onTable func(*gateway.Table)
-	// register adds the handlers for calls of other nodes. It is not called on a node without a cluster.
-	register func(*peer.Router)
+	var keys service.Service
+	s.Keys, keys = keysetservice.New(s.Node)
+	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), s.ticketService(), s.maintenanceService(), s.tracingService(),
+		usageservice.New(s.Node, s.env.UsageFile), discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
+		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node))
 }
 
 // Options describe the node.
@@ -92,49 +93,53 @@ type Environment struct {
 }
 
 // Set is the services of one node. Call NewGateway and NewCluster if the node has these parts, then Start, and run
-// the Runners. To stop, call StopDiscovery and StopEvents before the cluster is closed, cancel the Runners, and call
+// the Runners. To stop, call HandOver and StopEvents before the cluster is closed, cancel the Runners, and call
 // StopTracing.
 type Set struct {
-	Clock    *clock.Clock
+	*service.Node
 	Tunnels  *tunnel.Hub
 	Rollouts *rolloutservice.Decider
-	// Start sets these fields. Keys is nil without a gateway.
-	Keys   *jwks.Manager
-	Stats  *stats.Collector
-	Tail   *tail.Collector
-	Events *events.Recorder
-	Purges *purge.Spreader
+	// Start sets these fields. Keys is nil without a gateway, and OtherFiles without a cluster.
+	Keys       *jwks.Manager
+	Stats      *stats.Collector
+	Tail       *tail.Collector
+	Events     *events.Recorder
+	Purges     *purge.Spreader
+	OtherFiles *review.Others
 
-	o          Options
-	env        Environment
-	gateway    *gateway.Gateway // nil if the node runs none
-	cluster    *cluster.Node    // nil if the node is in none
-	acme       *acme.Manager
-	discovery  *discoveryservice.Watcher // nil without a gateway
-	controller *controller.Controller    // nil if it is off
-	tracing    *tracing.Exporter
-	services   []service
+	env      Environment
+	cluster  *cluster.Node // nil if the node is in none
+	acme     *acme.Manager
+	tracing  *tracing.Exporter
+	services []service.Service
 	// started is set when no field changes any more. The gateway may call its hooks earlier.
 	started    atomic.Bool
 	stopEvents func(context.Context)
-	// invalidator is nil without a gateway or a cluster. The service for purges closes it.
-	invalidator *purge.Invalidator
-	departed    review.Departures
 }
 
 // New returns the services of a node. They do nothing until Start.
 func New(o Options) (s *Set, err error) {
-	s = &Set{o: o, Clock: clock.New(o.Now)}
-	s.Rollouts = s.newDecider()
+	s = &Set{Node: &service.Node{
+		ID: o.ID, Name: o.Name, Version: o.Version, Store: o.Store, Secrets: o.Secrets, Logger: o.Logger, Clock: clock.New(o.Now), Router: new(peer.Router),
+	}}
+	s.Check = s.check
+	s.Rollouts = rolloutservice.Of(s.Node) // the log needs it from its first write on
 	s.Tunnels, err = tunnel.New(tunnel.Options{Node: kv.OwnerID(o.ID), Store: o.Store, DialNode: s.dialRelay, Logger: o.Logger, OnlyHTTP2: s.onlyHTTP2})
 	return s, err
 }
 
+func (s *Set) check(current, candidate kv.View) error {
+	if s.cluster == nil {
+		return s.env.Check(current, candidate)
+	}
+	return s.cluster.Check(current, candidate)
+}
+
 // NewGateway returns a gateway for the node's store, with the hooks of the services added to o.
 func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
-	s.tracing = tracing.New(tracing.Options{ID: s.o.ID, Name: s.o.Name, Version: s.o.Version, Logger: s.o.Logger})
-	o.Source, o.Keeper, o.Secrets, o.Logger, o.Sample = s.o.Store, s.o.Store, s.o.Secrets, s.o.Logger, new(replay.Sample)
-	o.RefreshKeys, o.Spans, o.Tunnels, o.NodeID, o.Now = s.refreshKeys, s.tracing.Add, s.Tunnels, s.o.ID, s.Clock.Now
+	s.tracing = tracing.New(tracing.Options{ID: s.ID, Name: s.Name, Version: s.Version, Logger: s.Logger})
+	o.Source, o.Keeper, o.Secrets, o.Logger, o.Sample = s.Store, s.Store, s.Secrets, s.Logger, new(replay.Sample)
+	o.RefreshKeys, o.Spans, o.Tunnels, o.NodeID, o.Now = s.refreshKeys, s.tracing.Add, s.Tunnels, s.ID, s.Clock.Now
 	onSwap := o.OnSwap
 	o.OnSwap = func(t *gateway.Table) {
 		if onSwap != nil {
@@ -144,69 +149,76 @@ func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
 			s.useTable(t)
 		}
 	}
-	s.gateway = gateway.New(o)
-	return s.gateway
+	s.Gateway = gateway.New(o)
+	return s.Gateway
 }
 
 // ClusterOptions returns the options for NewCluster that describe the node and its gateway.
 func (s *Set) ClusterOptions() cluster.Options {
 	o := cluster.Options{
-		ID: s.o.ID, Name: s.o.Name, Version: s.o.Version, Store: s.o.Store, Secrets: s.o.Secrets, Logger: s.o.Logger, Relay: s.Tunnels.Relay,
+		ID: s.ID, Name: s.Name, Version: s.Version, Store: s.Store, Secrets: s.Secrets, Logger: s.Logger, Relay: s.Tunnels.Relay,
 		Clock: s.Clock,
 	}
-	if s.gateway != nil {
-		o.Check, o.Amend, o.Gateway, o.OnKeys = s.gateway.Check, s.Rollouts.Amend, s.gateway, s.reopenSecrets
+	if s.Gateway != nil {
+		o.Check, o.Amend, o.Gateway, o.OnKeys = s.Gateway.Check, s.Rollouts.Amend, s.Gateway, s.reopenSecrets
 	}
 	return o
 }
 
 // NewCluster returns the node's part in its cluster. Until Start, other nodes get peer.ErrStarting from the services.
 func (s *Set) NewCluster(o cluster.Options) (_ *cluster.Node, err error) {
-	s.cluster, err = cluster.New(o)
+	if s.cluster, err = cluster.New(o); err == nil {
+		s.Cluster, s.Peers, s.Router = s.cluster, s.cluster.Link(), s.cluster.Router()
+	}
 	return s.cluster, err
 }
 
 // Start creates the services, and lets other nodes call them. The gateway must have a table, and must not run yet.
 func (s *Set) Start(env Environment) {
 	s.env = env
-	s.env.Propose = func(ctx context.Context, t kv.Txn) (kv.Result, error) {
+	s.Propose = func(ctx context.Context, t kv.Txn) (kv.Result, error) {
 		t.At = s.Clock.Now()
 		return env.Propose(ctx, t)
 	}
 	s.services = s.list()
 	s.started.Store(true)
-	if s.gateway != nil {
-		s.useTable(s.gateway.Table())
+	if s.Gateway != nil {
+		s.useTable(s.Gateway.Table())
 	}
-	for _, service := range s.services {
-		if service.register != nil && s.cluster != nil {
-			service.register(s.cluster.Router())
-		}
-	}
+	s.Router.Complete.Store(true)
 }
 
 func (s *Set) useTable(t *gateway.Table) {
-	for _, service := range s.services {
-		if service.onTable != nil {
-			service.onTable(t)
+	for _, one := range s.services {
+		if one.OnTable != nil {
+			one.OnTable(t)
 		}
 	}
 }
 
 // Runners returns the functions that the node must run, each in its own goroutine.
 func (s *Set) Runners() (runners []func(context.Context) error) {
-	for _, service := range s.services {
-		if service.run != nil {
-			runners = append(runners, service.run)
+	for _, one := range s.services {
+		if one.Run != nil {
+			runners = append(runners, one.Run)
 		}
 	}
 	return runners
 }
 
+// HandOver leaves the work that only one node does to the others.
+func (s *Set) HandOver() {
+	for _, one := range s.services {
+		if one.HandOver != nil {
+			one.HandOver()
+		}
+	}
+}
+
 // Metrics returns the metrics of all services.
 func (s *Set) Metrics() (metrics []prometheus.Collector) {
-	for _, service := range s.services {
-		metrics = append(metrics, service.metrics...)
+	for _, one := range s.services {
+		metrics = append(metrics, one.Metrics...)
 	}
 	return metrics
 }
@@ -214,34 +226,25 @@ func (s *Set) Metrics() (metrics []prometheus.Collector) {
 // Names for Alarms.
 const (
 	ACME       = "ACME"
-	KeySets    = "key sets"
-	Discovery  = "discovery"
-	Controller = "controller"
+	KeySets    = keysetservice.Name
+	Discovery  = discoveryservice.Name
+	Controller = controller.Name
 )
 
 // Alarms returns the alarms of the named services, or of all if there are no names.
 func (s *Set) Alarms(names ...string) (alarms []string) {
-	for _, service := range s.services {
-		if service.alarms != nil && (names == nil || slices.Contains(names, service.name)) {
-			alarms = append(alarms, service.alarms()...)
+	for _, one := range s.services {
+		if one.Alarms != nil && (names == nil || slices.Contains(names, one.Name)) {
+			alarms = append(alarms, one.Alarms()...)
 		}
 	}
 	return alarms
 }
 
-// leads reports whether this node leads its cluster, or is in none.
-func (s *Set) leads() bool { return s.cluster == nil || s.cluster.Leads() }
-
-// readOnly reports whether this node is a read-only edge.
-func (s *Set) readOnly() bool { return s.cluster != nil && s.cluster.ReadOnly() }
-
-// knowsTime reports whether Clock shows the cluster's time.
-func (s *Set) knowsTime() bool { return s.cluster == nil || s.cluster.KnowsTime() }
-
-// passed reports whether data that expired at t may be deleted.
-func (s *Set) passed(t time.Time) bool { return s.knowsTime() && s.Clock.Passed(t) }
-
-// counterOf returns a counter without labels that reads its value from a function.
-func counterOf(name, help string, value func() uint64) prometheus.Collector {
-	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
+// refreshKeys implements keyset.Refresh.
+func (s *Set) refreshKeys(ctx context.Context, provider string) (*keyset.Document, error) {
+	if !s.started.Load() {
+		return nil, peer.ErrStarting
+	}
+	return s.Keys.Refresh(ctx, provider)
 }

@@ -6,13 +6,14 @@ import (
 
 	"grapevine/agent/secrets"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/service"
 )
 
 // ticketCheck is how often the period is checked, because the clock may be set.
 const ticketCheck = 15 * time.Second
 
 // ticketService gives the gateway new keys for TLS session tickets and session cookies at the start of each period.
-func (s *Set) ticketService() service { return service{run: s.renewTickets} }
+func (s *Set) ticketService() service.Service { return service.Service{Run: s.renewTickets} }
 
 func (s *Set) renewTickets(ctx context.Context) error {
 	var period time.Time
@@ -29,12 +30,12 @@ func (s *Set) renewTickets(ctx context.Context) error {
 }
 
 func (s *Set) useTickets(now time.Time) {
-	s.gateway.Certificates().SetTicketKeys(s.o.Secrets.TicketKeys(now))
-	s.gateway.SetSessionKeys(s.o.Secrets.SessionKeys(now))
+	s.Gateway.Certificates().SetTicketKeys(s.Secrets.TicketKeys(now))
+	s.Gateway.SetSessionKeys(s.Secrets.SessionKeys(now))
 }
 
 // reopenSecrets makes the gateway decrypt the secrets again. It is called when the node has received other keys.
 func (s *Set) reopenSecrets() {
-	s.gateway.ReopenSecrets()
+	s.Gateway.ReopenSecrets()
 	s.useTickets(s.Clock.Now())
 }

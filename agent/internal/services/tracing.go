@@ -10,19 +10,20 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/service"
 )
 
 // tracingService sends spans to an OpenTelemetry collector.
-func (s *Set) tracingService() service {
-	return service{
-		run: func(context.Context) error {
+func (s *Set) tracingService() service.Service {
+	return service.Service{
+		Run: func(context.Context) error {
 			s.tracing.Run() // until StopTracing
 			return nil
 		},
-		onTable: func(t *gateway.Table) { s.tracing.Use(tracingConfig(t)) },
-		metrics: []prometheus.Collector{
-			counterOf("grapevine_trace_spans_sent_total", "Spans of requests that the OpenTelemetry collector has accepted.", s.tracing.Sent),
-			counterOf("grapevine_trace_spans_dropped_total", "Spans of requests that were dropped because the OpenTelemetry collector was too slow, could not be reached or refused them.", s.tracing.Dropped),
+		OnTable: func(t *gateway.Table) { s.tracing.Use(tracingConfig(t)) },
+		Metrics: []prometheus.Collector{
+			service.Counter("grapevine_trace_spans_sent_total", "Spans of requests that the OpenTelemetry collector has accepted.", s.tracing.Sent),
+			service.Counter("grapevine_trace_spans_dropped_total", "Spans of requests that were dropped because the OpenTelemetry collector was too slow, could not be reached or refused them.", s.tracing.Dropped),
 		},
 	}
 }

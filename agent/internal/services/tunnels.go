@@ -5,14 +5,15 @@ import (
 	"errors"
 	"net"
 
+	"grapevine/internal/service"
 	"grapevine/kv"
 )
 
 // tunnelService serves the instances that have no address.
-func (s *Set) tunnelService() service { return service{run: s.Tunnels.Run} }
+func (s *Set) tunnelService() service.Service { return service.Service{Run: s.Tunnels.Run} }
 
 // onlyHTTP2 is called by the gateway's dials, so the gateway has a table.
-func (s *Set) onlyHTTP2(instance kv.Key) bool { return s.gateway.Table().OnlyHTTP2(instance) }
+func (s *Set) onlyHTTP2(instance kv.Key) bool { return s.Gateway.Table().OnlyHTTP2(instance) }
 
 func (s *Set) dialRelay(ctx context.Context, node string) (net.Conn, error) {
 	if !s.started.Load() || s.cluster == nil { // health checks begin with the first table

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 )
 
 const (
@@ -46,13 +47,13 @@ type Spreader struct {
 	added, confirmed notify.Signal
 
 	mu    sync.Mutex // guards peers and its elements
-	peers map[string]*peer
+	peers peer.Senders[progress]
 }
 
-type peer struct {
-	has     uint64 // how many of this process's purges it has confirmed
-	at      time.Time
-	sending bool
+// progress is how far another node has got.
+type progress struct {
+	has uint64 // how many of this process's purges it has confirmed
+	at  time.Time
 }
 
 // Receipt says which nodes have applied a purge.
@@ -66,7 +67,7 @@ type Receipt struct {
 
 // NewSpreader returns the Spreader of the node with the id self. It sends nothing until Run.
 func NewSpreader(log *Log, self string, link Link) *Spreader {
-	return &Spreader{log: log, self: self, link: link, peers: map[string]*peer{}}
+	return &Spreader{log: log, self: self, link: link}
 }
 
 // Purge applies a valid purge on this node. It returns when the receipt is enough, or ctx is done. The other nodes get
@@ -116,7 +117,7 @@ func (s *Spreader) receipt(nodes map[string]string, seq uint64) Receipt {
 	defer s.mu.Unlock()
 	r, last := Receipt{Of: len(nodes)}, time.Time{}
 	for id, name := range nodes {
-		if p := s.peers[id]; p != nil && p.has >= seq {
+		if p := s.peers.Of[id]; p != nil && p.has >= seq {
 			if p.at.After(last) {
 				r.Slowest, last = name, p.at
 			}
@@ -131,17 +132,17 @@ func (s *Spreader) receipt(nodes map[string]string, seq uint64) Receipt {
 
 // Run sends this node's purges to each node until it has confirmed them. It returns when ctx is done.
 func (s *Spreader) Run(ctx context.Context) {
-	var senders sync.WaitGroup
-	defer senders.Wait()
+	defer s.peers.Wait()
 	for {
 		added := s.added.Next()
 		var changed <-chan struct{}
 		if s.log.made.Load() > 0 {
 			var nodes map[string]string
 			nodes, changed = s.link.Gateways()
-			for id, p := range s.track(nodes) {
-				senders.Go(func() { s.send(ctx, id, p) })
-			}
+			others := slices.DeleteFunc(slices.Collect(maps.Keys(nodes)), func(id string) bool { return id == s.self })
+			s.mu.Lock()
+			s.peers.Update(ctx, others, func(string) *progress { return new(progress) }, s.send)
+			s.mu.Unlock()
 		}
 		select {
 		case <-added:
@@ -152,39 +153,15 @@ func (s *Spreader) Run(ctx context.Context) {
 	}
 }
 
-// track returns the peers that need a sender. Each has at most one, so a node that hangs delays no other.
-func (s *Spreader) track(nodes map[string]string) map[string]*peer {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.peers, func(id string, _ *peer) bool { _, lives := nodes[id]; return !lives })
-	idle := map[string]*peer{}
-	for id := range nodes {
-		if id == s.self {
+func (s *Spreader) send(ctx context.Context, id string, p *progress) {
+	for ctx.Err() == nil && sleep.Until(ctx, s.added.Next, func() bool { return p.has < s.log.made.Load() }) == nil {
+		made := s.log.made.Load()
+		if s.sync(ctx, id) != nil {
+			sleep.For(ctx, retryAfter)
 			continue
 		}
-		if s.peers[id] == nil {
-			s.peers[id] = new(peer)
-		}
-		if p := s.peers[id]; !p.sending && p.has < s.log.made.Load() {
-			p.sending, idle[id] = true, p
-		}
-	}
-	return idle
-}
-
-func (s *Spreader) send(ctx context.Context, id string, p *peer) {
-	for more := true; more; {
-		made := s.log.made.Load()
-		err := s.sync(ctx, id)
-		if err != nil && !sleep.For(ctx, retryAfter) {
-			return
-		}
 		s.mu.Lock()
-		if err == nil {
-			p.has, p.at = made, time.Now()
-		}
-		p.sending = s.peers[id] == p && p.has < s.log.made.Load()
-		more = p.sending
+		p.has, p.at = made, time.Now()
 		s.mu.Unlock()
 		s.confirmed.Notify()
 	}

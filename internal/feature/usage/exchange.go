@@ -30,17 +30,16 @@ type Report struct {
 // Receive merges the report of another node.
 func (s *Set) Receive(r Report) error {
 	s.mu.Lock()
-	if p := s.peers[r.Incomplete]; p != nil { // an unknown node is asked when it becomes known
+	if p := s.peers.Of[r.Incomplete]; p != nil { // an unknown node is asked when it becomes known
 		s.markStale(p)
 	}
 	s.mu.Unlock()
 	return s.mergeMessage(r.Counts)
 }
 
-// peer is another node. The Set's mu guards the fields after wake.
-type peer struct {
+// receiver is another node. The Set's mu guards the fields after wake.
+type receiver struct {
 	id   string
-	stop context.CancelFunc
 	wake chan struct{}
 
 	unsent  [][]byte // blocks, which all peers share
@@ -53,6 +52,7 @@ type peer struct {
 func (s *Set) Exchange(ctx context.Context, link Link, logger *slog.Logger) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
+	defer s.peers.Wait()
 	workers.Go(func() { s.report(ctx) })
 	workers.Go(func() { s.repair(ctx, link) })
 	for ctx.Err() == nil {
@@ -63,11 +63,11 @@ func (s *Set) Exchange(ctx context.Context, link Link, logger *slog.Logger) {
 		if len(*s.tables.Load()) > 0 {
 			self, living, nodesChanged = link.Nodes()
 		}
-		s.setPeers(self, living, func(p *peer) {
-			var sending context.Context
-			sending, p.stop = context.WithCancel(ctx)
-			workers.Go(func() { s.send(sending, link, self, p, logger) })
-		})
+		others := slices.DeleteFunc(slices.Clone(living), func(id string) bool { return id == self })
+		s.mu.Lock()
+		s.peers.Update(ctx, others, s.newReceiver, func(ctx context.Context, _ string, p *receiver) { s.send(ctx, link, self, p, logger) })
+		s.nodes.Store(int64(len(s.peers.Of) + 1))
+		s.mu.Unlock()
 		select {
 		case <-tablesChanged:
 		case <-nodesChanged:
@@ -76,29 +76,12 @@ func (s *Set) Exchange(ctx context.Context, link Link, logger *slog.Logger) {
 	}
 }
 
-// setPeers calls start for each new peer, and stops those that are gone.
-func (s *Set) setPeers(self string, living []string, start func(*peer)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before := s.peers
-	s.peers = make(map[string]*peer, len(living))
-	for _, id := range living {
-		if p := before[id]; p != nil {
-			s.peers[id] = p
-		} else if id != self && s.peers[id] == nil {
-			p = &peer{id: id, wake: make(chan struct{}, 1), dropped: true}
-			s.peers[id] = p
-			s.markStale(p)
-			signal(p.wake)
-			start(p)
-		}
-	}
-	for id, p := range before {
-		if s.peers[id] == nil {
-			p.stop()
-		}
-	}
-	s.nodes.Store(int64(len(s.peers) + 1))
+// newReceiver returns the state of a node that may lack all reports, and whose own this node may lack. The caller holds mu.
+func (s *Set) newReceiver(id string) *receiver {
+	p := &receiver{id: id, wake: make(chan struct{}, 1), dropped: true}
+	s.markStale(p)
+	signal(p.wake)
+	return p
 }
 
 const (
@@ -158,14 +141,14 @@ func (s *Set) round() {
 func (s *Set) enqueue(data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range s.peers {
+	for _, p := range s.peers.Of {
 		p.add(data)
 		signal(p.wake)
 	}
 }
 
 // add queues blocks. If they don't fit into one message, the node is told to fetch the counts instead.
-func (p *peer) add(data []byte) {
+func (p *receiver) add(data []byte) {
 	if p.size+len(data) > maxMessage {
 		p.unsent, p.size, p.dropped = nil, 0, true
 	}
@@ -173,7 +156,7 @@ func (p *peer) add(data []byte) {
 }
 
 // send sends the reports for one node, so that a node that hangs delays no other.
-func (s *Set) send(ctx context.Context, link Link, self string, p *peer, logger *slog.Logger) {
+func (s *Set) send(ctx context.Context, link Link, self string, p *receiver, logger *slog.Logger) {
 	for failures := 0; ; {
 		select {
 		case <-p.wake:

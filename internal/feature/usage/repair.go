@@ -41,7 +41,7 @@ func (s *Set) Page(q Query) (p Page, err error) {
 }
 
 // markStale has the counts of a node fetched. The caller holds s.mu.
-func (s *Set) markStale(p *peer) {
+func (s *Set) markStale(p *receiver) {
 	p.stale = true
 	signal(s.stale)
 }
@@ -63,12 +63,12 @@ func (s *Set) repair(ctx context.Context, link Link) {
 			return
 		}
 		s.mu.Lock()
-		peers := slices.Collect(maps.Values(s.peers))
+		peers := slices.Collect(maps.Values(s.peers.Of))
 		s.mu.Unlock()
 		fetched, failed := 0, false
 		for _, p := range peers {
 			s.mu.Lock()
-			stale := p.stale && s.peers[p.id] == p
+			stale := p.stale && s.peers.Of[p.id] == p
 			p.stale = false
 			s.mu.Unlock()
 			switch {

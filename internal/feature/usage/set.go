@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/notify"
+	"grapevine/internal/peer"
 )
 
 // Set has the tables of a node. It is safe for concurrent use.
@@ -24,12 +25,12 @@ type Set struct {
 
 	// mu guards changes of tables, and peers.
 	mu    sync.Mutex
-	peers map[string]*peer // by id
+	peers peer.Senders[receiver]
 }
 
 // NewSet returns a Set without tables.
 func NewSet() *Set {
-	s := &Set{began: time.Now(), due: make(chan struct{}, 1), urgent: make(chan struct{}, 1), stale: make(chan struct{}, 1), peers: map[string]*peer{}}
+	s := &Set{began: time.Now(), due: make(chan struct{}, 1), urgent: make(chan struct{}, 1), stale: make(chan struct{}, 1)}
 	s.tables.Store(&map[uint64]*Table{})
 	return s
 }
@@ -53,7 +54,7 @@ func (s *Set) Open(name string, limit int, window time.Duration) *Table {
 	t.SetRule(limit, window)
 	tables[id] = t
 	s.tables.Store(&tables)
-	for _, p := range s.peers { // their earlier reports for this table were ignored
+	for _, p := range s.peers.Of { // their earlier reports for this table were ignored
 		s.markStale(p)
 	}
 	s.changed.Notify()

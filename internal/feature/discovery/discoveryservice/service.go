@@ -1,7 +1,8 @@
-package services
+package discoveryservice
 
 import (
 	"fmt"
+	"net/netip"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -9,32 +10,36 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/discovery/discoveryservice"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/peer"
+	"grapevine/internal/service"
 	"grapevine/kv"
 )
 
-// discoveryService watches the services that clusters discover.
-func (s *Set) discoveryService() service {
-	s.discovery = discoveryservice.New(discoveryservice.Options{
-		Node: kv.OwnerID(s.o.ID), Store: s.o.Store, Open: s.env.OpenSource, Gateways: s.gatewayIDs, Refuses: s.env.IsNamedListener, Logger: s.o.Logger,
+// Name is the name of the service.
+const Name = "discovery"
+
+// NewService returns the service that watches what clusters discover. See Options for open and refuses.
+func NewService(n *service.Node, open func(name string) (Source, error), refuses func(netip.AddrPort) bool) service.Service {
+	w := New(Options{
+		Node: kv.OwnerID(n.ID), Store: n.Store, Open: open, Gateways: func() []kv.OwnerID { return gatewayIDs(n.Peers) }, Refuses: refuses, Logger: n.Logger,
 	})
-	if s.readOnly() { // other nodes would accept no list from it
-		return service{}
+	if n.ReadOnly() { // other nodes would accept no list from it
+		return service.Service{HandOver: w.Stop}
 	}
 	var last *gateway.Table
-	return service{
-		name: Discovery, run: s.discovery.Run, alarms: s.discoveryAlarms, metrics: []prometheus.Collector{discoveryMetrics{s.discovery}},
-		onTable: func(t *gateway.Table) {
+	return service.Service{
+		Name: Name, Run: w.Run, HandOver: w.Stop, Alarms: w.alarms, Problems: w.lastingProblems, Metrics: []prometheus.Collector{discoveryMetrics{w}},
+		OnTable: func(t *gateway.Table) {
 			// In this order, a service that both versions need in turn is never without a cluster, and keeps its watch.
 			if t.IsCanary() {
-				s.watchBaseline(t)
+				w.watchBaseline(t, n.Store.View())
 			}
 			for id, d := range t.Discoveries(last) {
-				s.discovery.SetCluster(id, d)
+				w.SetCluster(id, d)
 			}
 			if !t.IsCanary() && last != nil && last.IsCanary() {
-				s.discovery.SetBaseline(nil)
+				w.SetBaseline(nil)
 			}
 			last = t
 		},
@@ -42,8 +47,8 @@ func (s *Set) discoveryService() service {
 }
 
 // watchBaseline tells the watcher what the clusters of a canary discover on the other nodes.
-func (s *Set) watchBaseline(t *gateway.Table) {
-	view, services := s.o.Store.View(), map[string]*spec.Discover{}
+func (w *Watcher) watchBaseline(t *gateway.Table, view kv.View) {
+	services := map[string]*spec.Discover{}
 	canary := rollout.Canary.Read(view)
 	if canary == nil { // the next table follows
 		return
@@ -57,27 +62,18 @@ func (s *Set) watchBaseline(t *gateway.Table) {
 			services[plan.IDOf(string(key))] = c.Discover
 		}
 	}
-	s.discovery.SetBaseline(services)
+	w.SetBaseline(services)
 }
 
-// StopDiscovery leaves the sources and the Kubernetes controller to other nodes.
-func (s *Set) StopDiscovery() {
-	if s.controller != nil {
-		s.controller.Stop()
-	}
-	if s.discovery != nil {
-		s.discovery.Stop()
-	}
-}
-
-func (s *Set) gatewayIDs() (ids []kv.OwnerID) {
-	if s.cluster == nil {
+// gatewayIDs returns the live gateways that may watch a source. peers is nil without a cluster.
+func gatewayIDs(peers peer.Cluster) (ids []kv.OwnerID) {
+	if peers == nil {
 		return nil
 	}
-	nodes, _ := s.cluster.Gateways()
-	for _, node := range nodes {
-		if !s.cluster.IsReadOnly(node.ID) {
-			ids = append(ids, kv.OwnerID(node.ID))
+	nodes, _ := peers.Gateways()
+	for id := range nodes {
+		if member, _ := peers.Member(id); !member.ReadOnly {
+			ids = append(ids, kv.OwnerID(id))
 		}
 	}
 	return ids
@@ -86,14 +82,14 @@ func (s *Set) gatewayIDs() (ids []kv.OwnerID) {
 // maxDiscoveryAlarms limits the alarms of each source, whose failure can affect thousands of clusters.
 const maxDiscoveryAlarms = 5
 
-func (s *Set) discoveryAlarms() []string {
+func (w *Watcher) alarms() []string {
 	return append(
-		summarizeDiscovery(s.discovery.Problems(), "cluster %s can't discover its instances: %s", "in all, %d clusters can't discover their instances"),
-		summarizeDiscovery(s.discovery.Skipped(), "cluster %s has unusable entries in its source: %s", "in all, %d clusters have unusable entries in their sources")...)
+		summarizeDiscovery(w.Problems(), "cluster %s can't discover its instances: %s", "in all, %d clusters can't discover their instances"),
+		summarizeDiscovery(w.Skipped(), "cluster %s has unusable entries in its source: %s", "in all, %d clusters have unusable entries in their sources")...)
 }
 
 // summarizeDiscovery returns alarms in the format one for the first problems, and in the format all if there are more.
-func summarizeDiscovery(problems []discoveryservice.Problem, one, all string) (alarms []string) {
+func summarizeDiscovery(problems []Problem, one, all string) (alarms []string) {
 	counts := map[string]int{}
 	for _, p := range problems {
 		if counts[p.Source]++; counts[p.Source] <= maxDiscoveryAlarms {
@@ -106,8 +102,8 @@ func summarizeDiscovery(problems []discoveryservice.Problem, one, all string) (a
 	return alarms
 }
 
-func (s *Set) discoveryProblems() (problems []events.Problem) {
-	for _, p := range s.discovery.Problems() {
+func (w *Watcher) lastingProblems() (problems []events.Problem) {
+	for _, p := range w.Problems() {
 		if p.Lasting {
 			problems = append(problems, events.Problem{Kind: events.DiscoveryFailed, Subject: events.Subject{Cluster: p.Cluster}, Reason: p.Reason})
 		}
@@ -116,7 +112,7 @@ func (s *Set) discoveryProblems() (problems []events.Problem) {
 }
 
 // discoveryMetrics collects the metrics about sources that fail.
-type discoveryMetrics struct{ watcher *discoveryservice.Watcher }
+type discoveryMetrics struct{ watcher *Watcher }
 
 var (
 	failingDiscoveries = prometheus.NewDesc("grapevine_discovery_failing_clusters",

@@ -1,0 +1,96 @@
+package cluster
+
+import (
+	"context"
+	"iter"
+
+	"grapevine/internal/peer"
+	"grapevine/kv/gossip"
+)
+
+// Link returns the way to the other nodes for the agent's features.
+func (n *Node) Link() peer.Cluster { return peerLink{n} }
+
+// peerLink implements peer.Cluster.
+type peerLink struct{ *Node }
+
+func (l peerLink) ID() string {
+	if m := l.member.Load(); m != nil {
+		return m.id.Cluster().ID().String()
+	}
+	return ""
+}
+
+func (l peerLink) Members() iter.Seq[peer.Member] {
+	return func(yield func(peer.Member) bool) {
+		if m := l.member.Load(); m != nil {
+			m.gossip.EachMember()(func(other gossip.Member) bool { return yield(l.describe(other)) })
+		}
+	}
+}
+
+func (l peerLink) Member(id string) (peer.Member, bool) {
+	if m := l.member.Load(); m != nil {
+		if other, known := m.find(id); known {
+			return l.describe(other), true
+		}
+	}
+	return peer.Member{}, false
+}
+
+func (l peerLink) describe(m gossip.Member) peer.Member {
+	return peer.Member{
+		ID: string(m.ID), Name: m.Name, Region: m.Region, Version: m.Version, Address: m.Peer, Alive: alive(m), Dead: m.Status == gossip.Dead,
+		Self: string(m.ID) == l.o.ID, Voter: m.Role == gossip.Voter, Gateway: !m.NoGateway, ReadOnly: m.ReadOnly,
+	}
+}
+
+func (l peerLink) Gateways() (map[string]string, <-chan struct{}) {
+	nodes, changed := l.Node.Gateways()
+	names := make(map[string]string, len(nodes))
+	for _, node := range nodes {
+		names[node.ID] = node.Name
+	}
+	return names, changed
+}
+
+func (l peerLink) Absent() (names []string, cutOff bool) {
+	absent, cutOff := l.AbsentGateways()
+	m, err := l.in()
+	if len(absent) == 0 && (err != nil || l.Joining() && len(m.others()) == 0) { // it has met no other node yet
+		return []string{"all other nodes"}, true
+	}
+	return nodeNames(absent), cutOff
+}
+
+func (l peerLink) Leader() string {
+	if m := l.member.Load(); m != nil {
+		return m.lead.response().Node
+	}
+	return ""
+}
+
+func (l peerLink) Facts(id string) (peer.Facts, bool) {
+	facts, known := l.facts().of[id]
+	return peer.Facts{Level: facts.Level, Addresses: facts.Addresses}, known
+}
+
+func (l peerLink) Route(id string, readOnly bool) (*peer.Client, string, error) {
+	m, err := l.in()
+	if err != nil {
+		return nil, "", err
+	}
+	if readOnly {
+		return m.readOnlyClient, byID(id), nil
+	}
+	return m.trustedClient, byID(id), nil
+}
+
+func (l peerLink) FindLeader(ctx context.Context) (*peer.Client, peer.Search, error) {
+	m, err := l.in()
+	if err != nil {
+		return nil, nil, err
+	}
+	go m.lead.chase(ctx)
+	return m.client, &leaderSearch{m, m.lead.response()}, nil
+}

@@ -1,0 +1,65 @@
+// Package keysetservice connects the manager of package jwks to a node and its cluster.
+package keysetservice
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/agent/jwks"
+	"grapevine/internal/peer"
+	"grapevine/internal/service"
+)
+
+// Name is the name of the service.
+const Name = "key sets"
+
+// Call asks the leader about keys. The provider decides the result, so read-only edges may make it.
+var Call = peer.Post[jwks.Question, jwks.Answer]("/node/keyset").OfLeader().FromReadOnly()
+
+// New returns the service that keeps the public keys of token issuers up to date, and its manager.
+func New(n *service.Node) (*jwks.Manager, service.Service) {
+	o := jwks.Options{Name: n.Name, Store: n.Store, Gateway: n.Gateway, Propose: n.Propose, Logger: n.Logger}
+	if n.Cluster != nil {
+		o.Cluster = cluster{n.Cluster, n.Peers}
+	}
+	m := jwks.New(o)
+	Call.Serve(n.Router, m.Answer)
+	return m, service.Service{Name: Name, Run: m.Run, Alarms: func() []string { return alarms(m) }, Metrics: []prometheus.Collector{keyMetrics{m}}}
+}
+
+// cluster implements jwks.Cluster.
+type cluster struct {
+	service.Cluster
+	peers peer.Cluster
+}
+
+func (c cluster) AskKeys(ctx context.Context, q jwks.Question) (jwks.Answer, error) {
+	return Call.AskLeader(ctx, c.peers, q)
+}
+
+// alarms describes the providers whose keys can't be fetched.
+func alarms(m *jwks.Manager) (alarms []string) {
+	for _, p := range m.Problems() {
+		alarms = append(alarms, fmt.Sprintf("provider %s: its keys can't be fetched since %s: %s", p.Provider, p.Since.Format(time.RFC3339), p.Error))
+	}
+	return alarms
+}
+
+// keyMetrics collects the metrics about the keys of token issuers.
+type keyMetrics struct{ manager *jwks.Manager }
+
+var failingKeys = prometheus.NewDesc("grapevine_provider_keys_failing_seconds",
+	"How long the public keys of a provider in gateway/config/auth can't be fetched. There is no series for a provider without problems. `agent status` has the reasons.", []string{"provider"}, nil)
+
+// Describe implements prometheus.Collector.
+func (keyMetrics) Describe(to chan<- *prometheus.Desc) { to <- failingKeys }
+
+// Collect implements prometheus.Collector.
+func (m keyMetrics) Collect(to chan<- prometheus.Metric) {
+	for _, p := range m.manager.Problems() {
+		to <- prometheus.MustNewConstMetric(failingKeys, prometheus.GaugeValue, time.Since(p.Since).Seconds(), p.Provider)
+	}
+}

@@ -1,0 +1,87 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/agent/events"
+	"grapevine/gateway"
+	"grapevine/internal/feature/kubernetes/kube"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/internal/feature/kubernetes/kuberoutes/all"
+	"grapevine/internal/service"
+	"grapevine/kv"
+)
+
+// Name is the name of the service.
+const Name = "controller"
+
+// NewService returns the service that runs the controller, unless settings is nil. Every gateway reports its problems. See
+// Options for refuses.
+func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort) bool) service.Service {
+	var c *Controller
+	alarms := func() []string {
+		if problem, _ := Problem(n.Store.View()); problem != "" {
+			return []string{"the Kubernetes controller fails, and the generated keys stay in use: " + problem}
+		}
+		return nil
+	}
+	problems := func() []events.Problem {
+		if problem, lasting := Problem(n.Store.View()); lasting {
+			return []events.Problem{{Kind: events.ControllerFailed, Reason: problem}}
+		}
+		return nil
+	}
+	gauge := func(name, help string, holds func() bool) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 {
+			if holds() {
+				return 1
+			}
+			return 0
+		})
+	}
+	one := service.Service{Name: Name, Alarms: alarms, Problems: problems, Metrics: []prometheus.Collector{
+		gauge("grapevine_kubernetes_controller_failing", "1 if changes of Kubernetes resources or their statuses can't be written, else 0. `agent status` has the reason.",
+			func() bool { return alarms() != nil }),
+		gauge("grapevine_kubernetes_controller_active", "1 if this node writes the keys that are generated from Kubernetes resources, else 0.",
+			func() bool { return c != nil && c.Working() }),
+	}}
+	if settings == nil {
+		if err := Resign(n.Store, kv.OwnerID(n.ID)); err != nil {
+			n.Logger.Error("can't tell other nodes that this one has no Kubernetes controller any more", "err", err)
+		}
+		return one
+	}
+	c = New(Options{
+		Settings: *settings, Node: kv.OwnerID(n.ID), Name: n.Name, Store: n.Store, Secrets: n.Secrets, Logger: n.Logger,
+		Connect: func() (*kube.Client, error) { return kube.Load("") }, Kinds: all.Kinds,
+		NewTranslator: func() func(kuberoutes.Input) kuberoutes.Output { return newTranslator(n.Gateway) },
+		Prepare:       func(ctx context.Context) error { return prepare(ctx, n) }, Propose: n.Propose, Check: n.Gateway.Check, Refuses: refuses,
+	})
+	one.Run, one.HandOver = c.Run, c.Stop
+	return one
+}
+
+func newTranslator(g *gateway.Gateway) func(kuberoutes.Input) kuberoutes.Output {
+	translator := new(all.Translator)
+	return func(in kuberoutes.Input) kuberoutes.Output {
+		in.HostOwners = func() map[string]string { return kuberoutes.OwnersOfHosts(g.Table().ConfiguredRoutes) }
+		return translator.Translate(in)
+	}
+}
+
+func prepare(ctx context.Context, n *service.Node) error {
+	if n.Cluster == nil {
+		return nil
+	}
+	if err := n.Cluster.Read(ctx); err != nil {
+		return err
+	}
+	if n.Peers.LowestLevel() < 2 {
+		return errors.New("waiting until all nodes have feature level 2; upgrade the older ones")
+	}
+	return nil
+}

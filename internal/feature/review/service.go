@@ -1,0 +1,93 @@
+package review
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/peer"
+	"grapevine/internal/service"
+	"grapevine/kv"
+)
+
+// Nodes serve call from feature level 3.
+var call = peer.Post[Question, Answer]("/node/review").ToReadOnly()
+
+// NewOthers returns the way to the nodes with other files, or nil if the node is in no cluster.
+func NewOthers(n *service.Node) *Others {
+	if n.Peers == nil {
+		return nil
+	}
+	ask := func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error) {
+		answer, err := call.Ask(ctx, n.Peers, string(node), q)
+		if errors.Is(err, peer.ErrUnknownCall) { // it has been downgraded, and so counts as having no files
+			return Answer{}, nil
+		}
+		return answer, err
+	}
+	return &Others{ID: kv.OwnerID(n.ID), Ask: ask, Departed: new(Departures), Gateways: func() map[kv.OwnerID]string {
+		names := map[kv.OwnerID]string{}
+		nodes, _ := n.Peers.Gateways()
+		for id, name := range nodes {
+			names[kv.OwnerID(id)] = name
+		}
+		return names
+	}}
+}
+
+// Service tells other nodes which files this one has, and what a write would do together with them. A node without a
+// gateway has no table, and only remembers the files of the others. o may be nil.
+func (o *Others) Service(n *service.Node) service.Service {
+	if o == nil {
+		return service.Service{}
+	}
+	call.Serve(n.Router, func(_ context.Context, q Question) (Answer, error) { return Of(n.Gateway).Answer(n.Store.View(), q) })
+	swapped := make(chan struct{}, 1)
+	return service.Service{
+		Run: func(ctx context.Context) error {
+			var following sync.WaitGroup
+			defer following.Wait()
+			ctx, stop := context.WithCancel(ctx)
+			defer stop()
+			following.Go(func() { o.Departed.Follow(ctx, n.Store) })
+			return tellFiles(ctx, n, swapped)
+		},
+		OnTable: func(*gateway.Table) {
+			select {
+			case swapped <- struct{}{}:
+			default:
+			}
+		},
+	}
+}
+
+// tellFiles keeps the digest of the node's files up to date, until ctx is done.
+func tellFiles(ctx context.Context, n *service.Node, swapped <-chan struct{}) error {
+	own, err := n.Store.Own(kv.OwnerID(n.ID))
+	if err != nil {
+		return err
+	}
+	key := kv.Key(FilesPrefix + n.ID)
+	for told := (*spec.File)(nil); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-swapped:
+		}
+		file := n.Gateway.Table().Static()
+		if file == told {
+			continue
+		}
+		told = file
+		if digest := Digest(file); digest == "" {
+			err = own.Withdraw(key)
+		} else {
+			err = own.Put(key, []byte(digest))
+		}
+		if err != nil {
+			n.Logger.Error("can't tell other nodes about the files: their writes are not compared with them", "err", err)
+		}
+	}
+}

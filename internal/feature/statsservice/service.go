@@ -1,0 +1,45 @@
+// Package statsservice connects the collector of package stats to a node and its cluster.
+package statsservice
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"grapevine/agent/stats"
+	"grapevine/internal/peer"
+	"grapevine/internal/service"
+)
+
+// Call asks a node for its statistics.
+var Call = peer.Post[stats.Request, stats.Report]("/node/stats").ToReadOnly().FromReadOnly()
+
+// New returns the collector of a node. It does nothing until somebody asks. state is stats.Options.State.
+func New(n *service.Node, state func() stats.NodeReport) *stats.Collector {
+	o := stats.Options{ID: n.ID, Name: n.Name, State: state}
+	if n.Gateway != nil {
+		o.Table = func() stats.Table { return n.Gateway.Table() }
+		o.Failures, o.HideVariables = n.Gateway.FailedDestinations, n.Gateway.HideVariables
+	}
+	if n.Peers != nil {
+		o.Ask = func(ctx context.Context, node string, r stats.Request) (stats.Report, error) {
+			return Ask(ctx, n.Peers, n.Name, node, r)
+		}
+	}
+	collector := stats.New(o)
+	Call.Serve(n.Router, func(ctx context.Context, r stats.Request) (stats.Report, error) { return collector.Answer(ctx, r), nil })
+	return collector
+}
+
+// Ask is stats.Options.Ask for the node with the name self.
+func Ask(ctx context.Context, peers peer.Cluster, self, node string, r stats.Request) (stats.Report, error) {
+	member, _ := peers.Member(node)
+	if !member.Alive || member.Self {
+		return stats.Report{}, fmt.Errorf("%s does not see the node as alive", self)
+	}
+	report, err := Call.Ask(ctx, peers, node, r)
+	if errors.Is(err, peer.ErrUnknownCall) {
+		err = fmt.Errorf("version %s reports no statistics; upgrade the node", member.Version)
+	}
+	return report, err
+}
