@@ -35,9 +35,9 @@ func (a *API) authenticate(c *call, op operation) error {
 	if err != nil {
 		a.wrongTokens.wait(c.r.Context(), hostOf(c.r.RemoteAddr))
 		if ours && behind != "" {
-			return fail(codeNotReady, "this node can't check the token yet: %s; try again later, or on another node", behind)
+			return codeNotReady.errorf("this node can't check the token yet: %s; try again later, or on another node", behind)
 		}
-		return fail(codeUnauthorized, "%v", err)
+		return codeUnauthorized.errorf("%v", err)
 	}
 	c.token = &token
 	return nil
@@ -47,12 +47,12 @@ func (a *API) authenticate(c *call, op operation) error {
 // of Config.AdminClientCA has issued it.
 func (a *API) authenticateCertificate(c *call) error {
 	if c.r.TLS == nil || len(c.r.TLS.VerifiedChains) == 0 {
-		return fail(codeUnauthorized, "this address needs a token: create one with agent token create on a node, and send it as Authorization: Bearer TOKEN; "+
+		return codeUnauthorized.errorf("this address needs a token: create one with agent token create on a node, and send it as Authorization: Bearer TOKEN; " +
 			"or a client certificate, if the node runs with --admin-client-ca")
 	}
 	token, err := access.OfCertificate(c.r.TLS.PeerCertificates[0], a.Now())
 	if err != nil {
-		return fail(codeDenied, "%v", err)
+		return codeDenied.errorf("%v", err)
 	}
 	c.token = &token
 	return nil
@@ -61,7 +61,7 @@ func (a *API) authenticateCertificate(c *call) error {
 // authorize checks that the token of a request allows the operation.
 func (a *API) authorize(c *call, op operation) error {
 	if op.role == "" || op.scope == 0 {
-		return fail(codeDenied, "operation %s has no access rule; this is a bug", op.name)
+		return codeDenied.errorf("operation %s has no access rule; this is a bug", op.name)
 	}
 	if c.token == nil {
 		return nil
@@ -73,7 +73,7 @@ func (a *API) authorize(c *call, op operation) error {
 	if harmless || c.token.Hash == "" || a.CutOff == nil || a.CutOff() <= cutOffAfter {
 		return nil
 	}
-	return fail(codeNoQuorum, "this node has had no contact with the cluster's leader for %s, so it can't check whether token %q was revoked: "+
+	return codeNoQuorum.errorf("this node has had no contact with the cluster's leader for %s, so it can't check whether token %q was revoked: "+
 		"until it finds a leader, tokens can only read; try again later, or on another node", a.CutOff().Round(time.Second), c.token.Name)
 }
 
@@ -81,7 +81,7 @@ func (a *API) authorize(c *call, op operation) error {
 func (c *call) allows(op operation) error {
 	switch {
 	case op.role != anonymous && !c.token.Allows(op.role):
-		return fail(codeDenied, "%s has the role %s, but this request (%s) needs the role %s", c.author(), c.token.Role, op.purpose(), op.role)
+		return codeDenied.errorf("%s has the role %s, but this request (%s) needs the role %s", c.author(), c.token.Role, op.purpose(), op.role)
 	case len(c.token.Prefixes) == 0:
 		return nil
 	}
@@ -137,7 +137,7 @@ func (c *call) covers(key string) error {
 
 // limited returns the failure for a request that the prefixes of its token don't allow.
 func (c *call) limited(format string, args ...any) *failure {
-	f := fail(codeDenied, "token %q is limited to keys under %s: %s", c.token.Name, strings.Join(c.token.Prefixes, ", "), fmt.Sprintf(format, args...))
+	f := codeDenied.errorf("token %q is limited to keys under %s: %s", c.token.Name, strings.Join(c.token.Prefixes, ", "), fmt.Sprintf(format, args...))
 	f.prefixes = c.token.Prefixes
 	return f
 }
@@ -193,11 +193,11 @@ func accessOf(t access.Token) Access {
 	return Access{Name: t.Name, Role: string(t.Role), Prefixes: append([]string{}, t.Prefixes...), Created: t.Created, By: t.By, Expires: t.Expires}
 }
 
-func accessOperations() []operation {
+func accessOperations(a *API) []operation {
 	noSuchToken := answer{status: 404, text: "not_found: there is no such token", document: Problem{}}
 	return []operation{
 		{
-			name: "createAccess", method: http.MethodPost, path: "/v1/access", serve: (*API).createAccess,
+			name: "createAccess", method: http.MethodPost, path: "/v1/access", serve: a.createAccess,
 			role: access.RoleAdmin, scope: allKeys,
 			summary: "Create a token for the API",
 			text:    "The name must not be in use. Only the hash of the secret is stored.",
@@ -206,13 +206,13 @@ func accessOperations() []operation {
 			answers: changeAnswers(NewAccess{}, "the token", conflicting),
 		},
 		{
-			name: "listAccess", method: http.MethodGet, path: "/v1/access", serve: (*API).listAccess,
+			name: "listAccess", method: http.MethodGet, path: "/v1/access", serve: a.listAccess,
 			role: access.RoleAdmin, scope: allKeys,
 			summary: "The tokens for the API, without their secrets",
 			answers: []answer{{status: 200, text: "the tokens", document: AccessList{}}},
 		},
 		{
-			name: "revokeAccess", method: http.MethodDelete, path: "/v1/access/{name}", serve: (*API).revokeAccess,
+			name: "revokeAccess", method: http.MethodDelete, path: "/v1/access/{name}", serve: a.revokeAccess,
 			role: access.RoleAdmin, scope: allKeys,
 			summary: "Revoke a token for the API",
 			text:    "Each node refuses the token as soon as it has received the change.",
@@ -239,7 +239,7 @@ func (a *API) createAccess(c *call) error {
 	for _, prefix := range wanted.Prefixes {
 		notice, err := spec.CheckPrefix(prefix)
 		if err != nil {
-			return fail(codeBadRequest, "prefix %v", err)
+			return codeBadRequest.errorf("prefix %v", err)
 		}
 		if notice != nil {
 			notices = append(notices, *notice)
@@ -255,10 +255,10 @@ func (a *API) createAccess(c *call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		result, err := a.Log.Propose(ctx, kv.Txn{
 			Compare: []kv.Compare{{Key: key, Target: kv.TargetAbsent, Op: kv.Equal}}, Then: []kv.Op{kv.Put(key, value)},
-			ID: c.id, By: a.by(c), At: token.Created, Message: "token " + token.Name + " created",
+			ID: c.id, By: c.by(), At: token.Created, Message: "token " + token.Name + " created",
 		})
 		if err == nil && !result.Succeeded {
-			err = fail(codeConflict, "token %q exists already: revoke it first, or choose another name", token.Name)
+			err = codeConflict.errorf("token %q exists already: revoke it first, or choose another name", token.Name)
 		}
 		if err == nil {
 			c.audited = true
@@ -272,23 +272,23 @@ func (a *API) createAccess(c *call) error {
 func (r AccessRequest) token(now time.Time) (t access.Token, err error) {
 	t = access.Token{Name: r.Name, Role: access.Role(r.Role), Prefixes: r.Prefixes, Created: now.UTC().Truncate(time.Second)}
 	if _, err := kv.ParseKey(access.Prefix + r.Name); err != nil || r.Name == "" || strings.Contains(r.Name, "/") || len(r.Name) > 63 {
-		return t, fail(codeBadRequest, "name %.80q: must be 1 to 63 letters, digits, dots, hyphens and underscores", r.Name)
+		return t, codeBadRequest.errorf("name %.80q: must be 1 to 63 letters, digits, dots, hyphens and underscores", r.Name)
 	}
 	if !slices.Contains(access.Roles(), t.Role) {
-		return t, fail(codeBadRequest, "role %.80q: must be read, write, announce or admin", r.Role)
+		return t, codeBadRequest.errorf("role %.80q: must be read, write, announce or admin", r.Role)
 	}
 	for _, prefix := range r.Prefixes {
 		if err := checkPrefix(prefix); err != nil || prefix == "" {
-			return t, fail(codeBadRequest, "prefix %.80q: must be the start of a key, such as gateway/routes/", prefix)
+			return t, codeBadRequest.errorf("prefix %.80q: must be the start of a key, such as gateway/routes/", prefix)
 		}
 	}
 	if len(r.Prefixes) > 0 && (t.Role == access.RoleAdmin || t.Role == access.RoleAnnounce) {
-		return t, fail(codeBadRequest, "prefixes: can be set only for the roles read and write, not for %s", t.Role)
+		return t, codeBadRequest.errorf("prefixes: can be set only for the roles read and write, not for %s", t.Role)
 	}
 	if r.TTL != "" {
 		ttl, err := time.ParseDuration(r.TTL)
 		if err != nil || ttl < time.Second {
-			return t, fail(codeBadRequest, "ttl %.80q: must be a duration of at least 1s, such as 720h", r.TTL)
+			return t, codeBadRequest.errorf("ttl %.80q: must be a duration of at least 1s, such as 720h", r.TTL)
 		}
 		t.Expires = t.Created.Add(ttl)
 	}
@@ -300,17 +300,17 @@ func (a *API) listAccess(c *call) error {
 	for _, token := range access.List(a.Store.View()) {
 		list.Tokens = append(list.Tokens, accessOf(token))
 	}
-	a.answer(c, http.StatusOK, list)
+	c.answer(http.StatusOK, list)
 	return nil
 }
 
 func (a *API) revokeAccess(c *call) error {
 	if _, there := access.Read(a.Store.View(), c.rest); !there {
-		return fail(codeNotFound, "token %.80q: does not exist", c.rest)
+		return codeNotFound.errorf("token %.80q: does not exist", c.rest)
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		_, err := a.Log.Propose(ctx, kv.Txn{
-			Then: []kv.Op{kv.Delete(kv.Key(access.Prefix + c.rest))}, ID: c.id, By: a.by(c), At: a.Now(), Message: fmt.Sprintf("token %s revoked", c.rest),
+			Then: []kv.Op{kv.Delete(kv.Key(access.Prefix + c.rest))}, ID: c.id, By: c.by(), At: a.Now(), Message: fmt.Sprintf("token %s revoked", c.rest),
 		})
 		if err == nil {
 			c.audited = true

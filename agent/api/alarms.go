@@ -76,7 +76,7 @@ type Settled struct {
 func (a *API) alarms(c *call) error {
 	alarms, err := a.Cluster.Alarms()
 	if err == nil {
-		a.answer(c, http.StatusOK, AlarmList{Alarms: append([]Alarm{}, alarms...)})
+		c.answer(http.StatusOK, AlarmList{Alarms: append([]Alarm{}, alarms...)})
 	}
 	return err
 }
@@ -95,7 +95,7 @@ func (a *API) settle(c *call) error {
 		return err
 	}
 	if doc.Keep != KeepCluster && doc.Keep != KeepNode {
-		return fail(codeBadRequest, "keep %s: must be %s or %s", fmt.Sprintf("%.40q", string(doc.Keep)), KeepCluster, KeepNode)
+		return codeBadRequest.errorf("keep %s: must be %s or %s", fmt.Sprintf("%.40q", string(doc.Keep)), KeepCluster, KeepNode)
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) { return a.Cluster.Settle(ctx, c.rest, doc.Keep) })
 }

@@ -29,12 +29,12 @@ type Beaten struct {
 	Status string `json:"status" doc:"the state that the agent sees the instance in"`
 }
 
-func leaseOperations() []operation {
+func leaseOperations(a *API) []operation {
 	noSuchLease := answer{status: 404, text: "not_found: there is no such lease, or it has ended", document: Problem{}}
 	drainTimeout := param{name: "timeout", text: "how long to wait for the gateways; 5s by default, at most 10m"}
 	return []operation{
 		{
-			name: "announce", method: http.MethodPost, path: "/v1/announce", serve: (*API).announce, endless: true,
+			name: "announce", method: http.MethodPost, path: "/v1/announce", serve: a.announce, endless: true,
 			role: access.RoleAnnounce, scope: allKeys,
 			summary: "Announce an instance for as long as the connection is open",
 			text: "The body is an instance with its routeId, and optionally its instanceId. The response stays open: its connection is the lease, and " +
@@ -54,15 +54,15 @@ func leaseOperations() []operation {
 				{status: 503, text: "not_ready: the agent is stopping, or can't check the token yet; no_quorum: it can't check the token without a leader. Try again", document: Problem{}},
 			},
 		},
-		tunnelOperation(),
+		tunnelOperation(a),
 		{
-			name: "getLease", method: http.MethodGet, path: "/v1/announce/{lease}", serve: (*API).lease,
+			name: "getLease", method: http.MethodGet, path: "/v1/announce/{lease}", serve: a.lease,
 			role: access.RoleAnnounce, scope: allKeys, withoutLeader: true,
 			summary: "What the agent knows about an announced instance",
 			answers: []answer{{status: 200, text: "the lease", document: announcing.State{}}, noSuchLease},
 		},
 		{
-			name: "beat", method: http.MethodPatch, path: "/v1/announce/{lease}", serve: (*API).beat,
+			name: "beat", method: http.MethodPatch, path: "/v1/announce/{lease}", serve: a.beat,
 			role: access.RoleAnnounce, scope: allKeys, withoutLeader: true,
 			summary: "Report the state of the instance",
 			text:    "This is the heartbeat. Fields that are left out do not change.",
@@ -70,7 +70,7 @@ func leaseOperations() []operation {
 			answers: []answer{{status: 200, text: "the state that the agent sees the instance in", document: Beaten{}}, badRequest, noSuchLease},
 		},
 		{
-			name: "drainLease", method: http.MethodPost, path: "/v1/announce/{lease}/drain", serve: (*API).drainLease,
+			name: "drainLease", method: http.MethodPost, path: "/v1/announce/{lease}/drain", serve: a.drainLease,
 			role: access.RoleAnnounce, scope: allKeys, withoutLeader: true,
 			summary: "Drain the instance, before its process ends",
 			text: "Answers once every live gateway has confirmed that it sends the instance no more requests, or when the timeout is over; the status is 200 " +
@@ -79,7 +79,7 @@ func leaseOperations() []operation {
 			answers: []answer{{status: 200, text: "the confirmations of the gateways", document: announcing.Handshake{}}, badRequest, noSuchLease},
 		},
 		{
-			name: "withdrawLease", method: http.MethodDelete, path: "/v1/announce/{lease}", serve: (*API).withdraw,
+			name: "withdrawLease", method: http.MethodDelete, path: "/v1/announce/{lease}", serve: a.withdraw,
 			role: access.RoleAnnounce, scope: allKeys, withoutLeader: true,
 			summary: "Withdraw the instance immediately",
 			text:    "Requests that it is still handling may fail. Drain it first to avoid that.",
@@ -99,17 +99,17 @@ func announceFailure(err error) *failure {
 	)
 	switch {
 	case errors.As(err, &denied):
-		return fail(codeDenied, "%v", denied)
+		return codeDenied.errorf("%v", denied)
 	case errors.As(err, &many):
-		return fail(codeTooMany, "%v", many)
+		return codeTooMany.errorf("%v", many)
 	case errors.As(err, &missing):
-		return fail(codeNotFound, "%v", missing)
+		return codeNotFound.errorf("%v", missing)
 	case errors.As(err, &refused):
-		return fail(codeRefused, "%v", refused)
+		return codeRefused.errorf("%v", refused)
 	case errors.As(err, &stopping):
-		return fail(codeNotReady, "%v", stopping)
+		return codeNotReady.errorf("%v", stopping)
 	case errors.As(err, &invalid):
-		return fail(codeBadRequest, "%v", invalid)
+		return codeBadRequest.errorf("%v", invalid)
 	}
 	return nil
 }
@@ -117,9 +117,9 @@ func announceFailure(err error) *failure {
 func (a *API) leases(c *call) (*announcing.Leases, error) {
 	switch {
 	case a.Leases == nil:
-		return nil, fail(codeRefused, "this node does not accept announcements")
+		return nil, codeRefused.errorf("this node does not accept announcements")
 	case c.listener == Peers:
-		return nil, fail(codeRefused, "a lease exists only on the node where the instance was announced, so requests for it can't be forwarded")
+		return nil, codeRefused.errorf("a lease exists only on the node where the instance was announced, so requests for it can't be forwarded")
 	}
 	return a.Leases, nil
 }
@@ -215,7 +215,7 @@ func detectSilence(r *http.Request) {
 func (a *API) lease(c *call) error {
 	lease, err := a.leaseOf(c)
 	if err == nil {
-		a.answer(c, http.StatusOK, lease.State())
+		c.answer(http.StatusOK, lease.State())
 	}
 	return err
 }
@@ -239,7 +239,7 @@ func (a *API) beat(c *call) error {
 	}
 	status, err := lease.Beat(beat)
 	if err == nil {
-		a.answer(c, http.StatusOK, Beaten{status})
+		c.answer(http.StatusOK, Beaten{status})
 	}
 	return err
 }
@@ -253,7 +253,7 @@ func (a *API) drainLease(c *call) error {
 	defer cancel()
 	handshake, err := lease.Drain(ctx, announcing.ByClient, "its process is about to end")
 	if err == nil {
-		a.answer(c, http.StatusOK, handshake)
+		c.answer(http.StatusOK, handshake)
 	}
 	return err
 }

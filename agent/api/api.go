@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"grapevine/agent/announcing"
@@ -149,8 +148,8 @@ type API struct {
 	Options
 	operations  []operation
 	wrongTokens wrongTokens
-	document    func() []byte             // the OpenAPI description, built when it is first requested
-	variables   atomic.Pointer[variables] // of the latest files
+	document    func() []byte // the OpenAPI description, built when it is first requested
+	host        *host
 
 	closing   chan struct{}
 	closeOnce sync.Once
@@ -173,9 +172,9 @@ func New(o Options) *API {
 	if o.Observe == nil {
 		o.Observe = func(string, int) {}
 	}
-	ops := operations(o.Metrics != nil)
-	a := &API{Options: o, operations: ops, closing: make(chan struct{})}
-	a.document = sync.OnceValue(func() []byte { return openAPI(ops) })
+	a := &API{Options: o, closing: make(chan struct{})}
+	a.host, a.operations = newHost(a), operations(a)
+	a.document = sync.OnceValue(func() []byte { return openAPI(a.operations) })
 	if a.Cluster == nil {
 		a.Cluster = withoutCluster{a}
 	}

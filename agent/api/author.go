@@ -45,11 +45,11 @@ func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 }
 
 // by returns the value of kv.Txn.By for the request: its author, and the node that received it.
-func (a *API) by(c *call) string {
+func (c *call) by() string {
 	if c.listener == Peers { // the first node has added its name
 		return c.r.Header.Get(AuthorHeader)
 	}
-	return kv.ByOn(c.author(), a.Node().Name)
+	return kv.ByOn(c.author(), c.node.name())
 }
 
 // author returns who sent the request. Names of users contain no colon, so no token can be mistaken for a user.

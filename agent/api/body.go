@@ -48,7 +48,7 @@ func (op operation) checkType(c *call) error {
 	if op.method == http.MethodPatch { // RFC 5789 §2.2
 		c.w.Header().Set("Accept-Patch", strings.Join(op.body.types, ", "))
 	}
-	return fail(codeContentType, "Content-Type %q: %s takes %s in UTF-8", given, op.method+" "+op.path,
+	return codeContentType.errorf("Content-Type %q: %s takes %s in UTF-8", given, op.method+" "+op.path,
 		strings.Join(op.body.types, ", "))
 }
 
@@ -81,7 +81,7 @@ func (c *call) read(limit int64) (data []byte, err error) {
 	err = c.consume(limit, func(body io.Reader) error {
 		data, err = io.ReadAll(body)
 		if err != nil && !errors.As(err, new(*http.MaxBytesError)) {
-			return fail(codeBadRequest, "body: %v", err)
+			return codeBadRequest.errorf("body: %v", err)
 		}
 		return err
 	})
@@ -111,7 +111,7 @@ func (c *call) document(limit int64, v any) error {
 		return err
 	}
 	if spec.CountJSON(data, 2) > maxItems {
-		return fail(codeTooLarge, "the body has more than the limit of %d operations or values", maxItems)
+		return codeTooLarge.errorf("the body has more than the limit of %d operations or values", maxItems)
 	}
 	return decodeDocument(data, v)
 }
@@ -129,10 +129,10 @@ func decodeDocument(data []byte, v any) error {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(v); err != nil {
-		return fail(codeBadRequest, "body: %v", err)
+		return codeBadRequest.errorf("body: %v", err)
 	}
 	if _, err := dec.Token(); err != io.EOF {
-		return fail(codeBadRequest, "body: more than one JSON document")
+		return codeBadRequest.errorf("body: more than one JSON document")
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func (q query) timeout() (time.Duration, error) {
 	}
 	bound, err := time.ParseDuration(text)
 	if err != nil || bound <= 0 || bound > MaxBound {
-		return 0, fail(codeBadRequest, "timeout %q: not a duration above zero and up to %s, like 5s", text, MaxBound)
+		return 0, codeBadRequest.errorf("timeout %q: not a duration above zero and up to %s, like 5s", text, MaxBound)
 	}
 	return bound, nil
 }
@@ -45,7 +45,7 @@ func (a *API) ask(c *call, ask func(context.Context) (any, error)) error {
 	return a.within(c, func(ctx context.Context) error {
 		document, err := ask(ctx)
 		if err == nil {
-			a.answer(c, http.StatusOK, document)
+			c.answer(http.StatusOK, document)
 		}
 		return err
 	})
@@ -54,14 +54,14 @@ func (a *API) ask(c *call, ask func(context.Context) (any, error)) error {
 // within calls a function with the request's time limit, its author and the node that received it.
 func (a *API) within(c *call, ask func(context.Context) error) error {
 	bound := cmp.Or(c.timeout, a.Bound)
-	ctx, cancel := context.WithTimeout(context.WithValue(c.r.Context(), authorKey{}, a.by(c)), bound)
+	ctx, cancel := context.WithTimeout(context.WithValue(c.r.Context(), authorKey{}, c.by()), bound)
 	defer cancel()
 	err := ask(ctx)
 	switch {
 	case failureOf(err) != nil || !errors.Is(err, context.DeadlineExceeded):
 		return err
 	case c.reads():
-		return fail(codeTimeout, "no answer within %s", bound)
+		return codeTimeout.errorf("no answer within %s", bound)
 	}
-	return fail(codeUnknownOutcome, "no answer within %s", bound)
+	return codeUnknownOutcome.errorf("no answer within %s", bound)
 }

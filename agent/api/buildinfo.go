@@ -19,7 +19,7 @@ type BuildInfo struct {
 
 func (a *API) buildInfo(c *call) error {
 	source := revision.Read()
-	a.answer(c, http.StatusOK, BuildInfo{
+	c.answer(http.StatusOK, BuildInfo{
 		Version: a.Node().Version, Commit: source.Commit, Modified: source.Modified,
 		Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Level: a.Level,
 	})

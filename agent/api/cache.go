@@ -20,9 +20,10 @@ type Purged struct {
 	Applied Applied `json:"applied" doc:"the nodes that have removed the responses"`
 }
 
-func cacheOperations() []operation {
+// cacheOperations returns the operations of the API. Without a spreader, they are refused.
+func cacheOperations(spreader *purge.Spreader) []operation {
 	return []operation{{
-		name: "purgeCache", method: http.MethodPost, path: "/v1/cache/purge", serve: (*API).purgeCache,
+		name: "purgeCache", method: http.MethodPost, path: "/v1/cache/purge", serve: func(c *call) error { return purgeCache(c, spreader) },
 		role: access.RoleWrite, scope: allKeys,
 		summary: "Remove responses from the cache of all nodes",
 		text:    "The body has exactly one field. A purge is no change of the store: it needs no leader, and has no revision. Nodes that are cut off apply it when they reconnect.",
@@ -36,7 +37,7 @@ func cacheOperations() []operation {
 	}}
 }
 
-func (a *API) purgeCache(c *call) error {
+func purgeCache(c *call, spreader *purge.Spreader) error {
 	var p purge.Purge
 	if err := c.document(maxSmallBody, &p); err != nil {
 		return err
@@ -46,42 +47,42 @@ func (a *API) purgeCache(c *call) error {
 		return err
 	}
 	if err := p.Check(); err != nil {
-		return fail(codeBadRequest, "%v", err)
+		return codeBadRequest.errorf("%v", err)
 	}
-	if a.Purges == nil {
-		return fail(codeBadRequest, "this node can't purge the cache")
+	if spreader == nil {
+		return codeBadRequest.errorf("this node can't purge the cache")
 	}
-	if err := a.checkPurgedRoute(strings.ToLower(p.Route)); err != nil {
+	if err := checkPurgedRoute(c.node.table(), strings.ToLower(p.Route)); err != nil {
 		return err
 	}
 	c.audited = true
-	a.Logger.Info("audit: cache purged", "by", c.author(), "what", p.String())
-	ctx, cancel := context.WithTimeout(c.r.Context(), cmp.Or(c.timeout, a.WaitBound))
+	c.node.logger.Info("audit: cache purged", "by", c.author(), "what", p.String())
+	ctx, cancel := context.WithTimeout(c.r.Context(), cmp.Or(c.timeout, c.node.waitBound))
 	defer cancel()
 	enough := func(r purge.Receipt) bool { return share == Local || r.Nodes >= share.Of(r.Of) }
 	began := time.Now()
-	r := a.Purges.Purge(ctx, p, enough)
-	w := writeResult{waited: true, reached: enough(r), applied: Applied{Nodes: 1, Of: max(1, r.Of), Ms: time.Since(began).Milliseconds(), NoGateway: a.Gateway == nil}}
+	r := spreader.Purge(ctx, p, enough)
+	w := writeResult{waited: true, reached: enough(r), applied: Applied{Nodes: 1, Of: max(1, r.Of), Ms: time.Since(began).Milliseconds(), NoGateway: c.node.table() == nil}}
 	if share != Local {
 		w.applied.Nodes, w.applied.Slowest, w.applied.Missing = r.Nodes, r.Slowest, r.Missing
 	}
 	if share != Local && share != Nobody {
 		w.applied.Unreachable = r.Unreachable
 	}
-	a.answer(c, w.status(), Purged{p, w.applied})
+	c.answer(w.status(), Purged{p, w.applied})
 	return nil
 }
 
 // checkPurgedRoute refuses an unknown route, because the purge would silently have no effect.
-func (a *API) checkPurgedRoute(id string) error {
-	if id == "" || a.Gateway == nil {
+func checkPurgedRoute(table *gateway.Table, id string) error {
+	if id == "" || table == nil {
 		return nil
 	}
-	routes := a.Gateway.Table().Routes()
+	routes := table.Routes()
 	if slices.ContainsFunc(routes, func(r gateway.RouteStatus) bool { return r.ID == id }) {
 		return nil
 	}
-	return fail(codeBadRequest, "route %.80q: this node has no such route%s", id, spec.DidYouMean(id, func(yield func(string) bool) {
+	return codeBadRequest.errorf("route %.80q: this node has no such route%s", id, spec.DidYouMean(id, func(yield func(string) bool) {
 		for i := 0; i < len(routes) && yield(routes[i].ID); i++ {
 		}
 	}))

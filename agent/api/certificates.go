@@ -77,7 +77,7 @@ func readCertificate(block *pem.Block) (Certificate, error) {
 func (a *API) certificates(c *call) error {
 	certificates, err := a.Cluster.Certificates()
 	if err == nil {
-		a.answer(c, http.StatusOK, CertificateList{Certificates: append([]Certificate{}, certificates...)})
+		c.answer(http.StatusOK, CertificateList{Certificates: append([]Certificate{}, certificates...)})
 	}
 	return err
 }

@@ -31,6 +31,6 @@ func (a *API) clientCertificates(c *call) error {
 			Issuer: s.Issuer, NotBefore: s.NotBefore, NotAfter: s.NotAfter, Fingerprint: s.Fingerprint,
 		})
 	}
-	a.answer(c, http.StatusOK, ClientCertificateList{Certificates: list})
+	c.answer(http.StatusOK, ClientCertificateList{Certificates: list})
 	return nil
 }

@@ -12,23 +12,23 @@ func clusterFailure(err error) *failure {
 	var upgrade *UpgradeError
 	switch {
 	case errors.As(err, new(*UnknownOutcomeError)):
-		return fail(codeUnknownOutcome, "%v", err)
+		return codeUnknownOutcome.errorf("%v", err)
 	case errors.As(err, new(*NoQuorumError)):
-		return fail(codeNoQuorum, "%v", err)
+		return codeNoQuorum.errorf("%v", err)
 	case errors.As(err, new(*NotFoundError)):
-		return fail(codeNotFound, "%v", err)
+		return codeNotFound.errorf("%v", err)
 	case errors.As(err, new(*ReadOnlyError)):
-		return fail(codeDenied, "%v", err)
+		return codeDenied.errorf("%v", err)
 	case errors.As(err, new(*NotReadyError)):
-		return fail(codeNotReady, "%v", err)
+		return codeNotReady.errorf("%v", err)
 	case errors.As(err, new(*RefusedError)), errors.As(err, new(*consensus.RefusedError)):
-		return fail(codeRefused, "%v", err)
+		return codeRefused.errorf("%v", err)
 	case errors.As(err, new(*UnreachableError)):
-		return fail(codeUnreachable, "%v", err)
+		return codeUnreachable.errorf("%v", err)
 	case errors.As(err, &upgrade):
 		return invalidValues(codeNeedsUpgrade, upgrade.Faults)
 	case errors.As(err, new(*StoreFullError)):
-		return fail(codeStoreFull, "%v", err)
+		return codeStoreFull.errorf("%v", err)
 	}
 	return nil
 }
@@ -41,11 +41,11 @@ func RefuseAsked(w http.ResponseWriter, r *http.Request, err error) {
 	switch {
 	case f != nil:
 	case errors.As(err, &connection) && connection.Op == "dial": // nothing was sent
-		f = fail(codeUnreachable, "the other node can't be reached: %v", err)
+		f = codeUnreachable.errorf("the other node can't be reached: %v", err)
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
-		f = fail(codeUnreachable, "the other node did not answer: %v", err)
+		f = codeUnreachable.errorf("the other node did not answer: %v", err)
 	default:
-		f = fail(codeUnknownOutcome, "the other node did not answer: %v", err)
+		f = codeUnknownOutcome.errorf("the other node did not answer: %v", err)
 	}
 	p := f.problem()
 	p.describe(w.Header())

@@ -25,24 +25,24 @@ type BreakerState struct {
 	Before  string `json:"before" doc:"the previous state: closed, open or half-open; the new state is closed"`
 }
 
-func clusterOperations() []operation {
+func clusterOperations(a *API) []operation {
 	noSuchCluster := answer{status: 404, text: "not_found: the live table has no such cluster, or it has no breaker", document: Problem{}}
 	return []operation{
 		{
-			name: "listClusters", gateway: true, method: http.MethodGet, path: "/v1/clusters", serve: (*API).clusters,
+			name: "listClusters", gateway: true, method: http.MethodGet, path: "/v1/clusters", serve: a.clusters,
 			role: access.RoleRead, scope: allKeys,
 			summary: "The live clusters",
 			text:    "Lists each cluster with its circuit breaker and the health and load of its destinations, as the answering node sees them.",
 			answers: []answer{{status: 200, text: "the clusters", document: ClusterList{}}},
 		},
 		{
-			name: "getCluster", gateway: true, method: http.MethodGet, path: "/v1/clusters/{cluster}", serve: (*API).cluster,
+			name: "getCluster", gateway: true, method: http.MethodGet, path: "/v1/clusters/{cluster}", serve: a.cluster,
 			role: access.RoleRead, scope: allKeys,
 			summary: "One live cluster",
 			answers: []answer{{status: 200, text: "the cluster", document: gateway.LiveCluster{}}, noSuchCluster},
 		},
 		{
-			name: "resetBreaker", gateway: true, method: http.MethodPost, path: "/v1/clusters/reset-breaker", serve: (*API).resetBreaker,
+			name: "resetBreaker", gateway: true, method: http.MethodPost, path: "/v1/clusters/reset-breaker", serve: a.resetBreaker,
 			role: access.RoleWrite, scope: allKeys,
 			summary: "Close a cluster's circuit breaker",
 			text:    "This closes it immediately on the node that answers, and clears its counts. It opens again if the cluster keeps failing.",
@@ -55,7 +55,7 @@ func clusterOperations() []operation {
 
 func (a *API) clusters(c *call) error {
 	table := a.Gateway.Table()
-	a.answer(c, http.StatusOK, ClusterList{Rev: table.Rev().String(), Clusters: table.Clusters()})
+	c.answer(http.StatusOK, ClusterList{Rev: table.Rev().String(), Clusters: table.Clusters()})
 	return nil
 }
 
@@ -64,12 +64,12 @@ func (a *API) cluster(c *call) error {
 	if !found {
 		return noCluster(c.rest)
 	}
-	a.answer(c, http.StatusOK, status)
+	c.answer(http.StatusOK, status)
 	return nil
 }
 
 func noCluster(id string) error {
-	return fail(codeNotFound, "cluster %q: the live table has no such cluster; GET /v1/clusters lists them", id)
+	return codeNotFound.errorf("cluster %q: the live table has no such cluster; GET /v1/clusters lists them", id)
 }
 
 func (a *API) resetBreaker(c *call) error {
@@ -78,16 +78,16 @@ func (a *API) resetBreaker(c *call) error {
 		return err
 	}
 	if doc.Cluster == "" {
-		return fail(codeBadRequest, "cluster: is missing")
+		return codeBadRequest.errorf("cluster: is missing")
 	}
 	before, found := a.Gateway.Table().ResetBreaker(doc.Cluster)
 	switch {
 	case !found:
 		return noCluster(doc.Cluster)
 	case before == "":
-		return fail(codeNotFound, "cluster %q: has no circuit breaker; resilience.circuitBreaker gives it one", doc.Cluster)
+		return codeNotFound.errorf("cluster %q: has no circuit breaker; resilience.circuitBreaker gives it one", doc.Cluster)
 	}
 	a.Logger.Info("circuit breaker was reset by an operator", "cluster", doc.Cluster, "before", before, "by", c.author())
-	a.answer(c, http.StatusOK, BreakerState{Node: a.Node().Name, Cluster: doc.Cluster, Before: before})
+	c.answer(http.StatusOK, BreakerState{Node: a.Node().Name, Cluster: doc.Cluster, Before: before})
 	return nil
 }

@@ -47,7 +47,7 @@ func validatorsOf(h http.Header, name string, weak bool, epoch uint32) (*validat
 		rev, err := kv.ParseRev(strings.Trim(opaque, `"`), epoch)
 		switch {
 		case err != nil && !quoted:
-			return nil, fail(codeBadRequest, `%s %s: want * or ETags, such as "1.1842"`, name, tag)
+			return nil, codeBadRequest.errorf(`%s %s: want * or ETags, such as "1.1842"`, name, tag)
 		case err == nil && (weak || !isWeak):
 			v.revs = append(v.revs, rev)
 		}
@@ -110,9 +110,9 @@ func etag(rev kv.Rev) string { return `"` + rev.String() + `"` }
 func conflict(view kv.View, key kv.Key) error {
 	entry, ok := view.Get(key)
 	if !ok {
-		return fail(codeConflict, "key %q: does not exist, so the condition does not hold", key).about(string(key))
+		return codeConflict.errorf("key %q: does not exist, so the condition does not hold", key).about(string(key))
 	}
-	f := fail(codeConflict, "key %q: is at revision %s, so the condition does not hold", key, entry.ModRev).about(string(key))
+	f := codeConflict.errorf("key %q: is at revision %s, so the condition does not hold", key, entry.ModRev).about(string(key))
 	f.rev = entry.ModRev.String()
 	return f
 }

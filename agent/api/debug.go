@@ -21,9 +21,9 @@ const (
 	bundlePeersTimeout = 2 * time.Second
 )
 
-func debugOperations() []operation {
+func debugOperations(a *API) []operation {
 	return []operation{{
-		name: "debugBundle", method: http.MethodGet, path: "/v1/debug/bundle", serve: (*API).debugBundle,
+		name: "debugBundle", method: http.MethodGet, path: "/v1/debug/bundle", serve: a.debugBundle,
 		role: access.RoleAdmin, scope: allKeys,
 		summary: "An archive for a bug report",
 		text: "The node's state, configuration, metrics and latest log lines, without secrets. A token needs the role admin. " +
@@ -37,11 +37,11 @@ func (a *API) debugBundle(c *call) error {
 	cpu, err := time.ParseDuration(cmp.Or(c.query["cpu"], "0s"))
 	switch {
 	case err != nil || cpu < 0 || cpu > bundle.MaxProfile:
-		return fail(codeBadRequest, "cpu %q: must be a duration of at most %s, such as 30s", c.query["cpu"], bundle.MaxProfile)
+		return codeBadRequest.errorf("cpu %q: must be a duration of at most %s, such as 30s", c.query["cpu"], bundle.MaxProfile)
 	case cpu > 0 && c.listener != Socket:
-		return fail(codeBadRequest, "cpu: %v", errNoProfiles)
+		return codeBadRequest.errorf("cpu: %v", errNoProfiles)
 	}
-	ctx, cancel := a.untilClosed(c.r.Context())
+	ctx, cancel := a.host.untilClosed(c.r.Context())
 	defer cancel(nil)
 	b := a.newBundle()
 	a.bundleCluster(ctx, b)
@@ -121,7 +121,7 @@ func (a *API) serveProfile(listener Door, w http.ResponseWriter, r *http.Request
 	if listener != Socket || r.Method != http.MethodGet || !strings.HasPrefix(r.URL.Path, bundle.ProfilePath) {
 		return false
 	}
-	ctx, cancel := a.untilClosed(r.Context())
+	ctx, cancel := a.host.untilClosed(r.Context())
 	defer cancel(nil)
 	bundle.ServeProfile(w, r.WithContext(ctx))
 	return true

@@ -23,7 +23,7 @@ func TestDecisionsOfAllOperations(t *testing.T) {
 			want[fields[0]] = strings.Join(fields[1:], " ")
 		}
 	}
-	for _, op := range operations(true) {
+	for _, op := range allOperations() {
 		if op.role == "" || op.scope == 0 {
 			t.Errorf("%s lacks a role or a scope", op.name)
 		}

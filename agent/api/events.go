@@ -21,10 +21,10 @@ type WebhookTestResult struct {
 	Error string `json:"error,omitempty" doc:"why it was not accepted; absent: the webhook has accepted it"`
 }
 
-func eventOperations() []operation {
+func eventOperations(a *API) []operation {
 	return []operation{
 		{
-			name: "listEvents", method: http.MethodGet, path: "/v1/events", serve: (*API).listEvents,
+			name: "listEvents", method: http.MethodGet, path: "/v1/events", serve: a.listEvents,
 			role: access.RoleRead, scope: allKeys,
 			summary: "The events of the cluster",
 			text: "Lists when problems began and ended. This needs no quorum. To follow the events, repeat the request with the version of " +
@@ -36,7 +36,7 @@ func eventOperations() []operation {
 			},
 		},
 		{
-			name: "testWebhook", gateway: true, method: http.MethodPost, path: "/v1/events/test", serve: (*API).testWebhook,
+			name: "testWebhook", gateway: true, method: http.MethodPost, path: "/v1/events/test", serve: a.testWebhook,
 			role: access.RoleWrite, scope: allKeys,
 			summary: "Send a test event to a webhook",
 			text:    "The node that answers makes one attempt. The event has the kind test, and is not recorded.",
@@ -53,14 +53,14 @@ func eventOperations() []operation {
 
 func (a *API) listEvents(c *call) error {
 	if a.Events == nil {
-		return fail(codeUnreachable, "%v", events.ErrUnavailable)
+		return codeUnreachable.errorf("%v", events.ErrUnavailable)
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
-		ctx, cancel := a.untilClosed(ctx)
+		ctx, cancel := a.host.untilClosed(ctx)
 		defer cancel(nil)
 		list, err := a.Events.List(ctx, c.query["version"])
 		if err != nil {
-			return nil, fail(codeUnreachable, "%v", err)
+			return nil, codeUnreachable.errorf("%v", err)
 		}
 		return list, nil
 	})
@@ -71,10 +71,10 @@ func (a *API) testWebhook(c *call) error {
 	if err := c.document(maxSmallBody, &doc); err != nil {
 		return err
 	}
-	notFound := fail(codeNotFound, "webhook %.80q: %v", doc.Webhook, events.ErrNoWebhook)
+	notFound := codeNotFound.errorf("webhook %.80q: %v", doc.Webhook, events.ErrNoWebhook)
 	switch {
 	case doc.Webhook == "":
-		return fail(codeBadRequest, "webhook: is missing")
+		return codeBadRequest.errorf("webhook: is missing")
 	case a.Events == nil:
 		return notFound
 	}

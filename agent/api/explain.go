@@ -19,7 +19,7 @@ type Lint struct {
 // lint returns notices about valid but probably unintended configuration in the live table.
 func (a *API) lint(c *call) error {
 	table := a.Gateway.Table()
-	a.answer(c, http.StatusOK, Lint{Rev: table.Rev().String(), Notices: join(table.Lint(), a.ReachedListeners())})
+	c.answer(http.StatusOK, Lint{Rev: table.Rev().String(), Notices: join(table.Lint(), a.ReachedListeners())})
 	return nil
 }
 
@@ -30,12 +30,12 @@ func (a *API) explain(c *call) error {
 	}
 	explanation, err := a.Gateway.Table().Explain(q)
 	if err != nil {
-		return fail(codeBadRequest, "%v", err)
+		return codeBadRequest.errorf("%v", err)
 	}
-	if v := a.hiddenVariables(c); v != nil && explanation.Forward != nil {
+	if v := c.hiddenVariables(); v != nil && explanation.Forward != nil {
 		v.hideInRequest(explanation.Forward)
 	}
-	a.answer(c, http.StatusOK, explanation)
+	c.answer(http.StatusOK, explanation)
 	return nil
 }
 
@@ -66,9 +66,9 @@ func parseMethod(s string) (string, error) {
 	var method spec.Method
 	switch err := method.UnmarshalText([]byte(s)); {
 	case s == "*": // in a route it means all methods
-		return "", fail(codeBadRequest, `method "*": is not a request method`)
+		return "", codeBadRequest.errorf(`method "*": is not a request method`)
 	case err != nil:
-		return "", fail(codeBadRequest, "method %q: %v", s, err)
+		return "", codeBadRequest.errorf("method %q: %v", s, err)
 	}
 	return string(method), nil
 }
@@ -77,7 +77,7 @@ func parseMethod(s string) (string, error) {
 func parseClient(s string) (netip.Addr, error) {
 	client, err := netip.ParseAddr(s)
 	if err != nil {
-		return client, fail(codeBadRequest, "client %q: is not an IP address", s)
+		return client, codeBadRequest.errorf("client %q: is not an IP address", s)
 	}
 	return client.Unmap(), nil
 }
@@ -86,20 +86,20 @@ func parseClient(s string) (netip.Addr, error) {
 func parseField(line string) (exchange.Field, error) {
 	name, value, ok := strings.Cut(line, ":")
 	if !ok {
-		return exchange.Field{}, fail(codeBadRequest, `header %q: is not of the form "Name: value"`, line)
+		return exchange.Field{}, codeBadRequest.errorf(`header %q: is not of the form "Name: value"`, line)
 	}
 	var (
 		headerName  spec.HeaderName
 		headerValue spec.HeaderValue
 	)
 	if err := headerName.UnmarshalText([]byte(name)); err != nil {
-		return exchange.Field{}, fail(codeBadRequest, "header %q: name %q %v", line, name, err)
+		return exchange.Field{}, codeBadRequest.errorf("header %q: name %q %v", line, name, err)
 	}
 	if err := headerValue.UnmarshalText([]byte(strings.Trim(value, " \t"))); err != nil {
-		return exchange.Field{}, fail(codeBadRequest, "header %q: the value %v", line, err)
+		return exchange.Field{}, codeBadRequest.errorf("header %q: the value %v", line, err)
 	}
 	if strings.EqualFold(name, "Host") {
-		return exchange.Field{}, fail(codeBadRequest, "header %q: the host is part of the url", line)
+		return exchange.Field{}, codeBadRequest.errorf("header %q: the host is part of the url", line)
 	}
 	return exchange.Field{Name: []byte(headerName), Value: []byte(headerValue)}, nil
 }

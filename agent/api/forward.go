@@ -21,7 +21,7 @@ func (a *API) remoteNode(c *call) (http.Handler, error) {
 	case m.Self:
 		return nil, nil
 	case c.listener == Peers:
-		return nil, fail(codeLoop, "node %q: %s received the request from another node and does not forward it again", node, a.Node().Name)
+		return nil, codeLoop.errorf("node %q: %s received the request from another node and does not forward it again", node, a.Node().Name)
 	}
 	return a.Cluster.Ask(m.ID)
 }
@@ -35,7 +35,7 @@ func (a *API) forward(c *call, op operation, other http.Handler) error {
 	}
 	ctx := c.r.Context()
 	if op.endless {
-		closing, cancel := a.untilClosed(ctx)
+		closing, cancel := a.host.untilClosed(ctx)
 		defer cancel(nil)
 		ctx = closing
 	}
@@ -44,7 +44,7 @@ func (a *API) forward(c *call, op operation, other http.Handler) error {
 	query.Del("node")
 	r.URL.RawQuery = query.Encode()
 	r.Header.Del("Connection") // it could remove the following headers on the way
-	r.Header.Set(AuthorHeader, a.by(c))
+	r.Header.Set(AuthorHeader, c.by())
 	r.Header.Set(RoleHeader, string(c.role()))
 	r.Header.Set(prefixesHeader, strings.Join(c.prefixes(), " "))
 	if op.body != nil {

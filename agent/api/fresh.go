@@ -13,7 +13,7 @@ func (a *API) awaitRequired(c *call) error {
 	if text != "" {
 		var err error
 		if least, err = kv.ParseRev(text, a.epoch()); err != nil {
-			return fail(codeBadRequest, "atLeast: %v", err)
+			return codeBadRequest.errorf("atLeast: %v", err)
 		}
 	}
 	return a.within(c, func(ctx context.Context) error {
@@ -37,12 +37,12 @@ func (a *API) awaitRevision(ctx context.Context, least kv.Rev) error {
 		select {
 		case <-changed:
 		case <-a.closing:
-			return fail(codeNotReady, "revision %s: this node is at %s and is stopping", least, now)
+			return codeNotReady.errorf("revision %s: this node is at %s and is stopping", least, now)
 		case <-ctx.Done():
 			if ctx.Err() == context.Canceled { // the client left
 				return ctx.Err()
 			}
-			f := fail(codeTimeout, "revision %s: this node did not reach it in time; it is at %s", least, now)
+			f := codeTimeout.errorf("revision %s: this node did not reach it in time; it is at %s", least, now)
 			f.rev = now.String()
 			return f
 		}

@@ -9,9 +9,9 @@ import (
 	"grapevine/kv"
 )
 
-func generatedOperations() []operation {
+func generatedOperations(a *API) []operation {
 	return []operation{{
-		name: "deleteGenerated", method: http.MethodDelete, path: "/v1/generated", serve: (*API).deleteGenerated,
+		name: "deleteGenerated", method: http.MethodDelete, path: "/v1/generated", serve: a.deleteGenerated,
 		role: access.RoleWrite, scope: allKeys,
 		summary: "Delete the keys that the Kubernetes controller has generated",
 		text:    "Deletes all keys that have the field managedBy. No live node may run with --kubernetes-controller. A dry run lists the keys.",
@@ -27,7 +27,7 @@ func (a *API) deleteGenerated(c *call) error {
 	}
 	for entry := range r.current.Under(spec.ControllerStates) {
 		if entry.Own != nil && !entry.Own.Orphaned {
-			return fail(codeRefused, "node %s runs the Kubernetes controller, which would write the keys again; restart all nodes without --kubernetes-controller first", entry.Own.Owner)
+			return codeRefused.errorf("node %s runs the Kubernetes controller, which would write the keys again; restart all nodes without --kubernetes-controller first", entry.Own.Owner)
 		}
 	}
 	for entry := range r.current.Under("gateway") {
@@ -62,7 +62,7 @@ func changesGenerated(view kv.View, op kv.Op) error {
 		if owner == "" {
 			return nil
 		}
-		return fail(codeRefused, "key %q: is generated from %q; change or delete that resource in Kubernetes instead, "+
+		return codeRefused.errorf("key %q: is generated from %q; change or delete that resource in Kubernetes instead, "+
 			"or switch the controller off and run agent config delete --generated", entry.Key, owner).about(string(entry.Key))
 	}
 	if op.Kind == kv.OpDeleteRange {

@@ -52,10 +52,10 @@ const (
 	listedChanges    = 100 // for each revision
 )
 
-func historyOperations() []operation {
+func historyOperations(a *API) []operation {
 	return []operation{
 		{
-			name: "history", method: http.MethodGet, path: "/v1/history", serve: (*API).history,
+			name: "history", method: http.MethodGet, path: "/v1/history", serve: a.history,
 			role: access.RoleRead, scope: prefixInQuery,
 			summary: "Who changed which keys, when and why",
 			text:    "A node keeps the last 10,000 revisions, up to 64 MiB.",
@@ -68,7 +68,7 @@ func historyOperations() []operation {
 			answers: []answer{{status: 200, text: "the revisions that changed a key under the prefix", document: History{}}, badRequest, compacted},
 		},
 		{
-			name: "diff", method: http.MethodGet, path: "/v1/diff", serve: (*API).diff,
+			name: "diff", method: http.MethodGet, path: "/v1/diff", serve: a.diff,
 			role: access.RoleRead, scope: prefixInQuery,
 			summary: "Compare two revisions",
 			text:    "Secrets are replaced by their ids.",
@@ -80,7 +80,7 @@ func historyOperations() []operation {
 			answers: []answer{{status: 200, text: "the differences", document: Diff{}}, badRequest, compacted},
 		},
 		{
-			name: "rollback", method: http.MethodPost, path: "/v1/rollback", serve: (*API).rollback,
+			name: "rollback", method: http.MethodPost, path: "/v1/rollback", serve: a.rollback,
 			role: access.RoleWrite, scope: prefixInQuery,
 			summary: "Write the values of an earlier revision again",
 			text:    "Writes one new revision, all or nothing. A dry run returns the same changes as a preview.",
@@ -100,7 +100,7 @@ func (a *API) history(c *call) error {
 	}
 	limit, err := strconv.Atoi(cmp.Or(c.query["limit"], strconv.Itoa(defaultRevisions)))
 	if err != nil || limit < 0 {
-		return fail(codeBadRequest, "limit %.80q: must be a number of revisions, or 0 for all", c.query["limit"])
+		return codeBadRequest.errorf("limit %.80q: must be a number of revisions, or 0 for all", c.query["limit"])
 	}
 	commits, err := a.Store.History(prefix, since, 0)
 	if err != nil {
@@ -116,7 +116,7 @@ func (a *API) history(c *call) error {
 		}
 		h.Revisions = append(h.Revisions, revisionOf(commit, prefix))
 	}
-	a.answer(c, http.StatusOK, h)
+	c.answer(http.StatusOK, h)
 	return nil
 }
 
@@ -181,7 +181,7 @@ func (a *API) diff(c *call) error {
 		return err
 	}
 	changes := restore.Diff(from.Under(prefix), to.Under(prefix))
-	a.answer(c, http.StatusOK, Diff{From: from.Rev().String(), To: to.Rev().String(), Changes: c.keyChanges(changes, true)})
+	c.answer(http.StatusOK, Diff{From: from.Rev().String(), To: to.Rev().String(), Changes: c.keyChanges(changes, true)})
 	return nil
 }
 
@@ -219,7 +219,7 @@ func (a *API) revisionIn(c *call, param string, fallback kv.Rev) (kv.Rev, error)
 	}
 	rev, err := kv.ParseRev(c.query[param], a.epoch())
 	if err != nil {
-		return rev, fail(codeBadRequest, "%s: %v", param, err)
+		return rev, codeBadRequest.errorf("%s: %v", param, err)
 	}
 	return rev, nil
 }

@@ -57,11 +57,11 @@ type Undrained struct {
 	Instance string `json:"instance" doc:"the instance, which gets requests again"`
 }
 
-func instanceOperations() []operation {
+func instanceOperations(a *API) []operation {
 	noSuchInstance := answer{status: 404, text: "not_found: no such instance is announced", document: Problem{}}
 	return []operation{
 		{
-			name: "listInstances", method: http.MethodGet, path: "/v1/instances", serve: (*API).instances,
+			name: "listInstances", method: http.MethodGet, path: "/v1/instances", serve: a.instances,
 			role: access.RoleRead, scope: allKeys,
 			summary: "The announced and discovered instances",
 			text:    "All instances that the node knows of, announced to it or to other nodes. A node without a gateway lists no discovered instances.",
@@ -69,7 +69,7 @@ func instanceOperations() []operation {
 			answers: []answer{{status: 200, text: "the instances", document: InstanceList{}}, badRequest},
 		},
 		{
-			name: "drainInstance", method: http.MethodPost, path: "/v1/instances/{route}/{instance}/drain", serve: (*API).drainInstance,
+			name: "drainInstance", method: http.MethodPost, path: "/v1/instances/{route}/{instance}/drain", serve: a.drainInstance,
 			role: access.RoleWrite, scope: allKeys,
 			summary: "Drain an instance",
 			text: "Any node accepts the request and passes it to the node where the instance is announced. It answers once every live gateway has confirmed " +
@@ -79,7 +79,7 @@ func instanceOperations() []operation {
 			answers: []answer{{status: 200, text: "the confirmations of the gateways", document: announcing.Handshake{}}, badRequest, noSuchInstance, unreachable},
 		},
 		{
-			name: "undrainInstance", method: http.MethodDelete, path: "/v1/instances/{route}/{instance}/drain", serve: (*API).undrainInstance,
+			name: "undrainInstance", method: http.MethodDelete, path: "/v1/instances/{route}/{instance}/drain", serve: a.undrainInstance,
 			role: access.RoleWrite, scope: allKeys,
 			summary: "Send requests to a drained instance again",
 			params:  []param{timeoutParam},
@@ -125,7 +125,7 @@ func (a *API) instances(c *call) error {
 			return cmp.Or(cmp.Compare(a.Route, b.Route), cmp.Compare(a.Instance, b.Instance))
 		})
 	}
-	a.answer(c, http.StatusOK, list)
+	c.answer(http.StatusOK, list)
 	return nil
 }
 
@@ -164,7 +164,7 @@ func (a *API) checkNotDiscovered(cluster, instance string) error {
 		return nil
 	}
 	source, _, _ := strings.Cut(target, " ")
-	return fail(codeBadRequest, "instance %s/%s: only %s decides which instances of this cluster get requests; to drain one, %s", cluster, instance, target, howToDrain[source])
+	return codeBadRequest.errorf("instance %s/%s: only %s decides which instances of this cluster get requests; to drain one, %s", cluster, instance, target, howToDrain[source])
 }
 
 func newInstance(entry kv.Entry, names map[string]string) Instance {
@@ -198,7 +198,7 @@ func (a *API) drainInstance(c *call) error {
 		defer cancel()
 		handshake, err := a.Leases.Drain(ctx, key, "by "+cmp.Or(c.author(), "an operator"))
 		if err == nil {
-			a.answer(c, http.StatusOK, handshake)
+			c.answer(http.StatusOK, handshake)
 		}
 		return err
 	})
@@ -208,7 +208,7 @@ func (a *API) undrainInstance(c *call) error {
 	return a.atOwner(c, func(key kv.Key) error {
 		err := a.Leases.Undrain(key)
 		if err == nil {
-			a.answer(c, http.StatusOK, Undrained{Route: c.named[0], Instance: c.named[1]})
+			c.answer(http.StatusOK, Undrained{Route: c.named[0], Instance: c.named[1]})
 		}
 		return err
 	})
@@ -221,19 +221,19 @@ func (a *API) atOwner(c *call, here func(kv.Key) error) error {
 	}
 	text, err := spec.CanonicalKey(instancePrefix + c.named[0] + "/" + c.named[1])
 	if err != nil {
-		return fail(codeBadRequest, "%v", err)
+		return codeBadRequest.errorf("%v", err)
 	}
 	key := kv.Key(text)
 	entry, there := a.Store.View().Get(key)
 	if !there || entry.Own == nil {
-		return fail(codeNotFound, "instance %s/%s: is not announced; GET /v1/instances lists all instances", c.named[0], c.named[1]).about(text)
+		return codeNotFound.errorf("instance %s/%s: is not announced; GET /v1/instances lists all instances", c.named[0], c.named[1]).about(text)
 	}
 	owner := string(entry.Own.Owner)
 	switch {
 	case owner == a.Node().ID && a.Leases != nil:
 		return here(key)
 	case c.listener == Peers:
-		return fail(codeLoop, "instance %s/%s: another node forwarded the request to node %q, which does not have the instance", c.named[0], c.named[1], a.Node().Name)
+		return codeLoop.errorf("instance %s/%s: another node forwarded the request to node %q, which does not have the instance", c.named[0], c.named[1], a.Node().Name)
 	}
 	other, err := a.Cluster.Ask(owner)
 	if err != nil {

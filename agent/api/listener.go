@@ -31,6 +31,7 @@ type call struct {
 	w        *recorder
 	r        *http.Request
 	listener Door
+	node     *host
 	// id identifies the request in the log, in the response and, for a write, in the store.
 	id string
 	// rest is the part of the path that matches braces; named are all such parts, rest the first.
@@ -51,7 +52,7 @@ func (a *API) Handler(listener Door) http.Handler {
 		if a.serveProfile(listener, w, r) {
 			return
 		}
-		c := &call{w: &recorder{ResponseWriter: w}, r: r, listener: listener, id: rand.Text()}
+		c := &call{w: &recorder{ResponseWriter: w}, r: r, listener: listener, node: a.host, id: rand.Text()}
 		w.Header().Set(correlationHeader, c.id)
 		w.Header().Set(sniffHeader, "nosniff")
 
@@ -89,9 +90,9 @@ func (a *API) serve(c *call, op operation) error {
 	case other != nil:
 		return a.forward(c, op, other)
 	case op.gateway && a.Gateway == nil:
-		return fail(codeRefused, "node %q runs no gateway (--no-gateway); use another node", a.Node().Name)
+		return codeRefused.errorf("node %q runs no gateway (--no-gateway); use another node", a.Node().Name)
 	}
-	return op.serve(a, c)
+	return op.serve(c)
 }
 
 // reads reports whether the request can't change anything.
@@ -149,5 +150,5 @@ func (a *API) recoverPanic(c *call) {
 	if c.w.status != 0 {
 		panic(http.ErrAbortHandler)
 	}
-	a.answerProblem(c, a.internal(c))
+	c.answerProblem(c.internalProblem())
 }

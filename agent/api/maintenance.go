@@ -34,29 +34,29 @@ type MaintenanceChange struct {
 	Notices []spec.Fault    `json:"notices" doc:"remarks on the values, for example that one was converted"`
 }
 
-func maintenanceOperations() []operation {
+func maintenanceOperations(a *API) []operation {
 	const whole, one = "/v1/maintenance", "/v1/maintenance/{cluster}"
 	noSuchCluster := answer{status: 404, text: "not_found: there is no such cluster", document: Problem{}}
 	return []operation{
 		{
-			name: "listMaintenance", gateway: true, method: http.MethodGet, path: whole, serve: (*API).maintenance,
+			name: "listMaintenance", gateway: true, method: http.MethodGet, path: whole, serve: a.maintenance,
 			role: access.RoleRead, scope: allKeys,
 			summary: "What is under maintenance",
 			text:    "As the node that answers sees it, with the effects on that node.",
 			answers: []answer{{status: 200, text: "the maintenances", document: MaintenanceList{}}},
 		},
-		begins("beginMaintenance", whole, "Put the whole gateway under maintenance"),
-		ends("endMaintenance", whole, "End the maintenance of the whole gateway"),
-		begins("beginClusterMaintenance", one, "Put one cluster under maintenance", noSuchCluster),
-		ends("endClusterMaintenance", one, "End the maintenance of one cluster"),
+		begins(a, "beginMaintenance", whole, "Put the whole gateway under maintenance"),
+		ends(a, "endMaintenance", whole, "End the maintenance of the whole gateway"),
+		begins(a, "beginClusterMaintenance", one, "Put one cluster under maintenance", noSuchCluster),
+		ends(a, "endClusterMaintenance", one, "End the maintenance of one cluster"),
 	}
 }
 
 var localParam = param{name: "local", text: "1: change only the node that answers, without a write to the cluster; this works without a quorum", values: switchValues()}
 
-func begins(name, path, summary string, more ...answer) operation {
+func begins(a *API, name, path, summary string, more ...answer) operation {
 	return operation{
-		name: name, gateway: true, method: http.MethodPut, path: path, serve: (*API).beginMaintenance, summary: summary,
+		name: name, gateway: true, method: http.MethodPut, path: path, serve: a.beginMaintenance, summary: summary,
 		role: access.RoleWrite, scope: allKeys,
 		text: "New requests get 503 with Retry-After. The body is a maintenance, and may be empty. The request does the same as writing the key, " +
 			"except that it accepts for and local, the cluster must exist, and until must not be in the past.",
@@ -66,10 +66,10 @@ func begins(name, path, summary string, more ...answer) operation {
 	}
 }
 
-func ends(name, path, summary string) operation {
+func ends(a *API, name, path, summary string) operation {
 	answers := writeAnswers(MaintenanceChange{}, answer{status: 404, text: "not_found: there is no such maintenance", document: Problem{}})
 	return operation{
-		name: name, gateway: true, method: http.MethodDelete, path: path, serve: (*API).endMaintenance, summary: summary,
+		name: name, gateway: true, method: http.MethodDelete, path: path, serve: a.endMaintenance, summary: summary,
 		role: access.RoleWrite, scope: allKeys,
 		text:    "Deletes the key. With local=1, ends only the maintenance that was set on the answering node.",
 		params:  append(writeParams(), localParam),
@@ -79,7 +79,7 @@ func ends(name, path, summary string) operation {
 
 func (a *API) maintenance(c *call) error {
 	table := a.Gateway.Table()
-	a.answer(c, http.StatusOK, MaintenanceList{Rev: table.Rev().String(), Maintenance: table.Maintenance()})
+	c.answer(http.StatusOK, MaintenanceList{Rev: table.Rev().String(), Maintenance: table.Maintenance()})
 	return nil
 }
 
@@ -102,7 +102,7 @@ func (a *API) beginMaintenance(c *call) error {
 		return err
 	}
 	if there, hint := a.Gateway.Table().FindCluster(cluster); cluster != "" && !there {
-		return fail(codeNotFound, "cluster %q: does not exist%s", cluster, hint).about(string(key))
+		return codeNotFound.errorf("cluster %q: does not exist%s", cluster, hint).about(string(key))
 	}
 	value, notices, err := a.maintenanceOf(c, key)
 	if err != nil {
@@ -143,11 +143,11 @@ func (a *API) maintenanceOf(c *call, key kv.Key) ([]byte, []spec.Fault, error) {
 		var span spec.Duration
 		switch err := span.UnmarshalText([]byte(given)); {
 		case err != nil:
-			return nil, nil, fail(codeBadRequest, "for %q: %v", given, err)
+			return nil, nil, codeBadRequest.errorf("for %q: %v", given, err)
 		case time.Duration(span) < time.Second || time.Duration(span) > maxFor:
-			return nil, nil, fail(codeBadRequest, "for %q: must be from 1s to 8784h (366 days)", given)
+			return nil, nil, codeBadRequest.errorf("for %q: must be from 1s to 8784h (366 days)", given)
 		case !m.Until.IsZero():
-			return nil, nil, fail(codeBadRequest, "for %q: can't be combined with until in the value", given)
+			return nil, nil, codeBadRequest.errorf("for %q: can't be combined with until in the value", given)
 		}
 		m.Until = spec.Time{Time: now.Add(time.Duration(span)).UTC().Truncate(time.Second)}
 	}
@@ -169,7 +169,7 @@ func (a *API) endMaintenance(c *call) error {
 		return a.changeLocal(c, done, func() error {
 			was, err := a.Gateway.EndLocal(cluster)
 			if err == nil && !was {
-				err = fail(codeNotFound, "%s: no maintenance was set on this node", key).about(string(key))
+				err = codeNotFound.errorf("%s: no maintenance was set on this node", key).about(string(key))
 			}
 			return err
 		})
@@ -186,7 +186,7 @@ func (a *API) changeMaintenance(c *call, done MaintenanceChange, op kv.Op) error
 		return a.noMaintenance(done.Cluster)
 	}
 	done.Rev, done.Applied, done.DryRun, done.Notices = w.result.Rev.String(), w.applied, w.dryRun, join(done.Notices, w.notices)
-	a.answer(c, w.status(), done)
+	c.answer(w.status(), done)
 	return nil
 }
 
@@ -200,13 +200,13 @@ func (a *API) noMaintenance(cluster string) error {
 			hint = "; only this node is, and local=1 (--local) ends that"
 		}
 	}
-	return fail(codeNotFound, "%s is not under maintenance%s", what, hint)
+	return codeNotFound.errorf("%s is not under maintenance%s", what, hint)
 }
 
 func (a *API) changeLocal(c *call, done MaintenanceChange, change func() error) error {
 	for _, name := range []string{"wait", "dryRun", "message"} {
 		if _, given := c.query[name]; given {
-			return fail(codeBadRequest, "%s: can't be combined with local=1, which changes only this node", name)
+			return codeBadRequest.errorf("%s: can't be combined with local=1, which changes only this node", name)
 		}
 	}
 	if err := change(); err != nil {
@@ -214,6 +214,6 @@ func (a *API) changeLocal(c *call, done MaintenanceChange, change func() error) 
 	}
 	done.Scope, done.Applied, done.Notices = gateway.ScopeNode, Applied{Nodes: 1, Of: a.live()}, join(done.Notices)
 	a.Logger.Info("maintenance of this node changed", "cluster", done.Cluster, "on", done.On, "by", c.author())
-	a.answer(c, http.StatusOK, done)
+	c.answer(http.StatusOK, done)
 	return nil
 }

@@ -53,7 +53,7 @@ func (a *API) live() int {
 }
 
 func (a *API) members(c *call) error {
-	a.answer(c, http.StatusOK, MemberList{
+	c.answer(http.StatusOK, MemberList{
 		Rev:     a.Store.View().Rev().String(),
 		Members: byAddress(a.Cluster.Members()),
 	})
@@ -76,11 +76,11 @@ func (a *API) join(c *call) error {
 
 func checkAddresses(addresses []string) error {
 	if len(addresses) == 0 {
-		return fail(codeBadRequest, "addresses: are missing")
+		return codeBadRequest.errorf("addresses: are missing")
 	}
 	for i, address := range addresses {
 		if err := checkAddress(address); err != nil {
-			return fail(codeBadRequest, "addresses[%d]: %v", i, err)
+			return codeBadRequest.errorf("addresses[%d]: %v", i, err)
 		}
 	}
 	return nil

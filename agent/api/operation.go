@@ -30,7 +30,7 @@ type operation struct {
 	bearer bool
 	// gateway: it is refused on a node without a gateway.
 	gateway bool
-	serve   func(*API, *call) error
+	serve   func(*call) error
 }
 
 // anonymous is the role of an operation that needs no token.
@@ -121,13 +121,13 @@ func (a *API) find(method, path string) (op operation, named []string, err error
 		}
 	}
 	if allow == nil {
-		return operation{}, nil, fail(codeNotFound, "path %q: the API has no such path; GET /v1/openapi.json lists them", path)
+		return operation{}, nil, codeNotFound.errorf("path %q: the API has no such path; GET /v1/openapi.json lists them", path)
 	}
 	if slices.Contains(allow, http.MethodGet) {
 		allow = append(allow, http.MethodHead)
 	}
 	slices.Sort(allow)
-	f := fail(codeMethod, "method %s: %s takes %s", method, path, strings.Join(allow, ", "))
+	f := codeMethod.errorf("method %s: %s takes %s", method, path, strings.Join(allow, ", "))
 	f.allow = strings.Join(allow, ", ")
 	return operation{}, nil, f
 }

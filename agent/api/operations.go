@@ -10,17 +10,17 @@ import (
 	"grapevine/gateway/spec"
 )
 
-func operations(withMetrics bool) []operation {
-	ops := slices.Concat(keyOperations(), historyOperations(), snapshotOperations(), nodeOperations(), statsOperations(), clusterOperations(), instanceOperations(), maintenanceOperations(), memberOperations(), voterOperations(),
-		recoveryOperations(), admissionOperations(), accessOperations(), revocationOperations(), cacheOperations())
-	ops = slices.Concat(ops, eventOperations(), tailOperations(), planOperations(), rolloutOperations(), generatedOperations(), debugOperations())
+func operations(a *API) []operation {
+	ops := slices.Concat(keyOperations(a), historyOperations(a), snapshotOperations(a), nodeOperations(a), statsOperations(a), clusterOperations(a), instanceOperations(a), maintenanceOperations(a), memberOperations(a), voterOperations(a),
+		recoveryOperations(a), admissionOperations(a), accessOperations(a), revocationOperations(), cacheOperations(a.Purges))
+	ops = slices.Concat(ops, eventOperations(a), tailOperations(a.Tail), planOperations(a), rolloutOperations(a.Rollouts), generatedOperations(a), debugOperations(a))
 	for i := range ops {
 		ops[i].params = append(ops[i].params, nodeParam)
 	}
-	ops = append(ops, leaseOperations()...) // without the node parameter: a lease is a connection to its own agent
-	if withMetrics {
+	ops = append(ops, leaseOperations(a)...) // without the node parameter: a lease is a connection to its own agent
+	if a.Metrics != nil {
 		ops = append(ops, operation{
-			name: "metrics", method: http.MethodGet, path: "/metrics", serve: (*API).metrics,
+			name: "metrics", method: http.MethodGet, path: "/metrics", serve: a.metrics,
 			role: access.RoleRead, scope: allKeys,
 			summary: "The node's metrics",
 			text:    "In the text format of Prometheus, or in another format that the request accepts. docs/reference/metrics.md lists them.",
@@ -29,18 +29,18 @@ func operations(withMetrics bool) []operation {
 		})
 	}
 	ops = append(ops, operation{
-		name: "buildInfo", method: http.MethodGet, path: "/buildinfo.json", serve: (*API).buildInfo,
+		name: "buildInfo", method: http.MethodGet, path: "/buildinfo.json", serve: a.buildInfo,
 		role: access.RoleRead, scope: allKeys,
 		summary: "The version of the node's program",
 		answers: []answer{{status: 200, text: "the version", document: BuildInfo{}}},
 	})
-	return append(ops, probeOperations()...)
+	return append(ops, probeOperations(a)...)
 }
 
-func keyOperations() []operation {
+func keyOperations(a *API) []operation {
 	return []operation{
 		{
-			name: "getKey", method: http.MethodGet, path: "/v1/kv" + keySuffix, serve: (*API).get,
+			name: "getKey", method: http.MethodGet, path: "/v1/kv" + keySuffix, serve: a.get,
 			role: access.RoleRead, scope: keyInPath,
 			summary: "Read a value",
 			text:    "Returns the value as it is stored, with its revision as the ETag.",
@@ -54,7 +54,7 @@ func keyOperations() []operation {
 			},
 		},
 		{
-			name: "putKey", method: http.MethodPut, path: "/v1/kv" + keySuffix, serve: (*API).put,
+			name: "putKey", method: http.MethodPut, path: "/v1/kv" + keySuffix, serve: a.put,
 			role: access.RoleWrite, scope: keyInPath,
 			summary: "Write a value",
 			text: "Under gateway/ the value is checked, brought into its canonical form and tried against the whole configuration before it is written. " +
@@ -65,7 +65,7 @@ func keyOperations() []operation {
 			answers: writeAnswers(Written{}, answer{status: 201, text: "the key is new; applied says which nodes serve it", document: Written{}}, tooOld, conflicting, tooLarge),
 		},
 		{
-			name: "patchKey", method: http.MethodPatch, path: "/v1/kv" + keySuffix, serve: (*API).patch,
+			name: "patchKey", method: http.MethodPatch, path: "/v1/kv" + keySuffix, serve: a.patch,
 			role: access.RoleWrite, scope: keyInPath,
 			summary: "Change a part of a value",
 			text: "The body is a JSON merge patch (RFC 7396): null deletes a field, an object merges, anything else replaces. YAML and shorthand " +
@@ -75,7 +75,7 @@ func keyOperations() []operation {
 			answers: writeAnswers(Written{}, keyMissing, tooOld, conflicting, tooLarge),
 		},
 		{
-			name: "deleteKey", method: http.MethodDelete, path: "/v1/kv" + keySuffix, serve: (*API).del,
+			name: "deleteKey", method: http.MethodDelete, path: "/v1/kv" + keySuffix, serve: a.del,
 			role: access.RoleWrite, scope: keyInPath,
 			summary: "Delete a key or a prefix",
 			text:    "A prefix covers the key itself and everything below it: a/b covers a/b and a/b/c, but not a/bc. a/b/ covers only what is below.",
@@ -83,7 +83,7 @@ func keyOperations() []operation {
 			answers: writeAnswers(Deleted{}, keyMissing, conflicting),
 		},
 		{
-			name: "listKeys", method: http.MethodGet, path: "/v1/kv", serve: (*API).list,
+			name: "listKeys", method: http.MethodGet, path: "/v1/kv", serve: a.list,
 			role: access.RoleRead, scope: prefixInQuery,
 			summary: "Read a prefix",
 			text:    "All entries belong to one revision, from which a watch can continue without a gap.",
@@ -91,7 +91,7 @@ func keyOperations() []operation {
 			answers: []answer{{status: 200, text: "the entries, or the keys", document: Listing{}}, badRequest, compacted, noQuorum, behind},
 		},
 		{
-			name: "transact", method: http.MethodPost, path: "/v1/txn", serve: (*API).txn,
+			name: "transact", method: http.MethodPost, path: "/v1/txn", serve: a.txn,
 			role: access.RoleWrite, scope: keysInBody,
 			summary: "Write several keys, all or nothing",
 			text:    "If every compare holds, the operations in then are done, otherwise those in else. All of them get one revision.",
@@ -100,7 +100,7 @@ func keyOperations() []operation {
 			answers: writeAnswers(Committed{}, tooOld, tooLarge),
 		},
 		{
-			name: "watch", method: http.MethodGet, path: "/v1/watch", serve: (*API).watch, endless: true,
+			name: "watch", method: http.MethodGet, path: "/v1/watch", serve: a.watch, endless: true,
 			role: access.RoleRead, scope: prefixInQuery,
 			summary: "Follow the changes of a prefix",
 			text: "Server-sent events: put and delete (Change), sync (Sync: everything up to this revision has been sent), reset (Reset: the history does not " +
@@ -124,10 +124,10 @@ func keyOperations() []operation {
 	}
 }
 
-func nodeOperations() []operation {
+func nodeOperations(a *API) []operation {
 	return []operation{
 		{
-			name: "validate", method: http.MethodPost, path: "/v1/validate", serve: (*API).validate,
+			name: "validate", method: http.MethodPost, path: "/v1/validate", serve: a.validate,
 			role: access.RoleRead, scope: keysInBody,
 			summary: "Check values without writing them",
 			text:    "Checks each value on its own, then the valid ones together with the current configuration.",
@@ -135,13 +135,13 @@ func nodeOperations() []operation {
 			answers: []answer{{status: 200, text: "what is wrong with them", document: Verdict{}}, badRequest, tooLarge},
 		},
 		{
-			name: "status", method: http.MethodGet, path: "/v1/status", serve: (*API).status,
+			name: "status", method: http.MethodGet, path: "/v1/status", serve: a.status,
 			role: access.RoleRead, scope: noKeys,
 			summary: "The state of the node",
 			answers: []answer{{status: 200, text: "the status", document: Status{}}},
 		},
 		{
-			name: "reload", method: http.MethodPost, path: "/v1/reload", serve: (*API).reload,
+			name: "reload", method: http.MethodPost, path: "/v1/reload", serve: a.reload,
 			role: access.RoleAdmin, scope: allKeys,
 			summary: "Read the configuration files again",
 			text:    "Everything in the files is applied together, or nothing. The same happens after SIGHUP.",
@@ -153,21 +153,21 @@ func nodeOperations() []operation {
 			},
 		},
 		{
-			name: "listRoutes", gateway: true, method: http.MethodGet, path: "/v1/routes", serve: (*API).routes,
+			name: "listRoutes", gateway: true, method: http.MethodGet, path: "/v1/routes", serve: a.routes,
 			role: access.RoleRead, scope: allKeys,
 			summary: "The routes of the live table",
 			text:    "The live, shadowed and invalid routes from every source.",
 			answers: []answer{{status: 200, text: "the routes", document: RouteList{}}},
 		},
 		{
-			name: "listClientCertificates", gateway: true, method: http.MethodGet, path: "/v1/certs", serve: (*API).clientCertificates,
+			name: "listClientCertificates", gateway: true, method: http.MethodGet, path: "/v1/certs", serve: a.clientCertificates,
 			role: access.RoleRead, scope: allKeys,
 			summary: "The certificates that clients of the gateway get",
 			text:    "Lists the certificates of the answering node, without private keys. For the certificates that nodes use among themselves, see /v1/certificates.",
 			answers: []answer{{status: 200, text: "the certificates", document: ClientCertificateList{}}},
 		},
 		{
-			name: "explainRoutes", gateway: true, method: http.MethodGet, path: "/v1/routes/explain", serve: (*API).explain,
+			name: "explainRoutes", gateway: true, method: http.MethodGet, path: "/v1/routes/explain", serve: a.explain,
 			role: access.RoleRead, scope: allKeys,
 			summary: "How a request would be routed",
 			text: "Tries an imaginary request on the live table: which route handles it and why, and what would be forwarded, or what the gateway " +
@@ -185,27 +185,27 @@ func nodeOperations() []operation {
 			},
 		},
 		{
-			name: "lintRoutes", gateway: true, method: http.MethodGet, path: "/v1/routes/lint", serve: (*API).lint,
+			name: "lintRoutes", gateway: true, method: http.MethodGet, path: "/v1/routes/lint", serve: a.lint,
 			role: access.RoleRead, scope: allKeys,
 			summary: "Configuration that works but is probably a mistake",
 			text:    "For the live table: a route that another one hides entirely, a cluster that no route uses, and similar.",
 			answers: []answer{{status: 200, text: "the notices; everything is served despite them", document: Lint{}}},
 		},
 		{
-			name: "listLimits", gateway: true, method: http.MethodGet, path: "/v1/limits", serve: (*API).limits,
+			name: "listLimits", gateway: true, method: http.MethodGet, path: "/v1/limits", serve: a.limits,
 			role: access.RoleRead, scope: allKeys,
 			summary: "The limits and timeouts in effect on this node",
 			answers: []answer{{status: 200, text: "each limit with its origin", document: LimitList{}}},
 		},
 		{
-			name: "showExposure", gateway: true, method: http.MethodGet, path: "/v1/exposure", serve: (*API).exposure,
+			name: "showExposure", gateway: true, method: http.MethodGet, path: "/v1/exposure", serve: a.exposure,
 			role: access.RoleRead, scope: allKeys,
 			summary: "What the live configuration allows to every client",
 			text:    "Includes routes and consumers from files and announcements, which are not in the store.",
 			answers: []answer{{status: 200, text: "routes without access control or limits, and settings that trust every client", document: gateway.Exposure{}}},
 		},
 		{
-			name: "checkProviders", gateway: true, method: http.MethodPost, path: "/v1/providers/check", serve: (*API).checkProviders,
+			name: "checkProviders", gateway: true, method: http.MethodPost, path: "/v1/providers/check", serve: a.checkProviders,
 			role: access.RoleWrite, scope: allKeys,
 			summary: "Try the providers of tokens",
 			text: "The answering node fetches the metadata and the keys of each provider in gateway/config/auth, and uses the client secrets with a " +
@@ -213,7 +213,7 @@ func nodeOperations() []operation {
 			answers: []answer{{status: 200, text: "the results, also if a provider has failed", document: ProviderChecks{}}},
 		},
 		{
-			name: "describe", method: http.MethodGet, path: "/v1/openapi.json", serve: (*API).describe,
+			name: "describe", method: http.MethodGet, path: "/v1/openapi.json", serve: a.describe,
 			role: anonymous, scope: noKeys,
 			summary: "The description of this API",
 			answers: []answer{{status: 200, text: "an OpenAPI 3.1 document", media: typeJSON}},
@@ -222,12 +222,12 @@ func nodeOperations() []operation {
 }
 
 // probeOperations returns the health checks, at the same paths as on the proxy's listener.
-func probeOperations() []operation {
+func probeOperations(a *API) []operation {
 	var ops []operation
 	paths := spec.DefaultProbePaths()
 	for _, path := range paths.Live {
 		ops = append(ops, operation{
-			name: probeName(path), method: http.MethodGet, path: string(path), serve: (*API).alive,
+			name: probeName(path), method: http.MethodGet, path: string(path), serve: a.alive,
 			role: anonymous, scope: allKeys,
 			summary: "Whether the process is alive",
 			answers: []answer{{status: 200, text: "the process is alive", document: Health{}}},
@@ -235,7 +235,7 @@ func probeOperations() []operation {
 	}
 	for _, path := range append(paths.Ready, paths.Startup...) {
 		ops = append(ops, operation{
-			name: probeName(path), method: http.MethodGet, path: string(path), serve: (*API).ready,
+			name: probeName(path), method: http.MethodGet, path: string(path), serve: a.ready,
 			role: anonymous, scope: allKeys,
 			summary: "Whether the node accepts traffic",
 			answers: []answer{

@@ -31,7 +31,7 @@ func (a *API) reviewElsewhere(c *call, view kv.View, t kv.Txn) (reports []review
 			f := r.Intrusions[0]
 			return nil, c.limited("it can't write %s, because on %s that %s", f.Key, r.Nodes, f.Problem).about(f.Key)
 		case r.Err != nil && !errors.Is(r.Err, review.ErrTooManyFiles): // that would refuse all its writes for good
-			return nil, fail(codeRefused, "the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
+			return nil, codeRefused.errorf("the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
 		}
 	}
 	return reports, nil

@@ -30,7 +30,7 @@ func (a *API) patch(c *call) error {
 	if isFreeKey(c.rest) || form != spec.FormYAML && form != spec.FormShorthand {
 		patch, err := decodeJSON(data)
 		if err != nil {
-			return fail(codeBadRequest, "body: %v", err)
+			return codeBadRequest.errorf("body: %v", err)
 		}
 		merge = func(entry kv.Entry) (spec.Decoded, error) { return merged(entry, patch) }
 	}

@@ -19,9 +19,9 @@ type replayer interface {
 	Replay(ctx context.Context, ops []kv.Op) (replay.Report, error)
 }
 
-func planOperations() []operation {
+func planOperations(a *API) []operation {
 	return []operation{{
-		name: "plan", gateway: true, method: http.MethodPost, path: "/v1/plan", serve: (*API).plan,
+		name: "plan", gateway: true, method: http.MethodPost, path: "/v1/plan", serve: a.plan,
 		role: access.RoleWrite, scope: allKeys,
 		summary: "What a change would do to recent requests",
 		text: "Checks the change like a dry run of a transaction, and replays the node's sample of requests. Nothing is written. " +
@@ -40,14 +40,14 @@ func (a *API) plan(c *call) error {
 	c.audited = true // nothing is changed
 	g, ok := a.Gateway.(replayer)
 	if !ok {
-		return fail(codeRefused, "the gateway of node %q does not sample requests", a.Node().Name)
+		return codeRefused.errorf("the gateway of node %q does not sample requests", a.Node().Name)
 	}
 	var doc PlanRequest
 	if err := c.document(maxBatchBody, &doc); err != nil {
 		return err
 	}
 	b := batch{epoch: a.epoch(), seal: a.seal}
-	trial := kv.Txn{ID: c.id, By: a.by(c), At: a.Now(), Then: b.ops("operations", doc.Operations)}
+	trial := kv.Txn{ID: c.id, By: c.by(), At: a.Now(), Then: b.ops("operations", doc.Operations)}
 	if err := b.err(); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (a *API) plan(c *call) error {
 	}
 	report, err := g.Replay(c.r.Context(), trial.Then)
 	if err == nil {
-		a.answer(c, http.StatusOK, report)
+		c.answer(http.StatusOK, report)
 	}
 	return err
 }

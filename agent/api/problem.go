@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,68 +13,41 @@ import (
 	"grapevine/kv"
 )
 
-// code identifies a kind of failure for programs. It never changes.
-type code string
-
-const (
-	codeBadRequest      code = "bad_request"
-	codeUnauthorized    code = "unauthorized"
-	codeBadKey          code = "bad_key"
-	codeForbiddenHost   code = "forbidden_host"
-	codeForbiddenOrigin code = "forbidden_origin"
-	codeNotFound        code = "not_found"
-	codeMethod          code = "method_not_allowed"
-	codeGone            code = "compacted"
-	codeConflict        code = "conflict"
-	codeTooLarge        code = "too_large"
-	codeContentType     code = "unsupported_content_type"
-	codeInvalid         code = "invalid"
-	codeInternal        code = "internal"
-	codeReadOnly        code = "read_only"
-	codeNotReady        code = "not_ready"
-	codeDiskFull        code = "disk_full"
-	codeStoreFull       code = "store_full"
-	codeNoQuorum        code = "no_quorum"
-	codeUnknownOutcome  code = "unknown_outcome"
-	codeTimeout         code = "timeout"
-	codeRefused         code = "refused"
-	codeUnreachable     code = "node_unreachable"
-	codeLoop            code = "loop_detected"
-	codeDenied          code = "denied"
-	codeTooMany         code = "too_many_instances"
-	codeNeedsUpgrade    code = "needs_upgrade"
-	codeClockSkew       code = "clock_skew"
-)
-
-// statuses contains the HTTP status for each code. Codes that are missing here get 500.
-var statuses = map[code]int{
-	codeBadRequest:      http.StatusBadRequest,
-	codeUnauthorized:    http.StatusUnauthorized,
-	codeBadKey:          http.StatusBadRequest,
-	codeForbiddenHost:   http.StatusForbidden,
-	codeForbiddenOrigin: http.StatusForbidden,
-	codeDenied:          http.StatusForbidden,
-	codeNotFound:        http.StatusNotFound,
-	codeMethod:          http.StatusMethodNotAllowed,
-	codeGone:            http.StatusGone,
-	codeConflict:        http.StatusPreconditionFailed,
-	codeTooLarge:        http.StatusRequestEntityTooLarge,
-	codeContentType:     http.StatusUnsupportedMediaType,
-	codeInvalid:         http.StatusUnprocessableEntity,
-	codeRefused:         http.StatusConflict,
-	codeNeedsUpgrade:    http.StatusConflict,
-	codeClockSkew:       http.StatusConflict,
-	codeTooMany:         http.StatusTooManyRequests,
-	codeUnreachable:     http.StatusBadGateway,
-	codeReadOnly:        http.StatusServiceUnavailable,
-	codeNotReady:        http.StatusServiceUnavailable,
-	codeNoQuorum:        http.StatusServiceUnavailable,
-	codeUnknownOutcome:  http.StatusGatewayTimeout,
-	codeTimeout:         http.StatusGatewayTimeout,
-	codeLoop:            http.StatusLoopDetected,
-	codeDiskFull:        http.StatusInsufficientStorage,
-	codeStoreFull:       http.StatusInsufficientStorage,
+// code identifies a kind of failure for programs. Its name never changes.
+type code struct {
+	name   string
+	status int
 }
+
+var (
+	codeBadRequest      = code{"bad_request", http.StatusBadRequest}
+	codeUnauthorized    = code{"unauthorized", http.StatusUnauthorized}
+	codeBadKey          = code{"bad_key", http.StatusBadRequest}
+	codeForbiddenHost   = code{"forbidden_host", http.StatusForbidden}
+	codeForbiddenOrigin = code{"forbidden_origin", http.StatusForbidden}
+	codeNotFound        = code{"not_found", http.StatusNotFound}
+	codeMethod          = code{"method_not_allowed", http.StatusMethodNotAllowed}
+	codeGone            = code{"compacted", http.StatusGone}
+	codeConflict        = code{"conflict", http.StatusPreconditionFailed}
+	codeTooLarge        = code{"too_large", http.StatusRequestEntityTooLarge}
+	codeContentType     = code{"unsupported_content_type", http.StatusUnsupportedMediaType}
+	codeInvalid         = code{"invalid", http.StatusUnprocessableEntity}
+	codeInternal        = code{"internal", http.StatusInternalServerError}
+	codeReadOnly        = code{"read_only", http.StatusServiceUnavailable}
+	codeNotReady        = code{"not_ready", http.StatusServiceUnavailable}
+	codeDiskFull        = code{"disk_full", http.StatusInsufficientStorage}
+	codeStoreFull       = code{"store_full", http.StatusInsufficientStorage}
+	codeNoQuorum        = code{"no_quorum", http.StatusServiceUnavailable}
+	codeUnknownOutcome  = code{"unknown_outcome", http.StatusGatewayTimeout}
+	codeTimeout         = code{"timeout", http.StatusGatewayTimeout}
+	codeRefused         = code{"refused", http.StatusConflict}
+	codeUnreachable     = code{"node_unreachable", http.StatusBadGateway}
+	codeLoop            = code{"loop_detected", http.StatusLoopDetected}
+	codeDenied          = code{"denied", http.StatusForbidden}
+	codeTooMany         = code{"too_many_instances", http.StatusTooManyRequests}
+	codeNeedsUpgrade    = code{"needs_upgrade", http.StatusConflict}
+	codeClockSkew       = code{"clock_skew", http.StatusConflict}
+)
 
 type failure struct {
 	code   code
@@ -93,7 +65,8 @@ type failure struct {
 
 func (f *failure) Error() string { return f.detail }
 
-func fail(c code, format string, args ...any) *failure {
+// errorf returns a failure with this code.
+func (c code) errorf(format string, args ...any) *failure {
 	return &failure{code: c, detail: fmt.Sprintf(format, args...)}
 }
 
@@ -123,23 +96,23 @@ func failureOf(err error) *failure {
 	case errors.As(err, &own):
 		return own
 	case errors.As(err, &key):
-		return fail(codeBadKey, "%v", err).about(string(key.Key))
+		return codeBadKey.errorf("%v", err).about(string(key.Key))
 	case errors.As(err, &faults):
 		return invalidValues(codeInvalid, faults)
 	case errors.As(err, &fault):
 		return invalidValues(codeInvalid, spec.Faults{fault})
 	case errors.As(err, new(*kv.LimitError)):
-		return fail(codeTooLarge, "%v", err)
+		return codeTooLarge.errorf("%v", err)
 	case errors.As(err, &compacted):
 		return &failure{code: codeGone, detail: err.Error(), rev: compacted.Oldest.String()}
 	case errors.As(err, &body):
-		return fail(codeTooLarge, "the body is larger than %d bytes, the limit of this path", body.Limit)
+		return codeTooLarge.errorf("the body is larger than %d bytes, the limit of this path", body.Limit)
 	case errors.Is(err, kv.ErrFuture):
-		return fail(codeBadRequest, "%v", err)
+		return codeBadRequest.errorf("%v", err)
 	case errors.Is(err, kv.ErrDiskFull):
-		return fail(codeDiskFull, "%v", err)
+		return codeDiskFull.errorf("%v", err)
 	case errors.Is(err, kv.ErrReadOnly):
-		return fail(codeReadOnly, "%v", err)
+		return codeReadOnly.errorf("%v", err)
 	default:
 		return nil
 	}
@@ -168,35 +141,35 @@ func (a *API) refuse(c *call, err error) {
 		if f.code == codeUnauthorized {
 			c.w.Header().Set("WWW-Authenticate", `Bearer realm="grapevine"`)
 		}
-		a.answerProblem(c, f.problem())
+		c.answerProblem(f.problem())
 	case c.r.Context().Err() != nil && errors.Is(err, context.Canceled):
 		panic(http.ErrAbortHandler) // the client is gone
 	default:
 		a.Logger.Error("api request failed", "id", c.id, "method", c.r.Method, "path", c.r.URL.Path, "err", err)
-		a.answerProblem(c, a.internal(c))
+		c.answerProblem(c.internalProblem())
 	}
 }
 
 func (f *failure) problem() Problem {
 	return Problem{
-		Type:   "urn:grapevine:" + strings.ReplaceAll(string(f.code), "_", "-"),
-		Title:  string(f.code),
-		Status: cmp.Or(statuses[f.code], http.StatusInternalServerError), Detail: f.detail, Code: string(f.code),
+		Type:   "urn:grapevine:" + strings.ReplaceAll(f.code.name, "_", "-"),
+		Title:  f.code.name,
+		Status: f.code.status, Detail: f.detail, Code: f.code.name,
 		Key: f.key, Faults: f.faults, Rev: f.rev, File: f.file, Prefixes: f.prefixes,
 		NothingWritten: f.code != codeUnknownOutcome && f.code != codeClockSkew,
 	}
 }
 
-// internal returns the problem for a fault in the agent. The outcome of a write is unknown then.
-func (a *API) internal(c *call) Problem {
-	p := fail(codeInternal, "internal error; see the agent's log for id %s", c.id).problem()
+// internalProblem returns the problem for a fault in the agent. The outcome of a write is unknown then.
+func (c *call) internalProblem() Problem {
+	p := codeInternal.errorf("internal error; see the agent's log for id %s", c.id).problem()
 	p.NothingWritten = c.reads()
 	return p
 }
 
-func (a *API) answerProblem(c *call, p Problem) {
+func (c *call) answerProblem(p Problem) {
 	p.describe(c.w.Header())
-	a.answer(c, p.Status, p)
+	c.answer(p.Status, p)
 }
 
 // describe sets the headers of a response with the problem.
@@ -207,12 +180,13 @@ func (p Problem) describe(h http.Header) {
 	}
 }
 
-func (a *API) answer(c *call, status int, document any) {
+// answer responds with a JSON document, without the values of variables that the client must not see.
+func (c *call) answer(status int, document any) {
 	h := c.w.Header()
 	if h.Get("Content-Type") == "" {
 		h.Set("Content-Type", "application/json")
 	}
-	if v := a.hiddenVariables(c); v != nil && document != nil {
+	if v := c.hiddenVariables(); v != nil && document != nil {
 		document = v.hide(reflect.ValueOf(document)).Interface()
 	}
 	c.w.WriteHeader(status)

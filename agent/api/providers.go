@@ -20,8 +20,8 @@ type providerChecker interface {
 func (a *API) checkProviders(c *call) error {
 	g, ok := a.Gateway.(providerChecker)
 	if !ok {
-		return fail(codeNotFound, "the gateway of this program can't try its providers")
+		return codeNotFound.errorf("the gateway of this program can't try its providers")
 	}
-	a.answer(c, http.StatusOK, ProviderChecks{append([]gateway.ProviderCheck{}, g.CheckProviders(c.r.Context())...)})
+	c.answer(http.StatusOK, ProviderChecks{append([]gateway.ProviderCheck{}, g.CheckProviders(c.r.Context())...)})
 	return nil
 }

@@ -15,7 +15,7 @@ func (a *API) put(c *call) error {
 		return err
 	}
 	if media, _ := mediaType(c.r); media == typeBytes && !isFreeKey(c.rest) && c.listener.onTCP() {
-		return fail(codeContentType, "Content-Type %q: is for free keys only; %s takes %s, %s or %s",
+		return codeContentType.errorf("Content-Type %q: is for free keys only; %s takes %s, %s or %s",
 			typeBytes, key, typeJSON, typeYAML, typeShorthand).about(string(key))
 	}
 	data, err := c.read(maxValueBody)
@@ -63,7 +63,7 @@ func decode(key string, data []byte, form spec.Form) (spec.Decoded, error) {
 }
 
 // putUnder writes the value if the preconditions hold. It reports whether the key was created.
-func (a *API) putUnder(c *call, p preconditions, key kv.Key, value []byte) (w writeResult, created bool, err error) {
+func (a *API) putUnder(c *call, p preconditions, key kv.Key, value []byte) (w keyWrite, created bool, err error) {
 	put := kv.Put(key, value)
 	if p.match != nil {
 		w, err = a.writeUnder(c, p, key, put)
@@ -86,9 +86,9 @@ func (a *API) putUnder(c *call, p preconditions, key kv.Key, value []byte) (w wr
 	return w, false, err
 }
 
-func (a *API) answerPut(c *call, status int, key kv.Key, value spec.Decoded, w writeResult) {
+func (a *API) answerPut(c *call, status int, key kv.Key, value spec.Decoded, w keyWrite) {
 	shown, encoding := wireValue(value.JSON)
-	a.answer(c, status, Written{
+	c.answer(status, Written{
 		Key: string(key), Rev: w.result.Rev.String(), Value: shown, Encoding: encoding,
 		Applied: w.applied, DryRun: w.dryRun, Notices: join(value.Notices, w.notices), Rollout: w.started,
 	})

@@ -13,25 +13,25 @@ type query map[string]string
 func parseQuery(raw string, params []param) (query, error) {
 	values, err := url.ParseQuery(raw)
 	if err != nil {
-		return nil, fail(codeBadRequest, "query %q: %v", raw, err)
+		return nil, codeBadRequest.errorf("query %q: %v", raw, err)
 	}
 	q := make(query, len(values))
 	for name, given := range values {
 		i := slices.IndexFunc(params, func(p param) bool { return p.name == name && !p.header })
 		switch {
 		case i < 0:
-			return nil, fail(codeBadRequest, "query parameter %q: is unknown%s", name, known(params))
+			return nil, codeBadRequest.errorf("query parameter %q: is unknown%s", name, known(params))
 		case len(given) > 1 && !params[i].repeated:
-			return nil, fail(codeBadRequest, "query parameter %q: is given %d times", name, len(given))
+			return nil, codeBadRequest.errorf("query parameter %q: is given %d times", name, len(given))
 		case params[i].values != nil && !slices.Contains(params[i].values, given[0]):
-			return nil, fail(codeBadRequest, "query parameter %s %q: must be %s", name, given[0],
+			return nil, codeBadRequest.errorf("query parameter %s %q: must be %s", name, given[0],
 				strings.Join(params[i].values, " or "))
 		}
 		q[name] = given[0]
 	}
 	for _, p := range params {
 		if p.required && q[p.name] == "" {
-			return nil, fail(codeBadRequest, "query parameter %q: is missing", p.name)
+			return nil, codeBadRequest.errorf("query parameter %q: is missing", p.name)
 		}
 	}
 	return q, nil

@@ -25,7 +25,7 @@ func (a *API) view(c *call) (kv.View, error) {
 	}
 	rev, err := kv.ParseRev(c.query["at"], now.Rev().Epoch)
 	if err != nil {
-		return now, fail(codeBadRequest, "at: %v", err)
+		return now, codeBadRequest.errorf("at: %v", err)
 	}
 	return a.Store.At(rev)
 }
@@ -61,7 +61,7 @@ func (a *API) get(c *call) error {
 		return nil
 	}
 	if c.query.on("detail") {
-		a.answer(c, http.StatusOK, envelope(entry))
+		c.answer(http.StatusOK, envelope(entry))
 		return nil
 	}
 	return writeValue(c, entry.Value)
@@ -70,7 +70,7 @@ func (a *API) get(c *call) error {
 // getFromFile responds with the consumer that the configuration files define. A node without a gateway does not keep them.
 func (a *API) getFromFile(c *call, key kv.Key, view kv.View) error {
 	if a.Gateway == nil {
-		return fail(codeRefused, "node %q runs no gateway, so it does not know whether a configuration file defines %s; ask another node, with --node", a.Node().Name, key)
+		return codeRefused.errorf("node %q runs no gateway, so it does not know whether a configuration file defines %s; ask another node, with --node", a.Node().Name, key)
 	}
 	consumer := a.Gateway.Table().FileConsumer(plan.IDOf(string(key)))
 	if consumer == nil {
@@ -78,14 +78,14 @@ func (a *API) getFromFile(c *call, key kv.Key, view kv.View) error {
 	}
 	entry := c.visible(kv.Entry{Key: key, Value: spec.Encode(consumer)})
 	if c.query.on("detail") {
-		a.answer(c, http.StatusOK, envelope(entry))
+		c.answer(http.StatusOK, envelope(entry))
 		return nil
 	}
 	return writeValue(c, entry.Value)
 }
 
 func (a *API) missing(key kv.Key, view kv.View) error {
-	f := fail(codeNotFound, "key %q: not found at revision %s", key, view.Rev()).about(string(key))
+	f := codeNotFound.errorf("key %q: not found at revision %s", key, view.Rev()).about(string(key))
 	if a.Gateway != nil {
 		f.file = a.Gateway.Table().PlaceInFile(string(key))
 	}

@@ -28,7 +28,7 @@ var update = flag.Bool("update", false, "write docs/reference/api.md")
 const referencePath = "../../docs/reference/api.md"
 
 func TestReferenceIsCurrent(t *testing.T) {
-	want := reference(operations(true))
+	want := reference(allOperations())
 	if *update {
 		if err := os.MkdirAll(filepath.Dir(referencePath), 0o755); err != nil {
 			t.Fatal(err)
@@ -310,3 +310,5 @@ func typeName(t reflect.Type) string {
 		return "integer"
 	}
 }
+
+func allOperations() []operation { return New(Options{Metrics: http.NotFoundHandler()}).operations }

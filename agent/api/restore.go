@@ -68,7 +68,7 @@ func (a *API) rollback(c *call) error {
 	}
 	if len(r.txns) > 1 {
 		ops, bytes := restore.Size(r.changes...)
-		return fail(codeTooLarge, "the rollback of %d keys needs %d comparisons and operations and %d bytes, and one revision can have at most %d and %d bytes; "+
+		return codeTooLarge.errorf("the rollback of %d keys needs %d comparisons and operations and %d bytes, and one revision can have at most %d and %d bytes; "+
 			"roll back to a later revision first, or one prefix after another", len(r.changes), ops, bytes, kv.MaxTxnOps, kv.MaxTxnBytes)
 	}
 	return r.execute(fmt.Sprintf("rollback to revision %d", earlier.Rev().Rev))
@@ -81,11 +81,11 @@ func (a *API) newRestoration(c *call) (r *restoration, err error) {
 		return nil, err
 	}
 	if r.include, err = restore.ParseKinds(c.query["include"]); err != nil {
-		return nil, fail(codeBadRequest, "include %v", err)
+		return nil, codeBadRequest.errorf("include %v", err)
 	}
 	needsAdmin := slices.Contains(r.include, restore.Tokens) || slices.Contains(r.include, restore.ACME)
 	if role := c.role(); needsAdmin && role != "" && role != access.RoleAdmin {
-		return nil, fail(codeDenied, "%s has the role %s, but restoring tokens or acme needs the role admin", c.author(), role)
+		return nil, codeDenied.errorf("%s has the role %s, but restoring tokens or acme needs the role admin", c.author(), role)
 	}
 	// A node that lags behind would overlook the newest keys.
 	if err := a.within(c, a.Cluster.Read); err != nil {
@@ -105,7 +105,7 @@ func (r *restoration) checkBase() error {
 		return err
 	}
 	if since, _ := restore.Select(restore.Diff(base.Under(r.prefix), r.current.Under(r.prefix)), r.include); len(since) > 0 {
-		return fail(codeConflict, "key %q: was changed after the difference was read, at revision %s", since[0].Key, base.Rev()).about(string(since[0].Key))
+		return codeConflict.errorf("key %q: was changed after the difference was read, at revision %s", since[0].Key, base.Rev()).about(string(since[0].Key))
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (r *restoration) execute(reason string) error {
 	if err != nil {
 		return err
 	}
-	r.answer(c, w.status(), Restored{
+	c.answer(w.status(), Restored{
 		Base: r.current.Rev().String(), Rev: cmp.Or(w.result.Rev, r.current.Rev()).String(), Revisions: len(r.txns),
 		Changes: c.keyChanges(r.changes, len(r.txns) == 1), Skipped: c.keyChanges(r.skipped, false),
 		Applied: w.applied, DryRun: w.dryRun, Notices: join(r.notices, w.notices),
@@ -190,8 +190,8 @@ func (r *restoration) execute(reason string) error {
 }
 
 // writeAll writes the transactions in order, and returns the result of the last one.
-func (r *restoration) writeAll() (w writeResult, err error) {
-	w = writeResult{dryRun: r.c.query.on("dryRun"), applied: r.unapplied()}
+func (r *restoration) writeAll() (w keyWrite, err error) {
+	w = keyWrite{writeResult: writeResult{dryRun: r.c.query.on("dryRun"), applied: r.unapplied()}}
 	if len(r.txns) > 1 { // the leader can only validate one transaction at a time
 		result, err := r.rehearse()
 		if w.result.Rev = result.Rev(); err != nil || w.dryRun {
@@ -201,10 +201,10 @@ func (r *restoration) writeAll() (w writeResult, err error) {
 	for i, t := range r.txns {
 		earlier := w.notices
 		if w, err = r.write(r.c, t); err == nil && !w.result.Succeeded {
-			err = fail(codeConflict, "a key was changed by another write during this request")
+			err = codeConflict.errorf("a key was changed by another write during this request")
 		}
 		if f := failureOf(err); f != nil && i > 0 {
-			return w, fail(codeUnknownOutcome, "the restore stopped after %d of %d revisions, and continues if you repeat it: %s", i, len(r.txns), f.detail)
+			return w, codeUnknownOutcome.errorf("the restore stopped after %d of %d revisions, and continues if you repeat it: %s", i, len(r.txns), f.detail)
 		}
 		if err != nil {
 			return w, err
@@ -218,7 +218,7 @@ func (r *restoration) writeAll() (w writeResult, err error) {
 func (r *restoration) rehearse() (kv.View, error) {
 	steps := []kv.View{r.current}
 	for _, t := range r.txns {
-		t.By, t.Message = r.by(r.c), r.c.query["message"] // they count towards the size of the store
+		t.By, t.Message = r.c.by(), r.c.query["message"] // they count towards the size of the store
 		if err := errors.Join(r.checkScope(r.c, t), r.permitted(t)); err != nil {
 			return kv.View{}, err
 		}

@@ -50,10 +50,11 @@ const (
 	maxRevocationTTL     = 10 * 365 * 24 * time.Hour
 )
 
+// revocationOperations returns the operations of the API.
 func revocationOperations() []operation {
 	return []operation{
 		{
-			name: "revokeSessions", method: http.MethodPost, path: "/v1/revocations", serve: (*API).revokeSessions,
+			name: "revokeSessions", method: http.MethodPost, path: "/v1/revocations", serve: revokeSessions,
 			role: access.RoleWrite, scope: allKeys,
 			summary: "End sessions of browsers and bearer tokens",
 			text:    "Each node refuses them as soon as it has received the change. This can't be undone, but the user can log in again.",
@@ -62,7 +63,7 @@ func revocationOperations() []operation {
 			answers: changeAnswers(NewRevocation{}, "the revocation", answer{status: 202, text: "it is stored, but not all requested nodes serve it yet", document: NewRevocation{}}, clockSkew),
 		},
 		{
-			name: "listRevocations", method: http.MethodGet, path: "/v1/revocations", serve: (*API).listRevocations,
+			name: "listRevocations", method: http.MethodGet, path: "/v1/revocations", serve: listRevocations,
 			role: access.RoleRead, scope: allKeys,
 			summary: "The revocations of sessions and tokens",
 			answers: []answer{{status: 200, text: "the revocations", document: RevocationList{}}},
@@ -70,12 +71,12 @@ func revocationOperations() []operation {
 	}
 }
 
-func (a *API) revokeSessions(c *call) error {
+func revokeSessions(c *call) error {
 	var doc RevocationRequest
 	if err := c.document(maxSmallBody, &doc); err != nil {
 		return err
 	}
-	now, err := a.timeToStore(c)
+	now, err := c.node.timeToStore(c)
 	if err != nil {
 		return err
 	}
@@ -83,37 +84,37 @@ func (a *API) revokeSessions(c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := a.checkProvider(doc.Provider); err != nil {
+	if err := checkProvider(c, doc.Provider); err != nil {
 		return err
 	}
 	if c.query["message"] == "" {
 		c.query["message"] = fmt.Sprintf("%.80q revoked", entry.Subject+entry.SessionID+entry.TokenID)
 	}
-	w, err := a.write(c, kv.Txn{Then: []kv.Op{entry.Put(entry.Key(rand.Text()))}})
-	if _, invalid := errors.AsType[spec.Faults](err); invalid && a.LowestLevel != nil && a.LowestLevel() < 2 { // the leader doesn't know such keys
-		err = &UpgradeError{Faults: spec.Faults{{Key: "gateway/revocations", Problem: "needs feature level 2: upgrade all nodes first; agent members lists their versions"}}}
+	w, err := c.node.write(c, kv.Txn{Then: []kv.Op{entry.Put(entry.Key(rand.Text()))}})
+	if _, invalid := errors.AsType[spec.Faults](err); invalid && c.node.lowestLevel != nil && c.node.lowestLevel() < 2 { // the leader doesn't know such keys
+		err = invalidValues(codeNeedsUpgrade, spec.Faults{{Key: "gateway/revocations", Problem: "needs feature level 2: upgrade all nodes first; agent members lists their versions"}})
 	}
 	if err != nil {
 		return err
 	}
-	made := NewRevocation{Revocation: Revocation{entry, a.by(c)}, Rev: w.result.Rev.String(), Applied: w.applied}
+	made := NewRevocation{Revocation: Revocation{entry, c.by()}, Rev: w.result.Rev.String(), Applied: w.applied}
 	if entry.TokenID == "" {
-		if made.Notices, err = a.checkCutoff(entry.At); err != nil {
+		if made.Notices, err = checkCutoff(c, entry.At); err != nil {
 			return err
 		}
 	}
-	a.answer(c, w.status(), made)
+	c.answer(w.status(), made)
 	return nil
 }
 
 // checkProvider refuses the name of a provider that doesn't exist, because such a revocation would have no effect. A node
 // without a gateway doesn't know the providers.
-func (a *API) checkProvider(name string) error {
-	if name == "" || a.Gateway == nil {
+func checkProvider(c *call, name string) error {
+	if name == "" || c.node.table() == nil {
 		return nil
 	}
-	if known := a.Gateway.Table().ProviderNames(); !slices.Contains(known, name) {
-		return fail(codeBadRequest, "provider %.80q: is not in gateway/config/auth, which has %q; without a provider, the revocation applies to all", name, known)
+	if known := c.node.table().ProviderNames(); !slices.Contains(known, name) {
+		return codeBadRequest.errorf("provider %.80q: is not in gateway/config/auth, which has %q; without a provider, the revocation applies to all", name, known)
 	}
 	return nil
 }
@@ -122,31 +123,49 @@ func (r RevocationRequest) entry(now time.Time) (e revocation.Entry, err error) 
 	e = revocation.Entry{Provider: r.Provider, Subject: r.Subject, SessionID: r.SessionID, TokenID: r.TokenID, At: now.UTC().Truncate(time.Millisecond)}
 	names := slices.DeleteFunc([]string{r.Subject, r.SessionID, r.TokenID}, func(name string) bool { return name == "" })
 	if len(names) != 1 {
-		return e, fail(codeBadRequest, "a revocation needs exactly one of subject, sessionId and tokenId")
+		return e, codeBadRequest.errorf("a revocation needs exactly one of subject, sessionId and tokenId")
 	}
 	for _, name := range []string{names[0], r.Provider} {
 		if len(name) > revocation.MaxName || strings.ContainsFunc(name, unicode.IsControl) || name != strings.TrimSpace(name) {
-			return e, fail(codeBadRequest, "%.80q: must be one line of at most %d bytes, without spaces around it", name, revocation.MaxName)
+			return e, codeBadRequest.errorf("%.80q: must be one line of at most %d bytes, without spaces around it", name, revocation.MaxName)
 		}
 	}
 	ttl := defaultRevocationTTL
 	if r.TTL != "" {
 		if ttl, err = time.ParseDuration(r.TTL); err != nil || ttl < time.Second || ttl > maxRevocationTTL {
-			return e, fail(codeBadRequest, "ttl %.80q: must be a duration between 1s and 87600h, such as 24h", r.TTL)
+			return e, codeBadRequest.errorf("ttl %.80q: must be a duration between 1s and 87600h, such as 24h", r.TTL)
 		}
 	}
 	e.Expires = e.At.Add(ttl)
 	return e, nil
 }
 
-func (a *API) listRevocations(c *call) error {
+func listRevocations(c *call) error {
 	list := RevocationList{Revocations: []Revocation{}}
-	for stored, entry := range revocation.All(a.Store.View()) {
-		if a.Now().Before(entry.Expires) {
+	for stored, entry := range revocation.All(c.node.view()) {
+		if c.node.now().Before(entry.Expires) {
 			list.Revocations = append(list.Revocations, Revocation{*entry, stored.By})
 		}
 	}
 	slices.SortStableFunc(list.Revocations, func(x, y Revocation) int { return y.At.Compare(x.At) })
-	a.answer(c, http.StatusOK, list)
+	c.answer(http.StatusOK, list)
 	return nil
+}
+
+// checkCutoff tells whether a revocation that was stored with the cluster's time covers all present tokens. These have the
+// time of their issuer, so it doesn't if the cluster's time is behind.
+func checkCutoff(c *call, at time.Time) ([]spec.Fault, error) {
+	if c.node.clocksAhead == nil {
+		return nil, nil
+	}
+	nodes, many := c.node.clocksAhead()
+	if nodes == "" {
+		return nil, nil
+	}
+	problem := "the revocation is stored, and ends what was issued until " + at.Format(time.RFC3339) + " by the voters' clocks, but the clock of " + nodes +
+		" differs; if the voters are behind, newer tokens remain valid: correct the clocks, and revoke again"
+	if many {
+		return nil, codeClockSkew.errorf("%s", problem)
+	}
+	return []spec.Fault{{Problem: problem}}, nil
 }

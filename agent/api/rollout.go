@@ -54,10 +54,11 @@ type RolloutEnded struct {
 	Notices []spec.Fault `json:"notices" doc:"remarks on the values"`
 }
 
-func rolloutOperations() []operation {
+// rolloutOperations returns the operations of the API. d may be nil.
+func rolloutOperations(d *rolloutservice.Decider) []operation {
 	show := func(name, path string, kind rollout.Kind, summary string) operation {
 		return operation{
-			name: name, method: http.MethodGet, path: path, serve: func(a *API, c *call) error { return a.showRollout(c, kind) },
+			name: name, method: http.MethodGet, path: path, serve: func(c *call) error { return showRollout(c, d, kind) },
 			role: access.RoleRead, scope: keysInBody, summary: summary,
 			text:    "A token with prefixes sees it only if they cover all its keys.",
 			params:  []param{consistencyParam, atLeastParam, timeoutParam, {name: "wait", text: "local, 50% or all: respond once these nodes serve the revision of the status"}},
@@ -66,7 +67,7 @@ func rolloutOperations() []operation {
 	}
 	end := func(name, path string, kind rollout.Kind, summary string, txn func(r *rollout.Rollout, message string) kv.Txn) operation {
 		return operation{
-			name: name, method: http.MethodPost, path: path, serve: func(a *API, c *call) error { return a.endRollout(c, kind, txn) },
+			name: name, method: http.MethodPost, path: path, serve: func(c *call) error { return endRollout(c, kind, txn) },
 			role: access.RoleWrite, scope: keysInBody, summary: summary,
 			text:    "The prefixes of a token must cover all its keys.",
 			params:  append(writeParams(), param{name: "id", text: "write nothing unless it has this id"}),
@@ -89,20 +90,22 @@ func rolloutOperations() []operation {
 // progressTimeout limits the call to the leader, so that the status is still shown while there is none.
 const progressTimeout = 2 * time.Second
 
-func (a *API) showRollout(c *call, kind rollout.Kind) error {
-	view, err := a.view(c)
+func showRollout(c *call, d *rolloutservice.Decider, kind rollout.Kind) error {
+	view, err := c.node.requestedView(c)
 	if err != nil {
 		return err
 	}
 	status := RolloutStatus{Rev: view.Rev().String(), Outcomes: c.outcomes(view, kind)}
 	r := kind.Read(view)
-	if status.Hidden = r != nil && c.coversKeys(r.Keys()) != nil; r != nil && !status.Hidden {
+	status.Hidden = r != nil && c.coversKeys(r.Keys()) != nil
+	if r != nil && !status.Hidden {
 		status.Running = describeRollout(r)
-		if kind == rollout.Canary && a.Rollouts != nil {
+		if kind == rollout.Canary && d != nil {
 			ctx, cancel := context.WithTimeout(c.r.Context(), progressTimeout)
 			defer cancel()
-			p, err := a.Rollouts.Progress(ctx, r.ID)
-			if status.Running.MeasuredMs, status.Running.Comparisons = p.Measured.Milliseconds(), c.comparisons(p.Comparisons); err != nil {
+			p, err := d.Progress(ctx, r.ID)
+			status.Running.MeasuredMs, status.Running.Comparisons = p.Measured.Milliseconds(), c.comparisons(p.Comparisons)
+			if err != nil {
 				status.Running.Problem = err.Error()
 			}
 		}
@@ -112,16 +115,13 @@ func (a *API) showRollout(c *call, kind rollout.Kind) error {
 		if err != nil {
 			return err
 		}
-		w := writeResult{result: kv.Result{Rev: view.Rev()}, applied: a.unapplied()}
-		if share != Nobody {
-			a.await(c, &w, share)
-		}
-		status.Applied = &w.applied
+		status.Applied = new(c.node.await(c, view.Rev(), share))
 	}
-	a.answer(c, http.StatusOK, status)
+	c.answer(http.StatusOK, status)
 	return nil
 }
 
+// describeRollout returns the document of a stored rollout.
 func describeRollout(r *rollout.Rollout) *Rollout {
 	by, _ := kv.AuthorOf(r.Start.By)
 	return &Rollout{
@@ -158,14 +158,14 @@ func (c *call) coversKeys(keys []kv.Key) error {
 	return nil
 }
 
-func (a *API) endRollout(c *call, kind rollout.Kind, txn func(*rollout.Rollout, string) kv.Txn) error {
+func endRollout(c *call, kind rollout.Kind, txn func(*rollout.Rollout, string) kv.Txn) error {
 	if err := cmp.Or(c.optional(&Nothing{}), checkMessage(c.query["message"])); err != nil {
 		return err
 	}
-	if err := a.within(c, a.Cluster.Read); err != nil {
+	if err := c.node.catchUp(c); err != nil {
 		return err
 	}
-	view := a.Store.View()
+	view := c.node.view()
 	r := kind.Read(view)
 	if id := c.query["id"]; r == nil || id != "" && id != r.ID {
 		return c.noRollout(view, kind, id)
@@ -173,15 +173,15 @@ func (a *API) endRollout(c *call, kind rollout.Kind, txn func(*rollout.Rollout, 
 	if err := c.coversKeys(r.Keys()); err != nil {
 		return err
 	}
-	w, err := a.write(c, txn(r, c.query["message"]))
+	w, err := c.node.write(c, txn(r, c.query["message"]))
 	if err != nil {
 		return err
 	}
 	if !w.result.Succeeded {
-		_ = a.within(c, a.Cluster.Read) // without it, the error only lacks the outcome
-		return c.noRollout(a.Store.View(), kind, r.ID)
+		_ = c.node.catchUp(c) // without it, the error only lacks the outcome
+		return c.noRollout(c.node.view(), kind, r.ID)
 	}
-	a.answer(c, w.status(), RolloutEnded{ID: r.ID, Rev: w.result.Rev.String(), Keys: r.Keys(), Applied: w.applied, DryRun: w.dryRun, Notices: join(w.notices)})
+	c.answer(w.status(), RolloutEnded{ID: r.ID, Rev: w.result.Rev.String(), Keys: r.Keys(), Applied: w.applied, DryRun: w.dryRun, Notices: join(w.notices)})
 	return nil
 }
 
@@ -194,13 +194,13 @@ func (c *call) noRollout(view kv.View, kind rollout.Kind, id string) error {
 	for _, o := range c.outcomes(view, kind) {
 		switch id {
 		case "":
-			return fail(codeNotFound, "%s; the last one ended at %s: %s", none, o.At.Format(time.RFC3339), o.Reason)
+			return codeNotFound.errorf("%s; the last one ended at %s: %s", none, o.At.Format(time.RFC3339), o.Reason)
 		case o.ID:
-			return fail(codeNotFound, "%s has ended at %s: %s", id, o.At.Format(time.RFC3339), o.Reason)
+			return codeNotFound.errorf("%s has ended at %s: %s", id, o.At.Format(time.RFC3339), o.Reason)
 		}
 	}
 	if id != "" {
-		return fail(codeNotFound, "id %.80q: is unknown", id)
+		return codeNotFound.errorf("id %.80q: is unknown", id)
 	}
-	return fail(codeNotFound, "%s", none)
+	return codeNotFound.errorf("%s", none)
 }

@@ -78,13 +78,13 @@ func parseRollout(q query) (s *rolloutStart, err error) {
 	_, isUnconfirmed := q["confirmWithin"]
 	for _, p := range canaryParams {
 		if _, given := q[p.name]; given && !isCanary {
-			return nil, fail(codeBadRequest, "%s: needs canary", p.name)
+			return nil, codeBadRequest.errorf("%s: needs canary", p.name)
 		}
 	}
 	s = &rolloutStart{kind: rollout.Canary, record: rollout.Record{ID: strings.ToLower(rand.Text()), Manual: q.on("manual")}}
 	switch {
 	case isCanary && isUnconfirmed:
-		return nil, fail(codeBadRequest, "canary and confirmWithin can't be used together")
+		return nil, codeBadRequest.errorf("canary and confirmWithin can't be used together")
 	case isUnconfirmed:
 		s.kind = rollout.Unconfirmed
 		s.record.Timeout, err = q.duration("confirmWithin", 0, time.Second)
@@ -101,13 +101,13 @@ func parseRollout(q query) (s *rolloutStart, err error) {
 func parseSelection(text string) (s rolloutservice.Selection, err error) {
 	if number, is := strings.CutSuffix(text, "%"); is {
 		if s.Percent, err = strconv.ParseFloat(number, 64); err != nil || !(s.Percent > 0 && s.Percent < 100) {
-			return s, fail(codeBadRequest, "canary %.80q: a percentage must be above 0%% and below 100%%", text)
+			return s, codeBadRequest.errorf("canary %.80q: a percentage must be above 0%% and below 100%%", text)
 		}
 		return s, nil
 	}
 	for name := range strings.SplitSeq(text, ",") {
 		if name = strings.TrimSpace(name); name == "" {
-			return s, fail(codeBadRequest, "canary %.80q: must be a percentage such as 10%%, or nodes such as gw-1,gw-2", text)
+			return s, codeBadRequest.errorf("canary %.80q: must be a percentage such as 10%%, or nodes such as gw-1,gw-2", text)
 		}
 		s.Nodes = append(s.Nodes, name)
 	}
@@ -129,14 +129,14 @@ func (s *rolloutStart) parseLimits(q query) error {
 	l.Slowdown = defaultSlowdown
 	if text, given := q["maxSlowdown"]; given {
 		if l.Slowdown, errs[5] = strconv.ParseFloat(text, 64); errs[5] != nil || !(l.Slowdown >= 1.1 && l.Slowdown <= 100) {
-			errs[5] = fail(codeBadRequest, "maxSlowdown %.80q: must be a factor from 1.1 to 100", text)
+			errs[5] = codeBadRequest.errorf("maxSlowdown %.80q: must be a factor from 1.1 to 100", text)
 		}
 	}
 	if err := cmp.Or(errs[:]...); err != nil {
 		return err
 	}
 	if !s.record.Manual && s.record.Timeout < l.Period+minCanaryMargin {
-		return fail(codeBadRequest, "canaryTimeout %s: must exceed canaryPeriod, which is %s, by at least %s", s.record.Timeout, l.Period, minCanaryMargin)
+		return codeBadRequest.errorf("canaryTimeout %s: must exceed canaryPeriod, which is %s, by at least %s", s.record.Timeout, l.Period, minCanaryMargin)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (q query) duration(name string, fallback, least time.Duration) (time.Durati
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d < least || d > maxRolloutTimeout {
-		return 0, fail(codeBadRequest, "%s %.80q: must be a duration from %s to 24h, such as 5m", name, text, least)
+		return 0, codeBadRequest.errorf("%s %.80q: must be a duration from %s to 24h, such as 5m", name, text, least)
 	}
 	return d, nil
 }
@@ -162,34 +162,34 @@ func (q query) percentage(name string, fallback float64) (float64, error) {
 	number, hasSign := strings.CutSuffix(text, "%")
 	percent, err := strconv.ParseFloat(number, 64)
 	if !hasSign || err != nil || !(percent > 0 && percent <= 100) {
-		return 0, fail(codeBadRequest, "%s %.80q: must be a percentage above 0%% and up to 100%%, such as 2%%", name, text)
+		return 0, codeBadRequest.errorf("%s %.80q: must be a percentage above 0%% and up to 100%%, such as 2%%", name, text)
 	}
 	return percent / 100, nil
 }
 
-// proposeRollout is propose for a write that starts a rollout. It adds the record, and the leader does the rest.
-func (a *API) proposeRollout(c *call, s *rolloutStart, t kv.Txn, dryRun bool) (kv.Result, error) {
-	if a.Rollouts == nil {
-		return kv.Result{}, fail(codeRefused, "this node can't start a canary or an unconfirmed change")
+// propose executes the write that starts the rollout. It adds the record, and the leader does the rest. d may be nil.
+func (s *rolloutStart) propose(c *call, d *rolloutservice.Decider, t kv.Txn, dryRun bool) (kv.Result, error) {
+	if d == nil {
+		return kv.Result{}, codeRefused.errorf("this node can't start a canary or an unconfirmed change")
 	}
 	if n := len(t.Compare) + len(t.Then) + len(t.Else); n == kv.MaxTxnOps { // the record needs one more
-		return kv.Result{}, fail(codeTooLarge, "a change that can be undone has at most %d keys; divide it", rolloutservice.MaxKeys)
+		return kv.Result{}, codeTooLarge.errorf("a change that can be undone has at most %d keys; divide it", rolloutservice.MaxKeys)
 	}
-	if a.Readable != nil {
-		if err := a.Readable(string(s.kind.Key()), spec.Newer{Level: rollout.Level}); err != nil {
+	if c.node.readable != nil {
+		if err := c.node.readable(string(s.kind.Key()), spec.Newer{Level: rollout.Level}); err != nil {
 			return kv.Result{}, err
 		}
 	}
-	if _, err := a.timeToStore(c); err != nil { // the leader then knows the time too, and sets the deadline
+	if _, err := c.node.timeToStore(c); err != nil { // the leader then knows the time too, and sets the deadline
 		return kv.Result{}, err
 	}
 	if s.kind == rollout.Canary {
 		// Errors in the change come first, because choosing the nodes calls all gateways.
-		trial, err := a.propose(c, t, true)
+		trial, err := c.node.propose(c, t, true)
 		if err != nil || len(trial.Changed) == 0 {
 			return trial, err
 		}
-		if err := a.chooseNodes(c, s, changedKeys(trial.Changed)); err != nil {
+		if err := s.chooseNodes(c, d, changedKeys(trial.Changed)); err != nil {
 			return kv.Result{}, err
 		}
 	}
@@ -203,18 +203,18 @@ func (a *API) proposeRollout(c *call, s *rolloutStart, t kv.Txn, dryRun bool) (k
 			*branch = append(slices.Clip(*branch), kv.Put(s.kind.Key(), value))
 		}
 	}
-	return a.propose(c, t, dryRun)
+	return c.node.propose(c, t, dryRun)
 }
 
-func (a *API) chooseNodes(c *call, s *rolloutStart, keys []kv.Key) (err error) {
+func (s *rolloutStart) chooseNodes(c *call, d *rolloutservice.Decider, keys []kv.Key) (err error) {
 	for _, key := range keys {
 		if err := rolloutservice.CheckKey(s.kind, key); err != nil {
 			return err
 		}
 	}
 	var notices []string
-	if s.record.Nodes, s.record.Baseline, notices, err = a.Rollouts.Choose(c.r.Context(), s.selection, keys); err != nil {
-		return fail(codeRefused, "%v", err)
+	if s.record.Nodes, s.record.Baseline, notices, err = d.Choose(c.r.Context(), s.selection, keys); err != nil {
+		return codeRefused.errorf("%v", err)
 	}
 	for _, notice := range notices {
 		s.notices = append(s.notices, spec.Fault{Problem: notice})
@@ -230,13 +230,13 @@ func changedKeys(all []kv.Key) []kv.Key {
 	})
 }
 
-// noteRollouts replaces the keys of rollouts in the result of a write by notices, and by w.started. s may be nil. before is this
-// node's view before the write.
-func (a *API) noteRollouts(w *writeResult, s *rolloutStart, t kv.Txn, before kv.View) {
+// noteRollouts replaces the keys of rollouts in the result of a write by notices, and returns the one that s has
+// started. s may be nil. before is this node's view before the write.
+func noteRollouts(c *call, w *writeResult, s *rolloutStart, t kv.Txn, before kv.View) *Rollout {
 	all, ops := w.result.Changed, branchOf(t, w.result)
 	w.result.Changed = changedKeys(all)
 	if len(all) == len(w.result.Changed) {
-		return
+		return nil
 	}
 	if s != nil && s.kind == rollout.Canary {
 		for _, key := range all {
@@ -245,7 +245,7 @@ func (a *API) noteRollouts(w *writeResult, s *rolloutStart, t kv.Txn, before kv.
 			}
 		}
 		slices.Sort(w.result.Changed)
-		w.notices = slices.Concat(s.notices, a.stillOpen(before, ops, w.result.Changed))
+		w.notices = slices.Concat(s.notices, stillOpen(c.node.table(), before, ops, w.result.Changed))
 	} else if slices.Contains(all, rollout.Canary.Key()) && !isEnd(t, rollout.Canary) {
 		w.notices = append(w.notices, spec.Fault{Problem: endOfCanary(before, ops, w.dryRun)})
 	}
@@ -253,13 +253,22 @@ func (a *API) noteRollouts(w *writeResult, s *rolloutStart, t kv.Txn, before kv.
 		w.notices = append(w.notices, keptKeys(r, all)...)
 	}
 	w.result.Deleted = len(w.result.Changed) // only requests that delete read it
-	if s != nil {
-		by, _ := kv.AuthorOf(t.By)
-		w.started = &Rollout{
-			ID: s.record.ID, Rev: w.result.Rev.String(), By: by, Message: t.Message, Deadline: a.Now().Add(s.record.Timeout).UTC().Truncate(time.Second), Keys: w.result.Changed,
-			Nodes: s.record.Nodes, Baseline: s.record.Baseline, Manual: s.record.Manual, PeriodMs: s.record.Limits.Period.Milliseconds(),
-		}
+	if s == nil {
+		return nil
 	}
+	by, _ := kv.AuthorOf(t.By)
+	return &Rollout{
+		ID: s.record.ID, Rev: w.result.Rev.String(), By: by, Message: t.Message, Deadline: c.node.now().Add(s.record.Timeout).UTC().Truncate(time.Second), Keys: w.result.Changed,
+		Nodes: s.record.Nodes, Baseline: s.record.Baseline, Manual: s.record.Manual, PeriodMs: s.record.Limits.Period.Milliseconds(),
+	}
+}
+
+// stored returns the rollout that a revision has started, or nil if it is not in a view.
+func (s *rolloutStart) stored(view kv.View, rev kv.Rev) *Rollout {
+	if r := s.kind.Read(view); r != nil && r.Start.ModRev == rev {
+		return describeRollout(r)
+	}
+	return nil
 }
 
 // keptKeys returns a notice for each key that a write exempts from an undo. changed are all keys of its revision.
@@ -300,11 +309,7 @@ func endOfCanary(before kv.View, ops []kv.Op, dryRun bool) string {
 }
 
 // stillOpen returns a notice if keys of a canary reject requests that the other nodes still accept.
-func (a *API) stillOpen(before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault {
-	var table *gateway.Table
-	if a.Gateway != nil {
-		table = a.Gateway.Table()
-	}
+func stillOpen(table *gateway.Table, before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault {
 	result, _ := review.After(before, ops) // the leader has accepted these operations
 	tightened := slices.DeleteFunc(slices.Clone(keys), func(key kv.Key) bool {
 		old, _ := before.Get(key)

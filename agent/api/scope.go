@@ -125,9 +125,7 @@ func (a *API) checkIntrusions(c *call, current, candidate kv.View, ops []kv.Op) 
 // reviewer has the live table. Call it before a write, because a table that is ahead of a view has to be planned again.
 func (a *API) reviewer() review.Node {
 	n := review.Of(nil)
-	if a.Gateway != nil {
-		n.Table = a.Gateway.Table()
-	}
+	n.Table = a.table()
 	if g, ok := a.Gateway.(intrusionFinder); ok {
 		n.Find = g.Intrusions
 	}

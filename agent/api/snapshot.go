@@ -19,11 +19,11 @@ import (
 // SecretsKeyHeader contains the operator's key for the secrets in a snapshot.
 const SecretsKeyHeader = "Grapevine-Secrets-Key"
 
-func snapshotOperations() []operation {
+func snapshotOperations(a *API) []operation {
 	key := param{name: SecretsKeyHeader, header: true, text: "the key that encrypts the secrets in the snapshot, 32 to 512 random characters; by default the current key of the cluster"}
 	return []operation{
 		{
-			name: "saveSnapshot", method: http.MethodGet, path: "/v1/snapshot", serve: (*API).saveSnapshot,
+			name: "saveSnapshot", method: http.MethodGet, path: "/v1/snapshot", serve: a.saveSnapshot,
 			role: access.RoleAdmin, scope: allKeys,
 			summary: "Save a backup of all keys",
 			text:    "Contains one revision, with encrypted secrets and the hashes of tokens. Needs the role admin.",
@@ -31,7 +31,7 @@ func snapshotOperations() []operation {
 			answers: []answer{{status: 200, text: "the snapshot", media: typeBytes}, badRequest, refused, noQuorum},
 		},
 		{
-			name: "restoreSnapshot", method: http.MethodPut, path: "/v1/snapshot", serve: (*API).restoreSnapshot,
+			name: "restoreSnapshot", method: http.MethodPut, path: "/v1/snapshot", serve: a.restoreSnapshot,
 			role: access.RoleAdmin, scope: allKeys,
 			summary: "Restore a backup",
 			text: "Makes the keys equal to those of the snapshot in the body. This takes one new revision, or several if the changes exceed the limits of " +
@@ -52,7 +52,7 @@ func (a *API) secretsKey(c *call) (snapshot.Key, *secrets.Box, error) {
 	}
 	key, err := snapshot.ParseKey(text)
 	if err != nil {
-		return "", nil, fail(codeBadRequest, "%s: %v", SecretsKeyHeader, err)
+		return "", nil, codeBadRequest.errorf("%s: %v", SecretsKeyHeader, err)
 	}
 	box, err := secrets.NewBox([]byte(key))
 	return key, box, err
@@ -74,7 +74,7 @@ func (a *API) saveSnapshot(c *call) error {
 		}
 		if key != "" && a.Secrets != nil && secrets.Has(e.Key, e.Value) {
 			if e.Value, err = a.Secrets.Transfer(box, string(e.Key), e.Value); err != nil {
-				return fail(codeRefused, "key %q: can't be saved: %v; write it again or delete it", e.Key, err).about(string(e.Key))
+				return codeRefused.errorf("key %q: can't be saved: %v; write it again or delete it", e.Key, err).about(string(e.Key))
 			}
 		}
 		entries = append(entries, e)
@@ -138,7 +138,7 @@ func (a *API) readSnapshot(c *call) (s snapshot.Snapshot, err error) {
 		return s, err
 	}
 	if err != nil {
-		return s, fail(codeBadRequest, "body: %v", err)
+		return s, codeBadRequest.errorf("body: %v", err)
 	}
 	var entries []kv.Entry
 	s, err = snapshot.Scan(&data, func(e kv.Entry) error {
@@ -161,11 +161,11 @@ func (r *restoration) boxFor(s snapshot.Snapshot) (*secrets.Box, error) {
 	case err != nil || key.ID() == s.SecretsKey:
 		return box, err
 	case s.SecretsKey == "":
-		return nil, fail(codeBadRequest, "the snapshot was saved without a key for its secrets: leave out --secrets-key")
+		return nil, codeBadRequest.errorf("the snapshot was saved without a key for its secrets: leave out --secrets-key")
 	case key != "":
-		return nil, fail(codeBadRequest, "the snapshot was saved with the secrets key %.16s, but this is the key %s", s.SecretsKey, key.ID())
+		return nil, codeBadRequest.errorf("the snapshot was saved with the secrets key %.16s, but this is the key %s", s.SecretsKey, key.ID())
 	case slices.ContainsFunc(s.Entries, needsKey):
-		return nil, fail(codeBadRequest, "the secrets in the snapshot are encrypted with the key %.16s: name its file with --secrets-key", s.SecretsKey)
+		return nil, codeBadRequest.errorf("the secrets in the snapshot are encrypted with the key %.16s: name its file with --secrets-key", s.SecretsKey)
 	}
 	return box, nil
 }

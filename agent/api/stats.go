@@ -29,9 +29,9 @@ type NodeStats struct {
 	stats.NodeReport
 }
 
-func statsOperations() []operation {
+func statsOperations(a *API) []operation {
 	return []operation{{
-		name: "stats", method: http.MethodGet, path: "/v1/stats", serve: (*API).stats,
+		name: "stats", method: http.MethodGet, path: "/v1/stats", serve: a.stats,
 		role: access.RoleRead, scope: allKeys,
 		summary: "Live statistics of all nodes",
 		text: "Collects request rates, errors, latency and alarms from all nodes. Nodes measure only while they are asked: the first request " +
@@ -48,12 +48,12 @@ func statsOperations() []operation {
 
 func (a *API) stats(c *call) (err error) {
 	if a.Stats == nil {
-		return fail(codeRefused, "node %q collects no statistics", a.Node().Name)
+		return codeRefused.errorf("node %q collects no statistics", a.Node().Name)
 	}
 	var limit int
 	if text, given := c.query["routes"]; given {
 		if limit, err = strconv.Atoi(text); err != nil || limit < 0 {
-			return fail(codeBadRequest, "routes %q: must be a number of routes, such as 20", text)
+			return codeBadRequest.errorf("routes %q: must be a number of routes, such as 20", text)
 		}
 	}
 	members := byAddress(a.Cluster.Members())
@@ -74,7 +74,7 @@ func (a *API) stats(c *call) (err error) {
 	if a.Gateway != nil {
 		s.Maintenance = a.Gateway.Table().Maintenance()
 	}
-	a.answer(c, http.StatusOK, s)
+	c.answer(http.StatusOK, s)
 	return nil
 }
 

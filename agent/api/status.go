@@ -20,7 +20,7 @@ func (a *API) status(c *call) error {
 	if len(c.prefixes()) > 0 {
 		s.Table.Canary = "" // it names keys
 	}
-	a.answer(c, http.StatusOK, s)
+	c.answer(http.StatusOK, s)
 	return nil
 }
 
@@ -44,13 +44,13 @@ func (a *API) reload(c *call) error {
 		return invalidValues(codeInvalid, faults)
 	}
 	if err != nil {
-		return fail(codeInvalid, "%v", err)
+		return codeInvalid.errorf("%v", err)
 	}
 	done := Reload{At: time.Now()}
 	if last := a.Node().Reload; last != nil {
 		done.Files, done.Notice = last.Files, last.Notice
 	}
-	a.answer(c, http.StatusOK, done)
+	c.answer(http.StatusOK, done)
 	return nil
 }
 
@@ -82,7 +82,7 @@ func tableStatus(table *gateway.Table) TableStatus {
 
 func (a *API) routes(c *call) error {
 	table := a.Gateway.Table()
-	a.answer(c, http.StatusOK, RouteList{
+	c.answer(http.StatusOK, RouteList{
 		Rev:    table.Rev().String(),
 		Routes: append([]gateway.RouteStatus{}, table.Routes()...),
 	})
@@ -90,7 +90,7 @@ func (a *API) routes(c *call) error {
 }
 
 func (a *API) exposure(c *call) error {
-	a.answer(c, http.StatusOK, a.Gateway.Table().Exposure())
+	c.answer(http.StatusOK, a.Gateway.Table().Exposure())
 	return nil
 }
 
@@ -107,7 +107,7 @@ func (a *API) limits(c *call) error {
 	if size, node := a.StoreLimit(); size > 0 {
 		own = append(own, gateway.EffectiveLimit{Key: "node", Field: "maxStoreSize", Value: fmt.Sprintf("%dMiB", size>>20), Origin: "node " + node})
 	}
-	a.answer(c, http.StatusOK, LimitList{append(own, a.Gateway.Table().EffectiveLimits()...)})
+	c.answer(http.StatusOK, LimitList{append(own, a.Gateway.Table().EffectiveLimits()...)})
 	return nil
 }
 
@@ -129,14 +129,14 @@ type Health struct {
 
 // alive only reports that the process responds, because a restart would fix nothing else.
 func (a *API) alive(c *call) error {
-	a.answer(c, http.StatusOK, Health{Status: "ok"})
+	c.answer(http.StatusOK, Health{Status: "ok"})
 	return nil
 }
 
 func (a *API) ready(c *call) error {
 	if ready, why := a.isReady(); !ready {
-		return fail(codeNotReady, "%s", why)
+		return codeNotReady.errorf("%s", why)
 	}
-	a.answer(c, http.StatusOK, Health{Status: "ok"})
+	c.answer(http.StatusOK, Health{Status: "ok"})
 	return nil
 }

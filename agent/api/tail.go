@@ -9,7 +9,8 @@ import (
 	"grapevine/internal/feature/tail"
 )
 
-func tailOperations() []operation {
+// tailOperations returns the operations of the API. Without a collector, they are refused.
+func tailOperations(collector *tail.Collector) []operation {
 	filters := func(more ...param) []param {
 		return append([]param{
 			{name: "route", text: "only requests of the route with this id"},
@@ -19,7 +20,7 @@ func tailOperations() []operation {
 		}, more...)
 	}
 	return []operation{{
-		name: "tail", method: http.MethodGet, path: "/v1/tail", serve: (*API).tail, endless: true,
+		name: "tail", method: http.MethodGet, path: "/v1/tail", serve: func(c *call) error { return followTail(c, collector) }, endless: true,
 		role: access.RoleRead, scope: allKeys,
 		summary: "Live requests of all nodes",
 		text: "Server-sent events named report, about two a second, whose data is like the response of /v1/failures. The first one says that the " +
@@ -31,7 +32,7 @@ func tailOperations() []operation {
 			{status: 409, text: "refused: 8 clients already watch through this node", document: Problem{}},
 		},
 	}, {
-		name: "failures", method: http.MethodGet, path: "/v1/failures", serve: (*API).failures,
+		name: "failures", method: http.MethodGet, path: "/v1/failures", serve: func(c *call) error { return failures(c, collector) },
 		role: access.RoleRead, scope: allKeys,
 		summary: "Recent failures of all nodes",
 		text: "Lists the gateway's own errors and the backends' responses with a status 5xx, which each node keeps in memory. The response " +
@@ -41,50 +42,35 @@ func tailOperations() []operation {
 	}}
 }
 
-func (a *API) tailFilter(c *call) (tail.Filter, error) {
+func tailFilter(c *call, collector *tail.Collector) (tail.Filter, error) {
 	f := tail.Filter{Route: c.query["route"], Status: c.query["status"], Client: c.query["client"], ID: c.query["id"]}
 	f.ShowVariables = c.seesVariables()
 	if err := f.Check(); err != nil {
-		return f, fail(codeBadRequest, "%v", err)
+		return f, codeBadRequest.errorf("%v", err)
 	}
-	if a.Tail == nil {
-		return f, fail(codeRefused, "node %q collects no requests", a.Node().Name)
+	if collector == nil {
+		return f, codeRefused.errorf("node %q collects no requests", c.node.name())
 	}
 	return f, nil
 }
 
-// tailNodes returns the members that run a gateway.
-func (a *API) tailNodes() (nodes []tail.Node) {
-	for _, m := range byAddress(a.Cluster.Members()) {
-		if m.Status == StatusLeft || m.NoGateway {
-			continue
-		}
-		node := tail.Node{ID: m.ID, Name: m.Node}
-		if m.Status != StatusAlive { // a suspect node would probably delay the response
-			node.Problem = "the node is " + m.Status
-		}
-		nodes = append(nodes, node)
-	}
-	return nodes
-}
-
-func (a *API) failures(c *call) error {
-	filter, err := a.tailFilter(c)
+func failures(c *call, collector *tail.Collector) error {
+	filter, err := tailFilter(c, collector)
 	if err != nil {
 		return err
 	}
 	limit := tail.MaxLimit
 	if text, given := c.query["limit"]; given {
 		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > tail.MaxLimit {
-			return fail(codeBadRequest, "limit %.40q: must be a number from 1 to %d", text, tail.MaxLimit)
+			return codeBadRequest.errorf("limit %.40q: must be a number from 1 to %d", text, tail.MaxLimit)
 		}
 	}
-	a.answer(c, http.StatusOK, a.Tail.Recent(c.r.Context(), a.tailNodes(), filter, limit))
+	c.answer(http.StatusOK, collector.Recent(c.r.Context(), tailNodes(c), filter, limit))
 	return nil
 }
 
-func (a *API) tail(c *call) error {
-	filter, err := a.tailFilter(c)
+func followTail(c *call, collector *tail.Collector) error {
+	filter, err := tailFilter(c, collector)
 	if err != nil {
 		return err
 	}
@@ -92,15 +78,15 @@ func (a *API) tail(c *call) error {
 		c.w.Header().Set("Content-Type", "text/event-stream")
 		return nil
 	}
-	ctx, cancel := a.untilClosed(c.r.Context())
+	ctx, cancel := c.node.untilClosed(c.r.Context())
 	defer cancel(nil)
-	s, connected := stream{api: a, w: c.w}, false
-	err = a.Tail.Follow(ctx, a.tailNodes, filter, func(r tail.Report) error {
+	s, connected := eventStream{w: c.w}, false
+	err = collector.Follow(ctx, func() []tail.Node { return tailNodes(c) }, filter, func(r tail.Report) error {
 		if !connected {
 			s.connect()
 			connected = true
 		}
-		if v := a.hiddenVariables(c); v != nil { // for older nodes, which hide nothing but often have the same variables
+		if v := c.hiddenVariables(); v != nil { // for older nodes, which hide nothing but often have the same variables
 			for _, record := range r.Requests {
 				record.Hide(v.replacer.Replace)
 			}
@@ -109,7 +95,18 @@ func (a *API) tail(c *call) error {
 		return s.flush()
 	})
 	if errors.Is(err, tail.ErrFollowers) {
-		return fail(codeRefused, "%v", err)
+		return codeRefused.errorf("%v", err)
 	}
 	return err
+}
+
+func tailNodes(c *call) (nodes []tail.Node) {
+	for _, m := range c.node.gateways() {
+		node := tail.Node{ID: m.id, Name: m.name}
+		if !m.alive { // a suspect node would probably delay the response
+			node.Problem = "the node is " + m.status
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes
 }

@@ -53,21 +53,21 @@ func (t TokenRequest) wish() (TokenWish, error) {
 		wish.Role = "voter"
 	case "voter", "edge":
 	default:
-		return wish, fail(codeBadRequest, "role %q: must be voter or edge", t.Role)
+		return wish, codeBadRequest.errorf("role %q: must be voter or edge", t.Role)
 	}
 	if t.ReadOnly && wish.Role != "edge" {
-		return wish, fail(codeBadRequest, "readOnly: only an edge can be read-only; set the role to edge")
+		return wish, codeBadRequest.errorf("readOnly: only an edge can be read-only; set the role to edge")
 	}
 	if t.AllowAnnounce && !t.ReadOnly {
-		return wish, fail(codeBadRequest, "allowAnnounce: only for read-only edges, because other nodes may always announce")
+		return wish, codeBadRequest.errorf("allowAnnounce: only for read-only edges, because other nodes may always announce")
 	}
 	if t.Uses < 0 {
-		return wish, fail(codeBadRequest, "uses %d: is below zero", t.Uses)
+		return wish, codeBadRequest.errorf("uses %d: is below zero", t.Uses)
 	}
 	if t.TTL != "" {
 		var err error
 		if wish.TTL, err = time.ParseDuration(t.TTL); err != nil || wish.TTL < time.Second {
-			return wish, fail(codeBadRequest, "ttl %q: not a duration of at least 1s, like 24h", t.TTL)
+			return wish, codeBadRequest.errorf("ttl %q: not a duration of at least 1s, like 24h", t.TTL)
 		}
 	}
 	return wish, nil

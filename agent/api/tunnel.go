@@ -17,9 +17,9 @@ const (
 	tunnelUpgrade = "grapevine-tunnel/1"
 )
 
-func tunnelOperation() operation {
+func tunnelOperation(a *API) operation {
 	return operation{
-		name: "connectTunnel", method: http.MethodGet, path: tunnelPath, serve: (*API).connectTunnel, bearer: true,
+		name: "connectTunnel", method: http.MethodGet, path: tunnelPath, serve: a.connectTunnel, bearer: true,
 		role: access.RoleAnnounce, scope: allKeys, withoutLeader: true,
 		summary: "Open a connection of a tunnel",
 		text: "An instance that was announced with tunnel sends this request for each dial event (Dial), on a new connection, with the headers " +
@@ -39,14 +39,14 @@ func (a *API) connectTunnel(c *call) error {
 		return err
 	}
 	if got := c.r.Header.Get("Upgrade"); !strings.EqualFold(got, tunnelUpgrade) {
-		return fail(codeBadRequest, "header Upgrade %.80q: must be %s", got, tunnelUpgrade)
+		return codeBadRequest.errorf("header Upgrade %.80q: must be %s", got, tunnelUpgrade)
 	}
 	err = lease.Accept(c.named[1], c.upgrade)
 	switch {
 	case c.w.status == http.StatusSwitchingProtocols:
 		return nil // no other response can be sent
 	case errors.Is(err, tunnel.ErrNoDial):
-		return fail(codeNotFound, "%v", err)
+		return codeNotFound.errorf("%v", err)
 	}
 	return err
 }

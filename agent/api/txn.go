@@ -28,7 +28,7 @@ func (a *API) txn(c *call) error {
 	if err != nil {
 		return err
 	}
-	a.answer(c, w.status(), Committed{
+	c.answer(w.status(), Committed{
 		Succeeded: w.result.Succeeded, Rev: w.result.Rev.String(), Changed: keyNames(w.result.Changed),
 		Applied: w.applied, DryRun: w.dryRun, Notices: join(b.notices, w.notices), Rollout: w.started,
 	})
@@ -88,7 +88,7 @@ func (b *batch) ops(field string, docs []Op) []kv.Op {
 // checkSpelling rejects two puts whose keys have the same canonical form, because one value would be lost.
 func checkSpelling(spelled map[kv.Key]string, key kv.Key, written string) error {
 	if first, twice := spelled[key]; twice && first != written {
-		return fail(codeBadKey, "%q and %q are the same key, %q", first, written, key)
+		return codeBadKey.errorf("%q and %q are the same key, %q", first, written, key)
 	}
 	spelled[key] = written
 	return nil
@@ -104,11 +104,11 @@ func (b *batch) op(doc Op) (kv.Op, error) {
 	case doc.DeleteRange != nil && doc.Put == nil && doc.Delete == nil:
 		prefix := doc.DeleteRange.Prefix
 		if prefix == "" {
-			return kv.Op{}, fail(codeBadKey, "an empty prefix would delete every key")
+			return kv.Op{}, codeBadKey.errorf("an empty prefix would delete every key")
 		}
 		return kv.DeleteRange(prefix), deletable(prefix)
 	}
-	return kv.Op{}, fail(codeBadRequest, "want exactly one of put, delete and deleteRange")
+	return kv.Op{}, codeBadRequest.errorf("want exactly one of put, delete and deleteRange")
 }
 
 func (b *batch) put(doc PutOp) (kv.Op, error) {
@@ -156,10 +156,10 @@ func (b *batch) compare(doc Compare) (kv.Compare, error) {
 	case "absent":
 		return compareAbsent(c, doc)
 	default:
-		return c, fail(codeBadRequest, "target %q: want modRev, version, value or absent", doc.Target)
+		return c, codeBadRequest.errorf("target %q: want modRev, version, value or absent", doc.Target)
 	}
 	if err != nil {
-		return c, fail(codeBadRequest, "%s %s: %v", doc.Target, doc.Value, err)
+		return c, codeBadRequest.errorf("%s %s: %v", doc.Target, doc.Value, err)
 	}
 	return c, nil
 }
@@ -169,13 +169,13 @@ func compareAbsent(c kv.Compare, doc Compare) (kv.Compare, error) {
 	c.Target = kv.TargetAbsent
 	switch {
 	case doc.Op != "" && doc.Op != "=":
-		return c, fail(codeBadRequest, "op %q: absent takes value true or false and no op", doc.Op)
+		return c, codeBadRequest.errorf("op %q: absent takes value true or false and no op", doc.Op)
 	case doc.Value == nil || bytes.Equal(doc.Value, []byte("true")):
 		c.Op = kv.Equal
 	case bytes.Equal(doc.Value, []byte("false")):
 		c.Op = kv.NotEqual
 	default:
-		return c, fail(codeBadRequest, "value %s: absent takes true or false", doc.Value)
+		return c, codeBadRequest.errorf("value %s: absent takes true or false", doc.Value)
 	}
 	return c, nil
 }
@@ -191,7 +191,7 @@ func compareOp(op string) (kv.CompareOp, error) {
 	case ">":
 		return kv.Greater, nil
 	}
-	return 0, fail(codeBadRequest, "op %q: want =, !=, < or >", op)
+	return 0, codeBadRequest.errorf("op %q: want =, !=, < or >", op)
 }
 
 // scalar returns a JSON string or number as plain text.

@@ -3,7 +3,6 @@ package api
 import (
 	"slices"
 
-	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/review"
 	"grapevine/kv"
@@ -28,10 +27,7 @@ func (a *API) unenforced(before kv.View, t kv.Txn, result kv.Result) (notices []
 	for _, op := range branchOf(t, result) {
 		written[op.Key] = op.Value
 	}
-	var table *gateway.Table
-	if a.Gateway != nil {
-		table = a.Gateway.Table()
-	}
+	table := a.table()
 	for _, key := range result.Changed {
 		old, _ := before.Get(key)
 		notices = append(notices, table.Unenforced(string(key), old.Value, written[key])...)

@@ -18,7 +18,7 @@ func (a *API) validate(c *call) error {
 		return err
 	}
 	verdict := Verdict{Faults: []spec.Fault{}, Notices: []spec.Fault{}}
-	trial := kv.Txn{ID: c.id, By: a.by(c), At: a.Now()}
+	trial := kv.Txn{ID: c.id, By: c.by(), At: a.Now()}
 	for _, name := range slices.Sorted(maps.Keys(doc.Values)) {
 		if err := c.covers(name); err != nil {
 			return err
@@ -46,7 +46,7 @@ func (a *API) validate(c *call) error {
 	if verdict.Faults = append(verdict.Faults, faults...); len(verdict.Faults) == 0 {
 		verdict.Notices = join(verdict.Notices, a.lintWrite(c, trial.Then, nil, kv.Rev{}))
 	}
-	a.answer(c, 200, verdict)
+	c.answer(200, verdict)
 	return nil
 }
 

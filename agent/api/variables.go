@@ -22,18 +22,19 @@ type variables struct {
 func (c *call) seesVariables() bool { return c.role() == "" || c.role() == access.RoleAdmin }
 
 // hiddenVariables returns what the client must not see, or nil.
-func (a *API) hiddenVariables(c *call) *variables {
-	if c.seesVariables() || a.Gateway == nil {
+func (c *call) hiddenVariables() *variables {
+	table := c.node.table()
+	if c.seesVariables() || table == nil {
 		return nil
 	}
-	file := a.Gateway.Table().Static()
+	file := table.Static()
 	if file == nil || len(file.Variables()) == 0 {
 		return nil
 	}
-	v := a.variables.Load()
+	v := c.node.variables.Load()
 	if v == nil || v.file != file {
 		v = &variables{file, file.HideVariables()}
-		a.variables.Store(v)
+		c.node.variables.Store(v)
 	}
 	return v
 }

@@ -61,7 +61,7 @@ func (a *API) changeRole(c *call, role string, change func(context.Context, stri
 		return err
 	}
 	if doc.Node == "" {
-		return fail(codeBadRequest, "node: is missing")
+		return codeBadRequest.errorf("node: is missing")
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		return RoleChange{Node: doc.Node, Role: role}, change(ctx, doc.Node)

@@ -68,15 +68,15 @@ func (a *API) watch(c *call) error {
 	}
 	whole := c.query.on("state")
 	if why := a.waitingReason(); whole && why != "" {
-		return fail(codeNotReady, "state: this node may not know the current state: %s", why)
+		return codeNotReady.errorf("state: this node may not know the current state: %s", why)
 	}
 	if c.r.Method == http.MethodHead {
 		c.w.Header().Set("Content-Type", "text/event-stream")
 		return nil
 	}
-	ctx, cancel := a.untilClosed(c.r.Context())
+	ctx, cancel := a.host.untilClosed(c.r.Context())
 	defer cancel(nil)
-	s := stream{api: a, w: c.w, prefix: prefix, visible: c.visible}
+	s := stream{eventStream: eventStream{w: c.w}, api: a, prefix: prefix, visible: c.visible}
 	if whole {
 		err = s.beginWhole()
 	} else {
@@ -97,11 +97,11 @@ func (a *API) waitingReason() string {
 }
 
 // untilClosed returns a context that is done with ctx, or with the cause errStopping when the API is closed.
-func (a *API) untilClosed(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+func (n *host) untilClosed(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
 		select {
-		case <-a.closing:
+		case <-n.closing:
 			cancel(errStopping)
 		case <-ctx.Done():
 		}
@@ -119,7 +119,7 @@ func (a *API) since(c *call) (kv.Rev, error) {
 	since, err := kv.ParseRev(text, a.epoch())
 	switch {
 	case err != nil:
-		return since, fail(codeBadRequest, "since: %v", err)
+		return since, codeBadRequest.errorf("since: %v", err)
 	case since.IsZero():
 		// For the store, the zero revision means "from now on". A client that sends it refers to another
 		// history, and has to read the prefix again.
@@ -131,9 +131,15 @@ func (a *API) since(c *call) (kv.Rev, error) {
 // pieceBytes is the approximate number of bytes of a state that are sent at a time.
 const pieceBytes = 64 << 10
 
+// eventStream writes server-sent events.
+type eventStream struct {
+	w      *recorder
+	buffer bytes.Buffer
+}
+
 type stream struct {
+	eventStream
 	api     *API
-	w       *recorder
 	prefix  string
 	visible func(kv.Entry) kv.Entry // as the client may see it
 	watcher *kv.Watcher
@@ -141,11 +147,10 @@ type stream struct {
 	replayed kv.Rev
 	synced   bool
 	sent     kv.Rev // last event id sent to the client
-	buffer   bytes.Buffer
 }
 
 // connect starts the response, so that the client knows immediately that it is connected.
-func (s *stream) connect() {
+func (s *eventStream) connect() {
 	h := s.w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
@@ -292,11 +297,11 @@ func (s *stream) fail(err error) error {
 	return s.flush()
 }
 
-func (s *stream) comment(text string) { fmt.Fprintf(&s.buffer, ": %s\n\n", text) }
+func (s *eventStream) comment(text string) { fmt.Fprintf(&s.buffer, ": %s\n\n", text) }
 
 // event adds an event to the buffer. The encoder ends a document with a newline and writes none inside it, as
 // the format requires.
-func (s *stream) event(name, id string, data any) {
+func (s *eventStream) event(name, id string, data any) {
 	if id != "" {
 		fmt.Fprintf(&s.buffer, "id: %s\n", id)
 	}
@@ -307,7 +312,7 @@ func (s *stream) event(name, id string, data any) {
 	s.buffer.WriteByte('\n')
 }
 
-func (s *stream) flush() error {
+func (s *eventStream) flush() error {
 	if _, err := s.buffer.WriteTo(s.w); err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (a *API) del(c *call) error {
 	case w.result.Deleted == 0:
 		return a.missing(kv.Key(string(op.Key)+op.Prefix), a.Store.View())
 	}
-	a.answer(c, w.status(), Deleted{
+	c.answer(w.status(), Deleted{
 		Key: string(op.Key) + op.Prefix, Rev: w.result.Rev.String(), Deleted: w.result.Deleted,
 		Applied: w.applied, DryRun: w.dryRun, Notices: join(w.notices), Rollout: w.started,
 	})
@@ -44,10 +44,10 @@ func (a *API) deletion(c *call) (kv.Op, preconditions, error) {
 	var none preconditions
 	if c.query.on("recurse") {
 		if c.r.Header.Get("If-Match")+c.r.Header.Get("If-None-Match") != "" {
-			return kv.Op{}, none, fail(codeBadRequest, "recurse: a condition applies to one key; use POST /v1/txn with compares and a deleteRange")
+			return kv.Op{}, none, codeBadRequest.errorf("recurse: a condition applies to one key; use POST /v1/txn with compares and a deleteRange")
 		}
 		if c.rest == "" {
-			return kv.Op{}, none, fail(codeBadKey, "recurse: an empty prefix would delete every key")
+			return kv.Op{}, none, codeBadKey.errorf("recurse: an empty prefix would delete every key")
 		}
 		return kv.DeleteRange(c.rest), none, deletable(c.rest)
 	}
@@ -61,6 +61,7 @@ func (a *API) deletion(c *call) (kv.Op, preconditions, error) {
 
 func (a *API) epoch() uint32 { return a.Store.View().Rev().Epoch }
 
+// writeResult is the outcome of a write, with its receipt.
 type writeResult struct {
 	result  kv.Result
 	dryRun  bool
@@ -70,13 +71,18 @@ type writeResult struct {
 	// notices are the restrictions that the write has ended, the live table's faults in the written keys, and the
 	// findings of lint.
 	notices []spec.Fault
+}
+
+// keyWrite is the result of a write that may have started a rollout.
+type keyWrite struct {
+	writeResult
 	started *Rollout // nil for an ordinary write
 	// transferTime is added to the default time limit of the receipt.
 	transferTime time.Duration
 }
 
 // inStore reports whether the keys have their new values.
-func (w writeResult) inStore() bool { return !w.dryRun && (w.started == nil || w.started.Nodes == nil) }
+func (w keyWrite) inStore() bool { return !w.dryRun && (w.started == nil || w.started.Nodes == nil) }
 
 // status returns 202 if the requested receipt was not complete in time: the change is written, but not served
 // everywhere yet.
@@ -88,7 +94,7 @@ func (w writeResult) status() int {
 }
 
 // writeUnder applies op if the preconditions for key hold. If they do not, Succeeded is false in the result.
-func (a *API) writeUnder(c *call, p preconditions, key kv.Key, op kv.Op) (w writeResult, err error) {
+func (a *API) writeUnder(c *call, p preconditions, key kv.Key, op kv.Op) (w keyWrite, err error) {
 	for _, compares := range p.alternatives(key) {
 		if w, err = a.write(c, kv.Txn{Compare: compares, Then: []kv.Op{op}}); err != nil || w.result.Succeeded {
 			break
@@ -101,14 +107,14 @@ func (a *API) writeUnder(c *call, p preconditions, key kv.Key, op kv.Op) (w writ
 const auditedKeys = 10
 
 // write executes a transaction, or validates it for a dry run, and waits for the receipt.
-func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
+func (a *API) write(c *call, t kv.Txn) (keyWrite, error) {
 	c.audited = true
 	t.ID, t.At = c.id, a.Now()
 	if c.writes++; c.writes > 1 { // the leader applies each transaction id only once
 		t.ID = rand.Text()
 	}
-	t.By, t.Message = a.by(c), cmp.Or(t.Message, c.query["message"])
-	w := writeResult{dryRun: c.query.on("dryRun"), applied: a.unapplied(), transferTime: transferTime(t)}
+	t.By, t.Message = c.by(), cmp.Or(t.Message, c.query["message"])
+	w := keyWrite{writeResult: writeResult{dryRun: c.query.on("dryRun"), applied: a.unapplied()}, transferTime: transferTime(t)}
 	share, err := c.share()
 	if err != nil {
 		return w, err
@@ -128,14 +134,14 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 	if start == nil {
 		w.result, err = a.propose(c, t, w.dryRun)
 	} else {
-		w.result, err = a.proposeRollout(c, start, t, w.dryRun)
+		w.result, err = start.propose(c, a.Rollouts, t, w.dryRun)
 	}
 	if err != nil {
 		return w, err
 	}
 	committed := !w.dryRun && len(w.result.Changed) > 0
 	opened := a.opened(c, reviewer, before, t, w.result)
-	a.noteRollouts(&w, start, t, before)
+	w.started = noteRollouts(c, &w.writeResult, start, t, before)
 	w.notices = slices.Concat(w.notices, a.unenforced(before, t, w.result), opened)
 	if committed {
 		a.Logger.Info("audit: changed", "by", c.author(), "keys", keyNames(w.result.Changed[:min(len(w.result.Changed), auditedKeys)]), "count", len(w.result.Changed),
@@ -146,9 +152,7 @@ func (a *API) write(c *call, t kv.Txn) (writeResult, error) {
 		a.await(c, &w, share)
 	}
 	if w.started != nil && !w.dryRun { // the stored record has the leader's deadline, and the first id of a repeated request
-		if r := start.kind.Read(a.Store.View()); r != nil && r.Start.ModRev == w.result.Rev {
-			w.started = describeRollout(r)
-		}
+		w.started = cmp.Or(start.stored(a.Store.View(), w.result.Rev), w.started)
 	}
 	written := w.result.Rev
 	if !w.inStore() {
@@ -166,7 +170,7 @@ func (c *call) share() (Share, error) {
 	}
 	share, err := ParseShare(word)
 	if err != nil {
-		return share, fail(codeBadRequest, "wait %v", err)
+		return share, codeBadRequest.errorf("wait %v", err)
 	}
 	return share, nil
 }
@@ -189,7 +193,7 @@ func (a *API) propose(c *call, t kv.Txn, dryRun bool) (kv.Result, error) {
 	}
 	if failureOf(err) == nil && errors.Is(err, context.DeadlineExceeded) {
 		// The log guarantees that the write was not tried.
-		err = fail(codeTimeout, "the write was still queued after %s", bound)
+		err = codeTimeout.errorf("the write was still queued after %s", bound)
 	}
 	return result, err
 }
@@ -199,16 +203,16 @@ func checkMessage(message string) error {
 	const most = 1024 // bytes
 	switch {
 	case len(message) > most:
-		return fail(codeBadRequest, "message: has %d bytes, want at most %d", len(message), most)
+		return codeBadRequest.errorf("message: has %d bytes, want at most %d", len(message), most)
 	case !utf8.ValidString(message) || strings.ContainsFunc(message, unicode.IsControl):
-		return fail(codeBadRequest, "message %q: must be one line of text", message)
+		return codeBadRequest.errorf("message %q: must be one line of text", message)
 	}
 	return nil
 }
 
 // await waits for the receipt. A quarantined key counts as applied, because nothing more will happen to it; the
 // receipt mentions it.
-func (a *API) await(c *call, w *writeResult, share Share) {
+func (a *API) await(c *call, w *keyWrite, share Share) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), cmp.Or(c.timeout, a.WaitBound+w.transferTime))
 	defer cancel()
 	w.applied, w.reached = a.receipt(ctx, w.result.Rev, share)
