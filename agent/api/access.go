@@ -11,89 +11,91 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // authenticate finds the token of a request and stores it in c. Requests on the unix socket and on loopback need
 // no token, because the operating system controls access to them. But a wrong token is refused there too, so
 // that the client notices the mistake.
-func (a *API) authenticate(c *call, op operation) error {
-	if c.listener == Peers {
-		c.token = c.forwardedToken()
+func (a *API) authenticate(c *operation.Call, op operation.Operation) error {
+	if c.Listener == Peers {
+		c.Token = forwardedToken(c)
 		return nil
 	}
-	text := bearer(c.r)
-	if c.listener == Remote && text == "" && op.role != anonymous {
+	text := bearer(c.R)
+	if c.Listener == Remote && text == "" && op.Role != operation.Anonymous {
 		return a.authenticateCertificate(c)
 	}
 	_, ours := access.NameIn(text)
-	if !ours && (text == "" || op.bearer && c.listener != Remote) {
+	if !ours && (text == "" || op.Bearer && c.Listener != Remote) {
 		return nil
 	}
 	behind := a.waitingReason() // before the store is read, because the token may arrive in between
 	token, err := access.Find(a.Store.View(), text, a.Now())
 	if err != nil {
-		a.wrongTokens.wait(c.r.Context(), hostOf(c.r.RemoteAddr))
+		a.wrongTokens.wait(c.R.Context(), operation.HostOf(c.R.RemoteAddr))
 		if ours && behind != "" {
-			return codeNotReady.errorf("this node can't check the token yet: %s; try again later, or on another node", behind)
+			return operation.CodeNotReady.Errorf("this node can't check the token yet: %s; try again later, or on another node", behind)
 		}
-		return codeUnauthorized.errorf("%v", err)
+		return operation.CodeUnauthorized.Errorf("%v", err)
 	}
-	c.token = &token
+	c.Token = &token
 	return nil
 }
 
 // authenticateCertificate stores the access of the client's certificate in c. The listener has verified that an authority
 // of Config.AdminClientCA has issued it.
-func (a *API) authenticateCertificate(c *call) error {
-	if c.r.TLS == nil || len(c.r.TLS.VerifiedChains) == 0 {
-		return codeUnauthorized.errorf("this address needs a token: create one with agent token create on a node, and send it as Authorization: Bearer TOKEN; " +
+func (a *API) authenticateCertificate(c *operation.Call) error {
+	if c.R.TLS == nil || len(c.R.TLS.VerifiedChains) == 0 {
+		return operation.CodeUnauthorized.Errorf("this address needs a token: create one with agent token create on a node, and send it as Authorization: Bearer TOKEN; " +
 			"or a client certificate, if the node runs with --admin-client-ca")
 	}
-	token, err := access.OfCertificate(c.r.TLS.PeerCertificates[0], a.Now())
+	token, err := access.OfCertificate(c.R.TLS.PeerCertificates[0], a.Now())
 	if err != nil {
-		return codeDenied.errorf("%v", err)
+		return operation.CodeDenied.Errorf("%v", err)
 	}
-	c.token = &token
+	c.Token = &token
 	return nil
 }
 
 // authorize checks that the token of a request allows the operation.
-func (a *API) authorize(c *call, op operation) error {
-	if op.role == "" || op.scope == 0 {
-		return codeDenied.errorf("operation %s has no access rule; this is a bug", op.name)
+func (a *API) authorize(c *operation.Call, op operation.Operation) error {
+	if op.Role == "" || op.Scope == 0 {
+		return operation.CodeDenied.Errorf("operation %s has no access rule; this is a bug", op.Name)
 	}
-	if c.token == nil {
+	if c.Token == nil {
 		return nil
 	}
-	if err := c.allows(op); err != nil {
+	if err := allows(c, op); err != nil {
 		return err
 	}
-	harmless := op.role == anonymous || op.role == access.RoleRead || op.withoutLeader
-	if harmless || c.token.Hash == "" || a.CutOff == nil || a.CutOff() <= cutOffAfter {
+	harmless := op.Role == operation.Anonymous || op.Role == access.RoleRead || op.WithoutLeader
+	if harmless || c.Token.Hash == "" || a.CutOff == nil || a.CutOff() <= cutOffAfter {
 		return nil
 	}
-	return codeNoQuorum.errorf("this node has had no contact with the cluster's leader for %s, so it can't check whether token %q was revoked: "+
-		"until it finds a leader, tokens can only read; try again later, or on another node", a.CutOff().Round(time.Second), c.token.Name)
+	return operation.CodeNoQuorum.Errorf("this node has had no contact with the cluster's leader for %s, so it can't check whether token %q was revoked: "+
+		"until it finds a leader, tokens can only read; try again later, or on another node", a.CutOff().Round(time.Second), c.Token.Name)
 }
 
 // allows checks the role and the prefixes of the request's token.
-func (c *call) allows(op operation) error {
+func allows(c *operation.Call, op operation.Operation) error {
 	switch {
-	case op.role != anonymous && !c.token.Allows(op.role):
-		return codeDenied.errorf("%s has the role %s, but this request (%s) needs the role %s", c.author(), c.token.Role, op.purpose(), op.role)
-	case len(c.token.Prefixes) == 0:
+	case op.Role != operation.Anonymous && !c.Token.Allows(op.Role):
+		return operation.CodeDenied.Errorf("%s has the role %s, but this request (%s) needs the role %s", c.Author(), c.Token.Role, op.Purpose(), op.Role)
+	case len(c.Token.Prefixes) == 0:
 		return nil
 	}
-	switch op.scope {
-	case keyInPath:
-		return c.covers(c.rest)
-	case prefixInQuery:
-		return c.covers(c.query["prefix"])
-	case noKeys, keysInBody:
+	switch op.Scope {
+	case operation.KeyInPath:
+		return c.Covers(c.Rest)
+	case operation.PrefixInQuery:
+		return c.Covers(c.Query["prefix"])
+	case operation.NoKeys, operation.KeysInBody:
 		return nil
 	}
-	return c.limited("this request (%s) needs a token without --prefix", op.purpose())
+	return c.Limited("this request (%s) needs a token without --prefix", op.Purpose())
 }
 
 // endWithToken calls cancel when the token expires or is revoked, or when the client certificate expires. endWithToken
@@ -124,35 +126,17 @@ func (a *API) endWithToken(ctx context.Context, cancel context.CancelFunc, token
 // cutOffAfter is the time without contact to a leader after which a node refuses changes from clients with tokens.
 const cutOffAfter = time.Minute
 
-// covers returns an error unless the request's token may use a key, or all keys under a prefix.
-func (c *call) covers(key string) error {
-	if c.token == nil || c.token.Covers(key) {
-		return nil
-	}
-	if key == "" {
-		return c.limited("it can't be used for all keys")
-	}
-	return c.limited("it can't be used for %q", key).about(key)
-}
-
-// limited returns the failure for a request that the prefixes of its token don't allow.
-func (c *call) limited(format string, args ...any) *failure {
-	f := codeDenied.errorf("token %q is limited to keys under %s: %s", c.token.Name, strings.Join(c.token.Prefixes, ", "), fmt.Sprintf(format, args...))
-	f.prefixes = c.token.Prefixes
-	return f
-}
-
 // coversAll calls covers for all keys of a transaction, except for the records of rollouts. No client can write these itself.
-func (c *call) coversAll(t kv.Txn) error {
+func coversAll(c *operation.Call, t kv.Txn) error {
 	ops := slices.Concat(t.Then, t.Else)
 	for _, compare := range t.Compare {
-		own := isRecord(compare.Key) && slices.ContainsFunc(ops, func(op kv.Op) bool { return op.Key == compare.Key })
-		if err := c.covers(string(compare.Key)); err != nil && !own {
+		own := rolloutservice.IsRecord(compare.Key) && slices.ContainsFunc(ops, func(op kv.Op) bool { return op.Key == compare.Key })
+		if err := c.Covers(string(compare.Key)); err != nil && !own {
 			return err
 		}
 	}
 	for _, op := range ops {
-		if err := c.covers(string(op.Key) + op.Prefix); err != nil && !isRecord(op.Key) {
+		if err := c.Covers(string(op.Key) + op.Prefix); err != nil && !rolloutservice.IsRecord(op.Key) {
 			return err
 		}
 	}
@@ -193,38 +177,38 @@ func accessOf(t access.Token) Access {
 	return Access{Name: t.Name, Role: string(t.Role), Prefixes: append([]string{}, t.Prefixes...), Created: t.Created, By: t.By, Expires: t.Expires}
 }
 
-func accessOperations(a *API) []operation {
-	noSuchToken := answer{status: 404, text: "not_found: there is no such token", document: Problem{}}
-	return []operation{
+func accessOperations(a *API) []operation.Operation {
+	noSuchToken := operation.Response{Status: 404, Text: "not_found: there is no such token", Document: Problem{}}
+	return []operation.Operation{
 		{
-			name: "createAccess", method: http.MethodPost, path: "/v1/access", serve: a.createAccess,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Create a token for the API",
-			text:    "The name must not be in use. Only the hash of the secret is stored.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: AccessRequest{}, limit: maxSmallBody},
-			answers: changeAnswers(NewAccess{}, "the token", conflicting),
+			Name: "createAccess", Method: http.MethodPost, Path: "/v1/access", Serve: a.createAccess,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Create a token for the API",
+			Text:      "The name must not be in use. Only the hash of the secret is stored.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: AccessRequest{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(NewAccess{}, "the token", operation.Conflicting),
 		},
 		{
-			name: "listAccess", method: http.MethodGet, path: "/v1/access", serve: a.listAccess,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "The tokens for the API, without their secrets",
-			answers: []answer{{status: 200, text: "the tokens", document: AccessList{}}},
+			Name: "listAccess", Method: http.MethodGet, Path: "/v1/access", Serve: a.listAccess,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "The tokens for the API, without their secrets",
+			Responses: []operation.Response{{Status: 200, Text: "the tokens", Document: AccessList{}}},
 		},
 		{
-			name: "revokeAccess", method: http.MethodDelete, path: "/v1/access/{name}", serve: a.revokeAccess,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Revoke a token for the API",
-			text:    "Each node refuses the token as soon as it has received the change.",
-			params:  []param{timeoutParam},
-			answers: changeAnswers(Revoked{}, "the token is no longer valid", noSuchToken),
+			Name: "revokeAccess", Method: http.MethodDelete, Path: "/v1/access/{name}", Serve: a.revokeAccess,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Revoke a token for the API",
+			Text:      "Each node refuses the token as soon as it has received the change.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Responses: operation.ChangeResponses(Revoked{}, "the token is no longer valid", noSuchToken),
 		},
 	}
 }
 
-func (a *API) createAccess(c *call) error {
+func (a *API) createAccess(c *operation.Call) error {
 	var doc AccessRequest
-	if err := c.document(maxSmallBody, &doc); err != nil {
+	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
 		return err
 	}
 	now, err := a.timeToStore(c)
@@ -239,13 +223,13 @@ func (a *API) createAccess(c *call) error {
 	for _, prefix := range wanted.Prefixes {
 		notice, err := spec.CheckPrefix(prefix)
 		if err != nil {
-			return codeBadRequest.errorf("prefix %v", err)
+			return operation.CodeBadRequest.Errorf("prefix %v", err)
 		}
 		if notice != nil {
 			notices = append(notices, *notice)
 		}
 	}
-	wanted.By = c.author()
+	wanted.By = c.Author()
 	secret, token := access.New(wanted)
 	value, err := json.Marshal(token)
 	if err != nil {
@@ -255,14 +239,14 @@ func (a *API) createAccess(c *call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		result, err := a.Log.Propose(ctx, kv.Txn{
 			Compare: []kv.Compare{{Key: key, Target: kv.TargetAbsent, Op: kv.Equal}}, Then: []kv.Op{kv.Put(key, value)},
-			ID: c.id, By: c.by(), At: token.Created, Message: "token " + token.Name + " created",
+			ID: c.ID, By: c.By(), At: token.Created, Message: "token " + token.Name + " created",
 		})
 		if err == nil && !result.Succeeded {
-			err = codeConflict.errorf("token %q exists already: revoke it first, or choose another name", token.Name)
+			err = operation.CodeConflict.Errorf("token %q exists already: revoke it first, or choose another name", token.Name)
 		}
 		if err == nil {
-			c.audited = true
-			a.Logger.Info("audit: token created", "by", c.author(), "token", token.Name, "role", token.Role, "prefixes", token.Prefixes)
+			c.Audited = true
+			a.Logger.Info("audit: token created", "by", c.Author(), "token", token.Name, "role", token.Role, "prefixes", token.Prefixes)
 		}
 		return NewAccess{Secret: secret, Notices: notices, Access: accessOf(token)}, err
 	})
@@ -272,50 +256,50 @@ func (a *API) createAccess(c *call) error {
 func (r AccessRequest) token(now time.Time) (t access.Token, err error) {
 	t = access.Token{Name: r.Name, Role: access.Role(r.Role), Prefixes: r.Prefixes, Created: now.UTC().Truncate(time.Second)}
 	if _, err := kv.ParseKey(access.Prefix + r.Name); err != nil || r.Name == "" || strings.Contains(r.Name, "/") || len(r.Name) > 63 {
-		return t, codeBadRequest.errorf("name %.80q: must be 1 to 63 letters, digits, dots, hyphens and underscores", r.Name)
+		return t, operation.CodeBadRequest.Errorf("name %.80q: must be 1 to 63 letters, digits, dots, hyphens and underscores", r.Name)
 	}
 	if !slices.Contains(access.Roles(), t.Role) {
-		return t, codeBadRequest.errorf("role %.80q: must be read, write, announce or admin", r.Role)
+		return t, operation.CodeBadRequest.Errorf("role %.80q: must be read, write, announce or admin", r.Role)
 	}
 	for _, prefix := range r.Prefixes {
 		if err := checkPrefix(prefix); err != nil || prefix == "" {
-			return t, codeBadRequest.errorf("prefix %.80q: must be the start of a key, such as gateway/routes/", prefix)
+			return t, operation.CodeBadRequest.Errorf("prefix %.80q: must be the start of a key, such as gateway/routes/", prefix)
 		}
 	}
 	if len(r.Prefixes) > 0 && (t.Role == access.RoleAdmin || t.Role == access.RoleAnnounce) {
-		return t, codeBadRequest.errorf("prefixes: can be set only for the roles read and write, not for %s", t.Role)
+		return t, operation.CodeBadRequest.Errorf("prefixes: can be set only for the roles read and write, not for %s", t.Role)
 	}
 	if r.TTL != "" {
 		ttl, err := time.ParseDuration(r.TTL)
 		if err != nil || ttl < time.Second {
-			return t, codeBadRequest.errorf("ttl %.80q: must be a duration of at least 1s, such as 720h", r.TTL)
+			return t, operation.CodeBadRequest.Errorf("ttl %.80q: must be a duration of at least 1s, such as 720h", r.TTL)
 		}
 		t.Expires = t.Created.Add(ttl)
 	}
 	return t, nil
 }
 
-func (a *API) listAccess(c *call) error {
+func (a *API) listAccess(c *operation.Call) error {
 	list := AccessList{Tokens: []Access{}}
 	for _, token := range access.List(a.Store.View()) {
 		list.Tokens = append(list.Tokens, accessOf(token))
 	}
-	c.answer(http.StatusOK, list)
+	c.Answer(http.StatusOK, list)
 	return nil
 }
 
-func (a *API) revokeAccess(c *call) error {
-	if _, there := access.Read(a.Store.View(), c.rest); !there {
-		return codeNotFound.errorf("token %.80q: does not exist", c.rest)
+func (a *API) revokeAccess(c *operation.Call) error {
+	if _, there := access.Read(a.Store.View(), c.Rest); !there {
+		return operation.CodeNotFound.Errorf("token %.80q: does not exist", c.Rest)
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		_, err := a.Log.Propose(ctx, kv.Txn{
-			Then: []kv.Op{kv.Delete(kv.Key(access.Prefix + c.rest))}, ID: c.id, By: c.by(), At: a.Now(), Message: fmt.Sprintf("token %s revoked", c.rest),
+			Then: []kv.Op{kv.Delete(kv.Key(access.Prefix + c.Rest))}, ID: c.ID, By: c.By(), At: a.Now(), Message: fmt.Sprintf("token %s revoked", c.Rest),
 		})
 		if err == nil {
-			c.audited = true
-			a.Logger.Info("audit: token revoked", "by", c.author(), "token", c.rest)
+			c.Audited = true
+			a.Logger.Info("audit: token revoked", "by", c.Author(), "token", c.Rest)
 		}
-		return Revoked{ID: c.rest}, err
+		return Revoked{ID: c.Rest}, err
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"grapevine/internal/operation"
 )
 
 // Alarm is a node whose history contradicts that of the answering node.
@@ -73,29 +75,29 @@ type Settled struct {
 	Restart bool   `json:"restart" doc:"the node was a voter or learner: its agent stops, and takes over the cluster's state at its next start"`
 }
 
-func (a *API) alarms(c *call) error {
+func (a *API) alarms(c *operation.Call) error {
 	alarms, err := a.Cluster.Alarms()
 	if err == nil {
-		c.answer(http.StatusOK, AlarmList{Alarms: append([]Alarm{}, alarms...)})
+		c.Answer(http.StatusOK, AlarmList{Alarms: append([]Alarm{}, alarms...)})
 	}
 	return err
 }
 
-func (a *API) difference(c *call) error {
+func (a *API) difference(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
-		d, err := a.Cluster.Difference(ctx, c.rest)
+		d, err := a.Cluster.Difference(ctx, c.Rest)
 		d.Keys = append([]KeyDifference{}, d.Keys...)
 		return d, err
 	})
 }
 
-func (a *API) settle(c *call) error {
+func (a *API) settle(c *operation.Call) error {
 	var doc Settling
-	if err := c.document(maxSmallBody, &doc); err != nil {
+	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
 		return err
 	}
 	if doc.Keep != KeepCluster && doc.Keep != KeepNode {
-		return codeBadRequest.errorf("keep %s: must be %s or %s", fmt.Sprintf("%.40q", string(doc.Keep)), KeepCluster, KeepNode)
+		return operation.CodeBadRequest.Errorf("keep %s: must be %s or %s", fmt.Sprintf("%.40q", string(doc.Keep)), KeepCluster, KeepNode)
 	}
-	return a.ask(c, func(ctx context.Context) (any, error) { return a.Cluster.Settle(ctx, c.rest, doc.Keep) })
+	return a.ask(c, func(ctx context.Context) (any, error) { return a.Cluster.Settle(ctx, c.Rest, doc.Keep) })
 }

@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/agent/announcing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 )
 
 // Default time limits of a drain handshake.
@@ -29,66 +30,66 @@ type Beaten struct {
 	Status string `json:"status" doc:"the state that the agent sees the instance in"`
 }
 
-func leaseOperations(a *API) []operation {
-	noSuchLease := answer{status: 404, text: "not_found: there is no such lease, or it has ended", document: Problem{}}
-	drainTimeout := param{name: "timeout", text: "how long to wait for the gateways; 5s by default, at most 10m"}
-	return []operation{
+func leaseOperations(a *API) []operation.Operation {
+	noSuchLease := operation.Response{Status: 404, Text: "not_found: there is no such lease, or it has ended", Document: Problem{}}
+	drainTimeout := operation.Param{Name: "timeout", Text: "how long to wait for the gateways; 5s by default, at most 10m"}
+	return []operation.Operation{
 		{
-			name: "announce", method: http.MethodPost, path: "/v1/announce", serve: a.announce, endless: true,
-			role: access.RoleAnnounce, scope: allKeys,
-			summary: "Announce an instance for as long as the connection is open",
-			text: "The body is an instance with its routeId, and optionally its instanceId. The response stays open: its connection is the lease, and " +
+			Name: "announce", Method: http.MethodPost, Path: "/v1/announce", Serve: a.announce, Endless: true,
+			Role: access.RoleAnnounce, Scope: operation.AllKeys,
+			Summary: "Announce an instance for as long as the connection is open",
+			Text: "The body is an instance with its routeId, and optionally its instanceId. The response stays open: its connection is the lease, and " +
 				"when it closes for any reason, the instance is withdrawn everywhere immediately. Each line of it is an event, and clients ignore " +
 				"events that they don't know: accepted (Accepted) first, then applied (AppliedEvent), status (StatusChange), " +
 				"draining (Draining) and drained (Drained) as they happen, alive (Alive) after 10 s without another event, and one of superseded, " +
 				"withdrawn, restarting and disconnected (Ended) last. An instance with a tunnel also gets dial (Dial), and alive after 2 s. " +
 				"gateway/config/announce decides by the bearer token in Authorization what may be announced.",
-			bearer: true,
-			body:   &body{types: []string{typeJSON}, document: spec.Instance{}, limit: announcing.MaxBody},
-			answers: []answer{
-				{status: 200, text: "the events, one JSON object per line", media: typeLines},
-				{status: 403, text: "denied: gateway/config/announce does not allow it; or forbidden_host, forbidden_origin as for other requests", document: Problem{}},
-				tooLarge,
-				{status: 422, text: "invalid: faults lists everything that is wrong", document: Problem{}},
-				{status: 429, text: "too_many_instances: the node has reached its limit of instances", document: Problem{}},
-				{status: 503, text: "not_ready: the agent is stopping, or can't check the token yet; no_quorum: it can't check the token without a leader. Try again", document: Problem{}},
+			Bearer: true,
+			Body:   &operation.Body{Types: []string{operation.TypeJSON}, Document: spec.Instance{}, Limit: announcing.MaxBody},
+			Responses: []operation.Response{
+				{Status: 200, Text: "the events, one JSON object per line", Media: typeLines},
+				{Status: 403, Text: "denied: gateway/config/announce does not allow it; or forbidden_host, forbidden_origin as for other requests", Document: Problem{}},
+				operation.TooLarge,
+				{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
+				{Status: 429, Text: "too_many_instances: the node has reached its limit of instances", Document: Problem{}},
+				{Status: 503, Text: "not_ready: the agent is stopping, or can't check the token yet; no_quorum: it can't check the token without a leader. Try again", Document: Problem{}},
 			},
 		},
 		tunnelOperation(a),
 		{
-			name: "getLease", method: http.MethodGet, path: "/v1/announce/{lease}", serve: a.lease,
-			role: access.RoleAnnounce, scope: allKeys, withoutLeader: true,
-			summary: "What the agent knows about an announced instance",
-			answers: []answer{{status: 200, text: "the lease", document: announcing.State{}}, noSuchLease},
+			Name: "getLease", Method: http.MethodGet, Path: "/v1/announce/{lease}", Serve: a.lease,
+			Role: access.RoleAnnounce, Scope: operation.AllKeys, WithoutLeader: true,
+			Summary:   "What the agent knows about an announced instance",
+			Responses: []operation.Response{{Status: 200, Text: "the lease", Document: announcing.State{}}, noSuchLease},
 		},
 		{
-			name: "beat", method: http.MethodPatch, path: "/v1/announce/{lease}", serve: a.beat,
-			role: access.RoleAnnounce, scope: allKeys, withoutLeader: true,
-			summary: "Report the state of the instance",
-			text:    "This is the heartbeat. Fields that are left out do not change.",
-			body:    &body{types: []string{typeJSON, typePatch}, document: announcing.Heartbeat{}, limit: maxSmallBody},
-			answers: []answer{{status: 200, text: "the state that the agent sees the instance in", document: Beaten{}}, badRequest, noSuchLease},
+			Name: "beat", Method: http.MethodPatch, Path: "/v1/announce/{lease}", Serve: a.beat,
+			Role: access.RoleAnnounce, Scope: operation.AllKeys, WithoutLeader: true,
+			Summary:   "Report the state of the instance",
+			Text:      "This is the heartbeat. Fields that are left out do not change.",
+			Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypePatch}, Document: announcing.Heartbeat{}, Limit: operation.MaxSmallBody},
+			Responses: []operation.Response{{Status: 200, Text: "the state that the agent sees the instance in", Document: Beaten{}}, operation.BadRequest, noSuchLease},
 		},
 		{
-			name: "drainLease", method: http.MethodPost, path: "/v1/announce/{lease}/drain", serve: a.drainLease,
-			role: access.RoleAnnounce, scope: allKeys, withoutLeader: true,
-			summary: "Drain the instance, before its process ends",
-			text: "Answers once every live gateway has confirmed that it sends the instance no more requests, or when the timeout is over; the status is 200 " +
+			Name: "drainLease", Method: http.MethodPost, Path: "/v1/announce/{lease}/drain", Serve: a.drainLease,
+			Role: access.RoleAnnounce, Scope: operation.AllKeys, WithoutLeader: true,
+			Summary: "Drain the instance, before its process ends",
+			Text: "Answers once every live gateway has confirmed that it sends the instance no more requests, or when the timeout is over; the status is 200 " +
 				"in both cases. The instance remains in the state draining until its connection ends. Repeating the request waits again.",
-			params:  []param{drainTimeout},
-			answers: []answer{{status: 200, text: "the confirmations of the gateways", document: announcing.Handshake{}}, badRequest, noSuchLease},
+			Params:    []operation.Param{drainTimeout},
+			Responses: []operation.Response{{Status: 200, Text: "the confirmations of the gateways", Document: announcing.Handshake{}}, operation.BadRequest, noSuchLease},
 		},
 		{
-			name: "withdrawLease", method: http.MethodDelete, path: "/v1/announce/{lease}", serve: a.withdraw,
-			role: access.RoleAnnounce, scope: allKeys, withoutLeader: true,
-			summary: "Withdraw the instance immediately",
-			text:    "Requests that it is still handling may fail. Drain it first to avoid that.",
-			answers: []answer{{status: 204, text: "it is withdrawn"}, noSuchLease},
+			Name: "withdrawLease", Method: http.MethodDelete, Path: "/v1/announce/{lease}", Serve: a.withdraw,
+			Role: access.RoleAnnounce, Scope: operation.AllKeys, WithoutLeader: true,
+			Summary:   "Withdraw the instance immediately",
+			Text:      "Requests that it is still handling may fail. Drain it first to avoid that.",
+			Responses: []operation.Response{{Status: 204, Text: "it is withdrawn"}, noSuchLease},
 		},
 	}
 }
 
-func announceFailure(err error) *failure {
+func announceFailure(err error) *operation.Failure {
 	var (
 		denied   *announcing.DeniedError
 		many     *announcing.TooManyError
@@ -99,38 +100,38 @@ func announceFailure(err error) *failure {
 	)
 	switch {
 	case errors.As(err, &denied):
-		return codeDenied.errorf("%v", denied)
+		return operation.CodeDenied.Errorf("%v", denied)
 	case errors.As(err, &many):
-		return codeTooMany.errorf("%v", many)
+		return operation.CodeTooMany.Errorf("%v", many)
 	case errors.As(err, &missing):
-		return codeNotFound.errorf("%v", missing)
+		return operation.CodeNotFound.Errorf("%v", missing)
 	case errors.As(err, &refused):
-		return codeRefused.errorf("%v", refused)
+		return operation.CodeRefused.Errorf("%v", refused)
 	case errors.As(err, &stopping):
-		return codeNotReady.errorf("%v", stopping)
+		return operation.CodeNotReady.Errorf("%v", stopping)
 	case errors.As(err, &invalid):
-		return codeBadRequest.errorf("%v", invalid)
+		return operation.CodeBadRequest.Errorf("%v", invalid)
 	}
 	return nil
 }
 
-func (a *API) leases(c *call) (*announcing.Leases, error) {
+func (a *API) leases(c *operation.Call) (*announcing.Leases, error) {
 	switch {
 	case a.Leases == nil:
-		return nil, codeRefused.errorf("this node does not accept announcements")
-	case c.listener == Peers:
-		return nil, codeRefused.errorf("a lease exists only on the node where the instance was announced, so requests for it can't be forwarded")
+		return nil, operation.CodeRefused.Errorf("this node does not accept announcements")
+	case c.Listener == Peers:
+		return nil, operation.CodeRefused.Errorf("a lease exists only on the node where the instance was announced, so requests for it can't be forwarded")
 	}
 	return a.Leases, nil
 }
 
 // announce holds a lease until the connection ends.
-func (a *API) announce(c *call) error {
+func (a *API) announce(c *operation.Call) error {
 	leases, err := a.leases(c)
 	if err != nil {
 		return err
 	}
-	data, err := c.read(announcing.MaxBody)
+	data, err := c.Read(announcing.MaxBody)
 	if err != nil {
 		return err
 	}
@@ -144,32 +145,32 @@ func (a *API) announce(c *call) error {
 	if err != nil {
 		return err
 	}
-	detectSilence(c.r)
-	if c.listener.onTCP() {
-		wanted.From = c.r.RemoteAddr
+	detectSilence(c.R)
+	if operation.OnTCP(c.Listener) {
+		wanted.From = c.R.RemoteAddr
 	}
-	wanted.Remote = c.listener == Remote
-	lease, accepted, err := leases.Announce(c.r.Context(), wanted, announcing.HashToken(bearer(c.r)))
+	wanted.Remote = c.Listener == Remote
+	lease, accepted, err := leases.Announce(c.R.Context(), wanted, announcing.HashToken(bearer(c.R)))
 	if err != nil {
 		return err
 	}
 	defer lease.Close()
-	c.w.Header().Set("Content-Type", typeLines)
-	c.w.Header().Set("Cache-Control", "no-store")
-	return c.tell(lease, accepted)
+	c.W.Header().Set("Content-Type", typeLines)
+	c.W.Header().Set("Cache-Control", "no-store")
+	return tell(c, lease, accepted)
 }
 
 // tell sends events until the last one, or until the client is gone, which is no error.
-func (c *call) tell(lease *announcing.Lease, event announcing.Event) error {
-	for ctx := c.r.Context(); ; {
+func tell(c *operation.Call, lease *announcing.Lease, event announcing.Event) error {
+	for ctx := c.R.Context(); ; {
 		var line bytes.Buffer
-		if err := encode(&line, event); err != nil {
+		if err := operation.Encode(&line, event); err != nil {
 			return err
 		}
-		if _, err := line.WriteTo(c.w); err != nil {
+		if _, err := line.WriteTo(c.W); err != nil {
 			return nil
 		}
-		if http.NewResponseController(c.w).Flush() != nil {
+		if http.NewResponseController(c.W).Flush() != nil {
 			return nil
 		}
 		if _, last := event.(announcing.Ended); last {
@@ -203,7 +204,7 @@ const (
 // detectSilence makes the kernel detect within seconds that the other end of a TCP connection is gone. For a
 // unix socket, the kernel always detects it immediately.
 func detectSilence(r *http.Request) {
-	conn, ok := r.Context().Value(connKey{}).(*net.TCPConn)
+	conn, ok := r.Context().Value(operation.ConnKey{}).(*net.TCPConn)
 	if !ok {
 		return
 	}
@@ -212,58 +213,58 @@ func detectSilence(r *http.Request) {
 	_ = boundUnsent(conn, probeUnsent)
 }
 
-func (a *API) lease(c *call) error {
+func (a *API) lease(c *operation.Call) error {
 	lease, err := a.leaseOf(c)
 	if err == nil {
-		c.answer(http.StatusOK, lease.State())
+		c.Answer(http.StatusOK, lease.State())
 	}
 	return err
 }
 
-func (a *API) leaseOf(c *call) (*announcing.Lease, error) {
+func (a *API) leaseOf(c *operation.Call) (*announcing.Lease, error) {
 	leases, err := a.leases(c)
 	if err != nil {
 		return nil, err
 	}
-	return leases.Lease(c.rest)
+	return leases.Lease(c.Rest)
 }
 
-func (a *API) beat(c *call) error {
+func (a *API) beat(c *operation.Call) error {
 	lease, err := a.leaseOf(c)
 	if err != nil {
 		return err
 	}
 	var beat announcing.Heartbeat
-	if err := c.document(maxSmallBody, &beat); err != nil {
+	if err := c.Document(operation.MaxSmallBody, &beat); err != nil {
 		return err
 	}
 	status, err := lease.Beat(beat)
 	if err == nil {
-		c.answer(http.StatusOK, Beaten{status})
+		c.Answer(http.StatusOK, Beaten{status})
 	}
 	return err
 }
 
-func (a *API) drainLease(c *call) error {
+func (a *API) drainLease(c *operation.Call) error {
 	lease, err := a.leaseOf(c)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.r.Context(), cmp.Or(c.timeout, clientDrain))
+	ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, clientDrain))
 	defer cancel()
 	handshake, err := lease.Drain(ctx, announcing.ByClient, "its process is about to end")
 	if err == nil {
-		c.answer(http.StatusOK, handshake)
+		c.Answer(http.StatusOK, handshake)
 	}
 	return err
 }
 
-func (a *API) withdraw(c *call) error {
+func (a *API) withdraw(c *operation.Call) error {
 	lease, err := a.leaseOf(c)
 	if err != nil {
 		return err
 	}
 	lease.Withdraw()
-	c.w.WriteHeader(http.StatusNoContent)
+	c.W.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -146,10 +147,10 @@ type Options struct {
 // API serves operators' requests.
 type API struct {
 	Options
-	operations  []operation
+	operations  []operation.Operation
 	wrongTokens wrongTokens
 	document    func() []byte // the OpenAPI description, built when it is first requested
-	host        *host
+	host        *operation.Node
 
 	closing   chan struct{}
 	closeOnce sync.Once

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 )
 
 // checkBackends refuses a route, a cluster or an instance that forwards requests to the API of this node. Otherwise,
@@ -64,12 +65,12 @@ func isSocket(address spec.Address, listener string) bool {
 // checkAnnounced refuses an instance on a unix socket if its client may be on another host. Otherwise, every client with
 // a grant could publish the sockets of this host's services under a route of its own. It also refuses a socket or hosts
 // if a node can't read them.
-func (a *API) checkAnnounced(c *call, wanted *announcing.Announcement) error {
+func (a *API) checkAnnounced(c *operation.Call, wanted *announcing.Announcement) error {
 	key, address := string(wanted.Key), wanted.Instance.Address
 	switch _, ok := address.Socket(); {
 	case wanted.Instance.ManagedBy != "":
 		return spec.Faults{setsManagedBy(key, wanted.Instance.ManagedBy)}
-	case ok && c.listener == Remote:
+	case ok && c.Listener == Remote:
 		return spec.Faults{{
 			Key: key, Field: "address", Value: string(address),
 			Problem: "a unix socket can't be announced on the API's address for other hosts: use the agent's own socket, or announce a port or a tunnel",

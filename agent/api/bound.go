@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/progress"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -16,14 +17,14 @@ import (
 const MaxBound = 10 * time.Minute
 
 // timeout returns the client's time limit for the request, or 0 if it set none.
-func (q query) timeout() (time.Duration, error) {
+func timeout(q operation.Query) (time.Duration, error) {
 	text, given := q["timeout"]
 	if !given {
 		return 0, nil
 	}
 	bound, err := time.ParseDuration(text)
 	if err != nil || bound <= 0 || bound > MaxBound {
-		return 0, codeBadRequest.errorf("timeout %q: not a duration above zero and up to %s, like 5s", text, MaxBound)
+		return 0, operation.CodeBadRequest.Errorf("timeout %q: not a duration above zero and up to %s, like 5s", text, MaxBound)
 	}
 	return bound, nil
 }
@@ -41,27 +42,27 @@ func transferTime(t kv.Txn) time.Duration {
 }
 
 // ask calls a function with the request's time limit and author, and responds with the document that it returns.
-func (a *API) ask(c *call, ask func(context.Context) (any, error)) error {
+func (a *API) ask(c *operation.Call, ask func(context.Context) (any, error)) error {
 	return a.within(c, func(ctx context.Context) error {
 		document, err := ask(ctx)
 		if err == nil {
-			c.answer(http.StatusOK, document)
+			c.Answer(http.StatusOK, document)
 		}
 		return err
 	})
 }
 
 // within calls a function with the request's time limit, its author and the node that received it.
-func (a *API) within(c *call, ask func(context.Context) error) error {
-	bound := cmp.Or(c.timeout, a.Bound)
-	ctx, cancel := context.WithTimeout(context.WithValue(c.r.Context(), authorKey{}, c.by()), bound)
+func (a *API) within(c *operation.Call, ask func(context.Context) error) error {
+	bound := cmp.Or(c.Timeout, a.Bound)
+	ctx, cancel := context.WithTimeout(context.WithValue(c.R.Context(), operation.AuthorKey{}, c.By()), bound)
 	defer cancel()
 	err := ask(ctx)
 	switch {
 	case failureOf(err) != nil || !errors.Is(err, context.DeadlineExceeded):
 		return err
-	case c.reads():
-		return codeTimeout.errorf("no answer within %s", bound)
+	case c.Reads():
+		return operation.CodeTimeout.Errorf("no answer within %s", bound)
 	}
-	return codeUnknownOutcome.errorf("no answer within %s", bound)
+	return operation.CodeUnknownOutcome.Errorf("no answer within %s", bound)
 }

@@ -5,6 +5,7 @@ import (
 	"runtime"
 
 	"grapevine/internal/base/revision"
+	"grapevine/internal/operation"
 )
 
 // BuildInfo describes how the agent's binary was built.
@@ -17,9 +18,9 @@ type BuildInfo struct {
 	Level    int    `json:"level" doc:"its feature level, see docs/operations/upgrading.md"`
 }
 
-func (a *API) buildInfo(c *call) error {
+func (a *API) buildInfo(c *operation.Call) error {
 	source := revision.Read()
-	c.answer(http.StatusOK, BuildInfo{
+	c.Answer(http.StatusOK, BuildInfo{
 		Version: a.Node().Version, Commit: source.Commit, Modified: source.Modified,
 		Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Level: a.Level,
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
+	"grapevine/internal/operation"
 )
 
 // CertificateList is the response to GET /v1/certificates.
@@ -74,10 +75,10 @@ func readCertificate(block *pem.Block) (Certificate, error) {
 	}, nil
 }
 
-func (a *API) certificates(c *call) error {
+func (a *API) certificates(c *operation.Call) error {
 	certificates, err := a.Cluster.Certificates()
 	if err == nil {
-		c.answer(http.StatusOK, CertificateList{Certificates: append([]Certificate{}, certificates...)})
+		c.Answer(http.StatusOK, CertificateList{Certificates: append([]Certificate{}, certificates...)})
 	}
 	return err
 }

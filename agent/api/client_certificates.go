@@ -3,6 +3,8 @@ package api
 import (
 	"net/http"
 	"time"
+
+	"grapevine/internal/operation"
 )
 
 // ClientCertificateList is the response to GET /v1/certs.
@@ -23,7 +25,7 @@ type ClientCertificate struct {
 	Fingerprint string    `json:"fingerprint" doc:"its SHA-256, in hexadecimal digits"`
 }
 
-func (a *API) clientCertificates(c *call) error {
+func (a *API) clientCertificates(c *operation.Call) error {
 	list := []ClientCertificate{}
 	for _, s := range a.Gateway.Certificates().List() {
 		list = append(list, ClientCertificate{
@@ -31,6 +33,6 @@ func (a *API) clientCertificates(c *call) error {
 			Issuer: s.Issuer, NotBefore: s.NotBefore, NotAfter: s.NotAfter, Fingerprint: s.Fingerprint,
 		})
 	}
-	c.answer(http.StatusOK, ClientCertificateList{Certificates: list})
+	c.Answer(http.StatusOK, ClientCertificateList{Certificates: list})
 	return nil
 }

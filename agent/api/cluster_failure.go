@@ -5,30 +5,31 @@ import (
 	"net"
 	"net/http"
 
+	"grapevine/internal/operation"
 	"grapevine/kv/consensus"
 )
 
-func clusterFailure(err error) *failure {
+func clusterFailure(err error) *operation.Failure {
 	var upgrade *UpgradeError
 	switch {
 	case errors.As(err, new(*UnknownOutcomeError)):
-		return codeUnknownOutcome.errorf("%v", err)
+		return operation.CodeUnknownOutcome.Errorf("%v", err)
 	case errors.As(err, new(*NoQuorumError)):
-		return codeNoQuorum.errorf("%v", err)
+		return operation.CodeNoQuorum.Errorf("%v", err)
 	case errors.As(err, new(*NotFoundError)):
-		return codeNotFound.errorf("%v", err)
+		return operation.CodeNotFound.Errorf("%v", err)
 	case errors.As(err, new(*ReadOnlyError)):
-		return codeDenied.errorf("%v", err)
+		return operation.CodeDenied.Errorf("%v", err)
 	case errors.As(err, new(*NotReadyError)):
-		return codeNotReady.errorf("%v", err)
+		return operation.CodeNotReady.Errorf("%v", err)
 	case errors.As(err, new(*RefusedError)), errors.As(err, new(*consensus.RefusedError)):
-		return codeRefused.errorf("%v", err)
+		return operation.CodeRefused.Errorf("%v", err)
 	case errors.As(err, new(*UnreachableError)):
-		return codeUnreachable.errorf("%v", err)
+		return operation.CodeUnreachable.Errorf("%v", err)
 	case errors.As(err, &upgrade):
-		return invalidValues(codeNeedsUpgrade, upgrade.Faults)
+		return operation.InvalidValues(operation.CodeNeedsUpgrade, upgrade.Faults)
 	case errors.As(err, new(*StoreFullError)):
-		return codeStoreFull.errorf("%v", err)
+		return operation.CodeStoreFull.Errorf("%v", err)
 	}
 	return nil
 }
@@ -41,15 +42,15 @@ func RefuseAsked(w http.ResponseWriter, r *http.Request, err error) {
 	switch {
 	case f != nil:
 	case errors.As(err, &connection) && connection.Op == "dial": // nothing was sent
-		f = codeUnreachable.errorf("the other node can't be reached: %v", err)
+		f = operation.CodeUnreachable.Errorf("the other node can't be reached: %v", err)
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
-		f = codeUnreachable.errorf("the other node did not answer: %v", err)
+		f = operation.CodeUnreachable.Errorf("the other node did not answer: %v", err)
 	default:
-		f = codeUnknownOutcome.errorf("the other node did not answer: %v", err)
+		f = operation.CodeUnknownOutcome.Errorf("the other node did not answer: %v", err)
 	}
-	p := f.problem()
-	p.describe(w.Header())
+	p := f.Problem()
+	operation.SetProblemHeaders(p, w.Header())
 	w.WriteHeader(p.Status)
 	// An error means that the connection is broken, so it can't be reported.
-	_ = encode(w, p)
+	_ = operation.Encode(w, p)
 }

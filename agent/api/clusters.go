@@ -5,6 +5,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/gateway"
+	"grapevine/internal/operation"
 )
 
 // ClusterList is the response to GET /v1/clusters.
@@ -25,69 +26,69 @@ type BreakerState struct {
 	Before  string `json:"before" doc:"the previous state: closed, open or half-open; the new state is closed"`
 }
 
-func clusterOperations(a *API) []operation {
-	noSuchCluster := answer{status: 404, text: "not_found: the live table has no such cluster, or it has no breaker", document: Problem{}}
-	return []operation{
+func clusterOperations(a *API) []operation.Operation {
+	noSuchCluster := operation.Response{Status: 404, Text: "not_found: the live table has no such cluster, or it has no breaker", Document: Problem{}}
+	return []operation.Operation{
 		{
-			name: "listClusters", gateway: true, method: http.MethodGet, path: "/v1/clusters", serve: a.clusters,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The live clusters",
-			text:    "Lists each cluster with its circuit breaker and the health and load of its destinations, as the answering node sees them.",
-			answers: []answer{{status: 200, text: "the clusters", document: ClusterList{}}},
+			Name: "listClusters", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/clusters", Serve: a.clusters,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The live clusters",
+			Text:      "Lists each cluster with its circuit breaker and the health and load of its destinations, as the answering node sees them.",
+			Responses: []operation.Response{{Status: 200, Text: "the clusters", Document: ClusterList{}}},
 		},
 		{
-			name: "getCluster", gateway: true, method: http.MethodGet, path: "/v1/clusters/{cluster}", serve: a.cluster,
-			role: access.RoleRead, scope: allKeys,
-			summary: "One live cluster",
-			answers: []answer{{status: 200, text: "the cluster", document: gateway.LiveCluster{}}, noSuchCluster},
+			Name: "getCluster", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/clusters/{cluster}", Serve: a.cluster,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "One live cluster",
+			Responses: []operation.Response{{Status: 200, Text: "the cluster", Document: gateway.LiveCluster{}}, noSuchCluster},
 		},
 		{
-			name: "resetBreaker", gateway: true, method: http.MethodPost, path: "/v1/clusters/reset-breaker", serve: a.resetBreaker,
-			role: access.RoleWrite, scope: allKeys,
-			summary: "Close a cluster's circuit breaker",
-			text:    "This closes it immediately on the node that answers, and clears its counts. It opens again if the cluster keeps failing.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: BreakerReset{}, limit: maxSmallBody},
-			answers: []answer{{status: 200, text: "the circuit breaker is closed", document: BreakerState{}}, badRequest, noSuchCluster},
+			Name: "resetBreaker", NeedsGateway: true, Method: http.MethodPost, Path: "/v1/clusters/reset-breaker", Serve: a.resetBreaker,
+			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Summary:   "Close a cluster's circuit breaker",
+			Text:      "This closes it immediately on the node that answers, and clears its counts. It opens again if the cluster keeps failing.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: BreakerReset{}, Limit: operation.MaxSmallBody},
+			Responses: []operation.Response{{Status: 200, Text: "the circuit breaker is closed", Document: BreakerState{}}, operation.BadRequest, noSuchCluster},
 		},
 	}
 }
 
-func (a *API) clusters(c *call) error {
+func (a *API) clusters(c *operation.Call) error {
 	table := a.Gateway.Table()
-	c.answer(http.StatusOK, ClusterList{Rev: table.Rev().String(), Clusters: table.Clusters()})
+	c.Answer(http.StatusOK, ClusterList{Rev: table.Rev().String(), Clusters: table.Clusters()})
 	return nil
 }
 
-func (a *API) cluster(c *call) error {
-	status, found := a.Gateway.Table().Cluster(c.rest)
+func (a *API) cluster(c *operation.Call) error {
+	status, found := a.Gateway.Table().Cluster(c.Rest)
 	if !found {
-		return noCluster(c.rest)
+		return noCluster(c.Rest)
 	}
-	c.answer(http.StatusOK, status)
+	c.Answer(http.StatusOK, status)
 	return nil
 }
 
 func noCluster(id string) error {
-	return codeNotFound.errorf("cluster %q: the live table has no such cluster; GET /v1/clusters lists them", id)
+	return operation.CodeNotFound.Errorf("cluster %q: the live table has no such cluster; GET /v1/clusters lists them", id)
 }
 
-func (a *API) resetBreaker(c *call) error {
+func (a *API) resetBreaker(c *operation.Call) error {
 	var doc BreakerReset
-	if err := c.document(maxSmallBody, &doc); err != nil {
+	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
 		return err
 	}
 	if doc.Cluster == "" {
-		return codeBadRequest.errorf("cluster: is missing")
+		return operation.CodeBadRequest.Errorf("cluster: is missing")
 	}
 	before, found := a.Gateway.Table().ResetBreaker(doc.Cluster)
 	switch {
 	case !found:
 		return noCluster(doc.Cluster)
 	case before == "":
-		return codeNotFound.errorf("cluster %q: has no circuit breaker; resilience.circuitBreaker gives it one", doc.Cluster)
+		return operation.CodeNotFound.Errorf("cluster %q: has no circuit breaker; resilience.circuitBreaker gives it one", doc.Cluster)
 	}
-	a.Logger.Info("circuit breaker was reset by an operator", "cluster", doc.Cluster, "before", before, "by", c.author())
-	c.answer(http.StatusOK, BreakerState{Node: a.Node().Name, Cluster: doc.Cluster, Before: before})
+	a.Logger.Info("circuit breaker was reset by an operator", "cluster", doc.Cluster, "before", before, "by", c.Author())
+	c.Answer(http.StatusOK, BreakerState{Node: a.Node().Name, Cluster: doc.Cluster, Before: before})
 	return nil
 }

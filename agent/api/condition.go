@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -47,7 +48,7 @@ func validatorsOf(h http.Header, name string, weak bool, epoch uint32) (*validat
 		rev, err := kv.ParseRev(strings.Trim(opaque, `"`), epoch)
 		switch {
 		case err != nil && !quoted:
-			return nil, codeBadRequest.errorf(`%s %s: want * or ETags, such as "1.1842"`, name, tag)
+			return nil, operation.CodeBadRequest.Errorf(`%s %s: want * or ETags, such as "1.1842"`, name, tag)
 		case err == nil && (weak || !isWeak):
 			v.revs = append(v.revs, rev)
 		}
@@ -110,9 +111,9 @@ func etag(rev kv.Rev) string { return `"` + rev.String() + `"` }
 func conflict(view kv.View, key kv.Key) error {
 	entry, ok := view.Get(key)
 	if !ok {
-		return codeConflict.errorf("key %q: does not exist, so the condition does not hold", key).about(string(key))
+		return operation.CodeConflict.Errorf("key %q: does not exist, so the condition does not hold", key).About(string(key))
 	}
-	f := codeConflict.errorf("key %q: is at revision %s, so the condition does not hold", key, entry.ModRev).about(string(key))
-	f.rev = entry.ModRev.String()
+	f := operation.CodeConflict.Errorf("key %q: is at revision %s, so the condition does not hold", key, entry.ModRev).About(string(key))
+	f.Rev = entry.ModRev.String()
 	return f
 }

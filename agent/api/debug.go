@@ -10,6 +10,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/agent/bundle"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -21,27 +22,27 @@ const (
 	bundlePeersTimeout = 2 * time.Second
 )
 
-func debugOperations(a *API) []operation {
-	return []operation{{
-		name: "debugBundle", method: http.MethodGet, path: "/v1/debug/bundle", serve: a.debugBundle,
-		role: access.RoleAdmin, scope: allKeys,
-		summary: "An archive for a bug report",
-		text: "The node's state, configuration, metrics and latest log lines, without secrets. A token needs the role admin. " +
+func debugOperations(a *API) []operation.Operation {
+	return []operation.Operation{{
+		Name: "debugBundle", Method: http.MethodGet, Path: "/v1/debug/bundle", Serve: a.debugBundle,
+		Role: access.RoleAdmin, Scope: operation.AllKeys,
+		Summary: "An archive for a bug report",
+		Text: "The node's state, configuration, metrics and latest log lines, without secrets. A token needs the role admin. " +
 			"Profiles are only included on the unix socket.",
-		params:  []param{{name: "cpu", text: "duration of a CPU profile, such as 30s; at most 5m; only on the unix socket"}},
-		answers: []answer{{status: 200, text: "a tar archive", media: typeGzip}, badRequest},
+		Params:    []operation.Param{{Name: "cpu", Text: "duration of a CPU profile, such as 30s; at most 5m; only on the unix socket"}},
+		Responses: []operation.Response{{Status: 200, Text: "a tar archive", Media: typeGzip}, operation.BadRequest},
 	}}
 }
 
-func (a *API) debugBundle(c *call) error {
-	cpu, err := time.ParseDuration(cmp.Or(c.query["cpu"], "0s"))
+func (a *API) debugBundle(c *operation.Call) error {
+	cpu, err := time.ParseDuration(cmp.Or(c.Query["cpu"], "0s"))
 	switch {
 	case err != nil || cpu < 0 || cpu > bundle.MaxProfile:
-		return codeBadRequest.errorf("cpu %q: must be a duration of at most %s, such as 30s", c.query["cpu"], bundle.MaxProfile)
-	case cpu > 0 && c.listener != Socket:
-		return codeBadRequest.errorf("cpu: %v", errNoProfiles)
+		return operation.CodeBadRequest.Errorf("cpu %q: must be a duration of at most %s, such as 30s", c.Query["cpu"], bundle.MaxProfile)
+	case cpu > 0 && c.Listener != Socket:
+		return operation.CodeBadRequest.Errorf("cpu: %v", errNoProfiles)
 	}
-	ctx, cancel := a.host.untilClosed(c.r.Context())
+	ctx, cancel := a.host.UntilClosed(c.R.Context())
 	defer cancel(nil)
 	b := a.newBundle()
 	a.bundleCluster(ctx, b)
@@ -49,14 +50,14 @@ func (a *API) debugBundle(c *call) error {
 	if a.Debug != nil {
 		a.Debug(b)
 	}
-	if c.listener == Socket {
+	if c.Listener == Socket {
 		b.AddProfiles(ctx, cpu)
 	} else {
 		b.Missing("profiles", errNoProfiles)
 	}
-	a.Logger.Info("audit: debug bundle created", "by", c.author())
-	c.w.Header().Set("Content-Type", typeGzip)
-	return b.Write(c.w)
+	a.Logger.Info("audit: debug bundle created", "by", c.Author())
+	c.W.Header().Set("Content-Type", typeGzip)
+	return b.Write(c.W)
 }
 
 var errNoProfiles = errors.New("profiles are only available on the node's own unix socket")
@@ -121,7 +122,7 @@ func (a *API) serveProfile(listener Door, w http.ResponseWriter, r *http.Request
 	if listener != Socket || r.Method != http.MethodGet || !strings.HasPrefix(r.URL.Path, bundle.ProfilePath) {
 		return false
 	}
-	ctx, cancel := a.host.untilClosed(r.Context())
+	ctx, cancel := a.host.UntilClosed(r.Context())
 	defer cancel(nil)
 	bundle.ServeProfile(w, r.WithContext(ctx))
 	return true

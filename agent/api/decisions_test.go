@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/agent/access"
+	"grapevine/internal/operation"
 )
 
 // testdata/decisions.txt is not generated, so that each change of who may do what is deliberate.
@@ -24,13 +25,13 @@ func TestDecisionsOfAllOperations(t *testing.T) {
 		}
 	}
 	for _, op := range allOperations() {
-		if op.role == "" || op.scope == 0 {
-			t.Errorf("%s lacks a role or a scope", op.name)
+		if op.Role == "" || op.Scope == 0 {
+			t.Errorf("%s lacks a role or a scope", op.Name)
 		}
-		if got := decisions(op); got != want[op.name] {
-			t.Errorf("got %s %s\nwant %q", op.name, got, want[op.name])
+		if got := decisions(op); got != want[op.Name] {
+			t.Errorf("got %s %s\nwant %q", op.Name, got, want[op.Name])
 		}
-		delete(want, op.name)
+		delete(want, op.Name)
 	}
 	if len(want) > 0 {
 		t.Errorf("these operations no longer exist: %v", want)
@@ -38,26 +39,26 @@ func TestDecisionsOfAllOperations(t *testing.T) {
 }
 
 func TestOperationWithoutDecisionIsRefused(t *testing.T) {
-	for _, op := range []operation{{role: access.RoleRead}, {scope: noKeys}} {
+	for _, op := range []operation.Operation{{Role: access.RoleRead}, {Scope: operation.NoKeys}} {
 		for _, token := range []*access.Token{nil, {Role: access.RoleAdmin}} {
-			if new(API).authorize(&call{token: token}, op) == nil {
-				t.Errorf("role %q, scope %d: allowed with token %v", op.role, op.scope, token)
+			if new(API).authorize(&operation.Call{Token: token}, op) == nil {
+				t.Errorf("role %q, scope %d: allowed with token %v", op.Role, op.Scope, token)
 			}
 		}
 	}
 }
 
 // decisions lists the clients that may use an operation.
-func decisions(op operation) string {
+func decisions(op operation.Operation) string {
 	var allowed []string
-	if new(API).authenticate(&call{listener: Remote, r: httptest.NewRequest(op.method, "/", nil)}, op) == nil {
+	if new(API).authenticate(&operation.Call{Listener: Remote, R: httptest.NewRequest(op.Method, "/", nil)}, op) == nil {
 		allowed = append(allowed, "anonymous")
 	}
 	for _, role := range []access.Role{access.RoleRead, access.RoleWrite, access.RoleAnnounce, access.RoleAdmin} {
 		allows := func(cutOff time.Duration, key, prefix string, prefixes ...string) bool {
 			a := &API{Options: Options{CutOff: func() time.Duration { return cutOff }}}
-			c := &call{r: httptest.NewRequest(op.method, "/", nil), rest: key, query: query{"prefix": prefix}}
-			c.token = &access.Token{Name: "t", Hash: "h", Role: role, Prefixes: prefixes}
+			c := &operation.Call{R: httptest.NewRequest(op.Method, "/", nil), Rest: key, Query: operation.Query{"prefix": prefix}}
+			c.Token = &access.Token{Name: "t", Hash: "h", Role: role, Prefixes: prefixes}
 			return a.authorize(c, op) == nil
 		}
 		var also strings.Builder

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/agent/events"
+	"grapevine/internal/operation"
 )
 
 // WebhookTest is the body of POST /v1/events/test.
@@ -21,60 +22,60 @@ type WebhookTestResult struct {
 	Error string `json:"error,omitempty" doc:"why it was not accepted; absent: the webhook has accepted it"`
 }
 
-func eventOperations(a *API) []operation {
-	return []operation{
+func eventOperations(a *API) []operation.Operation {
+	return []operation.Operation{
 		{
-			name: "listEvents", method: http.MethodGet, path: "/v1/events", serve: a.listEvents,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The events of the cluster",
-			text: "Lists when problems began and ended. This needs no quorum. To follow the events, repeat the request with the version of " +
+			Name: "listEvents", Method: http.MethodGet, Path: "/v1/events", Serve: a.listEvents,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary: "The events of the cluster",
+			Text: "Lists when problems began and ended. This needs no quorum. To follow the events, repeat the request with the version of " +
 				"the last response, and skip the ids that were in that response.",
-			params: []param{{name: "version", text: "wait until the list has another version; at the timeout, the response has the unchanged list"}, timeoutParam},
-			answers: []answer{
-				{status: 200, text: "the events", document: events.EventList{}},
-				{status: 502, text: "node_unreachable: this node does not store the events, and can't reach a node that does", document: Problem{}},
+			Params: []operation.Param{{Name: "version", Text: "wait until the list has another version; at the timeout, the response has the unchanged list"}, operation.TimeoutParam},
+			Responses: []operation.Response{
+				{Status: 200, Text: "the events", Document: events.EventList{}},
+				{Status: 502, Text: "node_unreachable: this node does not store the events, and can't reach a node that does", Document: Problem{}},
 			},
 		},
 		{
-			name: "testWebhook", gateway: true, method: http.MethodPost, path: "/v1/events/test", serve: a.testWebhook,
-			role: access.RoleWrite, scope: allKeys,
-			summary: "Send a test event to a webhook",
-			text:    "The node that answers makes one attempt. The event has the kind test, and is not recorded.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: WebhookTest{}, limit: maxSmallBody},
-			answers: []answer{
-				{status: 200, text: "the result of the attempt", document: WebhookTestResult{}},
-				badRequest,
-				{status: 404, text: "not_found: there is no such webhook", document: Problem{}},
+			Name: "testWebhook", NeedsGateway: true, Method: http.MethodPost, Path: "/v1/events/test", Serve: a.testWebhook,
+			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Summary: "Send a test event to a webhook",
+			Text:    "The node that answers makes one attempt. The event has the kind test, and is not recorded.",
+			Params:  []operation.Param{operation.TimeoutParam},
+			Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: WebhookTest{}, Limit: operation.MaxSmallBody},
+			Responses: []operation.Response{
+				{Status: 200, Text: "the result of the attempt", Document: WebhookTestResult{}},
+				operation.BadRequest,
+				{Status: 404, Text: "not_found: there is no such webhook", Document: Problem{}},
 			},
 		},
 	}
 }
 
-func (a *API) listEvents(c *call) error {
+func (a *API) listEvents(c *operation.Call) error {
 	if a.Events == nil {
-		return codeUnreachable.errorf("%v", events.ErrUnavailable)
+		return operation.CodeUnreachable.Errorf("%v", events.ErrUnavailable)
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
-		ctx, cancel := a.host.untilClosed(ctx)
+		ctx, cancel := a.host.UntilClosed(ctx)
 		defer cancel(nil)
-		list, err := a.Events.List(ctx, c.query["version"])
+		list, err := a.Events.List(ctx, c.Query["version"])
 		if err != nil {
-			return nil, codeUnreachable.errorf("%v", err)
+			return nil, operation.CodeUnreachable.Errorf("%v", err)
 		}
 		return list, nil
 	})
 }
 
-func (a *API) testWebhook(c *call) error {
+func (a *API) testWebhook(c *operation.Call) error {
 	var doc WebhookTest
-	if err := c.document(maxSmallBody, &doc); err != nil {
+	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
 		return err
 	}
-	notFound := codeNotFound.errorf("webhook %.80q: %v", doc.Webhook, events.ErrNoWebhook)
+	notFound := operation.CodeNotFound.Errorf("webhook %.80q: %v", doc.Webhook, events.ErrNoWebhook)
 	switch {
 	case doc.Webhook == "":
-		return codeBadRequest.errorf("webhook: is missing")
+		return operation.CodeBadRequest.Errorf("webhook: is missing")
 	case a.Events == nil:
 		return notFound
 	}

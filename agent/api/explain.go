@@ -8,6 +8,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 )
 
 // Lint is the response to GET /v1/routes/lint.
@@ -17,42 +18,42 @@ type Lint struct {
 }
 
 // lint returns notices about valid but probably unintended configuration in the live table.
-func (a *API) lint(c *call) error {
+func (a *API) lint(c *operation.Call) error {
 	table := a.Gateway.Table()
-	c.answer(http.StatusOK, Lint{Rev: table.Rev().String(), Notices: join(table.Lint(), a.ReachedListeners())})
+	c.Answer(http.StatusOK, Lint{Rev: table.Rev().String(), Notices: operation.JoinFaults(table.Lint(), a.ReachedListeners())})
 	return nil
 }
 
-func (a *API) explain(c *call) error {
+func (a *API) explain(c *operation.Call) error {
 	q, err := explainRequest(c)
 	if err != nil {
 		return err
 	}
 	explanation, err := a.Gateway.Table().Explain(q)
 	if err != nil {
-		return codeBadRequest.errorf("%v", err)
+		return operation.CodeBadRequest.Errorf("%v", err)
 	}
-	if v := c.hiddenVariables(); v != nil && explanation.Forward != nil {
-		v.hideInRequest(explanation.Forward)
+	if v := c.HiddenVariables(); v != nil && explanation.Forward != nil {
+		v.HideInRequest(explanation.Forward)
 	}
-	c.answer(http.StatusOK, explanation)
+	c.Answer(http.StatusOK, explanation)
 	return nil
 }
 
-func explainRequest(c *call) (gateway.Question, error) {
-	q := gateway.Question{URL: c.query["url"], Listener: c.query["listener"]}
+func explainRequest(c *operation.Call) (gateway.Question, error) {
+	q := gateway.Question{URL: c.Query["url"], Listener: c.Query["listener"]}
 	var err error
-	if method, given := c.query["method"]; given {
+	if method, given := c.Query["method"]; given {
 		if q.Method, err = parseMethod(method); err != nil {
 			return q, err
 		}
 	}
-	if client, given := c.query["client"]; given {
+	if client, given := c.Query["client"]; given {
 		if q.Client, err = parseClient(client); err != nil {
 			return q, err
 		}
 	}
-	for _, line := range c.r.URL.Query()["header"] {
+	for _, line := range c.R.URL.Query()["header"] {
 		field, err := parseField(line)
 		if err != nil {
 			return q, err
@@ -66,9 +67,9 @@ func parseMethod(s string) (string, error) {
 	var method spec.Method
 	switch err := method.UnmarshalText([]byte(s)); {
 	case s == "*": // in a route it means all methods
-		return "", codeBadRequest.errorf(`method "*": is not a request method`)
+		return "", operation.CodeBadRequest.Errorf(`method "*": is not a request method`)
 	case err != nil:
-		return "", codeBadRequest.errorf("method %q: %v", s, err)
+		return "", operation.CodeBadRequest.Errorf("method %q: %v", s, err)
 	}
 	return string(method), nil
 }
@@ -77,7 +78,7 @@ func parseMethod(s string) (string, error) {
 func parseClient(s string) (netip.Addr, error) {
 	client, err := netip.ParseAddr(s)
 	if err != nil {
-		return client, codeBadRequest.errorf("client %q: is not an IP address", s)
+		return client, operation.CodeBadRequest.Errorf("client %q: is not an IP address", s)
 	}
 	return client.Unmap(), nil
 }
@@ -86,20 +87,20 @@ func parseClient(s string) (netip.Addr, error) {
 func parseField(line string) (exchange.Field, error) {
 	name, value, ok := strings.Cut(line, ":")
 	if !ok {
-		return exchange.Field{}, codeBadRequest.errorf(`header %q: is not of the form "Name: value"`, line)
+		return exchange.Field{}, operation.CodeBadRequest.Errorf(`header %q: is not of the form "Name: value"`, line)
 	}
 	var (
 		headerName  spec.HeaderName
 		headerValue spec.HeaderValue
 	)
 	if err := headerName.UnmarshalText([]byte(name)); err != nil {
-		return exchange.Field{}, codeBadRequest.errorf("header %q: name %q %v", line, name, err)
+		return exchange.Field{}, operation.CodeBadRequest.Errorf("header %q: name %q %v", line, name, err)
 	}
 	if err := headerValue.UnmarshalText([]byte(strings.Trim(value, " \t"))); err != nil {
-		return exchange.Field{}, codeBadRequest.errorf("header %q: the value %v", line, err)
+		return exchange.Field{}, operation.CodeBadRequest.Errorf("header %q: the value %v", line, err)
 	}
 	if strings.EqualFold(name, "Host") {
-		return exchange.Field{}, codeBadRequest.errorf("header %q: the host is part of the url", line)
+		return exchange.Field{}, operation.CodeBadRequest.Errorf("header %q: the host is part of the url", line)
 	}
 	return exchange.Field{Name: []byte(headerName), Value: []byte(headerValue)}, nil
 }

@@ -1,28 +1,58 @@
 package api
 
 import (
+	"net/url"
+
 	"grapevine/gateway"
+	"grapevine/internal/feature/purge/purgeservice"
+	"grapevine/internal/feature/revocation/revocationservice"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
-// This file lists the features that declare their own operations, and has the exported names of their documents.
+// This file connects the features that declare their own operations, and has the exported names of their documents.
+
+type (
+	// Purged is the response to POST /v1/cache/purge.
+	Purged = purgeservice.Purged
+
+	// Rollout is a running canary, or a change that waits for its confirmation.
+	Rollout = rolloutservice.Rollout
+	// RolloutStatus is the response to GET /v1/canary and GET /v1/unconfirmed.
+	RolloutStatus = rolloutservice.RolloutStatus
+	// RolloutEnded is the response to a promotion, an abort or a confirmation.
+	RolloutEnded = rolloutservice.RolloutEnded
+
+	// RevocationRequest is the body of POST /v1/revocations. It has one of Subject, SessionID and TokenID.
+	RevocationRequest = revocationservice.RevocationRequest
+	// Revocation describes sessions or tokens that have ended early.
+	Revocation = revocationservice.Revocation
+	// NewRevocation is the response to POST /v1/revocations.
+	NewRevocation = revocationservice.NewRevocation
+	// RevocationList is the response to GET /v1/revocations.
+	RevocationList = revocationservice.RevocationList
+)
+
+// CheckRollout returns the error that an agent would respond with for the parameters of a canary or an unconfirmed change.
+func CheckRollout(params url.Values) error { return rolloutservice.CheckRollout(params) }
 
 // newHost returns what the handlers of features may use of a.
-func newHost(a *API) *host {
-	return &host{
-		logger: a.Logger, name: func() string { return a.Node().Name }, now: a.Now, view: func() kv.View { return a.Store.View() }, table: a.table,
-		gateways: a.gateways, closing: a.closing, waitBound: a.WaitBound, clocksAhead: a.ClocksAhead, lowestLevel: a.LowestLevel, readable: a.Readable,
-		catchUp: func(c *call) error { return a.within(c, a.Cluster.Read) }, requestedView: a.view, timeToStore: a.timeToStore, propose: a.propose,
-		write: func(c *call, t kv.Txn) (writeResult, error) {
+func newHost(a *API) *operation.Node {
+	return &operation.Node{
+		Logger: a.Logger, Name: func() string { return a.Node().Name }, Now: a.Now, View: func() kv.View { return a.Store.View() }, Table: a.table,
+		Gateways: a.gateways, Closing: a.closing, WaitBound: a.WaitBound, ClocksAhead: a.ClocksAhead, LowestLevel: a.LowestLevel, Readable: a.Readable,
+		CatchUp: func(c *operation.Call) error { return a.within(c, a.Cluster.Read) }, RequestedView: a.view, TimeToStore: a.timeToStore, Propose: a.propose,
+		Write: func(c *operation.Call, t kv.Txn) (operation.WriteResult, error) {
 			w, err := a.write(c, t)
-			return w.writeResult, err
+			return w.WriteResult, err
 		},
-		await: func(c *call, rev kv.Rev, share Share) Applied {
-			w := keyWrite{writeResult: writeResult{result: kv.Result{Rev: rev}, applied: a.unapplied()}}
+		Await: func(c *operation.Call, rev kv.Rev, share Share) Applied {
+			w := keyWrite{WriteResult: operation.WriteResult{Result: kv.Result{Rev: rev}, Applied: a.unapplied()}}
 			if share != Nobody {
 				a.await(c, &w, share)
 			}
-			return w.applied
+			return w.Applied
 		},
 	}
 }
@@ -35,10 +65,10 @@ func (a *API) table() *gateway.Table {
 	return a.Gateway.Table()
 }
 
-func (a *API) gateways() (nodes []gatewayState) {
+func (a *API) gateways() (nodes []operation.GatewayState) {
 	for _, m := range byAddress(a.Cluster.Members()) {
 		if m.Status != StatusLeft && !m.NoGateway {
-			nodes = append(nodes, gatewayState{m.ID, m.Node, m.Status, m.Status == StatusAlive})
+			nodes = append(nodes, operation.GatewayState{m.ID, m.Node, m.Status, m.Status == StatusAlive})
 		}
 	}
 	return nodes

@@ -6,11 +6,13 @@ import (
 	"io"
 	"net/http"
 	"strings"
+
+	"grapevine/internal/operation"
 )
 
 // remoteNode returns a handler that forwards the request if it names another node, and nil otherwise.
-func (a *API) remoteNode(c *call) (http.Handler, error) {
-	node, given := c.query["node"]
+func (a *API) remoteNode(c *operation.Call) (http.Handler, error) {
+	node, given := c.Query["node"]
 	if !given {
 		return nil, nil
 	}
@@ -20,37 +22,37 @@ func (a *API) remoteNode(c *call) (http.Handler, error) {
 		return nil, err
 	case m.Self:
 		return nil, nil
-	case c.listener == Peers:
-		return nil, codeLoop.errorf("node %q: %s received the request from another node and does not forward it again", node, a.Node().Name)
+	case c.Listener == Peers:
+		return nil, operation.CodeLoop.Errorf("node %q: %s received the request from another node and does not forward it again", node, a.Node().Name)
 	}
 	return a.Cluster.Ask(m.ID)
 }
 
 // forward sends a request to another node. That node doesn't repeat the listener's checks, and trusts the author
 // that this node sends.
-func (a *API) forward(c *call, op operation, other http.Handler) error {
-	c.audited = true
-	if len(c.prefixes()) > 0 && op.scope == keysInBody {
-		return c.limited("this request (%s) must go to the other node itself, and not through this one with --node", op.purpose())
+func (a *API) forward(c *operation.Call, op operation.Operation, other http.Handler) error {
+	c.Audited = true
+	if len(c.Prefixes()) > 0 && op.Scope == operation.KeysInBody {
+		return c.Limited("this request (%s) must go to the other node itself, and not through this one with --node", op.Purpose())
 	}
-	ctx := c.r.Context()
-	if op.endless {
-		closing, cancel := a.host.untilClosed(ctx)
+	ctx := c.R.Context()
+	if op.Endless {
+		closing, cancel := a.host.UntilClosed(ctx)
 		defer cancel(nil)
 		ctx = closing
 	}
-	r := c.r.Clone(ctx)
+	r := c.R.Clone(ctx)
 	query := r.URL.Query()
 	query.Del("node")
 	r.URL.RawQuery = query.Encode()
 	r.Header.Del("Connection") // it could remove the following headers on the way
-	r.Header.Set(AuthorHeader, c.by())
-	r.Header.Set(RoleHeader, string(c.role()))
-	r.Header.Set(prefixesHeader, strings.Join(c.prefixes(), " "))
-	if op.body != nil {
+	r.Header.Set(AuthorHeader, c.By())
+	r.Header.Set(RoleHeader, string(c.Role()))
+	r.Header.Set(prefixesHeader, strings.Join(c.Prefixes(), " "))
+	if op.Body != nil {
 		// Read the whole body first, so that a slow client does not occupy the other node, and the limit is
 		// enforced.
-		data, err := c.read(op.body.limit)
+		data, err := c.Read(op.Body.Limit)
 		if err != nil {
 			return err
 		}
@@ -58,9 +60,9 @@ func (a *API) forward(c *call, op operation, other http.Handler) error {
 		r.TransferEncoding = nil
 	}
 	// The other node sets these headers, and its log contains the id.
-	c.w.Header().Del(correlationHeader)
-	c.w.Header().Del(sniffHeader)
-	other.ServeHTTP(c.w, r)
+	c.W.Header().Del(correlationHeader)
+	c.W.Header().Del(sniffHeader)
+	other.ServeHTTP(c.W, r)
 	return nil
 }
 

@@ -3,17 +3,18 @@ package api
 import (
 	"context"
 
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // awaitRequired waits until the store has the revision that the request requires.
-func (a *API) awaitRequired(c *call) error {
-	linearizable, text := c.query["consistency"] == "linearizable", c.query["atLeast"]
+func (a *API) awaitRequired(c *operation.Call) error {
+	linearizable, text := c.Query["consistency"] == "linearizable", c.Query["atLeast"]
 	var least kv.Rev
 	if text != "" {
 		var err error
 		if least, err = kv.ParseRev(text, a.epoch()); err != nil {
-			return codeBadRequest.errorf("atLeast: %v", err)
+			return operation.CodeBadRequest.Errorf("atLeast: %v", err)
 		}
 	}
 	return a.within(c, func(ctx context.Context) error {
@@ -37,13 +38,13 @@ func (a *API) awaitRevision(ctx context.Context, least kv.Rev) error {
 		select {
 		case <-changed:
 		case <-a.closing:
-			return codeNotReady.errorf("revision %s: this node is at %s and is stopping", least, now)
+			return operation.CodeNotReady.Errorf("revision %s: this node is at %s and is stopping", least, now)
 		case <-ctx.Done():
 			if ctx.Err() == context.Canceled { // the client left
 				return ctx.Err()
 			}
-			f := codeTimeout.errorf("revision %s: this node did not reach it in time; it is at %s", least, now)
-			f.rev = now.String()
+			f := operation.CodeTimeout.Errorf("revision %s: this node did not reach it in time; it is at %s", least, now)
+			f.Rev = now.String()
 			return f
 		}
 	}

@@ -6,28 +6,29 @@ import (
 	"grapevine/agent/access"
 	"grapevine/agent/restore"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
-func generatedOperations(a *API) []operation {
-	return []operation{{
-		name: "deleteGenerated", method: http.MethodDelete, path: "/v1/generated", serve: a.deleteGenerated,
-		role: access.RoleWrite, scope: allKeys,
-		summary: "Delete the keys that the Kubernetes controller has generated",
-		text:    "Deletes all keys that have the field managedBy. No live node may run with --kubernetes-controller. A dry run lists the keys.",
-		params:  append(writeParams(), param{name: "base", text: "write nothing if a key was changed after this revision"}),
-		answers: writeAnswers(Restored{}, overtaken, answer{status: 409, text: "refused: a live node runs the controller", document: Problem{}}),
+func generatedOperations(a *API) []operation.Operation {
+	return []operation.Operation{{
+		Name: "deleteGenerated", Method: http.MethodDelete, Path: "/v1/generated", Serve: a.deleteGenerated,
+		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Summary:   "Delete the keys that the Kubernetes controller has generated",
+		Text:      "Deletes all keys that have the field managedBy. No live node may run with --kubernetes-controller. A dry run lists the keys.",
+		Params:    append(operation.WriteParams(), operation.Param{Name: "base", Text: "write nothing if a key was changed after this revision"}),
+		Responses: operation.WriteResponses(Restored{}, overtaken, operation.Response{Status: 409, Text: "refused: a live node runs the controller", Document: Problem{}}),
 	}}
 }
 
-func (a *API) deleteGenerated(c *call) error {
+func (a *API) deleteGenerated(c *operation.Call) error {
 	r, err := a.newRestoration(c)
 	if err != nil {
 		return err
 	}
 	for entry := range r.current.Under(spec.ControllerStates) {
 		if entry.Own != nil && !entry.Own.Orphaned {
-			return codeRefused.errorf("node %s runs the Kubernetes controller, which would write the keys again; restart all nodes without --kubernetes-controller first", entry.Own.Owner)
+			return operation.CodeRefused.Errorf("node %s runs the Kubernetes controller, which would write the keys again; restart all nodes without --kubernetes-controller first", entry.Own.Owner)
 		}
 	}
 	for entry := range r.current.Under("gateway") {
@@ -35,14 +36,14 @@ func (a *API) deleteGenerated(c *call) error {
 			r.changes = append(r.changes, restore.Change{Key: entry.Key, Before: &entry})
 		}
 	}
-	c.deletesGenerated, r.txns = true, restore.Transactions(r.changes)
+	c.DeletesGenerated, r.txns = true, restore.Transactions(r.changes)
 	return r.execute("generated keys deleted")
 }
 
 // checkGenerated returns an error if either branch of a transaction changes a generated key, or makes a key look like one.
 // If the controller writes the key in the meantime, it repairs it afterwards.
-func (a *API) checkGenerated(c *call, t kv.Txn) error {
-	if c.deletesGenerated {
+func (a *API) checkGenerated(c *operation.Call, t kv.Txn) error {
+	if c.DeletesGenerated {
 		return nil
 	}
 	view := a.Store.View()
@@ -62,8 +63,8 @@ func changesGenerated(view kv.View, op kv.Op) error {
 		if owner == "" {
 			return nil
 		}
-		return codeRefused.errorf("key %q: is generated from %q; change or delete that resource in Kubernetes instead, "+
-			"or switch the controller off and run agent config delete --generated", entry.Key, owner).about(string(entry.Key))
+		return operation.CodeRefused.Errorf("key %q: is generated from %q; change or delete that resource in Kubernetes instead, "+
+			"or switch the controller off and run agent config delete --generated", entry.Key, owner).About(string(entry.Key))
 	}
 	if op.Kind == kv.OpDeleteRange {
 		for entry := range view.Under(op.Prefix) {

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+
+	"grapevine/internal/operation"
 )
 
 // guard rejects a request that a web page may have made the operator's browser send. A page of another site can
@@ -12,7 +14,7 @@ import (
 // always includes that site in Host, Origin and Sec-Fetch-Site.
 func guard(r *http.Request) error {
 	if !isLoopback(r.Host) {
-		return codeForbiddenHost.errorf("Host %q: this listener accepts only loopback addresses and localhost", r.Host)
+		return operation.CodeForbiddenHost.Errorf("Host %q: this listener accepts only loopback addresses and localhost", r.Host)
 	}
 	return guardOrigin(r, "http://")
 }
@@ -21,13 +23,13 @@ func guard(r *http.Request) error {
 func guardOrigin(r *http.Request, scheme string) error {
 	for _, origin := range r.Header.Values("Origin") {
 		if !strings.EqualFold(origin, scheme+r.Host) {
-			return codeForbiddenOrigin.errorf("Origin %q: requests from other sites are refused", origin)
+			return operation.CodeForbiddenOrigin.Errorf("Origin %q: requests from other sites are refused", origin)
 		}
 	}
 	for _, site := range r.Header.Values("Sec-Fetch-Site") {
 		// same-site is rejected too, because all ports of localhost are the same site.
 		if site != "same-origin" && site != "none" {
-			return codeForbiddenOrigin.errorf("Sec-Fetch-Site %q: requests from other sites are refused", site)
+			return operation.CodeForbiddenOrigin.Errorf("Sec-Fetch-Site %q: requests from other sites are refused", site)
 		}
 	}
 	return nil

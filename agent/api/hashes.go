@@ -7,12 +7,9 @@ import (
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
-
-// RoleHeader contains the role of the client's token or certificate in a forwarded request. It is only used for
-// requests from other nodes (Peers).
-const RoleHeader = "Grapevine-Role"
 
 // hashed are the prefixes of the cluster's own keys with hashes of tokens. For the gateway's keys, package spec knows them.
 var hashed = []string{"cluster/access", "cluster/tokens"}
@@ -20,21 +17,10 @@ var hashed = []string{"cluster/access", "cluster/tokens"}
 // hashSyntax matches a SHA-256 in hexadecimal digits.
 var hashSyntax = regexp.MustCompile(`"[0-9a-fA-F]{64}"`)
 
-// role returns the role of the client, or "" if it has full access without a token.
-func (c *call) role() access.Role {
-	switch {
-	case c.listener == Peers:
-		return access.Role(c.r.Header.Get(RoleHeader))
-	case c.token != nil:
-		return c.token.Role
-	}
-	return ""
-}
-
 // seesHashes reports whether the client may see the hashes in the value of a key. Only clients that may write the key
 // see them, because a weak password can be guessed from its hash.
-func (c *call) seesHashes(key kv.Key) bool {
-	switch c.role() {
+func seesHashes(c *operation.Call, key kv.Key) bool {
+	switch c.Role() {
 	case "", access.RoleAdmin:
 		return true
 	case access.RoleWrite:
@@ -44,13 +30,13 @@ func (c *call) seesHashes(key kv.Key) bool {
 }
 
 // visible returns an entry without the hashes that the client may not see.
-func (c *call) visible(e kv.Entry) kv.Entry {
+func visible(c *operation.Call, e kv.Entry) kv.Entry {
 	key := e.Key
 	if changed, _ := rollout.Owns(key); changed != "" { // the value of a canary, or of an undo
 		key = changed
 	}
 	switch {
-	case c.seesHashes(key):
+	case seesHashes(c, key):
 	case slices.ContainsFunc(hashed, func(prefix string) bool { return kv.Under(prefix, key) }):
 		e.Value = hashSyntax.ReplaceAll(e.Value, []byte(`"hidden"`))
 	default:

@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/agent/restore"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -52,55 +53,55 @@ const (
 	listedChanges    = 100 // for each revision
 )
 
-func historyOperations(a *API) []operation {
-	return []operation{
+func historyOperations(a *API) []operation.Operation {
+	return []operation.Operation{
 		{
-			name: "history", method: http.MethodGet, path: "/v1/history", serve: a.history,
-			role: access.RoleRead, scope: prefixInQuery,
-			summary: "Who changed which keys, when and why",
-			text:    "A node keeps the last 10,000 revisions, up to 64 MiB.",
-			params: []param{
-				prefixParam,
-				{name: "since", text: "only revisions after this one"},
-				{name: "before", text: "only revisions before this one"},
-				{name: "limit", text: "the maximum number of revisions; 100 by default, 0 for all"},
+			Name: "history", Method: http.MethodGet, Path: "/v1/history", Serve: a.history,
+			Role: access.RoleRead, Scope: operation.PrefixInQuery,
+			Summary: "Who changed which keys, when and why",
+			Text:    "A node keeps the last 10,000 revisions, up to 64 MiB.",
+			Params: []operation.Param{
+				operation.PrefixParam,
+				{Name: "since", Text: "only revisions after this one"},
+				{Name: "before", Text: "only revisions before this one"},
+				{Name: "limit", Text: "the maximum number of revisions; 100 by default, 0 for all"},
 			},
-			answers: []answer{{status: 200, text: "the revisions that changed a key under the prefix", document: History{}}, badRequest, compacted},
+			Responses: []operation.Response{{Status: 200, Text: "the revisions that changed a key under the prefix", Document: History{}}, operation.BadRequest, operation.Compacted},
 		},
 		{
-			name: "diff", method: http.MethodGet, path: "/v1/diff", serve: a.diff,
-			role: access.RoleRead, scope: prefixInQuery,
-			summary: "Compare two revisions",
-			text:    "Secrets are replaced by their ids.",
-			params: []param{
-				prefixParam,
-				{name: "from", text: "the first revision; by default the one before the second"},
-				{name: "to", text: "the second revision; the current one by default"},
+			Name: "diff", Method: http.MethodGet, Path: "/v1/diff", Serve: a.diff,
+			Role: access.RoleRead, Scope: operation.PrefixInQuery,
+			Summary: "Compare two revisions",
+			Text:    "Secrets are replaced by their ids.",
+			Params: []operation.Param{
+				operation.PrefixParam,
+				{Name: "from", Text: "the first revision; by default the one before the second"},
+				{Name: "to", Text: "the second revision; the current one by default"},
 			},
-			answers: []answer{{status: 200, text: "the differences", document: Diff{}}, badRequest, compacted},
+			Responses: []operation.Response{{Status: 200, Text: "the differences", Document: Diff{}}, operation.BadRequest, operation.Compacted},
 		},
 		{
-			name: "rollback", method: http.MethodPost, path: "/v1/rollback", serve: a.rollback,
-			role: access.RoleWrite, scope: prefixInQuery,
-			summary: "Write the values of an earlier revision again",
-			text:    "Writes one new revision, all or nothing. A dry run returns the same changes as a preview.",
-			params:  append(restoreParams(), param{name: "to", text: "the earlier revision", required: true}),
-			body:    &body{types: []string{typeJSON}, document: Nothing{}, limit: maxSmallBody},
-			answers: writeAnswers(Restored{}, tooOld, compacted, overtaken, tooLarge),
+			Name: "rollback", Method: http.MethodPost, Path: "/v1/rollback", Serve: a.rollback,
+			Role: access.RoleWrite, Scope: operation.PrefixInQuery,
+			Summary:   "Write the values of an earlier revision again",
+			Text:      "Writes one new revision, all or nothing. A dry run returns the same changes as a preview.",
+			Params:    append(restoreParams(), operation.Param{Name: "to", Text: "the earlier revision", Required: true}),
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Nothing{}, Limit: operation.MaxSmallBody},
+			Responses: operation.WriteResponses(Restored{}, operation.TooOld, operation.Compacted, overtaken, operation.TooLarge),
 		},
 	}
 }
 
-func (a *API) history(c *call) error {
-	prefix, prefixErr := c.prefix()
+func (a *API) history(c *operation.Call) error {
+	prefix, prefixErr := prefix(c)
 	since, sinceErr := a.revisionIn(c, "since", kv.Rev{})
 	before, beforeErr := a.revisionIn(c, "before", kv.Rev{})
 	if err := cmp.Or(prefixErr, sinceErr, beforeErr); err != nil {
 		return err
 	}
-	limit, err := strconv.Atoi(cmp.Or(c.query["limit"], strconv.Itoa(defaultRevisions)))
+	limit, err := strconv.Atoi(cmp.Or(c.Query["limit"], strconv.Itoa(defaultRevisions)))
 	if err != nil || limit < 0 {
-		return codeBadRequest.errorf("limit %.80q: must be a number of revisions, or 0 for all", c.query["limit"])
+		return operation.CodeBadRequest.Errorf("limit %.80q: must be a number of revisions, or 0 for all", c.Query["limit"])
 	}
 	commits, err := a.Store.History(prefix, since, 0)
 	if err != nil {
@@ -116,7 +117,7 @@ func (a *API) history(c *call) error {
 		}
 		h.Revisions = append(h.Revisions, revisionOf(commit, prefix))
 	}
-	c.answer(http.StatusOK, h)
+	c.Answer(http.StatusOK, h)
 	return nil
 }
 
@@ -167,8 +168,8 @@ func changeName(created, deleted bool) string {
 	return "update"
 }
 
-func (a *API) diff(c *call) error {
-	prefix, err := c.prefix()
+func (a *API) diff(c *operation.Call) error {
+	prefix, err := prefix(c)
 	if err != nil {
 		return err
 	}
@@ -181,17 +182,17 @@ func (a *API) diff(c *call) error {
 		return err
 	}
 	changes := restore.Diff(from.Under(prefix), to.Under(prefix))
-	c.answer(http.StatusOK, Diff{From: from.Rev().String(), To: to.Rev().String(), Changes: c.keyChanges(changes, true)})
+	c.Answer(http.StatusOK, Diff{From: from.Rev().String(), To: to.Rev().String(), Changes: keyChanges(c, changes, true)})
 	return nil
 }
 
 // keyChanges describes changes, without the secrets and hashes that the client may not see. The result is never nil.
-func (c *call) keyChanges(changes []restore.Change, withValues bool) []KeyChange {
+func keyChanges(c *operation.Call, changes []restore.Change, withValues bool) []KeyChange {
 	shown := func(e *kv.Entry) *Envelope {
 		if e == nil || !withValues {
 			return nil
 		}
-		return new(envelope(c.visible(*e)))
+		return new(envelope(visible(c, *e)))
 	}
 	described := make([]KeyChange, len(changes))
 	for i, change := range changes {
@@ -204,8 +205,8 @@ func (c *call) keyChanges(changes []restore.Change, withValues bool) []KeyChange
 }
 
 // prefix returns the parameter prefix. If it is a whole key, the result is its canonical form.
-func (c *call) prefix() (string, error) {
-	prefix := c.query["prefix"]
+func prefix(c *operation.Call) (string, error) {
+	prefix := c.Query["prefix"]
 	if key, err := readable(prefix); err == nil {
 		return string(key), nil
 	}
@@ -213,19 +214,19 @@ func (c *call) prefix() (string, error) {
 }
 
 // revisionIn returns the revision in a query parameter, or fallback if the parameter is absent.
-func (a *API) revisionIn(c *call, param string, fallback kv.Rev) (kv.Rev, error) {
-	if c.query[param] == "" {
+func (a *API) revisionIn(c *operation.Call, param string, fallback kv.Rev) (kv.Rev, error) {
+	if c.Query[param] == "" {
 		return fallback, nil
 	}
-	rev, err := kv.ParseRev(c.query[param], a.epoch())
+	rev, err := kv.ParseRev(c.Query[param], a.epoch())
 	if err != nil {
-		return rev, codeBadRequest.errorf("%s: %v", param, err)
+		return rev, operation.CodeBadRequest.Errorf("%s: %v", param, err)
 	}
 	return rev, nil
 }
 
 // viewIn returns the view at the revision that revisionIn returns.
-func (a *API) viewIn(c *call, param string, fallback kv.Rev) (kv.View, error) {
+func (a *API) viewIn(c *operation.Call, param string, fallback kv.Rev) (kv.View, error) {
 	rev, err := a.revisionIn(c, param, fallback)
 	if err != nil {
 		return kv.View{}, err

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -57,38 +58,38 @@ type Undrained struct {
 	Instance string `json:"instance" doc:"the instance, which gets requests again"`
 }
 
-func instanceOperations(a *API) []operation {
-	noSuchInstance := answer{status: 404, text: "not_found: no such instance is announced", document: Problem{}}
-	return []operation{
+func instanceOperations(a *API) []operation.Operation {
+	noSuchInstance := operation.Response{Status: 404, Text: "not_found: no such instance is announced", Document: Problem{}}
+	return []operation.Operation{
 		{
-			name: "listInstances", method: http.MethodGet, path: "/v1/instances", serve: a.instances,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The announced and discovered instances",
-			text:    "All instances that the node knows of, announced to it or to other nodes. A node without a gateway lists no discovered instances.",
-			params:  []param{{name: "route", text: "only those of this route"}},
-			answers: []answer{{status: 200, text: "the instances", document: InstanceList{}}, badRequest},
+			Name: "listInstances", Method: http.MethodGet, Path: "/v1/instances", Serve: a.instances,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The announced and discovered instances",
+			Text:      "All instances that the node knows of, announced to it or to other nodes. A node without a gateway lists no discovered instances.",
+			Params:    []operation.Param{{Name: "route", Text: "only those of this route"}},
+			Responses: []operation.Response{{Status: 200, Text: "the instances", Document: InstanceList{}}, operation.BadRequest},
 		},
 		{
-			name: "drainInstance", method: http.MethodPost, path: "/v1/instances/{route}/{instance}/drain", serve: a.drainInstance,
-			role: access.RoleWrite, scope: allKeys,
-			summary: "Drain an instance",
-			text: "Any node accepts the request and passes it to the node where the instance is announced. It answers once every live gateway has confirmed " +
+			Name: "drainInstance", Method: http.MethodPost, Path: "/v1/instances/{route}/{instance}/drain", Serve: a.drainInstance,
+			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Summary: "Drain an instance",
+			Text: "Any node accepts the request and passes it to the node where the instance is announced. It answers once every live gateway has confirmed " +
 				"that it sends the instance no more requests, or when the timeout is over; the status is 200 in both cases. The instance stays drained " +
 				"until this is undone or the instance is gone, even if the agent restarts.",
-			params:  []param{{name: "timeout", text: "how long to wait for the gateways; 30s by default, at most 10m"}},
-			answers: []answer{{status: 200, text: "the confirmations of the gateways", document: announcing.Handshake{}}, badRequest, noSuchInstance, unreachable},
+			Params:    []operation.Param{{Name: "timeout", Text: "how long to wait for the gateways; 30s by default, at most 10m"}},
+			Responses: []operation.Response{{Status: 200, Text: "the confirmations of the gateways", Document: announcing.Handshake{}}, operation.BadRequest, noSuchInstance, operation.Unreachable},
 		},
 		{
-			name: "undrainInstance", method: http.MethodDelete, path: "/v1/instances/{route}/{instance}/drain", serve: a.undrainInstance,
-			role: access.RoleWrite, scope: allKeys,
-			summary: "Send requests to a drained instance again",
-			params:  []param{timeoutParam},
-			answers: []answer{{status: 200, text: "the instance gets requests again", document: Undrained{}}, badRequest, noSuchInstance, refused, unreachable},
+			Name: "undrainInstance", Method: http.MethodDelete, Path: "/v1/instances/{route}/{instance}/drain", Serve: a.undrainInstance,
+			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Summary:   "Send requests to a drained instance again",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Responses: []operation.Response{{Status: 200, Text: "the instance gets requests again", Document: Undrained{}}, operation.BadRequest, noSuchInstance, operation.Refused, operation.Unreachable},
 		},
 	}
 }
 
-func (a *API) instances(c *call) error {
+func (a *API) instances(c *operation.Call) error {
 	served := map[kv.Key]gateway.InstanceStatus{}
 	why := "this node runs no gateway"
 	if a.Gateway != nil {
@@ -104,7 +105,7 @@ func (a *API) instances(c *call) error {
 	list := InstanceList{Instances: []Instance{}}
 	for entry := range a.Store.View().Under(instancePrefix) {
 		i := newInstance(entry, names)
-		if route := c.query["route"]; route != "" && !strings.EqualFold(route, i.Route) {
+		if route := c.Query["route"]; route != "" && !strings.EqualFold(route, i.Route) {
 			continue
 		}
 		if _, ok := spec.Address(i.Address).Tunnel(); ok && a.Tunnels != nil {
@@ -113,19 +114,19 @@ func (a *API) instances(c *call) error {
 		i.Use, i.Why = "no", why
 		if s, known := served[entry.Key]; known {
 			i.Serves, i.Use, i.Why = s.Serves, s.Use, s.Why
-			if i.EndpointCount = len(s.Endpoints); c.query["route"] != "" {
+			if i.EndpointCount = len(s.Endpoints); c.Query["route"] != "" {
 				i.Endpoints = s.Endpoints
 			}
 		}
 		list.Instances = append(list.Instances, i)
 	}
-	if discovered := a.discovered(c.query["route"], names); discovered != nil {
+	if discovered := a.discovered(c.Query["route"], names); discovered != nil {
 		list.Instances = append(list.Instances, discovered...)
 		slices.SortStableFunc(list.Instances, func(a, b Instance) int {
 			return cmp.Or(cmp.Compare(a.Route, b.Route), cmp.Compare(a.Instance, b.Instance))
 		})
 	}
-	c.answer(http.StatusOK, list)
+	c.Answer(http.StatusOK, list)
 	return nil
 }
 
@@ -164,7 +165,7 @@ func (a *API) checkNotDiscovered(cluster, instance string) error {
 		return nil
 	}
 	source, _, _ := strings.Cut(target, " ")
-	return codeBadRequest.errorf("instance %s/%s: only %s decides which instances of this cluster get requests; to drain one, %s", cluster, instance, target, howToDrain[source])
+	return operation.CodeBadRequest.Errorf("instance %s/%s: only %s decides which instances of this cluster get requests; to drain one, %s", cluster, instance, target, howToDrain[source])
 }
 
 func newInstance(entry kv.Entry, names map[string]string) Instance {
@@ -192,52 +193,52 @@ func newInstance(entry kv.Entry, names map[string]string) Instance {
 	return i
 }
 
-func (a *API) drainInstance(c *call) error {
+func (a *API) drainInstance(c *operation.Call) error {
 	return a.atOwner(c, func(key kv.Key) error {
-		ctx, cancel := context.WithTimeout(c.r.Context(), cmp.Or(c.timeout, operatorDrain))
+		ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, operatorDrain))
 		defer cancel()
-		handshake, err := a.Leases.Drain(ctx, key, "by "+cmp.Or(c.author(), "an operator"))
+		handshake, err := a.Leases.Drain(ctx, key, "by "+cmp.Or(c.Author(), "an operator"))
 		if err == nil {
-			c.answer(http.StatusOK, handshake)
+			c.Answer(http.StatusOK, handshake)
 		}
 		return err
 	})
 }
 
-func (a *API) undrainInstance(c *call) error {
+func (a *API) undrainInstance(c *operation.Call) error {
 	return a.atOwner(c, func(key kv.Key) error {
 		err := a.Leases.Undrain(key)
 		if err == nil {
-			c.answer(http.StatusOK, Undrained{Route: c.named[0], Instance: c.named[1]})
+			c.Answer(http.StatusOK, Undrained{Route: c.Named[0], Instance: c.Named[1]})
 		}
 		return err
 	})
 }
 
 // atOwner executes a request on the node that announces the instance: here, or by forwarding it.
-func (a *API) atOwner(c *call, here func(kv.Key) error) error {
-	if err := a.checkNotDiscovered(c.named[0], c.named[1]); err != nil {
+func (a *API) atOwner(c *operation.Call, here func(kv.Key) error) error {
+	if err := a.checkNotDiscovered(c.Named[0], c.Named[1]); err != nil {
 		return err
 	}
-	text, err := spec.CanonicalKey(instancePrefix + c.named[0] + "/" + c.named[1])
+	text, err := spec.CanonicalKey(instancePrefix + c.Named[0] + "/" + c.Named[1])
 	if err != nil {
-		return codeBadRequest.errorf("%v", err)
+		return operation.CodeBadRequest.Errorf("%v", err)
 	}
 	key := kv.Key(text)
 	entry, there := a.Store.View().Get(key)
 	if !there || entry.Own == nil {
-		return codeNotFound.errorf("instance %s/%s: is not announced; GET /v1/instances lists all instances", c.named[0], c.named[1]).about(text)
+		return operation.CodeNotFound.Errorf("instance %s/%s: is not announced; GET /v1/instances lists all instances", c.Named[0], c.Named[1]).About(text)
 	}
 	owner := string(entry.Own.Owner)
 	switch {
 	case owner == a.Node().ID && a.Leases != nil:
 		return here(key)
-	case c.listener == Peers:
-		return codeLoop.errorf("instance %s/%s: another node forwarded the request to node %q, which does not have the instance", c.named[0], c.named[1], a.Node().Name)
+	case c.Listener == Peers:
+		return operation.CodeLoop.Errorf("instance %s/%s: another node forwarded the request to node %q, which does not have the instance", c.Named[0], c.Named[1], a.Node().Name)
 	}
 	other, err := a.Cluster.Ask(owner)
 	if err != nil {
 		return &UnreachableError{Node: owner, Err: fmt.Errorf("the instance is announced there, but the node is not a member: %v", err)} // %v hides the type of err, which would determine the response's status
 	}
-	return a.forward(c, operation{}, other)
+	return a.forward(c, operation.Operation{}, other)
 }

@@ -5,6 +5,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -20,7 +21,7 @@ func readable(s string) (kv.Key, error) {
 	case spec.Ephemeral(s), spec.Managed(s): // only nodes write it, but everyone may read it
 		return kv.Key(s), nil
 	}
-	return "", codeBadKey.errorf("%v", err).about(s)
+	return "", operation.CodeBadKey.Errorf("%v", err).About(s)
 }
 
 // writable returns the canonical form of a key that an operator may write.
@@ -31,9 +32,9 @@ func writable(s string) (kv.Key, error) {
 		return "", err
 	case spec.Ephemeral(string(key)), spec.Managed(string(key)):
 		if _, err := spec.CanonicalKey(s); err != nil {
-			return "", codeBadKey.errorf("%v", err).about(s)
+			return "", operation.CodeBadKey.Errorf("%v", err).About(s)
 		}
-		return "", codeBadKey.errorf("key %q: is ephemeral and can't be written; announce the instance instead", s).about(s)
+		return "", operation.CodeBadKey.Errorf("key %q: is ephemeral and can't be written; announce the instance instead", s).About(s)
 	}
 	return key, checkOwner(s)
 }
@@ -44,7 +45,7 @@ const ownPrefix = "cluster"
 
 func checkOwner(s string) error {
 	if kv.Under(ownPrefix, kv.Key(strings.TrimSuffix(s, "/"))) {
-		return codeBadKey.errorf("key %q: is reserved for the nodes; use agent token, agent force-leave or agent keyring to change such keys", s).about(s)
+		return operation.CodeBadKey.Errorf("key %q: is reserved for the nodes; use agent token, agent force-leave or agent keyring to change such keys", s).About(s)
 	}
 	return nil
 }
@@ -55,16 +56,16 @@ func deletable(prefix string) error {
 		return err
 	}
 	if spec.Fetched(prefix + "/") {
-		return codeBadKey.errorf("%q: contains the public keys of providers; delete a provider in gateway/config/auth instead", prefix).about(prefix)
+		return operation.CodeBadKey.Errorf("%q: contains the public keys of providers; delete a provider in gateway/config/auth instead", prefix).About(prefix)
 	}
 	if prefix == spec.ControllerKey {
-		return codeBadKey.errorf("%q: belongs to the Kubernetes controller; agent config delete --generated deletes it", prefix).about(prefix)
+		return operation.CodeBadKey.Errorf("%q: belongs to the Kubernetes controller; agent config delete --generated deletes it", prefix).About(prefix)
 	}
 	if _, owned := rollout.Owns(kv.Key(prefix + "/")); owned && !kv.Under(ownPrefix, kv.Key(prefix)) {
-		return codeBadKey.errorf("%q: belongs to a canary or an unconfirmed change; end it with agent canary abort or agent config confirm", prefix).about(prefix)
+		return operation.CodeBadKey.Errorf("%q: belongs to a canary or an unconfirmed change; end it with agent canary abort or agent config confirm", prefix).About(prefix)
 	}
 	if spec.Managed(prefix + "/") {
-		return codeBadKey.errorf("%q: contains revocations, which can't be undone; they expire by themselves", prefix).about(prefix)
+		return operation.CodeBadKey.Errorf("%q: contains revocations, which can't be undone; they expire by themselves", prefix).About(prefix)
 	}
 	return checkOwner(prefix)
 }

@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+
+	"grapevine/internal/operation"
 )
 
 // Keyring is the response to GET /v1/keyring and POST /v1/keyring/rotate. It contains no keys.
@@ -25,18 +27,18 @@ type KeyringNode struct {
 // KeyringDone is the phase without a rotation in progress.
 const KeyringDone = "done"
 
-func (a *API) keyring(c *call) error {
+func (a *API) keyring(c *operation.Call) error {
 	return a.answerKeyring(c, a.Cluster.Keyring)
 }
 
-func (a *API) rotateKeys(c *call) error {
-	if err := c.optional(&Nothing{}); err != nil {
+func (a *API) rotateKeys(c *operation.Call) error {
+	if err := c.Optional(&Nothing{}); err != nil {
 		return err
 	}
 	return a.answerKeyring(c, a.Cluster.RotateKeys)
 }
 
-func (a *API) answerKeyring(c *call, ask func(context.Context) (Keyring, error)) error {
+func (a *API) answerKeyring(c *operation.Call, ask func(context.Context) (Keyring, error)) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		keyring, err := ask(ctx)
 		keyring.Keys, keyring.Nodes = append([]string{}, keyring.Keys...), append([]KeyringNode{}, keyring.Nodes...)

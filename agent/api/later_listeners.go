@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -99,15 +100,15 @@ func (s listenerSet) problemOf(address spec.Address) string {
 }
 
 // backendsOfNewListeners returns a notice for each backend, in any state, that leads to a listener which the write adds or moves.
-func (v writeReview) backendsOfNewListeners(c *call) (notices []spec.Fault) {
+func (v writeReview) backendsOfNewListeners(c *operation.Call) (notices []spec.Fault) {
 	set := listenerSet{names: map[string]string{}}
 	for _, key := range v.changed {
 		if entry, there := v.after.Get(key); there && kv.Under(plan.ListenerPrefix, key) {
 			set.addStored(key, entry.Value)
 		}
 	}
-	notices = slices.DeleteFunc(set.backendsIn(v.before, v.after), func(f spec.Fault) bool { return c.covers(f.Key) != nil })
-	return notices[:min(len(notices), maxFindings)]
+	notices = slices.DeleteFunc(set.backendsIn(v.before, v.after), func(f spec.Fault) bool { return c.Covers(f.Key) != nil })
+	return notices[:min(len(notices), operation.MaxFindings)]
 }
 
 // ReachedListeners returns a notice for each backend in the store that leads to a named listener of this node. A listener from

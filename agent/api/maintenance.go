@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -34,16 +35,16 @@ type MaintenanceChange struct {
 	Notices []spec.Fault    `json:"notices" doc:"remarks on the values, for example that one was converted"`
 }
 
-func maintenanceOperations(a *API) []operation {
+func maintenanceOperations(a *API) []operation.Operation {
 	const whole, one = "/v1/maintenance", "/v1/maintenance/{cluster}"
-	noSuchCluster := answer{status: 404, text: "not_found: there is no such cluster", document: Problem{}}
-	return []operation{
+	noSuchCluster := operation.Response{Status: 404, Text: "not_found: there is no such cluster", Document: Problem{}}
+	return []operation.Operation{
 		{
-			name: "listMaintenance", gateway: true, method: http.MethodGet, path: whole, serve: a.maintenance,
-			role: access.RoleRead, scope: allKeys,
-			summary: "What is under maintenance",
-			text:    "As the node that answers sees it, with the effects on that node.",
-			answers: []answer{{status: 200, text: "the maintenances", document: MaintenanceList{}}},
+			Name: "listMaintenance", NeedsGateway: true, Method: http.MethodGet, Path: whole, Serve: a.maintenance,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "What is under maintenance",
+			Text:      "As the node that answers sees it, with the effects on that node.",
+			Responses: []operation.Response{{Status: 200, Text: "the maintenances", Document: MaintenanceList{}}},
 		},
 		begins(a, "beginMaintenance", whole, "Put the whole gateway under maintenance"),
 		ends(a, "endMaintenance", whole, "End the maintenance of the whole gateway"),
@@ -52,76 +53,76 @@ func maintenanceOperations(a *API) []operation {
 	}
 }
 
-var localParam = param{name: "local", text: "1: change only the node that answers, without a write to the cluster; this works without a quorum", values: switchValues()}
+var localParam = operation.Param{Name: "local", Text: "1: change only the node that answers, without a write to the cluster; this works without a quorum", Values: operation.SwitchValues()}
 
-func begins(a *API, name, path, summary string, more ...answer) operation {
-	return operation{
-		name: name, gateway: true, method: http.MethodPut, path: path, serve: a.beginMaintenance, summary: summary,
-		role: access.RoleWrite, scope: allKeys,
-		text: "New requests get 503 with Retry-After. The body is a maintenance, and may be empty. The request does the same as writing the key, " +
+func begins(a *API, name, path, summary string, more ...operation.Response) operation.Operation {
+	return operation.Operation{
+		Name: name, NeedsGateway: true, Method: http.MethodPut, Path: path, Serve: a.beginMaintenance, Summary: summary,
+		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Text: "New requests get 503 with Retry-After. The body is a maintenance, and may be empty. The request does the same as writing the key, " +
 			"except that it accepts for and local, the cluster must exist, and until must not be in the past.",
-		params:  append(writeParams(), localParam, param{name: "for", text: "how long it lasts, such as 30m"}),
-		body:    &body{types: []string{typeJSON, typeYAML, typeShorthand}, limit: maxValueBody},
-		answers: writeAnswers(MaintenanceChange{}, append(more, tooLarge)...),
+		Params:    append(operation.WriteParams(), localParam, operation.Param{Name: "for", Text: "how long it lasts, such as 30m"}),
+		Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand}, Limit: operation.MaxValueBody},
+		Responses: operation.WriteResponses(MaintenanceChange{}, append(more, operation.TooLarge)...),
 	}
 }
 
-func ends(a *API, name, path, summary string) operation {
-	answers := writeAnswers(MaintenanceChange{}, answer{status: 404, text: "not_found: there is no such maintenance", document: Problem{}})
-	return operation{
-		name: name, gateway: true, method: http.MethodDelete, path: path, serve: a.endMaintenance, summary: summary,
-		role: access.RoleWrite, scope: allKeys,
-		text:    "Deletes the key. With local=1, ends only the maintenance that was set on the answering node.",
-		params:  append(writeParams(), localParam),
-		answers: slices.DeleteFunc(answers, func(a answer) bool { return a.status == http.StatusUnprocessableEntity }), // there is no value
+func ends(a *API, name, path, summary string) operation.Operation {
+	answers := operation.WriteResponses(MaintenanceChange{}, operation.Response{Status: 404, Text: "not_found: there is no such maintenance", Document: Problem{}})
+	return operation.Operation{
+		Name: name, NeedsGateway: true, Method: http.MethodDelete, Path: path, Serve: a.endMaintenance, Summary: summary,
+		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Text:      "Deletes the key. With local=1, ends only the maintenance that was set on the answering node.",
+		Params:    append(operation.WriteParams(), localParam),
+		Responses: slices.DeleteFunc(answers, func(a operation.Response) bool { return a.Status == http.StatusUnprocessableEntity }), // there is no value
 	}
 }
 
-func (a *API) maintenance(c *call) error {
+func (a *API) maintenance(c *operation.Call) error {
 	table := a.Gateway.Table()
-	c.answer(http.StatusOK, MaintenanceList{Rev: table.Rev().String(), Maintenance: table.Maintenance()})
+	c.Answer(http.StatusOK, MaintenanceList{Rev: table.Rev().String(), Maintenance: table.Maintenance()})
 	return nil
 }
 
 // maintainedKey returns the key for a request, and the cluster in it.
-func maintainedKey(c *call) (kv.Key, string, error) {
+func maintainedKey(c *operation.Call) (kv.Key, string, error) {
 	name := "gateway/maintenance"
-	if c.rest != "" {
-		name += "/" + c.rest
+	if c.Rest != "" {
+		name += "/" + c.Rest
 	}
 	key, err := writable(name)
-	if err != nil || c.rest == "" {
+	if err != nil || c.Rest == "" {
 		return key, "", err
 	}
 	return key, string(key[len("gateway/maintenance/"):]), nil
 }
 
-func (a *API) beginMaintenance(c *call) error {
+func (a *API) beginMaintenance(c *operation.Call) error {
 	key, cluster, err := maintainedKey(c)
 	if err != nil {
 		return err
 	}
 	if there, hint := a.Gateway.Table().FindCluster(cluster); cluster != "" && !there {
-		return codeNotFound.errorf("cluster %q: does not exist%s", cluster, hint).about(string(key))
+		return operation.CodeNotFound.Errorf("cluster %q: does not exist%s", cluster, hint).About(string(key))
 	}
 	value, notices, err := a.maintenanceOf(c, key)
 	if err != nil {
 		return err
 	}
 	done := MaintenanceChange{Cluster: cluster, Scope: gateway.ScopeAll, On: true, Value: value, Notices: notices}
-	if c.query.on("local") {
-		return a.changeLocal(c, done, func() error { return a.Gateway.BeginLocal(cluster, value, c.author()) })
+	if c.Query.On("local") {
+		return a.changeLocal(c, done, func() error { return a.Gateway.BeginLocal(cluster, value, c.Author()) })
 	}
 	return a.changeMaintenance(c, done, kv.Put(key, value))
 }
 
 // maintenanceOf returns the value to store, with the time at which it ends.
-func (a *API) maintenanceOf(c *call, key kv.Key) ([]byte, []spec.Fault, error) {
-	data, err := c.read(maxValueBody)
+func (a *API) maintenanceOf(c *operation.Call, key kv.Key) ([]byte, []spec.Fault, error) {
+	data, err := c.Read(operation.MaxValueBody)
 	if err != nil {
 		return nil, nil, err
 	}
-	form := c.form()
+	form := c.Form()
 	if len(bytes.TrimSpace(data)) == 0 {
 		data, form = []byte("on"), spec.FormShorthand
 	}
@@ -131,45 +132,45 @@ func (a *API) maintenanceOf(c *call, key kv.Key) ([]byte, []spec.Fault, error) {
 	}
 	m := *decoded.Value.(*spec.Maintenance)
 	if !m.Enabled {
-		return nil, nil, invalidValues(codeInvalid, spec.Faults{{Key: string(key), Field: "enabled", Value: "false", Problem: "must be true; to end a maintenance, use DELETE"}})
+		return nil, nil, operation.InvalidValues(operation.CodeInvalid, spec.Faults{{Key: string(key), Field: "enabled", Value: "false", Problem: "must be true; to end a maintenance, use DELETE"}})
 	}
 	now := a.Now()
-	if ends := c.query["for"] != "" || !m.Until.IsZero(); ends && !c.query.on("local") {
+	if ends := c.Query["for"] != "" || !m.Until.IsZero(); ends && !c.Query.On("local") {
 		if now, err = a.timeToStore(c); err != nil {
 			return nil, nil, err
 		}
 	}
-	if given := c.query["for"]; given != "" {
+	if given := c.Query["for"]; given != "" {
 		var span spec.Duration
 		switch err := span.UnmarshalText([]byte(given)); {
 		case err != nil:
-			return nil, nil, codeBadRequest.errorf("for %q: %v", given, err)
+			return nil, nil, operation.CodeBadRequest.Errorf("for %q: %v", given, err)
 		case time.Duration(span) < time.Second || time.Duration(span) > maxFor:
-			return nil, nil, codeBadRequest.errorf("for %q: must be from 1s to 8784h (366 days)", given)
+			return nil, nil, operation.CodeBadRequest.Errorf("for %q: must be from 1s to 8784h (366 days)", given)
 		case !m.Until.IsZero():
-			return nil, nil, codeBadRequest.errorf("for %q: can't be combined with until in the value", given)
+			return nil, nil, operation.CodeBadRequest.Errorf("for %q: can't be combined with until in the value", given)
 		}
 		m.Until = spec.Time{Time: now.Add(time.Duration(span)).UTC().Truncate(time.Second)}
 	}
 	if !m.Until.IsZero() && !m.Until.After(now) {
-		return nil, nil, invalidValues(codeInvalid, spec.Faults{{
+		return nil, nil, operation.InvalidValues(operation.CodeInvalid, spec.Faults{{
 			Key: string(key), Field: "until", Value: m.Until.Format(time.RFC3339), Problem: "has passed: it is " + now.UTC().Format(time.RFC3339) + " on this node",
 		}})
 	}
 	return spec.Encode(&m), decoded.Notices, nil
 }
 
-func (a *API) endMaintenance(c *call) error {
+func (a *API) endMaintenance(c *operation.Call) error {
 	key, cluster, err := maintainedKey(c)
 	if err != nil {
 		return err
 	}
 	done := MaintenanceChange{Cluster: cluster, Scope: gateway.ScopeAll}
-	if c.query.on("local") {
+	if c.Query.On("local") {
 		return a.changeLocal(c, done, func() error {
 			was, err := a.Gateway.EndLocal(cluster)
 			if err == nil && !was {
-				err = codeNotFound.errorf("%s: no maintenance was set on this node", key).about(string(key))
+				err = operation.CodeNotFound.Errorf("%s: no maintenance was set on this node", key).About(string(key))
 			}
 			return err
 		})
@@ -177,16 +178,16 @@ func (a *API) endMaintenance(c *call) error {
 	return a.changeMaintenance(c, done, kv.Delete(key))
 }
 
-func (a *API) changeMaintenance(c *call, done MaintenanceChange, op kv.Op) error {
+func (a *API) changeMaintenance(c *operation.Call, done MaintenanceChange, op kv.Op) error {
 	w, err := a.write(c, kv.Txn{Then: []kv.Op{op}})
 	switch {
 	case err != nil:
 		return err
-	case op.Kind == kv.OpDelete && w.result.Deleted == 0:
+	case op.Kind == kv.OpDelete && w.Result.Deleted == 0:
 		return a.noMaintenance(done.Cluster)
 	}
-	done.Rev, done.Applied, done.DryRun, done.Notices = w.result.Rev.String(), w.applied, w.dryRun, join(done.Notices, w.notices)
-	c.answer(w.status(), done)
+	done.Rev, done.Applied, done.DryRun, done.Notices = w.Result.Rev.String(), w.Applied, w.DryRun, operation.JoinFaults(done.Notices, w.Notices)
+	c.Answer(w.Status(), done)
 	return nil
 }
 
@@ -200,20 +201,20 @@ func (a *API) noMaintenance(cluster string) error {
 			hint = "; only this node is, and local=1 (--local) ends that"
 		}
 	}
-	return codeNotFound.errorf("%s is not under maintenance%s", what, hint)
+	return operation.CodeNotFound.Errorf("%s is not under maintenance%s", what, hint)
 }
 
-func (a *API) changeLocal(c *call, done MaintenanceChange, change func() error) error {
+func (a *API) changeLocal(c *operation.Call, done MaintenanceChange, change func() error) error {
 	for _, name := range []string{"wait", "dryRun", "message"} {
-		if _, given := c.query[name]; given {
-			return codeBadRequest.errorf("%s: can't be combined with local=1, which changes only this node", name)
+		if _, given := c.Query[name]; given {
+			return operation.CodeBadRequest.Errorf("%s: can't be combined with local=1, which changes only this node", name)
 		}
 	}
 	if err := change(); err != nil {
 		return err
 	}
-	done.Scope, done.Applied, done.Notices = gateway.ScopeNode, Applied{Nodes: 1, Of: a.live()}, join(done.Notices)
-	a.Logger.Info("maintenance of this node changed", "cluster", done.Cluster, "on", done.On, "by", c.author())
-	c.answer(http.StatusOK, done)
+	done.Scope, done.Applied, done.Notices = gateway.ScopeNode, Applied{Nodes: 1, Of: a.live()}, operation.JoinFaults(done.Notices)
+	a.Logger.Info("maintenance of this node changed", "cluster", done.Cluster, "on", done.On, "by", c.Author())
+	c.Answer(http.StatusOK, done)
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/identity"
 	"grapevine/agent/secrets"
+	"grapevine/internal/operation"
 )
 
 // MemberList is the response to GET /v1/members.
@@ -29,9 +30,6 @@ type Joined struct {
 	Alive   int `json:"alive" doc:"how many nodes are live, including this one"`
 	Members int `json:"members" doc:"how many are known"`
 }
-
-// Nothing is the body of a request without parameters: an empty object. It may be omitted on the unix socket.
-type Nothing struct{}
 
 // Gone is the response to POST /v1/leave and DELETE /v1/members/{node}.
 type Gone struct {
@@ -52,17 +50,17 @@ func (a *API) live() int {
 	return max(1, len(gateways))
 }
 
-func (a *API) members(c *call) error {
-	c.answer(http.StatusOK, MemberList{
+func (a *API) members(c *operation.Call) error {
+	c.Answer(http.StatusOK, MemberList{
 		Rev:     a.Store.View().Rev().String(),
 		Members: byAddress(a.Cluster.Members()),
 	})
 	return nil
 }
 
-func (a *API) join(c *call) error {
+func (a *API) join(c *operation.Call) error {
 	var doc Joining
-	if err := c.document(maxSmallBody, &doc); err != nil {
+	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
 		return err
 	}
 	if err := checkAddresses(doc.Addresses); err != nil {
@@ -76,11 +74,11 @@ func (a *API) join(c *call) error {
 
 func checkAddresses(addresses []string) error {
 	if len(addresses) == 0 {
-		return codeBadRequest.errorf("addresses: are missing")
+		return operation.CodeBadRequest.Errorf("addresses: are missing")
 	}
 	for i, address := range addresses {
 		if err := checkAddress(address); err != nil {
-			return codeBadRequest.errorf("addresses[%d]: %v", i, err)
+			return operation.CodeBadRequest.Errorf("addresses[%d]: %v", i, err)
 		}
 	}
 	return nil
@@ -97,20 +95,20 @@ func checkAddress(address string) error {
 	return nil
 }
 
-func (a *API) leave(c *call) error {
-	if err := c.optional(&Nothing{}); err != nil {
+func (a *API) leave(c *operation.Call) error {
+	if err := c.Optional(&Nothing{}); err != nil {
 		return err
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) { return Gone{Node: a.Node().Name}, a.Cluster.Leave(ctx) })
 }
 
 // forceLeave removes another node. A live node would come back, unless it is revoked.
-func (a *API) forceLeave(c *call) error {
-	revoke := c.query.on("revoke")
-	m, err := FindGone(a.Cluster.Members(), c.rest, revoke)
+func (a *API) forceLeave(c *operation.Call) error {
+	revoke := c.Query.On("revoke")
+	m, err := FindGone(a.Cluster.Members(), c.Rest, revoke)
 	switch {
 	case isNotFound(err): // raft may still know a node that gossip has forgotten
-		m = Member{Node: c.rest, ID: c.rest}
+		m = Member{Node: c.Rest, ID: c.Rest}
 	case err != nil:
 		return err
 	}
@@ -124,7 +122,7 @@ func (a *API) forceLeave(c *call) error {
 	})
 }
 
-func (a *API) reachability(c *call) error {
+func (a *API) reachability(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		pairs, err := a.Cluster.Reachability(ctx)
 		return Reachability{Pairs: append([]Reach{}, pairs...)}, err

@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"strconv"
 	"strings"
+
+	"grapevine/internal/operation"
 )
 
 type object = map[string]any
 
-func openAPI(ops []operation) []byte {
+func openAPI(ops []operation.Operation) []byte {
 	schemas := schemas{}
 	paths := object{}
 	for _, op := range ops {
@@ -16,7 +18,7 @@ func openAPI(ops []operation) []byte {
 		if paths[path] == nil {
 			paths[path] = object{}
 		}
-		paths[path].(object)[strings.ToLower(op.method)] = op.describe(schemas)
+		paths[path].(object)[strings.ToLower(op.Method)] = describe(op, schemas)
 	}
 	document, err := json.MarshalIndent(object{
 		"openapi": "3.1.0",
@@ -38,28 +40,28 @@ func openAPI(ops []operation) []byte {
 
 const bearerScheme = "token"
 
-func (op operation) describe(s schemas) object {
-	o := object{"operationId": op.name, "summary": op.summary, "responses": op.responses(s)}
-	if op.text != "" {
-		o["description"] = op.text
+func describe(op operation.Operation, s schemas) object {
+	o := object{"operationId": op.Name, "summary": op.Summary, "responses": responses(op, s)}
+	if op.Text != "" {
+		o["description"] = op.Text
 	}
-	if params := op.parameters(); len(params) > 0 {
+	if params := parameters(op); len(params) > 0 {
 		o["parameters"] = params
 	}
-	if op.bearer {
+	if op.Bearer {
 		o["security"] = []object{{}, {bearerScheme: []string{}}} // the token is optional
 	}
-	if op.body != nil {
+	if op.Body != nil {
 		content := object{}
-		for _, media := range op.body.types {
-			content[media] = object{"schema": s.of(op.body.document)}
+		for _, media := range op.Body.Types {
+			content[media] = object{"schema": s.of(op.Body.Document)}
 		}
 		o["requestBody"] = object{"required": true, "content": content}
 	}
 	return o
 }
 
-func (op operation) parameters() []object {
+func parameters(op operation.Operation) []object {
 	var params []object
 	for step := range strings.SplitSeq(pathOf(op), "/") {
 		name, ok := strings.CutPrefix(step, "{")
@@ -71,19 +73,19 @@ func (op operation) parameters() []object {
 			"name": name, "in": "path", "required": true, "schema": object{"type": "string"}, "description": pathParams[name],
 		})
 	}
-	for _, p := range op.params {
+	for _, p := range op.Params {
 		schema := object{"type": "string"}
-		if p.values != nil {
-			schema["enum"] = p.values
+		if p.Values != nil {
+			schema["enum"] = p.Values
 		}
-		if p.repeated {
+		if p.Repeated {
 			schema = object{"type": "array", "items": schema}
 		}
 		in := "query"
-		if p.header {
+		if p.Header {
 			in = "header"
 		}
-		params = append(params, object{"name": p.name, "in": in, "schema": schema, "description": p.text, "required": p.required})
+		params = append(params, object{"name": p.Name, "in": in, "schema": schema, "description": p.Text, "required": p.Required})
 	}
 	return params
 }
@@ -98,16 +100,18 @@ var pathParams = map[string]string{
 	"cluster":  "the id of a cluster, or of the route that defines its backends",
 }
 
-func pathOf(op operation) string { return strings.Replace(op.path, keySuffix, "/{key}", 1) }
+func pathOf(op operation.Operation) string {
+	return strings.Replace(op.Path, operation.KeySuffix, "/{key}", 1)
+}
 
-func (op operation) responses(s schemas) object {
+func responses(op operation.Operation, s schemas) object {
 	responses := object{}
-	for _, a := range op.allAnswers() {
-		r := object{"description": a.text}
-		if media := a.mediaType(); media != "" {
-			r["content"] = object{media: object{"schema": s.of(a.document)}}
+	for _, a := range allAnswers(op) {
+		r := object{"description": a.Text}
+		if media := mediaType(a); media != "" {
+			r["content"] = object{media: object{"schema": s.of(a.Document)}}
 		}
-		responses[strconv.Itoa(a.status)] = r
+		responses[strconv.Itoa(a.Status)] = r
 	}
 	responses["default"] = object{
 		"description": "any other problem, for example internal: an error in the agent",
@@ -117,25 +121,25 @@ func (op operation) responses(s schemas) object {
 }
 
 // allAnswers returns the operation's responses, and those of the listener's checks.
-func (op operation) allAnswers() []answer {
-	answers := append([]answer{}, op.answers...)
-	answers = append(answers, answer{
-		status: 403, document: Problem{},
-		text: "forbidden_host, forbidden_origin: on TCP, a request that a web page could have sent",
+func allAnswers(op operation.Operation) []operation.Response {
+	answers := append([]operation.Response{}, op.Responses...)
+	answers = append(answers, operation.Response{
+		Status: 403, Document: Problem{},
+		Text: "forbidden_host, forbidden_origin: on TCP, a request that a web page could have sent",
 	})
-	if op.body != nil {
-		answers = append(answers, answer{status: 415, text: "unsupported_content_type: on TCP", document: Problem{}})
+	if op.Body != nil {
+		answers = append(answers, operation.Response{Status: 415, Text: "unsupported_content_type: on TCP", Document: Problem{}})
 	}
 	return answers
 }
 
-func (a answer) mediaType() string {
-	switch a.document.(type) {
+func mediaType(a operation.Response) string {
+	switch a.Document.(type) {
 	case nil:
-		return a.media
+		return a.Media
 	case Problem:
 		return "application/problem+json"
 	default:
-		return typeJSON
+		return operation.TypeJSON
 	}
 }

@@ -8,239 +8,244 @@ import (
 	"grapevine/agent/access"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/purge/purgeservice"
+	"grapevine/internal/feature/revocation/revocationservice"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/feature/tail/tailservice"
+	"grapevine/internal/operation"
 )
 
-func operations(a *API) []operation {
+func operations(a *API) []operation.Operation {
 	ops := slices.Concat(keyOperations(a), historyOperations(a), snapshotOperations(a), nodeOperations(a), statsOperations(a), clusterOperations(a), instanceOperations(a), maintenanceOperations(a), memberOperations(a), voterOperations(a),
-		recoveryOperations(a), admissionOperations(a), accessOperations(a), revocationOperations(), cacheOperations(a.Purges))
-	ops = slices.Concat(ops, eventOperations(a), tailOperations(a.Tail), planOperations(a), rolloutOperations(a.Rollouts), generatedOperations(a), debugOperations(a))
+		recoveryOperations(a), admissionOperations(a), accessOperations(a), revocationservice.Operations(), purgeservice.Operations(a.Purges))
+	ops = slices.Concat(ops, eventOperations(a), tailservice.Operations(a.Tail), planOperations(a), rolloutservice.Operations(a.Rollouts), generatedOperations(a), debugOperations(a))
 	for i := range ops {
-		ops[i].params = append(ops[i].params, nodeParam)
+		ops[i].Params = append(ops[i].Params, operation.NodeParam)
 	}
 	ops = append(ops, leaseOperations(a)...) // without the node parameter: a lease is a connection to its own agent
 	if a.Metrics != nil {
-		ops = append(ops, operation{
-			name: "metrics", method: http.MethodGet, path: "/metrics", serve: a.metrics,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The node's metrics",
-			text:    "In the text format of Prometheus, or in another format that the request accepts. docs/reference/metrics.md lists them.",
-			params:  []param{{name: "name[]", text: "a metric to keep, may be repeated; all by default", repeated: true}},
-			answers: []answer{{status: 200, text: "the metrics", media: "text/plain"}},
+		ops = append(ops, operation.Operation{
+			Name: "metrics", Method: http.MethodGet, Path: "/metrics", Serve: a.metrics,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The node's metrics",
+			Text:      "In the text format of Prometheus, or in another format that the request accepts. docs/reference/metrics.md lists them.",
+			Params:    []operation.Param{{Name: "name[]", Text: "a metric to keep, may be repeated; all by default", Repeated: true}},
+			Responses: []operation.Response{{Status: 200, Text: "the metrics", Media: "text/plain"}},
 		})
 	}
-	ops = append(ops, operation{
-		name: "buildInfo", method: http.MethodGet, path: "/buildinfo.json", serve: a.buildInfo,
-		role: access.RoleRead, scope: allKeys,
-		summary: "The version of the node's program",
-		answers: []answer{{status: 200, text: "the version", document: BuildInfo{}}},
+	ops = append(ops, operation.Operation{
+		Name: "buildInfo", Method: http.MethodGet, Path: "/buildinfo.json", Serve: a.buildInfo,
+		Role: access.RoleRead, Scope: operation.AllKeys,
+		Summary:   "The version of the node's program",
+		Responses: []operation.Response{{Status: 200, Text: "the version", Document: BuildInfo{}}},
 	})
 	return append(ops, probeOperations(a)...)
 }
 
-func keyOperations(a *API) []operation {
-	return []operation{
+func keyOperations(a *API) []operation.Operation {
+	return []operation.Operation{
 		{
-			name: "getKey", method: http.MethodGet, path: "/v1/kv" + keySuffix, serve: a.get,
-			role: access.RoleRead, scope: keyInPath,
-			summary: "Read a value",
-			text:    "Returns the value as it is stored, with its revision as the ETag.",
-			params:  []param{detailParam, fileParam, atParam, consistencyParam, atLeastParam, timeoutParam, ifMatchParam, ifNoneMatchParam},
-			answers: []answer{
-				{status: 200, text: "the value; with ?detail=1 an envelope", document: Envelope{}},
-				{status: 304, text: "the value has one of the ETags in If-None-Match"},
-				badRequest,
-				{status: 404, text: "not_found: the key does not exist", document: Problem{}},
-				conflicting, compacted, noQuorum, behind,
+			Name: "getKey", Method: http.MethodGet, Path: "/v1/kv" + operation.KeySuffix, Serve: a.get,
+			Role: access.RoleRead, Scope: operation.KeyInPath,
+			Summary: "Read a value",
+			Text:    "Returns the value as it is stored, with its revision as the ETag.",
+			Params:  []operation.Param{operation.DetailParam, operation.FileParam, operation.AtParam, operation.ConsistencyParam, operation.AtLeastParam, operation.TimeoutParam, operation.IfMatchParam, operation.IfNoneMatchParam},
+			Responses: []operation.Response{
+				{Status: 200, Text: "the value; with ?detail=1 an envelope", Document: Envelope{}},
+				{Status: 304, Text: "the value has one of the ETags in If-None-Match"},
+				operation.BadRequest,
+				{Status: 404, Text: "not_found: the key does not exist", Document: Problem{}},
+				operation.Conflicting, operation.Compacted, operation.NoQuorum, operation.Behind,
 			},
 		},
 		{
-			name: "putKey", method: http.MethodPut, path: "/v1/kv" + keySuffix, serve: a.put,
-			role: access.RoleWrite, scope: keyInPath,
-			summary: "Write a value",
-			text: "Under gateway/ the value is checked, brought into its canonical form and tried against the whole configuration before it is written. " +
+			Name: "putKey", Method: http.MethodPut, Path: "/v1/kv" + operation.KeySuffix, Serve: a.put,
+			Role: access.RoleWrite, Scope: operation.KeyInPath,
+			Summary: "Write a value",
+			Text: "Under gateway/ the value is checked, brought into its canonical form and tried against the whole configuration before it is written. " +
 				"Any other key accepts any bytes, and only such keys accept application/octet-stream. The response has an ETag if the value was stored " +
 				"exactly as sent; it always has rev.",
-			params:  append(changeParams(), ifMatchParam, ifNoneMatchParam),
-			body:    &body{types: []string{typeJSON, typeYAML, typeShorthand, typeBytes}, limit: maxValueBody},
-			answers: writeAnswers(Written{}, answer{status: 201, text: "the key is new; applied says which nodes serve it", document: Written{}}, tooOld, conflicting, tooLarge),
+			Params:    append(rolloutservice.ChangeParams(), operation.IfMatchParam, operation.IfNoneMatchParam),
+			Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand, operation.TypeBytes}, Limit: operation.MaxValueBody},
+			Responses: operation.WriteResponses(Written{}, operation.Response{Status: 201, Text: "the key is new; applied says which nodes serve it", Document: Written{}}, operation.TooOld, operation.Conflicting, operation.TooLarge),
 		},
 		{
-			name: "patchKey", method: http.MethodPatch, path: "/v1/kv" + keySuffix, serve: a.patch,
-			role: access.RoleWrite, scope: keyInPath,
-			summary: "Change a part of a value",
-			text: "The body is a JSON merge patch (RFC 7396): null deletes a field, an object merges, anything else replaces. YAML and shorthand " +
+			Name: "patchKey", Method: http.MethodPatch, Path: "/v1/kv" + operation.KeySuffix, Serve: a.patch,
+			Role: access.RoleWrite, Scope: operation.KeyInPath,
+			Summary: "Change a part of a value",
+			Text: "The body is a JSON merge patch (RFC 7396): null deletes a field, an object merges, anything else replaces. YAML and shorthand " +
 				"have the same effect.",
-			params:  append(changeParams(), ifMatchParam, ifNoneMatchParam),
-			body:    &body{types: []string{typePatch, typeJSON, typeYAML, typeShorthand}, limit: maxValueBody},
-			answers: writeAnswers(Written{}, keyMissing, tooOld, conflicting, tooLarge),
+			Params:    append(rolloutservice.ChangeParams(), operation.IfMatchParam, operation.IfNoneMatchParam),
+			Body:      &operation.Body{Types: []string{operation.TypePatch, operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand}, Limit: operation.MaxValueBody},
+			Responses: operation.WriteResponses(Written{}, operation.KeyMissing, operation.TooOld, operation.Conflicting, operation.TooLarge),
 		},
 		{
-			name: "deleteKey", method: http.MethodDelete, path: "/v1/kv" + keySuffix, serve: a.del,
-			role: access.RoleWrite, scope: keyInPath,
-			summary: "Delete a key or a prefix",
-			text:    "A prefix covers the key itself and everything below it: a/b covers a/b and a/b/c, but not a/bc. a/b/ covers only what is below.",
-			params:  append(changeParams(), recurseParam, ifMatchParam, ifNoneMatchParam),
-			answers: writeAnswers(Deleted{}, keyMissing, conflicting),
+			Name: "deleteKey", Method: http.MethodDelete, Path: "/v1/kv" + operation.KeySuffix, Serve: a.del,
+			Role: access.RoleWrite, Scope: operation.KeyInPath,
+			Summary:   "Delete a key or a prefix",
+			Text:      "A prefix covers the key itself and everything below it: a/b covers a/b and a/b/c, but not a/bc. a/b/ covers only what is below.",
+			Params:    append(rolloutservice.ChangeParams(), operation.RecurseParam, operation.IfMatchParam, operation.IfNoneMatchParam),
+			Responses: operation.WriteResponses(Deleted{}, operation.KeyMissing, operation.Conflicting),
 		},
 		{
-			name: "listKeys", method: http.MethodGet, path: "/v1/kv", serve: a.list,
-			role: access.RoleRead, scope: prefixInQuery,
-			summary: "Read a prefix",
-			text:    "All entries belong to one revision, from which a watch can continue without a gap.",
-			params:  []param{prefixParam, {name: "keys", text: "1: only the keys", values: switchValues()}, atParam, consistencyParam, atLeastParam, timeoutParam},
-			answers: []answer{{status: 200, text: "the entries, or the keys", document: Listing{}}, badRequest, compacted, noQuorum, behind},
+			Name: "listKeys", Method: http.MethodGet, Path: "/v1/kv", Serve: a.list,
+			Role: access.RoleRead, Scope: operation.PrefixInQuery,
+			Summary:   "Read a prefix",
+			Text:      "All entries belong to one revision, from which a watch can continue without a gap.",
+			Params:    []operation.Param{operation.PrefixParam, {Name: "keys", Text: "1: only the keys", Values: operation.SwitchValues()}, operation.AtParam, operation.ConsistencyParam, operation.AtLeastParam, operation.TimeoutParam},
+			Responses: []operation.Response{{Status: 200, Text: "the entries, or the keys", Document: Listing{}}, operation.BadRequest, operation.Compacted, operation.NoQuorum, operation.Behind},
 		},
 		{
-			name: "transact", method: http.MethodPost, path: "/v1/txn", serve: a.txn,
-			role: access.RoleWrite, scope: keysInBody,
-			summary: "Write several keys, all or nothing",
-			text:    "If every compare holds, the operations in then are done, otherwise those in else. All of them get one revision.",
-			params:  changeParams(),
-			body:    &body{types: []string{typeJSON}, document: Txn{}, limit: maxBatchBody},
-			answers: writeAnswers(Committed{}, tooOld, tooLarge),
+			Name: "transact", Method: http.MethodPost, Path: "/v1/txn", Serve: a.txn,
+			Role: access.RoleWrite, Scope: operation.KeysInBody,
+			Summary:   "Write several keys, all or nothing",
+			Text:      "If every compare holds, the operations in then are done, otherwise those in else. All of them get one revision.",
+			Params:    rolloutservice.ChangeParams(),
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Txn{}, Limit: operation.MaxBatchBody},
+			Responses: operation.WriteResponses(Committed{}, operation.TooOld, operation.TooLarge),
 		},
 		{
-			name: "watch", method: http.MethodGet, path: "/v1/watch", serve: a.watch, endless: true,
-			role: access.RoleRead, scope: prefixInQuery,
-			summary: "Follow the changes of a prefix",
-			text: "Server-sent events: put and delete (Change), sync (Sync: everything up to this revision has been sent), reset (Reset: the history does not " +
+			Name: "watch", Method: http.MethodGet, Path: "/v1/watch", Serve: a.watch, Endless: true,
+			Role: access.RoleRead, Scope: operation.PrefixInQuery,
+			Summary: "Follow the changes of a prefix",
+			Text: "Server-sent events: put and delete (Change), sync (Sync: everything up to this revision has been sent), reset (Reset: the history does not " +
 				"continue from the client's revision; read the prefix again, and continue after the id of the event) and end (End: the agent ends the stream). " +
 				"The id of an event is the revision to resume after; only the last event of a revision has it. A comment comes after 15 s without events. " +
 				"With ?state=1 the stream begins with state (State), a put for each existing key, including ephemeral ones, and sync. They are a " +
 				"consistent snapshot, and the events after sync are the changes since then. A client that needs both kinds of keys needs no other request, and " +
 				"repeats this one when the stream ends.",
-			params: []param{
-				prefixParam,
-				{name: "since", text: "the revision to begin after; the current one by default"},
-				{name: "Last-Event-ID", header: true, text: "the revision to begin after; takes precedence over since"},
-				{name: "state", text: "1: begin with all existing keys, and ignore since", values: switchValues()},
+			Params: []operation.Param{
+				operation.PrefixParam,
+				{Name: "since", Text: "the revision to begin after; the current one by default"},
+				{Name: "Last-Event-ID", Header: true, Text: "the revision to begin after; takes precedence over since"},
+				{Name: "state", Text: "1: begin with all existing keys, and ignore since", Values: operation.SwitchValues()},
 			},
-			answers: []answer{
-				{status: 200, text: "the stream", media: "text/event-stream"},
-				badRequest,
-				{status: 503, text: "not_ready: with ?state=1, from a node that has just started and may not know the current state", document: Problem{}},
+			Responses: []operation.Response{
+				{Status: 200, Text: "the stream", Media: "text/event-stream"},
+				operation.BadRequest,
+				{Status: 503, Text: "not_ready: with ?state=1, from a node that has just started and may not know the current state", Document: Problem{}},
 			},
 		},
 	}
 }
 
-func nodeOperations(a *API) []operation {
-	return []operation{
+func nodeOperations(a *API) []operation.Operation {
+	return []operation.Operation{
 		{
-			name: "validate", method: http.MethodPost, path: "/v1/validate", serve: a.validate,
-			role: access.RoleRead, scope: keysInBody,
-			summary: "Check values without writing them",
-			text:    "Checks each value on its own, then the valid ones together with the current configuration.",
-			body:    &body{types: []string{typeJSON}, document: Validation{}, limit: maxBatchBody},
-			answers: []answer{{status: 200, text: "what is wrong with them", document: Verdict{}}, badRequest, tooLarge},
+			Name: "validate", Method: http.MethodPost, Path: "/v1/validate", Serve: a.validate,
+			Role: access.RoleRead, Scope: operation.KeysInBody,
+			Summary:   "Check values without writing them",
+			Text:      "Checks each value on its own, then the valid ones together with the current configuration.",
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Validation{}, Limit: operation.MaxBatchBody},
+			Responses: []operation.Response{{Status: 200, Text: "what is wrong with them", Document: Verdict{}}, operation.BadRequest, operation.TooLarge},
 		},
 		{
-			name: "status", method: http.MethodGet, path: "/v1/status", serve: a.status,
-			role: access.RoleRead, scope: noKeys,
-			summary: "The state of the node",
-			answers: []answer{{status: 200, text: "the status", document: Status{}}},
+			Name: "status", Method: http.MethodGet, Path: "/v1/status", Serve: a.status,
+			Role: access.RoleRead, Scope: operation.NoKeys,
+			Summary:   "The state of the node",
+			Responses: []operation.Response{{Status: 200, Text: "the status", Document: Status{}}},
 		},
 		{
-			name: "reload", method: http.MethodPost, path: "/v1/reload", serve: a.reload,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Read the configuration files again",
-			text:    "Everything in the files is applied together, or nothing. The same happens after SIGHUP.",
-			body:    &body{types: []string{typeJSON}, document: Nothing{}, limit: maxSmallBody},
-			answers: []answer{
-				{status: 200, text: "the files are in use", document: Reload{}},
-				badRequest,
-				{status: 422, text: "invalid: the files have faults, or a change that needs a restart; the previous configuration stays in use", document: Problem{}},
+			Name: "reload", Method: http.MethodPost, Path: "/v1/reload", Serve: a.reload,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary: "Read the configuration files again",
+			Text:    "Everything in the files is applied together, or nothing. The same happens after SIGHUP.",
+			Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: Nothing{}, Limit: operation.MaxSmallBody},
+			Responses: []operation.Response{
+				{Status: 200, Text: "the files are in use", Document: Reload{}},
+				operation.BadRequest,
+				{Status: 422, Text: "invalid: the files have faults, or a change that needs a restart; the previous configuration stays in use", Document: Problem{}},
 			},
 		},
 		{
-			name: "listRoutes", gateway: true, method: http.MethodGet, path: "/v1/routes", serve: a.routes,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The routes of the live table",
-			text:    "The live, shadowed and invalid routes from every source.",
-			answers: []answer{{status: 200, text: "the routes", document: RouteList{}}},
+			Name: "listRoutes", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/routes", Serve: a.routes,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The routes of the live table",
+			Text:      "The live, shadowed and invalid routes from every source.",
+			Responses: []operation.Response{{Status: 200, Text: "the routes", Document: RouteList{}}},
 		},
 		{
-			name: "listClientCertificates", gateway: true, method: http.MethodGet, path: "/v1/certs", serve: a.clientCertificates,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The certificates that clients of the gateway get",
-			text:    "Lists the certificates of the answering node, without private keys. For the certificates that nodes use among themselves, see /v1/certificates.",
-			answers: []answer{{status: 200, text: "the certificates", document: ClientCertificateList{}}},
+			Name: "listClientCertificates", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/certs", Serve: a.clientCertificates,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The certificates that clients of the gateway get",
+			Text:      "Lists the certificates of the answering node, without private keys. For the certificates that nodes use among themselves, see /v1/certificates.",
+			Responses: []operation.Response{{Status: 200, Text: "the certificates", Document: ClientCertificateList{}}},
 		},
 		{
-			name: "explainRoutes", gateway: true, method: http.MethodGet, path: "/v1/routes/explain", serve: a.explain,
-			role: access.RoleRead, scope: allKeys,
-			summary: "How a request would be routed",
-			text: "Tries an imaginary request on the live table: which route handles it and why, and what would be forwarded, or what the gateway " +
+			Name: "explainRoutes", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/routes/explain", Serve: a.explain,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary: "How a request would be routed",
+			Text: "Tries an imaginary request on the live table: which route handles it and why, and what would be forwarded, or what the gateway " +
 				"itself would answer. Nothing is sent to a backend. The status is 200 even if no route handles the request; route is then empty.",
-			params: []param{
-				{name: "url", text: "an absolute URL, or a path with its query for any host", required: true},
-				{name: "method", text: "the request's method; GET by default"},
-				{name: "header", text: "a header line as Name: value, may be repeated; Host is part of the url", repeated: true},
-				{name: "listener", text: "the listener that receives the request; default: http or https, as in the URL"},
-				{name: "client", text: "the client's IP address; without it no condition on clients holds"},
+			Params: []operation.Param{
+				{Name: "url", Text: "an absolute URL, or a path with its query for any host", Required: true},
+				{Name: "method", Text: "the request's method; GET by default"},
+				{Name: "header", Text: "a header line as Name: value, may be repeated; Host is part of the url", Repeated: true},
+				{Name: "listener", Text: "the listener that receives the request; default: http or https, as in the URL"},
+				{Name: "client", Text: "the client's IP address; without it no condition on clients holds"},
 			},
-			answers: []answer{
-				{status: 200, text: "the explanation", document: gateway.Explanation{}},
-				{status: 400, text: "bad_request: a parameter is not valid; detail names it", document: Problem{}},
+			Responses: []operation.Response{
+				{Status: 200, Text: "the explanation", Document: gateway.Explanation{}},
+				{Status: 400, Text: "bad_request: a parameter is not valid; detail names it", Document: Problem{}},
 			},
 		},
 		{
-			name: "lintRoutes", gateway: true, method: http.MethodGet, path: "/v1/routes/lint", serve: a.lint,
-			role: access.RoleRead, scope: allKeys,
-			summary: "Configuration that works but is probably a mistake",
-			text:    "For the live table: a route that another one hides entirely, a cluster that no route uses, and similar.",
-			answers: []answer{{status: 200, text: "the notices; everything is served despite them", document: Lint{}}},
+			Name: "lintRoutes", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/routes/lint", Serve: a.lint,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "Configuration that works but is probably a mistake",
+			Text:      "For the live table: a route that another one hides entirely, a cluster that no route uses, and similar.",
+			Responses: []operation.Response{{Status: 200, Text: "the notices; everything is served despite them", Document: Lint{}}},
 		},
 		{
-			name: "listLimits", gateway: true, method: http.MethodGet, path: "/v1/limits", serve: a.limits,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The limits and timeouts in effect on this node",
-			answers: []answer{{status: 200, text: "each limit with its origin", document: LimitList{}}},
+			Name: "listLimits", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/limits", Serve: a.limits,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The limits and timeouts in effect on this node",
+			Responses: []operation.Response{{Status: 200, Text: "each limit with its origin", Document: LimitList{}}},
 		},
 		{
-			name: "showExposure", gateway: true, method: http.MethodGet, path: "/v1/exposure", serve: a.exposure,
-			role: access.RoleRead, scope: allKeys,
-			summary: "What the live configuration allows to every client",
-			text:    "Includes routes and consumers from files and announcements, which are not in the store.",
-			answers: []answer{{status: 200, text: "routes without access control or limits, and settings that trust every client", document: gateway.Exposure{}}},
+			Name: "showExposure", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/exposure", Serve: a.exposure,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "What the live configuration allows to every client",
+			Text:      "Includes routes and consumers from files and announcements, which are not in the store.",
+			Responses: []operation.Response{{Status: 200, Text: "routes without access control or limits, and settings that trust every client", Document: gateway.Exposure{}}},
 		},
 		{
-			name: "checkProviders", gateway: true, method: http.MethodPost, path: "/v1/providers/check", serve: a.checkProviders,
-			role: access.RoleWrite, scope: allKeys,
-			summary: "Try the providers of tokens",
-			text: "The answering node fetches the metadata and the keys of each provider in gateway/config/auth, and uses the client secrets with a " +
+			Name: "checkProviders", NeedsGateway: true, Method: http.MethodPost, Path: "/v1/providers/check", Serve: a.checkProviders,
+			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Summary: "Try the providers of tokens",
+			Text: "The answering node fetches the metadata and the keys of each provider in gateway/config/auth, and uses the client secrets with a " +
 				"made-up code and a made-up token. It needs the role write, because providers count failed attempts. It takes at most 15 seconds.",
-			answers: []answer{{status: 200, text: "the results, also if a provider has failed", document: ProviderChecks{}}},
+			Responses: []operation.Response{{Status: 200, Text: "the results, also if a provider has failed", Document: ProviderChecks{}}},
 		},
 		{
-			name: "describe", method: http.MethodGet, path: "/v1/openapi.json", serve: a.describe,
-			role: anonymous, scope: noKeys,
-			summary: "The description of this API",
-			answers: []answer{{status: 200, text: "an OpenAPI 3.1 document", media: typeJSON}},
+			Name: "describe", Method: http.MethodGet, Path: "/v1/openapi.json", Serve: a.describe,
+			Role: operation.Anonymous, Scope: operation.NoKeys,
+			Summary:   "The description of this API",
+			Responses: []operation.Response{{Status: 200, Text: "an OpenAPI 3.1 document", Media: operation.TypeJSON}},
 		},
 	}
 }
 
 // probeOperations returns the health checks, at the same paths as on the proxy's listener.
-func probeOperations(a *API) []operation {
-	var ops []operation
+func probeOperations(a *API) []operation.Operation {
+	var ops []operation.Operation
 	paths := spec.DefaultProbePaths()
 	for _, path := range paths.Live {
-		ops = append(ops, operation{
-			name: probeName(path), method: http.MethodGet, path: string(path), serve: a.alive,
-			role: anonymous, scope: allKeys,
-			summary: "Whether the process is alive",
-			answers: []answer{{status: 200, text: "the process is alive", document: Health{}}},
+		ops = append(ops, operation.Operation{
+			Name: probeName(path), Method: http.MethodGet, Path: string(path), Serve: a.alive,
+			Role: operation.Anonymous, Scope: operation.AllKeys,
+			Summary:   "Whether the process is alive",
+			Responses: []operation.Response{{Status: 200, Text: "the process is alive", Document: Health{}}},
 		})
 	}
 	for _, path := range append(paths.Ready, paths.Startup...) {
-		ops = append(ops, operation{
-			name: probeName(path), method: http.MethodGet, path: string(path), serve: a.ready,
-			role: anonymous, scope: allKeys,
-			summary: "Whether the node accepts traffic",
-			answers: []answer{
-				{status: 200, text: "the node accepts traffic", document: Health{}},
-				{status: 503, text: "not_ready: the node does not accept traffic; detail says why", document: Problem{}},
+		ops = append(ops, operation.Operation{
+			Name: probeName(path), Method: http.MethodGet, Path: string(path), Serve: a.ready,
+			Role: operation.Anonymous, Scope: operation.AllKeys,
+			Summary: "Whether the node accepts traffic",
+			Responses: []operation.Response{
+				{Status: 200, Text: "the node accepts traffic", Document: Health{}},
+				{Status: 503, Text: "not_ready: the node does not accept traffic; detail says why", Document: Problem{}},
 			},
 		})
 	}
@@ -254,4 +259,31 @@ func probeName(path spec.Prefix) string {
 		parts[i+1] = strings.ToUpper(part[:1]) + part[1:]
 	}
 	return strings.Join(parts, "")
+}
+
+// find returns the operation for a request. HEAD is handled as GET; net/http omits the body.
+func (a *API) find(method, path string) (op operation.Operation, named []string, err error) {
+	if method == http.MethodHead {
+		method = http.MethodGet
+	}
+	var allow []string
+	for _, op := range a.operations {
+		named, ok := op.Match(path)
+		switch {
+		case ok && op.Method == method:
+			return op, named, nil
+		case ok:
+			allow = append(allow, op.Method)
+		}
+	}
+	if allow == nil {
+		return operation.Operation{}, nil, operation.CodeNotFound.Errorf("path %q: the API has no such path; GET /v1/openapi.json lists them", path)
+	}
+	if slices.Contains(allow, http.MethodGet) {
+		allow = append(allow, http.MethodHead)
+	}
+	slices.Sort(allow)
+	f := operation.CodeMethod.Errorf("method %s: %s takes %s", method, path, strings.Join(allow, ", "))
+	f.Allow = strings.Join(allow, ", ")
+	return operation.Operation{}, nil, f
 }

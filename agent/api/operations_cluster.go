@@ -4,194 +4,190 @@ import (
 	"net/http"
 
 	"grapevine/agent/access"
+	"grapevine/internal/operation"
 )
 
-func memberOperations(a *API) []operation {
-	return []operation{
+func memberOperations(a *API) []operation.Operation {
+	return []operation.Operation{
 		{
-			name: "listMembers", method: http.MethodGet, path: "/v1/members", serve: a.members,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The nodes of the cluster",
-			text:    "As the node that answers knows them, without contacting other nodes. A node that is in no cluster lists only itself.",
-			answers: []answer{{status: 200, text: "the nodes", document: MemberList{}}},
+			Name: "listMembers", Method: http.MethodGet, Path: "/v1/members", Serve: a.members,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The nodes of the cluster",
+			Text:      "As the node that answers knows them, without contacting other nodes. A node that is in no cluster lists only itself.",
+			Responses: []operation.Response{{Status: 200, Text: "the nodes", Document: MemberList{}}},
 		},
 		{
-			name: "joinMembers", method: http.MethodPost, path: "/v1/members/join", serve: a.join,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Contact nodes of the cluster",
-			text: "For a node that has lost contact because the other nodes' addresses have changed. It doesn't make a node a member of a cluster: " +
+			Name: "joinMembers", Method: http.MethodPost, Path: "/v1/members/join", Serve: a.join,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary: "Contact nodes of the cluster",
+			Text: "For a node that has lost contact because the other nodes' addresses have changed. It doesn't make a node a member of a cluster: " +
 				"agent run --join does that.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: Joining{}, limit: maxSmallBody},
-			answers: []answer{{status: 200, text: "at least one of the nodes answered", document: Joined{}}, badRequest, refused, unreachable, unknown},
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Joining{}, Limit: operation.MaxSmallBody},
+			Responses: []operation.Response{{Status: 200, Text: "at least one of the nodes answered", Document: Joined{}}, operation.BadRequest, operation.Refused, operation.Unreachable, operation.Unknown},
 		},
 		{
-			name: "leave", method: http.MethodPost, path: "/v1/leave", serve: a.leave,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Take this node out of the cluster",
-			text:    "A voter hands over its vote first. Afterwards the agent stops.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: Nothing{}, limit: maxSmallBody},
-			answers: changeAnswers(Gone{}, "the node has left, and its agent stops"),
+			Name: "leave", Method: http.MethodPost, Path: "/v1/leave", Serve: a.leave,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Take this node out of the cluster",
+			Text:      "A voter hands over its vote first. Afterwards the agent stops.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Nothing{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(Gone{}, "the node has left, and its agent stops"),
 		},
 		{
-			name: "removeMember", method: http.MethodDelete, path: "/v1/members/{node}", serve: a.forceLeave,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Take another node out of the cluster",
-			text:    "For a node that can't leave on its own. A live node is refused, unless it is revoked.",
-			params:  []param{{name: "revoke", text: "1: refuse its certificate from now on", values: switchValues()}, timeoutParam},
-			answers: changeAnswers(Gone{}, "the node is no longer a member", noSuchNode),
+			Name: "removeMember", Method: http.MethodDelete, Path: "/v1/members/{node}", Serve: a.forceLeave,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Take another node out of the cluster",
+			Text:      "For a node that can't leave on its own. A live node is refused, unless it is revoked.",
+			Params:    []operation.Param{{Name: "revoke", Text: "1: refuse its certificate from now on", Values: operation.SwitchValues()}, operation.TimeoutParam},
+			Responses: operation.ChangeResponses(Gone{}, "the node is no longer a member", operation.NoSuchNode),
 		},
 		{
-			name: "probeReachability", method: http.MethodGet, path: "/v1/reachability", serve: a.reachability,
-			role: access.RoleRead, scope: allKeys,
-			summary: "Which nodes can reach each other",
-			text:    "Each live node probes every other one, over UDP, over TCP and, if both are voters or learners, over the Raft connection.",
-			params:  []param{timeoutParam},
-			answers: []answer{{status: 200, text: "the result of each probe", document: Reachability{}}, badRequest, timedOut},
+			Name: "probeReachability", Method: http.MethodGet, Path: "/v1/reachability", Serve: a.reachability,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "Which nodes can reach each other",
+			Text:      "Each live node probes every other one, over UDP, over TCP and, if both are voters or learners, over the Raft connection.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Responses: []operation.Response{{Status: 200, Text: "the result of each probe", Document: Reachability{}}, operation.BadRequest, operation.TimedOut},
 		},
 	}
 }
 
-func voterOperations(a *API) []operation {
-	return []operation{
+func voterOperations(a *API) []operation.Operation {
+	return []operation.Operation{
 		{
-			name: "listPeers", method: http.MethodGet, path: "/v1/raft/peers", serve: a.peers,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The voters and learners",
-			params:  []param{timeoutParam},
-			answers: []answer{{status: 200, text: "the peers", document: PeerList{}}, badRequest, noQuorum, timedOut},
+			Name: "listPeers", Method: http.MethodGet, Path: "/v1/raft/peers", Serve: a.peers,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The voters and learners",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Responses: []operation.Response{{Status: 200, Text: "the peers", Document: PeerList{}}, operation.BadRequest, operation.NoQuorum, operation.TimedOut},
 		},
 		{
-			name: "transferLeadership", method: http.MethodPost, path: "/v1/raft/transfer-leadership", serve: a.transferLeadership,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Make another voter the leader",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: Transfer{}, limit: maxSmallBody},
-			answers: changeAnswers(Leadership{}, "the new leader", noSuchNode),
+			Name: "transferLeadership", Method: http.MethodPost, Path: "/v1/raft/transfer-leadership", Serve: a.transferLeadership,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Make another voter the leader",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Transfer{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(Leadership{}, "the new leader", operation.NoSuchNode),
 		},
 		{
-			name: "promote", method: http.MethodPost, path: "/v1/raft/promote", serve: a.promote,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Make a node a voter",
-			text:    "The node must be allowed to vote. This undoes demote.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: Voter{}, limit: maxSmallBody},
-			answers: changeAnswers(RoleChange{}, "the node is a voter", noSuchNode),
+			Name: "promote", Method: http.MethodPost, Path: "/v1/raft/promote", Serve: a.promote,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Make a node a voter",
+			Text:      "The node must be allowed to vote. This undoes demote.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Voter{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(RoleChange{}, "the node is a voter", operation.NoSuchNode),
 		},
 		{
-			name: "demote", method: http.MethodPost, path: "/v1/raft/demote", serve: a.demote,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Make a voter a learner",
-			text:    "It gets no vote until it is promoted again, or leaves. Refused if the remaining voters could not write.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: Voter{}, limit: maxSmallBody},
-			answers: changeAnswers(RoleChange{}, "the node no longer votes", noSuchNode),
+			Name: "demote", Method: http.MethodPost, Path: "/v1/raft/demote", Serve: a.demote,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Make a voter a learner",
+			Text:      "It gets no vote until it is promoted again, or leaves. Refused if the remaining voters could not write.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Voter{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(RoleChange{}, "the node no longer votes", operation.NoSuchNode),
 		},
 	}
 }
 
 // recoveryOperations are for a cluster that has lost a majority of its voters.
-func recoveryOperations(a *API) []operation {
-	return []operation{
+func recoveryOperations(a *API) []operation.Operation {
+	return []operation.Operation{
 		{
-			name: "planRecovery", method: http.MethodGet, path: "/v1/raft/recovery", serve: a.planRecovery,
-			role: access.RoleRead, scope: allKeys,
-			summary: "What a recovery would do",
-			text:    "Asks all live nodes for their revisions. Like the recovery itself, this is refused while the cluster has a leader, or if the recovery should run on another node.",
-			params:  []param{timeoutParam},
-			answers: []answer{{status: 200, text: "the plan", document: Recovery{}}, badRequest, refused, timedOut},
+			Name: "planRecovery", Method: http.MethodGet, Path: "/v1/raft/recovery", Serve: a.planRecovery,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "What a recovery would do",
+			Text:      "Asks all live nodes for their revisions. Like the recovery itself, this is refused while the cluster has a leader, or if the recovery should run on another node.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Responses: []operation.Response{{Status: 200, Text: "the plan", Document: Recovery{}}, operation.BadRequest, operation.Refused, operation.TimedOut},
 		},
 		{
-			name: "recover", method: http.MethodPost, path: "/v1/raft/recovery", serve: a.recoverCluster,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Make this node the only voter",
-			text: "For a cluster that has permanently lost a majority of its voters. Begins the next epoch with the data of this node. Data that no reachable " +
+			Name: "recover", Method: http.MethodPost, Path: "/v1/raft/recovery", Serve: a.recoverCluster,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary: "Make this node the only voter",
+			Text: "For a cluster that has permanently lost a majority of its voters. Begins the next epoch with the data of this node. Data that no reachable " +
 				"node has is lost.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: Nothing{}, limit: maxSmallBody},
-			answers: changeAnswers(Recovery{}, "this node is the leader"),
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Nothing{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(Recovery{}, "this node is the leader"),
 		},
 	}
 }
 
-func admissionOperations(a *API) []operation {
-	return []operation{
+func admissionOperations(a *API) []operation.Operation {
+	return []operation.Operation{
 		{
-			name: "createToken", method: http.MethodPost, path: "/v1/tokens", serve: a.createToken,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Make a join token",
-			text:    "Anyone with the token can join a node with the token's role.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: TokenRequest{}, limit: maxSmallBody},
-			answers: changeAnswers(NewToken{}, "the token"),
+			Name: "createToken", Method: http.MethodPost, Path: "/v1/tokens", Serve: a.createToken,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Make a join token",
+			Text:      "Anyone with the token can join a node with the token's role.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: TokenRequest{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(NewToken{}, "the token"),
 		},
 		{
-			name: "listTokens", method: http.MethodGet, path: "/v1/tokens", serve: a.tokens,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "The join tokens",
-			params:  []param{timeoutParam},
-			answers: []answer{{status: 200, text: "the tokens, without their secrets", document: TokenList{}}, badRequest, timedOut},
+			Name: "listTokens", Method: http.MethodGet, Path: "/v1/tokens", Serve: a.tokens,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "The join tokens",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Responses: []operation.Response{{Status: 200, Text: "the tokens, without their secrets", Document: TokenList{}}, operation.BadRequest, operation.TimedOut},
 		},
 		{
-			name: "revokeToken", method: http.MethodDelete, path: "/v1/tokens/{id}", serve: a.revokeToken,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Revoke a join token",
-			params:  []param{timeoutParam},
-			answers: changeAnswers(Revoked{}, "no node can join with it any more", noSuchToken),
+			Name: "revokeToken", Method: http.MethodDelete, Path: "/v1/tokens/{id}", Serve: a.revokeToken,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Revoke a join token",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Responses: operation.ChangeResponses(Revoked{}, "no node can join with it any more", operation.NoSuchToken),
 		},
 		{
-			name: "listAlarms", method: http.MethodGet, path: "/v1/alarms", serve: a.alarms,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The nodes whose history contradicts the answering node's",
-			answers: []answer{{status: 200, text: "the contradictions", document: AlarmList{}}, refused},
+			Name: "listAlarms", Method: http.MethodGet, Path: "/v1/alarms", Serve: a.alarms,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The nodes whose history contradicts the answering node's",
+			Responses: []operation.Response{{Status: 200, Text: "the contradictions", Document: AlarmList{}}, operation.Refused},
 		},
 		{
-			name: "showAlarm", method: http.MethodGet, path: "/v1/alarms/{node}", serve: a.difference,
-			role: access.RoleRead, scope: allKeys,
-			summary: "How another node's data differs",
-			text:    "The difference is listed key by key, without the keys that nodes write about themselves.",
-			params:  []param{timeoutParam},
-			answers: []answer{{status: 200, text: "the difference", document: Difference{}}, badRequest, noSuchNode, refused, unreachable, timedOut},
+			Name: "showAlarm", Method: http.MethodGet, Path: "/v1/alarms/{node}", Serve: a.difference,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "How another node's data differs",
+			Text:      "The difference is listed key by key, without the keys that nodes write about themselves.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Responses: []operation.Response{{Status: 200, Text: "the difference", Document: Difference{}}, operation.BadRequest, operation.NoSuchNode, operation.Refused, operation.Unreachable, operation.TimedOut},
 		},
 		{
-			name: "settleAlarm", method: http.MethodPost, path: "/v1/alarms/{node}", serve: a.settle,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Settle a contradiction",
-			text: "Replaces the other node's history by the cluster's. The old history is kept beside the node's store, and the node's data can first be " +
+			Name: "settleAlarm", Method: http.MethodPost, Path: "/v1/alarms/{node}", Serve: a.settle,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary: "Settle a contradiction",
+			Text: "Replaces the other node's history by the cluster's. The old history is kept beside the node's store, and the node's data can first be " +
 				"written to the cluster as one new revision. Only alarms that the leader has can be settled.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: Settling{}, limit: maxSmallBody},
-			answers: changeAnswers(Settled{}, "the contradiction is settled", noSuchNode),
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Settling{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(Settled{}, "the contradiction is settled", operation.NoSuchNode),
 		},
 		{
-			name: "readKeyring", method: http.MethodGet, path: "/v1/keyring", serve: a.keyring,
-			role: access.RoleRead, scope: allKeys,
-			summary: "Which gossip keys the nodes have",
-			text:    "Only the ids of the keys are shown, never the keys themselves.",
-			params:  []param{timeoutParam},
-			answers: []answer{{status: 200, text: "the keys, and which nodes have them", document: Keyring{}}, badRequest, refused, timedOut},
+			Name: "readKeyring", Method: http.MethodGet, Path: "/v1/keyring", Serve: a.keyring,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "Which gossip keys the nodes have",
+			Text:      "Only the ids of the keys are shown, never the keys themselves.",
+			Params:    []operation.Param{operation.TimeoutParam},
+			Responses: []operation.Response{{Status: 200, Text: "the keys, and which nodes have them", Document: Keyring{}}, operation.BadRequest, operation.Refused, operation.TimedOut},
 		},
 		{
-			name: "rotateKeys", method: http.MethodPost, path: "/v1/keyring/rotate", serve: a.rotateKeys,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Replace the gossip key",
-			text: "This happens in phases, each of which starts once all live nodes have finished the one before. The response comes when the rotation is " +
+			Name: "rotateKeys", Method: http.MethodPost, Path: "/v1/keyring/rotate", Serve: a.rotateKeys,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary: "Replace the gossip key",
+			Text: "This happens in phases, each of which starts once all live nodes have finished the one before. The response comes when the rotation is " +
 				"complete, or shortly before the timeout; the rotation then continues in the background.",
-			params:  []param{timeoutParam},
-			body:    &body{types: []string{typeJSON}, document: Nothing{}, limit: maxSmallBody},
-			answers: changeAnswers(Keyring{}, "the progress of the rotation"),
+			Params:    []operation.Param{operation.TimeoutParam},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Nothing{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(Keyring{}, "the progress of the rotation"),
 		},
 		{
-			name: "listCertificates", method: http.MethodGet, path: "/v1/certificates", serve: a.certificates,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The certificates of the cluster's CA and of this node",
-			answers: []answer{{status: 200, text: "the certificates", document: CertificateList{}}},
+			Name: "listCertificates", Method: http.MethodGet, Path: "/v1/certificates", Serve: a.certificates,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The certificates of the cluster's CA and of this node",
+			Responses: []operation.Response{{Status: 200, Text: "the certificates", Document: CertificateList{}}},
 		},
 	}
-}
-
-func changeAnswers(document any, text string, more ...answer) []answer {
-	answers := append([]answer{{status: 200, text: text, document: document}, badRequest}, more...)
-	return append(answers, refused, noQuorum, unknown)
 }

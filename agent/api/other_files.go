@@ -8,37 +8,38 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/review"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // reviewElsewhere asks the nodes with other files about both branches of a write. It returns an error if the request's token
 // may not write it together with their files.
-func (a *API) reviewElsewhere(c *call, view kv.View, t kv.Txn) (reports []review.Report, err error) {
-	if a.OtherFiles == nil || c.coversAll(t) != nil { // propose refuses it
+func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (reports []review.Report, err error) {
+	if a.OtherFiles == nil || coversAll(c, t) != nil { // propose refuses it
 		return nil, nil
 	}
-	reports = a.OtherFiles.Review(c.r.Context(), view, t.Then, c.prefixes())
+	reports = a.OtherFiles.Review(c.R.Context(), view, t.Then, c.Prefixes())
 	same := func(a, b kv.Op) bool { return a.Key == b.Key && a.Prefix == b.Prefix && bytes.Equal(a.Value, b.Value) }
 	if !slices.EqualFunc(t.Then, t.Else, same) {
-		reports = append(reports, a.OtherFiles.Review(c.r.Context(), view, t.Else, c.prefixes())...)
+		reports = append(reports, a.OtherFiles.Review(c.R.Context(), view, t.Else, c.Prefixes())...)
 	}
-	if len(c.prefixes()) == 0 {
+	if len(c.Prefixes()) == 0 {
 		return reports, nil
 	}
 	for _, r := range reports {
 		switch {
 		case len(r.Intrusions) > 0:
 			f := r.Intrusions[0]
-			return nil, c.limited("it can't write %s, because on %s that %s", f.Key, r.Nodes, f.Problem).about(f.Key)
+			return nil, c.Limited("it can't write %s, because on %s that %s", f.Key, r.Nodes, f.Problem).About(f.Key)
 		case r.Err != nil && !errors.Is(r.Err, review.ErrTooManyFiles): // that would refuse all its writes for good
-			return nil, codeRefused.errorf("the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
+			return nil, operation.CodeRefused.Errorf("the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
 		}
 	}
 	return reports, nil
 }
 
 // openedElsewhere returns the notices of other nodes about the changed keys, except those that this node has too.
-func openedElsewhere(c *call, reports []review.Report, changed []kv.Key, own []spec.Fault) (notices []spec.Fault) {
+func openedElsewhere(c *operation.Call, reports []review.Report, changed []kv.Key, own []spec.Fault) (notices []spec.Fault) {
 	if len(changed) == 0 {
 		return nil
 	}
@@ -49,11 +50,11 @@ func openedElsewhere(c *call, reports []review.Report, changed []kv.Key, own []s
 		opened := slices.DeleteFunc(r.Opened, func(f spec.Fault) bool { return !slices.Contains(changed, kv.Key(f.Key)) })
 		for _, f := range slices.Concat(opened, r.Bypasses) {
 			isOwn := slices.ContainsFunc(own, func(o spec.Fault) bool { return o.Key == f.Key && o.Field == f.Field && o.Problem == f.Problem })
-			if !isOwn && c.covers(f.Key) == nil {
+			if !isOwn && c.Covers(f.Key) == nil {
 				f.Problem += fmt.Sprintf(" (on %s, whose files differ from those of this node)", r.Nodes)
 				notices = append(notices, f)
 			}
 		}
 	}
-	return notices[:min(len(notices), maxFindings)]
+	return notices[:min(len(notices), operation.MaxFindings)]
 }

@@ -9,32 +9,33 @@ import (
 	"io"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // patch applies a JSON merge patch (RFC 7396) to the value in effect: that of the store, or else that of the files.
 // The patch may also be in another format.
-func (a *API) patch(c *call) error {
-	key, err := writable(c.rest)
+func (a *API) patch(c *operation.Call) error {
+	key, err := writable(c.Rest)
 	if err != nil {
 		return err
 	}
-	data, err := c.read(maxValueBody)
+	data, err := c.Read(operation.MaxValueBody)
 	if err != nil {
 		return err
 	}
-	form := c.form()
+	form := c.Form()
 	merge := func(entry kv.Entry) (spec.Decoded, error) {
 		return spec.Merge(string(entry.Key), entry.Value, data, form)
 	}
-	if isFreeKey(c.rest) || form != spec.FormYAML && form != spec.FormShorthand {
+	if operation.IsFreeKey(c.Rest) || form != spec.FormYAML && form != spec.FormShorthand {
 		patch, err := decodeJSON(data)
 		if err != nil {
-			return codeBadRequest.errorf("body: %v", err)
+			return operation.CodeBadRequest.Errorf("body: %v", err)
 		}
 		merge = func(entry kv.Entry) (spec.Decoded, error) { return merged(entry, patch) }
 	}
-	conditions, err := preconditionsOf(c.r.Header, a.epoch())
+	conditions, err := preconditionsOf(c.R.Header, a.epoch())
 	if err != nil {
 		return err
 	}
@@ -54,7 +55,7 @@ func (a *API) patch(c *call) error {
 // patchOnce returns done == false without an error if the value on the leader differs from the one on this
 // node. This node has then caught up, and the caller tries again. Each retry means that another write
 // succeeded, so the retries end when the other writes do.
-func (a *API) patchOnce(c *call, key kv.Key, merge func(kv.Entry) (spec.Decoded, error), conditions preconditions) (done bool, err error) {
+func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spec.Decoded, error), conditions preconditions) (done bool, err error) {
 	view := a.Store.View()
 	entry, ok := view.Get(key)
 	if ok && !conditions.holds(entry) {
@@ -78,13 +79,13 @@ func (a *API) patchOnce(c *call, key kv.Key, merge func(kv.Entry) (spec.Decoded,
 	switch {
 	case err != nil:
 		return false, err
-	case !w.result.Succeeded:
-		return false, a.within(c, func(ctx context.Context) error { return a.awaitRevision(ctx, w.result.Rev) })
+	case !w.Result.Succeeded:
+		return false, a.within(c, func(ctx context.Context) error { return a.awaitRevision(ctx, w.Result.Rev) })
 	}
 	if w.inStore() {
-		c.w.Header().Set("ETag", etag(w.result.Rev))
+		c.W.Header().Set("ETag", etag(w.Result.Rev))
 	}
-	a.answerPut(c, w.status(), key, value, w)
+	a.answerPut(c, w.Status(), key, value, w)
 	return true, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -19,7 +20,7 @@ type writeReview struct {
 }
 
 // pendingNotices returns what the canary and the undo that outlast the write admit beyond its result.
-func (v writeReview) pendingNotices(c *call) (notices []spec.Fault) {
+func (v writeReview) pendingNotices(c *operation.Call) (notices []spec.Fault) {
 	for _, s := range rollout.States(v.before) {
 		if len(s.Pending) != 1 || v.ends(s.Pending[0].Kind) {
 			continue
@@ -31,7 +32,7 @@ func (v writeReview) pendingNotices(c *call) (notices []spec.Fault) {
 		overlay := left.Overlay()
 		isPending := func(key string) bool { return overlay.Has(kv.Key(key)) }
 		found := slices.Concat(v.Opened(v.after, s.After(v.after), left.Keys()), v.PendingIntrusions(r.Kind, v.before, v.after, isPending))
-		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return c.covers(f.Key) != nil })
+		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return c.Covers(f.Key) != nil })
 		notices = append(notices, withCondition(found, r.Kind)...)
 	}
 	return notices
@@ -50,7 +51,7 @@ func withCondition(notices []spec.Fault, kind rollout.Kind) []spec.Fault {
 	if kind == rollout.Canary {
 		remedy = "agent canary abort ends it"
 	}
-	notices = notices[:min(len(notices), maxFindings)]
+	notices = notices[:min(len(notices), operation.MaxFindings)]
 	for i := range notices {
 		notices[i].Problem = fmt.Sprintf("%s (%s; %s)", notices[i].Problem, review.When(kind), remedy)
 	}

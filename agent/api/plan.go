@@ -6,6 +6,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/gateway/replay"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -19,44 +20,44 @@ type replayer interface {
 	Replay(ctx context.Context, ops []kv.Op) (replay.Report, error)
 }
 
-func planOperations(a *API) []operation {
-	return []operation{{
-		name: "plan", gateway: true, method: http.MethodPost, path: "/v1/plan", serve: a.plan,
-		role: access.RoleWrite, scope: allKeys,
-		summary: "What a change would do to recent requests",
-		text: "Checks the change like a dry run of a transaction, and replays the node's sample of requests. Nothing is written. " +
+func planOperations(a *API) []operation.Operation {
+	return []operation.Operation{{
+		Name: "plan", NeedsGateway: true, Method: http.MethodPost, Path: "/v1/plan", Serve: a.plan,
+		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Summary: "What a change would do to recent requests",
+		Text: "Checks the change like a dry run of a transaction, and replays the node's sample of requests. Nothing is written. " +
 			"A token needs the role write, because the response contains the URLs of clients.",
-		params: []param{timeoutParam},
-		body:   &body{types: []string{typeJSON}, document: PlanRequest{}, limit: maxBatchBody},
-		answers: []answer{
-			{status: 200, text: "the affected requests", document: replay.Report{}},
-			badRequest,
-			{status: 422, text: "invalid: faults lists everything that is wrong", document: Problem{}},
+		Params: []operation.Param{operation.TimeoutParam},
+		Body:   &operation.Body{Types: []string{operation.TypeJSON}, Document: PlanRequest{}, Limit: operation.MaxBatchBody},
+		Responses: []operation.Response{
+			{Status: 200, Text: "the affected requests", Document: replay.Report{}},
+			operation.BadRequest,
+			{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
 		},
 	}}
 }
 
-func (a *API) plan(c *call) error {
-	c.audited = true // nothing is changed
+func (a *API) plan(c *operation.Call) error {
+	c.Audited = true // nothing is changed
 	g, ok := a.Gateway.(replayer)
 	if !ok {
-		return codeRefused.errorf("the gateway of node %q does not sample requests", a.Node().Name)
+		return operation.CodeRefused.Errorf("the gateway of node %q does not sample requests", a.Node().Name)
 	}
 	var doc PlanRequest
-	if err := c.document(maxBatchBody, &doc); err != nil {
+	if err := c.Document(operation.MaxBatchBody, &doc); err != nil {
 		return err
 	}
 	b := batch{epoch: a.epoch(), seal: a.seal}
-	trial := kv.Txn{ID: c.id, By: c.by(), At: a.Now(), Then: b.ops("operations", doc.Operations)}
+	trial := kv.Txn{ID: c.ID, By: c.By(), At: a.Now(), Then: b.ops("operations", doc.Operations)}
 	if err := b.err(); err != nil {
 		return err
 	}
 	if _, err := a.propose(c, trial, true); err != nil {
 		return err
 	}
-	report, err := g.Replay(c.r.Context(), trial.Then)
+	report, err := g.Replay(c.R.Context(), trial.Then)
 	if err == nil {
-		c.answer(http.StatusOK, report)
+		c.Answer(http.StatusOK, report)
 	}
 	return err
 }

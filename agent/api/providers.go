@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"grapevine/gateway"
+	"grapevine/internal/operation"
 )
 
 // ProviderChecks is the response to POST /v1/providers/check.
@@ -17,11 +18,11 @@ type providerChecker interface {
 	CheckProviders(ctx context.Context) []gateway.ProviderCheck
 }
 
-func (a *API) checkProviders(c *call) error {
+func (a *API) checkProviders(c *operation.Call) error {
 	g, ok := a.Gateway.(providerChecker)
 	if !ok {
-		return codeNotFound.errorf("the gateway of this program can't try its providers")
+		return operation.CodeNotFound.Errorf("the gateway of this program can't try its providers")
 	}
-	c.answer(http.StatusOK, ProviderChecks{append([]gateway.ProviderCheck{}, g.CheckProviders(c.r.Context())...)})
+	c.Answer(http.StatusOK, ProviderChecks{append([]gateway.ProviderCheck{}, g.CheckProviders(c.R.Context())...)})
 	return nil
 }

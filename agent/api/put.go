@@ -6,45 +6,46 @@ import (
 	"net/http"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
-func (a *API) put(c *call) error {
-	key, err := writable(c.rest)
+func (a *API) put(c *operation.Call) error {
+	key, err := writable(c.Rest)
 	if err != nil {
 		return err
 	}
-	if media, _ := mediaType(c.r); media == typeBytes && !isFreeKey(c.rest) && c.listener.onTCP() {
-		return codeContentType.errorf("Content-Type %q: is for free keys only; %s takes %s, %s or %s",
-			typeBytes, key, typeJSON, typeYAML, typeShorthand).about(string(key))
+	if media, _ := operation.MediaType(c.R); media == operation.TypeBytes && !operation.IsFreeKey(c.Rest) && operation.OnTCP(c.Listener) {
+		return operation.CodeContentType.Errorf("Content-Type %q: is for free keys only; %s takes %s, %s or %s",
+			operation.TypeBytes, key, operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand).About(string(key))
 	}
-	data, err := c.read(maxValueBody)
+	data, err := c.Read(operation.MaxValueBody)
 	if err != nil {
 		return err
 	}
-	value, err := a.seal(decode(c.rest, data, c.form()))
+	value, err := a.seal(decode(c.Rest, data, c.Form()))
 	if err != nil {
 		return err
 	}
-	conditions, err := preconditionsOf(c.r.Header, a.epoch())
+	conditions, err := preconditionsOf(c.R.Header, a.epoch())
 	if err != nil {
 		return err
 	}
-	if c.form() == spec.FormShorthand {
+	if c.Form() == spec.FormShorthand {
 		value.Notices = append(value.Notices, a.removedFields(key, value.JSON)...)
 	}
 	w, created, err := a.putUnder(c, conditions, key, value.JSON)
 	switch {
 	case err != nil:
 		return err
-	case !w.result.Succeeded:
+	case !w.Result.Succeeded:
 		return conflict(a.Store.View(), key)
 	}
 	// The ETag is sent only if the value was stored exactly as it was received (RFC 9110 §9.3.4).
 	if w.inStore() && bytes.Equal(data, value.JSON) {
-		c.w.Header().Set("ETag", etag(w.result.Rev))
+		c.W.Header().Set("ETag", etag(w.Result.Rev))
 	}
-	status := w.status()
+	status := w.Status()
 	if created && w.inStore() && status == http.StatusOK {
 		status = http.StatusCreated
 	}
@@ -56,14 +57,14 @@ func (a *API) put(c *call) error {
 // stored.
 func decode(key string, data []byte, form spec.Form) (spec.Decoded, error) {
 	value, err := spec.Decode(key, data, form)
-	if err == nil && isFreeKey(key) && form == spec.FormJSON && !json.Valid(data) {
+	if err == nil && operation.IsFreeKey(key) && form == spec.FormJSON && !json.Valid(data) {
 		return spec.Decoded{}, spec.Fault{Key: key, Problem: "is not JSON, although its content type is application/json"}
 	}
 	return value, err
 }
 
 // putUnder writes the value if the preconditions hold. It reports whether the key was created.
-func (a *API) putUnder(c *call, p preconditions, key kv.Key, value []byte) (w keyWrite, created bool, err error) {
+func (a *API) putUnder(c *operation.Call, p preconditions, key kv.Key, value []byte) (w keyWrite, created bool, err error) {
 	put := kv.Put(key, value)
 	if p.match != nil {
 		w, err = a.writeUnder(c, p, key, put)
@@ -74,22 +75,22 @@ func (a *API) putUnder(c *call, p preconditions, key kv.Key, value []byte) (w ke
 		t.Else = t.Then
 	}
 	w, err = a.write(c, t)
-	created = err == nil && w.result.Succeeded
+	created = err == nil && w.Result.Succeeded
 	switch {
 	case err != nil || created || p.none != nil && p.none.any:
 		return w, created, err
 	case p.none == nil:
-		w.result.Succeeded = true // the Else branch has written the value
+		w.Result.Succeeded = true // the Else branch has written the value
 		return w, false, nil
 	}
 	w, err = a.writeUnder(c, p, key, put)
 	return w, false, err
 }
 
-func (a *API) answerPut(c *call, status int, key kv.Key, value spec.Decoded, w keyWrite) {
+func (a *API) answerPut(c *operation.Call, status int, key kv.Key, value spec.Decoded, w keyWrite) {
 	shown, encoding := wireValue(value.JSON)
-	c.answer(status, Written{
-		Key: string(key), Rev: w.result.Rev.String(), Value: shown, Encoding: encoding,
-		Applied: w.applied, DryRun: w.dryRun, Notices: join(value.Notices, w.notices), Rollout: w.started,
+	c.Answer(status, Written{
+		Key: string(key), Rev: w.Result.Rev.String(), Value: shown, Encoding: encoding,
+		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(value.Notices, w.Notices), Rollout: w.started,
 	})
 }

@@ -11,27 +11,28 @@ import (
 	"grapevine/agent/secrets"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // view returns the current view, or the past one for ?at=.
-func (a *API) view(c *call) (kv.View, error) {
+func (a *API) view(c *operation.Call) (kv.View, error) {
 	if err := a.awaitRequired(c); err != nil {
 		return kv.View{}, err
 	}
 	now := a.Store.View()
-	if c.query["at"] == "" {
+	if c.Query["at"] == "" {
 		return now, nil
 	}
-	rev, err := kv.ParseRev(c.query["at"], now.Rev().Epoch)
+	rev, err := kv.ParseRev(c.Query["at"], now.Rev().Epoch)
 	if err != nil {
-		return now, codeBadRequest.errorf("at: %v", err)
+		return now, operation.CodeBadRequest.Errorf("at: %v", err)
 	}
 	return a.Store.At(rev)
 }
 
-func (a *API) get(c *call) error {
-	key, err := readable(c.rest)
+func (a *API) get(c *operation.Call) error {
+	key, err := readable(c.Rest)
 	if err != nil {
 		return err
 	}
@@ -40,76 +41,76 @@ func (a *API) get(c *call) error {
 		return err
 	}
 	entry, ok := view.Get(key)
-	if !ok && c.query.on("file") && strings.HasPrefix(string(key), plan.ConsumerPrefix) {
+	if !ok && c.Query.On("file") && strings.HasPrefix(string(key), plan.ConsumerPrefix) {
 		return a.getFromFile(c, key, view)
 	}
 	if !ok {
 		return a.missing(key, view)
 	}
-	conditions, err := preconditionsOf(c.r.Header, view.Rev().Epoch)
+	conditions, err := preconditionsOf(c.R.Header, view.Rev().Epoch)
 	if err != nil {
 		return err
 	}
-	entry = c.visible(entry)
+	entry = visible(c, entry)
 	status := conditions.read(entry)
 	if status == http.StatusPreconditionFailed {
 		return conflict(view, key)
 	}
-	c.w.Header().Set("ETag", etag(entry.ModRev))
+	c.W.Header().Set("ETag", etag(entry.ModRev))
 	if status == http.StatusNotModified {
-		c.w.WriteHeader(status)
+		c.W.WriteHeader(status)
 		return nil
 	}
-	if c.query.on("detail") {
-		c.answer(http.StatusOK, envelope(entry))
+	if c.Query.On("detail") {
+		c.Answer(http.StatusOK, envelope(entry))
 		return nil
 	}
 	return writeValue(c, entry.Value)
 }
 
 // getFromFile responds with the consumer that the configuration files define. A node without a gateway does not keep them.
-func (a *API) getFromFile(c *call, key kv.Key, view kv.View) error {
+func (a *API) getFromFile(c *operation.Call, key kv.Key, view kv.View) error {
 	if a.Gateway == nil {
-		return codeRefused.errorf("node %q runs no gateway, so it does not know whether a configuration file defines %s; ask another node, with --node", a.Node().Name, key)
+		return operation.CodeRefused.Errorf("node %q runs no gateway, so it does not know whether a configuration file defines %s; ask another node, with --node", a.Node().Name, key)
 	}
 	consumer := a.Gateway.Table().FileConsumer(plan.IDOf(string(key)))
 	if consumer == nil {
 		return a.missing(key, view)
 	}
-	entry := c.visible(kv.Entry{Key: key, Value: spec.Encode(consumer)})
-	if c.query.on("detail") {
-		c.answer(http.StatusOK, envelope(entry))
+	entry := visible(c, kv.Entry{Key: key, Value: spec.Encode(consumer)})
+	if c.Query.On("detail") {
+		c.Answer(http.StatusOK, envelope(entry))
 		return nil
 	}
 	return writeValue(c, entry.Value)
 }
 
 func (a *API) missing(key kv.Key, view kv.View) error {
-	f := codeNotFound.errorf("key %q: not found at revision %s", key, view.Rev()).about(string(key))
+	f := operation.CodeNotFound.Errorf("key %q: not found at revision %s", key, view.Rev()).About(string(key))
 	if a.Gateway != nil {
-		f.file = a.Gateway.Table().PlaceInFile(string(key))
+		f.File = a.Gateway.Table().PlaceInFile(string(key))
 	}
-	if f.file != "" {
-		f.detail = fmt.Sprintf("key %q: is defined in %s, and not in the store", key, f.file)
+	if f.File != "" {
+		f.Detail = fmt.Sprintf("key %q: is defined in %s, and not in the store", key, f.File)
 	}
 	return f
 }
 
 // writeValue responds with the bytes of a value. Values that are not JSON get a media type that browsers don't render.
-func writeValue(c *call, value []byte) error {
+func writeValue(c *operation.Call, value []byte) error {
 	value = secrets.Redact(value)
-	media := typeBytes
+	media := operation.TypeBytes
 	if json.Valid(value) {
-		media = typeJSON
+		media = operation.TypeJSON
 	}
-	c.w.Header().Set("Content-Type", media)
-	_, err := c.w.Write(value)
+	c.W.Header().Set("Content-Type", media)
+	_, err := c.W.Write(value)
 	return err
 }
 
 // list responds with the entries under a prefix, encoded one by one, because there may be many.
-func (a *API) list(c *call) error {
-	prefix := c.query["prefix"]
+func (a *API) list(c *operation.Call) error {
+	prefix := c.Query["prefix"]
 	if err := checkPrefix(prefix); err != nil {
 		return err
 	}
@@ -117,9 +118,9 @@ func (a *API) list(c *call) error {
 	if err != nil {
 		return err
 	}
-	c.w.Header().Set("Content-Type", typeJSON)
-	out := bufio.NewWriter(c.w)
-	if err := c.writeListing(out, view, prefix); err != nil {
+	c.W.Header().Set("Content-Type", operation.TypeJSON)
+	out := bufio.NewWriter(c.W)
+	if err := writeListing(c, out, view, prefix); err != nil {
 		return err
 	}
 	return out.Flush()
@@ -134,8 +135,8 @@ func checkPrefix(prefix string) error {
 	return err
 }
 
-func (c *call) writeListing(w io.Writer, view kv.View, prefix string) error {
-	field, keysOnly := "entries", c.query.on("keys")
+func writeListing(c *operation.Call, w io.Writer, view kv.View, prefix string) error {
+	field, keysOnly := "entries", c.Query.On("keys")
 	if keysOnly {
 		field = "keys"
 	}
@@ -150,7 +151,7 @@ func (c *call) writeListing(w io.Writer, view kv.View, prefix string) error {
 			}
 		}
 		first = false
-		if err := encode(w, element(c.visible(entry), keysOnly)); err != nil {
+		if err := operation.Encode(w, element(visible(c, entry), keysOnly)); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,8 @@ package api
 import (
 	"fmt"
 	"strings"
+
+	"grapevine/internal/operation"
 )
 
 // ReadOnlyError means that a request was refused because it comes from a read-only edge. Nothing was changed. It wraps a
@@ -17,17 +19,17 @@ func (e *ReadOnlyError) Unwrap() error { return &RefusedError{Reason: e.Error()}
 
 // checkReadOnly refuses the changes on a read-only edge that concern more than the node itself. It only gives an early and
 // clear error: the other nodes enforce the role.
-func (a *API) checkReadOnly(c *call, op operation) error {
-	if !a.ReadOnly || c.reads() {
+func (a *API) checkReadOnly(c *operation.Call, op operation.Operation) error {
+	if !a.ReadOnly || c.Reads() {
 		return nil
 	}
-	switch op.name {
+	switch op.Name {
 	case "reload", "leave", "joinMembers", "checkProviders", "testWebhook":
 		return nil
 	case "announce", "beat", "drainLease", "withdrawLease", "drainInstance", "undrainInstance": // Leases decides
 		return nil
 	}
-	if op.name == "resetBreaker" && c.listener == Peers || strings.HasPrefix(op.path, "/v1/maintenance") && c.query.on("local") {
+	if op.Name == "resetBreaker" && c.Listener == Peers || strings.HasPrefix(op.Path, "/v1/maintenance") && c.Query.On("local") {
 		return nil
 	}
 	return &ReadOnlyError{Node: a.Node().Name}

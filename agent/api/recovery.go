@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+
+	"grapevine/internal/operation"
 )
 
 // Recovery describes the recovery of a cluster that has lost a majority of its voters.
@@ -26,15 +28,15 @@ type RecoveryNode struct {
 	Problem string `json:"problem,omitempty" doc:"why it did not answer"`
 }
 
-func (a *API) planRecovery(c *call) error {
+func (a *API) planRecovery(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		plan, err := a.Cluster.RecoveryPlan(ctx)
 		return plan.withoutNil(), err
 	})
 }
 
-func (a *API) recoverCluster(c *call) error {
-	if err := c.optional(&Nothing{}); err != nil {
+func (a *API) recoverCluster(c *operation.Call) error {
+	if err := c.Optional(&Nothing{}); err != nil {
 		return err
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {

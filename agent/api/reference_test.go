@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
+	"grapevine/internal/operation"
 )
 
 //go:generate go test -run ^TestReferenceIsCurrent$ -update
@@ -68,14 +69,14 @@ it in OpenAPI 3.1.
 `
 
 // reference returns the page. What several operations share is described once, at the top.
-func reference(ops []operation) []byte {
+func reference(ops []operation.Operation) []byte {
 	var b bytes.Buffer
 	b.WriteString(strings.ReplaceAll(referenceHead, `"`, "`"))
 	b.WriteString("## Overview\n\n| request | |\n|---|---|\n")
 	for _, op := range ops {
-		request := op.method + " " + pathOf(op)
+		request := op.Method + " " + pathOf(op)
 		anchor := strings.NewReplacer(" ", "-", "/", "", "{", "", "}", "", ".", "").Replace(strings.ToLower(request))
-		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", request, anchor, op.summary)
+		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", request, anchor, op.Summary)
 	}
 	rows := commonRows(ops)
 	b.WriteString("\n## Common parameters\n\n| parameter | |\n|---|---|\n")
@@ -112,37 +113,37 @@ func writeRows(b *bytes.Buffer, rows []row, include func(row) bool) {
 var problemCodes = regexp.MustCompile(`(?:^|; )([a-z]+_[a-z_]+|[a-z]+)((?:, [a-z_]+)*): `)
 
 // rowsOf returns the rows of an operation, with one for each problem. The checks of the listener are in referenceHead.
-func rowsOf(op operation) []row {
+func rowsOf(op operation.Operation) []row {
 	var rows []row
-	for _, p := range op.params {
-		r := row{name: "`" + p.name + "`", text: p.text}
-		if p.header {
+	for _, p := range op.Params {
+		r := row{name: "`" + p.Name + "`", text: p.Text}
+		if p.Header {
 			r.name += " (header)"
 		}
-		if p.required {
+		if p.Required {
 			r.text = "required; " + r.text
 		}
 		rows = append(rows, r)
 	}
-	answers := slices.Clone(op.answers)
-	slices.SortStableFunc(answers, func(a, b answer) int { return a.status - b.status })
+	answers := slices.Clone(op.Responses)
+	slices.SortStableFunc(answers, func(a, b operation.Response) int { return a.Status - b.Status })
 	for _, a := range answers {
-		status := strconv.Itoa(a.status)
-		if _, problem := a.document.(Problem); !problem {
-			if a.status != http.StatusAccepted { // its body is described with 200
-				status += named(" ", a.document)
+		status := strconv.Itoa(a.Status)
+		if _, problem := a.Document.(Problem); !problem {
+			if a.Status != http.StatusAccepted { // its body is described with 200
+				status += named(" ", a.Document)
 			}
-			rows = append(rows, row{a.status, status, a.text})
+			rows = append(rows, row{a.Status, status, a.Text})
 			continue
 		}
-		starts := problemCodes.FindAllStringSubmatchIndex(a.text, -1)
+		starts := problemCodes.FindAllStringSubmatchIndex(a.Text, -1)
 		for i, m := range starts {
-			end := len(a.text)
+			end := len(a.Text)
 			if i+1 < len(starts) {
 				end = starts[i+1][0]
 			}
-			codes := strings.ReplaceAll(a.text[m[2]:m[5]], ", ", "`, `")
-			rows = append(rows, row{a.status, status + " `" + codes + "`", a.text[m[1]:end]})
+			codes := strings.ReplaceAll(a.Text[m[2]:m[5]], ", ", "`, `")
+			rows = append(rows, row{a.Status, status + " `" + codes + "`", a.Text[m[1]:end]})
 		}
 	}
 	return rows
@@ -150,7 +151,7 @@ func rowsOf(op operation) []row {
 
 // commonRows returns the parameters and responses that at least three operations describe with the same text. If several
 // such texts have the same name, each operation keeps its own.
-func commonRows(ops []operation) []row {
+func commonRows(ops []operation.Operation) []row {
 	var common []row
 	count, texts := map[row]int{}, map[string]int{}
 	for _, op := range ops {
@@ -166,19 +167,21 @@ func commonRows(ops []operation) []row {
 	return common
 }
 
-func writeOperation(b *bytes.Buffer, op operation, common []row) {
-	fmt.Fprintf(b, "\n### %s %s\n\n%s.", op.method, pathOf(op), op.summary)
-	if op.text != "" {
-		fmt.Fprintf(b, " %s", op.text)
+func writeOperation(b *bytes.Buffer, op operation.Operation, common []row) {
+	fmt.Fprintf(b, "\n### %s %s\n\n%s.", op.Method, pathOf(op), op.Summary)
+	if op.Text != "" {
+		fmt.Fprintf(b, " %s", op.Text)
 	}
 	b.WriteString("\n")
-	if op.body != nil {
-		fmt.Fprintf(b, "\nBody: `%s`%s, at most %d KiB.\n", strings.Join(op.body.types, "`, `"), named(" of ", op.body.document), op.body.limit>>10)
+	if op.Body != nil {
+		fmt.Fprintf(b, "\nBody: `%s`%s, at most %d KiB.\n", strings.Join(op.Body.Types, "`, `"), named(" of ", op.Body.Document), op.Body.Limit>>10)
 	}
 	rows := rowsOf(op)
 	b.WriteString("\n| | |\n|---|---|\n")
 	writeRows(b, rows, func(r row) bool { return !slices.Contains(common, r) })
-	writeNames(b, "parameters", rows, func(r row) bool { return r.status == 0 && r.text != nodeParam.text && slices.Contains(common, r) })
+	writeNames(b, "parameters", rows, func(r row) bool {
+		return r.status == 0 && r.text != operation.NodeParam.Text && slices.Contains(common, r)
+	})
 	writeNames(b, "responses", rows, func(r row) bool { return r.status != 0 && slices.Contains(common, r) })
 }
 
@@ -205,14 +208,14 @@ func named(before string, document any) string {
 }
 
 // documentTypes are the documents of the operations and of the events, and all that they are made of, by name.
-func documentTypes(ops []operation) []reflect.Type {
+func documentTypes(ops []operation.Operation) []reflect.Type {
 	found := map[string]reflect.Type{}
 	for _, op := range ops {
-		if op.body != nil {
-			collect(found, op.body.document)
+		if op.Body != nil {
+			collect(found, op.Body.Document)
 		}
-		for _, a := range op.allAnswers() {
-			collect(found, a.document)
+		for _, a := range allAnswers(op) {
+			collect(found, a.Document)
 		}
 	}
 	for _, event := range []any{
@@ -311,4 +314,6 @@ func typeName(t reflect.Type) string {
 	}
 }
 
-func allOperations() []operation { return New(Options{Metrics: http.NotFoundHandler()}).operations }
+func allOperations() []operation.Operation {
+	return New(Options{Metrics: http.NotFoundHandler()}).operations
+}

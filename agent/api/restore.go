@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/secrets"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -28,19 +29,19 @@ type Restored struct {
 	Notices   []spec.Fault `json:"notices" doc:"keys that were written, but that this node can't serve; or a prefix that has no keys"`
 }
 
-var overtaken = answer{status: 412, text: "conflict: a key was changed after base, or during the request", document: Problem{}}
+var overtaken = operation.Response{Status: 412, Text: "conflict: a key was changed after base, or during the request", Document: Problem{}}
 
-func restoreParams() []param {
-	return append(writeParams(), prefixParam,
-		param{name: "include", text: "the credentials to change too, separated by commas: secrets, certs, consumers, tokens, acme or all; tokens and acme need the role admin"},
-		param{name: "base", text: "write nothing if a key that the request covers was changed after this revision"},
+func restoreParams() []operation.Param {
+	return append(operation.WriteParams(), operation.PrefixParam,
+		operation.Param{Name: "include", Text: "the credentials to change too, separated by commas: secrets, certs, consumers, tokens, acme or all; tokens and acme need the role admin"},
+		operation.Param{Name: "base", Text: "write nothing if a key that the request covers was changed after this revision"},
 	)
 }
 
 // restoration is a request to bring back an earlier state.
 type restoration struct {
 	*API
-	c       *call
+	c       *operation.Call
 	prefix  string
 	include []restore.Kind
 	current kv.View
@@ -51,8 +52,8 @@ type restoration struct {
 	notices          []spec.Fault
 }
 
-func (a *API) rollback(c *call) error {
-	if err := c.optional(&Nothing{}); err != nil {
+func (a *API) rollback(c *operation.Call) error {
+	if err := c.Optional(&Nothing{}); err != nil {
 		return err
 	}
 	r, err := a.newRestoration(c)
@@ -68,24 +69,24 @@ func (a *API) rollback(c *call) error {
 	}
 	if len(r.txns) > 1 {
 		ops, bytes := restore.Size(r.changes...)
-		return codeTooLarge.errorf("the rollback of %d keys needs %d comparisons and operations and %d bytes, and one revision can have at most %d and %d bytes; "+
+		return operation.CodeTooLarge.Errorf("the rollback of %d keys needs %d comparisons and operations and %d bytes, and one revision can have at most %d and %d bytes; "+
 			"roll back to a later revision first, or one prefix after another", len(r.changes), ops, bytes, kv.MaxTxnOps, kv.MaxTxnBytes)
 	}
 	return r.execute(fmt.Sprintf("rollback to revision %d", earlier.Rev().Rev))
 }
 
 // newRestoration checks the parameters of restoreParams, and reads the current state.
-func (a *API) newRestoration(c *call) (r *restoration, err error) {
+func (a *API) newRestoration(c *operation.Call) (r *restoration, err error) {
 	r = &restoration{API: a, c: c}
-	if r.prefix, err = c.prefix(); err != nil {
+	if r.prefix, err = prefix(c); err != nil {
 		return nil, err
 	}
-	if r.include, err = restore.ParseKinds(c.query["include"]); err != nil {
-		return nil, codeBadRequest.errorf("include %v", err)
+	if r.include, err = restore.ParseKinds(c.Query["include"]); err != nil {
+		return nil, operation.CodeBadRequest.Errorf("include %v", err)
 	}
 	needsAdmin := slices.Contains(r.include, restore.Tokens) || slices.Contains(r.include, restore.ACME)
-	if role := c.role(); needsAdmin && role != "" && role != access.RoleAdmin {
-		return nil, codeDenied.errorf("%s has the role %s, but restoring tokens or acme needs the role admin", c.author(), role)
+	if role := c.Role(); needsAdmin && role != "" && role != access.RoleAdmin {
+		return nil, operation.CodeDenied.Errorf("%s has the role %s, but restoring tokens or acme needs the role admin", c.Author(), role)
 	}
 	// A node that lags behind would overlook the newest keys.
 	if err := a.within(c, a.Cluster.Read); err != nil {
@@ -97,7 +98,7 @@ func (a *API) newRestoration(c *call) (r *restoration, err error) {
 
 // checkBase refuses the request if its changes would differ from those of its preview.
 func (r *restoration) checkBase() error {
-	if r.c.query["base"] == "" {
+	if r.c.Query["base"] == "" {
 		return nil
 	}
 	base, err := r.viewIn(r.c, "base", kv.Rev{})
@@ -105,7 +106,7 @@ func (r *restoration) checkBase() error {
 		return err
 	}
 	if since, _ := restore.Select(restore.Diff(base.Under(r.prefix), r.current.Under(r.prefix)), r.include); len(since) > 0 {
-		return codeConflict.errorf("key %q: was changed after the difference was read, at revision %s", since[0].Key, base.Rev()).about(string(since[0].Key))
+		return operation.CodeConflict.Errorf("key %q: was changed after the difference was read, at revision %s", since[0].Key, base.Rev()).About(string(since[0].Key))
 	}
 	return nil
 }
@@ -157,7 +158,7 @@ func (r *restoration) prepare(e *kv.Entry, box *secrets.Box) (err error) {
 			return spec.Faults{{Key: key, Problem: fmt.Sprintf("can't be restored: %v; write it again from its original", err)}}
 		}
 	}
-	if isFreeKey(key) {
+	if operation.IsFreeKey(key) {
 		return nil
 	}
 	decoded, err := spec.DecodeStored(key, e.Value)
@@ -173,43 +174,43 @@ func (r *restoration) prepare(e *kv.Entry, box *secrets.Box) (err error) {
 // execute writes the transactions and responds. The history gets reason, followed by the client's message.
 func (r *restoration) execute(reason string) error {
 	c := r.c
-	if message := c.query["message"]; message != "" {
+	if message := c.Query["message"]; message != "" {
 		reason += ": " + message
 	}
-	c.query["message"], c.audited = reason, true
+	c.Query["message"], c.Audited = reason, true
 	w, err := r.writeAll()
 	if err != nil {
 		return err
 	}
-	c.answer(w.status(), Restored{
-		Base: r.current.Rev().String(), Rev: cmp.Or(w.result.Rev, r.current.Rev()).String(), Revisions: len(r.txns),
-		Changes: c.keyChanges(r.changes, len(r.txns) == 1), Skipped: c.keyChanges(r.skipped, false),
-		Applied: w.applied, DryRun: w.dryRun, Notices: join(r.notices, w.notices),
+	c.Answer(w.Status(), Restored{
+		Base: r.current.Rev().String(), Rev: cmp.Or(w.Result.Rev, r.current.Rev()).String(), Revisions: len(r.txns),
+		Changes: keyChanges(c, r.changes, len(r.txns) == 1), Skipped: keyChanges(c, r.skipped, false),
+		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(r.notices, w.Notices),
 	})
 	return nil
 }
 
 // writeAll writes the transactions in order, and returns the result of the last one.
 func (r *restoration) writeAll() (w keyWrite, err error) {
-	w = keyWrite{writeResult: writeResult{dryRun: r.c.query.on("dryRun"), applied: r.unapplied()}}
+	w = keyWrite{WriteResult: operation.WriteResult{DryRun: r.c.Query.On("dryRun"), Applied: r.unapplied()}}
 	if len(r.txns) > 1 { // the leader can only validate one transaction at a time
 		result, err := r.rehearse()
-		if w.result.Rev = result.Rev(); err != nil || w.dryRun {
+		if w.Result.Rev = result.Rev(); err != nil || w.DryRun {
 			return w, err
 		}
 	}
 	for i, t := range r.txns {
-		earlier := w.notices
-		if w, err = r.write(r.c, t); err == nil && !w.result.Succeeded {
-			err = codeConflict.errorf("a key was changed by another write during this request")
+		earlier := w.Notices
+		if w, err = r.write(r.c, t); err == nil && !w.Result.Succeeded {
+			err = operation.CodeConflict.Errorf("a key was changed by another write during this request")
 		}
 		if f := failureOf(err); f != nil && i > 0 {
-			return w, codeUnknownOutcome.errorf("the restore stopped after %d of %d revisions, and continues if you repeat it: %s", i, len(r.txns), f.detail)
+			return w, operation.CodeUnknownOutcome.Errorf("the restore stopped after %d of %d revisions, and continues if you repeat it: %s", i, len(r.txns), f.Detail)
 		}
 		if err != nil {
 			return w, err
 		}
-		w.notices = append(earlier, w.notices...)
+		w.Notices = append(earlier, w.Notices...)
 	}
 	return w, nil
 }
@@ -218,7 +219,7 @@ func (r *restoration) writeAll() (w keyWrite, err error) {
 func (r *restoration) rehearse() (kv.View, error) {
 	steps := []kv.View{r.current}
 	for _, t := range r.txns {
-		t.By, t.Message = r.c.by(), r.c.query["message"] // they count towards the size of the store
+		t.By, t.Message = r.c.By(), r.c.Query["message"] // they count towards the size of the store
 		if err := errors.Join(r.checkScope(r.c, t), r.permitted(t)); err != nil {
 			return kv.View{}, err
 		}
@@ -236,8 +237,8 @@ func (r *restoration) rehearse() (kv.View, error) {
 	}
 	err := r.checkSteps(steps)
 	if f := failureOf(err); f != nil {
-		f.detail = fmt.Sprintf("the restore needs %d revisions, and one before the last would be refused: %s; "+
-			"try to restore one prefix after another, first those whose keys are deleted", len(r.txns), f.detail)
+		f.Detail = fmt.Sprintf("the restore needs %d revisions, and one before the last would be refused: %s; "+
+			"try to restore one prefix after another, first those whose keys are deleted", len(r.txns), f.Detail)
 		return result, f
 	}
 	return result, err

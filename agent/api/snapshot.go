@@ -13,52 +13,53 @@ import (
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/agent/snapshot"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // SecretsKeyHeader contains the operator's key for the secrets in a snapshot.
 const SecretsKeyHeader = "Grapevine-Secrets-Key"
 
-func snapshotOperations(a *API) []operation {
-	key := param{name: SecretsKeyHeader, header: true, text: "the key that encrypts the secrets in the snapshot, 32 to 512 random characters; by default the current key of the cluster"}
-	return []operation{
+func snapshotOperations(a *API) []operation.Operation {
+	key := operation.Param{Name: SecretsKeyHeader, Header: true, Text: "the key that encrypts the secrets in the snapshot, 32 to 512 random characters; by default the current key of the cluster"}
+	return []operation.Operation{
 		{
-			name: "saveSnapshot", method: http.MethodGet, path: "/v1/snapshot", serve: a.saveSnapshot,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Save a backup of all keys",
-			text:    "Contains one revision, with encrypted secrets and the hashes of tokens. Needs the role admin.",
-			params:  []param{key, consistencyParam, timeoutParam},
-			answers: []answer{{status: 200, text: "the snapshot", media: typeBytes}, badRequest, refused, noQuorum},
+			Name: "saveSnapshot", Method: http.MethodGet, Path: "/v1/snapshot", Serve: a.saveSnapshot,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary:   "Save a backup of all keys",
+			Text:      "Contains one revision, with encrypted secrets and the hashes of tokens. Needs the role admin.",
+			Params:    []operation.Param{key, operation.ConsistencyParam, operation.TimeoutParam},
+			Responses: []operation.Response{{Status: 200, Text: "the snapshot", Media: operation.TypeBytes}, operation.BadRequest, operation.Refused, operation.NoQuorum},
 		},
 		{
-			name: "restoreSnapshot", method: http.MethodPut, path: "/v1/snapshot", serve: a.restoreSnapshot,
-			role: access.RoleAdmin, scope: allKeys,
-			summary: "Restore a backup",
-			text: "Makes the keys equal to those of the snapshot in the body. This takes one new revision, or several if the changes exceed the limits of " +
+			Name: "restoreSnapshot", Method: http.MethodPut, Path: "/v1/snapshot", Serve: a.restoreSnapshot,
+			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Summary: "Restore a backup",
+			Text: "Makes the keys equal to those of the snapshot in the body. This takes one new revision, or several if the changes exceed the limits of " +
 				"a transaction. Needs the role admin.",
-			params:  append(restoreParams(), key),
-			body:    &body{types: []string{typeBytes}, limit: snapshot.MaxBytes},
-			answers: writeAnswers(Restored{}, tooOld, overtaken),
+			Params:    append(restoreParams(), key),
+			Body:      &operation.Body{Types: []string{operation.TypeBytes}, Limit: snapshot.MaxBytes},
+			Responses: operation.WriteResponses(Restored{}, operation.TooOld, overtaken),
 		},
 	}
 }
 
 // secretsKey returns the operator's key in the request, and the box for the secrets in the snapshot. Without a key, that is
 // the cluster's box.
-func (a *API) secretsKey(c *call) (snapshot.Key, *secrets.Box, error) {
-	text := c.r.Header.Get(SecretsKeyHeader)
+func (a *API) secretsKey(c *operation.Call) (snapshot.Key, *secrets.Box, error) {
+	text := c.R.Header.Get(SecretsKeyHeader)
 	if text == "" {
 		return "", a.Secrets, nil
 	}
 	key, err := snapshot.ParseKey(text)
 	if err != nil {
-		return "", nil, codeBadRequest.errorf("%s: %v", SecretsKeyHeader, err)
+		return "", nil, operation.CodeBadRequest.Errorf("%s: %v", SecretsKeyHeader, err)
 	}
 	box, err := secrets.NewBox([]byte(key))
 	return key, box, err
 }
 
-func (a *API) saveSnapshot(c *call) error {
+func (a *API) saveSnapshot(c *operation.Call) error {
 	key, box, err := a.secretsKey(c)
 	if err != nil {
 		return err
@@ -74,20 +75,20 @@ func (a *API) saveSnapshot(c *call) error {
 		}
 		if key != "" && a.Secrets != nil && secrets.Has(e.Key, e.Value) {
 			if e.Value, err = a.Secrets.Transfer(box, string(e.Key), e.Value); err != nil {
-				return codeRefused.errorf("key %q: can't be saved: %v; write it again or delete it", e.Key, err).about(string(e.Key))
+				return operation.CodeRefused.Errorf("key %q: can't be saved: %v; write it again or delete it", e.Key, err).About(string(e.Key))
 			}
 		}
 		entries = append(entries, e)
 	}
 	node := a.Node()
 	h := snapshot.Header{Rev: view.Rev().String(), SavedAt: time.Now().UTC().Truncate(time.Second), Node: node.Name, Agent: node.Version, SecretsKey: key.ID()}
-	a.Logger.Info("audit: snapshot saved", "by", c.author(), "rev", h.Rev, "count", len(entries), "secretsKey", h.SecretsKey)
-	c.w.Header().Set("Content-Type", typeBytes)
-	c.w.Header().Set("Cache-Control", "no-store")
-	return snapshot.Write(c.w, h, entries)
+	a.Logger.Info("audit: snapshot saved", "by", c.Author(), "rev", h.Rev, "count", len(entries), "secretsKey", h.SecretsKey)
+	c.W.Header().Set("Content-Type", operation.TypeBytes)
+	c.W.Header().Set("Cache-Control", "no-store")
+	return snapshot.Write(c.W, h, entries)
 }
 
-func (a *API) restoreSnapshot(c *call) error {
+func (a *API) restoreSnapshot(c *operation.Call) error {
 	s, err := a.readSnapshot(c)
 	if err != nil {
 		return err
@@ -111,8 +112,8 @@ func (a *API) restoreSnapshot(c *call) error {
 
 // readSnapshot returns the snapshot in the body, with the entries that the request covers. It first reads the body without
 // keeping them, because a small body can expand to more than the store can hold.
-func (a *API) readSnapshot(c *call) (s snapshot.Snapshot, err error) {
-	prefix, err := c.prefix()
+func (a *API) readSnapshot(c *operation.Call) (s snapshot.Snapshot, err error) {
+	prefix, err := prefix(c)
 	if err != nil {
 		return s, err
 	}
@@ -121,9 +122,9 @@ func (a *API) readSnapshot(c *call) (s snapshot.Snapshot, err error) {
 	full.Limit, full.Node = a.StoreLimit()
 	var data bytes.Buffer
 	var size int64
-	err = c.consume(snapshot.MaxBytes, func(body io.Reader) error {
+	err = c.Consume(snapshot.MaxBytes, func(body io.Reader) error {
 		_, err := snapshot.Scan(io.TeeReader(body, &data), func(e kv.Entry) error {
-			c.extendRead() // the time for scanning is not the client's fault
+			c.ExtendRead() // the time for scanning is not the client's fault
 			if covered(e) {
 				size += snapshot.Size(e)
 			}
@@ -138,7 +139,7 @@ func (a *API) readSnapshot(c *call) (s snapshot.Snapshot, err error) {
 		return s, err
 	}
 	if err != nil {
-		return s, codeBadRequest.errorf("body: %v", err)
+		return s, operation.CodeBadRequest.Errorf("body: %v", err)
 	}
 	var entries []kv.Entry
 	s, err = snapshot.Scan(&data, func(e kv.Entry) error {
@@ -161,11 +162,11 @@ func (r *restoration) boxFor(s snapshot.Snapshot) (*secrets.Box, error) {
 	case err != nil || key.ID() == s.SecretsKey:
 		return box, err
 	case s.SecretsKey == "":
-		return nil, codeBadRequest.errorf("the snapshot was saved without a key for its secrets: leave out --secrets-key")
+		return nil, operation.CodeBadRequest.Errorf("the snapshot was saved without a key for its secrets: leave out --secrets-key")
 	case key != "":
-		return nil, codeBadRequest.errorf("the snapshot was saved with the secrets key %.16s, but this is the key %s", s.SecretsKey, key.ID())
+		return nil, operation.CodeBadRequest.Errorf("the snapshot was saved with the secrets key %.16s, but this is the key %s", s.SecretsKey, key.ID())
 	case slices.ContainsFunc(s.Entries, needsKey):
-		return nil, codeBadRequest.errorf("the secrets in the snapshot are encrypted with the key %.16s: name its file with --secrets-key", s.SecretsKey)
+		return nil, operation.CodeBadRequest.Errorf("the secrets in the snapshot are encrypted with the key %.16s: name its file with --secrets-key", s.SecretsKey)
 	}
 	return box, nil
 }

@@ -8,6 +8,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/agent/stats"
 	"grapevine/gateway"
+	"grapevine/internal/operation"
 )
 
 // Stats is the response to GET /v1/stats.
@@ -29,31 +30,31 @@ type NodeStats struct {
 	stats.NodeReport
 }
 
-func statsOperations(a *API) []operation {
-	return []operation{{
-		name: "stats", method: http.MethodGet, path: "/v1/stats", serve: a.stats,
-		role: access.RoleRead, scope: allKeys,
-		summary: "Live statistics of all nodes",
-		text: "Collects request rates, errors, latency and alarms from all nodes. Nodes measure only while they are asked: the first request " +
+func statsOperations(a *API) []operation.Operation {
+	return []operation.Operation{{
+		Name: "stats", Method: http.MethodGet, Path: "/v1/stats", Serve: a.stats,
+		Role: access.RoleRead, Scope: operation.AllKeys,
+		Summary: "Live statistics of all nodes",
+		Text: "Collects request rates, errors, latency and alarms from all nodes. Nodes measure only while they are asked: the first request " +
 			"measures for half a second, and repeated requests average over up to ten seconds. Results are reused for a second. " +
 			"The response comes within six seconds. A node that does not answer is listed with a problem.",
-		params: []param{
-			{name: "routes", text: "how many of the busiest routes to list; 0 by default"},
-			{name: "health", text: "1: list the failing destinations, and the circuit breakers that are not closed", values: switchValues()},
-			{name: "cluster", text: "list the states of all destinations of this cluster, and of its circuit breaker"},
+		Params: []operation.Param{
+			{Name: "routes", Text: "how many of the busiest routes to list; 0 by default"},
+			{Name: "health", Text: "1: list the failing destinations, and the circuit breakers that are not closed", Values: operation.SwitchValues()},
+			{Name: "cluster", Text: "list the states of all destinations of this cluster, and of its circuit breaker"},
 		},
-		answers: []answer{{status: 200, text: "the statistics", document: Stats{}}, badRequest},
+		Responses: []operation.Response{{Status: 200, Text: "the statistics", Document: Stats{}}, operation.BadRequest},
 	}}
 }
 
-func (a *API) stats(c *call) (err error) {
+func (a *API) stats(c *operation.Call) (err error) {
 	if a.Stats == nil {
-		return codeRefused.errorf("node %q collects no statistics", a.Node().Name)
+		return operation.CodeRefused.Errorf("node %q collects no statistics", a.Node().Name)
 	}
 	var limit int
-	if text, given := c.query["routes"]; given {
+	if text, given := c.Query["routes"]; given {
 		if limit, err = strconv.Atoi(text); err != nil || limit < 0 {
-			return codeBadRequest.errorf("routes %q: must be a number of routes, such as 20", text)
+			return operation.CodeBadRequest.Errorf("routes %q: must be a number of routes, such as 20", text)
 		}
 	}
 	members := byAddress(a.Cluster.Members())
@@ -63,7 +64,7 @@ func (a *API) stats(c *call) (err error) {
 			others = append(others, m.ID)
 		}
 	}
-	report := a.Stats.Collect(stats.Query{Routes: limit > 0, Health: c.query.on("health"), Cluster: c.query["cluster"], ShowVariables: c.seesVariables()}, others)
+	report := a.Stats.Collect(stats.Query{Routes: limit > 0, Health: c.Query.On("health"), Cluster: c.Query["cluster"], ShowVariables: c.SeesVariables()}, others)
 	s := Stats{
 		At: time.Now(), Rev: a.Store.View().Rev().String(), Traffic: report.Total.Traffic(), Nodes: nodeStats(members, report),
 		Routes: report.Busiest()[:min(limit, len(report.Routes))], Health: append([]stats.HealthState{}, report.Health...), Truncated: report.Truncated,
@@ -74,7 +75,7 @@ func (a *API) stats(c *call) (err error) {
 	if a.Gateway != nil {
 		s.Maintenance = a.Gateway.Table().Maintenance()
 	}
-	c.answer(http.StatusOK, s)
+	c.Answer(http.StatusOK, s)
 	return nil
 }
 

@@ -9,18 +9,20 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
-func (a *API) status(c *call) error {
+func (a *API) status(c *operation.Call) error {
 	s := a.currentStatus()
-	if r := rollout.Unconfirmed.Read(a.Store.View()); r != nil && c.coversKeys(r.Keys()) == nil {
-		s.Unconfirmed = describeRollout(r)
+	if r := rollout.Unconfirmed.Read(a.Store.View()); r != nil && c.CoversKeys(r.Keys()) == nil {
+		s.Unconfirmed = rolloutservice.Describe(r)
 	}
-	if len(c.prefixes()) > 0 {
+	if len(c.Prefixes()) > 0 {
 		s.Table.Canary = "" // it names keys
 	}
-	c.answer(http.StatusOK, s)
+	c.Answer(http.StatusOK, s)
 	return nil
 }
 
@@ -35,22 +37,22 @@ func (a *API) currentStatus() Status {
 	return s
 }
 
-func (a *API) reload(c *call) error {
-	if err := c.optional(&Nothing{}); err != nil {
+func (a *API) reload(c *operation.Call) error {
+	if err := c.Optional(&Nothing{}); err != nil {
 		return err
 	}
 	err := a.Reload()
 	if faults, ok := errors.AsType[spec.Faults](err); ok {
-		return invalidValues(codeInvalid, faults)
+		return operation.InvalidValues(operation.CodeInvalid, faults)
 	}
 	if err != nil {
-		return codeInvalid.errorf("%v", err)
+		return operation.CodeInvalid.Errorf("%v", err)
 	}
 	done := Reload{At: time.Now()}
 	if last := a.Node().Reload; last != nil {
 		done.Files, done.Notice = last.Files, last.Notice
 	}
-	c.answer(http.StatusOK, done)
+	c.Answer(http.StatusOK, done)
 	return nil
 }
 
@@ -76,21 +78,21 @@ func (a *API) isReady() (bool, string) {
 func tableStatus(table *gateway.Table) TableStatus {
 	return TableStatus{
 		Rev: table.Rev().String(), Hash: table.Hash(), OperatorHash: table.OperatorHash(), BuiltAt: table.BuiltAt(), Routes: table.Len(),
-		Faults: join(table.Faults()), Notices: join(table.Notices()), Canary: table.CanaryNote(),
+		Faults: operation.JoinFaults(table.Faults()), Notices: operation.JoinFaults(table.Notices()), Canary: table.CanaryNote(),
 	}
 }
 
-func (a *API) routes(c *call) error {
+func (a *API) routes(c *operation.Call) error {
 	table := a.Gateway.Table()
-	c.answer(http.StatusOK, RouteList{
+	c.Answer(http.StatusOK, RouteList{
 		Rev:    table.Rev().String(),
 		Routes: append([]gateway.RouteStatus{}, table.Routes()...),
 	})
 	return nil
 }
 
-func (a *API) exposure(c *call) error {
-	c.answer(http.StatusOK, a.Gateway.Table().Exposure())
+func (a *API) exposure(c *operation.Call) error {
+	c.Answer(http.StatusOK, a.Gateway.Table().Exposure())
 	return nil
 }
 
@@ -99,7 +101,7 @@ type LimitList struct {
 	Limits []gateway.EffectiveLimit `json:"limits" doc:"the node's own limits, the sections for all routes, the rate limits, and what clusters, routes and tenants set"`
 }
 
-func (a *API) limits(c *call) error {
+func (a *API) limits(c *operation.Call) error {
 	var own []gateway.EffectiveLimit
 	if memory := a.Node().MemoryBytes; memory > 0 {
 		own = append(own, gateway.EffectiveLimit{Key: "node", Field: "memory", Value: fmt.Sprintf("%dMiB", memory>>20), Origin: "the cgroup or the machine"})
@@ -107,18 +109,18 @@ func (a *API) limits(c *call) error {
 	if size, node := a.StoreLimit(); size > 0 {
 		own = append(own, gateway.EffectiveLimit{Key: "node", Field: "maxStoreSize", Value: fmt.Sprintf("%dMiB", size>>20), Origin: "node " + node})
 	}
-	c.answer(http.StatusOK, LimitList{append(own, a.Gateway.Table().EffectiveLimits()...)})
+	c.Answer(http.StatusOK, LimitList{append(own, a.Gateway.Table().EffectiveLimits()...)})
 	return nil
 }
 
-func (a *API) describe(c *call) error {
-	c.w.Header().Set("Content-Type", typeJSON)
-	_, err := c.w.Write(a.document())
+func (a *API) describe(c *operation.Call) error {
+	c.W.Header().Set("Content-Type", operation.TypeJSON)
+	_, err := c.W.Write(a.document())
 	return err
 }
 
-func (a *API) metrics(c *call) error {
-	a.Metrics.ServeHTTP(c.w, c.r)
+func (a *API) metrics(c *operation.Call) error {
+	a.Metrics.ServeHTTP(c.W, c.R)
 	return nil
 }
 
@@ -128,15 +130,15 @@ type Health struct {
 }
 
 // alive only reports that the process responds, because a restart would fix nothing else.
-func (a *API) alive(c *call) error {
-	c.answer(http.StatusOK, Health{Status: "ok"})
+func (a *API) alive(c *operation.Call) error {
+	c.Answer(http.StatusOK, Health{Status: "ok"})
 	return nil
 }
 
-func (a *API) ready(c *call) error {
+func (a *API) ready(c *operation.Call) error {
 	if ready, why := a.isReady(); !ready {
-		return codeNotReady.errorf("%s", why)
+		return operation.CodeNotReady.Errorf("%s", why)
 	}
-	c.answer(http.StatusOK, Health{Status: "ok"})
+	c.Answer(http.StatusOK, Health{Status: "ok"})
 	return nil
 }

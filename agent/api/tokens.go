@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 	"time"
+
+	"grapevine/internal/operation"
 )
 
 // TokenRequest is the body of POST /v1/tokens.
@@ -31,9 +33,9 @@ type Revoked struct {
 	ID string `json:"id" doc:"the revoked token; nodes that joined with it stay"`
 }
 
-func (a *API) createToken(c *call) error {
+func (a *API) createToken(c *operation.Call) error {
 	var doc TokenRequest
-	if err := c.optional(&doc); err != nil {
+	if err := c.Optional(&doc); err != nil {
 		return err
 	}
 	wish, err := doc.wish()
@@ -53,33 +55,33 @@ func (t TokenRequest) wish() (TokenWish, error) {
 		wish.Role = "voter"
 	case "voter", "edge":
 	default:
-		return wish, codeBadRequest.errorf("role %q: must be voter or edge", t.Role)
+		return wish, operation.CodeBadRequest.Errorf("role %q: must be voter or edge", t.Role)
 	}
 	if t.ReadOnly && wish.Role != "edge" {
-		return wish, codeBadRequest.errorf("readOnly: only an edge can be read-only; set the role to edge")
+		return wish, operation.CodeBadRequest.Errorf("readOnly: only an edge can be read-only; set the role to edge")
 	}
 	if t.AllowAnnounce && !t.ReadOnly {
-		return wish, codeBadRequest.errorf("allowAnnounce: only for read-only edges, because other nodes may always announce")
+		return wish, operation.CodeBadRequest.Errorf("allowAnnounce: only for read-only edges, because other nodes may always announce")
 	}
 	if t.Uses < 0 {
-		return wish, codeBadRequest.errorf("uses %d: is below zero", t.Uses)
+		return wish, operation.CodeBadRequest.Errorf("uses %d: is below zero", t.Uses)
 	}
 	if t.TTL != "" {
 		var err error
 		if wish.TTL, err = time.ParseDuration(t.TTL); err != nil || wish.TTL < time.Second {
-			return wish, codeBadRequest.errorf("ttl %q: not a duration of at least 1s, like 24h", t.TTL)
+			return wish, operation.CodeBadRequest.Errorf("ttl %q: not a duration of at least 1s, like 24h", t.TTL)
 		}
 	}
 	return wish, nil
 }
 
-func (a *API) tokens(c *call) error {
+func (a *API) tokens(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		tokens, err := a.Cluster.Tokens(ctx)
 		return TokenList{Tokens: append([]Token{}, tokens...)}, err
 	})
 }
 
-func (a *API) revokeToken(c *call) error {
-	return a.ask(c, func(ctx context.Context) (any, error) { return Revoked{ID: c.rest}, a.Cluster.RevokeToken(ctx, c.rest) })
+func (a *API) revokeToken(c *operation.Call) error {
+	return a.ask(c, func(ctx context.Context) (any, error) { return Revoked{ID: c.Rest}, a.Cluster.RevokeToken(ctx, c.Rest) })
 }

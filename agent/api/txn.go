@@ -7,12 +7,13 @@ import (
 	"fmt"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
-func (a *API) txn(c *call) error {
+func (a *API) txn(c *operation.Call) error {
 	var doc Txn
-	if err := c.document(maxBatchBody, &doc); err != nil {
+	if err := c.Document(operation.MaxBatchBody, &doc); err != nil {
 		return err
 	}
 	b := batch{epoch: a.epoch(), seal: a.seal}
@@ -28,9 +29,9 @@ func (a *API) txn(c *call) error {
 	if err != nil {
 		return err
 	}
-	c.answer(w.status(), Committed{
-		Succeeded: w.result.Succeeded, Rev: w.result.Rev.String(), Changed: keyNames(w.result.Changed),
-		Applied: w.applied, DryRun: w.dryRun, Notices: join(b.notices, w.notices), Rollout: w.started,
+	c.Answer(w.Status(), Committed{
+		Succeeded: w.Result.Succeeded, Rev: w.Result.Rev.String(), Changed: keyNames(w.Result.Changed),
+		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(b.notices, w.Notices), Rollout: w.started,
 	})
 	return nil
 }
@@ -40,7 +41,7 @@ type batch struct {
 	epoch   uint32
 	seal    func(spec.Decoded, error) (spec.Decoded, error) // see API.seal
 	faults  spec.Faults
-	refused *failure // the first invalid key or operation
+	refused *operation.Failure // the first invalid key or operation
 	notices []spec.Fault
 }
 
@@ -61,10 +62,10 @@ func (b *batch) take(where string, err error) bool {
 	case err == nil:
 		return true
 	case errors.As(err, &faults):
-		b.faults = append(b.faults, faults[:min(len(faults), maxBatchFaults-len(b.faults))]...)
+		b.faults = append(b.faults, faults[:min(len(faults), operation.MaxBatchFaults-len(b.faults))]...)
 	case b.refused == nil:
 		f := *failureOf(err)
-		f.detail = where + ": " + f.detail
+		f.Detail = where + ": " + f.Detail
 		b.refused = &f
 	}
 	return false
@@ -88,7 +89,7 @@ func (b *batch) ops(field string, docs []Op) []kv.Op {
 // checkSpelling rejects two puts whose keys have the same canonical form, because one value would be lost.
 func checkSpelling(spelled map[kv.Key]string, key kv.Key, written string) error {
 	if first, twice := spelled[key]; twice && first != written {
-		return codeBadKey.errorf("%q and %q are the same key, %q", first, written, key)
+		return operation.CodeBadKey.Errorf("%q and %q are the same key, %q", first, written, key)
 	}
 	spelled[key] = written
 	return nil
@@ -104,11 +105,11 @@ func (b *batch) op(doc Op) (kv.Op, error) {
 	case doc.DeleteRange != nil && doc.Put == nil && doc.Delete == nil:
 		prefix := doc.DeleteRange.Prefix
 		if prefix == "" {
-			return kv.Op{}, codeBadKey.errorf("an empty prefix would delete every key")
+			return kv.Op{}, operation.CodeBadKey.Errorf("an empty prefix would delete every key")
 		}
 		return kv.DeleteRange(prefix), deletable(prefix)
 	}
-	return kv.Op{}, codeBadRequest.errorf("want exactly one of put, delete and deleteRange")
+	return kv.Op{}, operation.CodeBadRequest.Errorf("want exactly one of put, delete and deleteRange")
 }
 
 func (b *batch) put(doc PutOp) (kv.Op, error) {
@@ -156,10 +157,10 @@ func (b *batch) compare(doc Compare) (kv.Compare, error) {
 	case "absent":
 		return compareAbsent(c, doc)
 	default:
-		return c, codeBadRequest.errorf("target %q: want modRev, version, value or absent", doc.Target)
+		return c, operation.CodeBadRequest.Errorf("target %q: want modRev, version, value or absent", doc.Target)
 	}
 	if err != nil {
-		return c, codeBadRequest.errorf("%s %s: %v", doc.Target, doc.Value, err)
+		return c, operation.CodeBadRequest.Errorf("%s %s: %v", doc.Target, doc.Value, err)
 	}
 	return c, nil
 }
@@ -169,13 +170,13 @@ func compareAbsent(c kv.Compare, doc Compare) (kv.Compare, error) {
 	c.Target = kv.TargetAbsent
 	switch {
 	case doc.Op != "" && doc.Op != "=":
-		return c, codeBadRequest.errorf("op %q: absent takes value true or false and no op", doc.Op)
+		return c, operation.CodeBadRequest.Errorf("op %q: absent takes value true or false and no op", doc.Op)
 	case doc.Value == nil || bytes.Equal(doc.Value, []byte("true")):
 		c.Op = kv.Equal
 	case bytes.Equal(doc.Value, []byte("false")):
 		c.Op = kv.NotEqual
 	default:
-		return c, codeBadRequest.errorf("value %s: absent takes true or false", doc.Value)
+		return c, operation.CodeBadRequest.Errorf("value %s: absent takes true or false", doc.Value)
 	}
 	return c, nil
 }
@@ -191,7 +192,7 @@ func compareOp(op string) (kv.CompareOp, error) {
 	case ">":
 		return kv.Greater, nil
 	}
-	return 0, codeBadRequest.errorf("op %q: want =, !=, < or >", op)
+	return 0, operation.CodeBadRequest.Errorf("op %q: want =, !=, < or >", op)
 }
 
 // scalar returns a JSON string or number as plain text.

@@ -5,13 +5,14 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/review"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // opened returns the notices about what a write opens in any state. n and before are from before the write, and result
 // includes the keys of rollouts.
-func (a *API) opened(c *call, n review.Node, before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
-	v := writeReview{Node: n, before: before, ops: branchOf(t, result), changed: result.Changed}
+func (a *API) opened(c *operation.Call, n review.Node, before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
+	v := writeReview{Node: n, before: before, ops: operation.BranchOf(t, result), changed: result.Changed}
 	if !slices.ContainsFunc(v.ops, isForGateways) {
 		return nil
 	}
@@ -24,7 +25,7 @@ func isForGateways(op kv.Op) bool { return kv.Under("gateway", op.Key+kv.Key(op.
 // unenforced returns a notice for each restriction that a transaction has ended. before is this node's view before it.
 func (a *API) unenforced(before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
 	written := map[kv.Key][]byte{}
-	for _, op := range branchOf(t, result) {
+	for _, op := range operation.BranchOf(t, result) {
 		written[op.Key] = op.Value
 	}
 	table := a.table()
@@ -33,12 +34,4 @@ func (a *API) unenforced(before kv.View, t kv.Txn, result kv.Result) (notices []
 		notices = append(notices, table.Unenforced(string(key), old.Value, written[key])...)
 	}
 	return notices
-}
-
-// branchOf returns the operations that a transaction has executed.
-func branchOf(t kv.Txn, result kv.Result) []kv.Op {
-	if result.Succeeded {
-		return t.Then
-	}
-	return t.Else
 }

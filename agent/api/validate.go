@@ -7,20 +7,21 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // validate checks values without writing them. Values without faults are then checked together, as a dry run on
 // the current state.
-func (a *API) validate(c *call) error {
+func (a *API) validate(c *operation.Call) error {
 	var doc Validation
-	if err := c.document(maxBatchBody, &doc); err != nil {
+	if err := c.Document(operation.MaxBatchBody, &doc); err != nil {
 		return err
 	}
 	verdict := Verdict{Faults: []spec.Fault{}, Notices: []spec.Fault{}}
-	trial := kv.Txn{ID: c.id, By: c.by(), At: a.Now()}
+	trial := kv.Txn{ID: c.ID, By: c.By(), At: a.Now()}
 	for _, name := range slices.Sorted(maps.Keys(doc.Values)) {
-		if err := c.covers(name); err != nil {
+		if err := c.Covers(name); err != nil {
 			return err
 		}
 		op, notices, err := a.checkValue(name, doc.Values[name])
@@ -33,20 +34,20 @@ func (a *API) validate(c *call) error {
 		if err != nil {
 			return err
 		}
-		verdict.Faults = append(verdict.Faults, faults[:min(len(faults), maxBatchFaults-len(verdict.Faults))]...)
+		verdict.Faults = append(verdict.Faults, faults[:min(len(faults), operation.MaxBatchFaults-len(verdict.Faults))]...)
 	}
 	err := errors.Join(a.checkScope(c, trial), a.checkGenerated(c, trial))
 	if err == nil {
-		_, err = a.Log.Trial(c.r.Context(), trial)
+		_, err = a.Log.Trial(c.R.Context(), trial)
 	}
 	faults, err := asFaults("", err)
 	if err != nil {
 		return err
 	}
 	if verdict.Faults = append(verdict.Faults, faults...); len(verdict.Faults) == 0 {
-		verdict.Notices = join(verdict.Notices, a.lintWrite(c, trial.Then, nil, kv.Rev{}))
+		verdict.Notices = operation.JoinFaults(verdict.Notices, a.lintWrite(c, trial.Then, nil, kv.Rev{}))
 	}
-	c.answer(200, verdict)
+	c.Answer(200, verdict)
 	return nil
 }
 
@@ -72,8 +73,8 @@ func asFaults(key string, err error) (spec.Faults, error) {
 	switch f := failureOf(err); {
 	case f == nil:
 		return nil, err
-	case f.code == codeBadKey || f.code == codeTooLarge:
-		return spec.Faults{{Key: key, Problem: f.detail}}, nil
+	case f.Code == operation.CodeBadKey || f.Code == operation.CodeTooLarge:
+		return spec.Faults{{Key: key, Problem: f.Detail}}, nil
 	default:
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/secrets"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -39,7 +40,7 @@ func wireValue(value []byte) (json.RawMessage, Encoding) {
 
 func quote(s string) json.RawMessage {
 	var b bytes.Buffer
-	if err := encode(&b, s); err != nil { // strings can always be encoded
+	if err := operation.Encode(&b, s); err != nil { // strings can always be encoded
 		panic(err)
 	}
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
@@ -53,11 +54,11 @@ func decodeWire(key string, value json.RawMessage, encoding Encoding) (spec.Deco
 	switch {
 	case len(value) == 0:
 		return spec.Decoded{}, spec.Faults{{Key: key, Problem: "has no value"}}
-	case encoding == "" && (isFreeKey(key) || !isText):
+	case encoding == "" && (operation.IsFreeKey(key) || !isText):
 		return spec.Decode(key, value, spec.FormJSON)
 	case encoding == "" && isText:
 		return spec.Decode(key, []byte(text), spec.FormAuto)
-	case !isFreeKey(key):
+	case !operation.IsFreeKey(key):
 		return spec.Decoded{}, spec.Faults{{Key: key, Field: "encoding", Value: string(encoding), Problem: "is for free keys only"}}
 	case !isText:
 		return spec.Decoded{}, spec.Faults{{Key: key, Problem: "a value with an encoding must be a JSON string"}}
@@ -79,9 +80,6 @@ func decodeBytes(key string, text string, encoding Encoding) (spec.Decoded, erro
 		return spec.Decoded{}, spec.Faults{{Key: key, Field: "encoding", Value: string(encoding), Problem: "is neither text nor base64"}}
 	}
 }
-
-// isFreeKey reports whether a key may have any content.
-func isFreeKey(key string) bool { return !kv.Under("gateway", kv.Key(key)) }
 
 func envelope(e kv.Entry) Envelope {
 	value, encoding := wireValue(e.Value)

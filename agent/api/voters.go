@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+
+	"grapevine/internal/operation"
 )
 
 // PeerList is the response to GET /v1/raft/peers.
@@ -32,7 +34,7 @@ type RoleChange struct {
 	Role string `json:"role" doc:"its new role: voter or learner"`
 }
 
-func (a *API) peers(c *call) error {
+func (a *API) peers(c *operation.Call) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		peers, err := a.Cluster.Peers(ctx)
 		peers = append([]Peer{}, peers...)
@@ -41,9 +43,9 @@ func (a *API) peers(c *call) error {
 	})
 }
 
-func (a *API) transferLeadership(c *call) error {
+func (a *API) transferLeadership(c *operation.Call) error {
 	var doc Transfer
-	if err := c.optional(&doc); err != nil {
+	if err := c.Optional(&doc); err != nil {
 		return err
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
@@ -52,16 +54,17 @@ func (a *API) transferLeadership(c *call) error {
 	})
 }
 
-func (a *API) promote(c *call) error { return a.changeRole(c, "voter", a.Cluster.Promote) }
-func (a *API) demote(c *call) error  { return a.changeRole(c, "learner", a.Cluster.Demote) }
+func (a *API) promote(c *operation.Call) error { return a.changeRole(c, "voter", a.Cluster.Promote) }
 
-func (a *API) changeRole(c *call, role string, change func(context.Context, string) error) error {
+func (a *API) demote(c *operation.Call) error { return a.changeRole(c, "learner", a.Cluster.Demote) }
+
+func (a *API) changeRole(c *operation.Call, role string, change func(context.Context, string) error) error {
 	var doc Voter
-	if err := c.document(maxSmallBody, &doc); err != nil {
+	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
 		return err
 	}
 	if doc.Node == "" {
-		return codeBadRequest.errorf("node: is missing")
+		return operation.CodeBadRequest.Errorf("node: is missing")
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		return RoleChange{Node: doc.Node, Role: role}, change(ctx, doc.Node)

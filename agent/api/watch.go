@@ -1,24 +1,20 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"math"
 	"net/http"
 	"time"
 
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
-var (
-	errStopping  = errors.New("the agent is stopping")
-	errHeartbeat = errors.New("nothing changed for a while")
-)
+var errHeartbeat = errors.New("nothing changed for a while")
 
 // Change is the data of a put event, and of a delete event without its value.
 type Change struct {
@@ -57,8 +53,8 @@ type End struct {
 	Reason string `json:"reason" doc:"why it ends"`
 }
 
-func (a *API) watch(c *call) error {
-	prefix := c.query["prefix"]
+func (a *API) watch(c *operation.Call) error {
+	prefix := c.Query["prefix"]
 	if err := checkPrefix(prefix); err != nil {
 		return err
 	}
@@ -66,17 +62,17 @@ func (a *API) watch(c *call) error {
 	if err != nil {
 		return err
 	}
-	whole := c.query.on("state")
+	whole := c.Query.On("state")
 	if why := a.waitingReason(); whole && why != "" {
-		return codeNotReady.errorf("state: this node may not know the current state: %s", why)
+		return operation.CodeNotReady.Errorf("state: this node may not know the current state: %s", why)
 	}
-	if c.r.Method == http.MethodHead {
-		c.w.Header().Set("Content-Type", "text/event-stream")
+	if c.R.Method == http.MethodHead {
+		c.W.Header().Set("Content-Type", "text/event-stream")
 		return nil
 	}
-	ctx, cancel := a.host.untilClosed(c.r.Context())
+	ctx, cancel := a.host.UntilClosed(c.R.Context())
 	defer cancel(nil)
-	s := stream{eventStream: eventStream{w: c.w}, api: a, prefix: prefix, visible: c.visible}
+	s := stream{EventStream: operation.EventStream{W: c.W}, api: a, prefix: prefix, visible: func(e kv.Entry) kv.Entry { return visible(c, e) }}
 	if whole {
 		err = s.beginWhole()
 	} else {
@@ -96,30 +92,17 @@ func (a *API) waitingReason() string {
 	return a.Waiting()
 }
 
-// untilClosed returns a context that is done with ctx, or with the cause errStopping when the API is closed.
-func (n *host) untilClosed(ctx context.Context) (context.Context, context.CancelCauseFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	go func() {
-		select {
-		case <-n.closing:
-			cancel(errStopping)
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
-}
-
 // since returns the revision from which the client continues. A browser that reconnects sends it in a header,
 // which takes precedence over the URL.
-func (a *API) since(c *call) (kv.Rev, error) {
-	text := cmp.Or(c.r.Header.Get("Last-Event-ID"), c.query["since"])
+func (a *API) since(c *operation.Call) (kv.Rev, error) {
+	text := cmp.Or(c.R.Header.Get("Last-Event-ID"), c.Query["since"])
 	if text == "" {
 		return kv.Rev{}, nil
 	}
 	since, err := kv.ParseRev(text, a.epoch())
 	switch {
 	case err != nil:
-		return since, codeBadRequest.errorf("since: %v", err)
+		return since, operation.CodeBadRequest.Errorf("since: %v", err)
 	case since.IsZero():
 		// For the store, the zero revision means "from now on". A client that sends it refers to another
 		// history, and has to read the prefix again.
@@ -131,14 +114,8 @@ func (a *API) since(c *call) (kv.Rev, error) {
 // pieceBytes is the approximate number of bytes of a state that are sent at a time.
 const pieceBytes = 64 << 10
 
-// eventStream writes server-sent events.
-type eventStream struct {
-	w      *recorder
-	buffer bytes.Buffer
-}
-
 type stream struct {
-	eventStream
+	operation.EventStream
 	api     *API
 	prefix  string
 	visible func(kv.Entry) kv.Entry // as the client may see it
@@ -149,16 +126,8 @@ type stream struct {
 	sent     kv.Rev // last event id sent to the client
 }
 
-// connect starts the response, so that the client knows immediately that it is connected.
-func (s *eventStream) connect() {
-	h := s.w.Header()
-	h.Set("Content-Type", "text/event-stream")
-	h.Set("Cache-Control", "no-store")
-	s.comment("connected")
-}
-
 func (s *stream) begin(since kv.Rev) error {
-	s.connect()
+	s.Connect()
 	watcher, err := s.api.Store.Watch(s.prefix, since)
 	if err != nil {
 		return s.fail(err)
@@ -180,17 +149,17 @@ func (s *stream) begin(since kv.Rev) error {
 // beginWhole starts the watch at the current revision, and sends the whole state in pieces, because it may be
 // large.
 func (s *stream) beginWhole() error {
-	s.connect()
+	s.Connect()
 	view, watcher := s.api.Store.Follow(s.prefix)
 	s.watcher, s.replayed = watcher, view.Rev()
 	epochID := view.Head().EpochID
-	s.event("state", "", State{
+	s.Event("state", "", State{
 		Rev: view.Rev().String(), EpochID: hex.EncodeToString(epochID[:]), ReclaimMs: s.api.Reclaiming().Milliseconds(),
 	})
 	for entry := range view.Under(s.prefix) {
 		s.put("", entry)
-		if s.buffer.Len() >= pieceBytes {
-			if err := s.flush(); err != nil {
+		if s.Buffer.Len() >= pieceBytes {
+			if err := s.Flush(); err != nil {
 				return err
 			}
 		}
@@ -206,7 +175,7 @@ func (s *stream) run(ctx context.Context) error {
 			err = s.send(batch)
 		case errors.Is(err, errHeartbeat):
 			err = s.progress()
-		case errors.Is(err, errStopping), ctx.Err() == nil:
+		case errors.Is(err, operation.ErrStopping), ctx.Err() == nil:
 			return s.fail(err)
 		}
 		if err != nil {
@@ -237,7 +206,7 @@ func (s *stream) send(batch kv.Batch) error {
 		}
 		if e.Type == kv.EventDelete {
 			by, _ := kv.AuthorOf(e.Entry.By)
-			s.event("delete", id, Change{
+			s.Event("delete", id, Change{
 				Key: string(e.Entry.Key), ModRev: e.Entry.ModRev.String(), By: by, At: e.Entry.At, Owner: ownerOf(e.Entry),
 			})
 			continue
@@ -251,7 +220,7 @@ func (s *stream) send(batch kv.Batch) error {
 func (s *stream) put(id string, entry kv.Entry) {
 	value, encoding := wireValue(s.visible(entry).Value)
 	by, _ := kv.AuthorOf(entry.By)
-	s.event("put", id, Change{
+	s.Event("put", id, Change{
 		Key: string(entry.Key), Value: value, Encoding: encoding,
 		ModRev: entry.ModRev.String(), By: by, At: entry.At, Owner: ownerOf(entry),
 	})
@@ -263,23 +232,23 @@ func (s *stream) sync() error {
 		s.synced = true
 		s.mark(s.watcher.Rev())
 	}
-	return s.flush()
+	return s.Flush()
 }
 
 // progress sends a keepalive. If other keys have changed, it sends a newer revision to resume from, because the
 // client's own might be compacted.
 func (s *stream) progress() error {
 	if s.watcher.Rev() == s.sent {
-		s.comment("alive")
+		s.Comment("alive")
 	} else {
 		s.mark(s.watcher.Rev())
 	}
-	return s.flush()
+	return s.Flush()
 }
 
 func (s *stream) mark(rev kv.Rev) {
 	s.sent = rev
-	s.event("sync", rev.String(), Sync{Rev: rev.String()})
+	s.Event("sync", rev.String(), Sync{Rev: rev.String()})
 }
 
 func (s *stream) fail(err error) error {
@@ -288,33 +257,11 @@ func (s *stream) fail(err error) error {
 	switch {
 	case errors.As(err, &compacted):
 		// A browser reconnects automatically and sends the last event id that it received.
-		s.event("reset", s.api.Store.View().Rev().String(), Reset{Oldest: compacted.Oldest.String()})
-	case errors.Is(err, errStopping), errors.Is(err, kv.ErrClosed):
-		s.event("end", "", End{Reason: errStopping.Error()})
+		s.Event("reset", s.api.Store.View().Rev().String(), Reset{Oldest: compacted.Oldest.String()})
+	case errors.Is(err, operation.ErrStopping), errors.Is(err, kv.ErrClosed):
+		s.Event("end", "", End{Reason: operation.ErrStopping.Error()})
 	default:
 		return err
 	}
-	return s.flush()
-}
-
-func (s *eventStream) comment(text string) { fmt.Fprintf(&s.buffer, ": %s\n\n", text) }
-
-// event adds an event to the buffer. The encoder ends a document with a newline and writes none inside it, as
-// the format requires.
-func (s *eventStream) event(name, id string, data any) {
-	if id != "" {
-		fmt.Fprintf(&s.buffer, "id: %s\n", id)
-	}
-	fmt.Fprintf(&s.buffer, "event: %s\ndata: ", name)
-	if err := encode(&s.buffer, data); err != nil { // writes to a buffer don't fail, and these documents can always be encoded
-		panic(err)
-	}
-	s.buffer.WriteByte('\n')
-}
-
-func (s *eventStream) flush() error {
-	if _, err := s.buffer.WriteTo(s.w); err != nil {
-		return err
-	}
-	return http.NewResponseController(s.w).Flush()
+	return s.Flush()
 }

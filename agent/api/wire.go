@@ -70,19 +70,6 @@ type Committed struct {
 	Rollout   *Rollout     `json:"rollout,omitempty" doc:"the canary or the unconfirmed change that the write has started"`
 }
 
-// Applied is the receipt of a write: how many of the live nodes serve it, if the request waited for them.
-type Applied struct {
-	Nodes   int      `json:"nodes" doc:"nodes that are known to serve the revision; 0 with wait=none; with wait=local at a node without a gateway, 1 once the node has the revision"`
-	Of      int      `json:"of" doc:"live nodes that run a gateway, including the unreachable ones if this node is cut off from most of the cluster; at least 1"`
-	Ms      int64    `json:"ms" doc:"milliseconds from the commit until the last of them served it, or until the wait ended"`
-	Slowest string   `json:"slowest,omitempty" doc:"the name of the last node to serve it, if there are several"`
-	Missing []string `json:"missing,omitempty" doc:"the names of the nodes that did not serve it in time"`
-
-	Unreachable []string `json:"unreachable,omitempty" doc:"with wait=all or a percentage, the names of the nodes that are not counted, because they seem to be dead"`
-	// NoGateway refers to the answering node.
-	NoGateway bool `json:"noGateway,omitempty" doc:"the node that answers runs no gateway: it has stored the change, and other nodes serve it"`
-}
-
 // Listing is the response to a GET of a prefix. Exactly one of Entries and Keys is set.
 type Listing struct {
 	Rev     string     `json:"rev" doc:"the revision that was read; a watch continues from it"`
@@ -217,19 +204,4 @@ type TableStatus struct {
 
 	OperatorHash string `json:"operatorHash,omitempty" doc:"like hash, but only of the operators' keys: without static files and announced instances"`
 	Canary       string `json:"canary,omitempty" doc:"whether the table has the new or the old values of the running canary; absent if there is none"`
-}
-
-// Problem is the document of every error (RFC 9457), as application/problem+json.
-type Problem struct {
-	Type           string       `json:"type" doc:"urn:grapevine: and the code with hyphens"`
-	Title          string       `json:"title" doc:"the same as code"`
-	Status         int          `json:"status" doc:"the status"`
-	Detail         string       `json:"detail" doc:"a description of the problem for people"`
-	Code           string       `json:"code" doc:"the kind of problem, for programs"`
-	Key            string       `json:"key,omitempty" doc:"the key that the problem is about"`
-	Faults         []spec.Fault `json:"faults,omitempty" doc:"everything that is wrong with the values"`
-	Rev            string       `json:"rev,omitempty" doc:"conflict: the revision that the key has now; compacted: the oldest that is left"`
-	File           string       `json:"file,omitempty" doc:"not_found: the configuration file and line that define the key on this node, if there are any"`
-	Prefixes       []string     `json:"prefixes,omitempty" doc:"denied: the prefixes of the keys that the token may use, if they don't allow the request"`
-	NothingWritten bool         `json:"nothingWritten" doc:"nothing was written: the store is unchanged"`
 }

@@ -5,20 +5,18 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
-	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // del deletes a key, or with ?recurse=1 a prefix.
-func (a *API) del(c *call) error {
+func (a *API) del(c *operation.Call) error {
 	op, conditions, err := a.deletion(c)
 	if err != nil {
 		return err
@@ -28,75 +26,54 @@ func (a *API) del(c *call) error {
 		return err
 	}
 	switch {
-	case !w.result.Succeeded:
+	case !w.Result.Succeeded:
 		return conflict(a.Store.View(), op.Key)
-	case w.result.Deleted == 0:
+	case w.Result.Deleted == 0:
 		return a.missing(kv.Key(string(op.Key)+op.Prefix), a.Store.View())
 	}
-	c.answer(w.status(), Deleted{
-		Key: string(op.Key) + op.Prefix, Rev: w.result.Rev.String(), Deleted: w.result.Deleted,
-		Applied: w.applied, DryRun: w.dryRun, Notices: join(w.notices), Rollout: w.started,
+	c.Answer(w.Status(), Deleted{
+		Key: string(op.Key) + op.Prefix, Rev: w.Result.Rev.String(), Deleted: w.Result.Deleted,
+		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(w.Notices), Rollout: w.started,
 	})
 	return nil
 }
 
-func (a *API) deletion(c *call) (kv.Op, preconditions, error) {
+func (a *API) deletion(c *operation.Call) (kv.Op, preconditions, error) {
 	var none preconditions
-	if c.query.on("recurse") {
-		if c.r.Header.Get("If-Match")+c.r.Header.Get("If-None-Match") != "" {
-			return kv.Op{}, none, codeBadRequest.errorf("recurse: a condition applies to one key; use POST /v1/txn with compares and a deleteRange")
+	if c.Query.On("recurse") {
+		if c.R.Header.Get("If-Match")+c.R.Header.Get("If-None-Match") != "" {
+			return kv.Op{}, none, operation.CodeBadRequest.Errorf("recurse: a condition applies to one key; use POST /v1/txn with compares and a deleteRange")
 		}
-		if c.rest == "" {
-			return kv.Op{}, none, codeBadKey.errorf("recurse: an empty prefix would delete every key")
+		if c.Rest == "" {
+			return kv.Op{}, none, operation.CodeBadKey.Errorf("recurse: an empty prefix would delete every key")
 		}
-		return kv.DeleteRange(c.rest), none, deletable(c.rest)
+		return kv.DeleteRange(c.Rest), none, deletable(c.Rest)
 	}
-	key, err := writable(c.rest)
+	key, err := writable(c.Rest)
 	if err != nil {
 		return kv.Op{}, none, err
 	}
-	conditions, err := preconditionsOf(c.r.Header, a.epoch())
+	conditions, err := preconditionsOf(c.R.Header, a.epoch())
 	return kv.Delete(key), conditions, err
 }
 
 func (a *API) epoch() uint32 { return a.Store.View().Rev().Epoch }
 
-// writeResult is the outcome of a write, with its receipt.
-type writeResult struct {
-	result  kv.Result
-	dryRun  bool
-	waited  bool
-	reached bool // the requested share of nodes serves it
-	applied Applied
-	// notices are the restrictions that the write has ended, the live table's faults in the written keys, and the
-	// findings of lint.
-	notices []spec.Fault
-}
-
 // keyWrite is the result of a write that may have started a rollout.
 type keyWrite struct {
-	writeResult
+	operation.WriteResult
 	started *Rollout // nil for an ordinary write
 	// transferTime is added to the default time limit of the receipt.
 	transferTime time.Duration
 }
 
 // inStore reports whether the keys have their new values.
-func (w keyWrite) inStore() bool { return !w.dryRun && (w.started == nil || w.started.Nodes == nil) }
-
-// status returns 202 if the requested receipt was not complete in time: the change is written, but not served
-// everywhere yet.
-func (w writeResult) status() int {
-	if w.waited && !w.reached {
-		return http.StatusAccepted
-	}
-	return http.StatusOK
-}
+func (w keyWrite) inStore() bool { return !w.DryRun && (w.started == nil || w.started.Nodes == nil) }
 
 // writeUnder applies op if the preconditions for key hold. If they do not, Succeeded is false in the result.
-func (a *API) writeUnder(c *call, p preconditions, key kv.Key, op kv.Op) (w keyWrite, err error) {
+func (a *API) writeUnder(c *operation.Call, p preconditions, key kv.Key, op kv.Op) (w keyWrite, err error) {
 	for _, compares := range p.alternatives(key) {
-		if w, err = a.write(c, kv.Txn{Compare: compares, Then: []kv.Op{op}}); err != nil || w.result.Succeeded {
+		if w, err = a.write(c, kv.Txn{Compare: compares, Then: []kv.Op{op}}); err != nil || w.Result.Succeeded {
 			break
 		}
 	}
@@ -107,22 +84,22 @@ func (a *API) writeUnder(c *call, p preconditions, key kv.Key, op kv.Op) (w keyW
 const auditedKeys = 10
 
 // write executes a transaction, or validates it for a dry run, and waits for the receipt.
-func (a *API) write(c *call, t kv.Txn) (keyWrite, error) {
-	c.audited = true
-	t.ID, t.At = c.id, a.Now()
-	if c.writes++; c.writes > 1 { // the leader applies each transaction id only once
+func (a *API) write(c *operation.Call, t kv.Txn) (keyWrite, error) {
+	c.Audited = true
+	t.ID, t.At = c.ID, a.Now()
+	if c.Writes++; c.Writes > 1 { // the leader applies each transaction id only once
 		t.ID = rand.Text()
 	}
-	t.By, t.Message = c.by(), cmp.Or(t.Message, c.query["message"])
-	w := keyWrite{writeResult: writeResult{dryRun: c.query.on("dryRun"), applied: a.unapplied()}, transferTime: transferTime(t)}
-	share, err := c.share()
+	t.By, t.Message = c.By(), cmp.Or(t.Message, c.Query["message"])
+	w := keyWrite{WriteResult: operation.WriteResult{DryRun: c.Query.On("dryRun"), Applied: a.unapplied()}, transferTime: transferTime(t)}
+	share, err := c.Share()
 	if err != nil {
 		return w, err
 	}
-	if err := checkMessage(c.query["message"]); err != nil {
+	if err := operation.CheckMessage(c.Query["message"]); err != nil {
 		return w, err
 	}
-	start, err := parseRollout(c.query)
+	start, err := rolloutservice.ParseStart(c.Query)
 	if err != nil {
 		return w, err
 	}
@@ -132,56 +109,44 @@ func (a *API) write(c *call, t kv.Txn) (keyWrite, error) {
 		return w, err
 	}
 	if start == nil {
-		w.result, err = a.propose(c, t, w.dryRun)
+		w.Result, err = a.propose(c, t, w.DryRun)
 	} else {
-		w.result, err = start.propose(c, a.Rollouts, t, w.dryRun)
+		w.Result, err = start.Propose(c, a.Rollouts, t, w.DryRun)
 	}
 	if err != nil {
 		return w, err
 	}
-	committed := !w.dryRun && len(w.result.Changed) > 0
-	opened := a.opened(c, reviewer, before, t, w.result)
-	w.started = noteRollouts(c, &w.writeResult, start, t, before)
-	w.notices = slices.Concat(w.notices, a.unenforced(before, t, w.result), opened)
+	committed := !w.DryRun && len(w.Result.Changed) > 0
+	opened := a.opened(c, reviewer, before, t, w.Result)
+	w.started = rolloutservice.Note(c, &w.WriteResult, start, t, before)
+	w.Notices = slices.Concat(w.Notices, a.unenforced(before, t, w.Result), opened)
 	if committed {
-		a.Logger.Info("audit: changed", "by", c.author(), "keys", keyNames(w.result.Changed[:min(len(w.result.Changed), auditedKeys)]), "count", len(w.result.Changed),
-			"rev", w.result.Rev.String(), "reason", t.Message)
+		a.Logger.Info("audit: changed", "by", c.Author(), "keys", keyNames(w.Result.Changed[:min(len(w.Result.Changed), auditedKeys)]), "count", len(w.Result.Changed),
+			"rev", w.Result.Rev.String(), "reason", t.Message)
 	}
-	w.waited = committed && share != Nobody
-	if w.waited {
+	w.Waited = committed && share != Nobody
+	if w.Waited {
 		a.await(c, &w, share)
 	}
-	if w.started != nil && !w.dryRun { // the stored record has the leader's deadline, and the first id of a repeated request
-		w.started = cmp.Or(start.stored(a.Store.View(), w.result.Rev), w.started)
+	if w.started != nil && !w.DryRun { // the stored record has the leader's deadline, and the first id of a repeated request
+		w.started = cmp.Or(start.Stored(a.Store.View(), w.Result.Rev), w.started)
 	}
-	written := w.result.Rev
+	written := w.Result.Rev
 	if !w.inStore() {
 		written = kv.Rev{}
 	}
-	w.notices = append(w.notices, a.lintWrite(c, branchOf(t, w.result), w.result.Changed, written)...)
-	w.notices = append(w.notices, openedElsewhere(c, reports, w.result.Changed, w.notices)...)
+	w.Notices = append(w.Notices, a.lintWrite(c, operation.BranchOf(t, w.Result), w.Result.Changed, written)...)
+	w.Notices = append(w.Notices, openedElsewhere(c, reports, w.Result.Changed, w.Notices)...)
 	return w, nil
 }
 
-func (c *call) share() (Share, error) {
-	word, given := c.query["wait"]
-	if !given {
-		return Local, nil
-	}
-	share, err := ParseShare(word)
-	if err != nil {
-		return share, codeBadRequest.errorf("wait %v", err)
-	}
-	return share, nil
-}
-
 // propose executes the write, or validates it for a dry run.
-func (a *API) propose(c *call, t kv.Txn, dryRun bool) (kv.Result, error) {
+func (a *API) propose(c *operation.Call, t kv.Txn, dryRun bool) (kv.Result, error) {
 	if err := errors.Join(a.checkScope(c, t), a.checkGenerated(c, t), sealed(t)); err != nil {
 		return kv.Result{}, err
 	}
-	bound := cmp.Or(c.timeout, a.Bound+transferTime(t))
-	ctx, cancel := context.WithTimeout(c.r.Context(), bound)
+	bound := cmp.Or(c.Timeout, a.Bound+transferTime(t))
+	ctx, cancel := context.WithTimeout(c.R.Context(), bound)
 	defer cancel()
 	write := a.Log.Propose
 	if dryRun {
@@ -193,35 +158,23 @@ func (a *API) propose(c *call, t kv.Txn, dryRun bool) (kv.Result, error) {
 	}
 	if failureOf(err) == nil && errors.Is(err, context.DeadlineExceeded) {
 		// The log guarantees that the write was not tried.
-		err = codeTimeout.errorf("the write was still queued after %s", bound)
+		err = operation.CodeTimeout.Errorf("the write was still queued after %s", bound)
 	}
 	return result, err
 }
 
-// checkMessage returns an error unless the message is one line of text, so that the history remains readable.
-func checkMessage(message string) error {
-	const most = 1024 // bytes
-	switch {
-	case len(message) > most:
-		return codeBadRequest.errorf("message: has %d bytes, want at most %d", len(message), most)
-	case !utf8.ValidString(message) || strings.ContainsFunc(message, unicode.IsControl):
-		return codeBadRequest.errorf("message %q: must be one line of text", message)
-	}
-	return nil
-}
-
 // await waits for the receipt. A quarantined key counts as applied, because nothing more will happen to it; the
 // receipt mentions it.
-func (a *API) await(c *call, w *keyWrite, share Share) {
-	ctx, cancel := context.WithTimeout(c.r.Context(), cmp.Or(c.timeout, a.WaitBound+w.transferTime))
+func (a *API) await(c *operation.Call, w *keyWrite, share Share) {
+	ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, a.WaitBound+w.transferTime))
 	defer cancel()
-	w.applied, w.reached = a.receipt(ctx, w.result.Rev, share)
-	if a.Gateway == nil || a.Gateway.Table().Rev().Compare(w.result.Rev) < 0 {
+	w.Applied, w.Reached = a.receipt(ctx, w.Result.Rev, share)
+	if a.Gateway == nil || a.Gateway.Table().Rev().Compare(w.Result.Rev) < 0 {
 		return
 	}
 	for _, fault := range a.Gateway.Table().Faults() {
-		if slices.Contains(w.result.Changed, kv.Key(fault.Key)) {
-			w.notices = append(w.notices, fault)
+		if slices.Contains(w.Result.Changed, kv.Key(fault.Key)) {
+			w.Notices = append(w.Notices, fault)
 		}
 	}
 }
@@ -245,7 +198,9 @@ func (a *API) receipt(ctx context.Context, rev kv.Rev, share Share) (Applied, bo
 	}, r.Nodes >= share.Of(r.Of)
 }
 
-func (a *API) unapplied() Applied { return Applied{Of: a.live(), NoGateway: a.Gateway == nil} }
+func (a *API) unapplied() Applied {
+	return Applied{Of: a.live(), NoGateway: a.Gateway == nil}
+}
 
 // awaitHere waits until this node serves rev, or has stored it if it runs no gateway.
 func (a *API) awaitHere(ctx context.Context, rev kv.Rev) error {
@@ -253,15 +208,6 @@ func (a *API) awaitHere(ctx context.Context, rev kv.Rev) error {
 		return a.Gateway.Wait(ctx, rev)
 	}
 	return sleep.Until(ctx, a.Store.Changed, func() bool { return a.Store.View().Rev().Compare(rev) >= 0 })
-}
-
-// join concatenates faults, and leaves out repetitions. The result is never nil, so that it is encoded as [].
-func join(parts ...[]spec.Fault) []spec.Fault {
-	seen := map[spec.Fault]bool{}
-	return slices.DeleteFunc(append([]spec.Fault{}, slices.Concat(parts...)...), func(f spec.Fault) (repeated bool) {
-		repeated, seen[f] = seen[f], true
-		return repeated
-	})
 }
 
 func keyNames(keys []kv.Key) []string {

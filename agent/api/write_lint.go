@@ -5,15 +5,13 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
-// maxFindings is the maximum number of findings in the response to a write.
-const maxFindings = 20
-
 // lintWrite returns the findings of GET /v1/routes/lint for what ops touch. rev is their revision, or zero if they
 // were only tried.
-func (a *API) lintWrite(c *call, ops []kv.Op, changed []kv.Key, rev kv.Rev) []spec.Fault {
+func (a *API) lintWrite(c *operation.Call, ops []kv.Op, changed []kv.Key, rev kv.Rev) []spec.Fault {
 	if a.Gateway == nil || len(ops) == 0 {
 		return nil
 	}
@@ -27,11 +25,11 @@ func (a *API) lintWrite(c *call, ops []kv.Op, changed []kv.Key, rev kv.Rev) []sp
 		ops = nil
 	}
 	found := table.LintWrite(slices.Compact(keys), ops)
-	if len(c.prefixes()) > 0 {
-		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return !c.token.Covers(f.Key) })
+	if len(c.Prefixes()) > 0 {
+		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return !c.Token.Covers(f.Key) })
 	}
-	if more := len(found) - maxFindings; more > 0 {
-		found = append(found[:maxFindings], spec.Fault{Problem: fmt.Sprintf("%d or more further findings; after the write, agent routes lint lists all", more)})
+	if more := len(found) - operation.MaxFindings; more > 0 {
+		found = append(found[:operation.MaxFindings], spec.Fault{Problem: fmt.Sprintf("%d or more further findings; after the write, agent routes lint lists all", more)})
 	}
 	return found
 }

@@ -1,4 +1,4 @@
-package api
+package rolloutservice
 
 import (
 	"cmp"
@@ -15,7 +15,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
-	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -36,58 +36,58 @@ const (
 )
 
 // canaryParams are the parameters that need the parameter canary.
-var canaryParams = []param{
-	{name: "manual", text: "1: the figures neither promote nor abort the canary", values: switchValues()},
-	{name: "canaryPeriod", text: "how long the canary is measured before it is promoted; 1m by default"},
-	{name: "canaryTimeout", text: "when the canary is aborted unless it has been promoted; by default 10m or twice the period, with manual 1h; at most 24h"},
-	{name: "maxErrorIncrease", text: "by how many percentage points the share of 5xx responses may exceed that of the other nodes; 2% by default"},
-	{name: "maxErrors", text: "the highest share of 5xx responses for a changed key, whatever the other nodes have; 10% by default"},
-	{name: "maxSlowdown", text: "by which factor the median and the 90th percentile may exceed those of the other nodes; 1.5 by default"},
-	{name: "maxLatency", text: "the highest 90th percentile for a changed key, whatever the other nodes have; none by default"},
+var canaryParams = []operation.Param{
+	{Name: "manual", Text: "1: the figures neither promote nor abort the canary", Values: operation.SwitchValues()},
+	{Name: "canaryPeriod", Text: "how long the canary is measured before it is promoted; 1m by default"},
+	{Name: "canaryTimeout", Text: "when the canary is aborted unless it has been promoted; by default 10m or twice the period, with manual 1h; at most 24h"},
+	{Name: "maxErrorIncrease", Text: "by how many percentage points the share of 5xx responses may exceed that of the other nodes; 2% by default"},
+	{Name: "maxErrors", Text: "the highest share of 5xx responses for a changed key, whatever the other nodes have; 10% by default"},
+	{Name: "maxSlowdown", Text: "by which factor the median and the 90th percentile may exceed those of the other nodes; 1.5 by default"},
+	{Name: "maxLatency", Text: "the highest 90th percentile for a changed key, whatever the other nodes have; none by default"},
 }
 
-// changeParams returns the parameters of the writes that can start a rollout.
-func changeParams() []param {
-	return slices.Concat(writeParams(), []param{
-		{name: "confirmWithin", text: "revert the change unless POST /v1/confirm follows within this time; 1s to 24h"},
-		{name: "canary", text: "serve the change only on some gateways at first: a percentage, or names or ids of nodes, separated by commas"},
+// ChangeParams returns the parameters of the writes that can start a rollout.
+func ChangeParams() []operation.Param {
+	return slices.Concat(operation.WriteParams(), []operation.Param{
+		{Name: "confirmWithin", Text: "revert the change unless POST /v1/confirm follows within this time; 1s to 24h"},
+		{Name: "canary", Text: "serve the change only on some gateways at first: a percentage, or names or ids of nodes, separated by commas"},
 	}, canaryParams)
 }
 
-// rolloutStart is what a request asks for with changeParams.
-type rolloutStart struct {
+// Start is what a request asks for with changeParams.
+type Start struct {
 	kind      rollout.Kind
 	record    rollout.Record
-	selection rolloutservice.Selection
+	selection Selection
 	notices   []spec.Fault
 }
 
 // CheckRollout returns the error that an agent would respond with for the parameters of a canary or an unconfirmed change.
 func CheckRollout(params url.Values) error {
-	q := query{}
+	q := operation.Query{}
 	for name := range params {
 		q[name] = params.Get(name)
 	}
-	_, err := parseRollout(q)
+	_, err := ParseStart(q)
 	return err
 }
 
-// parseRollout returns nil for an ordinary write.
-func parseRollout(q query) (s *rolloutStart, err error) {
+// ParseStart returns nil for an ordinary write.
+func ParseStart(q operation.Query) (s *Start, err error) {
 	nodes, isCanary := q["canary"]
 	_, isUnconfirmed := q["confirmWithin"]
 	for _, p := range canaryParams {
-		if _, given := q[p.name]; given && !isCanary {
-			return nil, codeBadRequest.errorf("%s: needs canary", p.name)
+		if _, given := q[p.Name]; given && !isCanary {
+			return nil, operation.CodeBadRequest.Errorf("%s: needs canary", p.Name)
 		}
 	}
-	s = &rolloutStart{kind: rollout.Canary, record: rollout.Record{ID: strings.ToLower(rand.Text()), Manual: q.on("manual")}}
+	s = &Start{kind: rollout.Canary, record: rollout.Record{ID: strings.ToLower(rand.Text()), Manual: q.On("manual")}}
 	switch {
 	case isCanary && isUnconfirmed:
-		return nil, codeBadRequest.errorf("canary and confirmWithin can't be used together")
+		return nil, operation.CodeBadRequest.Errorf("canary and confirmWithin can't be used together")
 	case isUnconfirmed:
 		s.kind = rollout.Unconfirmed
-		s.record.Timeout, err = q.duration("confirmWithin", 0, time.Second)
+		s.record.Timeout, err = duration(q, "confirmWithin", 0, time.Second)
 		return s, err
 	case !isCanary:
 		return nil, nil
@@ -98,63 +98,63 @@ func parseRollout(q query) (s *rolloutStart, err error) {
 	return s, s.parseLimits(q)
 }
 
-func parseSelection(text string) (s rolloutservice.Selection, err error) {
+func parseSelection(text string) (s Selection, err error) {
 	if number, is := strings.CutSuffix(text, "%"); is {
 		if s.Percent, err = strconv.ParseFloat(number, 64); err != nil || !(s.Percent > 0 && s.Percent < 100) {
-			return s, codeBadRequest.errorf("canary %.80q: a percentage must be above 0%% and below 100%%", text)
+			return s, operation.CodeBadRequest.Errorf("canary %.80q: a percentage must be above 0%% and below 100%%", text)
 		}
 		return s, nil
 	}
 	for name := range strings.SplitSeq(text, ",") {
 		if name = strings.TrimSpace(name); name == "" {
-			return s, codeBadRequest.errorf("canary %.80q: must be a percentage such as 10%%, or nodes such as gw-1,gw-2", text)
+			return s, operation.CodeBadRequest.Errorf("canary %.80q: must be a percentage such as 10%%, or nodes such as gw-1,gw-2", text)
 		}
 		s.Nodes = append(s.Nodes, name)
 	}
 	return s, nil
 }
 
-func (s *rolloutStart) parseLimits(q query) error {
+func (s *Start) parseLimits(q operation.Query) error {
 	l := &s.record.Limits
 	var errs [6]error
-	l.Period, errs[0] = q.duration("canaryPeriod", defaultPeriod, time.Second)
+	l.Period, errs[0] = duration(q, "canaryPeriod", defaultPeriod, time.Second)
 	timeout := min(max(defaultCanaryTimeout, 2*l.Period), maxRolloutTimeout)
 	if s.record.Manual {
 		timeout = defaultManualTimeout
 	}
-	s.record.Timeout, errs[1] = q.duration("canaryTimeout", timeout, time.Second)
-	l.Latency, errs[2] = q.duration("maxLatency", 0, time.Millisecond)
-	l.ErrorIncrease, errs[3] = q.percentage("maxErrorIncrease", defaultErrorIncrease)
-	l.Errors, errs[4] = q.percentage("maxErrors", defaultErrors)
+	s.record.Timeout, errs[1] = duration(q, "canaryTimeout", timeout, time.Second)
+	l.Latency, errs[2] = duration(q, "maxLatency", 0, time.Millisecond)
+	l.ErrorIncrease, errs[3] = percentage(q, "maxErrorIncrease", defaultErrorIncrease)
+	l.Errors, errs[4] = percentage(q, "maxErrors", defaultErrors)
 	l.Slowdown = defaultSlowdown
 	if text, given := q["maxSlowdown"]; given {
 		if l.Slowdown, errs[5] = strconv.ParseFloat(text, 64); errs[5] != nil || !(l.Slowdown >= 1.1 && l.Slowdown <= 100) {
-			errs[5] = codeBadRequest.errorf("maxSlowdown %.80q: must be a factor from 1.1 to 100", text)
+			errs[5] = operation.CodeBadRequest.Errorf("maxSlowdown %.80q: must be a factor from 1.1 to 100", text)
 		}
 	}
 	if err := cmp.Or(errs[:]...); err != nil {
 		return err
 	}
 	if !s.record.Manual && s.record.Timeout < l.Period+minCanaryMargin {
-		return codeBadRequest.errorf("canaryTimeout %s: must exceed canaryPeriod, which is %s, by at least %s", s.record.Timeout, l.Period, minCanaryMargin)
+		return operation.CodeBadRequest.Errorf("canaryTimeout %s: must exceed canaryPeriod, which is %s, by at least %s", s.record.Timeout, l.Period, minCanaryMargin)
 	}
 	return nil
 }
 
-func (q query) duration(name string, fallback, least time.Duration) (time.Duration, error) {
+func duration(q operation.Query, name string, fallback, least time.Duration) (time.Duration, error) {
 	text, given := q[name]
 	if !given {
 		return fallback, nil
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d < least || d > maxRolloutTimeout {
-		return 0, codeBadRequest.errorf("%s %.80q: must be a duration from %s to 24h, such as 5m", name, text, least)
+		return 0, operation.CodeBadRequest.Errorf("%s %.80q: must be a duration from %s to 24h, such as 5m", name, text, least)
 	}
 	return d, nil
 }
 
 // percentage returns a share from 0 to 1. It requires the percent sign, because 0.05 could mean either.
-func (q query) percentage(name string, fallback float64) (float64, error) {
+func percentage(q operation.Query, name string, fallback float64) (float64, error) {
 	text, given := q[name]
 	if !given {
 		return fallback, nil
@@ -162,38 +162,38 @@ func (q query) percentage(name string, fallback float64) (float64, error) {
 	number, hasSign := strings.CutSuffix(text, "%")
 	percent, err := strconv.ParseFloat(number, 64)
 	if !hasSign || err != nil || !(percent > 0 && percent <= 100) {
-		return 0, codeBadRequest.errorf("%s %.80q: must be a percentage above 0%% and up to 100%%, such as 2%%", name, text)
+		return 0, operation.CodeBadRequest.Errorf("%s %.80q: must be a percentage above 0%% and up to 100%%, such as 2%%", name, text)
 	}
 	return percent / 100, nil
 }
 
-// propose executes the write that starts the rollout. It adds the record, and the leader does the rest. d may be nil.
-func (s *rolloutStart) propose(c *call, d *rolloutservice.Decider, t kv.Txn, dryRun bool) (kv.Result, error) {
+// Propose executes the write that starts the rollout. It adds the record, and the leader does the rest. d may be nil.
+func (s *Start) Propose(c *operation.Call, d *Decider, t kv.Txn, dryRun bool) (kv.Result, error) {
 	if d == nil {
-		return kv.Result{}, codeRefused.errorf("this node can't start a canary or an unconfirmed change")
+		return kv.Result{}, operation.CodeRefused.Errorf("this node can't start a canary or an unconfirmed change")
 	}
 	if n := len(t.Compare) + len(t.Then) + len(t.Else); n == kv.MaxTxnOps { // the record needs one more
-		return kv.Result{}, codeTooLarge.errorf("a change that can be undone has at most %d keys; divide it", rolloutservice.MaxKeys)
+		return kv.Result{}, operation.CodeTooLarge.Errorf("a change that can be undone has at most %d keys; divide it", MaxKeys)
 	}
-	if c.node.readable != nil {
-		if err := c.node.readable(string(s.kind.Key()), spec.Newer{Level: rollout.Level}); err != nil {
+	if c.Node.Readable != nil {
+		if err := c.Node.Readable(string(s.kind.Key()), spec.Newer{Level: rollout.Level}); err != nil {
 			return kv.Result{}, err
 		}
 	}
-	if _, err := c.node.timeToStore(c); err != nil { // the leader then knows the time too, and sets the deadline
+	if _, err := c.Node.TimeToStore(c); err != nil { // the leader then knows the time too, and sets the deadline
 		return kv.Result{}, err
 	}
 	if s.kind == rollout.Canary {
 		// Errors in the change come first, because choosing the nodes calls all gateways.
-		trial, err := c.node.propose(c, t, true)
+		trial, err := c.Node.Propose(c, t, true)
 		if err != nil || len(trial.Changed) == 0 {
 			return trial, err
 		}
-		if err := s.chooseNodes(c, d, changedKeys(trial.Changed)); err != nil {
+		if err := s.chooseNodes(c, d, ChangedKeys(trial.Changed)); err != nil {
 			return kv.Result{}, err
 		}
 	}
-	s.record.Scope = append([]string{}, c.prefixes()...)
+	s.record.Scope = append([]string{}, c.Prefixes()...)
 	value, err := json.Marshal(s.record)
 	if err != nil {
 		return kv.Result{}, err
@@ -203,18 +203,18 @@ func (s *rolloutStart) propose(c *call, d *rolloutservice.Decider, t kv.Txn, dry
 			*branch = append(slices.Clip(*branch), kv.Put(s.kind.Key(), value))
 		}
 	}
-	return c.node.propose(c, t, dryRun)
+	return c.Node.Propose(c, t, dryRun)
 }
 
-func (s *rolloutStart) chooseNodes(c *call, d *rolloutservice.Decider, keys []kv.Key) (err error) {
+func (s *Start) chooseNodes(c *operation.Call, d *Decider, keys []kv.Key) (err error) {
 	for _, key := range keys {
-		if err := rolloutservice.CheckKey(s.kind, key); err != nil {
+		if err := CheckKey(s.kind, key); err != nil {
 			return err
 		}
 	}
 	var notices []string
-	if s.record.Nodes, s.record.Baseline, notices, err = d.Choose(c.r.Context(), s.selection, keys); err != nil {
-		return codeRefused.errorf("%v", err)
+	if s.record.Nodes, s.record.Baseline, notices, err = d.Choose(c.R.Context(), s.selection, keys); err != nil {
+		return operation.CodeRefused.Errorf("%v", err)
 	}
 	for _, notice := range notices {
 		s.notices = append(s.notices, spec.Fault{Problem: notice})
@@ -222,51 +222,51 @@ func (s *rolloutStart) chooseNodes(c *call, d *rolloutservice.Decider, keys []kv
 	return nil
 }
 
-// changedKeys returns the keys of a revision without those of rollouts.
-func changedKeys(all []kv.Key) []kv.Key {
+// ChangedKeys returns the keys of a revision without those of rollouts.
+func ChangedKeys(all []kv.Key) []kv.Key {
 	return slices.DeleteFunc(slices.Clone(all), func(key kv.Key) bool {
 		_, owned := rollout.Owns(key)
 		return owned
 	})
 }
 
-// noteRollouts replaces the keys of rollouts in the result of a write by notices, and returns the one that s has
+// Note replaces the keys of rollouts in the result of a write by notices, and returns the one that s has
 // started. s may be nil. before is this node's view before the write.
-func noteRollouts(c *call, w *writeResult, s *rolloutStart, t kv.Txn, before kv.View) *Rollout {
-	all, ops := w.result.Changed, branchOf(t, w.result)
-	w.result.Changed = changedKeys(all)
-	if len(all) == len(w.result.Changed) {
+func Note(c *operation.Call, w *operation.WriteResult, s *Start, t kv.Txn, before kv.View) *Rollout {
+	all, ops := w.Result.Changed, operation.BranchOf(t, w.Result)
+	w.Result.Changed = ChangedKeys(all)
+	if len(all) == len(w.Result.Changed) {
 		return nil
 	}
 	if s != nil && s.kind == rollout.Canary {
 		for _, key := range all {
 			if changed, _ := rollout.Owns(key); changed != "" && kv.Under(string(s.kind), key) {
-				w.result.Changed = append(w.result.Changed, changed)
+				w.Result.Changed = append(w.Result.Changed, changed)
 			}
 		}
-		slices.Sort(w.result.Changed)
-		w.notices = slices.Concat(s.notices, stillOpen(c.node.table(), before, ops, w.result.Changed))
+		slices.Sort(w.Result.Changed)
+		w.Notices = slices.Concat(s.notices, stillOpen(c.Node.Table(), before, ops, w.Result.Changed))
 	} else if slices.Contains(all, rollout.Canary.Key()) && !isEnd(t, rollout.Canary) {
-		w.notices = append(w.notices, spec.Fault{Problem: endOfCanary(before, ops, w.dryRun)})
+		w.Notices = append(w.Notices, spec.Fault{Problem: endOfCanary(before, ops, w.DryRun)})
 	}
 	if r := rollout.Unconfirmed.Read(before); r != nil && !isEnd(t, r.Kind) {
-		w.notices = append(w.notices, keptKeys(r, all)...)
+		w.Notices = append(w.Notices, keptKeys(r, all)...)
 	}
-	w.result.Deleted = len(w.result.Changed) // only requests that delete read it
+	w.Result.Deleted = len(w.Result.Changed) // only requests that delete read it
 	if s == nil {
 		return nil
 	}
 	by, _ := kv.AuthorOf(t.By)
 	return &Rollout{
-		ID: s.record.ID, Rev: w.result.Rev.String(), By: by, Message: t.Message, Deadline: c.node.now().Add(s.record.Timeout).UTC().Truncate(time.Second), Keys: w.result.Changed,
+		ID: s.record.ID, Rev: w.Result.Rev.String(), By: by, Message: t.Message, Deadline: c.Node.Now().Add(s.record.Timeout).UTC().Truncate(time.Second), Keys: w.Result.Changed,
 		Nodes: s.record.Nodes, Baseline: s.record.Baseline, Manual: s.record.Manual, PeriodMs: s.record.Limits.Period.Milliseconds(),
 	}
 }
 
-// stored returns the rollout that a revision has started, or nil if it is not in a view.
-func (s *rolloutStart) stored(view kv.View, rev kv.Rev) *Rollout {
+// Stored returns the rollout that a revision has started, or nil if it is not in a view.
+func (s *Start) Stored(view kv.View, rev kv.Rev) *Rollout {
 	if r := s.kind.Read(view); r != nil && r.Start.ModRev == rev {
-		return describeRollout(r)
+		return Describe(r)
 	}
 	return nil
 }
@@ -274,7 +274,7 @@ func (s *rolloutStart) stored(view kv.View, rev kv.Rev) *Rollout {
 // keptKeys returns a notice for each key that a write exempts from an undo. changed are all keys of its revision.
 func keptKeys(r *rollout.Rollout, changed []kv.Key) (notices []spec.Fault) {
 	for _, change := range r.Changes {
-		if _, exempt := slices.BinarySearch(changed, r.Kind.Stage(change).Key); !exempt || len(notices) == maxFindings {
+		if _, exempt := slices.BinarySearch(changed, r.Kind.Stage(change).Key); !exempt || len(notices) == operation.MaxFindings {
 			continue
 		}
 		problem := fmt.Sprintf("keeps this value even if revision %d is not confirmed", r.Start.ModRev.Rev)
@@ -291,7 +291,7 @@ func isEnd(t kv.Txn, kind rollout.Kind) bool {
 	return slices.ContainsFunc(t.Then, func(op kv.Op) bool { return op.Key == kind.Key() })
 }
 
-func isRecord(key kv.Key) bool {
+func IsRecord(key kv.Key) bool {
 	return key == rollout.Canary.Key() || key == rollout.Unconfirmed.Key()
 }
 

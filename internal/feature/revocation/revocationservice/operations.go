@@ -1,4 +1,4 @@
-package api
+package revocationservice
 
 import (
 	"crypto/rand"
@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/revocation"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -34,9 +35,9 @@ type Revocation struct {
 // NewRevocation is the response to POST /v1/revocations.
 type NewRevocation struct {
 	Revocation
-	Rev     string       `json:"rev" doc:"the revision of the change"`
-	Applied Applied      `json:"applied" doc:"the nodes that serve it"`
-	Notices []spec.Fault `json:"notices,omitempty" doc:"clocks that differ, so that recent tokens may remain valid"`
+	Rev     string            `json:"rev" doc:"the revision of the change"`
+	Applied operation.Applied `json:"applied" doc:"the nodes that serve it"`
+	Notices []spec.Fault      `json:"notices,omitempty" doc:"clocks that differ, so that recent tokens may remain valid"`
 }
 
 // RevocationList is the response to GET /v1/revocations.
@@ -50,33 +51,33 @@ const (
 	maxRevocationTTL     = 10 * 365 * 24 * time.Hour
 )
 
-// revocationOperations returns the operations of the API.
-func revocationOperations() []operation {
-	return []operation{
+// Operations returns the operations of the API.
+func Operations() []operation.Operation {
+	return []operation.Operation{
 		{
-			name: "revokeSessions", method: http.MethodPost, path: "/v1/revocations", serve: revokeSessions,
-			role: access.RoleWrite, scope: allKeys,
-			summary: "End sessions of browsers and bearer tokens",
-			text:    "Each node refuses them as soon as it has received the change. This can't be undone, but the user can log in again.",
-			params:  slices.DeleteFunc(writeParams(), func(p param) bool { return p.name == "dryRun" }),
-			body:    &body{types: []string{typeJSON}, document: RevocationRequest{}, limit: maxSmallBody},
-			answers: changeAnswers(NewRevocation{}, "the revocation", answer{status: 202, text: "it is stored, but not all requested nodes serve it yet", document: NewRevocation{}}, clockSkew),
+			Name: "revokeSessions", Method: http.MethodPost, Path: "/v1/revocations", Serve: revokeSessions,
+			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Summary:   "End sessions of browsers and bearer tokens",
+			Text:      "Each node refuses them as soon as it has received the change. This can't be undone, but the user can log in again.",
+			Params:    slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" }),
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: RevocationRequest{}, Limit: operation.MaxSmallBody},
+			Responses: operation.ChangeResponses(NewRevocation{}, "the revocation", operation.Response{Status: 202, Text: "it is stored, but not all requested nodes serve it yet", Document: NewRevocation{}}, operation.ClockSkew),
 		},
 		{
-			name: "listRevocations", method: http.MethodGet, path: "/v1/revocations", serve: listRevocations,
-			role: access.RoleRead, scope: allKeys,
-			summary: "The revocations of sessions and tokens",
-			answers: []answer{{status: 200, text: "the revocations", document: RevocationList{}}},
+			Name: "listRevocations", Method: http.MethodGet, Path: "/v1/revocations", Serve: listRevocations,
+			Role: access.RoleRead, Scope: operation.AllKeys,
+			Summary:   "The revocations of sessions and tokens",
+			Responses: []operation.Response{{Status: 200, Text: "the revocations", Document: RevocationList{}}},
 		},
 	}
 }
 
-func revokeSessions(c *call) error {
+func revokeSessions(c *operation.Call) error {
 	var doc RevocationRequest
-	if err := c.document(maxSmallBody, &doc); err != nil {
+	if err := c.Document(operation.MaxSmallBody, &doc); err != nil {
 		return err
 	}
-	now, err := c.node.timeToStore(c)
+	now, err := c.Node.TimeToStore(c)
 	if err != nil {
 		return err
 	}
@@ -87,34 +88,34 @@ func revokeSessions(c *call) error {
 	if err := checkProvider(c, doc.Provider); err != nil {
 		return err
 	}
-	if c.query["message"] == "" {
-		c.query["message"] = fmt.Sprintf("%.80q revoked", entry.Subject+entry.SessionID+entry.TokenID)
+	if c.Query["message"] == "" {
+		c.Query["message"] = fmt.Sprintf("%.80q revoked", entry.Subject+entry.SessionID+entry.TokenID)
 	}
-	w, err := c.node.write(c, kv.Txn{Then: []kv.Op{entry.Put(entry.Key(rand.Text()))}})
-	if _, invalid := errors.AsType[spec.Faults](err); invalid && c.node.lowestLevel != nil && c.node.lowestLevel() < 2 { // the leader doesn't know such keys
-		err = invalidValues(codeNeedsUpgrade, spec.Faults{{Key: "gateway/revocations", Problem: "needs feature level 2: upgrade all nodes first; agent members lists their versions"}})
+	w, err := c.Node.Write(c, kv.Txn{Then: []kv.Op{entry.Put(entry.Key(rand.Text()))}})
+	if _, invalid := errors.AsType[spec.Faults](err); invalid && c.Node.LowestLevel != nil && c.Node.LowestLevel() < 2 { // the leader doesn't know such keys
+		err = operation.InvalidValues(operation.CodeNeedsUpgrade, spec.Faults{{Key: "gateway/revocations", Problem: "needs feature level 2: upgrade all nodes first; agent members lists their versions"}})
 	}
 	if err != nil {
 		return err
 	}
-	made := NewRevocation{Revocation: Revocation{entry, c.by()}, Rev: w.result.Rev.String(), Applied: w.applied}
+	made := NewRevocation{Revocation: Revocation{entry, c.By()}, Rev: w.Result.Rev.String(), Applied: w.Applied}
 	if entry.TokenID == "" {
 		if made.Notices, err = checkCutoff(c, entry.At); err != nil {
 			return err
 		}
 	}
-	c.answer(w.status(), made)
+	c.Answer(w.Status(), made)
 	return nil
 }
 
 // checkProvider refuses the name of a provider that doesn't exist, because such a revocation would have no effect. A node
 // without a gateway doesn't know the providers.
-func checkProvider(c *call, name string) error {
-	if name == "" || c.node.table() == nil {
+func checkProvider(c *operation.Call, name string) error {
+	if name == "" || c.Node.Table() == nil {
 		return nil
 	}
-	if known := c.node.table().ProviderNames(); !slices.Contains(known, name) {
-		return codeBadRequest.errorf("provider %.80q: is not in gateway/config/auth, which has %q; without a provider, the revocation applies to all", name, known)
+	if known := c.Node.Table().ProviderNames(); !slices.Contains(known, name) {
+		return operation.CodeBadRequest.Errorf("provider %.80q: is not in gateway/config/auth, which has %q; without a provider, the revocation applies to all", name, known)
 	}
 	return nil
 }
@@ -123,49 +124,49 @@ func (r RevocationRequest) entry(now time.Time) (e revocation.Entry, err error) 
 	e = revocation.Entry{Provider: r.Provider, Subject: r.Subject, SessionID: r.SessionID, TokenID: r.TokenID, At: now.UTC().Truncate(time.Millisecond)}
 	names := slices.DeleteFunc([]string{r.Subject, r.SessionID, r.TokenID}, func(name string) bool { return name == "" })
 	if len(names) != 1 {
-		return e, codeBadRequest.errorf("a revocation needs exactly one of subject, sessionId and tokenId")
+		return e, operation.CodeBadRequest.Errorf("a revocation needs exactly one of subject, sessionId and tokenId")
 	}
 	for _, name := range []string{names[0], r.Provider} {
 		if len(name) > revocation.MaxName || strings.ContainsFunc(name, unicode.IsControl) || name != strings.TrimSpace(name) {
-			return e, codeBadRequest.errorf("%.80q: must be one line of at most %d bytes, without spaces around it", name, revocation.MaxName)
+			return e, operation.CodeBadRequest.Errorf("%.80q: must be one line of at most %d bytes, without spaces around it", name, revocation.MaxName)
 		}
 	}
 	ttl := defaultRevocationTTL
 	if r.TTL != "" {
 		if ttl, err = time.ParseDuration(r.TTL); err != nil || ttl < time.Second || ttl > maxRevocationTTL {
-			return e, codeBadRequest.errorf("ttl %.80q: must be a duration between 1s and 87600h, such as 24h", r.TTL)
+			return e, operation.CodeBadRequest.Errorf("ttl %.80q: must be a duration between 1s and 87600h, such as 24h", r.TTL)
 		}
 	}
 	e.Expires = e.At.Add(ttl)
 	return e, nil
 }
 
-func listRevocations(c *call) error {
+func listRevocations(c *operation.Call) error {
 	list := RevocationList{Revocations: []Revocation{}}
-	for stored, entry := range revocation.All(c.node.view()) {
-		if c.node.now().Before(entry.Expires) {
+	for stored, entry := range revocation.All(c.Node.View()) {
+		if c.Node.Now().Before(entry.Expires) {
 			list.Revocations = append(list.Revocations, Revocation{*entry, stored.By})
 		}
 	}
 	slices.SortStableFunc(list.Revocations, func(x, y Revocation) int { return y.At.Compare(x.At) })
-	c.answer(http.StatusOK, list)
+	c.Answer(http.StatusOK, list)
 	return nil
 }
 
 // checkCutoff tells whether a revocation that was stored with the cluster's time covers all present tokens. These have the
 // time of their issuer, so it doesn't if the cluster's time is behind.
-func checkCutoff(c *call, at time.Time) ([]spec.Fault, error) {
-	if c.node.clocksAhead == nil {
+func checkCutoff(c *operation.Call, at time.Time) ([]spec.Fault, error) {
+	if c.Node.ClocksAhead == nil {
 		return nil, nil
 	}
-	nodes, many := c.node.clocksAhead()
+	nodes, many := c.Node.ClocksAhead()
 	if nodes == "" {
 		return nil, nil
 	}
 	problem := "the revocation is stored, and ends what was issued until " + at.Format(time.RFC3339) + " by the voters' clocks, but the clock of " + nodes +
 		" differs; if the voters are behind, newer tokens remain valid: correct the clocks, and revoke again"
 	if many {
-		return nil, codeClockSkew.errorf("%s", problem)
+		return nil, operation.CodeClockSkew.Errorf("%s", problem)
 	}
 	return []spec.Fault{{Problem: problem}}, nil
 }

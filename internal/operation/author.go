@@ -1,4 +1,4 @@
-package api
+package operation
 
 import (
 	"context"
@@ -30,41 +30,41 @@ func isUser(name string) bool {
 // large and slow down each start of the program.
 var userName = regexp.MustCompile(`^[\pL\pN._@\\+-]+$`)
 
-// authorKey is the context key of a connection's author, set by ConnContext.
-type authorKey struct{}
+// AuthorKey is the context key of a connection's author, set by ConnContext.
+type AuthorKey struct{}
 
-// connKey is the context key of the connection itself without its wrappers, set by ConnContext.
-type connKey struct{}
+// ConnKey is the context key of the connection itself without its wrappers, set by ConnContext.
+type ConnKey struct{}
 
 // ConnContext is for the servers of an API. It determines the author once for each connection.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	if wrapped, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		conn = wrapped.NetConn()
 	}
-	return context.WithValue(context.WithValue(ctx, authorKey{}, peerName(conn)), connKey{}, conn)
+	return context.WithValue(context.WithValue(ctx, AuthorKey{}, peerName(conn)), ConnKey{}, conn)
 }
 
-// by returns the value of kv.Txn.By for the request: its author, and the node that received it.
-func (c *call) by() string {
-	if c.listener == Peers { // the first node has added its name
-		return c.r.Header.Get(AuthorHeader)
+// By returns the value of kv.Txn.By for the request: its author, and the node that received it.
+func (c *Call) By() string {
+	if c.Listener == Peers { // the first node has added its name
+		return c.R.Header.Get(AuthorHeader)
 	}
-	return kv.ByOn(c.author(), c.node.name())
+	return kv.ByOn(c.Author(), c.Node.Name())
 }
 
-// author returns who sent the request. Names of users contain no colon, so no token can be mistaken for a user.
-func (c *call) author() string {
+// Author returns who sent the request. Names of users contain no colon, so no token can be mistaken for a user.
+func (c *Call) Author() string {
 	switch {
-	case c.listener == Peers:
-		author, _ := kv.AuthorOf(c.r.Header.Get(AuthorHeader))
+	case c.Listener == Peers:
+		author, _ := kv.AuthorOf(c.R.Header.Get(AuthorHeader))
 		return author
-	case c.token != nil && c.token.Hash == "":
-		return "cert:" + c.token.Name
-	case c.token != nil:
-		return "token:" + c.token.Name
+	case c.Token != nil && c.Token.Hash == "":
+		return "cert:" + c.Token.Name
+	case c.Token != nil:
+		return "token:" + c.Token.Name
 	}
-	author := Author(c.r.Context())
-	if user := c.r.Header.Get(UserHeader); c.listener == TCP && isUser(user) {
+	author := Author(c.R.Context())
+	if user := c.R.Header.Get(UserHeader); c.Listener == TCP && isUser(user) {
 		author += " (unverified: " + user + ")"
 	}
 	return author
@@ -72,12 +72,12 @@ func (c *call) author() string {
 
 // Author returns the author of the request in ctx, or "" if it is unknown.
 func Author(ctx context.Context) string {
-	name, _ := ctx.Value(authorKey{}).(string)
+	name, _ := ctx.Value(AuthorKey{}).(string)
 	return name
 }
 
-// hostOf returns the address without its port, which differs for each connection.
-func hostOf(address string) string {
+// HostOf returns the address without its port, which differs for each connection.
+func HostOf(address string) string {
 	return address[:max(strings.LastIndexByte(address, ':'), 0)]
 }
 
@@ -96,7 +96,7 @@ func peerUID(conn *net.UnixConn) (uid int, err error) {
 func peerName(conn net.Conn) string {
 	socket, ok := conn.(*net.UnixConn)
 	if !ok {
-		return "tcp:" + hostOf(conn.RemoteAddr().String())
+		return "tcp:" + HostOf(conn.RemoteAddr().String())
 	}
 	uid, err := peerUID(socket)
 	if err != nil {

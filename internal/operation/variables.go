@@ -1,4 +1,4 @@
-package api
+package operation
 
 import (
 	"reflect"
@@ -15,26 +15,26 @@ import (
 // read through the API.
 type variables struct {
 	file     *spec.File
-	replacer *strings.Replacer
+	Replacer *strings.Replacer
 }
 
-// seesVariables reports whether the client may see the values of variables. Only administrators may.
-func (c *call) seesVariables() bool { return c.role() == "" || c.role() == access.RoleAdmin }
+// SeesVariables reports whether the client may see the values of variables. Only administrators may.
+func (c *Call) SeesVariables() bool { return c.Role() == "" || c.Role() == access.RoleAdmin }
 
-// hiddenVariables returns what the client must not see, or nil.
-func (c *call) hiddenVariables() *variables {
-	table := c.node.table()
-	if c.seesVariables() || table == nil {
+// HiddenVariables returns what the client must not see, or nil.
+func (c *Call) HiddenVariables() *variables {
+	table := c.Node.Table()
+	if c.SeesVariables() || table == nil {
 		return nil
 	}
 	file := table.Static()
 	if file == nil || len(file.Variables()) == 0 {
 		return nil
 	}
-	v := c.node.variables.Load()
+	v := c.Node.variables.Load()
 	if v == nil || v.file != file {
 		v = &variables{file, file.HideVariables()}
-		c.node.variables.Store(v)
+		c.Node.variables.Store(v)
 	}
 	return v
 }
@@ -56,7 +56,7 @@ func (v *variables) hide(part reflect.Value) reflect.Value {
 	}
 	switch part.Kind() {
 	case reflect.String:
-		hidden.SetString(v.replacer.Replace(part.String()))
+		hidden.SetString(v.Replacer.Replace(part.String()))
 	case reflect.Interface:
 		hidden.Set(v.hide(part.Elem()))
 	case reflect.Pointer:
@@ -92,9 +92,9 @@ func isText(t reflect.Type) bool {
 	return t.Kind() == reflect.String
 }
 
-// hideInRequest hides values of any length in a forwarded request, where a short one can be a secret too. It replaces
+// HideInRequest hides values of any length in a forwarded request, where a short one can be a secret too. It replaces
 // only whole words, because short texts occur in others by chance.
-func (v *variables) hideInRequest(f *gateway.Forward) {
+func (v *variables) HideInRequest(f *gateway.Forward) {
 	for name, value := range v.file.Variables() {
 		if len(value) >= spec.MinHidden {
 			continue

@@ -1,0 +1,90 @@
+package purgeservice
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/agent/access"
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/operation"
+)
+
+// Purged is the response to POST /v1/cache/purge.
+type Purged struct {
+	purge.Purge
+	Applied operation.Applied `json:"applied" doc:"the nodes that have removed the responses"`
+}
+
+// Operations returns the operations of the API. Without a spreader, they are refused.
+func Operations(spreader *purge.Spreader) []operation.Operation {
+	return []operation.Operation{{
+		Name: "purgeCache", Method: http.MethodPost, Path: "/v1/cache/purge", Serve: func(c *operation.Call) error { return purgeCache(c, spreader) },
+		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Summary: "Remove responses from the cache of all nodes",
+		Text:    "The body has exactly one field. A purge is no change of the store: it needs no leader, and has no revision. Nodes that are cut off apply it when they reconnect.",
+		Params:  slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" || p.Name == "message" }),
+		Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: purge.Purge{}, Limit: operation.MaxSmallBody},
+		Responses: []operation.Response{
+			{Status: 200, Text: "the requested nodes have applied it", Document: Purged{}},
+			{Status: 202, Text: "not all requested nodes have applied it yet", Document: Purged{}},
+			{Status: 400, Text: "bad_request: the body or a parameter is not valid, or the route doesn't exist", Document: operation.Problem{}},
+		},
+	}}
+}
+
+func purgeCache(c *operation.Call, spreader *purge.Spreader) error {
+	var p purge.Purge
+	if err := c.Document(operation.MaxSmallBody, &p); err != nil {
+		return err
+	}
+	share, err := c.Share()
+	if err != nil {
+		return err
+	}
+	if err := p.Check(); err != nil {
+		return operation.CodeBadRequest.Errorf("%v", err)
+	}
+	if spreader == nil {
+		return operation.CodeBadRequest.Errorf("this node can't purge the cache")
+	}
+	if err := checkPurgedRoute(c.Node.Table(), strings.ToLower(p.Route)); err != nil {
+		return err
+	}
+	c.Audited = true
+	c.Node.Logger.Info("audit: cache purged", "by", c.Author(), "what", p.String())
+	ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, c.Node.WaitBound))
+	defer cancel()
+	enough := func(r purge.Receipt) bool { return share == operation.Local || r.Nodes >= share.Of(r.Of) }
+	began := time.Now()
+	r := spreader.Purge(ctx, p, enough)
+	w := operation.WriteResult{Waited: true, Reached: enough(r), Applied: operation.Applied{Nodes: 1, Of: max(1, r.Of), Ms: time.Since(began).Milliseconds(), NoGateway: c.Node.Table() == nil}}
+	if share != operation.Local {
+		w.Applied.Nodes, w.Applied.Slowest, w.Applied.Missing = r.Nodes, r.Slowest, r.Missing
+	}
+	if share != operation.Local && share != operation.Nobody {
+		w.Applied.Unreachable = r.Unreachable
+	}
+	c.Answer(w.Status(), Purged{p, w.Applied})
+	return nil
+}
+
+// checkPurgedRoute refuses an unknown route, because the purge would silently have no effect.
+func checkPurgedRoute(table *gateway.Table, id string) error {
+	if id == "" || table == nil {
+		return nil
+	}
+	routes := table.Routes()
+	if slices.ContainsFunc(routes, func(r gateway.RouteStatus) bool { return r.ID == id }) {
+		return nil
+	}
+	return operation.CodeBadRequest.Errorf("route %.80q: this node has no such route%s", id, spec.DidYouMean(id, func(yield func(string) bool) {
+		for i := 0; i < len(routes) && yield(routes[i].ID); i++ {
+		}
+	}))
+}

@@ -1,0 +1,113 @@
+package tailservice
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+
+	"grapevine/agent/access"
+	"grapevine/internal/feature/tail"
+	"grapevine/internal/operation"
+)
+
+// Operations returns the operations of the API. Without a collector, they are refused.
+func Operations(collector *tail.Collector) []operation.Operation {
+	filters := func(more ...operation.Param) []operation.Param {
+		return append([]operation.Param{
+			{Name: "route", Text: "only requests of the route with this id"},
+			{Name: "status", Text: "only responses with this status, such as 503, or of this class, such as 5xx"},
+			{Name: "client", Text: "only requests from this address or CIDR range"},
+			{Name: "id", Text: "only requests with this correlation id"},
+		}, more...)
+	}
+	return []operation.Operation{{
+		Name: "tail", Method: http.MethodGet, Path: "/v1/tail", Serve: func(c *operation.Call) error { return followTail(c, collector) }, Endless: true,
+		Role: access.RoleRead, Scope: operation.AllKeys,
+		Summary: "Live requests of all nodes",
+		Text: "Server-sent events named report, about two a second, whose data is like the response of /v1/failures. The first one says that the " +
+			"nodes are watching. Each node filters its requests, and then takes a random sample of up to 100 for each report.",
+		Params: filters(),
+		Responses: []operation.Response{
+			{Status: 200, Text: "the stream", Media: "text/event-stream"},
+			operation.BadRequest,
+			{Status: 409, Text: "refused: 8 clients already watch through this node", Document: operation.Problem{}},
+		},
+	}, {
+		Name: "failures", Method: http.MethodGet, Path: "/v1/failures", Serve: func(c *operation.Call) error { return failures(c, collector) },
+		Role: access.RoleRead, Scope: operation.AllKeys,
+		Summary: "Recent failures of all nodes",
+		Text: "Lists the gateway's own errors and the backends' responses with a status 5xx, which each node keeps in memory. The response " +
+			"comes within three seconds.",
+		Params:    filters(operation.Param{Name: "limit", Text: "how many of the newest to list, up to 500, which is the default"}),
+		Responses: []operation.Response{{Status: 200, Text: "the failures", Document: tail.Report{}}, operation.BadRequest},
+	}}
+}
+
+func tailFilter(c *operation.Call, collector *tail.Collector) (tail.Filter, error) {
+	f := tail.Filter{Route: c.Query["route"], Status: c.Query["status"], Client: c.Query["client"], ID: c.Query["id"]}
+	f.ShowVariables = c.SeesVariables()
+	if err := f.Check(); err != nil {
+		return f, operation.CodeBadRequest.Errorf("%v", err)
+	}
+	if collector == nil {
+		return f, operation.CodeRefused.Errorf("node %q collects no requests", c.Node.Name())
+	}
+	return f, nil
+}
+
+func failures(c *operation.Call, collector *tail.Collector) error {
+	filter, err := tailFilter(c, collector)
+	if err != nil {
+		return err
+	}
+	limit := tail.MaxLimit
+	if text, given := c.Query["limit"]; given {
+		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > tail.MaxLimit {
+			return operation.CodeBadRequest.Errorf("limit %.40q: must be a number from 1 to %d", text, tail.MaxLimit)
+		}
+	}
+	c.Answer(http.StatusOK, collector.Recent(c.R.Context(), tailNodes(c), filter, limit))
+	return nil
+}
+
+func followTail(c *operation.Call, collector *tail.Collector) error {
+	filter, err := tailFilter(c, collector)
+	if err != nil {
+		return err
+	}
+	if c.R.Method == http.MethodHead {
+		c.W.Header().Set("Content-Type", "text/event-stream")
+		return nil
+	}
+	ctx, cancel := c.Node.UntilClosed(c.R.Context())
+	defer cancel(nil)
+	s, connected := operation.EventStream{W: c.W}, false
+	err = collector.Follow(ctx, func() []tail.Node { return tailNodes(c) }, filter, func(r tail.Report) error {
+		if !connected {
+			s.Connect()
+			connected = true
+		}
+		if v := c.HiddenVariables(); v != nil { // for older nodes, which hide nothing but often have the same variables
+			for _, record := range r.Requests {
+				record.Hide(v.Replacer.Replace)
+			}
+		}
+		s.Event("report", "", r)
+		return s.Flush()
+	})
+	if errors.Is(err, tail.ErrFollowers) {
+		return operation.CodeRefused.Errorf("%v", err)
+	}
+	return err
+}
+
+func tailNodes(c *operation.Call) (nodes []tail.Node) {
+	for _, m := range c.Node.Gateways() {
+		node := tail.Node{ID: m.ID, Name: m.Name}
+		if !m.Alive { // a suspect node would probably delay the response
+			node.Problem = "the node is " + m.Status
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes
+}

@@ -1,0 +1,71 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+// Node is what the handlers of features may use of the API that serves them.
+type Node struct {
+	Logger *slog.Logger
+	// Name returns the name of the node, and now the cluster's time as far as it is known.
+	Name func() string
+	Now  func() time.Time
+	View func() kv.View
+	// Table returns the live table, or nil if the node runs no gateway.
+	Table func() *gateway.Table
+	// Gateways returns the members that run a gateway and have not left.
+	Gateways func() []GatewayState
+	// Closing is closed when the API ends its streams.
+	Closing <-chan struct{}
+	// WaitBound is the default time limit for a receipt.
+	WaitBound time.Duration
+
+	// These are fields of api.Options, and may be nil.
+	ClocksAhead func() (nodes string, many bool)
+	LowestLevel func() int
+	Readable    func(key string, parts ...spec.Newer) error
+
+	// CatchUp returns when the store has everything that was committed before.
+	CatchUp func(*Call) error
+	// RequestedView returns the view that the parameters at, atLeast and consistency ask for.
+	RequestedView func(*Call) (kv.View, error)
+	// TimeToStore returns the cluster's time, for a request whose effect depends on it.
+	TimeToStore func(*Call) (time.Time, error)
+	// Write executes a transaction with all checks and notices, and waits for its receipt. propose only checks and executes it.
+	Write   func(*Call, kv.Txn) (WriteResult, error)
+	Propose func(c *Call, t kv.Txn, dryRun bool) (kv.Result, error)
+	// Await waits until a share of the nodes serves a revision.
+	Await func(*Call, kv.Rev, Share) Applied
+
+	variables atomic.Pointer[variables] // of the latest files
+}
+
+// GatewayState describes a member. Its status is as in GET /v1/members.
+type GatewayState struct {
+	ID, Name, Status string
+	Alive            bool
+}
+
+// UntilClosed returns a context that is done with ctx, or with the cause errStopping when the API is closed.
+func (n *Node) UntilClosed(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		select {
+		case <-n.Closing:
+			cancel(ErrStopping)
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
+// ErrStopping is the cause of the end of a stream when the API is closed.
+var ErrStopping = errors.New("the agent is stopping")

@@ -1,0 +1,70 @@
+package operation
+
+func ChangeResponses(document any, text string, more ...Response) []Response {
+	answers := append([]Response{{Status: 200, Text: text, Document: document}, BadRequest}, more...)
+	return append(answers, Refused, NoQuorum, Unknown)
+}
+
+// Parameters and responses that several operations share.
+
+var (
+	DetailParam      = Param{Name: "detail", Text: "1: an envelope with everything known about the entry", Values: SwitchValues()}
+	AtParam          = Param{Name: "at", Text: "an earlier revision, such as 1.1842 or 1842"}
+	FileParam        = Param{Name: "file", Text: "1: if a consumer (gateway/consumers/{name}) has no key, the one that the configuration files of this node define, with version 0", Values: SwitchValues()}
+	PrefixParam      = Param{Name: "prefix", Text: "the prefix; every key by default"}
+	RecurseParam     = Param{Name: "recurse", Text: "1: the key is a prefix", Values: SwitchValues()}
+	NodeParam        = Param{Name: "node", Text: "the name or id of the node that should answer; 404 if it does not exist, 502 if it can't be reached"}
+	TimeoutParam     = Param{Name: "timeout", Text: "how long the request may take, and after a write how long to wait for the nodes to serve it; 10s by default, at most 10m"}
+	ConsistencyParam = Param{
+		Name: "consistency", Values: []string{"local", "linearizable"},
+		Text: "local (the default): what this node has; linearizable: includes everything committed before the request",
+	}
+	AtLeastParam     = Param{Name: "atLeast", Text: "wait until this node has this revision"}
+	IfMatchParam     = Param{Name: "If-Match", Header: true, Text: `the key must have one of these ETags, such as "1.1842"; * for any`}
+	IfNoneMatchParam = Param{Name: "If-None-Match", Header: true, Text: `*: the key must not exist; or ETags that it must not have. A GET answers 304 if it has one`}
+)
+
+var (
+	BadRequest  = Response{Status: 400, Text: "bad_key, bad_request: the key or a parameter is not valid", Document: Problem{}}
+	KeyMissing  = Response{Status: 404, Text: "not_found: there is nothing to change", Document: Problem{}}
+	Refused     = Response{Status: 409, Text: "refused: detail says why", Document: Problem{}}
+	NoQuorum    = Response{Status: 503, Text: "no_quorum: no leader accepted it in time; not_ready: the node is joining or stopping", Document: Problem{}}
+	Unknown     = Response{Status: 504, Text: "unknown_outcome: the change may have been made, so nothingWritten is false", Document: Problem{}}
+	TimedOut    = Response{Status: 504, Text: "timeout: there was no response in time, and nothing was changed", Document: Problem{}}
+	Behind      = Response{Status: 504, Text: "timeout: this node did not reach the revision in time; rev is the one it has", Document: Problem{}}
+	NoSuchNode  = Response{Status: 404, Text: "not_found: there is no such node", Document: Problem{}}
+	NoSuchToken = Response{Status: 404, Text: "not_found: there is no such token", Document: Problem{}}
+	Unreachable = Response{Status: 502, Text: "node_unreachable: no other node answered", Document: Problem{}}
+	Compacted   = Response{Status: 410, Text: "compacted: the revision is no longer kept; rev is the oldest one that is", Document: Problem{}}
+	Conflicting = Response{Status: 412, Text: "conflict: the condition does not hold; rev is the key's revision", Document: Problem{}}
+	TooOld      = Response{Status: 409, Text: "needs_upgrade: faults says what a node with an older release can't read, and which node that is", Document: Problem{}}
+	ClockSkew   = Response{Status: 409, Text: "clock_skew: it is stored, but the voters' clocks may be behind, so that recent tokens remain valid", Document: Problem{}}
+	TooLarge    = Response{Status: 413, Text: "too_large: the body, a value or the transaction is too large", Document: Problem{}}
+)
+
+// SwitchValues returns the values of a parameter that is on or off. Without a value it is on.
+func SwitchValues() []string { return []string{"1", "0", "true", "false", ""} }
+
+func WriteParams() []Param {
+	return []Param{
+		{Name: "dryRun", Text: "1: check everything, including the conditions, but write nothing", Values: SwitchValues()},
+		{Name: "wait", Text: "none: answer once it is stored durably; local (the default): once this node serves it; 50% or all: once that many of the live nodes serve it"},
+		TimeoutParam,
+		{Name: "message", Text: "why, for the history; one line of at most 1024 bytes"},
+	}
+}
+
+func WriteResponses(document any, more ...Response) []Response {
+	answers := []Response{
+		{Status: 200, Text: "done; applied says which nodes serve it", Document: document},
+		{Status: 202, Text: "written, but some nodes did not serve it in time; applied.missing names them", Document: document},
+		BadRequest,
+	}
+	answers = append(answers, more...)
+	return append(answers,
+		Response{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
+		Response{Status: 503, Text: "no_quorum: no leader accepted it in time; not_ready: the node is joining or stopping; read_only: an earlier write to the disk failed", Document: Problem{}},
+		Response{Status: 504, Text: "unknown_outcome: the change may have been made, so nothingWritten is false; timeout: there was no response in time, and nothing was changed", Document: Problem{}},
+		Response{Status: 507, Text: "store_full: the store has reached the limit of a node; disk_full: the leader's disk is full; deletes still work", Document: Problem{}},
+	)
+}
