@@ -2,13 +2,13 @@ package cli
 
 import (
 	"fmt"
-	"net/http"
 	"time"
 
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) alarms() *urfave.Command {
@@ -42,7 +42,7 @@ const alarmsCheck = "agent alarms list"
 
 func (s *session) runAlarmsList(c *urfave.Context) error {
 	var list api.AlarmList
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/alarms"}, &list); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListAlarms}, &list); err != nil {
 		return err
 	}
 	name := func(a api.Alarm) string { return a.Node }
@@ -65,7 +65,7 @@ func alarmTable(alarms []api.Alarm) command.Table {
 
 func (s *session) runAlarmsShow(c *urfave.Context) error {
 	var d api.Difference
-	r := command.Request{Method: http.MethodGet, Path: "/v1/alarms/" + command.PathSegment(c.Args().First()), Bounded: true, Next: alarmsCheck}
+	r := command.Request{Endpoint: endpoint.ShowAlarm.For(c.Args().First()), Bounded: true, Next: alarmsCheck}
 	if err := s.Agent.Fetch(c.Context, r, &d); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (s *session) runAlarmsSettle(c *urfave.Context) error {
 		}
 	}
 	var settled api.Settled
-	r := command.Request{Method: http.MethodPost, Path: "/v1/alarms/" + command.PathSegment(node), Check: alarmsCheck, Next: alarmsCheck}
+	r := command.Request{Endpoint: endpoint.SettleAlarm.For(node), Check: alarmsCheck, Next: alarmsCheck}
 	if err := s.Change(c.Context, r, api.Settling{Keep: keep}, &settled); err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) announce() *urfave.Command {
@@ -315,7 +316,7 @@ func (w *wrapping) hostOfAgent(ctx context.Context) (string, error) {
 	client := command.NewClient(place, w.timeout)
 	defer client.HTTP.CloseIdleConnections()
 	client.Token, client.HTTP.Transport.(*http.Transport).TLSClientConfig = w.config.Token, w.config.TLS
-	if err := client.Fetch(ctx, command.Request{Method: http.MethodGet, Path: "/v1/members"}, &list); err != nil {
+	if err := client.Fetch(ctx, command.Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
 		return "", err
 	}
 	for _, m := range list.Members {

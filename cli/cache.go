@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/purge/purgeservice"
 )
 
 func (p *program) cache() *urfave.Command {
@@ -46,7 +46,7 @@ func (s *session) runCachePurge(c *urfave.Context) error {
 	}
 	var done api.Purged
 	r := command.Request{
-		Method: http.MethodPost, Path: "/v1/cache/purge", Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
+		Endpoint: purgeservice.PurgeCache, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
 		Check: "agent routes explain URL", Next: "agent cache purge --help",
 	}
 	if err := s.Change(c.Context, r, wanted, &done); err != nil {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/kv"
 )
 
@@ -31,17 +31,17 @@ func (p *program) canary() *urfave.Command {
 		},
 		{
 			Name: "promote", Usage: "write the values of the canary for all nodes", Flags: endFlags(),
-			Action: p.inSession(endRollout("/v1/canary/promote", "promoted", "agent canary status")),
+			Action: p.inSession(endRollout(rolloutservice.PromoteCanary, "promoted", "agent canary status")),
 		},
 		{
 			Name: "abort", Usage: "discard the values of the canary", Flags: endFlags(),
-			Action: p.inSession(endRollout("/v1/canary/abort", "aborted", "agent canary status")),
+			Action: p.inSession(endRollout(rolloutservice.AbortCanary, "aborted", "agent canary status")),
 		},
 	}}
 }
 
 func (s *session) canaryStatus(ctx context.Context, query url.Values) (status api.RolloutStatus, err error) {
-	err = s.Agent.Fetch(ctx, command.Request{Method: http.MethodGet, Path: "/v1/canary", Query: query, Waits: query.Has("wait"), Bounded: query.Has("wait")}, &status)
+	err = s.Agent.Fetch(ctx, command.Request{Endpoint: rolloutservice.ShowCanary, Query: query, Waits: query.Has("wait"), Bounded: query.Has("wait")}, &status)
 	return status, err
 }
 

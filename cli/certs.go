@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) certs() *urfave.Command {
@@ -63,7 +64,7 @@ func (s *session) runCertsList(c *urfave.Context) error {
 // certificates gets the certificates of every live node, or of the one that --node names.
 func (s *session) certificates(c *urfave.Context) ([]nodeCertificates, error) {
 	ask := func(node string) (n nodeCertificates) {
-		n.NodeAnswer = s.AskNode(c.Context, node, "/v1/certs", &n.ClientCertificateList)
+		n.NodeAnswer = s.AskNode(c.Context, node, endpoint.ListClientCertificates, &n.ClientCertificateList)
 		return n
 	}
 	if c.IsSet("node") {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) certsSet() *urfave.Command {
@@ -35,7 +35,7 @@ func (p *program) certsSet() *urfave.Command {
 }
 
 func (s *session) runCertsSet(c *urfave.Context) error {
-	r, share, err := command.WriteTo(c, http.MethodPatch, plan.CertificatePrefix+c.Args().First())
+	r, share, err := command.WriteTo(c, endpoint.PatchKey, plan.CertificatePrefix+c.Args().First())
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (s *session) runCertsSet(c *urfave.Context) error {
 	var w api.Written
 	err = s.Agent.Fetch(c.Context, r, &w)
 	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound && c.String("cas") == "" { // the certificate does not exist yet
-		r.Method = http.MethodPut
+		r.Endpoint = endpoint.PutKey.For(r.Key)
 		err = s.Agent.Fetch(c.Context, r, &w)
 	}
 	if err != nil {
@@ -111,7 +111,7 @@ func (p *program) certsDelete() *urfave.Command {
 		Description: "New connections receive another certificate for the host, or the default one.",
 		Flags:       command.WriteFlags(),
 		Action: p.inSession(func(s *session, c *urfave.Context) error {
-			r, share, err := command.WriteTo(c, http.MethodDelete, plan.CertificatePrefix+c.Args().First())
+			r, share, err := command.WriteTo(c, endpoint.DeleteKey, plan.CertificatePrefix+c.Args().First())
 			if err != nil {
 				return err
 			}

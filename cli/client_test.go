@@ -12,6 +12,7 @@ import (
 
 	"grapevine/announce/reach"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation"
 )
 
 func TestExitCodesOfProblems(t *testing.T) {
@@ -150,7 +151,7 @@ func TestUnreachableAgent(t *testing.T) {
 		t.Errorf("exit %d\n%s", r.exit, r.stderr)
 	}
 	p := reach.Place{Network: "tcp", Address: "127.0.0.1:1", Base: "http://127.0.0.1:1", Missing: []string{"grapevine-data/agent.sock"}}
-	_, err = command.NewClient(p, 1e9).Do(t.Context(), command.Request{Method: "GET", Path: "/"})
+	_, err = command.NewClient(p, 1e9).Do(t.Context(), command.Request{Endpoint: operation.Endpoint{Method: "GET", Path: "/"}})
 	var b strings.Builder
 	command.AsFailure(err).Tell(&b, command.Style{}, command.Reads)
 	want = "error: no agent answers at http://127.0.0.1:1: connection refused\n  there is no socket at grapevine-data/agent.sock\n" +

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) clusters() *urfave.Command {
@@ -43,7 +43,7 @@ func (s *session) runClustersList(c *urfave.Context) error {
 		return s.listAll(c)
 	}
 	var list api.ClusterList
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/clusters"}, &list); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListClusters}, &list); err != nil {
 		return err
 	}
 	name := func(cl gateway.LiveCluster) string { return cl.ID }
@@ -136,7 +136,7 @@ func (s *session) runClustersShow(c *urfave.Context) error {
 		return s.showAll(c, id)
 	}
 	var cl gateway.LiveCluster
-	r := command.Request{Method: http.MethodGet, Path: "/v1/clusters/" + command.PathSegment(id), Next: "agent clusters list"}
+	r := command.Request{Endpoint: endpoint.GetCluster.For(id), Next: "agent clusters list"}
 	if err := s.Agent.Fetch(c.Context, r, &cl); err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (s *session) runResetBreaker(c *urfave.Context) error {
 	}
 	var reset []api.BreakerState
 	for _, node := range nodes {
-		r := command.Request{Method: http.MethodPost, Path: "/v1/clusters/reset-breaker", Next: "agent clusters list", Check: "agent clusters show " + id}
+		r := command.Request{Endpoint: endpoint.ResetBreaker, Next: "agent clusters list", Check: "agent clusters show " + id}
 		if node != "" {
 			r.Query = url.Values{"node": {node}}
 		}

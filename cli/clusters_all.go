@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/operation/endpoint"
 )
 
 type nodeClusters struct {
@@ -21,7 +22,7 @@ type nodeClusters struct {
 func (s *session) askAll(c *urfave.Context) ([]nodeClusters, error) {
 	return command.AskEach(s.Session, c, func(node string) nodeClusters {
 		var list api.ClusterList
-		answer := s.AskNode(c.Context, node, "/v1/clusters", &list)
+		answer := s.AskNode(c.Context, node, endpoint.ListClusters, &list)
 		return nodeClusters{answer.At(list.Rev), append([]gateway.LiveCluster{}, list.Clusters...)}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"embed"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"grapevine/agent"
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 // completeCommand is called by the completion scripts of the shells. The help does not list it.
@@ -187,7 +187,7 @@ func keysLike(ctx context.Context, call command.Invocation, typed string) []stri
 // nodes returns the names of the nodes that have not left.
 func nodes(ctx context.Context, call command.Invocation) []string {
 	var list api.MemberList
-	askAgent(ctx, call, command.Request{Method: http.MethodGet, Path: "/v1/members"}, &list)
+	askAgent(ctx, call, command.Request{Endpoint: endpoint.ListMembers}, &list)
 	var names []string
 	for _, m := range list.Members {
 		if m.Status != api.StatusLeft {
@@ -199,7 +199,7 @@ func nodes(ctx context.Context, call command.Invocation) []string {
 
 func clusters(ctx context.Context, call command.Invocation) []string {
 	var list api.ClusterList
-	askAgent(ctx, call, command.Request{Method: http.MethodGet, Path: "/v1/clusters"}, &list)
+	askAgent(ctx, call, command.Request{Endpoint: endpoint.ListClusters}, &list)
 	var ids []string
 	for _, cl := range list.Clusters {
 		ids = append(ids, cl.ID)
@@ -209,7 +209,7 @@ func clusters(ctx context.Context, call command.Invocation) []string {
 
 func tokens(ctx context.Context, call command.Invocation) []string {
 	var list api.TokenList
-	askAgent(ctx, call, command.Request{Method: http.MethodGet, Path: "/v1/tokens"}, &list)
+	askAgent(ctx, call, command.Request{Endpoint: endpoint.ListTokens}, &list)
 	var ids []string
 	for _, t := range list.Tokens {
 		ids = append(ids, t.ID)

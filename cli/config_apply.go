@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -144,7 +144,7 @@ func (s *session) commit(c *urfave.Context, t api.Txn) error {
 		return command.UsageError("--wait %v", err)
 	}
 	r := command.Request{
-		Method: http.MethodPost, Path: "/v1/txn", Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
+		Endpoint: endpoint.Transact, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
 		Check: "agent config diff with the same files",
 	}
 	if c.Bool("dry-run") {
@@ -179,7 +179,7 @@ func (s *session) overtaken(ctx context.Context, t api.Txn) error {
 	f := &command.Failure{Code: command.ExitConflict, Problem: "another change was written after the difference was read", Next: "the same command again, to see the new difference"}
 	var entry api.Envelope
 	for _, condition := range t.Compare[:min(len(t.Compare), 100)] {
-		r := command.Request{Method: http.MethodGet, Path: "/v1/kv/" + condition.Key, Query: url.Values{"detail": {"1"}}, Key: condition.Key}
+		r := command.Request{Endpoint: endpoint.GetKey.For(condition.Key), Query: url.Values{"detail": {"1"}}, Key: condition.Key}
 		err := s.Agent.Fetch(ctx, r, &entry)
 		missing := command.ExitCode(err) == command.ExitNotFound
 		switch {

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) configDelete() *urfave.Command {
@@ -44,7 +44,7 @@ func (s *session) runConfigDelete(c *urfave.Context) error {
 	if c.Bool("recursive") {
 		key = strings.TrimSuffix(key, "/") // config list also accepts a slash at the end
 	}
-	r, share, err := command.WriteTo(c, http.MethodDelete, key)
+	r, share, err := command.WriteTo(c, endpoint.DeleteKey, key)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (s *session) runConfigDelete(c *urfave.Context) error {
 
 // deleteGenerated prints the generated keys, and deletes them after a confirmation.
 func (s *session) deleteGenerated(c *urfave.Context) error {
-	r := command.Request{Method: http.MethodDelete, Path: "/v1/generated", Query: url.Values{}}
+	r := command.Request{Endpoint: endpoint.DeleteGenerated, Query: url.Values{}}
 	return s.restore(c, r, "delete", "the generated keys")
 }
 

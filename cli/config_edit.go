@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -37,12 +37,12 @@ type draft struct {
 }
 
 func (s *session) runConfigEdit(c *urfave.Context) error {
-	r, share, err := command.WriteRequest(c, http.MethodPut)
+	r, share, err := command.WriteRequest(c, endpoint.PutKey)
 	if err != nil {
 		return err
 	}
 	var stored api.Envelope
-	read := command.Request{Method: http.MethodGet, Path: r.Path, Query: url.Values{"detail": {"1"}}, Key: r.Key}
+	read := command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: url.Values{"detail": {"1"}}, Key: r.Key}
 	if err := s.Agent.Fetch(c.Context, read, &stored); err != nil {
 		return err
 	}

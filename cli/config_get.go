@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"slices"
 
@@ -12,6 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) configGet() *urfave.Command {
@@ -33,7 +33,7 @@ func (s *session) runConfigGet(c *urfave.Context) error {
 		return err
 	}
 	r := command.Request{
-		Method: http.MethodGet, Path: "/v1/kv/" + key, Query: url.Values{"detail": {"1"}}, Key: key,
+		Endpoint: endpoint.GetKey.For(key), Query: url.Values{"detail": {"1"}}, Key: key,
 		Next: "agent config list",
 	}
 	if err := r.SetConsistency(c); err != nil {

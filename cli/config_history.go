@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"strconv"
 	"time"
@@ -13,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -40,7 +40,7 @@ func (s *session) runConfigHistory(c *urfave.Context) error {
 	prefix := c.Args().First()
 	query := url.Values{"prefix": {prefix}, "since": {c.String("since")}, "limit": {strconv.Itoa(c.Int("limit"))}}
 	var h api.History
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/history", Query: query}, &h); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.History, Query: query}, &h); err != nil {
 		return err
 	}
 	if h.More && !c.IsSet("limit") {
@@ -83,7 +83,7 @@ func (s *session) writeRevisions(ctx context.Context, w io.Writer, prefix string
 
 // diffRevisions compares two revisions. Empty arguments have the defaults of GET /v1/diff.
 func (s *session) diffRevisions(ctx context.Context, prefix, from, to string) ([]difference, error) {
-	r := command.Request{Method: http.MethodGet, Path: "/v1/diff", Query: url.Values{"prefix": {prefix}, "from": {from}, "to": {to}}, Next: "agent config history"}
+	r := command.Request{Endpoint: endpoint.Diff, Query: url.Values{"prefix": {prefix}, "from": {from}, "to": {to}}, Next: "agent config history"}
 	var d api.Diff
 	if err := s.Agent.Fetch(ctx, r, &d); err != nil {
 		return nil, err

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"net/http"
 	"net/url"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) configList() *urfave.Command {
@@ -54,7 +54,7 @@ func list(prefix string, keysOnly bool) command.Request {
 	if keysOnly {
 		query.Set("keys", "1")
 	}
-	return command.Request{Method: http.MethodGet, Path: "/v1/kv", Query: query, Key: prefix}
+	return command.Request{Endpoint: endpoint.ListKeys, Query: query, Key: prefix}
 }
 
 func keyTable(entries []api.Envelope, long, values bool, now time.Time) command.Table {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/replay"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) configPlan() *urfave.Command {
@@ -65,7 +65,7 @@ func (s *session) planFiles(c *urfave.Context) (report replay.Report, err error)
 	if err != nil {
 		return report, err
 	}
-	err = s.Change(c.Context, command.Request{Method: http.MethodPost, Path: "/v1/plan", ReadOnly: true}, api.PlanRequest{Operations: t.Then}, &report)
+	err = s.Change(c.Context, command.Request{Endpoint: endpoint.Plan, ReadOnly: true}, api.PlanRequest{Operations: t.Then}, &report)
 	if faults, is := errors.AsType[spec.Faults](err); is {
 		f := *command.AsFailure(err)
 		f.Problem, f.Details = command.FaultLines("", located(file, faults))

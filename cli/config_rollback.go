@@ -7,6 +7,7 @@ import (
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -25,7 +26,7 @@ func (s *session) runConfigRollback(c *urfave.Context) error {
 		return command.UsageError("config rollback: %v", err)
 	}
 	r := command.Request{
-		Method: http.MethodPost, Path: "/v1/rollback", Query: url.Values{"to": {rev}},
+		Endpoint: endpoint.Rollback, Query: url.Values{"to": {rev}},
 		Header: http.Header{"Content-Type": {"application/json"}}, Next: "agent config history",
 	}
 	return s.restore(c, r, "roll back to", "revision "+command.ShortRev(rev))

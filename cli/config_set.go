@@ -11,6 +11,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) configSet() *urfave.Command {
@@ -61,7 +62,7 @@ func (s *session) printWritten(ctx context.Context, w api.Written, share api.Sha
 // create writes the value of the request as a new key. config set --merge calls create if the key doesn't exist
 // yet.
 func (s *session) create(ctx context.Context, r command.Request, w *api.Written) error {
-	r.Method = http.MethodPut
+	r.Endpoint = endpoint.PutKey.For(r.Key)
 	r.Header.Set("If-None-Match", "*")
 	if err := removeNulls(&r); err != nil {
 		return err
@@ -88,7 +89,7 @@ func removeNulls(r *command.Request) error {
 
 // setRequest reads the value and validates it before the request is sent.
 func (p *program) setRequest(c *urfave.Context) (r command.Request, share api.Share, err error) {
-	if r, share, err = command.WriteRequest(c, http.MethodPut); err != nil {
+	if r, share, err = command.WriteRequest(c, endpoint.PutKey); err != nil {
 		return r, share, err
 	}
 	if c.Bool("create") {
@@ -101,7 +102,7 @@ func (p *program) setRequest(c *urfave.Context) (r command.Request, share api.Sh
 		if c.Bool("create") {
 			return r, share, command.UsageError("config set: --create and --merge can't be used together")
 		}
-		r.Method = http.MethodPatch
+		r.Endpoint = endpoint.PatchKey.For(r.Key)
 	}
 	if message := c.String("message"); message != "" {
 		r.Query.Set("message", message)

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
@@ -21,6 +20,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sse"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -141,7 +141,7 @@ func (w *watch) request() command.Request {
 		query.Set("since", w.cursor)
 	}
 	return command.Request{
-		Method: http.MethodGet, Path: "/v1/watch", Query: query, Key: w.prefix,
+		Endpoint: endpoint.Watch, Query: query, Key: w.prefix,
 		Next: "agent config list " + w.prefix,
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
@@ -19,6 +18,7 @@ import (
 	"grapevine/gateway/credentials"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) consumers() *urfave.Command {
@@ -132,14 +132,14 @@ func routeNames(routes []spec.RoutePattern) string {
 // changeConsumer changes or creates a consumer. A consumer from a configuration file is copied first, because the key
 // in the store replaces the one in the file. changeConsumer fails if someone else changes the consumer in the meantime.
 func (s *session) changeConsumer(c *urfave.Context, change func(*spec.Consumer)) (w api.Written, err error) {
-	r, _, err := command.WriteTo(c, http.MethodPut, "gateway/consumers/"+c.Args().First())
+	r, _, err := command.WriteTo(c, endpoint.PutKey, "gateway/consumers/"+c.Args().First())
 	if err != nil {
 		return w, err
 	}
 	var consumer spec.Consumer
 	inFile := false // rather than in the store
 	var now api.Envelope
-	err = s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: r.Path, Query: map[string][]string{"detail": {"1"}, "file": {"1"}}, Key: r.Key}, &now)
+	err = s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: map[string][]string{"detail": {"1"}, "file": {"1"}}, Key: r.Key}, &now)
 	f, failed := errors.AsType[*command.Failure](err)
 	switch {
 	case failed && f.Code == command.ExitNotFound:

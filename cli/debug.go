@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"net/url"
 	"os"
 	"slices"
@@ -18,6 +17,7 @@ import (
 
 	"grapevine/agent/bundle"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 // bundleTimeout replaces the default of --timeout, because the node may be overloaded.
@@ -70,7 +70,7 @@ func (s *session) fetchBundle(c *urfave.Context) (archive []byte, names []string
 		s.Agent.Timeout = bundleTimeout
 	}
 	s.Agent.Timeout += cpu
-	r := command.Request{Method: http.MethodGet, Path: "/v1/debug/bundle", Query: url.Values{"cpu": {cpu.String()}}}
+	r := command.Request{Endpoint: endpoint.DebugBundle, Query: url.Values{"cpu": {cpu.String()}}}
 	if archive, err = s.Agent.Do(c.Context, r); err != nil {
 		return nil, nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"net/http"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -17,6 +16,8 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) doctor() *urfave.Command {
@@ -95,8 +96,8 @@ func (s *session) examine(c *urfave.Context) (*examination, error) {
 		return func() error { return s.Agent.Fetch(c.Context, r, answer) }
 	}
 	for _, fetch := range []func() error{
-		get(command.Request{Method: http.MethodGet, Path: "/v1/status"}, &e.status),
-		get(command.Request{Method: http.MethodGet, Path: "/v1/members"}, &members),
+		get(command.Request{Endpoint: endpoint.Status}, &e.status),
+		get(command.Request{Endpoint: endpoint.ListMembers}, &members),
 		get(list("gateway/", true), &keys),
 	} {
 		if err := fetch(); err != nil {
@@ -107,16 +108,16 @@ func (s *session) examine(c *urfave.Context) (*examination, error) {
 	if e.status.Table.Rev == "" { // it runs no gateway
 		return e, nil
 	}
-	if err := get(command.Request{Method: http.MethodGet, Path: "/v1/exposure", Next: "a command of the agent's version, " + e.status.Version}, &e.exposure)(); err != nil {
+	if err := get(command.Request{Endpoint: endpoint.ShowExposure, Next: "a command of the agent's version, " + e.status.Version}, &e.exposure)(); err != nil {
 		return nil, err
 	}
-	for path, answer := range map[string]any{"/v1/clusters": &e.clusters, "/v1/routes/lint": &e.lint} {
-		if err := get(command.Request{Method: http.MethodGet, Path: path}, answer)(); err != nil {
+	for from, answer := range map[operation.Endpoint]any{endpoint.ListClusters: &e.clusters, endpoint.LintRoutes: &e.lint} {
+		if err := get(command.Request{Endpoint: from}, answer)(); err != nil {
 			return nil, err
 		}
 	}
 	if e.status.MemoryBytes > 0 { // older agents report neither
-		if err := get(command.Request{Method: http.MethodGet, Path: "/v1/limits"}, &e.limits)(); err != nil {
+		if err := get(command.Request{Endpoint: endpoint.ListLimits}, &e.limits)(); err != nil {
 			return nil, err
 		}
 	}

@@ -4,19 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"strings"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/operation/endpoint"
 )
 
 // tryProviders lets the node try the providers of tokens. A failure is a finding, so that the others are still listed.
 func (s *session) tryProviders(ctx context.Context, e *examination) error {
 	var answer api.ProviderChecks
-	err := s.Agent.Fetch(ctx, command.Request{Method: http.MethodPost, Path: "/v1/providers/check", ReadOnly: true, Waits: true}, &answer)
+	err := s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.CheckProviders, ReadOnly: true, Waits: true}, &answer)
 	e.providers = answer.Checks
 	f, failed := errors.AsType[*command.Failure](err)
 	const what = "the providers of tokens were not tried: %s"

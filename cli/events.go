@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) events() *urfave.Command {
@@ -61,7 +61,7 @@ func (s *session) runEvents(c *urfave.Context) error {
 
 // fetchEvents gets the events. If known is the current version, it waits for a change or for the timeout.
 func (s *session) fetchEvents(ctx context.Context, known string) (list events.EventList, err error) {
-	r := command.Request{Method: http.MethodGet, Path: "/v1/events", Bounded: true, Next: "agent members"}
+	r := command.Request{Endpoint: endpoint.ListEvents, Bounded: true, Next: "agent members"}
 	if known != "" {
 		r.Query, r.Waits = url.Values{"version": {known}}, true
 	}
@@ -189,7 +189,7 @@ func (s *session) testWebhook(c *urfave.Context) error {
 	const next = "agent config get gateway/config/events"
 	name := c.String("test")
 	var result api.WebhookTestResult
-	if err := s.Change(c.Context, command.Request{Method: http.MethodPost, Path: "/v1/events/test", Next: next, Check: next}, api.WebhookTest{Webhook: name}, &result); err != nil {
+	if err := s.Change(c.Context, command.Request{Endpoint: endpoint.TestWebhook, Next: next, Check: next}, api.WebhookTest{Webhook: name}, &result); err != nil {
 		return err
 	}
 	if result.Error != "" {

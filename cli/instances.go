@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -15,6 +14,8 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/tunnel"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) instances() *urfave.Command {
@@ -47,7 +48,7 @@ func (p *program) instances() *urfave.Command {
 }
 
 func (s *session) runInstancesList(c *urfave.Context) error {
-	r := command.Request{Method: http.MethodGet, Path: "/v1/instances"}
+	r := command.Request{Endpoint: endpoint.ListInstances}
 	if route := c.String("route"); route != "" {
 		r.Query = url.Values{"route": {route}}
 	}
@@ -111,21 +112,21 @@ func describeTunnel(s *tunnel.Status, now time.Time) string {
 	return text
 }
 
-func instancePath(word string) (string, error) {
+func instanceEndpoint(e operation.Endpoint, word string) (operation.Endpoint, error) {
 	route, instance, both := strings.Cut(word, "/")
 	if !both || route == "" || instance == "" || strings.Contains(instance, "/") {
-		return "", command.UsageError("%q: write ROUTE/INSTANCE, for example warehouse/7f3a; agent instances list shows the instances", word)
+		return e, command.UsageError("%q: write ROUTE/INSTANCE, for example warehouse/7f3a; agent instances list shows the instances", word)
 	}
-	return "/v1/instances/" + command.PathSegment(route) + "/" + command.PathSegment(instance) + "/drain", nil
+	return e.For(route, instance), nil
 }
 
 func (s *session) runInstancesDrain(c *urfave.Context) error {
-	path, err := instancePath(c.Args().First())
+	e, err := instanceEndpoint(endpoint.DrainInstance, c.Args().First())
 	if err != nil {
 		return err
 	}
 	var handshake announcing.Handshake
-	if err := s.Change(c.Context, command.Request{Method: http.MethodPost, Path: path, Next: "agent instances list", Check: "agent instances list"}, nil, &handshake); err != nil {
+	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &handshake); err != nil {
 		return err
 	}
 	if err := command.PrintOne(s.Out, handshake, c.Args().First(), command.PrintNothing); err != nil {
@@ -145,12 +146,12 @@ func (s *session) runInstancesDrain(c *urfave.Context) error {
 }
 
 func (s *session) runInstancesUndrain(c *urfave.Context) error {
-	path, err := instancePath(c.Args().First())
+	e, err := instanceEndpoint(endpoint.UndrainInstance, c.Args().First())
 	if err != nil {
 		return err
 	}
 	var undrained api.Undrained
-	if err := s.Change(c.Context, command.Request{Method: http.MethodDelete, Path: path, Next: "agent instances list", Check: "agent instances list"}, nil, &undrained); err != nil {
+	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &undrained); err != nil {
 		return err
 	}
 	s.Say("%s gets requests again", c.Args().First())

@@ -3,13 +3,13 @@ package cli
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) keyring() *urfave.Command {
@@ -35,7 +35,7 @@ const keyringCheck = "agent keyring list"
 
 func (s *session) runKeyringList(c *urfave.Context) error {
 	var k api.Keyring
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/keyring", Bounded: true}, &k); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ReadKeyring, Bounded: true}, &k); err != nil {
 		return err
 	}
 	s.Say("%s", rotationState(k))
@@ -44,7 +44,7 @@ func (s *session) runKeyringList(c *urfave.Context) error {
 
 func (s *session) runKeyringRotate(c *urfave.Context) error {
 	var k api.Keyring
-	r := command.Request{Method: http.MethodPost, Path: "/v1/keyring/rotate", Check: keyringCheck, Next: "agent status"}
+	r := command.Request{Endpoint: endpoint.RotateKeys, Check: keyringCheck, Next: "agent status"}
 	if err := s.Change(c.Context, r, api.Nothing{}, &k); err != nil {
 		return err
 	}

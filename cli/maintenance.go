@@ -18,6 +18,8 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) maintenance() *urfave.Command {
@@ -76,10 +78,10 @@ func maintenanceFlags() []urfave.Flag {
 	}
 }
 
-func maintenanceRequest(c *urfave.Context, method string) (r command.Request, share api.Share, err error) {
-	r = command.Request{Method: method, Path: "/v1/maintenance", Query: url.Values{}, Header: http.Header{}, Next: "agent maintenance status", Bounded: true}
+func maintenanceRequest(c *urfave.Context, whole, one operation.Endpoint) (r command.Request, share api.Share, err error) {
+	r = command.Request{Endpoint: whole, Query: url.Values{}, Header: http.Header{}, Next: "agent maintenance status", Bounded: true}
 	if cluster := c.Args().First(); cluster != "" {
-		r.Path += "/" + command.PathSegment(cluster)
+		r.Endpoint = one.For(cluster)
 	}
 	if share, err = api.ParseShare(c.String("wait")); err != nil {
 		return r, share, command.UsageError("--wait %v", err)
@@ -100,7 +102,7 @@ func maintenanceRequest(c *urfave.Context, method string) (r command.Request, sh
 }
 
 func (s *session) runMaintenanceOn(c *urfave.Context) error {
-	r, share, err := maintenanceRequest(c, http.MethodPut)
+	r, share, err := maintenanceRequest(c, endpoint.BeginMaintenance, endpoint.BeginClusterMaintenance)
 	if err != nil {
 		return err
 	}
@@ -177,7 +179,7 @@ func pageOf(text string) (string, error) {
 }
 
 func (s *session) runMaintenanceOff(c *urfave.Context) error {
-	r, share, err := maintenanceRequest(c, http.MethodDelete)
+	r, share, err := maintenanceRequest(c, endpoint.EndMaintenance, endpoint.EndClusterMaintenance)
 	if err != nil {
 		return err
 	}
@@ -218,7 +220,7 @@ func (s *session) runMaintenanceStatus(c *urfave.Context) error {
 		return s.maintenanceOfAll(c, cluster)
 	}
 	var list api.MaintenanceList
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/maintenance"}, &list); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListMaintenance}, &list); err != nil {
 		return err
 	}
 	rows := maintenanceOf(cluster, list.Maintenance)
@@ -244,7 +246,7 @@ type nodeMaintenance struct {
 func (s *session) maintenanceOfAll(c *urfave.Context, cluster string) error {
 	answers, err := command.AskEach(s.Session, c, func(node string) nodeMaintenance {
 		var list api.MaintenanceList
-		answer := s.AskNode(c.Context, node, "/v1/maintenance", &list)
+		answer := s.AskNode(c.Context, node, endpoint.ListMaintenance, &list)
 		return nodeMaintenance{answer.At(list.Rev), append([]gateway.MaintenanceStatus{}, maintenanceOf(cluster, list.Maintenance)...)}
 	})
 	if err != nil {

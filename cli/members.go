@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) members() *urfave.Command {
@@ -29,7 +29,7 @@ func (p *program) members() *urfave.Command {
 
 func (s *session) runMembers(c *urfave.Context) error {
 	var list api.MemberList
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/members"}, &list); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
 		return err
 	}
 	name := func(m api.Member) string { return m.Node }
@@ -145,7 +145,7 @@ func (p *program) join() *urfave.Command {
 
 func (s *session) runJoin(c *urfave.Context) error {
 	var joined api.Joined
-	r := command.Request{Method: http.MethodPost, Path: "/v1/members/join", Check: "agent members", Next: "agent run --help"}
+	r := command.Request{Endpoint: endpoint.JoinMembers, Check: "agent members", Next: "agent run --help"}
 	if err := s.Change(c.Context, r, api.Joining{Addresses: c.Args().Slice()}, &joined); err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (s *session) runLeave(c *urfave.Context) error {
 		}
 	}
 	var gone api.Gone
-	r := command.Request{Method: http.MethodPost, Path: "/v1/leave", Check: "agent members", Next: "agent raft list-peers"}
+	r := command.Request{Endpoint: endpoint.Leave, Check: "agent members", Next: "agent raft list-peers"}
 	if err := s.Change(c.Context, r, api.Nothing{}, &gone); err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (p *program) forceLeave() *urfave.Command {
 
 func (s *session) runForceLeave(c *urfave.Context) error {
 	node := c.Args().First()
-	r := command.Request{Method: http.MethodDelete, Path: "/v1/members/" + command.PathSegment(node), Check: "agent members", Next: "agent members"}
+	r := command.Request{Endpoint: endpoint.RemoveMember.For(node), Check: "agent members", Next: "agent members"}
 	prompt := "remove " + node + " from the cluster"
 	if c.Bool("revoke") {
 		r.Query = map[string][]string{"revoke": {"1"}}

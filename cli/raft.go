@@ -2,12 +2,13 @@ package cli
 
 import (
 	"cmp"
-	"net/http"
 
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) raft() *urfave.Command {
@@ -26,14 +27,14 @@ func (p *program) raft() *urfave.Command {
 			Name: "promote", Usage: "make a node a voter", ArgsUsage: "NODE",
 			Description: "The node must have joined with a token of the role voter.",
 			Category:    command.ChangeCategory,
-			Action:      p.inSession(func(s *session, c *urfave.Context) error { return s.changeRole(c, "/v1/raft/promote") }),
+			Action:      p.inSession(func(s *session, c *urfave.Context) error { return s.changeRole(c, endpoint.Promote) }),
 		},
 		{
 			Name: "demote", Usage: "make a voter a learner, which follows the log without a vote", ArgsUsage: "NODE",
 			Description: "The node has no vote until it is promoted or leaves. The number of voters is chosen as if it did not exist: with three\n" +
 				"nodes, that is one voter.",
 			Category: command.ChangeCategory,
-			Action:   p.inSession(func(s *session, c *urfave.Context) error { return s.changeRole(c, "/v1/raft/demote") }),
+			Action:   p.inSession(func(s *session, c *urfave.Context) error { return s.changeRole(c, endpoint.Demote) }),
 		},
 		p.recover(),
 	}}
@@ -41,7 +42,7 @@ func (p *program) raft() *urfave.Command {
 
 func (s *session) runListPeers(c *urfave.Context) error {
 	var list api.PeerList
-	r := command.Request{Method: http.MethodGet, Path: "/v1/raft/peers", Bounded: true}
+	r := command.Request{Endpoint: endpoint.ListPeers, Bounded: true}
 	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
 		return err
 	}
@@ -70,7 +71,7 @@ const peersCheck = "agent raft list-peers"
 
 func (s *session) runTransferLeadership(c *urfave.Context) error {
 	var l api.Leadership
-	r := command.Request{Method: http.MethodPost, Path: "/v1/raft/transfer-leadership", Check: peersCheck, Next: peersCheck}
+	r := command.Request{Endpoint: endpoint.TransferLeadership, Check: peersCheck, Next: peersCheck}
 	if err := s.Change(c.Context, r, api.Transfer{Node: c.Args().First()}, &l); err != nil {
 		return err
 	}
@@ -78,9 +79,9 @@ func (s *session) runTransferLeadership(c *urfave.Context) error {
 	return command.PrintOne(s.Out, l, l.Leader, command.PrintNothing)
 }
 
-func (s *session) changeRole(c *urfave.Context, path string) error {
+func (s *session) changeRole(c *urfave.Context, e operation.Endpoint) error {
 	var change api.RoleChange
-	r := command.Request{Method: http.MethodPost, Path: path, Check: peersCheck, Next: peersCheck}
+	r := command.Request{Endpoint: e, Check: peersCheck, Next: peersCheck}
 	if err := s.Change(c.Context, r, api.Voter{Node: c.Args().First()}, &change); err != nil {
 		return err
 	}

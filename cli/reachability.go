@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) reachability() *urfave.Command {
@@ -24,7 +24,7 @@ func (p *program) reachability() *urfave.Command {
 
 func (s *session) runReachability(c *urfave.Context) error {
 	var found api.Reachability
-	r := command.Request{Method: http.MethodGet, Path: "/v1/reachability", Bounded: true}
+	r := command.Request{Endpoint: endpoint.ProbeReachability, Bounded: true}
 	if err := s.Agent.Fetch(c.Context, r, &found); err != nil {
 		return err
 	}

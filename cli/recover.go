@@ -3,13 +3,13 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) recover() *urfave.Command {
@@ -26,7 +26,7 @@ func (p *program) recover() *urfave.Command {
 
 func (s *session) runRecover(c *urfave.Context) error {
 	var plan api.Recovery
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/raft/recovery", Bounded: true}, &plan); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.PlanRecovery, Bounded: true}, &plan); err != nil {
 		return err
 	}
 	if err := recoveryTable(plan).Write(s.stderr, command.Style{}); err != nil {
@@ -37,7 +37,7 @@ func (s *session) runRecover(c *urfave.Context) error {
 			return err
 		}
 	}
-	r := command.Request{Method: http.MethodPost, Path: "/v1/raft/recovery", Check: peersCheck, Next: peersCheck}
+	r := command.Request{Endpoint: endpoint.Recover, Check: peersCheck, Next: peersCheck}
 	if err := s.Change(c.Context, r, api.Nothing{}, &plan); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) reload() *urfave.Command {
@@ -23,7 +24,7 @@ func (p *program) reload() *urfave.Command {
 
 func (s *session) runReload(c *urfave.Context) error {
 	var done api.Reload
-	r := command.Request{Method: http.MethodPost, Path: "/v1/reload", Body: []byte("{}"), Header: http.Header{"Content-Type": {"application/json"}}, Check: "agent status"}
+	r := command.Request{Endpoint: endpoint.Reload, Body: []byte("{}"), Header: http.Header{"Content-Type": {"application/json"}}, Check: "agent status"}
 	if err := s.Agent.Fetch(c.Context, r, &done); err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -15,6 +14,8 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
 )
 
 // rolloutOptions are the flags that start a canary or an unconfirmed change, with their parameters in the API.
@@ -123,13 +124,16 @@ func (s *session) awaitPromotion(ctx context.Context, rev string, share api.Shar
 // has started, or nil. The result is never nil.
 func (s *session) pendingNotices(ctx context.Context, own *api.Rollout) []spec.Fault {
 	notices := []spec.Fault{}
-	for _, pending := range []struct{ path, notice string }{
-		{"/v1/canary", "a canary with other values of %s is still running; agent canary abort ends it"},
-		{"/v1/unconfirmed", "the change of %s is still reverted, unless you run agent config confirm"},
+	for _, pending := range []struct {
+		from   operation.Endpoint
+		notice string
+	}{
+		{rolloutservice.ShowCanary, "a canary with other values of %s is still running; agent canary abort ends it"},
+		{rolloutservice.ShowUnconfirmed, "the change of %s is still reverted, unless you run agent config confirm"},
 	} {
 		var status api.RolloutStatus
 		// Agents of earlier releases have neither.
-		if err := s.Agent.Fetch(ctx, command.Request{Method: http.MethodGet, Path: pending.path}, &status); err == nil && status.Running != nil && (own == nil || own.ID != status.Running.ID) {
+		if err := s.Agent.Fetch(ctx, command.Request{Endpoint: pending.from}, &status); err == nil && status.Running != nil && (own == nil || own.ID != status.Running.ID) {
 			notices = append(notices, spec.Fault{Problem: fmt.Sprintf(pending.notice, rollout.List(status.Running.Keys))})
 		}
 	}
@@ -140,7 +144,7 @@ func (p *program) configConfirm() *urfave.Command {
 	return &urfave.Command{
 		Name: "confirm", Usage: "keep the change that was written with --confirm-within",
 		Description: "Exits with 4 if no change waits for a confirmation, for example because it has been reverted. agent status shows the change.",
-		Flags:       endFlags(), Action: p.inSession(endRollout("/v1/confirm", "confirmed", "agent config history")),
+		Flags:       endFlags(), Action: p.inSession(endRollout(rolloutservice.Confirm, "confirmed", "agent config history")),
 	}
 }
 
@@ -152,7 +156,7 @@ func endFlags() []urfave.Flag {
 }
 
 // endRollout returns the action of a command that ends a canary or an unconfirmed change.
-func endRollout(path, done, check string) func(*session, *urfave.Context) error {
+func endRollout(e operation.Endpoint, done, check string) func(*session, *urfave.Context) error {
 	return func(s *session, c *urfave.Context) error {
 		share, err := api.ParseShare(c.String("wait"))
 		if err != nil {
@@ -161,7 +165,7 @@ func endRollout(path, done, check string) func(*session, *urfave.Context) error 
 		if c.IsSet("id") && c.String("id") == "" { // for example, a variable of a script that is not set
 			return command.UsageError("--id: is empty")
 		}
-		r := command.Request{Method: http.MethodPost, Path: path, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody, Check: check, Next: check}
+		r := command.Request{Endpoint: e, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody, Check: check, Next: check}
 		for flag, param := range map[string]string{"id": "id", "message": "message", "dry-run": "dryRun"} {
 			if c.IsSet(flag) {
 				r.Query.Set(param, c.String(flag))

@@ -17,6 +17,8 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/feature/tail/tailservice"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) routesExplain() *urfave.Command {
@@ -67,7 +69,7 @@ func (s *session) runRoutesExplain(c *urfave.Context) error {
 func (s *session) sayListener(ctx context.Context, target string) {
 	var status api.Status
 	u, err := url.Parse(target)
-	if err != nil || u.Port() == "" || s.Agent.Fetch(ctx, command.Request{Method: http.MethodGet, Path: "/v1/status"}, &status) != nil {
+	if err != nil || u.Port() == "" || s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.Status}, &status) != nil {
 		return
 	}
 	for text, address := range status.Listeners {
@@ -81,7 +83,7 @@ func (s *session) sayListener(ctx context.Context, target string) {
 // sayLastFailure mentions a route's failure of the last minute on any node, because a node knows only its own attempts.
 func (s *session) sayLastFailure(ctx context.Context, route string) {
 	var report tail.Report
-	r := command.Request{Method: http.MethodGet, Path: "/v1/failures", Query: url.Values{"route": {route}, "status": {"5xx"}, "limit": {"1"}}}
+	r := command.Request{Endpoint: tailservice.Failures, Query: url.Values{"route": {route}, "status": {"5xx"}, "limit": {"1"}}}
 	if s.Agent.Fetch(ctx, r, &report) != nil || len(report.Requests) == 0 { // an older agent has no such list
 		return
 	}
@@ -106,7 +108,7 @@ func explainRequest(c *urfave.Context) command.Request {
 	if c.IsSet("client") {
 		query.Set("client", c.String("client"))
 	}
-	return command.Request{Method: http.MethodGet, Path: "/v1/routes/explain", Query: query, Next: "agent routes explain --help"}
+	return command.Request{Endpoint: endpoint.ExplainRoutes, Query: query, Next: "agent routes explain --help"}
 }
 
 // writeExplanation prints which route matches, the routes that were tried, and the forwarded request.

@@ -1,12 +1,11 @@
 package cli
 
 import (
-	"net/http"
-
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) routesLint() *urfave.Command {
@@ -20,7 +19,7 @@ func (p *program) routesLint() *urfave.Command {
 
 func (s *session) runRoutesLint(c *urfave.Context) error {
 	var lint api.Lint
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/routes/lint"}, &lint); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.LintRoutes}, &lint); err != nil {
 		return err
 	}
 	if len(lint.Notices) == 0 && s.Out.Format == command.FormatTable {

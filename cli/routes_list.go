@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) routesList() *urfave.Command {
@@ -28,7 +28,7 @@ func (p *program) routesList() *urfave.Command {
 
 func (s *session) runRoutesList(c *urfave.Context) error {
 	var list api.RouteList
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/routes"}, &list); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListRoutes}, &list); err != nil {
 		return err
 	}
 	routes := list.Routes

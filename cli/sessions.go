@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"net/http"
 	"net/url"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/feature/revocation/revocationservice"
 )
 
 func (p *program) sessions() *urfave.Command {
@@ -49,7 +49,7 @@ func (s *session) runSessionsRevoke(c *urfave.Context) error {
 	}
 	var made api.NewRevocation
 	r := command.Request{
-		Method: http.MethodPost, Path: "/v1/revocations", Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
+		Endpoint: revocationservice.RevokeSessions, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
 		Check: "agent sessions revoked", Next: "agent sessions revoke --help",
 	}
 	if err := s.Change(c.Context, r, wanted, &made); err != nil {
@@ -77,7 +77,7 @@ func revokedName(r api.Revocation) string {
 
 func (s *session) runSessionsRevoked(c *urfave.Context) error {
 	var list api.RevocationList
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/revocations"}, &list); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: revocationservice.ListRevocations}, &list); err != nil {
 		return err
 	}
 	t, now := command.Table{Head: []string{"SUBJECT", "SESSION", "TOKEN", "PROVIDER", "AGE", "EXPIRES", "BY"}}, time.Now()

@@ -24,6 +24,8 @@ import (
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/fsync"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -81,10 +83,10 @@ func readSecretsKey(c *urfave.Context) (snapshot.Key, error) {
 	return key, nil
 }
 
-func snapshotRequest(c *urfave.Context, method string) (command.Request, error) {
+func snapshotRequest(c *urfave.Context, e operation.Endpoint) (command.Request, error) {
 	key, err := readSecretsKey(c)
 	return command.Request{
-		Method: method, Path: "/v1/snapshot", Query: url.Values{}, Header: http.Header{api.SecretsKeyHeader: {string(key)}},
+		Endpoint: e, Query: url.Values{}, Header: http.Header{api.SecretsKeyHeader: {string(key)}},
 		Bounded: true, Large: true,
 	}, err
 }
@@ -125,7 +127,7 @@ func isSameFile(a, b string) bool {
 
 // downloadSnapshot gets a snapshot from the agent and verifies it.
 func (s *session) downloadSnapshot(c *urfave.Context) (data []byte, summary snapshotSummary, err error) {
-	r, err := snapshotRequest(c, http.MethodGet)
+	r, err := snapshotRequest(c, endpoint.SaveSnapshot)
 	if err != nil {
 		return nil, summary, err
 	}
@@ -170,7 +172,7 @@ func (s *session) readSnapshot(name string) (data []byte, summary snapshotSummar
 }
 
 func (s *session) runSnapshotRestore(c *urfave.Context) error {
-	r, err := snapshotRequest(c, http.MethodPut)
+	r, err := snapshotRequest(c, endpoint.RestoreSnapshot)
 	if err != nil {
 		return err
 	}

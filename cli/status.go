@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) status() *urfave.Command {
@@ -34,7 +34,7 @@ func (s *session) runStatus(c *urfave.Context) error {
 		return s.listLimits(c)
 	}
 	var st api.Status
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/status"}, &st); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.Status}, &st); err != nil {
 		return err
 	}
 	err := command.PrintOne(s.Out, st, st.Name, func(w io.Writer) error { return writeStatus(w, st, time.Now()) })
@@ -49,7 +49,7 @@ func (s *session) listLimits(c *urfave.Context) error {
 		return command.UsageError("status: give --effective or --ready, not both")
 	}
 	var list api.LimitList
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/limits"}, &list); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListLimits}, &list); err != nil {
 		return err
 	}
 	t := command.Table{Head: []string{"KEY", "FIELD", "VALUE", "ORIGIN"}}

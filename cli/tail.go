@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sse"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/feature/tail/tailservice"
 )
 
 func (p *program) tail() *urfave.Command {
@@ -37,7 +37,7 @@ func (p *program) tail() *urfave.Command {
 }
 
 func (s *session) runTail(c *urfave.Context) error {
-	r := command.Request{Method: http.MethodGet, Path: "/v1/tail", Query: url.Values{}, Next: "agent status"}
+	r := command.Request{Endpoint: tailservice.Tail, Query: url.Values{}, Next: "agent status"}
 	for _, flag := range []string{"id", "route", "status", "client"} {
 		if !c.IsSet(flag) {
 			continue
@@ -53,7 +53,7 @@ func (s *session) runTail(c *urfave.Context) error {
 	if !c.Bool("recent") {
 		return s.followRequests(c.Context, r)
 	}
-	r.Path = "/v1/failures"
+	r.Endpoint = tailservice.Failures
 	var report tail.Report
 	if err := s.Agent.Fetch(c.Context, r, &report); err != nil {
 		return err

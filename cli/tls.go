@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) tls() *urfave.Command {
@@ -46,7 +46,7 @@ func (s *session) showCertificate(c *urfave.Context, kind string) error {
 		return command.UsageError("%s: --pem and --output can't be used together", c.Command.Name)
 	}
 	var list api.CertificateList
-	if err := s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/certificates"}, &list); err != nil {
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListCertificates}, &list); err != nil {
 		return err
 	}
 	for _, certificate := range list.Certificates {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) token() *urfave.Command {
@@ -62,7 +62,7 @@ func (s *session) runTokenJoin(c *urfave.Context) error {
 		wish.Uses = int(uses)
 	}
 	var made api.NewToken
-	r := command.Request{Method: http.MethodPost, Path: "/v1/tokens", Check: tokensCheck, Next: "agent token join --help"}
+	r := command.Request{Endpoint: endpoint.CreateToken, Check: tokensCheck, Next: "agent token join --help"}
 	if err := s.Change(c.Context, r, wish, &made); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func admits(uses int) string {
 
 func (s *session) runTokenList(c *urfave.Context) error {
 	var list api.TokenList
-	r := command.Request{Method: http.MethodGet, Path: "/v1/tokens", Bounded: true}
+	r := command.Request{Endpoint: endpoint.ListTokens, Bounded: true}
 	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (s *session) runTokenRevoke(c *urfave.Context) error {
 	id := c.Args().First()
 	done, err := s.revokeAccess(c, id)
 	if err == nil && !done { // then it admits nodes
-		r := command.Request{Method: http.MethodDelete, Path: "/v1/tokens/" + command.PathSegment(id), Check: tokensCheck, Next: tokensCheck}
+		r := command.Request{Endpoint: endpoint.RevokeToken.For(id), Check: tokensCheck, Next: tokensCheck}
 		err = s.Change(c.Context, r, nil, &api.Revoked{})
 	}
 	if err != nil {

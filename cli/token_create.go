@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
 )
 
 func (p *program) tokenCreate() *urfave.Command {
@@ -33,7 +33,7 @@ func (p *program) tokenCreate() *urfave.Command {
 func (s *session) runTokenCreate(c *urfave.Context) error {
 	wanted := api.AccessRequest{Name: c.Args().First(), Role: c.String("role"), Prefixes: c.StringSlice("prefix"), TTL: c.String("ttl")}
 	var made api.NewAccess
-	r := command.Request{Method: http.MethodPost, Path: "/v1/access", Check: tokensCheck, Next: "agent token create --help"}
+	r := command.Request{Endpoint: endpoint.CreateAccess, Check: tokensCheck, Next: "agent token create --help"}
 	if err := s.Change(c.Context, r, wanted, &made); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ type listedToken struct {
 // accessTokens returns the tokens for the API as rows of the list of tokens.
 func (s *session) accessTokens(c *urfave.Context, now time.Time) (rows []listedToken, err error) {
 	var list api.AccessList
-	err = s.Agent.Fetch(c.Context, command.Request{Method: http.MethodGet, Path: "/v1/access"}, &list)
+	err = s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListAccess}, &list)
 	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound { // agents of d12cb4c have no such tokens
 		return nil, nil
 	}
@@ -86,7 +86,7 @@ func (s *session) accessTokens(c *urfave.Context, now time.Time) (rows []listedT
 
 // revokeAccess revokes the token for the API with a name. revoked is false if there is none.
 func (s *session) revokeAccess(c *urfave.Context, name string) (revoked bool, err error) {
-	r := command.Request{Method: http.MethodDelete, Path: "/v1/access/" + command.PathSegment(name), Check: tokensCheck, Next: tokensCheck}
+	r := command.Request{Endpoint: endpoint.RevokeAccess.For(name), Check: tokensCheck, Next: tokensCheck}
 	err = s.Change(c.Context, r, nil, &api.Revoked{})
 	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound {
 		return false, nil

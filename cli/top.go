@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -19,6 +18,7 @@ import (
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/command"
 	"grapevine/cli/screen"
+	"grapevine/internal/operation/endpoint"
 )
 
 // topOrders are the values of --sort.
@@ -77,7 +77,7 @@ func (v *topView) print(s *session, c *urfave.Context) error {
 		routes = math.MaxInt32 // the agent selects routes only by their requests
 	}
 	var st api.Stats
-	r := command.Request{Method: http.MethodGet, Path: "/v1/stats", Query: url.Values{"routes": {strconv.Itoa(routes)}, "health": {"1"}}}
+	r := command.Request{Endpoint: endpoint.Stats, Query: url.Values{"routes": {strconv.Itoa(routes)}, "health": {"1"}}}
 	if err := s.Agent.Fetch(c.Context, r, &st); err != nil {
 		return err
 	}

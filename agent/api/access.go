@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -71,7 +72,7 @@ func (a *API) authorize(c *operation.Call, op operation.Operation) error {
 	if err := allows(c, op); err != nil {
 		return err
 	}
-	harmless := op.Role == operation.Anonymous || op.Role == access.RoleRead || op.WithoutLeader
+	harmless := op.Role == operation.Anonymous || op.Role == access.RoleRead || op.Allows.WithoutLeader
 	if harmless || c.Token.Hash == "" || a.CutOff == nil || a.CutOff() <= cutOffAfter {
 		return nil
 	}
@@ -181,8 +182,7 @@ func accessOperations(a *API) []operation.Operation {
 	noSuchToken := operation.Response{Status: 404, Text: "not_found: there is no such token", Document: Problem{}}
 	return []operation.Operation{
 		{
-			Name: "createAccess", Method: http.MethodPost, Path: "/v1/access", Serve: a.createAccess,
-			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Endpoint: endpoint.CreateAccess, Serve: a.createAccess,
 			Summary:   "Create a token for the API",
 			Text:      "The name must not be in use. Only the hash of the secret is stored.",
 			Params:    []operation.Param{operation.TimeoutParam},
@@ -190,14 +190,12 @@ func accessOperations(a *API) []operation.Operation {
 			Responses: operation.ChangeResponses(NewAccess{}, "the token", operation.Conflicting),
 		},
 		{
-			Name: "listAccess", Method: http.MethodGet, Path: "/v1/access", Serve: a.listAccess,
-			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Endpoint: endpoint.ListAccess, Serve: a.listAccess,
 			Summary:   "The tokens for the API, without their secrets",
 			Responses: []operation.Response{{Status: 200, Text: "the tokens", Document: AccessList{}}},
 		},
 		{
-			Name: "revokeAccess", Method: http.MethodDelete, Path: "/v1/access/{name}", Serve: a.revokeAccess,
-			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Endpoint: endpoint.RevokeAccess, Serve: a.revokeAccess,
 			Summary:   "Revoke a token for the API",
 			Text:      "Each node refuses the token as soon as it has received the change.",
 			Params:    []operation.Param{operation.TimeoutParam},

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/access"
 	"grapevine/agent/announcing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 // Default time limits of a drain handshake.
@@ -35,8 +35,7 @@ func leaseOperations(a *API) []operation.Operation {
 	drainTimeout := operation.Param{Name: "timeout", Text: "how long to wait for the gateways; 5s by default, at most 10m"}
 	return []operation.Operation{
 		{
-			Name: "announce", Method: http.MethodPost, Path: "/v1/announce", Serve: a.announce, Endless: true,
-			Role: access.RoleAnnounce, Scope: operation.AllKeys,
+			Endpoint: endpoint.Announce, Serve: a.announce, Endless: true,
 			Summary: "Announce an instance for as long as the connection is open",
 			Text: "The body is an instance with its routeId, and optionally its instanceId. The response stays open: its connection is the lease, and " +
 				"when it closes for any reason, the instance is withdrawn everywhere immediately. Each line of it is an event, and clients ignore " +
@@ -57,22 +56,19 @@ func leaseOperations(a *API) []operation.Operation {
 		},
 		tunnelOperation(a),
 		{
-			Name: "getLease", Method: http.MethodGet, Path: "/v1/announce/{lease}", Serve: a.lease,
-			Role: access.RoleAnnounce, Scope: operation.AllKeys, WithoutLeader: true,
+			Endpoint: endpoint.GetLease, Serve: a.lease,
 			Summary:   "What the agent knows about an announced instance",
 			Responses: []operation.Response{{Status: 200, Text: "the lease", Document: announcing.State{}}, noSuchLease},
 		},
 		{
-			Name: "beat", Method: http.MethodPatch, Path: "/v1/announce/{lease}", Serve: a.beat,
-			Role: access.RoleAnnounce, Scope: operation.AllKeys, WithoutLeader: true,
+			Endpoint: endpoint.Beat, Serve: a.beat,
 			Summary:   "Report the state of the instance",
 			Text:      "This is the heartbeat. Fields that are left out do not change.",
 			Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypePatch}, Document: announcing.Heartbeat{}, Limit: operation.MaxSmallBody},
 			Responses: []operation.Response{{Status: 200, Text: "the state that the agent sees the instance in", Document: Beaten{}}, operation.BadRequest, noSuchLease},
 		},
 		{
-			Name: "drainLease", Method: http.MethodPost, Path: "/v1/announce/{lease}/drain", Serve: a.drainLease,
-			Role: access.RoleAnnounce, Scope: operation.AllKeys, WithoutLeader: true,
+			Endpoint: endpoint.DrainLease, Serve: a.drainLease,
 			Summary: "Drain the instance, before its process ends",
 			Text: "Answers once every live gateway has confirmed that it sends the instance no more requests, or when the timeout is over; the status is 200 " +
 				"in both cases. The instance remains in the state draining until its connection ends. Repeating the request waits again.",
@@ -80,8 +76,7 @@ func leaseOperations(a *API) []operation.Operation {
 			Responses: []operation.Response{{Status: 200, Text: "the confirmations of the gateways", Document: announcing.Handshake{}}, operation.BadRequest, noSuchLease},
 		},
 		{
-			Name: "withdrawLease", Method: http.MethodDelete, Path: "/v1/announce/{lease}", Serve: a.withdraw,
-			Role: access.RoleAnnounce, Scope: operation.AllKeys, WithoutLeader: true,
+			Endpoint: endpoint.WithdrawLease, Serve: a.withdraw,
 			Summary:   "Withdraw the instance immediately",
 			Text:      "Requests that it is still handling may fail. Drain it first to avoid that.",
 			Responses: []operation.Response{{Status: 204, Text: "it is withdrawn"}, noSuchLease},

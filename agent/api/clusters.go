@@ -3,9 +3,9 @@ package api
 import (
 	"net/http"
 
-	"grapevine/agent/access"
 	"grapevine/gateway"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 // ClusterList is the response to GET /v1/clusters.
@@ -30,21 +30,18 @@ func clusterOperations(a *API) []operation.Operation {
 	noSuchCluster := operation.Response{Status: 404, Text: "not_found: the live table has no such cluster, or it has no breaker", Document: Problem{}}
 	return []operation.Operation{
 		{
-			Name: "listClusters", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/clusters", Serve: a.clusters,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.ListClusters, NeedsGateway: true, Serve: a.clusters,
 			Summary:   "The live clusters",
 			Text:      "Lists each cluster with its circuit breaker and the health and load of its destinations, as the answering node sees them.",
 			Responses: []operation.Response{{Status: 200, Text: "the clusters", Document: ClusterList{}}},
 		},
 		{
-			Name: "getCluster", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/clusters/{cluster}", Serve: a.cluster,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.GetCluster, NeedsGateway: true, Serve: a.cluster,
 			Summary:   "One live cluster",
 			Responses: []operation.Response{{Status: 200, Text: "the cluster", Document: gateway.LiveCluster{}}, noSuchCluster},
 		},
 		{
-			Name: "resetBreaker", NeedsGateway: true, Method: http.MethodPost, Path: "/v1/clusters/reset-breaker", Serve: a.resetBreaker,
-			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Endpoint: endpoint.ResetBreaker, NeedsGateway: true, Serve: a.resetBreaker,
 			Summary:   "Close a cluster's circuit breaker",
 			Text:      "This closes it immediately on the node that answers, and clears its counts. It opens again if the cluster keeps failing.",
 			Params:    []operation.Param{operation.TimeoutParam},

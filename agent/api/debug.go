@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/access"
 	"grapevine/agent/bundle"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -24,8 +24,7 @@ const (
 
 func debugOperations(a *API) []operation.Operation {
 	return []operation.Operation{{
-		Name: "debugBundle", Method: http.MethodGet, Path: "/v1/debug/bundle", Serve: a.debugBundle,
-		Role: access.RoleAdmin, Scope: operation.AllKeys,
+		Endpoint: endpoint.DebugBundle, Serve: a.debugBundle,
 		Summary: "An archive for a bug report",
 		Text: "The node's state, configuration, metrics and latest log lines, without secrets. A token needs the role admin. " +
 			"Profiles are only included on the unix socket.",

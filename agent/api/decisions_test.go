@@ -2,8 +2,11 @@ package api
 
 import (
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +42,7 @@ func TestDecisionsOfAllOperations(t *testing.T) {
 }
 
 func TestOperationWithoutDecisionIsRefused(t *testing.T) {
-	for _, op := range []operation.Operation{{Role: access.RoleRead}, {Scope: operation.NoKeys}} {
+	for _, op := range []operation.Operation{{Endpoint: operation.Endpoint{Role: access.RoleRead}}, {Endpoint: operation.Endpoint{Scope: operation.NoKeys}}} {
 		for _, token := range []*access.Token{nil, {Role: access.RoleAdmin}} {
 			if new(API).authorize(&operation.Call{Token: token}, op) == nil {
 				t.Errorf("role %q, scope %d: allowed with token %v", op.Role, op.Scope, token)
@@ -72,4 +75,40 @@ func decisions(op operation.Operation) string {
 		}
 	}
 	return strings.Join(allowed, " ")
+}
+
+// The lists are not generated, so that each change of what an edge may do is deliberate.
+func TestChangesThatEdgesMayMake(t *testing.T) {
+	var forwarded, onReadOnly, locally []string
+	readOnly := &API{Options: Options{ReadOnly: true, Node: func() Node { return Node{} }}}
+	for _, op := range allOperations() {
+		r := httptest.NewRequest(op.Method, regexp.MustCompile(`\{.*?\}`).ReplaceAllString(op.Path, "a"), nil)
+		local, noLocal := operation.ParseQuery("local=1", op.Params)
+		allowed := func(q operation.Query) bool {
+			return readOnly.checkReadOnly(&operation.Call{R: r, Query: q}, op) == nil
+		}
+		if op.Method == http.MethodGet {
+			if !EdgeMayForward(r) || !allowed(nil) {
+				t.Errorf("%s: an edge may not read", op.Name)
+			}
+			continue
+		}
+		if EdgeMayForward(r) {
+			forwarded = append(forwarded, op.Name)
+		}
+		if allowed(nil) {
+			onReadOnly = append(onReadOnly, op.Name)
+		} else if noLocal == nil && allowed(local) {
+			locally = append(locally, op.Name)
+		}
+	}
+	for want, got := range map[string][]string{
+		"abortCanary confirm deleteKey patchKey promoteCanary putKey transact validate":                                            forwarded,
+		"announce beat checkProviders drainInstance drainLease joinMembers leave reload testWebhook undrainInstance withdrawLease": onReadOnly,
+		"beginClusterMaintenance beginMaintenance endClusterMaintenance endMaintenance":                                            locally,
+	} {
+		if got := strings.Join(slices.Sorted(slices.Values(got)), " "); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
 }

@@ -3,11 +3,10 @@ package api
 import (
 	"context"
 	"errors"
-	"net/http"
 
-	"grapevine/agent/access"
 	"grapevine/agent/events"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 // WebhookTest is the body of POST /v1/events/test.
@@ -25,8 +24,7 @@ type WebhookTestResult struct {
 func eventOperations(a *API) []operation.Operation {
 	return []operation.Operation{
 		{
-			Name: "listEvents", Method: http.MethodGet, Path: "/v1/events", Serve: a.listEvents,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.ListEvents, Serve: a.listEvents,
 			Summary: "The events of the cluster",
 			Text: "Lists when problems began and ended. This needs no quorum. To follow the events, repeat the request with the version of " +
 				"the last response, and skip the ids that were in that response.",
@@ -37,8 +35,7 @@ func eventOperations(a *API) []operation.Operation {
 			},
 		},
 		{
-			Name: "testWebhook", NeedsGateway: true, Method: http.MethodPost, Path: "/v1/events/test", Serve: a.testWebhook,
-			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Endpoint: endpoint.TestWebhook, NeedsGateway: true, Serve: a.testWebhook,
 			Summary: "Send a test event to a webhook",
 			Text:    "The node that answers makes one attempt. The event has the kind test, and is not recorded.",
 			Params:  []operation.Param{operation.TimeoutParam},

@@ -1,19 +1,16 @@
 package api
 
 import (
-	"net/http"
-
-	"grapevine/agent/access"
 	"grapevine/agent/restore"
 	"grapevine/gateway/spec"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
 func generatedOperations(a *API) []operation.Operation {
 	return []operation.Operation{{
-		Name: "deleteGenerated", Method: http.MethodDelete, Path: "/v1/generated", Serve: a.deleteGenerated,
-		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Endpoint: endpoint.DeleteGenerated, Serve: a.deleteGenerated,
 		Summary:   "Delete the keys that the Kubernetes controller has generated",
 		Text:      "Deletes all keys that have the field managedBy. No live node may run with --kubernetes-controller. A dry run lists the keys.",
 		Params:    append(operation.WriteParams(), operation.Param{Name: "base", Text: "write nothing if a key was changed after this revision"}),

@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"time"
 
-	"grapevine/agent/access"
 	"grapevine/agent/restore"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -56,8 +56,7 @@ const (
 func historyOperations(a *API) []operation.Operation {
 	return []operation.Operation{
 		{
-			Name: "history", Method: http.MethodGet, Path: "/v1/history", Serve: a.history,
-			Role: access.RoleRead, Scope: operation.PrefixInQuery,
+			Endpoint: endpoint.History, Serve: a.history,
 			Summary: "Who changed which keys, when and why",
 			Text:    "A node keeps the last 10,000 revisions, up to 64 MiB.",
 			Params: []operation.Param{
@@ -69,8 +68,7 @@ func historyOperations(a *API) []operation.Operation {
 			Responses: []operation.Response{{Status: 200, Text: "the revisions that changed a key under the prefix", Document: History{}}, operation.BadRequest, operation.Compacted},
 		},
 		{
-			Name: "diff", Method: http.MethodGet, Path: "/v1/diff", Serve: a.diff,
-			Role: access.RoleRead, Scope: operation.PrefixInQuery,
+			Endpoint: endpoint.Diff, Serve: a.diff,
 			Summary: "Compare two revisions",
 			Text:    "Secrets are replaced by their ids.",
 			Params: []operation.Param{
@@ -81,8 +79,7 @@ func historyOperations(a *API) []operation.Operation {
 			Responses: []operation.Response{{Status: 200, Text: "the differences", Document: Diff{}}, operation.BadRequest, operation.Compacted},
 		},
 		{
-			Name: "rollback", Method: http.MethodPost, Path: "/v1/rollback", Serve: a.rollback,
-			Role: access.RoleWrite, Scope: operation.PrefixInQuery,
+			Endpoint: endpoint.Rollback, Serve: a.rollback,
 			Summary:   "Write the values of an earlier revision again",
 			Text:      "Writes one new revision, all or nothing. A dry run returns the same changes as a preview.",
 			Params:    append(restoreParams(), operation.Param{Name: "to", Text: "the earlier revision", Required: true}),

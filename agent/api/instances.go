@@ -10,13 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/agent/access"
 	"grapevine/agent/announcing"
 	"grapevine/agent/tunnel"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -62,16 +62,14 @@ func instanceOperations(a *API) []operation.Operation {
 	noSuchInstance := operation.Response{Status: 404, Text: "not_found: no such instance is announced", Document: Problem{}}
 	return []operation.Operation{
 		{
-			Name: "listInstances", Method: http.MethodGet, Path: "/v1/instances", Serve: a.instances,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.ListInstances, Serve: a.instances,
 			Summary:   "The announced and discovered instances",
 			Text:      "All instances that the node knows of, announced to it or to other nodes. A node without a gateway lists no discovered instances.",
 			Params:    []operation.Param{{Name: "route", Text: "only those of this route"}},
 			Responses: []operation.Response{{Status: 200, Text: "the instances", Document: InstanceList{}}, operation.BadRequest},
 		},
 		{
-			Name: "drainInstance", Method: http.MethodPost, Path: "/v1/instances/{route}/{instance}/drain", Serve: a.drainInstance,
-			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Endpoint: endpoint.DrainInstance, Serve: a.drainInstance,
 			Summary: "Drain an instance",
 			Text: "Any node accepts the request and passes it to the node where the instance is announced. It answers once every live gateway has confirmed " +
 				"that it sends the instance no more requests, or when the timeout is over; the status is 200 in both cases. The instance stays drained " +
@@ -80,8 +78,7 @@ func instanceOperations(a *API) []operation.Operation {
 			Responses: []operation.Response{{Status: 200, Text: "the confirmations of the gateways", Document: announcing.Handshake{}}, operation.BadRequest, noSuchInstance, operation.Unreachable},
 		},
 		{
-			Name: "undrainInstance", Method: http.MethodDelete, Path: "/v1/instances/{route}/{instance}/drain", Serve: a.undrainInstance,
-			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Endpoint: endpoint.UndrainInstance, Serve: a.undrainInstance,
 			Summary:   "Send requests to a drained instance again",
 			Params:    []operation.Param{operation.TimeoutParam},
 			Responses: []operation.Response{{Status: 200, Text: "the instance gets requests again", Document: Undrained{}}, operation.BadRequest, noSuchInstance, operation.Refused, operation.Unreachable},

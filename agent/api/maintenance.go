@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/agent/access"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -36,29 +36,26 @@ type MaintenanceChange struct {
 }
 
 func maintenanceOperations(a *API) []operation.Operation {
-	const whole, one = "/v1/maintenance", "/v1/maintenance/{cluster}"
 	noSuchCluster := operation.Response{Status: 404, Text: "not_found: there is no such cluster", Document: Problem{}}
 	return []operation.Operation{
 		{
-			Name: "listMaintenance", NeedsGateway: true, Method: http.MethodGet, Path: whole, Serve: a.maintenance,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.ListMaintenance, NeedsGateway: true, Serve: a.maintenance,
 			Summary:   "What is under maintenance",
 			Text:      "As the node that answers sees it, with the effects on that node.",
 			Responses: []operation.Response{{Status: 200, Text: "the maintenances", Document: MaintenanceList{}}},
 		},
-		begins(a, "beginMaintenance", whole, "Put the whole gateway under maintenance"),
-		ends(a, "endMaintenance", whole, "End the maintenance of the whole gateway"),
-		begins(a, "beginClusterMaintenance", one, "Put one cluster under maintenance", noSuchCluster),
-		ends(a, "endClusterMaintenance", one, "End the maintenance of one cluster"),
+		begins(a, endpoint.BeginMaintenance, "Put the whole gateway under maintenance"),
+		ends(a, endpoint.EndMaintenance, "End the maintenance of the whole gateway"),
+		begins(a, endpoint.BeginClusterMaintenance, "Put one cluster under maintenance", noSuchCluster),
+		ends(a, endpoint.EndClusterMaintenance, "End the maintenance of one cluster"),
 	}
 }
 
 var localParam = operation.Param{Name: "local", Text: "1: change only the node that answers, without a write to the cluster; this works without a quorum", Values: operation.SwitchValues()}
 
-func begins(a *API, name, path, summary string, more ...operation.Response) operation.Operation {
+func begins(a *API, e operation.Endpoint, summary string, more ...operation.Response) operation.Operation {
 	return operation.Operation{
-		Name: name, NeedsGateway: true, Method: http.MethodPut, Path: path, Serve: a.beginMaintenance, Summary: summary,
-		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Endpoint: e, NeedsGateway: true, Serve: a.beginMaintenance, Summary: summary,
 		Text: "New requests get 503 with Retry-After. The body is a maintenance, and may be empty. The request does the same as writing the key, " +
 			"except that it accepts for and local, the cluster must exist, and until must not be in the past.",
 		Params:    append(operation.WriteParams(), localParam, operation.Param{Name: "for", Text: "how long it lasts, such as 30m"}),
@@ -67,11 +64,10 @@ func begins(a *API, name, path, summary string, more ...operation.Response) oper
 	}
 }
 
-func ends(a *API, name, path, summary string) operation.Operation {
+func ends(a *API, e operation.Endpoint, summary string) operation.Operation {
 	answers := operation.WriteResponses(MaintenanceChange{}, operation.Response{Status: 404, Text: "not_found: there is no such maintenance", Document: Problem{}})
 	return operation.Operation{
-		Name: name, NeedsGateway: true, Method: http.MethodDelete, Path: path, Serve: a.endMaintenance, Summary: summary,
-		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Endpoint: e, NeedsGateway: true, Serve: a.endMaintenance, Summary: summary,
 		Text:      "Deletes the key. With local=1, ends only the maintenance that was set on the answering node.",
 		Params:    append(operation.WriteParams(), localParam),
 		Responses: slices.DeleteFunc(answers, func(a operation.Response) bool { return a.Status == http.StatusUnprocessableEntity }), // there is no value

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/agent/access"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/purge/purgeservice"
@@ -13,6 +12,7 @@ import (
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/feature/tail/tailservice"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 func operations(a *API) []operation.Operation {
@@ -25,8 +25,7 @@ func operations(a *API) []operation.Operation {
 	ops = append(ops, leaseOperations(a)...) // without the node parameter: a lease is a connection to its own agent
 	if a.Metrics != nil {
 		ops = append(ops, operation.Operation{
-			Name: "metrics", Method: http.MethodGet, Path: "/metrics", Serve: a.metrics,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.Metrics, Serve: a.metrics,
 			Summary:   "The node's metrics",
 			Text:      "In the text format of Prometheus, or in another format that the request accepts. docs/reference/metrics.md lists them.",
 			Params:    []operation.Param{{Name: "name[]", Text: "a metric to keep, may be repeated; all by default", Repeated: true}},
@@ -34,8 +33,7 @@ func operations(a *API) []operation.Operation {
 		})
 	}
 	ops = append(ops, operation.Operation{
-		Name: "buildInfo", Method: http.MethodGet, Path: "/buildinfo.json", Serve: a.buildInfo,
-		Role: access.RoleRead, Scope: operation.AllKeys,
+		Endpoint: endpoint.BuildInfo, Serve: a.buildInfo,
 		Summary:   "The version of the node's program",
 		Responses: []operation.Response{{Status: 200, Text: "the version", Document: BuildInfo{}}},
 	})
@@ -45,8 +43,7 @@ func operations(a *API) []operation.Operation {
 func keyOperations(a *API) []operation.Operation {
 	return []operation.Operation{
 		{
-			Name: "getKey", Method: http.MethodGet, Path: "/v1/kv" + operation.KeySuffix, Serve: a.get,
-			Role: access.RoleRead, Scope: operation.KeyInPath,
+			Endpoint: endpoint.GetKey, Serve: a.get,
 			Summary: "Read a value",
 			Text:    "Returns the value as it is stored, with its revision as the ETag.",
 			Params:  []operation.Param{operation.DetailParam, operation.FileParam, operation.AtParam, operation.ConsistencyParam, operation.AtLeastParam, operation.TimeoutParam, operation.IfMatchParam, operation.IfNoneMatchParam},
@@ -59,8 +56,7 @@ func keyOperations(a *API) []operation.Operation {
 			},
 		},
 		{
-			Name: "putKey", Method: http.MethodPut, Path: "/v1/kv" + operation.KeySuffix, Serve: a.put,
-			Role: access.RoleWrite, Scope: operation.KeyInPath,
+			Endpoint: endpoint.PutKey, Serve: a.put,
 			Summary: "Write a value",
 			Text: "Under gateway/ the value is checked, brought into its canonical form and tried against the whole configuration before it is written. " +
 				"Any other key accepts any bytes, and only such keys accept application/octet-stream. The response has an ETag if the value was stored " +
@@ -70,8 +66,7 @@ func keyOperations(a *API) []operation.Operation {
 			Responses: operation.WriteResponses(Written{}, operation.Response{Status: 201, Text: "the key is new; applied says which nodes serve it", Document: Written{}}, operation.TooOld, operation.Conflicting, operation.TooLarge),
 		},
 		{
-			Name: "patchKey", Method: http.MethodPatch, Path: "/v1/kv" + operation.KeySuffix, Serve: a.patch,
-			Role: access.RoleWrite, Scope: operation.KeyInPath,
+			Endpoint: endpoint.PatchKey, Serve: a.patch,
 			Summary: "Change a part of a value",
 			Text: "The body is a JSON merge patch (RFC 7396): null deletes a field, an object merges, anything else replaces. YAML and shorthand " +
 				"have the same effect.",
@@ -80,24 +75,21 @@ func keyOperations(a *API) []operation.Operation {
 			Responses: operation.WriteResponses(Written{}, operation.KeyMissing, operation.TooOld, operation.Conflicting, operation.TooLarge),
 		},
 		{
-			Name: "deleteKey", Method: http.MethodDelete, Path: "/v1/kv" + operation.KeySuffix, Serve: a.del,
-			Role: access.RoleWrite, Scope: operation.KeyInPath,
+			Endpoint: endpoint.DeleteKey, Serve: a.del,
 			Summary:   "Delete a key or a prefix",
 			Text:      "A prefix covers the key itself and everything below it: a/b covers a/b and a/b/c, but not a/bc. a/b/ covers only what is below.",
 			Params:    append(rolloutservice.ChangeParams(), operation.RecurseParam, operation.IfMatchParam, operation.IfNoneMatchParam),
 			Responses: operation.WriteResponses(Deleted{}, operation.KeyMissing, operation.Conflicting),
 		},
 		{
-			Name: "listKeys", Method: http.MethodGet, Path: "/v1/kv", Serve: a.list,
-			Role: access.RoleRead, Scope: operation.PrefixInQuery,
+			Endpoint: endpoint.ListKeys, Serve: a.list,
 			Summary:   "Read a prefix",
 			Text:      "All entries belong to one revision, from which a watch can continue without a gap.",
 			Params:    []operation.Param{operation.PrefixParam, {Name: "keys", Text: "1: only the keys", Values: operation.SwitchValues()}, operation.AtParam, operation.ConsistencyParam, operation.AtLeastParam, operation.TimeoutParam},
 			Responses: []operation.Response{{Status: 200, Text: "the entries, or the keys", Document: Listing{}}, operation.BadRequest, operation.Compacted, operation.NoQuorum, operation.Behind},
 		},
 		{
-			Name: "transact", Method: http.MethodPost, Path: "/v1/txn", Serve: a.txn,
-			Role: access.RoleWrite, Scope: operation.KeysInBody,
+			Endpoint: endpoint.Transact, Serve: a.txn,
 			Summary:   "Write several keys, all or nothing",
 			Text:      "If every compare holds, the operations in then are done, otherwise those in else. All of them get one revision.",
 			Params:    rolloutservice.ChangeParams(),
@@ -105,8 +97,7 @@ func keyOperations(a *API) []operation.Operation {
 			Responses: operation.WriteResponses(Committed{}, operation.TooOld, operation.TooLarge),
 		},
 		{
-			Name: "watch", Method: http.MethodGet, Path: "/v1/watch", Serve: a.watch, Endless: true,
-			Role: access.RoleRead, Scope: operation.PrefixInQuery,
+			Endpoint: endpoint.Watch, Serve: a.watch, Endless: true,
 			Summary: "Follow the changes of a prefix",
 			Text: "Server-sent events: put and delete (Change), sync (Sync: everything up to this revision has been sent), reset (Reset: the history does not " +
 				"continue from the client's revision; read the prefix again, and continue after the id of the event) and end (End: the agent ends the stream). " +
@@ -132,22 +123,19 @@ func keyOperations(a *API) []operation.Operation {
 func nodeOperations(a *API) []operation.Operation {
 	return []operation.Operation{
 		{
-			Name: "validate", Method: http.MethodPost, Path: "/v1/validate", Serve: a.validate,
-			Role: access.RoleRead, Scope: operation.KeysInBody,
+			Endpoint: endpoint.Validate, Serve: a.validate,
 			Summary:   "Check values without writing them",
 			Text:      "Checks each value on its own, then the valid ones together with the current configuration.",
 			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Validation{}, Limit: operation.MaxBatchBody},
 			Responses: []operation.Response{{Status: 200, Text: "what is wrong with them", Document: Verdict{}}, operation.BadRequest, operation.TooLarge},
 		},
 		{
-			Name: "status", Method: http.MethodGet, Path: "/v1/status", Serve: a.status,
-			Role: access.RoleRead, Scope: operation.NoKeys,
+			Endpoint: endpoint.Status, Serve: a.status,
 			Summary:   "The state of the node",
 			Responses: []operation.Response{{Status: 200, Text: "the status", Document: Status{}}},
 		},
 		{
-			Name: "reload", Method: http.MethodPost, Path: "/v1/reload", Serve: a.reload,
-			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Endpoint: endpoint.Reload, Serve: a.reload,
 			Summary: "Read the configuration files again",
 			Text:    "Everything in the files is applied together, or nothing. The same happens after SIGHUP.",
 			Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: Nothing{}, Limit: operation.MaxSmallBody},
@@ -158,22 +146,19 @@ func nodeOperations(a *API) []operation.Operation {
 			},
 		},
 		{
-			Name: "listRoutes", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/routes", Serve: a.routes,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.ListRoutes, NeedsGateway: true, Serve: a.routes,
 			Summary:   "The routes of the live table",
 			Text:      "The live, shadowed and invalid routes from every source.",
 			Responses: []operation.Response{{Status: 200, Text: "the routes", Document: RouteList{}}},
 		},
 		{
-			Name: "listClientCertificates", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/certs", Serve: a.clientCertificates,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.ListClientCertificates, NeedsGateway: true, Serve: a.clientCertificates,
 			Summary:   "The certificates that clients of the gateway get",
 			Text:      "Lists the certificates of the answering node, without private keys. For the certificates that nodes use among themselves, see /v1/certificates.",
 			Responses: []operation.Response{{Status: 200, Text: "the certificates", Document: ClientCertificateList{}}},
 		},
 		{
-			Name: "explainRoutes", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/routes/explain", Serve: a.explain,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.ExplainRoutes, NeedsGateway: true, Serve: a.explain,
 			Summary: "How a request would be routed",
 			Text: "Tries an imaginary request on the live table: which route handles it and why, and what would be forwarded, or what the gateway " +
 				"itself would answer. Nothing is sent to a backend. The status is 200 even if no route handles the request; route is then empty.",
@@ -190,36 +175,31 @@ func nodeOperations(a *API) []operation.Operation {
 			},
 		},
 		{
-			Name: "lintRoutes", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/routes/lint", Serve: a.lint,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.LintRoutes, NeedsGateway: true, Serve: a.lint,
 			Summary:   "Configuration that works but is probably a mistake",
 			Text:      "For the live table: a route that another one hides entirely, a cluster that no route uses, and similar.",
 			Responses: []operation.Response{{Status: 200, Text: "the notices; everything is served despite them", Document: Lint{}}},
 		},
 		{
-			Name: "listLimits", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/limits", Serve: a.limits,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.ListLimits, NeedsGateway: true, Serve: a.limits,
 			Summary:   "The limits and timeouts in effect on this node",
 			Responses: []operation.Response{{Status: 200, Text: "each limit with its origin", Document: LimitList{}}},
 		},
 		{
-			Name: "showExposure", NeedsGateway: true, Method: http.MethodGet, Path: "/v1/exposure", Serve: a.exposure,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: endpoint.ShowExposure, NeedsGateway: true, Serve: a.exposure,
 			Summary:   "What the live configuration allows to every client",
 			Text:      "Includes routes and consumers from files and announcements, which are not in the store.",
 			Responses: []operation.Response{{Status: 200, Text: "routes without access control or limits, and settings that trust every client", Document: gateway.Exposure{}}},
 		},
 		{
-			Name: "checkProviders", NeedsGateway: true, Method: http.MethodPost, Path: "/v1/providers/check", Serve: a.checkProviders,
-			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Endpoint: endpoint.CheckProviders, NeedsGateway: true, Serve: a.checkProviders,
 			Summary: "Try the providers of tokens",
 			Text: "The answering node fetches the metadata and the keys of each provider in gateway/config/auth, and uses the client secrets with a " +
 				"made-up code and a made-up token. It needs the role write, because providers count failed attempts. It takes at most 15 seconds.",
 			Responses: []operation.Response{{Status: 200, Text: "the results, also if a provider has failed", Document: ProviderChecks{}}},
 		},
 		{
-			Name: "describe", Method: http.MethodGet, Path: "/v1/openapi.json", Serve: a.describe,
-			Role: operation.Anonymous, Scope: operation.NoKeys,
+			Endpoint: endpoint.Describe, Serve: a.describe,
 			Summary:   "The description of this API",
 			Responses: []operation.Response{{Status: 200, Text: "an OpenAPI 3.1 document", Media: operation.TypeJSON}},
 		},
@@ -232,16 +212,14 @@ func probeOperations(a *API) []operation.Operation {
 	paths := spec.DefaultProbePaths()
 	for _, path := range paths.Live {
 		ops = append(ops, operation.Operation{
-			Name: probeName(path), Method: http.MethodGet, Path: string(path), Serve: a.alive,
-			Role: operation.Anonymous, Scope: operation.AllKeys,
+			Endpoint: operation.Get(probeName(path), string(path), operation.Anonymous, operation.AllKeys), Serve: a.alive,
 			Summary:   "Whether the process is alive",
 			Responses: []operation.Response{{Status: 200, Text: "the process is alive", Document: Health{}}},
 		})
 	}
 	for _, path := range append(paths.Ready, paths.Startup...) {
 		ops = append(ops, operation.Operation{
-			Name: probeName(path), Method: http.MethodGet, Path: string(path), Serve: a.ready,
-			Role: operation.Anonymous, Scope: operation.AllKeys,
+			Endpoint: operation.Get(probeName(path), string(path), operation.Anonymous, operation.AllKeys), Serve: a.ready,
 			Summary: "Whether the node accepts traffic",
 			Responses: []operation.Response{
 				{Status: 200, Text: "the node accepts traffic", Document: Health{}},

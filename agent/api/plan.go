@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"grapevine/agent/access"
 	"grapevine/gateway/replay"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -22,8 +22,7 @@ type replayer interface {
 
 func planOperations(a *API) []operation.Operation {
 	return []operation.Operation{{
-		Name: "plan", NeedsGateway: true, Method: http.MethodPost, Path: "/v1/plan", Serve: a.plan,
-		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Endpoint: endpoint.Plan, NeedsGateway: true, Serve: a.plan,
 		Summary: "What a change would do to recent requests",
 		Text: "Checks the change like a dry run of a transaction, and replays the node's sample of requests. Nothing is written. " +
 			"A token needs the role write, because the response contains the URLs of clients.",

@@ -2,9 +2,12 @@ package api
 
 import (
 	"fmt"
-	"strings"
+	"net/http"
+	"slices"
+	"sync"
 
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 // ReadOnlyError means that a request was refused because it comes from a read-only edge. Nothing was changed. It wraps a
@@ -20,17 +23,20 @@ func (e *ReadOnlyError) Unwrap() error { return &RefusedError{Reason: e.Error()}
 // checkReadOnly refuses the changes on a read-only edge that concern more than the node itself. It only gives an early and
 // clear error: the other nodes enforce the role.
 func (a *API) checkReadOnly(c *operation.Call, op operation.Operation) error {
-	if !a.ReadOnly || c.Reads() {
-		return nil
-	}
-	switch op.Name {
-	case "reload", "leave", "joinMembers", "checkProviders", "testWebhook":
-		return nil
-	case "announce", "beat", "drainLease", "withdrawLease", "drainInstance", "undrainInstance": // Leases decides
-		return nil
-	}
-	if op.Name == "resetBreaker" && c.Listener == Peers || strings.HasPrefix(op.Path, "/v1/maintenance") && c.Query.On("local") {
+	resetsOwnBreaker := op.Endpoint == endpoint.ResetBreaker && c.Listener == Peers
+	if !a.ReadOnly || c.Reads() || op.Allows.OnReadOnlyEdges || resetsOwnBreaker || c.Query.On(localParam.Name) {
 		return nil
 	}
 	return &ReadOnlyError{Node: a.Node().Name}
 }
+
+// EdgeMayForward reports whether other nodes accept a request from an edge: a read, or a write of keys.
+func EdgeMayForward(r *http.Request) bool {
+	return r.Method == http.MethodGet || r.Method == http.MethodHead || slices.ContainsFunc(declared(), func(op operation.Operation) bool {
+		_, matches := op.Match(r.URL.Path)
+		return matches && op.Method == r.Method && op.Allows.FromEdges
+	})
+}
+
+// declared returns the operations, whose handlers must not be called.
+var declared = sync.OnceValue(func() []operation.Operation { return operations(new(API)) })

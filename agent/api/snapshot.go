@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/agent/access"
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/agent/snapshot"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -24,16 +24,14 @@ func snapshotOperations(a *API) []operation.Operation {
 	key := operation.Param{Name: SecretsKeyHeader, Header: true, Text: "the key that encrypts the secrets in the snapshot, 32 to 512 random characters; by default the current key of the cluster"}
 	return []operation.Operation{
 		{
-			Name: "saveSnapshot", Method: http.MethodGet, Path: "/v1/snapshot", Serve: a.saveSnapshot,
-			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Endpoint: endpoint.SaveSnapshot, Serve: a.saveSnapshot,
 			Summary:   "Save a backup of all keys",
 			Text:      "Contains one revision, with encrypted secrets and the hashes of tokens. Needs the role admin.",
 			Params:    []operation.Param{key, operation.ConsistencyParam, operation.TimeoutParam},
 			Responses: []operation.Response{{Status: 200, Text: "the snapshot", Media: operation.TypeBytes}, operation.BadRequest, operation.Refused, operation.NoQuorum},
 		},
 		{
-			Name: "restoreSnapshot", Method: http.MethodPut, Path: "/v1/snapshot", Serve: a.restoreSnapshot,
-			Role: access.RoleAdmin, Scope: operation.AllKeys,
+			Endpoint: endpoint.RestoreSnapshot, Serve: a.restoreSnapshot,
 			Summary: "Restore a backup",
 			Text: "Makes the keys equal to those of the snapshot in the body. This takes one new revision, or several if the changes exceed the limits of " +
 				"a transaction. Needs the role admin.",

@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"time"
 
-	"grapevine/agent/access"
 	"grapevine/agent/stats"
 	"grapevine/gateway"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 // Stats is the response to GET /v1/stats.
@@ -32,8 +32,7 @@ type NodeStats struct {
 
 func statsOperations(a *API) []operation.Operation {
 	return []operation.Operation{{
-		Name: "stats", Method: http.MethodGet, Path: "/v1/stats", Serve: a.stats,
-		Role: access.RoleRead, Scope: operation.AllKeys,
+		Endpoint: endpoint.Stats, Serve: a.stats,
 		Summary: "Live statistics of all nodes",
 		Text: "Collects request rates, errors, latency and alarms from all nodes. Nodes measure only while they are asked: the first request " +
 			"measures for half a second, and repeated requests average over up to ten seconds. Results are reused for a second. " +

@@ -7,21 +7,17 @@ import (
 	"net/http"
 	"strings"
 
-	"grapevine/agent/access"
 	"grapevine/agent/tunnel"
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
-const (
-	tunnelPath = "/v1/announce/{lease}/tunnel/{id}"
-	// tunnelUpgrade is the value of the header Upgrade for a connection of a tunnel.
-	tunnelUpgrade = "grapevine-tunnel/1"
-)
+// tunnelUpgrade is the value of the header Upgrade for a connection of a tunnel.
+const tunnelUpgrade = "grapevine-tunnel/1"
 
 func tunnelOperation(a *API) operation.Operation {
 	return operation.Operation{
-		Name: "connectTunnel", Method: http.MethodGet, Path: tunnelPath, Serve: a.connectTunnel, Bearer: true,
-		Role: access.RoleAnnounce, Scope: operation.AllKeys, WithoutLeader: true,
+		Endpoint: endpoint.ConnectTunnel, Serve: a.connectTunnel, Bearer: true,
 		Summary: "Open a connection of a tunnel",
 		Text: "An instance that was announced with tunnel sends this request for each dial event (Dial), on a new connection, with the headers " +
 			"Connection: Upgrade and Upgrade: " + tunnelUpgrade + ". After the response, the instance is the server on this connection.",

@@ -70,16 +70,10 @@ func onlyFromVoters[In, Out any](m *member, do func(context.Context, In) (Out, e
 // guardAPI allows edges to forward reads, and writes of keys, which are validated like all others.
 func (m *member) guardAPI(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
-		if node, edge := asksAsEdge(r.Context()); edge && !reads && !writesKeys(r.URL.Path) {
+		if node, edge := asksAsEdge(r.Context()); edge && !api.EdgeMayForward(r) {
 			api.RefuseAsked(w, r, &api.RefusedError{Reason: fmt.Sprintf("node %s is an edge, and edges can't change the cluster itself", m.nameOf(node))})
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-func writesKeys(path string) bool {
-	return strings.HasPrefix(path, "/v1/kv/") || path == "/v1/txn" || path == "/v1/validate" ||
-		strings.HasPrefix(path, "/v1/canary/") || path == "/v1/confirm"
 }

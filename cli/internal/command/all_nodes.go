@@ -3,13 +3,14 @@ package command
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
 	"sync"
 
-	"grapevine/agent/api"
-
 	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 // Circuit breakers, health and counters are different on each node. --all queries every live node, so that
@@ -51,9 +52,9 @@ func AskEach[T any](s *Session, c *urfave.Context, ask func(node string) T) ([]T
 }
 
 // AskNode appends the response of one node to list.
-func (s *Session) AskNode(ctx context.Context, node, path string, list any) NodeAnswer {
+func (s *Session) AskNode(ctx context.Context, node string, e operation.Endpoint, list any) NodeAnswer {
 	n := NodeAnswer{Node: node}
-	if err := s.Agent.Fetch(ctx, Request{Method: http.MethodGet, Path: path, Query: url.Values{"node": {node}}}, list); err != nil {
+	if err := s.Agent.Fetch(ctx, Request{Endpoint: e, Query: url.Values{"node": {node}}}, list); err != nil {
 		n.Problem = err.Error()
 	}
 	return n
@@ -76,7 +77,7 @@ func Unanswered[T interface{ base() NodeAnswer }](s *Session, answers []T) error
 
 func (s *Session) LiveNodes(c *urfave.Context) (names []string, err error) {
 	var list api.MemberList
-	if err := s.Agent.Fetch(c.Context, Request{Method: http.MethodGet, Path: "/v1/members"}, &list); err != nil {
+	if err := s.Agent.Fetch(c.Context, Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
 		return nil, err
 	}
 	for _, m := range list.Members {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"net/url"
 )
 
 // Change sends a request that changes the cluster, and decodes the response into answer. If document is not nil,
@@ -20,5 +19,3 @@ func (s *Session) Change(ctx context.Context, r Request, document, answer any) e
 	}
 	return s.Agent.Fetch(ctx, r, answer)
 }
-
-func PathSegment(word string) string { return url.PathEscape(word) }

@@ -23,6 +23,8 @@ import (
 	"grapevine/announce/reach"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/progress"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -52,8 +54,7 @@ func NewClient(p reach.Place, timeout time.Duration) *Client {
 
 // Request is an API request. Key is the key that it is about, for messages.
 type Request struct {
-	Method string
-	Path   string
+	operation.Endpoint
 	Query  url.Values
 	Header http.Header
 	Body   []byte
@@ -127,7 +128,7 @@ func (c *Client) Do(ctx context.Context, r Request) ([]byte, error) {
 
 // maxResponse returns the limit of the response, in bytes. Some responses contain the whole store.
 func (r Request) maxResponse() int64 {
-	if r.Large || strings.HasPrefix(r.Path, "/v1/kv") {
+	if r.Large || strings.HasPrefix(r.Path, endpoint.ListKeys.Path) {
 		return snapshot.MaxBytes
 	}
 	return 512 << 20

@@ -1,17 +1,17 @@
 package command
 
 import (
-	"net/http"
 	"testing"
 	"time"
 
 	"grapevine/announce/reach"
+	"grapevine/internal/operation/endpoint"
 )
 
 // Without --timeout, the agent chooses the time limit of a write that may be large, and the command waits for that.
 func TestTimeoutOfLargeWrites(t *testing.T) {
 	const timeout, longest = 10 * time.Second, 266 * time.Second
-	small, large := Request{Method: http.MethodPut, Bounded: true, Body: make([]byte, 1000)}, Request{Method: http.MethodPut, Bounded: true, Body: make([]byte, 1<<20)}
+	small, large := Request{Endpoint: endpoint.PutKey, Bounded: true, Body: make([]byte, 1000)}, Request{Endpoint: endpoint.PutKey, Bounded: true, Body: make([]byte, 1<<20)}
 	for _, row := range []struct {
 		name      string
 		r         Request
@@ -21,7 +21,7 @@ func TestTimeoutOfLargeWrites(t *testing.T) {
 	}{
 		{"small", small, true, "10s", timeout},
 		{"large", large, true, "", longest},
-		{"rollback", Request{Method: http.MethodPost, Bounded: true, Restores: true}, true, "", longest},
+		{"rollback", Request{Endpoint: endpoint.Rollback, Bounded: true, Restores: true}, true, "", longest},
 		{"large with --timeout", large, false, "10s", timeout},
 	} {
 		c := NewClient(reach.Place{}, timeout)

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
@@ -80,7 +81,7 @@ func (f *Failure) nameUsers(deleted string, faults []spec.Fault) {
 // that only reads keys with one of the token's prefixes. The result is "" if no such command exists for the
 // request.
 func allowedCommand(r Request, prefixes []string) string {
-	command := map[string]string{"/v1/kv": "agent config list ", "/v1/watch": "agent config watch "}[r.Path]
+	command := map[string]string{endpoint.ListKeys.Path: "agent config list ", endpoint.Watch.Path: "agent config watch "}[r.Path]
 	if command == "" {
 		return ""
 	}

@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -41,17 +42,17 @@ func WaitFlag() urfave.Flag {
 }
 
 // WriteRequest returns the request of a command that writes the key in its first argument.
-func WriteRequest(c *urfave.Context, method string) (r Request, share api.Share, err error) {
-	return WriteTo(c, method, c.Args().First())
+func WriteRequest(c *urfave.Context, e operation.Endpoint) (r Request, share api.Share, err error) {
+	return WriteTo(c, e, c.Args().First())
 }
 
 // WriteTo returns the request of a command that writes a key.
-func WriteTo(c *urfave.Context, method, key string) (r Request, share api.Share, err error) {
+func WriteTo(c *urfave.Context, e operation.Endpoint, key string) (r Request, share api.Share, err error) {
 	if err := CheckKey(key); err != nil {
 		return Request{}, share, err
 	}
 	r = Request{
-		Method: method, Path: "/v1/kv/" + key, Key: key,
+		Endpoint: e.For(key), Key: key,
 		Query: url.Values{}, Header: http.Header{},
 		Next: "agent config list --long " + key, Bounded: true,
 	}

@@ -3,7 +3,6 @@ package purgeservice
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -21,11 +20,13 @@ type Purged struct {
 	Applied operation.Applied `json:"applied" doc:"the nodes that have removed the responses"`
 }
 
+// PurgeCache is the endpoint of this feature.
+var PurgeCache = operation.Post("purgeCache", "/v1/cache/purge", access.RoleWrite, operation.AllKeys)
+
 // Operations returns the operations of the API. Without a spreader, they are refused.
 func Operations(spreader *purge.Spreader) []operation.Operation {
 	return []operation.Operation{{
-		Name: "purgeCache", Method: http.MethodPost, Path: "/v1/cache/purge", Serve: func(c *operation.Call) error { return purgeCache(c, spreader) },
-		Role: access.RoleWrite, Scope: operation.AllKeys,
+		Endpoint: PurgeCache, Serve: func(c *operation.Call) error { return purgeCache(c, spreader) },
 		Summary: "Remove responses from the cache of all nodes",
 		Text:    "The body has exactly one field. A purge is no change of the store: it needs no leader, and has no revision. Nodes that are cut off apply it when they reconnect.",
 		Params:  slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" || p.Name == "message" }),

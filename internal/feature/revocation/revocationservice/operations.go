@@ -51,12 +51,17 @@ const (
 	maxRevocationTTL     = 10 * 365 * 24 * time.Hour
 )
 
+// The endpoints of this feature.
+var (
+	RevokeSessions  = operation.Post("revokeSessions", "/v1/revocations", access.RoleWrite, operation.AllKeys)
+	ListRevocations = operation.Get("listRevocations", "/v1/revocations", access.RoleRead, operation.AllKeys)
+)
+
 // Operations returns the operations of the API.
 func Operations() []operation.Operation {
 	return []operation.Operation{
 		{
-			Name: "revokeSessions", Method: http.MethodPost, Path: "/v1/revocations", Serve: revokeSessions,
-			Role: access.RoleWrite, Scope: operation.AllKeys,
+			Endpoint: RevokeSessions, Serve: revokeSessions,
 			Summary:   "End sessions of browsers and bearer tokens",
 			Text:      "Each node refuses them as soon as it has received the change. This can't be undone, but the user can log in again.",
 			Params:    slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" }),
@@ -64,8 +69,7 @@ func Operations() []operation.Operation {
 			Responses: operation.ChangeResponses(NewRevocation{}, "the revocation", operation.Response{Status: 202, Text: "it is stored, but not all requested nodes serve it yet", Document: NewRevocation{}}, operation.ClockSkew),
 		},
 		{
-			Name: "listRevocations", Method: http.MethodGet, Path: "/v1/revocations", Serve: listRevocations,
-			Role: access.RoleRead, Scope: operation.AllKeys,
+			Endpoint: ListRevocations, Serve: listRevocations,
 			Summary:   "The revocations of sessions and tokens",
 			Responses: []operation.Response{{Status: 200, Text: "the revocations", Document: RevocationList{}}},
 		},

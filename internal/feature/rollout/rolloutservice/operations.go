@@ -93,21 +93,30 @@ type RolloutEnded struct {
 	Notices []spec.Fault      `json:"notices" doc:"remarks on the values"`
 }
 
+// The endpoints of this feature.
+var (
+	ShowCanary      = operation.Get("showCanary", "/v1/canary", access.RoleRead, operation.KeysInBody)
+	PromoteCanary   = operation.Post("promoteCanary", "/v1/canary/promote", access.RoleWrite, operation.KeysInBody).FromEdges()
+	AbortCanary     = operation.Post("abortCanary", "/v1/canary/abort", access.RoleWrite, operation.KeysInBody).FromEdges()
+	ShowUnconfirmed = operation.Get("showUnconfirmed", "/v1/unconfirmed", access.RoleRead, operation.KeysInBody)
+	Confirm         = operation.Post("confirm", "/v1/confirm", access.RoleWrite, operation.KeysInBody).FromEdges()
+)
+
 // Operations returns the operations of the API. d may be nil.
 func Operations(d *Decider) []operation.Operation {
-	show := func(name, path string, kind rollout.Kind, summary string) operation.Operation {
+	show := func(e operation.Endpoint, kind rollout.Kind, summary string) operation.Operation {
 		return operation.Operation{
-			Name: name, Method: http.MethodGet, Path: path, Serve: func(c *operation.Call) error { return showRollout(c, d, kind) },
-			Role: access.RoleRead, Scope: operation.KeysInBody, Summary: summary,
+			Endpoint: e, Serve: func(c *operation.Call) error { return showRollout(c, d, kind) },
+			Summary:   summary,
 			Text:      "A token with prefixes sees it only if they cover all its keys.",
 			Params:    []operation.Param{operation.ConsistencyParam, operation.AtLeastParam, operation.TimeoutParam, {Name: "wait", Text: "local, 50% or all: respond once these nodes serve the revision of the status"}},
 			Responses: []operation.Response{{Status: 200, Text: "the status", Document: RolloutStatus{}}, operation.BadRequest, operation.NoQuorum, operation.Behind},
 		}
 	}
-	end := func(name, path string, kind rollout.Kind, summary string, txn func(r *rollout.Rollout, message string) kv.Txn) operation.Operation {
+	end := func(e operation.Endpoint, kind rollout.Kind, summary string, txn func(r *rollout.Rollout, message string) kv.Txn) operation.Operation {
 		return operation.Operation{
-			Name: name, Method: http.MethodPost, Path: path, Serve: func(c *operation.Call) error { return endRollout(c, kind, txn) },
-			Role: access.RoleWrite, Scope: operation.KeysInBody, Summary: summary,
+			Endpoint: e, Serve: func(c *operation.Call) error { return endRollout(c, kind, txn) },
+			Summary:   summary,
 			Text:      "The prefixes of a token must cover all its keys.",
 			Params:    append(operation.WriteParams(), operation.Param{Name: "id", Text: "write nothing unless it has this id"}),
 			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: operation.Nothing{}, Limit: operation.MaxSmallBody},
@@ -118,11 +127,11 @@ func Operations(d *Decider) []operation.Operation {
 		return func(r *rollout.Rollout, message string) kv.Txn { return txn(r, cmp.Or(message, "by hand")) }
 	}
 	return []operation.Operation{
-		show("showCanary", "/v1/canary", rollout.Canary, "The running canary with the figures of both groups of nodes"),
-		end("promoteCanary", "/v1/canary/promote", rollout.Canary, "Write the values of the canary for all nodes", byHand(Promotion)),
-		end("abortCanary", "/v1/canary/abort", rollout.Canary, "Discard the values of the canary", byHand(Abortion)),
-		show("showUnconfirmed", "/v1/unconfirmed", rollout.Unconfirmed, "The change that waits for its confirmation"),
-		end("confirm", "/v1/confirm", rollout.Unconfirmed, "Keep the change that was written with confirmWithin", Confirmation),
+		show(ShowCanary, rollout.Canary, "The running canary with the figures of both groups of nodes"),
+		end(PromoteCanary, rollout.Canary, "Write the values of the canary for all nodes", byHand(Promotion)),
+		end(AbortCanary, rollout.Canary, "Discard the values of the canary", byHand(Abortion)),
+		show(ShowUnconfirmed, rollout.Unconfirmed, "The change that waits for its confirmation"),
+		end(Confirm, rollout.Unconfirmed, "Keep the change that was written with confirmWithin", Confirmation),
 	}
 }
 

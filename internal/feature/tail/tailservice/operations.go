@@ -10,6 +10,12 @@ import (
 	"grapevine/internal/operation"
 )
 
+// The endpoints of this feature.
+var (
+	Tail     = operation.Get("tail", "/v1/tail", access.RoleRead, operation.AllKeys)
+	Failures = operation.Get("failures", "/v1/failures", access.RoleRead, operation.AllKeys)
+)
+
 // Operations returns the operations of the API. Without a collector, they are refused.
 func Operations(collector *tail.Collector) []operation.Operation {
 	filters := func(more ...operation.Param) []operation.Param {
@@ -21,8 +27,7 @@ func Operations(collector *tail.Collector) []operation.Operation {
 		}, more...)
 	}
 	return []operation.Operation{{
-		Name: "tail", Method: http.MethodGet, Path: "/v1/tail", Serve: func(c *operation.Call) error { return followTail(c, collector) }, Endless: true,
-		Role: access.RoleRead, Scope: operation.AllKeys,
+		Endpoint: Tail, Serve: func(c *operation.Call) error { return followTail(c, collector) }, Endless: true,
 		Summary: "Live requests of all nodes",
 		Text: "Server-sent events named report, about two a second, whose data is like the response of /v1/failures. The first one says that the " +
 			"nodes are watching. Each node filters its requests, and then takes a random sample of up to 100 for each report.",
@@ -33,8 +38,7 @@ func Operations(collector *tail.Collector) []operation.Operation {
 			{Status: 409, Text: "refused: 8 clients already watch through this node", Document: operation.Problem{}},
 		},
 	}, {
-		Name: "failures", Method: http.MethodGet, Path: "/v1/failures", Serve: func(c *operation.Call) error { return failures(c, collector) },
-		Role: access.RoleRead, Scope: operation.AllKeys,
+		Endpoint: Failures, Serve: func(c *operation.Call) error { return failures(c, collector) },
 		Summary: "Recent failures of all nodes",
 		Text: "Lists the gateway's own errors and the backends' responses with a status 5xx, which each node keeps in memory. The response " +
 			"comes within three seconds.",
