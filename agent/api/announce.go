@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/socket"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 )
@@ -262,4 +263,17 @@ func (a *API) withdraw(c *operation.Call) error {
 	lease.Withdraw()
 	c.W.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// boundUnsent closes the connection if sent data is not acknowledged within bound (tcp(7), RFC 5482).
+func boundUnsent(conn *net.TCPConn, bound time.Duration) error {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	controlErr := raw.Control(func(fd uintptr) { err = socket.LimitSilence(fd, bound) })
+	if controlErr != nil {
+		return controlErr
+	}
+	return err
 }

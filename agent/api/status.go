@@ -1,13 +1,16 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime"
 	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/revision"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
@@ -140,5 +143,43 @@ func (a *API) ready(c *operation.Call) error {
 		return operation.CodeNotReady.Errorf("%s", why)
 	}
 	c.Answer(http.StatusOK, Health{Status: "ok"})
+	return nil
+}
+
+// BuildInfo describes how the agent's binary was built.
+type BuildInfo struct {
+	Version  string `json:"version" doc:"the version of the agent"`
+	Commit   string `json:"commit,omitempty" doc:"the commit that it was built from"`
+	Modified bool   `json:"modified,omitempty" doc:"the source had uncommitted changes"`
+	Go       string `json:"go" doc:"the version of Go that built it"`
+	Platform string `json:"platform" doc:"operating system and processor, such as linux/amd64"`
+	Level    int    `json:"level" doc:"its feature level, see docs/operations/upgrading.md"`
+}
+
+func (a *API) buildInfo(c *operation.Call) error {
+	source := revision.Read()
+	c.Answer(http.StatusOK, BuildInfo{
+		Version: a.Node().Version, Commit: source.Commit, Modified: source.Modified,
+		Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Level: a.Level,
+	})
+	return nil
+}
+
+// ProviderChecks is the response to POST /v1/providers/check.
+type ProviderChecks struct {
+	Checks []gateway.ProviderCheck `json:"checks" doc:"the results, sorted by provider; a part is left out if it is not configured, or depends on one that has failed"`
+}
+
+// providerChecker is a Gateway that can try its providers.
+type providerChecker interface {
+	CheckProviders(ctx context.Context) []gateway.ProviderCheck
+}
+
+func (a *API) checkProviders(c *operation.Call) error {
+	g, ok := a.Gateway.(providerChecker)
+	if !ok {
+		return operation.CodeNotFound.Errorf("the gateway of this program can't try its providers")
+	}
+	c.Answer(http.StatusOK, ProviderChecks{append([]gateway.ProviderCheck{}, g.CheckProviders(c.R.Context())...)})
 	return nil
 }

@@ -1,0 +1,181 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/review"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+// opened returns the notices about what a write opens in any state. n and before are from before the write, and result
+// includes the keys of rollouts.
+func (a *API) opened(c *operation.Call, n review.Node, before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
+	v := writeReview{Node: n, before: before, ops: operation.BranchOf(t, result), changed: result.Changed}
+	if !slices.ContainsFunc(v.ops, isForGateways) {
+		return nil
+	}
+	v.after, _ = review.After(before, v.ops) // the leader has accepted these operations
+	return slices.Concat(v.published(c), v.pendingNotices(c), v.backendsOfNewListeners(c))
+}
+
+func isForGateways(op kv.Op) bool { return kv.Under("gateway", op.Key+kv.Key(op.Prefix)) }
+
+// unenforced returns a notice for each restriction that a transaction has ended. before is this node's view before it.
+func (a *API) unenforced(before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
+	written := map[kv.Key][]byte{}
+	for _, op := range operation.BranchOf(t, result) {
+		written[op.Key] = op.Value
+	}
+	table := a.table()
+	for _, key := range result.Changed {
+		old, _ := before.Get(key)
+		notices = append(notices, table.Unenforced(string(key), old.Value, written[key])...)
+	}
+	return notices
+}
+
+// writeReview compares the store before and after a write with the states that nodes serve or will serve.
+type writeReview struct {
+	review.Node
+	before, after kv.View
+	ops           []kv.Op
+	changed       []kv.Key // all keys of the revision, sorted
+}
+
+// pendingNotices returns what the canary and the undo that outlast the write admit beyond its result.
+func (v writeReview) pendingNotices(c *operation.Call) (notices []spec.Fault) {
+	for _, s := range rollout.States(v.before) {
+		if len(s.Pending) != 1 || v.ends(s.Pending[0].Kind) {
+			continue
+		}
+		r := s.Pending[0]
+		left := *r
+		left.Changes = slices.DeleteFunc(slices.Clone(r.Changes), func(e kv.Effect) bool { return v.changes(r.Kind.Stage(e).Key) })
+		s.Pending = []*rollout.Rollout{&left}
+		overlay := left.Overlay()
+		isPending := func(key string) bool { return overlay.Has(kv.Key(key)) }
+		found := slices.Concat(v.Opened(v.after, s.After(v.after), left.Keys()), v.PendingIntrusions(r.Kind, v.before, v.after, isPending))
+		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return c.Covers(f.Key) != nil })
+		notices = append(notices, withCondition(found, r.Kind)...)
+	}
+	return notices
+}
+
+func (v writeReview) changes(key kv.Key) bool {
+	_, found := slices.BinarySearch(v.changed, key)
+	return found
+}
+
+func (v writeReview) ends(kind rollout.Kind) bool { return v.changes(kind.Key()) }
+
+// withCondition returns the first notices about the values of a rollout, with the way to prevent them.
+func withCondition(notices []spec.Fault, kind rollout.Kind) []spec.Fault {
+	remedy := "agent config confirm keeps it"
+	if kind == rollout.Canary {
+		remedy = "agent canary abort ends it"
+	}
+	notices = notices[:min(len(notices), operation.MaxFindings)]
+	for i := range notices {
+		notices[i].Problem = fmt.Sprintf("%s (%s; %s)", notices[i].Problem, review.When(kind), remedy)
+	}
+	return notices
+}
+
+// published returns a notice for each route that stops hiding an announced one: by the write, by the end of a canary, or by the
+// undo that the write starts.
+func (v writeReview) published(c *operation.Call) []spec.Fault {
+	notices := v.Table.Published(v.before, v.after)
+	if r := rollout.Canary.Read(v.before); r != nil && v.ends(r.Kind) {
+		for _, f := range v.Opened(rollout.State{Stored: v.before, Pending: []*rollout.Rollout{r}}.View(), v.after, r.Keys()) {
+			f.Problem += " (on the nodes of the canary)"
+			notices = append(notices, f)
+		}
+	}
+	if _, ran := v.before.Get(rollout.Unconfirmed.Key()); !ran && v.changes(rollout.Unconfirmed.Key()) {
+		undone := rollout.State{Stored: v.after, Pending: []*rollout.Rollout{{Changes: v.opposite()}}}
+		notices = append(notices, withCondition(v.Table.Published(v.after, undone.View()), rollout.Unconfirmed)...)
+	}
+	notices = slices.DeleteFunc(notices, func(f spec.Fault) bool { return c.Covers(f.Key) != nil })
+	return notices[:min(len(notices), operation.MaxFindings)]
+}
+
+// opposite returns the changes that undo the write.
+func (v writeReview) opposite() (changes []kv.Effect) {
+	for _, key := range rolloutservice.ChangedKeys(v.changed) {
+		old, existed := v.before.Get(key)
+		changes = append(changes, kv.Effect{Entry: kv.Entry{Key: key, Value: old.Value}, Deleted: !existed})
+	}
+	return changes
+}
+
+// lintWrite returns the findings of GET /v1/routes/lint for what ops touch. rev is their revision, or zero if they
+// were only tried.
+func (a *API) lintWrite(c *operation.Call, ops []kv.Op, changed []kv.Key, rev kv.Rev) []spec.Fault {
+	if a.Gateway == nil || len(ops) == 0 {
+		return nil
+	}
+	keys := slices.Clone(changed)
+	for _, op := range ops {
+		keys = append(keys, op.Key) // also if the key has this value already
+	}
+	slices.Sort(keys)
+	table := a.Gateway.Table()
+	if !rev.IsZero() && table.Rev().Compare(rev) >= 0 {
+		ops = nil
+	}
+	found := table.LintWrite(slices.Compact(keys), ops)
+	if len(c.Prefixes()) > 0 {
+		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return !c.Token.Covers(f.Key) })
+	}
+	if more := len(found) - operation.MaxFindings; more > 0 {
+		found = append(found[:operation.MaxFindings], spec.Fault{Problem: fmt.Sprintf("%d or more further findings; after the write, agent routes lint lists all", more)})
+	}
+	return found
+}
+
+// removedFields returns a notice if a write removes fields of the stored value. Users may not expect this: shorthand
+// looks like a change of single fields, but replaces the whole value.
+func (a *API) removedFields(key kv.Key, value []byte) []spec.Fault {
+	entry, there := a.Store.View().Get(key)
+	if !there {
+		return nil
+	}
+	old, err := decodeJSON(entry.Value)
+	if err != nil {
+		return nil // a free key
+	}
+	next, err := decodeJSON(value)
+	if err != nil {
+		return nil
+	}
+	fields := missingIn(next, old, "", nil)
+	if len(fields) == 0 {
+		return nil
+	}
+	slices.Sort(fields)
+	return []spec.Fault{{Key: string(key), Problem: "removed: " + strings.Join(fields, ", ") + " (this write replaces the whole value)"}}
+}
+
+// missingIn appends the paths of the fields that old has and next lacks. path is the path of old and next themselves,
+// with a dot at its end.
+func missingIn(next, old any, path string, fields []string) []string {
+	now, isObject := next.(map[string]any)
+	before, wasObject := old.(map[string]any)
+	if !isObject || !wasObject {
+		return fields
+	}
+	for name, value := range before {
+		if _, there := now[name]; !there {
+			fields = append(fields, path+name)
+			continue
+		}
+		fields = missingIn(now[name], value, path+name+".", fields)
+	}
+	return fields
+}
