@@ -19,6 +19,8 @@ type program struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	steps          []gateway.StepFactory
+	// buildVersion is the version of the program, and buildSource names its commit.
+	buildVersion, buildSource string
 }
 
 // Main runs the command in args, which don't include the name of the program, and returns its exit code. An
@@ -37,7 +39,8 @@ type Options struct {
 func MainWith(o Options, args []string, stdin io.Reader, stdout, stderr io.Writer) (exit int) {
 	ctx, stop := untilSignal()
 	defer stop()
-	p := &program{stdin: stdin, stdout: stdout, stderr: stderr, steps: o.Steps}
+	b := thisBuild()
+	p := &program{stdin: stdin, stdout: stdout, stderr: stderr, steps: o.Steps, buildVersion: b.Version, buildSource: b.source()}
 	return p.main(ctx, args)
 }
 

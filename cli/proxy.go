@@ -93,7 +93,7 @@ func readBackends(words []string) (backends []spec.Address, err error) {
 
 // proxyConfig returns the configuration of an agent that forwards all requests.
 func proxyConfig(c *urfave.Context, backends []spec.Address) (config agent.Config, err error) {
-	config = agent.Config{ProxyOnly: true, HTTP: c.Args().First(), HTTPS: c.String("https"), Version: thisBuild().Version, Build: thisBuild().source()}
+	config = agent.Config{ProxyOnly: true, HTTP: c.Args().First(), HTTPS: c.String("https")}
 	if err := new(spec.ListenAddress).UnmarshalText([]byte(config.HTTP)); err != nil {
 		return config, command.UsageError("ADDRESS %q: %v", config.HTTP, err)
 	}
