@@ -68,7 +68,7 @@ func (p *program) announce() *urfave.Command {
 			&urfave.StringFlag{Name: "docker-network", Usage: "with --docker, gateways reach containers in the network `NAME` (default: by published ports)"},
 			&urfave.StringFlag{Name: "config", Usage: "read settings without a flag from the section announce of `FILE`, YAML or JSON"},
 		},
-		Action: p.runAnnounce,
+		Action: func(c *urfave.Context) error { return p.runAnnounce(c) },
 	}
 }
 

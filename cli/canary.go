@@ -56,7 +56,7 @@ func (s *session) runCanaryStatus(c *urfave.Context) error {
 	case status.Hidden:
 		return &command.Failure{Code: command.ExitDenied, Problem: "a canary is running, but the prefixes of the token don't cover its keys"}
 	case c.Bool("await") && status.Running != nil:
-		return s.awaitCanary(c.Context, status.Running, s.printOutcome)
+		return s.awaitCanary(c.Context, status.Running, func(o rollout.Outcome) error { return s.printOutcome(o) })
 	case c.Bool("await") && len(status.Outcomes) > 0:
 		return cmp.Or(s.printOutcome(status.Outcomes[0]), s.verdict(status.Outcomes[0]))
 	case c.Bool("await"):

@@ -35,7 +35,7 @@ func (p *program) completion() *urfave.Command {
 			"zsh:         source <(agent completion zsh)\n" +
 			"fish:        agent completion fish | source\n" +
 			"powershell:  agent completion powershell | Out-String | Invoke-Expression",
-		Action: p.runCompletion,
+		Action: func(c *urfave.Context) error { return p.runCompletion(c) },
 	}
 }
 

@@ -97,11 +97,11 @@ func (s *session) readConfiguration(c *urfave.Context) (*spec.File, error) {
 	}
 	var inputs []spec.Input
 	for _, name := range names {
-		read := s.readFiles
+		files, dir := []string{name}, ""
 		if info, err := os.Stat(name); err == nil && info.IsDir() {
-			read = func([]string) ([]spec.Input, error) { return readDirectory(name) }
+			files, dir = nil, name
 		}
-		more, err := read([]string{name})
+		more, err := s.readInputs(files, dir)
 		if err != nil {
 			return nil, err
 		}

@@ -25,7 +25,7 @@ func (p *program) init() *urfave.Command {
 		Name: "init", Usage: "write a configuration file to start with", ArgsUsage: "[FILE]",
 		Description: "The file has a route with two backends, health checks and a timeout, and shows how to add HTTPS. FILE is gateway.yaml if\n" +
 			"it is missing, and - for the standard output. Existing files stay as they are.",
-		Action: p.runInit,
+		Action: func(c *urfave.Context) error { return p.runInit(c) },
 	}
 }
 

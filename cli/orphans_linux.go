@@ -14,8 +14,8 @@ import (
 
 // reapOrphans reaps orphaned processes that have ended, if the kernel makes this process their parent: as process 1 of a
 // container, or as a subreaper (PR_SET_CHILD_SUBREAPER, prctl(2)). Otherwise they would fill the process table. It does not
-// reap own, because child.run waits for that. It runs until stop is called.
-func reapOrphans(own *child) (stop func()) {
+// reap own, because its caller waits for that. It runs until stop is called.
+func reapOrphans(own *os.Process) (stop func()) {
 	if !adoptsOrphans() {
 		return func() {}
 	}
@@ -42,12 +42,12 @@ func adoptsOrphans() bool {
 	return os.Getpid() == 1 || err == nil && subreaper != 0
 }
 
-// reapAll reaps the children that have ended. It stops when it finds own: child.run reaps that, and this process exits with
+// reapAll reaps the children that have ended. It stops when it finds own: its caller reaps that, and this process exits with
 // it.
-func reapAll(own *child) {
+func reapAll(own *os.Process) {
 	for {
 		pid := firstEnded()
-		if pid == 0 || own != nil && pid == own.command.Process.Pid {
+		if pid == 0 || own != nil && pid == own.Pid {
 			return
 		}
 		if _, err := syscall.Wait4(pid, nil, syscall.WNOHANG, nil); err != nil {

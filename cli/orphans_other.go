@@ -2,5 +2,7 @@
 
 package cli
 
+import "os"
+
 // reapOrphans does nothing, because this system runs no containers.
-func reapOrphans(*child) (stop func()) { return func() {} }
+func reapOrphans(*os.Process) (stop func()) { return func() {} }

@@ -31,7 +31,7 @@ func (p *program) proxy() *urfave.Command {
 			&urfave.StringFlag{Name: "password-file", Usage: "read the password of encrypted keys and PKCS#12 files from `FILE`"},
 			&urfave.BoolFlag{Name: "change-host", Usage: "send the backend's host name instead of the client's; websites on the internet need it"},
 		},
-		Action: p.runProxy,
+		Action: func(c *urfave.Context) error { return p.runProxy(c) },
 	}
 }
 

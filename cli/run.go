@@ -28,7 +28,7 @@ func (p *program) run() *urfave.Command {
 			"over the file. An empty value counts as not set.\n" +
 			"GRAPEVINE_HTTP1_LOOPS=off disables the event loops that serve busy HTTP/1.1 connections.",
 		Flags:  flags,
-		Action: p.runRun,
+		Action: func(c *urfave.Context) error { return p.runRun(c) },
 	}
 }
 

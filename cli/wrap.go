@@ -57,14 +57,15 @@ func (p *program) wrap(asked wrapping) error {
 	signal.Notify(w.signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	defer signal.Stop(w.signals)
 	var exited <-chan error
+	var process *os.Process
 	if len(w.command) > 0 {
 		var err error
 		if w.child, err = p.startChild(w.command, w.env); err != nil {
 			return err
 		}
-		exited = w.child.exited
+		exited, process = w.child.exited, w.child.command.Process
 	}
-	defer reapOrphans(w.child)()
+	defer reapOrphans(process)()
 	var ctx context.Context
 	ctx, w.cancel = context.WithCancelCause(context.Background())
 	defer w.cancel(nil)
