@@ -9,6 +9,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
+	"grapevine/cli/internal/accesscmd"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/certs/certstest"
 )
@@ -42,14 +43,14 @@ func TestTokens(t *testing.T) {
 		"ops               admin  valid    -     1m00s  never                 api   all keys\n" +
 		"0123456789abcdef  voter  live     -     1m00s  2026-05-02T12:00:00Z  join  -\n" +
 		"fedcba9876543210  edge   expired  1/2   1h01m  2026-05-01T12:00:00Z  join  -\n"
-	rows := []listedToken{
+	rows := []accesscmd.ListedToken{
 		{Kind: "api", Token: api.Token{ID: "ci", Role: "write", State: "valid", Created: made}, Prefixes: []string{"app/", "gateway/routes/"}},
 		{Kind: "api", Token: api.Token{ID: "ops", Role: "admin", State: "valid", Created: made}},
 	}
 	for _, token := range tokens {
-		rows = append(rows, listedToken{Kind: "join", Token: token, Expires: token.Expires})
+		rows = append(rows, accesscmd.ListedToken{Kind: "join", Token: token, Expires: token.Expires})
 	}
-	if err := tokenTable(rows, made.Add(time.Minute)).Write(&b, command.Style{}); err != nil || b.String() != want {
+	if err := accesscmd.TokenTable(rows, made.Add(time.Minute)).Write(&b, command.Style{}); err != nil || b.String() != want {
 		t.Errorf("%v, got\n%swant\n%s", err, b.String(), want)
 	}
 	if text, err := command.EncodeJSON(rows[0], ""); err != nil || strings.Contains(string(text), "expires") {
@@ -104,21 +105,4 @@ func TestCertificates(t *testing.T) {
 	s = newPrepared(t, map[string]any{"GET /v1/certificates": api.CertificateList{}})
 	s.check(t, "tls ca", command.ExitNotFound, "",
 		"error: this node: has no such certificate, because it has no cluster, or runs without TLS\ntry: agent status\n", "GET /v1/certificates")
-}
-
-func TestValidity(t *testing.T) {
-	from := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	c := api.Certificate{NotBefore: from, NotAfter: from.Add(48 * time.Hour)}
-	for want, now := range map[string]time.Time{
-		"not yet valid, in 1m00s": from.Add(-time.Minute), "valid for 2d00h": from, "valid for 1s": from.Add(48*time.Hour - time.Second),
-		"expired 1h00m ago": from.Add(49 * time.Hour),
-	} {
-		if got := validity(c, now); got != want {
-			t.Errorf("at %s: %s, want %s", now, got, want)
-		}
-	}
-	c.NotAfter = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
-	if got := validity(c, from.Add(1)); got != "valid, never expires" {
-		t.Errorf("certificate without an expiry: %s", got)
-	}
 }

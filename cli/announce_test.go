@@ -3,20 +3,13 @@ package cli
 import (
 	"bytes"
 	"io"
-	"log/slog"
-	"net"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"grapevine/announce"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/testing/porttest"
 )
 
 // All errors in the flags of agent announce are reported together.
@@ -73,61 +66,5 @@ func TestAnnouncePassesFlagsToItsCommand(t *testing.T) {
 		if want := []string{"./server", "--version", "2", "-v"}; err != nil || !slices.Equal(call.Rest, want) {
 			t.Errorf("%s: the command is %q, %v", line, call.Rest, err)
 		}
-	}
-}
-
-func TestAnnounceReadsTheSourcesForm(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "appsettings.json")
-	text := `{"Pragmatic":{"Agent":{"Announce":{"RouteId":"warehouse","Hosts":["a.test"],"Path":"/warehouse/{**catch-all}","PathRemovePrefix":"/warehouse","Address":"http://10.0.0.5:8080","Claims":[{"Type":"role","Value":"admin"}]}}}}`
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c, _, err := announceFile(path)
-	if err != nil || c.Route != "warehouse" || c.Path != "/warehouse/{**catch-all}" || c.PathRemovePrefix != "/warehouse" || c.Address != "http://10.0.0.5:8080" ||
-		!slices.Equal(c.Hosts, []string{"a.test"}) || len(c.Claims) != 1 || c.Claims[0].Type != "role" || c.Claims[0].Value != "admin" {
-		t.Errorf("%+v, %v", c, err)
-	}
-}
-
-// A refused announcement prints each fault once.
-func TestAnnouncePrintsFaultsOnce(t *testing.T) {
-	one := "gateway/instances/a/b: requireAuth: this version does not support it yet"
-	two := "gateway/instances/a/b: tunnel: this version does not support it yet"
-	for detail, want := range map[string]string{
-		one:              "error: " + one + "\n",
-		one + "\n" + two: "error: announcement: 2 faults\n  " + one + "\n  " + two + "\n",
-	} {
-		refused := &announce.RefusedError{Status: 422, Code: "invalid", Detail: detail}
-		for range strings.Split(detail, "\n") {
-			refused.Faults = append(refused.Faults, announce.Fault{Field: "f", Problem: "p"})
-		}
-		var b strings.Builder
-		if code := command.Report(&b, command.Style{}, (&wrapper{}).failed(refused), command.Reads); code != command.ExitInvalid || b.String() != want {
-			t.Errorf("exit %d\n%s", code, b.String())
-		}
-	}
-}
-
-func TestTunnelFindsAProgramOnIPv6Loopback(t *testing.T) {
-	// The port is reserved on 127.0.0.1, so that no other program answers there.
-	_, port, _ := net.SplitHostPort(porttest.Reserve(t))
-	l, err := net.Listen("tcp", "[::1]:"+port)
-	if err != nil {
-		t.Skip(err)
-	}
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "six") })}
-	go server.Serve(l)
-	defer server.Close()
-	w := &wrapper{wrapping: wrapping{tunnel: true, port: l.Addr().(*net.TCPAddr).Port, probe: "http://127.0.0.1:" + port + "/ready", waitTimeout: time.Minute}}
-	w.config.Logger = slog.New(slog.DiscardHandler)
-	if err := w.useTunnel(); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.await(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	got := httptest.NewRecorder()
-	if w.config.Tunnel.ServeHTTP(got, httptest.NewRequest("GET", "/", nil)); got.Body.String() != "six" {
-		t.Errorf("got %d %s", got.Code, got.Body)
 	}
 }

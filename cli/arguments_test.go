@@ -10,7 +10,7 @@ import (
 	"grapevine/cli/internal/command"
 )
 
-func testTree() *urfave.Command { return (&program{}).tree() }
+func testTree() *urfave.Command { return tree((&command.Program{})) }
 
 func TestParseCommandLines(t *testing.T) {
 	for _, test := range []struct{ line, want string }{
@@ -168,7 +168,7 @@ func FuzzUnderstand(f *testing.F) {
 		walk(root, func(c *urfave.Command) {
 			c.Action = func(c *urfave.Context) error { parsed = c.Args().Slice(); return nil }
 		})
-		err = (&program{}).app(root).Run(call.Words())
+		err = app((&command.Program{}), root).Run(call.Words())
 		if err == nil && !slices.Equal(parsed, call.Rest) {
 			t.Errorf("%q: the arguments are %q, but the command got %q", args, call.Rest, parsed)
 		}

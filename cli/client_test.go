@@ -127,8 +127,8 @@ func TestInterruptedCommands(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(command.Interrupted{Signal: syscall.SIGINT})
 		var stderr strings.Builder
-		p := &program{stdin: strings.NewReader(""), stdout: io.Discard, stderr: &stderr}
-		exit := p.main(ctx, append(words(test.line), "--addr", server.URL))
+		p := &command.Program{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: &stderr}
+		exit := runProgram(ctx, p, append(words(test.line), "--addr", server.URL))
 		if exit != 130 || stderr.String() != test.want {
 			t.Errorf("%s: exit %d\n%q", test.line, exit, stderr.String())
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/cli/internal/clustercmd"
 	"grapevine/cli/internal/command"
 )
 
@@ -94,18 +95,8 @@ func TestMembers(t *testing.T) {
 		t.Errorf("members -o jsonl\n got %s\nwant %s", first, want)
 	}
 	var b strings.Builder
-	if err := memberTable(threeMembers, false).Write(&b, command.Style{Colour: true}); err != nil || !strings.Contains(b.String(), "\x1b[31m<- behind\x1b[0m") {
+	if err := clustercmd.MemberTable(threeMembers, false).Write(&b, command.Style{Colour: true}); err != nil || !strings.Contains(b.String(), "\x1b[31m<- behind\x1b[0m") {
 		t.Errorf("in colour: %v\n%q", err, b.String())
-	}
-}
-
-func TestLag(t *testing.T) {
-	for want, m := range map[string]api.Member{
-		"-": {Applied: "0.0"}, "0": {LagMs: 3}, "1/9ms": {Lag: 1, LagMs: 9}, "2/1.0s": {Lag: 2, LagMs: 999 + 1}, "3/59.9s": {Lag: 3, LagMs: 59_900}, "4/1h00m": {Lag: 4, LagMs: 3_600_000},
-	} {
-		if got := lag(m); got != want {
-			t.Errorf("%+v: %s, want %s", m, got, want)
-		}
 	}
 }
 
@@ -343,34 +334,6 @@ func TestPeers(t *testing.T) {
 	s.check(t, "raft list-peers -o jsonl", 0, ""+
 		`{"node":"edge-1","id":"01a","address":"10.0.0.11:7946","role":"voter","leader":true}`+"\n"+
 		`{"node":"edge-2","id":"01b","address":"","role":"learner","leader":false}`+"\n", "", "GET /v1/raft/peers")
-}
-
-func TestStatusOfACluster(t *testing.T) {
-	status := api.ClusterStatus{ID: "c1", Role: "voter", Leader: "edge-2", Alive: 3, Members: 3, Voters: 3, Applied: "1.42", Tolerance: "3 voters: writes continue after the loss of 1"}
-	for _, test := range []struct {
-		change func(*api.ClusterStatus)
-		want   string
-	}{
-		{func(*api.ClusterStatus) {}, "role: voter, led by edge-2|members: 3 of 3 alive|voters: 3 voters: writes continue after the loss of 1|applied: revision 42, up to date"},
-		{
-			func(c *api.ClusterStatus) {
-				c.Leader, c.Alive, c.Lag, c.LagMs, c.Stale, c.Alarms = "", 1, 2, 8100, true, []string{"edge-3 has another history"}
-			},
-			"role: voter, and no leader is known|members: 1 of 3 alive|voters: 3 voters: writes continue after the loss of 1|" +
-				"applied: revision 42, 2 revisions behind since 8.1 s|" +
-				"stale: yes: there has been no leader for a while, so the configuration may be old|alarm: edge-3 has another history",
-		},
-	} {
-		c := status
-		test.change(&c)
-		var got []string
-		for _, row := range clusterRows(&c) {
-			got = append(got, row[0]+": "+row[1])
-		}
-		if text := strings.Join(got, "|"); text != "cluster: c1|"+test.want {
-			t.Errorf("got  %s\nwant cluster: c1|%s", text, test.want)
-		}
-	}
 }
 
 func TestSpan(t *testing.T) {

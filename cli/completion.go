@@ -27,7 +27,7 @@ var completionScripts embed.FS
 
 var shells = []string{"bash", "zsh", "fish", "powershell"}
 
-func (p *program) completion() *urfave.Command {
+func completion(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "completion", Usage: "print a shell script that completes commands, flags and keys",
 		ArgsUsage: strings.Join(shells, "|"),
@@ -35,11 +35,11 @@ func (p *program) completion() *urfave.Command {
 			"zsh:         source <(agent completion zsh)\n" +
 			"fish:        agent completion fish | source\n" +
 			"powershell:  agent completion powershell | Out-String | Invoke-Expression",
-		Action: func(c *urfave.Context) error { return p.runCompletion(c) },
+		Action: func(c *urfave.Context) error { return runCompletion(p, c) },
 	}
 }
 
-func (p *program) runCompletion(c *urfave.Context) error {
+func runCompletion(p *command.Program, c *urfave.Context) error {
 	if err := command.NoOutput(c); err != nil {
 		return err
 	}
@@ -51,28 +51,28 @@ func (p *program) runCompletion(c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = p.stdout.Write(script)
+	_, err = p.Stdout.Write(script)
 	return err
 }
 
-// complete prints the completions of the last word, one per line. For file names it prints nothing, and the
+// printCompletions prints the completions of the last word, one per line. For file names it prints nothing, and the
 // scripts use the completion of the shell.
-func (p *program) complete(ctx context.Context, words []string) (exit int) {
+func printCompletions(ctx context.Context, p *command.Program, words []string) (exit int) {
 	if len(words) == 0 {
 		return 0
 	}
 	last := words[len(words)-1]
-	for _, candidate := range p.candidates(ctx, words[:len(words)-1], last) {
+	for _, candidate := range candidates(ctx, p, words[:len(words)-1], last) {
 		if strings.HasPrefix(candidate, last) {
-			fmt.Fprintln(p.stdout, candidate)
+			fmt.Fprintln(p.Stdout, candidate)
 		}
 	}
 	return 0
 }
 
 // candidates returns the words that may follow.
-func (p *program) candidates(ctx context.Context, before []string, last string) []string {
-	root := p.tree()
+func candidates(ctx context.Context, p *command.Program, before []string, last string) []string {
+	root := tree(p)
 	known := command.AllFlags(root)
 	flags, words := command.Split(known, before)
 	call := command.Invocation{Command: root, Flags: flags}
@@ -86,7 +86,7 @@ func (p *program) candidates(ctx context.Context, before []string, last string) 
 	case len(call.Command.Subcommands) > 0 && len(call.Rest) == 0:
 		return command.VisibleNames(call.Command)
 	}
-	return p.arguments(ctx, call, last)
+	return arguments(ctx, p, call, last)
 }
 
 // effectiveFlags returns the flags that have an effect on a command. Commands such as run and init send no requests to
@@ -153,7 +153,7 @@ func flagValues(ctx context.Context, call command.Invocation, flag string) []str
 }
 
 // arguments returns candidates for the next argument of a command.
-func (p *program) arguments(ctx context.Context, call command.Invocation, last string) []string {
+func arguments(ctx context.Context, p *command.Program, call command.Invocation, last string) []string {
 	wanted := strings.Fields(call.Command.ArgsUsage)
 	if len(call.Rest) >= len(wanted) {
 		return nil
@@ -180,7 +180,7 @@ func (p *program) arguments(ctx context.Context, call command.Invocation, last s
 func keysLike(ctx context.Context, call command.Invocation, typed string) []string {
 	folder := typed[:strings.LastIndexByte(typed, '/')+1]
 	var listing api.Listing
-	askAgent(ctx, call, list(folder, true), &listing)
+	askAgent(ctx, call, command.ListRequest(folder, true), &listing)
 	return listing.Keys
 }
 

@@ -13,6 +13,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/traefik"
 	"grapevine/cli/importer/yarp"
+	"grapevine/cli/internal/configcmd"
 	"grapevine/cli/internal/nginx"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
@@ -80,11 +81,11 @@ func TestImportOfYARPKeepsLimitsForAllRoutes(t *testing.T) {
 
 func validImport(t *testing.T, result *importer.Result) (*spec.File, string) {
 	t.Helper()
-	text, err := importedFile(result)
+	text, err := configcmd.ImportedFile(result)
 	if err != nil {
 		t.Fatal(err)
 	}
-	file, err := checkImported(text)
+	file, err := configcmd.CheckImported(text)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}

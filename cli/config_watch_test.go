@@ -34,9 +34,9 @@ func startWatch(t *testing.T, address, line string) *watching {
 		t: t, stdout: bufio.NewReader(stdout), stderr: bufio.NewReader(stderr),
 		interrupt: func() { cancel(command.Interrupted{Signal: syscall.SIGINT}) }, ended: make(chan int, 1),
 	}
-	p := &program{stdin: strings.NewReader(""), stdout: out, stderr: errs}
+	p := &command.Program{Stdin: strings.NewReader(""), Stdout: out, Stderr: errs}
 	go func() {
-		exit := p.main(ctx, append(words(line), "--addr", address))
+		exit := runProgram(ctx, p, append(words(line), "--addr", address))
 		out.Close()
 		errs.Close()
 		w.ended <- exit
@@ -249,8 +249,8 @@ func TestWatchEndsOnClosedPipe(t *testing.T) {
 	}
 	defer w.Close()
 	r.Close()
-	p := &program{stdin: strings.NewReader(""), stdout: w, stderr: io.Discard}
-	if exit := p.main(t.Context(), []string{"config", "watch", "app", "--since", "0", "--addr", n.address}); exit != command.ExitFailure {
+	p := &command.Program{Stdin: strings.NewReader(""), Stdout: w, Stderr: io.Discard}
+	if exit := runProgram(t.Context(), p, []string{"config", "watch", "app", "--since", "0", "--addr", n.address}); exit != command.ExitFailure {
 		t.Errorf("exit %d", exit)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // printed runs a command that needs no agent.
 func printed(args ...string) (exit int, output string) {
 	var b strings.Builder
-	exit = (&program{stdout: &b, stderr: &b}).main(context.Background(), args)
+	exit = runProgram(context.Background(), (&command.Program{Stdout: &b, Stderr: &b}), args)
 	return exit, b.String()
 }
 
@@ -46,7 +46,7 @@ func checkExample(t *testing.T, name, line string) {
 	walk(root, func(c *urfave.Command) { c.Action = func(*urfave.Context) error { return nil } })
 	call, err := command.Parse(root, words[1:])
 	if err == nil {
-		err = (&program{}).app(root).Run(call.Words())
+		err = app((&command.Program{}), root).Run(call.Words())
 	}
 	used := strings.Join(call.Path, " ")
 	if err == nil && used == "config set" && call.Rest[1][0] != '@' && !strings.Contains(line, "--merge") {

@@ -1,30 +1,12 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 )
-
-func TestHugeFileIsNotRead(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "huge.yaml")
-	if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, 3<<30)); err != nil {
-		t.Fatal(err)
-	}
-	_, fileErr := new(program).readInputs([]string{name}, "")
-	_, directoryErr := new(program).readInputs(nil, filepath.Dir(name))
-	for _, err := range []error{fileErr, directoryErr} {
-		if command.ExitCode(err) != command.ExitInvalid || !strings.Contains(err.Error(), "huge.yaml: larger than the limit of 64 MiB") {
-			t.Errorf("got %v", err)
-		}
-	}
-}
 
 func TestLimitsOfImports(t *testing.T) {
 	const deep = "nested deeper than 64 levels"

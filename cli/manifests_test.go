@@ -9,7 +9,9 @@ import (
 	"github.com/goccy/go-yaml"
 	urfave "github.com/urfave/cli/v2"
 
+	"grapevine/cli/internal/announcecmd"
 	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/nodecmd"
 )
 
 // agentCommand is a command line of the agent from a Kubernetes manifest or a Docker Compose file.
@@ -73,8 +75,8 @@ func TestManifestsHaveValidCommandLines(t *testing.T) {
 			}
 			for _, i := range agentCommands(content) {
 				found++
-				p := &program{}
-				root := p.tree()
+				p := &command.Program{}
+				root := tree(p)
 				flags := command.FlagsByName(root.Command(i.words[0]).Flags)
 				for _, name := range i.env {
 					flag := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(name, "AGENT_")), "_", "-")
@@ -82,11 +84,11 @@ func TestManifestsHaveValidCommandLines(t *testing.T) {
 						t.Errorf("%s: %s: agent %s has no flag --%s", file, name, i.words[0], flag)
 					}
 				}
-				root.Command("run").Action = func(c *urfave.Context) error { _, err := agentConfig(c); return err }
-				root.Command("announce").Action = func(c *urfave.Context) error { _, err := p.dockerConfig(c); return err }
+				root.Command("run").Action = func(c *urfave.Context) error { _, err := nodecmd.AgentConfig(c); return err }
+				root.Command("announce").Action = func(c *urfave.Context) error { _, err := announcecmd.DockerConfig(p, c); return err }
 				call, err := command.Parse(root, i.words)
 				if err == nil {
-					err = p.app(root).Run(call.Words())
+					err = app(p, root).Run(call.Words())
 				}
 				if err != nil {
 					t.Errorf("%s: agent %s: %v", file, strings.Join(i.words, " "), err)

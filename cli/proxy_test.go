@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/nodecmd"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
@@ -28,8 +30,8 @@ func onTerminal(t *testing.T, line string) *terminalCommand {
 	keyboard, terminal := openTerminal(t)
 	ctx, stop := context.WithCancel(t.Context())
 	c := &terminalCommand{t, bufio.NewReader(keyboard), stop, make(chan int, 1)}
-	p := &program{stdin: terminal, stdout: io.Discard, stderr: terminal}
-	go func() { c.ended <- p.main(ctx, words(line)) }()
+	p := &command.Program{Stdin: terminal, Stdout: io.Discard, Stderr: terminal}
+	go func() { c.ended <- runProgram(ctx, p, words(line)) }()
 	return c
 }
 
@@ -124,7 +126,7 @@ func TestProxyChangesHost(t *testing.T) {
 func TestProxyToSocket(t *testing.T) {
 	testutil.NeedsLinux(t, "backends on unix sockets")
 	path := t.TempDir() + "/s"
-	if got := checkBackend(t.Context(), spec.Address("unix://"+path)); !strings.Contains(got, "accepts no connections") {
+	if got := nodecmd.CheckBackend(t.Context(), spec.Address("unix://"+path)); !strings.Contains(got, "accepts no connections") {
 		t.Errorf("before the service runs: %q", got)
 	}
 	l, err := net.Listen("unix", path)

@@ -12,22 +12,23 @@ import (
 
 	"grapevine/agent"
 	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/nodecmd"
 )
 
 // configOf returns the configuration that `run` with these arguments would pass to the agent.
 func configOf(t *testing.T, line string) (config agent.Config, err error) {
 	t.Helper()
-	p := &program{}
-	root := p.tree()
+	p := &command.Program{}
+	root := tree(p)
 	root.Command("run").Action = func(c *urfave.Context) error {
-		config, err = agentConfig(c)
+		config, err = nodecmd.AgentConfig(c)
 		return err
 	}
 	call, err := command.Parse(root, words(line))
 	if err != nil {
 		return config, err
 	}
-	return config, p.app(root).Run(call.Words())
+	return config, app(p, root).Run(call.Words())
 }
 
 func TestFlagsOverrideEnvironment(t *testing.T) {

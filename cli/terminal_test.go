@@ -46,9 +46,11 @@ func TestRecursiveDeleteAsksForConfirmation(t *testing.T) {
 		n.must("config set app/a 1")
 		n.must("config set app/b 1")
 		keyboard, terminal := openTerminal(t)
-		p := &program{stdin: terminal, stdout: io.Discard, stderr: terminal}
+		p := &command.Program{Stdin: terminal, Stdout: io.Discard, Stderr: terminal}
 		ended := make(chan int, 1)
-		go func() { ended <- p.main(t.Context(), []string{"config", "delete", "-r", "app", "--addr", n.address}) }()
+		go func() {
+			ended <- runProgram(t.Context(), p, []string{"config", "delete", "-r", "app", "--addr", n.address})
+		}()
 		asked, err := bufio.NewReader(keyboard).ReadString(']')
 		if err != nil || asked != "delete app: 2 keys? [y/N]" {
 			t.Fatalf("asked %q (%v)", asked, err)

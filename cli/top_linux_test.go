@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"grapevine/cli/internal/command"
 )
 
 func TestTopOnATerminal(t *testing.T) {
@@ -20,9 +22,9 @@ func TestTopOnATerminal(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer time.AfterFunc(5*time.Minute, func() { terminal.Close() }).Stop() // ends the reads below
-		p, address := &program{stdin: terminal, stdout: terminal, stderr: io.Discard}, inTurn(t, someStats, someStats, "")
+		p, address := &command.Program{Stdin: terminal, Stdout: terminal, Stderr: io.Discard}, inTurn(t, someStats, someStats, "")
 		ended := make(chan int, 1)
-		go func() { ended <- p.main(t.Context(), []string{"top", "--interval", "1h", "--addr", address}) }()
+		go func() { ended <- runProgram(t.Context(), p, []string{"top", "--interval", "1h", "--addr", address}) }()
 		output := bufio.NewReader(keyboard)
 		for _, step := range []struct{ keys, want string }{
 			{"", "2 of 3 nodes reporting, revision 7, led\x1b[0m>\r\n"},

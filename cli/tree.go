@@ -3,56 +3,63 @@ package cli
 import (
 	urfave "github.com/urfave/cli/v2"
 
+	"grapevine/cli/internal/accesscmd"
+	"grapevine/cli/internal/announcecmd"
+	"grapevine/cli/internal/clustercmd"
 	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/configcmd"
+	"grapevine/cli/internal/nodecmd"
+	"grapevine/cli/internal/routecmd"
+	"grapevine/cli/internal/statuscmd"
 )
 
 // tree returns all commands. Each call creates new ones, because urfave/cli stores parsed values in the flags.
-func (p *program) tree() *urfave.Command {
+func tree(p *command.Program) *urfave.Command {
 	root := &urfave.Command{
 		Name:  command.ProgramName,
 		Usage: "an API gateway whose nodes gossip",
 		Subcommands: []*urfave.Command{
-			p.run(),
-			p.proxy(),
-			p.init(),
-			p.announce(),
-			p.instances(),
+			nodecmd.Run(p),
+			nodecmd.Proxy(p),
+			nodecmd.Init(p),
+			announcecmd.Announce(p),
+			routecmd.Instances(p),
 			{Name: "config", Usage: "read and change configuration", Subcommands: []*urfave.Command{
-				command.WithNode(p.configGet()), command.WithNode(p.configSet()), command.WithNode(p.configDelete()), command.WithNode(p.configList()),
-				command.WithNode(p.configWatch()), p.configValidate(), p.configImport(), command.WithNode(p.configDiff()), command.WithNode(p.configPlan()), command.WithNode(p.configApply()),
-				command.WithNode(p.configExport()),
-				command.WithNode(p.configEdit()), command.WithNode(p.configHistory()), command.WithNode(p.configRollback()), command.WithNode(p.configConfirm()),
+				command.WithNode(configcmd.ConfigGet(p)), command.WithNode(configcmd.ConfigSet(p)), command.WithNode(configcmd.ConfigDelete(p)), command.WithNode(configcmd.ConfigList(p)),
+				command.WithNode(configcmd.ConfigWatch(p)), configcmd.ConfigValidate(p), configcmd.ConfigImport(p), command.WithNode(configcmd.ConfigDiff(p)), command.WithNode(configcmd.ConfigPlan(p)), command.WithNode(configcmd.ConfigApply(p)),
+				command.WithNode(configcmd.ConfigExport(p)),
+				command.WithNode(configcmd.ConfigEdit(p)), command.WithNode(configcmd.ConfigHistory(p)), command.WithNode(configcmd.ConfigRollback(p)), command.WithNode(configcmd.ConfigConfirm(p)),
 			}},
 			command.WithNode(&urfave.Command{Name: "routes", Usage: "show the live routes", Subcommands: []*urfave.Command{
-				p.routesList(), p.routesExplain(), p.routesLint(),
+				routecmd.RoutesList(p), routecmd.RoutesExplain(p), routecmd.RoutesLint(p),
 			}}),
-			command.WithNode(p.canary()),
-			command.WithNode(p.maintenance()),
-			p.clusters(),
-			command.WithNode(p.status()),
-			command.WithNode(p.events()),
-			command.WithNode(p.top()),
-			command.WithNode(p.tail()),
-			command.WithNode(p.reload()),
-			command.WithNode(p.members()),
-			p.join(),
-			p.leave(),
-			p.forceLeave(),
-			p.reachability(),
-			p.raft(),
-			p.snapshot(),
-			p.token(),
-			p.keyring(),
-			p.alarms(),
-			p.doctor(),
-			command.WithNode(p.debug()),
-			p.certs(),
-			p.consumers(),
-			p.sessions(),
-			p.cache(),
-			p.tls(),
-			p.version(),
-			p.completion(),
+			command.WithNode(configcmd.Canary(p)),
+			command.WithNode(routecmd.Maintenance(p)),
+			routecmd.Clusters(p),
+			command.WithNode(statuscmd.Status(p)),
+			command.WithNode(statuscmd.Events(p)),
+			command.WithNode(statuscmd.Top(p)),
+			command.WithNode(statuscmd.Tail(p)),
+			command.WithNode(configcmd.Reload(p)),
+			command.WithNode(clustercmd.Members(p)),
+			clustercmd.Join(p),
+			clustercmd.Leave(p),
+			clustercmd.ForceLeave(p),
+			clustercmd.Reachability(p),
+			clustercmd.Raft(p),
+			configcmd.Snapshot(p),
+			accesscmd.Token(p),
+			clustercmd.Keyring(p),
+			clustercmd.Alarms(p),
+			statuscmd.Doctor(p),
+			command.WithNode(statuscmd.Debug(p)),
+			accesscmd.Certs(p),
+			accesscmd.Consumers(p),
+			accesscmd.Sessions(p),
+			routecmd.Cache(p),
+			clustercmd.TLS(p),
+			versionCommand(p),
+			completion(p),
 		},
 	}
 	command.Prepare(root)

@@ -17,6 +17,7 @@ import (
 
 	"grapevine/agent"
 	"grapevine/announce"
+	"grapevine/cli/internal/announcecmd"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
@@ -190,22 +191,22 @@ func announces(t *testing.T, line, agent string) string {
 			line += " --" + flag + "=" + value
 		}
 	}
-	p := &program{stdout: io.Discard, stderr: io.Discard}
-	root := p.tree()
-	var w wrapping
+	p := &command.Program{Stdout: io.Discard, Stderr: io.Discard}
+	root := tree(p)
+	var w announcecmd.Wrapping
 	root.Command("announce").Action = func(c *urfave.Context) (err error) {
-		w, err = readWrapping(c)
+		w, err = announcecmd.ReadWrapping(c)
 		return err
 	}
 	call, err := command.Parse(root, words(line))
 	if err == nil {
-		err = p.app(root).Run(call.Words())
+		err = app(p, root).Run(call.Words())
 	}
 	if err != nil {
 		return err.Error()
 	}
-	w.config.Agent, w.config.Logger = agent, slog.New(slog.DiscardHandler)
-	a, err := announce.Start(t.Context(), w.config)
+	w.Config.Agent, w.Config.Logger = agent, slog.New(slog.DiscardHandler)
+	a, err := announce.Start(t.Context(), w.Config)
 	if err != nil {
 		return err.Error()
 	}

@@ -16,8 +16,8 @@ import (
 // version is set by the linker (-X grapevine/cli.version=...). If it is empty, versionOf determines the version.
 var version string
 
-func (p *program) version() *urfave.Command {
-	return &urfave.Command{Name: "version", Usage: "print the version of this program", Action: p.inSession((*session).runVersion)}
+func versionCommand(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "version", Usage: "print the version of this program", Action: p.InSession(runVersion)}
 }
 
 // build describes how this binary was built.
@@ -29,7 +29,7 @@ type build struct {
 	Platform string `json:"platform"`
 }
 
-func (s *session) runVersion(c *urfave.Context) error {
+func runVersion(s *command.Session, c *urfave.Context) error {
 	b := thisBuild()
 	return command.PrintOne(s.Out, b, b.Version, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, b)

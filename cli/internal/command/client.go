@@ -298,3 +298,25 @@ func RootCause(err error) error {
 		err = inner
 	}
 }
+
+// ListRequest returns the request for the entries below a prefix, or for their keys only.
+func ListRequest(prefix string, keysOnly bool) Request {
+	query := url.Values{}
+	if prefix != "" {
+		query.Set("prefix", prefix)
+	}
+	if keysOnly {
+		query.Set("keys", "1")
+	}
+	return Request{Endpoint: endpoint.ListKeys, Query: query, Key: prefix}
+}
+
+const (
+	// Silence is how long a connection may be silent before it counts as dead. The agent sends something every
+	// 15 s.
+	Silence = 45 * time.Second
+	// FirstPause and longestPause limit the pause before a reconnect. It doubles each time and is partly random,
+	// so that the watchers of a restarted agent don't reconnect all at once.
+	FirstPause   = 100 * time.Millisecond
+	LongestPause = 5 * time.Second
+)

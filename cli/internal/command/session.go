@@ -21,15 +21,15 @@ import (
 
 // Session has what most commands need: the client of the agent, the output for data, and the one for messages.
 type Session struct {
+	*Program
 	Agent    *Client
 	Out      Output
-	input    io.Reader
 	Messages io.Writer
 	Quiet    bool
 }
 
-// NewSession returns the session that the global flags describe.
-func NewSession(c *urfave.Context, stdin io.Reader, stdout, stderr io.Writer) (*Session, error) {
+// newSession returns the session that the global flags describe.
+func newSession(c *urfave.Context, p *Program) (*Session, error) {
 	format := c.String("output")
 	if !slices.Contains(Formats, format) {
 		return nil, UsageError("--output %q: not one of %s%s", format, strings.Join(Formats, ", "), spec.DidYouMean(format, slices.Values(Formats)))
@@ -43,10 +43,10 @@ func NewSession(c *urfave.Context, stdin io.Reader, stdout, stderr io.Writer) (*
 		return nil, err
 	}
 	s := &Session{
-		input:    stdin,
-		Messages: stderr,
+		Program:  p,
+		Messages: p.Stderr,
 		Agent:    NewClient(place, timeout),
-		Out:      Output{Writer: stdout, Format: format, Style: StyleFor(stdout, c.Bool("no-color"))},
+		Out:      Output{Writer: p.Stdout, Format: format, Style: StyleFor(p.Stdout, c.Bool("no-color"))},
 		Quiet:    c.Bool("quiet"),
 	}
 	s.Agent.node, s.Agent.isDefaultTimeout = c.String("node"), !c.IsSet("timeout")
@@ -57,7 +57,7 @@ func NewSession(c *urfave.Context, stdin io.Reader, stdout, stderr io.Writer) (*
 		return nil, err
 	}
 	if c.Bool("verbose") {
-		s.Agent.trace = stderr
+		s.Agent.trace = p.Stderr
 	}
 	return s, nil
 }
@@ -89,7 +89,7 @@ func (s *Session) Confirm(ctx context.Context, prompt string) error {
 	}
 	fmt.Fprintf(s.Messages, "%s? [y/N] ", Printable(prompt))
 	answer := make(chan string, 1) // reading can't be cancelled, and may outlive the prompt
-	go func() { answer <- readWord(s.input) }()
+	go func() { answer <- readWord(s.Stdin) }()
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -102,7 +102,7 @@ func (s *Session) Confirm(ctx context.Context, prompt string) error {
 }
 
 // CanAsk reports whether there is a terminal to ask on.
-func (s *Session) CanAsk() bool { return IsTerminal(s.input) && IsTerminal(s.Messages) }
+func (s *Session) CanAsk() bool { return IsTerminal(s.Stdin) && IsTerminal(s.Messages) }
 
 // readWord returns the first word of the next line, or "" at the end of the input.
 func readWord(r io.Reader) (word string) {

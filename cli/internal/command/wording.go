@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"grapevine/internal/feature/tail"
 )
 
 // ShortRev formats a revision without its epoch.
@@ -69,4 +71,26 @@ func When(holds bool, text string) string {
 		return text
 	}
 	return ""
+}
+
+// Restrictions returns what follows the role of a read-only edge, or "" for other nodes.
+func Restrictions(readOnly, allowAnnounce bool) string {
+	switch {
+	case allowAnnounce:
+		return ", read-only, may announce"
+	case readOnly:
+		return ", read-only"
+	}
+	return ""
+}
+
+// RecordProblem returns the code and the cause of a request's failure, or "".
+func RecordProblem(r *tail.Record) string {
+	switch {
+	case r.Cause != "":
+		return r.Code + ": " + r.Cause
+	case r.Code == "" && r.Status >= 500 && r.Destination != "":
+		return "the backend's response"
+	}
+	return r.Code
 }

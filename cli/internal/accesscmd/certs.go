@@ -1,0 +1,102 @@
+package accesscmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Certs(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "certs", Usage: "manage the certificates that the gateway presents to its clients",
+		Subcommands: []*urfave.Command{
+			command.WithNode(&urfave.Command{
+				Name: "list", Usage: "list the certificates, and on how many nodes they are served",
+				Description: "NODES is the number of live nodes that serve the certificate. Nodes can have different certificate files.\n" +
+					"\"agent tls\" shows the certificates that the nodes use to authenticate each other.",
+				Action: p.InSession(runCertsList),
+			}),
+			command.WithNode(certsSet(p)),
+			command.WithNode(certsDelete(p)),
+		},
+	}
+}
+
+// nodeCertificates is the list of certificates from one node.
+type nodeCertificates struct {
+	command.NodeAnswer
+	api.ClientCertificateList
+}
+
+// sharedCertificate is a certificate, and the nodes that serve it.
+type sharedCertificate struct {
+	api.ClientCertificate
+	Nodes []string `json:"nodes"`
+}
+
+func runCertsList(s *command.Session, c *urfave.Context) error {
+	answers, err := certificates(s, c)
+	if err != nil {
+		return err
+	}
+	shared := shareCertificates(answers)
+	name := func(cert sharedCertificate) string { return cert.Name }
+	t := command.Table{Head: []string{"NAME", "HOSTS", "ISSUER", "EXPIRES", "SOURCE", "NODES"}, Bad: []string{"expired *"}}
+	for _, cert := range shared {
+		t.Rows = append(t.Rows, []string{
+			cert.Name, strings.Join(cert.Hosts, ","), cert.Issuer, expiry(cert.NotAfter, time.Now()), cert.Source,
+			fmt.Sprintf("%d/%d", len(cert.Nodes), len(answers)),
+		})
+	}
+	err = command.PrintTable(s, shared, name, t, "no certificates: see agent certs set")
+	return errors.Join(err, command.Unanswered(s, answers))
+}
+
+// certificates gets the certificates of every live node, or of the one that --node names.
+func certificates(s *command.Session, c *urfave.Context) ([]nodeCertificates, error) {
+	ask := func(node string) (n nodeCertificates) {
+		n.NodeAnswer = s.AskNode(c.Context, node, endpoint.ListClientCertificates, &n.ClientCertificateList)
+		return n
+	}
+	if c.IsSet("node") {
+		return []nodeCertificates{ask(c.String("node"))}, nil
+	}
+	return command.AskEach(s, c, ask)
+}
+
+// shareCertificates merges the lists of all nodes, sorted by name.
+func shareCertificates(answers []nodeCertificates) (shared []sharedCertificate) {
+	type identity struct{ fingerprint, name, source string }
+	positions := map[identity]int{}
+	for _, n := range answers {
+		for _, cert := range n.Certificates {
+			id := identity{cert.Fingerprint, cert.Name, cert.Source}
+			at, known := positions[id]
+			if !known {
+				at, positions[id] = len(shared), len(shared)
+				shared = append(shared, sharedCertificate{ClientCertificate: cert})
+			}
+			if !slices.Contains(shared[at].Nodes, n.Node) {
+				shared[at].Nodes = append(shared[at].Nodes, n.Node)
+			}
+		}
+	}
+	slices.SortStableFunc(shared, func(a, b sharedCertificate) int { return cmp.Compare(a.Name, b.Name) })
+	return shared
+}
+
+func expiry(at, now time.Time) string {
+	if now.After(at) {
+		return "expired " + command.Age(at, now) + " ago"
+	}
+	return at.UTC().Format(time.DateOnly) + ", in " + command.FormatDuration(at.Sub(now))
+}

@@ -1,0 +1,122 @@
+package accesscmd
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/configcmd"
+	"grapevine/gateway/certs"
+	"grapevine/gateway/plan"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/operation/endpoint"
+)
+
+func certsSet(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "set", Usage: "store a certificate for all nodes", ArgsUsage: "NAME",
+		Description: "The private key is encrypted in the store, and can't be shown again. A certificate with the same name is replaced. Open\n" +
+			"connections continue. The files can be PEM, DER, PKCS#7 or PKCS#12, and one file can contain both the certificate and\n" +
+			"the key. --cert can also be a directory with the files of one certificate.",
+		Flags: append(command.WriteFlags(),
+			&urfave.StringSliceFlag{Name: "cert", Usage: "read the certificate, and the intermediate certificates, from `FILE` or a directory"},
+			&urfave.StringFlag{Name: "key", Usage: "read the private key from `FILE`; not needed if it is in the other file"},
+			&urfave.StringFlag{Name: "password-file", Usage: "read the password of an encrypted key or a PKCS#12 file from `FILE`"},
+			&urfave.BoolFlag{Name: "default", Usage: "use this certificate for clients that send no host name, or a name without a certificate"},
+		),
+		Action: p.InSession(runCertsSet),
+	}
+}
+
+func runCertsSet(s *command.Session, c *urfave.Context) error {
+	r, share, err := command.WriteTo(c, endpoint.PatchKey, plan.CertificatePrefix+c.Args().First())
+	if err != nil {
+		return err
+	}
+	certificate, notices, err := readCertificate(c)
+	for _, notice := range notices {
+		s.Say("notice: %s", notice)
+	}
+	if err != nil {
+		return err
+	}
+	chain, key, err := certificate.PEM()
+	if err != nil {
+		return err
+	}
+	value := map[string]any{"cert": string(chain), "key": string(key)}
+	if c.IsSet("default") { // otherwise a renewal keeps the setting
+		value["default"] = c.Bool("default")
+	}
+	if r.Body, err = json.Marshal(value); err != nil {
+		return err
+	}
+	r.Header.Set("Content-Type", "application/json")
+	var w api.Written
+	err = s.Agent.Fetch(c.Context, r, &w)
+	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound && c.String("cas") == "" { // the certificate does not exist yet
+		r.Endpoint = endpoint.PutKey.For(r.Key)
+		err = s.Agent.Fetch(c.Context, r, &w)
+	}
+	if err != nil {
+		return err
+	}
+	if err := command.PrintOne(s.Out, w, w.Key, func(io.Writer) error { return nil }); err != nil {
+		return err
+	}
+	if w.DryRun {
+		s.Say("this was a dry run: nothing was written")
+		return nil
+	}
+	s.Say("%s: certificate for %s, until %s", w.Key, strings.Join(certificate.Hosts(), ", "), certificate.TLS.Leaf.NotAfter.UTC().Format("2006-01-02"))
+	return s.Receipt(w.Rev, w.Applied, share)
+}
+
+// readCertificate reads the files that the flags name.
+func readCertificate(c *urfave.Context) (*certs.Certificate, []string, error) {
+	names := c.StringSlice("cert")
+	if len(names) == 0 {
+		return nil, nil, command.UsageError("certs set: --cert is missing")
+	}
+	if key := c.String("key"); key != "" {
+		names = append(names, key)
+	}
+	password := c.String("password-file")
+	for _, name := range append(slices.Clip(names), password) { // a wrong path is a mistake in the command
+		info, err := os.Stat(name)
+		switch {
+		case name == "":
+		case err != nil:
+			return nil, nil, command.UsageError("%v", err)
+		case info.Size() > bounded.Credential && !info.IsDir():
+			return nil, nil, command.UsageError("%s: %v", name, &bounded.TooLargeError{Limit: bounded.Credential})
+		}
+	}
+	certificate, notices, err := certs.ReadFiles(names, password)
+	if err != nil {
+		return nil, notices, &command.Failure{Code: command.ExitInvalid, Problem: err.Error()}
+	}
+	return certificate, notices, nil
+}
+
+func certsDelete(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "delete", Usage: "delete a certificate from all nodes", ArgsUsage: "NAME",
+		Description: "New connections receive another certificate for the host, or the default one.",
+		Flags:       command.WriteFlags(),
+		Action: p.InSession(func(s *command.Session, c *urfave.Context) error {
+			r, share, err := command.WriteTo(c, endpoint.DeleteKey, plan.CertificatePrefix+c.Args().First())
+			if err != nil {
+				return err
+			}
+			return configcmd.DeleteKey(c.Context, s, r, share)
+		}),
+	}
+}

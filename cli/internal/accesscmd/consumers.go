@@ -1,0 +1,168 @@
+package accesscmd
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/credentials"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Consumers(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "consumers", Usage: "manage the API keys and passwords that clients of routes use", Subcommands: []*urfave.Command{
+		command.WithNode(&urfave.Command{
+			Name: "key", Usage: "create an API key for a consumer, and print it", ArgsUsage: "NAME",
+			Description: "The cluster stores only the hash of the key, so it can't be shown again. The previous key stays valid until you create\n" +
+				"another one, so that clients can switch to the new key. Routes require keys if credentials.apiKey is set.\n" +
+				"--route replaces the routes of the consumer, also for its previous key and its password. A consumer of a configuration\n" +
+				"file is copied to the store first, and no longer read from the file.",
+			Flags: []urfave.Flag{
+				command.WaitFlag(),
+				&urfave.StringSliceFlag{Name: "route", Usage: "replace the consumer's routes with `ID`, which may end with *; may be repeated (default: the previous routes, or all for a new consumer)"},
+			},
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runConsumerKey),
+		}),
+		command.WithNode(&urfave.Command{
+			Name: "password", Usage: "set the password of a consumer", ArgsUsage: "NAME",
+			Description: "The password is read from the standard input, or from --password-file. Routes require it if credentials.basic is set.\n" +
+				"A consumer of a configuration file is copied to the store first, and no longer read from the file.",
+			Flags: []urfave.Flag{
+				command.WaitFlag(),
+				&urfave.StringFlag{Name: "password-file", Usage: "read the password from `FILE`"},
+			},
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runConsumerPassword),
+		}),
+	}}
+}
+
+func runConsumerKey(s *command.Session, c *urfave.Context) error {
+	key := rand.Text()
+	sum := sha256.Sum256([]byte(key))
+	var before, after string // the consumer's routes
+	w, err := changeConsumer(s, c, func(consumer *spec.Consumer) {
+		if len(consumer.Keys) > 0 || consumer.Password != "" {
+			before = routeNames(consumer.Routes)
+		}
+		if n := len(consumer.Keys); n > 1 {
+			consumer.Keys = consumer.Keys[n-1:]
+		}
+		consumer.Keys = append(consumer.Keys, spec.TokenHash(hex.EncodeToString(sum[:])))
+		if routes := c.StringSlice("route"); len(routes) > 0 {
+			consumer.Routes = nil
+			for _, route := range routes {
+				consumer.Routes = append(consumer.Routes, spec.RoutePattern(route))
+			}
+		}
+		after = routeNames(consumer.Routes)
+	})
+	if err != nil {
+		return err
+	}
+	s.SayFaults("notice", w.Notices)
+	s.Say("%s has a new key; the previous key, if any, stays valid", w.Key)
+	s.Say("it may use %s%s", after, command.When(before != "" && before != after, "; before, it could use "+before))
+	return command.PrintOne(s.Out, map[string]string{"key": key}, key, func(out io.Writer) error {
+		_, err := fmt.Fprintln(out, key)
+		return err
+	})
+}
+
+func runConsumerPassword(s *command.Session, c *urfave.Context) error {
+	password, err := readPassword(s, c.String("password-file"))
+	if err != nil {
+		return err
+	}
+	hash, err := credentials.HashPassword(password)
+	if err != nil {
+		return command.UsageError("consumers password: %v", err)
+	}
+	w, err := changeConsumer(s, c, func(consumer *spec.Consumer) { consumer.Password = spec.PasswordHash(hash) })
+	if err != nil {
+		return err
+	}
+	s.SayFaults("notice", w.Notices)
+	s.Say("%s has a new password", w.Key)
+	return command.PrintOne(s.Out, w, w.Key, command.PrintNothing)
+}
+
+// readPassword reads a password from a file, or from the standard input if name is empty. A line break at the end is
+// not part of the password.
+func readPassword(s *command.Session, name string) (password []byte, err error) {
+	if name != "" {
+		password, err = bounded.ReadFile(name, bounded.Credential)
+	} else {
+		password, err = bounded.ReadAll(s.Stdin, bounded.Credential)
+	}
+	if err != nil {
+		return nil, command.UsageError("consumers password: %v", err)
+	}
+	if password = bytes.TrimRight(bytes.TrimPrefix(password, []byte("\ufeff")), "\r\n"); len(password) == 0 { // blanks may be meant
+		return nil, command.UsageError("consumers password: the password is empty")
+	}
+	return password, nil
+}
+
+// routeNames describes the routes that a consumer may use.
+func routeNames(routes []spec.RoutePattern) string {
+	if len(routes) == 0 {
+		return "all routes"
+	}
+	names := make([]string, len(routes))
+	for i, route := range routes {
+		names[i] = string(route)
+	}
+	return "the routes " + strings.Join(names, ", ")
+}
+
+// changeConsumer changes or creates a consumer. A consumer from a configuration file is copied first, because the key
+// in the store replaces the one in the file. changeConsumer fails if someone else changes the consumer in the meantime.
+func changeConsumer(s *command.Session, c *urfave.Context, change func(*spec.Consumer)) (w api.Written, err error) {
+	r, _, err := command.WriteTo(c, endpoint.PutKey, "gateway/consumers/"+c.Args().First())
+	if err != nil {
+		return w, err
+	}
+	var consumer spec.Consumer
+	inFile := false // rather than in the store
+	var now api.Envelope
+	err = s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: map[string][]string{"detail": {"1"}, "file": {"1"}}, Key: r.Key}, &now)
+	f, failed := errors.AsType[*command.Failure](err)
+	switch {
+	case failed && f.Code == command.ExitNotFound:
+		r.Header.Set("If-None-Match", "*")
+	case err != nil:
+		return w, err
+	default:
+		decoded, err := spec.DecodeStored(r.Key, now.Value)
+		if err != nil {
+			return w, command.Faulty(r.Key, err)
+		}
+		consumer = *decoded.Value.(*spec.Consumer)
+		if inFile = now.Version == 0; inFile {
+			r.Header.Set("If-None-Match", "*")
+		} else {
+			r.Header.Set("If-Match", `"`+now.ModRev+`"`)
+		}
+	}
+	change(&consumer)
+	r.Body = json.RawMessage(spec.Encode(&consumer))
+	r.Header.Set("Content-Type", "application/json")
+	if err = s.Agent.Fetch(c.Context, r, &w); err == nil && inFile {
+		s.Say("notice: %s now replaces the consumer of the configuration file: its keys, password and routes were copied, and changes in the file no longer have an effect", w.Key)
+	}
+	return w, err
+}

@@ -1,0 +1,91 @@
+package accesscmd
+
+import (
+	"cmp"
+	"net/url"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/feature/revocation/revocationservice"
+)
+
+func Sessions(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "sessions", Usage: "end the sessions and bearer tokens of the users of routes", Subcommands: []*urfave.Command{
+		command.WithNode(&urfave.Command{
+			Name: "revoke", Usage: "end sessions and tokens on all nodes",
+			Description: "Give one of --subject, --session-id and --token-id. Later logins and tokens are not affected, so lock the user at the\n" +
+				"provider first. Open WebSockets and streams continue. A revocation can't be undone.",
+			Flags: []urfave.Flag{
+				&urfave.StringFlag{Name: "subject", Usage: "end all sessions and tokens of the user with the claim sub `SUBJECT`"},
+				&urfave.StringFlag{Name: "session-id", Usage: "end the sessions and tokens with the claim sid `ID`"},
+				&urfave.StringFlag{Name: "token-id", Usage: "end the token with the claim jti `ID`"},
+				&urfave.StringFlag{Name: "provider", Usage: "only those of the provider `NAME` (default: all providers)"},
+				&urfave.StringFlag{Name: "ttl", Usage: "keep the revocation for `DURATION`, which must be as long as the sessions and tokens are valid (default 720h)"},
+				command.WaitFlag(),
+			},
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runSessionsRevoke),
+		}),
+		command.WithNode(&urfave.Command{
+			Name: "revoked", Usage: "list the revocations that have not expired",
+			Action: p.InSession(runSessionsRevoked),
+		}),
+	}}
+}
+
+func runSessionsRevoke(s *command.Session, c *urfave.Context) error {
+	wanted := api.RevocationRequest{
+		Subject: c.String("subject"), SessionID: c.String("session-id"), TokenID: c.String("token-id"), Provider: c.String("provider"), TTL: c.String("ttl"),
+	}
+	if name := cmp.Or(wanted.Subject, wanted.SessionID, wanted.TokenID); name == "" || name != wanted.Subject+wanted.SessionID+wanted.TokenID {
+		return command.UsageError("sessions revoke: needs exactly one of --subject, --session-id and --token-id")
+	}
+	share, err := api.ParseShare(c.String("wait"))
+	if err != nil {
+		return command.UsageError("--wait %v", err)
+	}
+	var made api.NewRevocation
+	r := command.Request{
+		Endpoint: revocationservice.RevokeSessions, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
+		Check: "agent sessions revoked", Next: "agent sessions revoke --help",
+	}
+	if err := s.Change(c.Context, r, wanted, &made); err != nil {
+		return err
+	}
+	for _, notice := range made.Notices {
+		s.Say("notice: %s", notice.Problem)
+	}
+	s.Say("revoked %s until %s", revokedName(made.Revocation), made.Expires.Format(time.RFC3339))
+	if err := command.PrintOne(s.Out, made, made.Rev, command.PrintNothing); err != nil {
+		return err
+	}
+	return s.Receipt(made.Rev, made.Applied, share)
+}
+
+func revokedName(r api.Revocation) string {
+	switch {
+	case r.TokenID != "":
+		return "the token " + r.TokenID
+	case r.SessionID != "":
+		return "the session " + r.SessionID
+	}
+	return "the present sessions and tokens of " + r.Subject
+}
+
+func runSessionsRevoked(s *command.Session, c *urfave.Context) error {
+	var list api.RevocationList
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: revocationservice.ListRevocations}, &list); err != nil {
+		return err
+	}
+	t, now := command.Table{Head: []string{"SUBJECT", "SESSION", "TOKEN", "PROVIDER", "AGE", "EXPIRES", "BY"}}, time.Now()
+	for _, r := range list.Revocations {
+		t.Rows = append(t.Rows, []string{
+			cmp.Or(r.Subject, "-"), cmp.Or(r.SessionID, "-"), cmp.Or(r.TokenID, "-"), cmp.Or(r.Provider, "all"), command.Age(r.At, now), r.Expires.Format(time.RFC3339), r.By,
+		})
+	}
+	name := func(r api.Revocation) string { return cmp.Or(r.TokenID, r.SessionID, r.Subject) }
+	return command.PrintTable(s, list.Revocations, name, t, "no revocations")
+}

@@ -1,0 +1,135 @@
+// Package accesscmd has the commands that control access: certs, consumers, sessions and token.
+package accesscmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Token(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "token", Usage: "manage tokens for clients of the API, and for nodes that join the cluster", Subcommands: []*urfave.Command{
+		tokenCreate(p),
+		{
+			Name: "join", Usage: "create a token for agent run --join on a new node",
+			Description: "Anyone who has the token can add a node to the cluster, so treat it like a password. The standard output contains\n" +
+				"only the token.",
+			Flags: []urfave.Flag{
+				&urfave.StringFlag{Name: "role", Value: "voter", Usage: "`ROLE` of the new nodes: voter (the cluster decides whether they vote) or edge (never votes)"},
+				&urfave.BoolFlag{Name: "read-only", Usage: "with --role edge: other nodes let the new nodes change nothing"},
+				&urfave.BoolFlag{Name: "allow-announce", Usage: "with --read-only: the new nodes may announce instances, also with tunnels"},
+				&urfave.StringFlag{Name: "ttl", Usage: "valid for `DURATION` (default 24h)"},
+				&urfave.StringFlag{Name: "uses", Usage: "valid for `NUMBER` nodes (default: any number)"},
+			},
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runTokenJoin),
+		},
+		{
+			Name: "list", Usage: "list the tokens without their secrets",
+			Action: p.InSession(runTokenList),
+		},
+		{
+			Name: "revoke", Usage: "revoke a token; nodes that have joined with it stay", ArgsUsage: "ID",
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runTokenRevoke),
+		},
+	}}
+}
+
+const tokensCheck = "agent token list"
+
+func runTokenJoin(s *command.Session, c *urfave.Context) error {
+	wish := api.TokenRequest{Role: c.String("role"), TTL: c.String("ttl"), ReadOnly: c.Bool("read-only"), AllowAnnounce: c.Bool("allow-announce")}
+	if wish.ReadOnly && wish.Role != "edge" {
+		return command.UsageError("--read-only: only an edge can be read-only; use --role edge")
+	}
+	if wish.AllowAnnounce && !wish.ReadOnly {
+		return command.UsageError("--allow-announce: only with --read-only, because other nodes may always announce")
+	}
+	if text := c.String("uses"); text != "" {
+		uses, err := strconv.ParseUint(text, 10, 16)
+		if err != nil || uses == 0 {
+			return command.UsageError("--uses %q: not a number of nodes", text)
+		}
+		wish.Uses = int(uses)
+	}
+	var made api.NewToken
+	r := command.Request{Endpoint: endpoint.CreateToken, Check: tokensCheck, Next: "agent token join --help"}
+	if err := s.Change(c.Context, r, wish, &made); err != nil {
+		return err
+	}
+	s.Say("token %s admits %s, each as %s, until %s", made.ID, admits(made.Uses), made.Role+command.Restrictions(made.ReadOnly, made.AllowAnnounce), made.Expires.Format(time.RFC3339))
+	s.Say("on a new node: agent run --join TOKEN")
+	return command.PrintOne(s.Out, made, made.Secret, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, made.Secret)
+		return err
+	})
+}
+
+func admits(uses int) string {
+	if uses == 0 {
+		return "any number of nodes"
+	}
+	return command.Plural(uses, "node")
+}
+
+func runTokenList(s *command.Session, c *urfave.Context) error {
+	var list api.TokenList
+	r := command.Request{Endpoint: endpoint.ListTokens, Bounded: true}
+	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
+		return err
+	}
+	now := time.Now()
+	rows, err := accessTokens(s, c, now)
+	if err != nil {
+		return err
+	}
+	for _, token := range list.Tokens {
+		rows = append(rows, ListedToken{Kind: "join", Token: token, Expires: token.Expires})
+	}
+	id := func(t ListedToken) string { return t.ID }
+	return command.PrintTable(s, rows, id, TokenTable(rows, now), "no tokens")
+}
+
+func TokenTable(tokens []ListedToken, now time.Time) command.Table {
+	t := command.Table{Head: []string{"ID", "ROLE", "STATE", "USED", "AGE", "EXPIRES", "KIND", "PREFIXES"}, Faint: []string{"expired", "used-up"}}
+	for _, token := range tokens {
+		used, expires, prefixes := "-", "never", "-" // "-": not counted, or not for keys
+		if token.Kind == "api" && token.Role != "announce" {
+			prefixes = cmp.Or(strings.Join(token.Prefixes, ", "), "all keys")
+		}
+		if !token.Expires.IsZero() {
+			expires = token.Expires.Format(time.RFC3339)
+		}
+		if token.Uses > 0 {
+			used = fmt.Sprintf("%d/%d", token.Used, token.Uses)
+		}
+		t.Rows = append(t.Rows, []string{
+			token.ID, token.Role + command.Restrictions(token.ReadOnly, token.AllowAnnounce), token.State, used, command.Age(token.Created, now), expires, token.Kind, prefixes,
+		})
+	}
+	return t
+}
+
+func runTokenRevoke(s *command.Session, c *urfave.Context) error {
+	id := c.Args().First()
+	done, err := revokeAccess(s, c, id)
+	if err == nil && !done { // then it admits nodes
+		r := command.Request{Endpoint: endpoint.RevokeToken.For(id), Check: tokensCheck, Next: tokensCheck}
+		err = s.Change(c.Context, r, nil, &api.Revoked{})
+	}
+	if err != nil {
+		return err
+	}
+	s.Say("token %s was revoked", id)
+	return command.PrintOne(s.Out, api.Revoked{ID: id}, id, command.PrintNothing)
+}

@@ -1,0 +1,95 @@
+package accesscmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func tokenCreate(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "create", Usage: "create a token for clients of the API", ArgsUsage: "NAME",
+		Description: "The standard output contains only the token. The cluster stores its hash, so it can't be shown again. Clients send it as\n" +
+			"Authorization: Bearer TOKEN, and agent commands read it from --api-token-file. NAME is recorded as the author of changes.",
+		Flags: []urfave.Flag{
+			&urfave.StringFlag{Name: "role", Value: "read", Usage: "`ROLE`: read, write (includes read), announce, or admin (includes all)"},
+			&urfave.StringSliceFlag{Name: "prefix", Usage: "only for keys under `PREFIX`, such as gateway/routes/; may be repeated"},
+			&urfave.StringFlag{Name: "ttl", Usage: "valid for `DURATION` (default: until it is revoked)"},
+		},
+		Category: command.ChangeCategory,
+		Action:   p.InSession(runTokenCreate),
+	}
+}
+
+func runTokenCreate(s *command.Session, c *urfave.Context) error {
+	wanted := api.AccessRequest{Name: c.Args().First(), Role: c.String("role"), Prefixes: c.StringSlice("prefix"), TTL: c.String("ttl")}
+	var made api.NewAccess
+	r := command.Request{Endpoint: endpoint.CreateAccess, Check: tokensCheck, Next: "agent token create --help"}
+	if err := s.Change(c.Context, r, wanted, &made); err != nil {
+		return err
+	}
+	s.SayFaults("notice", made.Notices)
+	s.Say("token %s has the role %s for %s, %s", made.Name, made.Role, cmp.Or(strings.Join(made.Prefixes, ", "), "all keys"), validUntil(made.Expires))
+	return command.PrintOne(s.Out, made, made.Secret, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, made.Secret)
+		return err
+	})
+}
+
+func validUntil(expires time.Time) string {
+	if expires.IsZero() {
+		return "until it is revoked"
+	}
+	return "until " + expires.Format(time.RFC3339)
+}
+
+// ListedToken is a row of the list of tokens. Kind is join or api.
+type ListedToken struct {
+	Kind string `json:"kind"`
+	api.Token
+	// Expires replaces the field of Token, which is never absent.
+	Expires  time.Time `json:"expires,omitzero"`
+	Prefixes []string  `json:"prefixes,omitempty"`
+	By       string    `json:"by,omitempty"`
+}
+
+// accessTokens returns the tokens for the API as rows of the list of tokens.
+func accessTokens(s *command.Session, c *urfave.Context, now time.Time) (rows []ListedToken, err error) {
+	var list api.AccessList
+	err = s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListAccess}, &list)
+	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound { // agents of d12cb4c have no such tokens
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range list.Tokens {
+		state := "valid"
+		if !t.Expires.IsZero() && !now.Before(t.Expires) {
+			state = "expired"
+		}
+		rows = append(rows, ListedToken{
+			Kind: "api", Token: api.Token{ID: t.Name, Role: t.Role, Created: t.Created, State: state}, Expires: t.Expires, Prefixes: t.Prefixes, By: t.By,
+		})
+	}
+	return rows, nil
+}
+
+// revokeAccess revokes the token for the API with a name. revoked is false if there is none.
+func revokeAccess(s *command.Session, c *urfave.Context, name string) (revoked bool, err error) {
+	r := command.Request{Endpoint: endpoint.RevokeAccess.For(name), Check: tokensCheck, Next: tokensCheck}
+	err = s.Change(c.Context, r, nil, &api.Revoked{})
+	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound {
+		return false, nil
+	}
+	return err == nil, err
+}

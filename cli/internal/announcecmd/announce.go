@@ -1,0 +1,334 @@
+// Package announcecmd has the commands that announce a service, a wrapped program or containers.
+package announcecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/announce"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/secrettext"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Announce(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "announce", Usage: "announce a service while its command runs", ArgsUsage: "[COMMAND...]",
+		Description: "Runs COMMAND, announces it to the gateways of the cluster when it is ready, and withdraws it when it ends. On\n" +
+			"SIGTERM and SIGINT, it waits until no gateway uses the service, and then forwards the signal, so that no request\n" +
+			"fails; a second signal is forwarded immediately. HUP, USR1 and USR2 are forwarded. COMMAND is stopped when agent announce\n" +
+			"ends. Without COMMAND, the service is announced until you interrupt the command.\n" +
+			"If the agent can't be reached, the announcement is repeated until it can; the instance keeps its id.\n" +
+			"The exit code is that of COMMAND, or 128+n after signal n. 125: agent announce failed, for example because the\n" +
+			"announcement was rejected; 126: COMMAND can't be run; 127: COMMAND was not found.\n" +
+			"With --tunnel, the gateways don't connect to the service. Their requests come through connections to the agent, and are\n" +
+			"passed to --address, or to --port on 127.0.0.1 or ::1. Without these flags, COMMAND must listen on the port in $PORT.\n" +
+			"With --docker, it announces the containers on this host that have the label grapevine.path or grapevine.host, while\n" +
+			"they run and are healthy. DOCKER_HOST is the Docker Engine's address (default: unix:///var/run/docker.sock).",
+		Flags: []urfave.Flag{
+			&urfave.StringFlag{Name: "route", Usage: "`ID` of the route, which all instances of the service share"},
+			&urfave.StringSliceFlag{Name: "host", Usage: "host `NAME` of the route, for example shop.example.com; may be repeated (default: any host)"},
+			&urfave.StringFlag{Name: "path", Usage: "path `TEMPLATE` of the route, for example /warehouse/{**rest} (default with --host: all paths)"},
+			&urfave.StringFlag{Name: "path-remove-prefix", Usage: "remove `PREFIX` from the path before it is forwarded"},
+			&urfave.StringFlag{Name: "address", Usage: "`URL` of the service, for example http://10.0.0.5:8080, or unix:///run/app.sock on the agent's host"},
+			&urfave.StringFlag{Name: "port", Usage: "`PORT` of the service, on the address that the agent advertises"},
+			&urfave.StringFlag{Name: "address-template", Usage: "`URL` of the service with environment variables, for example 'http://${POD_IP}:8080'"},
+			&urfave.BoolFlag{Name: "tunnel", Usage: "receive requests through connections to the agent, for a service behind NAT or a firewall"},
+			&urfave.StringFlag{Name: "fallback-addr", Usage: "with --tunnel, `URLS` of other agents, separated by commas, to use if an agent stops"},
+			&urfave.StringFlag{Name: "wait-http", Usage: "announce the service when GET `PATH` returns a 2xx status"},
+			&urfave.StringFlag{Name: "wait-host", Usage: "send `HOST` in the Host header with --wait-http (default: the host of the service's address)"},
+			&urfave.StringFlag{Name: "wait-timeout", Value: "60s", Usage: "stop COMMAND if --wait-http does not succeed within `DURATION`"},
+			&urfave.StringFlag{Name: "drain", Value: "5s", Usage: "wait up to `DURATION` for the gateways before COMMAND receives the signal to stop"},
+			&urfave.BoolFlag{Name: "require-auth", Usage: "reject requests without a valid token of a provider in gateway/config/auth"},
+			&urfave.BoolFlag{Name: "allow-anonymous", Usage: "require no token, unless an operator does"},
+			&urfave.StringSliceFlag{Name: "endpoint", Usage: "an `ENDPOINT` of the service, like 'POST /orders/{id} timeout=5s claim.scope=orders:write'; may be repeated (default: the service receives all requests)"},
+			&urfave.StringFlag{Name: "openapi", Usage: "`PATH` at which the service has its OpenAPI document, for the gateway's /openapi.json"},
+			&urfave.StringFlag{Name: "weight", Usage: "share of the requests, as a `NUMBER` relative to the other instances"},
+			&urfave.StringFlag{Name: "version", Usage: "`VERSION` of the service"},
+			&urfave.StringFlag{Name: "region", Usage: "`NAME` of the service's region (default: the agent's region)"},
+			&urfave.StringFlag{Name: "instance", Usage: "`ID` of the instance (default: chosen by the agent)"},
+			&urfave.StringFlag{Name: "heartbeat", Usage: "send a health report every `DURATION` (default: none)"},
+			&urfave.StringFlag{Name: "token-file", Usage: "read the token from `FILE`, if gateway/config/announce requires one (default: that of --api-token-file)"},
+			&urfave.BoolFlag{Name: "docker", Usage: "announce labelled containers instead of a command"},
+			&urfave.StringFlag{Name: "docker-network", Usage: "with --docker, gateways reach containers in the network `NAME` (default: by published ports)"},
+			&urfave.StringFlag{Name: "config", Usage: "read settings without a flag from the section announce of `FILE`, YAML or JSON"},
+		},
+		Action: func(c *urfave.Context) error { return runAnnounce(p, c) },
+	}
+}
+
+type Wrapping struct {
+	Config announce.Config
+	port   int    // if not 0, the address is this port on the agent's host
+	probe  string // URL that must return a 2xx status before the service is announced; empty: none
+	// probeHost is the Host header of the probe. Empty: the host of the URL.
+	probeHost   string
+	waitTimeout time.Duration
+	drain       time.Duration
+	timeout     time.Duration // of a request to the agent
+	command     []string
+	env         []string // additional environment variables of the command
+	tunnel      bool
+	local       spec.Address // where the requests from the tunnel go
+}
+
+func runAnnounce(p *command.Program, c *urfave.Context) error {
+	if c.IsSet("output") {
+		return command.NoOutput(c)
+	}
+	level := slog.LevelInfo
+	if c.Bool("quiet") {
+		level = slog.LevelError
+	}
+	logger := slog.New(slog.NewTextHandler(p.Stderr, &slog.HandlerOptions{Level: level}))
+	if c.Bool("docker") {
+		return announceContainers(p, c, logger)
+	}
+	w, err := ReadWrapping(c)
+	if err != nil {
+		return err
+	}
+	w.Config.Logger = logger
+	if w.tunnel {
+		if err := w.useTunnel(); err != nil {
+			return err
+		}
+	}
+	return wrap(p, w)
+}
+
+// ReadWrapping reads the configuration from the flags and the file. Flags take precedence.
+func ReadWrapping(c *urfave.Context) (w Wrapping, err error) {
+	f := announceFlags{Context: c}
+	w.command = c.Args().Slice()
+	if name := c.String("config"); name != "" {
+		w.Config, w.tunnel, err = announceFile(name)
+		if err != nil {
+			return w, err
+		}
+	}
+	f.over(&w.Config.Route, "route")
+	if c.IsSet("host") {
+		w.Config.Hosts = strings.Split(strings.Join(c.StringSlice("host"), ","), ",")
+	}
+	f.over(&w.Config.Path, "path")
+	f.over(&w.Config.PathRemovePrefix, "path-remove-prefix")
+	f.over(&w.Config.Version, "version")
+	f.over(&w.Config.Region, "region")
+	f.over(&w.Config.OpenAPI, "openapi")
+	f.endpoints(&w.Config)
+	f.over(&w.Config.Instance, "instance")
+	w.Config.Agent = c.String("addr")
+	w.Config.RequireAuth = w.Config.RequireAuth || c.Bool("require-auth")
+	if w.Config.TLS, err = command.TLSSetting(c); err != nil {
+		return w, err
+	}
+	w.Config.AllowAnonymous = w.Config.AllowAnonymous || c.Bool("allow-anonymous")
+	w.Config.Drain = -1 // the wrapper drains itself, before the signal
+	if f.given("weight") {
+		weight := f.number("weight", 0, 1_000_000)
+		w.Config.Weight = &weight
+	}
+	if f.given("heartbeat") {
+		w.Config.Heartbeat = f.duration("heartbeat")
+	}
+	w.drain, w.waitTimeout, w.timeout = f.duration("drain"), f.duration("wait-timeout"), f.duration("timeout")
+	w.Config.Token = f.token()
+	if f.given("docker-network") {
+		f.problem("--docker-network: needs --docker")
+	}
+	f.tunnel(&w)
+	f.address(&w)
+	if w.Config.Route == "" {
+		f.problem("--route is missing")
+	}
+	if w.Config.Path == "" && len(w.Config.Hosts) == 0 {
+		f.problem("--path is missing")
+	}
+	return w, f.err()
+}
+
+func announceFile(name string) (config announce.Config, tunnel bool, err error) {
+	data, err := bounded.ReadFile(name, bounded.ConfigFile)
+	if err != nil {
+		return config, false, command.UsageError("--config %q: %v", name, command.RootCause(err))
+	}
+	file, err := spec.ParseFiles(spec.Input{Name: name, Data: data})
+	if err != nil {
+		return config, false, command.Faulty(name, err)
+	}
+	i := file.Announce
+	if i == nil {
+		return config, false, command.Invalid("--config %q: the file has no section announce", name)
+	}
+	if faults := file.Unwritable("announce"); len(faults) > 0 { // the agent would not see that a claim's value is empty
+		return config, false, command.Faulty(name, faults)
+	}
+	var hosts []string
+	for _, host := range i.Hosts {
+		hosts = append(hosts, string(host))
+	}
+	return announce.Config{
+		Route: string(i.RouteID), Instance: i.InstanceID, Path: string(i.Path), PathRemovePrefix: string(i.PathRemovePrefix),
+		Address: string(i.Address), Version: i.Version, Region: i.Region, Weight: i.Weight, RequireAuth: i.RequireAuth,
+		AllowAnonymous: i.AllowAnonymous, Claims: announcedClaims(i.Claims), Heartbeat: time.Duration(i.Heartbeat), Labels: i.Labels,
+		Endpoints: announcedEndpoints(i.Endpoints), OpenAPI: i.OpenAPI, Hosts: hosts, Description: i.Description,
+	}, i.Tunnel, nil
+}
+
+// announceFlags parses flags and collects all errors.
+type announceFlags struct {
+	*urfave.Context
+	problems []string
+}
+
+func (f *announceFlags) problem(format string, values ...any) {
+	f.problems = append(f.problems, fmt.Sprintf(format, values...))
+}
+
+func (f *announceFlags) err() error {
+	if f.problems == nil {
+		return nil
+	}
+	return command.UsageError("announce: %s", strings.Join(f.problems, "; "))
+}
+
+func (f *announceFlags) given(flag string) bool { return f.String(flag) != "" }
+
+func (f *announceFlags) over(field *string, flag string) {
+	if f.given(flag) {
+		*field = f.String(flag)
+	}
+}
+
+// duration returns 0 if the flag is not set.
+func (f *announceFlags) duration(flag string) time.Duration {
+	if !f.given(flag) {
+		return 0
+	}
+	d, err := time.ParseDuration(f.String(flag))
+	if err != nil || d <= 0 {
+		f.problem("--%s %q: not a duration above zero, like 5s", flag, f.String(flag))
+	}
+	return d
+}
+
+func (f *announceFlags) number(flag string, least, most int) int {
+	n, err := strconv.Atoi(f.String(flag))
+	if err != nil || n < least || n > most {
+		f.problem("--%s %q: not a number from %d to %d", flag, f.String(flag), least, most)
+	}
+	return n
+}
+
+// file returns the content of a file, without leading and trailing space.
+func (f *announceFlags) file(flag string) string {
+	if !f.given(flag) {
+		return ""
+	}
+	data, err := bounded.ReadFile(f.String(flag), bounded.Credential)
+	if err != nil {
+		f.problem("--%s %q: %v", flag, f.String(flag), command.RootCause(err))
+	}
+	return secrettext.Of(data)
+}
+
+func (f *announceFlags) token() string { return cmp.Or(f.file("token-file"), f.file("api-token-file")) }
+
+// address sets the address of the service from the flag that contains it, or else from the file.
+func (f *announceFlags) address(w *Wrapping) {
+	ways := slices.DeleteFunc([]string{"address", "port", "address-template"}, func(flag string) bool { return !f.given(flag) })
+	switch {
+	case len(ways) > 1:
+		f.problem("--%s and --%s: both set the address of the service; use one of them", ways[0], ways[1])
+	case len(ways) == 0 && w.Config.Address == "" && w.tunnel:
+		f.choosePort(w)
+	case len(ways) == 0 && w.Config.Address == "":
+		f.problem("--address, --port or --address-template is missing: the gateways need the address of the service")
+	case len(ways) == 0:
+	case ways[0] == "port":
+		w.port = f.number("port", 1, 65535)
+		w.Config.Address = ""
+	case ways[0] == "address":
+		w.Config.Address = f.String("address")
+	default:
+		w.Config.Address = f.expand("address-template")
+	}
+	if path := f.String("wait-http"); path != "" {
+		if !strings.HasPrefix(path, "/") {
+			f.problem("--wait-http %q: not a path, like /ready", path)
+		}
+		origin, _ := command.DialerOf(spec.Address(w.Config.Address), new(net.Dialer))
+		w.probe = origin + path
+		if w.port > 0 {
+			w.probe = fmt.Sprintf("http://127.0.0.1:%d%s", w.port, path)
+		}
+		w.probeHost = f.String("wait-host")
+		if _, err := routing.Hostname([]byte(w.probeHost), nil); err != nil {
+			f.problem("--wait-host: %v", err)
+		}
+	} else if f.given("wait-host") {
+		f.problem("--wait-host: needs --wait-http")
+	}
+}
+
+// expand replaces $NAME and ${NAME} with environment variables.
+func (f *announceFlags) expand(flag string) string {
+	return os.Expand(f.String(flag), func(name string) string {
+		value, set := os.LookupEnv(name)
+		if !set || value == "" {
+			f.problem("--%s %q: %s is not set in the environment", flag, f.String(flag), name)
+		}
+		return value
+	})
+}
+
+// addressOfPort returns the URL of the port on the host that the agent advertises.
+func (w *Wrapping) addressOfPort(ctx context.Context) (string, error) {
+	host, err := w.hostOfAgent(ctx)
+	if err != nil {
+		return "", err
+	}
+	return "http://" + net.JoinHostPort(host, strconv.Itoa(w.port)), nil
+}
+
+func (w *Wrapping) hostOfAgent(ctx context.Context) (string, error) {
+	place, err := command.Locate(w.Config.Agent)
+	if err != nil {
+		return "", err
+	}
+	var list api.MemberList
+	client := command.NewClient(place, w.timeout)
+	defer client.HTTP.CloseIdleConnections()
+	client.Token, client.HTTP.Transport.(*http.Transport).TLSClientConfig = w.Config.Token, w.Config.TLS
+	if err := client.Fetch(ctx, command.Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
+		return "", err
+	}
+	for _, m := range list.Members {
+		if !m.Self {
+			continue
+		}
+		if m.Address == "" {
+			return "127.0.0.1", nil // it has no cluster
+		}
+		host, _, err := net.SplitHostPort(m.Address)
+		return host, err
+	}
+	return "", errors.New("the agent has no address at which other nodes reach it")
+}

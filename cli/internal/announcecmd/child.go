@@ -1,0 +1,62 @@
+package announcecmd
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os/exec"
+	"runtime"
+	"syscall"
+
+	"grapevine/cli/internal/command"
+)
+
+type child struct {
+	command *exec.Cmd
+	exited  chan error // receives one value when the process has ended, normally a silentExit
+}
+
+// startChild starts a command, with env added to its environment. Its errors have the exit codes of env(1).
+func startChild(p *command.Program, words, env []string) (*child, error) {
+	c := &child{command: exec.Command(words[0], words[1:]...), exited: make(chan error, 1)}
+	c.command.Stdin, c.command.Stdout, c.command.Stderr = p.Stdin, p.Stdout, p.Stderr
+	c.command.Env = append(c.command.Environ(), env...)
+	c.command.SysProcAttr = childAttributes(command.IsTerminal(p.Stdin))
+	started := make(chan error)
+	go c.run(started)
+	err := <-started
+	if err == nil {
+		return c, nil
+	}
+	f := &command.Failure{Code: exitNotRun, Problem: fmt.Sprintf("%q can't be run: %v", words[0], command.RootCause(err)), Cause: err}
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		f.Code = exitNoFile
+	}
+	return nil, f
+}
+
+// run starts the command and waits for it. It locks the thread, because the kernel kills the command when the
+// thread that started it ends.
+func (c *child) run(started chan<- error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := c.command.Start(); err != nil {
+		started <- err
+		return
+	}
+	started <- nil
+	err := c.command.Wait()
+	if c.command.ProcessState == nil {
+		c.exited <- err
+		return
+	}
+	status, ok := c.command.ProcessState.Sys().(syscall.WaitStatus)
+	if ok && status.Signaled() {
+		c.exited <- command.SilentExit(command.ExitSignal + int(status.Signal()))
+		return
+	}
+	c.exited <- command.SilentExit(c.command.ProcessState.ExitCode())
+}
+
+// signal sends a signal, unless the command has ended.
+func (c *child) signal(s syscall.Signal) { _ = c.command.Process.Signal(s) }

@@ -1,0 +1,118 @@
+package clustercmd
+
+import (
+	"fmt"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Alarms(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "alarms", Usage: "show and resolve conflicts between the histories of nodes", Subcommands: []*urfave.Command{
+		command.WithNode(&urfave.Command{
+			Name: "list", Usage: "list the nodes whose history conflicts with that of this node",
+			Description: "Alarms that stop writes are marked: the cluster accepts no writes until they are resolved.",
+			Action:      p.InSession(runAlarmsList),
+		}),
+		command.WithNode(&urfave.Command{
+			Name: "show", Usage: "show how the data of another node differs, and how to resolve it", ArgsUsage: "NODE",
+			Action: p.InSession(runAlarmsShow),
+		}),
+		{
+			Name: "settle", Usage: "resolve a conflict: the node receives the data of the cluster", ArgsUsage: "NODE",
+			Description: "With --keep cluster, NODE discards its data, which is kept beside its store as lkg-EPOCH-REV.snap, and receives the\n" +
+				"cluster's. With --keep node, the keys that differ are first written to the cluster with NODE's values, as one new\n" +
+				"revision; NODE must be a voter or learner. A node that takes part in raft stops. Start its agent again, and it receives\n" +
+				"the cluster's data.",
+			Flags: []urfave.Flag{
+				&urfave.StringFlag{Name: "keep", Usage: "which data to keep, `CONTENT`: cluster or node"},
+				command.YesFlag(),
+			},
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runAlarmsSettle),
+		},
+	}}
+}
+
+const alarmsCheck = "agent alarms list"
+
+func runAlarmsList(s *command.Session, c *urfave.Context) error {
+	var list api.AlarmList
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListAlarms}, &list); err != nil {
+		return err
+	}
+	name := func(a api.Alarm) string { return a.Node }
+	return command.PrintTable(s, list.Alarms, name, alarmTable(list.Alarms), "no alarms")
+}
+
+const stopsMark = "<- stops writes"
+
+func alarmTable(alarms []api.Alarm) command.Table {
+	t := command.Table{Head: []string{"NODE", "ROLE", "ALARM", "THEIRS", "OURS", "TIMES", "SINCE"}, Bad: []string{stopsMark}}
+	for _, a := range alarms {
+		row := []string{a.Node, a.Role, a.Kind, a.Theirs + " " + a.TheirHash, a.Ours + " " + a.OurHash, fmt.Sprint(a.Count), a.First.Format(time.RFC3339)}
+		if a.StopsWrites {
+			row = append(row, stopsMark)
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+func runAlarmsShow(s *command.Session, c *urfave.Context) error {
+	var d api.Difference
+	r := command.Request{Endpoint: endpoint.ShowAlarm.For(c.Args().First()), Bounded: true, Next: alarmsCheck}
+	if err := s.Agent.Fetch(c.Context, r, &d); err != nil {
+		return err
+	}
+	s.Say("%s is at revision %s, and the node that answered is at %s; differences: %s", d.Node, d.Theirs, d.Ours, command.Plural(len(d.Keys), "key"))
+	if len(d.Keys) == 0 && d.Ours == d.Theirs {
+		return command.PrintList(s.Out, d.Keys, nil, command.PrintNothing)
+	}
+	s.Say("agent alarms settle %s --keep cluster: %s gets the cluster's data, and keeps a copy of its own beside its store", d.Node, d.Node)
+	if d.Voter {
+		s.Say("agent alarms settle %s --keep node: write the keys below to the cluster with the values of %s, which then gets the cluster's data", d.Node, d.Node)
+	}
+	key := func(k api.KeyDifference) string { return k.Key }
+	t := command.Table{Head: []string{"KEY", "IS"}}
+	for _, k := range d.Keys {
+		t.Rows = append(t.Rows, []string{k.Key, k.Is})
+	}
+	return command.PrintTable(s, d.Keys, key, t, "no key differs")
+}
+
+func runAlarmsSettle(s *command.Session, c *urfave.Context) error {
+	node, keep := c.Args().First(), api.Keep(c.String("keep"))
+	prompt := ""
+	switch keep {
+	case api.KeepCluster:
+		prompt = node + " discards its data and gets the cluster's"
+	case api.KeepNode:
+		prompt = "write the data of " + node + " to the cluster where it differs"
+	default:
+		return command.UsageError("--keep %q: neither cluster nor node; agent alarms show %s explains both", string(keep), node)
+	}
+	if !c.Bool("yes") {
+		if err := s.Confirm(c.Context, prompt); err != nil {
+			return err
+		}
+	}
+	var settled api.Settled
+	r := command.Request{Endpoint: endpoint.SettleAlarm.For(node), Check: alarmsCheck, Next: alarmsCheck}
+	if err := s.Change(c.Context, r, api.Settling{Keep: keep}, &settled); err != nil {
+		return err
+	}
+	if settled.Rev != "" {
+		s.Say("the data of %s was written as revision %s: %s", settled.Node, command.ShortRev(settled.Rev), command.Plural(settled.Keys, "key"))
+	}
+	if settled.Restart {
+		s.Say("%s stops: start its agent again, and it gets the cluster's data", settled.Node)
+	} else {
+		s.Say("%s has the cluster's data", settled.Node)
+	}
+	return command.PrintOne(s.Out, settled, settled.Node, command.PrintNothing)
+}

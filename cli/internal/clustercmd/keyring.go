@@ -1,0 +1,100 @@
+package clustercmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Keyring(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "keyring", Usage: "show and replace the key that encrypts gossip", Subcommands: []*urfave.Command{
+		{
+			Name: "list", Usage: "list the ids of the nodes' gossip keys",
+			Description: "USES is the key with which a node encrypts, and READS are the keys that it can decrypt.",
+			Action:      p.InSession(runKeyringList),
+		},
+		{
+			Name: "rotate", Usage: "replace the gossip key on all nodes",
+			Description: "All nodes first learn the new key, then use it, then forget the old one. Each step begins when all live nodes have\n" +
+				"finished the previous one. The rotation continues if the command stops waiting (exit code 9). Nodes that are down receive\n" +
+				"the key when they are back. Secrets and the private keys of certificates are encrypted again with the new key.\n" +
+				"agent force-leave --revoke rotates the key, too.",
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runKeyringRotate),
+		},
+	}}
+}
+
+const keyringCheck = "agent keyring list"
+
+func runKeyringList(s *command.Session, c *urfave.Context) error {
+	var k api.Keyring
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ReadKeyring, Bounded: true}, &k); err != nil {
+		return err
+	}
+	s.Say("%s", rotationState(k))
+	return printKeyring(s, k)
+}
+
+func runKeyringRotate(s *command.Session, c *urfave.Context) error {
+	var k api.Keyring
+	r := command.Request{Endpoint: endpoint.RotateKeys, Check: keyringCheck, Next: "agent status"}
+	if err := s.Change(c.Context, r, api.Nothing{}, &k); err != nil {
+		return err
+	}
+	if err := printKeyring(s, k); err != nil {
+		return err
+	}
+	if k.Phase != api.KeyringDone {
+		return &command.Failure{Code: command.ExitWait, Problem: rotationState(k), Outcome: command.Written, Next: keyringCheck}
+	}
+	s.Say("%s", rotationState(k))
+	return nil
+}
+
+// rotationState describes the progress of a rotation, and the nodes that it waits for.
+func rotationState(k api.Keyring) string {
+	if k.Phase == api.KeyringDone {
+		return fmt.Sprintf("the only key is %s, after %s", strings.Join(k.Keys, ", "), command.Plural(int(k.Generation), "rotation"))
+	}
+	state := map[string]string{
+		"add": "nodes learn the new key",
+		"use": "nodes switch to the new key, and forget the old one when all have switched",
+	}[k.Phase]
+	var waiting []string
+	for _, n := range k.Nodes {
+		if !n.Ready {
+			waiting = append(waiting, n.Node)
+		}
+	}
+	if len(waiting) > 0 {
+		state += "; waiting for " + strings.Join(waiting, ", ")
+	}
+	if k.Again {
+		state += "; another rotation follows"
+	}
+	return "rotation " + fmt.Sprint(k.Generation) + " is under way: " + state
+}
+
+func printKeyring(s *command.Session, k api.Keyring) error {
+	return command.PrintSummary(s.Out, k, k.Keys, func(w io.Writer) error { return keyringTable(k).Write(w, s.Out.Style) })
+}
+
+func keyringTable(k api.Keyring) command.Table {
+	t := command.Table{Head: []string{"NODE", "USES", "READS", "READY"}}
+	for _, n := range k.Nodes {
+		row := []string{n.Node, n.Uses, strings.Join(n.Has, ","), yes(n.Ready)}
+		if n.Problem != "" {
+			row = []string{n.Node, "-", "-", "-", n.Problem}
+			t.Bad = append(t.Bad, n.Problem)
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}

@@ -1,0 +1,231 @@
+// Package clustercmd has the commands that manage nodes: members, raft, reachability, alarms, keyring and tls.
+package clustercmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Members(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "members", Usage: "list the nodes of the cluster with status, role and revision",
+		Description: "APPLIED is the revision that a node serves, and LAG how many revisions and how long it is behind.\n" +
+			"A suspect node has not responded for a moment, and counts as alive. A node marked \"no UDP\" can be reached over TCP only.\n" +
+			"A node marked \"drifted\" serves the operators' keys differently from other nodes with the same version and revision.\n" +
+			"A node marked \"canary\" serves the values of the running canary.",
+		Flags: command.WatchFlags(
+			&urfave.BoolFlag{Name: "detailed", Usage: "also print the hash of the operators' keys, ids, the leader, and the node that answered"},
+		),
+		Action: p.InSession(command.Watchable(runMembers)),
+	}
+}
+
+func runMembers(s *command.Session, c *urfave.Context) error {
+	var list api.MemberList
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
+		return err
+	}
+	name := func(m api.Member) string { return m.Node }
+	return command.PrintTable(s, list.Members, name, MemberTable(list.Members, c.Bool("detailed")), "")
+}
+
+// Marks at the end of a row: for a live node that serves an old revision, for a node that the queried node
+// reaches over TCP only, and for a node whose live configuration differs.
+const (
+	behindMark = "<- behind"
+	noUDPMark  = "<- no UDP"
+	driftMark  = "<- drifted"
+	canaryMark = "<- canary"
+	// replacesMark marks a node that has the address of a dead node. The id of the dead node follows.
+	replacesMark = "<- replaces a dead node: agent force-leave "
+)
+
+func MemberTable(members []api.Member, detailed bool) command.Table {
+	t := command.Table{
+		Head: []string{"NODE", "ADDRESS", "STATUS", "ROLE", "VERSION", "APPLIED", "LAG", "REGION"},
+		Bad:  []string{api.StatusDead, behindMark, noUDPMark, driftMark}, Faint: []string{api.StatusSuspect, api.StatusLeft},
+	}
+	hashes := slices.ContainsFunc(members, func(m api.Member) bool { return m.Drifted || detailed && m.OperatorHash != "" })
+	if hashes {
+		t.Head = append(t.Head, "HASH")
+	}
+	if detailed {
+		t.Head = append(t.Head, "ID", "LEADER", "ASKED")
+	}
+	for _, m := range members {
+		role := roleOf(m.Role, m.Demoted) + command.Restrictions(m.ReadOnly, m.AllowAnnounce)
+		if m.NoGateway {
+			role += ", no gateway"
+		}
+		row := []string{
+			m.Node, cmp.Or(m.Address, "-"), m.Status, role, m.Version, served(m), Lag(m), cmp.Or(m.Region, "-"),
+		}
+		if hashes {
+			row = append(row, cmp.Or(m.OperatorHash, "-"))
+		}
+		if detailed {
+			row = append(row, m.ID, yes(m.Leader), yes(m.Self))
+		}
+		if IsBehind(m) {
+			row = append(row, behindMark)
+		}
+		if m.Drifted {
+			row = append(row, driftMark)
+		}
+		if m.Canary {
+			row = append(row, canaryMark)
+		}
+		if m.UDPBlocked {
+			row = append(row, noUDPMark)
+		}
+		if m.Replaces != "" {
+			row = append(row, replacesMark+m.Replaces)
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+func IsBehind(m api.Member) bool {
+	return m.Lag > 0 && (m.Status == api.StatusAlive || m.Status == api.StatusSuspect)
+}
+
+// served returns the revision that a node serves.
+func served(m api.Member) string {
+	if m.Applied == unknownRev {
+		return "-"
+	}
+	return command.ShortRev(m.Applied)
+}
+
+// unknownRev is the revision of a node that has not reported one yet.
+const unknownRev = "0.0"
+
+// Lag returns how many revisions a node is behind, and for how long.
+func Lag(m api.Member) string {
+	switch {
+	case m.Applied == unknownRev:
+		return "-"
+	case m.Lag == 0:
+		return "0"
+	}
+	since := time.Duration(m.LagMs) * time.Millisecond
+	switch {
+	case since < time.Second:
+		return fmt.Sprintf("%d/%dms", m.Lag, m.LagMs)
+	case since < time.Minute:
+		return fmt.Sprintf("%d/%.1fs", m.Lag, since.Seconds())
+	}
+	return fmt.Sprintf("%d/%s", m.Lag, command.FormatDuration(since))
+}
+
+func yes(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "-"
+}
+
+func Join(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "join", Usage: "connect to nodes of the cluster at new addresses", ArgsUsage: "ADDRESS [ADDRESS...]",
+		Description: "ADDRESS is the --gossip or --advertise address of another node. Use this command if the addresses of all other nodes have\n" +
+			"changed. A new node becomes a member with agent run --join.",
+		Category: command.ChangeCategory,
+		Action:   p.InSession(runJoin),
+	}
+}
+
+func runJoin(s *command.Session, c *urfave.Context) error {
+	var joined api.Joined
+	r := command.Request{Endpoint: endpoint.JoinMembers, Check: "agent members", Next: "agent run --help"}
+	if err := s.Change(c.Context, r, api.Joining{Addresses: c.Args().Slice()}, &joined); err != nil {
+		return err
+	}
+	s.Say("connected: %d of %d nodes are alive", joined.Alive, joined.Members)
+	return command.PrintOne(s.Out, joined, fmt.Sprint(joined.Alive), command.PrintNothing)
+}
+
+func Leave(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "leave", Usage: "remove this node from the cluster, and stop its agent",
+		Description: "A voter hands over its vote first. To return, the node needs a new join token. On a terminal, the command asks for\n" +
+			"confirmation.",
+		Flags: []urfave.Flag{
+			command.YesFlag(),
+		},
+		Category: command.ChangeCategory,
+		Action:   p.InSession(runLeave),
+	}
+}
+
+// runLeave asks for confirmation only on a terminal. In a script, the command is unambiguous, because it always
+// means the local node.
+func runLeave(s *command.Session, c *urfave.Context) error {
+	if !c.Bool("yes") && s.CanAsk() {
+		if err := s.Confirm(c.Context, "remove this node from its cluster and stop its agent"); err != nil {
+			return err
+		}
+	}
+	var gone api.Gone
+	r := command.Request{Endpoint: endpoint.Leave, Check: "agent members", Next: "agent raft list-peers"}
+	if err := s.Change(c.Context, r, api.Nothing{}, &gone); err != nil {
+		return err
+	}
+	s.Say("%s has left the cluster; its agent stops", gone.Node)
+	return command.PrintOne(s.Out, gone, gone.Node, command.PrintNothing)
+}
+
+func ForceLeave(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "force-leave", Usage: "remove a node that can't run agent leave", ArgsUsage: "NODE",
+		Description: "NODE is a name or an id. If several nodes have the same name, the dead one is removed. A live node is rejected,\n" +
+			"since it would come back. To remove a live node, use --revoke with its id: its certificate becomes invalid,\n" +
+			"and the other nodes replace the gossip key. agent members --detailed shows the ids.",
+		Flags: []urfave.Flag{
+			&urfave.BoolFlag{Name: "revoke", Usage: "also revoke the node's certificate"},
+			command.YesFlag(),
+		},
+		Category: command.ChangeCategory,
+		Action:   p.InSession(runForceLeave),
+	}
+}
+
+func runForceLeave(s *command.Session, c *urfave.Context) error {
+	node := c.Args().First()
+	r := command.Request{Endpoint: endpoint.RemoveMember.For(node), Check: "agent members", Next: "agent members"}
+	prompt := "remove " + node + " from the cluster"
+	if c.Bool("revoke") {
+		r.Query = map[string][]string{"revoke": {"1"}}
+		prompt += " and refuse its certificate"
+	}
+	if !c.Bool("yes") {
+		if err := s.Confirm(c.Context, prompt); err != nil {
+			return err
+		}
+	}
+	var gone api.Gone
+	if err := s.Change(c.Context, r, nil, &gone); err != nil {
+		return err
+	}
+	also := ""
+	if gone.Revoked {
+		also = ", its certificate is refused, and the gossip key is being replaced"
+	}
+	s.Say("%s was removed from the cluster%s", gone.Node, also)
+	if len(gone.Exposed) > 0 {
+		s.Say("it could read these secrets; replace them if someone else may have its data:")
+		for _, key := range gone.Exposed {
+			s.Say("  %s", key)
+		}
+	}
+	return command.PrintOne(s.Out, gone, gone.Node, command.PrintNothing)
+}

@@ -1,0 +1,90 @@
+package clustercmd
+
+import (
+	"cmp"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Raft(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "raft", Usage: "show and change the voters and the leader", Subcommands: []*urfave.Command{
+		{
+			Name: "list-peers", Usage: "list the voters, the learners and the leader",
+			Action: p.InSession(runListPeers),
+		},
+		{
+			Name: "transfer-leadership", Usage: "make another voter the leader", ArgsUsage: "[NODE]",
+			Description: "NODE is a name or id. Without it, the voter with the latest revision is chosen.",
+			Category:    command.ChangeCategory,
+			Action:      p.InSession(runTransferLeadership),
+		},
+		{
+			Name: "promote", Usage: "make a node a voter", ArgsUsage: "NODE",
+			Description: "The node must have joined with a token of the role voter.",
+			Category:    command.ChangeCategory,
+			Action:      p.InSession(func(s *command.Session, c *urfave.Context) error { return changeRole(s, c, endpoint.Promote) }),
+		},
+		{
+			Name: "demote", Usage: "make a voter a learner, which follows the log without a vote", ArgsUsage: "NODE",
+			Description: "The node has no vote until it is promoted or leaves. The number of voters is chosen as if it did not exist: with three\n" +
+				"nodes, that is one voter.",
+			Category: command.ChangeCategory,
+			Action:   p.InSession(func(s *command.Session, c *urfave.Context) error { return changeRole(s, c, endpoint.Demote) }),
+		},
+		recoverCommand(p),
+	}}
+}
+
+func runListPeers(s *command.Session, c *urfave.Context) error {
+	var list api.PeerList
+	r := command.Request{Endpoint: endpoint.ListPeers, Bounded: true}
+	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
+		return err
+	}
+	name := func(p api.Peer) string { return p.Node }
+	return command.PrintTable(s, list.Peers, name, peerTable(list.Peers), "")
+}
+
+func peerTable(peers []api.Peer) command.Table {
+	t := command.Table{Head: []string{"NODE", "ID", "ADDRESS", "ROLE", "LEADER"}}
+	for _, p := range peers {
+		t.Rows = append(t.Rows, []string{p.Node, p.ID, cmp.Or(p.Address, "-"), roleOf(p.Role, p.Demoted), yes(p.Leader)})
+	}
+	return t
+}
+
+// roleOf returns the role of a node, and whether an operator has demoted it.
+func roleOf(role string, demoted bool) string {
+	if demoted {
+		return role + " (demoted)"
+	}
+	return role
+}
+
+// peersCheck is the command that shows the result of a change of the voters.
+const peersCheck = "agent raft list-peers"
+
+func runTransferLeadership(s *command.Session, c *urfave.Context) error {
+	var l api.Leadership
+	r := command.Request{Endpoint: endpoint.TransferLeadership, Check: peersCheck, Next: peersCheck}
+	if err := s.Change(c.Context, r, api.Transfer{Node: c.Args().First()}, &l); err != nil {
+		return err
+	}
+	s.Say("%s is the leader", l.Leader)
+	return command.PrintOne(s.Out, l, l.Leader, command.PrintNothing)
+}
+
+func changeRole(s *command.Session, c *urfave.Context, e operation.Endpoint) error {
+	var change api.RoleChange
+	r := command.Request{Endpoint: e, Check: peersCheck, Next: peersCheck}
+	if err := s.Change(c.Context, r, api.Voter{Node: c.Args().First()}, &change); err != nil {
+		return err
+	}
+	s.Say("%s is now a %s", change.Node, change.Role)
+	return command.PrintOne(s.Out, change, change.Node, command.PrintNothing)
+}

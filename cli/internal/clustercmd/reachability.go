@@ -1,0 +1,139 @@
+package clustercmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Reachability(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "reachability", Usage: "let all nodes probe each other, and show which connections work",
+		Description: "Each row is a node that probes, and each column a node that is probed. A cell shows ok, or which probes failed:\n" +
+			"udp (gossip), tcp (state exchange and calls) or raft (voters only). Exits with 1 if a probe failed.",
+		Action: p.InSession(runReachability),
+	}
+}
+
+func runReachability(s *command.Session, c *urfave.Context) error {
+	var found api.Reachability
+	r := command.Request{Endpoint: endpoint.ProbeReachability, Bounded: true}
+	if err := s.Agent.Fetch(c.Context, r, &found); err != nil {
+		return err
+	}
+	name := func(r api.Reach) string { return r.From + " " + r.To }
+	err := command.PrintList(s.Out, found.Pairs, name, func(w io.Writer) error {
+		if len(found.Pairs) == 0 {
+			s.Say("there are no other nodes")
+			return nil
+		}
+		return writeReachability(w, found.Pairs, s.Out.Style)
+	})
+	broken := len(slices.DeleteFunc(slices.Clone(found.Pairs), func(r api.Reach) bool { return reachWord(r) == reachOK }))
+	if err == nil && broken > 0 {
+		err = &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("%d of %s failed", broken, command.Plural(len(found.Pairs), "connection"))}
+	}
+	return err
+}
+
+const (
+	reachOK      = "ok"
+	reachUnknown = "?"
+)
+
+func reachWord(r api.Reach) string {
+	if r.Problem != "" {
+		return reachUnknown
+	}
+	var broken []string
+	for _, probe := range probes(r) {
+		if !probe.OK {
+			broken = append(broken, probe.name)
+		}
+	}
+	if broken == nil {
+		return reachOK
+	}
+	return "no " + strings.Join(broken, ",")
+}
+
+// namedProbe is the result of a probe, with its protocol.
+type namedProbe struct {
+	name string
+	api.Probe
+}
+
+func probes(r api.Reach) []namedProbe {
+	var tried []namedProbe
+	for _, p := range []struct {
+		name  string
+		probe *api.Probe
+	}{{"udp", r.UDP}, {"tcp", r.TCP}, {"raft", r.Raft}} {
+		if p.probe != nil {
+			tried = append(tried, namedProbe{p.name, *p.probe})
+		}
+	}
+	return tried
+}
+
+// writeReachability prints the matrix, and below it the reasons for failed probes.
+func writeReachability(w io.Writer, pairs []api.Reach, style command.Style) error {
+	if err := reachTable(pairs).Write(w, style); err != nil {
+		return err
+	}
+	reasons := reachReasons(pairs)
+	if len(reasons) == 0 {
+		return nil
+	}
+	_, err := fmt.Fprintf(w, "\n%s\n", strings.Join(reasons, "\n"))
+	return err
+}
+
+func reachTable(pairs []api.Reach) command.Table {
+	var names []string
+	cells := map[[2]string]string{}
+	for _, r := range pairs {
+		names = append(names, r.From, r.To)
+		cells[[2]string{r.From, r.To}] = reachWord(r)
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	t := command.Table{Head: append([]string{"FROM"}, names...), Good: []string{reachOK}, Bad: []string{"no *", reachUnknown}}
+	for _, from := range names {
+		row := []string{from}
+		for _, to := range names {
+			cell, tried := cells[[2]string{from, to}]
+			if !tried {
+				cell = "-"
+			}
+			row = append(row, cell)
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+// reachReasons returns a line for each failed probe, and for each node that did not respond.
+func reachReasons(pairs []api.Reach) []string {
+	var reasons []string
+	for _, r := range pairs {
+		if r.Problem != "" {
+			reasons = append(reasons, command.Printable(r.Problem))
+			continue
+		}
+		for _, probe := range probes(r) {
+			if !probe.OK {
+				reasons = append(reasons, command.Printable(fmt.Sprintf("%s -> %s: %s: %s", r.From, r.To, probe.name, probe.Problem)))
+			}
+		}
+	}
+	slices.Sort(reasons)
+	return slices.Compact(reasons)
+}

@@ -1,0 +1,69 @@
+package clustercmd
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func recoverCommand(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "recover", Usage: "make this node the only voter after the permanent loss of a majority",
+		Description: "Shows the revisions of the live nodes, and asks for confirmation. Changes that none of them has are lost. If the\n" +
+			"other voters come back, they discard their data and follow this node. Rejected while the cluster has a leader, or\n" +
+			"while a live node that may vote has a later revision than this one.",
+		Category: command.ChangeCategory,
+		Flags:    []urfave.Flag{command.YesFlag()},
+		Action:   p.InSession(runRecover),
+	}
+}
+
+func runRecover(s *command.Session, c *urfave.Context) error {
+	var plan api.Recovery
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.PlanRecovery, Bounded: true}, &plan); err != nil {
+		return err
+	}
+	if err := recoveryTable(plan).Write(s.Stderr, command.Style{}); err != nil {
+		return err
+	}
+	if !c.Bool("yes") {
+		if err := s.Confirm(c.Context, recoveryPrompt(plan)); err != nil {
+			return err
+		}
+	}
+	r := command.Request{Endpoint: endpoint.Recover, Check: peersCheck, Next: peersCheck}
+	if err := s.Change(c.Context, r, api.Nothing{}, &plan); err != nil {
+		return err
+	}
+	s.Say("%s is the leader, in epoch %d, from revision %s on", plan.Node, plan.Epoch, plan.Rev)
+	return command.PrintOne(s.Out, plan, plan.Node, command.PrintNothing)
+}
+
+func recoveryTable(plan api.Recovery) command.Table {
+	t := command.Table{Head: []string{"NODE", "REVISION", "MAY VOTE", "PROBLEM"}}
+	t.Rows = append(t.Rows, []string{plan.Node + " (asked)", "-", yes(true), "-"})
+	for _, n := range plan.Nodes {
+		t.Rows = append(t.Rows, []string{n.Node, cmp.Or(n.Rev, "-"), yes(n.MayVote), cmp.Or(n.Problem, "-")})
+	}
+	for _, voter := range plan.Unreachable {
+		t.Rows = append(t.Rows, []string{voter, "-", yes(true), "can't be reached: changes that only it has are lost"})
+	}
+	return t
+}
+
+func recoveryPrompt(plan api.Recovery) string {
+	prompt := fmt.Sprintf("make %s the only voter, and begin epoch %d with revision %s", plan.Node, plan.Epoch, plan.Rev)
+	if plan.From != "" {
+		prompt += " of " + plan.From
+	}
+	if len(plan.Unreachable) > 0 {
+		prompt += ", without " + strings.Join(plan.Unreachable, ", ")
+	}
+	return prompt
+}

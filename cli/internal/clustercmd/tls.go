@@ -1,0 +1,150 @@
+package clustercmd
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/operation/endpoint"
+)
+
+func TLS(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "tls", Usage: "show the certificates of the nodes", Subcommands: []*urfave.Command{
+		command.WithNode(tlsShow(p, "ca", "show the certificate of the cluster's CA")),
+		command.WithNode(tlsShow(p, "cert", "show the certificate of the node")),
+		{
+			Name: "inspect", Usage: "describe the certificates of nodes in a PEM file", ArgsUsage: "FILE",
+			Description: "FILE is - for the standard input. Needs no agent.",
+			Action:      p.InSession(runInspect),
+		},
+	}}
+}
+
+// tlsShow returns the command that shows one kind of the node's certificates.
+func tlsShow(p *command.Program, name, usage string) *urfave.Command {
+	kinds := map[string]string{"ca": "ca", "cert": "node"}
+	return &urfave.Command{
+		Name: name, Usage: usage,
+		Description: "The nodes use it to authenticate each other. \"agent certs list\" shows the certificates that clients of the gateway receive.",
+		Flags: []urfave.Flag{
+			&urfave.BoolFlag{Name: "pem", Usage: "print the certificate in PEM format"},
+		},
+		Action: p.InSession(func(s *command.Session, c *urfave.Context) error { return showCertificate(s, c, kinds[name]) }),
+	}
+}
+
+func showCertificate(s *command.Session, c *urfave.Context, kind string) error {
+	if c.Bool("pem") && c.IsSet("output") {
+		return command.UsageError("%s: --pem and --output can't be used together", c.Command.Name)
+	}
+	var list api.CertificateList
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListCertificates}, &list); err != nil {
+		return err
+	}
+	for _, certificate := range list.Certificates {
+		switch {
+		case certificate.Kind != kind:
+			continue
+		case c.Bool("pem"):
+			_, err := io.WriteString(s.Stdout, certificate.PEM)
+			return err
+		}
+		return command.PrintOne(s.Out, certificate, certificate.Fingerprint, func(w io.Writer) error {
+			return certificateTable(certificate, time.Now()).Write(w, s.Out.Style)
+		})
+	}
+	return &command.Failure{Code: command.ExitNotFound, Problem: s.Place() + ": has no such certificate, because it has no cluster, or runs without TLS", Next: "agent status"}
+}
+
+func runInspect(s *command.Session, c *urfave.Context) error {
+	name := c.Args().First()
+	data, err := readFile(name, s.Stdin)
+	if err != nil {
+		return err
+	}
+	list, problem := api.ReadCertificates(data)
+	fingerprint := func(c api.Certificate) string { return c.Fingerprint }
+	err = command.PrintList(s.Out, list, fingerprint, func(w io.Writer) error {
+		for i, certificate := range list {
+			if i > 0 {
+				fmt.Fprintln(w)
+			}
+			if err := certificateTable(certificate, time.Now()).Write(w, s.Out.Style); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil && problem != nil {
+		f := command.Invalid("%s: %s", name, strings.ReplaceAll(problem.Error(), "\n", "; "))
+		if bytes.Contains(data, []byte("-----BEGIN CERTIFICATE-----")) {
+			f.Next = "agent certs list, for the certificates that clients get, or openssl x509 -noout -text -in FILE"
+		}
+		err = f
+	}
+	return err
+}
+
+func readFile(name string, stdin io.Reader) ([]byte, error) {
+	input := stdin
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return nil, command.Unreadable(name, err)
+		}
+		defer file.Close()
+		input = file
+	}
+	data, err := bounded.ReadAll(input, bounded.Credential)
+	if err != nil {
+		return nil, command.Unreadable(name, err)
+	}
+	return data, nil
+}
+
+func certificateTable(c api.Certificate, now time.Time) command.Table {
+	t := command.Table{Bad: []string{"expired*", "not yet*"}}
+	for _, row := range [][]string{
+		{"kind", c.Kind},
+		{"cluster", c.Cluster},
+		{"node", c.Node},
+		{"role", c.Role},
+		{"subject", c.Subject},
+		{"names", strings.Join(c.Names, ", ")},
+		{"serial", c.Serial},
+		{"from", c.NotBefore.Format(time.RFC3339)},
+		{"until", c.NotAfter.Format(time.RFC3339)},
+		{"state", validity(c, now)},
+		{"sha256", c.Fingerprint},
+		{"key", c.Key},
+		{"voter key", c.VoterKey},
+	} {
+		if row[1] != "" {
+			t.Rows = append(t.Rows, row)
+		}
+	}
+	return t
+}
+
+// noExpiryYear is the year that means that a certificate never expires (RFC 5280 §4.1.2.5).
+const noExpiryYear = 9999
+
+func validity(c api.Certificate, now time.Time) string {
+	switch {
+	case c.NotAfter.Year() >= noExpiryYear && now.After(c.NotBefore):
+		return "valid, never expires"
+	case now.Before(c.NotBefore):
+		return "not yet valid, in " + command.FormatDuration(c.NotBefore.Sub(now))
+	case now.After(c.NotAfter):
+		return "expired " + command.Age(c.NotAfter, now) + " ago"
+	}
+	return "valid for " + command.FormatDuration(c.NotAfter.Sub(now))
+}

@@ -1,0 +1,197 @@
+package configcmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
+	"grapevine/internal/operation/endpoint"
+	"grapevine/kv"
+)
+
+func ConfigApply(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "apply", Usage: "write configuration files to the cluster, in one revision",
+		Description: "Prints the difference, and then writes all keys that differ, or none. Nothing is written if one of these keys was changed\n" +
+			"meanwhile. The files have the same form as those of agent run --config. Their sections routes, clusters, consumers, tenants, policies\n" +
+			"and config are written. --prune also deletes keys that the files don't have: only in the sections that they have, and after\n" +
+			"you have confirmed. It keeps gateway/config/announce, which has the tokens of services.",
+		Flags: slices.Concat(filesFlags(), batchFlags(), rolloutFlags()), Action: p.InSession(runConfigApply),
+	}
+}
+
+// batchFlags returns the flags of the commands that write several keys in one revision.
+func batchFlags() []urfave.Flag {
+	return []urfave.Flag{command.DryRunFlag(), command.MessageFlag(), command.WaitFlag(), command.YesFlag()}
+}
+
+func runConfigApply(s *command.Session, c *urfave.Context) error {
+	if _, err := api.ParseShare(c.String("wait")); err != nil {
+		return command.UsageError("--wait %v", err)
+	}
+	if err := addRollout(c, &command.Request{Query: url.Values{}}); err != nil {
+		return err
+	}
+	file, err := readConfiguration(s, c)
+	if err != nil {
+		return err
+	}
+	found, err := diffFile(c.Context, s, file, c.Bool("prune"))
+	if err != nil {
+		return err
+	}
+	var unwritable spec.Faults
+	for _, d := range found {
+		unwritable = append(unwritable, file.Unwritable(d.Key)...)
+	}
+	if unwritable != nil {
+		return command.Faulty("", unwritable)
+	}
+	err = writeBatch(s, c, found)
+	if faults, is := errors.AsType[spec.Faults](err); is {
+		f := *command.AsFailure(err)
+		f.Problem, f.Details = command.FaultLines("", located(file, faults))
+		return &f
+	}
+	return err
+}
+
+// writeBatch prints the differences, and changes the store to the wanted values in one transaction. It fails if one of
+// these keys was changed after the comparison.
+func writeBatch(s *command.Session, c *urfave.Context, found []difference) error {
+	if len(found) == 0 {
+		s.Say("no differences: nothing to write")
+		notices := pendingNotices(c.Context, s, nil)
+		s.SayFaults("notice", notices)
+		return printCommitted(s, api.Committed{Changed: []string{}, Notices: notices, DryRun: c.Bool("dry-run")})
+	}
+	if err := preview(s, c, found); err != nil {
+		return err
+	}
+	body, err := transaction(found)
+	if err != nil {
+		return err
+	}
+	if err := confirmDeletes(s, c, keysOf(found, changeDelete)); err != nil {
+		return err
+	}
+	return commit(s, c, body)
+}
+
+// preview prints the differences that a command is about to write, unless --quiet is set.
+func preview(s *command.Session, c *urfave.Context, found []difference) error {
+	if s.Quiet {
+		return nil
+	}
+	err := writeDifferences(s.Stderr, found, command.StyleFor(s.Stderr, c.Bool("no-color")))
+	s.Say("%s", summary(found))
+	return err
+}
+
+func confirmDeletes(s *command.Session, c *urfave.Context, keys []string) error {
+	if len(keys) == 0 || c.Bool("yes") || c.Bool("dry-run") {
+		return nil
+	}
+	const named = 5
+	prompt := fmt.Sprintf("delete %s: %s", command.Plural(len(keys), "key"), strings.Join(keys[:min(len(keys), named)], ", "))
+	return s.Confirm(c.Context, prompt+command.When(len(keys) > named, ", …"))
+}
+
+// transaction returns a transaction that changes the store to the wanted values. The transaction only succeeds if none
+// of these keys was changed after the comparison.
+func transaction(found []difference) (t api.Txn, err error) {
+	size := 0
+	for _, d := range found {
+		condition := api.Compare{Key: d.Key, Target: "absent"}
+		if d.Rev != "" {
+			rev, err := json.Marshal(d.Rev)
+			if err != nil {
+				return t, err
+			}
+			condition = api.Compare{Key: d.Key, Target: "modRev", Value: rev}
+		}
+		op := api.Op{Delete: &api.DeleteOp{Key: d.Key}}
+		if d.Change != changeDelete {
+			op = api.Op{Put: &api.PutOp{Key: d.Key, Value: d.next.value, Encoding: d.next.encoding}}
+		}
+		t.Compare, t.Then = append(t.Compare, condition), append(t.Then, op)
+		size += 2*len(d.Key) + len(d.next.value)
+	}
+	const advice = "one revision can have at most %d; apply the files in several steps"
+	if n := len(t.Compare) + len(t.Then); n > kv.MaxTxnOps {
+		return t, command.Invalid("%s need %d comparisons and operations, and "+advice, command.Plural(len(found), "changed key"), n, kv.MaxTxnOps)
+	}
+	if size > kv.MaxTxnBytes {
+		return t, command.Invalid("%s have %d bytes, and "+advice, command.Plural(len(found), "changed key"), size, kv.MaxTxnBytes)
+	}
+	return t, nil
+}
+
+// commit sends a transaction to the agent and prints the result.
+func commit(s *command.Session, c *urfave.Context, t api.Txn) error {
+	share, err := api.ParseShare(c.String("wait"))
+	if err != nil {
+		return command.UsageError("--wait %v", err)
+	}
+	r := command.Request{
+		Endpoint: endpoint.Transact, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
+		Check: "agent config diff with the same files",
+	}
+	if c.Bool("dry-run") {
+		r.Query.Set("dryRun", "1")
+	}
+	if message := c.String("message"); message != "" {
+		r.Query.Set("message", message)
+	}
+	if err := addRollout(c, &r); err != nil {
+		return err
+	}
+	var done api.Committed
+	if err := s.Change(c.Context, r, t, &done); err != nil {
+		return err
+	}
+	if !done.Succeeded {
+		return overtaken(c.Context, s, t)
+	}
+	done.Notices = append(done.Notices, pendingNotices(c.Context, s, done.Rollout)...)
+	s.SayFaults("notice", done.Notices)
+	return finishWrite(c.Context, s, written{done.Rev, done.Applied, done.DryRun, done.Rollout}, share, func() error { return printCommitted(s, done) })
+}
+
+// printCommitted prints the result in formats such as JSON. In the default format, table, it prints nothing.
+func printCommitted(s *command.Session, done api.Committed) error {
+	return command.PrintSummary(s.Out, done, done.Changed, func(io.Writer) error { return nil })
+}
+
+// overtaken returns the error for a transaction that failed because a key was changed in the meantime. If possible, the
+// error names the key.
+func overtaken(ctx context.Context, s *command.Session, t api.Txn) error {
+	f := &command.Failure{Code: command.ExitConflict, Problem: "another change was written after the difference was read", Next: "the same command again, to see the new difference"}
+	var entry api.Envelope
+	for _, condition := range t.Compare[:min(len(t.Compare), 100)] {
+		r := command.Request{Endpoint: endpoint.GetKey.For(condition.Key), Query: url.Values{"detail": {"1"}}, Key: condition.Key}
+		err := s.Agent.Fetch(ctx, r, &entry)
+		missing := command.ExitCode(err) == command.ExitNotFound
+		switch {
+		case err != nil && !missing:
+			return f
+		case missing && condition.Target != "absent":
+			f.Problem = condition.Key + ": was deleted after the difference was read"
+			return f
+		case !missing && (condition.Target == "absent" || string(condition.Value) != `"`+entry.ModRev+`"`):
+			f.Problem = fmt.Sprintf("%s: was changed by %s after the difference was read, at revision %s", condition.Key, entry.By, command.ShortRev(entry.ModRev))
+			return f
+		}
+	}
+	return f
+}

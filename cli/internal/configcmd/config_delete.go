@@ -1,0 +1,101 @@
+package configcmd
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func ConfigDelete(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "delete", Usage: "delete a key, or all keys below it with -r", ArgsUsage: "[KEY]",
+		Description: "A single key is deleted without confirmation. -r deletes the key and all keys below it in one revision, after it has\n" +
+			"printed their number and you have confirmed.\n" +
+			"--generated, in place of KEY, deletes what the Kubernetes controller has left after it was switched off on all nodes.",
+		Flags: slices.Concat(command.WriteFlags(), []urfave.Flag{
+			&urfave.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "also delete all keys below it"},
+			&urfave.BoolFlag{Name: "generated", Usage: "delete all keys that are generated from Kubernetes resources"},
+			command.YesFlag(),
+		}, rolloutFlags()),
+		Action: p.InSession(runConfigDelete),
+	}
+}
+
+func runConfigDelete(s *command.Session, c *urfave.Context) error {
+	switch generated := c.Bool("generated"); {
+	case generated && (c.Args().Present() || c.Bool("recursive") || c.IsSet("cas")):
+		return command.UsageError("config delete: --generated can't be used with a key, -r or --cas")
+	case generated && (c.IsSet("canary") || c.IsSet("confirm-within")):
+		return command.UsageError("config delete: --generated can't be used with --canary or --confirm-within")
+	case generated:
+		return deleteGenerated(s, c)
+	case !c.Args().Present():
+		return command.UsageError("config delete: KEY is missing")
+	}
+	key := c.Args().First()
+	if c.Bool("recursive") {
+		key = strings.TrimSuffix(key, "/") // config list also accepts a slash at the end
+	}
+	r, share, err := command.WriteTo(c, endpoint.DeleteKey, key)
+	if err != nil {
+		return err
+	}
+	if err := addRollout(c, &r); err != nil {
+		return err
+	}
+	if c.Bool("recursive") {
+		if r.Header.Get("If-Match") != "" {
+			return command.UsageError("config delete: --cas compares one key, and can't be used with -r")
+		}
+		r.Query.Set("recurse", "1")
+		if err := confirmDelete(c.Context, s, r.Key, c.Bool("yes") || c.Bool("dry-run")); err != nil {
+			return err
+		}
+	}
+	return DeleteKey(c.Context, s, r, share)
+}
+
+// deleteGenerated prints the generated keys, and deletes them after a confirmation.
+func deleteGenerated(s *command.Session, c *urfave.Context) error {
+	r := command.Request{Endpoint: endpoint.DeleteGenerated, Query: url.Values{}}
+	return runRestoration(s, c, r, "delete", "the generated keys")
+}
+
+// DeleteKey sends the request of a command that deletes keys, and prints the result.
+func DeleteKey(ctx context.Context, s *command.Session, r command.Request, share api.Share) error {
+	var d api.Deleted
+	if err := s.Agent.Fetch(ctx, r, &d); err != nil {
+		return err
+	}
+	s.SayFaults("notice", d.Notices)
+	print := func() error { return command.PrintOne(s.Out, d, d.Key, command.PrintNothing) }
+	if d.DryRun {
+		s.Say("%s: %s would be deleted; this was a dry run, nothing was written", d.Key, command.Plural(d.Deleted, "key"))
+		return print()
+	}
+	s.Say("%s: %s deleted%s", d.Key, command.Plural(d.Deleted, "key"), command.When(d.Rollout != nil && d.Rollout.Nodes != nil, " on the canary nodes"))
+	return finishWrite(ctx, s, written{rev: d.Rev, applied: d.Applied, started: d.Rollout}, share, print)
+}
+
+// confirmDelete asks for confirmation of a recursive delete, with the number of keys.
+func confirmDelete(ctx context.Context, s *command.Session, prefix string, yes bool) error {
+	var listing api.Listing
+	if err := s.Agent.Fetch(ctx, command.ListRequest(prefix, true), &listing); err != nil {
+		return err
+	}
+	switch {
+	case len(listing.Keys) == 0:
+		return &command.Failure{Code: command.ExitNotFound, Problem: prefix + ": no such key, and none below it", Next: "agent config list"}
+	case yes:
+		return nil
+	}
+	return s.Confirm(ctx, fmt.Sprintf("delete %s: %s", prefix, command.Plural(len(listing.Keys), "key")))
+}

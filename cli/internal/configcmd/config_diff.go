@@ -1,0 +1,166 @@
+package configcmd
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
+)
+
+func ConfigDiff(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "diff", Usage: "compare the cluster with configuration files, or two revisions",
+		Description: "Prints what agent config apply would change, as a unified difference. Exits with 0 if nothing would change, with 1 if\n" +
+			"there are differences, and with 2 or more after an error. Values of variables such as ${PASSWORD} are not printed.\n" +
+			"With --from or --to, it compares two revisions instead, and reads no files.",
+		Flags: append(filesFlags(),
+			&urfave.StringFlag{Name: "from", Usage: "the first revision, `REV`; by default the one before --to"},
+			&urfave.StringFlag{Name: "to", Usage: "the second revision, `REV`; by default the current one"},
+			&urfave.StringFlag{Name: "prefix", Usage: "with --from or --to: compare only the keys under `PREFIX`"},
+		),
+		Action: p.InSession(runConfigDiff),
+	}
+}
+
+// filesFlags returns the flags of the commands that compare the cluster with files.
+func filesFlags() []urfave.Flag {
+	return []urfave.Flag{
+		&urfave.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "read `FILE`, which can be a directory; - is the standard input; may be repeated"},
+		&urfave.BoolFlag{Name: "prune", Usage: "delete keys that are not in the files, if the files have other keys of that kind"},
+	}
+}
+
+func runConfigDiff(s *command.Session, c *urfave.Context) error {
+	found, err := requestedDifferences(s, c)
+	if err != nil {
+		if command.ExitCode(err) == command.ExitFailure { // exit code 1 means that there are differences
+			f := *command.AsFailure(err)
+			f.Code = command.ExitUsage
+			return &f
+		}
+		return err
+	}
+	if len(found) == 0 {
+		s.Say("no differences")
+	}
+	if !c.IsSet("to") {
+		s.SayFaults("notice", pendingNotices(c.Context, s, nil))
+	}
+	name := func(d difference) string { return d.Key }
+	err = command.PrintList(s.Out, found, name, func(w io.Writer) error { return writeDifferences(w, found, s.Out.Style) })
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	s.Say("%s", summary(found))
+	return command.SilentExit(command.ExitFailure)
+}
+
+// differences compares what the flags name: two revisions, or the cluster and files.
+func requestedDifferences(s *command.Session, c *urfave.Context) ([]difference, error) {
+	if err := checkRevisions(c, "from", "to"); err != nil {
+		return nil, err
+	}
+	revisions := c.IsSet("from") || c.IsSet("to")
+	switch {
+	case revisions && (c.IsSet("file") || c.IsSet("prune")):
+		return nil, command.UsageError("config diff: --from and --to compare revisions, and can't be used with -f or --prune")
+	case revisions:
+		return diffRevisions(c.Context, s, c.String("prefix"), c.String("from"), c.String("to"))
+	case c.IsSet("prefix"):
+		return nil, command.UsageError("config diff: --prefix needs --from or --to")
+	}
+	return diffFiles(s, c)
+}
+
+// diffFiles compares the cluster with the files from the flag --file.
+func diffFiles(s *command.Session, c *urfave.Context) ([]difference, error) {
+	file, err := readConfiguration(s, c)
+	if err != nil {
+		return nil, err
+	}
+	return diffFile(c.Context, s, file, c.Bool("prune"))
+}
+
+func readConfiguration(s *command.Session, c *urfave.Context) (*spec.File, error) {
+	names := c.StringSlice("file")
+	if len(names) == 0 {
+		return nil, command.UsageError("config %s: give files with -f", c.Command.Name)
+	}
+	var inputs []spec.Input
+	for _, name := range names {
+		files, dir := []string{name}, ""
+		if info, err := os.Stat(name); err == nil && info.IsDir() {
+			files, dir = nil, name
+		}
+		more, err := readInputs(s.Program, files, dir)
+		if err != nil {
+			return nil, err
+		}
+		inputs = append(inputs, more...)
+	}
+	file, err := spec.ParseFiles(inputs...)
+	if err != nil {
+		return nil, command.Faulty("", err)
+	}
+	s.SayFaults("notice", file.Notices)
+	_, others := file.SharedSections()
+	if own := slices.DeleteFunc(slices.Clone(others), isSecretSection); len(own) > 0 {
+		s.Say("notice: not compared, because each node has its own: %s", strings.Join(own, ", "))
+	}
+	if secret := slices.DeleteFunc(others, func(name string) bool { return !isSecretSection(name) }); len(secret) > 0 {
+		s.Say("notice: not compared, because the cluster does not show its secrets: %s; write them with agent config set gateway/%s/NAME -", strings.Join(secret, ", "), secret[0])
+	}
+	return file, nil
+}
+
+func isSecretSection(name string) bool { return name == "secrets" || name == "certs" }
+
+// keptByPrune is a key that --prune never deletes, because it contains the tokens of services.
+const keptByPrune = "gateway/config/announce"
+
+// diffFile compares the cluster with a configuration from files. If prune is true, the result also contains the stored
+// keys that are missing in the files, as keys to delete. Sections that don't occur in the files are ignored.
+func diffFile(ctx context.Context, s *command.Session, file *spec.File, prune bool) ([]difference, error) {
+	values := map[string]wanted{}
+	for key, value := range file.SharedValues() {
+		at := file.Locate(spec.Fault{Key: key})
+		values[key] = wanted{
+			value: value, origin: fmt.Sprintf("%s:%d", at.File, at.Line),
+			unfilled: func(field string) (string, bool) { return file.Unfilled(key, field) },
+		}
+	}
+	var stored []api.Envelope
+	sections, _ := file.SharedSections()
+	for _, section := range sections {
+		var listing api.Listing
+		if err := s.Agent.Fetch(ctx, command.ListRequest("gateway/"+section+"/", false), &listing); err != nil {
+			return nil, err
+		}
+		stored = append(stored, listing.Entries...)
+	}
+	stored = slices.DeleteFunc(stored, func(e api.Envelope) bool {
+		_, listed := values[e.Key]
+		return !listed && (!prune || e.Key == keptByPrune || spec.ManagerOf(e.Key, e.Value) != "")
+	})
+	for _, e := range stored {
+		if hasHiddenHashes(e) {
+			return nil, &command.Failure{Code: command.ExitDenied, Problem: e.Key + ": can't be compared, because this token may not read its hashes", Next: "a token of the role write or admin"}
+		}
+	}
+	return differences(stored, values), nil
+}
+
+// hasHiddenHashes reports whether the agent has hidden hashes in a value, because the client may only read.
+func hasHiddenHashes(e api.Envelope) bool {
+	hidden, found := spec.HideCredentials(e.Key, e.Value)
+	return found && bytes.Count(hidden, []byte(`"hidden"`)) == bytes.Count(e.Value, []byte(`"hidden"`))
+}

@@ -1,0 +1,131 @@
+package configcmd
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"os/exec"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/operation/endpoint"
+	"grapevine/kv"
+)
+
+func ConfigEdit(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "edit", Usage: "change a value in an editor", ArgsUsage: "KEY",
+		Description: "Opens the value in $VISUAL, $EDITOR or vi: as YAML under gateway/, and otherwise as it is. The result is only written\n" +
+			"if nobody has changed the key meanwhile. If it can't be written, your text stays in a file. An empty file cancels the edit.",
+		Flags: []urfave.Flag{command.DryRunFlag(), command.MessageFlag(), command.WaitFlag()}, Action: p.InSession(runConfigEdit),
+	}
+}
+
+// draft is a value in a temporary file, which only its owner may read.
+type draft struct {
+	key, path string
+	free      bool // the key has no schema
+	original  []byte
+}
+
+func runConfigEdit(s *command.Session, c *urfave.Context) error {
+	r, share, err := command.WriteRequest(c, endpoint.PutKey)
+	if err != nil {
+		return err
+	}
+	var stored api.Envelope
+	read := command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: url.Values{"detail": {"1"}}, Key: r.Key}
+	if err := s.Agent.Fetch(c.Context, read, &stored); err != nil {
+		return err
+	}
+	if err := command.Compare(r.Header, stored.ModRev); err != nil {
+		return err
+	}
+	r.Query.Set("message", c.String("message"))
+	read.Query = nil // without the envelope, the value keeps its layout
+	text, err := s.Agent.Do(c.Context, read)
+	if err != nil {
+		return err
+	}
+	d, err := newDraft(stored, text)
+	if err != nil {
+		return err
+	}
+	w, err := edit(s, c, d, r)
+	for command.ExitCode(err) == command.ExitInvalid && s.CanAsk() {
+		command.AsFailure(err).Tell(s.Stderr, command.StyleFor(s.Stderr, c.Bool("no-color")), command.Writes)
+		if s.Confirm(c.Context, "edit it again") != nil {
+			break
+		}
+		w, err = edit(s, c, d, r)
+	}
+	if err == nil && w != nil && c.Bool("dry-run") {
+		defer s.Say("your text is in %s", d.path)
+	} else if err = d.finish(err); err != nil {
+		return err
+	}
+	if w == nil {
+		s.Say("no changes: nothing to write")
+		return nil
+	}
+	return printWritten(c.Context, s, *w, share)
+}
+
+func newDraft(e api.Envelope, text []byte) (draft, error) {
+	d := draft{key: e.Key, free: !kv.Under("gateway", kv.Key(e.Key)), original: text}
+	if value, err := command.DecodeJSON(d.original); err == nil && !d.free {
+		d.original = command.AppendYAML(fmt.Appendf(nil, "# %s at revision %s\n", e.Key, command.ShortRev(e.ModRev)), value)
+	}
+	file, err := os.CreateTemp("", "grapevine-*"+command.When(!d.free, ".yaml"))
+	if err != nil {
+		return d, err
+	}
+	d.path = file.Name()
+	_, err = file.Write(d.original)
+	return d, errors.Join(err, file.Close())
+}
+
+// edit runs the editor, and writes the draft with the request r. The result is nil if the draft is unchanged or empty.
+func edit(s *command.Session, c *urfave.Context, d draft, r command.Request) (*api.Written, error) {
+	// The shell splits the variable, as for git. So it may contain arguments, such as "code --wait".
+	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
+	cmd := exec.Command("sh", "-c", editor+` "$1"`, "sh", d.path)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.Stdin, s.Stdout, s.Stderr
+	if err := cmd.Run(); err != nil {
+		return nil, &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("editor %q: %v", editor, err), Next: "another editor in VISUAL or EDITOR"}
+	}
+	v, err := command.ReadValue("@"+d.path, nil)
+	if err != nil || bytes.Equal(v.Data, d.original) || len(bytes.TrimSpace(v.Data)) == 0 {
+		return nil, err
+	}
+	if _, err := spec.Decode(d.key, v.Data, v.Form); err != nil {
+		return nil, command.Faulty(d.key, err)
+	}
+	r.Body = v.Data
+	r.Header.Set("Content-Type", v.ContentType(d.free))
+	var w api.Written
+	return &w, s.Agent.Fetch(c.Context, r, &w)
+}
+
+// finish removes the file, unless it has changes that were not written because of err. In that case, it adds the file to err.
+func (d draft) finish(err error) error {
+	if text, unread := bounded.ReadFile(d.path, int64(len(d.original))); err == nil || errors.Is(unread, fs.ErrNotExist) || unread == nil && bytes.Equal(text, d.original) {
+		os.Remove(d.path) // a leftover temporary file doesn't change the outcome
+		return err
+	}
+	f := *command.AsFailure(err)
+	f.Details = append(f.Details, "your text is in "+d.path)
+	f.Next = fmt.Sprintf("agent config set %s @%s", d.key, d.path)
+	if f.Code == command.ExitConflict {
+		f.Next = "agent config history --diff -n 1 " + d.key
+	}
+	return &f
+}

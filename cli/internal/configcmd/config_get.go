@@ -1,0 +1,97 @@
+// Package configcmd has the commands that read and change the store: config, canary, snapshot and reload.
+package configcmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func ConfigGet(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "get", Usage: "print one value", ArgsUsage: "KEY",
+		Description: "JSON is indented. Other values are printed unchanged.",
+		Flags: []urfave.Flag{
+			&urfave.StringFlag{Name: "at", Usage: "the value at revision `REV`"},
+			command.ConsistencyFlag(),
+			&urfave.BoolFlag{Name: "detail", Usage: "also print revisions, author, time and reason"},
+		},
+		Action: p.InSession(runConfigGet),
+	}
+}
+
+func runConfigGet(s *command.Session, c *urfave.Context) error {
+	key := c.Args().First()
+	if err := command.CheckKey(key); err != nil {
+		return err
+	}
+	r := command.Request{
+		Endpoint: endpoint.GetKey.For(key), Query: url.Values{"detail": {"1"}}, Key: key,
+		Next: "agent config list",
+	}
+	if err := r.SetConsistency(c); err != nil {
+		return err
+	}
+	if at := c.String("at"); at != "" {
+		r.Query.Set("at", at)
+	}
+	var e api.Envelope
+	if err := s.Agent.Fetch(c.Context, r, &e); err != nil {
+		return err
+	}
+	if c.Bool("detail") {
+		return command.PrintOne(s.Out, e, e.Key, func(w io.Writer) error { return writeDetail(w, e) })
+	}
+	return command.PrintOne(s.Out, e.Value, e.Key, func(w io.Writer) error { return writeValue(w, e) })
+}
+
+// writeValue indents JSON and prints other values unchanged.
+func writeValue(w io.Writer, e api.Envelope) error {
+	value, err := command.StoredBytes(e.Value, e.Encoding)
+	if err != nil {
+		return err
+	}
+	if e.Encoding == "" {
+		value, err = command.EncodeJSON(json.RawMessage(value), "  ")
+	}
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(value)
+	return err
+}
+
+func writeDetail(w io.Writer, e api.Envelope) error {
+	facts := command.Table{Rows: [][]string{
+		{"key", e.Key},
+		{"class", e.Class},
+		{"revision", command.ShortRev(e.ModRev)},
+		{"created", "at revision " + command.ShortRev(e.CreateRev)},
+		{"version", fmt.Sprint(e.Version)},
+		{"by", e.By},
+		{"at", command.Clock(e.At)},
+	}}
+	if e.Node != "" {
+		facts.Rows = slices.Insert(facts.Rows, len(facts.Rows)-1, []string{"node", e.Node})
+	}
+	if o := e.Owner; o != nil {
+		facts.Rows = append(facts.Rows, []string{"owner", fmt.Sprintf("node %s, incarnation %d, change %d%s%s",
+			o.Node, o.Incarnation, o.Seq, command.When(o.Draining, ", draining"), command.When(o.Orphaned, ", not reachable from here"))})
+	}
+	if e.Reason != "" {
+		facts.Rows = append(facts.Rows, []string{"message", e.Reason})
+	}
+	if err := facts.Write(w, command.Style{}); err != nil {
+		return err
+	}
+	fmt.Fprintln(w)
+	return writeValue(w, e)
+}

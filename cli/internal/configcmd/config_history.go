@@ -1,0 +1,103 @@
+package configcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+	"grapevine/kv"
+)
+
+func ConfigHistory(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "history", Usage: "show who changed which keys, when and why", ArgsUsage: "[PREFIX]",
+		Description: "Lists the revisions that changed a key or the keys below it, newest first. A node keeps the last 10,000 revisions,\n" +
+			"up to 64 MiB. agent config diff --to REV shows the values of one revision.",
+		Flags: []urfave.Flag{
+			&urfave.IntFlag{Name: "limit", Aliases: []string{"n"}, Value: 20, Usage: "show at most `NUMBER` revisions; 0: all"},
+			&urfave.StringFlag{Name: "since", Usage: "show only the revisions after `REV`"},
+			&urfave.BoolFlag{Name: "diff", Usage: "also print what each revision changed in the values"},
+		},
+		Action: p.InSession(runConfigHistory),
+	}
+}
+
+func runConfigHistory(s *command.Session, c *urfave.Context) error {
+	switch {
+	case c.Int("limit") < 0:
+		return command.UsageError("--limit %d: must be a number of revisions, or 0 for all", c.Int("limit"))
+	case c.Bool("diff") && s.Out.Format != command.FormatTable:
+		return command.UsageError("config history: --diff can't be used with --output; use agent config diff --to REV -o %s", s.Out.Format)
+	}
+	prefix := c.Args().First()
+	query := url.Values{"prefix": {prefix}, "since": {c.String("since")}, "limit": {strconv.Itoa(c.Int("limit"))}}
+	var h api.History
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.History, Query: query}, &h); err != nil {
+		return err
+	}
+	if h.More && !c.IsSet("limit") {
+		defer s.Say("there are older revisions; -n 0 shows all")
+	}
+	if c.Bool("diff") && len(h.Revisions) > 0 {
+		return writeRevisions(c.Context, s, s.Out.Writer, prefix, h.Revisions)
+	}
+	none := "no changes" + command.When(prefix != "", " under "+prefix) + " in the history"
+	return command.PrintTable(s, h.Revisions, func(r api.Revision) string { return r.Rev }, historyTable(h.Revisions, time.Now()), none)
+}
+
+func historyTable(revisions []api.Revision, now time.Time) command.Table {
+	t := command.Table{Head: []string{"REV", "AGE", "BY", "CHANGE", "MESSAGE"}}
+	for _, r := range revisions {
+		change := command.Plural(r.Keys, "key")
+		if len(r.Changes) > 0 {
+			change = r.Changes[0].Change + " " + r.Changes[0].Key + command.When(r.Keys > 1, fmt.Sprintf(" and %d more", r.Keys-1))
+		}
+		t.Rows = append(t.Rows, []string{command.ShortRev(r.Rev), command.Age(r.At, now), r.By, change, r.Reason})
+	}
+	return t
+}
+
+// writeRevisions prints each revision with its differences, like git log -p.
+func writeRevisions(ctx context.Context, s *command.Session, w io.Writer, prefix string, revisions []api.Revision) error {
+	for i, r := range revisions {
+		found, err := diffRevisions(ctx, s, prefix, "", r.Rev)
+		if err != nil {
+			return err
+		}
+		title := fmt.Sprintf("revision %s by %s at %s%s", command.ShortRev(r.Rev), r.By, command.Clock(r.At), command.When(r.Reason != "", ": "+r.Reason))
+		fmt.Fprintln(w, command.When(i > 0, "\n")+command.Printable(title))
+		if err := writeDifferences(w, found, s.Out.Style); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// diffRevisions compares two revisions. Empty arguments have the defaults of GET /v1/diff.
+func diffRevisions(ctx context.Context, s *command.Session, prefix, from, to string) ([]difference, error) {
+	r := command.Request{Endpoint: endpoint.Diff, Query: url.Values{"prefix": {prefix}, "from": {from}, "to": {to}}, Next: "agent config history"}
+	var d api.Diff
+	if err := s.Agent.Fetch(ctx, r, &d); err != nil {
+		return nil, err
+	}
+	return differencesOf(d.Changes, "revision "+command.ShortRev(d.To)), nil
+}
+
+// checkRevisions refuses flags that are set to anything but a revision. An empty value must not select the default,
+// because it usually comes from a variable that is not set.
+func checkRevisions(c *urfave.Context, flags ...string) error {
+	for _, name := range flags {
+		if _, err := kv.ParseRev(c.String(name), 0); c.IsSet(name) && err != nil {
+			return command.UsageError("--%s: %v", name, err)
+		}
+	}
+	return nil
+}

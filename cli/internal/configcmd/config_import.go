@@ -1,0 +1,144 @@
+package configcmd
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/importer"
+	"grapevine/cli/importer/traefik"
+	"grapevine/cli/importer/yarp"
+	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/kubeimport"
+	"grapevine/cli/internal/nginx"
+	"grapevine/gateway"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+func ConfigImport(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "import", Usage: "convert the configuration of nginx, Traefik or YARP, or Kubernetes manifests, without an agent", ArgsUsage: "FILE [FILE...]",
+		Description: "Prints a file for agent run --config or agent config apply. Each setting that is not converted is reported with its line.\n" +
+			"If such a setting may restrict access, its route is closed: it responds with 403 until you complete it.\n" +
+			"Give all files together, including Traefik's static file. For YARP, later files override earlier ones. - is the standard input.\n" +
+			"For kubernetes, it shows what the controller would generate from Ingresses and Gateways of any class. Give their Services too.",
+		Flags: []urfave.Flag{
+			&urfave.StringFlag{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik, yarp or kubernetes"},
+			&urfave.StringSliceFlag{
+				Name: "entry-point", Usage: "convert only the routers of Traefik's entry point `NAME`, for the default listeners; default: " + strings.Join(traefik.DefaultEntryPoints(), ", ") + ", and others become named listeners",
+			},
+		},
+		Action: p.InSession(runConfigImport),
+	}
+}
+
+func runConfigImport(s *command.Session, c *urfave.Context) error {
+	convert, err := converterFor(c)
+	if err != nil {
+		return err
+	}
+	for _, name := range c.Args().Slice() {
+		if info, err := os.Stat(name); err == nil && info.IsDir() {
+			return command.Invalid("%s: is a directory: give its files, as %s", name, filepath.Join(name, "*"))
+		}
+	}
+	inputs, err := readFiles(s.Program, c.Args().Slice())
+	if err != nil {
+		return err
+	}
+	result, err := convert(inputs)
+	if err != nil {
+		return command.Faulty(names(inputs), err)
+	}
+	text, err := ImportedFile(result)
+	if err != nil {
+		return err
+	}
+	file, err := CheckImported(text)
+	if err != nil {
+		return command.Faulty("converted file", err)
+	}
+	if _, err := s.Stdout.Write(text); err != nil {
+		return err
+	}
+	for _, notice := range result.Notices {
+		s.Say("notice: %s", notice)
+	}
+	findings := gateway.LintFile(file)
+	for i := range findings {
+		findings[i].File = "" // the user has no file with these positions yet
+	}
+	s.SayFaults("notice", findings)
+	s.Say("converted: %s, %s", command.Plural(len(file.Routes), "route"), command.Plural(len(file.Clusters), "cluster"))
+	if len(result.Closed) > 0 {
+		s.Say("closed with 403 until you complete them: %s", strings.Join(result.Closed, ", "))
+	}
+	return nil
+}
+
+func converterFor(c *urfave.Context) (func([]spec.Input) (*importer.Result, error), error) {
+	switch from := strings.ToLower(c.String("from")); {
+	case c.IsSet("output"):
+		return nil, command.UsageError("config import: --output can't be used, because the result is always a YAML file")
+	case from == "traefik":
+		names := strings.FieldsFunc(strings.Join(c.StringSlice("entry-point"), ","), func(r rune) bool { return r == ',' })
+		return func(inputs []spec.Input) (*importer.Result, error) {
+			return traefik.Convert(inputs, traefik.Options{EntryPoints: names, Getenv: os.Getenv})
+		}, nil
+	case from != "yarp" && from != "nginx" && from != "kubernetes":
+		return nil, command.UsageError("config import: give --from yarp or --from traefik, or --from nginx or --from kubernetes; for other gateways, see docs/guides/migrate.md")
+	case c.IsSet("entry-point"):
+		return nil, command.UsageError("config import: --entry-point needs --from traefik")
+	case from == "kubernetes":
+		return kubeimport.Convert, nil
+	case from == "nginx":
+		return nginx.Convert, nil
+	}
+	return yarp.Convert, nil
+}
+
+// CheckImported validates a converted file. It loads no gateway, because that would start the health checks of the file.
+func CheckImported(text []byte) (*spec.File, error) {
+	file, err := spec.ParseFiles(spec.Input{Name: "converted file", Data: text})
+	if err != nil {
+		return nil, err
+	}
+	p := plan.New(nil, file, kv.View{}, plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }})
+	if faults := p.StaticFaults(); len(faults) > 0 {
+		return nil, faults
+	}
+	return file, nil
+}
+
+// ImportedFile returns the result as YAML. The notices are comments at its top, so that reviewers of the file see them.
+func ImportedFile(result *importer.Result) ([]byte, error) {
+	var text []byte
+	for _, notice := range result.Notices {
+		text = fmt.Appendf(text, "# %s\n", notice)
+	}
+	sections := map[string]any{}
+	for key, data := range result.Values {
+		value, err := fileValue(api.Envelope{Key: key, Value: data})
+		if err != nil {
+			return nil, err
+		}
+		_, section, id := splitKey(key)
+		entries, _ := sections[section].(map[string]any)
+		importer.Put(&entries, id, value)
+		sections[section] = entries
+	}
+	if result.Certificates != nil {
+		var files []any
+		for _, f := range result.Certificates {
+			files = append(files, map[string]any{"cert": f.Cert, "key": f.Key})
+		}
+		sections["certificates"] = files
+	}
+	return command.AppendYAML(text, sections), nil
+}

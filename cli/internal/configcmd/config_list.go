@@ -1,0 +1,65 @@
+package configcmd
+
+import (
+	"fmt"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+)
+
+func ConfigList(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "list", Usage: "list keys with their revision, age and author", ArgsUsage: "[PREFIX]",
+		Description: "PREFIX matches the key itself and all keys below it.",
+		Flags: []urfave.Flag{
+			&urfave.BoolFlag{Name: "long", Usage: "also print time, number of versions and reason"},
+			command.ConsistencyFlag(),
+			&urfave.BoolFlag{Name: "values", Usage: "also print the values, one per line"},
+		},
+		Action: p.InSession(runConfigList),
+	}
+}
+
+func runConfigList(s *command.Session, c *urfave.Context) error {
+	prefix := c.Args().First()
+	if prefix != "" {
+		if err := command.CheckPrefix(prefix); err != nil {
+			return err
+		}
+	}
+	r := command.ListRequest(prefix, false)
+	if err := r.SetConsistency(c); err != nil {
+		return err
+	}
+	var listing api.Listing
+	if err := s.Agent.Fetch(c.Context, r, &listing); err != nil {
+		return err
+	}
+	name := func(e api.Envelope) string { return e.Key }
+	t := keyTable(listing.Entries, c.Bool("long"), c.Bool("values"), time.Now())
+	return command.PrintTable(s, listing.Entries, name, t, fmt.Sprintf("no keys%s at revision %s", command.When(prefix != "", " under "+prefix), command.ShortRev(listing.Rev)))
+}
+
+func keyTable(entries []api.Envelope, long, values bool, now time.Time) command.Table {
+	t := command.Table{Head: []string{"KEY", "REV", "AGE", "BY"}}
+	if long {
+		t.Head = append(t.Head, "CREATED", "VERSION", "AT", "MESSAGE")
+	}
+	if values {
+		t.Head = append(t.Head, "VALUE")
+	}
+	for _, e := range entries {
+		row := []string{e.Key, command.ShortRev(e.ModRev), command.Age(e.At, now), e.By}
+		if long {
+			row = append(row, command.ShortRev(e.CreateRev), fmt.Sprint(e.Version), command.Clock(e.At), e.Reason)
+		}
+		if values {
+			row = append(row, command.CompactJSON(e.Value))
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}

@@ -1,0 +1,143 @@
+package configcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/replay"
+	"grapevine/gateway/spec"
+	"grapevine/internal/operation/endpoint"
+)
+
+func ConfigPlan(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "plan", Usage: "show what configuration files would do to recent requests",
+		Description: "Checks the files like agent config apply, and replays the node's sample of recent requests against them. Prints the\n" +
+			"requests that would find no route, receive another response, or go elsewhere. Nothing is written, and no backend receives a\n" +
+			"request. Exits with 0 if no sampled request is affected, with 1 if some are, and with 2 or more after an error.",
+		Flags: filesFlags(), Action: p.InSession(runConfigPlan),
+	}
+}
+
+func runConfigPlan(s *command.Session, c *urfave.Context) error {
+	report, err := planFiles(s, c)
+	if err != nil {
+		f := *command.AsFailure(err)
+		if f.Code == command.ExitFailure { // exit code 1 means that requests are affected
+			f.Code = command.ExitUsage
+		}
+		return &f
+	}
+	var examples []string
+	for _, e := range report.Effects {
+		examples = append(examples, e.Examples...)
+	}
+	if err := command.PrintSummary(s.Out, report, examples, func(w io.Writer) error { return writeEffects(w, report.Effects, s.Out.Style) }); err != nil {
+		return err
+	}
+	sayCoverage(s, report)
+	if report.Affected > 0 {
+		return command.SilentExit(command.ExitFailure)
+	}
+	return nil
+}
+
+// planFiles asks the agent what the files from the flag --file would do.
+func planFiles(s *command.Session, c *urfave.Context) (report replay.Report, err error) {
+	file, err := readConfiguration(s, c)
+	if err != nil {
+		return report, err
+	}
+	found, err := diffFile(c.Context, s, file, c.Bool("prune"))
+	if err != nil {
+		return report, err
+	}
+	s.Say("%s", cmp.Or(summary(found), "no differences"))
+	t, err := transaction(found)
+	if err != nil {
+		return report, err
+	}
+	err = s.Change(c.Context, command.Request{Endpoint: endpoint.Plan, ReadOnly: true}, api.PlanRequest{Operations: t.Then}, &report)
+	if faults, is := errors.AsType[spec.Faults](err); is {
+		f := *command.AsFailure(err)
+		f.Problem, f.Details = command.FaultLines("", located(file, faults))
+		return report, &f
+	}
+	hideVariables(report.Effects, file.HideVariables())
+	return report, err
+}
+
+func hideVariables(effects []replay.Effect, hide *strings.Replacer) {
+	for i := range effects {
+		e := &effects[i]
+		for _, text := range []*string{&e.Before.Target, &e.Before.Path, &e.After.Target, &e.After.Path} {
+			*text = hide.Replace(*text)
+		}
+		for j, example := range e.Examples {
+			e.Examples[j] = hide.Replace(example)
+		}
+	}
+}
+
+func sayCoverage(s *command.Session, report replay.Report) {
+	const named = 10
+	if n := len(report.Untested); n > 0 {
+		s.Say("notice: not tested by any sampled request: %s%s", strings.Join(report.Untested[:min(n, named)], ", "), command.When(n > named, fmt.Sprintf(" and %d more", n-named)))
+	}
+	if report.Replayed == 0 {
+		s.Say("notice: this node has no recent requests; choose a node with traffic with --node")
+		return
+	}
+	s.Say("%d of %s affected; the oldest arrived %s ago", report.Affected, command.Plural(report.Replayed, "sampled request"), command.Age(report.Since, time.Now()))
+}
+
+var effectHeadings = map[string]string{
+	replay.NoRoute:  "would find no route",
+	replay.Response: "would get another response",
+	replay.Rerouted: "would go elsewhere",
+	replay.Settings: "would be served with other settings",
+	replay.Unknown:  "can't be decided: a condition needs a value that is not sampled; try agent routes explain on a test node",
+}
+
+func writeEffects(w io.Writer, effects []replay.Effect, s command.Style) error {
+	var b strings.Builder
+	for i, e := range effects {
+		heading := command.Plural(e.Requests, "request") + " " + effectHeadings[e.Kind]
+		if e.Kind == replay.NoRoute {
+			heading = s.Bad(heading)
+		}
+		fmt.Fprintf(&b, "%s%s\n", command.When(i > 0, "\n"), heading)
+		row := func(name string, texts ...string) {
+			for _, text := range texts {
+				fmt.Fprintf(&b, "  %-8s %s\n", name, command.Printable(text))
+			}
+		}
+		row("example", e.Examples...)
+		if e.Kind != replay.Unknown && e.Before != e.After {
+			withPath := e.Before.Path != e.After.Path && e.Before.Path != "" && e.After.Path != ""
+			row("before", describeOutcome(e.Before, withPath))
+			row("after", describeOutcome(e.After, withPath))
+		}
+		row("changed", e.Fields...)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func describeOutcome(o replay.Outcome, withPath bool) string {
+	text := o.Target + command.When(withPath, ", path "+o.Path)
+	if status := fmt.Sprint(o.Status); o.Code != "" {
+		text = status + " " + o.Code
+	} else if o.Status != 0 && !strings.HasSuffix(text, " "+status) {
+		text += ", status " + status
+	}
+	return command.When(o.Route != "", "route "+o.Route+": ") + text + command.When(o.Credentials, ", needs credentials")
+}

@@ -1,0 +1,129 @@
+package configcmd
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
+	"grapevine/internal/operation/endpoint"
+)
+
+func ConfigSet(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "set", Usage: "validate and write a value", ArgsUsage: "KEY VALUE",
+		Description: "VALUE is - for the standard input, @FILE, JSON, YAML on several lines, or shorthand:\n" +
+			"path=/booking/{**catch-all},backends=http://10.0.0.5:80,backends=http://10.0.0.6:80\n" +
+			"A dot separates nested fields, a repeated field or [a,b] is a list, \\, is a comma, and maintenance accepts a plain\n" +
+			"on or off. Files and the standard input contain JSON or YAML. The stored value is printed on stderr. It replaces the\n" +
+			"whole previous value; with --merge, fields that are not in VALUE stay as they are, and null removes one. If only a\n" +
+			"configuration file has the key, --merge starts from the value in that file.",
+		Flags: slices.Concat(command.WriteFlags(), []urfave.Flag{
+			&urfave.BoolFlag{Name: "create", Usage: "only if the key doesn't exist"},
+			&urfave.BoolFlag{Name: "merge", Usage: "change only the fields in VALUE"},
+			command.MessageFlag(),
+		}, rolloutFlags()),
+		Action: p.InSession(runConfigSet),
+	}
+}
+
+func runConfigSet(s *command.Session, c *urfave.Context) error {
+	r, share, err := setRequest(s.Program, c)
+	if err != nil {
+		return err
+	}
+	var w api.Written
+	err = s.Agent.Fetch(c.Context, r, &w)
+	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound && c.Bool("merge") && !c.IsSet("cas") { // there is nothing to merge with
+		if f.InFile { // a secret or certificate, or an agent of an earlier release
+			f.Code, f.Problem = command.ExitInvalid, f.Problem+": change it there, or write the whole value"
+			return f
+		}
+		err = create(c.Context, s, r, &w)
+	}
+	if err != nil {
+		return err
+	}
+	return printWritten(c.Context, s, w, share)
+}
+
+// printWritten prints the stored value and the receipt.
+func printWritten(ctx context.Context, s *command.Session, w api.Written, share api.Share) error {
+	s.SayFaults("notice", w.Notices)
+	s.Say("%s = %s", w.Key, command.CompactJSON(w.Value))
+	return finishWrite(ctx, s, written{w.Rev, w.Applied, w.DryRun, w.Rollout}, share, func() error { return command.PrintOne(s.Out, w, w.Key, command.PrintNothing) })
+}
+
+// create writes the value of the request as a new key. config set --merge calls create if the key doesn't exist
+// yet.
+func create(ctx context.Context, s *command.Session, r command.Request, w *api.Written) error {
+	r.Endpoint = endpoint.PutKey.For(r.Key)
+	r.Header.Set("If-None-Match", "*")
+	if err := removeNulls(&r); err != nil {
+		return err
+	}
+	return s.Agent.Fetch(ctx, r, w)
+}
+
+// removeNulls removes the null fields from the value of a new key, if the value is in shorthand. In shorthand,
+// null means "delete this field", which only makes sense for an existing key.
+func removeNulls(r *command.Request) error {
+	if r.Header.Get("Content-Type") != (command.Value{Form: spec.FormShorthand}).ContentType(false) {
+		return nil
+	}
+	decoded, err := spec.Merge(r.Key, []byte("{}"), r.Body, spec.FormShorthand)
+	if err != nil {
+		return command.Faulty(r.Key, err)
+	}
+	if decoded.Value != nil {
+		r.Body = decoded.JSON
+		r.Header.Set("Content-Type", command.Value{Form: spec.FormJSON}.ContentType(false))
+	}
+	return nil
+}
+
+// setRequest reads the value and validates it before the request is sent.
+func setRequest(p *command.Program, c *urfave.Context) (r command.Request, share api.Share, err error) {
+	if r, share, err = command.WriteRequest(c, endpoint.PutKey); err != nil {
+		return r, share, err
+	}
+	if c.Bool("create") {
+		if c.IsSet("cas") {
+			return r, share, command.UsageError("config set: --create and --cas can't be used together")
+		}
+		r.Header.Set("If-None-Match", "*")
+	}
+	if c.Bool("merge") {
+		if c.Bool("create") {
+			return r, share, command.UsageError("config set: --create and --merge can't be used together")
+		}
+		r.Endpoint = endpoint.PatchKey.For(r.Key)
+	}
+	if message := c.String("message"); message != "" {
+		r.Query.Set("message", message)
+	}
+	if err := addRollout(c, &r); err != nil {
+		return r, share, err
+	}
+	v, err := command.ReadValue(c.Args().Get(1), p.Stdin)
+	if err != nil {
+		return r, share, err
+	}
+	if r.Method == http.MethodPatch { // the agent knows the other fields
+		r.Body = v.Data
+		r.Header.Set("Content-Type", v.ContentType(false))
+		return r, share, nil
+	}
+	decoded, err := spec.Decode(r.Key, v.Data, v.Form)
+	if err != nil {
+		return r, share, command.Faulty(r.Key, err)
+	}
+	r.Body = v.Data
+	r.Header.Set("Content-Type", v.ContentType(decoded.Value == nil))
+	return r, share, nil
+}

@@ -1,0 +1,40 @@
+package configcmd
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Reload(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "reload", Usage: "read the configuration files of the node again",
+		Description: "The files are those of agent run --config and --config-dir. If they have faults, or a change that needs a restart, the\n" +
+			"command fails, and the previous configuration stays in use. SIGHUP has the same effect, but reports only to the log.",
+		Category: command.ChangeCategory,
+		Action:   p.InSession(runReload),
+	}
+}
+
+func runReload(s *command.Session, c *urfave.Context) error {
+	var done api.Reload
+	r := command.Request{Endpoint: endpoint.Reload, Body: []byte("{}"), Header: http.Header{"Content-Type": {"application/json"}}, Check: "agent status"}
+	if err := s.Agent.Fetch(c.Context, r, &done); err != nil {
+		return err
+	}
+	for line := range strings.Lines(done.Notice) {
+		s.Say("notice: %s", strings.TrimSpace(line))
+	}
+	if done.Files == 0 {
+		s.Say("this node has no configuration files: agent run --config FILE sets one")
+	} else {
+		s.Say("the configuration files are in use")
+	}
+	return command.PrintOne(s.Out, done, done.At.Format(time.RFC3339), command.PrintNothing)
+}

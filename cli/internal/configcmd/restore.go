@@ -1,0 +1,144 @@
+package configcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/agent/restore"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/rollout"
+	"grapevine/kv"
+)
+
+// restoreFlags returns the flags of the commands that bring back an earlier state.
+func restoreFlags() []urfave.Flag {
+	return append(batchFlags(),
+		&urfave.StringFlag{Name: "prefix", Usage: "change only the key `PREFIX` and the keys below it"},
+		&urfave.StringSliceFlag{Name: "include", Usage: "also change these `KINDS` of credentials: secrets, certs, consumers, tokens, acme or all"},
+	)
+}
+
+// runRestoration sends the request of a rollback or a restore twice: as a dry run for the preview, and again after the
+// confirmation. verb and origin form the prompt, such as "roll back to" and "revision 7".
+func runRestoration(s *command.Session, c *urfave.Context, r command.Request, verb, origin string) error {
+	share, err := api.ParseShare(c.String("wait"))
+	if err != nil {
+		return command.UsageError("--wait %v", err)
+	}
+	result, err := previewRestore(s, c, &r)
+	if err != nil {
+		return err
+	}
+	if len(result.Changes) == 0 {
+		s.SayFaults("notice", result.Notices)
+		saySkipped(s, result.Skipped)
+		s.Say("no differences: nothing to write")
+		result.DryRun = c.Bool("dry-run")
+		return printRestored(s, result)
+	}
+	ends := map[string]string{string(rollout.Canary.Key()): "1 canary to abort", string(rollout.Unconfirmed.Key()): "1 unconfirmed change to end without its undo"}
+	own := slices.DeleteFunc(slices.Clone(result.Changes), func(change api.KeyChange) bool { return ends[change.Key] != "" })
+	if len(own) > 0 {
+		if err := preview(s, c, differencesOf(own, origin)); err != nil {
+			return err
+		}
+	}
+	for _, change := range result.Changes {
+		if text := ends[change.Key]; text != "" {
+			s.Say("%s", text)
+		}
+	}
+	saySkipped(s, result.Skipped)
+	if result.Revisions > 1 {
+		s.Say("notice: the changes need %d revisions, and each is served as soon as it is written", result.Revisions)
+		s.Say("notice: the difference is too large to print; --dry-run -o yaml lists the keys")
+	}
+	if c.Bool("dry-run") {
+		s.Say("this was a dry run: nothing was written")
+		return printRestored(s, result)
+	}
+	if !c.Bool("yes") {
+		if err := s.Confirm(c.Context, verb+" "+origin); err != nil {
+			return err
+		}
+	}
+	return writeRestore(s, c, r, result.Base, share)
+}
+
+// previewRestore adds the flags to the request, and sends it as a dry run.
+func previewRestore(s *command.Session, c *urfave.Context, r *command.Request) (preview api.Restored, err error) {
+	include := strings.Join(c.StringSlice("include"), ",")
+	if _, err := restore.ParseKinds(include); err != nil {
+		return preview, command.UsageError("--include %v", err)
+	}
+	if c.IsSet("prefix") && c.String("prefix") == "" { // for example, a variable of a script that is not set
+		return preview, command.UsageError("--prefix: is empty; leave it out to change all keys")
+	}
+	r.Bounded, r.Restores = true, true
+	if include != "" {
+		r.Query.Set("include", include)
+	}
+	if c.IsSet("prefix") {
+		r.Query.Set("prefix", c.String("prefix"))
+	}
+	r.Query.Set("message", c.String("message"))
+	r.Query.Set("dryRun", "1")
+	err = s.Agent.Fetch(c.Context, *r, &preview)
+	if faults, is := errors.AsType[spec.Faults](err); is {
+		f := command.AsFailure(err)
+		f.Problem, f.Details = command.FaultLines("the earlier state", faults)
+		f.Next = "--include or a shorter --prefix, if a value refers to a key that was left out"
+	}
+	return preview, err
+}
+
+// writeRestore writes the changes of the preview at the revision base.
+func writeRestore(s *command.Session, c *urfave.Context, r command.Request, base string, share api.Share) error {
+	r.Query.Del("dryRun")
+	r.Query.Set("base", base)
+	r.Query.Set("wait", share.String())
+	r.Waits, r.Check = share != api.Nobody, "the same command again, to see what still differs"
+	r.Next = r.Check
+	var result api.Restored
+	if err := s.Agent.Fetch(c.Context, r, &result); err != nil {
+		return err
+	}
+	s.SayFaults("notice", result.Notices)
+	if err := printRestored(s, result); err != nil {
+		return err
+	}
+	return s.Receipt(result.Rev, result.Applied, share)
+}
+
+// saySkipped prints one notice for each kind of credentials that differs but is not changed.
+func saySkipped(s *command.Session, skipped []api.KeyChange) {
+	byKind := map[restore.Kind][]string{}
+	for _, change := range skipped {
+		kind := restore.KindIn(kv.Key(change.Key))
+		byKind[kind] = append(byKind[kind], change.Key)
+	}
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		keys := byKind[kind]
+		if restore.KindOf(kv.Key(keys[0])) == "" {
+			keys[0] = "the users of " + keys[0]
+		}
+		s.Say("notice: not changed without --include %s: %s%s", kind, keys[0], command.When(len(keys) > 1, fmt.Sprintf(" and %d more", len(keys)-1)))
+	}
+}
+
+// printRestored prints the result in formats such as JSON. In the default format, it prints nothing.
+func printRestored(s *command.Session, result api.Restored) error {
+	var keys []string
+	for _, change := range result.Changes {
+		keys = append(keys, change.Key)
+	}
+	return command.PrintSummary(s.Out, result, keys, func(io.Writer) error { return nil })
+}

@@ -1,0 +1,184 @@
+package configcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/operation"
+)
+
+// rolloutOptions are the flags that start a canary or an unconfirmed change, with their parameters in the API.
+var rolloutOptions = []struct{ flag, param, usage string }{
+	{"confirm-within", "confirmWithin", "revert the change unless agent config confirm follows within `DURATION`"},
+	{"canary", "canary", "serve the change only on `NODES` at first, such as 10% or gw-1,gw-2, and wait for the verdict; exit with 12 if it is aborted"},
+	{"manual", "manual", "with --canary: return immediately, and leave the verdict to agent canary promote or abort"},
+	{"canary-period", "canaryPeriod", "measure the canary for `DURATION` before it is promoted (default: 1m)"},
+	{"canary-timeout", "canaryTimeout", "abort the canary unless it is promoted within `DURATION` (default: 10m or twice the period; with --manual 1h)"},
+	{"max-error-increase", "maxErrorIncrease", "the canary may have `PERCENT` points more 5xx responses than the other nodes (default: 2%)"},
+	{"max-errors", "maxErrors", "the canary may have `PERCENT` 5xx responses, whatever the other nodes have (default: 10%)"},
+	{"max-slowdown", "maxSlowdown", "the canary may be `FACTOR` times as slow as the other nodes (default: 1.5)"},
+	{"max-latency", "maxLatency", "a tenth of the canary's requests may take more than `DURATION`, whatever the other nodes take"},
+}
+
+func rolloutFlags() (flags []urfave.Flag) {
+	for _, o := range rolloutOptions {
+		if o.flag == "manual" {
+			flags = append(flags, &urfave.BoolFlag{Name: o.flag, Usage: o.usage})
+		} else {
+			flags = append(flags, &urfave.StringFlag{Name: o.flag, Usage: o.usage})
+		}
+	}
+	return flags
+}
+
+// addRollout adds the flags of rolloutFlags to a write. The error names the flag.
+func addRollout(c *urfave.Context, r *command.Request) error {
+	for _, o := range rolloutOptions {
+		if c.IsSet(o.flag) {
+			r.Query.Set(o.param, c.String(o.flag))
+			r.Next, r.Check = "", "agent status" // the key itself doesn't show whether a canary has started
+		}
+	}
+	err := api.CheckRollout(r.Query)
+	if err == nil {
+		return nil
+	}
+	// A value is quoted, and may look like the name of a parameter.
+	parts := strings.Split(err.Error(), `"`)
+	for i := 0; i < len(parts); i += 2 {
+		words := strings.Split(parts[i], " ")
+		for j, word := range words {
+			for _, o := range rolloutOptions {
+				if rest, is := strings.CutPrefix(word, o.param); is && strings.Trim(rest, ":,") == "" {
+					words[j] = "--" + o.flag + rest
+				}
+			}
+		}
+		parts[i] = strings.Join(words, " ")
+	}
+	return command.UsageError("%s", strings.Join(parts, `"`))
+}
+
+// written is the part of a response that all writes have.
+type written struct {
+	rev     string
+	applied api.Applied
+	dryRun  bool
+	started *api.Rollout
+}
+
+// finishWrite calls print, which prints the response, and prints the receipt. For a canary that is not manual, it first
+// waits for the verdict, and adds that to w.started.
+func finishWrite(ctx context.Context, s *command.Session, w written, share api.Share, print func() error) error {
+	r := w.started
+	if r != nil && r.Nodes != nil {
+		s.Say("canary on %s, compared with %s", rollout.Names(r.Nodes), rollout.Names(r.Baseline))
+	}
+	if r != nil && r.Nodes != nil && !r.Manual && !w.dryRun {
+		s.Say("revision %s; waiting for the verdict, at most until %s", command.ShortRev(w.rev), r.Deadline.Local().Format(time.TimeOnly))
+		verdict := awaitCanary(ctx, s, r, func(o rollout.Outcome) error {
+			r.Outcome = &o
+			return nil
+		})
+		if err := cmp.Or(print(), verdict); err != nil || share == api.Nobody {
+			return err
+		}
+		return awaitPromotion(ctx, s, r.Outcome.Rev, share)
+	}
+	switch err := print(); {
+	case err != nil:
+		return err
+	case w.dryRun:
+		s.Say("this was a dry run: nothing was written")
+		return nil
+	case r == nil:
+	case r.Manual:
+		s.Say("it is aborted at %s, unless you run: agent canary promote --id %s", r.Deadline.Local().Format(time.TimeOnly), r.ID)
+	default:
+		s.Say("the change is reverted at %s, unless you run: agent config confirm --id %s", r.Deadline.Local().Format(time.TimeOnly), r.ID)
+	}
+	return s.Receipt(w.rev, w.applied, share)
+}
+
+// awaitPromotion gives --wait its meaning for a revision that the leader has written.
+func awaitPromotion(ctx context.Context, s *command.Session, rev string, share api.Share) error {
+	status, err := canaryStatus(ctx, s, url.Values{"atLeast": {rev}, "wait": {share.String()}})
+	if err != nil || status.Applied == nil {
+		return &command.Failure{Code: command.ExitWait, Outcome: command.Written, Problem: "the agent does not report which nodes serve the promotion", Next: "agent members", Cause: err}
+	}
+	return s.Receipt(rev, *status.Applied, share)
+}
+
+// pendingNotices warn that keys without differences may change by themselves soon. own is the rollout that the command
+// has started, or nil. The result is never nil.
+func pendingNotices(ctx context.Context, s *command.Session, own *api.Rollout) []spec.Fault {
+	notices := []spec.Fault{}
+	for _, pending := range []struct {
+		from   operation.Endpoint
+		notice string
+	}{
+		{rolloutservice.ShowCanary, "a canary with other values of %s is still running; agent canary abort ends it"},
+		{rolloutservice.ShowUnconfirmed, "the change of %s is still reverted, unless you run agent config confirm"},
+	} {
+		var status api.RolloutStatus
+		// Agents of earlier releases have neither.
+		if err := s.Agent.Fetch(ctx, command.Request{Endpoint: pending.from}, &status); err == nil && status.Running != nil && (own == nil || own.ID != status.Running.ID) {
+			notices = append(notices, spec.Fault{Problem: fmt.Sprintf(pending.notice, rollout.List(status.Running.Keys))})
+		}
+	}
+	return notices
+}
+
+func ConfigConfirm(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "confirm", Usage: "keep the change that was written with --confirm-within",
+		Description: "Exits with 4 if no change waits for a confirmation, for example because it has been reverted. agent status shows the change.",
+		Flags:       endFlags(), Action: p.InSession(endRollout(rolloutservice.Confirm, "confirmed", "agent config history")),
+	}
+}
+
+func endFlags() []urfave.Flag {
+	return []urfave.Flag{
+		&urfave.StringFlag{Name: "id", Usage: "only if it has this `ID`, and not somebody else's later one"},
+		command.DryRunFlag(), command.MessageFlag(), command.WaitFlag(),
+	}
+}
+
+// endRollout returns the action of a command that ends a canary or an unconfirmed change.
+func endRollout(e operation.Endpoint, done, check string) func(*command.Session, *urfave.Context) error {
+	return func(s *command.Session, c *urfave.Context) error {
+		share, err := api.ParseShare(c.String("wait"))
+		if err != nil {
+			return command.UsageError("--wait %v", err)
+		}
+		if c.IsSet("id") && c.String("id") == "" { // for example, a variable of a script that is not set
+			return command.UsageError("--id: is empty")
+		}
+		r := command.Request{Endpoint: e, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody, Check: check, Next: check}
+		for flag, param := range map[string]string{"id": "id", "message": "message", "dry-run": "dryRun"} {
+			if c.IsSet(flag) {
+				r.Query.Set(param, c.String(flag))
+			}
+		}
+		var ended api.RolloutEnded
+		if err := s.Change(c.Context, r, api.Nothing{}, &ended); err != nil {
+			return err
+		}
+		s.SayFaults("notice", ended.Notices)
+		s.Say("%s: %s%s", rollout.List(ended.Keys), command.When(ended.DryRun, "would be "), done)
+		return finishWrite(c.Context, s, written{rev: ended.Rev, applied: ended.Applied, dryRun: ended.DryRun}, share, func() error {
+			return command.PrintOne(s.Out, ended, ended.ID, command.PrintNothing)
+		})
+	}
+}

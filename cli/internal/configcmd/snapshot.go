@@ -1,0 +1,254 @@
+package configcmd
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/agent/restore"
+	"grapevine/agent/secrets"
+	"grapevine/agent/snapshot"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/fsync"
+	"grapevine/internal/base/secrettext"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
+	"grapevine/kv"
+)
+
+func Snapshot(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "snapshot", Usage: "back up and restore the keys of a cluster", Subcommands: []*urfave.Command{
+		command.WithNode(&urfave.Command{
+			Name: "save", Usage: "write all keys of the running cluster to a file", ArgsUsage: "FILE",
+			Description: "FILE is replaced only by a complete and verified snapshot; - is the standard output. Secrets stay encrypted.\n" +
+				"Without --secrets-key, only this cluster can decrypt them, and only until its gossip key is rotated.",
+			Flags: append(snapshotFlags(),
+				&urfave.BoolFlag{Name: "stale", Usage: "save what the node has, even if it lacks the newest writes; needs no quorum"}),
+			Action: p.InSession(runSnapshotSave),
+		}),
+		command.WithNode(&urfave.Command{
+			Name: "restore", Usage: "make the keys of the cluster equal to a snapshot", ArgsUsage: "FILE",
+			Description: "Works in the same cluster and in a new one. Keys that the snapshot doesn't have are deleted. Prints the difference\n" +
+				"and asks first. Credentials stay as they are unless --include names them; a new cluster needs --include all.\n" +
+				"FILE can also be an lkg-EPOCH-REV.snap, in which a node has put its data aside.",
+			Flags: append(snapshotFlags(), restoreFlags()...), Action: p.InSession(runSnapshotRestore),
+		}),
+		{
+			Name: "inspect", Usage: "verify a snapshot and show what it contains", ArgsUsage: "FILE",
+			Description: "Needs no agent. With --secrets-key, it also checks that the key belongs to the snapshot. -o name lists the keys.\n" +
+				"FILE can also be an lkg-EPOCH-REV.snap, in which a node has put its data aside.",
+			Flags: []urfave.Flag{secretsKeyFlag()}, Action: p.InSession(runSnapshotInspect),
+		},
+	}}
+}
+
+func secretsKeyFlag() urfave.Flag {
+	return &urfave.StringFlag{Name: "secrets-key", Usage: "`FILE` with the key of the secrets in the snapshot, 32 or more random characters"}
+}
+
+func snapshotFlags() []urfave.Flag {
+	return []urfave.Flag{
+		secretsKeyFlag(),
+		&urfave.StringFlag{Name: "timeout", Value: "10s", Usage: "how long to wait for the leader in each step, a `DURATION`; the transfer may take 30m"},
+	}
+}
+
+// readSecretsKey returns the key in the file of --secrets-key, or "" without this flag.
+func readSecretsKey(c *urfave.Context) (snapshot.Key, error) {
+	if !c.IsSet("secrets-key") {
+		return "", nil
+	}
+	name := c.String("secrets-key")
+	text, err := bounded.ReadFile(name, bounded.Credential)
+	if err != nil {
+		return "", command.Unreadable("--secrets-key "+name, err)
+	}
+	key, err := snapshot.ParseKey(secrettext.Of(text))
+	if err != nil {
+		return "", command.Invalid("--secrets-key %s: %v", name, err)
+	}
+	return key, nil
+}
+
+func snapshotRequest(c *urfave.Context, e operation.Endpoint) (command.Request, error) {
+	key, err := readSecretsKey(c)
+	return command.Request{
+		Endpoint: e, Query: url.Values{}, Header: http.Header{api.SecretsKeyHeader: {string(key)}},
+		Bounded: true, Large: true,
+	}, err
+}
+
+func runSnapshotSave(s *command.Session, c *urfave.Context) error {
+	name := c.Args().First()
+	if info, err := os.Lstat(name); name != "-" && err == nil && !info.Mode().IsRegular() {
+		return command.Invalid("%s: is not a regular file; name a file, or - for the standard output", name)
+	}
+	if isSameFile(name, c.String("secrets-key")) {
+		return command.Invalid("%s: is the file of --secrets-key, and the snapshot would replace the key; name another file", name)
+	}
+	if name == "-" && command.IsTerminal(s.Stdout) {
+		return command.UsageError("snapshot save: the standard output is a terminal; redirect it, or name a file")
+	}
+	data, summary, err := downloadSnapshot(s, c)
+	if err != nil {
+		return err
+	}
+	if summary.Secrets > 0 && summary.SecretsKey == "" {
+		s.Say("notice: %s can only be restored in this cluster, until its gossip key is rotated; use --secrets-key to avoid this", command.Plural(summary.Secrets, "secret"))
+	}
+	if name == "-" {
+		return s.Out.Write(data, nil)
+	}
+	if err := fsync.WriteFile(name, data); err != nil {
+		return fmt.Errorf("%s: can't be written: %w", name, command.RootCause(err))
+	}
+	s.Say("saved %s of revision %s to %s", command.Plural(summary.Keys, "key"), command.ShortRev(summary.Rev), name)
+	return command.PrintOne(s.Out, summary, name, func(io.Writer) error { return nil })
+}
+
+func isSameFile(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
+}
+
+// downloadSnapshot gets a snapshot from the agent and verifies it.
+func downloadSnapshot(s *command.Session, c *urfave.Context) (data []byte, summary snapshotSummary, err error) {
+	r, err := snapshotRequest(c, endpoint.SaveSnapshot)
+	if err != nil {
+		return nil, summary, err
+	}
+	if !c.Bool("stale") {
+		r.Query.Set("consistency", "linearizable")
+	}
+	if data, err = s.Agent.Do(c.Context, r); err != nil {
+		if command.ExitCode(err) == command.ExitNoQuorum {
+			command.AsFailure(err).Next = "--stale, to save what this node has"
+		}
+		return nil, summary, err
+	}
+	if summary, err = summarizeSnapshot(bytes.NewReader(data)); err != nil {
+		return nil, summary, fmt.Errorf("the response of %s %w", s.Agent.Place, err)
+	}
+	return data, summary, nil
+}
+
+// readSnapshot reads and verifies a file, or the standard input for "-". It stops at the first fault, so that a huge file
+// of another kind is not read.
+func readSnapshot(s *command.Session, name string) (data []byte, summary snapshotSummary, err error) {
+	input := s.Stdin
+	if name == "-" {
+		name = "the standard input"
+	} else {
+		file, err := os.Open(name)
+		if err != nil {
+			return nil, summary, command.Unreadable(name, err)
+		}
+		defer file.Close()
+		input = file
+	}
+	var read bytes.Buffer
+	summary, err = summarizeSnapshot(io.TeeReader(input, &read))
+	if errors.As(err, new(*fs.PathError)) {
+		return nil, summary, command.Unreadable(name, err)
+	}
+	if err != nil {
+		return nil, summary, command.Invalid("%s: %v", name, err)
+	}
+	return read.Bytes(), summary, nil
+}
+
+func runSnapshotRestore(s *command.Session, c *urfave.Context) error {
+	r, err := snapshotRequest(c, endpoint.RestoreSnapshot)
+	if err != nil {
+		return err
+	}
+	data, summary, err := readSnapshot(s, c.Args().First())
+	if err != nil {
+		return err
+	}
+	r.Body = data
+	r.Header.Set("Content-Type", "application/octet-stream")
+	if summary.PutAside {
+		return runRestoration(s, c, r, "restore", "the data that was put aside")
+	}
+	return runRestoration(s, c, r, "restore", "the snapshot of "+command.Clock(summary.SavedAt))
+}
+
+func runSnapshotInspect(s *command.Session, c *urfave.Context) error {
+	key, err := readSecretsKey(c)
+	if err != nil {
+		return err
+	}
+	_, summary, err := readSnapshot(s, c.Args().First())
+	if err != nil {
+		return err
+	}
+	if key != "" && key.ID() != summary.SecretsKey {
+		return command.Invalid("%s: is the key %s, but the snapshot was saved with the key %s", c.String("secrets-key"), key.ID(), cmp.Or(summary.SecretsKey, "of its cluster"))
+	}
+	return command.PrintSummary(s.Out, summary, summary.keys, summary.write)
+}
+
+// snapshotSummary describes a snapshot. Scripts read its JSON form.
+type snapshotSummary struct {
+	snapshot.Header
+	SHA256   string         `json:"sha256"`
+	Keys     int            `json:"keys"`
+	Secrets  int            `json:"secrets"`  // keys with encrypted values
+	Prefixes map[string]int `json:"prefixes"` // number of keys under each
+
+	keys []string
+}
+
+func summarizeSnapshot(r io.Reader) (snapshotSummary, error) {
+	summary := snapshotSummary{Prefixes: map[string]int{}}
+	content, err := snapshot.Scan(r, func(e kv.Entry) error {
+		if !restore.Restorable(e.Key) { // only in data that was put aside
+			return nil
+		}
+		summary.keys = append(summary.keys, string(e.Key))
+		prefix, rest, _ := strings.Cut(string(e.Key), "/")
+		if second, _, _ := strings.Cut(rest, "/"); prefix == "gateway" || prefix == "cluster" {
+			prefix += "/" + second
+		}
+		summary.Prefixes[prefix]++
+		if secrets.Has(e.Key, e.Value) {
+			summary.Secrets++
+		}
+		return nil
+	})
+	summary.Header, summary.SHA256, summary.Keys = content.Header, content.SHA256, len(summary.keys)
+	return summary, err
+}
+
+func (s snapshotSummary) write(w io.Writer) error {
+	saved := fmt.Sprintf("%s by node %s, version %s", command.Clock(s.SavedAt), s.Node, s.Agent)
+	if s.PutAside {
+		saved = "put aside by a node whose data was replaced"
+	}
+	facts := command.Table{Rows: [][]string{
+		{"revision", command.ShortRev(s.Rev)},
+		{"saved", saved},
+		{"checksum", "correct, SHA-256 " + s.SHA256},
+		{"secrets", fmt.Sprint(s.Secrets) + command.When(s.Secrets > 0, ", encrypted with the key "+cmp.Or(s.SecretsKey, "of the cluster"))},
+		{"keys", fmt.Sprint(s.Keys)},
+	}}
+	for _, prefix := range slices.Sorted(maps.Keys(s.Prefixes)) {
+		facts.Rows = append(facts.Rows, []string{"  " + prefix, fmt.Sprint(s.Prefixes[prefix])})
+	}
+	return facts.Write(w, command.Style{})
+}

@@ -1,0 +1,79 @@
+// Package nodecmd has the commands that run a node or write its first file: run, proxy and init.
+package nodecmd
+
+import (
+	"os"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/certs"
+	"grapevine/internal/base/systemd"
+)
+
+func Run(p *command.Program) *urfave.Command {
+	var flags []urfave.Flag
+	for _, f := range new(runSettings).flags() {
+		flags = append(flags, f.Flag)
+	}
+	return &urfave.Command{
+		Name: "run", Usage: "run a node",
+		Description: "Without flags, the node creates a new cluster, with the proxy on :8080, the API on a unix socket and on\n" +
+			"127.0.0.1:8500, and data in ./grapevine-data. SIGHUP reloads the configuration files.\n" +
+			"To add a node to a cluster, run \"agent token join\" on a node of the cluster, and pass the token to --join on the new\n" +
+			"node. A node that is already a member needs no --join.\n" +
+			"To start all nodes with the same flags instead, give each --bootstrap-expect 3, --join with all their addresses or one\n" +
+			"DNS name, and --token-file with the same random secret, such as the output of \"openssl rand -hex 32\".\n" +
+			"A flag takes precedence over its environment variable, for example AGENT_DATA_DIR for --data-dir, and the variable\n" +
+			"over the file. An empty value counts as not set.\n" +
+			"GRAPEVINE_HTTP1_LOOPS=off disables the event loops that serve busy HTTP/1.1 connections.",
+		Flags:  flags,
+		Action: func(c *urfave.Context) error { return runRun(p, c) },
+	}
+}
+
+func runRun(p *command.Program, c *urfave.Context) error {
+	if err := command.NoOutput(c); err != nil {
+		return err
+	}
+	config, err := AgentConfig(c)
+	if err != nil {
+		return err
+	}
+	config.AccessLog = p.Stdout
+	config.Notices = strayVariables(p, os.Environ())
+	return runAgent(p, c, config)
+}
+
+// runAgent runs an agent until the command is stopped.
+func runAgent(p *command.Program, c *urfave.Context, config agent.Config) (err error) {
+	config.Steps, config.Managed, config.Version, config.Build = p.Steps, managed(p), p.BuildVersion, p.BuildSource
+	config.LogTerminal = command.IsTerminal(p.Stderr)
+	config.LogColour = command.StyleFor(p.Stderr, c.Bool("no-color")).Colour
+	if config.Manager, err = systemd.FromEnvironment(); err != nil {
+		return err
+	}
+	defer command.ReapOrphans(nil)()
+	agent.LimitMemory()
+	return agent.Run(c.Context, config, p.Stderr)
+}
+
+// certificateLocations pairs each --cert with its --key.
+func certificateLocations(files, keys []string, passwordFile string) (locations []certs.Location, err error) {
+	if len(keys) > 0 && len(keys) != len(files) {
+		return nil, command.UsageError("--cert is given %d times and --key %d times: give a --key for each --cert, in the same order; "+
+			"if a --cert contains its key, repeat it as --key", len(files), len(keys))
+	}
+	for i, file := range files {
+		location := certs.Location{Cert: file}
+		if len(keys) > 0 {
+			location.Key = keys[i]
+		} else if info, err := os.Stat(file); err == nil && info.IsDir() {
+			location = certs.Location{Directory: file}
+		}
+		location.PasswordFile = passwordFile
+		locations = append(locations, location)
+	}
+	return locations, nil
+}

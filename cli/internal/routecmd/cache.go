@@ -1,0 +1,74 @@
+package routecmd
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/feature/purge"
+	"grapevine/internal/feature/purge/purgeservice"
+)
+
+func Cache(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "cache", Usage: "remove responses from the cache of routes", Subcommands: []*urfave.Command{
+		command.WithNode(&urfave.Command{
+			Name: "purge", Usage: "remove stored responses on all nodes", ArgsUsage: "[URL]",
+			Description: "Give a URL as clients request it, or one of --prefix, --route and --tag. A path in place of a URL selects all hosts.\n" +
+				"Responses that are being fetched are not stored. Nodes that are cut off apply the purge when they reconnect.",
+			Flags: []urfave.Flag{
+				&urfave.StringFlag{Name: "prefix", Usage: "remove the responses for all URLs that begin with `URL`; / selects everything"},
+				&urfave.StringFlag{Name: "route", Usage: "remove the responses of the route `ID`"},
+				&urfave.StringFlag{Name: "tag", Usage: "remove the responses with `TAG` in Cache-Tag or Surrogate-Key"},
+				command.WaitFlag(),
+			},
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runCachePurge),
+		}),
+	}}
+}
+
+func runCachePurge(s *command.Session, c *urfave.Context) error {
+	wanted := purge.Purge{URL: c.Args().First(), Prefix: c.String("prefix"), Route: c.String("route"), Tag: c.String("tag")}
+	if value := cmp.Or(wanted.URL, wanted.Prefix, wanted.Route, wanted.Tag); c.NArg() > 1 || value == "" || value != wanted.URL+wanted.Prefix+wanted.Route+wanted.Tag {
+		return command.UsageError("cache purge: needs exactly one of a URL, --prefix, --route and --tag")
+	}
+	if err := wanted.Check(); err != nil {
+		return command.UsageError("cache purge: %v", err)
+	}
+	share, err := api.ParseShare(c.String("wait"))
+	if err != nil {
+		return command.UsageError("--wait %v", err)
+	}
+	var done api.Purged
+	r := command.Request{
+		Endpoint: purgeservice.PurgeCache, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
+		Check: "agent routes explain URL", Next: "agent cache purge --help",
+	}
+	if err := s.Change(c.Context, r, wanted, &done); err != nil {
+		return err
+	}
+	if err := command.PrintOne(s.Out, done, wanted.String(), command.PrintNothing); err != nil {
+		return err
+	}
+	a, took := done.Applied, command.FormatMillis(done.Applied.Ms)
+	switch {
+	case a.Nodes < share.Of(a.Of):
+		return &command.Failure{
+			Code: command.ExitWait, Outcome: command.Written, Next: "agent members",
+			Problem: fmt.Sprintf("%s purged on %d/%d nodes after %s; not yet: %s", wanted, a.Nodes, a.Of, took, cmp.Or(strings.Join(a.Missing, ", "), "unknown")),
+		}
+	case a.Of == 1 && !a.NoGateway:
+		s.Say("%s purged on %s in %s", wanted, s.Place(), took)
+	case share == api.Local || share == api.Nobody:
+		s.Say("%s purged on %s in %s; the other nodes follow", wanted, s.Place(), took)
+	default:
+		s.Say("%s purged on %d/%d nodes in %s (slowest: %s)", wanted, a.Nodes, a.Of, took, cmp.Or(a.Slowest, "unknown"))
+	}
+	s.SayUnreachable(a.Unreachable)
+	return nil
+}

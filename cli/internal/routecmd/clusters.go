@@ -1,0 +1,208 @@
+package routecmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/url"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Clusters(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "clusters", Usage: "show clusters of backends: circuit breakers, health and load", Subcommands: []*urfave.Command{
+		command.WithNode(&urfave.Command{
+			Name: "list", Usage: "list the live clusters, as seen by one node",
+			Description: "BREAKER is - if the cluster has no circuit breaker. USED is the number of destinations that receive requests.\n" +
+				"With --all, the last line has the number of long-lived connections (WebSockets and event streams) of all nodes.",
+			Flags:  command.WatchFlags(command.AllFlag("breakers and health")),
+			Action: p.InSession(command.Watchable(runClustersList)),
+		}),
+		command.WithNode(&urfave.Command{
+			Name: "show", Usage: "show the destinations and the circuit breaker of a cluster", ArgsUsage: "CLUSTER",
+			Flags:  []urfave.Flag{command.AllFlag("breakers and health")},
+			Action: p.InSession(runClustersShow),
+		}),
+		command.WithNode(&urfave.Command{
+			Name: "reset-breaker", Usage: "close the circuit breaker of a cluster, on every live node", ArgsUsage: "CLUSTER",
+			Description: "It opens again if the cluster continues to fail. With --node, it is closed only on that node.",
+			Category:    command.ChangeCategory,
+			Action:      p.InSession(runResetBreaker),
+		}),
+	}}
+}
+
+func runClustersList(s *command.Session, c *urfave.Context) error {
+	if c.Bool("all") {
+		return listAll(s, c)
+	}
+	var list api.ClusterList
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListClusters}, &list); err != nil {
+		return err
+	}
+	name := func(cl gateway.LiveCluster) string { return cl.ID }
+	return command.PrintTable(s, list.Clusters, name, clusterTable(list.Clusters), "no clusters at revision "+command.ShortRev(list.Rev))
+}
+
+func clusterTable(clusters []gateway.LiveCluster) command.Table {
+	t := command.Table{Head: []string{"ID", "SOURCE", "BALANCING", "BREAKER", "USED", "INFLIGHT"}, Bad: BrokenStates, Faint: HalfOpen}
+	for _, cl := range clusters {
+		t.Rows = append(t.Rows, []string{cl.ID, cmp.Or(cl.Discover, cl.Source), cl.Balancing, breakerState(cl.Breaker), usageOf(cl), requestsOf(cl)})
+	}
+	return t
+}
+
+// usageOf returns how many of the destinations get requests.
+func usageOf(cl gateway.LiveCluster) string {
+	used := 0
+	for _, d := range cl.Destinations {
+		if d.Use == "yes" {
+			used++
+		}
+	}
+	usage := fmt.Sprintf("%d/%d", used, len(cl.Destinations))
+	if cl.Panic {
+		usage += " (panic)"
+	}
+	return usage
+}
+
+func breakerState(b *gateway.ForwardBreaker) string {
+	switch {
+	case b == nil:
+		return "-"
+	case b.OpenForMs > 0:
+		return fmt.Sprintf("open for %s", command.FormatDuration(time.Duration(b.OpenForMs)*time.Millisecond))
+	default:
+		return b.State
+	}
+}
+
+// breakerHint describes how the breakers of other nodes affect this one, or returns "".
+func breakerHint(b *gateway.ForwardBreaker) string {
+	elsewhere := "the breaker is open on " + command.Plural(b.OpenElsewhere, "other node")
+	switch {
+	case b.OpenedEarly:
+		return "it has opened early, because of hints from other nodes"
+	case b.Hinted && b.State == "closed":
+		return elsewhere + ", so three failures in a row open it here"
+	case b.OpenElsewhere > 0:
+		return elsewhere
+	}
+	return ""
+}
+
+func adaptiveLine(a gateway.AdaptiveLimit) string {
+	line := "no limit at present"
+	if a.Limit > 0 {
+		line = fmt.Sprint("limit ", a.Limit)
+	}
+	line += fmt.Sprintf(", %d waiting", a.Waiting)
+	if a.BaselineMs > 0 {
+		line += fmt.Sprintf(", latency without load %.1fms", a.BaselineMs)
+	}
+	return line
+}
+
+// The coloured states of breakers and destinations.
+var BrokenStates, HalfOpen = []string{"open*", "unhealthy", "ejected"}, []string{"half-open"}
+
+// requestsOf returns a text with the number of requests in flight to a cluster. If long-lived connections are
+// among them, the text also contains their number.
+func requestsOf(cl gateway.LiveCluster) string {
+	text := inFlight(cl.InFlight, cl.MaxConcurrent)
+	if cl.LongLived > 0 {
+		text += fmt.Sprintf(" (%d long-lived)", cl.LongLived)
+	}
+	return text
+}
+
+func inFlight(n int64, most int) string {
+	if most > 0 {
+		return fmt.Sprintf("%d/%d", n, most)
+	}
+	return fmt.Sprint(n)
+}
+
+func runClustersShow(s *command.Session, c *urfave.Context) error {
+	id := c.Args().First()
+	if c.Bool("all") {
+		return showAll(s, c, id)
+	}
+	var cl gateway.LiveCluster
+	r := command.Request{Endpoint: endpoint.GetCluster.For(id), Next: "agent clusters list"}
+	if err := s.Agent.Fetch(c.Context, r, &cl); err != nil {
+		return err
+	}
+	return command.PrintOne(s.Out, cl, cl.ID, func(w io.Writer) error {
+		if cl.Discover != "" {
+			s.Say("discovers %s", cl.Discover)
+		}
+		if b := cl.Breaker; b != nil {
+			s.Say("breaker %s, %d calls succeeded and %d failed", breakerState(b), b.Successes, b.Failures)
+			if hint := breakerHint(b); hint != "" {
+				s.Say("%s", hint)
+			}
+		}
+		if cl.Adaptive != nil {
+			s.Say("adaptive concurrency: %s", adaptiveLine(*cl.Adaptive))
+		}
+		for _, d := range cl.Destinations {
+			if r := d.Refused; r != nil {
+				s.Say("%s: %s refused, the last one at %s: %s", d.Address, command.Plural(r.Count, "response"), r.At.Local().Format(time.DateTime), r.Detail)
+			}
+			if r := d.Rejected; r != nil {
+				s.Say("%s: %s failed because of its certificate, the last one at %s: %s", d.Address, command.Plural(r.Count, "connection"), r.At.Local().Format(time.DateTime), r.Detail)
+			}
+		}
+		t := command.Table{Head: []string{"DESTINATION", "WEIGHT", "INFLIGHT", "HEALTH", "USED", "WHY"}, Bad: BrokenStates, Faint: HalfOpen}
+		for _, d := range cl.Destinations {
+			t.Rows = append(t.Rows, []string{d.Address, fmt.Sprint(d.Weight), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d)})
+		}
+		return t.Write(w, s.Out.Style)
+	})
+}
+
+// whyOf returns why a destination fails. Too few attempts may have failed to change its health.
+func whyOf(d gateway.ForwardDestination) string {
+	if f := d.Failure; d.Why == "" && f != nil && f.InARow > 0 {
+		return fmt.Sprintf("the last attempt failed %s ago: %s", command.Age(f.At, time.Now()), f.Cause)
+	}
+	return d.Why
+}
+
+// runResetBreaker sends a request to each live node in turn, because each node has its own breaker.
+func runResetBreaker(s *command.Session, c *urfave.Context) error {
+	nodes, id := []string{""}, c.Args().First()
+	if !c.IsSet("node") {
+		var err error
+		if nodes, err = s.LiveNodes(c); err != nil {
+			return err
+		}
+	}
+	var reset []api.BreakerState
+	for _, node := range nodes {
+		r := command.Request{Endpoint: endpoint.ResetBreaker, Next: "agent clusters list", Check: "agent clusters show " + id}
+		if node != "" {
+			r.Query = url.Values{"node": {node}}
+		}
+		var state api.BreakerState
+		if err := s.Change(c.Context, r, api.BreakerReset{Cluster: id}, &state); err != nil {
+			s.Say("closed on %d of %d nodes", len(reset), len(nodes))
+			return err
+		}
+		reset = append(reset, state)
+	}
+	name := func(b api.BreakerState) string { return b.Node }
+	t := command.Table{Head: []string{"NODE", "CLUSTER", "BEFORE", "NOW"}, Bad: BrokenStates, Faint: HalfOpen}
+	for _, b := range reset {
+		t.Rows = append(t.Rows, []string{b.Node, b.Cluster, b.Before, "closed"})
+	}
+	return command.PrintTable(s, reset, name, t, "")
+}

@@ -1,0 +1,159 @@
+package routecmd
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/announcing"
+	"grapevine/agent/api"
+	"grapevine/agent/tunnel"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Instances(p *command.Program) *urfave.Command {
+	const named = "INSTANCE is a route and an instance, as warehouse/7f3a."
+	return &urfave.Command{Name: "instances", Usage: "show the instances of services, and drain announced ones", Subcommands: []*urfave.Command{
+		command.WithNode(&urfave.Command{
+			Name: "list", Usage: "list the announced and discovered instances, as seen by one node",
+			Description: "STATE is healthy, degraded, unhealthy, draining, or orphaned (its agent can't be reached).\n" +
+				"USED is whether this node sends requests to the instance: yes, no, or last (only if no other instance can be\n" +
+				"reached), and why. TUNNEL is the state of a tunnel, and the round-trip time between the instance and its owner.\n" +
+				"The owner also shows the last heartbeat: use --node. SOURCE is the system that lists a discovered instance. Its\n" +
+				"ROUTE is the cluster, and its OWNER the node that watches the source.",
+			Flags:  []urfave.Flag{&urfave.StringFlag{Name: "route", Usage: "only instances of route `ID`"}},
+			Action: p.InSession(runInstancesList),
+		}),
+		{
+			Name: "drain", Usage: "stop new requests to an instance, and wait until no gateway uses it", ArgsUsage: "INSTANCE",
+			Description: named + " It stays drained until agent instances\n" +
+				"undrain, or until it is gone. --timeout limits only the wait for the gateways: the drain continues after it.",
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runInstancesDrain),
+		},
+		{
+			Name: "undrain", Usage: "send requests to a drained instance again", ArgsUsage: "INSTANCE",
+			Description: named,
+			Category:    command.ChangeCategory,
+			Action:      p.InSession(runInstancesUndrain),
+		},
+	}}
+}
+
+func runInstancesList(s *command.Session, c *urfave.Context) error {
+	r := command.Request{Endpoint: endpoint.ListInstances}
+	if route := c.String("route"); route != "" {
+		r.Query = url.Values{"route": {route}}
+	}
+	var list api.InstanceList
+	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
+		return err
+	}
+	name := func(i api.Instance) string { return i.Route + "/" + i.Instance }
+	return command.PrintTable(s, list.Instances, name, instanceTable(list.Instances, time.Now()), "no instances are announced")
+}
+
+func instanceTable(instances []api.Instance, now time.Time) command.Table {
+	t := command.Table{
+		Head: []string{"ROUTE", "INSTANCE", "ADDRESS", "STATE", "OWNER", "SINCE", "VERSION", "USED"},
+		Bad:  []string{"unhealthy", "orphaned"}, Faint: []string{"draining", "degraded"},
+	}
+	for _, i := range instances {
+		since := "-"
+		if !i.Since.IsZero() {
+			since = command.Age(i.Since, now)
+		}
+		used := i.Use
+		if used == "" { // agents of d12cb4c don't send it
+			used = map[bool]string{true: "yes", false: "no"}[i.Serves && !i.Draining]
+		}
+		if i.Why != "" {
+			used += ": " + i.Why
+		}
+		t.Rows = append(t.Rows, []string{i.Route, i.Instance, cmp.Or(i.Address, "-"), i.State, cmp.Or(i.Owner, "-"), since, cmp.Or(i.Version, "-"), used})
+	}
+	addColumn := func(name string, cell func(api.Instance) string) {
+		at := len(t.Head) - 1 // before USED, which can be long
+		t.Head = slices.Insert(t.Head, at, name)
+		for n, i := range instances {
+			t.Rows[n] = slices.Insert(t.Rows[n], at, cell(i))
+		}
+	}
+	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.Source != "" }) {
+		addColumn("SOURCE", func(i api.Instance) string { return cmp.Or(i.Source, "announced") })
+	}
+	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.Tunnel != nil }) {
+		addColumn("TUNNEL", func(i api.Instance) string { return describeTunnel(i.Tunnel, now) })
+	}
+	return t
+}
+
+func describeTunnel(s *tunnel.Status, now time.Time) string {
+	if s == nil {
+		return "-"
+	}
+	if s.State != "connected" {
+		return s.State
+	}
+	text := "connected " + command.Age(s.ConnectedAt, now)
+	if s.RoundTrip != "" {
+		text += ", rtt " + s.RoundTrip
+	}
+	if !s.LastHeartbeat.IsZero() {
+		text += ", heartbeat " + command.Age(s.LastHeartbeat, now) + " ago"
+	}
+	return text
+}
+
+func instanceEndpoint(e operation.Endpoint, word string) (operation.Endpoint, error) {
+	route, instance, both := strings.Cut(word, "/")
+	if !both || route == "" || instance == "" || strings.Contains(instance, "/") {
+		return e, command.UsageError("%q: write ROUTE/INSTANCE, for example warehouse/7f3a; agent instances list shows the instances", word)
+	}
+	return e.For(route, instance), nil
+}
+
+func runInstancesDrain(s *command.Session, c *urfave.Context) error {
+	e, err := instanceEndpoint(endpoint.DrainInstance, c.Args().First())
+	if err != nil {
+		return err
+	}
+	var handshake announcing.Handshake
+	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &handshake); err != nil {
+		return err
+	}
+	if err := command.PrintOne(s.Out, handshake, c.Args().First(), command.PrintNothing); err != nil {
+		return err
+	}
+	if handshake.Confirmed == handshake.Of {
+		s.Say("%s no longer gets requests: %d of %d gateways confirmed in %s", c.Args().First(), handshake.Confirmed, handshake.Of, handshake.Took)
+		s.SayUnreachable(handshake.Unreachable)
+		return nil
+	}
+	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent instances drain " + c.Args().First()}
+	f.Problem = fmt.Sprintf("%s is draining, but only %d of %d gateways confirmed it within %s", c.Args().First(), handshake.Confirmed, handshake.Of, handshake.Took)
+	for _, straggler := range handshake.Stragglers {
+		f.Details = append(f.Details, straggler.Node+": "+straggler.Why)
+	}
+	return f
+}
+
+func runInstancesUndrain(s *command.Session, c *urfave.Context) error {
+	e, err := instanceEndpoint(endpoint.UndrainInstance, c.Args().First())
+	if err != nil {
+		return err
+	}
+	var undrained api.Undrained
+	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &undrained); err != nil {
+		return err
+	}
+	s.Say("%s gets requests again", c.Args().First())
+	return command.PrintOne(s.Out, undrained, c.Args().First(), command.PrintNothing)
+}

@@ -1,0 +1,26 @@
+package routecmd
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/agent/api"
+)
+
+func TestInstancesUsed(t *testing.T) {
+	for want, i := range map[string]api.Instance{
+		"yes":                     {Serves: true, Use: "yes"},
+		"last: it is draining":    {Serves: true, Use: "last", Draining: true, Why: "it is draining"},
+		"no: another has its key": {Use: "no", Why: "another has its key"},
+		// Agents of d12cb4c don't send Use:
+		"yes ": {Serves: true},
+		"no":   {Serves: true, Draining: true},
+		"no: ": {Why: ""},
+	} {
+		rows := instanceTable([]api.Instance{i}, time.Now()).Rows
+		if got := rows[0][len(rows[0])-1]; got != strings.TrimRight(want, ": ") {
+			t.Errorf("%+v: %q, want %q", i, got, want)
+		}
+	}
+}

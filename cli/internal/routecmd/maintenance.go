@@ -1,0 +1,322 @@
+package routecmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Maintenance(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "maintenance", Usage: "reject requests during a maintenance window", Subcommands: []*urfave.Command{
+		maintenanceOn(p), maintenanceOff(p),
+		{
+			Name: "status", Usage: "list the maintenance windows with author, start, end and number of rejected requests", ArgsUsage: "[CLUSTER]",
+			Description: "SCOPE is all (every node) or node (only this node).\n" +
+				"TURNED AWAY HERE counts the requests that this node rejected, and ENDED HERE those that it ended after the grace period.\n" +
+				"--node NAME asks another node, and --all asks every node.",
+			Flags:  []urfave.Flag{command.AllFlag("counts")},
+			Action: p.InSession(runMaintenanceStatus),
+		},
+	}}
+}
+
+func maintenanceOn(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "on", Usage: "put a cluster, or the whole gateway, into maintenance mode", ArgsUsage: "[CLUSTER]",
+		Description: "New requests receive 503 with Retry-After. Health checks are answered as before. Requests in flight may continue for the\n" +
+			"grace period; then they are ended, WebSockets with code 1001. CLUSTER is a key below gateway/clusters/, or a route with\n" +
+			"backends. Without CLUSTER, the whole gateway is affected, and the command asks for confirmation.\n" +
+			"The maintenance window ends with agent maintenance off, at --until or after --for, by the cluster's time.\n" +
+			"The command returns when every live node has applied it, unless --wait requires less.",
+		Flags: append(maintenanceFlags(),
+			&urfave.StringFlag{Name: "reason", Usage: "reason, a `TEXT` for clients and the history"},
+			&urfave.StringFlag{Name: "for", Usage: "end automatically after `DURATION`"},
+			&urfave.StringFlag{Name: "until", Usage: "end automatically at `TIME`, for example 2026-12-01T10:00:00Z"},
+			&urfave.StringFlag{Name: "retry-after", Usage: "tell clients to retry after `DURATION` (default 30s)"},
+			&urfave.StringFlag{Name: "grace", Usage: "let requests in flight continue for `DURATION` (default 30s)"},
+			&urfave.StringSliceFlag{Name: "allow", Usage: "serve clients in `CIDR`; may be repeated"},
+			&urfave.StringFlag{Name: "body", Usage: "respond with `TEXT`, HTML or JSON instead of the usual document; @FILE reads a file"},
+			command.YesFlag(),
+		),
+		Action: p.InSession(runMaintenanceOn),
+	}
+}
+
+func maintenanceOff(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "off", Usage: "end maintenance mode", ArgsUsage: "[CLUSTER]",
+		Description: "Without CLUSTER, ends maintenance mode for the whole gateway. Single clusters stay in maintenance mode.",
+		Flags:       maintenanceFlags(),
+		Action:      p.InSession(runMaintenanceOff),
+	}
+}
+
+func maintenanceFlags() []urfave.Flag {
+	return []urfave.Flag{
+		&urfave.BoolFlag{Name: "dry-run", Usage: "validate only, write nothing"},
+		&urfave.StringFlag{
+			Name: "wait", Value: "all",
+			Usage: "wait until `WHERE` serves the change: none, local (this node), 50% or all of the live nodes",
+		},
+		&urfave.BoolFlag{Name: "local", Usage: "change only one node, for example while the cluster accepts no writes; survives a restart"},
+	}
+}
+
+func maintenanceRequest(c *urfave.Context, whole, one operation.Endpoint) (r command.Request, share api.Share, err error) {
+	r = command.Request{Endpoint: whole, Query: url.Values{}, Header: http.Header{}, Next: "agent maintenance status", Bounded: true}
+	if cluster := c.Args().First(); cluster != "" {
+		r.Endpoint = one.For(cluster)
+	}
+	if share, err = api.ParseShare(c.String("wait")); err != nil {
+		return r, share, command.UsageError("--wait %v", err)
+	}
+	if c.Bool("local") {
+		if c.Bool("dry-run") || c.IsSet("wait") {
+			return r, share, command.UsageError("maintenance %s: --local changes only one node, and can't be used with --dry-run or --wait", c.Command.Name)
+		}
+		r.Query.Set("local", "1")
+		return r, share, nil
+	}
+	r.Query.Set("wait", share.String())
+	r.Waits = share != api.Nobody
+	if c.Bool("dry-run") {
+		r.Query.Set("dryRun", "1")
+	}
+	return r, share, nil
+}
+
+func runMaintenanceOn(s *command.Session, c *urfave.Context) error {
+	r, share, err := maintenanceRequest(c, endpoint.BeginMaintenance, endpoint.BeginClusterMaintenance)
+	if err != nil {
+		return err
+	}
+	if r.Body, err = maintenanceBody(c); err != nil {
+		return err
+	}
+	r.Header.Set("Content-Type", "application/json")
+	if span := c.String("for"); span != "" {
+		r.Query.Set("for", span)
+	}
+	if reason := c.String("reason"); reason != "" && !c.Bool("local") {
+		r.Query.Set("message", reason)
+	}
+	if c.Args().First() == "" && !c.Bool("yes") && !c.Bool("dry-run") {
+		if err := s.Confirm(c.Context, "refuse all requests of "+maintenanceTarget(s, c)); err != nil {
+			return err
+		}
+	}
+	return changeMaintenance(s, c, r, share)
+}
+
+func maintenanceTarget(s *command.Session, c *urfave.Context) string {
+	if c.Bool("local") {
+		return s.Place()
+	}
+	return "every node"
+}
+
+// maintenanceBody returns the value that the flags describe, after validating it.
+func maintenanceBody(c *urfave.Context) ([]byte, error) {
+	fields := map[string]any{"enabled": true}
+	for flag, field := range map[string]string{"reason": "reason", "until": "until", "grace": "grace", "retry-after": "retryAfter"} {
+		if text := c.String(flag); text != "" {
+			fields[field] = text
+		}
+	}
+	if allow := c.StringSlice("allow"); len(allow) > 0 {
+		fields["allow"] = allow
+	}
+	body, err := pageOf(c.String("body"))
+	if err != nil {
+		return nil, err
+	}
+	if body != "" {
+		fields["body"] = body
+	}
+	value, err := command.EncodeJSON(fields, "")
+	if err != nil {
+		return nil, err
+	}
+	key := "gateway/maintenance"
+	if cluster := c.Args().First(); cluster != "" {
+		key += "/" + cluster
+	}
+	if _, err := spec.Decode(key, value, spec.FormJSON); err != nil {
+		return nil, command.Faulty(key, err)
+	}
+	return value, nil
+}
+
+// pageOf returns the text itself, or the content of the file that it names with @.
+func pageOf(text string) (string, error) {
+	name, isFile := strings.CutPrefix(text, "@")
+	if !isFile {
+		return text, nil
+	}
+	file, err := os.Open(name)
+	if err != nil {
+		return "", command.Unreadable(name, err)
+	}
+	defer file.Close()
+	page, err := command.ReadDocument(name, file)
+	return string(page.Data), err
+}
+
+func runMaintenanceOff(s *command.Session, c *urfave.Context) error {
+	r, share, err := maintenanceRequest(c, endpoint.EndMaintenance, endpoint.EndClusterMaintenance)
+	if err != nil {
+		return err
+	}
+	return changeMaintenance(s, c, r, share)
+}
+
+func changeMaintenance(s *command.Session, c *urfave.Context, r command.Request, share api.Share) error {
+	var done api.MaintenanceChange
+	if err := s.Agent.Fetch(c.Context, r, &done); err != nil {
+		return err
+	}
+	s.SayFaults("notice", done.Notices)
+	what, state := "the whole gateway", "ended"
+	if done.Cluster != "" {
+		what = "cluster " + done.Cluster
+	}
+	if done.On {
+		state = "on: " + command.CompactJSON(done.Value)
+	}
+	s.Say("maintenance of %s %s", what, state)
+	if err := command.PrintOne(s.Out, done, cmp.Or(done.Cluster, "-"), func(io.Writer) error { return nil }); err != nil {
+		return err
+	}
+	switch {
+	case done.DryRun:
+		s.Say("this was a dry run: nothing was written")
+		return nil
+	case done.Scope == gateway.ScopeNode:
+		s.Say("changed only on %s, not on other nodes", s.Place())
+		return nil
+	}
+	return s.Receipt(done.Rev, done.Applied, share)
+}
+
+func runMaintenanceStatus(s *command.Session, c *urfave.Context) error {
+	cluster := c.Args().First()
+	if c.Bool("all") {
+		return maintenanceOfAll(s, c, cluster)
+	}
+	var list api.MaintenanceList
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListMaintenance}, &list); err != nil {
+		return err
+	}
+	rows := maintenanceOf(cluster, list.Maintenance)
+	name := func(m gateway.MaintenanceStatus) string { return cmp.Or(m.Cluster, "-") }
+	return command.PrintTable(s, rows, name, maintenanceTable(rows, time.Now()), "nothing is under maintenance at revision "+command.ShortRev(list.Rev))
+}
+
+// maintenanceOf returns the maintenances that affect a cluster. "" stands for all clusters.
+func maintenanceOf(cluster string, all []gateway.MaintenanceStatus) []gateway.MaintenanceStatus {
+	if cluster == "" {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(m gateway.MaintenanceStatus) bool {
+		return m.Cluster != strings.ToLower(cluster) && m.Cluster != "" // "" is the whole gateway
+	})
+}
+
+type nodeMaintenance struct {
+	command.NodeAnswer
+	Maintenance []gateway.MaintenanceStatus `json:"maintenance"`
+}
+
+func maintenanceOfAll(s *command.Session, c *urfave.Context, cluster string) error {
+	answers, err := command.AskEach(s, c, func(node string) nodeMaintenance {
+		var list api.MaintenanceList
+		answer := s.AskNode(c.Context, node, endpoint.ListMaintenance, &list)
+		return nodeMaintenance{answer.At(list.Rev), append([]gateway.MaintenanceStatus{}, maintenanceOf(cluster, list.Maintenance)...)}
+	})
+	if err != nil {
+		return err
+	}
+	name := func(n nodeMaintenance) string { return n.Node }
+	err = command.PrintList(s.Out, answers, name, func(w io.Writer) error {
+		var whole command.Table
+		for _, n := range answers {
+			t := maintenanceTable(n.Maintenance, time.Now())
+			for i, column := range t.Head {
+				t.Head[i] = strings.TrimSuffix(column, " HERE")
+			}
+			whole.Head, whole.Bad, whole.Faint = append([]string{"NODE"}, t.Head...), t.Bad, t.Faint
+			for _, row := range t.Rows {
+				whole.Rows = append(whole.Rows, append([]string{n.Node}, row...))
+			}
+		}
+		if len(whole.Rows) == 0 {
+			s.Say("no node that answered has anything under maintenance")
+			return nil
+		}
+		return whole.Write(w, s.Out.Style)
+	})
+	return errors.Join(err, command.Unanswered(s, answers))
+}
+
+func maintenanceTable(rows []gateway.MaintenanceStatus, now time.Time) command.Table {
+	t := command.Table{
+		Head: []string{"CLUSTER", "SCOPE", "STATE", "SINCE", "BY", "UNTIL", "TURNED AWAY HERE", "ENDED HERE", "REASON"},
+		Bad:  []string{gateway.MaintenanceOn}, Faint: []string{gateway.MaintenanceEnded},
+	}
+	for _, m := range rows {
+		t.Rows = append(t.Rows, []string{
+			cmp.Or(m.Cluster, "(all)"), m.Scope, m.State, command.Age(m.Since, now) + " ago", cmp.Or(m.By, "-"), untilOf(m, now),
+			fmt.Sprint(m.TurnedAway), fmt.Sprint(m.Ended), cmp.Or(m.Reason, "-"),
+		})
+	}
+	return t
+}
+
+// untilOf describes when a maintenance ends, and how long that is from now.
+func untilOf(m gateway.MaintenanceStatus, now time.Time) string {
+	if m.Until == nil {
+		return "switched off"
+	}
+	at := m.Until.Format(time.RFC3339)
+	if !now.Before(*m.Until) {
+		return at
+	}
+	return at + ", in " + command.FormatDuration(m.Until.Sub(now))
+}
+
+// MaintenanceRows returns rows for agent status, so that a forgotten maintenance is noticed.
+func MaintenanceRows(all []gateway.MaintenanceStatus, now time.Time) (rows [][]string) {
+	for _, m := range all {
+		text := cmp.Or(m.Cluster, "the whole gateway")
+		if m.Scope == gateway.ScopeNode {
+			text += ", only on this node"
+		}
+		if m.State == gateway.MaintenanceEnded {
+			text += ": ended"
+		} else {
+			text += ": on"
+		}
+		text += ", for " + command.Age(m.Since, now) + " by " + cmp.Or(m.By, "an unknown user") + ", until " + untilOf(m, now)
+		if m.Reason != "" {
+			text += ": " + m.Reason
+		}
+		rows = append(rows, []string{"maintenance", text})
+	}
+	return rows
+}

@@ -1,0 +1,325 @@
+package routecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/tail"
+	"grapevine/internal/feature/tail/tailservice"
+	"grapevine/internal/operation/endpoint"
+)
+
+func RoutesExplain(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "explain", Usage: "explain which route receives a request, and why", ArgsUsage: "[METHOD] URL",
+		Description: "Nothing is sent to a backend. URL is absolute, or a path for any host, and METHOD is GET unless it is given.\n" +
+			"Prints the status that a client would receive now, the reason and the setting that governs an error. Then follow\n" +
+			"the routes in the order in which they are tried, and what a backend would receive.\n" +
+			"Exits with 4 if no route matches, unless the gateway responds itself, such as to health probes.",
+		Flags: []urfave.Flag{
+			&urfave.StringSliceFlag{Name: "header", Aliases: []string{"H"}, Usage: "a header `LINE` of the request, as 'Name: value'; may be repeated"},
+			&urfave.StringFlag{Name: "listener", Usage: "`NAME` of the listener that receives the request (default: http or https, as in the URL)"},
+			&urfave.StringFlag{Name: "client", Usage: "IP `ADDRESS` of the client; without it, conditions on clients don't hold, and limits for each client are not included"},
+		},
+		Action: p.InSession(runRoutesExplain),
+	}
+}
+
+func runRoutesExplain(s *command.Session, c *urfave.Context) error {
+	var e gateway.Explanation
+	if err := s.Agent.Fetch(c.Context, explainRequest(c), &e); err != nil {
+		return err
+	}
+	if s.Out.Format != command.FormatName || e.Route != "" {
+		err := command.PrintOne(s.Out, e, e.Route, func(w io.Writer) error { return writeExplanation(w, e, s.Out.Style) })
+		if err != nil {
+			return err
+		}
+	}
+	if s.Out.Format == command.FormatTable && e.Forward != nil && e.Status == 0 && e.Recent == nil {
+		sayLastFailure(c.Context, s, e.Route)
+	}
+	if s.Out.Format == command.FormatTable && !c.IsSet("listener") {
+		sayListener(c.Context, s, c.Args().Get(c.NArg()-1))
+	}
+	if e.Route == "" && e.AnsweredBy == "" {
+		problem := "no route matches"
+		if e.Status == http.StatusBadRequest {
+			problem = "it is rejected before it reaches a route"
+		}
+		return &command.Failure{Code: command.ExitNotFound, Problem: fmt.Sprintf("%s %s: %s", e.Method, e.Host+e.Path, problem)}
+	}
+	return nil
+}
+
+// sayListener mentions the named listener that has the port of a URL. It isn't chosen, because clients may reach the
+// node through another port.
+func sayListener(ctx context.Context, s *command.Session, target string) {
+	var status api.Status
+	u, err := url.Parse(target)
+	if err != nil || u.Port() == "" || s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.Status}, &status) != nil {
+		return
+	}
+	for text, address := range status.Listeners {
+		var name spec.ListenerName
+		if name.UnmarshalText([]byte(text)) == nil && !name.IsDefault() && strings.HasSuffix(address, ":"+u.Port()) {
+			s.Say("notice: this is for the default listeners, but port %s belongs to the listener %s; add --listener %[2]s", u.Port(), name)
+		}
+	}
+}
+
+// sayLastFailure mentions a route's failure of the last minute on any node, because a node knows only its own attempts.
+func sayLastFailure(ctx context.Context, s *command.Session, route string) {
+	var report tail.Report
+	r := command.Request{Endpoint: tailservice.Failures, Query: url.Values{"route": {route}, "status": {"5xx"}, "limit": {"1"}}}
+	if s.Agent.Fetch(ctx, r, &report) != nil || len(report.Requests) == 0 { // an older agent has no such list
+		return
+	}
+	if last := report.Requests[0]; time.Since(last.At) < time.Minute {
+		s.Say("notice: a request of this route failed on node %s %s ago with %d: %s; see agent tail --recent --route %s",
+			last.Node, command.Age(last.At, time.Now()), last.Status, command.RecordProblem(last), route)
+	}
+}
+
+func explainRequest(c *urfave.Context) command.Request {
+	words := c.Args().Slice()
+	query := url.Values{"url": words[len(words)-1:]}
+	if len(words) == 2 {
+		query.Set("method", words[0])
+	}
+	if lines := c.StringSlice("header"); len(lines) > 0 {
+		query["header"] = lines
+	}
+	if c.IsSet("listener") {
+		query.Set("listener", c.String("listener"))
+	}
+	if c.IsSet("client") {
+		query.Set("client", c.String("client"))
+	}
+	return command.Request{Endpoint: endpoint.ExplainRoutes, Query: query, Next: "agent routes explain --help"}
+}
+
+// writeExplanation prints which route matches, the routes that were tried, and the forwarded request.
+func writeExplanation(w io.Writer, e gateway.Explanation, style command.Style) error {
+	var b strings.Builder
+	writeVerdict(&b, e)
+	writeState(&b, e)
+	writeCustomSteps(&b, e)
+	if len(e.Candidates) > 0 {
+		b.WriteByte('\n')
+		_ = candidateTable(e.Candidates).Write(&b, style) // a strings.Builder returns no errors
+	}
+	if e.Forward != nil {
+		b.WriteByte('\n')
+		writeForward(&b, *e.Forward)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func writeVerdict(b *strings.Builder, e gateway.Explanation) {
+	host := "any host"
+	if e.Host != "" {
+		host = "host " + e.Host
+	}
+	fmt.Fprintf(b, "%s: %s\n", outcome(e), command.Printable(e.Detail))
+	if e.Setting != "" {
+		fmt.Fprintf(b, "setting: %s\n", command.Printable(e.Setting))
+	}
+	fmt.Fprintf(b, "%s %s, %s: %s\n", command.Printable(e.Method), command.Printable(e.Path), command.Printable(host), taker(e))
+	if e.Canary != "" {
+		fmt.Fprintf(b, "canary: %s\n", command.Printable(e.Canary))
+	}
+	if r := e.Recent; r != nil {
+		fmt.Fprintf(b, "such a request failed %s ago with %d: %s\n", command.Age(r.At, time.Now()), r.Status, command.Printable(command.RecordProblem(r)))
+		if r.Setting != "" {
+			fmt.Fprintf(b, "setting: %s\n", command.Printable(r.Setting))
+		}
+	}
+	if e.Match != "" && e.Match != e.Path {
+		fmt.Fprintf(b, "matched as %s\n", command.Printable(e.Match))
+	}
+}
+
+func writeCustomSteps(b *strings.Builder, e gateway.Explanation) {
+	for _, s := range e.Steps {
+		result := "reached"
+		if s.Refuses {
+			result = "refused"
+		}
+		if s.Custom {
+			fmt.Fprintln(b, command.Printable(strings.TrimSuffix("step "+s.Name+": "+result+"; "+s.Note, "; ")))
+		}
+	}
+	for _, name := range e.UnreachedSteps {
+		fmt.Fprintf(b, "step %s: not reached\n", command.Printable(name))
+	}
+}
+
+// outcome returns what a client would receive.
+func outcome(e gateway.Explanation) string {
+	switch {
+	case e.Status != 0:
+		return strings.TrimSpace(fmt.Sprint(e.Status, " ", e.Code))
+	case e.Forward != nil:
+		return "forwarded"
+	}
+	return "answered"
+}
+
+func taker(e gateway.Explanation) string {
+	switch {
+	case e.AnsweredBy != "":
+		return "answered by the gateway (" + e.AnsweredBy + ")"
+	case e.Route == "":
+		return "taken by no route"
+	}
+	return "taken by route " + e.Route + command.When(e.ManagedBy != "", fmt.Sprintf(" of %q", e.ManagedBy))
+}
+
+func candidateTable(candidates []gateway.Candidate) command.Table {
+	t := command.Table{
+		Head: []string{"#", "ID", "ORDER", "HOST", "PATH", "SOURCE", "STATE", "WHY"},
+		Good: []string{"taken"}, Bad: []string{"failed"}, Faint: []string{"later"},
+	}
+	for i, c := range candidates {
+		t.Rows = append(t.Rows, []string{
+			fmt.Sprint(i + 1), c.ID, fmt.Sprint(c.Order), cmp.Or(c.Host, "-"), c.Path, cmp.Or(c.ManagedBy, c.Source), c.State, c.Why,
+		})
+	}
+	return t
+}
+
+func writeForward(b *strings.Builder, f gateway.Forward) {
+	rows := [][]string{
+		{"forwarded", f.Method + " " + f.Target},
+		{"host", cmp.Or(f.Host, "-")},
+	}
+	for i, field := range f.Fields {
+		title := ""
+		if i == 0 {
+			title = "fields"
+		}
+		rows = append(rows, []string{title, field})
+	}
+	cluster := f.Cluster + ", " + f.Balancing
+	if f.Panic {
+		cluster += ", in panic: all destinations get requests"
+	}
+	rows = append(rows, []string{"cluster", cluster})
+	if f.Version != "" {
+		rows = append(rows, []string{"version", f.Version})
+	}
+	if f.Endpoint != nil {
+		rows = append(rows, []string{"endpoint", endpointLine(*f.Endpoint)})
+	}
+	if f.Adaptive != nil {
+		rows = append(rows, []string{"concurrency", adaptiveLine(*f.Adaptive)})
+	}
+	if f.Breaker != nil {
+		rows = append(rows, []string{"breaker", breakerLine(*f.Breaker)})
+	}
+	_ = command.Table{Rows: rows}.Write(b, command.Style{})
+	if len(f.Destinations) == 0 {
+		return
+	}
+	b.WriteByte('\n')
+	t := command.Table{Head: []string{"DESTINATION", "WEIGHT", "IN FLIGHT", "HEALTH", "USE"}}
+	for _, d := range f.Destinations {
+		use := d.Use
+		if d.Address == f.Chosen {
+			use = "next"
+		}
+		t.Rows = append(t.Rows, []string{d.Address, fmt.Sprint(d.Weight), fmt.Sprint(d.InFlight), healthOf(d), use})
+	}
+	_ = t.Write(b, command.Style{})
+}
+
+func endpointLine(e gateway.ForwardEndpoint) string {
+	parts := []string{e.Name}
+	if e.TimeoutMs > 0 {
+		parts = append(parts, fmt.Sprint("timeout ", time.Duration(e.TimeoutMs)*time.Millisecond))
+	}
+	if e.RequireAuth {
+		parts = append(parts, "needs a token")
+	}
+	for _, claim := range e.Claims {
+		parts = append(parts, strings.TrimSuffix("claim "+claim.Type+"="+claim.Value+strings.Join(claim.AllowedValues, " or "), "="))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func breakerLine(k gateway.ForwardBreaker) string {
+	line := fmt.Sprintf("%s, %d of %s failed", k.State, k.Failures, command.Plural(k.Successes+k.Failures, "call"))
+	if k.OpenForMs > 0 {
+		line += ", open for " + command.FormatMillis(k.OpenForMs)
+	}
+	if hint := breakerHint(&k); hint != "" {
+		line += "; " + hint
+	}
+	return line
+}
+
+// healthOf describes the health of a destination, with its version, its region and the reason for its state.
+func healthOf(d gateway.ForwardDestination) string {
+	text := d.Health
+	if d.Status != "" && d.Status != "healthy" {
+		text += ", " + d.Status
+	}
+	if d.Version != "" {
+		text += ", version " + d.Version
+	}
+	if d.Region != "" {
+		text += ", in " + d.Region
+	}
+	if why := whyOf(d); why != "" {
+		text += ": " + why
+	}
+	return text
+}
+
+// writeState prints how the current state of the node affects the request: maintenance, limits and splits.
+func writeState(b *strings.Builder, e gateway.Explanation) {
+	for _, row := range MaintenanceRows(e.Maintenance, time.Now()) {
+		fmt.Fprintf(b, "%s of %s\n", row[0], command.Printable(row[1]))
+	}
+	for _, step := range e.Steps {
+		if step.Note != "" && (step.Name != "cache" || step.Custom) { // the detail has the note of the cache
+			fmt.Fprintf(b, "%s: %s\n", step.Name, command.Printable(step.Note))
+		}
+	}
+	if len(e.Split) == 0 {
+		return
+	}
+	b.WriteByte('\n')
+	t := command.Table{Head: []string{"SPLIT", "WEIGHT", "CHOICE"}}
+	for _, part := range e.Split {
+		var notes []string
+		if part.Chosen {
+			notes = append(notes, "chosen")
+		}
+		if part.Conditional {
+			notes = append(notes, "by header or cookie")
+		}
+		if part.Code != "" {
+			notes = append(notes, "fails with "+part.Code)
+		}
+		if part.Maintenance {
+			notes = append(notes, "under maintenance")
+		}
+		t.Rows = append(t.Rows, []string{part.Cluster, fmt.Sprint(part.Weight), cmp.Or(strings.Join(notes, ", "), "-")})
+	}
+	_ = t.Write(b, command.Style{})
+}

@@ -1,0 +1,86 @@
+// Package routecmd has the commands that show and change how requests are routed: routes, clusters, instances,
+// maintenance and cache.
+package routecmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway"
+	"grapevine/internal/operation/endpoint"
+)
+
+func RoutesList(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "list", Usage: "list the live routes with their source and problems",
+		Description: "The state of a route with a fault is INVALID, followed by the fault. Its last valid version is served. If there is\n" +
+			"none, requests receive a 503.",
+		Flags: []urfave.Flag{
+			&urfave.BoolFlag{Name: "all", Usage: "include hidden routes"},
+		},
+		Action: p.InSession(runRoutesList),
+	}
+}
+
+func runRoutesList(s *command.Session, c *urfave.Context) error {
+	var list api.RouteList
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListRoutes}, &list); err != nil {
+		return err
+	}
+	routes := list.Routes
+	if !c.Bool("all") {
+		routes = slices.DeleteFunc(routes, func(r gateway.RouteStatus) bool { return r.Hidden })
+	}
+	name := func(r gateway.RouteStatus) string { return r.ID }
+	return command.PrintTable(s, routes, name, routeTable(routes), "no routes at revision "+command.ShortRev(list.Rev))
+}
+
+func routeTable(routes []gateway.RouteStatus) command.Table {
+	t := command.Table{
+		Head: []string{"ID", "ORDER", "HOST", "PATH", "TARGET", "SOURCE", "REV", "STATE"},
+		Bad:  []string{invalidState + "*", "*, under maintenance"}, Faint: []string{"shadowed*", "inactive*"},
+	}
+	for _, r := range routes {
+		t.Rows = append(t.Rows, []string{
+			r.ID, fmt.Sprint(r.Order), cmp.Or(strings.Join(r.Hosts, ","), "-"), cmp.Or(r.Path, "-"), cmp.Or(r.Target, "-"),
+			cmp.Or(r.ManagedBy, r.Source), cmp.Or(command.ShortRev(r.Rev), "-"), routeState(r),
+		})
+	}
+	if slices.ContainsFunc(routes, func(r gateway.RouteStatus) bool { return r.Listeners != nil }) {
+		t.Head = slices.Insert(t.Head, 2, "LISTENERS")
+		for i, r := range routes {
+			t.Rows[i] = slices.Insert(t.Rows[i], 2, cmp.Or(strings.Join(r.Listeners, ","), "http,https"))
+		}
+	}
+	return t
+}
+
+const invalidState = "INVALID"
+
+// routeState returns the text of the last column, which may be of any length.
+func routeState(r gateway.RouteStatus) string {
+	state := r.State
+	if state == "invalid" {
+		state = invalidState
+	}
+	if r.Problem != "" {
+		state += ": " + r.Problem
+	}
+	if r.Maintenance {
+		state += ", under maintenance"
+	}
+	switch {
+	case r.State != "invalid":
+	case r.ServingRev != "":
+		state += " (revision " + command.ShortRev(r.ServingRev) + " is served)"
+	default:
+		state += " (answers 503)"
+	}
+	return state
+}

@@ -1,0 +1,98 @@
+package statuscmd
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/bundle"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+// bundleTimeout replaces the default of --timeout, because the node may be overloaded.
+const bundleTimeout = 2 * time.Minute
+
+func Debug(p *command.Program) *urfave.Command {
+	return &urfave.Command{Name: "debug", Usage: "collect information for a bug report", Subcommands: []*urfave.Command{{
+		Name: "bundle", Usage: "save the node's state, configuration and log, without secrets", ArgsUsage: "[FILE]",
+		Description: "Writes a new archive, by default grapevine-debug-TIME.tar.gz; - is the standard output. The archive contains names, hosts\n" +
+			"and addresses, so read it before you publish it. Profiles are only included if the node is reached over its unix socket.\n" +
+			"The default of --timeout is 2m for this command.",
+		Flags:  []urfave.Flag{&urfave.StringFlag{Name: "cpu", Usage: "also record a CPU profile for `DURATION`, such as 30s"}},
+		Action: p.InSession(runDebugBundle),
+	}}}
+}
+
+func runDebugBundle(s *command.Session, c *urfave.Context) error {
+	name := cmp.Or(c.Args().First(), "grapevine-debug-"+time.Now().UTC().Format("20060102-150405")+".tar.gz")
+	if name == "-" && command.IsTerminal(s.Stdout) {
+		return command.UsageError("debug bundle: the standard output is a terminal; redirect it, or give a file name")
+	}
+	if _, err := os.Lstat(name); err == nil && name != "-" {
+		return &command.Failure{Code: command.ExitFailure, Problem: name + ": already exists", Next: "another file name"}
+	}
+	archive, files, err := fetchBundle(s, c)
+	if err != nil {
+		return err
+	}
+	if name == "-" {
+		_, err := s.Stdout.Write(archive)
+		return err
+	}
+	if err := saveBundle(name, archive); err != nil {
+		return err
+	}
+	s.Say("saved %s without secrets; they contain names, hosts and addresses, so read them before you publish them", command.Plural(len(files), "file"))
+	return command.PrintOne(s.Out, map[string]any{"file": name, "bytes": len(archive), "contents": files}, name, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, name)
+		return err
+	})
+}
+
+// fetchBundle returns the archive and the names of its files. It prints what the agent could not collect.
+func fetchBundle(s *command.Session, c *urfave.Context) (archive []byte, names []string, err error) {
+	cpu, err := time.ParseDuration(cmp.Or(c.String("cpu"), "0s"))
+	if err != nil || cpu < 0 || cpu > bundle.MaxProfile {
+		return nil, nil, command.UsageError("--cpu %q: not a duration of at most %s, like 30s", c.String("cpu"), bundle.MaxProfile)
+	}
+	if !c.IsSet("timeout") {
+		s.Agent.Timeout = bundleTimeout
+	}
+	s.Agent.Timeout += cpu
+	r := command.Request{Endpoint: endpoint.DebugBundle, Query: url.Values{"cpu": {cpu.String()}}}
+	if archive, err = s.Agent.Do(c.Context, r); err != nil {
+		return nil, nil, err
+	}
+	files, err := bundle.Read(bytes.NewReader(archive))
+	if err != nil {
+		return nil, nil, command.NotAnAgent(r, err.Error())
+	}
+	for line := range strings.Lines(string(files[bundle.ProblemsFile])) {
+		s.Say("notice: not included: %s", command.Printable(strings.TrimSpace(line)))
+	}
+	return archive, slices.Sorted(maps.Keys(files)), nil
+}
+
+// saveBundle creates a file that only its owner can read. It leaves no incomplete file behind.
+func saveBundle(name string, archive []byte) error {
+	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(archive)
+	if err = errors.Join(err, file.Close()); err != nil {
+		return errors.Join(err, os.Remove(name))
+	}
+	return nil
+}

@@ -1,0 +1,312 @@
+package statuscmd
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Doctor(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "doctor", Usage: "list problems of the node and its configuration, and how to fix them",
+		Description: "Reads the state of the node and the configuration, and changes nothing. The node also tries each provider of tokens:\n" +
+			"its metadata, its keys, and the client secrets for login and introspection. Fix problems now, and follow the advice before\n" +
+			"production use. Exits with 1 if there are problems.",
+		Action: p.InSession(runDoctor),
+	}
+}
+
+// finding is a problem or a recommendation, with its fix.
+type finding struct {
+	Level string `json:"level"`
+	What  string `json:"what"`
+	Fix   string `json:"fix"`
+}
+
+const (
+	levelProblem = "problem"
+	levelAdvice  = "advice"
+)
+
+// examination contains the state of the node, and the findings about it.
+type examination struct {
+	status    api.Status
+	members   []api.Member
+	exposure  gateway.Exposure // empty if the node runs no gateway
+	keys      []string         // the operators' keys under gateway/
+	clusters  api.ClusterList
+	lint      api.Lint
+	limits    api.LimitList
+	providers []gateway.ProviderCheck
+	findings  []finding
+}
+
+func (e *examination) add(level, fix, what string, args ...any) {
+	e.findings = append(e.findings, finding{level, fmt.Sprintf(what, args...), fix})
+}
+
+func runDoctor(s *command.Session, c *urfave.Context) error {
+	e, err := examine(s, c)
+	if err != nil {
+		return err
+	}
+	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkMemory, e.checkExposure, e.checkListeners} {
+		check()
+	}
+	if s.Agent.Place.Network == "unix" {
+		e.checkHost()
+	}
+	slices.SortStableFunc(e.findings, func(a, b finding) int { return -cmp.Compare(a.Level, b.Level) })
+	t := command.Table{Head: []string{"LEVEL", "WHAT", "FIX"}, Bad: []string{levelProblem}}
+	for _, f := range e.findings {
+		t.Rows = append(t.Rows, []string{f.Level, f.What, f.Fix})
+	}
+	if err := command.PrintTable(s, e.findings, func(f finding) string { return f.What }, t, "no problems found"); err != nil {
+		return err
+	}
+	if estimate := e.capacity(); estimate != "" {
+		s.Say("estimate: %s", estimate)
+	}
+	if n := len(slices.DeleteFunc(slices.Clone(e.findings), func(f finding) bool { return f.Level != levelProblem })); n > 0 {
+		return &command.Failure{Code: command.ExitFailure, Problem: command.Plural(n, "problem") + " found"}
+	}
+	return nil
+}
+
+// examine gets all data that the checks need.
+func examine(s *command.Session, c *urfave.Context) (*examination, error) {
+	e := &examination{}
+	var members api.MemberList
+	var keys api.Listing
+	get := func(r command.Request, answer any) func() error {
+		return func() error { return s.Agent.Fetch(c.Context, r, answer) }
+	}
+	for _, fetch := range []func() error{
+		get(command.Request{Endpoint: endpoint.Status}, &e.status),
+		get(command.Request{Endpoint: endpoint.ListMembers}, &members),
+		get(command.ListRequest("gateway/", true), &keys),
+	} {
+		if err := fetch(); err != nil {
+			return nil, err
+		}
+	}
+	e.members, e.keys = members.Members, keys.Keys
+	if e.status.Table.Rev == "" { // it runs no gateway
+		return e, nil
+	}
+	if err := get(command.Request{Endpoint: endpoint.ShowExposure, Next: "a command of the agent's version, " + e.status.Version}, &e.exposure)(); err != nil {
+		return nil, err
+	}
+	for from, answer := range map[operation.Endpoint]any{endpoint.ListClusters: &e.clusters, endpoint.LintRoutes: &e.lint} {
+		if err := get(command.Request{Endpoint: from}, answer)(); err != nil {
+			return nil, err
+		}
+	}
+	if e.status.MemoryBytes > 0 { // older agents report neither
+		if err := get(command.Request{Endpoint: endpoint.ListLimits}, &e.limits)(); err != nil {
+			return nil, err
+		}
+	}
+	return e, tryProviders(c.Context, s, e)
+}
+
+func (e *examination) checkNode() {
+	if !e.status.Ready {
+		e.add(levelProblem, e.fixReadiness(), "the node is not ready: %s", e.status.Waiting)
+	}
+	for _, fault := range e.status.Table.Faults {
+		e.add(levelProblem, e.fixValue(fault), "%s", fault.Error())
+	}
+	for _, alarm := range e.status.CertificateAlarms {
+		what, fix := advised(alarm, "correct gateway/config/acme")
+		if strings.HasPrefix(alarm, "certificate file ") {
+			fix = "replace the file; the agent reads it again by itself"
+		}
+		e.add(levelProblem, cmp.Or(fixReference(alarm), fix), "%s", what)
+	}
+	if e.status.Reload != nil && e.status.Reload.Error != "" {
+		e.add(levelProblem, e.fixFiles(), "the last reload was rejected: %s", firstLine(e.status.Reload.Error))
+	}
+	if e.status.LastGood != nil {
+		e.add(levelProblem, e.fixFiles(), "the configuration files were rejected at the start, and older settings are in use: %s", firstLine(e.status.LastGood.Error))
+	}
+}
+
+func (e *examination) fixReadiness() string {
+	switch {
+	case strings.HasPrefix(e.status.Waiting, "required without a live destination"):
+		return "start the destinations, or change require in gateway/config/ready"
+	case strings.Contains(e.status.Waiting, "new nodes"):
+		return "start the other nodes in --join, with the same secret"
+	case strings.HasSuffix(e.status.Waiting, "draining"):
+		return "start the agent again"
+	}
+	return "wait until agent members shows no lag; if it stays, run agent reachability"
+}
+
+// fixFiles returns how to correct the configuration files.
+func (e *examination) fixFiles() string {
+	return fmt.Sprintf("correct the files, check them with agent config validate, and run kill -HUP %d", e.status.PID)
+}
+
+// fixValue returns how to correct a value in a key or a file.
+func (e *examination) fixValue(f spec.Fault) string {
+	switch {
+	case fixReference(f.Value) != "":
+		return fixReference(f.Value)
+	case slices.Contains(e.keys, f.Key) && f.Field == "":
+		return "agent config set " + f.Key + " @FILE, with the corrected value"
+	case slices.Contains(e.keys, f.Key):
+		return fmt.Sprintf("%s: agent config get %s > FILE, edit FILE, and agent config set %[2]s @FILE", fixField(f), f.Key)
+	case f.Field != "":
+		return fixField(f) + " in " + cmp.Or(f.File, "the configuration files") + ", run agent config validate, and kill -HUP " + strconv.Itoa(e.status.PID)
+	}
+	return e.fixFiles()
+}
+
+// fixField returns the advice for a fault. The advice depends on the field that has the fault.
+func fixField(f spec.Fault) string {
+	switch {
+	case f.Field == "trustAllProxies":
+		return "list the addresses of your proxies in trustedProxies, and remove trustAllProxies"
+	case strings.HasPrefix(f.Problem, "is missing"):
+		return "set " + f.Field
+	}
+	return "correct " + f.Field
+}
+
+// storeReference matches a reference to a secret or a certificate in the store.
+var storeReference = regexp.MustCompile(`\b(secret|certs):([A-Za-z0-9._-]+)`)
+
+// fixReference returns the command that stores the missing secret or certificate that a text refers to. The result is
+// "" if the text contains no such reference.
+func fixReference(text string) string {
+	switch found := storeReference.FindStringSubmatch(text); {
+	case found == nil:
+		return ""
+	case found[1] == "certs":
+		return "agent certs set " + found[2] + " --cert FILE"
+	default:
+		return "agent config set gateway/secrets/" + found[2] + " @FILE"
+	}
+}
+
+// advised splits an alarm into the problem and the advice that follows. If the alarm contains no advice, the
+// parameter otherwise is returned as the advice.
+func advised(alarm, otherwise string) (what, fix string) {
+	if at := strings.LastIndex(alarm, "; "); at >= 0 {
+		return alarm[:at], alarm[at+2:]
+	}
+	return alarm, otherwise
+}
+
+func (e *examination) checkCluster() {
+	cluster := e.status.Cluster
+	if cluster == nil {
+		return
+	}
+	for _, alarm := range cluster.Alarms {
+		what, fix := advised(alarm, "run agent reachability, and read the log of the agent")
+		e.add(levelProblem, fix, "%s", what)
+	}
+	for _, m := range e.members {
+		if m.Status == api.StatusDead {
+			e.add(levelProblem, "start its agent, or run agent force-leave "+m.Node, "node %s is dead", m.Node)
+		}
+	}
+	switch need := cluster.Voters/2 + 1; {
+	case cluster.Reachable < need:
+		e.add(levelProblem, "start the agents of the other voters; if they are lost, run agent raft recover", "%s", cluster.Tolerance)
+	case cluster.Reachable == need && cluster.Reachable < cluster.Voters:
+		e.add(levelAdvice, "start the agents of the other voters", "%s", cluster.Tolerance)
+	case cluster.Reachable == need:
+		e.add(levelAdvice, "run agent token join, and agent run --join TOKEN on other hosts, until there are three voters", "%s", cluster.Tolerance)
+	}
+}
+
+// checkExposure reports what the configuration allows to every client.
+func (e *examination) checkExposure() {
+	for _, row := range []struct {
+		names     []string
+		what, fix string
+	}{
+		{e.exposure.Open, "routes that anyone can use", "set requireAuth, credentials, forwardAuth or ipAllowList in each route, unless the backend authenticates its clients"},
+		{e.exposure.Unlimited, "routes without limits", "set limits.maxConcurrent and limits.maxBodyBytes in each route"},
+		{e.exposure.Unbound, "consumers that may use all routes", "set routes in gateway/consumers/NAME"},
+	} {
+		if len(row.names) > 0 {
+			e.add(levelAdvice, row.fix, "%s: %s", row.what, some(row.names))
+		}
+	}
+	for _, name := range e.exposure.Trusting {
+		e.add(levelAdvice, "make sure that each of these proxies sets or removes the headers; otherwise remove it from trustedProxies in gateway/listeners/"+name,
+			"listener %s accepts identity headers, such as X-User-Id, from its own trustedProxies, because trustHeaders is set in gateway/config/identity", name)
+	}
+	for _, notice := range e.exposure.Notices {
+		e.add(levelAdvice, e.fixValue(notice), "%s", notice.Error())
+	}
+	var suspect []string
+	exposed := map[string]bool{}
+	for _, f := range e.exposure.Notices {
+		exposed[f.Error()] = true
+	}
+	for _, notice := range e.lint.Notices {
+		if !exposed[notice.Error()] {
+			suspect = append(suspect, notice.Key)
+		}
+	}
+	if suspect = slices.Compact(suspect); len(suspect) > 0 {
+		e.add(levelAdvice, "run agent routes lint", "keys that are valid but probably don't do what was intended: %s", some(suspect))
+	}
+}
+
+// checkListeners finds listeners that other hosts can use, or whose traffic they can read.
+func (e *examination) checkListeners() {
+	listeners := e.status.Listeners
+	if _, https := listeners["https"]; !https && !onLoopback(listeners["http"]) {
+		e.add(levelAdvice, "start the agent with --https :8443 and --cert FILE", "clients on other hosts can only connect without TLS")
+	}
+	if address := listeners["admin"]; !onLoopback(address) {
+		e.add(levelAdvice, "start the agent with --admin 127.0.0.1:8500, or let only the operators' hosts through the firewall", "other hosts can connect to the API at %s, where a token protects it", address)
+	}
+	if address := listeners["metrics"]; !onLoopback(address) {
+		e.add(levelAdvice, "start the agent with --metrics 127.0.0.1:PORT, or let only the monitoring through the firewall", "anyone who can connect to %s can read the metrics", address)
+	}
+}
+
+func onLoopback(address string) bool {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return true // there is no such listener
+	}
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.IsLoopback()
+}
+
+// some returns a text with the first ids and the number of the others.
+func some(ids []string) string {
+	const most = 5
+	if len(ids) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(ids[:most], ", "), len(ids)-most)
+	}
+	return strings.Join(ids, ", ")
+}
+
+func firstLine(text string) string {
+	line, _, _ := strings.Cut(text, "\n")
+	return line
+}

@@ -1,0 +1,200 @@
+package statuscmd
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/agent/events"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Events(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "events", Usage: "list failures and recoveries of destinations, nodes and certificates",
+		Description: "A problem causes one event when it begins and one when it ends, however many nodes see it. The oldest event is first.\n" +
+			"The kinds begin with destination, breaker, node, quorum, certificate or maintenance.\n" +
+			"The key gateway/config/events defines webhooks that receive the events.",
+		Flags: []urfave.Flag{
+			&urfave.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "also print new events, until you interrupt it"},
+			&urfave.BoolFlag{Name: "open", Usage: "list only the problems that still last"},
+			&urfave.StringSliceFlag{Name: "kind", Usage: "list only events of `KIND`, such as node or node.failed; may be repeated"},
+			&urfave.StringFlag{Name: "since", Usage: "list only the events of the last `DURATION`, such as 2h"},
+			&urfave.StringFlag{Name: "test", Usage: "list nothing, but send a test event to `WEBHOOK`"},
+		},
+		Action: p.InSession(runEvents),
+	}
+}
+
+func runEvents(s *command.Session, c *urfave.Context) error {
+	if c.IsSet("test") {
+		return testWebhook(s, c)
+	}
+	filter, err := readEventFilter(c)
+	if err != nil {
+		return err
+	}
+	list, err := fetchEvents(c.Context, s, "")
+	if err != nil {
+		return err
+	}
+	if c.Bool("watch") {
+		return watchEvents(c.Context, s, filter, list)
+	}
+	selected, none := filter.apply(list), "no events"
+	if filter.open {
+		none = "no open problems"
+	}
+	defer sayUndelivered(s, selected)
+	return command.PrintTable(s, selected, func(e events.Event) string { return e.ID }, eventTable(selected), none)
+}
+
+// fetchEvents gets the events. If known is the current version, it waits for a change or for the timeout.
+func fetchEvents(ctx context.Context, s *command.Session, known string) (list events.EventList, err error) {
+	r := command.Request{Endpoint: endpoint.ListEvents, Bounded: true, Next: "agent members"}
+	if known != "" {
+		r.Query, r.Waits = url.Values{"version": {known}}, true
+	}
+	err = s.Agent.Fetch(ctx, r, &list)
+	return list, err
+}
+
+// eventFilter selects events by the flags of the command.
+type eventFilter struct {
+	kinds []string
+	since time.Time
+	open  bool
+}
+
+func readEventFilter(c *urfave.Context) (eventFilter, error) {
+	f := eventFilter{open: c.Bool("open")}
+	for _, list := range c.StringSlice("kind") {
+		f.kinds = append(f.kinds, strings.Split(list, ",")...)
+	}
+	for _, kind := range f.kinds {
+		if known := events.Selectors(); !slices.Contains(known, kind) {
+			return f, command.UsageError("--kind %q: unknown%s; there are %s", kind, spec.DidYouMean(kind, slices.Values(known)), strings.Join(known, ", "))
+		}
+	}
+	if c.IsSet("since") {
+		ago, err := time.ParseDuration(c.String("since"))
+		if err != nil || ago < 0 {
+			return f, command.UsageError("--since %q: not a duration, like 30m or 2h", c.String("since"))
+		}
+		f.since = time.Now().Add(-ago)
+	}
+	return f, nil
+}
+
+func (f eventFilter) apply(list events.EventList) []events.Event {
+	return slices.DeleteFunc(slices.Clone(list.Events), func(e events.Event) bool {
+		return !e.Kind.Matches(f.kinds) || e.Time.Before(f.since) || f.open && !slices.Contains(list.Open, e.ID)
+	})
+}
+
+func eventTable(list []events.Event) command.Table {
+	t := command.Table{Head: []string{"TIME", "KIND", "MESSAGE"}}
+	for _, e := range list {
+		kind := fmt.Sprintf("%-*s", len(events.MaintenanceForgotten), e.Kind) // the longest kind, so that later rows of --watch are aligned
+		t.Rows = append(t.Rows, []string{e.Time.Local().Format(time.DateTime), kind, e.Text})
+		if e.IsBad() {
+			t.Bad = append(t.Bad, kind)
+		} else {
+			t.Good = append(t.Good, kind)
+		}
+	}
+	return t
+}
+
+// sayUndelivered prints a notice for each webhook that has not accepted some of the events.
+func sayUndelivered(s *command.Session, list []events.Event) {
+	counts, reasons := map[string]int{}, map[string]string{}
+	for _, e := range list {
+		for name, d := range e.Deliveries {
+			if d.State != events.Sent {
+				counts[name]++
+			}
+			if d.Error != "" {
+				reasons[name] = d.Error
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(reasons)) {
+		s.Say("notice: webhook %s has not received %s: %s", command.Printable(name), command.Plural(counts[name], "event"), command.Printable(reasons[name]))
+	}
+}
+
+// watchEvents prints the events in list, and then new ones until ctx is done.
+func watchEvents(ctx context.Context, s *command.Session, filter eventFilter, list events.EventList) (err error) {
+	// Ids are compared instead of times, because older events can appear at the end of a partition.
+	for seen := map[string]bool{}; err == nil; list, err = nextEvents(ctx, s, list.Version) {
+		for _, e := range filter.apply(list) {
+			if seen[e.ID] {
+				continue
+			}
+			if err := printEvent(s, e); err != nil {
+				return err
+			}
+		}
+		for _, e := range list.Events {
+			seen[e.ID] = true
+		}
+		filter = eventFilter{kinds: filter.kinds} // --since and --open apply to past events
+	}
+	return err
+}
+
+// nextEvents waits for the next version of the list. It tries again while the agent can't be reached.
+func nextEvents(ctx context.Context, s *command.Session, known string) (events.EventList, error) {
+	backoff := sleep.Backoff{Least: command.FirstPause, Most: command.LongestPause}
+	for first := true; ; first = false {
+		list, err := fetchEvents(ctx, s, known)
+		if !command.IsTemporary(err) {
+			return list, err
+		}
+		if first {
+			s.Say("%v; reconnecting", err)
+		}
+		if backoff.Wait(ctx) != nil {
+			return list, context.Cause(ctx)
+		}
+	}
+}
+
+func printEvent(s *command.Session, e events.Event) error {
+	if s.Out.Format != command.FormatTable {
+		return s.Out.Next(e, e.ID)
+	}
+	t := eventTable([]events.Event{e})
+	t.Head = nil
+	return t.Write(s.Out.Writer, s.Out.Style)
+}
+
+func testWebhook(s *command.Session, c *urfave.Context) error {
+	for _, flag := range []string{"watch", "open", "kind", "since"} {
+		if c.IsSet(flag) {
+			return command.UsageError("--test and --%s can't be used together", flag)
+		}
+	}
+	const next = "agent config get gateway/config/events"
+	name := c.String("test")
+	var result api.WebhookTestResult
+	if err := s.Change(c.Context, command.Request{Endpoint: endpoint.TestWebhook, Next: next, Check: next}, api.WebhookTest{Webhook: name}, &result); err != nil {
+		return err
+	}
+	if result.Error != "" {
+		return &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("webhook %s: node %s can't send to it: %s", name, result.Node, result.Error), Next: next}
+	}
+	s.Say("webhook %s has accepted a test event", name)
+	return command.PrintOne(s.Out, result, result.ID, command.PrintNothing)
+}

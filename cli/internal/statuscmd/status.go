@@ -1,0 +1,167 @@
+// Package statuscmd has the commands that find problems: status, doctor, top, tail, events and debug.
+package statuscmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/routecmd"
+	"grapevine/gateway"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/operation/endpoint"
+)
+
+func Status(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "status", Usage: "show the state of the node",
+		Flags: command.WatchFlags(
+			&urfave.BoolFlag{Name: "ready", Usage: "exit with 1 if the node is not ready for requests"},
+			&urfave.BoolFlag{Name: "effective", Usage: "list every limit and timeout that is in effect, with its origin"},
+		),
+		Action: p.InSession(command.Watchable(runStatus)),
+	}
+}
+
+func runStatus(s *command.Session, c *urfave.Context) error {
+	if c.Bool("effective") {
+		return listLimits(s, c)
+	}
+	var st api.Status
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.Status}, &st); err != nil {
+		return err
+	}
+	err := command.PrintOne(s.Out, st, st.Name, func(w io.Writer) error { return writeStatus(w, st, time.Now()) })
+	if err == nil && c.Bool("ready") && !st.Ready {
+		return &command.Failure{Code: command.ExitFailure, Problem: st.Name + " is not ready: " + st.Waiting}
+	}
+	return err
+}
+
+func listLimits(s *command.Session, c *urfave.Context) error {
+	if c.Bool("ready") {
+		return command.UsageError("status: give --effective or --ready, not both")
+	}
+	var list api.LimitList
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListLimits}, &list); err != nil {
+		return err
+	}
+	t := command.Table{Head: []string{"KEY", "FIELD", "VALUE", "ORIGIN"}}
+	for _, l := range list.Limits {
+		t.Rows = append(t.Rows, []string{l.Key, l.Field, l.Value, l.Origin})
+	}
+	return command.PrintTable(s, list.Limits, func(l gateway.EffectiveLimit) string { return l.Key + " " + l.Field }, t, "")
+}
+
+func writeStatus(w io.Writer, st api.Status, now time.Time) error {
+	rows := [][]string{
+		{"node", st.Name + " (" + st.ID + ")"},
+		{"version", st.Version},
+		{"started", st.StartedAt.Format(time.RFC3339) + ", " + command.Age(st.StartedAt, now) + " ago, process " + fmt.Sprint(st.PID)},
+		{"data", cmp.Or(st.DataDir, "in memory, lost at a restart")},
+		{"ready", readiness(st)},
+		{"store", fmt.Sprintf("revision %s, %s", command.ShortRev(st.Rev), command.Plural(st.Keys, "key"))},
+		{"table", fmt.Sprintf("revision %s, %s, hash %.12s", command.ShortRev(st.Table.Rev), command.Plural(st.Table.Routes, "route"), st.Table.Hash)},
+	}
+	if st.Table.Rev == "" {
+		rows[len(rows)-1] = []string{"table", "none: it runs no gateway"}
+	}
+	if st.Table.OperatorHash != "" {
+		rows = append(rows, []string{"hash", st.Table.OperatorHash + " of the operators' keys"})
+	}
+	if st.Table.Canary != "" {
+		rows = append(rows, []string{"canary", st.Table.Canary})
+	}
+	if r := st.Unconfirmed; r != nil {
+		rows = append(rows, []string{"unconfirmed", fmt.Sprintf("revision %s of %s is reverted at %s, unless you run agent config confirm: %s",
+			command.ShortRev(r.Rev), r.By, r.Deadline.Format(time.RFC3339), rollout.List(r.Keys))})
+	}
+	if st.Instances.All > 0 {
+		rows = append(rows, []string{"instances", fmt.Sprintf("%d announced, %d of them here", st.Instances.All, st.Instances.Here)})
+	}
+	rows = append(rows, clusterRows(st.Cluster)...)
+	if st.Region != "" {
+		rows = slices.Insert(rows, 1, []string{"region", st.Region})
+	}
+	for _, name := range slices.Sorted(maps.Keys(st.Listeners)) {
+		rows = append(rows, []string{name, st.Listeners[name]})
+	}
+	for _, name := range slices.Sorted(maps.Keys(st.ClosedListeners)) {
+		rows = append(rows, []string{name, "not open: " + st.ClosedListeners[name]})
+	}
+	if st.LastGood != nil {
+		rows = append(rows, perLine("files", "rejected at the start; serving the last good configuration, saved at "+st.LastGood.SavedAt.Format(time.RFC3339)+": "+st.LastGood.Error)...)
+	}
+	if st.Reload != nil && st.Reload.Error != "" {
+		rows = append(rows, perLine("reload", "refused "+command.Age(st.Reload.At, now)+" ago: "+st.Reload.Error)...)
+	}
+	for _, alarm := range slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms) {
+		rows = append(rows, []string{"alarm", alarm})
+	}
+	rows = append(rows, routecmd.MaintenanceRows(st.Maintenance, now)...)
+	for _, fault := range st.Table.Faults {
+		rows = append(rows, []string{"fault", fault.Error()})
+	}
+	for _, notice := range st.Table.Notices {
+		rows = append(rows, []string{"notice", notice.Error()})
+	}
+	return command.Table{Rows: rows}.Write(w, command.Style{})
+}
+
+// perLine returns a row for each line of a text, such as an error that lists several faults.
+func perLine(name, text string) (rows [][]string) {
+	for line := range strings.Lines(text) {
+		rows = append(rows, []string{name, strings.TrimSuffix(line, "\n")})
+	}
+	return rows
+}
+
+// clusterRows returns nothing if the node has no cluster.
+func clusterRows(c *api.ClusterStatus) [][]string {
+	if c == nil {
+		return nil
+	}
+	rows := [][]string{
+		{"cluster", c.ID},
+		{"role", c.Role + command.Restrictions(c.ReadOnly, false) + ", " + led(c.Leader)},
+		{"members", fmt.Sprintf("%d of %d alive", c.Alive, c.Members)},
+		{"voters", c.Tolerance},
+		{"applied", fmt.Sprintf("revision %s, %s", command.ShortRev(c.Applied), behind(c))},
+	}
+	if c.Stale {
+		rows = append(rows, []string{"stale", "yes: there has been no leader for a while, so the configuration may be old"})
+	}
+	for _, alarm := range c.Alarms {
+		rows = append(rows, []string{"alarm", alarm})
+	}
+	return rows
+}
+
+func led(leader string) string {
+	if leader == "" {
+		return "and no leader is known"
+	}
+	return "led by " + leader
+}
+
+func behind(c *api.ClusterStatus) string {
+	if c.Lag == 0 {
+		return "up to date"
+	}
+	return fmt.Sprintf("%s behind since %s", command.Plural(int(c.Lag), "revision"), command.FormatMillis(c.LagMs))
+}
+
+func readiness(st api.Status) string {
+	if st.Ready {
+		return "yes"
+	}
+	return "no: " + st.Waiting
+}

@@ -1,0 +1,150 @@
+package statuscmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/cli/internal/command"
+	"grapevine/internal/base/sse"
+	"grapevine/internal/feature/tail"
+	"grapevine/internal/feature/tail/tailservice"
+)
+
+func Tail(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "tail", Usage: "show live requests or recent failures of all nodes",
+		Description: "Prints each request when it ends, until you interrupt it. It needs no access log. A busy node sends a random sample\n" +
+			"of the requests that match, and a notice says how many were dropped. Query values and what looks like a token appear as ***.\n" +
+			"With --recent, it prints the failures that the nodes have kept: the gateway's own errors, and backends' responses with 5xx.",
+		Flags: []urfave.Flag{
+			&urfave.BoolFlag{Name: "recent", Usage: "print the recent failures, and exit"},
+			&urfave.StringFlag{Name: "id", Usage: "only requests with the correlation `ID`"},
+			&urfave.StringFlag{Name: "route", Usage: "only requests of the route `ID`"},
+			&urfave.StringFlag{Name: "status", Usage: "only responses with `STATUS`, such as 503 or 5xx"},
+			&urfave.StringFlag{Name: "client", Usage: "only requests from `ADDRESS`, or from a range such as 10.0.0.0/8"},
+		},
+		Action: p.InSession(runTail),
+	}
+}
+
+func runTail(s *command.Session, c *urfave.Context) error {
+	r := command.Request{Endpoint: tailservice.Tail, Query: url.Values{}, Next: "agent status"}
+	for _, flag := range []string{"id", "route", "status", "client"} {
+		if !c.IsSet(flag) {
+			continue
+		}
+		if c.String(flag) == "" {
+			return command.UsageError("--%s: is empty; give a value, or omit the flag", flag)
+		}
+		r.Query.Set(flag, c.String(flag))
+	}
+	if err := (tail.Filter{Route: c.String("route"), Status: c.String("status"), Client: c.String("client"), ID: c.String("id")}).Check(); err != nil {
+		return command.UsageError("--%v", err)
+	}
+	if !c.Bool("recent") {
+		return followRequests(c.Context, s, r)
+	}
+	r.Endpoint = tailservice.Failures
+	var report tail.Report
+	if err := s.Agent.Fetch(c.Context, r, &report); err != nil {
+		return err
+	}
+	sayMissing(s, report.Missing, nil)
+	if report.Dropped > 0 {
+		s.Say("notice: left out %s; narrow the list with --id, --route, --status or --client", command.Plural(report.Dropped, "older failure"))
+	}
+	t := requestTable(report.Requests, time.DateTime)
+	t.Head = []string{"TIME", "NODE", "ID", "CLIENT", "STATUS", "DURATION", "ROUTE", "DESTINATION", "REQUEST", "ERROR"}
+	none := "no recent failures"
+	if len(r.Query) > 0 {
+		none += " match"
+	}
+	if n := len(report.Requests); n > 0 && s.Out.Format == command.FormatTable && report.Requests[n-1].Setting != "" {
+		defer s.Say("setting for %s: %s", report.Requests[n-1].Code, report.Requests[n-1].Setting)
+	}
+	return command.PrintTable(s, report.Requests, func(r *tail.Record) string { return r.CorrelationID }, t, none)
+}
+
+// followRequests prints live requests until ctx is done.
+func followRequests(ctx context.Context, s *command.Session, r command.Request) error {
+	body, err := s.Agent.Stream(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	before := tail.Report{Nodes: -1}
+	for event, err := range sse.Events(body) {
+		if err != nil && ctx.Err() == nil {
+			return &command.Failure{Code: command.ExitUnreachable, Problem: "the stream broke: " + err.Error(), Next: "agent status"}
+		}
+		if event.Name != "report" {
+			continue
+		}
+		var report tail.Report
+		if err := json.Unmarshal(event.Data, &report); err != nil {
+			return fmt.Errorf("reading the agent's report: %w", err)
+		}
+		if report.Nodes != before.Nodes {
+			s.Say("watching %s", command.Plural(report.Nodes, "node"))
+		}
+		sayMissing(s, report.Missing, before.Missing)
+		if err := printRequests(s, report.Batch); err != nil {
+			return err
+		}
+		before = report
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return &command.Failure{Code: command.ExitUnreachable, Problem: "the agent has ended the stream: it has stopped, or the token is no longer valid", Next: "agent status"}
+}
+
+func printRequests(s *command.Session, b tail.Batch) error {
+	if b.Dropped > 0 {
+		defer s.Say("notice: dropped %d of %d requests; narrow them with --route, --status or --client", b.Dropped, b.Dropped+len(b.Requests))
+	}
+	if s.Out.Format == command.FormatTable {
+		return requestTable(b.Requests, time.TimeOnly+".000").Write(s.Out.Writer, s.Out.Style)
+	}
+	for _, r := range b.Requests {
+		if err := s.Out.Next(r, r.CorrelationID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sayMissing names the nodes whose requests are missing, except those that are known.
+func sayMissing(s *command.Session, missing, known []tail.MissingNode) {
+	for _, m := range missing {
+		if !slices.ContainsFunc(known, func(k tail.MissingNode) bool { return k.Node == m.Node }) {
+			s.Say("notice: the requests of node %s are missing: %s", m.Node, m.Problem)
+		}
+	}
+}
+
+func requestTable(records []*tail.Record, timeLayout string) (t command.Table) {
+	for _, r := range records {
+		client, status := "-", strconv.Itoa(r.Status)
+		if r.Client.IsValid() {
+			client = r.Client.String()
+		}
+		if r.Status >= 500 && !slices.Contains(t.Bad, status) {
+			t.Bad = append(t.Bad, status)
+		}
+		t.Rows = append(t.Rows, []string{
+			r.At.Local().Format(timeLayout), r.Node, cmp.Or(r.CorrelationID, "-"), client, status, fmt.Sprintf("%.1fms", r.DurationMs),
+			cmp.Or(r.Route, "-"), cmp.Or(r.Destination, "-"), cmp.Or(strings.TrimSpace(r.Method+" "+r.Host+r.Path), "-"), cmp.Or(command.RecordProblem(r), "-"),
+		})
+	}
+	return t
+}

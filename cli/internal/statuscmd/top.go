@@ -1,0 +1,225 @@
+package statuscmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/agent/stats"
+	"grapevine/cli/internal/clustercmd"
+	"grapevine/cli/internal/command"
+	"grapevine/cli/internal/routecmd"
+	"grapevine/cli/screen"
+	"grapevine/internal/operation/endpoint"
+)
+
+// topOrders are the values of --sort.
+var topOrders = []string{"requests", "errors", "p99"}
+
+func Top(p *command.Program) *urfave.Command {
+	return &urfave.Command{
+		Name: "top", Usage: "show the live traffic and the problems of all nodes",
+		Description: "The figures are averages of up to ten seconds. ERRORS is the share of responses with a 5xx status.\n" +
+			"On a terminal, the view is updated until you press q. The key s changes the order, and the arrow keys scroll.\n" +
+			"Without a terminal, or with --output, the command prints the figures once.",
+		Flags: command.WatchFlags(
+			&urfave.StringFlag{Name: "sort", Value: topOrders[0], Usage: "sort routes by `COLUMN`: " + strings.Join(topOrders, ", ")},
+			&urfave.StringFlag{Name: "rows", Value: "10", Usage: "show at most `N` nodes, problems and routes"},
+			&urfave.BoolFlag{Name: "once", Usage: "print the figures once, also on a terminal"},
+		),
+		Action: p.InSession(runTop),
+	}
+}
+
+// topView contains the settings of agent top.
+type topView struct {
+	rows  int
+	order atomic.Int32 // index in topOrders
+}
+
+func runTop(s *command.Session, c *urfave.Context) error {
+	rows, err := strconv.Atoi(c.String("rows"))
+	order := slices.Index(topOrders, c.String("sort"))
+	switch {
+	case err != nil || rows < 1:
+		return command.UsageError("--rows %q: not a number above zero", c.String("rows"))
+	case order < 0:
+		return command.UsageError("--sort %q: not one of %s", c.String("sort"), strings.Join(topOrders, ", "))
+	case c.Bool("once") && c.Bool("watch"):
+		return command.UsageError("--once and --watch can't be used together")
+	}
+	v := &topView{rows: rows}
+	v.order.Store(int32(order))
+	if s.IsFullScreen() && !c.Bool("once") {
+		return (&command.LiveView{Session: s, Print: v.print, OnKey: v.press, KeyHelp: "  s: sort"}).Run(c)
+	}
+	return command.Watchable(v.print)(s, c)
+}
+
+func (v *topView) press(key screen.Key) bool {
+	if key == "s" {
+		v.order.Store((v.order.Load() + 1) % int32(len(topOrders)))
+	}
+	return key == "s"
+}
+
+func (v *topView) print(s *command.Session, c *urfave.Context) error {
+	order, routes := topOrders[v.order.Load()], v.rows
+	if order != "requests" {
+		routes = math.MaxInt32 // the agent selects routes only by their requests
+	}
+	var st api.Stats
+	r := command.Request{Endpoint: endpoint.Stats, Query: url.Values{"routes": {strconv.Itoa(routes)}, "health": {"1"}}}
+	if err := s.Agent.Fetch(c.Context, r, &st); err != nil {
+		return err
+	}
+	slices.SortStableFunc(st.Routes, func(a, b stats.RouteTraffic) int {
+		return cmp.Compare(sortValue(b.Traffic, order), sortValue(a.Traffic, order))
+	})
+	st.Routes = st.Routes[:min(len(st.Routes), v.rows)]
+	return command.PrintOne(s.Out, st, st.Rev, func(w io.Writer) error {
+		fmt.Fprintln(w, topSummary(st))
+		for _, t := range []command.Table{topNodes(st.Nodes), topProblems(st), topRoutes(st.Routes, order)} {
+			if err := v.writeSection(w, t, s.Out.Style); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// writeSection writes the first rows of a table, or nothing if it is empty.
+func (v *topView) writeSection(w io.Writer, t command.Table, s command.Style) error {
+	if len(t.Rows) == 0 {
+		return nil
+	}
+	if hidden := len(t.Rows) - v.rows; hidden > 0 {
+		t.Rows = append(t.Rows[:v.rows], []string{fmt.Sprintf("%d more", hidden)})
+	}
+	fmt.Fprintln(w)
+	return t.Write(w, s)
+}
+
+func sortValue(t stats.Traffic, order string) float64 {
+	switch {
+	case order == "p99":
+		return t.P99Ms
+	case order == "errors" && t.RequestsPerSecond > 0:
+		return t.ErrorsPerSecond / t.RequestsPerSecond
+	}
+	return t.RequestsPerSecond
+}
+
+func topSummary(st api.Stats) string {
+	reporting, leader := 0, ""
+	for _, n := range st.Nodes {
+		if n.Problem == "" {
+			reporting++
+		}
+		if n.Leader {
+			leader = command.Printable(n.Node)
+		}
+	}
+	traffic := "no requests"
+	if cells := trafficCells(st.Traffic); st.RequestsPerSecond > 0 {
+		traffic = fmt.Sprintf("%s requests/s, %s errors, p50 %s, p99 %s", cells[0], cells[1], cells[2], cells[3])
+	}
+	return fmt.Sprintf("%d of %s reporting, revision %s, %s\n%s, %s",
+		reporting, command.Plural(len(st.Nodes), "node"), command.ShortRev(st.Rev), led(leader), traffic, command.Plural(st.Connections, "connection"))
+}
+
+// trafficHead contains the column names for trafficCells.
+var trafficHead = []string{"REQ/S", "ERRORS", "P50", "P99"}
+
+func trafficCells(t stats.Traffic) []string {
+	if t.RequestsPerSecond == 0 {
+		return []string{"0", "-", "-", "-"}
+	}
+	return []string{rounded(t.RequestsPerSecond), rounded(100*t.ErrorsPerSecond/t.RequestsPerSecond) + "%", rounded(t.P50Ms) + "ms", rounded(t.P99Ms) + "ms"}
+}
+
+// rounded formats a number with one decimal place if it is small. Only zero is shown as 0.
+func rounded(n float64) string {
+	switch {
+	case n == 0 || n >= 10:
+		return fmt.Sprintf("%.0f", n)
+	case n < 0.1:
+		return "<0.1"
+	}
+	return fmt.Sprintf("%.1f", n)
+}
+
+// topNodes lists the nodes with problems first, so that --rows does not hide them.
+func topNodes(nodes []api.NodeStats) command.Table {
+	var troubled, others [][]string
+	for _, n := range nodes {
+		figures := append(trafficCells(n.Traffic), strconv.Itoa(n.Connections))
+		if n.Problem != "" {
+			figures = slices.Repeat([]string{"-"}, len(figures))
+		}
+		expires := "-"
+		if !n.CertificateExpires.IsZero() {
+			expires = n.CertificateExpires.Format(time.DateOnly)
+		}
+		row := slices.Concat([]string{n.Node, n.Status, clustercmd.Lag(n.Member)}, figures, []string{expires})
+		if len(nodeProblems(n)) > 0 || clustercmd.IsBehind(n.Member) {
+			troubled = append(troubled, row)
+		} else {
+			others = append(others, row)
+		}
+	}
+	return command.Table{
+		Head: slices.Concat([]string{"NODE", "STATUS", "LAG"}, trafficHead, []string{"CONNS", "CERT EXPIRES"}),
+		Rows: append(troubled, others...), Bad: []string{api.StatusDead}, Faint: []string{api.StatusSuspect},
+	}
+}
+
+func nodeProblems(n api.NodeStats) (rows [][]string) {
+	if n.Problem != "" {
+		rows = append(rows, []string{"no figures", n.Node + ": " + n.Problem})
+	}
+	if n.Waiting != "" {
+		rows = append(rows, []string{"not ready", n.Node + ": " + n.Waiting})
+	}
+	for _, alarm := range n.Alarms {
+		rows = append(rows, []string{"alarm", n.Node + ": " + alarm})
+	}
+	return rows
+}
+
+func topProblems(st api.Stats) command.Table {
+	t := command.Table{Head: []string{"PROBLEM", "DETAILS"}, Bad: append([]string{"alarm", "not ready", "no figures"}, routecmd.BrokenStates...), Faint: routecmd.HalfOpen}
+	if st.Truncated {
+		t.Rows = append(t.Rows, []string{"incomplete", "there are too many routes or problems to collect all; the totals are complete"})
+	}
+	t.Rows = append(t.Rows, routecmd.MaintenanceRows(st.Maintenance, st.At)...)
+	for _, h := range st.Health {
+		details := fmt.Sprintf("%s of %s, on %s", cmp.Or(h.Address, "circuit breaker"), h.Cluster, command.Plural(h.Count, "node"))
+		if h.Why != "" {
+			details += ": " + h.Why
+		}
+		t.Rows = append(t.Rows, []string{h.State, details})
+	}
+	for _, n := range st.Nodes {
+		t.Rows = append(t.Rows, nodeProblems(n)...)
+	}
+	return t
+}
+
+func topRoutes(routes []stats.RouteTraffic, order string) command.Table {
+	t := command.Table{Head: append([]string{"ROUTE (by " + order + ")"}, trafficHead...)}
+	for _, r := range routes {
+		t.Rows = append(t.Rows, append([]string{cmp.Or(r.ID, "(no route)")}, trafficCells(r.Traffic)...))
+	}
+	return t
+}
