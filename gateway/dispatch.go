@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/action"
 	"grapevine/gateway/cors"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
@@ -34,7 +35,7 @@ func (t *Table) dispatch(x *exchange.Exchange) {
 // and returns nil.
 func (t *Table) choose(x *exchange.Exchange) *route {
 	if x.Request.Method == "CONNECT" {
-		x.Fail(exchange.Problem{Status: 501, Code: "method_not_supported", Detail: "CONNECT is not supported."})
+		x.Fail(errcode.MethodNotSupported.Problem("CONNECT is not supported."))
 		return nil
 	}
 	if string(x.Request.Target) == "*" && x.Request.Method == "OPTIONS" {
@@ -223,11 +224,11 @@ func failMatch(x *exchange.Exchange, err error) {
 	_, badHost := errors.AsType[*routing.HostError](err)
 	switch {
 	case badHost:
-		x.Fail(exchange.Problem{Status: 400, Code: "bad_host", Detail: err.Error()})
+		x.Fail(errcode.BadHost.Problem(err.Error()))
 	case errors.Is(err, routing.ErrAmbiguousHeader):
-		x.Fail(exchange.Problem{Status: 400, Code: "ambiguous_header", Detail: err.Error()})
+		x.Fail(errcode.AmbiguousHeader.Problem(err.Error()))
 	case errors.Is(err, routing.ErrAmbiguousQuery):
-		x.Fail(exchange.Problem{Status: 400, Code: "ambiguous_query", Detail: err.Error()})
+		x.Fail(errcode.AmbiguousQuery.Problem(err.Error()))
 	default:
 		action.Refuse(x, err)
 	}
@@ -240,7 +241,7 @@ func (t *Table) failUnmatched(x *exchange.Exchange, found match) {
 	if len(found.allow) == 0 {
 		// Accept the preflight, so that the browser sends the request and the page sees the 404.
 		if !t.cors.Answer(x) {
-			x.Fail(exchange.Problem{Status: 404, Code: "no_route", Detail: noRoute})
+			x.Fail(errcode.NoRoute.Problem(noRoute))
 		}
 		return
 	}

@@ -11,7 +11,7 @@ import (
 	"grapevine/gateway/cors"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
-	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
@@ -101,7 +101,7 @@ const (
 func (t *Table) Explain(q Question) (Explanation, error) {
 	e, err := t.explain(q)
 	if e.Code != "" {
-		e.Setting = failure.Setting(e.Code, e.Setting, e.owners())
+		e.Setting = errcode.Setting(e.Code, e.Setting, e.owners())
 	}
 	if err == nil {
 		e.Recent, e.Canary = t.gateway.recentFailure(&e), t.CanaryNote()
@@ -110,8 +110,8 @@ func (t *Table) Explain(q Question) (Explanation, error) {
 }
 
 // owners returns the ids of the objects whose settings apply to the request.
-func (e *Explanation) owners() failure.Owners {
-	o := failure.Owners{Route: e.Route, Tenant: e.Tenant}
+func (e *Explanation) owners() errcode.Owners {
+	o := errcode.Owners{Route: e.Route, Tenant: e.Tenant}
 	if e.Forward != nil {
 		o.Cluster = e.Forward.Cluster
 	}
@@ -234,7 +234,7 @@ func (t *Table) checkHead(x *exchange.Exchange) (rejected bool) {
 	var head http1.RequestHead
 	n, err := head.Parse(append(raw, "\r\n"...), 0)
 	if most := t.clientLimits.MaxHead; err == nil && most > 0 && n > most {
-		err = &http1.Refusal{Status: 431, Code: "head_too_large", Detail: fmt.Sprintf("The head is larger than %d bytes.", most)}
+		err = &http1.Refusal{Status: errcode.HeadTooLarge.Status, Code: errcode.HeadTooLarge.Name, Detail: fmt.Sprintf("The head is larger than %d bytes.", most)}
 	}
 	if why, ok := errors.AsType[*http1.Refusal](err); ok {
 		x.Fail(exchange.Problem{Status: why.Status, Code: why.Code, Detail: why.Detail})
@@ -365,7 +365,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, found match, err er
 	kind := t.probeAt(x.Asked)
 	switch {
 	case x.Request.Method == "CONNECT":
-		e.Status, e.Code, e.Detail = 501, "method_not_supported", "CONNECT is not supported."
+		e.Status, e.Code, e.Detail = 501, errcode.MethodNotSupported.Name, "CONNECT is not supported."
 		e.Candidates = []Candidate{}
 		return
 	case kind != 0:
@@ -393,7 +393,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, found match, err er
 	}
 	e.Status, e.Code, e.Detail = x.Response.Status, x.Reason, detailOf(err, found.allow)
 	if bad, ok := errors.AsType[*routing.PathError](err); ok && bad.Setting != "" {
-		e.Setting = bad.Setting + failure.InRoute
+		e.Setting = bad.Setting + errcode.InRoute
 	}
 }
 
@@ -405,9 +405,9 @@ func (t *Table) decideProbe(e *Explanation, kind probe) {
 	ready, reason := t.gateway.readiness(t)
 	switch {
 	case e.Method != "GET" && e.Method != "HEAD":
-		e.Status, e.Code, e.Detail = 405, "method_not_allowed", "Probes accept only GET and HEAD."
+		e.Status, e.Code, e.Detail = 405, errcode.MethodNotAllowed.Name, "Probes accept only GET and HEAD."
 	case kind == probeReady && !ready:
-		e.Status, e.Code, e.Detail, e.Setting = 503, "not_ready", reason, ""
+		e.Status, e.Code, e.Detail, e.Setting = 503, errcode.NotReady.Name, reason, ""
 	}
 }
 

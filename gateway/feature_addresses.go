@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/ipfilter"
 	"grapevine/gateway/spec"
@@ -25,6 +26,6 @@ func (c *compiler) clientAddresses(r *route, s *spec.Route) exchange.Step {
 
 func refuseAllClients(x *exchange.Exchange) bool {
 	x.DryRun.GovernedBy("gateway/config/access; agent status lists its faults")
-	failure.Unavailable(x, "route_quarantined", "gateway/config/access is not valid, so all clients are refused.")
+	failure.Unavailable(x, errcode.RouteQuarantined, "gateway/config/access is not valid, so all clients are refused.")
 	return false
 }

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
@@ -101,9 +102,9 @@ func (h *https) refuseUncertified(x *exchange.Exchange, usesTLS bool) bool {
 	case usesTLS && !agrees:
 		x.Fail(misdirected)
 	case !usesTLS && closed:
-		x.Fail(exchange.Problem{Status: 403, Code: "client_certificate_required", Detail: "Connect with HTTPS and a client certificate."})
+		x.Fail(errcode.ClientCertificateRequired.Problem("Connect with HTTPS and a client certificate."))
 	case usesTLS && required && x.Request.Certificate == nil:
-		x.Fail(exchange.Problem{Status: 421, Code: "misdirected_request", Detail: "The connection was opened without a client certificate. Open another one."})
+		x.Fail(errcode.MisdirectedRequest.Problem("The connection was opened without a client certificate. Open another one."))
 	default:
 		return false
 	}
@@ -165,7 +166,7 @@ func (t *Table) refuseMisdirected(x *exchange.Exchange) bool {
 	return true
 }
 
-var misdirected = exchange.Problem{Status: 421, Code: "misdirected_request", Detail: "The connection was opened for another host. Open another one for this host."}
+var misdirected = errcode.MisdirectedRequest.Problem("The connection was opened for another host. Open another one for this host.")
 
 var (
 	expiryDesc = prometheus.NewDesc("grapevine_certificate_expiry_timestamp_seconds",

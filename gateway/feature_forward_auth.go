@@ -5,6 +5,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/forwardauth"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -69,7 +70,7 @@ func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 // explain reports to a dry run if the service is expected to make no decision.
 func (a *authService) explain(x *exchange.Exchange) {
 	if p := a.cluster.Predict(&a.policy); p.Status != 0 {
-		p.Status, p.Code, p.Setting = 503, "forward_auth_failed", ""
+		p.Status, p.Code, p.Setting = 503, errcode.ForwardAuthFailed.Name, ""
 		p.Refuse(x, "Route "+x.Route+" needs the decision of a service, but "+p.Detail)
 	}
 }

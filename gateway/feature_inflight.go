@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/metric"
 )
@@ -38,6 +39,6 @@ func (g *Gateway) admitBytes(x *exchange.Exchange) bool {
 		g.limitMetrics.Shed("bytes")
 	}
 	x.DryRun.GovernedBy(inflightSetting)
-	failure.Unavailable(x, "overloaded", "The gateway has reached its limit of bytes in flight.")
+	failure.Unavailable(x, errcode.Overloaded, "The gateway has reached its limit of bytes in flight.")
 	return false
 }

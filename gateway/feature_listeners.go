@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/rate"
@@ -150,7 +151,7 @@ func (t *Table) refuseInvalidListener(x *exchange.Exchange) bool {
 	if t.listener == nil || !t.listener.invalid {
 		return false
 	}
-	failure.Unavailable(x, "route_quarantined", "The settings of this listener are not valid, so all clients are rejected.")
+	failure.Unavailable(x, errcode.RouteQuarantined, "The settings of this listener are not valid, so all clients are rejected.")
 	return true
 }
 

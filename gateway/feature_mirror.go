@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/metric"
@@ -120,7 +121,7 @@ func (m *mirroring) choose(x *exchange.Exchange) (mirror.Target, string) {
 		return nil, "cluster_unavailable"
 	}
 	if m.maintenance.Refuses(id, x.Request.Client) || m.maintenance.Refuses("", x.Request.Client) { // see unlessCached
-		return nil, maintenance.Code
+		return nil, errcode.Maintenance.Name
 	}
 	return target, ""
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/openapi"
@@ -80,7 +81,7 @@ func (t *Table) answerOpenAPI(x *exchange.Exchange, cache *openapi.Cache) {
 	asked := openapi.Request{Table: t.hash, Host: t.trie.HostPattern(host), YAML: string(path.Canonical) == openAPIYAML}
 	response, err := cache.Response(x.Context(), asked, t.plan.Settings.OpenAPI, func() []openapi.Service { return t.documentedServices(host) })
 	if err != nil {
-		x.Reason = "client_gone"
+		x.Reason = errcode.ClientGone.Name
 		return
 	}
 	response.Serve(x)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 )
@@ -85,8 +86,8 @@ func (r *route) failInactive(x *exchange.Exchange, now func() time.Time) bool {
 	if x.DryRun != nil {
 		why := r.rules[len(r.rules)-1].Schedule().WhyInactive(now()) // of a blocked route, only the last rule has conditions
 		x.DryRun.GovernedBy("activeFrom and activeUntil in gateway/routes/" + r.id)
-		x.DryRun.Refuse(404, "no_route", fmt.Sprintf("Route %s is inactive: %s. It restricts access, so no more open route receives its requests.", r.id, why))
+		errcode.NoRoute.Predict(x, fmt.Sprintf("Route %s is inactive: %s. It restricts access, so no more open route receives its requests.", r.id, why))
 	}
-	x.Fail(exchange.Problem{Status: 404, Code: "no_route", Detail: noRoute})
+	x.Fail(errcode.NoRoute.Problem(noRoute))
 	return false
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/tail"
@@ -38,7 +38,7 @@ func (g *Gateway) Tail(r tail.Request) (tail.Batch, error) {
 
 func withSetting(r tail.Record) *tail.Record {
 	if r.Code != "" {
-		r.Setting = failure.Setting(r.Code, "", failure.Owners{Route: r.Route, Cluster: r.Cluster})
+		r.Setting = errcode.Setting(r.Code, "", errcode.Owners{Route: r.Route, Cluster: r.Cluster})
 	}
 	return &r
 }
@@ -74,6 +74,6 @@ func isRepaired(r *tail.Record, f *Forward) bool {
 		return false
 	}
 	return !slices.ContainsFunc(f.Destinations, func(d ForwardDestination) bool {
-		return d.Address == r.Destination && (r.Code != "no_healthy_destination" || d.Failure == nil || d.Failure.InARow > 0)
+		return d.Address == r.Destination && (r.Code != errcode.NoHealthyDestination.Name || d.Failure == nil || d.Failure.InARow > 0)
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway/action"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
@@ -141,10 +142,10 @@ func (r *route) useTenantCluster(x *exchange.Exchange, key string) bool {
 	}
 	if why != "" {
 		if x.DryRun != nil {
-			x.DryRun.GovernedBy("clusters" + failure.InTenant)
-			x.DryRun.Refuse(503, "route_quarantined", fmt.Sprintf("Tenant %s has its own cluster %s, which %s.", x.Tenant, x.Cluster, why))
+			x.DryRun.GovernedBy("clusters" + errcode.InTenant)
+			errcode.RouteQuarantined.Predict(x, fmt.Sprintf("Tenant %s has its own cluster %s, which %s.", x.Tenant, x.Cluster, why))
 		}
-		failure.Unavailable(x, "route_quarantined", fmt.Sprintf("The cluster %s of tenant %s has no valid configuration.", x.Cluster, x.Tenant))
+		failure.Unavailable(x, errcode.RouteQuarantined, fmt.Sprintf("The cluster %s of tenant %s has no valid configuration.", x.Cluster, x.Tenant))
 		return false
 	}
 	x.OwnCluster = own

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/upstream"
@@ -15,11 +16,10 @@ import (
 func (r *route) chooseCluster(x *exchange.Exchange) bool {
 	c := r.choose(x)
 	if c == nil {
-		const code = "route_quarantined"
 		if x.DryRun != nil {
-			x.DryRun.Refuse(503, code, fmt.Sprintf("Route %s has no valid configuration: %s", r.id, r.planned.Problem))
+			errcode.RouteQuarantined.Predict(x, fmt.Sprintf("Route %s has no valid configuration: %s", r.id, r.planned.Problem))
 		}
-		failure.Unavailable(x, code, fmt.Sprintf("Route %s has no valid configuration.", r.id))
+		failure.Unavailable(x, errcode.RouteQuarantined, fmt.Sprintf("Route %s has no valid configuration.", r.id))
 		return false
 	}
 	x.Cluster = c.ID

@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/metric"
@@ -268,7 +269,7 @@ func (g *Gateway) serveOn(listener spec.ListenerName, x *exchange.Exchange) {
 		t.serve(x)
 	} else {
 		g.observe(x)
-		failure.Unavailable(x, "not_ready", "No route table is loaded.")
+		failure.Unavailable(x, errcode.NotReady, "No route table is loaded.")
 		failure.AnswerGRPC(x)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/maintenance"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/replay"
 )
@@ -114,7 +114,7 @@ func (m *metrics) of(r *route) *routeMetrics {
 // Finished counts an exchange.
 func (r *routeMetrics) Finished(x *exchange.Exchange, _ error) {
 	if x.Reason == "" && x.Recalled() { // the log is written later, and would report that the client left
-		x.Reason = maintenance.Code
+		x.Reason = errcode.Maintenance.Name
 	}
 	if s := r.series.Get(r.bind); s != nil {
 		s.observe(x.Response.Status, time.Since(x.Started))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/spec"
 )
@@ -60,10 +61,7 @@ func orDefault(list, otherwise []spec.Prefix) []spec.Prefix {
 func (t *Table) answerProbe(x *exchange.Exchange, kind probe) {
 	switch {
 	case x.Request.Method != "GET" && x.Request.Method != "HEAD":
-		x.Fail(exchange.Problem{
-			Status: 405, Code: "method_not_allowed", Detail: "Probes accept only GET and HEAD.",
-			Fields: exchange.Fields{{Name: []byte("Allow"), Value: []byte("GET, HEAD")}},
-		})
+		x.Fail(errcode.MethodNotAllowed.Problem("Probes accept only GET and HEAD.", exchange.Field{Name: []byte("Allow"), Value: []byte("GET, HEAD")}))
 	case kind == probeLive:
 		x.Respond(200, "application/json", []byte("{\"status\":\"alive\"}\n"))
 	case wantsDetails(&x.Request):
@@ -101,7 +99,7 @@ func answerDetails(x *exchange.Exchange, r Readiness) {
 
 func (t *Table) answerReady(x *exchange.Exchange) {
 	if ok, reason := t.gateway.readiness(t); !ok {
-		failure.Unavailable(x, "not_ready", reason)
+		failure.Unavailable(x, errcode.NotReady, reason)
 		return
 	}
 	x.Respond(200, "application/json", []byte("{\"status\":\"ready\"}\n"))

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway/credentials"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/replay"
 	"grapevine/gateway/spec"
@@ -75,7 +76,7 @@ func (t *Table) record(x *exchange.Exchange, target []byte, r *route) {
 // try implements replay.Table.Try.
 func (t *Table) try(q *replay.Request) (result replay.Result, valid bool) {
 	if q.Listener != "" && t.on(spec.ListenerName(q.Listener)) == nil {
-		return replay.Result{Outcome: replay.Outcome{Target: "no listener", Code: "no_route"}}, true
+		return replay.Result{Outcome: replay.Outcome{Target: "no listener", Code: errcode.NoRoute.Name}}, true
 	}
 	e, err := t.Explain(Question{Method: q.Method, URL: q.URL + q.Query, Fields: q.Fields, Client: q.Client, Listener: q.Listener})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/cors"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
@@ -158,17 +159,17 @@ func (c *compiler) newGuardedRoute(pair guardedRoute) *route {
 
 func (r *route) failReplaced(x *exchange.Exchange) bool {
 	if x.DryRun != nil {
-		x.DryRun.Refuse(404, "no_route", fmt.Sprintf("The request belongs to the restricted route %s of a file. Instances announce that route with another path.", r.guard.id))
+		errcode.NoRoute.Predict(x, fmt.Sprintf("The request belongs to the restricted route %s of a file. Instances announce that route with another path.", r.guard.id))
 	}
-	x.Fail(exchange.Problem{Status: 404, Code: "no_route", Detail: noRoute})
+	x.Fail(errcode.NoRoute.Problem(noRoute))
 	return false
 }
 
 func (r *route) failElsewhere(x *exchange.Exchange) bool {
 	if x.DryRun != nil {
-		x.DryRun.Refuse(404, "no_route", fmt.Sprintf("The request belongs to route %s, which is on other listeners. An announced route can't take its paths.", r.guard.id))
+		errcode.NoRoute.Predict(x, fmt.Sprintf("The request belongs to route %s, which is on other listeners. An announced route can't take its paths.", r.guard.id))
 	}
-	x.Fail(exchange.Problem{Status: 404, Code: "no_route", Detail: noRoute})
+	x.Fail(errcode.NoRoute.Problem(noRoute))
 	return false
 }
 

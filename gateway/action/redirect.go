@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 )
@@ -56,7 +57,7 @@ func (r *Redirect) Serve(x *exchange.Exchange) {
 func requestedHost(x *exchange.Exchange) []byte {
 	host, err := routing.Hostname(x.Request.Authority, nil)
 	if err != nil || len(host) == 0 {
-		x.Fail(exchange.Problem{Status: 400, Code: "bad_host", Detail: "The redirect needs the request's host, but the request has none."})
+		x.Fail(errcode.BadHost.Problem("The redirect needs the request's host, but the request has none."))
 		return nil
 	}
 	return host

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/spec"
 )
 
@@ -93,9 +94,9 @@ func NewResponse(r *spec.Route) exchange.Step {
 
 // Refuse responds to a request whose path or query must not be forwarded. err is the reason.
 func Refuse(x *exchange.Exchange, err error) {
-	code := "bad_path"
+	code := errcode.BadPath
 	if _, ambiguous := errors.AsType[*exchange.QueryError](err); ambiguous {
-		code = "ambiguous_query"
+		code = errcode.AmbiguousQuery
 	}
-	x.Fail(exchange.Problem{Status: 400, Code: code, Detail: err.Error()})
+	x.Fail(code.Problem(err.Error()))
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 const (
@@ -71,10 +72,7 @@ func (p *Policy) Answer(x *exchange.Exchange) bool {
 }
 
 func refuse(x *exchange.Exchange) {
-	x.Fail(exchange.Problem{
-		Status: http.StatusForbidden, Code: "origin_not_allowed",
-		Detail: fmt.Sprintf("Pages of %s may not use this URL: cors.origins does not contain their origin.", originOf(x)),
-	})
+	x.Fail(errcode.OriginNotAllowed.Problem(fmt.Sprintf("Pages of %s may not use this URL: cors.origins does not contain their origin.", originOf(x))))
 }
 
 // explain describes, for a dry run, whether the page can send the request and read the response.

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/shards"
 	"grapevine/gateway/spec"
 )
@@ -143,7 +145,7 @@ type rule struct {
 func (r *rule) check(x *exchange.Exchange) bool {
 	found, problem := r.identify(x)
 	if problem == nil && !found.MayUse(r.route) {
-		problem = &exchange.Problem{Status: 403, Code: "consumer_not_allowed", Detail: "This API key or password is not valid for this route."}
+		problem = new(errcode.ConsumerNotAllowed.Problem("This API key or password is not valid for this route."))
 	}
 	if problem != nil {
 		if x.DryRun != nil {
@@ -165,18 +167,18 @@ func (r *rule) identify(x *exchange.Exchange) (*consumer, *exchange.Problem) {
 	if r.APIKey != nil {
 		switch key, count := r.key(x); {
 		case count > 1:
-			return nil, r.refusal("credentials_ambiguous", "The request has several API keys.")
+			return nil, r.refusal(errcode.CredentialsAmbiguous, "The request has several API keys.")
 		case count == 1:
 			if found := consumers.withKey(key); found != nil && len(key) > 0 {
 				return found, nil
 			}
-			return nil, r.refusal("credentials_wrong", "The API key is unknown or no longer valid.")
+			return nil, r.refusal(errcode.CredentialsWrong, "The API key is unknown or no longer valid.")
 		}
 	}
 	if r.Basic {
 		switch name, password, count := basic(x); {
 		case count > 1:
-			return nil, r.refusal("credentials_ambiguous", "The request has several names and passwords.")
+			return nil, r.refusal(errcode.CredentialsAmbiguous, "The request has several names and passwords.")
 		case count == 1:
 			found := r.users[name]
 			if r.users == nil {
@@ -187,15 +189,13 @@ func (r *rule) identify(x *exchange.Exchange) (*consumer, *exchange.Problem) {
 			case ok:
 				return found, nil
 			case !checked:
-				return nil, &exchange.Problem{
-					Status: 429, Code: "too_many_passwords", Detail: "Too many passwords from this address are waiting to be checked.",
-					Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("1")}},
-				}
+				return nil, new(errcode.TooManyPasswords.Problem("Too many passwords from this address are waiting to be checked.",
+					failure.RetryAfter))
 			}
-			return nil, r.refusal("credentials_wrong", "The name or the password is wrong.")
+			return nil, r.refusal(errcode.CredentialsWrong, "The name or the password is wrong.")
 		}
 	}
-	return nil, r.refusal("credentials_missing", "This route needs "+r.wanted()+".")
+	return nil, r.refusal(errcode.CredentialsMissing, "This route needs "+r.wanted()+".")
 }
 
 func (r *rule) wanted() string {
@@ -214,8 +214,8 @@ func (r *rule) wanted() string {
 }
 
 // refusal returns a response with the status 401, which needs a challenge (RFC 9110 §15.5.2).
-func (r *rule) refusal(code, detail string) *exchange.Problem {
-	p := &exchange.Problem{Status: 401, Code: code, Detail: detail}
+func (r *rule) refusal(code *errcode.Code, detail string) *exchange.Problem {
+	p := new(code.Problem(detail))
 	challenge := func(scheme string) {
 		p.Fields = append(p.Fields, exchange.Field{Name: []byte("WWW-Authenticate"), Value: []byte(scheme)})
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 // content is the file that is sent as the response.
@@ -101,7 +102,7 @@ func (f *Files) respond(x *exchange.Exchange, c content) {
 	status := v.check(x.Request.Fields)
 	if status == http.StatusPreconditionFailed {
 		c.file.Close()
-		x.Fail(exchange.Problem{Status: status, Code: "precondition_failed", Detail: "The file has changed."})
+		x.Fail(exchange.Problem{Status: status, Code: errcode.PreconditionFailed.Name, Detail: "The file has changed."})
 		return
 	}
 	x.DropResponse()

@@ -14,6 +14,7 @@ import (
 
 	"grapevine/gateway/action"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 )
@@ -78,10 +79,7 @@ func (f *Files) Serve(x *exchange.Exchange) {
 			return
 		}
 		x.DryRun.GovernedBy("static in gateway/routes/{route}")
-		x.Fail(exchange.Problem{
-			Status: 405, Code: "method_not_allowed", Detail: "Files accept only GET and HEAD.",
-			Fields: exchange.Fields{{Name: []byte("Allow"), Value: []byte("GET, HEAD")}},
-		})
+		x.Fail(errcode.MethodNotAllowed.Problem("Files accept only GET and HEAD.", exchange.Field{Name: []byte("Allow"), Value: []byte("GET, HEAD")}))
 		return
 	}
 	if f.single {
@@ -194,9 +192,9 @@ func (f *Files) isAPI(target []byte) bool {
 // fail responds to a request for a file that can't be opened.
 func fail(x *exchange.Exchange, err error) {
 	note(x, Reason("", err))
-	p := exchange.Problem{Status: 404, Code: "file_not_found", Detail: "There is no such file."}
+	p := errcode.FileNotFound.Problem("There is no such file.")
 	if isTrouble(err) {
-		p = exchange.Problem{Status: 503, Code: "file_unavailable", Detail: "The file can't be read at the moment."}
+		p = errcode.FileUnavailable.Problem("The file can't be read at the moment.")
 	}
 	x.Fail(p)
 	x.Cause = errors.New(Reason("", err))

@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 // send responds with the whole file, one range, or several ranges.
@@ -19,10 +20,8 @@ func (c *content) send(x *exchange.Exchange, parts []part, all bool, mediaType s
 	case all:
 	case len(parts) == 0:
 		c.file.Close()
-		x.Fail(exchange.Problem{
-			Status: 416, Code: "range_not_satisfiable", Detail: "The file is shorter than the requested range.",
-			Fields: exchange.Fields{{Name: []byte("Content-Range"), Value: fmt.Appendf(nil, "bytes */%d", size)}},
-		})
+		x.Fail(errcode.RangeNotSatisfiable.Problem("The file is shorter than the requested range.",
+			exchange.Field{Name: []byte("Content-Range"), Value: fmt.Appendf(nil, "bytes */%d", size)}))
 		return
 	case len(parts) == 1:
 		r.Status, b.left = 206, parts[0].length

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 func addForClient(x *exchange.Exchange) {
@@ -17,7 +18,7 @@ func addForClient(x *exchange.Exchange) {
 func keepPrivate(x *exchange.Exchange) {
 	fields := &x.Response.Fields
 	granted := x.Granted != nil && x.Granted.Client.Has("Set-Cookie")
-	if !granted && x.Reason != reasonRefused || !fields.Has("Set-Cookie") {
+	if !granted && x.Reason != errcode.ForwardAuthRefused.Name || !fields.Has("Set-Cookie") {
 		return
 	}
 	control := append(x.Scratch(), "private"...)

@@ -15,6 +15,8 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/identity"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/spec"
 )
 
@@ -182,8 +184,6 @@ func drain(sub *exchange.Exchange) {
 	}
 }
 
-const reasonRefused = "forward_auth_refused"
-
 // refuse passes the service's response on to the client.
 func (a *checker) refuse(x, sub *exchange.Exchange) {
 	x.DropResponse()
@@ -191,7 +191,7 @@ func (a *checker) refuse(x, sub *exchange.Exchange) {
 	to.Status, to.Fields, to.Body, to.ContentLength = from.Status, from.Fields, from.Body, from.ContentLength
 	to.SetPhrase(from.Phrase())
 	from.Body = nil // x closes it
-	x.Reason = reasonRefused
+	x.Reason = errcode.ForwardAuthRefused.Name
 	x.OnFinish((*refusal)(sub))
 }
 
@@ -222,9 +222,7 @@ func finish(sub *exchange.Exchange, err error) {
 
 // fail refuses a request because the service has not made a decision.
 func (a *checker) fail(x *exchange.Exchange, problem string) {
-	x.Fail(exchange.Problem{
-		Status: 503, Code: "forward_auth_failed", Detail: "The service that checks requests does not work. Try again later.",
-		Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("1")}},
-	})
+	x.Fail(errcode.ForwardAuthFailed.Problem("The service that checks requests does not work. Try again later.",
+		failure.RetryAfter))
 	x.Cause = fmt.Errorf("%s: %s", a.service(), problem)
 }

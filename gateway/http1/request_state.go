@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 // errLateHead: RFC 9110 §15.5.9.
-var errLateHead = &Refusal{408, "request_timeout", "The request's head did not arrive in time."}
+var errLateHead = refusalFor(errcode.RequestTimeout, "The request's head did not arrive in time.")
 
 // requestState is the state of a connection while it has a request. It is taken when the first byte arrives, and
 // released when the connection becomes idle.
@@ -267,7 +268,7 @@ func (t *requestState) recoverHandler() {
 		t.c.endWait()
 		t.logPanic(cause)
 		t.broken = true
-		t.x.Fail(exchange.Problem{Status: 500, Code: "internal_error", Detail: "The gateway could not serve the request."})
+		t.x.Fail(errcode.InternalError.Problem("The gateway could not serve the request."))
 	}
 }
 

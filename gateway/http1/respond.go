@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 var (
@@ -75,7 +76,7 @@ func (t *requestState) answer() (plan, error) {
 		return p, err
 	}
 	t.broken = true
-	t.x.Fail(exchange.Problem{Status: 502, Code: "bad_response", Detail: "The service closed the connection or sent an invalid response."})
+	t.x.Fail(errcode.BadResponse.Problem("The service closed the connection or sent an invalid response."))
 	t.x.Cause = err
 	p = t.plan()
 	return p, t.respond(p)

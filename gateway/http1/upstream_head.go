@@ -3,6 +3,8 @@ package http1
 import (
 	"io"
 	"net/http"
+
+	"grapevine/gateway/internal/errcode"
 )
 
 const (
@@ -16,10 +18,10 @@ const (
 
 // Faults of a destination that the parser doesn't detect.
 var (
-	errInterimFlood  = &Refusal{502, "interim_flood", "more than 10 informational responses"}
-	errResponseHead  = &Refusal{502, "head_too_large", "the response's head is larger than 256 KiB"}
-	errSwitched      = &Refusal{502, "unexpected_switch", "switched to a protocol that was not requested"}
-	errSwitchedEarly = &Refusal{502, "early_switch", "switched protocols before the request had ended"}
+	errInterimFlood  = refusalFor(errcode.InterimFlood, "more than 10 informational responses")
+	errResponseHead  = refusalFor(errcode.ResponseHeadTooLarge, "the response's head is larger than 256 KiB")
+	errSwitched      = refusalFor(errcode.UnexpectedSwitch, "switched to a protocol that was not requested")
+	errSwitchedEarly = refusalFor(errcode.EarlySwitch, "switched protocols before the request had ended")
 )
 
 // awaitHead relays informational responses and reads the final head.

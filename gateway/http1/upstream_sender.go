@@ -26,6 +26,7 @@ var sendPages = sync.Pool{New: func() any { return new([sendSize]byte) }}
 // to send.
 type sender struct {
 	x      *exchange.Exchange
+	body   io.Reader // of the request
 	link   *link
 	bounds exchange.Bounds
 	sent   int64 // number of body bytes
@@ -48,7 +49,7 @@ type sender struct {
 }
 
 func startSender(a *attempt) *sender {
-	s := &sender{x: a.x, link: a.link, bounds: a.bounds, done: make(chan struct{})}
+	s := &sender{x: a.x, body: a.x.Request.Body, link: a.link, bounds: a.bounds, done: make(chan struct{})}
 	s.sent = int64(a.sent)
 	s.idle = time.AfterFunc(s.bounds.Idle, s.expire)
 	go s.run()
@@ -117,7 +118,7 @@ func (s *sender) copyLength(page *[sendSize]byte) error {
 			return bodyEndError(err)
 		}
 	}
-	return checkBodyEnd(s.x.Request.Body, s.sent, length)
+	return checkBodyEnd(s.body, s.sent, length)
 }
 
 func (s *sender) copyChunks(page *[sendSize]byte) error {
@@ -144,7 +145,7 @@ func (s *sender) read(p []byte) (int, error) {
 		return 0, errGone
 	}
 	s.reading.Store(true)
-	n, err := s.x.Request.Body.Read(p)
+	n, err := s.body.Read(p)
 	s.reading.Store(false)
 	if n > 0 {
 		s.idle.Reset(s.bounds.Idle)

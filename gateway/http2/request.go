@@ -8,21 +8,22 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
+	"grapevine/gateway/internal/errcode"
 )
 
 // Reasons to refuse a well-formed request. The error codes are the same as for HTTP/1.1.
 var (
-	errTarget     = &http1.Refusal{Status: 400, Code: "bad_target", Detail: `The path or query has an invalid byte, such as a space, "#" or a control character.`}
-	errTargetForm = &http1.Refusal{Status: 400, Code: "bad_target_form", Detail: `The path must begin with "/", or be "*" with OPTIONS.`}
-	errTargetSize = &http1.Refusal{Status: 414, Code: "target_too_long", Detail: "The path and query are longer than 8 KiB."}
-	errNoHost     = &http1.Refusal{Status: 400, Code: "no_host", Detail: "The request has neither :authority nor Host."}
-	errManyHosts  = &http1.Refusal{Status: 400, Code: "many_hosts", Detail: "The request has more than one host."}
-	errHost       = &http1.Refusal{Status: 400, Code: "bad_host", Detail: "The host must be a name or an address, with an optional port."}
-	errMethod     = &http1.Refusal{Status: 501, Code: "method_too_long", Detail: "The method is longer than 32 bytes."}
-	errConnect    = &http1.Refusal{Status: 501, Code: "method_not_supported", Detail: "CONNECT is only supported for WebSockets."}
-	errExpect     = &http1.Refusal{Status: 417, Code: "expectation_failed", Detail: "The only supported expectation is 100-continue."}
-	errUnderscore = &http1.Refusal{Status: 400, Code: "underscore_framing", Detail: `A field is named like Content-Length or Transfer-Encoding, but with "_".`}
-	errHeadCount  = &http1.Refusal{Status: 431, Code: "too_many_fields", Detail: "The head has more than 100 fields, or announces as many trailers."}
+	errTarget     = refusalFor(errcode.BadTarget, `The path or query has an invalid byte, such as a space, "#" or a control character.`)
+	errTargetForm = refusalFor(errcode.BadTargetForm, `The path must begin with "/", or be "*" with OPTIONS.`)
+	errTargetSize = refusalFor(errcode.TargetTooLong, "The path and query are longer than 8 KiB.")
+	errNoHost     = refusalFor(errcode.NoHost, "The request has neither :authority nor Host.")
+	errManyHosts  = refusalFor(errcode.ManyHosts, "The request has more than one host.")
+	errHost       = refusalFor(errcode.BadHost, "The host must be a name or an address, with an optional port.")
+	errMethod     = refusalFor(errcode.MethodTooLong, "The method is longer than 32 bytes.")
+	errConnect    = refusalFor(errcode.MethodNotSupported, "CONNECT is only supported for WebSockets.")
+	errExpect     = refusalFor(errcode.ExpectationFailed, "The only supported expectation is 100-continue.")
+	errUnderscore = refusalFor(errcode.UnderscoreFraming, `A field is named like Content-Length or Transfer-Encoding, but with "_".`)
+	errHeadCount  = refusalFor(errcode.TooManyFields, "The head has more than 100 fields, or announces as many trailers.")
 )
 
 const (
@@ -73,7 +74,7 @@ func (s *stream) decode(d *hpack.Decoder, block []byte, maxHead int) error {
 		}
 		h.grpc = h.grpc || f.Class == classGRPC
 		if h.size += len(f.Name) + len(f.Value) + fieldOverhead; h.size > maxHead {
-			h.refuse(&http1.Refusal{Status: 431, Code: "head_too_large", Detail: fmt.Sprintf("The head is larger than %d bytes.", maxHead)})
+			h.refuse(refusalFor(errcode.HeadTooLarge, fmt.Sprintf("The head is larger than %d bytes.", maxHead)))
 		}
 		if h.refusal != nil || h.malformed { // the field is not needed
 			b.Memory = b.Memory[:0]
@@ -265,4 +266,8 @@ func lower(c byte) byte {
 		return c | 0x20
 	}
 	return c
+}
+
+func refusalFor(c *errcode.Code, detail string) *http1.Refusal {
+	return &http1.Refusal{Status: c.Status, Code: c.Name, Detail: detail}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 )
 
@@ -60,7 +61,7 @@ func (s *stream) answer() error {
 		err = s.respond()
 	}
 	if err != nil && !s.begun && err != errClientLeft {
-		s.x.Fail(exchange.Problem{Status: 502, Code: "bad_response", Detail: "The service closed the connection or sent an invalid response."})
+		s.x.Fail(errcode.BadResponse.Problem("The service closed the connection or sent an invalid response."))
 		s.x.Cause = err
 		failure.AnswerGRPC(&s.x)
 		err = s.respond()

@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/inflight"
 )
 
@@ -17,15 +18,15 @@ const (
 )
 
 var (
-	errStatus       = refusal("bad_status_line", "the head does not begin with one valid :status")
-	errField        = refusal("bad_field_name", "a field has an invalid name or value, or is not allowed in HTTP/2")
-	errLength       = refusal("bad_content_length", "Content-Length is invalid, or the response ends without the body")
-	errManyLengths  = refusal("many_content_lengths", "the response has different values for Content-Length")
-	errFramingName  = refusal(errUnderscore.Code, errUnderscore.Detail)
-	errResponseHead = refusal("head_too_large", "the response's head is larger than 256 KiB")
-	errManyFields   = refusal(errHeadCount.Code, errHeadCount.Detail)
-	errInterimFlood = refusal("interim_flood", "more than 10 informational responses")
-	errSwitched     = refusal("unexpected_switch", "HTTP/2 has no status 101")
+	errStatus       = refusal(errcode.BadStatusLine, "the head does not begin with one valid :status")
+	errField        = refusal(errcode.BadFieldName, "a field has an invalid name or value, or is not allowed in HTTP/2")
+	errLength       = refusal(errcode.BadContentLength, "Content-Length is invalid, or the response ends without the body")
+	errManyLengths  = refusal(errcode.ManyContentLengths, "the response has different values for Content-Length")
+	errFramingName  = refusal(errcode.UnderscoreFraming, errUnderscore.Detail)
+	errResponseHead = refusal(errcode.HeadTooLarge, "the response's head is larger than 256 KiB")
+	errManyFields   = refusal(errcode.TooManyFields, errHeadCount.Detail)
+	errInterimFlood = refusal(errcode.InterimFlood, "more than 10 informational responses")
+	errSwitched     = refusal(errcode.UnexpectedSwitch, "HTTP/2 has no status 101")
 	errInterimEnd   = violation("an informational response ends the stream")
 )
 

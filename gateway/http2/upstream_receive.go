@@ -9,23 +9,24 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/gateway/internal/errcode"
 )
 
 // errUnexecuted means that the destination has not executed a request, so it can be sent again whatever its method is.
 var errUnexecuted = errors.New("the destination has refused the request without executing it")
 
-func refusal(code, detail string) *http1.Refusal {
-	return &http1.Refusal{Status: 502, Code: code, Detail: detail}
+func refusal(code *errcode.Code, detail string) *http1.Refusal {
+	return &http1.Refusal{Status: 502, Code: code.Name, Detail: detail}
 }
 
-func violation(detail string) *http1.Refusal { return refusal("bad_http2", detail) }
+func violation(detail string) *http1.Refusal { return refusal(errcode.BadHTTP2, detail) }
 
 var (
 	errEarlyData    = violation("DATA precedes the response's head")
 	errAfterEnd     = violation("a frame follows the end of the response")
 	errFlowControl  = violation("a stream violates flow control")
 	errBadTrailers  = violation("the trailers are malformed or too large, or don't end the response")
-	errResponseLong = refusal("bad_content_length", "the body is longer than its Content-Length")
+	errResponseLong = refusal(errcode.BadContentLength, "the body is longer than its Content-Length")
 )
 
 // receive waits for data, and handles its frames. After an error, it must not be called again.

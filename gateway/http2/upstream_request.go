@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/internal/base/sleep"
 )
@@ -106,7 +107,7 @@ func (r *outgoing) run() (exchange.Phase, error) {
 		k.end(!unexecuted)
 		switch {
 		case err == errRequestHead: // as a destination would respond over HTTP/1.1
-			r.x.Fail(exchange.Problem{Status: 431, Code: "head_too_large", Detail: "The head is larger than the service accepts."})
+			r.x.Fail(errcode.HeadTooLarge.Problem("The head is larger than the service accepts."))
 			return 0, nil
 		case again:
 			r.repeated = true

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/spec"
 )
 
@@ -72,16 +74,13 @@ func (r *rule) apply(x *exchange.Exchange) bool {
 		return true
 	}
 	if r.faulty {
-		const code, detail = "route_quarantined", "The gateway has no valid configuration for the headers that identify callers."
+		const detail = "The gateway has no valid configuration for the headers that identify callers."
 		if x.DryRun != nil {
 			x.DryRun.GovernedBy("gateway/config/identity; agent status lists its faults")
-			x.DryRun.Refuse(503, code, detail+" See gateway/config/identity.")
+			errcode.RouteQuarantined.Predict(x, detail+" See gateway/config/identity.")
 			return true
 		}
-		x.Fail(exchange.Problem{
-			Status: 503, Code: code, Detail: detail,
-			Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("1")}},
-		})
+		failure.Unavailable(x, errcode.RouteQuarantined, detail)
 		return false
 	}
 	r.set(x)

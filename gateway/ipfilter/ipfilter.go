@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/spec"
 )
 
@@ -39,7 +40,7 @@ func (f *Filter) check(x *exchange.Exchange) bool {
 	if client.IsValid() && f.accepts(client) {
 		return true
 	}
-	problem := exchange.Problem{Status: 403, Code: "client_not_allowed", Detail: "Clients with this address are not allowed."}
+	problem := errcode.ClientNotAllowed.Problem("Clients with this address are not allowed.")
 	switch {
 	case x.DryRun == nil:
 		x.Fail(problem)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/spec"
 )
@@ -54,10 +55,8 @@ func (l *limits) admit(x *exchange.Exchange) bool {
 	}
 	if l.requests > 0 && !l.enter(x, &l.inside.Requests, l.requests, "requests in flight", true) {
 		l.govern(x, "limits.maxConcurrent")
-		x.Fail(exchange.Problem{
-			Status: 503, Code: "overloaded", Detail: fmt.Sprintf("%s has reached its limit of %d concurrent requests.", l.owner(x), l.requests),
-			Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("1")}},
-		})
+		x.Fail(errcode.Overloaded.Problem(fmt.Sprintf("%s has reached its limit of %d concurrent requests.", l.owner(x), l.requests),
+			failure.RetryAfter))
 		return false
 	}
 	if l.body > 0 && x.Request.Body != nil && x.Request.ContentLength < 0 {
@@ -93,9 +92,9 @@ func (l *limits) govern(x *exchange.Exchange, field string) {
 	switch {
 	case x.DryRun == nil:
 	case l.ofTenant:
-		x.DryRun.GovernedBy(field + failure.InTenant)
+		x.DryRun.GovernedBy(field + errcode.InTenant)
 	default:
-		x.DryRun.GovernedBy(field + failure.InRoute)
+		x.DryRun.GovernedBy(field + errcode.InRoute)
 	}
 }
 
@@ -109,7 +108,5 @@ func (l *limits) owner(x *exchange.Exchange) string {
 
 // FailBody answers with 413 to a request whose body is larger than limit bytes.
 func FailBody(x *exchange.Exchange, limit int64) {
-	x.Fail(exchange.Problem{
-		Status: 413, Code: "body_too_large", Detail: fmt.Sprintf("The request's body is larger than the limit of %s.", spec.Size(limit)),
-	})
+	x.Fail(errcode.BodyTooLarge.Problem(fmt.Sprintf("The request's body is larger than the limit of %s.", spec.Size(limit))))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 // IsLongLived reports whether a request asks for a long-lived connection: a WebSocket or an event stream.
@@ -59,8 +60,8 @@ var longLivedRetry = exchange.Field{Name: []byte("Retry-After"), Value: []byte("
 
 // FailLongLived answers with 503 to a request for a long-lived connection that exceeds a limit.
 func FailLongLived(x *exchange.Exchange, detail string) {
-	x.Fail(exchange.Problem{Status: 503, Code: CodeLongLived, Detail: detail, Fields: exchange.Fields{longLivedRetry}})
+	x.Fail(errcode.TooManyConnections.Problem(detail, longLivedRetry))
 }
 
 // CodeLongLived is the problem code of FailLongLived.
-const CodeLongLived = "too_many_connections"
+const CodeLongLived = errcode.NameOfTooManyConnections

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/keyset"
 	"grapevine/internal/base/rawtarget"
 )
@@ -148,7 +149,7 @@ func (s *Sessions) complete(x *exchange.Exchange, p *provider, a *attempt, query
 	case issuer != "" && !p.Issuer.Accepts(document, issuer): // another provider's response (RFC 9207)
 		expired(x)
 	case code == "access_denied":
-		x.Fail(exchange.Problem{Status: http.StatusForbidden, Code: "login_denied", Detail: "The provider has refused the login, or it was cancelled."})
+		x.Fail(errcode.LoginDenied.Problem("The provider has refused the login, or it was cancelled."))
 	case code != "":
 		err := fmt.Errorf("the provider's login page responded with the error %s", code)
 		if !errorCode.MatchString(code) {
@@ -212,7 +213,7 @@ func (s *Sessions) exchange(x *exchange.Exchange, p *provider, document *keyset.
 		return false
 	}
 	if !s.write(x, p, begun, had) {
-		x.Fail(exchange.Problem{Status: http.StatusInternalServerError, Code: "session_too_large", Detail: "The provider has sent more claims than fit into cookies."})
+		x.Fail(errcode.SessionTooLarge.Problem("The provider has sent more claims than fit into cookies."))
 		return false
 	}
 	s.keepHint(x, p, token)
@@ -250,12 +251,12 @@ func only(query exchange.Query, name string) (value string) {
 }
 
 func expired(x *exchange.Exchange) {
-	x.Fail(exchange.Problem{Status: http.StatusBadRequest, Code: "login_expired", Detail: "This login has expired, was completed before, or began in another browser."})
+	x.Fail(errcode.LoginExpired.Problem("This login has expired, was completed before, or began in another browser."))
 }
 
 // fail responds to a failed login if only the operator can solve the problem.
 func (s *Sessions) fail(x *exchange.Exchange, p *provider, code string, err error) {
-	x.Fail(exchange.Problem{Status: http.StatusBadGateway, Code: "login_failed", Detail: "The login at the provider could not be completed. The gateway's log has the reason."})
+	x.Fail(errcode.LoginFailed.Problem("The login at the provider could not be completed. The gateway's log has the reason."))
 	x.Cause = fmt.Errorf("provider %s: %s: %s", p.Name, code, describe(err))
 }
 
@@ -265,9 +266,6 @@ func allow(x *exchange.Exchange, methods ...string) bool {
 		return true
 	}
 	list := strings.Join(methods, ", ")
-	x.Fail(exchange.Problem{
-		Status: http.StatusMethodNotAllowed, Code: "method_not_allowed", Detail: "This path accepts only " + list + ".",
-		Fields: exchange.Fields{{Name: []byte("Allow"), Value: []byte(list)}},
-	})
+	x.Fail(errcode.MethodNotAllowed.Problem("This path accepts only "+list+".", exchange.Field{Name: []byte("Allow"), Value: []byte(list)}))
 	return false
 }

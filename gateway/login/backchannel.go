@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/feature/revocation"
@@ -36,7 +37,7 @@ func (s *Sessions) logOutByProvider(x *exchange.Exchange, p *provider) {
 		l, err = s.verifyLogout(ctx, p, token)
 	}
 	if err != nil {
-		x.Fail(exchange.Problem{Status: http.StatusBadRequest, Code: "logout_token_invalid", Detail: "The logout token is not valid: " + describe(err) + "."})
+		x.Fail(errcode.LogoutTokenInvalid.Problem("The logout token is not valid: " + describe(err) + "."))
 		return
 	}
 	if err := s.storeLogout(ctx, l); err != nil {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/revocation"
@@ -182,10 +183,8 @@ func (s *Sessions) step(provider string, optional, access bool) exchange.Step {
 			s.explain(x, p)
 			return true
 		case !isPageView(&x.Request):
-			x.Fail(exchange.Problem{
-				Status: http.StatusUnauthorized, Code: codeRequired, Detail: "There is no session, or it has ended. Open the page in a browser to log in.",
-				Fields: exchange.Fields{{Name: []byte("WWW-Authenticate"), Value: []byte("Bearer")}},
-			})
+			x.Fail(errcode.LoginRequired.Problem("There is no session, or it has ended. Open the page in a browser to log in.",
+				exchange.Field{Name: []byte("WWW-Authenticate"), Value: []byte("Bearer")}))
 			return false
 		}
 		s.begin(x, p, cookies, access)
@@ -197,25 +196,17 @@ func (s *Sessions) step(provider string, optional, access bool) exchange.Step {
 func (s *Sessions) explain(x *exchange.Exchange, p *provider) {
 	switch {
 	case !isPageView(&x.Request):
-		x.DryRun.Refuse(http.StatusUnauthorized, codeRequired, "The route needs a login. Only browsers that open a page (GET with Accept: text/html) are sent to the provider "+p.Name+".")
+		errcode.LoginRequired.Predict(x, "The route needs a login. Only browsers that open a page (GET with Accept: text/html) are sent to the provider "+p.Name+".")
 	case !p.isComplete() || !hasLogin(s.documents.Get(p.Name, p.Issuer.Authority)):
-		x.DryRun.Refuse(http.StatusServiceUnavailable, codeUnavailable, noEndpoints)
+		errcode.LoginUnavailable.Predict(x, noEndpoints)
 	default:
 		x.DryRun.Refuse(http.StatusFound, "", "The route needs a login. The browser is sent to the login page of the provider "+p.Name+".")
 	}
 }
 
-const (
-	codeRequired    = "login_required"
-	codeUnavailable = "login_unavailable"
-)
-
 // unavailable refuses a request because nobody can log in.
 func unavailable(x *exchange.Exchange, detail string) bool {
-	x.Fail(exchange.Problem{
-		Status: http.StatusServiceUnavailable, Code: codeUnavailable, Detail: detail,
-		Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("5")}},
-	})
+	x.Fail(errcode.LoginUnavailable.Problem(detail, exchange.Field{Name: []byte("Retry-After"), Value: []byte("5")}))
 	return false
 }
 

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 // The hint is the ID token, with which the provider logs out the right user without asking. Browsers send it only to the
@@ -46,7 +47,7 @@ func (s *Sessions) logOut(x *exchange.Exchange, p *provider) {
 		return
 	}
 	if !isOwnRequest(&x.Request) || x.Request.Method == http.MethodGet && !isPageView(&x.Request) {
-		x.Fail(exchange.Problem{Status: http.StatusForbidden, Code: "logout_refused", Detail: "To log out, open a link or send a form on a page of this host."})
+		x.Fail(errcode.LogoutRefused.Problem("To log out, open a link or send a form on a page of this host."))
 		return
 	}
 	had := s.settings.Load().take(x)

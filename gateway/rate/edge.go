@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/spec"
 )
@@ -131,10 +133,7 @@ func (e *Edge) overloaded(x *exchange.Exchange, reason, detail string) {
 	if x.DryRun == nil {
 		e.counter.Shed(reason)
 	}
-	x.Fail(exchange.Problem{
-		Status: 503, Code: "overloaded", Detail: detail,
-		Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("1")}},
-	})
+	x.Fail(errcode.Overloaded.Problem(detail, failure.RetryAfter))
 }
 
 // bypasses reports whether the section exempts a request. A request to upgrade the connection can be exempt because of

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/spec"
 )
 
@@ -41,15 +42,12 @@ func (r *refusal) admits(x *exchange.Exchange, result Result) bool {
 // draft-ietf-httpapi-ratelimit-headers-10.
 func (r *refusal) problem(reset time.Duration) exchange.Problem {
 	seconds := strconv.FormatInt(int64((reset+time.Second-1)/time.Second), 10)
-	return exchange.Problem{
-		Status: 429, Code: "rate_limited",
-		Detail: "Too many requests. The limit is " + r.rule + ".",
-		Fields: exchange.Fields{
+	return errcode.RateLimited.Problem("Too many requests. The limit is "+r.rule+".",
+		exchange.Fields{
 			{Name: []byte("Retry-After"), Value: []byte(seconds)},
 			{Name: []byte("RateLimit-Policy"), Value: r.policy},
 			{Name: []byte("RateLimit"), Value: []byte(strconv.Quote(r.name) + ";r=0;t=" + seconds)},
-		},
-	}
+		}...)
 }
 
 // wellKnown is the prefix of RFC 8615. Its resources are never limited, because other servers depend on them.

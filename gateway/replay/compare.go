@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -110,7 +111,7 @@ func (c comparison) effect(q *Request, old, now Result) Effect {
 }
 
 func (o Outcome) hasRoute() bool {
-	return o.Route != "" || o.Code != "no_route" && o.Code != "method_not_allowed"
+	return o.Route != "" || o.Code != errcode.NoRoute.Name && o.Code != errcode.MethodNotAllowed.Name
 }
 
 // isChanged reports whether the key of a route or of one of its clusters is changed.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 // Front converts each request of a net/http server to an Exchange. The server may use HTTP/1.1 or HTTP/2.
@@ -61,11 +62,11 @@ func (f Front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case strings.ContainsFunc(x.Request.Method, notInToken):
-		f.refuse(x, exchange.Problem{Status: 400, Code: "bad_method", Detail: "The method has an invalid character."})
+		f.refuse(x, errcode.BadMethod.Problem("The method has an invalid character."))
 	case !isTarget(x.Request.Target):
-		f.refuse(x, exchange.Problem{Status: 400, Code: "bad_target", Detail: "The path or query has an invalid byte, such as a space or a control character."})
+		f.refuse(x, errcode.BadTarget.Problem("The path or query has an invalid byte, such as a space or a control character."))
 	case hasUnderscoreFraming(x.Request.Fields):
-		f.refuse(x, exchange.Problem{Status: 400, Code: "underscore_framing", Detail: `A field is named like Content-Length or Transfer-Encoding, but with "_".`})
+		f.refuse(x, errcode.UnderscoreFraming.Problem(`A field is named like Content-Length or Transfer-Encoding, but with "_".`))
 	default:
 		f.Handler.Serve(x)
 	}

@@ -199,3 +199,49 @@ func TestRefusedResponses(t *testing.T) {
 		}
 	}
 }
+
+// Without HTTP/2 at the destination, a negotiated upstream uses HTTP/1.1, and one that requires HTTP/2 fails.
+func TestDestinationWithoutHTTP2(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) }))
+	defer server.Close()
+	for protocol, want := range map[stdhttp.Protocol]string{stdhttp.Negotiated: "hello", stdhttp.HTTP2: "no_http2"} {
+		u := stdhttp.NewUpstream(&url.URL{Scheme: "https", Host: server.Listener.Addr().String()}, stdhttp.UpstreamOptions{Protocol: protocol})
+		defer u.Close()
+		if got := echoed(t, u); got != want {
+			t.Errorf("protocol %d: got %q, want %q", protocol, got, want)
+		}
+	}
+}
+
+func TestSendReplacesConnections(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) }))
+	defer server.Close()
+	u := stdhttp.NewUpstream(&url.URL{Scheme: "http", Host: server.Listener.Addr().String()}, stdhttp.UpstreamOptions{
+		Send: server.Client().Transport.RoundTrip,
+		Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("an own connection") },
+	})
+	defer u.Close()
+	if got := echoed(t, u); got != "hello" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// echoed sends hello, and returns the body of the response or the reason of a refusal.
+func echoed(t *testing.T, u *stdhttp.Upstream) string {
+	t.Helper()
+	x := new(exchange.Exchange)
+	post(x, t.Context(), strings.NewReader("hello"), 5)
+	defer x.Finish(nil)
+	err := u.RoundTrip(x, wide)
+	if why, refused := errors.AsType[exchange.Refused](err); refused {
+		return why.Reason()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	body, err := io.ReadAll(x.Response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(body)
+}

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
 )
@@ -157,7 +159,7 @@ func (p *Policy) apply(x *exchange.Exchange, required bool) bool {
 	case tenants.nameless > 0 && slices.Contains(p.sources, spec.TenantByHost):
 		problem = unavailable("A tenant has no valid configuration, and the request could belong to it.")
 	case required:
-		problem = &exchange.Problem{Status: 400, Code: "tenant_missing", Detail: "This route needs a tenant, and the request names none. " + p.howToName()}
+		problem = new(errcode.TenantMissing.Problem("This route needs a tenant, and the request names none. " + p.howToName()))
 	default:
 		return true
 	}
@@ -189,9 +191,7 @@ func (p *Policy) resolve(x *exchange.Exchange, tenants *Tenants, buffer *[2 * ma
 		return home, source, nil
 	case !p.allows(x.Identity, selected, tenants):
 		p.log("tenant refused", x, home, selected)
-		return nil, "", &exchange.Problem{
-			Status: 403, Code: "tenant_override_forbidden", Detail: "The caller may not use this tenant.",
-		}
+		return nil, "", new(errcode.TenantOverrideForbidden.Problem("The caller may not use this tenant."))
 	case !named: // only the client's header names a tenant, and it can only replace another one
 		return nil, "", nil
 	}
@@ -240,21 +240,19 @@ func (p *Policy) refusal(found *tenant, name []byte, source string, nameless boo
 	case found == nil && p.unknown && !bytes.Equal(name, invalid):
 		return nil
 	case found == nil && source == spec.TenantByClaim:
-		return &exchange.Problem{Status: 403, Code: "tenant_unknown", Detail: "The caller's tenant is not known here."}
+		return new(errcode.TenantUnknown.Problem("The caller's tenant is not known here."))
 	case found == nil:
-		return &exchange.Problem{Status: 404, Code: "tenant_unknown", Detail: "There is no such tenant. " + p.howToName()}
+		return &exchange.Problem{Status: 404, Code: errcode.TenantUnknown.Name, Detail: "There is no such tenant. " + p.howToName()}
 	case found.planned.Blocked:
 		return unavailable(fmt.Sprintf("Tenant %s has no valid configuration.", found.planned.ID))
 	case !found.planned.Spec.IsEnabled():
-		return &exchange.Problem{Status: 403, Code: "tenant_disabled", Detail: fmt.Sprintf("Tenant %s is disabled.", found.planned.ID)}
+		return new(errcode.TenantDisabled.Problem(fmt.Sprintf("Tenant %s is disabled.", found.planned.ID)))
 	}
 	return nil
 }
 
 func unavailable(detail string) *exchange.Problem {
-	return &exchange.Problem{
-		Status: 503, Code: "tenant_quarantined", Detail: detail, Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("1")}},
-	}
+	return new(errcode.TenantQuarantined.Problem(detail, failure.RetryAfter))
 }
 
 // Refuse returns the step of all routes while the section is invalid. Without it, the gateway can't know whose

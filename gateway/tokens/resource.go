@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/spec"
 )
 
@@ -76,10 +77,8 @@ func (r *Resource) Describe(x *exchange.Exchange, path []byte) {
 		x.Response.Fields.Add("Access-Control-Allow-Methods", []byte("GET, HEAD"))
 		x.Response.Fields.Add("Access-Control-Allow-Headers", []byte("*, Authorization, MCP-Protocol-Version"))
 	default:
-		x.Fail(exchange.Problem{
-			Status: http.StatusMethodNotAllowed, Code: "method_not_allowed", Detail: "The metadata of a resource can only be read.",
-			Fields: exchange.Fields{{Name: []byte("Allow"), Value: []byte("GET, HEAD, OPTIONS")}},
-		})
+		x.Fail(errcode.MethodNotAllowed.Problem("The metadata of a resource can only be read.",
+			exchange.Field{Name: []byte("Allow"), Value: []byte("GET, HEAD, OPTIONS")}))
 	}
 	x.Response.Fields.Add("Access-Control-Allow-Origin", []byte("*"))
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/spec"
 )
 
@@ -159,38 +160,30 @@ func (c *check) refusal(err error) exchange.Problem {
 	switch {
 	case mayBeNew:
 		seconds := max(1, math.Ceil(time.Until(newKey.until).Seconds()))
-		return exchange.Problem{
-			Status: 503, Code: "token_key_unknown", Detail: "The key of the token is not known yet. Try again later.",
-			Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, int64(seconds), 10)}},
-		}
+		return errcode.TokenKeyUnknown.Problem("The key of the token is not known yet. Try again later.",
+			exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, int64(seconds), 10)})
 	case errors.Is(err, errAmbiguous), errors.Is(err, errAmbiguousQuery):
 		detail := "The request has several Authorization headers."
 		if errors.Is(err, errAmbiguousQuery) {
 			detail = "The request must have one token: in the header Authorization, or in one query parameter without a semicolon."
 		}
-		return exchange.Problem{Status: 400, Code: "authorization_ambiguous", Detail: detail, Fields: c.challenge("invalid_request", detail, nil)}
+		return errcode.AuthorizationAmbiguous.Problem(detail, c.challenge("invalid_request", detail, nil)...)
 	case errors.Is(err, errNoKeys):
-		return exchange.Problem{
-			Status: 503, Code: "token_keys_unavailable", Detail: "The token can't be checked at the moment. Try again later.",
-			Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("5")}},
-		}
+		return errcode.TokenKeysUnavailable.Problem("The token can't be checked at the moment. Try again later.",
+			exchange.Field{Name: []byte("Retry-After"), Value: []byte("5")})
 	case errors.Is(err, errUnconfirmed):
-		return exchange.Problem{
-			Status: 503, Code: "introspection_failed", Detail: "The issuer of the token did not confirm that it is still valid. Try again later.",
-			Fields: exchange.Fields{{Name: []byte("Retry-After"), Value: []byte("5")}},
-		}
+		return errcode.IntrospectionFailed.Problem("The issuer of the token did not confirm that it is still valid. Try again later.",
+			exchange.Field{Name: []byte("Retry-After"), Value: []byte("5")})
 	default:
 		detail := reasonOf(err)
-		return exchange.Problem{Status: 401, Code: "token_invalid", Detail: detail, Fields: c.challenge("invalid_token", detail, nil)}
+		return errcode.TokenInvalid.Problem(detail, c.challenge("invalid_token", detail, nil)...)
 	}
 }
 
 // authorize refuses requests without a caller, and callers that lack a claim.
 func (c *check) authorize(x *exchange.Exchange) bool {
 	if x.Identity == nil || x.Identity.Provider != c.Provider {
-		return refuse(x, exchange.Problem{
-			Status: 401, Code: "token_missing", Detail: "This route needs a token, in the header Authorization: Bearer TOKEN.", Fields: c.challenge("", "", nil),
-		})
+		return refuse(x, errcode.TokenMissing.Problem("This route needs a token, in the header Authorization: Bearer TOKEN.", c.challenge("", "", nil)...))
 	}
 	for i := range c.Claims {
 		if !Meets(x.Identity, &c.Claims[i]) {
@@ -212,7 +205,7 @@ func (c *check) lacks(claim *spec.Claim) exchange.Problem {
 		what += " with the value " + strings.Join(accepted, " or ")
 	}
 	detail := "The token lacks " + what + "."
-	return exchange.Problem{Status: 403, Code: "claim_missing", Detail: detail, Fields: c.challenge("insufficient_scope", detail, scopes)}
+	return errcode.ClaimMissing.Problem(detail, c.challenge("insufficient_scope", detail, scopes)...)
 }
 
 // challenge returns the header WWW-Authenticate (RFC 6750 §3). Without a token there is no error code.

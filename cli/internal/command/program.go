@@ -13,7 +13,7 @@ type Program struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Steps          []gateway.StepFactory
-	// BuildVersion is the version of the program, and buildSource names its commit.
+	// BuildVersion is the version of the program, and BuildSource names its commit.
 	BuildVersion, BuildSource string
 }
 

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 )
 
@@ -52,7 +53,7 @@ func (s *step) request(x *exchange.Exchange) (next bool) {
 }
 
 func (s *step) response(x *exchange.Exchange) {
-	if body := requestBody.Get(x); body != nil && body.panicked.Load() && x.Reason == "bad_request_body" {
+	if body := requestBody.Get(x); body != nil && body.panicked.Load() && x.Reason == errcode.BadRequestBody.Name {
 		failure.Internal(x)
 	}
 	if s.Response == nil {

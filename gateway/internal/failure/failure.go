@@ -7,28 +7,27 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 // RetryAfter asks the client to try again after a second. It is used for failures that may end soon.
 var RetryAfter = exchange.Field{Name: []byte("Retry-After"), Value: []byte("1")}
 
-// Unavailable responds with 503 and asks the client to try again soon.
-func Unavailable(x *exchange.Exchange, code, detail string) {
-	x.Fail(exchange.Problem{Status: 503, Code: code, Detail: detail, Fields: exchange.Fields{RetryAfter}})
+// Unavailable responds with a code whose status is 503, and asks the client to try again soon.
+func Unavailable(x *exchange.Exchange, code *errcode.Code, detail string) {
+	x.Fail(code.Problem(detail, RetryAfter))
 }
 
 // Method responds with 405. subject is what accepts the allowed methods, in the plural.
 func Method(x *exchange.Exchange, subject string, methods []string) {
 	allow := strings.Join(methods, ", ")
-	x.Fail(exchange.Problem{
-		Status: 405, Code: "method_not_allowed", Detail: fmt.Sprintf("%s for this path accept only %s.", subject, allow),
-		Fields: exchange.Fields{{Name: []byte("Allow"), Value: []byte(allow)}},
-	})
+	x.Fail(errcode.MethodNotAllowed.Problem(fmt.Sprintf("%s for this path accept only %s.", subject, allow),
+		exchange.Field{Name: []byte("Allow"), Value: []byte(allow)}))
 }
 
 // Internal responds with 500.
 func Internal(x *exchange.Exchange) {
-	x.Fail(exchange.Problem{Status: 500, Code: "internal_error", Detail: "The gateway could not serve the request."})
+	x.Fail(errcode.InternalError.Problem("The gateway could not serve the request."))
 }
 
 // PhaseOf returns the phase in which an attempt has failed.
@@ -62,6 +61,3 @@ func BrokenByDestination(x *exchange.Exchange) bool {
 	return x.BodyErr != nil && x.Context().Err() == nil && !(stream && errors.Is(x.BodyErr, exchange.ErrTimeout)) &&
 		!errors.Is(x.BodyErr, exchange.ErrBodyTooLarge) && !x.PastDeadline()
 }
-
-// CodeConnectTimeout is the code for a request that no destination has received in time.
-const CodeConnectTimeout = "connect_timeout"

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 // Status codes of gRPC.
@@ -57,9 +58,9 @@ var grpcType = []byte("application/grpc")
 func grpcStatus(x *exchange.Exchange) int {
 	status := x.Response.Status
 	switch {
-	case x.Reason == codeBadResponse && resets.Get(x) != nil:
+	case x.Reason == errcode.BadResponse.Name && resets.Get(x) != nil:
 		return grpcStatusOfReset(resets.Get(x).Code)
-	case x.Reason == CodeConnectTimeout: // no destination has received the call
+	case x.Reason == errcode.ConnectTimeout.Name: // no destination has received the call
 		return grpcUnavailable
 	case status/100 == 3: // a service for forward authentication leads to its login page
 		return grpcUnauthenticated
@@ -102,8 +103,6 @@ func grpcStatusOfReset(code uint32) int {
 	return grpcInternal
 }
 
-const codeBadResponse = "bad_response"
-
 // resets has the reset that has caused a bad_response.
 var resets exchange.Slot[*exchange.ResetError]
 
@@ -114,7 +113,7 @@ func BadResponse(x *exchange.Exchange, err error) {
 		resets.Set(x, reset)
 		detail = fmt.Sprintf("The service reset the stream with the HTTP/2 error code %d.", reset.Code)
 	}
-	x.Fail(exchange.Problem{Status: 502, Code: codeBadResponse, Detail: detail})
+	x.Fail(errcode.BadResponse.Problem(detail))
 }
 
 // escapeGRPC percent-encodes a message. Printable ASCII characters other than "%" stay unchanged.

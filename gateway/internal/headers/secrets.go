@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/spec"
 )
 
@@ -48,7 +49,7 @@ func (s Secrets) Step() exchange.Step {
 	}
 	return exchange.Step{Name: "secrets", Request: func(x *exchange.Exchange) bool {
 		if x.Request.Method == "TRACE" { // a backend would respond with the headers that it receives (RFC 9110 §9.3.8)
-			x.Fail(exchange.Problem{Status: 501, Code: "method_not_supported", Detail: "TRACE is not supported on this route."})
+			x.Fail(errcode.MethodNotSupported.Problem("TRACE is not supported on this route."))
 			return false
 		}
 		if x.DryRun == nil {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 const (
@@ -25,10 +26,7 @@ func RefuseLoop(x *exchange.Exchange) bool {
 	if hops(x.Request.Fields) < maxHops {
 		return false
 	}
-	x.Fail(exchange.Problem{
-		Status: 508, Code: "loop_detected",
-		Detail: fmt.Sprintf("The request has passed %d gateways: a route leads back to the gateway.", maxHops),
-	})
+	x.Fail(errcode.LoopDetected.Problem(fmt.Sprintf("The request has passed %d gateways: a route leads back to the gateway.", maxHops)))
 	return true
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 )
 
 // client is a request that waits for a fetch. It is also the body of a response that is still arriving.
@@ -99,7 +100,7 @@ func (c *client) wait(done <-chan struct{}) bool {
 	case <-x.Context().Done():
 	}
 	if !x.Recalled() {
-		x.Reason = "client_gone"
+		x.Reason = errcode.ClientGone.Name
 	}
 	x.SetCacheResult(exchange.CacheMiss)
 	c.Finished(x, x.Context().Err())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
@@ -16,9 +17,6 @@ import (
 // MaxDelayed is the maximum number of requests that are delayed on a node at the same time. Further ones aren't, so that
 // a test can't use up the node's memory.
 const MaxDelayed = 1000
-
-// Code is the problem code of injected errors.
-const Code = "fault_injected"
 
 // Counter counts what happens to the requests of a route.
 type Counter func(kind string)
@@ -66,7 +64,7 @@ func (i *injector) request(x *exchange.Exchange) bool {
 	if x.DryRun == nil {
 		i.count(kindStatus)
 	}
-	x.Fail(exchange.Problem{Status: i.Status, Code: Code, Detail: "The gateway has injected this error for a test."})
+	x.Fail(exchange.Problem{Status: i.Status, Code: errcode.FaultInjected.Name, Detail: "The gateway has injected this error for a test."})
 	return false
 }
 
@@ -86,10 +84,10 @@ func (i *injector) wait(x *exchange.Exchange) bool {
 	}
 	switch {
 	case !sleep.For(x.Context(), delay):
-		x.Reason = "client_gone"
+		x.Reason = errcode.ClientGone.Name
 		return false
 	case late:
-		x.Fail(exchange.Problem{Status: 504, Code: Code, Detail: "The call's deadline has passed during a delay that the gateway has injected for a test."})
+		x.Fail(exchange.Problem{Status: 504, Code: errcode.FaultInjected.Name, Detail: "The call's deadline has passed during a delay that the gateway has injected for a test."})
 		return false
 	}
 	return true

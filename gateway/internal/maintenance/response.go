@@ -9,11 +9,9 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 )
-
-// Code is the reason of the requests that a maintenance refuses or ends.
-const Code = "maintenance"
 
 func (w *window) refuse(x *exchange.Exchange, now time.Time) {
 	w.tally.turnedAway.Add(1)
@@ -25,10 +23,10 @@ func (w *window) answer(x *exchange.Exchange, now time.Time) {
 	retryAfter := exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, int64(seconds), 10)}
 	body := w.spec.Body
 	if body == "" {
-		x.Fail(exchange.Problem{Status: 503, Code: Code, Detail: w.detail(), Fields: exchange.Fields{retryAfter}})
+		x.Fail(errcode.Maintenance.Problem(w.detail(), retryAfter))
 		return
 	}
-	x.Reason = Code
+	x.Reason = errcode.Maintenance.Name
 	x.Respond(503, typeOf(body), []byte(body))
 	x.Response.Fields = append(x.Response.Fields, retryAfter)
 }
@@ -59,5 +57,5 @@ func (m *State) AnswerRecalled(x *exchange.Exchange, cluster string) {
 		w.answer(x, now)
 		return
 	}
-	failure.Unavailable(x, Code, "The service is under maintenance.")
+	failure.Unavailable(x, errcode.Maintenance, "The service is under maintenance.")
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/notify"
 )
@@ -65,7 +66,7 @@ func (m *State) admit(x *exchange.Exchange, cluster string) bool {
 		return true
 	case x.DryRun != nil:
 		x.DryRun.GovernedBy(w.setting())
-		x.DryRun.Refuse(503, Code, w.explainRefusal(x.Route))
+		errcode.Maintenance.Predict(x, w.explainRefusal(x.Route))
 		return true
 	default:
 		w.refuse(x, now)

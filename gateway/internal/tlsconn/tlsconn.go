@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"grapevine/gateway/internal/errcode"
 )
 
 // The names of the protocols in the handshake (ALPN).
@@ -154,6 +156,6 @@ func isAlert(err error) bool {
 type alertError struct{ error }
 
 // Reason implements exchange.Refused.
-func (alertError) Reason() string { return "tls_alert" }
+func (alertError) Reason() string { return errcode.TLSAlert.Name }
 
 func (e alertError) Unwrap() error { return e.error }

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/adaptive"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/limit"
 )
@@ -38,7 +39,7 @@ func newLimiter(c, before *Cluster) *adaptive.Limiter {
 func (c *Cluster) sendAdaptively(x *exchange.Exchange, w *Policy) {
 	if !c.limiter.Enter(time.Now()) {
 		c.state.metrics.shed()
-		failure.Unavailable(x, "overloaded", fmt.Sprintf("Cluster %s is slow, and has reached its adaptive request limit.", c.ID))
+		failure.Unavailable(x, errcode.Overloaded, fmt.Sprintf("Cluster %s is slow, and has reached its adaptive request limit.", c.ID))
 		return
 	}
 	var latency time.Duration

@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/health"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/internal/base/notify"
 )
@@ -74,10 +75,8 @@ func (s *clusterState) newBreaker(cluster string, policy breaker.Policy, logger 
 func (g *clusterBreaker) refuse(x *exchange.Exchange) {
 	g.metrics.rejected()
 	seconds := max(1, int64((g.Wait()+time.Second-1)/time.Second))
-	x.Fail(exchange.Problem{
-		Status: 503, Code: "circuit_open", Detail: fmt.Sprintf("Cluster %s keeps failing and gets no requests for a while.", g.cluster),
-		Fields: exchange.Fields{{Name: failure.RetryAfter.Name, Value: strconv.AppendInt(nil, seconds, 10)}},
-	})
+	x.Fail(errcode.CircuitOpen.Problem(fmt.Sprintf("Cluster %s keeps failing and gets no requests for a while.", g.cluster),
+		exchange.Field{Name: failure.RetryAfter.Name, Value: strconv.AppendInt(nil, seconds, 10)}))
 }
 
 // outcome returns the outcome of a response's head. Finished counts how the body ends: a stream may last for

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
-	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 )
@@ -31,8 +31,8 @@ func (c *Cluster) explainSubset(f *Forward, x *exchange.Exchange, route *plan.Ro
 	s, exists, _ := c.subsets.admit(x, route)
 	f.Version = s.version
 	if !exists {
-		x.DryRun.GovernedBy("versions" + failure.InCluster + ", and the versions of its destinations")
-		x.DryRun.Refuse(503, codeNoDestination, c.lacksVersion(s.version))
+		x.DryRun.GovernedBy("versions" + errcode.InCluster + ", and the versions of its destinations")
+		errcode.NoDestination.Predict(x, c.lacksVersion(s.version))
 		return c.lineUpByGrades(slices.Repeat([]int{gradeNone}, len(c.destinations)), time.Now())
 	}
 	if e := s.endpoint; e != nil {

@@ -7,22 +7,17 @@ import (
 	"syscall"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/tunneled"
 )
 
-// Codes for requests that no destination has received.
-const (
-	codeNoDestination = "no_destination"
-	codeNoHealthy     = "no_healthy_destination"
-)
-
 func failNoDestination(x *exchange.Exchange, cluster string, l *lineup) {
 	if l.noneUsable {
-		failure.Unavailable(x, codeNoHealthy, fmt.Sprintf("Cluster %s has no healthy destination.", cluster))
+		failure.Unavailable(x, errcode.NoHealthyDestination, fmt.Sprintf("Cluster %s has no healthy destination.", cluster))
 	} else {
-		failure.Unavailable(x, codeNoDestination, fmt.Sprintf("Cluster %s has no destination.", cluster))
+		failure.Unavailable(x, errcode.NoDestination, fmt.Sprintf("Cluster %s has no destination.", cluster))
 	}
 }
 
@@ -33,23 +28,23 @@ func failAttempt(x *exchange.Exchange, err error) {
 	case phase == exchange.PhaseRecalled: // the caller responds
 		x.Response.Status = 0
 	case phase == exchange.PhaseClientGone, phase == exchange.PhaseRequestBody && uploadAborted(err):
-		x.Response.Status, x.Reason = 0, "client_gone"
+		x.Response.Status, x.Reason = 0, errcode.ClientGone.Name
 	case errors.Is(err, errDeadline):
 		failDeadline(x)
 	case phase == exchange.PhaseRequestBody && tooLarge(err) != nil:
 		limit.FailBody(x, tooLarge(err).Most)
 	case phase == exchange.PhaseRequestBody && errors.Is(err, exchange.ErrTimeout):
-		x.Fail(exchange.Problem{Status: 408, Code: "request_timeout", Detail: "The request's body did not arrive in time."})
+		x.Fail(errcode.RequestTimeout.Problem("The request's body did not arrive in time."))
 	case phase == exchange.PhaseRequestBody:
-		x.Fail(exchange.Problem{Status: 400, Code: "bad_request_body", Detail: "The request's body is malformed."})
+		x.Fail(errcode.BadRequestBody.Problem("The request's body is malformed."))
 	case phase == exchange.PhaseTimeout:
-		x.Fail(exchange.Problem{Status: 504, Code: "timeout", Detail: "The service did not answer in time."})
+		x.Fail(errcode.Timeout.Problem("The service did not answer in time."))
 	case phase == exchange.PhaseConnect && errors.Is(err, exchange.ErrTimeout):
-		x.Fail(exchange.Problem{Status: 504, Code: failure.CodeConnectTimeout, Detail: "The service could not be reached in time."})
+		x.Fail(errcode.ConnectTimeout.Problem("The service could not be reached in time."))
 	case phase == exchange.PhaseConnect && errors.Is(err, tunneled.ErrDisconnected):
-		failure.Unavailable(x, codeTunnelDown, "The service has lost its tunnel and has not connected again.")
+		failure.Unavailable(x, errcode.TunnelDisconnected, "The service has lost its tunnel and has not connected again.")
 	case phase == exchange.PhaseConnect:
-		failure.Unavailable(x, codeNoHealthy, "The service could not be reached.")
+		failure.Unavailable(x, errcode.NoHealthyDestination, "The service could not be reached.")
 	default:
 		failure.BadResponse(x, err)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/internal/base/sleep"
 )
 
@@ -50,7 +51,7 @@ func (c *Cluster) sendOrHold(x *exchange.Exchange, w *Policy) breaker.Outcome {
 
 // holdTime returns how long a request may wait in total, given the reason why it has reached no destination.
 func (w *Policy) holdTime(x *exchange.Exchange) time.Duration {
-	if x.Reason == codeTunnelDown {
+	if x.Reason == errcode.TunnelDisconnected.Name {
 		return max(w.hold, min(tunnelHold, w.total))
 	}
 	return w.hold
@@ -59,5 +60,5 @@ func (w *Policy) holdTime(x *exchange.Exchange) time.Duration {
 // unreached reports whether the gateway responded with an error because no destination could be reached. In this
 // case, no destination has received any part of the request, or the request can be repeated (see lostInTunnel).
 func unreached(x *exchange.Exchange) bool {
-	return x.Response.Status == 503 && (x.Reason == codeNoDestination || x.Reason == codeNoHealthy || x.Reason == codeTunnelDown)
+	return x.Response.Status == 503 && (x.Reason == errcode.NoDestination.Name || x.Reason == errcode.NoHealthyDestination.Name || x.Reason == errcode.TunnelDisconnected.Name)
 }

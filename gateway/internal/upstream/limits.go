@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/limit"
 )
@@ -14,7 +15,7 @@ var errFull = errors.New("the destination has reached its request limit")
 
 func (c *Cluster) shed(x *exchange.Exchange) {
 	c.state.metrics.shed()
-	failure.Unavailable(x, "overloaded", fmt.Sprintf("Cluster %s has reached its request limit.", c.ID))
+	failure.Unavailable(x, errcode.Overloaded, fmt.Sprintf("Cluster %s has reached its request limit.", c.ID))
 }
 
 func (c *Cluster) tooManyLongLived() string {

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/plan"
@@ -44,26 +45,26 @@ func (c *Cluster) Predict(w *Policy) Prediction {
 }
 
 func (c *Cluster) predict(l *lineup, x *exchange.Request, t timeout) Prediction {
-	unavailable := func(code, setting, format string, args ...any) Prediction {
-		return Prediction{Status: 503, Code: code, Detail: fmt.Sprintf(format, args...), Setting: setting}
+	unavailable := func(code *errcode.Code, setting, format string, args ...any) Prediction {
+		return Prediction{Status: code.Status, Code: code.Name, Detail: fmt.Sprintf(format, args...), Setting: setting}
 	}
 	none, most := c.predictDestination(l, x) < 0, int64(c.Planned.Policy.MaxConcurrent)
 	longLived := int64(c.Planned.Policy.MaxLongLived)
 	switch b, a := c.breaker.explain(), c.adaptiveLimit(); {
 	case longLived > 0 && c.state.inside.LongLived.Now() >= longLived && limit.IsLongLived(x):
-		return unavailable(limit.CodeLongLived, "maxLongLived"+failure.InCluster, "its cluster %s has reached its limit of %d long-lived connections.", c.ID, longLived)
+		return unavailable(errcode.TooManyConnections, "maxLongLived"+errcode.InCluster, "its cluster %s has reached its limit of %d long-lived connections.", c.ID, longLived)
 	case most > 0 && c.state.inside.Requests.Now() >= most:
-		return unavailable("overloaded", "maxConcurrent"+failure.InCluster, "its cluster %s has reached its limit of %d concurrent requests.", c.ID, most)
+		return unavailable(errcode.Overloaded, "maxConcurrent"+errcode.InCluster, "its cluster %s has reached its limit of %d concurrent requests.", c.ID, most)
 	case a.rejects():
-		return unavailable("overloaded", "adaptiveConcurrency"+failure.InCluster, "its cluster %s is slow, and has reached its adaptive limit of %d concurrent requests.", c.ID, a.Limit)
+		return unavailable(errcode.Overloaded, "adaptiveConcurrency"+errcode.InCluster, "its cluster %s is slow, and has reached its adaptive limit of %d concurrent requests.", c.ID, a.Limit)
 	case b != nil && b.State == breaker.Open.String():
-		return unavailable("circuit_open", "", "the circuit breaker of its cluster %s is open for another %s.", c.ID, time.Duration(b.OpenForMs)*time.Millisecond)
+		return unavailable(errcode.CircuitOpen, "", "the circuit breaker of its cluster %s is open for another %s.", c.ID, time.Duration(b.OpenForMs)*time.Millisecond)
 	case none && l.noneUsable:
-		return unavailable(codeNoHealthy, c.addressSetting(), "its cluster %s has no healthy destination.%s", c.ID, c.firstProblem())
+		return unavailable(errcode.NoHealthyDestination, c.addressSetting(), "its cluster %s has no healthy destination.%s", c.ID, c.firstProblem())
 	case none && c.Planned.Discovery != nil:
-		return unavailable(codeNoDestination, c.addressSetting(), "its cluster %s has no destination: %s.", c.ID, c.Planned.Discovery.WhyEmpty())
+		return unavailable(errcode.NoDestination, c.addressSetting(), "its cluster %s has no destination: %s.", c.ID, c.Planned.Discovery.WhyEmpty())
 	case none:
-		return unavailable(codeNoDestination, "", "its cluster %s has no destination.", c.ID)
+		return unavailable(errcode.NoDestination, "", "its cluster %s has no destination.", c.ID)
 	}
 	return c.predictAttempts(l, x, t)
 }
@@ -96,7 +97,7 @@ func (c *Cluster) predictAttempts(l *lineup, x *exchange.Request, t timeout) Pre
 	}
 	if failed == nil {
 		return Prediction{
-			Status: 503, Code: "overloaded", Setting: "maxConnections" + failure.InCluster,
+			Status: 503, Code: errcode.Overloaded.Name, Setting: "maxConnections" + errcode.InCluster,
 			Detail: fmt.Sprintf("each destination of its cluster %s has reached its limit of %d concurrent requests.", c.ID, most),
 		}
 	}
@@ -106,11 +107,11 @@ func (c *Cluster) predictAttempts(l *lineup, x *exchange.Request, t timeout) Pre
 		Detail: fmt.Sprintf("the latest attempt at each destination of its cluster %s has failed. %s: %s", c.ID, address, last.Cause),
 	}
 	switch _, rejected := errors.AsType[*tlsclient.Rejection](failed.err); {
-	case last.Code == "timeout":
+	case last.Code == errcode.Timeout.Name:
 		p.Setting = t.setting
 	case rejected:
-		p.Setting = "tls" + failure.InCluster + ", or the backend's certificate"
-	case last.Code == codeNoHealthy:
+		p.Setting = "tls" + errcode.InCluster + ", or the backend's certificate"
+	case last.Code == errcode.NoHealthyDestination.Name:
 		p.Setting = c.addressSetting()
 	}
 	return p
@@ -122,11 +123,11 @@ func (c *Cluster) addressSetting() string {
 	case c.Planned.Layer == plan.LayerAnnounced:
 		return "the addresses that the instances announce; agent instances list shows them"
 	case c.Planned.Discovery != nil:
-		return "discover" + failure.InCluster + "; agent instances list shows what it finds"
+		return "discover" + errcode.InCluster + "; agent instances list shows what it finds"
 	case c.Planned.Named:
-		return "destinations and health" + failure.InCluster
+		return "destinations and health" + errcode.InCluster
 	}
-	return "backends" + failure.InRoute
+	return "backends" + errcode.InRoute
 }
 
 // expectedFailure returns the destination's last attempt if the request x would probably fail in the same way, or nil. One
@@ -160,18 +161,18 @@ func timeoutOf(s *plan.Settings, r *plan.Route, to *plan.Cluster, e *ForwardEndp
 	if e != nil && e.TimeoutMs > 0 {
 		w.setTotal(time.Duration(e.TimeoutMs) * time.Millisecond)
 	}
-	t := timeout{w.bounds.Timeout, "timeout" + failure.InRoute + ", or in gateway/config/timeouts"}
+	t := timeout{w.bounds.Timeout, "timeout" + errcode.InRoute + ", or in gateway/config/timeouts"}
 	switch resilience := to.Policy.Resilience; {
 	case w.bounds.Timeout < w.total:
-		t.setting = "retry.perTryTimeout" + failure.InRoute
+		t.setting = "retry.perTryTimeout" + errcode.InRoute
 	case w.total == time.Duration(s.Timeouts.Cap):
 		t.setting = "cap in gateway/config/timeouts"
 	case e != nil && e.TimeoutMs > 0:
 		t.setting = "the timeout of the announced endpoint " + e.Name + ", up to cap in gateway/config/timeouts"
 	case r.Spec.Timeout > 0:
-		t.setting = "timeout" + failure.InRoute
+		t.setting = "timeout" + errcode.InRoute
 	case resilience != nil && resilience.Timeout > 0:
-		t.setting = "resilience.timeout" + failure.InCluster
+		t.setting = "resilience.timeout" + errcode.InCluster
 	}
 	return t
 }

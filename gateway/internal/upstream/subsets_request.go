@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -24,7 +25,7 @@ func (c *Cluster) sendToSubset(x *exchange.Exchange, w *Policy) breaker.Outcome 
 	case !ok:
 		return breaker.Void
 	case !exists:
-		failure.Unavailable(x, codeNoDestination, c.lacksVersion(s.version))
+		failure.Unavailable(x, errcode.NoDestination, c.lacksVersion(s.version))
 		return breaker.Void
 	case s.endpoint == nil || s.endpoint.Timeout == 0 || w.route == nil:
 		return c.sendTo(c.lineupOf(s), x, w)
@@ -82,10 +83,10 @@ func (v *serviceVersion) match(x *exchange.Exchange) (_ *endpoints.Endpoint, ok 
 	case e != nil || v.unlisted:
 		return e, true
 	case len(allow) > 0:
-		x.DryRun.GovernedBy(failure.Endpoints)
+		x.DryRun.GovernedBy(errcode.Endpoints)
 		failure.Method(x, "Endpoints", allow)
 	default:
-		x.Fail(exchange.Problem{Status: 404, Code: "no_endpoint", Detail: "The service has announced no endpoint for this path."})
+		x.Fail(errcode.NoEndpoint.Problem("The service has announced no endpoint for this path."))
 	}
 	return nil, false
 }
@@ -96,8 +97,8 @@ func authorizeEndpoint(x *exchange.Exchange, e *endpoints.Endpoint, route *plan.
 	case e == nil || !e.NeedsToken() || route != nil && route.OverridesEndpoints():
 		return true
 	case route == nil || route.Tokens == nil || route.Tokens.Mode == spec.ModeObserve:
-		x.DryRun.GovernedBy("auth.provider" + failure.InRoute + ", and providers in gateway/config/auth")
-		failure.Unavailable(x, "route_quarantined", fmt.Sprintf("The endpoint requires a token, but route %s has no provider of tokens.", x.Route))
+		x.DryRun.GovernedBy("auth.provider" + errcode.InRoute + ", and providers in gateway/config/auth")
+		failure.Unavailable(x, errcode.RouteQuarantined, fmt.Sprintf("The endpoint requires a token, but route %s has no provider of tokens.", x.Route))
 		return false
 	}
 	return tokens.Authorize(x, route.Tokens.Provider, e.Claims)

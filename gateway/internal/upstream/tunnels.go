@@ -15,9 +15,6 @@ import (
 	"grapevine/gateway/tunneled"
 )
 
-// codeTunnelDown is the code for a request whose instances are announced, but have no tunnel at the moment.
-const codeTunnelDown = "tunnel_disconnected"
-
 // tunnelHold is how long such a request waits for a tunnel. It covers the restart of an agent.
 const tunnelHold = 15 * time.Second
 
