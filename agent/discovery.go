@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/netaddr"
 	"grapevine/internal/feature/discovery"
 	"grapevine/internal/feature/discovery/consul"
 	"grapevine/internal/feature/discovery/discoveryservice"
@@ -95,7 +96,7 @@ func (a adapter[T]) Close() {
 func (a *Agent) isNamedListener(to netip.AddrPort) bool {
 	for _, address := range a.named.Addresses() {
 		own, err := netip.ParseAddrPort(address)
-		if at, host := own.Addr().Unmap(), to.Addr(); err == nil && own.Port() == to.Port() && (host == at || host.IsUnspecified() || at.IsUnspecified() && host.IsLoopback()) {
+		if err == nil && netaddr.Reaches(to, own) {
 			return true
 		}
 	}

@@ -45,7 +45,7 @@ func (r *resolver) resolveNamed(c Config) (s namedSettings) {
 		switch network, address := l.Address.Socket(); {
 		case c.NoGateway:
 			s.refuse(r, l, "can't be combined with --no-gateway, which disables the proxy")
-		case c.Dev && network == "tcp" && !isLoopback(address):
+		case c.Dev && network == "tcp" && !isLocal(address):
 			s.refuse(r, l, "--dev needs a loopback address, such as http://127.0.0.1:9000")
 		case i == spec.MaxListeners:
 			s.refuse(r, l, fmt.Sprintf("a node can have at most %d named listeners", spec.MaxListeners))

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/notify"
 )
 
 // Outcomes of a reload in the metrics.
@@ -38,10 +39,7 @@ func (a *Agent) Reload() error {
 		a.logger.Info("reload done")
 	}
 	a.reload.Store(outcome)
-	select {
-	case a.reloaded <- struct{}{}:
-	default:
-	}
+	notify.Wake(a.reloaded)
 	return err
 }
 

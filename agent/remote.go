@@ -13,7 +13,7 @@ import (
 
 // remote reports whether other hosts can reach the API. If they can, the API uses TLS and every request needs a
 // token or a client certificate.
-func (s settings) remote() bool { return !isLoopback(s.admin.value) }
+func (s settings) remote() bool { return !isLocal(s.admin.value) }
 
 // secureAPI adds TLS to the API's listener if other hosts can reach it.
 func (a *Agent) secureAPI() error {

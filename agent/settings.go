@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/netaddr"
 	"grapevine/internal/feature/kubernetes/controller"
 )
 
@@ -95,9 +95,9 @@ func (c Config) resolve(file *spec.File) (settings, error) {
 	r.refuse(s.remote() && (c.Dev || c.Insecure) && c.AdminCertificate.Cert == "", s.admin,
 		"other hosts can reach this address, so the API needs TLS: add --admin-cert, or listen on loopback, such as "+DefaultAdmin)
 	r.refuse(s.clientCA.value != "" && !s.remote(), s.clientCA, "needs an admin address that other hosts can reach, such as :8500, because the API uses no TLS on loopback")
-	r.refuse(c.Insecure && !isLoopback(s.gossip.value), s.gossip, "--insecure needs a loopback address, such as "+DefaultGossip)
+	r.refuse(c.Insecure && !isLocal(s.gossip.value), s.gossip, "--insecure needs a loopback address, such as "+DefaultGossip)
 	for _, listener := range []setting{s.http, s.https, s.http3, s.metrics, s.gossip} {
-		r.refuse(c.Dev && !isLoopback(listener.value), listener, "--dev needs a loopback address, such as "+DevHTTP)
+		r.refuse(c.Dev && !isLocal(listener.value), listener, "--dev needs a loopback address, such as "+DevHTTP)
 	}
 	return s, r.err()
 }
@@ -306,15 +306,5 @@ func (r *resolver) err() error {
 	return exit(exitInvalid, errors.New(r.faults.Error()+"\n"+usage.Error()))
 }
 
-// isLoopback reports whether an address is only reachable from this host. It returns true for an empty address.
-func isLoopback(address string) bool {
-	if address == "" {
-		return true
-	}
-	host := address[:strings.LastIndexByte(address, ':')]
-	if host == "localhost" {
-		return true
-	}
-	addr, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	return err == nil && addr.IsLoopback()
-}
+// isLocal reports whether a listener is off, or only reachable from this host.
+func isLocal(address string) bool { return address == "" || netaddr.IsLoopback(address) }

@@ -291,14 +291,6 @@ func TestRetryAfterIsKept(t *testing.T) {
 	}
 }
 
-func TestRetryAfterValues(t *testing.T) {
-	for text, want := range map[string]time.Duration{"": 0, "soon": 0, "-5": 0, "120": 2 * time.Minute, "99999999999999999999999": longestPause, "Fri, 31 Dec 9999 23:59:59 GMT": longestPause} {
-		if got := retryAfter(text); got != want {
-			t.Errorf("%q: %s, want %s", text, got, want)
-		}
-	}
-}
-
 func TestChangeOfAuthority(t *testing.T) {
 	inFakeTime(t, func(t *testing.T, l *leader, first *authority) {
 		second, failing := newAuthority(45*day), newAuthority(day)

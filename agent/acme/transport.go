@@ -1,11 +1,8 @@
 package acme
 
 import (
-	"errors"
 	"fmt"
-	"math"
 	"net/http"
-	"strconv"
 	"time"
 
 	"grapevine/internal/base/outbound"
@@ -43,7 +40,7 @@ func (p *retryAfterTransport) RoundTrip(r *http.Request) (*http.Response, error)
 	if err != nil {
 		return nil, err
 	}
-	if wait := retryAfter(response.Header.Get("Retry-After")); wait > 0 && response.StatusCode >= http.StatusBadRequest {
+	if wait := outbound.RetryAfter(response.Header.Get("Retry-After"), longestPause); wait > 0 && response.StatusCode >= http.StatusBadRequest {
 		p.until, p.status = time.Now().Add(wait), response.StatusCode
 	}
 	response.Body = http.MaxBytesReader(nil, response.Body, maxResponse)
@@ -57,15 +54,4 @@ func (p *retryAfterTransport) explain(err error, all bool) error {
 		return err
 	}
 	return &pause{Until: p.until, Reason: fmt.Sprintf("%.2000s", err), all: all || p.status == http.StatusServiceUnavailable}
-}
-
-// retryAfter parses seconds or a date (RFC 9110 §10.2.3). The result is not positive for other texts.
-func retryAfter(text string) time.Duration {
-	if seconds, err := strconv.ParseUint(text, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) {
-		return min(time.Duration(min(seconds, math.MaxUint32))*time.Second, longestPause)
-	}
-	if at, err := http.ParseTime(text); err == nil {
-		return min(time.Until(at), longestPause)
-	}
-	return 0
 }

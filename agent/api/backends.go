@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/netaddr"
 	"grapevine/internal/operation"
 )
 
@@ -20,7 +21,7 @@ func (a *API) checkBackends(d *spec.Decoded) error {
 	for field, address := range spec.Backends(d.Value) {
 		fault := spec.Fault{Key: d.Key, Field: field, Value: string(address)}
 		switch {
-		case isLoopback(listeners["admin"]) && leadsTo(address, listeners["admin"]), isSocket(address, listeners["socket"]):
+		case netaddr.IsLoopback(listeners["admin"]) && leadsTo(address, listeners["admin"]), isSocket(address, listeners["socket"]):
 			fault.Problem = "is the address of this node's API, which clients of the gateway must not reach"
 			faults = append(faults, fault)
 		case leadsTo(address, listeners["http"]), leadsTo(address, listeners["https"]):
@@ -93,8 +94,7 @@ func leadsTo(address spec.Address, listener string) bool {
 		return at.IsLoopback() || at.IsUnspecified()
 	}
 	to, err := netip.ParseAddr(host)
-	to = to.Unmap()
-	return err == nil && (to == at || to.IsUnspecified() || at.IsUnspecified() && to.IsLoopback())
+	return err == nil && netaddr.Reaches(netip.AddrPortFrom(to, own.Port()), own)
 }
 
 func portOf(address spec.Address) string {

@@ -1,11 +1,10 @@
 package api
 
 import (
-	"net"
 	"net/http"
-	"net/netip"
 	"strings"
 
+	"grapevine/internal/base/netaddr"
 	"grapevine/internal/operation"
 )
 
@@ -13,7 +12,7 @@ import (
 // send what an HTML form can send. By DNS rebinding to 127.0.0.1 it can even read the responses. But the browser
 // always includes that site in Host, Origin and Sec-Fetch-Site.
 func guard(r *http.Request) error {
-	if !isLoopback(r.Host) {
+	if !netaddr.IsLoopback(r.Host) {
 		return operation.CodeForbiddenHost.Errorf("Host %q: this listener accepts only loopback addresses and localhost", r.Host)
 	}
 	return guardOrigin(r, "http://")
@@ -33,18 +32,4 @@ func guardOrigin(r *http.Request, scheme string) error {
 		}
 	}
 	return nil
-}
-
-// isLoopback reports whether a Host header refers to this machine, ignoring the port. Names other than localhost
-// are rejected, because their owners control the addresses.
-func isLoopback(host string) bool {
-	name := host
-	if h, _, err := net.SplitHostPort(host); err == nil {
-		name = h
-	}
-	if strings.EqualFold(name, "localhost") {
-		return true
-	}
-	addr, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(name, "["), "]"))
-	return err == nil && addr.IsLoopback()
 }

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/netaddr"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -91,7 +92,7 @@ func (s listenerSet) problemOf(address spec.Address) string {
 	for _, r := range s.ranges {
 		for _, host := range []string{address.Hostname(), "127.0.0.1", "::1"} {
 			at := net.JoinHostPort(host, portOf(address))
-			if isLoopback(at) && leadsTo(address, at) && r.Allows(spec.ListenerURL("http://"+at)) {
+			if netaddr.IsLoopback(at) && leadsTo(address, at) && r.Allows(spec.ListenerURL("http://"+at)) {
 				return "is in this node's listener range " + string(r) + ", so a listener may open there; choose another port"
 			}
 		}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"grapevine/internal/base/escape"
 )
 
 // Kind is the type of an event, such as destination.failed.
@@ -190,8 +192,5 @@ const maxReason = 400
 
 // shorten returns a text as one line of about maxReason bytes at most.
 func shorten(text string) string {
-	if len(text) > maxReason {
-		text = text[:maxReason] + "..."
-	}
-	return strings.Join(strings.Fields(strings.ToValidUTF8(text, "")), " ")
+	return strings.Join(strings.Fields(strings.ToValidUTF8(escape.Cut(text, maxReason), "")), " ")
 }

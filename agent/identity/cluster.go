@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"strings"
 
+	"grapevine/internal/base/escape"
 	"grapevine/kv"
 )
 
@@ -60,7 +61,7 @@ func ParseCluster(der []byte) (*Cluster, error) {
 	}
 	c := &Cluster{ca: ca, roots: x509.NewCertPool()}
 	if err := c.read(); err != nil {
-		return nil, fmt.Errorf("cluster CA %q: %w", shorten(ca.Subject.CommonName), err)
+		return nil, fmt.Errorf("cluster CA %q: %w", escape.Cut(ca.Subject.CommonName, maxQuoted), err)
 	}
 	c.roots.AddCert(ca)
 	return c, nil
@@ -125,15 +126,15 @@ func (c *Cluster) nodeName(node string) string { return node + "." + c.name() }
 func (c *Cluster) peer(cert *x509.Certificate) (Peer, error) {
 	key, ok := cert.PublicKey.(ed25519.PublicKey)
 	if !ok {
-		return Peer{}, fmt.Errorf("certificate %q: its key is not an Ed25519 key", shorten(cert.Subject.CommonName))
+		return Peer{}, fmt.Errorf("certificate %q: its key is not an Ed25519 key", escape.Cut(cert.Subject.CommonName, maxQuoted))
 	}
 	var role string
 	if err := extension(cert, roleExtension, &role); err != nil {
-		return Peer{}, fmt.Errorf("certificate %q: role: %w", shorten(cert.Subject.CommonName), err)
+		return Peer{}, fmt.Errorf("certificate %q: role: %w", escape.Cut(cert.Subject.CommonName, maxQuoted), err)
 	}
 	peer := Peer{Role: Role(role), Key: PublicKey(key)}
 	if _, err := ParseRole(role); err != nil {
-		return Peer{}, fmt.Errorf("certificate %q: %w", shorten(cert.Subject.CommonName), err)
+		return Peer{}, fmt.Errorf("certificate %q: %w", escape.Cut(cert.Subject.CommonName, maxQuoted), err)
 	}
 	for _, name := range cert.DNSNames {
 		node, ours := strings.CutSuffix(name, "."+c.name())
@@ -142,7 +143,7 @@ func (c *Cluster) peer(cert *x509.Certificate) (Peer, error) {
 			return peer, nil
 		}
 	}
-	return Peer{}, fmt.Errorf("certificate %q: does not name a node of cluster %s", shorten(cert.Subject.CommonName), c.id)
+	return Peer{}, fmt.Errorf("certificate %q: does not name a node of cluster %s", escape.Cut(cert.Subject.CommonName, maxQuoted), c.id)
 }
 
 // Verify checks that a voter of this cluster signed the head.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 
+	"grapevine/internal/base/escape"
 	"grapevine/kv"
 )
 
@@ -137,7 +138,7 @@ func (b *blocks) add(block *pem.Block) error {
 	case blockGossip:
 		b.gossip = append(b.gossip, block.Bytes)
 	default:
-		return fmt.Errorf("holds an unknown block %q", shorten(block.Type))
+		return fmt.Errorf("holds an unknown block %q", escape.Cut(block.Type, maxQuoted))
 	}
 	return nil
 }
@@ -175,7 +176,7 @@ func (b *blocks) assemble() (*holding, error) {
 // with an expired certificate still serves requests.
 func (h *holding) readLeaf() (err error) {
 	if err := h.leaf.CheckSignatureFrom(h.cluster.ca); err != nil {
-		return fmt.Errorf("certificate %q is not signed by the CA of cluster %s: %w", shorten(h.leaf.Subject.CommonName), h.cluster.id, err)
+		return fmt.Errorf("certificate %q is not signed by the CA of cluster %s: %w", escape.Cut(h.leaf.Subject.CommonName, maxQuoted), h.cluster.id, err)
 	}
 	h.peer, err = h.cluster.peer(h.leaf)
 	return err

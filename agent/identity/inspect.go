@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"grapevine/internal/base/escape"
 )
 
 // Certificate is the content of a certificate.
@@ -36,7 +38,7 @@ func Inspect(der []byte) (Certificate, error) {
 	}
 	key, ok := cert.PublicKey.(ed25519.PublicKey)
 	if !ok {
-		return Certificate{}, fmt.Errorf("certificate %q: is not the certificate of a node or a cluster's CA: its key is %s, not Ed25519", shorten(cert.Subject.CommonName), cert.PublicKeyAlgorithm)
+		return Certificate{}, fmt.Errorf("certificate %q: is not the certificate of a node or a cluster's CA: its key is %s, not Ed25519", escape.Cut(cert.Subject.CommonName, maxQuoted), cert.PublicKeyAlgorithm)
 	}
 	fingerprint := Fingerprint(sha256.Sum256(der))
 	c := Certificate{
@@ -73,7 +75,7 @@ func (c Certificate) ofNode(cert *x509.Certificate) (Certificate, error) {
 		c.Kind, c.Cluster, c.Node, c.Role = "node", cluster.id.String(), peer.Node, peer.Role
 		return c, nil
 	}
-	return Certificate{}, fmt.Errorf("certificate %q: is not the certificate of a node: it does not name a cluster", shorten(cert.Subject.CommonName))
+	return Certificate{}, fmt.Errorf("certificate %q: is not the certificate of a node: it does not name a cluster", escape.Cut(cert.Subject.CommonName, maxQuoted))
 }
 
 // InspectPEM parses all certificates of a PEM file, such as an identity file, and ignores its other content.
@@ -125,7 +127,7 @@ func (i *Identity) CertificatePEM() []byte {
 // member. The file must be kept as secret as the node's own keys, and for a voter as secret as the cluster's.
 func (i *Identity) Provision(node string, role Role) ([]byte, error) {
 	if i.authority == nil {
-		return nil, fmt.Errorf("identity of node %s: node %s is an edge, and only a voter can create an identity", shorten(node), i.self.Node)
+		return nil, fmt.Errorf("identity of node %s: node %s is an edge, and only a voter can create an identity", escape.Cut(node, maxQuoted), i.self.Node)
 	}
 	if _, err := ParseRole(string(role)); err != nil {
 		return nil, err

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"grapevine/internal/base/escape"
 )
 
 const (
@@ -93,9 +95,9 @@ func (d *Door) join(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		answer.Observed = remoteHost(r)
 		d.Logger.Info("node admitted", "admitted", request.Node, "role", request.Role, "token", request.Secret.id(),
-			"address", request.Address, "observed", answer.Observed, "version", shorten(request.Version))
+			"address", request.Address, "observed", answer.Observed, "version", escape.Cut(request.Version, maxQuoted))
 	} else if others, may := d.told.may(time.Now()); may {
-		d.Logger.Warn("join refused", "others", others, "asking", shorten(request.Node), "reason", refusalOf(err).Reason, "from", r.RemoteAddr, "err", err)
+		d.Logger.Warn("join refused", "others", others, "asking", escape.Cut(request.Node, maxQuoted), "reason", refusalOf(err).Reason, "from", r.RemoteAddr, "err", err)
 	}
 	reply(w, answer, err)
 }
@@ -144,7 +146,7 @@ func (d *Door) checkRequest(request *JoinRequest) error {
 		return refuse(ReasonRequest, "%v", err)
 	}
 	if len(request.Version) > 100 || request.Address != "" && checkSeed(request.Address) != nil {
-		return refuse(ReasonRequest, "version %q, address %q: want at most 100 bytes, and host:port or nothing", shorten(request.Version), shorten(request.Address))
+		return refuse(ReasonRequest, "version %q, address %q: want at most 100 bytes, and host:port or nothing", escape.Cut(request.Version, maxQuoted), escape.Cut(request.Address, maxQuoted))
 	}
 	if id := d.Self.Cluster().ID(); request.Cluster != id {
 		return refuse(ReasonCluster, "the join token is for cluster %s, but this node belongs to cluster %s", request.Cluster, id)
@@ -256,7 +258,7 @@ func (d *Door) voters(w http.ResponseWriter, r *http.Request) {
 	}
 	record, known := d.Token(request.Token)
 	if !known || record.Role != Voter && !d.Self.Role().ReadOnly() || record.State(d.Self.time()) == TokenExpired {
-		reply(w, nil, refuse(ReasonUnknown, "join token %s: is not a valid token for voters on this node", shorten(request.Token)))
+		reply(w, nil, refuse(ReasonUnknown, "join token %s: is not a valid token for voters on this node", escape.Cut(request.Token, maxQuoted)))
 		return
 	}
 	reply(w, votersAnswer{bounded(d.Voters)}, nil)

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"time"
 
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 )
 
@@ -97,10 +98,7 @@ func (i *Identity) KeepFresh(ctx context.Context, ask func(ctx context.Context, 
 
 // Recheck makes KeepFresh renew the certificate at once if it has become invalid, as it does when a wrong date is corrected.
 func (i *Identity) Recheck() {
-	select {
-	case i.recheck <- struct{}{}:
-	default:
-	}
+	notify.Wake(i.recheck)
 }
 
 // awaitRenewal waits until the certificate should be renewed, plus a random time, so that nodes that joined

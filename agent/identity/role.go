@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"grapevine/internal/base/escape"
 )
 
 // Role is the role in a node's certificate.
@@ -38,7 +40,7 @@ func ParseRole(s string) (Role, error) {
 	if role := Role(s); slices.Contains(allRoles, role) {
 		return role, nil
 	}
-	return "", fmt.Errorf("role %q: want voter or edge", shorten(s))
+	return "", fmt.Errorf("role %q: want voter or edge", escape.Cut(s, maxQuoted))
 }
 
 // Protocols of the cluster's port, as ALPN names (RFC 7301).
@@ -84,7 +86,7 @@ func maySpeak(protocol string, peer Peer) error {
 	roles, known := speakers[protocol]
 	switch {
 	case !known:
-		return fmt.Errorf("protocol %q: is not a protocol of the cluster", shorten(protocol))
+		return fmt.Errorf("protocol %q: is not a protocol of the cluster", escape.Cut(protocol, maxQuoted))
 	case peer.Node == "":
 		return fmt.Errorf("protocol %s: only for nodes of the cluster, but the peer sent no certificate", protocol)
 	case !slices.Contains(roles, peer.Role):
@@ -101,13 +103,8 @@ func CheckNodeID(s string) error {
 	if len(s) == 26 && s[0] <= '7' && strings.Trim(s, nodeDigits) == "" {
 		return nil
 	}
-	return fmt.Errorf("node id %q: want a ULID of 26 lower-case digits and letters", shorten(s))
+	return fmt.Errorf("node id %q: want a ULID of 26 lower-case digits and letters", escape.Cut(s, maxQuoted))
 }
 
-func shorten(s string) string {
-	const most = 60
-	if len(s) > most {
-		return s[:most] + "..."
-	}
-	return s
-}
+// maxQuoted limits foreign text in messages.
+const maxQuoted = 60

@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"grapevine/internal/base/escape"
 )
 
 const (
@@ -246,7 +248,7 @@ func checkSeeds(seeds []string) error {
 func checkSeed(seed string) error {
 	host, port, err := net.SplitHostPort(seed)
 	if n, e := strconv.ParseUint(port, 10, 16); err != nil || e != nil || n == 0 || host == "" || len(seed) > maxSeed || !printable(seed) {
-		return fmt.Errorf("address %q: want host:port", shorten(seed))
+		return fmt.Errorf("address %q: want host:port", escape.Cut(seed, maxQuoted))
 	}
 	return nil
 }

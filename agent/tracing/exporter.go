@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway/trace"
+	"grapevine/internal/base/notify"
 )
 
 const (
@@ -73,7 +74,7 @@ func (e *Exporter) Use(c *Config) {
 	if !reflect.DeepEqual(e.config, c) {
 		close(e.replaced)
 		e.config, e.replaced = c, make(chan struct{})
-		signal(e.wake)
+		notify.Wake(e.wake)
 	}
 }
 
@@ -87,16 +88,9 @@ func (e *Exporter) Add(spans []trace.Span) {
 		return
 	}
 	e.pending = append(e.pending, spans...)
-	signal(e.wake)
+	notify.Wake(e.wake)
 	if len(e.pending) >= batchSize {
-		signal(e.full)
-	}
-}
-
-func signal(to chan struct{}) {
-	select {
-	case to <- struct{}{}:
-	default:
+		notify.Wake(e.full)
 	}
 }
 

@@ -10,12 +10,11 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
-	collectorpb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"grapevine/gateway/trace"
@@ -87,13 +86,13 @@ func (s *sender) send(ctx context.Context, batch []trace.Span, replaced <-chan s
 		return 0
 	}
 	partial, err := s.upload(ctx, batch, replaced)
-	switch rejected := partial.GetRejectedSpans(); {
+	switch rejected := partial.rejected; {
 	case err != nil:
 	case rejected > 0:
-		accepted, err = n-min(n, uint64(rejected)), fmt.Errorf("it rejects %d of %d spans: %.500s", rejected, n, partial.ErrorMessage)
+		accepted, err = n-min(n, uint64(rejected)), fmt.Errorf("it rejects %d of %d spans: %.500s", rejected, n, partial.message)
 	default:
 		accepted = n
-		if warning := partial.GetErrorMessage(); warning != "" && time.Since(s.warnedAt) >= logEvery {
+		if warning := partial.message; warning != "" && time.Since(s.warnedAt) >= logEvery {
 			s.options.Logger.Warn("the OpenTelemetry collector accepts spans with a warning", "url", s.config.URL, "warning", fmt.Sprintf("%.500s", warning))
 			s.warnedAt = time.Now()
 		}
@@ -103,11 +102,12 @@ func (s *sender) send(ctx context.Context, batch []trace.Span, replaced <-chan s
 	return accepted
 }
 
-// upload sends a batch until the collector accepts or refuses it, or retryFor has passed. The result may be nil.
-func (s *sender) upload(ctx context.Context, batch []trace.Span, replaced <-chan struct{}) (*collectorpb.ExportTracePartialSuccess, error) {
-	body, err := proto.Marshal(&collectorpb.ExportTraceServiceRequest{ResourceSpans: []*tracepb.ResourceSpans{convert(batch, s.config.Service, &s.options)}})
+// upload sends a batch until the collector accepts or refuses it, or retryFor has passed.
+func (s *sender) upload(ctx context.Context, batch []trace.Span, replaced <-chan struct{}) (partial partialSuccess, err error) {
+	// TracesData has the encoding of ExportTraceServiceRequest, whose package would link gRPC into the program.
+	body, err := proto.Marshal(&tracepb.TracesData{ResourceSpans: []*tracepb.ResourceSpans{convert(batch, s.config.Service, &s.options)}})
 	if err != nil {
-		return nil, err
+		return partial, err
 	}
 	err = errors.New("it has asked for a pause with Retry-After")
 	end := time.Now().Add(max(0, time.Until(s.notBefore)) + retryFor)
@@ -117,22 +117,21 @@ func (s *sender) upload(ctx context.Context, batch []trace.Span, replaced <-chan
 			select {
 			case <-time.After(wait):
 			case <-replaced:
-				return nil, err
+				return partial, err
 			case <-ctx.Done():
-				return nil, err
+				return partial, err
 			}
 		}
-		var response collectorpb.ExportTraceServiceResponse
 		var again bool
-		if again, err = s.post(ctx, body, &response); !again {
-			return response.PartialSuccess, err
+		if again, err = s.post(ctx, body, &partial); !again {
+			return partial, err
 		}
 	}
-	return nil, err
+	return partial, err
 }
 
 // post makes one attempt. again reports whether another one may succeed.
-func (s *sender) post(ctx context.Context, body []byte, into proto.Message) (again bool, err error) {
+func (s *sender) post(ctx context.Context, body []byte, into *partialSuccess) (again bool, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.config.URL, bytes.NewReader(body))
 	if err != nil {
 		return false, err
@@ -149,22 +148,41 @@ func (s *sender) post(ctx context.Context, body []byte, into proto.Message) (aga
 	defer response.Body.Close()
 	answer, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse)) // the status decides
 	if response.StatusCode/100 == 2 {
-		_ = proto.Unmarshal(answer, into) // another format reports no rejected spans
+		*into = readPartialSuccess(answer) // another format reports no rejected spans
 		return false, nil
 	}
 	if again = slices.Contains(retryable, response.StatusCode); again {
-		s.notBefore = time.Now().Add(retryAfter(response.Header.Get("Retry-After")))
+		s.notBefore = time.Now().Add(outbound.RetryAfter(response.Header.Get("Retry-After"), maxRetryAfter))
 	}
 	return again, fmt.Errorf("it answers %s: %.500s", response.Status, answer)
 }
 
-// retryAfter parses seconds or a date (RFC 9110, 10.2.3). It returns 0 for other values.
-func retryAfter(value string) time.Duration {
-	if date, err := http.ParseTime(value); err == nil {
-		return min(time.Until(date), maxRetryAfter)
+// partialSuccess is the field 1 of an ExportTraceServiceResponse.
+type partialSuccess struct {
+	rejected int64
+	message  string
+}
+
+func readPartialSuccess(response []byte) partialSuccess {
+	partial, _ := protowire.ConsumeBytes(field(response, 1, protowire.BytesType))
+	rejected, _ := protowire.ConsumeVarint(field(partial, 1, protowire.VarintType))
+	message, _ := protowire.ConsumeString(field(partial, 2, protowire.BytesType))
+	return partialSuccess{int64(rejected), message}
+}
+
+// field returns the encoded value of a field in a message, or nil if it has none or is malformed.
+func field(message []byte, number protowire.Number, kind protowire.Type) (value []byte) {
+	for len(message) > 0 {
+		n, k, size := protowire.ConsumeField(message)
+		if size < 0 {
+			return nil
+		}
+		if n == number && k == kind {
+			value = message[protowire.SizeTag(n):size]
+		}
+		message = message[size:]
 	}
-	seconds, _ := strconv.ParseUint(value, 10, 32) // the maximum if it is too large
-	return min(time.Duration(seconds)*time.Second, maxRetryAfter)
+	return value
 }
 
 // log writes a line when the collector starts to fail, and when it works again. If the collector is too slow, log writes

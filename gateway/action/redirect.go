@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/rawtarget"
 )
 
 // Redirect responds with a redirect.
@@ -128,7 +129,7 @@ func (r *Redirect) location(host, prefix, path, query []byte) []byte {
 		}
 	}
 	if r.appendPath {
-		if rest := cutSegments(path, r.remove); len(rest) > 0 {
+		if rest := rawtarget.CutSegments(path, r.remove); len(rest) > 0 {
 			to = appendEscaped(bytes.TrimSuffix(to, []byte("/")), rest)
 		}
 	}

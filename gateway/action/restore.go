@@ -8,6 +8,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/rawtarget"
 )
 
 // restore replaces the backend's own paths and addresses in its responses with the public ones, which clients use.
@@ -56,7 +57,7 @@ func (r *restore) split(x *exchange.Exchange) (removed, rest []byte) {
 	if normal, err := routing.Canonical(path); err == nil && normal.Restructured {
 		path = normal.Canonical
 	}
-	rest = cutSegments(path, bytes.Count(x.PathPrefix, []byte("/"))+r.removed)
+	rest = rawtarget.CutSegments(path, bytes.Count(x.PathPrefix, []byte("/"))+r.removed)
 	return path[:len(path)-len(rest)], rest
 }
 

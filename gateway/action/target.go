@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/rawtarget"
 )
 
 // maxPath is the maximum length of a rewritten path, in bytes. It is far above what servers accept, but prevents
@@ -60,7 +61,7 @@ func (t *Target) Apply(path, query []byte) (target []byte, err error) {
 // replacePrefix replaces the first segments by the prefix. It works on whole segments, so that it never decodes
 // a byte or creates a dot segment.
 func (t *Target) replacePrefix(path, query []byte) []byte {
-	rest := cutSegments(path, t.remove)
+	rest := rawtarget.CutSegments(path, t.remove)
 	switch {
 	case t.prefix != nil:
 		return slices.Concat(t.prefix, rest, query)
@@ -75,7 +76,7 @@ func (t *Target) replacePrefix(path, query []byte) []byte {
 // a trailing slash. It is empty if a rewrite has changed more than that.
 func (t *Target) removed(before, after []byte) []byte {
 	path, _ := splitTarget(before)
-	rest := cutSegments(path, t.remove)
+	rest := rawtarget.CutSegments(path, t.remove)
 	if t.rewrite != nil {
 		rest, _ = splitTarget(after)
 		rest = rest[len("/"):] // the rewrite may have added it

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"unsafe"
+
+	"grapevine/internal/base/ascii"
 )
 
 // Field is one header line. The maker of the Exchange owns the memory of Name and Value.
@@ -136,17 +138,10 @@ func separates(c byte) bool { return c == '-' || c == '_' }
 // lowerCase contains the results of lower. A lookup needs no branch, and less code where it is inlined.
 var lowerCase = func() (table [256]byte) {
 	for c := range table {
-		table[c] = lower(byte(c))
+		table[c] = ascii.Lower(byte(c))
 	}
 	return table
 }()
-
-func lower(c byte) byte {
-	if 'A' <= c && c <= 'Z' {
-		return c + ('a' - 'A')
-	}
-	return c
-}
 
 // Joined returns the value of a field, or nil if it is missing. Several lines are joined as in RFC 9110 §5.3.
 func (f Fields) Joined(name string) (value []byte) {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"iter"
+
+	"grapevine/internal/base/ascii"
 )
 
 // maxParameters is the default of PHP's setting max_input_vars. PHP ignores all further parameters.
@@ -122,18 +124,6 @@ func unescape(raw []byte) (c byte, ok bool) {
 	if len(raw) < 3 {
 		return 0, false
 	}
-	high, low := unhex(raw[1]), unhex(raw[2])
+	high, low := ascii.Unhex(raw[1]), ascii.Unhex(raw[2])
 	return byte(high<<4 | low), high >= 0 && low >= 0
-}
-
-func unhex(c byte) int {
-	switch {
-	case '0' <= c && c <= '9':
-		return int(c - '0')
-	case 'a' <= c && c <= 'f':
-		return int(c-'a') + 10
-	case 'A' <= c && c <= 'F':
-		return int(c-'A') + 10
-	}
-	return -1
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"net/url"
 	"strings"
+
+	"grapevine/internal/base/rawtarget"
 )
 
 // name returns the name of the requested file, relative to the directory. slash is true if the path ends with a slash,
@@ -11,7 +13,7 @@ import (
 // directory /.well-known. Names with an encoded separator, such as %2F, are not allowed either.
 func (f *Files) name(target []byte) (name string, slash, ok bool) {
 	slash = bytes.HasSuffix(target, []byte("/"))
-	rest := strings.Trim(string(cutSegments(target, f.remove)), "/")
+	rest := strings.Trim(string(rawtarget.CutSegments(target, f.remove)), "/")
 	if rest == "" {
 		return ".", slash, true
 	}
@@ -27,16 +29,4 @@ func (f *Files) name(target []byte) (name string, slash, ok bool) {
 		segments[i] = decoded
 	}
 	return strings.Join(segments, "/"), slash, true
-}
-
-// cutSegments returns the path after its first n segments.
-func cutSegments(path []byte, n int) []byte {
-	for ; n > 0 && len(path) > 0; n-- {
-		next := bytes.IndexByte(path[1:], '/')
-		if next < 0 {
-			return nil
-		}
-		path = path[1+next:]
-	}
-	return path
 }

@@ -68,13 +68,6 @@ func textEndSlow(b []byte, i int) int {
 	return i
 }
 
-func lower(c byte) byte {
-	if 'A' <= c && c <= 'Z' {
-		return c | 0x20
-	}
-	return c
-}
-
 // trim removes optional whitespace (RFC 9110 §5.6.3) from both ends.
 func trim(b []byte) []byte {
 	for len(b) > 0 && (b[0] == ' ' || b[0] == '\t') {

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/base/ascii"
 )
 
 // maxChunkWaste limits the overhead of chunk lines. Otherwise a body of single bytes with long extensions would
@@ -141,7 +142,7 @@ func (d *ChunkedDecoder) step(c byte) error {
 // stepSize handles a byte of the size, or the byte after it. In a request, whitespace after the size is refused,
 // because servers disagree on whether to trim it, and would see different chunks.
 func (d *ChunkedDecoder) stepSize(c byte) error {
-	digit := unhex(c)
+	digit := ascii.Unhex(c)
 	switch {
 	case digit >= 0:
 		if d.digits++; d.digits > maxChunkDigits || d.left > math.MaxInt64>>4 {
@@ -236,14 +237,4 @@ func (d *ChunkedDecoder) stepTrailers(c byte) error {
 	}
 	d.at = next
 	return nil
-}
-
-func unhex(c byte) int {
-	switch {
-	case '0' <= c && c <= '9':
-		return int(c - '0')
-	case 'a' <= lower(c) && lower(c) <= 'f':
-		return int(lower(c)-'a') + 10
-	}
-	return -1
 }

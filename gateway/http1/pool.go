@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/http1/loop"
+	"grapevine/internal/base/notify"
 )
 
 // maxIdle is the maximum number of idle connections to a destination. Further connections are closed when their
@@ -170,8 +171,5 @@ func (p *linkPool) drain(keep func(end net.Addr) bool) (open int) {
 }
 
 func (p *linkPool) wakeSweeper() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	notify.Wake(p.wake)
 }

@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/http1"
 	"grapevine/gateway/http2/hpack"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/internal/base/ascii"
 )
 
 // Reasons to refuse a well-formed request. The error codes are the same as for HTTP/1.1.
@@ -254,18 +255,11 @@ func sameHost(a, b []byte) bool {
 		return false
 	}
 	for i := range a {
-		if lower(a[i]) != lower(b[i]) {
+		if ascii.Lower(a[i]) != ascii.Lower(b[i]) {
 			return false
 		}
 	}
 	return true
-}
-
-func lower(c byte) byte {
-	if 'A' <= c && c <= 'Z' {
-		return c | 0x20
-	}
-	return c
 }
 
 func refusalFor(c *errcode.Code, detail string) *http1.Refusal {

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"grapevine/internal/base/notify"
 )
 
 const (
@@ -123,10 +125,7 @@ func (q *Queue) End(buffer []byte) {
 	if q.delay > 0 && len(buffer) < flushAt {
 		return
 	}
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	notify.Wake(q.wake)
 }
 
 // Write adds one line. It never fails and never waits for the output.

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/yamltext"
 )
 
 // maxText limits the bytes of all names and scalars of a YAML document, with its aliases expanded.
@@ -27,9 +28,7 @@ var lengthenSlashes = strings.NewReplacer(`\\`, `\\`, `\/`, longSlash)
 
 // resolve returns the node that n stands for.
 func resolve(n *yaml.Node) *yaml.Node {
-	if n.Kind == yaml.AliasNode {
-		n = n.Alias
-	}
+	n = yamltext.Resolve(n)
 	if n.Style&yaml.DoubleQuotedStyle == 0 {
 		n.Value = strings.ReplaceAll(n.Value, longSlash, `\/`)
 	}
@@ -62,14 +61,22 @@ func parseYAML(data []byte) (value any, err error) {
 // yamlReader expands aliases, and counts what it has produced.
 type yamlReader struct{ values, text int }
 
-func (r *yamlReader) value(n *yaml.Node, depth int) (value any, err error) {
-	n = resolve(n)
+func (r *yamlReader) spend(n *yaml.Node, depth int) error {
 	r.values, r.text = r.values+1, r.text+len(n.Value)
 	switch {
 	case r.values > maxValues || r.text > maxText:
-		return nil, fmt.Errorf("line %d: with its aliases, it exceeds the limit of %d values or %d MiB: use $ref instead", n.Line, maxValues, maxText>>20)
+		return fmt.Errorf("line %d: with its aliases, it exceeds the limit of %d values or %d MiB: use $ref instead", n.Line, maxValues, maxText>>20)
 	case depth > spec.MaxFreeDepth:
-		return nil, fmt.Errorf("line %d: it is nested deeper than %d levels, or an anchor contains its own alias: use $ref instead", n.Line, spec.MaxFreeDepth)
+		return fmt.Errorf("line %d: it is nested deeper than %d levels, or an anchor contains its own alias: use $ref instead", n.Line, spec.MaxFreeDepth)
+	}
+	return nil
+}
+
+func (r *yamlReader) value(n *yaml.Node, depth int) (value any, err error) {
+	n = resolve(n)
+	switch err := r.spend(n, depth); {
+	case err != nil:
+		return nil, err
 	case n.Kind == yaml.MappingNode:
 		return r.mapping(n, depth)
 	case n.Kind == yaml.ScalarNode:
@@ -86,39 +93,18 @@ func (r *yamlReader) value(n *yaml.Node, depth int) (value any, err error) {
 
 func (r *yamlReader) mapping(n *yaml.Node, depth int) (object, error) {
 	o := object{}
-	var merged []any
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		name := resolve(n.Content[i])
+	return o, yamltext.Fields(n, depth, r.spend, func(name, value *yaml.Node, depth int) (err error) {
+		name = resolve(name)
 		r.text += len(name.Value)
-		value, err := r.value(n.Content[i+1], depth+1)
-		_, repeated := o[name.Value]
-		switch {
-		case err != nil:
-			return nil, err
-		case name.Kind != yaml.ScalarNode:
-			return nil, fmt.Errorf("line %d: a name must be a text, not a list or map", name.Line)
-		case name.Tag == "!!merge" && asList(value) != nil:
-			merged = append(merged, asList(value)...)
-		case name.Tag == "!!merge":
-			merged = append(merged, value)
-		case repeated:
-			return nil, fmt.Errorf("line %d: the name %.40q is repeated: remove one", name.Line, name.Value)
-		default:
-			o[name.Value] = value
+		if name.Kind != yaml.ScalarNode {
+			return fmt.Errorf("line %d: a name must be a text, not a list or map", name.Line)
 		}
-	}
-	for _, defaults := range merged {
-		if asObject(defaults) == nil {
-			return nil, fmt.Errorf("line %d: << must have a map, or a list of maps", n.Line)
+		if _, repeated := o[name.Value]; repeated {
+			return fmt.Errorf("line %d: the name %.40q is repeated: remove one", name.Line, name.Value)
 		}
-		r.values += len(asObject(defaults))
-		for name, value := range asObject(defaults) {
-			if _, has := o[name]; !has {
-				o[name] = value
-			}
-		}
-	}
-	return o, nil
+		o[name.Value], err = r.value(value, depth)
+		return err
+	})
 }
 
 // The numbers of YAML 1.2 §10.3.2. The library also has those of YAML 1.1, in which 010 is 8 and 1_0 is 10.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"grapevine/internal/base/ascii"
 )
 
 // Limits of a template, far above what a path needs.
@@ -129,10 +131,10 @@ func encodeLiteral(part string) (string, error) {
 		c := part[i]
 		switch {
 		case c == '%':
-			if i+2 >= len(part) || unhex(part[i+1]) < 0 || unhex(part[i+2]) < 0 {
+			if i+2 >= len(part) || ascii.Unhex(part[i+1]) < 0 || ascii.Unhex(part[i+2]) < 0 {
 				return "", fmt.Errorf("segment %q: %% must be followed by two hex digits", shorten(part))
 			}
-			c = byte(unhex(part[i+1])<<4 | unhex(part[i+2]))
+			c = byte(ascii.Unhex(part[i+1])<<4 | ascii.Unhex(part[i+2]))
 			i += 2
 			writeByte(&b, c, isUnreserved(c))
 		case c == '?' || c == '#':
@@ -174,19 +176,6 @@ func isUnreserved(c byte) bool {
 
 func isPathByte(c byte) bool {
 	return isUnreserved(c) || strings.IndexByte("!$&'()*+,;=:@", c) >= 0
-}
-
-func unhex(c byte) int {
-	switch {
-	case c >= '0' && c <= '9':
-		return int(c - '0')
-	case c >= 'a' && c <= 'f':
-		return int(c-'a') + 10
-	case c >= 'A' && c <= 'F':
-		return int(c-'A') + 10
-	default:
-		return -1
-	}
 }
 
 // String returns the canonical form. Parsing it returns the same template.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 
+	"grapevine/internal/base/notify"
 	"grapevine/kv/codec"
 )
 
@@ -132,10 +133,7 @@ func (p *Peer) takeBrief(s *session, bytes []byte) error {
 		return errors.New("the brief belongs to another node")
 	}
 	if !same {
-		select {
-		case s.asked <- struct{}{}:
-		default:
-		}
+		notify.Wake(s.asked)
 	}
 	return nil
 }

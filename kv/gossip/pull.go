@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
@@ -93,10 +94,7 @@ func (q *puller) want(from Member, s Stream, head kv.Head, urgent bool) {
 
 // wake signals c without blocking.
 func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	notify.Wake(c)
 }
 
 // run pulls whenever changes of a stream are wanted.

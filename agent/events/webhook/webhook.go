@@ -61,7 +61,7 @@ func (c Client) Send(ctx context.Context, to Target, id string, body []byte) err
 	}
 	defer response.Body.Close()
 	if response.StatusCode/100 != 2 {
-		return &StatusError{Status: response.StatusCode, RetryAfter: retryAfter(response.Header.Get("Retry-After"))}
+		return &StatusError{Status: response.StatusCode, RetryAfter: outbound.RetryAfter(response.Header.Get("Retry-After"), maxRetryAfter)}
 	}
 	return nil
 }
@@ -98,16 +98,6 @@ func (t Target) setHeaders(h http.Header, id string, body []byte) (err error) {
 	fmt.Fprintf(mac, "%s.%s.%s", id, timestamp, body)
 	h.Set("Webhook-Signature", "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
 	return nil
-}
-
-// retryAfter parses the header Retry-After (RFC 9110, section 10.2.3). It returns 0 if the value is invalid.
-func retryAfter(value string) (pause time.Duration) {
-	if seconds, err := strconv.ParseInt(value, 10, 32); err == nil {
-		pause = time.Duration(seconds) * time.Second
-	} else if at, err := http.ParseTime(value); err == nil {
-		pause = time.Until(at)
-	}
-	return min(max(pause, 0), maxRetryAfter)
 }
 
 // StatusError is a response that is not a success.

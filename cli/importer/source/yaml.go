@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"grapevine/internal/base/yamltext"
 )
 
 // parseYAML uses the same library as Traefik. The parser of package spec refuses anchors, which Traefik accepts.
@@ -25,9 +27,14 @@ func (n *Node) parseYAML(text string) {
 			n.Line = document.Line
 			n.Fail("a second YAML document: put it into a file of its own")
 			return
-		case !n.fromYAML(document.Content[0], 0):
-			n.exceed(fmt.Sprintf("has more than %d values from aliases, or %s", maxAliased, tooDeep))
-			return
+		default:
+			if err := n.fromYAML(document.Content[0], 0); err == errLimit {
+				n.exceed(fmt.Sprintf("has more than %d values from aliases, or %s", maxAliased, tooDeep))
+				return
+			} else if err != nil {
+				n.Fail("not valid YAML: %v", err)
+				return
+			}
 		}
 	}
 }
@@ -43,21 +50,32 @@ func spaceHint(text string) string {
 	return ""
 }
 
-// fromYAML returns false if the value exceeds a limit.
-func (n *Node) fromYAML(y *yaml.Node, depth int) bool {
-	if n.reader.nodes++; depth > maxDepth || n.reader.nodes > maxAliased || !n.Spend(len(y.Value)+len(n.Name)) {
-		return false
+var errLimit = errors.New("a limit is exceeded")
+
+func (n *Node) spendYAML(y *yaml.Node, depth int) error {
+	n.reader.nodes++
+	if depth > maxDepth || n.reader.nodes > maxAliased || !n.Spend(len(y.Value)+len(n.Name)) {
+		return errLimit
 	}
+	return nil
+}
+
+func (n *Node) fromYAML(y *yaml.Node, depth int) error {
 	var number int
-	switch {
+	switch err := n.spendYAML(y, depth); {
+	case err != nil:
+		return err
 	case y.Kind == yaml.AliasNode:
 		return n.fromYAML(y.Alias, depth+1)
 	case y.Kind == yaml.MappingNode:
-		return n.fromMapping(y, depth)
+		n.kind = fields
+		return yamltext.Fields(y, depth, n.spendYAML, func(name, value *yaml.Node, depth int) error {
+			return n.newField(name.Value, name.Line).fromYAML(value, depth)
+		})
 	case y.Kind == yaml.SequenceNode:
 		for _, item := range y.Content {
-			if !n.newItem(item.Line).fromYAML(item, depth+1) {
-				return false
+			if err := n.newItem(item.Line).fromYAML(item, depth+1); err != nil {
+				return err
 			}
 		}
 	case y.Tag == "!!int" && y.Decode(&number) == nil:
@@ -65,32 +83,5 @@ func (n *Node) fromYAML(y *yaml.Node, depth int) bool {
 	case y.Tag != "!!null":
 		n.kind, n.text = scalar, y.Value
 	}
-	return true
-}
-
-func (n *Node) fromMapping(y *yaml.Node, depth int) bool {
-	n.kind = fields
-	var merged []*yaml.Node
-	for i := 0; i+1 < len(y.Content); i += 2 {
-		switch name, value := y.Content[i], y.Content[i+1]; {
-		case name.Tag == "!!merge" && value.Kind == yaml.SequenceNode:
-			merged = append(merged, value.Content...)
-		case name.Tag == "!!merge":
-			merged = append(merged, value)
-		case !n.newField(name.Value, name.Line).fromYAML(value, depth+1):
-			return false
-		}
-	}
-	for _, value := range merged {
-		defaults := &Node{Name: n.Name, file: n.file, reader: n.reader, parent: n.parent, depth: n.depth}
-		if !defaults.fromYAML(value, depth+1) {
-			return false
-		}
-		for _, field := range defaults.children {
-			if n.byName[field.Name] == nil {
-				*n.field(field.Name, field.Line) = *field
-			}
-		}
-	}
-	return true
+	return nil
 }

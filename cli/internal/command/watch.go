@@ -12,6 +12,7 @@ import (
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/cli/screen"
+	"grapevine/internal/base/notify"
 )
 
 // minInterval is the minimum of --interval.
@@ -193,10 +194,7 @@ func (v *LiveView) press(key screen.Key) (end bool, err error) {
 		return true, Interrupted{Signal: syscall.SIGINT}
 	}
 	if v.OnKey != nil && v.OnKey(key) {
-		select {
-		case v.refresh <- struct{}{}:
-		default:
-		}
+		notify.Wake(v.refresh)
 	}
 	return key == "q", nil
 }

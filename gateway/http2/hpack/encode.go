@@ -1,6 +1,10 @@
 package hpack
 
-import "strconv"
+import (
+	"strconv"
+
+	"grapevine/internal/base/ascii"
+)
 
 // Encoding uses no dynamic table. Header blocks can therefore be written in any order, and a connection needs no
 // memory for encoding.
@@ -38,7 +42,7 @@ func AppendField(dst, name, value []byte) []byte {
 	} else {
 		dst = appendInteger(append(dst, 0), 0, 7, len(name))
 		for _, c := range name {
-			dst = append(dst, lower(c))
+			dst = append(dst, ascii.Lower(c))
 		}
 	}
 	dst = appendInteger(dst, 0, 7, len(value))

@@ -1,6 +1,10 @@
 package hpack
 
-import "golang.org/x/net/http2/hpack"
+import (
+	"golang.org/x/net/http2/hpack"
+
+	"grapevine/internal/base/ascii"
+)
 
 // staticSize is the number of entries in the static table (RFC 7541, Appendix A).
 const staticSize = 61
@@ -77,16 +81,9 @@ func equalFold(name []byte, to string) bool {
 		return false
 	}
 	for i := range name {
-		if lower(name[i]) != to[i] {
+		if ascii.Lower(name[i]) != to[i] {
 			return false
 		}
 	}
 	return true
-}
-
-func lower(c byte) byte {
-	if 'A' <= c && c <= 'Z' {
-		return c | 0x20
-	}
-	return c
 }

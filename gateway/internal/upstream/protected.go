@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"grapevine/internal/base/netaddr"
 )
 
 // protected is an address that the gateway must not connect to. The zero value allows all addresses.
@@ -21,17 +23,11 @@ var errProtected = errors.New("this address is not for backends, because it give
 func (p *protected) dialer() *net.Dialer {
 	return &net.Dialer{KeepAlive: 15 * time.Second, Control: func(_, address string, _ syscall.RawConn) error {
 		to, err := netip.ParseAddrPort(address)
-		if own := p.address.Load(); err == nil && own != nil && isSame(to, *own) {
+		if own := p.address.Load(); err == nil && own != nil && netaddr.Reaches(to, *own) {
 			return errProtected
 		}
 		return nil
 	}}
-}
-
-// isSame reports whether a connection to an address arrives at own. The unspecified address is a name for this host.
-func isSame(to, own netip.AddrPort) bool {
-	host := to.Addr().Unmap().WithZone("")
-	return to.Port() == own.Port() && (host == own.Addr().Unmap() || host.IsUnspecified())
 }
 
 // Protect refuses all further connections to an address of this host.

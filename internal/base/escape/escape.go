@@ -47,3 +47,11 @@ func JSON(text []byte) []byte {
 	}
 	return append(escaped, text[done:]...)
 }
+
+// Cut returns a text of more than most bytes up to that length, without a broken character, and with three dots.
+func Cut(text string, most int) string {
+	if len(text) <= most {
+		return text
+	}
+	return strings.ToValidUTF8(text[:most], "") + "..."
+}

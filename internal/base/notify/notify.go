@@ -30,3 +30,11 @@ func (s *Signal) Notify() {
 		s.next = nil
 	}
 }
+
+// Wake wakes the reader of a channel with one slot. If the slot is full, it takes no lock.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

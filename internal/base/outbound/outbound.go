@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strconv"
 	"time"
 )
 
@@ -66,4 +67,13 @@ func (o Options) checkRedirect(next *http.Request, before []*http.Request) error
 		return fmt.Errorf("is redirected to another server, %s://%s, which is not allowed", next.URL.Scheme, next.URL.Host)
 	}
 	return nil
+}
+
+// RetryAfter returns the pause that the header Retry-After asks for (RFC 9110 §10.2.3), up to most. It is 0 if the value is invalid.
+func RetryAfter(value string, most time.Duration) time.Duration {
+	if date, err := http.ParseTime(value); err == nil {
+		return min(max(time.Until(date), 0), most)
+	}
+	seconds, _ := strconv.ParseUint(value, 10, 32) // the maximum if it is too large
+	return min(time.Duration(seconds)*time.Second, most)
 }

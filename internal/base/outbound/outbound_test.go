@@ -145,3 +145,11 @@ func TestLostHTTP2ConnectionIsLeft(t *testing.T) {
 		}
 	})
 }
+
+func TestRetryAfterValues(t *testing.T) {
+	for text, want := range map[string]time.Duration{"": 0, "soon": 0, "-5": 0, "120": 2 * time.Minute, "99999999999999999999999": time.Hour, "Fri, 31 Dec 9999 23:59:59 GMT": time.Hour} {
+		if got := outbound.RetryAfter(text, time.Hour); got != want {
+			t.Errorf("%q: %s, want %s", text, got, want)
+		}
+	}
+}

@@ -54,3 +54,15 @@ func EscapePath(target []byte) []byte {
 	}
 	return target
 }
+
+// CutSegments returns the path after its first n segments: "", or a path that begins with "/".
+func CutSegments(path []byte, n int) []byte {
+	for ; n > 0 && len(path) > 0; n-- {
+		next := bytes.IndexByte(path[1:], '/')
+		if next < 0 {
+			return nil
+		}
+		path = path[1+next:]
+	}
+	return path
+}

@@ -1,5 +1,5 @@
-// Package yamltext writes decoded JSON as YAML. The libraries take quadratic time for a large map, and hundreds of bytes of
-// memory for each value.
+// Package yamltext expands the merge keys of YAML, and writes decoded JSON as YAML. For writing, the libraries take quadratic time
+// for a large map, and hundreds of bytes of memory for each value.
 package yamltext
 
 import (

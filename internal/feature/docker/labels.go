@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"grapevine/announce"
+	"grapevine/internal/base/netaddr"
 	"grapevine/internal/feature/docker/endpointtext"
 )
 
@@ -308,7 +309,7 @@ func (s *settings) endpoint(c *container, host string) (string, error) {
 	}
 	// Containers on other hosts can have the same addresses. The container's own address is therefore only used if
 	// there are no other hosts.
-	if isLoopback(host) {
+	if netaddr.IsLoopback(host) {
 		for _, network := range slices.Sorted(maps.Keys(c.NetworkSettings.Networks)) {
 			if ip := addressIn(c, network); ip != "" {
 				return net.JoinHostPort(ip, text), nil
@@ -376,15 +377,10 @@ func published(bindings []binding, host string) (string, error) {
 			return net.JoinHostPort(b.HostIP, b.HostPort), nil
 		}
 	}
-	if !isLoopback(host) {
+	if !netaddr.IsLoopback(host) {
 		return "", fmt.Errorf("its port is published on %s only, which other hosts can't reach: publish it without an address, or on %s", local, host)
 	}
 	return local, nil
-}
-
-func isLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
 }
 
 // signalNumbers contains the numbers of the signals that images use as STOPSIGNAL.

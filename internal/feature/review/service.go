@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/notify"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
 	"grapevine/kv"
@@ -55,10 +56,7 @@ func (o *Others) Service(n *service.Node) service.Service {
 			return tellFiles(ctx, n, swapped)
 		},
 		OnTable: func(*gateway.Table) {
-			select {
-			case swapped <- struct{}{}:
-			default:
-			}
+			notify.Wake(swapped)
 		},
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/base/notify"
 )
 
 const (
@@ -41,10 +42,7 @@ func (r *Recorder) log(f *failures, record *Record) {
 	}
 	b.written++
 	r.unwritten = append(r.unwritten, record)
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	notify.Wake(r.wake)
 }
 
 // Run writes the log until ctx is done.

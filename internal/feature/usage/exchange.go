@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 )
 
@@ -80,7 +81,7 @@ func (s *Set) Exchange(ctx context.Context, link Link, logger *slog.Logger) {
 func (s *Set) newReceiver(id string) *receiver {
 	p := &receiver{id: id, wake: make(chan struct{}, 1), dropped: true}
 	s.markStale(p)
-	signal(p.wake)
+	notify.Wake(p.wake)
 	return p
 }
 
@@ -143,7 +144,7 @@ func (s *Set) enqueue(data []byte) {
 	defer s.mu.Unlock()
 	for _, p := range s.peers.Of {
 		p.add(data)
-		signal(p.wake)
+		notify.Wake(p.wake)
 	}
 }
 
@@ -186,7 +187,7 @@ func (s *Set) send(ctx context.Context, link Link, self string, p *receiver, log
 		p.add(r.Data)
 		p.dropped = p.dropped || dropped
 		s.mu.Unlock()
-		signal(p.wake)
+		notify.Wake(p.wake)
 		sleep.For(ctx, retryPause)
 	}
 }

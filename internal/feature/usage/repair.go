@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 )
 
@@ -43,7 +44,7 @@ func (s *Set) Page(q Query) (p Page, err error) {
 // markStale has the counts of a node fetched. The caller holds s.mu.
 func (s *Set) markStale(p *receiver) {
 	p.stale = true
-	signal(s.stale)
+	notify.Wake(s.stale)
 }
 
 const (

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"grapevine/internal/base/notify"
 )
 
 // Table has the counts of one limit. It is safe for concurrent use.
@@ -130,18 +132,10 @@ func (t *Table) schedule(s *shard, key uint64, e *entry, now int64, r *rule) {
 	}
 	if !e.due && len(s.due) < mostDue {
 		e.due, s.due = true, append(s.due, key)
-		signal(t.set.due)
+		notify.Wake(t.set.due)
 	}
 	if busy && hidden*urgentPart >= rest {
-		signal(t.set.urgent)
-	}
-}
-
-// signal wakes the reader of a channel with one slot. If the slot is full, it takes no lock.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		notify.Wake(t.set.urgent)
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/notify"
 	"grapevine/internal/feature/discovery"
 	"grapevine/internal/feature/discovery/lists"
 	"grapevine/kv"
@@ -153,10 +154,7 @@ func (w *Watcher) post(add func()) {
 	w.inbox.Lock()
 	add()
 	w.inbox.Unlock()
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	notify.Wake(w.wake)
 }
 
 // Run works until ctx is done. While no cluster discovers its destinations, it only waits.

@@ -252,9 +252,4 @@ func (c *Controller) report(working bool, problem error) {
 }
 
 // shorten returns foreign text as one line of about limit bytes at most.
-func shorten(text string, limit int) string {
-	if text = escape.Line(text); len(text) > limit {
-		text = string([]rune(text[:limit])) + "..."
-	}
-	return text
-}
+func shorten(text string, limit int) string { return escape.Cut(escape.Line(text), limit) }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/kubernetes/kube"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
@@ -112,7 +113,7 @@ func (l *list) change(meta *kuberoutes.Metadata, do func(kuberoutes.Name, kubero
 	ref := kuberoutes.Ref{Kind: l.kind.Name, Namespace: meta.Namespace, Name: meta.Name}
 	delete(l.faults, ref)
 	if do(kuberoutes.Name{Namespace: meta.Namespace, Name: meta.Name}, ref); l.published {
-		signal(l.changed)
+		notify.Wake(l.changed)
 	}
 }
 
@@ -130,13 +131,5 @@ func (l *list) Publish() {
 			close(l.complete)
 		}
 	}
-	signal(l.changed)
-}
-
-// signal gives a channel with a capacity of one a value.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	notify.Wake(l.changed)
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/kubernetes/kube"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
@@ -77,7 +78,7 @@ func (s *sender[T, K]) set(items []T) {
 	if s.queue, s.attempts = items, attempts; !failing {
 		s.failure = nil
 	}
-	signal(s.wake)
+	notify.Wake(s.wake)
 }
 
 // next returns the next item that is due, or nil.
@@ -97,7 +98,7 @@ func (s *sender[T, K]) next() *attempt[T] {
 		default:
 			a.failed = time.Now() // it counts as failed until it succeeds
 		}
-		signal(s.wake) // for the next worker
+		notify.Wake(s.wake) // for the next worker
 		return a
 	}
 	s.queue = nil
@@ -112,7 +113,7 @@ func (s *sender[T, K]) finish(a *attempt[T], err error) {
 	default:
 		if err != nil {
 			a.failed, s.failure = time.Now(), err
-			signal(s.changed)
+			notify.Wake(s.changed)
 		}
 	}
 }

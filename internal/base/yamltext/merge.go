@@ -1,0 +1,46 @@
+package yamltext
+
+import (
+	"cmp"
+	"fmt"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Fields calls visit for the fields of a mapping: its own, and then those that its merge keys add. name is no alias. An alias
+// may contain itself, or repeat a value any number of times, so spend is called for each merged node and must end that.
+func Fields(n *yaml.Node, depth int, spend func(n *yaml.Node, depth int) error, visit func(name, value *yaml.Node, depth int) error) error {
+	seen := map[string]bool{}
+	var walk func(n *yaml.Node, depth int, merged bool) error
+	walk = func(n *yaml.Node, depth int, merged bool) (err error) {
+		var defaults []*yaml.Node
+		for i := 0; i+1 < len(n.Content) && err == nil; i += 2 {
+			switch name, value := Resolve(n.Content[i]), n.Content[i+1]; {
+			case name.Tag == "!!merge" && Resolve(value).Kind == yaml.SequenceNode:
+				defaults = append(defaults, Resolve(value).Content...)
+			case name.Tag == "!!merge":
+				defaults = append(defaults, value)
+			case merged && seen[name.Value]:
+				err = spend(name, depth)
+			default:
+				seen[name.Value] = true
+				err = visit(name, value, depth+1)
+			}
+		}
+		for _, d := range defaults {
+			d = Resolve(d)
+			if err = cmp.Or(err, spend(d, depth+1)); err != nil {
+				return err
+			}
+			if d.Kind != yaml.MappingNode {
+				return fmt.Errorf("line %d: << must have a map, or a list of maps", n.Line)
+			}
+			err = walk(d, depth+1, true)
+		}
+		return err
+	}
+	return walk(n, depth, false)
+}
+
+// Resolve returns the node that n stands for.
+func Resolve(n *yaml.Node) *yaml.Node { return cmp.Or(n.Alias, n) }
