@@ -35,7 +35,7 @@ func FuzzJSONAgreesWithTheStandardLibrary(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		read, faults := source{}.json(data)
+		read, faults := parsed(source{}.json(data))
 		if faults != nil || !json.Valid(data) || !utf8.Valid(data) {
 			return
 		}

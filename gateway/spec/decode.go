@@ -11,8 +11,8 @@ import (
 
 // Maximum sizes of values, in bytes.
 const (
-	MaxValue          = 256 << 10 // of an operator's key
-	MaxEphemeralValue = 4 << 10   // of an ephemeral key, which is spread by gossip
+	MaxValue          = maxValue // of an operator's key
+	MaxEphemeralValue = 4 << 10  // of an ephemeral key, which is spread by gossip
 )
 
 // Form is the format of a value.
@@ -73,7 +73,7 @@ func decode(d *decoder, key string, data []byte, form Form) (Decoded, error) {
 		}
 	}
 	if d.base != nil {
-		stored, faults := (source{}).json(d.base)
+		stored, faults := parsed((source{}).json(d.base))
 		if faults != nil {
 			return Decoded{Key: canonical}, d.redact(faults.withKey(canonical))
 		}
@@ -185,11 +185,11 @@ func (s source) read(data []byte, form Form, buffer *treeBuffer) (*tree, Faults)
 	}
 	switch form {
 	case FormJSON:
-		return s.jsonInto(buffer, data)
+		return parsed(s.jsonInto(buffer, data))
 	case FormYAML:
 		return s.anyYAML(data)
 	case FormShorthand:
-		return s.shorthand(data)
+		return parsed(s.shorthand(data))
 	default:
 		return s.auto(data)
 	}
@@ -210,22 +210,22 @@ func (s source) auto(data []byte) (*tree, Faults) {
 	text := bytes.TrimSpace(data)
 	switch {
 	case bytes.IndexByte([]byte(`{["`), text[0]) >= 0:
-		return s.json(data)
+		return parsed(s.json(data))
 	case bytes.IndexByte(text, '\n') >= 0:
 		return s.anyYAML(data)
 	default:
-		return s.shorthand(data)
+		return parsed(s.shorthand(data))
 	}
 }
 
 // anyYAML parses YAML, and also JSON and single-line shorthand.
 func (s source) anyYAML(data []byte) (*tree, Faults) {
 	if text := bytes.TrimSpace(data); bytes.IndexByte([]byte(`{["/`), text[0]) >= 0 && json.Valid(StrictJSON(data)) {
-		return s.json(data)
+		return parsed(s.json(data))
 	}
-	t, faults := s.yaml(data)
+	t, faults := parsed(s.yaml(data))
 	if faults == nil && t.kind == plain && bytes.IndexByte(bytes.TrimSpace(data), '\n') < 0 {
-		return s.shorthand(data)
+		return parsed(s.shorthand(data))
 	}
 	return t, faults
 }

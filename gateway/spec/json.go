@@ -12,15 +12,15 @@ import (
 // json parses a JSON document. encoding/json checks the syntax. This reader additionally refuses what
 // encoding/json silently accepts, such as half a surrogate pair and deep nesting. Duplicate names are kept in
 // the tree and refused by the decoder.
-func (s source) json(data []byte) (*tree, Faults) { return s.jsonInto(nil, data) }
+func (s source) json(data []byte) (*tree, []syntaxError) { return s.jsonInto(nil, data) }
 
 // jsonInto is like json, but stores the tree in buffer, which may be nil.
-func (s source) jsonInto(buffer *treeBuffer, data []byte) (*tree, Faults) {
+func (s source) jsonInto(buffer *treeBuffer, data []byte) (*tree, []syntaxError) {
 	r := jsonReader{buffer: buffer, data: data, cursor: cursor{place: place{s, 1, 1}}}
 	if !json.Valid(data) {
 		r.data = StrictJSON(data)
 		if err := json.Unmarshal(r.data, new(json.RawMessage)); err != nil {
-			return nil, Faults{r.syntax(err)}
+			return nil, []syntaxError{r.invalid(err)}
 		}
 	}
 	t := r.value(r.next(), 0)
@@ -32,11 +32,11 @@ type jsonReader struct {
 	buffer *treeBuffer
 	data   []byte
 	read   int // number of bytes
-	faults Faults
+	faults []syntaxError
 	cursor
 }
 
-func (r *jsonReader) syntax(err error) Fault {
+func (r *jsonReader) invalid(err error) syntaxError {
 	offset := len(r.data)
 	if e := new(json.SyntaxError); errors.As(err, &e) && int(e.Offset) < len(r.data) {
 		offset = max(0, int(e.Offset)-1)
@@ -48,7 +48,7 @@ func (r *jsonReader) syntax(err error) Fault {
 	if r.file != "" && startsAsYAML.Match(r.data) {
 		problem = "this looks like YAML, whose files end in .yaml"
 	}
-	return r.seek(r.data, offset).fault("not valid JSON: %s", problem)
+	return r.seek(r.data, offset).errorf("not valid JSON: %s", problem)
 }
 
 var (
@@ -102,7 +102,7 @@ func (r *jsonReader) value(at place, depth int) *tree {
 
 func (r *jsonReader) container(open byte, at place, depth int) *tree {
 	if depth > maxDepth {
-		r.faults = append(r.faults, at.fault("nested deeper than %d levels", maxDepth))
+		r.faults = append(r.faults, at.errorf("nested deeper than %d levels", maxDepth))
 		r.skip()
 		return r.buffer.node(tree{kind: null, at: at})
 	}
@@ -165,7 +165,7 @@ func (r *jsonReader) unquote(token []byte, at place) string {
 	var text string
 	_ = json.Unmarshal(token, &text) // the syntax has been checked
 	if strings.ContainsRune(text, utf8.RuneError) && bytes.Contains(bytes.ToLower(token), []byte(`\ud`)) {
-		r.faults = append(r.faults, at.fault(`\u escape that is half of a surrogate pair`))
+		r.faults = append(r.faults, at.errorf(`\u escape that is half of a surrogate pair`))
 	}
 	return text
 }

@@ -6,7 +6,7 @@ import "fmt"
 const (
 	// maxFaults is the number of faults after which a value is not checked any further, and maxFileFaults that for files.
 	// A fault takes a hundred times as much memory as its cause.
-	maxFaults     = 1000
+	maxFaults     = maxErrors
 	maxFileFaults = 200_000
 	// maxFilled is the number of bytes that the variables in all files can insert.
 	maxFilled = 64 << 20

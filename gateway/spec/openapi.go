@@ -25,7 +25,7 @@ func (o *OpenAPI) IsEnabled() bool { return o != nil && (o.Enabled == nil || *o.
 // ParseYAML parses YAML without a schema. The result has the types of encoding/json, with json.Number for numbers.
 // Aliases are refused, so a small input can't produce a huge value.
 func ParseYAML(data []byte) (any, error) {
-	t, faults := source{}.yaml(data)
+	t, faults := parsed(source{}.yaml(data))
 	if faults != nil {
 		return nil, faults[0]
 	}

@@ -16,7 +16,7 @@ const maxShorthand = 16 << 10
 // a list if it is given twice, is in brackets, or is followed by values without a name. Text in single or double
 // quotes is taken literally. A backslash escapes any character in quotes, and a comma outside of quotes. A line
 // without : and = is a single value.
-func (s source) shorthand(data []byte) (*tree, Faults) {
+func (s source) shorthand(data []byte) (*tree, []syntaxError) {
 	r := shorthandReader{source: s, text: strings.TrimSpace(string(data))}
 	if faults := r.refuse(); faults != nil {
 		return nil, faults
@@ -36,7 +36,7 @@ type shorthandReader struct {
 	text   string
 	pos    int
 	last   *tree // the values of the last field
-	faults Faults
+	faults []syntaxError
 }
 
 func (r *shorthandReader) place(pos int) place {
@@ -44,18 +44,18 @@ func (r *shorthandReader) place(pos int) place {
 }
 
 func (r *shorthandReader) fault(pos int, problem string, args ...any) {
-	r.faults = append(r.faults, r.place(pos).fault(problem, args...))
+	r.faults = append(r.faults, r.place(pos).errorf(problem, args...))
 }
 
-func (r *shorthandReader) refuse() Faults {
+func (r *shorthandReader) refuse() []syntaxError {
 	i := strings.IndexByte(r.text, '\n')
 	switch {
 	case i >= 0:
-		return Faults{r.place(i).fault("shorthand is one line: write YAML or JSON instead")}
+		return []syntaxError{r.place(i).errorf("shorthand is one line: write YAML or JSON instead")}
 	case strings.HasPrefix(r.text, "{"):
-		return Faults{r.place(0).fault("is JSON, but shorthand was expected: name=value,name=value")}
+		return []syntaxError{r.place(0).errorf("is JSON, but shorthand was expected: name=value,name=value")}
 	case len(r.text) > maxShorthand:
-		return Faults{r.place(0).fault("shorthand of %d bytes is longer than %d: write JSON instead", len(r.text), maxShorthand)}
+		return []syntaxError{r.place(0).errorf("shorthand of %d bytes is longer than %d: write JSON instead", len(r.text), maxShorthand)}
 	default:
 		return nil
 	}

@@ -76,6 +76,27 @@ func (p place) compare(q place) int {
 	return cmp.Or(cmp.Compare(p.number, q.number), cmp.Compare(p.line, q.line), cmp.Compare(p.column, q.column))
 }
 
+// maxValue is the maximum size of a value in bytes. Files may be larger.
+const maxValue = 256 << 10
+
+// syntaxError says why an input can't be parsed.
+type syntaxError struct {
+	at      place
+	problem string
+}
+
+func (p place) errorf(problem string, args ...any) syntaxError {
+	return syntaxError{p, fmt.Sprintf(problem, args...)}
+}
+
+// parsed converts the result of a parser.
+func parsed(t *tree, errs []syntaxError) (_ *tree, faults Faults) {
+	for _, e := range errs {
+		faults = append(faults, e.at.fault("%s", e.problem))
+	}
+	return t, faults
+}
+
 func (p place) fault(problem string, args ...any) Fault {
 	return Fault{Problem: fmt.Sprintf(problem, args...), File: p.file, Line: p.line, Column: p.column}
 }
@@ -165,3 +186,6 @@ func after(path, step string) (rest string, ok bool) {
 		return strings.CutPrefix(rest, ".")
 	}
 }
+
+// maxErrors is the number of errors after which a parser stops.
+const maxErrors = 1000

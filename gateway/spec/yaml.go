@@ -17,14 +17,14 @@ import (
 //
 // The library only splits the input into tokens, and yamlReader builds the tree. The library's own parser takes
 // quadratic time for a large map, and loses documents.
-func (s source) yaml(data []byte) (*tree, Faults) {
+func (s source) yaml(data []byte) (*tree, []syntaxError) {
 	data = unixLines(data)
 	if faults := s.tooCostly(data); faults != nil {
 		return nil, faults
 	}
 	tokens, fault := s.tokens(data)
 	if fault != nil {
-		return nil, Faults{*fault}
+		return nil, []syntaxError{*fault}
 	}
 	if faults := s.refuse(tokens); faults != nil {
 		return nil, faults
@@ -35,10 +35,10 @@ func (s source) yaml(data []byte) (*tree, Faults) {
 		t := r.document()
 		switch {
 		case r.fault != nil:
-			return nil, Faults{*r.fault}
+			return nil, []syntaxError{*r.fault}
 		case t.kind == null:
 		case said.kind != null:
-			return nil, Faults{s.place(document[0]).fault("a second YAML document: only one is allowed")}
+			return nil, []syntaxError{s.place(document[0]).errorf("a second YAML document: only one is allowed")}
 		default:
 			said = t
 		}
@@ -47,7 +47,7 @@ func (s source) yaml(data []byte) (*tree, Faults) {
 }
 
 // tooCostly returns a fault that is cheap to find, for an input whose tokens would take much time or memory.
-func (s source) tooCostly(data []byte) Faults {
+func (s source) tooCostly(data []byte) []syntaxError {
 	const (
 		maxTabs = 200      // for each tab in double quotes, the library reads the rest of the line
 		sample  = 32 << 10 // bytes
@@ -55,11 +55,11 @@ func (s source) tooCostly(data []byte) Faults {
 	number := 0
 	for line := range bytes.Lines(data) {
 		if number++; bytes.Count(line, []byte("\t")) > maxTabs {
-			return Faults{place{s, number, 1}.fault(`the line has more than the limit of %d tabs: write \t in double quotes`, maxTabs)}
+			return []syntaxError{place{s, number, 1}.errorf(`the line has more than the limit of %d tabs: write \t in double quotes`, maxTabs)}
 		}
 	}
-	if len(data) > MaxValue {
-		if _, faults := s.yaml(data[:sample]); faults != nil && strings.HasPrefix(faults[0].Problem, "nested deeper") {
+	if len(data) > maxValue {
+		if _, faults := s.yaml(data[:sample]); faults != nil && strings.HasPrefix(faults[0].problem, "nested deeper") {
 			return faults
 		}
 	}
@@ -77,11 +77,11 @@ func unixLines(data []byte) []byte {
 }
 
 // tokens returns the tokens of the input, without comments.
-func (s source) tokens(data []byte) (tokens token.Tokens, fault *Fault) {
+func (s source) tokens(data []byte) (tokens token.Tokens, fault *syntaxError) {
 	// The library panics on some malformed inputs. They are reported like other malformed inputs.
 	defer func() {
 		if recover() != nil {
-			f := place{s, 1, 1}.fault("not valid YAML: it cannot be read at all")
+			f := place{s, 1, 1}.errorf("not valid YAML: it cannot be read at all")
 			tokens, fault = nil, &f
 		}
 	}()
@@ -93,7 +93,7 @@ func (s source) tokens(data []byte) (tokens token.Tokens, fault *Fault) {
 		tokens = append(tokens, more...)
 	}
 	if bad := tokens.InvalidToken(); bad != nil {
-		f := s.place(bad).fault("not valid YAML: %s", invalidToken(bad))
+		f := s.place(bad).errorf("not valid YAML: %s", invalidToken(bad))
 		return nil, &f
 	}
 	return slices.DeleteFunc(tokens, func(tk *token.Token) bool { return tk.Type == token.CommentType }), nil
@@ -107,19 +107,19 @@ func invalidToken(bad *token.Token) string {
 }
 
 // refuse returns a fault for each YAML feature that we do not support.
-func (s source) refuse(tokens token.Tokens) (faults Faults) {
+func (s source) refuse(tokens token.Tokens) (faults []syntaxError) {
 	template := false // within {**rest}
 	for i, tk := range tokens {
-		if len(faults) == maxFaults {
-			return append(faults, s.place(tk).fault(tooManyFaults, maxFaults))
+		if len(faults) == maxErrors {
+			return append(faults, s.place(tk).errorf(tooManyFaults, maxErrors))
 		}
 		problem := unsupported(tk.Type)
 		template = tk.Type == token.AliasType && i > 0 && (template || tokens[i-1].Type == token.MappingStartType)
 		switch {
 		case template && tokens[i-1].Type == token.MappingStartType:
-			faults = append(faults, s.place(tokens[i-1]).fault("%s", quoteTemplate))
+			faults = append(faults, s.place(tokens[i-1]).errorf("%s", quoteTemplate))
 		case problem != "" && !template:
-			faults = append(faults, s.place(tk).fault("%s", problem))
+			faults = append(faults, s.place(tk).errorf("%s", problem))
 		}
 	}
 	return faults

@@ -17,7 +17,7 @@ type yamlReader struct {
 	source
 	tokens token.Tokens
 	pos    int
-	fault  *Fault
+	fault  *syntaxError
 }
 
 func (r *yamlReader) document() *tree {
@@ -30,7 +30,7 @@ func (r *yamlReader) document() *tree {
 
 // fail records a fault and skips all remaining tokens.
 func (r *yamlReader) fail(tk *token.Token, problem string, args ...any) {
-	f := r.place(tk).fault("not valid YAML: "+problem, args...)
+	f := r.place(tk).errorf("not valid YAML: "+problem, args...)
 	r.fault, r.pos = &f, len(r.tokens)
 }
 
@@ -78,7 +78,7 @@ func (r *yamlReader) block(at place, least, depth int) *tree {
 }
 
 func (r *yamlReader) tooDeep(tk *token.Token) {
-	f := r.place(tk).fault("nested deeper than %d levels", maxDepth)
+	f := r.place(tk).errorf("nested deeper than %d levels", maxDepth)
 	r.fault, r.pos = &f, len(r.tokens)
 }
 
