@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Address is the address of an instance: scheme://host or scheme://host:port with http or https, in lower case.
@@ -35,7 +37,7 @@ func (a *Address) UnmarshalText(text []byte) error {
 	case err != nil:
 		return err
 	case u.Path != "" && u.Path != "/":
-		return fmt.Errorf("must not have a path (%s): to add one, use a route's pathPrefix", shorten(u.EscapedPath()))
+		return fmt.Errorf("must not have a path (%s): to add one, use a route's pathPrefix", syntax.Shorten(u.EscapedPath()))
 	}
 	*a = Address(u.Scheme + "://" + u.Host)
 	return nil
@@ -141,7 +143,7 @@ func parseHTTP(s string) (*url.URL, error) {
 		return nil, errors.New("is not a URL: write http://host:port or https://host:port")
 	}
 	if scheme = strings.ToLower(scheme); scheme != "http" && scheme != "https" {
-		return nil, fmt.Errorf("scheme %q is neither http nor https", shorten(scheme))
+		return nil, fmt.Errorf("scheme %q is neither http nor https", syntax.Shorten(scheme))
 	}
 	u, err := url.Parse(s)
 	switch {
@@ -185,7 +187,7 @@ func parseHostPort(s string) (string, error) {
 func parsePort(s string, least uint64) (string, error) {
 	number, err := strconv.ParseUint(s, 10, 16)
 	if err != nil || number < least {
-		return "", fmt.Errorf("port %q is not a number from %d to 65535", shorten(s), least)
+		return "", fmt.Errorf("port %q is not a number from %d to 65535", syntax.Shorten(s), least)
 	}
 	return strconv.FormatUint(number, 10), nil
 }

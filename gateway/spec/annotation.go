@@ -4,55 +4,57 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // annotation stores a field x-*, which has no schema.
-func (d *decoder) annotation(e entry, v reflect.Value, path string) {
-	raw, problem := e.value.raw()
-	name := reflect.ValueOf(e.name)
+func (d *decoder) annotation(e syntax.Entry, v reflect.Value, path string) {
+	raw, problem := rawOf(e.Value)
+	name := reflect.ValueOf(e.Name)
 	switch {
 	case problem != "":
-		d.faultName(e, path, "%q: %s", shorten(e.name), problem)
+		d.faultName(e, path, "%q: %s", syntax.Shorten(e.Name), problem)
 		return
 	case v.IsNil():
 		v.Set(reflect.ValueOf(map[string]json.RawMessage{}))
 	case v.MapIndex(name).IsValid():
-		d.faultName(e, path, "%q is given twice", shorten(e.name))
+		d.faultName(e, path, "%q is given twice", syntax.Shorten(e.Name))
 		return
 	}
 	v.SetMapIndex(name, reflect.ValueOf(raw))
 }
 
-// raw returns the canonical JSON of a value without a schema.
-func (t *tree) raw() (raw json.RawMessage, problem string) {
-	value, problem := t.any()
+// rawOf returns the canonical JSON of a value without a schema.
+func rawOf(t *syntax.Tree) (raw json.RawMessage, problem string) {
+	value, problem := anyOf(t)
 	if problem != "" {
 		return nil, problem
 	}
 	return Encode(value), ""
 }
 
-func (t *tree) any() (value any, problem string) {
-	switch t.kind {
-	case null:
+func anyOf(t *syntax.Tree) (value any, problem string) {
+	switch t.Kind {
+	case syntax.Null:
 		return nil, ""
-	case boolean:
-		return t.text == "true", ""
-	case number:
-		return json.Number(t.text), ""
-	case plain:
-		if t.isFilled() && t.items[0].kind == quoted {
-			return t.text, ""
+	case syntax.Boolean:
+		return t.Text == "true", ""
+	case syntax.Number:
+		return json.Number(t.Text), ""
+	case syntax.Plain:
+		if t.IsFilled() && t.Items[0].Kind == syntax.Quoted {
+			return t.Text, ""
 		}
-		return guess(t.text), ""
-	case dict:
-		return t.object()
-	case list:
-		return array(t.items)
-	case series:
-		return t.words()
+		return guess(t.Text), ""
+	case syntax.Dict:
+		return fieldsOfTree(t)
+	case syntax.List:
+		return array(t.Items)
+	case syntax.Series:
+		return wordsOf(t)
 	default:
-		return t.text, ""
+		return t.Text, ""
 	}
 }
 
@@ -68,25 +70,25 @@ func guess(text string) any {
 	}
 }
 
-func (t *tree) object() (any, string) {
+func fieldsOfTree(t *syntax.Tree) (any, string) {
 	object := map[string]any{}
-	for _, e := range t.entries {
-		if _, ok := object[e.name]; ok {
-			return nil, fmt.Sprintf("%q is given twice", shorten(e.name))
+	for _, e := range t.Entries {
+		if _, ok := object[e.Name]; ok {
+			return nil, fmt.Sprintf("%q is given twice", syntax.Shorten(e.Name))
 		}
-		value, problem := e.value.any()
+		value, problem := anyOf(e.Value)
 		if problem != "" {
 			return nil, problem
 		}
-		object[e.name] = value
+		object[e.Name] = value
 	}
 	return object, ""
 }
 
-func array(items []*tree) (any, string) {
+func array(items []*syntax.Tree) (any, string) {
 	values := make([]any, 0, len(items))
 	for _, item := range items {
-		value, problem := item.any()
+		value, problem := anyOf(item)
 		if problem != "" {
 			return nil, problem
 		}
@@ -95,16 +97,16 @@ func array(items []*tree) (any, string) {
 	return values, ""
 }
 
-// words returns the values of a shorthand field without a schema, which are strings.
-func (t *tree) words() (any, string) {
-	if last := t.items[len(t.items)-1]; last.unnamed {
+// wordsOf returns the values of a shorthand field without a schema, which are strings.
+func wordsOf(t *syntax.Tree) (any, string) {
+	if last := t.Items[len(t.Items)-1]; last.Unnamed {
 		return nil, nameless(last)
 	}
 	var texts []any
-	for _, item := range flatten(t.items) {
-		texts = append(texts, item.text)
+	for _, item := range flatten(t.Items) {
+		texts = append(texts, item.Text)
 	}
-	if len(t.items) == 1 && t.items[0].kind != list {
+	if len(t.Items) == 1 && t.Items[0].Kind != syntax.List {
 		return texts[0], ""
 	}
 	return texts, ""

@@ -4,13 +4,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // move describes what happens to the field from of the appsettings.json format. The value is either moved to the
 // field to in this package's format, or converted by the function convert.
 type move struct {
 	from, to string
-	convert  func(r *fileReader, root *tree, section string, e entry)
+	convert  func(r *fileReader, root *syntax.Tree, section string, e syntax.Entry)
 	needs    []string // the field is only converted if it has one of these; otherwise it is for the .NET program alone
 }
 
@@ -41,68 +43,68 @@ func conversions(above string) []move {
 }
 
 // appSettings converts the fields of the appsettings.json format. Values keep their positions for messages.
-func (r *fileReader) appSettings(t *tree, settings bool) {
+func (r *fileReader) appSettings(t *syntax.Tree, settings bool) {
 	for _, m := range moves {
 		r.move(t, m)
 	}
-	t.entries = slices.DeleteFunc(t.entries, func(e entry) bool { return r.leftOver(e, "", settings) })
+	t.Entries = slices.DeleteFunc(t.Entries, func(e syntax.Entry) bool { return r.leftOver(e, "", settings) })
 }
 
 // settingsSections identify the settings file of a .NET program, which can contain the gateway's settings and
 // those of other programs.
 var settingsSections = []string{"Gateway", "Pragmatic", "Logging", "AllowedHosts", "ConnectionStrings", "Kestrel", "Serilog"}
 
-func isSettings(t *tree) bool {
-	own := slices.ContainsFunc(t.entries, func(e entry) bool { return containsFolded([]string{"Gateway", "Clusters"}, e.name) })
+func isSettings(t *syntax.Tree) bool {
+	own := slices.ContainsFunc(t.Entries, func(e syntax.Entry) bool { return containsFolded([]string{"Gateway", "Clusters"}, e.Name) })
 	foreign := foreignTree(t) != ""
-	return slices.ContainsFunc(t.entries, func(e entry) bool { return slices.Contains(settingsSections, e.name) }) && (own || !foreign)
+	return slices.ContainsFunc(t.Entries, func(e syntax.Entry) bool { return slices.Contains(settingsSections, e.Name) }) && (own || !foreign)
 }
 
 func isSettingsName(file string) bool {
 	return strings.HasPrefix(strings.ToLower(filepath.Base(file)), "appsettings")
 }
 
-func (r *fileReader) move(t *tree, m move) {
-	e, ok := t.takeOut(strings.Split(m.from, "."))
+func (r *fileReader) move(t *syntax.Tree, m move) {
+	e, ok := takeOut(t, strings.Split(m.from, "."))
 	switch {
 	case !ok:
-	case m.needs != nil && !slices.ContainsFunc(e.value.entries, func(e entry) bool { return containsFolded(m.needs, e.name) }):
+	case m.needs != nil && !slices.ContainsFunc(e.Value.Entries, func(e syntax.Entry) bool { return containsFolded(m.needs, e.Name) }):
 		r.others = append(r.others, m.from)
-	case m.convert != nil && e.value.kind == null:
-	case m.convert != nil && e.value.kind != dict && !strings.HasSuffix(m.from, "TenantResolver"):
-		r.fault(e.at, m.from, "expected fields, not %s", e.value.kind)
+	case m.convert != nil && e.Value.Kind == syntax.Null:
+	case m.convert != nil && e.Value.Kind != syntax.Dict && !strings.HasSuffix(m.from, "TenantResolver"):
+		r.fault(e.At, m.from, "expected fields, not %s", e.Value.Kind)
 	case m.convert != nil:
 		m.convert(r, t, m.from, e)
 	default:
-		t.putAt(strings.Split(m.to, "."), e)
+		putAt(t, strings.Split(m.to, "."), e)
 	}
 }
 
-func (t *tree) takeOut(path []string) (entry, bool) {
-	i := slices.IndexFunc(t.entries, func(e entry) bool { return fold(e.name) == fold(path[0]) })
+func takeOut(t *syntax.Tree, path []string) (syntax.Entry, bool) {
+	i := slices.IndexFunc(t.Entries, func(e syntax.Entry) bool { return fold(e.Name) == fold(path[0]) })
 	switch {
 	case i < 0:
-		return entry{}, false
+		return syntax.Entry{}, false
 	case len(path) > 1:
-		return t.entries[i].value.takeOut(path[1:])
+		return takeOut(t.Entries[i].Value, path[1:])
 	}
-	e := t.entries[i]
-	t.entries = slices.Delete(t.entries, i, i+1)
+	e := t.Entries[i]
+	t.Entries = slices.Delete(t.Entries, i, i+1)
 	return e, true
 }
 
 // putAt adds an entry at a path of names, and creates missing dicts.
-func (t *tree) putAt(path []string, e entry) {
+func putAt(t *syntax.Tree, path []string, e syntax.Entry) {
 	for _, name := range path[:len(path)-1] {
-		t = t.own(name, e.at, dict)
+		t = t.Own(name, e.At, syntax.Dict)
 	}
-	t.entries = append(t.entries, entry{path[len(path)-1], e.at, e.value})
+	t.Entries = append(t.Entries, syntax.Entry{path[len(path)-1], e.At, e.Value})
 }
 
 // leftOver reports whether an entry is a dict from which values were moved. It reports the remaining fields as
 // unknown.
-func (r *fileReader) leftOver(e entry, above string, settings bool) bool {
-	path, below := join(above, e.name), []string{}
+func (r *fileReader) leftOver(e syntax.Entry, above string, settings bool) bool {
+	path, below := join(above, e.Name), []string{}
 	for _, m := range moves {
 		if rest, ok := after(fold(m.from), fold(path)); ok && rest != "" {
 			name, _, _ := strings.Cut(m.from[len(m.from)-len(rest):], ".")
@@ -112,38 +114,38 @@ func (r *fileReader) leftOver(e entry, above string, settings bool) bool {
 	if len(below) == 0 {
 		return false
 	}
-	if e.value.kind != dict {
-		r.fault(e.at, path, "expected fields, not %s", e.value.kind)
+	if e.Value.Kind != syntax.Dict {
+		r.fault(e.At, path, "expected fields, not %s", e.Value.Kind)
 	}
-	for _, inner := range e.value.entries {
+	for _, inner := range e.Value.Entries {
 		if !r.leftOver(inner, path, settings) {
-			hint := DidYouMean(inner.name, slices.Values(slices.Compact(below)))
+			hint := DidYouMean(inner.Name, slices.Values(slices.Compact(below)))
 			if settings && hint == "" && !strings.EqualFold(path, "Gateway") {
-				r.others = append(r.others, shorten(join(path, inner.name)))
+				r.others = append(r.others, syntax.Shorten(join(path, inner.Name)))
 				continue
 			}
-			r.fault(inner.at, path, "unknown field %q%s", shorten(inner.name), hint)
+			r.fault(inner.At, path, "unknown field %q%s", syntax.Shorten(inner.Name), hint)
 		}
 	}
 	return true
 }
 
-func (r *fileReader) byRouteID(t *tree) *tree {
-	if t.kind != list {
+func (r *fileReader) byRouteID(t *syntax.Tree) *syntax.Tree {
+	if t.Kind != syntax.List {
 		return t
 	}
-	routes := &tree{kind: dict, at: t.at}
-	for i, item := range t.items {
-		if item = r.convertType(item, i, len(t.items)); item == nil {
+	routes := &syntax.Tree{Kind: syntax.Dict, At: t.At}
+	for i, item := range t.Items {
+		if item = r.convertType(item, i, len(t.Items)); item == nil {
 			continue
 		}
-		id := item.find("routeId")
-		if id == item || id.text == "" {
-			r.fault(item.at, "routes", "[%d]: RouteId is missing", i)
+		id := findIn(item, "routeId")
+		if id == item || id.Text == "" {
+			r.fault(item.At, "routes", "[%d]: RouteId is missing", i)
 			continue
 		}
-		routes.entries = append(routes.entries, entry{id.text, item.at, item})
-		r.listed[strings.ToLower(id.text)] = true
+		routes.Entries = append(routes.Entries, syntax.Entry{id.Text, item.At, item})
+		r.listed[strings.ToLower(id.Text)] = true
 	}
 	r.noticeCase(routes)
 	return routes
@@ -159,7 +161,7 @@ func (r *fileReader) preferClusters() {
 		}
 		key := strings.Join([]string{root, "routes", id}, "/")
 		route.Backends, route.Cluster = nil, ClusterID(id)
-		at := r.places[key].find("backends").at
+		at := findIn(r.places[key], "backends").At
 		r.notice(at, key, "backends are not used: the cluster of the same name has destinations")
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Auth is gateway/config/auth.
@@ -176,7 +178,7 @@ type Claim struct {
 }
 
 func (Claim) example(text string) string {
-	return fmt.Sprintf(`{"type":"scope","value":%q}`, shorten(text))
+	return fmt.Sprintf(`{"type":"scope","value":%q}`, syntax.Shorten(text))
 }
 
 func (cl *Claim) check(c *checks) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // directives contains the directives of Cache-Control in responses (RFC 9111 §5.2.2, RFC 5861, RFC 8246). The value is
@@ -43,10 +45,10 @@ func cacheControlProblem(value string) string {
 			}
 			return fmt.Sprintf("%s needs a number of seconds: write %s=%s", name, name, seconds)
 		case isTime:
-			return fmt.Sprintf("%q has no meaning for browsers: write max-age=%s", shorten(directive), seconds)
+			return fmt.Sprintf("%q has no meaning for browsers: write max-age=%s", syntax.Shorten(directive), seconds)
 		case !known:
 			if hint := DidYouMean(firstWord(name), slices.Values(directiveNames)); hint != "" {
-				return fmt.Sprintf("browsers ignore %q%s", shorten(directive), hint)
+				return fmt.Sprintf("browsers ignore %q%s", syntax.Shorten(directive), hint)
 			}
 		}
 	}

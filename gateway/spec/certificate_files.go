@@ -3,6 +3,8 @@ package spec
 import (
 	"path/filepath"
 	"reflect"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // certificatesSection is the name of the section that lists CertificateFiles.
@@ -30,28 +32,28 @@ func (f *CertificateFiles) check(c *checks) {
 	}
 }
 
-func (r *fileReader) addCertificates(value *tree) {
-	if value.kind != list {
-		r.fault(value.at, certificatesSection, "expected a list such as [{cert: shop.pem, key: shop.key}], not %s", value.kind)
+func (r *fileReader) addCertificates(value *syntax.Tree) {
+	if value.Kind != syntax.List {
+		r.fault(value.At, certificatesSection, "expected a list such as [{cert: shop.pem, key: shop.key}], not %s", value.Kind)
 		return
 	}
 	all := r.sections[certificatesSection]
 	if all == nil {
-		all = &tree{kind: list, at: value.at}
+		all = &syntax.Tree{Kind: syntax.List, At: value.At}
 		r.sections[certificatesSection] = all
 	}
-	all.items = append(all.items, value.items...)
+	all.Items = append(all.Items, value.Items...)
 }
 
-func (r *fileReader) certificates(t *tree) {
+func (r *fileReader) certificates(t *syntax.Tree) {
 	r.place(certificatesSection, t)
 	if !r.value(certificatesSection, t, reflect.ValueOf(&r.file.Certificates).Elem()) {
 		return
 	}
-	for i, item := range t.items {
+	for i, item := range t.Items {
 		files := &r.file.Certificates[i]
 		for _, path := range []*string{&files.Cert, &files.Key, &files.Directory, &files.PasswordFile} {
-			*path = beside(item.at.file, *path)
+			*path = beside(item.At.File, *path)
 		}
 	}
 }

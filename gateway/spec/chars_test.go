@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 func FuzzNamesMatchTheirPatterns(f *testing.F) {
@@ -35,7 +37,7 @@ func FuzzJSONAgreesWithTheStandardLibrary(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		read, faults := parsed(source{}.json(data))
+		read, faults := parsed(syntax.Source{}.JSON(data))
 		if faults != nil || !json.Valid(data) || !utf8.Valid(data) {
 			return
 		}
@@ -43,7 +45,7 @@ func FuzzJSONAgreesWithTheStandardLibrary(f *testing.F) {
 		decoder := json.NewDecoder(bytes.NewReader(data))
 		decoder.UseNumber()
 		err := decoder.Decode(&want)
-		if got, problem := read.any(); problem == "" && (err != nil || !reflect.DeepEqual(got, want)) {
+		if got, problem := anyOf(read); problem == "" && (err != nil || !reflect.DeepEqual(got, want)) {
 			t.Errorf("got %#v, want %#v, %v", got, want, err)
 		}
 	})

@@ -4,18 +4,20 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // checks is the argument of check methods. Its fields are paths relative to the checked struct.
 type checks struct {
 	d    *decoder
-	n    *tree
+	n    *syntax.Tree
 	path string
 }
 
 // fault reports a problem with a field. If the field is missing, the position is that of the enclosing value.
 func (c *checks) fault(field, problem string, args ...any) {
-	c.d.fault(c.n.find(field), join(c.path, field), problem, args...)
+	c.d.fault(findIn(c.n, field), join(c.path, field), problem, args...)
 }
 
 // faultSince1 is like fault, for a rule that the first release did not have. A stored
@@ -30,14 +32,14 @@ func (c *checks) faultSince1(field, problem string, args ...any) {
 
 // notice reports something that is accepted, but may be unexpected.
 func (c *checks) notice(field, problem string, args ...any) {
-	n := c.n.find(field)
-	c.d.notices = append(c.d.notices, c.d.note(n.at, join(c.path, field), n.written(), fmt.Sprintf(problem, args...)))
+	n := findIn(c.n, field)
+	c.d.notices = append(c.d.notices, c.d.note(n.At, join(c.path, field), n.Written(), fmt.Sprintf(problem, args...)))
 }
 
 // given reports whether a field is present and not null.
 func (c *checks) given(field string) bool {
-	n := c.n.find(field)
-	return n != c.n && n.kind != null
+	n := findIn(c.n, field)
+	return n != c.n && n.Kind != syntax.Null
 }
 
 // failed reports whether a field already has a fault, or was probably meant by an unknown name. Then no further

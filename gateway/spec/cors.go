@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // CORS defines which web pages of other origins may read responses (CORS, as in the Fetch standard).
@@ -64,7 +66,7 @@ func (o *Origin) UnmarshalText(text []byte) error {
 	}
 	scheme, rest, found := strings.Cut(s, "://")
 	if !found {
-		return fmt.Errorf("has no scheme: write https://%s", shorten(strings.TrimSuffix(s, "/")))
+		return fmt.Errorf("has no scheme: write https://%s", syntax.Shorten(strings.TrimSuffix(s, "/")))
 	}
 	if err := checkScheme(strings.ToLower(scheme)); err != nil {
 		return err
@@ -87,10 +89,10 @@ func checkScheme(scheme string) error {
 	case scheme == "http", scheme == "https":
 		return nil
 	case scheme == "ws", scheme == "wss", scheme == "file", !schemeSyntax.MatchString(scheme):
-		return fmt.Errorf("no web page has an origin with the scheme %q: write http or https", shorten(scheme))
+		return fmt.Errorf("no web page has an origin with the scheme %q: write http or https", syntax.Shorten(scheme))
 	}
 	if hint := DidYouMean(scheme, slices.Values([]string{"https", "http"})); hint != "" {
-		return fmt.Errorf("unknown scheme %q%s", shorten(scheme), hint)
+		return fmt.Errorf("unknown scheme %q%s", syntax.Shorten(scheme), hint)
 	}
 	return nil
 }

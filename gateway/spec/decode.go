@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"reflect"
 	"unicode/utf8"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Maximum sizes of values, in bytes.
 const (
-	MaxValue          = maxValue // of an operator's key
-	MaxEphemeralValue = 4 << 10  // of an ephemeral key, which is spread by gossip
+	MaxValue          = syntax.MaxValue // of an operator's key
+	MaxEphemeralValue = 4 << 10         // of an ephemeral key, which is spread by gossip
 )
 
 // Form is the format of a value.
@@ -45,8 +47,8 @@ func Decode(key string, data []byte, form Form) (Decoded, error) {
 // DecodeStored decodes a value that was stored earlier, maybe by an older version. If that version accepted
 // something that Decode refuses, the result is a notice, not an error.
 func DecodeStored(key string, data []byte) (Decoded, error) {
-	buffer := treeBuffers.Get().(*treeBuffer)
-	defer buffer.release()
+	buffer := syntax.TreeBuffers.Get().(*syntax.TreeBuffer)
+	defer buffer.Release()
 	return decode(&decoder{stored: true, buffer: buffer}, key, data, FormJSON)
 }
 
@@ -65,27 +67,27 @@ func decode(d *decoder, key string, data []byte, form Form) (Decoded, error) {
 		return Decoded{Key: canonical, JSON: data, Notices: freeNotice(canonical)}, nil
 	}
 	d.key, d.confidential = canonical, isConfidential(shape, data)
-	t, given := confidentialText(source{}, shape, data, form)
+	t, given := confidentialText(syntax.Source{}, shape, data, form)
 	if !given {
 		var faults Faults
-		if t, faults = (source{}).read(data, form, d.buffer); faults != nil {
+		if t, faults = parseAs((syntax.Source{}), data, form, d.buffer); faults != nil {
 			return Decoded{Key: canonical}, d.redact(faults.withKey(canonical))
 		}
 	}
 	if d.base != nil {
-		stored, faults := parsed((source{}).json(d.base))
+		stored, faults := parsed((syntax.Source{}).JSON(d.base))
 		if faults != nil {
 			return Decoded{Key: canonical}, d.redact(faults.withKey(canonical))
 		}
-		t = stored.merge(t, reflect.TypeOf(shape))
+		t = mergeTrees(stored, t, reflect.TypeOf(shape))
 	}
-	if given && likeField.MatchString(t.text) {
-		d.notices = append(d.notices, d.note(t.at, "value", "", "is stored unchanged, including the text before =; if that is the name of a field, write value= first"))
+	if given && likeField.MatchString(t.Text) {
+		d.notices = append(d.notices, d.note(t.At, "value", "", "is stored unchanged, including the text before =; if that is the name of a field, write value= first"))
 	}
 	if fault := wholeFile(t, shape); fault != nil && !d.confidential {
 		return Decoded{Key: canonical}, Faults{*fault}.withKey(canonical)
 	}
-	d.foldNotice(key, t.at)
+	d.foldNotice(key, t.At)
 	readable := Decoded{Key: canonical, Value: d.shape(t, shape)}
 	if faults := inOrder(d.malformed); faults != nil {
 		return readable, faults
@@ -107,14 +109,14 @@ func (d *decoder) redact(faults Faults) Faults {
 }
 
 // wholeFile returns a fault if t looks like a configuration file, which contains the values of several keys.
-func wholeFile(t *tree, shape any) *Fault {
-	for _, e := range t.entries {
-		if e.value.kind != dict {
+func wholeFile(t *syntax.Tree, shape any) *Fault {
+	for _, e := range t.Entries {
+		if e.Value.Kind != syntax.Dict {
 			continue
 		}
-		_, known := plans[reflect.TypeOf(shape)].byName[fold(e.name)]
-		if !known && containsFolded(fileSections, e.name) {
-			fault := e.at.fault("%s is a section of a configuration file: give only the value of one key", e.name)
+		_, known := plans[reflect.TypeOf(shape)].byName[fold(e.Name)]
+		if !known && containsFolded(fileSections, e.Name) {
+			fault := faultAt(e.At, "%s is a section of a configuration file: give only the value of one key", e.Name)
 			return &fault
 		}
 	}
@@ -138,22 +140,22 @@ func (d *decoder) tooLarge(key string, data []byte) *Fault {
 	if len(data) <= most {
 		return nil
 	}
-	fault := place{line: 1, column: 1}.fault("value of %d bytes is larger than %d", len(data), most)
+	fault := faultAt(syntax.Place{Line: 1, Column: 1}, "value of %d bytes is larger than %d", len(data), most)
 	fault.Key = key
 	return &fault
 }
 
 // foldNotice adds a notice if an id was not written in lower case.
-func (d *decoder) foldNotice(written string, at place) {
+func (d *decoder) foldNotice(written string, at syntax.Place) {
 	if written != d.key {
 		d.notices = append(d.notices, d.note(at, "", "", fmt.Sprintf("%s is converted to lower case", written)))
 	}
 }
 
 // shape decodes a tree into a new value of example's type.
-func (d *decoder) shape(t *tree, example any) any {
+func (d *decoder) shape(t *syntax.Tree, example any) any {
 	v := reflect.New(reflect.TypeOf(example))
-	if t.kind == null {
+	if t.Kind == syntax.Null {
 		d.fault(t, "", "is empty")
 	}
 	d.value(t, v.Elem(), "", &field{})
@@ -168,30 +170,30 @@ func (fs Faults) withKey(key string) Faults {
 	return fs
 }
 
-func (s source) read(data []byte, form Form, buffer *treeBuffer) (*tree, Faults) {
+func parseAs(s syntax.Source, data []byte, form Form, buffer *syntax.TreeBuffer) (*syntax.Tree, Faults) {
 	data, err := asUTF8(data)
 	if err != nil {
-		return nil, Faults{place{s, 1, 1}.fault("%v", err)}
+		return nil, Faults{faultAt(syntax.Place{s, 1, 1}, "%v", err)}
 	}
 	if !utf8.Valid(data) {
-		at := (&cursor{place: place{s, 1, 1}}).seek(data, invalidUTF8(data))
-		return nil, Faults{at.fault("%v", errNotUTF8)}
+		at := (&syntax.Cursor{Place: syntax.Place{s, 1, 1}}).Seek(data, invalidUTF8(data))
+		return nil, Faults{faultAt(at, "%v", errNotUTF8)}
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
-		return &tree{kind: null, at: place{s, 1, 1}}, nil
+		return &syntax.Tree{Kind: syntax.Null, At: syntax.Place{s, 1, 1}}, nil
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("```")) {
-		return nil, Faults{place{s, 1, 1}.fault("begins with ```, which is Markdown: remove that line and the last one")}
+		return nil, Faults{faultAt(syntax.Place{s, 1, 1}, "begins with ```, which is Markdown: remove that line and the last one")}
 	}
 	switch form {
 	case FormJSON:
-		return parsed(s.jsonInto(buffer, data))
+		return parsed(s.JSONInto(buffer, data))
 	case FormYAML:
-		return s.anyYAML(data)
+		return parseAnyYAML(s, data)
 	case FormShorthand:
-		return parsed(s.shorthand(data))
+		return parsed(s.Shorthand(data))
 	default:
-		return s.auto(data)
+		return parseAuto(s, data)
 	}
 }
 
@@ -206,26 +208,26 @@ func invalidUTF8(data []byte) int {
 	return -1
 }
 
-func (s source) auto(data []byte) (*tree, Faults) {
+func parseAuto(s syntax.Source, data []byte) (*syntax.Tree, Faults) {
 	text := bytes.TrimSpace(data)
 	switch {
 	case bytes.IndexByte([]byte(`{["`), text[0]) >= 0:
-		return parsed(s.json(data))
+		return parsed(s.JSON(data))
 	case bytes.IndexByte(text, '\n') >= 0:
-		return s.anyYAML(data)
+		return parseAnyYAML(s, data)
 	default:
-		return parsed(s.shorthand(data))
+		return parsed(s.Shorthand(data))
 	}
 }
 
-// anyYAML parses YAML, and also JSON and single-line shorthand.
-func (s source) anyYAML(data []byte) (*tree, Faults) {
-	if text := bytes.TrimSpace(data); bytes.IndexByte([]byte(`{["/`), text[0]) >= 0 && json.Valid(StrictJSON(data)) {
-		return parsed(s.json(data))
+// parseAnyYAML parses YAML, and also JSON and single-line shorthand.
+func parseAnyYAML(s syntax.Source, data []byte) (*syntax.Tree, Faults) {
+	if text := bytes.TrimSpace(data); bytes.IndexByte([]byte(`{["/`), text[0]) >= 0 && json.Valid(syntax.StrictJSON(data)) {
+		return parsed(s.JSON(data))
 	}
-	t, faults := parsed(s.yaml(data))
-	if faults == nil && t.kind == plain && bytes.IndexByte(bytes.TrimSpace(data), '\n') < 0 {
-		return parsed(s.shorthand(data))
+	t, faults := parsed(s.YAML(data))
+	if faults == nil && t.Kind == syntax.Plain && bytes.IndexByte(bytes.TrimSpace(data), '\n') < 0 {
+		return parsed(s.Shorthand(data))
 	}
 	return t, faults
 }

@@ -9,13 +9,15 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // decoder decodes a tree into the Go value of a shape. After a fault it continues with the next field, so that
 // all faults are reported.
 type decoder struct {
 	key     string
-	buffer  *treeBuffer // may be nil
+	buffer  *syntax.TreeBuffer // may be nil
 	faults  []found
 	notices []found
 	// malformed are syntax faults. If there are any, other faults may only be their consequences.
@@ -48,11 +50,11 @@ type moment struct{ faults, meant int }
 // found is a fault with its position, by which faults are sorted.
 type found struct {
 	Fault
-	at place
+	at syntax.Place
 }
 
 func inOrder(all []found) Faults {
-	slices.SortStableFunc(all, func(a, b found) int { return a.at.compare(b.at) })
+	slices.SortStableFunc(all, func(a, b found) int { return a.at.Compare(b.at) })
 	var faults Faults
 	for _, f := range all {
 		faults = append(faults, f.Fault)
@@ -60,8 +62,8 @@ func inOrder(all []found) Faults {
 	return faults
 }
 
-func (d *decoder) note(at place, path, value, problem string) found {
-	f := at.fault("%s", problem)
+func (d *decoder) note(at syntax.Place, path, value, problem string) found {
+	f := faultAt(at, "%s", problem)
 	f.Key, f.Field, f.Value = d.key, path, value
 	if d.confidential {
 		f.Value = ""
@@ -70,14 +72,14 @@ func (d *decoder) note(at place, path, value, problem string) found {
 	return found{f, at}
 }
 
-func (d *decoder) fault(n *tree, path, problem string, args ...any) {
-	if d.stops(n.at) {
+func (d *decoder) fault(n *syntax.Tree, path, problem string, args ...any) {
+	if d.stops(n.At) {
 		return
 	}
-	if typographic.MatchString(n.written()) {
+	if typographic.MatchString(n.Written()) {
 		problem, args = `is in typographic quotes: write " or ' instead`, nil
 	}
-	d.faults = append(d.faults, d.note(n.at, path, n.written(), n.withoutValues(fmt.Sprintf(problem, args...))))
+	d.faults = append(d.faults, d.note(n.At, path, n.Written(), withoutValues(n, fmt.Sprintf(problem, args...))))
 }
 
 // typographic matches a text that begins with a typographic quotation mark. Word processors insert such marks in
@@ -85,29 +87,29 @@ func (d *decoder) fault(n *tree, path, problem string, args ...any) {
 var typographic = regexp.MustCompile(`^[“”„‟‘’‚«»]`)
 
 // faultName reports a problem with the name of an entry in the dict at a path.
-func (d *decoder) faultName(e entry, path, problem string, args ...any) {
-	if d.stops(e.at) {
+func (d *decoder) faultName(e syntax.Entry, path, problem string, args ...any) {
+	if d.stops(e.At) {
 		return
 	}
 	text := fmt.Sprintf(problem, args...)
 	if d.confidential { // the name may be a part of the secret, as in value=my,secret=text
 		text = "the name of a field is unknown, invalid or given twice; a value that contains a comma must be in quotes"
 	}
-	d.faults = append(d.faults, d.note(e.at, path, "", text))
+	d.faults = append(d.faults, d.note(e.At, path, "", text))
 }
 
 // value decodes n into v. f contains the rules for the value, or for the elements of a list or map.
-func (d *decoder) value(n *tree, v reflect.Value, path string, f *field) {
-	if n.kind == series && (v.Kind() != reflect.Slice || v.Type() == rawType) {
+func (d *decoder) value(n *syntax.Tree, v reflect.Value, path string, f *field) {
+	if n.Kind == syntax.Series && (v.Kind() != reflect.Slice || v.Type() == rawType) {
 		if n = d.single(n, path); n == nil {
 			return
 		}
 	}
-	if d.stops(n.at) || !d.fill(n, v.Type(), path, f) {
+	if d.stops(n.At) || !d.fill(n, v.Type(), path, f) {
 		return
 	}
 	switch {
-	case n.kind == null:
+	case n.Kind == syntax.Null:
 	case v.Kind() == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		d.value(n, v.Elem(), path, f)
@@ -133,38 +135,38 @@ func (d *decoder) value(n *tree, v reflect.Value, path string, f *field) {
 }
 
 // single returns the only value of a series, or reports a fault if there are more.
-func (d *decoder) single(n *tree, path string) *tree {
-	if len(n.items) > 1 && n.items[1].unnamed {
-		second := n.items[1]
+func (d *decoder) single(n *syntax.Tree, path string) *syntax.Tree {
+	if len(n.Items) > 1 && n.Items[1].Unnamed {
+		second := n.Items[1]
 		problem := nameless(second)
 		if d.confidential {
 			problem = "expected name=value"
 		}
-		d.malformed = append(d.malformed, d.note(second.at, "", "", problem))
-		return n.items[0]
+		d.malformed = append(d.malformed, d.note(second.At, "", "", problem))
+		return n.Items[0]
 	}
-	if len(n.items) > 1 {
-		d.fault(n.items[1], path, "is given %d times, but accepts only one value", len(n.items))
+	if len(n.Items) > 1 {
+		d.fault(n.Items[1], path, "is given %d times, but accepts only one value", len(n.Items))
 		return nil
 	}
-	return n.items[0]
+	return n.Items[0]
 }
 
 // nameless returns the error message for an additional value without a field name, as in a=1,2, if the field accepts
 // only one value.
-func nameless(t *tree) string {
-	return fmt.Sprintf(`expected name=value, not %q: a comma within a text is written \,`, t.written())
+func nameless(t *syntax.Tree) string {
+	return fmt.Sprintf(`expected name=value, not %q: a comma within a text is written \,`, t.Written())
 }
 
-func (d *decoder) structure(n *tree, v reflect.Value, path string) {
+func (d *decoder) structure(n *syntax.Tree, v reflect.Value, path string) {
 	p := plans[v.Type()]
-	bare := p.bare != nil && n.kind != dict && n.kind != list
-	if n.kind != dict && !bare {
-		hint := n.fieldsHint()
-		if e, ok := v.Interface().(exampled); ok && n.kind == plain {
-			hint = ": in JSON or YAML, write " + e.example(n.text)
+	bare := p.bare != nil && n.Kind != syntax.Dict && n.Kind != syntax.List
+	if n.Kind != syntax.Dict && !bare {
+		hint := fieldsHint(n)
+		if e, ok := v.Interface().(exampled); ok && n.Kind == syntax.Plain {
+			hint = ": in JSON or YAML, write " + e.example(n.Text)
 		}
-		d.fault(n, path, "expected fields, not %s%s", n.kind, hint)
+		d.fault(n, path, "expected fields, not %s%s", n.Kind, hint)
 		return
 	}
 	outer := d.begun
@@ -172,7 +174,7 @@ func (d *decoder) structure(n *tree, v reflect.Value, path string) {
 	defer func() { d.begun = outer }()
 	if bare {
 		d.value(n, v.FieldByIndex(p.bare.index), path, p.bare)
-		n = &tree{at: n.at, kind: dict, entries: []entry{{name: p.bare.name, value: n}}} // as if the value were an object with this field
+		n = &syntax.Tree{At: n.At, Kind: syntax.Dict, Entries: []syntax.Entry{{Name: p.bare.name, Value: n}}} // as if the value were an object with this field
 	} else {
 		d.fields(n, v, path, p)
 	}
@@ -188,19 +190,19 @@ type exampled interface {
 }
 
 // fieldsHint returns advice for a text where fields are expected.
-func (t *tree) fieldsHint() string {
-	if hint := t.spaceHint(); hint != "" || t.kind != plain {
+func fieldsHint(t *syntax.Tree) string {
+	if hint := spaceHint(t); hint != "" || t.Kind != syntax.Plain {
 		return hint
 	}
-	if t.at.file != "" {
+	if t.At.File != "" {
 		return ": write name: value"
 	}
 	return ": write name=value"
 }
 
 // spaceHint returns advice for a text such as name:value, which lacks a space.
-func (t *tree) spaceHint() string {
-	if hint := missingSpace(t.text); hint != "" && t.kind == plain {
+func spaceHint(t *syntax.Tree) string {
+	if hint := syntax.MissingSpace(t.Text); hint != "" && t.Kind == syntax.Plain {
 		return ": " + hint
 	}
 	return ""
@@ -209,21 +211,21 @@ func (t *tree) spaceHint() string {
 // checked is implemented by structs whose fields depend on each other.
 type checked interface{ check(c *checks) }
 
-func (d *decoder) fields(n *tree, v reflect.Value, path string, p *plan) {
-	seen := map[*field]entry{}
-	for _, e := range n.entries {
-		if d.stops(e.at) {
+func (d *decoder) fields(n *syntax.Tree, v reflect.Value, path string, p *plan) {
+	seen := map[*field]syntax.Entry{}
+	for _, e := range n.Entries {
+		if d.stops(e.At) {
 			return
 		}
-		s, ok := p.byName[fold(e.name)]
+		s, ok := p.byName[fold(e.Name)]
 		switch {
-		case ok && seen[s.field].value != nil:
-			d.faultName(e, path, "%s", duplicateProblem(seen[s.field].name, e.name))
+		case ok && seen[s.field].Value != nil:
+			d.faultName(e, path, "%s", duplicateProblem(seen[s.field].Name, e.Name))
 		case ok:
 			seen[s.field] = e
-			d.field(e.value, v.FieldByIndex(s.index), join(path, s.name), s)
-			d.emptyRestriction(e.value, v.FieldByIndex(s.index), path, s.field)
-		case strings.HasPrefix(e.name, "x-") && p.annotations != nil:
+			d.field(e.Value, v.FieldByIndex(s.index), join(path, s.name), s)
+			d.emptyRestriction(e.Value, v.FieldByIndex(s.index), path, s.field)
+		case strings.HasPrefix(e.Name, "x-") && p.annotations != nil:
 			d.annotation(e, v.FieldByName("Annotations"), path)
 		default:
 			d.unknown(e, path, p)
@@ -232,23 +234,23 @@ func (d *decoder) fields(n *tree, v reflect.Value, path string, p *plan) {
 	d.missing(n, path, p, seen)
 }
 
-func (d *decoder) missing(n *tree, path string, p *plan, seen map[*field]entry) {
+func (d *decoder) missing(n *syntax.Tree, path string, p *plan, seen map[*field]syntax.Entry) {
 	for _, f := range p.fields {
 		if !f.required {
 			continue
 		}
-		given := seen[f].value != nil && seen[f].value.kind != null
+		given := seen[f].Value != nil && seen[f].Value.Kind != syntax.Null
 		if !given && !slices.Contains(d.meant[d.begun.meant:], join(path, f.name)) {
-			d.fault(&tree{at: n.at}, join(path, f.name), "is missing: %s", f.doc)
+			d.fault(&syntax.Tree{At: n.At}, join(path, f.name), "is missing: %s", f.doc)
 		}
 	}
 }
 
 // unknown reports an unknown field. It records which fields may have been meant, so that they are not reported
 // as missing.
-func (d *decoder) unknown(e entry, path string, p *plan) {
-	d.faultName(e, path, "unknown field %q%s", shorten(e.name), DidYouMean(e.name, p.names()))
-	for _, name := range near(e.name, p.names()) {
+func (d *decoder) unknown(e syntax.Entry, path string, p *plan) {
+	d.faultName(e, path, "unknown field %q%s", syntax.Shorten(e.Name), DidYouMean(e.Name, p.names()))
+	for _, name := range near(e.Name, p.names()) {
 		d.meant = append(d.meant, join(path, p.byName[fold(name)].name))
 	}
 }
@@ -258,40 +260,33 @@ func (d *decoder) unknown(e entry, path string, p *plan) {
 func duplicateProblem(first, second string) string {
 	switch {
 	case first == second:
-		return fmt.Sprintf("%q is given twice", shorten(second))
+		return fmt.Sprintf("%q is given twice", syntax.Shorten(second))
 	case fold(first) == fold(second):
-		return fmt.Sprintf("%q and %q are the same field", shorten(first), shorten(second))
+		return fmt.Sprintf("%q and %q are the same field", syntax.Shorten(first), syntax.Shorten(second))
 	default:
-		return fmt.Sprintf("%q and %q mean the same: give one of them", shorten(first), shorten(second))
+		return fmt.Sprintf("%q and %q mean the same: give one of them", syntax.Shorten(first), syntax.Shorten(second))
 	}
 }
 
-func (d *decoder) field(n *tree, v reflect.Value, path string, s spelling) {
+func (d *decoder) field(n *syntax.Tree, v reflect.Value, path string, s spelling) {
 	if !d.fill(n, v.Type(), path, s.field) {
 		return
 	}
 	switch {
 	case s.unit != 0:
 		d.alias(n, v, path, s)
-	case n.empty() && isText(v.Type()) && !s.required:
+	case n.Empty() && isText(v.Type()) && !s.required:
 	default:
 		d.value(n, v, path, s.field)
 	}
 }
 
-func (t *tree) empty() bool {
-	if t.kind == series && len(t.items) == 1 {
-		t = t.items[0]
-	}
-	return t.text == "" && (t.kind == quoted || t.kind == plain)
-}
-
 // alias decodes an integer of milliseconds or seconds into a duration.
-func (d *decoder) alias(n *tree, v reflect.Value, path string, s spelling) {
+func (d *decoder) alias(n *syntax.Tree, v reflect.Value, path string, s spelling) {
 	var count int64
 	before := len(d.faults)
 	d.value(n, reflect.ValueOf(&count).Elem(), path, &field{})
-	if len(d.faults) > before || n.kind == null {
+	if len(d.faults) > before || n.Kind == syntax.Null {
 		return
 	}
 	switch {
@@ -311,28 +306,28 @@ func (d *decoder) alias(n *tree, v reflect.Value, path string, s spelling) {
 	d.within(n, float64(length), path, s.field)
 }
 
-func (d *decoder) mapping(n *tree, v reflect.Value, path string, f *field) {
-	if n.kind != dict {
-		d.fault(n, path, "expected names with values, not %s", n.kind)
+func (d *decoder) mapping(n *syntax.Tree, v reflect.Value, path string, f *field) {
+	if n.Kind != syntax.Dict {
+		d.fault(n, path, "expected names with values, not %s", n.Kind)
 		return
 	}
 	v.Set(reflect.MakeMap(v.Type()))
 	seen := map[string]string{}
-	for _, e := range n.entries {
+	for _, e := range n.Entries {
 		name := reflect.New(v.Type().Key()).Elem()
-		if first, ok := seen[strings.ToLower(e.name)]; ok {
-			d.faultName(e, path, "%s", sameName(first, e.name))
+		if first, ok := seen[strings.ToLower(e.Name)]; ok {
+			d.faultName(e, path, "%s", sameName(first, e.Name))
 			continue
 		}
-		seen[strings.ToLower(e.name)] = e.name
+		seen[strings.ToLower(e.Name)] = e.Name
 		if !d.name(e, name, path) {
 			continue
 		}
 		value := reflect.New(v.Type().Elem()).Elem()
-		d.value(e.value, value, join(path, name.String()), &field{})
-		if e.value.kind == null {
+		d.value(e.Value, value, join(path, name.String()), &field{})
+		if e.Value.Kind == syntax.Null {
 			if d.base == nil && value.Kind() == reflect.String { // in a merge patch, null removes an entry
-				d.notices = append(d.notices, d.note(e.at, join(path, name.String()), "", `is ignored, because it has no value: write "" for an empty one`))
+				d.notices = append(d.notices, d.note(e.At, join(path, name.String()), "", `is ignored, because it has no value: write "" for an empty one`))
 			}
 			continue
 		}
@@ -342,41 +337,41 @@ func (d *decoder) mapping(n *tree, v reflect.Value, path string, f *field) {
 
 func sameName(first, second string) string {
 	if first == second {
-		return fmt.Sprintf("%q is given twice", shorten(second))
+		return fmt.Sprintf("%q is given twice", syntax.Shorten(second))
 	}
-	return fmt.Sprintf("%q and %q differ only in case", shorten(first), shorten(second))
+	return fmt.Sprintf("%q and %q differ only in case", syntax.Shorten(first), syntax.Shorten(second))
 }
 
-func (d *decoder) name(e entry, v reflect.Value, path string) bool {
+func (d *decoder) name(e syntax.Entry, v reflect.Value, path string) bool {
 	if t, ok := v.Addr().Interface().(encoding.TextUnmarshaler); ok {
-		if err := t.UnmarshalText([]byte(e.name)); err != nil {
-			d.faultName(e, path, "name %q: %v", shorten(e.name), err)
+		if err := t.UnmarshalText([]byte(e.Name)); err != nil {
+			d.faultName(e, path, "name %q: %v", syntax.Shorten(e.Name), err)
 			return false
 		}
 		return true
 	}
-	if e.name == "" {
+	if e.Name == "" {
 		d.faultName(e, path, "a name is empty")
 		return false
 	}
-	v.SetString(e.name)
+	v.SetString(e.Name)
 	return true
 }
 
-func (d *decoder) list(n *tree, v reflect.Value, path string, f *field) {
-	items := n.items
-	switch n.kind {
-	case list:
-	case series:
+func (d *decoder) list(n *syntax.Tree, v reflect.Value, path string, f *field) {
+	items := n.Items
+	switch n.Kind {
+	case syntax.List:
+	case syntax.Series:
 		items = flatten(items)
 	default:
-		d.fault(n, path, "expected a list, not %s", n.kind)
+		d.fault(n, path, "expected a list, not %s", n.Kind)
 		return
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(items), len(items)))
 	for i, item := range items {
 		path := path + "[" + strconv.Itoa(i) + "]"
-		if item.kind == null || f.enum != nil && item.empty() {
+		if item.Kind == syntax.Null || f.enum != nil && item.Empty() {
 			d.fault(item, path, "is empty")
 			continue
 		}
@@ -397,29 +392,29 @@ func (d *decoder) list(n *tree, v reflect.Value, path string, f *field) {
 
 // partsOf splits a text if it consists of several valid items of a list, such as "a.example, b.example". Otherwise, it
 // returns nil.
-func (d *decoder) partsOf(n *tree, item reflect.Type, f *field) []string {
+func (d *decoder) partsOf(n *syntax.Tree, item reflect.Type, f *field) []string {
 	const most = 20 // the maximum number of parts; longer texts are not checked
-	if n.kind != quoted && n.kind != plain || n.isFilled() || d.confidential {
+	if n.Kind != syntax.Quoted && n.Kind != syntax.Plain || n.IsFilled() || d.confidential {
 		return nil
 	}
-	parts := strings.Split(n.text, ",")
+	parts := strings.Split(n.Text, ",")
 	if len(parts) < 2 || len(parts) > most {
 		return nil
 	}
 	for i, part := range parts {
 		parts[i] = strings.TrimSpace(part)
 		trial := &decoder{key: d.key}
-		if trial.value(&tree{kind: quoted, text: parts[i], at: n.at}, reflect.New(item).Elem(), "", f); len(trial.faults) > 0 {
+		if trial.value(&syntax.Tree{Kind: syntax.Quoted, Text: parts[i], At: n.At}, reflect.New(item).Elem(), "", f); len(trial.faults) > 0 {
 			return nil
 		}
 	}
 	return parts
 }
 
-func flatten(given []*tree) (items []*tree) {
+func flatten(given []*syntax.Tree) (items []*syntax.Tree) {
 	for _, t := range given {
-		if t.kind == list {
-			items = append(items, t.items...)
+		if t.Kind == syntax.List {
+			items = append(items, t.Items...)
 		} else {
 			items = append(items, t)
 		}

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // This file converts the authentication and tenant options of .NET programs to fields of this package. An option
@@ -14,67 +16,71 @@ import (
 // options is a section in the settings of a .NET program. It is used during the conversion of the section.
 type options struct {
 	*fileReader
-	section string // its path, for messages
-	to      *tree  // the dict that gets the fields
+	section string       // its path, for messages
+	to      *syntax.Tree // the dict that gets the fields
 	ignored []string
 }
 
 // each calls convert for every option, with the folded name of the option. If an option has the name within, each
 // also calls convert for the options inside of it.
-func (o *options) each(from *tree, within string, convert func(name string, e entry)) {
-	for _, e := range from.entries {
+func (o *options) each(from *syntax.Tree, within string, convert func(name string, e syntax.Entry)) {
+	for _, e := range from.Entries {
 		switch {
-		case e.value.kind == null:
-		case fold(e.name) == within && e.value.kind == dict:
-			o.each(e.value, "", convert)
+		case e.Value.Kind == syntax.Null:
+		case fold(e.Name) == within && e.Value.Kind == syntax.Dict:
+			o.each(e.Value, "", convert)
 		default:
-			convert(fold(e.name), e)
+			convert(fold(e.Name), e)
 		}
 	}
 	if within != "" && o.ignored != nil {
-		o.notice(from.at, o.section, strings.Join(o.ignored, ", ")+": ignored, because it has no effect in a gateway")
+		o.notice(from.At, o.section, strings.Join(o.ignored, ", ")+": ignored, because it has no effect in a gateway")
 	}
 }
 
-func (o *options) refuse(e entry, problem string) { o.fault(e.at, o.section+"."+e.name, "%s", problem) }
+func (o *options) refuse(e syntax.Entry, problem string) {
+	o.fault(e.At, o.section+"."+e.Name, "%s", problem)
+}
 
-func (o *options) ignore(e entry) { o.ignored = append(o.ignored, e.name) }
+func (o *options) ignore(e syntax.Entry) { o.ignored = append(o.ignored, e.Name) }
 
 // set sets a field. Several options may set it to the same value.
-func (o *options) set(field string, e entry, value *tree) {
-	for _, have := range o.to.entries {
-		if fold(have.name) == fold(field) && value.kind != list && have.value.text == value.text {
+func (o *options) set(field string, e syntax.Entry, value *syntax.Tree) {
+	for _, have := range o.to.Entries {
+		if fold(have.Name) == fold(field) && value.Kind != syntax.List && have.Value.Text == value.Text {
 			return
 		}
 	}
-	o.to.entries = append(o.to.entries, entry{field, e.at, value})
+	o.to.Entries = append(o.to.Entries, syntax.Entry{field, e.At, value})
 }
 
-func (o *options) has(field string) bool { return o.to.find(field) != o.to }
+func (o *options) has(field string) bool { return findIn(o.to, field) != o.to }
 
 // authority sets the authority from the address of its metadata.
-func (o *options) authority(e entry) {
+func (o *options) authority(e syntax.Entry) {
 	const path = "/.well-known/openid-configuration"
-	authority, ok := strings.CutSuffix(e.value.text, path)
+	authority, ok := strings.CutSuffix(e.Value.Text, path)
 	if !ok {
 		o.refuse(e, "must end with "+path+", which the gateway reads below Authority")
 		return
 	}
-	o.set("authority", e, textAt(authority, e.at))
+	o.set("authority", e, textAt(authority, e.At))
 }
 
-func textAt(s string, at place) *tree { return &tree{kind: quoted, text: s, at: at} }
+func textAt(s string, at syntax.Place) *syntax.Tree {
+	return &syntax.Tree{Kind: syntax.Quoted, Text: s, At: at}
+}
 
 // mainProvider returns the provider to which the options of a .NET program are converted.
-func mainProvider(root *tree, at place) *tree {
-	return root.own("config", at, dict).own("auth", at, dict).own("providers", at, dict).own("main", at, dict)
+func mainProvider(root *syntax.Tree, at syntax.Place) *syntax.Tree {
+	return root.Own("config", at, syntax.Dict).Own("auth", at, syntax.Dict).Own("providers", at, syntax.Dict).Own("main", at, syntax.Dict)
 }
 
 // requireTokens sets the mode of the main provider, unless the file sets it. In the source's form, all routes without
 // AllowAnonymous need a token.
-func (o *options) requireTokens(at place) {
+func (o *options) requireTokens(at syntax.Place) {
 	if !o.has("mode") {
-		o.set("mode", entry{at: at}, textAt("required", at))
+		o.set("mode", syntax.Entry{At: at}, textAt("required", at))
 		o.notice(at, o.section, "all routes without AllowAnonymous need a token; Mode can change that")
 	}
 }
@@ -83,28 +89,28 @@ func (o *options) requireTokens(at place) {
 const sharedSecret = "tokens that are signed with a shared secret are not accepted, because every service with the secret can issue them: set Authority, which publishes its keys"
 
 // bearerOptions converts JwtBearerOptions.
-func (r *fileReader) bearerOptions(root *tree, section string, from entry) {
-	o := &options{fileReader: r, section: section, to: mainProvider(root, from.at)}
-	var issuers []*tree
-	var unchecked entry
-	o.each(from.value, "tokenvalidationparameters", func(name string, e entry) {
+func (r *fileReader) bearerOptions(root *syntax.Tree, section string, from syntax.Entry) {
+	o := &options{fileReader: r, section: section, to: mainProvider(root, from.At)}
+	var issuers []*syntax.Tree
+	var unchecked syntax.Entry
+	o.each(from.Value, "tokenvalidationparameters", func(name string, e syntax.Entry) {
 		switch name {
 		case "audience", "validaudience", "validaudiences":
 			o.audience(e)
 		case "validissuer", "validissuers":
-			issuers = append(issuers, e.value.scalars()...)
+			issuers = append(issuers, scalarsOf(e.Value)...)
 		case "metadataaddress":
 			o.authority(e)
 		case "clockskew":
-			o.set("clockSkew", e, e.value.timeSpan())
+			o.set("clockSkew", e, timeSpanOf(e.Value))
 		case "validalgorithms":
-			o.set("algorithms", e, e.value)
+			o.set("algorithms", e, e.Value)
 		case "validateaudience":
-			if !strings.EqualFold(e.value.text, "true") {
+			if !strings.EqualFold(e.Value.Text, "true") {
 				unchecked = e
 			}
 		case "validateissuer", "validatelifetime", "validateissuersigningkey", "requiresignedtokens", "requireexpirationtime":
-			if !strings.EqualFold(e.value.text, "true") {
+			if !strings.EqualFold(e.Value.Text, "true") {
 				o.refuse(e, "can't be disabled in the gateway: remove it, or set it to true")
 			}
 		case "issuersigningkey", "issuersigningkeys", "signingkeys", "key", "secret", "secretkey":
@@ -115,23 +121,23 @@ func (r *fileReader) bearerOptions(root *tree, section string, from entry) {
 			"refreshinterval", "automaticrefreshinterval", "usesecuritytokenvalidators", "nameclaimtype", "authenticationtype":
 			o.ignore(e)
 		default: // a field of Provider, or unknown
-			o.set(e.name, e, e.value)
+			o.set(e.Name, e, e.Value)
 		}
 	})
-	o.requireTokens(from.at)
-	if unchecked.value != nil && o.has("audience") {
+	o.requireTokens(from.At)
+	if unchecked.Value != nil && o.has("audience") {
 		o.refuse(unchecked, "contradicts Audience: remove one of them")
 	}
-	authority := o.to.find("authority")
+	authority := findIn(o.to, "authority")
 	for _, issuer := range issuers {
-		if o.has("authority") && strings.TrimSuffix(issuer.text, "/") != strings.TrimSuffix(authority.text, "/") {
-			r.fault(issuer.at, section+".ValidIssuer", "the gateway accepts only tokens whose issuer is the Authority, %s", shorten(authority.text))
+		if o.has("authority") && strings.TrimSuffix(issuer.Text, "/") != strings.TrimSuffix(authority.Text, "/") {
+			r.fault(issuer.At, section+".ValidIssuer", "the gateway accepts only tokens whose issuer is the Authority, %s", syntax.Shorten(authority.Text))
 		}
 	}
 }
 
-func (o *options) audience(e entry) {
-	if audiences := e.value.scalars(); len(audiences) == 1 {
+func (o *options) audience(e syntax.Entry) {
+	if audiences := scalarsOf(e.Value); len(audiences) == 1 {
 		o.set("audience", e, audiences[0])
 		return
 	}
@@ -141,65 +147,65 @@ func (o *options) audience(e entry) {
 // roles configures the gateway to send the caller's roles to backends, in the default header for roles. The option
 // contains the name of the claim with the roles. It is ignored if it is roleType, which is .NET's type for the
 // claims role and roles.
-func (o *options) roles(root *tree, e entry) {
+func (o *options) roles(root *syntax.Tree, e syntax.Entry) {
 	const roleType = "http://schemas.microsoft.com/ws/2008/06/identity/claims/role"
-	if e.value.text == roleType {
+	if e.Value.Text == roleType {
 		o.ignore(e)
 		return
 	}
-	headers := root.own("config", e.at, dict).own("identity", e.at, dict).own("headers", e.at, dict)
-	headers.entries = append(headers.entries, entry{"X-User-Id", e.at, textAt("sub", e.at)}, entry{"X-User-Roles", e.at, e.value})
+	headers := root.Own("config", e.At, syntax.Dict).Own("identity", e.At, syntax.Dict).Own("headers", e.At, syntax.Dict)
+	headers.Entries = append(headers.Entries, syntax.Entry{"X-User-Id", e.At, textAt("sub", e.At)}, syntax.Entry{"X-User-Roles", e.At, e.Value})
 }
 
 // openIDOptions converts OpenIdConnectOptions.
-func (r *fileReader) openIDOptions(root *tree, section string, from entry) {
-	provider := &options{fileReader: r, section: section, to: mainProvider(root, from.at)}
-	o := &options{fileReader: r, section: section, to: provider.to.own("login", from.at, dict)}
-	o.each(from.value, "tokenvalidationparameters", func(name string, e entry) {
+func (r *fileReader) openIDOptions(root *syntax.Tree, section string, from syntax.Entry) {
+	provider := &options{fileReader: r, section: section, to: mainProvider(root, from.At)}
+	o := &options{fileReader: r, section: section, to: provider.to.Own("login", from.At, syntax.Dict)}
+	o.each(from.Value, "tokenvalidationparameters", func(name string, e syntax.Entry) {
 		switch name {
 		case "authority", "requirehttpsmetadata":
-			provider.set(e.name, e, e.value)
+			provider.set(e.Name, e, e.Value)
 		case "metadataaddress":
 			provider.authority(e)
 		case "scope":
-			if e.value.kind != list {
-				e.value = &tree{kind: list, at: e.at, items: splitScopes(e.value)}
+			if e.Value.Kind != syntax.List {
+				e.Value = &syntax.Tree{Kind: syntax.List, At: e.At, Items: splitScopes(e.Value)}
 			}
-			o.set("scopes", e, e.value)
+			o.set("scopes", e, e.Value)
 		case "clientsecret":
-			if !strings.HasPrefix(e.value.text, "secret:") {
+			if !strings.HasPrefix(e.Value.Text, "secret:") {
 				o.refuse(e, "must be secret:NAME, and the secret itself in the key gateway/secrets/NAME")
 				return
 			}
-			o.set("clientSecret", e, e.value)
+			o.set("clientSecret", e, e.Value)
 		case "signedoutredirecturi":
-			o.set("afterLogout", e, e.value)
+			o.set("afterLogout", e, e.Value)
 		case "responsetype":
-			if e.value.text != "code" {
+			if e.Value.Text != "code" {
 				o.refuse(e, "must be code")
 			}
 		case "usepkce":
-			if !strings.EqualFold(e.value.text, "true") {
+			if !strings.EqualFold(e.Value.Text, "true") {
 				o.refuse(e, "can't be disabled in the gateway: remove it, or set it to true")
 			}
 		case "savetokens", "getclaimsfromuserinfoendpoint", "mapinboundclaims", "signedoutcallbackpath", "remotesignoutpath", "signinscheme", "signoutscheme",
 			"responsemode", "usetokenlifetime", "nameclaimtype", "roleclaimtype", "validateissuer", "disabletelemetry", "skipunrecognizedrequests":
 			o.ignore(e)
 		default: // a field of Login, or unknown
-			o.set(e.name, e, e.value)
+			o.set(e.Name, e, e.Value)
 		}
 	})
-	provider.requireTokens(from.at)
-	for _, route := range root.find("routes").items { // a list only in the source's form
-		if route.kind == dict && !strings.EqualFold(route.find("allowAnonymous").text, "true") && route.find("auth") == route {
-			route.own("auth", from.at, dict).own("login", from.at, boolean).text = "true"
+	provider.requireTokens(from.At)
+	for _, route := range findIn(root, "routes").Items { // a list only in the source's form
+		if route.Kind == syntax.Dict && !strings.EqualFold(findIn(route, "allowAnonymous").Text, "true") && findIn(route, "auth") == route {
+			route.Own("auth", from.At, syntax.Dict).Own("login", from.At, syntax.Boolean).Text = "true"
 		}
 	}
 }
 
-func splitScopes(t *tree) (items []*tree) {
-	for scope := range strings.FieldsSeq(t.text) {
-		items = append(items, textAt(scope, t.at))
+func splitScopes(t *syntax.Tree) (items []*syntax.Tree) {
+	for scope := range strings.FieldsSeq(t.Text) {
+		items = append(items, textAt(scope, t.At))
 	}
 	return items
 }
@@ -208,58 +214,58 @@ const ownLogin = "the gateway has no login page of its own: protect the routes w
 
 // cookieOptions converts CookieAuthenticationOptions. The gateway only has sessions that begin with a login at an
 // OpenID provider.
-func (r *fileReader) cookieOptions(root *tree, section string, from entry) {
-	login := root.find("config.auth.providers.main.login")
-	if login.find("clientId") == login {
-		r.fault(from.at, section, "%s", "sessions need a login at an OpenID provider: add OpenIdConnect with Authority and ClientId; "+ownLogin)
+func (r *fileReader) cookieOptions(root *syntax.Tree, section string, from syntax.Entry) {
+	login := findIn(root, "config.auth.providers.main.login")
+	if findIn(login, "clientId") == login {
+		r.fault(from.At, section, "%s", "sessions need a login at an OpenID provider: add OpenIdConnect with Authority and ClientId; "+ownLogin)
 		return
 	}
 	o := &options{fileReader: r, section: section, to: login}
-	sliding, expires := true, entry{}
-	o.each(from.value, "cookie", func(name string, e entry) {
+	sliding, expires := true, syntax.Entry{}
+	o.each(from.Value, "cookie", func(name string, e syntax.Entry) {
 		switch name {
 		case "name":
-			o.set("cookie", e, e.value)
+			o.set("cookie", e, e.Value)
 		case "domain":
-			o.set("domain", e, textAt(strings.TrimPrefix(e.value.text, "."), e.at))
+			o.set("domain", e, textAt(strings.TrimPrefix(e.Value.Text, "."), e.At))
 		case "expiretimespan":
 			expires = e
 		case "slidingexpiration":
-			sliding = strings.EqualFold(e.value.text, "true")
+			sliding = strings.EqualFold(e.Value.Text, "true")
 		case "loginpath", "accessdeniedpath", "returnurlparameter":
 			o.refuse(e, ownLogin)
 		case "samesite", "securepolicy", "httponly", "path", "isessential", "maxage":
 			o.ignore(e)
 		default: // such as LogoutPath
-			o.set(e.name, e, e.value)
+			o.set(e.Name, e, e.Value)
 		}
 	})
-	if expires.value == nil {
+	if expires.Value == nil {
 		return
 	}
-	length := expires.value.timeSpan()
+	length := timeSpanOf(expires.Value)
 	o.set("idleTimeout", expires, length)
 	var d Duration
-	if !sliding || d.UnmarshalText([]byte(length.text)) == nil && d > Duration(DefaultSessionLifetime) {
+	if !sliding || d.UnmarshalText([]byte(length.Text)) == nil && d > Duration(DefaultSessionLifetime) {
 		o.set("lifetime", expires, length)
 	}
 }
 
-// scalars returns the items of a list, or the value itself.
-func (t *tree) scalars() []*tree {
-	if t.kind == list {
-		return t.items
+// scalarsOf returns the items of a list, or the value itself.
+func scalarsOf(t *syntax.Tree) []*syntax.Tree {
+	if t.Kind == syntax.List {
+		return t.Items
 	}
-	return []*tree{t}
+	return []*syntax.Tree{t}
 }
 
 // timeSpanSyntax matches a TimeSpan of .NET: [days.]hours:minutes[:seconds[.fraction]].
 var timeSpanSyntax = regexp.MustCompile(`^(?:(\d{1,5})\.)?(\d{1,2}):(\d{2})(?::(\d{2})(\.\d{1,7})?)?$`)
 
-// timeSpan converts a TimeSpan to a Duration. It returns other values unchanged.
-func (t *tree) timeSpan() *tree {
-	if d, ok := ParseTimeSpan(t.text); ok {
-		return textAt(d.String(), t.at)
+// timeSpanOf converts a TimeSpan to a Duration. It returns other values unchanged.
+func timeSpanOf(t *syntax.Tree) *syntax.Tree {
+	if d, ok := ParseTimeSpan(t.Text); ok {
+		return textAt(d.String(), t.At)
 	}
 	return t
 }
@@ -284,44 +290,44 @@ func ParseTimeSpan(text string) (d Duration, ok bool) {
 var tenantNames = map[string]string{"jwtclaim": "claim", "jwt": "claim", "token": "claim", "route": "path", "pathprefix": "path", "routeprefix": "path"}
 
 // tenantOptions converts the section TenantResolver. Its tenants have no settings of their own.
-func (r *fileReader) tenantOptions(root *tree, section string, from entry) {
-	o := &options{fileReader: r, section: section, to: root.own("config", from.at, dict).own("tenancy", from.at, dict)}
-	resolvers := func(e entry) {
-		names := &tree{kind: list, at: e.value.at}
-		for _, item := range e.value.scalars() {
-			if known := tenantNames[fold(item.text)]; known != "" {
-				item = textAt(known, item.at)
+func (r *fileReader) tenantOptions(root *syntax.Tree, section string, from syntax.Entry) {
+	o := &options{fileReader: r, section: section, to: root.Own("config", from.At, syntax.Dict).Own("tenancy", from.At, syntax.Dict)}
+	resolvers := func(e syntax.Entry) {
+		names := &syntax.Tree{Kind: syntax.List, At: e.Value.At}
+		for _, item := range scalarsOf(e.Value) {
+			if known := tenantNames[fold(item.Text)]; known != "" {
+				item = textAt(known, item.At)
 			}
-			names.items = append(names.items, item)
+			names.Items = append(names.Items, item)
 		}
 		o.set("resolvers", e, names)
 	}
-	switch from.value.kind {
-	case dict:
-	case boolean:
-		o.set("enabled", from, from.value)
+	switch from.Value.Kind {
+	case syntax.Dict:
+	case syntax.Boolean:
+		o.set("enabled", from, from.Value)
 	default:
 		resolvers(from)
 	}
-	o.each(from.value, "", func(name string, e entry) {
+	o.each(from.Value, "", func(name string, e syntax.Entry) {
 		switch name {
 		case "strategies", "strategy", "resolvers", "order", "priority":
 			resolvers(e)
 		case "headername":
-			o.set("header", e, e.value)
+			o.set("header", e, e.Value)
 		case "claimtype", "claimname":
-			o.set("claim", e, e.value)
+			o.set("claim", e, e.Value)
 		case "basedomain", "rootdomain":
-			o.set("domain", e, e.value)
+			o.set("domain", e, e.Value)
 		case "prefix", "routeprefix":
-			o.set("pathPrefix", e, e.value)
+			o.set("pathPrefix", e, e.Value)
 		default: // a field of Tenancy, or unknown
-			o.set(e.name, e, e.value)
+			o.set(e.Name, e, e.Value)
 		}
 	})
 	for _, field := range []string{"acceptUnknown", "trustHeader"} {
 		if !o.has(field) {
-			o.set(field, from, &tree{kind: boolean, text: "true", at: from.at})
+			o.set(field, from, &syntax.Tree{Kind: syntax.Boolean, Text: "true", At: from.At})
 		}
 	}
 }

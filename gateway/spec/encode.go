@@ -58,7 +58,7 @@ func (e *encoder) value(v reflect.Value) {
 }
 
 func (e *encoder) text(s string) {
-	if !unescapedChars.hasAll(s) {
+	if !unescapedChars.HasAll(s) {
 		e.leaf(s)
 		return
 	}

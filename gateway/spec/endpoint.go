@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Endpoint is a method and a path that an instance serves.
@@ -67,7 +69,7 @@ func DecodeAnnouncement(key string, data []byte) (Decoded, error) {
 
 // DecodeEndpoints decodes and checks a JSON list of endpoints. The error is Faults.
 func DecodeEndpoints(data []byte) ([]Endpoint, error) {
-	t, faults := source{}.read(data, FormJSON, nil)
+	t, faults := parseAs(syntax.Source{}, data, FormJSON, nil)
 	if faults != nil {
 		return nil, faults
 	}

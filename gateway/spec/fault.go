@@ -3,6 +3,8 @@ package spec
 import (
 	"fmt"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Fault is a problem in an input, described so that the user can fix it.
@@ -65,4 +67,16 @@ func (fs Faults) Error() string {
 		lines = append(lines, fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(lines, "\n")
+}
+
+func faultAt(p syntax.Place, problem string, args ...any) Fault {
+	return Fault{Problem: fmt.Sprintf(problem, args...), File: p.File, Line: p.Line, Column: p.Column}
+}
+
+// parsed converts the result of a parser.
+func parsed(t *syntax.Tree, errs []syntax.Error) (_ *syntax.Tree, faults Faults) {
+	for _, e := range errs {
+		faults = append(faults, faultAt(e.At, "%s", e.Problem))
+	}
+	return t, faults
 }

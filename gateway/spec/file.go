@@ -1,6 +1,10 @@
 package spec
 
-import "os"
+import (
+	"os"
+
+	"grapevine/gateway/internal/syntax"
+)
 
 // MaxFileValues is the limit of CountValues for all files that are read together. A route has 5 to 20 values.
 const MaxFileValues = 5_000_000
@@ -30,7 +34,7 @@ type File struct {
 	// NamedListeners are the other entries of the section listeners, and the settings of http and https, by name.
 	NamedListeners map[string]*Listener
 
-	places   places          // position of each key's value
+	places   syntax.Places   // position of each key's value
 	sections map[string]bool // the sections that the files have
 	inputs   []string        // the names of the files
 	empty    map[string]bool // names of the files without content
@@ -85,13 +89,13 @@ func parseFiles(variables func(string) (string, bool), inputs []Input) (*File, e
 			Routes: map[string]*Route{}, Clusters: map[string]*Cluster{}, Consumers: map[string]*Consumer{}, Tenants: map[string]*Tenant{}, Secrets: map[string]*Secret{}, Certs: map[string]*Certificate{}, Config: map[string]Decoded{},
 			Policies: map[string]*Policy{}, NamedListeners: map[string]*Listener{}, sections: map[string]bool{}, empty: map[string]bool{},
 		},
-		places: map[string]*tree{}, sections: map[string]*tree{}, listed: map[string]bool{},
+		places: map[string]*syntax.Tree{}, sections: map[string]*syntax.Tree{}, listed: map[string]bool{},
 	}
 	r.variables = r.file.recording(variables)
 	for i, input := range inputs {
 		r.file.inputs = append(r.file.inputs, input.Name)
 		r.usage.patterns.size += len(input.Data)
-		r.input(source{input.Name, i}, input.Data)
+		r.input(syntax.Source{input.Name, i}, input.Data)
 	}
 	for _, name := range fileSections {
 		r.section(name)
@@ -100,22 +104,22 @@ func parseFiles(variables func(string) (string, bool), inputs []Input) (*File, e
 	if faults := inOrder(r.faults); faults != nil {
 		return nil, faults
 	}
-	r.file.Notices, r.file.places = inOrder(r.notices), packPlaces(r.places)
+	r.file.Notices, r.file.places = inOrder(r.notices), syntax.PackPlaces(r.places)
 	return r.file, nil
 }
 
 // Locate adds the position of a fault's field in the files, and its value, to a fault that was found later.
 // Faults of keys that are not in the files are returned unchanged.
 func (f *File) Locate(fault Fault) Fault {
-	t := f.places.tree(fault.Key)
+	t := f.places.Tree(fault.Key)
 	if t == nil {
 		return fault
 	}
-	t = t.find(fault.Field)
-	fault.File, fault.Line, fault.Column = t.at.file, t.at.line, t.at.column
+	t = findIn(t, fault.Field)
+	fault.File, fault.Line, fault.Column = t.At.File, t.At.Line, t.At.Column
 	_, shape, _ := lookUp(fault.Key)
-	if !hasSecrets(shape) && (fault.Value == "" && fault.Field != "" || t.isFilled()) {
-		fault.Value = t.written()
+	if !hasSecrets(shape) && (fault.Value == "" && fault.Field != "" || t.IsFilled()) {
+		fault.Value = t.Written()
 	}
 	return fault
 }

@@ -42,7 +42,7 @@ func (f *File) SharedValues() map[string][]byte {
 // SharedValue returns the decoded value of a key in the shared sections, or nil. The caller must not modify it.
 func (f *File) SharedValue(key string) any {
 	kind, id, _ := strings.Cut(strings.TrimPrefix(key, root+"/"), "/")
-	if _, found := f.places.find(key); !found {
+	if _, found := f.places.Find(key); !found {
 		return nil
 	}
 	switch kind {
@@ -65,8 +65,8 @@ func (f *File) SharedValue(key string) any {
 // UsesVariables reports whether variables were replaced in the value of a key.
 func (f *File) UsesVariables(key string) bool {
 	written := map[string]string{}
-	if t := f.places.tree(key); t != nil {
-		t.collectFilled(written)
+	if t := f.places.Tree(key); t != nil {
+		collectFilled(t, written)
 	}
 	return len(written) > 0
 }
@@ -80,12 +80,12 @@ func add[T any](values map[string][]byte, kind string, entries map[string]*T) {
 // Unfilled returns the original text of a field in the files, such as ${PASSWORD}, before its variables were replaced.
 // filled is false if no variables were replaced in the field.
 func (f *File) Unfilled(key, field string) (text string, filled bool) {
-	t := f.places.tree(key)
+	t := f.places.Tree(key)
 	if t == nil {
 		return "", false
 	}
-	if t = t.find(field); !t.isFilled() {
+	if t = findIn(t, field); !t.IsFilled() {
 		return "", false
 	}
-	return t.items[0].text, true
+	return t.Items[0].Text, true
 }

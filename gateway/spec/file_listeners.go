@@ -5,30 +5,32 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // listeners decodes the section listeners. Its entries are the fields of Listeners, and values of gateway/listeners/.
 // An entry for http or https can be both.
-func (r *fileReader) listeners(t *tree) {
-	fields, named := &tree{kind: dict, at: t.at}, &tree{kind: dict, at: t.at}
-	for _, e := range t.entries {
-		_, isField := plans[reflect.TypeFor[Listeners]()].byName[fold(e.name)]
-		switch hasSettings := e.value.kind == dict; {
-		case hasSettings && ListenerName(fold(e.name)).IsDefault():
-			settings := *e.value
-			settings.entries = slices.Clone(settings.entries)
-			if i := slices.IndexFunc(settings.entries, func(e entry) bool { return fold(e.name) == "address" }); i >= 0 {
+func (r *fileReader) listeners(t *syntax.Tree) {
+	fields, named := &syntax.Tree{Kind: syntax.Dict, At: t.At}, &syntax.Tree{Kind: syntax.Dict, At: t.At}
+	for _, e := range t.Entries {
+		_, isField := plans[reflect.TypeFor[Listeners]()].byName[fold(e.Name)]
+		switch hasSettings := e.Value.Kind == syntax.Dict; {
+		case hasSettings && ListenerName(fold(e.Name)).IsDefault():
+			settings := *e.Value
+			settings.Entries = slices.Clone(settings.Entries)
+			if i := slices.IndexFunc(settings.Entries, func(e syntax.Entry) bool { return fold(e.Name) == "address" }); i >= 0 {
 				address := e
-				address.value = settings.entries[i].value
-				fields.entries, settings.entries = append(fields.entries, address), slices.Delete(settings.entries, i, i+1)
+				address.Value = settings.Entries[i].Value
+				fields.Entries, settings.Entries = append(fields.Entries, address), slices.Delete(settings.Entries, i, i+1)
 			}
-			e.value = &settings
-			named.entries = append(named.entries, e)
-		case isField || !hasSettings && !strings.Contains(e.value.text, "://") && !strings.Contains(e.value.text, "${") &&
-			(e.value.kind == null || DidYouMean(e.name, plans[reflect.TypeFor[Listeners]()].names()) != ""):
-			fields.entries = append(fields.entries, e) // a field, or a misspelled one
+			e.Value = &settings
+			named.Entries = append(named.Entries, e)
+		case isField || !hasSettings && !strings.Contains(e.Value.Text, "://") && !strings.Contains(e.Value.Text, "${") &&
+			(e.Value.Kind == syntax.Null || DidYouMean(e.Name, plans[reflect.TypeFor[Listeners]()].names()) != ""):
+			fields.Entries = append(fields.Entries, e) // a field, or a misspelled one
 		default:
-			named.entries = append(named.entries, e)
+			named.Entries = append(named.Entries, e)
 		}
 	}
 	r.place("listeners", fields)

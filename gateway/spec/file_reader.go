@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/internal/syntax"
 	"grapevine/internal/base/bounded"
 )
 
@@ -15,9 +16,9 @@ type fileReader struct {
 	variables func(name string) (value string, set bool) // nil: ${NAME} is ordinary text
 
 	file     *File
-	places   map[string]*tree // by key
+	places   map[string]*syntax.Tree // by key
 	routes   routeBlock
-	sections map[string]*tree
+	sections map[string]*syntax.Tree
 	faults   []found
 	notices  []found
 	others   []string        // names of sections in the current file that belong to other programs
@@ -26,103 +27,103 @@ type fileReader struct {
 	usage    usage
 }
 
-func (r *fileReader) input(s source, data []byte) {
+func (r *fileReader) input(s syntax.Source, data []byte) {
 	form := FormYAML
-	if filepath.Ext(s.file) == ".json" {
+	if filepath.Ext(s.File) == ".json" {
 		form = FormJSON
 	}
 	if len(data) > bounded.ConfigFile {
-		r.fault(place{s, 1, 1}, "", "file of %d bytes is larger than %d", len(data), bounded.ConfigFile)
+		r.fault(syntax.Place{s, 1, 1}, "", "file of %d bytes is larger than %d", len(data), bounded.ConfigFile)
 		return
 	}
 	if r.values += CountValues(data); r.values > MaxFileValues {
-		r.fault(place{s, 1, 1}, "", "the files have more than %d values, which is the limit", MaxFileValues)
+		r.fault(syntax.Place{s, 1, 1}, "", "the files have more than %d values, which is the limit", MaxFileValues)
 		return
 	}
-	t, faults := s.read(data, form, nil)
-	if faults != nil || t.kind == plain || filepath.Ext(s.file) == ".toml" {
+	t, faults := parseAs(s, data, form, nil)
+	if faults != nil || t.Kind == syntax.Plain || filepath.Ext(s.File) == ".toml" {
 		if text, err := asUTF8(data); err == nil {
-			if problem := foreignText(s.file, text); problem != "" {
-				r.fault(place{s, 1, 1}, "", "%s", problem)
+			if problem := foreignText(s.File, text); problem != "" {
+				r.fault(syntax.Place{s, 1, 1}, "", "%s", problem)
 				return
 			}
 		}
 	}
 	for _, f := range faults {
-		r.faults = append(r.faults, found{f, place{s, f.Line, f.Column}})
+		r.faults = append(r.faults, found{f, syntax.Place{s, f.Line, f.Column}})
 	}
 	switch {
 	case faults != nil:
-	case t.kind == null:
-		r.file.empty[s.file] = true
-		r.notice(t.at, "", saysNothing)
-	case t.kind == dict && foreignTree(t) != "" && !isSettings(t):
-		r.fault(t.at, "", "%s", foreignTree(t))
-	case t.kind != dict:
-		r.fault(t.at, "", "expected fields such as routes, not %s%s", t.kind, t.spaceHint())
+	case t.Kind == syntax.Null:
+		r.file.empty[s.File] = true
+		r.notice(t.At, "", saysNothing)
+	case t.Kind == syntax.Dict && foreignTree(t) != "" && !isSettings(t):
+		r.fault(t.At, "", "%s", foreignTree(t))
+	case t.Kind != syntax.Dict:
+		r.fault(t.At, "", "expected fields such as routes, not %s%s", t.Kind, spaceHint(t))
 	default:
-		settings := isSettings(t) || isSettingsName(s.file)
+		settings := isSettings(t) || isSettingsName(s.File)
 		r.others = nil
 		r.appSettings(t, settings)
 		r.gather(t, settings)
 		if r.others != nil {
-			r.notice(t.at, "", strings.Join(r.others, ", ")+": ignored, because it is not for the gateway")
+			r.notice(t.At, "", strings.Join(r.others, ", ")+": ignored, because it is not for the gateway")
 		}
 	}
 }
 
-func (r *fileReader) fault(at place, key, problem string, args ...any) {
-	f := at.fault(problem, args...)
+func (r *fileReader) fault(at syntax.Place, key, problem string, args ...any) {
+	f := faultAt(at, problem, args...)
 	f.Key = key
 	r.faults = append(r.faults, found{f, at})
 }
 
 // stops reports whether a limit ends the reading. The faults then contain the reason.
-func (r *fileReader) stops(at place) bool {
+func (r *fileReader) stops(at syntax.Place) bool {
 	if len(r.faults) >= maxFileFaults && !r.usage.exceeded {
 		r.usage.exceeded = true
-		r.fault(at, "", tooManyFaults, maxFileFaults)
+		r.fault(at, "", syntax.TooManyFaults, maxFileFaults)
 	}
 	return r.usage.exceeded
 }
 
-func (r *fileReader) notice(at place, key, problem string) {
-	f := at.fault("%s", problem)
+func (r *fileReader) notice(at syntax.Place, key, problem string) {
+	f := faultAt(at, "%s", problem)
 	f.Key = key
 	r.notices = append(r.notices, found{f, at})
 }
 
 // gather adds the sections of a file. If settings is set, the file contains a .NET program's settings, and may
 // have sections of other programs.
-func (r *fileReader) gather(t *tree, settings bool) {
-	about := &tree{kind: dict, at: t.at}
+func (r *fileReader) gather(t *syntax.Tree, settings bool) {
+	about := &syntax.Tree{Kind: syntax.Dict, At: t.At}
 	seen := map[string]bool{}
-	for _, e := range t.entries {
-		if r.stops(e.at) {
+	for _, e := range t.Entries {
+		if r.stops(e.At) {
 			return
 		}
-		name := fold(e.name)
+		name := fold(e.Name)
 		switch {
 		case seen[name]:
-			r.fault(e.at, "", "%q is given twice", shorten(e.name))
+			r.fault(e.At, "", "%q is given twice", syntax.Shorten(e.Name))
 		case slices.Contains(fileSections, name):
 			r.add(name, e)
-		case isMeta(e.name):
-			about.entries = append(about.entries, e)
+		case isMeta(e.Name):
+			about.Entries = append(about.Entries, e)
 		default:
-			hint := DidYouMean(e.name, slices.Values(fileSections))
+			hint := DidYouMean(e.Name, slices.Values(fileSections))
 			if why := whyUnused(e); settings && hint == "" && why != "" {
-				r.notice(e.at, shorten(e.name), why)
+				r.notice(e.At, syntax.Shorten(e.Name), why)
 				continue
 			}
 			if settings && hint == "" {
-				r.others = append(r.others, shorten(e.name))
+				r.others = append(r.others, syntax.Shorten(e.Name))
 				continue
 			}
 			if hint == "" {
 				hint = routeHint(e)
 			}
-			r.fault(e.at, "", "unknown field %q%s", shorten(e.name), hint)
+			r.fault(e.At, "", "unknown field %q%s", syntax.Shorten(e.Name), hint)
 		}
 		seen[name] = true
 	}
@@ -130,13 +131,13 @@ func (r *fileReader) gather(t *tree, settings bool) {
 }
 
 // routeHint returns advice if an unknown section is a route, or a field of one.
-func routeHint(e entry) string {
+func routeHint(e syntax.Entry) string {
 	fields := plans[reflect.TypeFor[Route]()].byName
-	if _, known := fields[fold(e.name)]; known {
+	if _, known := fields[fold(e.Name)]; known {
 		return ": a route must be below routes and its id"
 	}
-	for _, inner := range e.value.entries {
-		if containsFolded([]string{"path", "pathRegex"}, inner.name) {
+	for _, inner := range e.Value.Entries {
+		if containsFolded([]string{"path", "pathRegex"}, inner.Name) {
 			return ": a route must be indented below routes"
 		}
 	}
@@ -149,41 +150,41 @@ func isMeta(name string) bool {
 	return known || strings.HasPrefix(name, "x-")
 }
 
-func (r *fileReader) add(name string, e entry) {
-	value := e.value
+func (r *fileReader) add(name string, e syntax.Entry) {
+	value := e.Value
 	if name == "routes" {
 		value = r.byRouteID(value)
 	}
 	have, ok := r.sections[name]
-	if value.kind != null {
+	if value.Kind != syntax.Null {
 		r.file.sections[name] = true
 	}
 	switch {
-	case value.kind == null:
+	case value.Kind == syntax.Null:
 	case name == certificatesSection:
 		r.addCertificates(value)
-	case value.kind == list && name == "certs":
-		r.fault(value.at, name, "expected names with certificates as text, not a list: for files with the certificates of the gateway, write %s", certificatesSection)
-	case value.kind != dict:
-		r.fault(value.at, name, "expected fields, not %s%s", value.kind, sectionHint(name, value))
+	case value.Kind == syntax.List && name == "certs":
+		r.fault(value.At, name, "expected names with certificates as text, not a list: for files with the certificates of the gateway, write %s", certificatesSection)
+	case value.Kind != syntax.Dict:
+		r.fault(value.At, name, "expected fields, not %s%s", value.Kind, sectionHint(name, value))
 	case !ok:
-		r.sections[name] = &tree{kind: dict, at: e.at, entries: value.entries}
+		r.sections[name] = &syntax.Tree{Kind: syntax.Dict, At: e.At, Entries: value.Entries}
 	default:
-		have.entries = append(have.entries, value.entries...)
+		have.Entries = append(have.Entries, value.Entries...)
 	}
 }
 
 // sectionHint returns a hint for the error message when a section contains a single value instead of fields.
-func sectionHint(name string, value *tree) string {
-	hint := value.spaceHint()
-	if hint != "" || value.kind != plain && value.kind != quoted {
+func sectionHint(name string, value *syntax.Tree) string {
+	hint := spaceHint(value)
+	if hint != "" || value.Kind != syntax.Plain && value.Kind != syntax.Quoted {
 		return hint
 	}
 	switch name {
 	case "node":
-		return fmt.Sprintf(": write node: {name: %s}", shorten(value.text))
+		return fmt.Sprintf(": write node: {name: %s}", syntax.Shorten(value.Text))
 	case "listeners":
-		return fmt.Sprintf(": write listeners: {http: %q}", shorten(value.text))
+		return fmt.Sprintf(": write listeners: {http: %q}", syntax.Shorten(value.Text))
 	}
 	return ""
 }
@@ -208,10 +209,10 @@ func (r *fileReader) section(name string) {
 	}
 }
 
-func (r *fileReader) place(key string, t *tree) { r.places[key] = t }
+func (r *fileReader) place(key string, t *syntax.Tree) { r.places[key] = t }
 
 // value decodes a tree into v, and records the faults for a key.
-func (r *fileReader) value(key string, t *tree, v reflect.Value) (ok bool) {
+func (r *fileReader) value(key string, t *syntax.Tree, v reflect.Value) (ok bool) {
 	d := r.decoder(key)
 	d.value(t, v, "", &field{})
 	return r.take(d)
@@ -230,46 +231,44 @@ func (r *fileReader) take(d *decoder) (ok bool) {
 }
 
 // announce decodes the announcement of a service, which contains the id of its route.
-func (r *fileReader) announce(t *tree) {
+func (r *fileReader) announce(t *syntax.Tree) {
 	instance := &Instance{}
 	r.place("announce", t)
 	if r.value("announce", t, reflect.ValueOf(instance).Elem()) && instance.RouteID == "" {
-		r.fault(t.at, "announce", "routeId is missing: the route that is announced")
+		r.fault(t.At, "announce", "routeId is missing: the route that is announced")
 	}
 	r.file.Announce = instance
 }
 
 // keys decodes the entries of routes, clusters, consumers, tenants, policies, secrets, certs or config, each as the value of its own key.
-func (r *fileReader) keys(name string, t *tree) {
-	for _, e := range t.entries {
-		if r.stops(e.at) {
+func (r *fileReader) keys(name string, t *syntax.Tree) {
+	for _, e := range t.Entries {
+		if r.stops(e.At) {
 			return
 		}
-		written := strings.Join([]string{root, name, e.name}, "/")
+		written := strings.Join([]string{root, name, e.Name}, "/")
 		key, shape, fault := lookUp(written)
 		if fault != nil {
-			r.fault(e.at, written, "%s", fault.Problem)
+			r.fault(e.At, written, "%s", fault.Problem)
 			continue
 		}
 		if first, ok := r.places[key]; ok {
-			r.fault(e.at, key, "occurs twice; first at %s", first.at)
+			r.fault(e.At, key, "occurs twice; first at %s", first.At)
 			continue
 		}
-		r.place(key, e.value)
+		r.place(key, e.Value)
 		d := r.decoder(key)
 		d.confidential = hasSecrets(shape)
-		d.foldNotice(written, e.at)
-		value := d.shape(e.value, shape)
+		d.foldNotice(written, e.At)
+		value := d.shape(e.Value, shape)
 		if v, ok := value.(interface{ resolve(file string) }); ok {
-			v.resolve(e.value.at.file)
+			v.resolve(e.Value.At.File)
 		}
 		if r.take(d) {
 			r.keep(key, value)
 		}
 	}
 }
-
-func (p place) String() string { return fmt.Sprintf("%s:%d:%d", p.file, p.line, p.column) }
 
 func (r *fileReader) keep(key string, value any) {
 	id := key[strings.LastIndexByte(key, '/')+1:]

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // MinHidden is the length of the shortest text that HideVariables replaces. Shorter texts occur by chance.
@@ -42,8 +44,8 @@ func (f *File) HideVariables() *strings.Replacer {
 			written[text] = "${" + name + "}"
 		}
 	}
-	for t := range f.places.trees {
-		t.collectFilled(written)
+	for t := range f.places.Trees {
+		collectFilled(t, written)
 	}
 	var pairs []string
 	for _, text := range slices.SortedFunc(maps.Keys(written), func(a, b string) int { return cmp.Compare(len(b), len(a)) }) {
@@ -54,17 +56,17 @@ func (f *File) HideVariables() *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-func (t *tree) collectFilled(written map[string]string) {
-	if t.isFilled() {
-		original, _, _ := strings.Cut(t.items[0].text, "?")
-		text, _, _ := strings.Cut(t.text, "?") // URLs are printed without their query
-		written[text], written[strings.ToLower(text)], written[t.text] = original, original, t.items[0].text
+func collectFilled(t *syntax.Tree, written map[string]string) {
+	if t.IsFilled() {
+		original, _, _ := strings.Cut(t.Items[0].Text, "?")
+		text, _, _ := strings.Cut(t.Text, "?") // URLs are printed without their query
+		written[text], written[strings.ToLower(text)], written[t.Text] = original, original, t.Items[0].Text
 		return
 	}
-	for _, e := range t.entries {
-		e.value.collectFilled(written)
+	for _, e := range t.Entries {
+		collectFilled(e.Value, written)
 	}
-	for _, item := range t.items {
-		item.collectFilled(written)
+	for _, item := range t.Items {
+		collectFilled(item, written)
 	}
 }

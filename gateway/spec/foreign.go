@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 type foreign struct {
@@ -41,8 +43,8 @@ var foreignTexts = []struct {
 }
 
 // foreignTree returns an error message if t is another product's configuration, or "".
-func foreignTree(t *tree) string {
-	for _, e := range t.entries {
+func foreignTree(t *syntax.Tree) string {
+	for _, e := range t.Entries {
 		for _, f := range foreignTrees {
 			if f.has(e) {
 				return wrongForm(f.name, f.page)
@@ -52,21 +54,15 @@ func foreignTree(t *tree) string {
 	return ""
 }
 
-func (f foreign) has(e entry) bool {
-	if !containsFolded(f.fields, e.name) {
+func (f foreign) has(e syntax.Entry) bool {
+	if !containsFolded(f.fields, e.Name) {
 		return false
 	}
-	return f.within == nil || e.value.hasBelow(func(inner entry) bool { return containsFolded(f.within, inner.name) })
+	return f.within == nil || e.Value.HasBelow(func(inner syntax.Entry) bool { return containsFolded(f.within, inner.Name) })
 }
 
 func containsFolded(names []string, name string) bool {
 	return slices.ContainsFunc(names, func(n string) bool { return fold(n) == fold(name) })
-}
-
-// hasBelow reports whether t, or a value directly inside t, has a field that matches.
-func (t *tree) hasBelow(matches func(entry) bool) bool {
-	has := func(t *tree) bool { return slices.ContainsFunc(t.entries, matches) }
-	return has(t) || slices.ContainsFunc(t.entries, func(e entry) bool { return has(e.value) }) || slices.ContainsFunc(t.items, has)
 }
 
 // foreignText returns an error message if data is in another known format that is neither YAML nor JSON, or "".

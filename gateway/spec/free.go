@@ -3,6 +3,8 @@ package spec
 import (
 	"encoding/json"
 	"unicode/utf8"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // MaxFreeDepth is the maximum nesting depth of JSON in a free key. JSON parsers have limits between 64 and
@@ -19,7 +21,7 @@ func tooDeep(key string, data []byte) *Fault {
 	if deep <= MaxFreeDepth || deep <= jsonDepth && !json.Valid(data) {
 		return nil
 	}
-	fault := place{line: 1, column: 1}.fault("JSON that is nested %d levels deep; the maximum is %d", deep, MaxFreeDepth)
+	fault := faultAt(syntax.Place{Line: 1, Column: 1}, "JSON that is nested %d levels deep; the maximum is %d", deep, MaxFreeDepth)
 	fault.Key = key
 	return &fault
 }

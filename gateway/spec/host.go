@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/net/idna"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Host is a host name or address to match, in lower case and without a port. *.example.com matches all names
@@ -82,7 +84,7 @@ func checkName(host string) error {
 	}
 	for part := range strings.SplitSeq(host, ".") {
 		if !isLabel(part) {
-			return fmt.Errorf("%q cannot be part of a host name%s", shorten(part), hostHint(part))
+			return fmt.Errorf("%q cannot be part of a host name%s", syntax.Shorten(part), hostHint(part))
 		}
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // First segments of keys that users can't choose freely.
@@ -202,7 +204,7 @@ func (k keyKind) ids(key string, steps []string) ([]string, *Fault) {
 		}
 		id, err := read([]byte(steps[i]))
 		if err != nil {
-			return nil, &Fault{Key: key, Problem: fmt.Sprintf("%s %q %v", name, shorten(steps[i]), err)}
+			return nil, &Fault{Key: key, Problem: fmt.Sprintf("%s %q %v", name, syntax.Shorten(steps[i]), err)}
 		}
 		ids = append(ids, id)
 	}
@@ -226,6 +228,6 @@ func findSection(key, name string) (canonical string, shape any, fault *Fault) {
 
 // unknownName returns a fault for an unknown kind or section, with a list of the supported ones.
 func unknownName(key, what, name string, names iter.Seq[string]) *Fault {
-	problem := fmt.Sprintf("unknown %s %q%s; there are %s", what, shorten(name), DidYouMean(name, names), strings.Join(slices.Collect(names), ", "))
+	problem := fmt.Sprintf("unknown %s %q%s; there are %s", what, syntax.Shorten(name), DidYouMean(name, names), strings.Join(slices.Collect(names), ", "))
 	return &Fault{Key: key, Problem: problem}
 }

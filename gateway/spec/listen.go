@@ -45,11 +45,11 @@ func (ListenAddress) pattern() string { return `:[0-9]+/?$` }
 // would be served unencrypted.
 func (l *Listeners) check(c *checks) {
 	for _, name := range []string{"http", "admin", "gossip", "metrics"} {
-		if strings.HasPrefix(c.n.find(name).text, "https://") {
+		if strings.HasPrefix(findIn(c.n, name).Text, "https://") {
 			c.fault(name, "is served without TLS: write http://, or use listeners.https for the proxy")
 		}
 	}
-	if strings.HasPrefix(c.n.find("https").text, "http://") {
+	if strings.HasPrefix(findIn(c.n, "https").Text, "http://") {
 		c.fault("https", "is served with TLS: use listeners.http for an http URL")
 	}
 }

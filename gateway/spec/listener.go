@@ -7,6 +7,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Names of the default listeners, which serve the routes that name no listeners. HTTP/3 belongs to ListenerHTTPS.
@@ -98,27 +100,16 @@ func (l *Listener) check(c *checks) {
 	if len(l.Hosts) > maxCertificateHosts {
 		c.fault("hosts", "has %d entries, at most %d are allowed: use wildcards", len(l.Hosts), maxCertificateHosts)
 	}
-	for host, written := range c.n.find("hosts").nullEntries() {
+	for host, written := range findIn(c.n, "hosts").NullEntries() {
 		c.d.fault(written, join(c.path, "hosts."+host), "has no value, so nothing is required: give it clientCertificates, or remove it")
 	}
-	if n := c.n.find("clientCertificates"); n != c.n && n.kind == null && n.omitted {
+	if n := findIn(c.n, "clientCertificates"); n != c.n && n.Kind == syntax.Null && n.Omitted {
 		c.fault("clientCertificates", "has no value, so nothing is required: give it one, or remove the field")
 	}
 	if scheme != "" && scheme != "https" {
 		for _, f := range []choice{{"minVersion", l.MinVersion != ""}, {"clientCertificates", l.ClientCertificates.Requested()}, {"hosts", len(l.Hosts) > 0}} {
 			if f.given {
 				c.fault(f.name, "needs TLS: use a listener with an https address")
-			}
-		}
-	}
-}
-
-// nullEntries yields the entries that are written without a value.
-func (t *tree) nullEntries() func(func(string, *tree) bool) {
-	return func(yield func(string, *tree) bool) {
-		for _, e := range t.entries {
-			if e.value.kind == null && e.value.omitted && !yield(e.name, e.value) {
-				return
 			}
 		}
 	}
@@ -167,7 +158,7 @@ func (r *Route) checkListeners(c *checks) {
 		c.fault("listeners", "has %d entries, at most %d are allowed", len(r.Listeners), MaxListeners)
 	}
 	// Unlike older restrictions, an empty one is rejected in files too.
-	if n := c.n.find("listeners"); n != c.n && len(r.Listeners) == 0 && (n.kind != null || n.omitted || c.d.base == nil) && !c.failed("listeners") {
+	if n := findIn(c.n, "listeners"); n != c.n && len(r.Listeners) == 0 && (n.Kind != syntax.Null || n.Omitted || c.d.base == nil) && !c.failed("listeners") {
 		c.fault("listeners", "is empty: name the listeners, or remove the field for http and https")
 	}
 }

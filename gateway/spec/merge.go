@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Merge decodes data that contains only some fields of a value. The missing fields are taken from stored, the
@@ -13,63 +15,42 @@ func Merge(key string, stored, data []byte, form Form) (Decoded, error) {
 	return decode(&decoder{base: stored}, key, data, form)
 }
 
-// merge returns t with the changes in patch. It doesn't modify t. shape is the type of the value, or nil if it has
+// mergeTrees returns t with the changes in patch. It doesn't modify t. shape is the type of the value, or nil if it has
 // no schema. If the patch removes a field, the result contains the field with the value null. So the decoder can
 // still report an unknown field name.
-func (t *tree) merge(patch *tree, shape reflect.Type) *tree {
-	if p := plans[shape]; p != nil && p.bare != nil && patch.isScalar() { // for example, off changes only the field enabled
-		patch = &tree{kind: dict, at: patch.at, entries: []entry{{p.bare.name, patch.at, patch}}}
+func mergeTrees(t *syntax.Tree, patch *syntax.Tree, shape reflect.Type) *syntax.Tree {
+	if p := plans[shape]; p != nil && p.bare != nil && patch.IsScalar() { // for example, off changes only the field enabled
+		patch = &syntax.Tree{Kind: syntax.Dict, At: patch.At, Entries: []syntax.Entry{{p.bare.name, patch.At, patch}}}
 	}
-	if patch.kind != dict {
+	if patch.Kind != syntax.Dict {
 		return patch
 	}
-	var stored []entry
-	if t != nil && t.kind == dict {
-		stored = t.entries
+	var stored []syntax.Entry
+	if t != nil && t.Kind == syntax.Dict {
+		stored = t.Entries
 	}
-	merged := &tree{kind: dict, at: patch.at}
+	merged := &syntax.Tree{Kind: syntax.Dict, At: patch.At}
 	for _, e := range stored {
-		if !slices.ContainsFunc(patch.entries, func(change entry) bool { return sameField(shape, e.name, change.name) }) {
-			merged.entries = append(merged.entries, e)
+		if !slices.ContainsFunc(patch.Entries, func(change syntax.Entry) bool { return sameField(shape, e.Name, change.Name) }) {
+			merged.Entries = append(merged.Entries, e)
 		}
 	}
-	for _, change := range patch.entries {
-		var old *tree
-		if i := slices.IndexFunc(stored, func(e entry) bool { return sameField(shape, e.name, change.name) }); i >= 0 {
-			old = stored[i].value
+	for _, change := range patch.Entries {
+		var old *syntax.Tree
+		if i := slices.IndexFunc(stored, func(e syntax.Entry) bool { return sameField(shape, e.Name, change.Name) }); i >= 0 {
+			old = stored[i].Value
 		}
-		inner := typeOfField(shape, change.name)
-		value := change.value
-		if value.isWordNull() || old == nil && value.onlyRemoves() {
-			value = &tree{kind: null, at: value.at}
+		inner := typeOfField(shape, change.Name)
+		value := change.Value
+		if value.IsWordNull() || old == nil && value.OnlyRemoves() {
+			value = &syntax.Tree{Kind: syntax.Null, At: value.At}
 		}
-		if value.kind == null && (shape == nil || strings.HasPrefix(change.name, "x-")) { // without a schema, the decoder would treat null as a value
+		if value.Kind == syntax.Null && (shape == nil || strings.HasPrefix(change.Name, "x-")) { // without a schema, the decoder would treat null as a value
 			continue
 		}
-		merged.entries = append(merged.entries, entry{change.name, change.at, old.merge(value, inner)})
+		merged.Entries = append(merged.Entries, syntax.Entry{change.Name, change.At, mergeTrees(old, value, inner)})
 	}
 	return merged
-}
-
-// isScalar reports whether t is a single value, and neither null nor a list.
-func (t *tree) isScalar() bool {
-	if t.kind == series && len(t.items) == 1 {
-		t = t.items[0]
-	}
-	return t.kind == quoted || t.kind == plain || t.kind == number || t.kind == boolean
-}
-
-// isWordNull reports whether t is null in shorthand, without quotes.
-func (t *tree) isWordNull() bool {
-	return t.kind == series && len(t.items) == 1 && t.items[0].kind == plain && t.items[0].text == "null"
-}
-
-// onlyRemoves reports whether t consists of fields in shorthand that are all null. Removing fields from an absent
-// value must not create the value, because an empty value can have a meaning, such as a circuit breaker with the
-// defaults.
-func (t *tree) onlyRemoves() bool {
-	return t.kind == dict && len(t.entries) > 0 &&
-		!slices.ContainsFunc(t.entries, func(e entry) bool { return !e.value.isWordNull() && !e.value.onlyRemoves() })
 }
 
 // sameField reports whether two names refer to the same field of a type, such as timeout and timeoutMs.

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strconv"
 	"time"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // CanonicalNames renames the fields of a value, or of a patch, to their canonical names, so that the two can be
@@ -95,5 +97,5 @@ func twiceInOrder(a, b string) string {
 	if a > b {
 		a, b = b, a
 	}
-	return fmt.Sprintf("%q and %q mean the same: give one of them", shorten(a), shorten(b))
+	return fmt.Sprintf("%q and %q mean the same: give one of them", syntax.Shorten(a), syntax.Shorten(b))
 }

@@ -3,6 +3,8 @@ package spec
 import (
 	"errors"
 	"time"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // OpenAPI is gateway/config/openapi: the gateway serves the merged documents of all announced services.
@@ -25,11 +27,11 @@ func (o *OpenAPI) IsEnabled() bool { return o != nil && (o.Enabled == nil || *o.
 // ParseYAML parses YAML without a schema. The result has the types of encoding/json, with json.Number for numbers.
 // Aliases are refused, so a small input can't produce a huge value.
 func ParseYAML(data []byte) (any, error) {
-	t, faults := parsed(source{}.yaml(data))
+	t, faults := parsed(syntax.Source{}.YAML(data))
 	if faults != nil {
 		return nil, faults[0]
 	}
-	value, problem := t.any()
+	value, problem := anyOf(t)
 	if problem != "" {
 		return nil, errors.New(problem)
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Path is a template in its canonical form. Only the path of a route with ExactPath can have a trailing slash.
@@ -34,7 +36,7 @@ func (p Path) Template() Template {
 // noticeLiterals adds a notice for text that other routers treat as a pattern, but this one doesn't.
 func noticeLiterals(c *checks, path Path) {
 	const signs = "<>[]|^" // clients send these escaped, so they are rarely intended
-	written := c.n.find("path").written()
+	written := findIn(c.n, "path").Written()
 	if i := strings.IndexAny(written, signs); i >= 0 {
 		c.notice("path", "%s is taken literally; a parameter is written {name}, and pathRegex takes regular expressions", written[i:i+1])
 		return
@@ -46,10 +48,10 @@ func noticeLiterals(c *checks, path Path) {
 		switch {
 		case s.Kind != Literal:
 		case strings.Contains(s.Text, ".*"):
-			c.notice("path", "segment %q is taken literally; pathRegex takes regular expressions", shorten(s.Text))
+			c.notice("path", "segment %q is taken literally; pathRegex takes regular expressions", syntax.Shorten(s.Text))
 		case strings.Contains(s.Text, "*"):
 			c.notice("path", "segment %q is taken literally, the * too; pathRegex takes patterns within a segment, as %s",
-				shorten(s.Text), strings.ReplaceAll(regexp.QuoteMeta("/"+s.Text), `\*`, "[^/]*"))
+				syntax.Shorten(s.Text), strings.ReplaceAll(regexp.QuoteMeta("/"+s.Text), `\*`, "[^/]*"))
 		}
 		name, looks := strings.CutPrefix(s.Text, ":")
 		if s.Kind != Literal || !looks {
@@ -58,7 +60,7 @@ func noticeLiterals(c *checks, path Path) {
 		if !isParameterName(name) {
 			name = "name"
 		}
-		c.notice("path", "segment %q is taken literally; a parameter is written {%s}", shorten(s.Text), name)
+		c.notice("path", "segment %q is taken literally; a parameter is written {%s}", syntax.Shorten(s.Text), name)
 	}
 }
 
@@ -70,7 +72,7 @@ type Prefix string
 func (p *Prefix) UnmarshalText(text []byte) error {
 	path, query, has := strings.Cut(string(text), "?")
 	if has && !isQuery(query) {
-		return fmt.Errorf("query %s contains characters that must be escaped", shorten(query))
+		return fmt.Errorf("query %s contains characters that must be escaped", syntax.Shorten(query))
 	}
 	t, err := ParseTemplate(path)
 	switch {

@@ -5,12 +5,14 @@ import (
 	"maps"
 	"reflect"
 	"regexp"
-	"regexp/syntax"
+	regexsyntax "regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // The patterns of a route are compiled: regular expressions to instructions, and each host to a node for each segment of the
@@ -61,21 +63,21 @@ func (r Regex) WithinLimits() bool {
 }
 
 // regex decodes an expression, unless it exceeds a limit.
-func (d *decoder) regex(n *tree, v reflect.Value, path string, f *field) {
+func (d *decoder) regex(n *syntax.Tree, v reflect.Value, path string, f *field) {
 	steps := 0
-	if len(n.text) <= maxRegex {
-		steps = regexSteps(n.text)
+	if len(n.Text) <= maxRegex {
+		steps = regexSteps(n.Text)
 	}
 	if steps > maxRegexSteps && !d.stored {
-		d.stop(n.at, path, "compiles to more than the limit of %d steps: use smaller counts in {}, or fewer Unicode classes", maxRegexSteps)
-	} else if d.addSteps(n.at, path, steps) {
+		d.stop(n.At, path, "compiles to more than the limit of %d steps: use smaller counts in {}, or fewer Unicode classes", maxRegexSteps)
+	} else if d.addSteps(n.At, path, steps) {
 		d.text(n, v, path, f)
 	}
 }
 
 // addSteps counts the steps of a pattern, and reports whether they fit. A stored value has no limit of its own, because
 // earlier versions had none.
-func (d *decoder) addSteps(at place, path string, steps int) bool {
+func (d *decoder) addSteps(at syntax.Place, path string, steps int) bool {
 	d.steps += steps
 	if d.steps > maxRouteSteps && !d.stored {
 		d.stop(at, path, "the patterns of the route compile to more than the limit of %d steps: use fewer or smaller regular expressions, or fewer hosts", maxRouteSteps)
@@ -95,7 +97,7 @@ func (d *decoder) addSteps(at place, path string, steps int) bool {
 // countHosts counts the steps of the route's hosts.
 func (r *Route) countHosts(c *checks) {
 	if len(r.Hosts) > 0 {
-		c.d.addSteps(c.n.find("hosts").at, join(c.path, "hosts"), len(r.Hosts)*max(1, strings.Count(string(r.Path), "/")))
+		c.d.addSteps(findIn(c.n, "hosts").At, join(c.path, "hosts"), len(r.Hosts)*max(1, strings.Count(string(r.Path), "/")))
 	}
 }
 
@@ -105,7 +107,7 @@ func regexSteps(s string) int {
 	if steps > maxRegexSteps { // parsing it would already take too long
 		return steps
 	}
-	re, err := syntax.Parse(s, syntax.Perl)
+	re, err := regexsyntax.Parse(s, regexsyntax.Perl)
 	if err != nil {
 		return steps
 	}
@@ -132,20 +134,20 @@ func classSteps(s string) int {
 }
 
 // programSteps estimates the size of a compiled expression, in which a counted repeat is written out.
-func programSteps(re *syntax.Regexp) int {
+func programSteps(re *regexsyntax.Regexp) int {
 	const runesPerStep = 16 // each copy of a class can have its own table
 	steps := 0
 	for _, sub := range re.Sub {
 		steps += programSteps(sub)
 	}
 	switch re.Op {
-	case syntax.OpLiteral:
+	case regexsyntax.OpLiteral:
 		return len(re.Rune)
-	case syntax.OpCharClass:
+	case regexsyntax.OpCharClass:
 		return 1 + len(re.Rune)/runesPerStep
-	case syntax.OpRepeat:
+	case regexsyntax.OpRepeat:
 		return max(re.Min, re.Max, 1)*steps + max(re.Max-re.Min, 1)
-	case syntax.OpConcat:
+	case regexsyntax.OpConcat:
 		return steps
 	default:
 		return steps + max(1, len(re.Sub))

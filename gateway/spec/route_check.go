@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 func (r *Route) check(c *checks) {
@@ -199,14 +201,14 @@ func (r *Route) checkExactPath(c *checks) {
 	if !r.ExactPath || r.Path == "" {
 		return
 	}
-	written := c.n.find("path")
-	if written.kind == series && len(written.items) == 1 {
-		written = written.items[0]
+	written := findIn(c.n, "path")
+	if written.Kind == syntax.Series && len(written.Items) == 1 {
+		written = written.Items[0]
 	}
 	switch {
 	case r.Path.Template().CatchAll():
 		c.fault("exactPath", "can't be combined with a catch-all, which matches any end of the path")
-	case strings.HasSuffix(written.text, "/") && !strings.HasSuffix(string(r.Path), "/"):
+	case strings.HasSuffix(written.Text, "/") && !strings.HasSuffix(string(r.Path), "/"):
 		r.Path += "/"
 	}
 }
@@ -275,7 +277,7 @@ func (m *Match) check(c *checks) {
 		choice{"present", m.Present != nil}, choice{"regex", m.Regex != ""},
 	)
 	if given == 0 {
-		c.fault("", "condition on %q: give value, values, present or regex", shorten(m.Name))
+		c.fault("", "condition on %q: give value, values, present or regex", syntax.Shorten(m.Name))
 	}
 }
 

@@ -8,29 +8,31 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // text decodes a value whose type has its own syntax. Only numeric types accept a number without quotes.
-func (d *decoder) text(n *tree, v reflect.Value, path string, f *field) {
+func (d *decoder) text(n *syntax.Tree, v reflect.Value, path string, f *field) {
 	if isHash(v.Type()) || f != nil && f.credential != "" {
 		defer d.hideValues(len(d.faults))
-		if n.text == hiddenCredential {
+		if n.Text == hiddenCredential {
 			d.fault(n, path, "was hidden from a token that may only read: read the value with a token that may write it, or change single fields with --merge")
 			return
 		}
 	}
-	isNumber := n.kind == number && v.CanInt()
-	if !isNumber && n.kind != quoted && n.kind != plain {
-		d.fault(n, path, "expected text%s", notKind(n.kind))
+	isNumber := n.Kind == syntax.Number && v.CanInt()
+	if !isNumber && n.Kind != syntax.Quoted && n.Kind != syntax.Plain {
+		d.fault(n, path, "expected text%s", notKind(n.Kind))
 		return
 	}
-	text := n.text
+	text := n.Text
 	if v.CanInt() {
 		text = withoutZeros(text)
 	}
 	if err := v.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(text)); err != nil {
 		if v.Type() == reflect.TypeFor[SecretRef]() || v.Type() == reflect.TypeFor[WebhookURL]() {
-			d.faults = append(d.faults, d.note(n.at, path, "", err.Error()))
+			d.faults = append(d.faults, d.note(n.At, path, "", err.Error()))
 			return
 		}
 		d.fault(n, path, "%v", err)
@@ -41,20 +43,20 @@ func (d *decoder) text(n *tree, v reflect.Value, path string, f *field) {
 	}
 }
 
-func notKind(k kind) string {
-	if k == number || k == boolean {
+func notKind(k syntax.Kind) string {
+	if k == syntax.Number || k == syntax.Boolean {
 		return ": put it in quotes"
 	}
 	return fmt.Sprintf(", not %s", k)
 }
 
-func (d *decoder) within(n *tree, value float64, path string, f *field) {
+func (d *decoder) within(n *syntax.Tree, value float64, path string, f *field) {
 	if problem := f.bounds.problem(value); problem != "" {
 		d.fault(n, path, "%s", problem)
 	}
 }
 
-func (d *decoder) scalar(n *tree, v reflect.Value, path string, f *field) {
+func (d *decoder) scalar(n *syntax.Tree, v reflect.Value, path string, f *field) {
 	switch v.Kind() {
 	case reflect.String:
 		d.string(n, v, path, f)
@@ -69,35 +71,35 @@ func (d *decoder) scalar(n *tree, v reflect.Value, path string, f *field) {
 	}
 }
 
-func (d *decoder) string(n *tree, v reflect.Value, path string, f *field) {
+func (d *decoder) string(n *syntax.Tree, v reflect.Value, path string, f *field) {
 	switch {
-	case n.kind != quoted && n.kind != plain:
-		d.fault(n, path, "expected text%s", notKind(n.kind))
-	case n.text == "" && f.required:
+	case n.Kind != syntax.Quoted && n.Kind != syntax.Plain:
+		d.fault(n, path, "expected text%s", notKind(n.Kind))
+	case n.Text == "" && f.required:
 		d.fault(n, path, "must not be empty")
 	case f.enum == nil:
-		v.SetString(n.text)
+		v.SetString(n.Text)
 	default:
 		d.enum(n, v, path, f)
 	}
 }
 
-func (d *decoder) enum(n *tree, v reflect.Value, path string, f *field) {
+func (d *decoder) enum(n *syntax.Tree, v reflect.Value, path string, f *field) {
 	for _, value := range f.enum {
-		if fold(n.text) == fold(value) {
+		if fold(n.Text) == fold(value) {
 			v.SetString(value)
 			return
 		}
 	}
-	if n.text != "" {
-		d.fault(n, path, "must be one of %s%s", strings.Join(f.enum, ", "), DidYouMean(n.text, slices.Values(f.enum)))
+	if n.Text != "" {
+		d.fault(n, path, "must be one of %s%s", strings.Join(f.enum, ", "), DidYouMean(n.Text, slices.Values(f.enum)))
 	}
 }
 
 // bool reads a boolean as YAML writes it, in lower or upper case, or in quotes as .NET
 // does. This is unambiguous, because the field accepts nothing but a boolean.
-func (d *decoder) bool(n *tree, v reflect.Value, path string) {
-	switch strings.ToLower(n.text) {
+func (d *decoder) bool(n *syntax.Tree, v reflect.Value, path string) {
+	switch strings.ToLower(n.Text) {
 	case "true", "on", "yes":
 		v.SetBool(true)
 	case "false", "off", "no":
@@ -107,13 +109,13 @@ func (d *decoder) bool(n *tree, v reflect.Value, path string) {
 	}
 }
 
-func (d *decoder) int(n *tree, v reflect.Value, path string, f *field) {
+func (d *decoder) int(n *syntax.Tree, v reflect.Value, path string, f *field) {
 	if !d.isNumber(n, path, "a whole number") {
 		return
 	}
-	count, err := strconv.ParseInt(withoutZeros(n.text), 10, 64)
+	count, err := strconv.ParseInt(withoutZeros(n.Text), 10, 64)
 	switch {
-	case err != nil && strings.ContainsAny(n.text, ".eE"):
+	case err != nil && strings.ContainsAny(n.Text, ".eE"):
 		d.fault(n, path, "must be a whole number, written in digits")
 	case err != nil:
 		d.fault(n, path, "is out of range")
@@ -123,11 +125,11 @@ func (d *decoder) int(n *tree, v reflect.Value, path string, f *field) {
 	}
 }
 
-func (d *decoder) float(n *tree, v reflect.Value, path string, f *field) {
+func (d *decoder) float(n *syntax.Tree, v reflect.Value, path string, f *field) {
 	if !d.isNumber(n, path, "a number") {
 		return
 	}
-	value, err := strconv.ParseFloat(n.text, 64)
+	value, err := strconv.ParseFloat(n.Text, 64)
 	if err != nil {
 		d.fault(n, path, "is out of range")
 		return
@@ -138,8 +140,8 @@ func (d *decoder) float(n *tree, v reflect.Value, path string, f *field) {
 
 // isNumber reports whether a value is a number in JSON's syntax: no hex, no underscores, no infinity. It may be
 // in quotes, as in the settings of .NET.
-func (d *decoder) isNumber(n *tree, path, what string) bool {
-	if isJSONNumber(n.text) {
+func (d *decoder) isNumber(n *syntax.Tree, path, what string) bool {
+	if isJSONNumber(n.Text) {
 		return true
 	}
 	d.fault(n, path, "must be %s", what)

@@ -1,13 +1,17 @@
 package spec
 
-import "time"
+import (
+	"time"
+
+	"grapevine/gateway/internal/syntax"
+)
 
 // IsScheduled reports whether the route has activeFrom or activeUntil.
 func (r *Route) IsScheduled() bool { return !r.ActiveFrom.IsZero() || !r.ActiveUntil.IsZero() }
 
 // checkSchedule accepts times in the past, because a stored value must remain valid.
 func (r *Route) checkSchedule(c *checks) {
-	if n := c.n.find("activeUntil"); n != c.n && n.kind != null && r.ActiveUntil.IsZero() && !c.failed("activeUntil") {
+	if n := findIn(c.n, "activeUntil"); n != c.n && n.Kind != syntax.Null && r.ActiveUntil.IsZero() && !c.failed("activeUntil") {
 		c.fault("activeUntil", "would count as no time: write a later one, or set enabled to false")
 	}
 	if !r.ActiveFrom.IsZero() && !r.ActiveUntil.IsZero() && !r.ActiveUntil.After(r.ActiveFrom.Time) {

@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Sealed is a secret. Clients write it as plain text, but can't read it: it is stored encrypted, and the API
@@ -64,7 +66,7 @@ const pemStart = "-----BEGIN "
 // confidentialText returns the tree for an input that consists only of a secret or a PEM file. Such an input must
 // not be parsed as YAML or shorthand, because parsing could change it. ok is false if the input has fields, as in
 // value=hunter2.
-func confidentialText(s source, shape any, data []byte, form Form) (t *tree, ok bool) {
+func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *syntax.Tree, ok bool) {
 	if form == FormJSON {
 		return nil, false
 	}
@@ -72,14 +74,14 @@ func confidentialText(s source, shape any, data []byte, form Form) (t *tree, ok 
 	if strings.HasPrefix(strings.TrimSpace(text), "{") || beginsWithField(text, shape) {
 		return nil, false
 	}
-	at := place{s, 1, 1}
+	at := syntax.Place{s, 1, 1}
 	switch shape.(type) {
 	case Secret:
 		text = strings.TrimSuffix(strings.TrimSuffix(text, "\n"), "\r")
-		return &tree{kind: quoted, text: text, at: at}, true
+		return &syntax.Tree{Kind: syntax.Quoted, Text: text, At: at}, true
 	case Certificate:
 		if bytes.Contains(data, []byte(pemStart)) {
-			return &tree{kind: dict, at: at, entries: []entry{{"cert", at, &tree{kind: quoted, text: text, at: at}}}}, true
+			return &syntax.Tree{Kind: syntax.Dict, At: at, Entries: []syntax.Entry{{"cert", at, &syntax.Tree{Kind: syntax.Quoted, Text: text, At: at}}}}, true
 		}
 	}
 	return nil, false

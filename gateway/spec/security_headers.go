@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // SecurityHeaders adds response headers that make browsers protect their users.
@@ -57,7 +59,7 @@ func checkEffect(c *checks, field, list string, known []string) {
 	for value := range strings.SplitSeq(list, ",") {
 		value = strings.TrimSpace(value)
 		if len(known) > 0 && !slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, value) }) {
-			c.fault(field, "browsers ignore %q: write one of %s", shorten(value), strings.Join(known, ", "))
+			c.fault(field, "browsers ignore %q: write one of %s", syntax.Shorten(value), strings.Join(known, ", "))
 		}
 	}
 }

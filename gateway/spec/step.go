@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Step selects a custom step of the node's program. This package doesn't know which steps exist.
@@ -17,7 +19,7 @@ type Step struct {
 const maxSteps = 16
 
 func (r *Route) checkSteps(c *checks) {
-	if n := c.n.find("steps"); n != c.n && n.omitted {
+	if n := findIn(c.n, "steps"); n != c.n && n.Omitted {
 		c.d.rejectEmpty(n, join(c.path, "steps"), "has no value, so no step runs: list one, or remove the field")
 	}
 	if len(r.Steps) > maxSteps {
@@ -29,13 +31,13 @@ func (r *Route) checkSteps(c *checks) {
 var rawType = reflect.TypeFor[json.RawMessage]()
 
 // raw decodes fields that have no schema into their canonical JSON.
-func (d *decoder) raw(n *tree, v reflect.Value, path string) {
-	if n.kind != dict {
-		d.fault(n, path, "expected fields, not %s%s", n.kind, n.fieldsHint())
+func (d *decoder) raw(n *syntax.Tree, v reflect.Value, path string) {
+	if n.Kind != syntax.Dict {
+		d.fault(n, path, "expected fields, not %s%s", n.Kind, fieldsHint(n))
 		return
 	}
 	d.fillAll(n, path)
-	raw, problem := n.raw()
+	raw, problem := rawOf(n)
 	if problem != "" {
 		d.fault(n, path, "%s", problem)
 		return
@@ -44,12 +46,12 @@ func (d *decoder) raw(n *tree, v reflect.Value, path string) {
 }
 
 // fillAll replaces the variables in all scalars below n.
-func (d *decoder) fillAll(n *tree, path string) {
-	for _, e := range n.entries {
-		d.fillAll(e.value, join(path, e.name))
+func (d *decoder) fillAll(n *syntax.Tree, path string) {
+	for _, e := range n.Entries {
+		d.fillAll(e.Value, join(path, e.Name))
 	}
-	for i := 0; n.kind == list && i < len(n.items); i++ {
-		d.fillAll(n.items[i], fmt.Sprintf("%s[%d]", path, i))
+	for i := 0; n.Kind == syntax.List && i < len(n.Items); i++ {
+		d.fillAll(n.Items[i], fmt.Sprintf("%s[%d]", path, i))
 	}
 	d.fill(n, rawType, path, &field{})
 }

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // Target is the target of a redirect: an absolute path, or an http or https URL. Its path may contain {name}
@@ -109,7 +111,7 @@ func checkPlaceholders(s string) error {
 		case p.Placeholder && strings.HasPrefix(p.Text, "*"):
 			return fmt.Errorf("placeholder {%s}: write {%s}", p.Text, strings.TrimLeft(p.Text, "*"))
 		case p.Placeholder && !isParameterName(p.Text):
-			return fmt.Errorf("placeholder {%s}: a parameter's name is up to 64 letters, digits, _ and -", shorten(p.Text))
+			return fmt.Errorf("placeholder {%s}: a parameter's name is up to 64 letters, digits, _ and -", syntax.Shorten(p.Text))
 		case !p.Placeholder && strings.ContainsAny(p.Text, "{}"):
 			return errors.New("has an unmatched brace: write {name}, or %7B and %7D for braces")
 		}

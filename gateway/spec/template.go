@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"grapevine/gateway/internal/syntax"
 	"grapevine/internal/base/ascii"
 )
 
@@ -101,7 +102,7 @@ func parseParameter(part string) (Segment, error) {
 	name, opened := strings.CutPrefix(part, "{")
 	name, closed := strings.CutSuffix(name, "}")
 	if !opened || !closed || strings.ContainsAny(name, "{}") {
-		return Segment{}, fmt.Errorf("segment %q: a {parameter} must be a whole segment", shorten(part))
+		return Segment{}, fmt.Errorf("segment %q: a {parameter} must be a whole segment", syntax.Shorten(part))
 	}
 	kind := Parameter
 	if rest, ok := strings.CutPrefix(name, "*"); ok {
@@ -111,20 +112,20 @@ func parseParameter(part string) (Segment, error) {
 	case name == "":
 		return Segment{}, fmt.Errorf("segment %q: a parameter needs a name, as {id} or {**rest}", part)
 	case strings.ContainsAny(name, ":=?"):
-		return Segment{}, fmt.Errorf("segment %q: constraints, defaults and optional parameters are not supported", shorten(part))
+		return Segment{}, fmt.Errorf("segment %q: constraints, defaults and optional parameters are not supported", syntax.Shorten(part))
 	case !isParameterName(name):
-		return Segment{}, fmt.Errorf("segment %q: a parameter's name is up to 64 letters, digits, _ and -", shorten(part))
+		return Segment{}, fmt.Errorf("segment %q: a parameter's name is up to 64 letters, digits, _ and -", syntax.Shorten(part))
 	}
 	return Segment{kind, name}, nil
 }
 
 func encodeLiteral(part string) (string, error) {
-	if parameterChars.hasAll(part) { // the usual case, which needs no copy
+	if parameterChars.HasAll(part) { // the usual case, which needs no copy
 		return part, nil
 	}
 	if r, ok := unseen(part); ok {
 		return "", fmt.Errorf("segment %q: contains the invisible character %U: remove it, or write %s if it is intended",
-			shorten(part), r, url.PathEscape(string(r)))
+			syntax.Shorten(part), r, url.PathEscape(string(r)))
 	}
 	var b strings.Builder
 	for i := 0; i < len(part); i++ {
@@ -132,18 +133,18 @@ func encodeLiteral(part string) (string, error) {
 		switch {
 		case c == '%':
 			if i+2 >= len(part) || ascii.Unhex(part[i+1]) < 0 || ascii.Unhex(part[i+2]) < 0 {
-				return "", fmt.Errorf("segment %q: %% must be followed by two hex digits", shorten(part))
+				return "", fmt.Errorf("segment %q: %% must be followed by two hex digits", syntax.Shorten(part))
 			}
 			c = byte(ascii.Unhex(part[i+1])<<4 | ascii.Unhex(part[i+2]))
 			i += 2
 			writeByte(&b, c, isUnreserved(c))
 		case c == '?' || c == '#':
-			return "", fmt.Errorf("segment %q: a path must not contain %c", shorten(part), c)
+			return "", fmt.Errorf("segment %q: a path must not contain %c", syntax.Shorten(part), c)
 		default:
 			writeByte(&b, c, isPathByte(c))
 		}
 		if c < ' ' || c == 0x7f || c == '\\' {
-			return "", fmt.Errorf("segment %q: control characters and backslashes are refused in paths", shorten(part))
+			return "", fmt.Errorf("segment %q: control characters and backslashes are refused in paths", syntax.Shorten(part))
 		}
 	}
 	if text := b.String(); text != "." && text != ".." {

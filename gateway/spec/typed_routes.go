@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // This file converts routes with the fields Type and TranslatesTo, which the Stella Ops router uses in its
@@ -16,9 +18,9 @@ import (
 type typedRoute struct {
 	*fileReader
 	order    int
-	at       place
-	path, to string // values of the fields Path and TranslatesTo
-	out      *tree  // the converted route; nil if there is none
+	at       syntax.Place
+	path, to string       // values of the fields Path and TranslatesTo
+	out      *syntax.Tree // the converted route; nil if there is none
 }
 
 var routeTypes = map[string]func(*typedRoute){
@@ -36,29 +38,29 @@ var routeTypes = map[string]func(*typedRoute){
 // convertType converts a route if its Type is known, and returns other routes unchanged. index is the position of the
 // route in a list of n routes. The result is nil if the route is invalid, or if it becomes an error page instead of a
 // route.
-func (r *fileReader) convertType(item *tree, index, n int) *tree {
-	convert := routeTypes[fold(item.field("Type"))]
-	if convert == nil || item.field("RouteId") != "" {
+func (r *fileReader) convertType(item *syntax.Tree, index, n int) *syntax.Tree {
+	convert := routeTypes[fold(fieldText(item, "Type"))]
+	if convert == nil || fieldText(item, "RouteId") != "" {
 		return item
 	}
-	t := &typedRoute{r, index - n, item.at, item.field("Path"), item.field("TranslatesTo"), &tree{kind: dict, at: item.at}}
-	if isRegex, _ := strconv.ParseBool(item.field("IsRegex")); isRegex {
+	t := &typedRoute{r, index - n, item.At, fieldText(item, "Path"), fieldText(item, "TranslatesTo"), &syntax.Tree{Kind: syntax.Dict, At: item.At}}
+	if isRegex, _ := strconv.ParseBool(fieldText(item, "IsRegex")); isRegex {
 		t.refuse("IsRegex", "write a route with pathRegex and rewrite")
 		return nil
 	}
-	forwards := !strings.HasPrefix(fold(item.field("Type")), "static")
-	for _, e := range item.entries {
-		switch name := fold(e.name); {
+	forwards := !strings.HasPrefix(fold(fieldText(item, "Type")), "static")
+	for _, e := range item.Entries {
+		switch name := fold(e.Name); {
 		case slices.Contains([]string{"type", "path", "translatesto", "isregex"}, name):
 		case name == "headers":
 			t.headers(e)
 		case name == "defaulttimeout" && forwards:
-			t.out.entries = append(t.out.entries, entry{"timeout", e.at, e.value})
+			t.out.Entries = append(t.out.Entries, syntax.Entry{"timeout", e.At, e.Value})
 		case name == "preserveauthheaders" && forwards:
-			t.out.entries = append(t.out.entries, entry{"forwardAuthorization", e.at, e.value})
+			t.out.Entries = append(t.out.Entries, syntax.Entry{"forwardAuthorization", e.At, e.Value})
 		case name == "defaulttimeout" || name == "preserveauthheaders": // these options have no effect on routes with files
 		default:
-			t.out.entries = append(t.out.entries, e) // if the field is unknown, it is reported later
+			t.out.Entries = append(t.out.Entries, e) // if the field is unknown, it is reported later
 		}
 	}
 	if convert(t); t.out == nil {
@@ -72,17 +74,17 @@ func (r *fileReader) convertType(item *tree, index, n int) *tree {
 	return t.out
 }
 
-// field returns the text of a scalar field, or "".
-func (t *tree) field(name string) string {
-	if value := t.find(name); value != t {
-		return value.text
+// fieldText returns the text of a scalar field, or "".
+func fieldText(t *syntax.Tree, name string) string {
+	if value := findIn(t, name); value != t {
+		return value.Text
 	}
 	return ""
 }
 
 func (t *typedRoute) set(path, value string) {
 	steps := strings.Split(path, ".")
-	t.out.putAt(steps, entry{steps[len(steps)-1], t.at, textAt(value, t.at)})
+	putAt(t.out, steps, syntax.Entry{steps[len(steps)-1], t.at, textAt(value, t.at)})
 }
 
 // refuse reports a fault, and removes the route from the result.
@@ -93,20 +95,20 @@ func (t *typedRoute) refuse(field, problem string) {
 
 const spaFallback = "x-spa-fallback"
 
-func (t *typedRoute) headers(headers entry) {
-	for _, e := range headers.value.entries {
-		if strings.EqualFold(e.name, spaFallback) {
+func (t *typedRoute) headers(headers syntax.Entry) {
+	for _, e := range headers.Value.Entries {
+		if strings.EqualFold(e.Name, spaFallback) {
 			t.set("static.fallback", DefaultIndex)
 			continue
 		}
-		t.out.putAt([]string{"transforms", "request", "set", e.name}, entry{e.name, e.at, e.value})
+		putAt(t.out, []string{"transforms", "request", "set", e.Name}, syntax.Entry{e.Name, e.At, e.Value})
 	}
 }
 
 // first sets the order of the route, so that the gateway tries the routes in the order of the list. A route with the
 // fallback page of an application gets no order, so that the gateway tries it last.
 func (t *typedRoute) first() {
-	t.out.entries = append(t.out.entries, entry{"order", t.at, &tree{kind: number, text: strconv.Itoa(t.order), at: t.at}})
+	t.out.Entries = append(t.out.Entries, syntax.Entry{"order", t.at, &syntax.Tree{Kind: syntax.Number, Text: strconv.Itoa(t.order), At: t.at}})
 }
 
 func (t *typedRoute) file() {
@@ -116,7 +118,7 @@ func (t *typedRoute) file() {
 }
 
 func (t *typedRoute) files() {
-	if t.out.field("static.fallback") == "" {
+	if fieldText(t.out, "static.fallback") == "" {
 		t.first()
 	}
 	t.set("path", strings.TrimSuffix(t.path, "/")+"/{**file}")
@@ -132,8 +134,8 @@ func (t *typedRoute) proxy() {
 	t.first()
 	path, scheme := strings.TrimSuffix(t.path, "/"), strings.Replace(to.Scheme, "ws", "http", 1)
 	t.set("path", path+"/{**rest}")
-	backends := &tree{kind: list, at: t.at, items: []*tree{textAt(scheme+"://"+to.Host, t.at)}}
-	t.out.entries = append(t.out.entries, entry{"backends", t.at, backends})
+	backends := &syntax.Tree{Kind: syntax.List, At: t.at, Items: []*syntax.Tree{textAt(scheme+"://"+to.Host, t.at)}}
+	t.out.Entries = append(t.out.Entries, syntax.Entry{"backends", t.at, backends})
 	if path != "" {
 		t.set("pathRemovePrefix", path)
 	}
@@ -144,8 +146,8 @@ func (t *typedRoute) proxy() {
 
 func (t *typedRoute) errorPage(status string) {
 	if t.sections["config"] == nil {
-		t.sections["config"] = &tree{kind: dict, at: t.at}
+		t.sections["config"] = &syntax.Tree{Kind: syntax.Dict, At: t.at}
 	}
-	t.sections["config"].putAt([]string{"errorPages", "pages", status}, entry{status, t.at, textAt(t.to, t.at)})
+	putAt(t.sections["config"], []string{"errorPages", "pages", status}, syntax.Entry{status, t.at, textAt(t.to, t.at)})
 	t.out = nil
 }

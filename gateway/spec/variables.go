@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"grapevine/gateway/internal/syntax"
 	"grapevine/internal/base/bounded"
 )
 
@@ -23,9 +24,9 @@ var regexType = reflect.TypeFor[Regex]()
 // fill replaces the variables in a scalar of a file, once. The result is always one
 // text, number or boolean, whatever the variables hold: they can't add fields. The
 // original text is kept for messages, which never show a variable's value.
-func (d *decoder) fill(n *tree, t reflect.Type, path string, f *field) (ok bool) {
-	isScalar := n.kind == plain || n.kind == quoted
-	if d.variables == nil && d.texts == nil || !isScalar || t == regexType || f.verbatim || n.isFilled() || !strings.Contains(n.text, "${") {
+func (d *decoder) fill(n *syntax.Tree, t reflect.Type, path string, f *field) (ok bool) {
+	isScalar := n.Kind == syntax.Plain || n.Kind == syntax.Quoted
+	if d.variables == nil && d.texts == nil || !isScalar || t == regexType || f.verbatim || n.IsFilled() || !strings.Contains(n.Text, "${") {
 		return true
 	}
 	if d.texts != nil {
@@ -33,7 +34,7 @@ func (d *decoder) fill(n *tree, t reflect.Type, path string, f *field) (ok bool)
 		return true
 	}
 	problem := ""
-	text := variable.ReplaceAllStringFunc(n.text, func(found string) string {
+	text := variable.ReplaceAllStringFunc(n.Text, func(found string) string {
 		value, fault := d.valueOf(found)
 		if problem == "" {
 			problem = fault
@@ -45,7 +46,7 @@ func (d *decoder) fill(n *tree, t reflect.Type, path string, f *field) (ok bool)
 	})
 	if d.usage.filled > maxFilled {
 		d.usage.exceeded = true
-		d.stop(n.at, path, "the values of all variables in the files exceed the limit of %s", bounded.Size(maxFilled))
+		d.stop(n.At, path, "the values of all variables in the files exceed the limit of %s", bounded.Size(maxFilled))
 		return false
 	}
 	if problem != "" {
@@ -53,7 +54,7 @@ func (d *decoder) fill(n *tree, t reflect.Type, path string, f *field) (ok bool)
 		return false
 	}
 	written := *n
-	n.kind, n.text, n.items = plain, text, []*tree{&written}
+	n.Kind, n.Text, n.Items = syntax.Plain, text, []*syntax.Tree{&written}
 	return true
 }
 
@@ -67,12 +68,12 @@ func TextsWithVariables(key string, value []byte) (fields map[string]bool, err e
 
 // noticeName adds a notice if a text in a file contains $NAME, which is not replaced here, unlike in other
 // programs.
-func (d *decoder) noticeName(n *tree, t reflect.Type, path string, f *field) {
-	if d.variables == nil || d.confidential || t == regexType || f.verbatim || n.isFilled() {
+func (d *decoder) noticeName(n *syntax.Tree, t reflect.Type, path string, f *field) {
+	if d.variables == nil || d.confidential || t == regexType || f.verbatim || n.IsFilled() {
 		return
 	}
-	if name := withoutBraces.FindStringSubmatch(n.text); name != nil {
-		d.notices = append(d.notices, d.note(n.at, path, n.written(), fmt.Sprintf("%s is taken literally; a variable is written ${%s}", name[0], name[1])))
+	if name := withoutBraces.FindStringSubmatch(n.Text); name != nil {
+		d.notices = append(d.notices, d.note(n.At, path, n.Written(), fmt.Sprintf("%s is taken literally; a variable is written ${%s}", name[0], name[1])))
 	}
 }
 
@@ -82,33 +83,29 @@ func (d *decoder) valueOf(found string) (value, problem string) {
 		return "$" + literal, ""
 	}
 	parts := variable.FindStringSubmatch(found)
-	syntax := variableSyntax.FindStringSubmatch(parts[1])
-	if syntax == nil || parts[2] == "" {
-		return "", fmt.Sprintf("%s is not a valid variable: write ${NAME} or ${NAME:-default}, and $%[1]s for the text itself", shorten(found))
+	name := variableSyntax.FindStringSubmatch(parts[1])
+	if name == nil || parts[2] == "" {
+		return "", fmt.Sprintf("%s is not a valid variable: write ${NAME} or ${NAME:-default}, and $%[1]s for the text itself", syntax.Shorten(found))
 	}
-	value, set := d.variables(syntax[1])
+	value, set := d.variables(name[1])
 	switch {
-	case value == "" && syntax[2] != "":
-		return syntax[3], ""
+	case value == "" && name[2] != "":
+		return name[3], ""
 	case !set:
-		return "", fmt.Sprintf("the environment variable %s is not set: set it, write ${%[1]s:-default}, or $${%[1]s} for the text itself", syntax[1])
+		return "", fmt.Sprintf("the environment variable %s is not set: set it, write ${%[1]s:-default}, or $${%[1]s} for the text itself", name[1])
 	default:
 		return value, ""
 	}
 }
 
-// isFilled reports whether variables were replaced in a scalar. If so, its only item is
-// the scalar as it was written.
-func (t *tree) isFilled() bool { return t.kind == plain && len(t.items) == 1 }
-
 var quotedText = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
 // withoutValues removes the values of variables from a message, because they may be secret.
-func (t *tree) withoutValues(problem string) string {
-	if !t.isFilled() {
+func withoutValues(t *syntax.Tree, problem string) string {
+	if !t.IsFilled() {
 		return problem
 	}
-	value, written := strings.ToLower(t.text), strings.ToLower(t.items[0].text)
+	value, written := strings.ToLower(t.Text), strings.ToLower(t.Items[0].Text)
 	isValue := func(text string) bool {
 		text = strings.ToLower(text)
 		return len(text) > 1 && strings.Contains(value, text) && !strings.Contains(written, text)
@@ -119,8 +116,8 @@ func (t *tree) withoutValues(problem string) string {
 		}
 		return quote
 	})
-	if isValue(t.text) {
-		problem = strings.ReplaceAll(problem, t.text, "***")
+	if isValue(t.Text) {
+		problem = strings.ReplaceAll(problem, t.Text, "***")
 	}
 	return problem + " (after replacing its variables)"
 }

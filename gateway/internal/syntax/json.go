@@ -1,4 +1,4 @@
-package spec
+package syntax
 
 import (
 	"bytes"
@@ -9,18 +9,18 @@ import (
 	"unicode/utf8"
 )
 
-// json parses a JSON document. encoding/json checks the syntax. This reader additionally refuses what
+// JSON parses a JSON document. encoding/json checks the syntax. This reader additionally refuses what
 // encoding/json silently accepts, such as half a surrogate pair and deep nesting. Duplicate names are kept in
 // the tree and refused by the decoder.
-func (s source) json(data []byte) (*tree, []syntaxError) { return s.jsonInto(nil, data) }
+func (s Source) JSON(data []byte) (*Tree, []Error) { return s.JSONInto(nil, data) }
 
-// jsonInto is like json, but stores the tree in buffer, which may be nil.
-func (s source) jsonInto(buffer *treeBuffer, data []byte) (*tree, []syntaxError) {
-	r := jsonReader{buffer: buffer, data: data, cursor: cursor{place: place{s, 1, 1}}}
+// JSONInto is like json, but stores the tree in buffer, which may be nil.
+func (s Source) JSONInto(buffer *TreeBuffer, data []byte) (*Tree, []Error) {
+	r := jsonReader{buffer: buffer, data: data, Cursor: Cursor{Place: Place{s, 1, 1}}}
 	if !json.Valid(data) {
 		r.data = StrictJSON(data)
 		if err := json.Unmarshal(r.data, new(json.RawMessage)); err != nil {
-			return nil, []syntaxError{r.invalid(err)}
+			return nil, []Error{r.invalid(err)}
 		}
 	}
 	t := r.value(r.next(), 0)
@@ -29,14 +29,14 @@ func (s source) jsonInto(buffer *treeBuffer, data []byte) (*tree, []syntaxError)
 
 // jsonReader builds the tree of valid JSON. The tokens of json.Decoder would take several times as long.
 type jsonReader struct {
-	buffer *treeBuffer
+	buffer *TreeBuffer
 	data   []byte
 	read   int // number of bytes
-	faults []syntaxError
-	cursor
+	faults []Error
+	Cursor
 }
 
-func (r *jsonReader) invalid(err error) syntaxError {
+func (r *jsonReader) invalid(err error) Error {
 	offset := len(r.data)
 	if e := new(json.SyntaxError); errors.As(err, &e) && int(e.Offset) < len(r.data) {
 		offset = max(0, int(e.Offset)-1)
@@ -45,10 +45,10 @@ func (r *jsonReader) invalid(err error) syntaxError {
 	if namesWithoutQuotes.Match(r.data) {
 		problem = "its names have no quotes" + r.shorthandHint()
 	}
-	if r.file != "" && startsAsYAML.Match(r.data) {
+	if r.File != "" && startsAsYAML.Match(r.data) {
 		problem = "this looks like YAML, whose files end in .yaml"
 	}
-	return r.seek(r.data, offset).errorf("not valid JSON: %s", problem)
+	return r.Seek(r.data, offset).errorf("not valid JSON: %s", problem)
 }
 
 var (
@@ -61,7 +61,7 @@ var (
 // the same value in shorthand, which needs no quotes.
 func (r *jsonReader) shorthandHint() string {
 	fields := flatFields.FindSubmatch(r.data)
-	if r.file != "" || fields == nil {
+	if r.File != "" || fields == nil {
 		return ""
 	}
 	var parts []string
@@ -69,54 +69,54 @@ func (r *jsonReader) shorthandHint() string {
 		name, value, _ := strings.Cut(strings.TrimSpace(part), ":")
 		parts = append(parts, name+"="+strings.TrimSpace(value))
 	}
-	return ", which PowerShell removes: write " + shorten(strings.Join(parts, ","))
+	return ", which PowerShell removes: write " + Shorten(strings.Join(parts, ","))
 }
 
 // next skips to the next token, and returns its position.
-func (r *jsonReader) next() place {
+func (r *jsonReader) next() Place {
 	for jsonSeparators[r.data[r.read]] {
 		r.read++
 	}
-	return r.seek(r.data, r.read)
+	return r.Seek(r.data, r.read)
 }
 
-var jsonSeparators = newCharSet(" \t\r\n,:")
+var jsonSeparators = NewCharSet(" \t\r\n,:")
 
 // value reads one value. at is its position or, if it has a name, the position of the name. It is used for
 // containers and null.
-func (r *jsonReader) value(at place, depth int) *tree {
+func (r *jsonReader) value(at Place, depth int) *Tree {
 	here := r.next()
 	switch token := r.token(); token[0] {
 	case '{', '[':
 		return r.container(token[0], at, depth+1)
 	case '"':
-		return r.buffer.node(tree{kind: quoted, text: r.unquote(token, here), at: here})
+		return r.buffer.node(Tree{Kind: Quoted, Text: r.unquote(token, here), At: here})
 	case 't', 'f':
-		return r.buffer.node(tree{kind: boolean, text: string(token), at: here})
+		return r.buffer.node(Tree{Kind: Boolean, Text: string(token), At: here})
 	case 'n':
-		return r.buffer.node(tree{kind: null, at: at})
+		return r.buffer.node(Tree{Kind: Null, At: at})
 	default:
-		return r.buffer.node(tree{kind: number, text: string(token), at: here})
+		return r.buffer.node(Tree{Kind: Number, Text: string(token), At: here})
 	}
 }
 
-func (r *jsonReader) container(open byte, at place, depth int) *tree {
+func (r *jsonReader) container(open byte, at Place, depth int) *Tree {
 	if depth > maxDepth {
 		r.faults = append(r.faults, at.errorf("nested deeper than %d levels", maxDepth))
 		r.skip()
-		return r.buffer.node(tree{kind: null, at: at})
+		return r.buffer.node(Tree{Kind: Null, At: at})
 	}
-	t := r.buffer.node(tree{kind: list, at: at})
+	t := r.buffer.node(Tree{Kind: List, At: at})
 	if open == '{' {
-		t.kind, t.entries = dict, r.buffer.entryList()
+		t.Kind, t.Entries = Dict, r.buffer.entryList()
 	}
 	for here := r.next(); !closesJSON(r.data[r.read]); here = r.next() {
-		if t.kind == list {
-			t.items = append(t.items, r.value(here, depth))
+		if t.Kind == List {
+			t.Items = append(t.Items, r.value(here, depth))
 			continue
 		}
 		name := r.unquote(r.token(), here)
-		t.entries = append(t.entries, entry{name, here, r.value(here, depth)})
+		t.Entries = append(t.Entries, Entry{name, here, r.value(here, depth)})
 	}
 	r.token()
 	return t
@@ -158,7 +158,7 @@ func (r *jsonReader) token() []byte {
 	return rest[:end]
 }
 
-func (r *jsonReader) unquote(token []byte, at place) string {
+func (r *jsonReader) unquote(token []byte, at Place) string {
 	if bytes.IndexByte(token, '\\') < 0 && utf8.Valid(token) {
 		return string(token[1 : len(token)-1])
 	}
@@ -170,21 +170,21 @@ func (r *jsonReader) unquote(token []byte, at place) string {
 	return text
 }
 
-// cursor converts increasing offsets to positions.
-type cursor struct {
-	place
+// Cursor converts increasing offsets to positions.
+type Cursor struct {
+	Place
 	offset int
 }
 
-func (c *cursor) seek(data []byte, offset int) place {
+func (c *Cursor) Seek(data []byte, offset int) Place {
 	for passed := data[c.offset:offset]; len(passed) > 0; {
 		r, size := utf8.DecodeRune(passed)
-		c.column++
+		c.Column++
 		if r == '\n' {
-			c.line, c.column = c.line+1, 1
+			c.Line, c.Column = c.Line+1, 1
 		}
 		passed = passed[size:]
 	}
 	c.offset = offset
-	return c.place
+	return c.Place
 }

@@ -1,4 +1,4 @@
-package spec
+package syntax
 
 import (
 	"bytes"
@@ -9,7 +9,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// yaml parses an input that contains one YAML document of maps, lists and scalars. It keeps a plain scalar as
+// YAML parses an input that contains one YAML document of maps, lists and scalars. It keeps a plain scalar as
 // text, and the schema determines its meaning: `version: 1.10` and `name: on` are texts if the field is a text.
 // Empty documents, such as those before and after a separator, are ignored. Anchors, aliases, merge keys, tags
 // and directives are refused, because a value that depends on another place can't be read, compared or changed
@@ -17,28 +17,28 @@ import (
 //
 // The library only splits the input into tokens, and yamlReader builds the tree. The library's own parser takes
 // quadratic time for a large map, and loses documents.
-func (s source) yaml(data []byte) (*tree, []syntaxError) {
+func (s Source) YAML(data []byte) (*Tree, []Error) {
 	data = unixLines(data)
 	if faults := s.tooCostly(data); faults != nil {
 		return nil, faults
 	}
 	tokens, fault := s.tokens(data)
 	if fault != nil {
-		return nil, []syntaxError{*fault}
+		return nil, []Error{*fault}
 	}
 	if faults := s.refuse(tokens); faults != nil {
 		return nil, faults
 	}
-	said := &tree{kind: null, at: place{s, 1, 1}}
+	said := &Tree{Kind: Null, At: Place{s, 1, 1}}
 	for document := range documents(tokens) {
-		r := yamlReader{source: s, tokens: document}
+		r := yamlReader{Source: s, tokens: document}
 		t := r.document()
 		switch {
 		case r.fault != nil:
-			return nil, []syntaxError{*r.fault}
-		case t.kind == null:
-		case said.kind != null:
-			return nil, []syntaxError{s.place(document[0]).errorf("a second YAML document: only one is allowed")}
+			return nil, []Error{*r.fault}
+		case t.Kind == Null:
+		case said.Kind != Null:
+			return nil, []Error{s.place(document[0]).errorf("a second YAML document: only one is allowed")}
 		default:
 			said = t
 		}
@@ -47,7 +47,7 @@ func (s source) yaml(data []byte) (*tree, []syntaxError) {
 }
 
 // tooCostly returns a fault that is cheap to find, for an input whose tokens would take much time or memory.
-func (s source) tooCostly(data []byte) []syntaxError {
+func (s Source) tooCostly(data []byte) []Error {
 	const (
 		maxTabs = 200      // for each tab in double quotes, the library reads the rest of the line
 		sample  = 32 << 10 // bytes
@@ -55,11 +55,11 @@ func (s source) tooCostly(data []byte) []syntaxError {
 	number := 0
 	for line := range bytes.Lines(data) {
 		if number++; bytes.Count(line, []byte("\t")) > maxTabs {
-			return []syntaxError{place{s, number, 1}.errorf(`the line has more than the limit of %d tabs: write \t in double quotes`, maxTabs)}
+			return []Error{Place{s, number, 1}.errorf(`the line has more than the limit of %d tabs: write \t in double quotes`, maxTabs)}
 		}
 	}
-	if len(data) > maxValue {
-		if _, faults := s.yaml(data[:sample]); faults != nil && strings.HasPrefix(faults[0].problem, "nested deeper") {
+	if len(data) > MaxValue {
+		if _, faults := s.YAML(data[:sample]); faults != nil && strings.HasPrefix(faults[0].Problem, "nested deeper") {
 			return faults
 		}
 	}
@@ -77,11 +77,11 @@ func unixLines(data []byte) []byte {
 }
 
 // tokens returns the tokens of the input, without comments.
-func (s source) tokens(data []byte) (tokens token.Tokens, fault *syntaxError) {
+func (s Source) tokens(data []byte) (tokens token.Tokens, fault *Error) {
 	// The library panics on some malformed inputs. They are reported like other malformed inputs.
 	defer func() {
 		if recover() != nil {
-			f := place{s, 1, 1}.errorf("not valid YAML: it cannot be read at all")
+			f := Place{s, 1, 1}.errorf("not valid YAML: it cannot be read at all")
 			tokens, fault = nil, &f
 		}
 	}()
@@ -107,11 +107,11 @@ func invalidToken(bad *token.Token) string {
 }
 
 // refuse returns a fault for each YAML feature that we do not support.
-func (s source) refuse(tokens token.Tokens) (faults []syntaxError) {
+func (s Source) refuse(tokens token.Tokens) (faults []Error) {
 	template := false // within {**rest}
 	for i, tk := range tokens {
-		if len(faults) == maxErrors {
-			return append(faults, s.place(tk).errorf(tooManyFaults, maxErrors))
+		if len(faults) == MaxErrors {
+			return append(faults, s.place(tk).errorf(TooManyFaults, MaxErrors))
 		}
 		problem := unsupported(tk.Type)
 		template = tk.Type == token.AliasType && i > 0 && (template || tokens[i-1].Type == token.MappingStartType)
@@ -164,9 +164,9 @@ func documents(tokens token.Tokens) func(yield func(token.Tokens) bool) {
 	}
 }
 
-func (s source) place(tk *token.Token) place {
+func (s Source) place(tk *token.Token) Place {
 	if tk == nil || tk.Position == nil {
-		return place{s, 1, 1}
+		return Place{s, 1, 1}
 	}
-	return place{s, max(1, tk.Position.Line), max(1, tk.Position.Column)}
+	return Place{s, max(1, tk.Position.Line), max(1, tk.Position.Column)}
 }

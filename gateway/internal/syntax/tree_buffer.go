@@ -1,19 +1,19 @@
-package spec
+package syntax
 
 import "sync"
 
-// treeBuffer is reusable memory for the parse tree of a small value. Without it, parse trees would make up most of
+// TreeBuffer is reusable memory for the parse tree of a small value. Without it, parse trees would make up most of
 // the garbage when an agent loads a large table. If the buffer is nil or full, its methods allocate memory.
-type treeBuffer struct {
-	nodes                  [32]tree
-	entries                [4][8]entry
+type TreeBuffer struct {
+	nodes                  [32]Tree
+	entries                [4][8]Entry
 	usedNodes, usedEntries int
 }
 
-var treeBuffers = sync.Pool{New: func() any { return new(treeBuffer) }}
+var TreeBuffers = sync.Pool{New: func() any { return new(TreeBuffer) }}
 
 // node returns a copy of t.
-func (b *treeBuffer) node(t tree) *tree {
+func (b *TreeBuffer) node(t Tree) *Tree {
 	if b == nil || b.usedNodes == len(b.nodes) {
 		return new(t)
 	}
@@ -23,18 +23,18 @@ func (b *treeBuffer) node(t tree) *tree {
 }
 
 // entryList returns an empty list with room for some entries.
-func (b *treeBuffer) entryList() []entry {
+func (b *TreeBuffer) entryList() []Entry {
 	if b == nil || b.usedEntries == len(b.entries) {
-		return make([]entry, 0, 4)
+		return make([]Entry, 0, 4)
 	}
 	b.usedEntries++
 	return b.entries[b.usedEntries-1][:0]
 }
 
-// release returns the buffer to the pool. Its tree must not be used after that.
-func (b *treeBuffer) release() {
+// Release returns the buffer to the pool. Its tree must not be used after that.
+func (b *TreeBuffer) Release() {
 	clear(b.nodes[:b.usedNodes]) // they may contain secrets
 	clear(b.entries[:b.usedEntries])
 	b.usedNodes, b.usedEntries = 0, 0
-	treeBuffers.Put(b)
+	TreeBuffers.Put(b)
 }

@@ -1,4 +1,4 @@
-package spec
+package syntax
 
 import (
 	"bytes"
@@ -10,29 +10,29 @@ import (
 	"sync"
 )
 
-// places keeps the trees of a file's keys, to locate faults that are found later. They are stored as bytes, because a tree
+// Places keeps the trees of a file's keys, to locate faults that are found later. They are stored as bytes, because a tree
 // takes more memory than the route that it describes.
-type places struct {
-	packed  *packedBytes // for each key: its length, the key, and its tree
+type Places struct {
+	Packed  *packedBytes // for each key: its length, the key, and its tree
 	starts  []uint32     // of each key in packed, sorted by key
-	sources []source
+	sources []Source
 }
 
-func packPlaces(trees map[string]*tree) places {
-	p := places{starts: make([]uint32, 0, len(trees))}
+func PackPlaces(trees map[string]*Tree) Places {
+	p := Places{starts: make([]uint32, 0, len(trees))}
 	var b []byte
 	for _, key := range slices.Sorted(maps.Keys(trees)) {
 		p.starts = append(p.starts, uint32(len(b)))
 		b = p.appendTree(append(binary.AppendUvarint(b, uint64(len(key))), key...), trees[key])
 	}
-	p.packed = packBytes(b)
+	p.Packed = packBytes(b)
 	return p
 }
 
 // packedBytes keeps many bytes compressed until they are first needed. For a valid file, that is usually never.
 type packedBytes struct {
 	data   []byte
-	size   int // before compression; 0 if data is not compressed
+	Size   int // before compression; 0 if data is not compressed
 	expand sync.Once
 }
 
@@ -44,14 +44,14 @@ func packBytes(data []byte) *packedBytes {
 	w, _ := flate.NewWriter(&b, flate.BestSpeed) // with a valid level and a buffer, nothing fails
 	_, _ = w.Write(data)
 	_ = w.Close()
-	return &packedBytes{data: slices.Clone(b.Bytes()), size: len(data)}
+	return &packedBytes{data: slices.Clone(b.Bytes()), Size: len(data)}
 }
 
 func (s *packedBytes) bytes() []byte {
 	s.expand.Do(func() {
-		if s.size > 0 {
+		if s.Size > 0 {
 			r := flate.NewReader(bytes.NewReader(s.data))
-			s.data = make([]byte, s.size)
+			s.data = make([]byte, s.Size)
 			_, _ = io.ReadFull(r, s.data)
 		}
 	})
@@ -59,14 +59,14 @@ func (s *packedBytes) bytes() []byte {
 }
 
 // at returns the key at a start, and an unpacker for its tree.
-func (p *places) at(start uint32) (key []byte, u unpacker) {
-	u = unpacker{p.packed.bytes()[start:], p.sources}
+func (p *Places) at(start uint32) (key []byte, u unpacker) {
+	u = unpacker{p.Packed.bytes()[start:], p.sources}
 	key = u.bytes()
 	return key, u
 }
 
-// find returns an unpacker for the tree of a key, if there is one.
-func (p *places) find(key string) (u unpacker, found bool) {
+// Find returns an unpacker for the tree of a key, if there is one.
+func (p *Places) Find(key string) (u unpacker, found bool) {
 	i, found := slices.BinarySearchFunc(p.starts, []byte(key), func(start uint32, key []byte) int {
 		other, _ := p.at(start)
 		return bytes.Compare(other, key)
@@ -77,17 +77,17 @@ func (p *places) find(key string) (u unpacker, found bool) {
 	return u, found
 }
 
-// tree returns a copy of a key's tree, or nil.
-func (p *places) tree(key string) *tree {
-	u, found := p.find(key)
+// Tree returns a copy of a key's tree, or nil.
+func (p *Places) Tree(key string) *Tree {
+	u, found := p.Find(key)
 	if !found {
 		return nil
 	}
 	return u.tree()
 }
 
-// trees yields a copy of each tree.
-func (p *places) trees(yield func(*tree) bool) {
+// Trees yields a copy of each tree.
+func (p *Places) Trees(yield func(*Tree) bool) {
 	for _, start := range p.starts {
 		if _, u := p.at(start); !yield(u.tree()) {
 			return
@@ -95,25 +95,25 @@ func (p *places) trees(yield func(*tree) bool) {
 	}
 }
 
-func (p *places) appendTree(b []byte, t *tree) []byte {
-	b = p.appendText(append(b, byte(t.kind)), t.text, t.at)
-	b = binary.AppendUvarint(b, uint64(len(t.entries)))
-	for _, e := range t.entries {
-		b = p.appendTree(p.appendText(b, e.name, e.at), e.value)
+func (p *Places) appendTree(b []byte, t *Tree) []byte {
+	b = p.appendText(append(b, byte(t.Kind)), t.Text, t.At)
+	b = binary.AppendUvarint(b, uint64(len(t.Entries)))
+	for _, e := range t.Entries {
+		b = p.appendTree(p.appendText(b, e.Name, e.At), e.Value)
 	}
-	b = binary.AppendUvarint(b, uint64(len(t.items)))
-	for _, item := range t.items {
+	b = binary.AppendUvarint(b, uint64(len(t.Items)))
+	for _, item := range t.Items {
 		b = p.appendTree(b, item)
 	}
 	return b
 }
 
-func (p *places) appendText(b []byte, text string, at place) []byte {
-	if at.number >= len(p.sources) {
-		p.sources = slices.Grow(p.sources, at.number+1)[:at.number+1]
+func (p *Places) appendText(b []byte, text string, at Place) []byte {
+	if at.Number >= len(p.sources) {
+		p.sources = slices.Grow(p.sources, at.Number+1)[:at.Number+1]
 	}
-	p.sources[at.number] = at.source
-	for _, n := range [...]int{at.number, at.line, at.column, len(text)} {
+	p.sources[at.Number] = at.Source
+	for _, n := range [...]int{at.Number, at.Line, at.Column, len(text)} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
 	return append(b, text...)
@@ -121,7 +121,7 @@ func (p *places) appendText(b []byte, text string, at place) []byte {
 
 type unpacker struct {
 	rest    []byte
-	sources []source
+	sources []Source
 }
 
 func (u *unpacker) number() int {
@@ -130,8 +130,8 @@ func (u *unpacker) number() int {
 	return int(n)
 }
 
-func (u *unpacker) text() (text string, at place) {
-	at = place{u.sources[u.number()], u.number(), u.number()}
+func (u *unpacker) text() (text string, at Place) {
+	at = Place{u.sources[u.number()], u.number(), u.number()}
 	return string(u.bytes()), at
 }
 
@@ -141,15 +141,15 @@ func (u *unpacker) bytes() (b []byte) {
 	return b
 }
 
-func (u *unpacker) tree() *tree {
-	t := &tree{kind: kind(u.number())}
-	t.text, t.at = u.text()
+func (u *unpacker) tree() *Tree {
+	t := &Tree{Kind: Kind(u.number())}
+	t.Text, t.At = u.text()
 	for range u.number() {
 		name, at := u.text()
-		t.entries = append(t.entries, entry{name, at, u.tree()})
+		t.Entries = append(t.Entries, Entry{name, at, u.tree()})
 	}
 	for range u.number() {
-		t.items = append(t.items, u.tree())
+		t.Items = append(t.Items, u.tree())
 	}
 	return t
 }

@@ -1,4 +1,4 @@
-package spec
+package syntax
 
 import (
 	"fmt"
@@ -14,13 +14,13 @@ import (
 // shows which block it belongs to, as in YAML 1.2 §8.2. Reading stops at the first
 // fault, because the meaning of what follows a broken structure is uncertain.
 type yamlReader struct {
-	source
+	Source
 	tokens token.Tokens
 	pos    int
-	fault  *syntaxError
+	fault  *Error
 }
 
-func (r *yamlReader) document() *tree {
+func (r *yamlReader) document() *Tree {
 	t := r.block(r.place(r.next()), 1, 0)
 	if tk := r.next(); tk != nil {
 		r.fail(tk, "%s", r.misplaced(tk))
@@ -60,14 +60,14 @@ func (r *yamlReader) names(ahead int) bool {
 // block reads the value that begins with the next token, if that token is in column
 // least or further right. Otherwise the value is null. A map or list gets the place at,
 // so that messages point to its name if it has one.
-func (r *yamlReader) block(at place, least, depth int) *tree {
+func (r *yamlReader) block(at Place, least, depth int) *Tree {
 	tk := r.next()
 	switch {
 	case tk == nil || tk.Position.Column < least:
-		return &tree{kind: null, omitted: true, at: at}
+		return &Tree{Kind: Null, Omitted: true, At: at}
 	case depth > maxDepth:
 		r.tooDeep(tk)
-		return &tree{kind: null, at: at}
+		return &Tree{Kind: Null, At: at}
 	case tk.Type == token.SequenceEntryType:
 		return r.blockList(at, tk.Position.Column, depth)
 	case r.names(0):
@@ -82,8 +82,8 @@ func (r *yamlReader) tooDeep(tk *token.Token) {
 	r.fault, r.pos = &f, len(r.tokens)
 }
 
-func (r *yamlReader) blockDict(at place, column, depth int) *tree {
-	t := &tree{kind: dict, at: at}
+func (r *yamlReader) blockDict(at Place, column, depth int) *Tree {
+	t := &Tree{Kind: Dict, At: at}
 	for r.names(0) && r.next().Position.Column == column {
 		name, colon := r.next(), r.peek(1)
 		if name.Position.Line != colon.Position.Line {
@@ -92,7 +92,7 @@ func (r *yamlReader) blockDict(at place, column, depth int) *tree {
 		}
 		r.pos += 2
 		here := r.place(name)
-		t.entries = append(t.entries, entry{name.Value, here, r.valueOf(colon, here, column, depth)})
+		t.Entries = append(t.Entries, Entry{name.Value, here, r.valueOf(colon, here, column, depth)})
 		if !r.endsLine(column) {
 			break
 		}
@@ -102,7 +102,7 @@ func (r *yamlReader) blockDict(at place, column, depth int) *tree {
 
 // valueOf reads the value after a name: on the same line, or below it with more
 // indentation. Only a list may begin in the same column as the name.
-func (r *yamlReader) valueOf(colon *token.Token, at place, column, depth int) *tree {
+func (r *yamlReader) valueOf(colon *token.Token, at Place, column, depth int) *Tree {
 	tk := r.next()
 	switch {
 	case tk == nil:
@@ -128,15 +128,15 @@ func (r *yamlReader) secondOnLine() string {
 	}
 }
 
-func (r *yamlReader) blockList(at place, column, depth int) *tree {
-	t := &tree{kind: list, at: at}
+func (r *yamlReader) blockList(at Place, column, depth int) *Tree {
+	t := &Tree{Kind: List, At: at}
 	for tk := r.next(); tk != nil && tk.Type == token.SequenceEntryType && tk.Position.Column == column; tk = r.next() {
 		r.pos++
 		here := r.place(tk)
 		if item := r.next(); item != nil && item.Position.Column > column {
 			here = r.place(item)
 		}
-		t.items = append(t.items, r.block(here, column+1, depth+1))
+		t.Items = append(t.Items, r.block(here, column+1, depth+1))
 		if !r.endsLine(column) {
 			break
 		}
@@ -164,18 +164,18 @@ func (r *yamlReader) misplaced(tk *token.Token) string {
 	case tk.Type == token.MappingValueType && before != nil && before.Position.Line != tk.Position.Line:
 		return overLines(before.Value)
 	case before != nil && before.Position.Line == tk.Position.Line:
-		return fmt.Sprintf("%q follows a complete value: put text in quotes", shorten(tk.Value))
-	case missingSpace(tk.Value) != "":
-		return missingSpace(tk.Value)
+		return fmt.Sprintf("%q follows a complete value: put text in quotes", Shorten(tk.Value))
+	case MissingSpace(tk.Value) != "":
+		return MissingSpace(tk.Value)
 	default:
-		return fmt.Sprintf("%q does not match the entries above it: use the same indentation, and write name: value, or - value in a list", shorten(tk.Value))
+		return fmt.Sprintf("%q does not match the entries above it: use the same indentation, and write name: value, or - value in a list", Shorten(tk.Value))
 	}
 }
 
 // overLines describes the fault of a name that continues on a second line: the first
 // line has no colon of its own, or is indented less.
 func overLines(text string) string {
-	if hint := missingSpace(text); hint != "" {
+	if hint := MissingSpace(text); hint != "" {
 		return hint
 	}
 	return "a value continues on the next line, which has its own name: indent both lines equally"
@@ -184,8 +184,8 @@ func overLines(text string) string {
 // colonAlone matches name:value, which YAML reads as one text.
 var colonAlone = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9_-]*:)[^\s/]|^([A-Za-z][A-Za-z0-9_-]*:)/[^/]`)
 
-// missingSpace returns advice for a text such as name:value, which lacks a space after the colon.
-func missingSpace(text string) string {
+// MissingSpace returns advice for a text such as name:value, which lacks a space after the colon.
+func MissingSpace(text string) string {
 	found := colonAlone.FindStringSubmatch(text)
 	if found == nil {
 		return ""
@@ -198,11 +198,11 @@ func missingSpace(text string) string {
 }
 
 // inline reads a scalar, or a list or map in brackets.
-func (r *yamlReader) inline(at place, depth int) *tree {
+func (r *yamlReader) inline(at Place, depth int) *Tree {
 	tk := r.next()
 	switch {
 	case tk == nil:
-		return &tree{kind: null, at: at}
+		return &Tree{Kind: Null, At: at}
 	case depth > maxDepth:
 		r.tooDeep(tk)
 	case tk.Type == token.MappingStartType:
@@ -215,34 +215,34 @@ func (r *yamlReader) inline(at place, depth int) *tree {
 		r.pos++
 		return r.scalar(tk, at)
 	default:
-		r.fail(tk, "%q is not the beginning of a value", shorten(tk.Value))
+		r.fail(tk, "%q is not the beginning of a value", Shorten(tk.Value))
 	}
-	return &tree{kind: null, at: at}
+	return &Tree{Kind: Null, At: at}
 }
 
-func (r *yamlReader) blockText() *tree {
-	t := &tree{kind: quoted, at: r.place(r.next())}
+func (r *yamlReader) blockText() *Tree {
+	t := &Tree{Kind: Quoted, At: r.place(r.next())}
 	r.pos++
 	if text := r.next(); text != nil && text.Type == token.StringType {
-		t.text = text.Value
+		t.Text = text.Value
 		r.pos++
 	}
 	return t
 }
 
-func (r *yamlReader) scalar(tk *token.Token, at place) *tree {
+func (r *yamlReader) scalar(tk *token.Token, at Place) *Tree {
 	switch tk.Type {
 	case token.NullType, token.ImplicitNullType:
-		return &tree{kind: null, at: at}
+		return &Tree{Kind: Null, At: at}
 	case token.SingleQuoteType, token.DoubleQuoteType:
-		return &tree{kind: quoted, text: tk.Value, at: r.place(tk)}
+		return &Tree{Kind: Quoted, Text: tk.Value, At: r.place(tk)}
 	default:
-		return &tree{kind: plain, text: tk.Value, at: r.place(tk)}
+		return &Tree{Kind: Plain, Text: tk.Value, At: r.place(tk)}
 	}
 }
 
-func (r *yamlReader) flowDict(at place, depth int) *tree {
-	t := &tree{kind: dict, at: at}
+func (r *yamlReader) flowDict(at Place, depth int) *Tree {
+	t := &Tree{Kind: Dict, At: at}
 	open := r.next()
 	r.pos++
 	for !r.take(token.MappingEndType) {
@@ -253,7 +253,7 @@ func (r *yamlReader) flowDict(at place, depth int) *tree {
 		}
 		r.pos++
 		here := r.place(name)
-		t.entries = append(t.entries, entry{name.Value, here, r.flowValue(here, depth)})
+		t.Entries = append(t.Entries, Entry{name.Value, here, r.flowValue(here, depth)})
 		if !r.separated(open, token.MappingEndType) {
 			return t
 		}
@@ -262,19 +262,19 @@ func (r *yamlReader) flowDict(at place, depth int) *tree {
 }
 
 // flowValue reads the value after a name in brackets. If there is no colon, the value is null.
-func (r *yamlReader) flowValue(at place, depth int) *tree {
+func (r *yamlReader) flowValue(at Place, depth int) *Tree {
 	if !r.take(token.MappingValueType) {
-		return &tree{kind: null, at: at}
+		return &Tree{Kind: Null, At: at}
 	}
 	r.join()
 	if tk := r.next(); tk != nil && (tk.Type == token.CollectEntryType || tk.Type == token.MappingEndType || tk.Type == token.SequenceEndType) {
-		return &tree{kind: null, at: at}
+		return &Tree{Kind: Null, At: at}
 	}
 	return r.inline(at, depth+1)
 }
 
-func (r *yamlReader) flowList(at place, depth int) *tree {
-	t := &tree{kind: list, at: at}
+func (r *yamlReader) flowList(at Place, depth int) *Tree {
+	t := &Tree{Kind: List, At: at}
 	open := r.next()
 	r.pos++
 	for !r.take(token.SequenceEndType) {
@@ -287,10 +287,10 @@ func (r *yamlReader) flowList(at place, depth int) *tree {
 		here := r.place(item)
 		if r.names(0) { // a map with one entry, written without braces
 			r.pos++
-			value := &tree{kind: dict, at: here, entries: []entry{{item.Value, here, r.flowValue(here, depth+1)}}}
-			t.items = append(t.items, value)
+			value := &Tree{Kind: Dict, At: here, Entries: []Entry{{item.Value, here, r.flowValue(here, depth+1)}}}
+			t.Items = append(t.Items, value)
 		} else {
-			t.items = append(t.items, r.inline(here, depth+1))
+			t.Items = append(t.Items, r.inline(here, depth+1))
 		}
 		if !r.separated(open, token.SequenceEndType) {
 			return t
@@ -319,7 +319,7 @@ func (r *yamlReader) unclosed(open, tk *token.Token) {
 		r.fail(tk, "%s", quoteTemplate)
 		return
 	}
-	r.fail(tk, "%q is not expected here, within the %s of line %d", shorten(tk.Value), open.Value, open.Position.Line)
+	r.fail(tk, "%q is not expected here, within the %s of line %d", Shorten(tk.Value), open.Value, open.Position.Line)
 }
 
 // join merges the tokens of a plain text in brackets that the library split at a colon

@@ -1,4 +1,4 @@
-package spec
+package syntax
 
 import (
 	"strings"
@@ -8,7 +8,7 @@ import (
 // maxShorthand limits the length of a shorthand value, in bytes, because parsing takes quadratic time.
 const maxShorthand = 16 << 10
 
-// shorthand parses fields on one line:
+// Shorthand parses fields on one line:
 //
 //	path=/booking/{**catch-all},backends=http://a:80,resilience.timeout:5s,methods=[GET,POST]
 //
@@ -16,15 +16,15 @@ const maxShorthand = 16 << 10
 // a list if it is given twice, is in brackets, or is followed by values without a name. Text in single or double
 // quotes is taken literally. A backslash escapes any character in quotes, and a comma outside of quotes. A line
 // without : and = is a single value.
-func (s source) shorthand(data []byte) (*tree, []syntaxError) {
-	r := shorthandReader{source: s, text: strings.TrimSpace(string(data))}
+func (s Source) Shorthand(data []byte) (*Tree, []Error) {
+	r := shorthandReader{Source: s, text: strings.TrimSpace(string(data))}
 	if faults := r.refuse(); faults != nil {
 		return nil, faults
 	}
 	if !strings.ContainsAny(r.text, ":=,") {
-		return &tree{kind: plain, text: r.text, at: r.place(0)}, nil
+		return &Tree{Kind: Plain, Text: r.text, At: r.place(0)}, nil
 	}
-	root := &tree{kind: dict, at: r.place(0)}
+	root := &Tree{Kind: Dict, At: r.place(0)}
 	for more := true; more; more = r.take(',') && r.rest() != "" { // a trailing comma is allowed
 		r.field(root)
 	}
@@ -32,30 +32,30 @@ func (s source) shorthand(data []byte) (*tree, []syntaxError) {
 }
 
 type shorthandReader struct {
-	source
+	Source
 	text   string
 	pos    int
-	last   *tree // the values of the last field
-	faults []syntaxError
+	last   *Tree // the values of the last field
+	faults []Error
 }
 
-func (r *shorthandReader) place(pos int) place {
-	return place{r.source, 1, 1 + utf8.RuneCountInString(r.text[:pos])}
+func (r *shorthandReader) place(pos int) Place {
+	return Place{r.Source, 1, 1 + utf8.RuneCountInString(r.text[:pos])}
 }
 
 func (r *shorthandReader) fault(pos int, problem string, args ...any) {
 	r.faults = append(r.faults, r.place(pos).errorf(problem, args...))
 }
 
-func (r *shorthandReader) refuse() []syntaxError {
+func (r *shorthandReader) refuse() []Error {
 	i := strings.IndexByte(r.text, '\n')
 	switch {
 	case i >= 0:
-		return []syntaxError{r.place(i).errorf("shorthand is one line: write YAML or JSON instead")}
+		return []Error{r.place(i).errorf("shorthand is one line: write YAML or JSON instead")}
 	case strings.HasPrefix(r.text, "{"):
-		return []syntaxError{r.place(0).errorf("is JSON, but shorthand was expected: name=value,name=value")}
+		return []Error{r.place(0).errorf("is JSON, but shorthand was expected: name=value,name=value")}
 	case len(r.text) > maxShorthand:
-		return []syntaxError{r.place(0).errorf("shorthand of %d bytes is longer than %d: write JSON instead", len(r.text), maxShorthand)}
+		return []Error{r.place(0).errorf("shorthand of %d bytes is longer than %d: write JSON instead", len(r.text), maxShorthand)}
 	default:
 		return nil
 	}
@@ -75,19 +75,19 @@ func (r *shorthandReader) take(c byte) bool {
 	return false
 }
 
-func (r *shorthandReader) field(root *tree) {
+func (r *shorthandReader) field(root *Tree) {
 	r.spaces()
 	start := r.pos
 	end := strings.IndexAny(r.rest(), ":=,")
 	if r.last != nil && isValueAlone(r.rest(), end) {
 		item := r.value(",", "")
-		item.unnamed = true
-		r.last.items = append(r.last.items, item)
+		item.Unnamed = true
+		r.last.Items = append(r.last.Items, item)
 		return
 	}
 	if end < 0 || r.rest()[end] == ',' {
 		r.skip()
-		r.fault(start, "expected name=value, not %q", shorten(r.text[start:r.pos]))
+		r.fault(start, "expected name=value, not %q", Shorten(r.text[start:r.pos]))
 		return
 	}
 	name := strings.TrimRight(r.rest()[:end], " \t")
@@ -119,10 +119,10 @@ func (r *shorthandReader) skip() {
 }
 
 // value reads a value up to one of the characters in end. Unless inside is set, a value in brackets is a list.
-func (r *shorthandReader) value(end, inside string) *tree {
+func (r *shorthandReader) value(end, inside string) *Tree {
 	switch {
 	case r.pos == len(r.text):
-		return &tree{kind: plain, at: r.place(r.pos)}
+		return &Tree{Kind: Plain, At: r.place(r.pos)}
 	case r.text[r.pos] == '[' && inside == "":
 		return r.list()
 	case r.text[r.pos] == '"' || r.text[r.pos] == '\'':
@@ -132,8 +132,8 @@ func (r *shorthandReader) value(end, inside string) *tree {
 	}
 }
 
-func (r *shorthandReader) list() *tree {
-	t := &tree{kind: list, at: r.place(r.pos)}
+func (r *shorthandReader) list() *Tree {
+	t := &Tree{Kind: List, At: r.place(r.pos)}
 	start := r.pos
 	r.pos++
 	r.spaces()
@@ -143,7 +143,7 @@ func (r *shorthandReader) list() *tree {
 	}
 	for more := true; more; more = r.take(',') {
 		r.spaces()
-		t.items = append(t.items, r.value(",]", "["))
+		t.Items = append(t.Items, r.value(",]", "["))
 	}
 	if !r.take(']') {
 		r.fault(start, "list without its closing ]")
@@ -153,7 +153,7 @@ func (r *shorthandReader) list() *tree {
 	return t
 }
 
-func (r *shorthandReader) quoted(end string) *tree {
+func (r *shorthandReader) quoted(end string) *Tree {
 	start, quote := r.pos, r.text[r.pos]
 	var b strings.Builder
 	for r.pos++; r.pos < len(r.text); r.pos++ {
@@ -161,7 +161,7 @@ func (r *shorthandReader) quoted(end string) *tree {
 		case c == quote:
 			r.pos++
 			r.ends("closing quote", end)
-			return &tree{kind: quoted, text: b.String(), at: r.place(start)}
+			return &Tree{Kind: Quoted, Text: b.String(), At: r.place(start)}
 		case c == '\\' && r.pos+1 < len(r.text) && (r.text[r.pos+1] == quote || r.text[r.pos+1] == '\\'):
 			r.pos++
 			b.WriteByte(r.text[r.pos])
@@ -170,7 +170,7 @@ func (r *shorthandReader) quoted(end string) *tree {
 		}
 	}
 	r.fault(start, "text without its closing %c", quote)
-	return &tree{kind: quoted, at: r.place(start)}
+	return &Tree{Kind: Quoted, At: r.place(start)}
 }
 
 func (r *shorthandReader) ends(what, end string) {
@@ -182,7 +182,7 @@ func (r *shorthandReader) ends(what, end string) {
 }
 
 // plain reads a string without quotes. It may contain brackets, for example those of an IPv6 address.
-func (r *shorthandReader) plain(end string) *tree {
+func (r *shorthandReader) plain(end string) *Tree {
 	start, open := r.pos, 0
 	var b strings.Builder
 	for ; r.pos < len(r.text); r.pos++ {
@@ -203,10 +203,10 @@ func (r *shorthandReader) plain(end string) *tree {
 		}
 		b.WriteByte(c)
 	}
-	return &tree{kind: plain, text: strings.TrimRight(b.String(), " \t"), at: r.place(start)}
+	return &Tree{Kind: Plain, Text: strings.TrimRight(b.String(), " \t"), At: r.place(start)}
 }
 
-func (r *shorthandReader) put(root *tree, name string, pos int, value *tree) {
+func (r *shorthandReader) put(root *Tree, name string, pos int, value *Tree) {
 	steps := strings.Split(name, ".")
 	if len(steps) > maxDepth {
 		r.fault(pos, "nested deeper than %d levels", maxDepth)
@@ -214,30 +214,30 @@ func (r *shorthandReader) put(root *tree, name string, pos int, value *tree) {
 	}
 	at, parent := r.place(pos), root
 	for _, step := range steps[:len(steps)-1] {
-		e := parent.own(step, at, dict)
-		if e.kind != dict {
+		e := parent.Own(step, at, Dict)
+		if e.Kind != Dict {
 			r.fault(pos, "%q cannot have fields of its own: it was given a value before", step)
 			return
 		}
 		parent = e
 	}
-	leaf := parent.own(steps[len(steps)-1], at, series)
-	if leaf.kind != series {
+	leaf := parent.Own(steps[len(steps)-1], at, Series)
+	if leaf.Kind != Series {
 		r.fault(pos, "%q cannot be a value: it was given fields before", name)
 		return
 	}
-	leaf.items = append(leaf.items, value)
+	leaf.Items = append(leaf.Items, value)
 	r.last = leaf
 }
 
-// own returns the value of the entry with exactly this name, and creates the entry if necessary.
-func (t *tree) own(name string, at place, k kind) *tree {
-	for _, e := range t.entries {
-		if e.name == name {
-			return e.value
+// Own returns the value of the entry with exactly this name, and creates the entry if necessary.
+func (t *Tree) Own(name string, at Place, k Kind) *Tree {
+	for _, e := range t.Entries {
+		if e.Name == name {
+			return e.Value
 		}
 	}
-	value := &tree{kind: k, at: at}
-	t.entries = append(t.entries, entry{name, at, value})
+	value := &Tree{Kind: k, At: at}
+	t.Entries = append(t.Entries, Entry{name, at, value})
 	return value
 }
