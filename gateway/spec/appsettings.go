@@ -2,7 +2,9 @@ package spec
 
 import (
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"grapevine/gateway/internal/syntax"
@@ -165,3 +167,63 @@ func (r *fileReader) preferClusters() {
 		r.notice(at, key, "backends are not used: the cluster of the same name has destinations")
 	}
 }
+
+// rateSection is the section of appsettings.json that limits the requests of all routes.
+const rateSection = "GatewayRateLimiting"
+
+// rateOptions converts rateSection. Its defaults are those of the profile gateway.
+func (r *fileReader) rateOptions(root *syntax.Tree, section string, from syntax.Entry) {
+	edge := root.Own("config", from.At, syntax.Dict).Own("edge", from.At, syntax.Dict)
+	if edge.Kind != syntax.Dict {
+		r.fault(from.At, section, "can't be combined with this value of config.edge: remove one of them")
+		return
+	}
+	o := &options{fileReader: r, section: section, to: edge}
+	o.each(from.Value, "", func(name string, e syntax.Entry) {
+		if name != "windowseconds" { // a field of Edge, or unknown
+			o.set(e.Name, e, e.Value)
+		} else if seconds, err := strconv.Atoi(e.Value.Text); err == nil && seconds >= 1 && seconds <= 86400 {
+			o.set("window", e, textAt(strconv.Itoa(seconds)+"s", e.Value.At))
+		} else {
+			o.refuse(e, "must be a whole number of seconds from 1 to 86400")
+		}
+	})
+	if !o.has("profile") {
+		o.set("profile", from, textAt("gateway", from.At))
+	}
+}
+
+// whyUnused returns the notice for an unknown section of a .NET program's settings that was probably meant for the
+// gateway, or "".
+func whyUnused(e syntax.Entry) string {
+	switch name := fold(e.Name); {
+	case strings.Contains(name, "ratelimit") || DidYouMean(e.Name, slices.Values([]string{rateSection})) != "":
+		return "is ignored, so it limits nothing: write " + rateSection + ", or config.edge"
+	case strings.HasPrefix(name, "gateway"):
+		return "is ignored, because the gateway has no such section"
+	case name == "reverseproxy":
+		return "is ignored: " + foreignTree(&syntax.Tree{Entries: []syntax.Entry{e}})
+	}
+	return ""
+}
+
+// noticeCase adds one notice for the routes of a list that don't say whether they ignore case.
+func (r *fileReader) noticeCase(routes *syntax.Tree) {
+	var ids []string
+	for _, e := range routes.Entries {
+		path := fieldText(e.Value, "path") + fieldText(e.Value, "pathRegex")
+		if literals := pathParameter.ReplaceAllString(path, ""); findIn(e.Value, "caseInsensitive") == e.Value && strings.ToLower(literals) != strings.ToUpper(literals) {
+			ids = append(ids, syntax.Shorten(e.Name))
+		}
+	}
+	const most = 5
+	if len(ids) > most {
+		ids = append(ids[:most], "and "+strconv.Itoa(len(ids)-most)+" more")
+	}
+	if ids != nil {
+		r.notice(routes.At, "routes", strings.Join(ids, ", ")+": paths are case-sensitive here, but ASP.NET ignored case; "+
+			"set CaseInsensitive in each route: true to keep that, or false to remove this notice")
+	}
+}
+
+var pathParameter = regexp.MustCompile(`\{[^}]*\}`)

@@ -1,9 +1,13 @@
 package spec
 
 import (
+	"bytes"
+	"errors"
 	"strings"
+	"unicode/utf8"
 
 	"grapevine/gateway/internal/syntax"
+	"grapevine/internal/base/bom"
 )
 
 const (
@@ -47,3 +51,30 @@ func endsInNumber(host string) bool {
 // StrictJSON removes comments (// and /* */) and a comma after the last entry, which .NET and editors accept in settings. It
 // replaces them with spaces, so that everything else keeps its line and column. Valid JSON is returned unchanged.
 func StrictJSON(data []byte) []byte { return syntax.StrictJSON(data) }
+
+// asUTF8 returns the text in UTF-8, without a byte order mark. It converts UTF-16 if
+// the text has a byte order mark.
+func asUTF8(data []byte) ([]byte, error) {
+	text, wasUTF16 := bom.Decode(data)
+	switch {
+	case wasUTF16 && len(data)%2 != 0:
+		return nil, errors.New("is incomplete UTF-16: save it as UTF-8")
+	case wasUTF16 && bytes.ContainsRune(text, utf8.RuneError):
+		return nil, errors.New("is not valid UTF-16: save it as UTF-8")
+	case len(data) > 1 && (data[0] == 0) != (data[1] == 0): // in UTF-16, every second byte of English text is 0
+		return nil, errors.New("is UTF-16 without a byte order mark: save it as UTF-8")
+	}
+	return text, nil
+}
+
+// Text returns the content of a text file in UTF-8. It removes a byte order mark and converts UTF-16, as for
+// configuration files. Any other encoding is an error.
+func Text(data []byte) (string, error) {
+	data, err := asUTF8(data)
+	if err == nil && !utf8.Valid(data) {
+		err = errNotUTF8
+	}
+	return string(data), err
+}
+
+var errNotUTF8 = errors.New("is not UTF-8: save the file as UTF-8")

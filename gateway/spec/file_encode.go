@@ -1,6 +1,10 @@
 package spec
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+)
 
 // Encode returns the content of the files as one JSON file for ParseFilled. It leaves
 // out the section announce, which only agent announce reads.
@@ -49,4 +53,89 @@ func ParseFilled(input Input) (*File, error) {
 	}
 	file.variables = recorded.Variables
 	return file, nil
+}
+
+// sharedSections lists the sections of configuration files whose entries can also be read from the cluster, as keys.
+// The sections secrets and certs are excluded, because their values can't be read from the cluster.
+var sharedSections = []string{"routes", "clusters", "consumers", "tenants", "policies", "config"}
+
+// SharedSections returns the names of the sections in the files, in a fixed order. shared contains the sections whose
+// entries can also be read from the cluster, such as routes from the keys below gateway/routes/. others contains all
+// other sections.
+func (f *File) SharedSections() (shared, others []string) {
+	for _, name := range fileSections {
+		switch {
+		case !f.sections[name]:
+		case slices.Contains(sharedSections, name):
+			shared = append(shared, name)
+		default:
+			others = append(others, name)
+		}
+	}
+	return shared, others
+}
+
+// SharedValues returns the values in the shared sections by key, as canonical JSON. See SharedSections.
+func (f *File) SharedValues() map[string][]byte {
+	values := map[string][]byte{}
+	add(values, "routes", f.Routes)
+	add(values, "clusters", f.Clusters)
+	add(values, "consumers", f.Consumers)
+	add(values, "tenants", f.Tenants)
+	add(values, "policies", f.Policies)
+	for _, section := range f.Config {
+		values[section.Key] = section.JSON
+	}
+	return values
+}
+
+// SharedValue returns the decoded value of a key in the shared sections, or nil. The caller must not modify it.
+func (f *File) SharedValue(key string) any {
+	kind, id, _ := strings.Cut(strings.TrimPrefix(key, root+"/"), "/")
+	if _, found := f.places.Find(key); !found {
+		return nil
+	}
+	switch kind {
+	case "routes":
+		return f.Routes[id]
+	case "clusters":
+		return f.Clusters[id]
+	case "consumers":
+		return f.Consumers[id]
+	case "tenants":
+		return f.Tenants[id]
+	case "policies":
+		return f.Policies[id]
+	case "config":
+		return f.Config[id].Value
+	}
+	return nil
+}
+
+// UsesVariables reports whether variables were replaced in the value of a key.
+func (f *File) UsesVariables(key string) bool {
+	written := map[string]string{}
+	if t := f.places.Tree(key); t != nil {
+		collectFilled(t, written)
+	}
+	return len(written) > 0
+}
+
+func add[T any](values map[string][]byte, kind string, entries map[string]*T) {
+	for id, value := range entries {
+		values[strings.Join([]string{root, kind, id}, "/")] = Encode(value)
+	}
+}
+
+// Unfilled returns the original text of a field in the files, such as ${PASSWORD}, before its variables were replaced.
+// filled is false if no variables were replaced in the field.
+func (f *File) Unfilled(key, field string) (text string, filled bool) {
+	t := f.places.Tree(key)
+	if t == nil {
+		return "", false
+	}
+	if t = findIn(t, field); !t.IsFilled() {
+		return "", false
+	}
+	return t.Items[0].Text, true
 }

@@ -1,7 +1,9 @@
 package spec
 
 import (
+	"encoding/json"
 	"fmt"
+	"unicode/utf8"
 
 	"grapevine/gateway/internal/syntax"
 )
@@ -34,4 +36,105 @@ func (d *decoder) stops(at syntax.Place) bool {
 // stop reports a fault after which the rest of the value is skipped.
 func (d *decoder) stop(at syntax.Place, path, problem string, args ...any) {
 	d.faults, d.stopped = append(d.faults, d.note(at, path, "", fmt.Sprintf(problem, args...))), true
+}
+
+// CountValues estimates how many values a document has, without the memory that parsing them takes. In JSON, it counts the
+// commas and brackets outside of texts. In other formats it also counts those in texts, since only a parser can find these.
+func CountValues(data []byte) int {
+	if json.Valid(data) {
+		return CountJSON(data, jsonDepth)
+	}
+	var values, opened, closed, quotes int
+	before := byte('\n')
+	for i, c := range data {
+		switch c {
+		case ',':
+			values++
+		case '[', '{':
+			opened++
+		case ']', '}':
+			closed++
+		case '"', '\'':
+			quotes++
+		case ':', '-':
+			if i+1 == len(data) || data[i+1] <= ' ' {
+				values++
+			}
+		case '#', '&', '*', '!', '?', '|', '>', '%', '.': // these begin a token
+			if before <= ' ' || before == ',' {
+				values++
+			}
+		}
+		before = c
+	}
+	return max(values+max(opened, closed), quotes/2)
+}
+
+// CountJSON returns about the number of values in the outer levels of JSON. The fields of the root are on level 1.
+func CountJSON(data []byte, levels int) (values int) {
+	depth, quoted := 0, false
+	for i := 0; i < len(data); i++ {
+		switch c := data[i]; {
+		case quoted && c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == ']', c == '}':
+			depth--
+		case c == '[', c == '{':
+			depth++
+			fallthrough
+		case c == ',':
+			if depth <= levels {
+				values++
+			}
+		}
+	}
+	return values
+}
+
+// MaxFreeDepth is the maximum nesting depth of JSON in a free key. JSON parsers have limits between 64 and
+// 10,000 levels, and the API's responses add a few levels around a value.
+const MaxFreeDepth = 200
+
+// jsonDepth is the maximum nesting depth that encoding/json accepts. It reports deeper JSON as invalid.
+const jsonDepth = 10_000
+
+// tooDeep returns a fault if the value of a free key is JSON that is nested too deep. A
+// value that is not JSON may hold any bytes.
+func tooDeep(key string, data []byte) *Fault {
+	deep := jsonLevels(data)
+	if deep <= MaxFreeDepth || deep <= jsonDepth && !json.Valid(data) {
+		return nil
+	}
+	fault := faultAt(syntax.Place{Line: 1, Column: 1}, "JSON that is nested %d levels deep; the maximum is %d", deep, MaxFreeDepth)
+	fault.Key = key
+	return &fault
+}
+
+// Embeds reports whether a stored value can be copied unchanged into a JSON document that all parsers can read.
+// It must be JSON in UTF-8 (RFC 8259 §8.1), and not be nested deeper than MaxFreeDepth.
+func Embeds(value []byte) bool {
+	return jsonLevels(value) <= MaxFreeDepth && json.Valid(value) && utf8.Valid(value)
+}
+
+// jsonLevels returns the nesting depth of JSON. If data is not JSON, the result has no meaning.
+func jsonLevels(data []byte) (deepest int) {
+	depth, quoted := 0, false
+	for i := 0; i < len(data); i++ {
+		switch c := data[i]; {
+		case quoted && c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '[', c == '{':
+			depth++
+			deepest = max(deepest, depth)
+		case c == ']', c == '}':
+			depth--
+		}
+	}
+	return deepest
 }

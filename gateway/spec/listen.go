@@ -1,8 +1,13 @@
 package spec
 
 import (
+	"encoding/json"
 	"errors"
+	"reflect"
+	"slices"
 	"strings"
+
+	"grapevine/gateway/internal/syntax"
 )
 
 // ListenAddress is an address to listen on: host:port, or :port for all interfaces. With port 0 the system
@@ -52,4 +57,61 @@ func (l *Listeners) check(c *checks) {
 	if strings.HasPrefix(findIn(c.n, "https").Text, "http://") {
 		c.fault("https", "is served with TLS: use listeners.http for an http URL")
 	}
+}
+
+// listeners decodes the section listeners. Its entries are the fields of Listeners, and values of gateway/listeners/.
+// An entry for http or https can be both.
+func (r *fileReader) listeners(t *syntax.Tree) {
+	fields, named := &syntax.Tree{Kind: syntax.Dict, At: t.At}, &syntax.Tree{Kind: syntax.Dict, At: t.At}
+	for _, e := range t.Entries {
+		_, isField := plans[reflect.TypeFor[Listeners]()].byName[fold(e.Name)]
+		switch hasSettings := e.Value.Kind == syntax.Dict; {
+		case hasSettings && ListenerName(fold(e.Name)).IsDefault():
+			settings := *e.Value
+			settings.Entries = slices.Clone(settings.Entries)
+			if i := slices.IndexFunc(settings.Entries, func(e syntax.Entry) bool { return fold(e.Name) == "address" }); i >= 0 {
+				address := e
+				address.Value = settings.Entries[i].Value
+				fields.Entries, settings.Entries = append(fields.Entries, address), slices.Delete(settings.Entries, i, i+1)
+			}
+			e.Value = &settings
+			named.Entries = append(named.Entries, e)
+		case isField || !hasSettings && !strings.Contains(e.Value.Text, "://") && !strings.Contains(e.Value.Text, "${") &&
+			(e.Value.Kind == syntax.Null || DidYouMean(e.Name, plans[reflect.TypeFor[Listeners]()].names()) != ""):
+			fields.Entries = append(fields.Entries, e) // a field, or a misspelled one
+		default:
+			named.Entries = append(named.Entries, e)
+		}
+	}
+	r.place("listeners", fields)
+	r.value("listeners", fields, reflect.ValueOf(&r.file.Listeners).Elem())
+	r.keys("listeners", named)
+}
+
+// ListenersSection returns the section listeners as it is written in a file, for Encode.
+func (f *File) ListenersSection() any {
+	if len(f.NamedListeners) == 0 {
+		return f.Listeners
+	}
+	section := objectOf(f.Listeners)
+	for name, l := range f.NamedListeners {
+		fields := objectOf(l)
+		if address, has := section[name]; has {
+			fields["address"] = address
+		}
+		section[name] = fields
+	}
+	return section
+}
+
+func objectOf(value any) (fields map[string]any) {
+	var raw map[string]json.RawMessage
+	if err := json.Unmarshal(Encode(value), &raw); err != nil {
+		panic("spec: " + err.Error()) // Encode writes an object for a struct
+	}
+	fields = map[string]any{}
+	for name, text := range raw {
+		fields[name] = text
+	}
+	return fields
 }
