@@ -61,6 +61,9 @@ func clientSettingsOf(p *plan.Plan) clientSettings {
 // authorities are parsed certificate authorities, by their PEM.
 type authorities map[string]*x509.CertPool
 
+// settings returns the settings for new TLS connections.
+func (c clientSettings) settings() certs.Settings { return c.forTLS(authorities{}) }
+
 func (c clientSettings) forTLS(parsed authorities) certs.Settings {
 	s := certs.Settings{NoHTTP2: c.noHTTP2}
 	if c.minVersion == "1.3" {
@@ -83,7 +86,7 @@ func (c clientSettings) forTLS(parsed authorities) certs.Settings {
 func (g *Gateway) secureClients(p *plan.Plan) {
 	if now := clientSettingsOf(p); now != g.clients {
 		g.clients = now
-		g.certs.Configure(now.forTLS(authorities{}))
+		g.certs.Configure(now.settings())
 	}
 }
 

@@ -51,6 +51,7 @@ type https struct {
 	subjects []string // see subjectHeaders
 }
 
+// newHTTPS returns the policy for the settings.
 func newHTTPS(s *spec.HTTPS) (h https) {
 	if s.Redirect != nil && s.Redirect.Enabled {
 		h.redirect = s.Redirect
@@ -89,12 +90,12 @@ func (h *https) respond(x *exchange.Exchange, port int) {
 }
 
 // httpsOnly returns the step of a route that redirects to https, or the zero Step.
-func (c *compiler) httpsOnly(s *spec.Route) exchange.Step {
+func httpsOnly(s *spec.Route, settings *spec.HTTPS) exchange.Step {
 	if !s.HTTPSOnly {
 		return exchange.Step{}
 	}
 	port := 443
-	if r := c.plan.Settings.HTTPS.Redirect; r != nil {
+	if r := settings.Redirect; r != nil {
 		port = cmp.Or(r.Port, port)
 	}
 	return exchange.Step{Name: "https only", Request: func(x *exchange.Exchange) bool {

@@ -77,7 +77,7 @@ func (c *compiler) copyForListeners() {
 	if planned == nil {
 		return
 	}
-	copies, subjects := map[spec.ListenerName]*Table{}, c.subjectHeaders()
+	copies, subjects := map[spec.ListenerName]*Table{}, c.https.subjectHeaders(c.plan.Settings)
 	for _, name := range append(slices.Collect(maps.Keys(planned)), spec.ListenerHTTP, spec.ListenerHTTPS) {
 		if l, has := planned[name]; name.IsDefault() || l.Address != "" {
 			copies[name] = c.copyFor(name, cmp.Or(l.Spec, &spec.Listener{}), subjects)
@@ -85,7 +85,9 @@ func (c *compiler) copyForListeners() {
 		}
 	}
 	if plain := planned[spec.ListenerHTTP].Spec; plain == nil || plain.ClientCertificates == nil {
-		copies[spec.ListenerHTTP].closeLike(copies[spec.ListenerHTTPS], planned[spec.ListenerHTTPS].Spec)
+		plain, secure := copies[spec.ListenerHTTP], copies[spec.ListenerHTTPS]
+		plain.https.closeLike(&secure.https, planned[spec.ListenerHTTPS].Spec)
+		plain.listener.invalid = plain.listener.invalid || secure.listener.invalid
 	}
 	c.listeners = copies
 }

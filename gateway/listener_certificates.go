@@ -2,12 +2,14 @@ package gateway
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 )
@@ -18,9 +20,9 @@ type hostCertificates map[string]*spec.ListenerCertificates
 func hostKey(host spec.Host) string { return strings.TrimPrefix(string(host), "*") }
 
 // subjectHeaders returns the headers in which any listener names the client's certificate.
-func (c *compiler) subjectHeaders() []string {
-	names := []string{c.https.client}
-	for _, l := range c.plan.Settings.Listeners {
+func (h *https) subjectHeaders(settings *plan.Settings) []string {
+	names := []string{h.client}
+	for _, l := range settings.Listeners {
 		if l.Spec == nil {
 			continue
 		}
@@ -56,13 +58,12 @@ func (h *https) replaceWith(s *spec.Listener, subjects []string) {
 
 // closeLike makes the listener http reject what the listener https requires certificates for, because both serve the
 // same routes. s are the settings of https, or nil.
-func (t *Table) closeLike(secure *Table, s *spec.Listener) {
-	t.https.closed = t.https.closed || s != nil && s.ClientCertificates.Required()
-	t.listener.invalid = t.listener.invalid || secure.listener.invalid
-	t.https.hosts = maps.Clone(secure.https.hosts)
-	for host, c := range t.https.hosts {
+func (h *https) closeLike(secure *https, s *spec.Listener) {
+	h.closed = h.closed || s != nil && s.ClientCertificates.Required()
+	h.hosts = maps.Clone(secure.hosts)
+	for host, c := range h.hosts {
 		if !c.Required() {
-			t.https.hosts[host] = nil // it still hides a wildcard
+			h.hosts[host] = nil // it still hides a wildcard
 		}
 	}
 }
@@ -105,9 +106,14 @@ func (g *Gateway) secureListeners(t *Table) {
 	if g.live != nil && g.live.Settings == t.plan.Settings {
 		return
 	}
+	g.certs.ConfigureListeners(listenerSettings(t.plan, maps.Keys(t.listeners)))
+}
+
+// listenerSettings returns the TLS settings of the listeners with these names.
+func listenerSettings(p *plan.Plan, names iter.Seq[spec.ListenerName]) map[string]certs.ListenerSettings {
 	all, pools := map[string]certs.ListenerSettings{}, authorities{}
-	for name := range t.listeners {
-		s, base := cmp.Or(t.plan.Settings.Listeners[name].Spec, &spec.Listener{}), clientSettingsOf(t.plan)
+	for name := range names {
+		s, base := cmp.Or(p.Settings.Listeners[name].Spec, &spec.Listener{}), clientSettingsOf(p)
 		base.minVersion = cmp.Or(s.MinVersion, base.minVersion)
 		with := func(c *spec.ListenerCertificates) certs.Settings {
 			own := base
@@ -115,7 +121,7 @@ func (g *Gateway) secureListeners(t *Table) {
 				own.requested, own.mode, own.ca = c.Requested(), c.Mode, ""
 			}
 			if c.Requested() {
-				own.ca = string(t.plan.Material(c.CA))
+				own.ca = string(p.Material(c.CA))
 			}
 			return own.forTLS(pools)
 		}
@@ -125,5 +131,5 @@ func (g *Gateway) secureListeners(t *Table) {
 		}
 		all[string(name)] = l
 	}
-	g.certs.ConfigureListeners(all)
+	return all
 }

@@ -50,7 +50,7 @@ func (c *compiler) steps(r *route) *program {
 		// Before every step that can respond, or pass the target on.
 		queryToken(s),
 		// Before any step asks for credentials.
-		c.httpsOnly(s),
+		httpsOnly(s, &c.plan.Settings.HTTPS),
 		// CORS preflights are answered first, because they have no credentials, and must also succeed during a
 		// maintenance.
 		r.cors.Request(),
