@@ -22,7 +22,7 @@ func (t *Table) serve(x *exchange.Exchange) {
 	usesTLS := x.Request.Scheme == "https"
 	// Before any step uses the client's address, the host or the scheme.
 	t.headers.SetForwarded(x)
-	t.https.nameClient(x)
+	t.https.NameClient(x)
 	// Before the first possible response, since every response carries the id.
 	t.correlate(x)
 	// After the id, which is logged, and before the first possible response.
@@ -30,9 +30,9 @@ func (t *Table) serve(x *exchange.Exchange) {
 	t.answer(x, usesTLS)
 	// After every possible response, including the one for a panic.
 	headers.EchoCorrelation(x)
-	t.https.secure(x)
+	t.https.Secure(x)
 	if own := t.gateway.altSvc.Load(); own != nil && usesTLS && x.Request.Listener == string(spec.ListenerHTTPS) {
-		t.https.offerHTTP3(x, *own)
+		t.https.OfferHTTP3(x, *own)
 	}
 	// These steps come last, because they need the complete response. For the response of a route, they have already
 	// run as a part of the route's steps.
@@ -54,7 +54,7 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 	}
 	// This check comes before the routes, because the client may have chosen its certificate for another host.
 	// A listener with its own certificates also keeps the connections of their hosts apart.
-	if (t.https.clients || t.listener != nil && t.gateway.certs.HasOwn(x.Request.Listener)) && t.refuseMisdirected(x) {
+	if (t.https.Clients || t.listener != nil && t.gateway.certs.HasOwn(x.Request.Listener)) && t.refuseMisdirected(x) {
 		return
 	}
 	t.headers.StampVia(x)
@@ -69,14 +69,14 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 		return
 	}
 	// Before the middleware and the route, because requests to them may contain secrets.
-	if t.https.redirects(&x.Request) {
+	if t.https.Redirects(&x.Request) {
 		x.OnFinish(t.unmatched)
 		t.dropQueryToken(x)
-		t.https.respond(x, int(t.gateway.httpsPort.Load()))
+		t.https.Respond(x, int(t.gateway.httpsPort.Load()))
 		return
 	}
 	// Only the answers above are for clients without a required certificate.
-	if t.refuseInvalidListener(x) || t.https.refuseUncertified(x, usesTLS) {
+	if t.refuseInvalidListener(x) || t.https.RefuseUncertified(x, usesTLS) {
 		x.OnFinish(t.unmatched)
 		return
 	}

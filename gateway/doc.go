@@ -25,12 +25,12 @@
 //
 // The packages below this one are:
 //
-//	configuration  spec, plan, index, follow
-//	protocols      exchange, http1, http2, http3, stdhttp, certs
+//	configuration  spec, plan, index, follow, internal/syntax
+//	protocols      exchange, http1, http2, http3, stdhttp, certs, internal/https
 //	routing        routing, endpoints, tenancy
 //	access         credentials, tokens, keyset, login, forwardauth, identity, ipfilter, cors
 //	limits         limit, rate
-//	responses      action, files, errorpages, compression, openapi, internal/httpcache
+//	responses      action, files, errorpages, compression, openapi, internal/httpcache, internal/errcode
 //	backends       internal/upstream, balance, breaker, health, names, tlsclient, tunneled, mirror
 //	observation    accesslog, lines, trace, replay, and the module's internal/feature/tail
 //

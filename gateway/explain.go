@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/http1"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/headers"
+	"grapevine/gateway/internal/https"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
@@ -250,13 +251,13 @@ func (t *Table) explainHTTPS(e *Explanation, x *exchange.Exchange, matched *exch
 	switch {
 	case t.answerChallenge(x):
 		e.Detail = "The gateway responds to this pending ACME challenge itself."
-	case t.https.redirects(matched):
+	case t.https.Redirects(matched):
 		t.dropQueryToken(x)
-		t.https.respond(x, int(t.gateway.httpsPort.Load()))
+		t.https.Respond(x, int(t.gateway.httpsPort.Load()))
 		e.Detail = fmt.Sprintf("%s redirects it to %s", t.origin(x, httpsKey, func(l *spec.Listener) bool { return l.Redirect != nil }), x.Response.Fields.Get("Location"))
-	case x.Request.Scheme == "http" && t.https.refuseUncertified(x, false):
+	case x.Request.Scheme == "http" && t.https.RefuseUncertified(x, false):
 		e.Detail = "gateway/config/https requires client certificates, and clientCertificates.allowPlainHttp is not set."
-		if global := newHTTPS(&t.plan.Settings.HTTPS); !global.closed {
+		if global := https.New(&t.plan.Settings.HTTPS); !global.Closed {
 			e.Detail = "The settings of a listener require a client certificate for this request."
 			e.Setting = "clientCertificates and hosts in " + plan.ListenerPrefix + "NAME; those of https apply to http too"
 		}

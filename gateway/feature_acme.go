@@ -8,22 +8,10 @@ import (
 	"strings"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/https"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 )
-
-// challengePath is the prefix of the paths at which ACME servers request the responses to http-01 challenges
-// (RFC 8555 §8.3).
-var challengePath = []byte("/.well-known/acme-challenge/")
-
-// isChallenge reports whether a target is below challengePath, however a route or a backend reads it. Tokens have only
-// the characters of base64url. ACME clients also test the path with names that contain a dot.
-func isChallenge(target []byte) bool {
-	path, _, _ := bytes.Cut(target, []byte("?"))
-	return bytes.HasPrefix(path, challengePath) && !bytes.Contains(path, []byte("..")) && len(bytes.Trim(path, challengeBytes)) == 0
-}
-
-const challengeBytes = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_./"
 
 // SetChallenges sets the function that returns the response to an http-01 challenge. The function returns "" for an
 // unknown token.
@@ -32,7 +20,7 @@ func (g *Gateway) SetChallenges(answer func(host, token string) string) { g.chal
 // answerChallenge responds to the http-01 challenges for hosts of this cluster. It returns false for all other
 // requests.
 func (t *Table) answerChallenge(x *exchange.Exchange) bool {
-	token, is := bytes.CutPrefix(x.Request.Target, challengePath)
+	token, is := bytes.CutPrefix(x.Request.Target, https.ChallengePath)
 	if !is || x.Request.Method != "GET" {
 		return false
 	}

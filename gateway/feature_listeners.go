@@ -77,7 +77,7 @@ func (c *compiler) copyForListeners() {
 	if planned == nil {
 		return
 	}
-	copies, subjects := map[spec.ListenerName]*Table{}, c.https.subjectHeaders(c.plan.Settings)
+	copies, subjects := map[spec.ListenerName]*Table{}, c.https.SubjectHeaders(c.plan.Settings)
 	for _, name := range append(slices.Collect(maps.Keys(planned)), spec.ListenerHTTP, spec.ListenerHTTPS) {
 		if l, has := planned[name]; name.IsDefault() || l.Address != "" {
 			copies[name] = c.copyFor(name, cmp.Or(l.Spec, &spec.Listener{}), subjects)
@@ -86,7 +86,7 @@ func (c *compiler) copyForListeners() {
 	}
 	if plain := planned[spec.ListenerHTTP].Spec; plain == nil || plain.ClientCertificates == nil {
 		plain, secure := copies[spec.ListenerHTTP], copies[spec.ListenerHTTPS]
-		plain.https.closeLike(&secure.https, planned[spec.ListenerHTTPS].Spec)
+		plain.https.CloseLike(&secure.https, planned[spec.ListenerHTTPS].Spec)
 		plain.listener.invalid = plain.listener.invalid || secure.listener.invalid
 	}
 	c.listeners = copies
@@ -104,9 +104,9 @@ func (c *compiler) copyFor(name spec.ListenerName, s *spec.Listener, subjects []
 		}
 	}
 	if !name.IsDefault() {
-		t.https.redirect = nil // it leads to the listener https, which has other routes
+		t.https.Redirect = nil // it leads to the listener https, which has other routes
 	}
-	t.https.replaceWith(s, subjects)
+	t.https.ReplaceWith(s, subjects)
 	t.useTrust(s)
 	t.probes = c.probesOn(name)
 	if s.Edge != nil {

@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/index"
 	"grapevine/gateway/internal/canary"
 	"grapevine/gateway/internal/httpcache"
+	"grapevine/gateway/internal/https"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/metric"
@@ -98,7 +99,7 @@ type tableState struct {
 	tenantTable
 	listenerTable
 	canaryTable
-	https     https
+	https     https.Policy
 	access    *access              // nil: no access log
 	tracer    *spans.Tracer        // nil: no request is traced
 	windows   *maintenance.Windows // nil: no maintenance

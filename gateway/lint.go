@@ -2,9 +2,11 @@ package gateway
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 )
@@ -19,7 +21,7 @@ func (t *Table) Lint() []spec.Fault {
 	}
 	for key, v := range t.plan.Verdicts.Under(plan.ClusterPrefix) {
 		used, named := t.usesOf(v.Cluster.ID)
-		found = append(found, lintCluster(key, v.Cluster, used, named)...)
+		found = append(found, upstream.Lint(key, v.Cluster, used, named)...)
 	}
 	found = append(found, t.lintBypasses(nil)...)
 	return t.located(append(found, t.lintFeatures()...))
@@ -113,7 +115,7 @@ func (t *Table) lintRouteKey(key string, v *plan.Verdict) (found []spec.Fault) {
 			found = append(found, f.lintRoute(t, r)...)
 		}
 	}
-	return append(found, lintDestinations(key, r.planned.Cluster)...)
+	return append(found, upstream.LintDestinations(key, r.planned.Cluster)...)
 }
 
 func (t *Table) lintShadowed(r *route) []spec.Fault {
@@ -137,46 +139,56 @@ func (t *Table) lintProbe(r *route) []spec.Fault {
 		"itself, see paths in " + readyKey}}
 }
 
-// lintCluster checks a named cluster. named is true if a route sends requests to the cluster's destinations. used is
-// true if named is true, or if a route uses only the cluster's policy.
-func lintCluster(key string, c *plan.Cluster, used, named bool) (found []spec.Fault) {
-	switch {
-	case c.Blocked:
-		return nil
-	case !used:
-		found = append(found, spec.Fault{Key: key, Problem: "no route uses this cluster"})
-	case !c.HasOwnDestinations() && named:
-		found = append(found, spec.Fault{Key: key, Field: "destinations", Problem: "there are none, so every request gets 503"})
-	}
-	if c.Discovery != nil { // its destinations are not a part of the configuration
-		return found
-	}
-	weight := 0
-	for _, d := range c.Destinations {
-		weight += d.Weight
-	}
-	if len(c.Destinations) > 0 && weight == 0 {
-		found = append(found, spec.Fault{Key: key, Field: "destinations", Problem: "all have weight 0, so every request gets 503"})
-	}
-	return append(found, lintAddresses(key, "destinations.", c)...)
-}
-
-func lintDestinations(key string, c *plan.Cluster) []spec.Fault {
-	if c == nil || c.Named {
-		return nil
-	}
-	return lintAddresses(key, "backends.", c)
-}
-
-func lintAddresses(key, field string, c *plan.Cluster) (found []spec.Fault) {
-	first := map[spec.Address]string{}
-	for _, d := range c.Destinations {
-		if before, twice := first[d.Address]; twice {
-			found = append(found, spec.Fault{Key: key, Field: field + d.ID, Value: string(d.Address), Problem: fmt.Sprintf(
-				"is the same address as %s: it gets a double share", before)})
-			continue
+// lintListeners finds listeners of a route that no node has.
+func (t *Table) lintListeners(r *route) (found []spec.Fault) {
+	for _, name := range r.planned.Spec.Listeners {
+		if !name.IsDefault() && !t.hasListener(name) {
+			found = append(found, spec.Fault{Key: r.planned.Key, Field: "listeners", Value: string(name), Problem: "no node has this listener: " +
+				"add it to listeners in a node's file, or use --listener " + string(name) + "=http://127.0.0.1:9000"})
 		}
-		first[d.Address] = d.ID
+	}
+	return found
+}
+
+func (t *Table) hasListener(name spec.ListenerName) bool {
+	l, has := t.plan.Settings.Listeners[name], t.gateway.options.HasListener
+	return l.Address != "" && (!l.Stored || t.refusesListener(l.Address) == nil) || has != nil && has(name)
+}
+
+func (t *Table) refusesListener(address spec.ListenerURL) error {
+	if allows := t.gateway.options.AllowsListener; allows != nil {
+		return allows(address)
+	}
+	return nil
+}
+
+// lintListener finds an address in the store that this node doesn't open.
+func (t *Table) lintListener(key string, l *spec.Listener) []spec.Fault {
+	own, problem := t.plan.Settings.Listeners[spec.ListenerName(plan.IDOf(key))], ""
+	switch err := t.refusesListener(l.Address); {
+	case l.Address == "":
+		return nil
+	case own.Address != "" && !own.Stored:
+		problem = "this node keeps its own address, " + string(own.Address)
+	case err != nil:
+		problem = err.Error()
+	default:
+		return nil
+	}
+	return []spec.Fault{{Key: key, Field: "address", Value: string(l.Address), Problem: problem}}
+}
+
+// lintReplacedListeners finds restrictions in this node's files that keys of the store lift. The node that has accepted
+// such a key may have other files, and then gave no notice.
+func (t *Table) lintReplacedListeners() (found []spec.Fault) {
+	for _, name := range slices.Sorted(maps.Keys(t.plan.Static.NamedListeners)) {
+		key := plan.ListenerPrefix + name
+		if v := t.plan.Verdicts.Get(key); v != nil && v.Good != nil {
+			for _, f := range t.Unenforced(key, nil, v.Good.JSON) {
+				f.Problem += ", because the key replaces the whole value in " + t.PlaceInFile(key)
+				found = append(found, f)
+			}
+		}
 	}
 	return found
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
@@ -28,7 +29,7 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 		case strings.HasPrefix(key, plan.ClusterPrefix):
 			used, named := after.usesOf(v.Cluster.ID)
 			// A cluster must exist before its routes, so it is unused at first.
-			found = append(found, lintCluster(key, v.Cluster, used || !hasRoutes, named)...)
+			found = append(found, upstream.Lint(key, v.Cluster, used || !hasRoutes, named)...)
 		case strings.HasPrefix(key, plan.RoutePrefix):
 			found = append(found, after.lintRouteKey(key, v)...)
 			if r := after.routes.Get(key); r != nil {

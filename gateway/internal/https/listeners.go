@@ -1,4 +1,4 @@
-package gateway
+package https
 
 import (
 	"cmp"
@@ -19,8 +19,8 @@ type hostCertificates map[string]*spec.ListenerCertificates
 
 func hostKey(host spec.Host) string { return strings.TrimPrefix(string(host), "*") }
 
-// subjectHeaders returns the headers in which any listener names the client's certificate.
-func (h *https) subjectHeaders(settings *plan.Settings) []string {
+// SubjectHeaders returns the headers in which any listener names the client's certificate.
+func (h *Policy) SubjectHeaders(settings *plan.Settings) []string {
 	names := []string{h.client}
 	for _, l := range settings.Listeners {
 		if l.Spec == nil {
@@ -37,16 +37,16 @@ func (h *https) subjectHeaders(settings *plan.Settings) []string {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
 }
 
-// replaceWith applies the settings of a listener. subjects are the result of subjectHeaders.
-func (h *https) replaceWith(s *spec.Listener, subjects []string) {
+// ReplaceWith applies the settings of a listener. subjects are the result of subjectHeaders.
+func (h *Policy) ReplaceWith(s *spec.Listener, subjects []string) {
 	h.subjects = subjects
 	if s.Redirect != nil {
-		if h.redirect = nil; s.Redirect.Enabled {
-			h.redirect = s.Redirect
+		if h.Redirect = nil; s.Redirect.Enabled {
+			h.Redirect = s.Redirect
 		}
 	}
 	if c := s.ClientCertificates; c != nil {
-		h.client, h.clients, h.required, h.closed = string(c.Header), c.Requested(), c.Required(), c.Required()
+		h.client, h.Clients, h.required, h.Closed = string(c.Header), c.Requested(), c.Required(), c.Required()
 	}
 	if len(s.Hosts) > 0 {
 		h.hosts = hostCertificates{}
@@ -56,10 +56,10 @@ func (h *https) replaceWith(s *spec.Listener, subjects []string) {
 	}
 }
 
-// closeLike makes the listener http reject what the listener https requires certificates for, because both serve the
+// CloseLike makes the listener http reject what the listener https requires certificates for, because both serve the
 // same routes. s are the settings of https, or nil.
-func (h *https) closeLike(secure *https, s *spec.Listener) {
-	h.closed = h.closed || s != nil && s.ClientCertificates.Required()
+func (h *Policy) CloseLike(secure *Policy, s *spec.Listener) {
+	h.Closed = h.Closed || s != nil && s.ClientCertificates.Required()
 	h.hosts = maps.Clone(secure.hosts)
 	for host, c := range h.hosts {
 		if !c.Required() {
@@ -86,7 +86,7 @@ func (h hostCertificates) of(r *exchange.Request) (own *spec.ListenerCertificate
 
 // nameClientOnListener is nameClient for a table with listeners. Routes can be on several of them, so the headers of
 // all are removed.
-func (h *https) nameClientOnListener(x *exchange.Exchange) {
+func (h *Policy) nameClientOnListener(x *exchange.Exchange) {
 	x.Request.Fields.DelFunc(func(name []byte) bool {
 		return slices.ContainsFunc(h.subjects, func(subject string) bool { return exchange.SameField(name, subject) })
 	})
@@ -101,19 +101,11 @@ func (h *https) nameClientOnListener(x *exchange.Exchange) {
 	}
 }
 
-// secureListeners applies the settings of listeners to new TLS connections. The caller holds g.mu.
-func (g *Gateway) secureListeners(t *Table) {
-	if g.live != nil && g.live.Settings == t.plan.Settings {
-		return
-	}
-	g.certs.ConfigureListeners(listenerSettings(t.plan, maps.Keys(t.listeners)))
-}
-
-// listenerSettings returns the TLS settings of the listeners with these names.
-func listenerSettings(p *plan.Plan, names iter.Seq[spec.ListenerName]) map[string]certs.ListenerSettings {
+// ListenerSettings returns the TLS settings of the listeners with these names.
+func ListenerSettings(p *plan.Plan, names iter.Seq[spec.ListenerName]) map[string]certs.ListenerSettings {
 	all, pools := map[string]certs.ListenerSettings{}, authorities{}
 	for name := range names {
-		s, base := cmp.Or(p.Settings.Listeners[name].Spec, &spec.Listener{}), clientSettingsOf(p)
+		s, base := cmp.Or(p.Settings.Listeners[name].Spec, &spec.Listener{}), ClientSettingsOf(p)
 		base.minVersion = cmp.Or(s.MinVersion, base.minVersion)
 		with := func(c *spec.ListenerCertificates) certs.Settings {
 			own := base

@@ -5,12 +5,80 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/gateway/accesslog"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/headers"
+	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/internal/spans"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/tail"
 )
+
+func (g *Gateway) accessLogFeature() feature {
+	log := g.options.AccessLog
+	return feature{
+		begin: func(c *compiler) {
+			var defaults []string
+			if c.plan.Settings.Tenancy != nil {
+				defaults = []string{"tenant"}
+			}
+			if c.plan.Settings.Listeners != nil {
+				defaults = append(defaults, "listener")
+			}
+			if policy := accesslog.NewPolicyWith(c.plan.Settings.Logging.Access, defaults...); log != nil && policy != nil {
+				c.access = &access{log, policy}
+			}
+		},
+		metrics: metric.List{prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "grapevine_access_log_dropped_total", Help: "Access log lines that were dropped because the output was too slow.",
+		}, func() float64 { return float64(log.Dropped()) })},
+	}
+}
+
+// Logging returns the section gateway/config/logging.
+func (t *Table) Logging() spec.Logging { return t.plan.Settings.Logging }
+
+type access struct {
+	logger *accesslog.Logger
+	policy *accesslog.Policy
+}
+
+func (a *access) Finished(x *exchange.Exchange, err error) { a.logger.Log(a.policy, x, err) }
+
+// logAccess logs the exchange when it ends.
+func (t *Table) logAccess(x *exchange.Exchange) {
+	t.gateway.observe(x)
+	if t.access != nil {
+		x.OnFinish(t.access)
+	}
+}
+
+// Tracing returns the section gateway/config/tracing, or nil if tracing is off.
+func (t *Table) Tracing() *spec.Tracing { return t.plan.Settings.Tracing }
+
+// pathOfRoute returns the path of a route as lists show it, or "" if there is no such route.
+func (t *Table) pathOfRoute(id string) string {
+	if r := t.routes.Get(plan.RoutePrefix + id); r != nil {
+		return pathOf(r.planned.Spec)
+	}
+	return ""
+}
+
+// correlate sets the correlation id of a request, and begins its trace.
+func (t *Table) correlate(x *exchange.Exchange) {
+	if client, own := headers.Correlate(x, t.tracer != nil); t.tracer != nil {
+		t.tracer.Start(x, client, own)
+	}
+}
+
+func (t *Table) newTracer() *spans.Tracer {
+	return spans.NewTracer(t.plan.Settings.Tracing, spans.Options{Export: t.gateway.options.Spans, Trusts: t.trust.Forwarding.Includes, PathOf: t.pathOfRoute})
+}
 
 func (g *Gateway) tailFeature() feature {
 	g.tail = tail.NewRecorder(g.logger)
