@@ -26,7 +26,8 @@ import (
 	"grapevine/kv"
 )
 
-func TestMain(m *testing.M) {
+// runMain runs the tests of a package, and checks that no goroutine is left.
+func runMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil { // the parallel tests spend most of their time waiting
 		panic(err)
 	}
