@@ -80,7 +80,7 @@ SLOW = $(shell grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|without -s
 except = $(if $(1),$$($(GO) list $(2) | grep -vxF "$$($(GO) list $(1))"),$(2))
 
 # go test starts packages in the order of its arguments. One of these would otherwise run alone at the end.
-SLOWEST = ./agent/agenttest ./cli/agent ./gateway ./kv/gossip ./examples ./gateway/http1 ./kv/consensus
+SLOWEST = ./agent/agenttest ./cli/agent ./gateway/internal/tests/backends ./kv/gossip ./examples ./gateway/http1 ./kv/consensus
 
 check: lint allocs long fuzz ## what make test, test-slow and race leave out: lint, allocations, the long tests, a short fuzz of each target
 
@@ -105,14 +105,16 @@ chaos: programs ## kill, wipe, fill, replace and move the voters of a cluster wi
 	GRAPEVINE_CHAOS=$(or $(CHAOS),60s) GRAPEVINE_SEED=$(SEED) $(GO) test -count=1 -timeout $(or $(CHAOS),60s)10m -v -run '^TestClusterChaos$$' ./cli/agent
 
 # Both runs wait for half of their time.
-fronts: ## the tests of package gateway in event loops, and on net/http's server
+fronts: ## the tests of the gateway in event loops, and on net/http's server
 	@$(MAKE) -j2 -k front-loops front-nethttp
 
 front-loops:
-	GRAPEVINE_HTTP1_LOOPS=always $(GO) test -count=1 -vet=off -timeout 20m ./gateway
+	GRAPEVINE_HTTP1_LOOPS=always $(GO) test -count=1 -vet=off -timeout 20m $(GATEWAY_TESTS)
 
 front-nethttp:
-	GRAPEVINE_FRONT=nethttp $(GO) test -count=1 -vet=off -timeout 20m ./gateway
+	GRAPEVINE_FRONT=nethttp $(GO) test -count=1 -vet=off -timeout 20m $(GATEWAY_TESTS)
+
+GATEWAY_TESTS = ./gateway/internal/tests/... ./gateway
 
 # Other systems than Linux get the portable version of internal/base/socket.
 portable: ## test the request path and a cluster without the features of Linux, and vet all code for macOS
@@ -121,7 +123,7 @@ portable: ## test the request path and a cluster without the features of Linux, 
 	$(RUN_TESTS) -tags portable -short $(REQUEST_PATH)
 	$(RUN_TESTS) -tags portable -short -run '^(TestChangeIsServedEverywhere|TestLeaderStops)$$' ./agent/agenttest
 
-REQUEST_PATH = ./gateway ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/base/socket
+REQUEST_PATH = $(GATEWAY_TESTS) ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/base/socket
 
 # precompile only fills the build cache for make race and make portable.
 precompile:
@@ -145,7 +147,7 @@ conformance: programs ## public test suites against a running agent: h2spec, gRP
 	@mkdir -p $(CONFORMANCE)
 	$(GO) build -modfile=tools/go.mod -o $(CONFORMANCE)/ github.com/summerwind/h2spec/cmd/h2spec google.golang.org/grpc/interop/client
 	GRAPEVINE_CONFORMANCE=$(CURDIR)/$(CONFORMANCE) GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^(TestH2spec|TestGRPCConformance|TestCacheConformance|TestHTTP2Servers|TestSlowClients|TestWebSocketsOfAnAgentThatStops)$$' ./cli/agent
-	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^TestWebSocketIsTransparent$$' ./gateway
+	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m -v -run '^TestWebSocketIsTransparent$$' ./gateway/internal/tests/protocols
 
 # The suite of Gateway API has its own module, because it needs client-go. Without optimization, that compiles much faster.
 SUITE = $(GO) -C conformance/kubernetes

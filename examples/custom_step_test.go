@@ -107,8 +107,8 @@ func buildCustomStep(t *testing.T) string {
 	shell := func(dir, script string) string {
 		t.Helper()
 		cmd := exec.Command("sh", "-ec", script)
-		// With the settings of make programs and the checkout's real path, Go reuses the compiled packages.
-		flags := os.Getenv("GOFLAGS") + " -buildvcs=false -ldflags=-s"
+		// Go compiles the checkout again, because it is now a dependency. That is much faster without optimization.
+		flags := os.Getenv("GOFLAGS") + " -buildvcs=false -ldflags=-s '-gcflags=grapevine/...=-N -l -dwarf=false'"
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS="+flags, "CHECKOUT="+root)
 		var stderr strings.Builder
 		cmd.Stderr = &stderr

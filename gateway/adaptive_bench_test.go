@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
+	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/kv"
 )
 
@@ -35,16 +36,16 @@ func BenchmarkAdaptiveConcurrency(b *testing.B) {
 	}))
 	defer backend.Close()
 	store, err := kv.Open(kv.Options{})
-	mustSucceed(b, err)
+	gatewaytest.MustSucceed(b, err)
 	defer store.Close()
-	apply(b, store,
+	gatewaytest.Apply(b, store,
 		kv.Put("gateway/clusters/c", []byte(`{"destinations":{"a":"`+backend.URL+`"},"adaptiveConcurrency":{}}`)),
-		kv.Put("gateway/routes/r", []byte(onCluster("/r", "c"))))
+		kv.Put("gateway/routes/r", []byte(gatewaytest.OnCluster("/r", "c"))))
 	g := gateway.New(gateway.Options{Source: store, Keeper: store})
-	mustSucceed(b, g.Load())
+	gatewaytest.MustSucceed(b, g.Load())
 	defer g.Close()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	mustSucceed(b, err)
+	gatewaytest.MustSucceed(b, err)
 	server := g.Server()
 	var running sync.WaitGroup
 	defer running.Wait()

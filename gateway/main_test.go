@@ -1,5 +1,9 @@
 package gateway_test
 
-import "testing"
+import (
+	"testing"
 
-func TestMain(m *testing.M) { runMain(m) }
+	"grapevine/gateway/internal/gatewaytest"
+)
+
+func TestMain(m *testing.M) { gatewaytest.Main(m) }

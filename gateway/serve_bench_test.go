@@ -1,62 +1,13 @@
 package gateway_test
 
 import (
-	"bufio"
 	"fmt"
-	"net"
-	"strings"
 	"testing"
 
-	"grapevine/gateway"
-	"grapevine/gateway/http1"
+	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/trace"
 	"grapevine/kv"
 )
-
-// startFixedBackend starts a backend that uses as little CPU as possible: it sends the same bytes after each
-// request's head. fields are additional header lines.
-func startFixedBackend(b testing.TB, fields ...string) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { listener.Close() })
-	response := []byte("HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n" + strings.Join(fields, "") + "Content-Length: 100\r\n\r\n" + string(make([]byte, 100)))
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer conn.Close()
-				buffer := make([]byte, 4096)
-				for {
-					if n, err := conn.Read(buffer); err != nil || n < 4 {
-						return
-					}
-					if _, err := conn.Write(response); err != nil {
-						return
-					}
-				}
-			}()
-		}
-	}()
-	return "http://" + listener.Addr().String()
-}
-
-// newProxyClient returns a function that sends one request over a kept-alive connection through the engine, all steps
-// and a route, to a backend.
-func newProxyClient(b testing.TB, more ...kv.Op) (ask func()) {
-	store, err := kv.Open(kv.Options{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { store.Close() })
-	apply(b, store, append(more, kv.Put("gateway/routes/r", []byte(route("/r/{**rest}", startFixedBackend(b)))))...)
-	return newClientOf(b, store, nil)
-}
 
 // newAnnouncedClient is like newProxyClient for an announced route. It replaces a route of a file with these fields.
 func newAnnouncedClient(b testing.TB, fields string) (ask func()) {
@@ -69,62 +20,23 @@ func newAnnouncedClient(b testing.TB, fields string) (ask func()) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	own, err := store.Own(ownNode)
+	own, err := store.Own(gatewaytest.OwnNode)
 	if err == nil {
 		_, err = own.Begin(0)
 	}
 	if err == nil {
-		err = own.Put(instanceKey("r/1"), []byte(values("/r/{**rest}", startFixedBackend(b))))
+		err = own.Put(gatewaytest.InstanceKey("r/1"), []byte(gatewaytest.Values("/r/{**rest}", gatewaytest.StartFixedBackend(b))))
 	}
 	if err != nil {
 		b.Fatal(err)
 	}
-	return newClientOf(b, store, file)
-}
-
-func newClientOf(b testing.TB, store *kv.Store, file *spec.File) (ask func()) {
-	g := gateway.New(gateway.Options{Source: store, Keeper: store, Static: file, Spans: func([]trace.Span) {}})
-	if err := g.Load(); err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(g.Close)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
-	server := &http1.Server{Handler: g, Cooperative: true}
-	go server.Serve(listener)
-	b.Cleanup(func() { server.Close() })
-	conn, err := net.Dial("tcp", listener.Addr().String())
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { conn.Close() })
-	request := []byte("GET /r/a HTTP/1.1\r\nHost: www.example.com\r\nUser-Agent: bench\r\nAccept: */*\r\n\r\n")
-	reader := bufio.NewReader(conn)
-	return func() {
-		if _, err := conn.Write(request); err != nil {
-			b.Fatal(err)
-		}
-		for {
-			line, err := reader.ReadSlice('\n')
-			if err != nil {
-				b.Fatal(err)
-			}
-			if len(line) == 2 {
-				break
-			}
-		}
-		if _, err := reader.Discard(100); err != nil {
-			b.Fatal(err)
-		}
-	}
+	return gatewaytest.NewClientOf(b, store, file)
 }
 
 // guardedRoute returns a route that overrides the plain one. It has retries and every limit, and its cluster has a
 // breaker.
 func guardedRoute(b testing.TB) []kv.Op {
-	cluster := fmt.Appendf(nil, `{"destinations":{"a":%q},"resilience":{"circuitBreaker":{}},"maxConcurrent":100,"maxConnections":100}`, startFixedBackend(b))
+	cluster := fmt.Appendf(nil, `{"destinations":{"a":%q},"resilience":{"circuitBreaker":{}},"maxConcurrent":100,"maxConnections":100}`, gatewaytest.StartFixedBackend(b))
 	route := `{"path":"/r/a","cluster":"guarded","retry":{"attempts":2,"on":["connect","reset","503"]},"limits":{"maxConcurrent":100,"maxBodyBytes":"1MB"}}`
 	return []kv.Op{kv.Put("gateway/clusters/guarded", cluster), kv.Put("gateway/routes/guarded", []byte(route))}
 }
@@ -135,7 +47,7 @@ func limitedRoute(b testing.TB) []kv.Op {
 	return []kv.Op{
 		kv.Put("gateway/policies/many", []byte(`{"limit":1000000000,"window":"1s","burst":1000000000}`)),
 		kv.Put("gateway/config/edge", []byte(`{"permitLimit":1000000000,"window":"1s","globalConcurrencyLimit":100,"maxMemoryPercent":99,"maxLongLived":100,"maxLongLivedPerClient":100}`)),
-		kv.Put("gateway/routes/limited", fmt.Appendf(nil, route, startFixedBackend(b))),
+		kv.Put("gateway/routes/limited", fmt.Appendf(nil, route, gatewaytest.StartFixedBackend(b))),
 	}
 }
 
@@ -143,7 +55,7 @@ func limitedRoute(b testing.TB) []kv.Op {
 func manyTenants(b testing.TB) []kv.Op {
 	ops := []kv.Op{
 		kv.Put("gateway/config/tenancy", []byte(`{"domain":"example.com"}`)),
-		kv.Put("gateway/clusters/own", fmt.Appendf(nil, `{"destinations":{"a":%q}}`, startFixedBackend(b))),
+		kv.Put("gateway/clusters/own", fmt.Appendf(nil, `{"destinations":{"a":%q}}`, gatewaytest.StartFixedBackend(b))),
 		kv.Put("gateway/tenants/www", []byte(`{"clusters":{"r":"own"},"limits":{"maxConcurrent":10}}`)),
 	}
 	for i := range 9_996 { // the most that fits into one transaction
@@ -154,14 +66,14 @@ func manyTenants(b testing.TB) []kv.Op {
 
 // authenticatedRoute returns a route with forward authentication that overrides the plain one.
 func authenticatedRoute(b testing.TB, fields ...string) []kv.Op {
-	return []kv.Op{kv.Put("gateway/routes/auth", fmt.Appendf(nil, `{"path":"/r/a","backends":[%q],"forwardAuth":{"url":%q}}`, startFixedBackend(b), startFixedBackend(b, fields...)))}
+	return []kv.Op{kv.Put("gateway/routes/auth", fmt.Appendf(nil, `{"path":"/r/a","backends":[%q],"forwardAuth":{"url":%q}}`, gatewaytest.StartFixedBackend(b), gatewaytest.StartFixedBackend(b, fields...)))}
 }
 
 // mirroredRoute returns a route that copies a percentage of its requests.
 func mirroredRoute(b testing.TB, percent int) []kv.Op {
 	return []kv.Op{
-		kv.Put("gateway/clusters/shadow", fmt.Appendf(nil, `{"destinations":{"a":%q}}`, startFixedBackend(b))),
-		kv.Put("gateway/routes/mirrored", fmt.Appendf(nil, `{"path":"/r/a","backends":[%q],"mirror":{"cluster":"shadow","percent":%d}}`, startFixedBackend(b), percent)),
+		kv.Put("gateway/clusters/shadow", fmt.Appendf(nil, `{"destinations":{"a":%q}}`, gatewaytest.StartFixedBackend(b))),
+		kv.Put("gateway/routes/mirrored", fmt.Appendf(nil, `{"path":"/r/a","backends":[%q],"mirror":{"cluster":"shadow","percent":%d}}`, gatewaytest.StartFixedBackend(b), percent)),
 	}
 }
 
@@ -175,10 +87,10 @@ func BenchmarkProxy(b *testing.B) {
 		"plain": nil, "guarded": guardedRoute(b), "limited": limitedRoute(b), "tenants": manyTenants(b), "forward authentication": authenticatedRoute(b),
 		"cached forward authentication": authenticatedRoute(b, "Cache-Control: max-age=3600\r\n"),
 		"mirrored":                      mirroredRoute(b, 100), "not mirrored": mirroredRoute(b, 0),
-		"cache hit": {cachedRoute(b, "")}, "traced": tracedRequests(100), "tracing without samples": tracedRequests(0),
+		"cache hit": {gatewaytest.CachedRoute(b, "")}, "traced": tracedRequests(100), "tracing without samples": tracedRequests(0),
 	} {
 		b.Run(name, func(b *testing.B) {
-			ask := newProxyClient(b, more...)
+			ask := gatewaytest.NewProxyClient(b, more...)
 			b.ReportAllocs()
 			for b.Loop() {
 				ask()
@@ -201,7 +113,7 @@ func BenchmarkAnnouncedRoute(b *testing.B) {
 
 // A plain request allocates nothing, including its id, forwarding fields, Via and metrics.
 func TestProxyAllocatesNothing(t *testing.T) {
-	if raceEnabled {
+	if gatewaytest.RaceEnabled {
 		t.Skip("sync.Pool drops items at random under the race detector")
 	}
 	for name, more := range map[string][]kv.Op{
@@ -214,23 +126,13 @@ func TestProxyAllocatesNothing(t *testing.T) {
 		"tracing without samples":       tracedRequests(0),
 		"maintenance of other clusters": {kv.Put("gateway/maintenance/other", []byte(`{"enabled":true}`))},
 	} {
-		ask := newProxyClient(t, more...)
-		if n := allocations(ask); n > 0 {
+		ask := gatewaytest.NewProxyClient(t, more...)
+		if n := gatewaytest.Allocations(ask); n > 0 {
 			t.Errorf("%s: %v allocations per request", name, n)
 		}
 	}
 	ask := newAnnouncedClient(t, "ipDenyList: [10.0.0.1]")
-	if n := allocations(ask); n > 0 {
+	if n := gatewaytest.Allocations(ask); n > 0 {
 		t.Errorf("an announced route with the restrictions of a file: %v allocations per request", n)
 	}
-}
-
-// allocations returns the allocations of a request. Other goroutines and a busy machine only add to them, so it tries
-// several times.
-func allocations(ask func()) float64 {
-	n := testing.AllocsPerRun(500, ask)
-	for try := 0; n > 0 && try < 5; try++ {
-		n = testing.AllocsPerRun(500, ask)
-	}
-	return n
 }

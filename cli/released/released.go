@@ -132,7 +132,8 @@ func build(root, commit, dir string) error {
 		return err
 	}
 	// The source is in another directory each time: without -trimpath, go would compile it again for each clone.
-	if _, err := run(source, "go", "build", "-trimpath", "-ldflags", "-s -w -X grapevine/cli.version="+commit, "-o", built+"/", "./cli/agent", "./decode"); err != nil {
+	// Without optimization, it compiles much faster.
+	if _, err := run(source, "go", "build", "-trimpath", "-gcflags=grapevine/...=-N -l -dwarf=false", "-ldflags", "-s -w -X grapevine/cli.version="+commit, "-o", built+"/", "./cli/agent", "./decode"); err != nil {
 		return err
 	}
 	return os.Rename(built, dir)

@@ -18,10 +18,10 @@ import (
 
 var update = flag.Bool("update", false, "write docs/reference/errors.md")
 
-// testdata/page.md has the text around the tables.
+// testdata/page.txt has the text around the tables.
 func TestPageIsCurrent(t *testing.T) {
 	const path = "../../../docs/reference/errors.md"
-	text, err := os.ReadFile("testdata/page.md")
+	text, err := os.ReadFile("testdata/page.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,316 @@
+package cache_test
+
+import (
+	"cmp"
+	"compress/gzip"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"grapevine/gateway"
+	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+// A gateway with the cache gives every caller the response that a gateway without it gives.
+//
+// Each seed generates a route from the fields of the schema, and sends the requests of random callers to both gateways.
+// When the backend's content changes, the pages that may be older are purged, and the others must change at once.
+// GRAPEVINE_SEED repeats a seed.
+func TestAHitEqualsAMiss(t *testing.T) {
+	first, count := uint64(1), uint64(300)
+	if os.Getenv("GRAPEVINE_LONG") != "" {
+		first, count = rand.Uint64N(1<<32), 5000
+	} else if testing.Short() {
+		count = 60
+	}
+	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {
+		first, _ = strconv.ParseUint(text, 10, 64)
+		count = 1
+	}
+	pair, hits := startTwins(t), 0
+	for seed := first; seed < first+count; seed++ {
+		hits += pair.play(seed)
+	}
+	if t.Logf("%d seeds from %d, %d hits", count, first, hits); hits < int(count)-1 {
+		t.Error("too few requests were served from the cache")
+	}
+}
+
+// routeExamples has JSON values for the fields of a route. BACKEND and DECIDER stand for addresses.
+var routeExamples = map[string][]string{
+	"caseInsensitive": {`true`},
+	"exactPath":       {`true`},
+	"methods":         {`["GET","HEAD"]`},
+	"backends":        {`["BACKEND"]`},
+	"split":           {`[{"cluster":"shop","weight":1},{"cluster":"own","weight":0,"headers":[{"name":"X-Theme","value":"dark"}]}]`},
+	"mirror":          {`{"cluster":"sink"}`},
+	"rewrite":         {`{"regex":"^/app/(.*)$","to":"/v2/$1"}`},
+	"transforms": {
+		`{"restorePaths":true}`, `{"restorePaths":true,"forwardPrefix":true}`, `{"query":{"set":{"from":"gateway"}}}`,
+		`{"request":{"set":{"Authorization":"Bearer secret:backend"}}}`, `{"request":{"remove":["Cookie","Authorization"]}}`,
+		`{"request":{"set":{"Host":"inner.test"}},"restorePaths":true}`, `{"response":{"set":{"Cache-Control":"no-cache"},"append":{"X-Route":"r"}}}`,
+	},
+	"pathRemovePrefix": {`"/app"`},
+	"pathPrefix":       {`"/inner"`},
+	"ipAllowList":      {`["127.0.0.0/8"]`},
+	"ipDenyList":       {`["192.0.2.0/24"]`},
+	"forwardAuth":      {`{"url":"DECIDER","responseHeaders":["Remote-User"],"principalHeader":"Remote-User"}`, `{"url":"DECIDER","responseHeaders":["Remote-User"]}`},
+	"credentials": {
+		`{"apiKey":{}}`, `{"apiKey":{"header":"X-Key","query":"key"}}`, `{"apiKey":{"query":"key"},"basic":true}`, `{"basic":true}`,
+		`{"apiKey":{"query":"key"},"forward":true}`,
+	},
+	"requireAuth":    {`true`},
+	"allowAnonymous": {`true`},
+	"auth": {
+		`{"mode":"optional"}`, `{"mode":"optional"}`, `{"tokenQuery":"access_token"}`, `{"provider":"web","login":true}`,
+		`{"provider":"web","login":true,"mode":"optional"}`, `{"claims":[{"type":"role","value":"admin"}]}`,
+	},
+	"forwardAuthorization": {`false`, `true`},
+	"requireTenant":        {`false`},
+	"steps":                {`[{"name":"staff"}]`},
+	"timeout":              {`"5m"`},
+	"idleTimeout":          {`"5m"`},
+	"keepAliveComments":    {`"1m"`},
+	"askBackend":           {`true`},
+	"limits":               {`{"maxConcurrent":100}`},
+	"hold":                 {`"1s"`},
+	"retry":                {`{"attempts":2}`},
+	"fault":                {`{"delay":"1ms","percent":5,"until":"2999-01-01T00:00:00Z"}`},
+	"cors":                 {`{"origins":["https://page.test"]}`},
+	"securityHeaders":      {`{"enabled":true}`},
+	"errorPages":           {`{"backends":true,"pages":{"4xx":{"html":"<p>sorry: {status}"}}}`},
+	"compression":          {`{"minSize":"1B"}`},
+}
+
+// notGenerated has the fields that the test sets itself, that only select requests, or with which nothing is forwarded.
+const notGenerated = `- schema managedBy description labels routeId enabled order type path pathRegex hosts headers query clients activeFrom activeUntil
+	listeners pathPolicy cluster splitOn redirect respond static httpsOnly upgrades cache`
+
+// cacheExamples is like routeExamples for the fields of cache.
+var cacheExamples = map[string][]string{
+	"enabled":              {`true`},
+	"lifetime":             {`"1h"`},
+	"staleWhileRevalidate": {`"1h"`},
+	"staleIfError":         {`"1h"`},
+	"duringMaintenance":    {`true`},
+	"maxResponseBytes":     {`"150B"`},
+	"query":                {`["page","key","access_token"]`, `["page"]`},
+	"ignoreQuery":          {`["utm_*"]`},
+	"headers":              {`["X-API-Key"]`, `["X-Key"]`, `["Authorization"]`, `["X-Theme"]`},
+	"cookies":              {`["user"]`, `["lang"]`},
+	"ignoreCookies":        {`["_ga*"]`},
+	"perCaller":            {`true`, `true`, `true`},
+	"cdnCacheControl":      {`true`},
+	"invalidateAllNodes":   {`true`},
+}
+
+// twinRun is the run of one seed.
+type twinRun struct {
+	*twins
+	*rand.Rand
+	// rarity is how many fields with one example there are for each that is chosen. Some faults need several fields, and
+	// others are hidden by most fields.
+	rarity int
+}
+
+func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+// play returns the number of hits.
+func (p *twins) play(seed uint64) (hits int) {
+	r := twinRun{p, rand.New(rand.NewPCG(seed, 0)), []int{12, 12, 40, 40}[seed%4]}
+	route, cache := r.configure()
+	site := &twinSite{seed: seed, cache: cache}
+	p.site.Store(site)
+	callers := r.callersFor(route)
+	var history []string
+	for i := range 24 {
+		if r.IntN(24) == 0 {
+			r.release(site)
+			history = append(history, "a new release")
+		}
+		target, fields := r.request(seed, oneOf(r.Rand, callers...))
+		fields = append(fields, fmt.Sprintf("X-Correlation-Id: request-%d", i))
+		before := p.reached.Load()
+		want := p.plain.Get(target, fields...)
+		forwarded := p.reached.Load() > before
+		got := p.cached.Get(target, fields...)
+		status := got.Header.Get("Cache-Status")
+		history = append(history, fmt.Sprintf("%.70s %.70q: %d, %s", target, fields, got.StatusCode, status))
+		if strings.Contains(status, "; hit") {
+			hits++
+		}
+		if got.StatusCode != want.StatusCode || forwarded && contentOf(got) != contentOf(want) {
+			p.t.Errorf("seed %d: with the cache:\n%s\nwithout it:\n%s\nroute %s\n%s", seed, contentOf(got), contentOf(want), spec.Encode(route), strings.Join(history, "\n"))
+			break
+		}
+	}
+	return hits
+}
+
+// release changes the backend's content.
+func (r twinRun) release(site *twinSite) {
+	site.version.Add(1)
+	for _, page := range []string{"a", "report"} {
+		if control, _, _ := site.page(page); !strings.Contains(control, "no-cache") {
+			for _, query := range []string{"?page=1", "?page=1&utm_source=mail"} {
+				r.cached.Gateway.PurgeCache(gateway.Purge{URL: fmt.Sprintf("/app/%d/%s%s", site.seed, page, query)})
+			}
+		}
+	}
+}
+
+var traceID = regexp.MustCompile(`"traceId":"\w+"`)
+
+// contentOf returns a response without the fields that belong to the cache, to one request, or to the framing.
+func contentOf(a gatewaytest.Answer) string {
+	header := a.Header.Clone()
+	for _, name := range []string{"Age", "Cache-Status", "Date", "Content-Length"} {
+		header.Del(name)
+	}
+	if a.StatusCode == http.StatusNotModified { // it may have the field (RFC 9110 §15.4.5)
+		header.Del("Content-Type")
+	}
+	if unpacked, err := gzip.NewReader(strings.NewReader(a.Body)); err == nil {
+		body, err := io.ReadAll(unpacked)
+		a.Body = fmt.Sprintf("gzip of %s, %v", body, err)
+	}
+	return fmt.Sprintf("%s %q\n%q", a.Status, header, traceID.ReplaceAllString(a.Body, ""))
+}
+
+// configure gives both gateways a new route.
+func (r twinRun) configure() (route map[string]json.RawMessage, cache *spec.Cache) {
+	route = map[string]json.RawMessage{"path": []byte(`"/app/{**rest}"`), "cluster": []byte(`"shop"`)}
+	isValid := func() bool { return r.cached.Check(kv.Put("gateway/routes/r", spec.Encode(route))) == nil }
+	for field, value := range r.examples(reflect.TypeFor[spec.Route](), routeExamples) {
+		before := maps.Clone(route)
+		if route[field] = value; field == "backends" || field == "split" {
+			delete(route, "cluster")
+		}
+		if !isValid() {
+			route = before
+		}
+	}
+	r.plain.Put("gateway/routes/r", string(spec.Encode(route)))
+	settings := map[string]json.RawMessage{}
+	for field, value := range r.examples(reflect.TypeFor[spec.Cache](), cacheExamples) {
+		settings[field] = value
+		if route["cache"] = spec.Encode(settings); !isValid() {
+			delete(settings, field)
+		}
+	}
+	route["cache"] = spec.Encode(settings)
+	r.cached.Put("gateway/routes/r", string(spec.Encode(route)))
+	if err := json.Unmarshal([]byte(`{"headers":`+cmp.Or(string(settings["headers"]), "[]")+`}`), &cache); err != nil {
+		r.t.Fatal(err)
+	}
+	return route, cache
+}
+
+// examples yields values for some fields of a type. Fields with more examples are chosen more often, and so is auth, on which
+// many checks depend.
+func (r twinRun) examples(of reflect.Type, all map[string][]string) func(func(string, json.RawMessage) bool) {
+	addresses := strings.NewReplacer("BACKEND", r.backend, "DECIDER", r.decider)
+	return func(yield func(string, json.RawMessage) bool) {
+		for _, f := range reflect.VisibleFields(of) {
+			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+			values := all[name]
+			if values == nil && name != "" && !slices.Contains(strings.Fields(notGenerated), name) {
+				r.t.Fatalf("add an example for the field %s of %s", name, of)
+			}
+			chosen := r.IntN(r.rarity) <= len(values) || name == "auth" && r.IntN(2) == 0
+			if values != nil && chosen && !yield(name, []byte(addresses.Replace(oneOf(r.Rand, values...)))) {
+				return
+			}
+		}
+	}
+}
+
+// callersFor returns a few callers, most of which the route knows.
+func (r twinRun) callersFor(route map[string]json.RawMessage) (callers []twinCaller) {
+	text := string(spec.Encode(route))
+	var kinds []string
+	for _, kind := range slices.Sorted(maps.Keys(r.callers)) {
+		// A credential in the query that the route doesn't know would make it another URL.
+		if strings.Contains(text, kind) || r.IntN(8) == 0 && r.callers[kind]("ann").query == "" {
+			kinds = append(kinds, kind)
+		}
+	}
+	for _, name := range []string{"ann", "bob", "ann", "bob"} {
+		var all twinCaller
+		for _, kind := range kinds {
+			if r.IntN(5) > 0 {
+				one := r.callers[kind](name)
+				all = twinCaller{all.query + one.query, append(all.fields, one.fields...)}
+			}
+		}
+		callers = append(callers, all)
+	}
+	return append(callers, twinCaller{})
+}
+
+func (r twinRun) request(seed uint64, caller twinCaller) (target string, fields []string) {
+	rarely := func(text string) string { return oneOf(r.Rand, "", "", "", "", "", text) }
+	target = fmt.Sprintf("/app/%d/%s?page=1%s%s", seed, oneOf(r.Rand, "a", "report"), rarely("&utm_source=mail"), caller.query)
+	fields = append(slices.Clip(caller.fields), "Host: "+[]string{"gateway.test", "acme.tenants.test"}[seed%2], oneOf(r.Rand, "Accept: text/html", "Accept: */*"),
+		rarely("X-Theme: dark"), rarely("Cookie: _ga=1"), rarely("Cookie: lang=de"), rarely("Origin: https://page.test"), rarely("Accept-Encoding: gzip"), rarely(`If-None-Match: "v1"`))
+	return target, slices.DeleteFunc(fields, func(field string) bool { return field == "" })
+}
+
+// twinSite determines the backend's responses in one seed.
+type twinSite struct {
+	seed    uint64
+	cache   *spec.Cache
+	version atomic.Int64
+	control string // if set, it replaces the Cache-Control of all pages
+}
+
+// page returns the Cache-Control, the Vary and the status of a page.
+func (s *twinSite) page(name string) (control, vary string, status int) {
+	r := rand.New(rand.NewPCG(s.seed, uint64(len(name))))
+	return cmp.Or(s.control, oneOf(r, "public, max-age=3600", "s-maxage=3600", "s-maxage=3600", "max-age=3600", "private, max-age=3600", "public, no-cache", "")),
+		oneOf(r, "", "", "X-Theme", "Authorization", "X-API-Key", "X-Key", "Cookie", "X-User-Id", "Accept-Encoding"), oneOf(r, 200, 200, 200, 301, 404)
+}
+
+// ServeHTTP responds with everything about the request that its headers and the route's key allow the response to depend on.
+func (s *twinSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	control, vary, status := s.page(path.Base(r.URL.Path))
+	h, tag := w.Header(), fmt.Sprintf(`"v%d"`, s.version.Load()+1)
+	h["Cache-Control"], h["Vary"], h["Etag"] = []string{control}, []string{vary}, []string{tag}
+	h.Set("Content-Type", "text/plain")
+	h.Set("X-Correlation-Id", r.Header.Get("X-Correlation-Id"))
+	h.Set("Content-Location", "http://"+r.Host+r.URL.Path)
+	if status == 301 {
+		h.Set("Location", "http://"+r.Context().Value(http.LocalAddrContextKey).(fmt.Stringer).String()+r.URL.Path+"/")
+	} else if status == 200 && r.Header.Get("If-None-Match") == tag {
+		h.Del("Content-Type")
+		status = http.StatusNotModified
+	}
+	w.WriteHeader(status)
+	fmt.Fprintln(w, tag, r.Host, r.URL.Path, r.URL.Query()["page"], r.URL.Query()["from"], r.Header.Get("X-Forwarded-Prefix"), r.Header.Get("X-Tenant-Id"))
+	personal := !strings.Contains(control, "public") && !strings.Contains(control, "s-maxage")
+	for _, name := range append([]spec.HeaderName{spec.HeaderName(vary)}, s.cache.Headers...) {
+		if name == "Cookie" {
+			fmt.Fprintln(w, r.CookiesNamed("lang"), r.CookiesNamed("user"))
+		} else {
+			fmt.Fprintln(w, r.Header.Values(string(name)))
+		}
+		personal = personal || name == "Authorization" || name == "X-API-Key" // whichever credential the caller has used
+	}
+	if personal {
+		fmt.Fprintln(w, r.Header.Values("X-User-Id"), r.Header.Values("Remote-User"), r.Header.Values("X-Known-As"))
+	}
+}

@@ -1,0 +1,9 @@
+package protocols_test
+
+import (
+	"testing"
+
+	"grapevine/gateway/internal/gatewaytest"
+)
+
+func TestMain(m *testing.M) { gatewaytest.Main(m) }

@@ -1,0 +1,55 @@
+package routing_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/spec"
+)
+
+func TestRateLimitingSectionLimitsRequests(t *testing.T) {
+	f := gatewaytest.Start(t, `{"Gateway": {"Routes": [{"RouteId": "b", "Path": "/{**rest}", "Backends": ["`+gatewaytest.Backend(t, "a")+`"]}]},
+		"GatewayRateLimiting": {"PermitLimit": 2, "WindowSeconds": 86400, "BypassPathPrefixes": ["/Payments"]}}`)
+	var got []int
+	for _, path := range []string{"/b", "/b", "/b", "/payments/1"} {
+		got = append(got, f.Get(path).StatusCode)
+	}
+	if fmt.Sprint(got) != "[200 200 429 200]" {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestSectionsOfAppSettings(t *testing.T) {
+	const route = `"Gateway": {"Routes": [{"RouteId": "b", "Backends": ["http://127.0.0.1:1"], `
+	for sections, want := range map[string]string{
+		`"GatewayRateLimiting": {}`:                                         `{"profile":"gateway"}`,
+		`"Gateway": {"GatewayRateLimiting": {"GlobalConcurrencyLimit": 5}}`: `{"globalConcurrencyLimit":5,"profile":"gateway"}`,
+		`"GatewayRateLimiting": {"WindowSeconds": "30"}`:                    `"window":"30s"`,
+		`"GatewayRateLimiting": {"WindowSeconds": 0}`:                       "WindowSeconds: must be a whole number of seconds",
+		`"GatewayRateLimiting": {"PermitLimit": 0}`:                         "permitLimit",
+		`"GatewayRateLimiting": {"PermitLimt": 2}`:                          `unknown field "PermitLimt"`,
+		`"GatewayRateLimiting": {}, "config": {"edge": "off"}`:              "can't be combined",
+		`"GatewayRateLimit": {"PermitLimit": 2}`:                            "GatewayRateLimit: is ignored, so it limits nothing",
+		`"UiRateLimiting": {"PermitLimit": 2}`:                              "UiRateLimiting: is ignored, so it limits nothing",
+		`"GatewayCaching": {}`:                                              "GatewayCaching: is ignored, because the gateway has no such section",
+		`"Gateway": {}, "ReverseProxy": {}`:                                 "agent config import --from yarp",
+		`"BlazorCircuitLimits": {}`:                                         "BlazorCircuitLimits: ignored",
+		route + `"Path": "/booking/{**rest}"}]}`:                            "b: paths are case-sensitive here, but ASP.NET ignored case; set CaseInsensitive",
+		route + `"Path": "/booking", "CaseInsensitive": false}]}`:           "",
+		route + `"Path": "/{**rest}"}]}`:                                    "",
+	} {
+		file, err := spec.ParseFiles(spec.Input{Name: "appsettings.json", Data: []byte("{" + sections + "}")})
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = string(file.Config["edge"].JSON)
+			for _, notice := range file.Notices {
+				got += notice.Error()
+			}
+		}
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s:\n got %s\nwant %s", sections, got, want)
+		}
+	}
+}
