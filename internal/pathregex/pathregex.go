@@ -67,7 +67,8 @@ func Translate(regex string, unit Unit) (_ Translation, ok bool) {
 	}
 	t.MustBeWhole = beginsWithHex(re, false)
 	t.translate(parts, false)
-	if t.Regex = re.String(); t.Regex == before {
+	t.Regex = re.String()
+	if t.Regex == before {
 		t.Regex = regex
 	}
 	return t.Translation, !t.failed && spec.Regex(t.Regex).WithinLimits() && new(spec.Regex).UnmarshalText([]byte(t.Regex)) == nil
@@ -284,7 +285,8 @@ func first(re *syntax.Regexp) (hex, empty bool) {
 	}
 	for _, sub := range re.Sub {
 		h, e := first(sub)
-		if hex, empty = hex || h, empty || e; re.Op == syntax.OpConcat && !e {
+		hex, empty = hex || h, empty || e
+		if re.Op == syntax.OpConcat && !e {
 			return hex, false
 		}
 	}

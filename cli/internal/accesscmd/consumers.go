@@ -152,7 +152,8 @@ func changeConsumer(s *command.Session, c *urfave.Context, change func(*spec.Con
 			return w, command.Faulty(r.Key, err)
 		}
 		consumer = *decoded.Value.(*spec.Consumer)
-		if inFile = now.Version == 0; inFile {
+		inFile = now.Version == 0
+		if inFile {
 			r.Header.Set("If-None-Match", "*")
 		} else {
 			r.Header.Set("If-Match", `"`+now.ModRev+`"`)

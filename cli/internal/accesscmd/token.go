@@ -48,11 +48,11 @@ func Token(p *command.Program) *urfave.Command {
 const tokensCheck = "agent token list"
 
 func runTokenJoin(s *command.Session, c *urfave.Context) error {
-	wish := api.TokenRequest{Role: c.String("role"), TTL: c.String("ttl"), ReadOnly: c.Bool("read-only"), AllowAnnounce: c.Bool("allow-announce")}
-	if wish.ReadOnly && wish.Role != "edge" {
+	wanted := api.TokenRequest{Role: c.String("role"), TTL: c.String("ttl"), ReadOnly: c.Bool("read-only"), AllowAnnounce: c.Bool("allow-announce")}
+	if wanted.ReadOnly && wanted.Role != "edge" {
 		return command.UsageError("--read-only: only an edge can be read-only; use --role edge")
 	}
-	if wish.AllowAnnounce && !wish.ReadOnly {
+	if wanted.AllowAnnounce && !wanted.ReadOnly {
 		return command.UsageError("--allow-announce: only with --read-only, because other nodes may always announce")
 	}
 	if text := c.String("uses"); text != "" {
@@ -60,11 +60,11 @@ func runTokenJoin(s *command.Session, c *urfave.Context) error {
 		if err != nil || uses == 0 {
 			return command.UsageError("--uses %q: not a number of nodes", text)
 		}
-		wish.Uses = int(uses)
+		wanted.Uses = int(uses)
 	}
 	var made api.NewToken
 	r := command.Request{Endpoint: endpoint.CreateToken, Check: tokensCheck, Next: "agent token join --help"}
-	if err := s.Change(c.Context, r, wish, &made); err != nil {
+	if err := s.Change(c.Context, r, wanted, &made); err != nil {
 		return err
 	}
 	s.Say("token %s admits %s, each as %s, until %s", made.ID, admits(made.Uses), made.Role+command.Restrictions(made.ReadOnly, made.AllowAnnounce), made.Expires.Format(time.RFC3339))

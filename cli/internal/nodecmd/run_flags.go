@@ -226,7 +226,8 @@ func commaWords(words ...string) []string {
 	var parts []string
 	for _, word := range words {
 		for part := range strings.SplitSeq(word, ",") {
-			if part = strings.TrimSpace(part); part != "" {
+			part = strings.TrimSpace(part)
+			if part != "" {
 				parts = append(parts, part)
 			}
 		}

@@ -59,7 +59,8 @@ func showAll(s *command.Session, c *urfave.Context, id string) error {
 	for i := range answers {
 		cl, there := answers[i].cluster(id)
 		answers[i].Clusters = []gateway.LiveCluster{}
-		if known = known || there; there {
+		known = known || there
+		if there {
 			answers[i].Clusters = []gateway.LiveCluster{cl}
 		}
 	}

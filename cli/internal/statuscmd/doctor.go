@@ -269,7 +269,8 @@ func (e *examination) checkExposure() {
 			suspect = append(suspect, notice.Key)
 		}
 	}
-	if suspect = slices.Compact(suspect); len(suspect) > 0 {
+	suspect = slices.Compact(suspect)
+	if len(suspect) > 0 {
 		e.add(levelAdvice, "run agent routes lint", "keys that are valid but probably don't do what was intended: %s", some(suspect))
 	}
 }

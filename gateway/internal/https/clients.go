@@ -61,7 +61,8 @@ func (h *Policy) RefuseUncertified(x *exchange.Exchange, usesTLS bool) bool {
 	closed, required, agrees := h.Closed, h.required, true
 	if h.hosts != nil {
 		var own *spec.ListenerCertificates
-		if own, agrees = h.hosts.of(&x.Request); own != nil {
+		own, agrees = h.hosts.of(&x.Request)
+		if own != nil {
 			closed, required = own.Required(), own.Required()
 		}
 	}

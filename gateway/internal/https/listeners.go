@@ -41,7 +41,8 @@ func (h *Policy) SubjectHeaders(settings *plan.Settings) []string {
 func (h *Policy) ReplaceWith(s *spec.Listener, subjects []string) {
 	h.subjects = subjects
 	if s.Redirect != nil {
-		if h.Redirect = nil; s.Redirect.Enabled {
+		h.Redirect = nil
+		if s.Redirect.Enabled {
 			h.Redirect = s.Redirect
 		}
 	}

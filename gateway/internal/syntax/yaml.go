@@ -54,7 +54,8 @@ func (s Source) tooCostly(data []byte) []Error {
 	)
 	number := 0
 	for line := range bytes.Lines(data) {
-		if number++; bytes.Count(line, []byte("\t")) > maxTabs {
+		number++
+		if bytes.Count(line, []byte("\t")) > maxTabs {
 			return []Error{Place{s, number, 1}.errorf(`the line has more than the limit of %d tabs: write \t in double quotes`, maxTabs)}
 		}
 	}

@@ -36,7 +36,8 @@ func (c *Configuration) ReadAll(r io.Reader) ([]byte, error) {
 		return nil, errConfigFiles
 	}
 	data, err := ReadAll(r, ConfigFile)
-	if c.size += len(data); c.size > ConfigFiles {
+	c.size += len(data)
+	if c.size > ConfigFiles {
 		return nil, errConfigFiles
 	}
 	return data, err

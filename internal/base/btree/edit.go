@@ -40,18 +40,21 @@ func (t *Tree[T]) insert(e *Editor, at **node[T], item T) (old T, right *node[T]
 		}
 		t.len++
 		var items []T
-		if n.items, items = insertOrSplit(n.items, i, item); items == nil {
+		n.items, items = insertOrSplit(n.items, i, item)
+		if items == nil {
 			return old, nil, ""
 		}
 		return old, &node[T]{editor: e, items: items}, items[0].SortKey()
 	}
 	i := n.child(item.SortKey())
-	if old, right, low = t.insert(e, &n.children[i], item); right == nil {
+	old, right, low = t.insert(e, &n.children[i], item)
+	if right == nil {
 		return old, nil, ""
 	}
 	upper := &node[T]{editor: e}
 	n.children, upper.children = insertOrSplit(n.children, i+1, right)
-	if n.lows, upper.lows = insertOrSplit(n.lows, i+1, low); upper.lows == nil {
+	n.lows, upper.lows = insertOrSplit(n.lows, i+1, low)
+	if upper.lows == nil {
 		return old, nil, ""
 	}
 	return old, upper, upper.lows[0]
@@ -64,7 +67,8 @@ func insertOrSplit[V any](list []V, i int, v V) (left, right []V) {
 	if i == width {
 		return list, []V{v}
 	}
-	if list = slices.Insert(list, i, v); len(list) <= width {
+	list = slices.Insert(list, i, v)
+	if len(list) <= width {
 		return list, nil
 	}
 	return slices.Clone(list[:width/2]), slices.Clone(list[width/2:])
@@ -80,7 +84,8 @@ func (t *Tree[T]) Delete(e *Editor, key string) (old T) {
 	for len(t.root.children) == 1 {
 		t.root = t.root.children[0]
 	}
-	if t.len--; t.len == 0 {
+	t.len--
+	if t.len == 0 {
 		t.root = nil
 	}
 	return old

@@ -86,7 +86,8 @@ func (c *Conn) Read(p []byte) (int, error) {
 func (c *Conn) Write(p []byte) (int, error) {
 	c.out.begin(p)
 	if c.Divert != nil && !c.More {
-		if c.out.n = c.Divert(p); c.out.n == len(p) {
+		c.out.n = c.Divert(p)
+		if c.out.n == len(p) {
 			return c.out.end(nil)
 		}
 	}

@@ -39,12 +39,14 @@ type deferral struct {
 
 // count is called for each accepted connection.
 func (d *deferral) count() {
-	if d.accepted++; d.accepted < busyCount {
+	d.accepted++
+	if d.accepted < busyCount {
 		return
 	}
 	now := time.Now()
 	busy := now.Sub(d.since) < busyTime
-	if d.accepted, d.since = 0, now; busy {
+	d.accepted, d.since = 0, now
+	if busy {
 		d.start()
 	}
 }

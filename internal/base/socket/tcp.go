@@ -210,7 +210,8 @@ func (c *TCP) use(d direction, f func(fd uintptr) (done bool)) (err error) {
 		if f(c.fd) {
 			return nil
 		}
-		if w = c.register(); w == nil {
+		w = c.register()
+		if w == nil {
 			return net.ErrClosed
 		}
 	}

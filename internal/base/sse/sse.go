@@ -38,7 +38,8 @@ func Events(r io.Reader) iter.Seq2[Event, error] {
 				e = Event{}
 				continue
 			}
-			if e.add(lines.Bytes()); len(e.Data) > MaxEvent {
+			e.add(lines.Bytes())
+			if len(e.Data) > MaxEvent {
 				yield(Event{}, errLong)
 				return
 			}

@@ -130,7 +130,8 @@ func (b *Bootstrap) Meet(ctx context.Context, port *Listener) (*identity.Token, 
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
-		if b.report(problem); problem == "" {
+		b.report(problem)
+		if problem == "" {
 			return token, nil
 		}
 		sleep.For(ctx, askEvery/2+rand.N(askEvery))
@@ -204,7 +205,8 @@ func (b *Bootstrap) collect(ctx context.Context, others []response) (all bool) {
 	defer func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.trying = all; !all && b.promised == b.self {
+		b.trying = all
+		if !all && b.promised == b.self {
 			b.promised = node{}
 		}
 	}()

@@ -114,7 +114,8 @@ func (s *settings) set(name, value string) (err error) {
 		}
 		err = each(value, func(pair string) error {
 			name, value, ok := strings.Cut(pair, "=")
-			if s.Labels[unquote(name)] = unquote(value); !ok {
+			s.Labels[unquote(name)] = unquote(value)
+			if !ok {
 				return errors.New("must be NAME=VALUE")
 			}
 			return nil
@@ -136,7 +137,8 @@ func (s *settings) set(name, value string) (err error) {
 	case "pathremoveprefix":
 		s.PathRemovePrefix = value
 	case "route":
-		if s.Route = value; !routeID.MatchString(value) {
+		s.Route = value
+		if !routeID.MatchString(value) {
 			return errors.New(`must be 1 to 63 of a-z, 0-9, ".", "_" and "-", with a letter or digit at both ends`)
 		}
 	case "version":
@@ -152,7 +154,8 @@ func (s *settings) set(name, value string) (err error) {
 		weight, err = number(value, 0, 1_000_000)
 		s.Weight = &weight
 	case "scheme":
-		if s.scheme = strings.ToLower(value); s.scheme != "http" && s.scheme != "https" {
+		s.scheme = strings.ToLower(value)
+		if s.scheme != "http" && s.scheme != "https" {
 			return errors.New("must be http or https")
 		}
 	case "requireauth":
@@ -185,7 +188,8 @@ func (s *settings) setClaims(value string) error {
 	}
 	return each(value, func(text string) error {
 		name, value, hasValue := strings.Cut(text, "=")
-		if value = unquote(value); hasValue && value == "" { // an unset variable must not allow every value
+		value = unquote(value)
+		if hasValue && value == "" { // an unset variable must not allow every value
 			return errors.New("has no value: write NAME=VALUE, or NAME for any value")
 		}
 		s.Claims = append(s.Claims, announce.Claim{Type: unquote(name), Value: value})
@@ -221,7 +225,8 @@ func each(list string, parse func(string) error) error {
 		}
 	}
 	for element := range strings.SplitSeq(strings.NewReplacer(",\n", ",", "\n", ",").Replace(list), ",") {
-		if element = unquote(element); element == "" {
+		element = unquote(element)
+		if element == "" {
 			return errors.New("is empty, or has an empty element: fill it in, or remove it")
 		}
 		if err := parse(element); err != nil {
@@ -257,7 +262,8 @@ func describe(c *container, host, network string) (s settings, err error) {
 	if s, err = parseLabels(c.Config.Labels); err != nil || s.disabled {
 		return s, err
 	}
-	if s.network = cmp.Or(s.network, network); s.tunnel {
+	s.network = cmp.Or(s.network, network)
+	if s.tunnel {
 		host = "127.0.0.1" // only this process connects to the container
 	}
 	if s.Address == "" {
@@ -289,7 +295,8 @@ func (s *settings) endpoint(c *container, host string) (string, error) {
 		return "", err
 	}
 	if owner, shares := c.sharesNetwork(); shares {
-		if c = c.owner; c == nil {
+		c = c.owner
+		if c == nil {
 			return "", fmt.Errorf("it uses the network of the container %.12s, which does not run: start that one first", owner)
 		}
 	}

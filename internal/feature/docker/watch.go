@@ -275,7 +275,8 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 	if err := w.engine.findOwner(ctx, c); err != nil {
 		return err
 	}
-	if _, t.shares = c.sharesNetwork(); c.owner != nil {
+	_, t.shares = c.sharesNetwork()
+	if c.owner != nil {
 		t.owner = c.owner.ID
 	}
 	config, err := describe(c, w.host, w.Network)

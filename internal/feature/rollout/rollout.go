@@ -119,7 +119,8 @@ func (k Kind) Read(view kv.View) *Rollout {
 		case deletePrefix:
 			r.Changes = append(r.Changes, kv.Effect{Entry: kv.Entry{Key: entry.Key}, Deleted: true})
 		case keptPrefix:
-			if r.Kept = append(r.Kept, entry.Key); len(entry.Value) > 0 {
+			r.Kept = append(r.Kept, entry.Key)
+			if len(entry.Value) > 0 {
 				r.Held = append(r.Held, entry.Key)
 			}
 		}
@@ -159,7 +160,8 @@ func (r *Rollout) End(changes []kv.Effect, message string) kv.Txn {
 func Ops(changes []kv.Effect) []kv.Op {
 	ops := make([]kv.Op, len(changes))
 	for i, change := range changes {
-		if ops[i] = kv.Put(change.Entry.Key, change.Entry.Value); change.Deleted {
+		ops[i] = kv.Put(change.Entry.Key, change.Entry.Value)
+		if change.Deleted {
 			ops[i] = kv.Delete(change.Entry.Key)
 		}
 	}

@@ -46,7 +46,8 @@ func (f Filter) compile() (matcher, error) {
 	if f.Status != "" {
 		digits, isClass := strings.CutSuffix(strings.ToLower(f.Status), "xx")
 		m.least, _ = strconv.Atoi(digits) // 0 after an error
-		if m.most = m.least; isClass {
+		m.most = m.least
+		if isClass {
 			m.least, m.most = 100*m.least, 100*m.least+99
 		}
 		if len(f.Status) != 3 || m.least < 100 || m.least > 599 {
@@ -61,7 +62,8 @@ func (f Filter) compile() (matcher, error) {
 		if err != nil {
 			return m, fmt.Errorf("client %.60q: must be an address, such as 192.0.2.7, or a range, such as 10.0.0.0/8", f.Client)
 		}
-		if m.clients = clients; clients.Addr().Is4In6() && clients.Bits() >= 96 {
+		m.clients = clients
+		if clients.Addr().Is4In6() && clients.Bits() >= 96 {
 			m.clients = netip.PrefixFrom(clients.Addr().Unmap(), clients.Bits()-96)
 		}
 	}

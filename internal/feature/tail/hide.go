@@ -54,7 +54,8 @@ func hideInTarget(target []byte) string {
 		if at := bytes.LastIndexByte(name, '@'); at > 0 {
 			out, name = append(out, hidden...), name[at:]
 		}
-		if out = appendName(out, name); hasParameters {
+		out = appendName(out, name)
+		if hasParameters {
 			out = append(out, ";"+hidden...)
 		}
 	}

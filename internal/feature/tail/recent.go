@@ -33,7 +33,8 @@ func (r *ring) add(record *Record) {
 		}
 	}
 	evicted := r.entries[at]
-	if *evicted.count--; *evicted.count == 0 {
+	*evicted.count--
+	if *evicted.count == 0 {
 		delete(r.counts, evicted.record.kind())
 	}
 	r.entries = slices.Delete(r.entries, at, at+1)

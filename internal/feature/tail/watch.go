@@ -37,7 +37,8 @@ func (w *watcher) offer(o outcome) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.seen++; len(w.sample) < w.limit {
+	w.seen++
+	if len(w.sample) < w.limit {
 		w.sample = append(w.sample, o.record())
 	} else if at := rand.N(w.seen); at < w.limit {
 		w.sample[at] = o.record()
@@ -73,7 +74,8 @@ func (r *Recorder) unwatch(id string) {
 	if w := all[id]; w != nil {
 		w.expiry.Stop()
 	}
-	if delete(all, id); len(all) == 0 {
+	delete(all, id)
+	if len(all) == 0 {
 		r.watchers.Store(nil)
 	} else {
 		r.watchers.Store(&all)

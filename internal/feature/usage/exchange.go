@@ -132,7 +132,8 @@ func (s *Set) round() {
 	for _, t := range *s.tables.Load() {
 		for more := true; more; {
 			var data []byte
-			if data, more = t.appendDue(nil); len(data) > 0 {
+			data, more = t.appendDue(nil)
+			if len(data) > 0 {
 				s.enqueue(data)
 			}
 		}
@@ -180,7 +181,8 @@ func (s *Set) send(ctx context.Context, link Link, self string, p *receiver, log
 			failures = 0
 			continue
 		}
-		if failures++; failures == warnAfter {
+		failures++
+		if failures == warnAfter {
 			logger.Warn("a node doesn't receive the counts of rate limits, so it may admit too many requests", "to", p.id, "err", err)
 		}
 		s.mu.Lock()

@@ -82,7 +82,8 @@ func (s *Set) save(path string) (size int, err error) {
 	data = binary.BigEndian.AppendUint64(data, uint64(s.now()))
 	for _, t := range *s.tables.Load() {
 		for shard := range shards {
-			if data = t.appendShard(data, shard, false); len(data)+4 > maxFile {
+			data = t.appendShard(data, shard, false)
+			if len(data)+4 > maxFile {
 				return len(data), fmt.Errorf("they need more than %s", bounded.Size(maxFile))
 			}
 		}

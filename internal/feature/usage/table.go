@@ -142,7 +142,8 @@ func (t *Table) schedule(s *shard, key uint64, e *entry, now int64, r *rule) {
 // merge adds what another process knows about the window of a caller.
 func (t *Table) merge(key uint64, start int64, counts []count, now int64) {
 	r, s := t.rule.Load(), t.shardOf(key)
-	if start = min(start, now); start <= now-r.window {
+	start = min(start, now)
+	if start <= now-r.window {
 		return
 	}
 	s.mu.Lock()
@@ -205,7 +206,8 @@ func (s *shard) makeRoom(bytes int, now int64, r *rule) {
 			if seen == 0 || e.total < fewest.total {
 				least, fewest = key, e
 			}
-			if seen++; seen == sample {
+			seen++
+			if seen == sample {
 				break
 			}
 		}

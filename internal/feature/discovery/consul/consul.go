@@ -185,7 +185,8 @@ func (w *watch) update(ctx context.Context, wait time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if w.withheld = len(entries) == 0 && !w.empty && time.Now().Before(w.settled); w.withheld {
+	w.withheld = len(entries) == 0 && !w.empty && time.Now().Before(w.settled)
+	if w.withheld {
 		w.fail(fmt.Errorf("no instances after a failure or a restart of Consul; waiting up to %v for them to be registered again", w.source.Settle))
 		return nil
 	}

@@ -10,8 +10,8 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// patience is how long a service may be without a watch before that is a problem. A takeover is shorter.
-const patience = 5 * time.Second
+// reportAfter is how long a service may be without a watch before that is a problem. A takeover is shorter.
+const reportAfter = 5 * time.Second
 
 // Problem is a cluster for which no node has the current list, or whose source has unusable entries.
 type Problem struct {
@@ -41,9 +41,10 @@ func (w *Watcher) Problems() (problems []Problem) {
 		if cause == "" || w.stopped {
 			continue
 		}
-		p, served := Problem{Source: t.source.name, Lasting: now.Sub(t.unknown) >= patience}, "there is no list yet, so requests get 503"
+		p, served := Problem{Source: t.source.name, Lasting: now.Sub(t.unknown) >= reportAfter}, "there is no list yet, so requests get 503"
 		if t.served != nil {
-			if p.Age = max(now.Sub(t.served.Time()), 0); t.wasKnown {
+			p.Age = max(now.Sub(t.served.Time()), 0)
+			if t.wasKnown {
 				p.Age = min(p.Age, now.Sub(t.unknown))
 			}
 			served = fmt.Sprintf("the last list is served, which is %s old", p.Age.Round(time.Second))
@@ -71,7 +72,7 @@ func (t *target) cause(now time.Time) string {
 		}
 	}
 	switch {
-	case cause != "" || now.Sub(t.unknown) < patience:
+	case cause != "" || now.Sub(t.unknown) < reportAfter:
 		return cause
 	case t.watch != nil:
 		return "the source has not responded yet"

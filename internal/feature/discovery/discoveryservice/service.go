@@ -92,7 +92,8 @@ func (w *Watcher) alarms() []string {
 func summarizeDiscovery(problems []Problem, one, all string) (alarms []string) {
 	counts := map[string]int{}
 	for _, p := range problems {
-		if counts[p.Source]++; counts[p.Source] <= maxDiscoveryAlarms {
+		counts[p.Source]++
+		if counts[p.Source] <= maxDiscoveryAlarms {
 			alarms = append(alarms, fmt.Sprintf(one, p.Cluster, p.Reason))
 		}
 	}

@@ -183,7 +183,7 @@ func (w *Watcher) decideWatch(t *target, watcher kv.OwnerID, now time.Time) (wai
 		t.unwatch()
 		return false
 	case t.confirmed != "" && !t.isCurrent() && watcher == "":
-		if !t.unknown.IsZero() && now.Sub(t.unknown) >= doubtTime {
+		if !t.unknown.IsZero() && now.Sub(t.unknown) >= firstReportTime {
 			w.reconnect(s)
 		}
 		return true

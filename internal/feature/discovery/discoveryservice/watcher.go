@@ -33,8 +33,8 @@ const (
 	maxTurns = 30
 	// meetTime is how long a node waits after it first needs a source, to learn which others are configured for it.
 	meetTime = 250 * time.Millisecond
-	// doubtTime is how long a watch may take to report a list that another node has already reported.
-	doubtTime = 2 * time.Second
+	// firstReportTime is how long a watch may take to report a list that another node has already reported.
+	firstReportTime = 2 * time.Second
 	// tick is the interval at which the services that wait for a time are checked.
 	tick = 100 * time.Millisecond
 	// retryTime is the pause after a source could not be opened, or a list could not be stored.
@@ -222,7 +222,8 @@ func (w *Watcher) step(ticked bool) (used, waits bool) {
 		}
 	}
 	for _, s := range w.sources {
-		if s.position = -1; w.readCandidates(s) {
+		s.position = -1
+		if w.readCandidates(s) {
 			maps.Copy(due, s.targets)
 		}
 	}
@@ -256,7 +257,8 @@ func (w *Watcher) setCluster(id string, d *plan.Discovery, due map[*target]bool,
 	}
 	t.clusters, w.clusters[id], due[t] = append(t.clusters, id), t, true
 	t.others = slices.DeleteFunc(slices.Clone(d.Copies), func(c lists.Copy) bool { return c.Owner == w.o.Node || c.Orphaned })
-	if t.served = d.List; d.List.After(t.list) {
+	t.served = d.List
+	if d.List.After(t.list) {
 		t.list = d.List
 	}
 }
@@ -334,7 +336,8 @@ func (w *Watcher) drop(t *target) {
 	w.discard(t)
 	delete(w.targets, t.at)
 	delete(w.waiting, t)
-	if delete(t.source.targets, t); len(t.source.targets) == 0 {
+	delete(t.source.targets, t)
+	if len(t.source.targets) == 0 {
 		w.close(t.source)
 	}
 }

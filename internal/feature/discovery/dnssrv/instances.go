@@ -47,7 +47,8 @@ func (l *lookup) instances(ctx context.Context, name string) ([]discovery.Instan
 			l.skipped.Addf("the target %s has no address; add an A or AAAA record, or remove its SRV record", i.Hostname)
 		}
 		for _, address := range h.addresses {
-			if i.ID, i.Host = netip.AddrPortFrom(address, record.Port).String(), address.String(); !listed[i.ID] {
+			i.ID, i.Host = netip.AddrPortFrom(address, record.Port).String(), address.String()
+			if !listed[i.ID] {
 				listed[i.ID] = true
 				list = append(list, i)
 			}

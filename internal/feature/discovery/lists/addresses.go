@@ -23,10 +23,12 @@ func (l *List) KeepAddresses(found []discovery.Instance) []discovery.Instance {
 		}
 		for _, address := range last[shorten(f.Hostname, maxText)] {
 			kept := f
-			if kept.Host = address.String(); kept.ID == "" {
+			kept.Host = address.String()
+			if kept.ID == "" {
 				kept.ID = netip.AddrPortFrom(address, f.Port).String()
 			}
-			if list = append(list, kept); len(list) > 2*discovery.MaxInstances { // New rejects it
+			list = append(list, kept)
+			if len(list) > 2*discovery.MaxInstances { // New rejects it
 				return list
 			}
 		}

@@ -238,10 +238,12 @@ func (at Location) Read(view kv.View, known *List) (copies []Copy, latest *List)
 		}
 		c := Copy{Owner: entry.Own.Owner, Orphaned: entry.Own.Orphaned, Current: h.Current, Found: h.Found, Problem: shorten(h.Problem, maxProblem)}
 		c.Skipped = shorten(h.Skipped, maxProblem)
-		if c.List = h.list(view, entry.Key, latest); c.List == nil && h.Digest != "" {
+		c.List = h.list(view, entry.Key, latest)
+		if c.List == nil && h.Digest != "" {
 			continue
 		}
-		if copies = append(copies, c); c.List.After(latest) {
+		copies = append(copies, c)
+		if c.List.After(latest) {
 			latest = c.List
 		}
 	}
@@ -258,7 +260,8 @@ func (h head) list(view kv.View, key kv.Key, known *List) *List {
 	}
 	l := &List{h.Stamp, h.Digest, h.Instances}
 	for part := range view.Under(string(key) + "/" + h.Digest) {
-		if l.encoded = append(l.encoded, part.Value...); len(l.encoded) > maxBytes {
+		l.encoded = append(l.encoded, part.Value...)
+		if len(l.encoded) > maxBytes {
 			return nil
 		}
 	}

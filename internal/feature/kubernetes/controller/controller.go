@@ -29,9 +29,9 @@ const (
 	// turn is how long a node waits for each node before it, so that usually only one lists the resources.
 	turn     = time.Second
 	maxTurns = 10
-	// patience is how long a problem lasts before it is more than a takeover or a reconnect.
-	patience   = 5 * time.Second
-	maxProblem = 600 // bytes; an ephemeral value has 4 KiB, and JSON may need six for each
+	// reportAfter is how long a problem lasts before it is more than a takeover or a reconnect.
+	reportAfter = 5 * time.Second
+	maxProblem  = 600 // bytes; an ephemeral value has 4 KiB, and JSON may need six for each
 )
 
 // Settings come from the node's flags.
@@ -100,7 +100,7 @@ func Problem(view kv.View) (problem string, lasting bool) {
 			first = s
 		}
 	}
-	return escape.Line(first.Problem), first.Problem != "" && time.Since(first.Since) >= patience
+	return escape.Line(first.Problem), first.Problem != "" && time.Since(first.Since) >= reportAfter
 }
 
 // Controller is one node's part. Its methods are safe for concurrent use.

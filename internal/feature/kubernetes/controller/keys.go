@@ -65,7 +65,8 @@ func (k *keys) revOf(key kv.Key) kv.Rev {
 // refresh reads the store's changes. It reports whether any concerns a controller.
 func (k *keys) refresh() (concerned bool) {
 	before := k.view
-	if k.view = k.Store.View(); k.view.Head() == before.Head() {
+	k.view = k.Store.View()
+	if k.view.Head() == before.Head() {
 		return false
 	}
 	changed, known := k.view.ChangedSince(before)
@@ -98,7 +99,8 @@ type change struct {
 // write makes the generated keys equal to the wanted ones, without the skipped ones. The error may be spec.Faults,
 // errConflict or errOvertaken.
 func (k *keys) write(ctx context.Context, wanted []kuberoutes.Key, skipped map[kv.Key]bool) error {
-	if k.refresh(); k.revOf(spec.ControllerKey) != k.fence {
+	k.refresh()
+	if k.revOf(spec.ControllerKey) != k.fence {
 		return errOvertaken
 	}
 	changes, faults := k.compare(wanted, skipped)
@@ -139,7 +141,8 @@ func (k *keys) compare(wanted []kuberoutes.Key, skipped map[kv.Key]bool) (change
 			continue
 		}
 		if old != nil {
-			if old.round = k.round; old.value == want.Value {
+			old.round = k.round
+			if old.value == want.Value {
 				continue
 			}
 		}
@@ -238,7 +241,8 @@ func transactions(changes []change) (txns []kv.Txn) {
 	for _, t := range restore.Transactions(slices.Concat(sorted[:]...)) {
 		for i, op := range t.Then {
 			more := 2*len(op.Key) + len(op.Value)
-			if size += more; txns == nil || size > kv.MaxTxnBytes-reserve || len(txns[len(txns)-1].Then) == kv.MaxTxnOps/2-1 {
+			size += more
+			if txns == nil || size > kv.MaxTxnBytes-reserve || len(txns[len(txns)-1].Then) == kv.MaxTxnOps/2-1 {
 				txns, size = append(txns, kv.Txn{}), more
 			}
 			last := &txns[len(txns)-1]

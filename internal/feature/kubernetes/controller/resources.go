@@ -91,7 +91,8 @@ func (l *list) Put(data *json.RawMessage) error {
 		meta.Annotations = nil
 	}
 	l.change(meta, func(name kuberoutes.Name, ref kuberoutes.Ref) {
-		if l.items[name] = object; err != nil {
+		l.items[name] = object
+		if err != nil {
 			l.faults[ref] = shorten("the resource can't be read: "+err.Error(), maxReason)
 		}
 	})
@@ -120,14 +121,16 @@ func (l *list) change(meta *kuberoutes.Metadata, do func(kuberoutes.Name, kubero
 func (l *list) Publish() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.objects[l.kind] = l.items; l.items == nil {
+	l.objects[l.kind] = l.items
+	if l.items == nil {
 		delete(l.objects, l.kind)
 	}
 	maps.DeleteFunc(l.unreadable, func(ref kuberoutes.Ref, _ string) bool { return ref.Kind == l.kind.Name })
 	maps.Copy(l.unreadable, l.faults)
 	l.faults, l.published = l.unreadable, true
 	if !l.known[l.kind] {
-		if l.known[l.kind] = true; len(l.known) == l.kinds {
+		l.known[l.kind] = true
+		if len(l.known) == l.kinds {
 			close(l.complete)
 		}
 	}

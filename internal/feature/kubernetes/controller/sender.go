@@ -75,7 +75,8 @@ func (s *sender[T, K]) set(items []T) {
 			attempts[s.id(item)], failing = a, failing || !a.failed.IsZero()
 		}
 	}
-	if s.queue, s.attempts = items, attempts; !failing {
+	s.queue, s.attempts = items, attempts
+	if !failing {
 		s.failure = nil
 	}
 	notify.Wake(s.wake)

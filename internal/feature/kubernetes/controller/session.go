@@ -142,7 +142,8 @@ func (s *session) blame(faults spec.Faults, wanted []kuberoutes.Key, rejected ma
 		if !invalid || skipped[kv.Key(k.Key)] {
 			continue
 		}
-		if differs = true; before[k.Owner] != "" {
+		differs = true
+		if before[k.Owner] != "" {
 			skipped[kv.Key(k.Key)] = true
 		} else if rejected[k.Owner] == "" {
 			rejected[k.Owner] = reasonOf(f)

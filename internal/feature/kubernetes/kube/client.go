@@ -213,7 +213,8 @@ func (c *Client) readCredentials() (p pems, token string, err error) {
 	p.ca, faults[0] = readPEM("certificate-authority", c.cluster.CAFile, c.cluster.CAData)
 	p.cert, faults[1] = readPEM("client-certificate", c.user.CertFile, c.user.CertData)
 	p.key, faults[2] = readPEM("client-key", c.user.KeyFile, c.user.KeyData)
-	if token = strings.TrimSpace(c.user.Token); c.user.TokenFile != "" {
+	token = strings.TrimSpace(c.user.Token)
+	if c.user.TokenFile != "" {
 		token, faults[3] = readFile("tokenFile", c.user.TokenFile)
 	}
 	return p, token, errors.Join(faults[:]...)

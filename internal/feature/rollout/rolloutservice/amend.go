@@ -76,7 +76,8 @@ func (w *write) start(kind rollout.Kind) (*consensus.Amendment, error) {
 		if err := CheckKey(kind, change.Entry.Key); err != nil {
 			return nil, err
 		}
-		if size += len(change.Entry.Value); kind == rollout.Unconfirmed {
+		size += len(change.Entry.Value)
+		if kind == rollout.Unconfirmed {
 			old, existed := w.current.Get(change.Entry.Key)
 			if err := checkCredentials(change.Entry.Key, old.Value, change.Entry.Value); err != nil {
 				return nil, err
@@ -256,7 +257,8 @@ func (w *write) end(r *rollout.Rollout, o rollout.Outcome, figures string) {
 
 // after returns the view in which ops have replaced the effects of c.
 func after(view kv.View, c kv.Commit, ops []kv.Op) (kv.View, error) {
-	if c, _ = view.Revise(c, ops); c.Rev.IsZero() {
+	c, _ = view.Revise(c, ops)
+	if c.Rev.IsZero() {
 		return view, nil
 	}
 	return view.Apply(c)

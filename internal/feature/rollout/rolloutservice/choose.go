@@ -64,7 +64,8 @@ func spareVoters(members []Member) int {
 	all, alive := 0, 0
 	for _, m := range members {
 		if m.Voter {
-			if all++; m.Alive {
+			all++
+			if m.Alive {
 				alive++
 			}
 		}
@@ -137,7 +138,8 @@ func named(names []string, candidates []candidate, spare int) (nodes []rollout.N
 		case rollout.Includes(nodes, matches[0].ID):
 			continue
 		case matches[0].Voter:
-			if spare--; spare < 0 {
+			spare--
+			if spare < 0 {
 				return nil, fmt.Errorf("node %s is one voter too many: if the canary nodes failed, nobody could abort it; name edges or learners instead", matches[0].Name)
 			}
 		}
@@ -197,7 +199,8 @@ func baselineFor(nodes []rollout.Node, ready []candidate) (baseline []rollout.No
 			continue
 		}
 		baseline, rank[c.ID] = append(baseline, c.Node), turns[c.Region]
-		if turns[c.Region]++; !regions[c.Region] {
+		turns[c.Region]++
+		if !regions[c.Region] {
 			rank[c.ID] += len(ready)
 		}
 	}

@@ -76,7 +76,8 @@ func (d *Decider) LocalProgress() Progress {
 
 // Progress returns the leader's measurement of a canary.
 func (d *Decider) Progress(ctx context.Context, id string) (p Progress, err error) {
-	if p = d.LocalProgress(); !d.o.Leads() {
+	p = d.LocalProgress()
+	if !d.o.Leads() {
 		err = errors.New("the cluster has no leader")
 		for _, m := range d.o.Members() {
 			if m.Leader {
@@ -186,7 +187,8 @@ func (d *Decider) poll(ctx context.Context, r *rollout.Rollout, q rollout.Questi
 		alive[m.ID] = m.Alive
 	}
 	return peer.Map(participants(r), peer.AllNodes, func(n rollout.Node) (answer reply) {
-		if answer.dead = !alive[n.ID]; answer.dead {
+		answer.dead = !alive[n.ID]
+		if answer.dead {
 			return answer
 		}
 		answer.Report, answer.err = d.o.Ask(ctx, n.ID, q)

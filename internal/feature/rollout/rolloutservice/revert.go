@@ -66,7 +66,8 @@ func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 	if len(needed) > 0 {
 		t.Message += "; kept " + rollout.List(needed) + ", because the configuration would be invalid otherwise"
 	}
-	if held = append(held, r.Held...); len(held) > 0 {
+	held = append(held, r.Held...)
+	if len(held) > 0 {
 		t.Message += "; kept " + rollout.List(held) + ", because the configuration would admit too much otherwise"
 	}
 	return t

@@ -106,7 +106,8 @@ func parseSelection(text string) (s Selection, err error) {
 		return s, nil
 	}
 	for name := range strings.SplitSeq(text, ",") {
-		if name = strings.TrimSpace(name); name == "" {
+		name = strings.TrimSpace(name)
+		if name == "" {
 			return s, operation.CodeBadRequest.Errorf("canary %.80q: must be a percentage such as 10%%, or nodes such as gw-1,gw-2", text)
 		}
 		s.Nodes = append(s.Nodes, name)
@@ -128,7 +129,8 @@ func (s *Start) parseLimits(q operation.Query) error {
 	l.Errors, errs[4] = percentage(q, "maxErrors", defaultErrors)
 	l.Slowdown = defaultSlowdown
 	if text, given := q["maxSlowdown"]; given {
-		if l.Slowdown, errs[5] = strconv.ParseFloat(text, 64); errs[5] != nil || !(l.Slowdown >= 1.1 && l.Slowdown <= 100) {
+		l.Slowdown, errs[5] = strconv.ParseFloat(text, 64)
+		if errs[5] != nil || !(l.Slowdown >= 1.1 && l.Slowdown <= 100) {
 			errs[5] = operation.CodeBadRequest.Errorf("maxSlowdown %.80q: must be a factor from 1.1 to 100", text)
 		}
 	}

@@ -181,7 +181,8 @@ func (t *trial) findFailing(replies []reply) {
 		}
 	}
 	for name, s := range t.subjects {
-		if s.failing, s.failingRounds = found[name], s.failingRounds+1; s.failing == "" {
+		s.failing, s.failingRounds = found[name], s.failingRounds+1
+		if s.failing == "" {
 			s.failingRounds = 0
 		}
 	}

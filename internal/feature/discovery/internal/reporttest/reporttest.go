@@ -80,7 +80,8 @@ func (w *Watch) Await(part string) (report string) {
 		defer w.mu.Unlock()
 		for w.awaited < len(w.reports) {
 			report = w.reports[w.awaited]
-			if w.awaited++; strings.Contains(report, part) {
+			w.awaited++
+			if strings.Contains(report, part) {
 				return true
 			}
 		}

@@ -13,7 +13,7 @@ type assignment struct {
 
 // assignAddresses gives each Gateway its own address. list begins with the oldest.
 func assignAddresses(list []*gateway, ranges []netip.Prefix) []assignment {
-	all, wishes, taken := make([]assignment, len(list)), make([]netip.Addr, len(list)), map[netip.Addr]bool{}
+	all, requests, taken := make([]assignment, len(list)), make([]netip.Addr, len(list)), map[netip.Addr]bool{}
 	take := func(i int, a netip.Addr) bool {
 		free := !taken[a] && slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return isHostOf(p, a) })
 		if free {
@@ -24,15 +24,16 @@ func assignAddresses(list []*gateway, ranges []netip.Prefix) []assignment {
 	open := func(i int) bool { return all[i] == assignment{} }
 	// Addresses in use come first, so that no Gateway can take another's by asking for it.
 	for i, g := range list {
-		if wishes[i], all[i].problem = g.wish(); open(i) && len(g.Status.Addresses) > 0 {
-			if has, err := netip.ParseAddr(g.Status.Addresses[0].Value); err == nil && (!wishes[i].IsValid() || wishes[i] == has) {
+		requests[i], all[i].problem = g.request()
+		if open(i) && len(g.Status.Addresses) > 0 {
+			if has, err := netip.ParseAddr(g.Status.Addresses[0].Value); err == nil && (!requests[i].IsValid() || requests[i] == has) {
 				take(i, has)
 			}
 		}
 	}
-	for i, wish := range wishes {
-		if open(i) && wish.IsValid() && !take(i, wish) {
-			all[i].problem = problemf("AddressNotUsable", "%s belongs to another Gateway, or is not in the ranges of --kubernetes-addresses.", wish)
+	for i, request := range requests {
+		if open(i) && request.IsValid() && !take(i, request) {
+			all[i].problem = problemf("AddressNotUsable", "%s belongs to another Gateway, or is not in the ranges of --kubernetes-addresses.", request)
 		}
 	}
 	i := 0
@@ -61,8 +62,8 @@ func isHostOf(p netip.Prefix, a netip.Addr) bool {
 
 const unsupportedAddress = "UnsupportedAddress"
 
-// wish returns the address that a Gateway asks for, or the zero Addr for any.
-func (g *gateway) wish() (netip.Addr, problem) {
+// request returns the address that a Gateway asks for, or the zero Addr for any.
+func (g *gateway) request() (netip.Addr, problem) {
 	asked := g.Spec.Addresses
 	if slices.ContainsFunc(asked, func(a address) bool { return a.Type != "" && a.Type != "IPAddress" }) {
 		return netip.Addr{}, problem{unsupportedAddress, "Only addresses of the type IPAddress are supported."}

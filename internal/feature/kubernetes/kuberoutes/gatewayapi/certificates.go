@@ -31,7 +31,8 @@ type pems struct {
 func (t *translation) read(source pemSource) pems {
 	p, known := t.pems.now[source]
 	if !known {
-		if p, known = t.pems.before[source]; !known {
+		p, known = t.pems.before[source]
+		if !known {
 			p = source.read()
 		}
 		t.pems.now[source] = p
@@ -114,7 +115,8 @@ func (t *translation) authorities(from kuberoutes.Ref, refs []reference, invalid
 		if why.exists() {
 			return nil, why
 		}
-		if all.Cert += p.cert; len(all.Cert) > maxPEM {
+		all.Cert += p.cert
+		if len(all.Cert) > maxPEM {
 			return nil, problemf(invalid, "The set of authorities %v.", errTooLarge)
 		}
 	}

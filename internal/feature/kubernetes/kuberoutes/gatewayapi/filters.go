@@ -99,7 +99,8 @@ func texts[T ~string](list []string) (all []T) {
 
 // apply sets the fields for the filters. The backends must have been set. prefix is that of match.selection.
 func (a *action) apply(s *spec.Route, prefix spec.Path, listener origin) error {
-	if s.CORS = a.cors; a.response != nil {
+	s.CORS = a.cors
+	if a.response != nil {
 		s.Changes = &spec.Transforms{Response: a.response}
 	}
 	switch {

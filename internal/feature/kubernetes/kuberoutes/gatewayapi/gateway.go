@@ -130,7 +130,8 @@ func (t *translation) addListenerSet(s *site, set *listenerSet) {
 	case g.refused.exists():
 		o.refused = problem{"ParentNotAccepted", "The Gateway is not accepted."}
 	default:
-		if t.draftListeners(s, o, set.Spec.Listeners); !slices.ContainsFunc(o.drafts, (*draft).isValid) {
+		t.draftListeners(s, o, set.Spec.Listeners)
+		if !slices.ContainsFunc(o.drafts, (*draft).isValid) {
 			o.refused = problem{listenersNotValid, "No listener is valid."}
 		}
 	}

@@ -54,11 +54,13 @@ func (t *translation) draftListeners(s *site, o *owner, list []listenerSpec) {
 		o.drafts = append(o.drafts, d)
 		d.checkKinds()
 		d.conflict = s.conflictOf(l, list)
-		if d.refused = cmp.Or(d.conflict, l.problem()); d.refused.exists() {
+		d.refused = cmp.Or(d.conflict, l.problem())
+		if d.refused.exists() {
 			continue
 		}
 		// A listener with an invalid certificate keeps its hostname, so that its requests don't reach another listener.
-		if d.refused = t.claim(s, d); !d.refused.exists() && l.Protocol == "HTTPS" {
+		d.refused = t.claim(s, d)
+		if !d.refused.exists() && l.Protocol == "HTTPS" {
 			t.secure(s, d)
 		}
 	}

@@ -121,7 +121,8 @@ func (t *translation) translateRoute(kind *kuberoutes.Kind, o *route, before *tr
 	for i := range o.Spec.ParentRefs {
 		to := &o.Spec.ParentRefs[i]
 		p := t.parentOf(ref.Namespace, to)
-		if r.parents = append(r.parents, p); p != nil {
+		r.parents = append(r.parents, p)
+		if p != nil {
 			detached, r.statuses = append(detached, b.attach(p, to)), append(r.statuses, parentStatus{ParentRef: to})
 		}
 	}

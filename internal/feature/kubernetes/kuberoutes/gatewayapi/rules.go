@@ -71,7 +71,8 @@ func (b *builder) addRule(index int, r *rule, places []placement) {
 		}
 		if invalid != nil {
 			// Another rule would get the requests that were meant to pass a filter, which may have restricted access.
-			if report(invalid); unusable != nil {
+			report(invalid)
+			if unusable != nil {
 				b.closed = cmp.Or(b.closed, problemf(unsupportedValue, "Rule %d: %v; %v", index, unusable, invalid))
 			}
 		}

@@ -84,7 +84,8 @@ func (k *siteKeys) addPort(s *site, number int) {
 	open := &socket{spec.ListenerName(idOf(g, text)), origin{strings.ToLower(p.protocol), number}, map[string]bool{}}
 	names := []spec.ListenerName{open.name}
 	for hostname, d := range p.byHostname {
-		if open.hostnames[hostname] = true; !d.isValid() || d.owner.idle.exists() {
+		open.hostnames[hostname] = true
+		if !d.isValid() || d.owner.idle.exists() {
 			continue
 		}
 		p.socket = open

@@ -156,7 +156,8 @@ func (t *translation) parentStatuses(o kuberoutes.Object, present, wanted []pare
 
 // setStatus adds a status to the output, unless the object already has it.
 func (t *translation) setStatus(kind *kuberoutes.Kind, o kuberoutes.Object, present, wanted any) (differs bool) {
-	if differs = !reflect.DeepEqual(present, wanted); differs {
+	differs = !reflect.DeepEqual(present, wanted)
+	if differs {
 		t.out.Statuses = append(t.out.Statuses, kuberoutes.Status{Kind: kind, Object: o, Status: wanted})
 	}
 	return differs

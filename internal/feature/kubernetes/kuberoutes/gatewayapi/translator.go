@@ -38,7 +38,8 @@ type translation struct {
 
 // Translate depends only on in. The order of its results is not specified.
 func (tr *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
-	if tr.round++; tr.routes == nil {
+	tr.round++
+	if tr.routes == nil {
 		tr.routes, tr.clusters = map[kuberoutes.Ref]*translatedRoute{}, map[target]*cluster{}
 	}
 	tr.parents.turn()

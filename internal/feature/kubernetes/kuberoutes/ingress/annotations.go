@@ -226,7 +226,8 @@ func (a *annotations) readCanary() {
 	if !a.is("canary", false) {
 		return
 	}
-	if a.settings.canary = c; header != "" && cookie != "" {
+	a.settings.canary = c
+	if header != "" && cookie != "" {
 		a.warn(reasonIgnored, "canary-by-cookie is not used together with canary-by-header")
 	}
 }

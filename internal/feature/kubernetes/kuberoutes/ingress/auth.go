@@ -38,7 +38,8 @@ func (a *annotations) readBasic() {
 	c := &spec.Credentials{Basic: true, Realm: realm}
 	var users strings.Builder
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		name, rest, _ := strings.Cut(line, ":")
@@ -49,7 +50,8 @@ func (a *annotations) readBasic() {
 			a.warn(reasonIgnored, "auth-secret has a line without a hash of the types bcrypt (cost up to 12), $apr1$ or {SHA}")
 		}
 	}
-	if c.Users, a.settings.route.Credentials = spec.Users(users.String()), c; c.Users == "" { // the route would accept the operator's consumers
+	c.Users, a.settings.route.Credentials = spec.Users(users.String()), c
+	if c.Users == "" { // the route would accept the operator's consumers
 		a.close("auth-secret has no usable user")
 	}
 }

@@ -138,7 +138,8 @@ func (i *item) addCertificates() {
 		c := &spec.Certificate{Meta: i.meta(), Listeners: []spec.ListenerName{spec.ListenerHTTPS}}
 		for _, name := range names {
 			if h := i.host(name); h != nil && name != "" {
-				if h.secure = true; !h.certified && !slices.Contains(c.Hosts, spec.Host(name)) {
+				h.secure = true
+				if !h.certified && !slices.Contains(c.Hosts, spec.Host(name)) {
 					c.Hosts = append(c.Hosts, spec.Host(name))
 				}
 			}

@@ -36,7 +36,8 @@ func (i *item) addPaths() {
 	count := 0
 	for _, rule := range i.Spec.Rules {
 		for _, p := range rule.HTTP.Paths {
-			if count++; count == maxPaths+1 {
+			count++
+			if count == maxPaths+1 {
 				i.close("it has more than %d paths; split it", maxPaths)
 			}
 			if h := i.host(rule.Host); h != nil && count > maxPaths {
@@ -214,7 +215,8 @@ func (m matcher) closed(p *path) []kuberoutes.Key {
 		} else if strings.Contains(strings.ReplaceAll(wider.text, "(/|$)", ""), "|") { // an alternative may begin anywhere
 			end = 0
 		}
-		if wider.kind, wider.text = segments, wider.text[:max(strings.LastIndexByte(wider.text[:end], '/'), 0)]; wider.text == "" {
+		wider.kind, wider.text = segments, wider.text[:max(strings.LastIndexByte(wider.text[:end], '/'), 0)]
+		if wider.text == "" {
 			wider.kind = fallback
 		}
 	}
