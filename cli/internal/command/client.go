@@ -21,6 +21,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/snapshot"
 	"grapevine/announce/reach"
+	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/progress"
 	"grapevine/internal/operation"
@@ -320,3 +321,12 @@ const (
 	FirstPause   = 100 * time.Millisecond
 	LongestPause = 5 * time.Second
 )
+
+// DialerOf returns the beginning of the URLs of a service, and the function that connects to it.
+func DialerOf(service spec.Address, d *net.Dialer) (origin string, dial func(context.Context, string, string) (net.Conn, error)) {
+	path, ok := service.Socket()
+	if !ok {
+		return string(service), d.DialContext
+	}
+	return "http://" + spec.SocketHost, func(ctx context.Context, _, _ string) (net.Conn, error) { return d.DialContext(ctx, "unix", path) }
+}

@@ -124,3 +124,35 @@ func TakesValue(f urfave.Flag) bool {
 func YesFlag() urfave.Flag {
 	return &urfave.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "don't ask"}
 }
+
+// WithNode adds the flag --node to a command, or to all of its subcommands.
+func WithNode(c *urfave.Command) *urfave.Command {
+	for _, sub := range c.Subcommands {
+		WithNode(sub)
+	}
+	if len(c.Subcommands) == 0 {
+		c.Flags = append(c.Flags, &urfave.StringFlag{Name: "node", Usage: "send the request to `NODE`, by name or id"})
+	}
+	return c
+}
+
+var Consistencies = []string{"local", "linearizable"}
+
+func ConsistencyFlag() urfave.Flag {
+	return &urfave.StringFlag{
+		Name: "consistency", Value: "local",
+		Usage: "`KIND` of read: local (the node's own data) or linearizable (includes all earlier writes; needs a quorum)",
+	}
+}
+
+func (r *Request) SetConsistency(c *urfave.Context) error {
+	kind := c.String("consistency")
+	switch {
+	case !slices.Contains(Consistencies, kind):
+		return UsageError("--consistency %q: neither local nor linearizable", kind)
+	case kind == "linearizable":
+		r.Query.Set("consistency", kind)
+		r.Bounded = true
+	}
+	return nil
+}

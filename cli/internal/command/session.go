@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/access"
 	"grapevine/agent/identity"
 	"grapevine/announce/reach"
+	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/secrettext"
@@ -133,4 +134,28 @@ func readToken(name string) (string, error) {
 		return "", UsageError("--api-token-file %q: contains no token: it must have the output of agent token create, and nothing else", name)
 	}
 	return token, nil
+}
+
+// Program is one run of the binary, with its standard streams.
+type Program struct {
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	Steps          []gateway.StepFactory
+	// BuildVersion is the version of the program, and BuildSource names its commit.
+	BuildVersion, BuildSource string
+}
+
+// InSession returns the Action of a command that runs in a session.
+func (p *Program) InSession(run func(*Session, *urfave.Context) error) urfave.ActionFunc {
+	return func(c *urfave.Context) error {
+		s, err := newSession(c, p)
+		if err != nil {
+			return err
+		}
+		err = run(s, c)
+		if place := s.Agent.Place; s.Agent.Changed.Load() && place.Other != "" {
+			s.Say("notice: this changed the agent of this directory; for the other one, add --addr %s", place.Other)
+		}
+		return err
+	}
 }

@@ -1,8 +1,10 @@
 package nodecmd
 
 import (
+	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"grapevine/cli/internal/command"
@@ -27,4 +29,26 @@ func strayVariables(p *command.Program, environ []string) (notices []string) {
 	}
 	slices.Sort(notices)
 	return notices
+}
+
+// managed reports whether a service manager runs this process: systemd, Kubernetes or a container runtime. If
+// there is a terminal, a person has started the process, so managed returns false.
+func managed(p *command.Program) bool {
+	if command.IsTerminal(p.Stdin) || command.IsTerminal(p.Stderr) {
+		return false
+	}
+	return isManaged(os.Getpid(), os.Getppid(), os.Getenv)
+}
+
+// isManaged looks for the environment variables of service managers. All descendants of a systemd service
+// inherit INVOCATION_ID, even the shells of a desktop. So it only counts if systemd started this process itself:
+// SYSTEMD_EXEC_PID is its process id, or its parent is process 1.
+func isManaged(pid, parent int, getenv func(string) string) bool {
+	switch {
+	case pid == 1: // the first process of a container
+		return true
+	case getenv("NOTIFY_SOCKET") != "", getenv("KUBERNETES_SERVICE_HOST") != "":
+		return true
+	}
+	return getenv("INVOCATION_ID") != "" && (parent == 1 || getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(pid))
 }
