@@ -32,7 +32,7 @@ import (
 	"grapevine/kv"
 )
 
-// Each feature has a file feature_NAME.go with its state, steps, lint and metrics. This file lists the features, and
+// Each feature has a file feature_TOPIC.go with its state, steps, lint and metrics. This file lists the features, and
 // steps.go and chain.go put their steps in order. A feature that only has a step needs no entry here.
 
 // listFeatures creates the state of the features. Their hooks are called in this order.

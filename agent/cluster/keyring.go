@@ -22,7 +22,7 @@ import (
 
 // The gossip keys are replaced in phases, see identity.Ring. The ring is in the store. The leader writes each
 // phase after the previous one is complete on all living nodes. Every node applies its ring (keep), and the
-// leader advances it (lead, see ring_lead.go). The keys themselves are never in the store.
+// leader advances it (lead, see keyring_lead.go). The keys themselves are never in the store.
 
 // localKeyring is the local value that holds the newest ring that the node knows: it may
 // have been told it by another node before its store had it.
