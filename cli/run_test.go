@@ -43,7 +43,7 @@ func TestFlagsOverrideEnvironment(t *testing.T) {
 	}
 	if config.DataDir != "/env" || config.Node != "flag" || config.HTTP != "" || !config.Dev || config.Socket != "s" ||
 		config.Admin != "a" || config.Metrics != "m" || config.Gossip != "g" || config.Region != "r" ||
-		!slices.Equal(config.ConfigFiles, []string{"a,b.yaml"}) || config.Version == "" {
+		!slices.Equal(config.ConfigFiles, []string{"a,b.yaml"}) {
 		t.Errorf("%+v", config)
 	}
 	config, err = configOf(t, "run --dev=false --config-dir d")

@@ -35,17 +35,20 @@ const likePrevious = ""
 // all has the codes in the order of their declarations.
 var all []*Code
 
-var served, invalid = in(ofRoutes), in(ofRequests)
+func served(status int, name, setting, cause string) *Code {
+	return add(ofRoutes, status, name, setting, cause)
+}
 
-func response(name, cause string) *Code { return in(ofResponses)(502, name, client, cause) }
-func logged(name, setting string) *Code { return in(unlisted)(0, name, setting, "") }
+func invalid(status int, name, setting, cause string) *Code {
+	return add(ofRequests, status, name, setting, cause)
+}
+func response(name, cause string) *Code { return add(ofResponses, 502, name, client, cause) }
+func logged(name, setting string) *Code { return add(unlisted, 0, name, setting, "") }
 
-func in(s section) func(status int, name, setting, cause string) *Code {
-	return func(status int, name, setting, cause string) *Code {
-		c := &Code{Name: name, Status: status, setting: setting, section: s, cause: cause}
-		all = append(all, c)
-		return c
-	}
+func add(s section, status int, name, setting, cause string) *Code {
+	c := &Code{Name: name, Status: status, setting: setting, section: s, cause: cause}
+	all = append(all, c)
+	return c
 }
 
 func (c *Code) or(statuses string) *Code {

@@ -1,4 +1,4 @@
-package routing_test
+package gateway_test
 
 import (
 	"fmt"
