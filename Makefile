@@ -23,7 +23,7 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp protocols seeds vulnerabilities
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp protocols seeds vulnerabilities vet-tool
 
 HELP  = Everyday: help build run demo test lint fmt generate clean;
 HELP += Further tests: test-slow race fronts portable allocs fuzz seeds long chaos check vulnerabilities servers;
@@ -102,7 +102,7 @@ long: programs ## the tests in their full length
 
 # go test adds the parts of a duration such as 30m10m.
 chaos: programs ## kill, wipe, fill, replace and move the voters of a cluster with 100 MB of data, and scale its edges, for CHAOS=60s under traffic; SEED= repeats a run
-	GRAPEVINE_CHAOS=$(or $(CHAOS),60s) GRAPEVINE_SEED=$(SEED) $(GO) test -count=1 -timeout $(or $(CHAOS),60s)10m -v -run '^TestClusterChaos$$' ./cli/agent
+	GRAPEVINE_CHAOS=$(or $(CHAOS),60s) GRAPEVINE_SEED=$(SEED) $(GO) test -count=1 -vet=off -timeout $(or $(CHAOS),60s)10m -v -run '^TestClusterChaos$$' ./cli/agent
 
 # Both runs wait for half of their time.
 fronts: ## the tests of the gateway in event loops, and on net/http's server
@@ -117,8 +117,7 @@ front-nethttp:
 GATEWAY_TESTS = ./gateway/internal/tests/... ./gateway
 
 # Other systems than Linux get the portable version of internal/base/socket.
-portable: ## test the request path and a cluster without the features of Linux, and vet all code for macOS
-	$(GO) -C tools build -o $(CURDIR)/.tools/vet ./vet
+portable: vet-tool ## test the request path and a cluster without the features of Linux, and vet all code for macOS
 	GOOS=darwin GOARCH=arm64 .tools/vet ./...
 	$(RUN_TESTS) -tags portable -short $(REQUEST_PATH)
 	$(RUN_TESTS) -tags portable -short -run '^(TestChangeIsServedEverywhere|TestLeaderStops)$$' ./agent/agenttest
@@ -168,14 +167,17 @@ APPS = $(CURDIR)/.tools/apps
 
 apps: programs ## an S3 server, etcd, git, gunicorn and Prometheus, directly and through the gateway; SIZE=short for smaller bodies
 	@.ci/apps $(APPS)
-	PATH="$(APPS)/debian/usr/bin:$(APPS)/conda/bin:$$PATH" GRAPEVINE_APPS=$(or $(SIZE),full) $(GO) test -count=1 -parallel 5 -timeout 20m -v -run '^TestApps$$' ./cli/agent
+	PATH="$(APPS)/debian/usr/bin:$(APPS)/conda/bin:$$PATH" GRAPEVINE_APPS=$(or $(SIZE),full) $(GO) test -count=1 -vet=off -parallel 5 -timeout 20m -v -run '^TestApps$$' ./cli/agent
 
 allocs: ## the tests that count allocations, of which the race detector makes more
 	$(GO) test -count=1 -run 'AllocatesNothing' ./gateway/...
 
-lint: ## gofumpt, vet, staticcheck, deadcode, tidy, apidiff, actionlint
+vet-tool:
+	$(GO) -C tools build -o $(CURDIR)/.tools/vet ./vet
+
+lint: vet-tool ## gofumpt, vet, staticcheck, deadcode, tidy, apidiff, actionlint
 	@out=$$($(GO) tool gofumpt -l .); test -z "$$out" || { echo "gofumpt would change:"; echo "$$out"; exit 1; }
-	$(GO) vet ./...
+	.tools/vet ./...
 	$(GO) tool staticcheck ./...
 	@out=$$($(GO) tool deadcode -test ./...); test -z "$$out" || { echo "unreachable:"; echo "$$out"; exit 1; }
 	$(GO) mod tidy -diff

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -264,7 +265,7 @@ func allowedCPUs() ([]int, error) {
 			return parseCPUs(strings.TrimSpace(list))
 		}
 	}
-	return nil, errors.New("/proc/self/status has no Cpus_allowed_list")
+	return nil, cmp.Or(lines.Err(), errors.New("/proc/self/status has no Cpus_allowed_list"))
 }
 
 // parseCPUs parses a list like 0-3,8.

@@ -23,7 +23,7 @@ func TestExplainPredictsResponses(t *testing.T) {
 	t.Parallel()
 	f := gatewaytest.Start(t, "config: {headers: {trustedProxies: [loopback]}}")
 	world := randomTables{gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
-		text, _ := json.Marshal(gatewaytest.Seen{r.Header.Get("X-Route"), r.Method, r.RequestURI, r.Host, "", r.Header})
+		text, _ := json.Marshal(gatewaytest.Seen{Backend: r.Header.Get("X-Route"), Method: r.Method, Target: r.RequestURI, Host: r.Host, Body: "", Header: r.Header})
 		w.Header().Set("X-Seen", string(text))
 	}), testutil.RefusingURL()}
 	known := map[string]bool{}

@@ -67,7 +67,7 @@ deb: share ## build bin/grapevine_VERSION_ARCH.deb for Debian and Ubuntu
 try-packages: deb ## install, start, upgrade and remove the package in a fresh Debian; needs root and debootstrap
 	cp bin/grapevine_$(PACKAGE_VERSION)_$(ARCH).deb bin/deb/grapevine.deb
 	ARCH=$(ARCH) VERSION=0.0.0~earlier $(NFPM) package --packager deb --config packaging/nfpm.yaml --target bin/deb/earlier.deb
-	GRAPEVINE_LONG=1 GRAPEVINE_PACKAGES=$(CURDIR)/bin/deb $(GO) test -count=1 -timeout 30m -v ./packaging
+	GRAPEVINE_LONG=1 GRAPEVINE_PACKAGES=$(CURDIR)/bin/deb $(GO) test -count=1 -vet=off -timeout 30m -v ./packaging
 
 dist: share ## build bin/dist: an archive for each of SYSTEMS (linux darwin) and ARCHS (amd64 arm64), and their checksums
 	@rm -rf bin/dist && mkdir -p bin/dist

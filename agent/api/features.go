@@ -68,7 +68,7 @@ func (a *API) table() *gateway.Table {
 func (a *API) gateways() (nodes []operation.GatewayState) {
 	for _, m := range byAddress(a.Cluster.Members()) {
 		if m.Status != StatusLeft && !m.NoGateway {
-			nodes = append(nodes, operation.GatewayState{m.ID, m.Node, m.Status, m.Status == StatusAlive})
+			nodes = append(nodes, operation.GatewayState{ID: m.ID, Name: m.Node, Status: m.Status, Alive: m.Status == StatusAlive})
 		}
 	}
 	return nodes

@@ -100,7 +100,7 @@ func putAt(t *syntax.Tree, path []string, e syntax.Entry) {
 	for _, name := range path[:len(path)-1] {
 		t = t.Own(name, e.At, syntax.Dict)
 	}
-	t.Entries = append(t.Entries, syntax.Entry{path[len(path)-1], e.At, e.Value})
+	t.Entries = append(t.Entries, syntax.Entry{Name: path[len(path)-1], At: e.At, Value: e.Value})
 }
 
 // leftOver reports whether an entry is a dict from which values were moved. It reports the remaining fields as
@@ -146,7 +146,7 @@ func (r *fileReader) byRouteID(t *syntax.Tree) *syntax.Tree {
 			r.fault(item.At, "routes", "[%d]: RouteId is missing", i)
 			continue
 		}
-		routes.Entries = append(routes.Entries, syntax.Entry{id.Text, item.At, item})
+		routes.Entries = append(routes.Entries, syntax.Entry{Name: id.Text, At: item.At, Value: item})
 		r.listed[strings.ToLower(id.Text)] = true
 	}
 	r.noticeCase(routes)

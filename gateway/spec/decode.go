@@ -173,17 +173,17 @@ func (fs Faults) withKey(key string) Faults {
 func parseAs(s syntax.Source, data []byte, form Form, buffer *syntax.TreeBuffer) (*syntax.Tree, Faults) {
 	data, err := asUTF8(data)
 	if err != nil {
-		return nil, Faults{faultAt(syntax.Place{s, 1, 1}, "%v", err)}
+		return nil, Faults{faultAt(syntax.Place{Source: s, Line: 1, Column: 1}, "%v", err)}
 	}
 	if !utf8.Valid(data) {
-		at := (&syntax.Cursor{Place: syntax.Place{s, 1, 1}}).Seek(data, invalidUTF8(data))
+		at := (&syntax.Cursor{Place: syntax.Place{Source: s, Line: 1, Column: 1}}).Seek(data, invalidUTF8(data))
 		return nil, Faults{faultAt(at, "%v", errNotUTF8)}
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
-		return &syntax.Tree{Kind: syntax.Null, At: syntax.Place{s, 1, 1}}, nil
+		return &syntax.Tree{Kind: syntax.Null, At: syntax.Place{Source: s, Line: 1, Column: 1}}, nil
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("```")) {
-		return nil, Faults{faultAt(syntax.Place{s, 1, 1}, "begins with ```, which is Markdown: remove that line and the last one")}
+		return nil, Faults{faultAt(syntax.Place{Source: s, Line: 1, Column: 1}, "begins with ```, which is Markdown: remove that line and the last one")}
 	}
 	switch form {
 	case FormJSON:

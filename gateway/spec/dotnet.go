@@ -51,7 +51,7 @@ func (o *options) set(field string, e syntax.Entry, value *syntax.Tree) {
 			return
 		}
 	}
-	o.to.Entries = append(o.to.Entries, syntax.Entry{field, e.At, value})
+	o.to.Entries = append(o.to.Entries, syntax.Entry{Name: field, At: e.At, Value: value})
 }
 
 func (o *options) has(field string) bool { return findIn(o.to, field) != o.to }
@@ -154,7 +154,7 @@ func (o *options) roles(root *syntax.Tree, e syntax.Entry) {
 		return
 	}
 	headers := root.Own("config", e.At, syntax.Dict).Own("identity", e.At, syntax.Dict).Own("headers", e.At, syntax.Dict)
-	headers.Entries = append(headers.Entries, syntax.Entry{"X-User-Id", e.At, textAt("sub", e.At)}, syntax.Entry{"X-User-Roles", e.At, e.Value})
+	headers.Entries = append(headers.Entries, syntax.Entry{Name: "X-User-Id", At: e.At, Value: textAt("sub", e.At)}, syntax.Entry{Name: "X-User-Roles", At: e.At, Value: e.Value})
 }
 
 // openIDOptions converts OpenIdConnectOptions.

@@ -97,7 +97,7 @@ func parseFiles(variables func(string) (string, bool), inputs []Input) (*File, e
 	for i, input := range inputs {
 		r.file.inputs = append(r.file.inputs, input.Name)
 		r.usage.patterns.size += len(input.Data)
-		r.input(syntax.Source{input.Name, i}, input.Data)
+		r.input(syntax.Source{File: input.Name, Number: i}, input.Data)
 	}
 	for _, name := range fileSections {
 		r.section(name)

@@ -33,24 +33,24 @@ func (r *fileReader) input(s syntax.Source, data []byte) {
 		form = FormJSON
 	}
 	if len(data) > bounded.ConfigFile {
-		r.fault(syntax.Place{s, 1, 1}, "", "file of %d bytes is larger than %d", len(data), bounded.ConfigFile)
+		r.fault(syntax.Place{Source: s, Line: 1, Column: 1}, "", "file of %d bytes is larger than %d", len(data), bounded.ConfigFile)
 		return
 	}
 	if r.values += CountValues(data); r.values > MaxFileValues {
-		r.fault(syntax.Place{s, 1, 1}, "", "the files have more than %d values, which is the limit", MaxFileValues)
+		r.fault(syntax.Place{Source: s, Line: 1, Column: 1}, "", "the files have more than %d values, which is the limit", MaxFileValues)
 		return
 	}
 	t, faults := parseAs(s, data, form, nil)
 	if faults != nil || t.Kind == syntax.Plain || filepath.Ext(s.File) == ".toml" {
 		if text, err := asUTF8(data); err == nil {
 			if problem := foreignText(s.File, text); problem != "" {
-				r.fault(syntax.Place{s, 1, 1}, "", "%s", problem)
+				r.fault(syntax.Place{Source: s, Line: 1, Column: 1}, "", "%s", problem)
 				return
 			}
 		}
 	}
 	for _, f := range faults {
-		r.faults = append(r.faults, found{f, syntax.Place{s, f.Line, f.Column}})
+		r.faults = append(r.faults, found{f, syntax.Place{Source: s, Line: f.Line, Column: f.Column}})
 	}
 	switch {
 	case faults != nil:

@@ -20,7 +20,7 @@ func Merge(key string, stored, data []byte, form Form) (Decoded, error) {
 // still report an unknown field name.
 func mergeTrees(t *syntax.Tree, patch *syntax.Tree, shape reflect.Type) *syntax.Tree {
 	if p := plans[shape]; p != nil && p.bare != nil && patch.IsScalar() { // for example, off changes only the field enabled
-		patch = &syntax.Tree{Kind: syntax.Dict, At: patch.At, Entries: []syntax.Entry{{p.bare.name, patch.At, patch}}}
+		patch = &syntax.Tree{Kind: syntax.Dict, At: patch.At, Entries: []syntax.Entry{{Name: p.bare.name, At: patch.At, Value: patch}}}
 	}
 	if patch.Kind != syntax.Dict {
 		return patch
@@ -48,7 +48,7 @@ func mergeTrees(t *syntax.Tree, patch *syntax.Tree, shape reflect.Type) *syntax.
 		if value.Kind == syntax.Null && (shape == nil || strings.HasPrefix(change.Name, "x-")) { // without a schema, the decoder would treat null as a value
 			continue
 		}
-		merged.Entries = append(merged.Entries, syntax.Entry{change.Name, change.At, mergeTrees(old, value, inner)})
+		merged.Entries = append(merged.Entries, syntax.Entry{Name: change.Name, At: change.At, Value: mergeTrees(old, value, inner)})
 	}
 	return merged
 }

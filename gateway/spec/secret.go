@@ -77,14 +77,14 @@ func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *sy
 	if strings.HasPrefix(strings.TrimSpace(text), "{") || beginsWithField(text, shape) {
 		return nil, false
 	}
-	at := syntax.Place{s, 1, 1}
+	at := syntax.Place{Source: s, Line: 1, Column: 1}
 	switch shape.(type) {
 	case Secret:
 		text = strings.TrimSuffix(strings.TrimSuffix(text, "\n"), "\r")
 		return &syntax.Tree{Kind: syntax.Quoted, Text: text, At: at}, true
 	case Certificate:
 		if bytes.Contains(data, []byte(pemStart)) {
-			return &syntax.Tree{Kind: syntax.Dict, At: at, Entries: []syntax.Entry{{"cert", at, &syntax.Tree{Kind: syntax.Quoted, Text: text, At: at}}}}, true
+			return &syntax.Tree{Kind: syntax.Dict, At: at, Entries: []syntax.Entry{{Name: "cert", At: at, Value: &syntax.Tree{Kind: syntax.Quoted, Text: text, At: at}}}}, true
 		}
 	}
 	return nil, false

@@ -55,9 +55,9 @@ func (r *fileReader) convertType(item *syntax.Tree, index, n int) *syntax.Tree {
 		case name == "headers":
 			t.headers(e)
 		case name == "defaulttimeout" && forwards:
-			t.out.Entries = append(t.out.Entries, syntax.Entry{"timeout", e.At, e.Value})
+			t.out.Entries = append(t.out.Entries, syntax.Entry{Name: "timeout", At: e.At, Value: e.Value})
 		case name == "preserveauthheaders" && forwards:
-			t.out.Entries = append(t.out.Entries, syntax.Entry{"forwardAuthorization", e.At, e.Value})
+			t.out.Entries = append(t.out.Entries, syntax.Entry{Name: "forwardAuthorization", At: e.At, Value: e.Value})
 		case name == "defaulttimeout" || name == "preserveauthheaders": // these options have no effect on routes with files
 		default:
 			t.out.Entries = append(t.out.Entries, e) // if the field is unknown, it is reported later
@@ -84,7 +84,7 @@ func fieldText(t *syntax.Tree, name string) string {
 
 func (t *typedRoute) set(path, value string) {
 	steps := strings.Split(path, ".")
-	putAt(t.out, steps, syntax.Entry{steps[len(steps)-1], t.at, textAt(value, t.at)})
+	putAt(t.out, steps, syntax.Entry{Name: steps[len(steps)-1], At: t.at, Value: textAt(value, t.at)})
 }
 
 // refuse reports a fault, and removes the route from the result.
@@ -101,14 +101,14 @@ func (t *typedRoute) headers(headers syntax.Entry) {
 			t.set("static.fallback", DefaultIndex)
 			continue
 		}
-		putAt(t.out, []string{"transforms", "request", "set", e.Name}, syntax.Entry{e.Name, e.At, e.Value})
+		putAt(t.out, []string{"transforms", "request", "set", e.Name}, syntax.Entry{Name: e.Name, At: e.At, Value: e.Value})
 	}
 }
 
 // first sets the order of the route, so that the gateway tries the routes in the order of the list. A route with the
 // fallback page of an application gets no order, so that the gateway tries it last.
 func (t *typedRoute) first() {
-	t.out.Entries = append(t.out.Entries, syntax.Entry{"order", t.at, &syntax.Tree{Kind: syntax.Number, Text: strconv.Itoa(t.order), At: t.at}})
+	t.out.Entries = append(t.out.Entries, syntax.Entry{Name: "order", At: t.at, Value: &syntax.Tree{Kind: syntax.Number, Text: strconv.Itoa(t.order), At: t.at}})
 }
 
 func (t *typedRoute) file() {
@@ -135,7 +135,7 @@ func (t *typedRoute) proxy() {
 	path, scheme := strings.TrimSuffix(t.path, "/"), strings.Replace(to.Scheme, "ws", "http", 1)
 	t.set("path", path+"/{**rest}")
 	backends := &syntax.Tree{Kind: syntax.List, At: t.at, Items: []*syntax.Tree{textAt(scheme+"://"+to.Host, t.at)}}
-	t.out.Entries = append(t.out.Entries, syntax.Entry{"backends", t.at, backends})
+	t.out.Entries = append(t.out.Entries, syntax.Entry{Name: "backends", At: t.at, Value: backends})
 	if path != "" {
 		t.set("pathRemovePrefix", path)
 	}
@@ -148,6 +148,6 @@ func (t *typedRoute) errorPage(status string) {
 	if t.sections["config"] == nil {
 		t.sections["config"] = &syntax.Tree{Kind: syntax.Dict, At: t.at}
 	}
-	putAt(t.sections["config"], []string{"errorPages", "pages", status}, syntax.Entry{status, t.at, textAt(t.to, t.at)})
+	putAt(t.sections["config"], []string{"errorPages", "pages", status}, syntax.Entry{Name: status, At: t.at, Value: textAt(t.to, t.at)})
 	t.out = nil
 }

@@ -1,5 +1,5 @@
-// Vet runs the checks of go vet. It reads all packages from their source, and so needs no compiled dependencies. For
-// another system, that takes a fraction of the time of go vet.
+// Vet runs the checks of go vet. It reads all packages from their source, and so needs no compiled dependencies.
+// Without a build cache, that takes a fraction of the time of go vet.
 package main
 
 import (

@@ -194,7 +194,7 @@ func TestClientCertificateSettings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := gatewaytest.Answer{response, string(body)}.Seen(t).Header
+		got := gatewaytest.Answer{Response: response, Body: string(body)}.Seen(t).Header
 		return strings.Join(append(got["X-Client-Subject"], got["X_client_subject"]...), ",")
 	}
 	secret := func(a *certstest.Authority) string {

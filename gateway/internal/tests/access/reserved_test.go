@@ -33,7 +33,7 @@ func backendWithTrailers(t *testing.T) string {
 	return gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		maps.Copy(r.Header, r.Trailer)
-		json.NewEncoder(w).Encode(gatewaytest.Seen{"b", r.Method, r.RequestURI, r.Host, string(body), r.Header})
+		json.NewEncoder(w).Encode(gatewaytest.Seen{Backend: "b", Method: r.Method, Target: r.RequestURI, Host: r.Host, Body: string(body), Header: r.Header})
 	})
 }
 

@@ -267,7 +267,7 @@ func (t *trial) finish(response *http.Response) gatewaytest.Answer {
 	if err != nil {
 		t.Fatalf("status %d, after %d bytes of the body: %v", response.StatusCode, len(body), err)
 	}
-	return gatewaytest.Answer{response, string(body)}
+	return gatewaytest.Answer{Response: response, Body: string(body)}
 }
 
 func (t *trial) do(r *http.Request) gatewaytest.Answer {

@@ -27,7 +27,7 @@ func newShadow(t *testing.T) *shadow {
 	s := &shadow{t: t, got: make(chan gatewaytest.Seen, 1000)}
 	s.url = gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		s.got <- gatewaytest.Seen{"shadow", r.Method, r.RequestURI, r.Host, string(body), r.Header}
+		s.got <- gatewaytest.Seen{Backend: "shadow", Method: r.Method, Target: r.RequestURI, Host: r.Host, Body: string(body), Header: r.Header}
 		http.Error(w, "the shadow is broken", 500)
 	})
 	return s
