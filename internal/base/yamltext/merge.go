@@ -7,12 +7,14 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Fields calls visit for the fields of a mapping: its own, and then those that its merge keys add. name is no alias. An alias
+// Fields calls visit for the fields of a mapping: its own, and then those that its merge keys add. name is no alias.
+// A name that one mapping repeats is visited again, so that the caller can report it. An alias
 // may contain itself, or repeat a value any number of times, so spend is called for each merged node and must end that.
 func Fields(n *yaml.Node, depth int, spend func(n *yaml.Node, depth int) error, visit func(name, value *yaml.Node, depth int) error) error {
-	seen := map[string]bool{}
-	var walk func(n *yaml.Node, depth int, merged bool) error
-	walk = func(n *yaml.Node, depth int, merged bool) (err error) {
+	first, walks := map[string]int{}, 0 // by name, the walk that has visited it
+	var walk func(n *yaml.Node, depth int) error
+	walk = func(n *yaml.Node, depth int) (err error) {
+		walks++ // it doesn't change during the loop over the fields
 		var defaults []*yaml.Node
 		for i := 0; i+1 < len(n.Content) && err == nil; i += 2 {
 			switch name, value := Resolve(n.Content[i]), n.Content[i+1]; {
@@ -20,10 +22,10 @@ func Fields(n *yaml.Node, depth int, spend func(n *yaml.Node, depth int) error, 
 				defaults = append(defaults, Resolve(value).Content...)
 			case name.Tag == "!!merge":
 				defaults = append(defaults, value)
-			case merged && seen[name.Value]:
+			case cmp.Or(first[name.Value], walks) != walks:
 				err = spend(name, depth)
 			default:
-				seen[name.Value] = true
+				first[name.Value] = walks
 				err = visit(name, value, depth+1)
 			}
 		}
@@ -35,11 +37,11 @@ func Fields(n *yaml.Node, depth int, spend func(n *yaml.Node, depth int) error, 
 			if d.Kind != yaml.MappingNode {
 				return fmt.Errorf("line %d: << must have a map, or a list of maps", n.Line)
 			}
-			err = walk(d, depth+1, true)
+			err = walk(d, depth+1)
 		}
 		return err
 	}
-	return walk(n, depth, false)
+	return walk(n, depth)
 }
 
 // Resolve returns the node that n stands for.
