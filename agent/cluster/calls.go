@@ -166,7 +166,7 @@ func (s *leaderSearch) Retry(ctx context.Context, here bool, err error) error {
 	m := s.m
 	other, moved := asNotLeader(err)
 	switch {
-	case here && !moved, isAnswer(err):
+	case here && !moved, isAnswer(err) && err.Error() != peer.ErrStarting.Error(): // a node that is starting may not be the leader
 		return err
 	case moved && other.Address != "" && m.epochs.isOurs(other.Epoch) && other != s.to && other.Node != m.n.o.ID:
 		s.to = other
