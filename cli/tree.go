@@ -25,10 +25,10 @@ func tree(p *command.Program) *urfave.Command {
 			announcecmd.Announce(p),
 			routecmd.Instances(p),
 			{Name: "config", Usage: "read and change configuration", Subcommands: []*urfave.Command{
-				command.WithNode(configcmd.ConfigGet(p)), command.WithNode(configcmd.ConfigSet(p)), command.WithNode(configcmd.ConfigDelete(p)), command.WithNode(configcmd.ConfigList(p)),
-				command.WithNode(configcmd.ConfigWatch(p)), configcmd.ConfigValidate(p), configcmd.ConfigImport(p), command.WithNode(configcmd.ConfigDiff(p)), command.WithNode(configcmd.ConfigPlan(p)), command.WithNode(configcmd.ConfigApply(p)),
-				command.WithNode(configcmd.ConfigExport(p)),
-				command.WithNode(configcmd.ConfigEdit(p)), command.WithNode(configcmd.ConfigHistory(p)), command.WithNode(configcmd.ConfigRollback(p)), command.WithNode(configcmd.ConfigConfirm(p)),
+				command.WithNode(configcmd.Get(p)), command.WithNode(configcmd.Set(p)), command.WithNode(configcmd.Delete(p)), command.WithNode(configcmd.List(p)),
+				command.WithNode(configcmd.Watch(p)), configcmd.Validate(p), configcmd.Import(p), command.WithNode(configcmd.Diff(p)), command.WithNode(configcmd.Plan(p)), command.WithNode(configcmd.Apply(p)),
+				command.WithNode(configcmd.Export(p)),
+				command.WithNode(configcmd.Edit(p)), command.WithNode(configcmd.History(p)), command.WithNode(configcmd.Rollback(p)), command.WithNode(configcmd.Confirm(p)),
 			}},
 			command.WithNode(&urfave.Command{Name: "routes", Usage: "show the live routes", Subcommands: []*urfave.Command{
 				routecmd.RoutesList(p), routecmd.RoutesExplain(p), routecmd.RoutesLint(p),

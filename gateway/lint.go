@@ -47,7 +47,7 @@ func (t *Table) located(found []spec.Fault) []spec.Fault {
 	return found
 }
 
-// usesOf returns the arguments of lintCluster for a named cluster.
+// usesOf returns the arguments of upstream.Lint for a named cluster.
 func (t *Table) usesOf(id string) (used, named bool) {
 	is := func(c *plan.Cluster) bool { return c != nil && c.Named && c.ID == id }
 	for user := range t.plan.Users.Under(id + " ") {

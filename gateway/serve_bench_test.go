@@ -9,7 +9,7 @@ import (
 	"grapevine/kv"
 )
 
-// newAnnouncedClient is like newProxyClient for an announced route. It replaces a route of a file with these fields.
+// newAnnouncedClient is like NewProxyClient for an announced route. It replaces a route of a file with these fields.
 func newAnnouncedClient(b testing.TB, fields string) (ask func()) {
 	store, err := kv.Open(kv.Options{})
 	if err != nil {

@@ -20,7 +20,7 @@ type receipts struct {
 	wanted notify.Signal // this node has a new change
 	moved  notify.Signal // reached has changed
 
-	mu      sync.Mutex // guards the marks in reached
+	mu      sync.Mutex // guards the marks in reached; only the goroutine of run uses its map
 	reached peer.Senders[kv.OwnerMark]
 }
 

@@ -49,6 +49,8 @@ func (n *Node) AskStats(ctx context.Context, node string, r stats.Request) (stat
 }
 
 // AskTail asks another node for its live requests or recent failures. Nodes serve this from feature level 2.
+//
+// Deprecated: Its types are internal, and the agent no longer needs it.
 func (n *Node) AskTail(ctx context.Context, node string, r tail.Request) (tail.Batch, error) {
 	return tailservice.Ask(ctx, n.Link(), node, r)
 }
@@ -59,12 +61,18 @@ func (n *Node) RenewSession(ctx context.Context, session string, request json.Ra
 }
 
 // PurgeLink returns the way from n to the other gateways, for purges of the response cache.
+//
+// Deprecated: Its types are internal, and the agent no longer needs it.
 func PurgeLink(n *Node) purge.Link { return purgeservice.Link{Cluster: n.Link()} }
 
 // UsageLink returns the way from n to the other gateways, for the counts of rate limits.
+//
+// Deprecated: Its types are internal, and the agent no longer needs it.
 func UsageLink(n *Node) usage.Link { return usageservice.Link{Self: n.o.ID, Peers: n.Link()} }
 
 // CanaryLink is the way from a node to the others, for canaries.
+//
+// Deprecated: Its types are internal, and the agent no longer needs it.
 type CanaryLink struct{ Node *Node }
 
 // Members returns the nodes that have not left.

@@ -22,7 +22,7 @@ import (
 // MaxResponseHead limits the size of a response's head.
 const MaxResponseHead = 256 << 10
 
-// Upstream sends exchanges to one destination, with the upstreams of the packages http1 and http2. New programs should use those.
+// Upstream sends exchanges to one destination, with the upstreams of the packages http1 and http2.
 // It is safe for concurrent use.
 type Upstream struct {
 	scheme, host string
@@ -64,6 +64,8 @@ const (
 )
 
 // NewUpstream returns an upstream for an origin such as http://10.0.0.5:8080.
+//
+// Deprecated: Use http1.NewUpstream or http2.NewUpstream.
 func NewUpstream(origin *url.URL, options UpstreamOptions) *Upstream {
 	u := &Upstream{scheme: origin.Scheme, host: origin.Host, protocol: options.Protocol, send: options.Send}
 	var secure *tls.Config

@@ -30,6 +30,7 @@ const (
 	Peers
 )
 
+// Call is one request to the API, from its admission to its response.
 type Call struct {
 	W        *Recorder
 	R        *http.Request
@@ -52,6 +53,7 @@ type Call struct {
 // Reads reports whether the request can't change anything.
 func (c *Call) Reads() bool { return c.R.Method == http.MethodGet || c.R.Method == http.MethodHead }
 
+// Recorder remembers the status of a response, which is 0 until the response has begun.
 type Recorder struct {
 	http.ResponseWriter
 	Status int
@@ -134,6 +136,7 @@ func (c *Call) Limited(format string, args ...any) *Failure {
 	return f
 }
 
+// CoversKeys is Covers for several keys.
 func (c *Call) CoversKeys(keys []kv.Key) error {
 	for _, key := range keys {
 		if err := c.Covers(string(key)); err != nil {

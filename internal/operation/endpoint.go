@@ -76,6 +76,7 @@ const (
 	KeysInBody                        // the handler checks them, which only the node that received the token can do
 )
 
+// KeySuffix ends a path whose rest is a key.
 const KeySuffix = "/{key...}"
 
 // Match reports whether the path belongs to the endpoint, and returns the parts that match {key...} or the

@@ -54,7 +54,7 @@ type GatewayState struct {
 	Alive            bool
 }
 
-// UntilClosed returns a context that is done with ctx, or with the cause errStopping when the API is closed.
+// UntilClosed returns a context that is done with ctx, or with the cause ErrStopping when the API is closed.
 func (n *Node) UntilClosed(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {

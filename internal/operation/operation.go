@@ -23,6 +23,7 @@ type Operation struct {
 // Purpose returns the summary, to continue a sentence.
 func (op Operation) Purpose() string { return strings.ToLower(op.Summary[:1]) + op.Summary[1:] }
 
+// Param is a query parameter or a header. A request with another query parameter is refused.
 type Param struct {
 	Name   string
 	Header bool
@@ -33,12 +34,14 @@ type Param struct {
 	Required bool
 }
 
+// Body describes the body of a request, with its limit in bytes.
 type Body struct {
 	Types    []string
 	Document any // a value of the type of its JSON form; nil: any JSON
 	Limit    int64
 }
 
+// Response documents one status of an operation.
 type Response struct {
 	Status   int
 	Text     string

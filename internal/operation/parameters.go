@@ -1,5 +1,6 @@
 package operation
 
+// ChangeResponses returns the responses of an operation that changes the cluster. document and text describe the status 200.
 func ChangeResponses(document any, text string, more ...Response) []Response {
 	answers := append([]Response{{Status: 200, Text: text, Document: document}, BadRequest}, more...)
 	return append(answers, Refused, NoQuorum, Unknown)
@@ -45,6 +46,7 @@ var (
 // SwitchValues returns the values of a parameter that is on or off. Without a value it is on.
 func SwitchValues() []string { return []string{"1", "0", "true", "false", ""} }
 
+// WriteParams returns the parameters that Node.Write reads.
 func WriteParams() []Param {
 	return []Param{
 		{Name: "dryRun", Text: "1: check everything, including the conditions, but write nothing", Values: SwitchValues()},
@@ -54,6 +56,7 @@ func WriteParams() []Param {
 	}
 }
 
+// WriteResponses returns the responses of an operation that calls Node.Write, and responds with document.
 func WriteResponses(document any, more ...Response) []Response {
 	answers := []Response{
 		{Status: 200, Text: "done; applied says which nodes serve it", Document: document},

@@ -64,6 +64,7 @@ var (
 	CodeClockSkew       = Code{"clock_skew", http.StatusConflict}
 )
 
+// Failure is an error that the client gets as a Problem. The text of other errors is only logged.
 type Failure struct {
 	Code   Code
 	Detail string
@@ -80,6 +81,7 @@ type Failure struct {
 
 func (f *Failure) Error() string { return f.Detail }
 
+// About names the key that f is about, and returns f.
 func (f *Failure) About(key string) *Failure {
 	f.key = key
 	return f

@@ -48,6 +48,7 @@ type Applied struct {
 // Nothing is the body of a request without parameters: an empty object. It may be omitted on the unix socket.
 type Nothing struct{}
 
+// Share returns the nodes that the parameter wait asks for.
 func (c *Call) Share() (Share, error) {
 	word, given := c.Query["wait"]
 	if !given {

@@ -23,7 +23,7 @@ type Service struct {
 	Name string
 	// Run works until ctx is done. An error stops the node.
 	Run func(ctx context.Context) error
-	// HandOver leaves the work to other nodes. It is called when the node begins to stop.
+	// HandOver leaves the work to other nodes. It is called when the proxy has stopped, before the node leaves its cluster.
 	HandOver func()
 	Metrics  []prometheus.Collector
 	// Alarms returns the problems that need an operator, and Problems those that are recorded as events.

@@ -111,7 +111,8 @@ func readPassword(s *command.Session, name string) (password []byte, err error) 
 	if err != nil {
 		return nil, command.UsageError("consumers password: %v", err)
 	}
-	if password = bytes.TrimRight(bytes.TrimPrefix(password, []byte("\ufeff")), "\r\n"); len(password) == 0 { // blanks may be meant
+	password = bytes.TrimRight(bytes.TrimPrefix(password, []byte("\ufeff")), "\r\n")
+	if len(password) == 0 { // blanks may be meant
 		return nil, command.UsageError("consumers password: the password is empty")
 	}
 	return password, nil

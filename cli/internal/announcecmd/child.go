@@ -13,7 +13,7 @@ import (
 
 type child struct {
 	command *exec.Cmd
-	exited  chan error // receives one value when the process has ended, normally a silentExit
+	exited  chan error // receives one value when the process has ended, normally a SilentExit
 }
 
 // startChild starts a command, with env added to its environment. Its errors have the exit codes of env(1).

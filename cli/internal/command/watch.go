@@ -47,7 +47,7 @@ func Watchable(run func(*Session, *urfave.Context) error) func(*Session, *urfave
 type LiveView struct {
 	*Session
 	Print func(*Session, *urfave.Context) error
-	// OnKey handles further keys, concurrently with print, and reports whether the output changes. keyHelp describes
+	// OnKey handles further keys, concurrently with print, and reports whether the output changes. KeyHelp describes
 	// these keys. Both are optional.
 	OnKey   func(screen.Key) bool
 	KeyHelp string

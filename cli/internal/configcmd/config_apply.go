@@ -19,7 +19,7 @@ import (
 	"grapevine/kv"
 )
 
-func ConfigApply(p *command.Program) *urfave.Command {
+func Apply(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "apply", Usage: "write configuration files to the cluster, in one revision",
 		Description: "Prints the difference, and then writes all keys that differ, or none. Nothing is written if one of these keys was changed\n" +

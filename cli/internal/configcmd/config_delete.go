@@ -14,7 +14,7 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func ConfigDelete(p *command.Program) *urfave.Command {
+func Delete(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "delete", Usage: "delete a key, or all keys below it with -r", ArgsUsage: "[KEY]",
 		Description: "A single key is deleted without confirmation. -r deletes the key and all keys below it in one revision, after it has\n" +

@@ -16,7 +16,7 @@ import (
 	"grapevine/gateway/spec"
 )
 
-func ConfigDiff(p *command.Program) *urfave.Command {
+func Diff(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "diff", Usage: "compare the cluster with configuration files, or two revisions",
 		Description: "Prints what agent config apply would change, as a unified difference. Exits with 0 if nothing would change, with 1 if\n" +
@@ -64,7 +64,7 @@ func runConfigDiff(s *command.Session, c *urfave.Context) error {
 	return command.SilentExit(command.ExitFailure)
 }
 
-// differences compares what the flags name: two revisions, or the cluster and files.
+// requestedDifferences compares what the flags name: two revisions, or the cluster and files.
 func requestedDifferences(s *command.Session, c *urfave.Context) ([]difference, error) {
 	if err := checkRevisions(c, "from", "to"); err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ import (
 	"grapevine/kv"
 )
 
-func ConfigEdit(p *command.Program) *urfave.Command {
+func Edit(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "edit", Usage: "change a value in an editor", ArgsUsage: "KEY",
 		Description: "Opens the value in $VISUAL, $EDITOR or vi: as YAML under gateway/, and otherwise as it is. The result is only written\n" +

@@ -19,7 +19,7 @@ import (
 // contains hashes of passwords. Weak passwords can be guessed from their hashes.
 var exported = []string{"clusters", "config", "policies", "routes", "tenants"}
 
-func ConfigExport(p *command.Program) *urfave.Command {
+func Export(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "export", Usage: "print the configuration of the cluster as a file",
 		Description: "The file is for agent config apply, which finds no difference to the cluster. The same configuration always gives the same\n" +

@@ -15,7 +15,7 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func ConfigGet(p *command.Program) *urfave.Command {
+func Get(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "get", Usage: "print one value", ArgsUsage: "KEY",
 		Description: "JSON is indented. Other values are printed unchanged.",

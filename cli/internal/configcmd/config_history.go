@@ -16,7 +16,7 @@ import (
 	"grapevine/kv"
 )
 
-func ConfigHistory(p *command.Program) *urfave.Command {
+func History(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "history", Usage: "show who changed which keys, when and why", ArgsUsage: "[PREFIX]",
 		Description: "Lists the revisions that changed a key or the keys below it, newest first. A node keeps the last 10,000 revisions,\n" +

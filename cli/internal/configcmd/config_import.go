@@ -21,7 +21,7 @@ import (
 	"grapevine/kv"
 )
 
-func ConfigImport(p *command.Program) *urfave.Command {
+func Import(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "import", Usage: "convert the configuration of nginx, Traefik or YARP, or Kubernetes manifests, without an agent", ArgsUsage: "FILE [FILE...]",
 		Description: "Prints a file for agent run --config or agent config apply. Each setting that is not converted is reported with its line.\n" +

@@ -10,7 +10,7 @@ import (
 	"grapevine/cli/internal/command"
 )
 
-func ConfigList(p *command.Program) *urfave.Command {
+func List(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "list", Usage: "list keys with their revision, age and author", ArgsUsage: "[PREFIX]",
 		Description: "PREFIX matches the key itself and all keys below it.",

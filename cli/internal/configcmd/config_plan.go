@@ -17,7 +17,7 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func ConfigPlan(p *command.Program) *urfave.Command {
+func Plan(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "plan", Usage: "show what configuration files would do to recent requests",
 		Description: "Checks the files like agent config apply, and replays the node's sample of recent requests against them. Prints the\n" +

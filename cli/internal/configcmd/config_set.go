@@ -14,7 +14,7 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func ConfigSet(p *command.Program) *urfave.Command {
+func Set(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "set", Usage: "validate and write a value", ArgsUsage: "KEY VALUE",
 		Description: "VALUE is - for the standard input, @FILE, JSON, YAML on several lines, or shorthand:\n" +

@@ -15,7 +15,7 @@ import (
 	"grapevine/internal/base/bounded"
 )
 
-func ConfigValidate(p *command.Program) *urfave.Command {
+func Validate(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "validate", Usage: "validate configuration files, without an agent", ArgsUsage: "[FILE...]",
 		Description: "Checks files as agent run does when it starts. Prints up to 20 faults as file:line:column, and exits with 3 if there is one.\n" +

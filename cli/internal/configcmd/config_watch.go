@@ -24,7 +24,7 @@ import (
 	"grapevine/kv"
 )
 
-func ConfigWatch(p *command.Program) *urfave.Command {
+func Watch(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "watch", Usage: "stream the changes of a prefix", ArgsUsage: "PREFIX",
 		Description: "Prints one line for each change, or one JSON object with -o json, until you interrupt it. If the connection is lost,\n" +

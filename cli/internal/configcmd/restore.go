@@ -146,7 +146,7 @@ func printRestored(s *command.Session, result api.Restored) error {
 	return command.PrintSummary(s.Out, result, keys, func(io.Writer) error { return nil })
 }
 
-func ConfigRollback(p *command.Program) *urfave.Command {
+func Rollback(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "rollback", Usage: "write the values of an earlier revision again", ArgsUsage: "REV",
 		Description: "Undoes all changes after REV with one new revision, so a rollback can be undone too. Prints the difference and asks\n" +

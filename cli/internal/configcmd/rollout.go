@@ -140,7 +140,7 @@ func pendingNotices(ctx context.Context, s *command.Session, own *api.Rollout) [
 	return notices
 }
 
-func ConfigConfirm(p *command.Program) *urfave.Command {
+func Confirm(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "confirm", Usage: "keep the change that was written with --confirm-within",
 		Description: "Exits with 4 if no change waits for a confirmation, for example because it has been reverted. agent status shows the change.",

@@ -79,6 +79,7 @@ func (h *Policy) RefuseUncertified(x *exchange.Exchange, usesTLS bool) bool {
 	return true
 }
 
+// Misdirected is the response to a request whose connection was opened for another host.
 var Misdirected = errcode.MisdirectedRequest.Problem("The connection was opened for another host. Open another one for this host.")
 
 // NameClient sends the subject of the client's certificate to the backend. The name of the header is configured in

@@ -25,7 +25,7 @@ type Policy struct {
 
 	// These are only set for listeners.
 	hosts    hostCertificates
-	subjects []string // see subjectHeaders
+	subjects []string // see SubjectHeaders
 }
 
 // New returns the policy for the settings.
@@ -112,7 +112,7 @@ func (h *Policy) OfferHTTP3(x *exchange.Exchange, own []byte) {
 // (RFC 8555 §8.3).
 var ChallengePath = []byte("/.well-known/acme-challenge/")
 
-// isChallenge reports whether a target is below challengePath, however a route or a backend reads it. Tokens have only
+// isChallenge reports whether a target is below ChallengePath, however a route or a backend reads it. Tokens have only
 // the characters of base64url. ACME clients also test the path with names that contain a dot.
 func isChallenge(target []byte) bool {
 	path, _, _ := bytes.Cut(target, []byte("?"))

@@ -37,7 +37,7 @@ func (h *Policy) SubjectHeaders(settings *plan.Settings) []string {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
 }
 
-// ReplaceWith applies the settings of a listener. subjects are the result of subjectHeaders.
+// ReplaceWith applies the settings of a listener. subjects are the result of SubjectHeaders.
 func (h *Policy) ReplaceWith(s *spec.Listener, subjects []string) {
 	h.subjects = subjects
 	if s.Redirect != nil {

@@ -24,12 +24,14 @@ type Tree struct {
 	At      Place
 }
 
+// Entry is a field of a dict.
 type Entry struct {
 	Name  string
 	At    Place
 	Value *Tree
 }
 
+// Kind says how a value was written.
 type Kind uint8
 
 const (

@@ -10,6 +10,7 @@ type TreeBuffer struct {
 	usedNodes, usedEntries int
 }
 
+// TreeBuffers has values of type *TreeBuffer. Release returns them.
 var TreeBuffers = sync.Pool{New: func() any { return new(TreeBuffer) }}
 
 // node returns a copy of t.

@@ -18,6 +18,7 @@ type Places struct {
 	sources []Source
 }
 
+// PackPlaces returns trees by key in a compact form.
 func PackPlaces(trees map[string]*Tree) Places {
 	p := Places{starts: make([]uint32, 0, len(trees))}
 	var b []byte

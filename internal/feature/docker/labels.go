@@ -109,7 +109,8 @@ func (s *settings) set(name, value string) (err error) {
 			return err
 		})
 	case "labels":
-		if s.Labels = map[string]string{}; strings.HasPrefix(value, "{") && decodeJSON(value, &s.Labels) {
+		s.Labels = map[string]string{}
+		if strings.HasPrefix(value, "{") && decodeJSON(value, &s.Labels) {
 			break
 		}
 		err = each(value, func(pair string) error {

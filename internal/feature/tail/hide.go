@@ -91,7 +91,8 @@ func hideInText(text string) string {
 	}
 	return inText.ReplaceAllStringFunc(text, func(found string) string {
 		if what, quoted, is := strings.Cut(found, ` "`); is {
-			if quoted = strings.TrimSuffix(quoted, `"`); what == "host" {
+			quoted = strings.TrimSuffix(quoted, `"`)
+			if what == "host" {
 				return `host "` + hideUser(quoted) + `"`
 			}
 			return `path "` + hideInTarget([]byte(quoted)) + `"`

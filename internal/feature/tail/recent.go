@@ -23,7 +23,8 @@ func (r *ring) add(record *Record) {
 		r.counts[record.kind()] = count
 	}
 	*count++
-	if r.entries = append(r.entries, entry{record, count}); len(r.entries) <= keptPerCode {
+	r.entries = append(r.entries, entry{record, count})
+	if len(r.entries) <= keptPerCode {
 		return
 	}
 	at := 0

@@ -52,7 +52,7 @@ func serveSocket(t *testing.T, path string, handler http.HandlerFunc) (address s
 
 func sayProtocol(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto, " ", r.Host) }
 
-// quietPeers is a cluster in which ownNode has a neighbor that reports nothing.
+// quietPeers is a cluster in which OwnNode has a neighbor that reports nothing.
 type quietPeers struct{}
 
 func (quietPeers) Gateways() (string, []string, <-chan struct{}) {

@@ -128,7 +128,8 @@ func (t *target) listOf(r report, refuses func(netip.AddrPort) bool) (*lists.Lis
 }
 
 func (t *target) fail(err error, now time.Time) {
-	if t.confirmed = ""; t.problem == "" || now.Sub(t.worded) >= rewordTime {
+	t.confirmed = ""
+	if t.problem == "" || now.Sub(t.worded) >= rewordTime {
 		t.problem, t.worded = lists.Problem(err), now
 	}
 }

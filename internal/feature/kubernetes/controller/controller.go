@@ -128,7 +128,8 @@ func (c *Controller) Working() bool {
 func (c *Controller) Stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.stopped, c.state = true, (state{}); c.own != nil {
+	c.stopped, c.state = true, (state{})
+	if c.own != nil {
 		c.cancel()
 		_ = c.own.Withdraw(c.key()) // withdrawing can't fail
 	}

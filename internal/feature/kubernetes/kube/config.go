@@ -36,7 +36,8 @@ func Load(kubeconfigPath string) (*Client, error) {
 	if kubeconfigPath == "" {
 		paths = filepath.SplitList(os.Getenv("KUBECONFIG"))
 	}
-	if paths = slices.DeleteFunc(paths, func(p string) bool { return p == "" }); len(paths) == 0 {
+	paths = slices.DeleteFunc(paths, func(p string) bool { return p == "" })
+	if len(paths) == 0 {
 		return loadAccount(accountDir)
 	}
 	var merged kubeconfig

@@ -104,7 +104,8 @@ func clean(text string, secrets ...string) string {
 			text = strings.ReplaceAll(text, secret, "[hidden]")
 		}
 	}
-	if text = strings.Join(strings.Fields(text), " "); len(text) > maxMessage {
+	text = strings.Join(strings.Fields(text), " ")
+	if len(text) > maxMessage {
 		text = text[:maxMessage] + "..."
 	}
 	return escape.Line(text)

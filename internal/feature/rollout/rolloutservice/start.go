@@ -54,7 +54,7 @@ func ChangeParams() []operation.Param {
 	}, canaryParams)
 }
 
-// Start is what a request asks for with changeParams.
+// Start is what a request asks for with ChangeParams.
 type Start struct {
 	kind      rollout.Kind
 	record    rollout.Record
@@ -293,6 +293,7 @@ func isEnd(t kv.Txn, kind rollout.Kind) bool {
 	return slices.ContainsFunc(t.Then, func(op kv.Op) bool { return op.Key == kind.Key() })
 }
 
+// IsRecord reports whether a key is the record of a canary or an unconfirmed change.
 func IsRecord(key kv.Key) bool {
 	return key == rollout.Canary.Key() || key == rollout.Unconfirmed.Key()
 }

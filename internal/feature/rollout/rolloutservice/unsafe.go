@@ -58,7 +58,8 @@ func (d *Decider) safePart(view kv.View, ops []kv.Op, held []kv.Key) (safe []kv.
 				pending = append(pending, review.Edit{Key: op.Key, From: now.Value, To: op.Value})
 				continue
 			}
-			if made = append(made, review.Edit{Key: op.Key, From: op.Value, To: now.Value}); !slices.Contains(unsafe, op.Key) {
+			made = append(made, review.Edit{Key: op.Key, From: op.Value, To: now.Value})
+			if !slices.Contains(unsafe, op.Key) {
 				needed = append(needed, op.Key)
 			}
 		}

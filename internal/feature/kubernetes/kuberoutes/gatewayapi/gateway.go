@@ -135,7 +135,8 @@ func (t *translation) addListenerSet(s *site, set *listenerSet) {
 			o.refused = problem{listenersNotValid, "No listener is valid."}
 		}
 	}
-	if o.idle = cmp.Or(o.refused, t.rejection("Invalid", o.ref)); !o.idle.exists() && g.idle.exists() {
+	o.idle = cmp.Or(o.refused, t.rejection("Invalid", o.ref))
+	if !o.idle.exists() && g.idle.exists() {
 		o.idle = problem{"ParentNotProgrammed", "The Gateway is not programmed."}
 	}
 }
@@ -145,7 +146,8 @@ func (t *translation) publish(s *site, o *owner) {
 	p := &parent{gateway: s.owners[0].ref, client: s.client}
 	for _, d := range o.drafts {
 		l := &listener{name: d.Name, hostname: d.Hostname, port: d.Port, kinds: d.kinds, namespaces: d.AllowedRoutes.Namespaces}
-		if l.namespaces.From = cmp.Or(l.namespaces.From, "Same"); d.isValid() && !o.idle.exists() {
+		l.namespaces.From = cmp.Or(l.namespaces.From, "Same")
+		if d.isValid() && !o.idle.exists() {
 			l.socket = s.ports[d.Port].socket
 		}
 		p.listeners = append(p.listeners, l)

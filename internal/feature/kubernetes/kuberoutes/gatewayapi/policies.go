@@ -66,7 +66,8 @@ func (t *translation) tlsOf(p *attachedPolicy) *spec.TLS {
 		p.refused = problem{invalid, "validation.hostname is missing."}
 	case v.WellKnownCACertificates == "":
 		var c *spec.Certificate
-		if c, p.unresolved = t.authorities(ref, v.CACertificateRefs, "InvalidKind"); p.unresolved.exists() {
+		c, p.unresolved = t.authorities(ref, v.CACertificateRefs, "InvalidKind")
+		if p.unresolved.exists() {
 			p.refused = problem{noValidAuthority, p.unresolved.message}
 			break
 		}

@@ -49,7 +49,8 @@ func (t *translation) openSite(s *site) (unresolved problem) {
 	g, k := s.owners[0], &siteKeys{translation: t}
 	if r := s.Spec.TLS.Backend.ClientCertificateRef; r != nil {
 		var c *spec.Certificate
-		if c, unresolved = t.keyPair(g.ref, *r, "InvalidClientCertificateRef"); unresolved.exists() {
+		c, unresolved = t.keyPair(g.ref, *r, "InvalidClientCertificateRef")
+		if unresolved.exists() {
 			s.client.invalid = true
 		} else {
 			// No listener has this name, so the certificate is never offered to clients.

@@ -141,7 +141,8 @@ func (a *annotations) readBackend() {
 	switch protocol := strings.ToUpper(a.take("backend-protocol")); protocol {
 	case "", "HTTP", "AUTO_HTTP":
 	case "HTTPS", "GRPC", "GRPCS":
-		if s.backendTLS = protocol != "GRPC"; protocol != "HTTPS" {
+		s.backendTLS = protocol != "GRPC"
+		if protocol != "HTTPS" {
 			s.cluster.HTTP2 = "on"
 		}
 	default:
@@ -200,7 +201,8 @@ func (a *annotations) readCORS() {
 		MaxAge:        max(a.seconds("cors-max-age", 86400, 24*time.Hour), spec.Duration(time.Second)),
 	}
 	// Browsers refuse credentials for *.
-	if c.Credentials = a.is("cors-allow-credentials", true) && !slices.Contains(c.Origins, "*"); c.Credentials {
+	c.Credentials = a.is("cors-allow-credentials", true) && !slices.Contains(c.Origins, "*")
+	if c.Credentials {
 		c.ExposeHeaders = slices.DeleteFunc(c.ExposeHeaders, func(h spec.HeaderName) bool { return h == "*" })
 	}
 	if a.is("enable-cors", false) {

@@ -83,7 +83,8 @@ func (a *annotations) readExternal() {
 	}
 	a.settings.auth, e.headers = e, list[spec.HeaderName](a.take("auth-response-headers"))
 	parameter := cmp.Or(a.take("auth-signin-redirect-param"), "rd")
-	if e.signIn = urlVariables.Replace(hostVariables.Replace(a.take("auth-signin"))); e.signIn == "" {
+	e.signIn = urlVariables.Replace(hostVariables.Replace(a.take("auth-signin")))
+	if e.signIn == "" {
 		return
 	}
 	if strings.Contains(e.signIn, "$") {
