@@ -147,7 +147,10 @@ func (l *lookup) readField(name, value []byte) {
 	case l.policy.IdentityHeaders.Has(name):
 		l.who = identified
 		return
-	case !redirecting.Has(name),
+	// These are spelled as the gateway sets them, which is much faster to compare than the other spellings below.
+	case string(name) == "X-Forwarded-For", string(name) == "X-Forwarded-Proto" && string(value) == x.Request.Scheme,
+		string(name) == "X-Forwarded-Host" && bytes.Equal(value, x.AskedHost),
+		string(name) == "X-Forwarded-Port" && bytes.Equal(value, headers.PortOf(x.AskedHost, x.Request.Scheme)), !redirecting.Has(name),
 		exchange.EqualName(name, "X-Forwarded-For"), exchange.EqualName(name, "X-Original-Forwarded-For"),
 		exchange.EqualName(name, "X-Forwarded-Proto") && string(value) == x.Request.Scheme,
 		exchange.EqualName(name, "X-Forwarded-Host") && bytes.Equal(value, x.AskedHost),
