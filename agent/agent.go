@@ -340,9 +340,8 @@ func (a *Agent) build() {
 		options.StoreLimit = func() (int64, string) { return a.settings.maxStoreSize, a.settings.node }
 	}
 	a.startServices(options.Log)
-	options.Stats, options.Tail, options.Events = a.services.Stats, a.services.Tail, a.services.Events
-	options.ListenerRanges, options.OtherFiles = a.settings.named.ranges, a.services.OtherFiles
-	options.Purges, options.Rollouts = a.services.Purges, a.services.Rollouts
+	a.services.AddTo(&options)
+	options.ListenerRanges = a.settings.named.ranges
 	a.api = api.New(options)
 	a.servers = map[string]*http.Server{
 		"admin":   newServer("admin", ui.Handler(a.api.Handler(a.adminListener())), a.logger),

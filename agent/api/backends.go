@@ -9,6 +9,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/netaddr"
+	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/operation"
 )
 
@@ -70,7 +71,7 @@ func (a *API) checkAnnounced(c *operation.Call, wanted *announcing.Announcement)
 	key, address := string(wanted.Key), wanted.Instance.Address
 	switch _, ok := address.Socket(); {
 	case wanted.Instance.ManagedBy != "":
-		return spec.Faults{setsManagedBy(key, wanted.Instance.ManagedBy)}
+		return spec.Faults{controller.SetsManagedBy(key, wanted.Instance.ManagedBy)}
 	case ok && c.Listener == Remote:
 		return spec.Faults{{
 			Key: key, Field: "address", Value: string(address),

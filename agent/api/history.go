@@ -84,7 +84,7 @@ func historyOperations(a *API) []operation.Operation {
 			Text:      "Writes one new revision, all or nothing. A dry run returns the same changes as a preview.",
 			Params:    append(restoreParams(), operation.Param{Name: "to", Text: "the earlier revision", Required: true}),
 			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Nothing{}, Limit: operation.MaxSmallBody},
-			Responses: operation.WriteResponses(Restored{}, operation.TooOld, operation.Compacted, overtaken, operation.TooLarge),
+			Responses: operation.WriteResponses(Restored{}, operation.TooOld, operation.Compacted, operation.Overtaken, operation.TooLarge),
 		},
 	}
 }

@@ -29,8 +29,6 @@ type Restored struct {
 	Notices   []spec.Fault `json:"notices" doc:"keys that were written, but that this node can't serve; or a prefix that has no keys"`
 }
 
-var overtaken = operation.Response{Status: 412, Text: "conflict: a key was changed after base, or during the request", Document: Problem{}}
-
 func restoreParams() []operation.Param {
 	return append(operation.WriteParams(), operation.PrefixParam,
 		operation.Param{Name: "include", Text: "the credentials to change too, separated by commas: secrets, certs, consumers, tokens, acme or all; tokens and acme need the role admin"},
@@ -73,6 +71,19 @@ func (a *API) rollback(c *operation.Call) error {
 			"roll back to a later revision first, or one prefix after another", len(r.changes), ops, bytes, kv.MaxTxnOps, kv.MaxTxnBytes)
 	}
 	return r.execute(fmt.Sprintf("rollback to revision %d", earlier.Rev().Rev))
+}
+
+// restore implements operation.Node.Restore.
+func (a *API) restore(c *operation.Call, reason string, choose func(kv.View) ([]restore.Change, error)) error {
+	r, err := a.newRestoration(c)
+	if err == nil {
+		r.changes, err = choose(r.current)
+	}
+	if err != nil {
+		return err
+	}
+	r.txns = restore.Transactions(r.changes)
+	return r.execute(reason)
 }
 
 // newRestoration checks the parameters of restoreParams, and reads the current state.

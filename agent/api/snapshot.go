@@ -37,7 +37,7 @@ func snapshotOperations(a *API) []operation.Operation {
 				"a transaction. Needs the role admin.",
 			Params:    append(restoreParams(), key),
 			Body:      &operation.Body{Types: []string{operation.TypeBytes}, Limit: snapshot.MaxBytes},
-			Responses: operation.WriteResponses(Restored{}, operation.TooOld, overtaken),
+			Responses: operation.WriteResponses(Restored{}, operation.TooOld, operation.Overtaken),
 		},
 	}
 }

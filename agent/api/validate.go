@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -36,7 +37,7 @@ func (a *API) validate(c *operation.Call) error {
 		}
 		verdict.Faults = append(verdict.Faults, faults[:min(len(faults), operation.MaxBatchFaults-len(verdict.Faults))]...)
 	}
-	err := errors.Join(a.checkScope(c, trial), a.checkGenerated(c, trial))
+	err := errors.Join(a.checkScope(c, trial), controller.CheckGenerated(c, trial))
 	if err == nil {
 		_, err = a.Log.Trial(c.R.Context(), trial)
 	}

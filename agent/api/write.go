@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -142,7 +143,7 @@ func (a *API) write(c *operation.Call, t kv.Txn) (keyWrite, error) {
 
 // propose executes the write, or validates it for a dry run.
 func (a *API) propose(c *operation.Call, t kv.Txn, dryRun bool) (kv.Result, error) {
-	if err := errors.Join(a.checkScope(c, t), a.checkGenerated(c, t), sealed(t)); err != nil {
+	if err := errors.Join(a.checkScope(c, t), controller.CheckGenerated(c, t), sealed(t)); err != nil {
 		return kv.Result{}, err
 	}
 	bound := cmp.Or(c.Timeout, a.Bound+transferTime(t))

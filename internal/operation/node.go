@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/agent/restore"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -42,6 +43,8 @@ type Node struct {
 	// Write executes a transaction with all checks and notices, and waits for its receipt. propose only checks and executes it.
 	Write   func(*Call, kv.Txn) (WriteResult, error)
 	Propose func(c *Call, t kv.Txn, dryRun bool) (kv.Result, error)
+	// Restore writes the changes that choose returns for the current state, also if they need several revisions, and responds.
+	Restore func(c *Call, reason string, choose func(current kv.View) ([]restore.Change, error)) error
 	// Await waits until a share of the nodes serves a revision.
 	Await func(*Call, kv.Rev, Share) Applied
 

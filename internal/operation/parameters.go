@@ -38,6 +38,7 @@ var (
 	Unreachable = Response{Status: 502, Text: "node_unreachable: no other node answered", Document: Problem{}}
 	Compacted   = Response{Status: 410, Text: "compacted: the revision is no longer kept; rev is the oldest one that is", Document: Problem{}}
 	Conflicting = Response{Status: 412, Text: "conflict: the condition does not hold; rev is the key's revision", Document: Problem{}}
+	Overtaken   = Response{Status: 412, Text: "conflict: a key was changed after base, or during the request", Document: Problem{}}
 	TooOld      = Response{Status: 409, Text: "needs_upgrade: faults says what a node with an older release can't read, and which node that is", Document: Problem{}}
 	ClockSkew   = Response{Status: 409, Text: "clock_skew: it is stored, but the voters' clocks may be behind, so that recent tokens remain valid", Document: Problem{}}
 	TooLarge    = Response{Status: 413, Text: "too_large: the body, a value or the transaction is too large", Document: Problem{}}

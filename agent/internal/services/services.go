@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/acme"
+	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
 	"grapevine/agent/jwks"
@@ -186,6 +187,11 @@ func (s *Set) Start(env Environment) {
 		s.useTable(s.Gateway.Table())
 	}
 	s.Router.Complete.Store(true)
+}
+
+// AddTo gives the API what its operations need of the services. Call it after Start.
+func (s *Set) AddTo(o *api.Options) {
+	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
 }
 
 func (s *Set) useTable(t *gateway.Table) {

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -65,7 +66,7 @@ func runConfigDelete(s *command.Session, c *urfave.Context) error {
 
 // deleteGenerated prints the generated keys, and deletes them after a confirmation.
 func deleteGenerated(s *command.Session, c *urfave.Context) error {
-	r := command.Request{Endpoint: endpoint.DeleteGenerated, Query: url.Values{}}
+	r := command.Request{Endpoint: controller.DeleteGenerated, Query: url.Values{}}
 	return runRestoration(s, c, r, "delete", "the generated keys")
 }
 

@@ -38,7 +38,6 @@ var (
 	Rollback        = operation.Post("rollback", "/v1/rollback", access.RoleWrite, operation.PrefixInQuery)
 	SaveSnapshot    = operation.Get("saveSnapshot", "/v1/snapshot", access.RoleAdmin, operation.AllKeys)
 	RestoreSnapshot = operation.Put("restoreSnapshot", "/v1/snapshot", access.RoleAdmin, operation.AllKeys)
-	DeleteGenerated = operation.Delete("deleteGenerated", "/v1/generated", access.RoleWrite, operation.AllKeys)
 	Plan            = operation.Post("plan", "/v1/plan", access.RoleWrite, operation.AllKeys)
 )
 
