@@ -71,7 +71,13 @@ func CountValues(data []byte) int {
 }
 
 // CountJSON returns about the number of values in the outer levels of JSON. The fields of the root are on level 1.
-func CountJSON(data []byte, levels int) (values int) {
+func CountJSON(data []byte, levels int) int {
+	values, _ := scanJSON(data, levels)
+	return values
+}
+
+// scanJSON returns the result of CountJSON, and the nesting depth. If data is not JSON, they have no meaning.
+func scanJSON(data []byte, levels int) (values, deepest int) {
 	depth, quoted := 0, false
 	for i := 0; i < len(data); i++ {
 		switch c := data[i]; {
@@ -84,6 +90,7 @@ func CountJSON(data []byte, levels int) (values int) {
 			depth--
 		case c == '[', c == '{':
 			depth++
+			deepest = max(deepest, depth)
 			fallthrough
 		case c == ',':
 			if depth <= levels {
@@ -91,7 +98,7 @@ func CountJSON(data []byte, levels int) (values int) {
 			}
 		}
 	}
-	return values
+	return values, deepest
 }
 
 // MaxFreeDepth is the maximum nesting depth of JSON in a free key. JSON parsers have limits between 64 and
@@ -119,22 +126,8 @@ func Embeds(value []byte) bool {
 	return jsonLevels(value) <= MaxFreeDepth && json.Valid(value) && utf8.Valid(value)
 }
 
-// jsonLevels returns the nesting depth of JSON. If data is not JSON, the result has no meaning.
-func jsonLevels(data []byte) (deepest int) {
-	depth, quoted := 0, false
-	for i := 0; i < len(data); i++ {
-		switch c := data[i]; {
-		case quoted && c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case quoted:
-		case c == '[', c == '{':
-			depth++
-			deepest = max(deepest, depth)
-		case c == ']', c == '}':
-			depth--
-		}
-	}
+// jsonLevels returns the nesting depth of JSON.
+func jsonLevels(data []byte) int {
+	_, deepest := scanJSON(data, 0)
 	return deepest
 }
