@@ -144,13 +144,15 @@ func (l *lookup) readField(name, value []byte) {
 		if string(value) == x.Tenant {
 			return
 		}
+	// Every request has these, in the gateway's own spelling. They can't be identity headers, and the cases below are much slower.
+	case string(name) == "X-Forwarded-For", string(name) == "X-Real-Ip", string(name) == headers.Correlation, string(name) == headers.Attempt,
+		string(name) == "X-Forwarded-Proto" && string(value) == x.Request.Scheme, string(name) == "X-Forwarded-Host" && bytes.Equal(value, x.AskedHost),
+		string(name) == "X-Forwarded-Port" && bytes.Equal(value, headers.PortOf(x.AskedHost, x.Request.Scheme)):
+		return
 	case l.policy.IdentityHeaders.Has(name):
 		l.who = identified
 		return
-	// These are spelled as the gateway sets them, which is much faster to compare than the other spellings below.
-	case string(name) == "X-Forwarded-For", string(name) == "X-Forwarded-Proto" && string(value) == x.Request.Scheme,
-		string(name) == "X-Forwarded-Host" && bytes.Equal(value, x.AskedHost),
-		string(name) == "X-Forwarded-Port" && bytes.Equal(value, headers.PortOf(x.AskedHost, x.Request.Scheme)), !redirecting.Has(name),
+	case !redirecting.Has(name),
 		exchange.EqualName(name, "X-Forwarded-For"), exchange.EqualName(name, "X-Original-Forwarded-For"),
 		exchange.EqualName(name, "X-Forwarded-Proto") && string(value) == x.Request.Scheme,
 		exchange.EqualName(name, "X-Forwarded-Host") && bytes.Equal(value, x.AskedHost),
