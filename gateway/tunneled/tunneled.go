@@ -87,7 +87,6 @@ func (u Upstream) RoundTrip(x *exchange.Exchange, b exchange.Bounds) error {
 // Dedicated returns an upstream with an HTTP/1.1 connection of its own, see stdhttp.UpstreamOptions. The caller closes it.
 func (u *Upstream) Dedicated() *stdhttp.Upstream {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return u.Dial(ctx, HTTP1) }
-	//lint:ignore SA1019 the type of the result is a part of the exported API
 	return stdhttp.NewUpstream(u.origin(), stdhttp.UpstreamOptions{Dial: dial, Protocol: stdhttp.HTTP1, Dedicated: true})
 }
 
