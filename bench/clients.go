@@ -52,11 +52,14 @@ func (p *plan) runPublic(ctx context.Context, s setup, duration time.Duration) (
 	program, args, parse, interruptAfter := "wrk", []string{"-d1h", "--timeout", "10s"}, parseWrk, duration
 	if s.http2() || s.rate > 0 {
 		var err error
-		if args, err = h2loadArgs(s, duration); err != nil {
+		if args, err = p.h2loadArgs(s, duration); err != nil {
 			return row{}, err
 		}
 		program, parse = "h2load", func(out string) (row, error) { return parseH2load(out, s.http2()) }
 		interruptAfter += stopTimeout // it never ends if a handshake takes longer than the slice
+		if p.run.Smoke {
+			interruptAfter += time.Minute
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, interruptAfter)
 	defer cancel()
@@ -79,8 +82,11 @@ func (p *plan) runPublic(ctx context.Context, s setup, duration time.Duration) (
 	return parse(string(out))
 }
 
-func h2loadArgs(s setup, duration time.Duration) ([]string, error) {
+func (p *plan) h2loadArgs(s setup, duration time.Duration) ([]string, error) {
 	args := []string{fmt.Sprintf("-D%dms", max(1, duration.Milliseconds()))}
+	if p.run.Smoke { // on a busy machine, the handshakes can take longer than a short slice
+		args = []string{fmt.Sprintf("-n%d", s.conns*max(1, s.streams))}
+	}
 	if !s.http2() {
 		return append(args, "--h1", fmt.Sprintf("--rps=%d", s.rate/s.conns)), nil
 	}
