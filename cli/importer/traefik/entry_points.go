@@ -35,7 +35,7 @@ func (c *converter) listeners(router *source.Node) (all []listener) {
 		names = c.EntryPoints[:1]
 	}
 	for _, name := range names {
-		entry := c.entryPoints.find(name)
+		entry := c.entryPoints.find(name, noProvider)
 		if !c.converts(name) {
 			continue
 		}
@@ -72,7 +72,7 @@ func (l *listener) add(entry, tls *source.Node) {
 // only nil if all is.
 func (c *converter) withoutRedirected(all []listener, names []string) []listener {
 	for _, name := range names {
-		if n := c.entryPoints.find(name).Get("http", "redirections"); n != nil && slices.Contains(c.EntryPoints, name) {
+		if n := c.entryPoints.find(name, noProvider).Get("http", "redirections"); n != nil && slices.Contains(c.EntryPoints, name) {
 			return slices.DeleteFunc(all, func(l listener) bool { return l.scheme == "http" && l.name == "" })
 		}
 	}
@@ -87,7 +87,7 @@ func (c *converter) redirectEntryPoints() {
 			continue
 		}
 		to := n.Get("to").Text()
-		address := cmp.Or(c.entryPoints.find(to).Get("address").Text(), to)
+		address := cmp.Or(c.entryPoints.find(to, noProvider).Get("address").Text(), to)
 		_, port, _ := net.SplitHostPort(strings.TrimSuffix(address, "/tcp"))
 		r := &route{Route: c.NewRoute(entry.Name+"-redirect", n), priority: math.MaxInt}
 		r.Path, r.scheme = importer.AllPaths, "http"
@@ -134,7 +134,11 @@ func (c *converter) checkTLS(r *route) {
 		c.Omit(tls.Get("certResolver"), "to obtain certificates, set gateway/config/acme")
 		c.Omit(tls.Get("domains"), "list the domains in hosts of gateway/config/acme")
 		name := cmp.Or(tls.Get("options").Text(), "default")
-		options := c.tlsOptions.find(name)
+		provider := c.provider(r.From)
+		if name == "default" { // it applies to all providers, and labels can't define it
+			provider = "file"
+		}
+		options := c.tlsOptions.find(name, provider)
 		if options == nil && name != "default" {
 			r.Close(tls.Get("options"), "the options %q are not in the files, and may require client certificates", name)
 		}

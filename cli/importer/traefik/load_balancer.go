@@ -79,7 +79,7 @@ func (c *converter) healthCheck(cl *importer.Cluster, n *source.Node) {
 }
 
 func (c *converter) transport(cl *importer.Cluster, name *source.Node) {
-	n := c.transports.find(name.Text())
+	n := c.transports.find(name.Text(), c.provider(name))
 	if n == nil {
 		c.Omit(name, "this transport is not in the files")
 		return

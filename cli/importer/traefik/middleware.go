@@ -22,15 +22,16 @@ var withoutEffectOnAccess = map[string]string{
 	"grpcweb":        "the gateway forwards gRPC-Web unchanged",
 }
 
-func (c *converter) useMiddlewares(r *route, names []*source.Node) {
+// useMiddlewares applies the middlewares of owner, which is a router or a chain.
+func (c *converter) useMiddlewares(r *route, owner *source.Node, names []*source.Node) {
 	for name := range source.WithinLimits(names) {
 		if r.applied++; r.applied > maxMiddlewares {
 			r.Close(r.From, "it has more than %d middlewares, or a chain contains itself", maxMiddlewares)
 			return
 		}
-		switch n := c.middlewares.find(name.Text()); {
+		switch n := c.middlewares.find(name.Text(), c.provider(owner)); {
 		case n == nil:
-			r.Close(name, "the middleware %q is not in the files", name.Text())
+			r.Close(name, "the middleware %s", c.middlewares.absence(name.Text()))
 		case len(n.All()) != 1:
 			r.Close(n, "a middleware must have exactly one type")
 		case r.Redirect != nil: // no request reaches it
@@ -68,7 +69,7 @@ func (c *converter) useCompletely(r *route, n *source.Node, kind string) {
 	c.checked = append(c.checked, n)
 	switch kind {
 	case "chain":
-		c.useMiddlewares(r, n.Get("middlewares").List())
+		c.useMiddlewares(r, n, n.Get("middlewares").List())
 	case "ipallowlist", "ipwhitelist":
 		c.allowList(r, n)
 	case "basicauth":

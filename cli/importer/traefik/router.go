@@ -134,7 +134,7 @@ func (c *converter) alternative(n *source.Node, l listener, matchers []matcher) 
 
 func (c *converter) convertRoute(r *route) {
 	c.checkTLS(r)
-	c.useMiddlewares(r, slices.Concat(r.middlewares, r.From.Get("middlewares").List()))
+	c.useMiddlewares(r, r.From, slices.Concat(r.middlewares, r.From.Get("middlewares").List()))
 	for _, change := range r.responseChanges {
 		r.ChangeResponse(change.from, importer.HeaderChange{Name: change.header, Value: change.value})
 	}

@@ -19,13 +19,13 @@ type backend struct {
 }
 
 func (c *converter) useService(r *route, name *source.Node) {
-	n := c.services.find(name.Text())
+	n := c.service(name)
 	switch b := c.backend(n); {
 	case r.Redirect != nil:
 	case name.Is("noop@internal"):
 		r.Respond = &spec.Respond{Status: 418}
 	case n == nil:
-		r.Close(cmp.Or(name, r.From), "the service %q is not in the files", name.Text())
+		r.Close(cmp.Or(name, r.From), "the service %s", c.services.absence(name.Text()))
 	case b == nil:
 		r.Close(name, "the service %q is not converted", name.Text())
 	default:
@@ -35,6 +35,11 @@ func (c *converter) useService(r *route, name *source.Node) {
 			r.Close(name, "the path of the servers can't be combined with the middlewares; write one rewrite for both")
 		}
 	}
+}
+
+// service returns the definition that name refers to, or nil.
+func (c *converter) service(name *source.Node) *source.Node {
+	return c.services.find(name.Text(), c.provider(name))
 }
 
 // backend converts a service once. It returns nil if n is nil or can't be converted.
@@ -64,7 +69,7 @@ func (c *converter) backend(n *source.Node) *backend {
 
 // clusterOf returns the cluster for the name of a service, or nil if the service is not a single cluster.
 func (c *converter) clusterOf(name *source.Node) *importer.Cluster {
-	if b := c.backend(c.services.find(name.Text())); b != nil && b.split == nil && b.mirror == nil {
+	if b := c.backend(c.service(name)); b != nil && b.split == nil && b.mirror == nil {
 		return b.cluster
 	}
 	return nil
@@ -88,7 +93,7 @@ func (c *converter) weighted(n *source.Node) *backend {
 }
 
 func (c *converter) mirroring(n *source.Node) *backend {
-	main := c.backend(c.services.find(n.Get("service").Text()))
+	main := c.backend(c.service(n.Get("service")))
 	if main == nil {
 		return nil
 	}

@@ -39,6 +39,7 @@ type converter struct {
 	named         map[string]*namedEntryPoint   // by Traefik's name
 	backends      map[*source.Node]*backend     // by service
 	policies      map[[2]*source.Node]spec.Name // by router and middleware
+	fromLabels    map[*source.Node]bool         // values of the provider docker
 	checked       []*source.Node                // values whose unread fields have closed routes
 }
 
@@ -58,6 +59,7 @@ func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 		c.collect(root, "file")
 	}
 	for _, root := range c.compose(roots) {
+		c.markLabels(root)
 		c.collect(root, "docker")
 		roots = append(roots, root)
 	}
@@ -89,40 +91,11 @@ func (c *converter) collect(root *source.Node, provider string) {
 	c.middlewares.add(root.Get("http", "middlewares"), provider)
 	c.transports.add(root.Get("http", "serversTransports"), provider)
 	c.tlsOptions.add(root.Get("tls", "options"), provider)
-	c.entryPoints.add(root.Get("entryPoints"), provider)
+	c.entryPoints.add(root.Get("entryPoints"), noProvider)
 	c.defaultSyntax = cmp.Or(root.Get("core", "defaultRuleSyntax").Text(), c.defaultSyntax)
 	c.Omit(root.Get("tcp"), "the gateway forwards only HTTP")
 	c.Omit(root.Get("udp"), "the gateway forwards only HTTP")
 	c.Omit(root.Get("tls", "certificates"), "add certificates with agent certs set")
-}
-
-// definitions are the named values of one kind, from all files.
-type definitions struct {
-	all    []*source.Node
-	byName map[string]*source.Node // with and without @provider
-	used   map[*source.Node]bool
-}
-
-func (d *definitions) add(section *source.Node, provider string) {
-	for _, n := range section.All() {
-		importer.Put(&d.byName, n.Name+"@"+provider, cmp.Or(d.byName[n.Name], n))
-		if first := d.byName[n.Name]; first != nil {
-			if !n.Equal(first) {
-				n.Fail("has a different definition in %s:%d", first.Message("").File, first.Line)
-			}
-			n.Skip()
-			continue
-		}
-		d.all = append(d.all, n)
-		importer.Put(&d.byName, n.Name, n)
-	}
-}
-
-// find returns nil if the name is not defined in the files, for example because it belongs to another provider.
-func (d *definitions) find(name string) *source.Node {
-	n := d.byName[strings.Replace(name, "@swarm", "@docker", 1)]
-	importer.Put(&d.used, n, true)
-	return n
 }
 
 var envAction = regexp.MustCompile("\\{\\{\\s*env\\s+[\"`](\\w+)[\"`]\\s*(?:\\|\\s*default\\s+[\"`]([^\"`]*)[\"`]\\s*)?\\}\\}")
