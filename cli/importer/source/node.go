@@ -23,6 +23,7 @@ type Node struct {
 	depth    int
 	kind     kind
 	text     string
+	tag      string
 	children []*Node
 	byName   map[string]*Node
 	read     bool
@@ -114,6 +115,14 @@ func (n *Node) Text() string {
 		n.Fail("expected a single value, not a list or fields")
 	}
 	return n.text
+}
+
+// Tag returns the local YAML tag of the value, such as !reset, or "".
+func (n *Node) Tag() string {
+	if n == nil {
+		return ""
+	}
+	return n.tag
 }
 
 // Is reports whether the value is equal to a text, ignoring case.

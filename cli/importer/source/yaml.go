@@ -61,6 +61,9 @@ func (n *Node) spendYAML(y *yaml.Node, depth int) error {
 }
 
 func (n *Node) fromYAML(y *yaml.Node, depth int) error {
+	if !strings.HasPrefix(y.Tag, "!!") {
+		n.tag = y.Tag
+	}
 	var number int
 	switch err := n.spendYAML(y, depth); {
 	case err != nil:
