@@ -3,7 +3,6 @@ package traefik
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"regexp"
 	"slices"
 	"strconv"
@@ -11,29 +10,25 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
+	"grapevine/cli/internal/compose"
 )
 
 // isCompose matches Compose files. Traefik's own files have no services at the top level.
-var isCompose = regexp.MustCompile(`(?m)^services:`)
+var isCompose = regexp.MustCompile(`(?m)^(services|include):`)
 
 // compose returns the configuration in the Compose files among roots, in the form of Traefik's own files: the static
 // one from Traefik's arguments and variables, and the dynamic one from labels.
 func (c *converter) compose(roots []*source.Node) []*source.Node {
-	var containers []*source.Node
-	for _, root := range roots {
-		if all := root.Get("services").All(); all != nil {
-			c.Omit(root.Get("include"), "to get the services of these files, import the output of docker compose config")
-			containers = append(containers, all...)
-			root.Skip()
-		}
-	}
+	loader := &compose.Loader{Builder: c.Builder, Reader: &c.reader, Getenv: c.Getenv}
+	containers, gaps := loader.Load(roots)
+	c.closeAll(gaps) // a missing file may have Traefik itself, or any middleware
 	if containers == nil {
 		return nil
 	}
 	file := containers[0].Message("").File
 	static, dynamic := c.reader.NewRoot(file), c.reader.NewRoot(file)
-	for n := range source.WithinLimits(containers) {
-		c.staticSettings(static, n)
+	for _, s := range containers {
+		c.staticSettings(static, s, loader)
 	}
 	exposed := true
 	for _, root := range append(slices.Clip(roots), static) {
@@ -45,88 +40,123 @@ func (c *converter) compose(roots []*source.Node) []*source.Node {
 		}
 	}
 	static.Get("providers").Skip()
+	ignored := map[string]*compose.Service{}
+	containers = slices.DeleteFunc(containers, func(s *compose.Service) bool {
+		enabled := isEnabled(s, exposed)
+		if !enabled && len(labels(s)) > 0 {
+			ignored[s.Name] = s
+		}
+		return !enabled
+	})
 	servers := map[string]int{}
-	for n := range source.WithinLimits(containers) {
-		c.container(dynamic, n, exposed, servers)
+	for _, s := range containers {
+		if other := ignored[s.Name]; other != nil {
+			s.Gaps = append(s.Gaps, compose.Value{At: other.Node, Text: "these labels are ignored, because the file counts as another project; " +
+				"if it overrides " + s.Message("").File + ", give both files the same top-level name, or else rename the service"})
+		}
+		if s.Inactive {
+			s.Gaps = append(s.Gaps, compose.Value{At: s.Values["profiles"][0].At, Text: "the service runs only with a profile: set COMPOSE_PROFILES"})
+		}
+		c.container(dynamic, s, servers)
 	}
 	return []*source.Node{static, dynamic}
 }
 
-var staticSetting = regexp.MustCompile(`(?i)^(entrypoints|core|providers\.(docker|swarm))\.`)
+func (c *converter) closeAll(gaps []compose.Value) {
+	for _, gap := range gaps {
+		c.Note(gap.At, "%s", gap.Text)
+		importer.Put(&c.gaps, nil, gap)
+	}
+}
 
-func (c *converter) staticSettings(static, container *source.Node) {
-	for _, n := range append(slices.Clip(container.Get("command").Peek()), container.Get("command")) {
-		if len(n.Peek()) > 0 {
-			continue
+func (c *converter) closeIfIncomplete(r *route, definition *source.Node) {
+	if gap := cmp.Or(c.gaps[definition], c.gaps[nil]); gap.At != nil {
+		r.Close(gap.At, "%s", gap.Text)
+	}
+}
+
+var (
+	staticSetting = regexp.MustCompile(`(?i)^(entrypoints|core|providers\.(docker|swarm))\.`)
+	traefikImage  = regexp.MustCompile(`(^|/)traefik(:|@|$)`)
+)
+
+func (c *converter) staticSettings(static *source.Node, s *compose.Service, loader *compose.Loader) {
+	isTraefik := s.Name == "traefik" || slices.ContainsFunc(s.Values["image"], func(v compose.Value) bool { return traefikImage.MatchString(v.Text) })
+	set := func(at *source.Node, key, value string) {
+		if staticSetting.MatchString(key) {
+			static.Set(at, compose.Known(at, key), compose.Known(at, value))
+			isTraefik = true
 		}
-		words := strings.Fields(n.Text())
+	}
+	for _, v := range slices.Concat(s.Values["entrypoint"], s.Values["command"]) {
+		words := strings.Fields(v.Text)
 		for i, word := range words {
 			key, value, hasValue := strings.Cut(strings.TrimPrefix(strings.Trim(word, `"'`), "--"), "=")
 			if !hasValue && i+1 < len(words) && !strings.HasPrefix(words[i+1], "--") {
 				value = words[i+1]
 			}
-			if staticSetting.MatchString(key) {
-				static.Set(n, key, cmp.Or(c.interpolate(n, strings.Trim(value, `"'`)), "true"))
-			}
+			set(v.At, key, cmp.Or(strings.Trim(value, `"'`), "true"))
 		}
 	}
-	for n, pair := range pairs(container.Get("environment")) {
-		name, ok := strings.CutPrefix(pair[0], "TRAEFIK_")
-		if key := strings.ToLower(strings.ReplaceAll(name, "_", ".")); ok && staticSetting.MatchString(key) {
-			static.Set(n, key, c.interpolate(n, pair[1]))
+	for _, v := range loader.Environment(s, isTraefik) {
+		if name, ok := strings.CutPrefix(v.Name, "TRAEFIK_"); ok {
+			set(v.At, strings.ToLower(strings.ReplaceAll(name, "_", ".")), v.Text)
 		}
 	}
-}
-
-// pairs returns the names and values of fields, or of lists with items of the form NAME=VALUE.
-func pairs(sections ...*source.Node) iter.Seq2[*source.Node, [2]string] {
-	return func(yield func(*source.Node, [2]string) bool) {
-		for _, section := range sections {
-			for n := range source.WithinLimits(section.All()) {
-				name, value := n.Name, n.Text()
-				if section.IsList() {
-					name, value, _ = strings.Cut(value, "=")
-				}
-				if !yield(n, [2]string{strings.TrimSpace(name), value}) {
-					return
-				}
-			}
-		}
+	if isTraefik {
+		c.closeAll(s.Gaps) // its entry points can add middlewares to all routers
 	}
 }
 
-var labelOwner = regexp.MustCompile(`(?i)^http\.(routers|services)\.([^.]+)\.`)
+// labels returns the labels that are for Traefik, or whose names are unknown.
+func labels(s *compose.Service) []compose.Value {
+	return slices.DeleteFunc(slices.Concat(s.Values["labels"], s.Values["deploy.labels"]), func(v compose.Value) bool {
+		return !strings.HasPrefix(v.Name, "traefik.") && !strings.EqualFold(v.Name, "traefik.enable") && !compose.IsUnknown(v.Name)
+	})
+}
+
+func isEnabled(s *compose.Service, exposed bool) bool {
+	enabled := exposed || s.Gaps != nil // a missing file may enable it
+	for _, v := range labels(s) {
+		if strings.EqualFold(v.Name, "traefik.enable") {
+			enabled, _ = strconv.ParseBool(compose.Known(v.At, v.Text))
+		}
+	}
+	return enabled
+}
+
+var labelOwner = regexp.MustCompile(`(?i)^http\.(routers|services|middlewares)\.([^.]+)\.`)
 
 // container adds the labels of a Compose service to dynamic. servers counts the servers of each of Traefik's services.
-func (c *converter) container(dynamic, n *source.Node, enabled bool, servers map[string]int) {
-	labels := pairs(n.Get("labels"), n.Get("deploy", "labels"))
-	for label, pair := range labels {
-		if strings.EqualFold(pair[0], "traefik.enable") {
-			enabled, _ = strconv.ParseBool(c.interpolate(label, pair[1]))
-		}
-	}
-	if !enabled {
-		return
-	}
-	var routers, services []string
-	for label, pair := range labels {
-		key, ok := strings.CutPrefix(pair[0], "traefik.")
-		if !ok || key == "enable" || key == "docker.network" || key == "swarm.network" {
+func (c *converter) container(dynamic *source.Node, s *compose.Service, servers map[string]int) {
+	n, names := s.Node, map[string][]string{}
+	for _, v := range labels(s) {
+		key := strings.TrimPrefix(compose.Known(v.At, v.Name), "traefik.")
+		if strings.EqualFold(v.Name, "traefik.enable") || key == "docker.network" || key == "swarm.network" {
 			continue
 		}
-		key = c.interpolate(label, key)
-		dynamic.Set(label, key, c.interpolate(label, pair[1]))
-		if m := labelOwner.FindStringSubmatch(key); m != nil && strings.EqualFold(m[1], "routers") {
-			routers = append(routers, m[2])
-		} else if m != nil {
-			services = append(services, m[2])
+		dynamic.Set(v.At, key, compose.Known(v.At, v.Text))
+		if m := labelOwner.FindStringSubmatch(key); m != nil {
+			names[strings.ToLower(m[1])] = append(names[strings.ToLower(m[1])], m[2])
 		}
 	}
-	if other := cmp.Or(n.Get("extends"), n.Get("label_file")); other != nil && routers != nil {
-		other.Fail("may add labels that restrict access: import the output of docker compose config")
+	routers, services := names["routers"], importer.Unique(names["services"])
+	for _, gap := range s.Gaps {
+		c.Note(gap.At, "%s", gap.Text)
+		for _, kind := range []string{"routers", "middlewares"} {
+			for _, name := range names[kind] {
+				if definition := dynamic.Get("http", kind, name); definition != nil {
+					importer.Put(&c.gaps, definition, gap)
+				}
+			}
+		}
 	}
-	if services = importer.Unique(services); services == nil && routers != nil && lowestPort(n) != "" {
-		services = []string{strings.ReplaceAll(n.Name, ".", "-")}
+	if services == nil && routers != nil && lowestPort(s) != "" {
+		name := strings.ReplaceAll(n.Name, ".", "-")
+		for servers[name] > 0 { // Traefik adds the project's name, so equal names of two projects stay apart
+			name += "-"
+		}
+		services = []string{name}
 	}
 	for _, name := range importer.Unique(routers) {
 		router := dynamic.Get("http", "routers", name)
@@ -145,7 +175,7 @@ func (c *converter) container(dynamic, n *source.Node, enabled bool, servers map
 		server := balancer.Get("server")
 		url := server.Get("url").Text()
 		if url == "" {
-			url = cmp.Or(server.Get("scheme").Text(), "http") + "://" + n.Name + ":" + cmp.Or(server.Get("port").Text(), lowestPort(n), "80")
+			url = cmp.Or(server.Get("scheme").Text(), "http") + "://" + n.Name + ":" + cmp.Or(server.Get("port").Text(), lowestPort(s), "80")
 			c.Note(n, "the destination is %s, which only resolves in the Compose network; to follow containers, see docs/operations/containers.md", url)
 		}
 		balancer.Set(n, fmt.Sprintf("servers[%d].url", servers[name]), url)
@@ -156,13 +186,10 @@ func (c *converter) container(dynamic, n *source.Node, enabled bool, servers map
 var containerPort = regexp.MustCompile(`(?:^|:)(\d+)(?:/tcp)?$`)
 
 // lowestPort returns the port that Traefik uses without a label, or "" if only the image knows it.
-func lowestPort(container *source.Node) string {
+func lowestPort(s *compose.Service) string {
 	var ports []int
-	for _, n := range slices.Concat(container.Get("expose").All(), container.Get("ports").All()) {
-		if len(n.Peek()) > 0 {
-			n = n.Get("target")
-		}
-		if m := containerPort.FindStringSubmatch(n.Text()); m != nil {
+	for _, v := range slices.Concat(s.Values["expose"], s.Values["ports"]) {
+		if m := containerPort.FindStringSubmatch(v.Text); m != nil {
 			port, _ := strconv.Atoi(m[1])
 			ports = append(ports, port)
 		}
@@ -171,23 +198,4 @@ func lowestPort(container *source.Node) string {
 		return ""
 	}
 	return strconv.Itoa(slices.Min(ports))
-}
-
-var composeVariable = regexp.MustCompile(`\$(?:\$|([A-Za-z_]\w*)|\{(\w+)(?::?-([^${}]*)|:?\?[^${}]*)?\}|\{)`)
-
-// interpolate replaces $$ and variables, as Compose does.
-func (c *converter) interpolate(n *source.Node, text string) string {
-	return composeVariable.ReplaceAllStringFunc(text, func(variable string) string {
-		m := composeVariable.FindStringSubmatch(variable)
-		value := cmp.Or(c.Getenv(m[1]+m[2]), m[3])
-		switch {
-		case variable == "$$":
-			return "$"
-		case value == "" && !strings.HasSuffix(variable, "-}"):
-			n.Fail("has a variable without a value: set it, write $$ for $, or import the output of docker compose config")
-		case !n.Spend(len(value)):
-			return ""
-		}
-		return value
-	})
 }

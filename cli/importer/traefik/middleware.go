@@ -37,6 +37,7 @@ func (c *converter) useMiddlewares(r *route, owner *source.Node, names []*source
 		case r.Redirect != nil: // no request reaches it
 			c.checked = append(c.checked, n)
 		default:
+			c.closeIfIncomplete(r, n)
 			c.useMiddleware(r, n.All()[0])
 		}
 	}

@@ -82,6 +82,9 @@ const routeWork = 1 << 10
 func (c *converter) router(n *source.Node, listeners []listener) {
 	rule := n.Get("rule")
 	if rule.Text() == "" {
+		if gap := c.gaps[n]; gap.At != nil {
+			gap.At.Fail("%s", gap.Text)
+		}
 		n.Fail("has no rule")
 		return
 	}
@@ -142,6 +145,7 @@ func (c *converter) convertRoute(r *route) {
 	r.path.applyTo(r.Route)
 	c.forwardPrefix(r)
 	r.CloseIfUnread(r.From)
+	c.closeIfIncomplete(r, r.From)
 	c.matchScheme(r)
 	c.routes = append(c.routes, r)
 }

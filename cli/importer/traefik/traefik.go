@@ -10,6 +10,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
+	"grapevine/cli/internal/compose"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 )
@@ -19,7 +20,8 @@ type Options struct {
 	// EntryPoints are the entry points that the gateway's listeners replace. Routers that have only other entry points
 	// are left out. Default: DefaultEntryPoints, and other entry points become named listeners.
 	EntryPoints []string
-	// Getenv returns the values for {{env "NAME"}}, and for ${NAME} in Compose files. It must not be nil.
+	// Getenv returns the values for {{env "NAME"}}, and for ${NAME} in Compose files, where they take precedence over
+	// .env. It must not be nil.
 	Getenv func(name string) string
 }
 
@@ -36,15 +38,17 @@ type converter struct {
 	defaultSyntax string
 	usesTLS       bool
 	routes        []*route
-	named         map[string]*namedEntryPoint   // by Traefik's name
-	backends      map[*source.Node]*backend     // by service
-	policies      map[[2]*source.Node]spec.Name // by router and middleware
-	fromLabels    map[*source.Node]bool         // values of the provider docker
-	checked       []*source.Node                // values whose unread fields have closed routes
+	named         map[string]*namedEntryPoint    // by Traefik's name
+	backends      map[*source.Node]*backend      // by service
+	policies      map[[2]*source.Node]spec.Name  // by router and middleware
+	fromLabels    map[*source.Node]bool          // values of the provider docker
+	gaps          map[*source.Node]compose.Value // why a router or a middleware may be incomplete; for nil, why all may be
+	checked       []*source.Node                 // values whose unread fields have closed routes
 }
 
 // Convert converts files that may refer to each other. One of them may be the static configuration, whose entry points
-// can add middlewares and TLS to routers. inputs must not be empty. The error is of type spec.Faults.
+// can add middlewares and TLS to routers. Files that Compose would load too are read from the disk, relative to the names
+// of the inputs. inputs must not be empty. The error is of type spec.Faults.
 func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 	c := &converter{Builder: importer.NewBuilder(), Options: o, backends: map[*source.Node]*backend{}}
 	if len(c.EntryPoints) == 0 {
@@ -64,6 +68,9 @@ func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 		roots = append(roots, root)
 	}
 	if len(c.routers.all)+len(c.services.all) == 0 {
+		for _, gap := range c.gaps {
+			gap.At.Fail("%s", gap.Text)
+		}
 		roots[0].Fail("has neither http.routers nor http.services: give all files of Traefik's dynamic configuration together, or a Compose file with its labels")
 		return nil, c.reader.Err()
 	}
