@@ -58,8 +58,8 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 		return
 	}
 	t.headers.StampVia(x)
-	// Probes are answered independently of the routes.
-	if kind := t.probeAt(x.Request.Target); kind != noProbe && x.Request.Method != "CONNECT" {
+	// Before the limits and redirects, which don't apply to probes.
+	if kind := t.probeOf(&x.Request); kind != noProbe && x.Request.Method != "CONNECT" {
 		x.Recording = nil // health probes are not traced, because most traces of an idle node would come from probes
 		t.answerProbe(x, kind)
 		return

@@ -57,6 +57,7 @@ func (t *Table) choose(x *exchange.Exchange) *route {
 		t.failUnmatched(x, found)
 		return nil
 	}
+	found.route = cmp.Or(t.filesInstead(x, &x.Request, found.route, path, query), found.route)
 	found.route.canonicalizeTarget(&x.Request, path, query)
 	found.route.confirmUpgrade(&x.Request)
 	return found.route
@@ -116,17 +117,22 @@ type match struct {
 func (t *Table) match(req *exchange.Request, path requestPath, query []byte) (match, error) {
 	if cors.IsPreflight(req) {
 		method, headers := cors.Announced(req)
-		found, err := t.matchAs(method, headers, req, path, query)
+		found, err := t.matchAs(matchOptions{method: method, announced: headers}, req, path, query)
 		if r := cmp.Or(found.route, found.other); err == nil && r != nil && r.cors != nil {
 			return match{route: r, preflight: true}, nil
 		}
 	}
-	return t.matchAs(req.Method, nil, req, path, query)
+	return t.matchAs(matchOptions{method: req.Method}, req, path, query)
 }
 
-// matchAs finds the route that the request would have with the given method. announced lists the headers that a
-// preflight announces, or is nil.
-func (t *Table) matchAs(method string, announced []byte, req *exchange.Request, path requestPath, query []byte) (match, error) {
+type matchOptions struct {
+	method           string
+	announced        []byte // the headers that a preflight announces, or nil
+	withoutAnnounced bool   // leave out the routes that services announce
+}
+
+// matchAs finds the route that the request would have with the given options.
+func (t *Table) matchAs(o matchOptions, req *exchange.Request, path requestPath, query []byte) (match, error) {
 	q := matchBuffers.Get().(*matchBuffer)
 	defer func() {
 		clear(q.fields)
@@ -137,9 +143,9 @@ func (t *Table) matchAs(method string, announced []byte, req *exchange.Request, 
 	if err != nil {
 		return match{}, err
 	}
-	q.Method, q.Host, q.Path, q.Query, q.Announced = method, host, path.Canonical, query, announced
+	q.Method, q.Host, q.Path, q.Query, q.Announced = o.method, host, path.Canonical, query, o.announced
 	q.Fields, q.Client = req.Fields, req.Client.Unmap().WithZone("") // ranges have no zones
-	q.Listener, q.Clock = spec.ListenerName(req.Listener), t.now
+	q.Listener, q.Clock, q.WithoutAnnounced = spec.ListenerName(req.Listener), t.now, o.withoutAnnounced
 	if len(req.Withheld) > 0 {
 		q.fields = append(append(q.fields, req.Fields...), req.Withheld...)
 		q.Fields = q.fields

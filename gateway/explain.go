@@ -145,7 +145,8 @@ func (t *Table) explain(q Question) (Explanation, error) {
 		e.AnsweredBy, e.Status, e.Code, e.Detail = byHTTP, x.Response.Status, x.Reason, x.Detail
 		return e, nil
 	}
-	isProbe := t.probeAt(x.Request.Target) != noProbe
+	kind := t.probeOf(&matched)
+	isProbe := kind != noProbe
 	if !strings.HasPrefix(q.URL, "/") && !isProbe && t.explainHTTPS(&e, x, &matched) {
 		return e, nil
 	}
@@ -162,9 +163,14 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	if !admitted {
 		found.route = nil
 	}
+	var instead *route
+	if found.route != nil {
+		instead = t.filesInstead(x, &matched, found.route, path, query)
+		found.route = cmp.Or(instead, found.route)
+	}
 	ask := &routing.Request{
 		Method: x.Request.Method, Host: []byte(e.Host), Path: path.Canonical, Query: query, Fields: matched.Fields, Client: matched.Client,
-		Listener: spec.ListenerName(x.Request.Listener), Clock: t.now,
+		Listener: spec.ListenerName(x.Request.Listener), Clock: t.now, WithoutAnnounced: instead != nil,
 	}
 	if found.preflight {
 		ask.Method, ask.Announced = cors.Announced(&x.Request)
@@ -176,7 +182,10 @@ func (t *Table) explain(q Question) (Explanation, error) {
 		found.route.confirmUpgrade(&x.Request)
 	}
 	if admitted {
-		t.decide(&e, x, found, err, path, query)
+		t.decide(&e, x, kind, found, err, path, query)
+	}
+	if instead != nil {
+		e.Detail += " A service announces this path, but has no endpoint for it."
 	}
 	pages := t.pages
 	if found.route != nil {
@@ -362,8 +371,7 @@ func (t *Table) candidates(ask *routing.Request, taken *route) []Candidate {
 	return list
 }
 
-func (t *Table) decide(e *Explanation, x *exchange.Exchange, found match, err error, path requestPath, query []byte) {
-	kind := t.probeAt(x.Asked)
+func (t *Table) decide(e *Explanation, x *exchange.Exchange, kind probe, found match, err error, path requestPath, query []byte) {
 	switch {
 	case x.Request.Method == "CONNECT":
 		e.Status, e.Code, e.Detail = 501, errcode.MethodNotSupported.Name, "CONNECT is not supported."

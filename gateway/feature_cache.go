@@ -69,7 +69,7 @@ func (c *compiler) useCache(r, before *route) {
 	if r.planned.Blocked || !s.Cache.IsEnabled() {
 		return
 	}
-	o := httpcache.Route{ID: r.id, Cluster: r.target, Send: func(x *exchange.Exchange) { r.send(x) }}
+	o := httpcache.Route{ID: r.id, Cluster: r.target, FileHeader: s.SendFile.HeaderName(), Send: func(x *exchange.Exchange) { r.send(x) }}
 	c.describeCallers(&o, r.planned)
 	c.describeOwnFields(&o, r.planned)
 	if t := c.plan.Settings.Tenancy; t != nil {
@@ -112,6 +112,9 @@ func (c *compiler) describeOwnFields(o *httpcache.Route, r *plan.Route) {
 		for _, name := range slices.Sorted(maps.Keys(own)) {
 			o.OwnFields, values = append(o.OwnFields, string(name)), append(values, own[name].WithSecrets(c.plan.HeaderSecret))
 		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Spec.Changes.Request.FromRequest)) {
+		o.FromRequest = append(o.FromRequest, string(name))
 	}
 	o.Secrets = sha256.Sum256(fmt.Appendf(nil, "%q", values))
 }

@@ -1,7 +1,9 @@
 package gateway
 
 import (
+	"grapevine/gateway/action"
 	"grapevine/gateway/errorpages"
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/files"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -11,8 +13,12 @@ func (g *Gateway) filesFeature() feature {
 	return feature{
 		begin: func(c *compiler) { c.static = c.previous.static },
 		route: func(c *compiler, r, _ *route) {
-			if !r.planned.Blocked && r.planned.Spec.Static != nil {
-				r.files = files.New(r.planned.Spec, c.locate(r.planned.Layer))
+			if s := r.planned.Spec; !r.planned.Blocked && (s.Static != nil || s.StaticFirst != nil || s.SendFile != nil) {
+				locate := c.locate(r.planned.Layer)
+				r.files, r.firstFiles, r.namedFiles = files.New(s, locate), files.NewFirst(s, locate), files.NewNamed(s.SendFile, locate)
+			}
+			if r.planned.Layer == plan.LayerAnnounced && r.cluster.HasSubsets() {
+				r.endpointPath = action.NewTarget(r.planned.Spec)
 			}
 		},
 		count: func(c *compiler, r *route, n int) {
@@ -27,16 +33,48 @@ func (g *Gateway) filesFeature() feature {
 			}
 			c.static = edit.Now()
 		},
-		lintRoute: func(_ *Table, r *route) []spec.Fault {
-			if r.files == nil {
-				return nil
-			}
-			if fault := r.files.Lint(); fault != nil {
-				return []spec.Fault{onThisNode(r.planned.Key, "static.", *fault, "requests get 404")}
-			}
-			return nil
-		},
+		lintRoute: lintFiles,
 	}
+}
+
+// lintFiles finds the directories and files of a route that can't be opened.
+func lintFiles(_ *Table, r *route) (found []spec.Fault) {
+	check := func(f *files.Files, above, consequence string) {
+		if f == nil {
+			return
+		}
+		if fault := f.Lint(); fault != nil {
+			found = append(found, onThisNode(r.planned.Key, above, *fault, consequence))
+		}
+	}
+	check(r.files, "static.", "requests get 404")
+	check(r.firstFiles, "staticFirst.", "all requests are forwarded")
+	for _, fault := range r.namedFiles.Lint() {
+		found = append(found, onThisNode(r.planned.Key, "sendFile.", fault, "downloads get 404"))
+	}
+	return found
+}
+
+// filesInstead returns the route with files that takes a request from the route r, or nil. That is the case if services
+// announce r but no endpoint for the request, the files would receive it without announcements, and they have a file or
+// a page for it. matched is the request by which r was chosen.
+func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r *route, path requestPath, query []byte) *route {
+	if r.endpointPath == nil || t.static.Len() == 0 || !r.cluster.HasSubsets() || matched.Method != "GET" && matched.Method != "HEAD" {
+		return nil
+	}
+	sent := path.raw
+	if path.Restructured {
+		sent = path.Canonical
+	}
+	forwarded, err := r.endpointPath.Apply(sent, nil)
+	if err != nil || !r.cluster.LacksEndpoint(matched, forwarded) {
+		return nil
+	}
+	found, err := t.matchAs(matchOptions{method: matched.Method, withoutAnnounced: true}, matched, path, query)
+	if other := found.route; err != nil || other == nil || other.guard != nil || other.files == nil || !other.files.Has(x, sent) {
+		return nil
+	}
+	return found.route
 }
 
 // locate returns a function that converts the path of a file or directory to a Location. layer is the layer of

@@ -6,6 +6,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/forwardauth"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -62,6 +63,9 @@ func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 	if s.ForwardAuth.URL != "" {
 		address, target := s.ForwardAuth.URL.Split()
 		o.Host, o.Target = []byte(address.URL().Host), []byte(target)
+	}
+	if texts := s.ForwardAuth.FromRequest; len(texts) > 0 {
+		o.Complete = headers.NewFromRequest(texts, cmp.Or(r.guard, r).planned.Spec.Path, nil).Set
 	}
 	o.Explain = r.auth.explain
 	return forwardauth.New(s.ForwardAuth, o)

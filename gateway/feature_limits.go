@@ -27,7 +27,7 @@ type limitMetrics struct{ routeShed, edgeShed, limited, unattributed *prometheus
 
 func (g *Gateway) limitsFeature() feature {
 	m := &g.limitMetrics
-	m.routeShed = metric.Counter("grapevine_route_shed_total", "Requests refused with 503 because the route had reached limits.maxConcurrent or limits.maxLongLived.", "route")
+	m.routeShed = metric.Counter("grapevine_route_shed_total", "Requests refused with 503 because the route had reached limits.maxConcurrent, limits.maxConcurrentPerClient or limits.maxLongLived.", "route")
 	m.edgeShed = metric.Counter("grapevine_edge_shed_total", "Requests refused with 503 by gateway/config/edge, by reason: requests (too many at the same time), memory, bytes (in flight), or long-lived (connections).", "reason")
 	m.limited = metric.Counter("grapevine_rate_limited_total", "Requests refused by a rate limit, by its name in gateway/policies, or edge for gateway/config/edge.", "policy")
 	m.unattributed = metric.Counter("grapevine_rate_unattributed_total", "Requests that a rate limit ignored because their caller is unknown, by the limit's name.", "policy")
@@ -35,10 +35,13 @@ func (g *Gateway) limitsFeature() feature {
 	return feature{
 		route: func(_ *compiler, r, before *route) {
 			if before != nil {
-				r.inside = before.inside
+				r.inside, r.perClient = before.inside, before.perClient
 			}
 			if r.inside == nil && r.planned.Spec.Limits != nil {
 				r.inside = new(limit.Gates)
+			}
+			if s := r.planned.Spec.Limits; r.perClient == nil && s != nil && s.MaxConcurrentPerClient > 0 {
+				r.perClient = new(rate.Connections)
 			}
 		},
 		finish: (*compiler).useEdge,
@@ -86,6 +89,15 @@ func (c *compiler) limits(r *route, s *spec.Route) exchange.Step {
 	}
 	counts, shed := c.gateway.metrics.of(r), c.gateway.limitMetrics.routeShed
 	return limit.New(s.Limits, r.inside, func() { counts.count(shed) })
+}
+
+// clientLimit returns the step for limits.maxConcurrentPerClient.
+func (c *compiler) clientLimit(r *route, s *spec.Route) exchange.Step {
+	if s.Limits == nil || s.Limits.MaxConcurrentPerClient == 0 {
+		return exchange.Step{}
+	}
+	counts, shed := c.gateway.metrics.of(r), c.gateway.limitMetrics.routeShed
+	return r.perClient.Step(s.Limits.MaxConcurrentPerClient, func() { counts.count(shed) })
 }
 
 // rateLimit returns the step for limits.rate if it belongs to this place in the list.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/gateway/action"
 	"grapevine/gateway/compression"
 	"grapevine/gateway/cors"
 	"grapevine/gateway/credentials"
@@ -64,6 +65,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.openAPIFeature(),
 		g.announcedFeature(),
 		schedulesFeature(),
+		probesFeature(),
 		g.injectionFeature(),
 		g.listenersFeature(),
 		g.canaryFeature(),
@@ -99,14 +101,15 @@ type tableState struct {
 	tenantTable
 	listenerTable
 	canaryTable
-	https     https.Policy
-	access    *access              // nil: no access log
-	tracer    *spans.Tracer        // nil: no request is traced
-	windows   *maintenance.Windows // nil: no maintenance
-	edge      *rate.Edge
-	hasLogins bool
-	static    index.Map[*route] // routes that serve files, by key
-	openAPI   *routing.Trie     // has the route for the merged OpenAPI document; nil if that is disabled
+	https       https.Policy
+	access      *access              // nil: no access log
+	tracer      *spans.Tracer        // nil: no request is traced
+	windows     *maintenance.Windows // nil: no maintenance
+	edge        *rate.Edge
+	hasLogins   bool
+	probeRoutes int               // routes with serveProbePaths
+	static      index.Map[*route] // routes that serve files, by key
+	openAPI     *routing.Trie     // has the route for the merged OpenAPI document; nil if that is disabled
 	// resourcePaths returns the paths of the routes with auth.resourceMetadata. It searches them on first use.
 	resourcePaths func() []string
 	// These are for routes without their own settings, and may be nil.
@@ -117,15 +120,20 @@ type tableState struct {
 
 // routeState is what the features add to a route. Each field is nil if the route doesn't use the feature.
 type routeState struct {
-	cors      *cors.Policy
-	pages     *errorpages.Pages
-	inside    *limit.Gates      // kept once the route has had limits
-	mirrored  *mirror.Share     // kept once the route has had a mirror
-	ownMirror *upstream.Cluster // see plan.Route.OwnMirror
-	auth      *authService
-	files     *files.Files
-	resource  *resource
-	cache     *httpcache.Policy
+	cors       *cors.Policy
+	pages      *errorpages.Pages
+	inside     *limit.Gates      // kept once the route has had limits
+	mirrored   *mirror.Share     // kept once the route has had a mirror
+	ownMirror  *upstream.Cluster // see plan.Route.OwnMirror
+	auth       *authService
+	files      *files.Files
+	firstFiles *files.Files
+	namedFiles *files.Named
+	perClient  *rate.Connections // kept once the route has had such a limit
+	resource   *resource
+	cache      *httpcache.Policy
+	// endpointPath returns the path that the endpoints of an announced route have, see Table.filesInstead.
+	endpointPath *action.Target
 	// guard is set in the copy of a route that serves the requests which it takes from this restricted route.
 	guard *route
 }

@@ -132,7 +132,7 @@ func (t *Table) lintProbe(r *route) []spec.Fault {
 	reachable := slices.ContainsFunc(r.planned.Spec.ServedOn(), func(name spec.ListenerName) bool {
 		return t.probesOn(name).byPath[strings.ToLower(string(path))] == noProbe
 	})
-	if reachable || path.Template().CatchAll() {
+	if reachable || r.planned.Spec.ServeProbePaths || path.Template().CatchAll() {
 		return nil
 	}
 	return []spec.Fault{{Key: r.planned.Key, Field: "path", Value: string(path), Problem: "gets no requests: the gateway answers probes on this path " +

@@ -105,6 +105,31 @@ func (t *Table) answerReady(x *exchange.Exchange) {
 	x.Respond(200, "application/json", []byte("{\"status\":\"ready\"}\n"))
 }
 
+func probesFeature() feature {
+	return feature{
+		begin: func(c *compiler) { c.probeRoutes = c.previous.probeRoutes },
+		count: func(c *compiler, r *route, n int) {
+			if r.planned.Spec.ServeProbePaths {
+				c.probeRoutes += n
+			}
+		},
+	}
+}
+
+// probeOf returns the probe that a request asks for. It is none if the request's route has serveProbePaths.
+func (t *Table) probeOf(req *exchange.Request) probe {
+	kind := t.probeAt(req.Target)
+	if kind == noProbe || t.probeRoutes == 0 {
+		return kind
+	}
+	path, query, _ := splitTarget(req.Target) // probeAt has checked it
+	found, _ := t.match(req, path, query)
+	if r := found.route; r != nil && r.planned.Spec.ServeProbePaths && len(r.planned.Spec.Hosts) > 0 { // an invalid route may lack them
+		return noProbe
+	}
+	return kind
+}
+
 // probeAt returns the probe at a target. It compares the canonical path, so that no spelling of a probe's path
 // reaches a backend. Case and a trailing slash don't matter.
 func (t *Table) probeAt(target []byte) probe {

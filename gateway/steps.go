@@ -64,6 +64,7 @@ func (c *compiler) steps(r *route) *program {
 		// Before authentication, which costs more than counting.
 		c.limits(r, s),
 		c.clientAddresses(r, s),
+		c.clientLimit(r, s),
 		c.rateLimit(s, beforeIdentity),
 		// Before the first step that removes a credential.
 		r.cache.RecordStep(),
@@ -75,10 +76,12 @@ func (c *compiler) steps(r *route) *program {
 		// The coding is chosen before the steps that answer conditional requests, and before the route changes the
 		// request's headers.
 		c.compressionOf(s).Request(),
-		// These three steps respond with a redirect, fixed content, a file or the OpenAPI document. The steps after them,
-		// up to "forward", only run for requests that are forwarded.
+		// These steps respond with a redirect, fixed content, a file or the OpenAPI document. The steps after them, up to
+		// "forward", only run for requests that are forwarded.
+		action.NewRedirects(s),
 		action.NewAnswer(s),
 		r.files.Step(),
+		r.firstFiles.FirstStep(),
 		c.openAPIStep(r),
 		exchange.Step{Name: "cluster", Request: r.chooseCluster},
 		// After "cluster", because it checks the maintenance of the chosen cluster.
@@ -87,6 +90,8 @@ func (c *compiler) steps(r *route) *program {
 		headers.MaxForwards,
 		// Before the transforms, whose parameters and cookies are for the backend.
 		r.cache.FilterStep(),
+		// Before the other transforms, which change the values.
+		headers.NewRequestTexts(s, c.plan.HeaderSecret),
 		action.NewRequest(s),
 		// After the transforms, because endpoints have the paths that the instances receive.
 		c.subsetStep(r),
@@ -101,7 +106,10 @@ func (c *compiler) steps(r *route) *program {
 
 		// The steps from here on only change responses.
 
-		// First, so that the others see the paths and cookies that clients get.
+		// First, because it replaces the response.
+		r.namedFiles.Step(),
+		// Before the others, so that they see the paths and cookies that clients get.
+		headers.NewLocations(s),
 		action.NewRestore(s, r.affinityCookies()),
 		// After the paths and cookies of the backend were changed.
 		r.invalidationStep(),
@@ -109,6 +117,7 @@ func (c *compiler) steps(r *route) *program {
 		// Before the route's own changes, which may remove the correlation id.
 		exchange.Step{Name: "correlation", Response: headers.EchoCorrelation},
 		// The route's own changes of the response come after all steps above, so that they have precedence.
+		headers.NewResponseTexts(s),
 		action.NewResponse(s),
 		// After the route's own changes, which may allow caching or remove cookies.
 		auth.Private,

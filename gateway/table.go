@@ -211,6 +211,8 @@ func targetOf(r *plan.Route) string {
 		return "split " + strings.Join(parts, ",")
 	case r.Spec.Redirect != nil:
 		return "redirect " + string(r.Spec.Redirect.To)
+	case r.Spec.OnlyRedirects():
+		return "redirect " + r.Spec.Redirects[0].To
 	case r.Spec.Static != nil:
 		return "files " + cmp.Or(r.Spec.Static.Directory, r.Spec.Static.File)
 	case r.Spec.Respond != nil:

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"io/fs"
 	"net/http"
 	"os"
@@ -17,6 +18,7 @@ type content struct {
 	name         string
 	cacheControl []byte
 	encoding     string // coding of the compressed copy, or "" for the original file
+	mediaType    string // "": by the name
 }
 
 // copies lists the compressed copies that can exist next to a file. The format with the smallest copies comes first.
@@ -99,7 +101,11 @@ func (c *content) addEncoding(r *exchange.Response) {
 func (f *Files) respond(x *exchange.Exchange, c content) {
 	note(x, "file "+c.name)
 	v := c.version(x)
-	status := v.check(x.Request.Fields)
+	conditions := x.Request.Fields
+	if x.Request.Method != http.MethodGet && x.Request.Method != http.MethodHead { // they were for the backend, see Named
+		conditions = nil
+	}
+	status := v.check(conditions)
 	if status == http.StatusPreconditionFailed {
 		c.file.Close()
 		x.Fail(exchange.Problem{Status: status, Code: errcode.PreconditionFailed.Name, Detail: "The file has changed."})
@@ -110,7 +116,9 @@ func (f *Files) respond(x *exchange.Exchange, c content) {
 	r.Status = status
 	r.Fields.Add("ETag", v.etag)
 	r.Fields.Add("Cache-Control", c.cacheControl)
+	f.headers.Apply(&r.Fields)
 	kind := typeOf(c.name)
+	kind.text = cmp.Or(c.mediaType, kind.text)
 	if kind.compress && f.precompressed && !f.single {
 		r.Fields.AddVary("Accept-Encoding")
 	}
@@ -129,13 +137,13 @@ func (f *Files) respond(x *exchange.Exchange, c content) {
 	}
 	r.Fields.Add("Accept-Ranges", []byte("bytes"))
 	c.addEncoding(r)
-	if x.Request.Method != http.MethodGet {
+	if x.Request.Method == http.MethodHead {
 		c.file.Close()
 		r.Fields.Add("Content-Type", []byte(kind.text))
 		r.ContentLength = size
 		return
 	}
-	parts, all := requestedRanges(x.Request.Fields, v, size)
+	parts, all := requestedRanges(conditions, v, size)
 	c.send(x, parts, all, kind.text)
 	if x.DryRun != nil && r.Body != nil { // nothing finishes a dry run
 		r.Body.Close()

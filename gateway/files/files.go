@@ -29,6 +29,7 @@ type Files struct {
 	apiPrefixes     []spec.Prefix
 	cacheControl    []byte
 	precompressed   bool
+	headers         *action.Headers
 }
 
 // noCache allows browsers to store a file, but makes them check for a newer version before each use.
@@ -37,7 +38,10 @@ const noCache = "no-cache"
 // New returns the files of a route, or nil if the route has none. locate converts the path of a file or directory to
 // a Location.
 func New(r *spec.Route, locate func(path string) Location) *Files {
-	s := r.Static
+	return newFiles(r, r.Static, locate)
+}
+
+func newFiles(r *spec.Route, s *spec.Static, locate func(path string) Location) *Files {
 	if s == nil {
 		return nil
 	}
@@ -46,10 +50,15 @@ func New(r *spec.Route, locate func(path string) Location) *Files {
 		index: cmp.Or(s.Index, spec.DefaultIndex), fallback: s.Fallback, apiPrefixes: s.APIPrefixes,
 		cacheControl: []byte(cmp.Or(s.CacheControl, noCache)), precompressed: s.Precompressed == nil || *s.Precompressed,
 	}
+	if len(s.Headers) > 0 {
+		f.headers = action.NewHeaders(&spec.HeaderChanges{Append: s.Headers})
+	}
 	if s.APIPrefixes == nil {
 		f.apiPrefixes = spec.DefaultAPIPrefixes()
 	}
 	switch {
+	case s.RemovePrefix != "":
+		f.remove = len(spec.Path(s.RemovePrefix).Template().Segments)
 	case r.PathRemovePrefix != "":
 		f.remove = len(r.PathRemovePrefix.Template().Segments)
 	case r.Path != "":
@@ -102,7 +111,7 @@ func (f *Files) serveBelow(x *exchange.Exchange, target []byte) {
 		return
 	}
 	defer root.Close()
-	found, err := f.find(x, root, target)
+	found, isIndex, err := f.find(root, target)
 	if err != nil && !isTrouble(err) && f.fallback != "" {
 		defer func() {
 			x.Response.Fields.AddVary("Accept")
@@ -118,7 +127,9 @@ func (f *Files) serveBelow(x *exchange.Exchange, target []byte) {
 	switch {
 	case err != nil:
 		fail(x, err)
-	case found.file == nil: // in this case, find has already responded with a redirect
+	case isIndex && (!hasSlash(target) || len(x.PathPrefix) > 0 && !hasSlash(x.Asked)): // relative links in the index need the slash
+		found.file.Close()
+		action.RedirectToSlash(x)
 	default:
 		if f.precompressed {
 			found.compress(x, root)
@@ -127,31 +138,23 @@ func (f *Files) serveBelow(x *exchange.Exchange, target []byte) {
 	}
 }
 
-// find opens the requested file, or the index of the requested directory. If the URL of a directory has no slash at its
-// end, find redirects to the URL with a slash, because relative links in the index need it.
-func (f *Files) find(x *exchange.Exchange, root *os.Root, target []byte) (found content, err error) {
+// find opens the requested file, or the index of the requested directory.
+func (f *Files) find(root *os.Root, target []byte) (found content, isIndex bool, err error) {
 	name, slash, ok := f.name(target)
 	if !ok {
-		return found, os.ErrNotExist
+		return found, false, os.ErrNotExist
 	}
 	found = content{name: name, cacheControl: f.cacheControl}
 	if found.file, err = openBelow(root, name); err == nil && slash {
 		found.file.Close()
-		return found, os.ErrNotExist
+		return found, false, os.ErrNotExist
 	}
-	if err != errDirectory {
-		return found, err
+	if err != errDirectory || f.index == "" {
+		return found, false, err
 	}
 	found = content{name: path.Join(name, f.index), cacheControl: []byte(noCache)}
-	if found.file, err = openBelow(root, found.name); err != nil {
-		return found, err
-	}
-	if !slash || len(x.PathPrefix) > 0 && !hasSlash(x.Asked) {
-		found.file.Close()
-		found.file = nil
-		action.RedirectToSlash(x)
-	}
-	return found, nil
+	found.file, err = openBelow(root, found.name)
+	return found, err == nil, err
 }
 
 // hasSlash reports whether the path of a target ends with a slash.

@@ -38,7 +38,7 @@ func (c *Cache) put(k key, d *decision, until time.Time) {
 // key identifies everything that the service received, except the ids of the request and its trace, which are different
 // each time.
 func (a *checker) key(sub *exchange.Exchange) key {
-	all := appendPart(sub.Scratch(), a.scope)
+	all := appendPart(appendPart(sub.Scratch(), a.scope), sub.Request.Authority)
 	for _, f := range sub.Request.Fields {
 		if !isID(f.Name) {
 			all = appendPart(appendPart(all, f.Name), f.Value)

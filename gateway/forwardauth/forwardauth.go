@@ -30,6 +30,8 @@ type Options struct {
 	// Send sends a request to the service and fills in the head of the response. If it can't, it responds itself
 	// and sets the exchange's Reason.
 	Send func(*exchange.Exchange)
+	// Complete adds further headers to the request to the service. If it returns false, it has responded. It may be nil.
+	Complete func(x *exchange.Exchange, to *exchange.Request) bool
 	// Cache may be shared by any number of steps.
 	Cache *Cache
 	// Logger is not used: failures are in the Cause of the exchange.
@@ -117,6 +119,10 @@ func (a *checker) check(x *exchange.Exchange) bool {
 		return true
 	}
 	sub := a.subrequest(x)
+	if a.Complete != nil && !a.Complete(x, &sub.Request) {
+		finish(sub, nil)
+		return false
+	}
 	if a.caches.Load() {
 		if known, ok := a.Cache.decisions.Get(a.key(sub), time.Now()); ok {
 			known.apply(x, a.realm)

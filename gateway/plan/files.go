@@ -12,12 +12,21 @@ import (
 // ErrorPagesKey is the key of the section with the pages that browsers get for errors.
 const ErrorPagesKey = configPrefix + "errorPages"
 
-// staticFaults checks the directory or file that a route in an operator's key serves.
-func (p *planner) staticFaults(key string, r *spec.Route) spec.Faults {
-	if r.Static == nil {
-		return nil
+// staticFaults checks the directories and files that a route in an operator's key serves.
+func (p *planner) staticFaults(key string, r *spec.Route) (faults spec.Faults) {
+	check := func(field string, s *spec.Static) {
+		if s != nil {
+			faults = slices.Concat(faults, p.fileFaults(key, field+".directory", s.Directory), p.fileFaults(key, field+".file", s.File))
+		}
 	}
-	return append(p.fileFaults(key, "static.directory", r.Static.Directory), p.fileFaults(key, "static.file", r.Static.File)...)
+	check("static", r.Static)
+	check("staticFirst", r.StaticFirst)
+	if r.SendFile != nil {
+		for _, prefix := range slices.Sorted(maps.Keys(r.SendFile.Directories)) {
+			faults = append(faults, p.fileFaults(key, "sendFile.directories."+string(prefix), r.SendFile.Directories[prefix])...)
+		}
+	}
+	return faults
 }
 
 // pageFaults checks the files of error pages in an operator's key. above is the path of s in the key's value with a dot

@@ -204,7 +204,7 @@ func (c *Cluster) ClosedTo(r *Route) string {
 
 // RespondsItself reports whether the route responds without a backend.
 func (r *Route) RespondsItself() bool {
-	return r.Spec.Redirect != nil || r.Spec.Respond != nil || r.Spec.Static != nil
+	return r.Spec.Redirect != nil || r.Spec.Respond != nil || r.Spec.Static != nil || r.Spec.OnlyRedirects()
 }
 
 func (p *planner) clusterOf(r *Route, v *Verdict) *Cluster {

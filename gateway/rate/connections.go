@@ -5,12 +5,14 @@ import (
 	"sync"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/limit"
 	"grapevine/gateway/spec"
 )
 
-// Connections counts a node's long-lived connections, in total and for each client. The zero Connections is ready to
-// use. It must stay in use when the configuration changes, so that the counts stay correct.
+// Connections counts a node's long-lived connections, in total and for each client, or else the requests of a route's
+// clients. The zero Connections is ready to use. It must stay in use when the configuration changes, so that the counts stay correct.
 type Connections struct {
 	all     limit.Gate
 	clients [64]clientCounts // by the client's hash, so that clients rarely wait for each other
@@ -116,4 +118,24 @@ func (c *Connections) openBy(client uint64) int {
 	counts.mu.Lock()
 	defer counts.mu.Unlock()
 	return counts.open[client]
+}
+
+// Step returns the step that limits the concurrent requests of each client with a known address. It calls shed for each
+// request that it refuses.
+func (c *Connections) Step(most int, shed func()) exchange.Step {
+	return exchange.Step{Name: "limit for each client", Request: func(x *exchange.Exchange) bool {
+		switch id, known := client(x); {
+		case !known, x.DryRun != nil && c.openBy(id) < most:
+			return true
+		case x.DryRun != nil:
+			x.DryRun.GovernedBy("limits.maxConcurrentPerClient" + errcode.InRoute)
+		case c.enter(id, most):
+			x.OnFinish(&clientConnection{c, id})
+			return true
+		default:
+			shed()
+		}
+		x.Fail(errcode.Overloaded.Problem(fmt.Sprintf("The client has reached its limit of %d concurrent requests.", most), failure.RetryAfter))
+		return false
+	}}
 }

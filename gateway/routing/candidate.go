@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/pathregex"
 )
 
 // candidate is a rule with one of its host patterns. Precedence is defined between candidates, because it
@@ -39,8 +40,13 @@ const (
 	anyRest    = 1
 )
 
-// patternOf returns the template as a string, in lower case if the rule ignores case.
+// patternOf returns the template as a string, in lower case if the rule ignores case. For a regular expression, it
+// returns the text with which all its paths begin, which is much faster to compare than the expression.
 func patternOf(r *Rule) string {
+	if r.Regex != nil {
+		start, _ := pathregex.Start(r.Regex.String())
+		return start
+	}
 	var b strings.Builder
 	for _, segment := range r.Path.Segments {
 		b.WriteByte('/')

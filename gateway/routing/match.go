@@ -154,11 +154,12 @@ func (s *search) cannotWin(c *candidate) bool {
 // matches compares the candidate with the host and the path. This is necessary because the search has compared
 // only hashes.
 func (s *search) matches(c *candidate) bool {
-	if string(c.host) != string(s.host) || !c.conditions.serves(s.Listener) && !s.everywhere || s.WithoutManaged && c.rule.Managed {
+	if string(c.host) != string(s.host) || !c.conditions.serves(s.Listener) && !s.everywhere ||
+		s.WithoutManaged && c.rule.Managed || s.WithoutAnnounced && c.rule.Announced {
 		return false
 	}
 	if c.rule.Regex != nil {
-		return c.rule.matchesRegex(s.Path)
+		return len(s.Path) >= len(c.pattern) && string(s.Path[:len(c.pattern)]) == c.pattern && c.rule.matchesRegex(s.Path)
 	}
 	return c.matches(s.compared)
 }

@@ -73,6 +73,8 @@ type Request struct {
 	Clock func() time.Time
 	// WithoutManaged leaves out the rules that have Managed set.
 	WithoutManaged bool
+	// WithoutAnnounced leaves out the rules that have Announced set.
+	WithoutAnnounced bool
 }
 
 // matchesRegex reports whether Regex matches a canonical path. A trailing slash is ignored, unless the route has exactPath.

@@ -21,6 +21,8 @@ type ForwardAuth struct {
 
 	SignIn          string `json:"signIn,omitzero" access:"none" since:"2" verbatim:"true" doc:"URL to which a 401 of the service redirects, for services that are made for auth_request of nginx; {host} is the request's host, and {uri} and {url} are its escaped target and URL"`
 	OriginalHeaders bool   `json:"originalHeaders,omitzero" access:"exact" since:"2" doc:"also send X-Original-URL and X-Original-Method, which services for auth_request of nginx read"`
+
+	FromRequest map[HeaderName]RequestText `json:"fromRequest,omitzero" access:"exact" since:"3" doc:"further headers for the service, with the placeholders of transforms.request.fromRequest, as in X-Original-URI: \"{uri}\"; they replace all others of their names"`
 }
 
 // DefaultForwardAuthTimeout is the default of ForwardAuth.Timeout.
@@ -30,6 +32,8 @@ func (f *ForwardAuth) check(c *checks) {
 	if c.exclusive(choice{"url", f.URL != ""}, choice{"cluster", f.Cluster != ""}) == 0 {
 		c.fault("url", "is missing: the address of the service, or a cluster")
 	}
+	checkRequestTexts(c, "fromRequest", f.FromRequest)
+	noticeSecrets(c, "fromRequest", f.FromRequest)
 	if f.SignIn != "" {
 		example := strings.NewReplacer("{host}", "example.com", "{uri}", "x", "{url}", "x").Replace(f.SignIn)
 		if len(example) > maxTemplate || strings.ContainsAny(example, "{}") || new(ServiceURL).UnmarshalText([]byte(example)) != nil {

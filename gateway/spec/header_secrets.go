@@ -70,6 +70,11 @@ func (h *HeaderChanges) secretHeaders(path string, mirror bool) (found []SecretH
 	}
 	add(".set.", h.Set)
 	add(".append.", h.Append)
+	for name, text := range h.FromRequest {
+		if refs := text.secrets(); refs != nil {
+			found = append(found, SecretHeader{path + ".fromRequest." + string(name), name, HeaderValue(text), refs, mirror})
+		}
+	}
 	slices.SortFunc(found, func(a, b SecretHeader) int { return strings.Compare(a.Field, b.Field) })
 	return found
 }

@@ -38,6 +38,8 @@ type Listener struct {
 	TrustAllProxies bool           `json:"trustAllProxies,omitzero" access:"grant" doc:"trust the X-Forwarded-* headers of every client, such as a proxy on a unix socket"`
 	ProxyProtocol   []TrustedProxy `json:"proxyProtocol,omitzero" access:"exact" doc:"replaces proxyProtocol of gateway/config/headers; [] accepts it from nobody"`
 
+	ClientAddressHeader HeaderName `json:"clientAddressHeader,omitzero" access:"exact" since:"3" doc:"replaces clientAddressHeader of gateway/config/headers"`
+
 	Edge   *Edge       `json:"edge,omitzero" access:"none" doc:"replaces gateway/config/edge, and counts separately; can be written as off"`
 	Probes *ProbePaths `json:"probes,omitzero" access:"none" doc:"replaces paths of gateway/config/ready; a list that is absent stays as it is there, and [] leaves its paths to the routes"`
 }
@@ -97,6 +99,7 @@ func (l *Listener) check(c *checks) {
 		c.fault("trustedProxies", "matches no client of a unix socket, because they have no address: set trustAllProxies")
 	}
 	checkProxies(c, l.TrustedProxies, l.ProxyProtocol)
+	checkAddressHeader(c, l.ClientAddressHeader)
 	if len(l.Hosts) > maxCertificateHosts {
 		c.fault("hosts", "has %d entries, at most %d are allowed: use wildcards", len(l.Hosts), maxCertificateHosts)
 	}

@@ -150,6 +150,7 @@ var texts = map[reflect.Type]string{
 	reflect.TypeFor[Target]():        `/([a-z]{1,3}|%2[Ff]|\{[a-z_]{1,3}\})(/\{x\}\{y\})?(\?[a-z=&%]{0}[a-z=&]{0,6})?(#[a-z]{0,2})?|(https?|HTTPS)://[a-zA-Z]{1,6}(:[1-9]{1,4})?(/[a-z]{0,3}(\{a\})?)?(\?a=b)?`,
 	reflect.TypeFor[HeaderName]():    `X[-_][A-Za-z0-9]{1,6}`,
 	reflect.TypeFor[HeaderPattern](): `Y-[A-Za-z0-9]{1,6}(-\*)?`,
+	reflect.TypeFor[RequestText]():   `([a-z;"é]|\{\{|\{host\}|\{header:X-A\}){1,4}`,
 	reflect.TypeFor[HeaderValue]():   `[a-z0-9<>&,;=:"\\é]{1,8}`,
 	reflect.TypeFor[MediaType]():     `text/(html|plain|\*)(; charset=utf-8)?`,
 	reflect.TypeFor[RateBy]():        `client|route|caller|tenant|all|header:X-[a-z]`,
@@ -286,6 +287,7 @@ func settle(t *rapid.T, value any) {
 	case *Access:
 		v.IPAllowList = listed(v.IPAllowList)
 	case *ForwardAuth:
+		v.FromRequest = oneText(v.FromRequest)
 		if v.SignIn != "" {
 			v.SignIn = "https://{host}/start?rd={uri}"
 		}
@@ -363,7 +365,19 @@ func settle(t *rapid.T, value any) {
 	case *Grant:
 		v.Hosts = listed(v.Hosts)
 		v.Paths = []string{"/" + string(v.Token)}
-	case *Meta, *SecurityHeaders, *Static, *Mirror:
+	case *RedirectRule:
+		*v = rapid.SampledFrom([]RedirectRule{{PathRegex: "/(?P<a>.*)", To: "/b/${a}?", Status: 301}, {URLRegex: "^http:", To: "https:"}}).Draw(t, "rule")
+	case *SendFile:
+		v.Directories = map[Prefix]string{"/a.b": "/srv/a"}
+	case *Mirror:
+		if v.Headers != nil {
+			v.Headers.FromRequest = nil
+		}
+	case *Tenant:
+		if v.Limits != nil {
+			v.Limits.MaxConcurrentPerClient = 0
+		}
+	case *Meta, *SecurityHeaders, *Static:
 	}
 }
 
@@ -386,6 +400,15 @@ func settleHeaders(h *HeaderChanges) {
 		return twice
 	})
 	h.Remove = slices.DeleteFunc(h.Remove, func(name HeaderName) bool { return set[cgiName(name)] })
+	h.FromRequest = oneText(h.FromRequest)
+}
+
+// oneText keeps one of the texts, under a name that no other change has.
+func oneText(texts map[HeaderName]RequestText) map[HeaderName]RequestText {
+	if len(texts) == 0 {
+		return texts
+	}
+	return map[HeaderName]RequestText{"From-Request": slices.Max(slices.Collect(maps.Values(texts)))}
 }
 
 // listed returns nil instead of an empty list.
@@ -427,6 +450,10 @@ func settleRoute(t *rapid.T, r *Route) {
 		r.Credentials = nil
 	}
 	settleTarget(t, r)
+	r.ServeProbePaths = r.ServeProbePaths && len(r.Hosts) > 0
+	if r.StaticFirst != nil {
+		r.StaticFirst = &Static{Directory: "/srv", RemovePrefix: "/", Headers: map[HeaderName]HeaderValue{"X-A": "b"}}
+	}
 	if r.PathPolicy != nil && slices.Contains(r.PathPolicy.Keep, "dotSegment") {
 		r.PathRemovePrefix, r.PathPrefix = "", ""
 	}
@@ -441,9 +468,9 @@ func settleRoute(t *rapid.T, r *Route) {
 	if r.Redirect != nil || r.Respond != nil || r.Static != nil {
 		r.Upgrades = nil
 		r.PathRemovePrefix, r.PathPrefix, r.Rewrite, r.Timeout, r.IdleTimeout, r.KeepAliveComments, r.Mirror, r.Retry, r.Limits = "", "", nil, 0, 0, 0, nil, nil, nil
-		r.Cache = nil
+		r.Cache, r.StaticFirst, r.SendFile = nil, nil, nil
 		if r.Changes != nil {
-			r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix = nil, nil, false
+			r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix, r.Changes.ReplaceLocation = nil, nil, false, nil
 		}
 	}
 }

@@ -28,6 +28,7 @@ type Route struct {
 
 	CaseInsensitive bool        `json:"caseInsensitive,omitzero" access:"select" doc:"ignore case in the path; a pathRegex is used as with (?i)"`
 	ExactPath       bool        `json:"exactPath,omitzero" access:"select" since:"2" doc:"a trailing slash matters: the path /a then matches only /a, and the path /a/ only /a/; a pathRegex must match the path with its trailing slash"`
+	ServeProbePaths bool        `json:"serveProbePaths,omitzero" access:"none" since:"3" doc:"the route also receives requests for the paths of probes, such as /health, which the gateway otherwise answers itself; needs hosts"`
 	PathPolicy      *PathPolicy `json:"pathPolicy,omitzero" access:"fields" doc:"unusual spellings of paths that the route allows or refuses"`
 
 	Backends []Address   `json:"backends,omitzero" access:"none" doc:"addresses of all instances of the service, as scheme://host:port or unix:///path; used in round-robin order"`
@@ -40,6 +41,10 @@ type Route struct {
 	Mirror   *Mirror     `json:"mirror,omitzero" access:"none" since:"1" doc:"send a copy of some requests to another cluster, and ignore the responses"`
 	Rewrite  *Rewrite    `json:"rewrite,omitzero" access:"none" doc:"change the path with a regular expression"`
 	Changes  *Transforms `json:"transforms,omitzero" access:"none" doc:"change headers and the query"`
+
+	Redirects   []RedirectRule `json:"redirects,omitzero" access:"none" since:"3" doc:"redirect the requests that match a regular expression, after the access checks; the first match counts; the others are served as usual, or receive 404 if the route has nothing else"`
+	StaticFirst *Static        `json:"staticFirst,omitzero" access:"none" since:"3" doc:"with backends: respond to GET and HEAD with a file if it exists, and forward all other requests; index has no default here, and there is no fallback"`
+	SendFile    *SendFile      `json:"sendFile,omitzero" access:"none" since:"3" doc:"let a response of the backend name a file that is sent instead, as with X-Accel-Redirect"`
 
 	PathRemovePrefix Path   `json:"pathRemovePrefix,omitzero" access:"none" doc:"leading segments of path that are removed from requests to the backend"`
 	PathPrefix       Prefix `json:"pathPrefix,omitzero" access:"none" doc:"added before the path after pathRemovePrefix was removed: /a/x becomes /b/x, /a becomes /b"`
@@ -134,13 +139,17 @@ type Transforms struct {
 
 	RestorePaths  bool `json:"restorePaths,omitzero" since:"1" doc:"in Location, Content-Location and the Path of cookies, replace the backend's address and paths with the address and paths that clients use; this reverses pathRemovePrefix and pathPrefix"`
 	ForwardPrefix bool `json:"forwardPrefix,omitzero" since:"2" doc:"send the beginning of the path that pathRemovePrefix or rewrite has removed in X-Forwarded-Prefix, after the prefix of a trusted proxy or a tenant"`
+
+	ReplaceLocation []Replacement `json:"replaceLocation,omitzero" since:"3" doc:"replace the beginning of the URL in the backend's Location and Refresh; the first match counts"`
 }
 
-// HeaderChanges are applied in the order remove, set, append.
+// HeaderChanges are applied in the order fromRequest, remove, set, append.
 type HeaderChanges struct {
 	Set    map[HeaderName]HeaderValue `json:"set,omitzero" doc:"set a header to this value, replacing any other, also if it was spelled with _ instead of -"`
 	Append map[HeaderName]HeaderValue `json:"append,omitzero" doc:"add a value to a header"`
 	Remove []HeaderName               `json:"remove,omitzero" doc:"remove a header, also if it is spelled with _ instead of -"`
+
+	FromRequest map[HeaderName]RequestText `json:"fromRequest,omitzero" since:"3" doc:"like set, with the placeholders {client}, {scheme}, {host}, {port}, {method}, {uri}, {path}, {query}, {correlationId}, {param:NAME} and {header:NAME}; an empty result removes the header; not for a mirror"`
 }
 
 // QueryChanges are applied in the order remove, set.
@@ -155,6 +164,8 @@ type Limits struct {
 	MaxConcurrent int  `json:"maxConcurrent,omitzero" range:"0..10000000" doc:"maximum number of concurrent requests, without established long-lived connections"`
 	MaxBodyBytes  Size `json:"maxBodyBytes,omitzero" doc:"maximum size of a request body"`
 	MaxLongLived  int  `json:"maxLongLived,omitzero" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections: WebSockets, and requests that accept text/event-stream"`
+
+	MaxConcurrentPerClient int `json:"maxConcurrentPerClient,omitzero" range:"0..10000000" since:"3" doc:"maximum number of concurrent requests and long-lived connections of a client address on a node; not for tenants"`
 }
 
 // Retry defines when a request is sent again. A request that may have been executed is only repeated if its

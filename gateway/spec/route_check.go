@@ -19,6 +19,7 @@ func (r *Route) check(c *checks) {
 	r.checkPaths(c)
 	r.checkExactPath(c)
 	r.checkStatic(c)
+	r.checkPlaceholders(c)
 	noticeLiterals(c, r.Path)
 	checkRedirect(c, r.Path, r.Redirect)
 	r.checkConditions(c)
@@ -53,6 +54,9 @@ func (r *Route) checkWhere(c *checks) {
 		noticeNonASCII(c, "rewrite.regex", r.Rewrite.Regex)
 	}
 	unique(c, "hosts", r.Hosts)
+	if r.ServeProbePaths && len(r.Hosts) == 0 && !c.failed("hosts") {
+		c.fault("serveProbePaths", "needs hosts, so that probes still reach the gateway; to free the paths for all hosts, set paths in gateway/config/ready")
+	}
 	unique(c, "methods", r.Methods)
 	for i, method := range r.Methods {
 		if method == "*" {
@@ -83,10 +87,15 @@ func (r *Route) targets() []choice {
 }
 
 func (r *Route) checkTarget(c *checks) {
+	if len(r.Redirects) > maxRedirectRules {
+		c.fault("redirects", "has %d rules, at most %d are allowed: use several routes", len(r.Redirects), maxRedirectRules)
+	}
 	targets := r.targets()
 	switch given := c.exclusive(targets...); {
 	case given == 0 && r.hides():
 		return
+	case given == 0 && (len(r.Redirects) > 0 || c.failed("redirects")):
+		r.refuseForwarding(c)
 	case given == 0:
 		c.fault("", "route %q: no backends: give backends, or one of cluster, split, redirect, respond, static", c.d.lastStep())
 		return
@@ -104,6 +113,7 @@ func (r *Route) checkTarget(c *checks) {
 
 // refuseForwarding refuses the options for forwarding in a route that responds itself.
 func (r *Route) refuseForwarding(c *checks) {
+	const problem = "is for forwarding, but this route responds itself"
 	fault := c.fault
 	if r.Static != nil { // for compatibility, because the first release accepted these options without serving files
 		fault = c.faultSince1
@@ -131,13 +141,21 @@ func (r *Route) refuseForwarding(c *checks) {
 		{"limits.maxBodyBytes", limits.MaxBodyBytes > 0},
 	} {
 		if f.given {
-			fault(f.name, "is for forwarding, but this route responds itself")
+			fault(f.name, problem)
+		}
+	}
+	for _, f := range []choice{{"staticFirst", r.StaticFirst != nil}, {"sendFile", r.SendFile != nil}, {"transforms.replaceLocation", changes.ReplaceLocation != nil}} {
+		if f.given {
+			c.fault(f.name, problem)
 		}
 	}
 }
 
 func (r *Route) checkType(c *checks, targets []choice) {
 	meant := "proxy"
+	if r.OnlyRedirects() {
+		meant = "redirect"
+	}
 	for _, target := range targets[3:] {
 		if target.given {
 			meant = target.name

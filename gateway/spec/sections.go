@@ -2,6 +2,7 @@ package spec
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -62,6 +63,8 @@ type Headers struct {
 	TrustAllProxies bool           `json:"trustAllProxies,omitzero" access:"grant" doc:"trust every client; only use this behind an ingress that sets these headers itself"`
 	ProxyProtocol   []TrustedProxy `json:"proxyProtocol,omitzero" access:"grant" since:"1" doc:"addresses of load balancers that may send the client's address in a PROXY protocol header (version 1 or 2): CIDR, loopback or private"`
 	Via             *bool          `json:"via,omitzero" access:"none" default:"true" since:"1" doc:"add Via to requests; use false for backends that don't compress responses to requests with Via, such as nginx with its defaults"`
+
+	ClientAddressHeader HeaderName `json:"clientAddressHeader,omitzero" access:"exact" since:"3" default:"X-Forwarded-For" doc:"header in which trusted proxies send the client's address, such as CF-Connecting-IP; it is removed from the requests of others"`
 }
 
 // Logging is gateway/config/logging.
@@ -132,11 +135,18 @@ func (h *Headers) check(c *checks) {
 	unique(c, "trustedProxies", h.TrustedProxies)
 	unique(c, "proxyProtocol", h.ProxyProtocol)
 	checkProxies(c, h.TrustedProxies, h.ProxyProtocol)
+	checkAddressHeader(c, h.ClientAddressHeader)
 	switch {
 	case h.TrustAllProxies && len(h.TrustedProxies) > 0:
 		c.fault("trustAllProxies", "can't be combined with trustedProxies: a list means no others are trusted")
 	case h.TrustAllProxies:
 		c.notice("trustAllProxies", "every client can claim any address: only use this directly behind an ingress that sets X-Forwarded-* itself")
+	}
+}
+
+func checkAddressHeader(c *checks, name HeaderName) {
+	if isHopHeader(string(name)) || slices.Contains([]string{"host", "via", "forwarded"}, cgiName(name)) {
+		c.fault("clientAddressHeader", "must be a header that has only addresses, such as CF-Connecting-IP or X-Real-IP")
 	}
 }
 

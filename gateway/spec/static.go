@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,7 +17,13 @@ type Static struct {
 	APIPrefixes   []Prefix    `json:"apiPrefixes,omitzero" default:"/api, /v1" doc:"paths that never get the fallback, with all paths below them"`
 	CacheControl  HeaderValue `json:"cacheControl,omitzero" default:"no-cache" doc:"Cache-Control of the files, as max-age=31536000, immutable for files whose names change with their content; index and fallback always have no-cache"`
 	Precompressed *bool       `json:"precompressed,omitzero" default:"true" doc:"respond with the compressed copy beside a file, such as app.js.br, app.js.zst or app.js.gz, if the client accepts it"`
+
+	RemovePrefix Prefix                     `json:"removePrefix,omitzero" since:"3" doc:"the first segments of the route's paths, which are not a part of the files' names, as /static for the pathRegex /static/.*; / for none; default: pathRemovePrefix, or else the segments of path before the last one"`
+	Headers      map[HeaderName]HeaderValue `json:"headers,omitzero" since:"3" doc:"further headers of the files, which errors and the responses of backends don't get"`
 }
+
+// ofFiles are the headers that Static.Headers can't contain.
+var ofFiles = []string{"accept-ranges", "cache-control", "content-encoding", "content-range", "content-type", "etag", "host", "last-modified"}
 
 // DefaultIndex is the default of Static.Index.
 const DefaultIndex = "index.html"
@@ -33,6 +40,7 @@ func (s *Static) check(c *checks) {
 		{"fallback", s.Fallback != ""},
 		{"apiPrefixes", s.APIPrefixes != nil},
 		{"precompressed", s.Precompressed != nil},
+		{"removePrefix", s.RemovePrefix != ""},
 	} {
 		if s.File != "" && f.given {
 			c.fault(f.name, "needs directory, and can't be combined with file")
@@ -52,6 +60,16 @@ func (s *Static) check(c *checks) {
 	if s.Fallback != "" && !filepath.IsLocal(s.Fallback) {
 		c.faultSince1("fallback", "must be a path below directory, such as index.html")
 	}
+	if s.RemovePrefix.hasQuery() {
+		c.fault("removePrefix", "must be a plain path, without a query")
+	}
+	noticeSecrets(c, "headers", s.Headers)
+	for name := range s.Headers {
+		checkHeader(c, "headers."+string(name), name)
+		if slices.Contains(ofFiles, cgiName(name)) {
+			c.fault("headers."+string(name), "the gateway sets it for each file; see cacheControl, and transforms.response.set of the route")
+		}
+	}
 	unique(c, "apiPrefixes", s.APIPrefixes)
 	for _, prefix := range s.APIPrefixes {
 		if prefix.hasQuery() {
@@ -63,9 +81,40 @@ func (s *Static) check(c *checks) {
 	}
 }
 
+// SendFile lets a backend respond with the name of a file, which the gateway then sends.
+type SendFile struct {
+	Header      HeaderName        `json:"header,omitzero" default:"X-Accel-Redirect" doc:"header of the response that has the escaped path; clients never receive it"`
+	Directories map[Prefix]string `json:"directories" required:"true" doc:"the directory for each beginning of such a path, as in /protected: /srv/files; the rules of static.directory apply, and any other path results in 404"`
+}
+
+// HeaderName returns the header with the path, or "" if s is nil.
+func (s *SendFile) HeaderName() string {
+	if s == nil {
+		return ""
+	}
+	return string(cmp.Or(s.Header, "X-Accel-Redirect"))
+}
+
+const maxSentDirectories = 64
+
+func (s *SendFile) check(c *checks) {
+	checkHeader(c, "header", s.Header)
+	if n := len(s.Directories); (n == 0 || n > maxSentDirectories) && !c.failed("directories") {
+		c.fault("directories", "must have 1 to %d entries, such as /protected: /srv/files", maxSentDirectories)
+	}
+	for prefix, directory := range s.Directories {
+		if at := "directories." + string(prefix); (prefix.hasQuery() || directory == "") && !c.failed(at) {
+			c.fault(at, "needs a path without a query, and a directory")
+		}
+	}
+}
+
 // checkStatic checks the path of a route with a directory of files. The path must match the URLs of more than one file.
 func (r *Route) checkStatic(c *checks) {
-	if r.Static == nil || r.Static.Directory == "" || r.Path == "" || r.PathRemovePrefix != "" || c.failed("path") {
+	if r.StaticFirst != nil && r.StaticFirst.Fallback != "" {
+		c.fault("staticFirst.fallback", "can't be used, because requests without a file are forwarded: remove it, or use static without backends")
+	}
+	if r.Static == nil || r.Static.Directory == "" || r.Path == "" || r.PathRemovePrefix != "" || r.Static.RemovePrefix != "" || c.failed("path") {
 		return
 	}
 	segments := r.Path.Template().Segments
@@ -78,7 +127,14 @@ func (r *Route) checkStatic(c *checks) {
 // resolve makes relative paths absolute. file is the configuration file that contains the route.
 func (r *Route) resolve(file string) {
 	r.ErrorPages.resolve(file)
-	if r.Static != nil {
-		r.Static.Directory, r.Static.File = beside(file, r.Static.Directory), beside(file, r.Static.File)
+	for _, s := range []*Static{r.Static, r.StaticFirst} {
+		if s != nil {
+			s.Directory, s.File = beside(file, s.Directory), beside(file, s.File)
+		}
+	}
+	if r.SendFile != nil {
+		for prefix, directory := range r.SendFile.Directories {
+			r.SendFile.Directories[prefix] = beside(file, directory)
+		}
 	}
 }

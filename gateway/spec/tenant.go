@@ -23,6 +23,9 @@ func (t *Tenant) IsEnabled() bool { return t.Enabled == nil || *t.Enabled }
 func (t *Tenant) check(c *checks) {
 	unique(c, "aliases", t.Aliases)
 	unique(c, "hosts", t.Hosts)
+	if t.Limits != nil && t.Limits.MaxConcurrentPerClient > 0 {
+		c.fault("limits.maxConcurrentPerClient", "is only for routes: move it there")
+	}
 }
 
 // Sources of a tenant's name, in their default order of precedence.

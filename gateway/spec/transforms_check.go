@@ -18,6 +18,7 @@ func (h *HeaderChanges) check(c *checks) {
 		checkHeader(c, fmt.Sprintf("remove[%d]", i), name)
 	}
 	h.checkDuplicates(c)
+	h.checkFromRequest(c)
 }
 
 func checkHeader(c *checks, field string, name HeaderName) {
@@ -53,12 +54,21 @@ func (t *Transforms) check(c *checks) {
 		checkRequestChanges(c, "request", r)
 		refuse(c.faultSince1, "request", isAttempt, r.Set, r.Append, r.Remove, "the gateway uses it to number retries")
 	}
+	if len(t.ReplaceLocation) > maxReplacedLocation {
+		c.fault("replaceLocation", "has %d entries, at most %d are allowed", len(t.ReplaceLocation), maxReplacedLocation)
+	}
 	if t.Query != nil {
 		noticeSecrets(c, "query.set", t.Query.Set)
 	}
 	if r := t.Response; r != nil {
 		noticeSecrets(c, "response.set", r.Set)
 		noticeSecrets(c, "response.append", r.Append)
+		noticeSecrets(c, "response.fromRequest", r.FromRequest)
+		for name := range r.FromRequest {
+			if isHost(string(name)) {
+				c.fault("response.fromRequest."+string(name), "a response has no host")
+			}
+		}
 		noticeCacheControl(c, "response.set", r.Set)
 		noticeCacheControl(c, "response.append", r.Append)
 		refuse(c.fault, "response", isHost, r.Set, r.Append, r.Remove, "a response has no host")
@@ -73,6 +83,9 @@ func (t *Transforms) check(c *checks) {
 func (m *Mirror) check(c *checks) {
 	if m.Headers != nil {
 		checkRequestChanges(c, "headers", m.Headers)
+		if m.Headers.FromRequest != nil {
+			c.fault("headers.fromRequest", "is not for a mirror: copies have the headers of transforms.request.fromRequest")
+		}
 	}
 }
 

@@ -29,6 +29,11 @@ func (p *Policy) SetForwarded(x *exchange.Exchange) {
 	if trusted {
 		p.useForwardedFields(req)
 	}
+	if own := p.trust.AddressHeader; own != "" { // backends may trust it too
+		req.Fields.DelFunc(func(name []byte) bool {
+			return exchange.SameField(name, own) && !(trusted && exchange.EqualName(name, own))
+		})
+	}
 	p.reserved.remove(req, trusted, trusted && p.trust.Listed.Includes(req.Peer.Addr()))
 	if trusted || req.Client != req.Peer.Addr() {
 		stampForwarded(x)
@@ -54,19 +59,30 @@ func addForwarded(x *exchange.Exchange) {
 // useForwardedFields reads the client's address and the scheme from the fields of a trusted peer. The client's
 // address is the last one that is not a trusted proxy, because all addresses before it could be forged.
 func (p *Policy) useForwardedFields(req *exchange.Request) {
-	chain, hops := addresses(req.Fields.Values(forwardedFor)), 0
-	for _, address := range slices.Backward(chain) {
-		req.Client = address
-		if hops++; !p.trust.Forwarding.Includes(address) {
-			break
-		}
+	client, hops := p.clientIn(req, forwardedFor)
+	if p.trust.AddressHeader != "" {
+		client, _ = p.clientIn(req, p.trust.AddressHeader)
 	}
+	req.Client = client
 	switch strings.ToLower(string(protoAt(elements(req.Fields.Values(forwardedProto)), hops))) {
 	case "http", "ws": // Traefik writes ws and wss for WebSockets
 		req.Scheme = "http"
 	case "https", "wss":
 		req.Scheme = "https"
 	}
+}
+
+// clientIn returns the client's address in a header, and its position from the right. Without one, it returns
+// req.Client and 0.
+func (p *Policy) clientIn(req *exchange.Request, header string) (client netip.Addr, hops int) {
+	client = req.Client
+	for _, address := range slices.Backward(addresses(req.Fields.Values(header))) {
+		client, hops = address, hops+1
+		if !p.trust.Forwarding.Includes(address) {
+			break
+		}
+	}
+	return client, hops
 }
 
 // protoAt returns the scheme that belongs to the client, from a list to which each proxy may append one. hops is

@@ -15,6 +15,9 @@ type Secrets []secretField
 
 type secretField struct{ name, reference, value []byte }
 
+// secretsOfRequest has the fields of FromRequest with secrets, whose other text differs for each request.
+var secretsOfRequest exchange.Slot[Secrets]
+
 // NewSecrets returns the secrets of a route's own requests, or those that only the copies for its mirror have.
 func NewSecrets(all []spec.SecretHeader, mirror bool, text func(spec.SecretRef) string) (s Secrets) {
 	for _, h := range all {
@@ -29,6 +32,12 @@ func NewSecrets(all []spec.SecretHeader, mirror bool, text func(spec.SecretRef) 
 func (s Secrets) Insert(fields exchange.Fields) {
 	for _, secret := range s {
 		replaceLast(fields, secret.name, secret.reference, secret.value)
+	}
+}
+
+func (s Secrets) remove(fields exchange.Fields) {
+	for _, secret := range s {
+		replaceLast(fields, secret.name, secret.value, secret.reference)
 	}
 }
 
@@ -54,6 +63,7 @@ func (s Secrets) Step() exchange.Step {
 		}
 		if x.DryRun == nil {
 			s.Insert(x.Request.Fields)
+			secretsOfRequest.Get(x).Insert(x.Request.Fields)
 		}
 		return true
 	}}
@@ -67,9 +77,8 @@ func (s Secrets) Until(last exchange.Step) exchange.Step {
 	send := last.Request
 	last.Request = func(x *exchange.Exchange) bool {
 		goOn := send(x)
-		for _, secret := range s {
-			replaceLast(x.Request.Fields, secret.name, secret.value, secret.reference)
-		}
+		s.remove(x.Request.Fields)
+		secretsOfRequest.Get(x).remove(x.Request.Fields)
 		return goOn
 	}
 	return last

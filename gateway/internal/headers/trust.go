@@ -15,6 +15,8 @@ type Trust struct {
 	Listed Proxies
 	// Protocol may begin a connection with a header of the PROXY protocol.
 	Protocol Proxies
+	// AddressHeader is the header in which Forwarding sends the client's address, or "" for X-Forwarded-For.
+	AddressHeader string
 }
 
 // NewTrust returns the trust of a listener, whose settings replace those of gateway/config/headers. own may be nil.
@@ -26,7 +28,10 @@ func NewTrust(section *spec.Headers, own *spec.Listener) Trust {
 	if own != nil && own.ProxyProtocol != nil {
 		protocol = own.ProxyProtocol
 	}
-	t := Trust{Listed: newProxies(listed), Protocol: newProxies(protocol)}
+	t := Trust{Listed: newProxies(listed), Protocol: newProxies(protocol), AddressHeader: string(section.ClientAddressHeader)}
+	if own != nil && own.ClientAddressHeader != "" {
+		t.AddressHeader = string(own.ClientAddressHeader)
+	}
 	t.Forwarding = Proxies{all: all, nets: t.Listed.nets}
 	return t
 }

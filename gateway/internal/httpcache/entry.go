@@ -113,6 +113,8 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 		why = fmt.Sprintf("its Vary has * or more than %d names", maxVary)
 	case len(e.tags) > maxTags:
 		why = fmt.Sprintf("it has more than %d tags", maxTags)
+	case p.FileHeader != "" && fields.Has(p.FileHeader):
+		why = "it names a file to send"
 	case action.IsEventStream(fields):
 		why = "it is an event stream"
 	case e.audience < who && who == identified:

@@ -125,6 +125,9 @@ func (l *lookup) readRequest() {
 	for _, name := range p.spec.Headers {
 		l.key = l.appendHeader(l.key, string(name))
 	}
+	for _, name := range p.FromRequest {
+		l.key = appendField(l.key, name, x.Request.Fields)
+	}
 	if len(p.spec.Cookies) > 0 {
 		l.key = l.appendNamedCookies(l.key)
 	}

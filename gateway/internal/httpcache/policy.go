@@ -38,6 +38,10 @@ type Route struct {
 	OwnFields []string
 	// Secrets is a digest of the secrets in these fields.
 	Secrets [sha256.Size]byte
+	// FromRequest has the names of the fields that the route makes of parts of the request. They are in the key.
+	FromRequest []string
+	// FileHeader is the header with which a response names a file to send instead, or "".
+	FileHeader string
 	// TenantHeader is the header with the tenant, or "".
 	TenantHeader string
 }

@@ -60,15 +60,31 @@ func (s *subsets) admit(x *exchange.Exchange, route *plan.Route) (found subset, 
 	if s.header != "" && route != nil {
 		requested = x.Request.Fields.Joined(s.header)
 	}
-	v := s.versions[s.defaultVersion]
-	if len(requested) > 0 {
-		v = s.versions[string(requested)]
-	}
+	v := s.version(requested)
 	if v == nil {
 		return subset{version: cmp.Or(string(requested), s.defaultVersion)}, false, true
 	}
 	e, ok := v.match(x)
 	return subset{v.name, e}, true, ok && authorizeEndpoint(x, e, route)
+}
+
+// version returns the requested version or the default one, or nil if no destination has it.
+func (s *subsets) version(requested []byte) *serviceVersion {
+	if len(requested) > 0 {
+		return s.versions[string(requested)]
+	}
+	return s.versions[s.defaultVersion]
+}
+
+// LacksEndpoint reports whether a cluster with subsets would refuse a request, because no endpoint has its method and
+// the forwarded path.
+func (c *Cluster) LacksEndpoint(r *exchange.Request, forwarded []byte) bool {
+	v := c.subsets.version(r.Fields.Joined(c.subsets.header))
+	if v == nil || v.endpoints == nil || v.unlisted {
+		return false
+	}
+	e, _, err := v.endpoints.Match(r.Method, forwarded)
+	return e == nil && err == nil
 }
 
 // match returns the endpoint of a request, or nil if it needs none. If ok is false, match has responded.

@@ -63,6 +63,8 @@ var routeExamples = map[string][]string{
 		`{"restorePaths":true}`, `{"restorePaths":true,"forwardPrefix":true}`, `{"query":{"set":{"from":"gateway"}}}`,
 		`{"request":{"set":{"Authorization":"Bearer secret:backend"}}}`, `{"request":{"remove":["Cookie","Authorization"]}}`,
 		`{"request":{"set":{"Host":"inner.test"}},"restorePaths":true}`, `{"response":{"set":{"Cache-Control":"no-cache"},"append":{"X-Route":"r"}}}`,
+		`{"request":{"fromRequest":{"Authorization":"{header:X-Key}"}}}`, `{"request":{"fromRequest":{"X-Theme":"{header:Cookie}"},"remove":["Cookie"]}}`,
+		`{"response":{"fromRequest":{"X-Asked":"{uri} {header:X-Theme}"}},"replaceLocation":[{"from":"/","to":"https://{host}/"}]}`,
 	},
 	"pathRemovePrefix": {`"/app"`},
 	"pathPrefix":       {`"/inner"`},
@@ -98,7 +100,7 @@ var routeExamples = map[string][]string{
 
 // notGenerated has the fields that the test sets itself, that only select requests, or with which nothing is forwarded.
 const notGenerated = `- schema managedBy description labels routeId enabled order type path pathRegex hosts headers query clients activeFrom activeUntil
-	listeners pathPolicy cluster splitOn redirect respond static httpsOnly upgrades cache`
+	listeners serveProbePaths pathPolicy cluster splitOn redirect redirects respond static staticFirst sendFile httpsOnly upgrades cache`
 
 // cacheExamples is like routeExamples for the fields of cache.
 var cacheExamples = map[string][]string{

@@ -1,0 +1,117 @@
+package files
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+// Named sends the files that the responses of a route's backend name.
+type Named struct {
+	header      string
+	directories []namedDirectory // the longest prefix first
+}
+
+type namedDirectory struct {
+	*Files
+	prefix spec.Prefix
+}
+
+// NewNamed returns the files of a route's sendFile, or nil if s is nil. locate is as for New.
+func NewNamed(s *spec.SendFile, locate func(path string) Location) *Named {
+	if s == nil {
+		return nil
+	}
+	n := &Named{header: s.HeaderName()}
+	for _, prefix := range slices.Backward(slices.Sorted(maps.Keys(s.Directories))) {
+		f := &Files{at: locate(s.Directories[prefix]), remove: len(spec.Path(prefix).Template().Segments), cacheControl: []byte(noCache)}
+		n.directories = append(n.directories, namedDirectory{f, prefix})
+	}
+	return n
+}
+
+// Step returns the step that replaces a response with the file that it names, or the zero Step if n is nil.
+func (n *Named) Step() exchange.Step {
+	if n == nil {
+		return exchange.Step{}
+	}
+	return exchange.Step{Name: "named file", Response: n.replace}
+}
+
+// ofTheBody are the fields of the backend's response that don't apply to the file.
+var ofTheBody = []string{
+	"Accept-Ranges", "Content-Digest", "Content-Encoding", "Content-MD5", "Content-Range", "Content-Type", "Digest", "ETag", "Last-Modified", "Repr-Digest",
+}
+
+func (n *Named) replace(x *exchange.Exchange) {
+	r := &x.Response
+	target := bytes.Clone(r.Fields.Get(n.header))
+	r.Fields.Del(n.header)
+	if len(target) == 0 || x.Reason != "" || r.Tunnel != nil {
+		return
+	}
+	var kept exchange.Fields
+	for _, f := range r.Fields {
+		if !slices.ContainsFunc(ofTheBody, func(name string) bool { return exchange.EqualName(f.Name, name) }) {
+			kept.Append(bytes.Clone(f.Name), bytes.Clone(f.Value)) // their memory belongs to the body, which is closed below
+		}
+	}
+	exchange.WillBlock(x.Context())
+	f, found, err := n.find(target)
+	if err != nil {
+		fail(x, err)
+		return
+	}
+	found.mediaType = string(r.Fields.Get("Content-Type"))
+	f.respond(x, found)
+	if x.Reason != "" {
+		return
+	}
+	if kept.Has("Cache-Control") || kept.Has("Expires") {
+		r.Fields.Del("Cache-Control")
+	}
+	r.Fields = append(r.Fields, kept...)
+}
+
+// find opens the file for the value of the header.
+func (n *Named) find(target []byte) (_ *Files, found content, err error) {
+	target, _, _ = bytes.Cut(target, []byte("?"))
+	path, err := routing.Canonical(target)
+	i := slices.IndexFunc(n.directories, func(d namedDirectory) bool {
+		return bytes.HasPrefix(path.Canonical, []byte(strings.TrimSuffix(string(d.prefix), "/")+"/"))
+	})
+	if i < 0 || path.Marks&routing.DotSegment != 0 {
+		return nil, found, cmp.Or(err, errNotNamed)
+	}
+	f := n.directories[i].Files
+	root, err := f.at.directory()
+	if err != nil {
+		return nil, found, err
+	}
+	defer root.Close()
+	found, _, err = f.find(root, path.Canonical)
+	return f, found, err
+}
+
+var errNotNamed = errors.New("the backend names a path that is not below one of sendFile.directories")
+
+// Lint returns a fault for each directory that can't be opened on this node. n may be nil.
+func (n *Named) Lint() (faults []spec.Fault) {
+	if n == nil {
+		return nil
+	}
+	for _, d := range n.directories {
+		if fault := d.Lint(); fault != nil {
+			fault.Field = "directories." + string(d.prefix)
+			faults = append(faults, *fault)
+		}
+	}
+	return faults
+}
