@@ -65,17 +65,21 @@ func TestImportedRoutesRespondLikeNginx(t *testing.T) {
 	}
 }
 
-// startNginx passes the listener to nginx, so that requests wait until it is ready.
-func startNginx(t *testing.T, config string, listener *net.TCPListener) {
-	socket, err := listener.File()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer socket.Close()
-	defer listener.Close() // so that requests fail if nginx does
+// startNginx passes the listeners to nginx, so that requests wait until it is ready.
+func startNginx(t *testing.T, config string, listeners ...*net.TCPListener) {
 	// nginx 1.22 crashes with an inherited socket unless it has a master process. Only root can change the user.
 	cmd := exec.Command("nginx", "-p", filepath.Dir(config), "-c", config, "-e", "stderr", "-g", "daemon off; user root;")
-	cmd.Env, cmd.ExtraFiles, cmd.Stderr = append(os.Environ(), "NGINX=3;"), []*os.File{socket}, t.Output()
+	inherited := "NGINX="
+	for i, listener := range listeners {
+		socket, err := listener.File()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer socket.Close()
+		defer listener.Close() // so that requests fail if nginx does
+		cmd.ExtraFiles, inherited = append(cmd.ExtraFiles, socket), inherited+fmt.Sprint(3+i, ";")
+	}
+	cmd.Env, cmd.Stderr = append(os.Environ(), inherited), t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -85,11 +89,11 @@ func startNginx(t *testing.T, config string, listener *net.TCPListener) {
 	})
 }
 
-// askServer returns the parts of a response that an import must keep.
-func askServer(t *testing.T, server net.Addr, request string) string {
+// sendTo sends a request of the form METHOD URL | HEADER... A POST has a body.
+func sendTo(t *testing.T, server net.Addr, request string) *http.Response {
 	parts := strings.Split(request, " | ")
 	method, url, _ := strings.Cut(parts[0], " ")
-	r, err := http.NewRequest(method, url, nil)
+	r, err := http.NewRequest(method, url, strings.NewReader(map[string]string{"POST": "twelve bytes"}[method]))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,13 +103,19 @@ func askServer(t *testing.T, server net.Addr, request string) string {
 	}
 	r.Host, r.URL.Host = r.URL.Host, server.String()
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(cmp.Or(r.Header.Get("From"), "127.0.0.1"))}}
-	response, err := (&http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true, ResponseHeaderTimeout: time.Minute}).RoundTrip(r)
+	response, err := (&http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true, DisableCompression: true, ResponseHeaderTimeout: time.Minute}).RoundTrip(r)
 	if err != nil {
 		t.Fatalf("%s: %v", request, err)
 	}
+	return response
+}
+
+// askServer returns the parts of a response that an import must keep.
+func askServer(t *testing.T, server net.Addr, request string) string {
+	response := sendTo(t, server, request)
 	defer response.Body.Close()
 	_, port, _ := net.SplitHostPort(server.String())
-	text := fmt.Sprint(response.StatusCode, " ", strings.TrimPrefix(response.Header.Get("Location"), "http://"+r.Host+":"+port))
+	text := fmt.Sprint(response.StatusCode, " ", strings.TrimPrefix(response.Header.Get("Location"), "http://"+response.Request.Host+":"+port))
 	if body, _ := io.ReadAll(response.Body); response.StatusCode == http.StatusOK {
 		text += string(body)
 		for _, name := range []string{"Got-Host", "Got-X-A", "Got-X-B", "X-A", "X-B"} {

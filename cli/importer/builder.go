@@ -34,6 +34,7 @@ type Builder struct {
 	ids     map[string]int // how often each id was requested, by section and id
 
 	consumers map[string]*spec.Consumer
+	changes   map[string]string // the problem of each change of a header that has been checked, or ""
 }
 
 // NewBuilder returns an empty Builder.
@@ -97,6 +98,7 @@ func (b *Builder) AddRoutes(routes []*Route, compare func(a, b *Route) int) {
 		if !r.From.Spend(0) {
 			return
 		}
+		r.completeUsers()
 		r.complete()
 		for _, h := range r.Headers {
 			b.noteRemoved(r.From, h.Name)

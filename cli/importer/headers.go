@@ -13,6 +13,8 @@ import (
 type HeaderChange struct {
 	Name, Value string
 	Append      bool
+	// FromRequest means that Value is a spec.RequestText, which replaces the header.
+	FromRequest bool
 }
 
 // ChangeRequest adds a change that takes effect after the earlier ones. If the gateway doesn't allow the change, it is
@@ -36,11 +38,18 @@ func (r *Route) ChangeResponse(from *source.Node, c HeaderChange) {
 }
 
 func (r *Route) allows(from *source.Node, changes *spec.Transforms) bool {
-	_, fault := check("gateway/routes/"+r.ID, &spec.Route{Path: "/", Cluster: "any", Changes: changes})
-	if fault != nil {
-		r.builder.Note(from, "not converted: %s", fault.Problem)
+	key := string(spec.Encode(changes)) // most routes have the same changes
+	problem, known := r.builder.changes[key]
+	if !known && from.Spend(len(key)) {
+		if _, fault := check("gateway/routes/any", &spec.Route{Path: "/", Cluster: "any", Changes: changes}); fault != nil {
+			problem = fault.Problem
+		}
+		Put(&r.builder.changes, key, problem)
 	}
-	return fault == nil
+	if problem != "" {
+		r.builder.Note(from, "not converted: %s", problem)
+	}
+	return problem == ""
 }
 
 func (c HeaderChange) name() spec.HeaderName {
@@ -59,10 +68,14 @@ func (c HeaderChange) addTo(h *spec.HeaderChanges) *spec.HeaderChanges {
 	}
 	delete(h.Set, name)
 	delete(h.Append, name)
+	delete(h.FromRequest, name)
 	h.Remove = slices.DeleteFunc(h.Remove, func(other spec.HeaderName) bool { return other == name })
-	if value == "" {
+	switch {
+	case value == "":
 		h.Remove = append(h.Remove, name)
-	} else {
+	case c.FromRequest:
+		Put(&h.FromRequest, name, spec.RequestText(value))
+	default:
 		Put(&h.Set, name, value)
 	}
 	return h

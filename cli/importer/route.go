@@ -22,6 +22,7 @@ type Route struct {
 	builder *Builder
 	closed  bool
 	denied  []spec.CIDR
+	users   []user
 }
 
 // NewRoute returns an empty route whose id is similar to name.
@@ -74,21 +75,25 @@ func (r *Route) complete() {
 	case r.Redirect != nil:
 		r.Respond = nil
 	case r.Respond != nil, r.Static != nil:
-	case r.Cluster == "" && r.Split == nil:
+	case r.OnlyRedirects():
+	case r.Cluster == "" && r.Split == nil && r.Backends == nil:
 		r.Respond = &spec.Respond{Status: 503}
 	default:
 		return
 	}
 	r.Cluster, r.Split, r.Mirror, r.Retry, r.Timeout, r.IdleTimeout = "", nil, nil, nil, 0, 0
-	r.Rewrite, r.PathPrefix = nil, ""
-	if r.Static == nil {
+	r.Rewrite, r.PathPrefix, r.Backends, r.Cache, r.StaticFirst, r.SendFile = nil, "", nil, nil, nil, nil
+	if r.Static == nil && (r.Redirect == nil || !r.Redirect.AppendPath) {
 		r.PathRemovePrefix = ""
 	}
+	if r.PathPolicy != nil {
+		r.PathPolicy.Keep = nil
+	}
 	if r.Limits != nil {
-		r.Limits = &spec.Limits{Rate: r.Limits.Rate}
+		r.Limits = &spec.Limits{Rate: r.Limits.Rate, MaxConcurrentPerClient: r.Limits.MaxConcurrentPerClient}
 	}
 	if r.Changes != nil {
-		r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix = nil, nil, false
+		r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix, r.Changes.ReplaceLocation = nil, nil, false, nil
 		if r.Changes.Response == nil {
 			r.Changes = nil
 		}
@@ -98,7 +103,7 @@ func (r *Route) complete() {
 // cleared reports that an invalid field was cleared. It closes the route unless the field has no effect on access.
 func (r *Route) cleared(f spec.Fault) {
 	switch topField(f) {
-	case "compression", "cors", "idleTimeout", "mirror", "retry", "timeout":
+	case "cache", "compression", "cors", "errorPages", "idleTimeout", "mirror", "retry", "timeout":
 		r.builder.Note(r.From, "not converted: %v", f)
 	case "ipDenyList":
 		r.denied = nil

@@ -2,7 +2,6 @@ package importer
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -21,8 +20,8 @@ func (r *Route) AddUsersOfFile(from *source.Node, name string) int {
 	return r.AddUsers(from, string(data))
 }
 
-// AddUsers lets users use the route, as consumers. Each line of text has the form NAME:HASH. It reports the users that
-// can't be converted for from, and returns the number of the others.
+// AddUsers lets users use the route. Each line of text has the form NAME:HASH. It reports the users that can't be
+// converted for from, and returns the number of the others.
 func (r *Route) AddUsers(from *source.Node, text string) (added int) {
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
@@ -32,28 +31,63 @@ func (r *Route) AddUsers(from *source.Node, text string) (added int) {
 		if line == "" || line[0] == '#' {
 			continue
 		}
-		if err := r.addUser(from, line); err != nil {
-			r.builder.Note(from, "not converted: %v; add the user with agent consumers password", err)
-		} else {
-			added++
+		name, rest, _ := strings.Cut(line, ":")
+		hash, _, _ := strings.Cut(rest, ":") // a comment may follow
+		switch u := (user{from, name, spec.PasswordHash(hash)}); {
+		case name == "" || rest == "":
+			r.builder.Note(from, "not converted: a user must have the form NAME:HASH")
+		case new(spec.Users).UnmarshalText([]byte(u.line())) != nil:
+			r.builder.Note(from, "not converted: the password of %q is not a hash of the types bcrypt (cost up to 12), $apr1$ or {SHA}; "+
+				"add a line of htpasswd -nB to credentials.users", name)
+		default:
+			if u.password.IsWeak() {
+				r.builder.Note(from, "the password of %q has a weak hash; replace it with one of htpasswd -nB -C 10", name)
+			}
+			r.users, added = append(r.users, u), added+1
 		}
 	}
 	return added
 }
 
-// addUser returns errors that don't contain the hash of the password.
-func (r *Route) addUser(from *source.Node, line string) error {
-	name, rest, ok := strings.Cut(line, ":")
-	hash, _, _ := strings.Cut(rest, ":") // a comment may follow
-	var password spec.PasswordHash
-	b := r.builder
-	switch {
-	case !ok || name == "":
-		return errors.New("a user must have the form NAME:HASH")
-	case password.UnmarshalText([]byte(hash)) != nil:
-		return fmt.Errorf("the password of %q is not a hash of the types bcrypt (cost up to 12), $apr1$ or {SHA}", name)
+type user struct {
+	from     *source.Node
+	name     string
+	password spec.PasswordHash
+}
+
+func (u user) line() string { return u.name + ":" + string(u.password) + "\n" }
+
+// SetRealm sets the realm of the route's credentials. If the gateway doesn't allow it, that is reported for from.
+func (r *Route) SetRealm(from *source.Node, realm string) {
+	if _, fault := check("gateway/routes/any", &spec.Route{Path: "/", Cluster: "any", Credentials: &spec.Credentials{Basic: true, Realm: realm}}); fault != nil {
+		r.builder.Note(from, "not converted: the realm %s", fault.Problem)
+		return
 	}
-	name = strings.ToLower(name) // the gateway ignores the case of names
+	r.Credentials.Realm = realm
+}
+
+// completeUsers lists the users in the route, so that it admits no consumer. If they are too many for that, they become
+// consumers.
+func (r *Route) completeUsers() {
+	var lines []byte
+	for _, u := range r.users {
+		lines = append(lines, u.line()...)
+	}
+	if r.users == nil || r.Credentials != nil && r.Credentials.Users.UnmarshalText(lines) == nil {
+		return
+	}
+	r.builder.Note(r.users[0].from, "the users become consumers, so their routes also admit other consumers without routes")
+	for _, u := range r.users {
+		if err := r.addConsumer(u); err != nil {
+			r.builder.Note(u.from, "not converted: %v; add the user with agent consumers password", err)
+		}
+	}
+}
+
+// addConsumer returns errors that don't contain the hash of the password.
+func (r *Route) addConsumer(u user) error {
+	b, from, password := r.builder, u.from, u.password
+	name := strings.ToLower(u.name) // the gateway ignores the case of these names
 	id, username := name, ""
 	if new(spec.RouteID).UnmarshalText([]byte(name)) != nil { // names of consumers have the same syntax
 		id, username = fmt.Sprintf("user-%.4x", sha256.Sum256([]byte(name))), name
@@ -74,8 +108,5 @@ func (r *Route) addUser(from *source.Node, line string) error {
 		return fmt.Errorf("the user %q: %s %s", name, fault.Field, fault.Problem)
 	}
 	b.result.Values["gateway/consumers/"+id] = data
-	if password.IsWeak() {
-		b.Note(from, "the password of %q has a weak hash; replace it with agent consumers password", name)
-	}
 	return nil
 }

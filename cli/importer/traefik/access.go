@@ -24,7 +24,6 @@ func (c *converter) allowList(r *route, n *source.Node) {
 }
 
 func (c *converter) basicAuth(r *route, n *source.Node) {
-	c.Omit(n.Get("realm"), "the realm can't be changed")
 	if header := n.Get("headerField"); header.Text() != "" {
 		r.ChangeRequest(header, importer.HeaderChange{Name: header.Text()})
 		c.Omit(header, "the route removes this header; see docs/guides/authentication.md#identity-headers")
@@ -33,6 +32,7 @@ func (c *converter) basicAuth(r *route, n *source.Node) {
 		r.Close(n, "a route can check only one password")
 	}
 	r.Credentials = &spec.Credentials{Basic: true, Forward: !n.Get("removeHeader").Bool(false)}
+	r.SetRealm(n, n.Get("realm").Text())
 	users := 0
 	for _, user := range n.Get("users").List() {
 		users += r.AddUsers(user, user.Text())

@@ -68,6 +68,9 @@ func (c *converter) useMiddleware(r *route, n *source.Node) {
 // useCompletely converts a middleware that can affect access. It closes the route unless it converts all fields.
 func (c *converter) useCompletely(r *route, n *source.Node, kind string) {
 	c.checked = append(c.checked, n)
+	if r.Redirects != nil && slices.Contains([]string{"ipallowlist", "ipwhitelist", "basicauth", "forwardauth"}, kind) {
+		c.Note(n, "route %s checks this before the earlier redirectRegex", r.ID)
+	}
 	switch kind {
 	case "chain":
 		c.useMiddlewares(r, n, n.Get("middlewares").List())

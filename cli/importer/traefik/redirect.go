@@ -6,13 +6,17 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// redirect makes the route respond with a redirect. Traefik uses 301 or 302 for GET, and 308 or 307 for other methods.
-// A route has only one status, and the latter ones work for all methods.
+// redirect makes the route respond with a redirect.
 func (r *route) redirect(to string, permanent bool) {
-	r.Redirect = &spec.Redirect{To: spec.Target(to), Status: 307}
+	r.Redirect = &spec.Redirect{To: spec.Target(to), Status: redirectStatus(permanent)}
+}
+
+// redirectStatus returns the status for all methods. Traefik uses 301 or 302 for GET, and 308 or 307 for other methods.
+func redirectStatus(permanent bool) int {
 	if permanent {
-		r.Redirect.Status = 308
+		return 308
 	}
+	return 307
 }
 
 func (c *converter) redirectScheme(r *route, n *source.Node, scheme, port string, permanent bool) {

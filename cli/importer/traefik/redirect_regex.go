@@ -11,19 +11,17 @@ import (
 	"grapevine/gateway/spec"
 )
 
-const noRegexInRedirects = "a redirect has no regular expression; write a route with path and redirect"
-
 // redirectPart is what an expression does to the URLs of one scheme and host.
 type redirectPart struct {
 	scheme string
 	host   spec.Host
 	start  string // all paths that the expression matches begin with this text
 	path   spec.Path
-	target string // for path; "" if the redirect can't be converted
+	target string // for path; "" if no template describes the redirect
 }
 
 // redirectRegex converts a redirect of the URLs that match an expression. If these are only some URLs of r, they get
-// routes of their own before r.
+// routes of their own before r if templates can describe them, so that later middlewares don't apply to them.
 func (c *converter) redirectRegex(r *route, n *source.Node) {
 	regex, replacement, permanent := n.Get("regex").Text(), n.Get("replacement").Text(), n.Get("permanent").Bool(false)
 	if !spec.Regex(regex).WithinLimits() {
@@ -31,8 +29,18 @@ func (c *converter) redirectRegex(r *route, n *source.Node) {
 		return
 	}
 	re, err := regexp.Compile(regex)
-	if err != nil || r.requestChanged || r.Hosts == nil {
-		r.Close(n, noRegexInRedirects)
+	addRule := func() {
+		r.Redirects = append(slices.Clip(r.Redirects), spec.RedirectRule{URLRegex: spec.Regex(regex), To: replacement, Status: redirectStatus(permanent)})
+	}
+	switch {
+	case err != nil:
+		r.Close(n, "this is not a regular expression of Go")
+		return
+	case r.Rewrite != nil || r.PathRemovePrefix != "" || r.PathPrefix != "":
+		r.Close(n, "an earlier middleware changes the path, but redirects of a route see the client's")
+		return
+	case r.Hosts == nil || r.Redirects != nil || r.Credentials != nil:
+		addRule()
 		return
 	}
 	schemes := []string{"http", "https"}
@@ -49,7 +57,14 @@ func (c *converter) redirectRegex(r *route, n *source.Node) {
 		}
 	}
 	differs := func(p redirectPart) bool { return p.path != importer.AllPaths || p.target != parts[0].target }
-	if len(parts) == len(r.Hosts)*len(schemes) && !slices.ContainsFunc(parts, differs) && r.Path == importer.AllPaths {
+	lacksTemplate := func(p redirectPart) bool {
+		return p.target == "" || len(r.start) > len(p.start) || r.Path != importer.AllPaths && r.PathRegex != spec.Regex(regexp.QuoteMeta(r.start)+".*")
+	}
+	switch {
+	case slices.ContainsFunc(parts, lacksTemplate):
+		addRule()
+		return
+	case len(parts) == len(r.Hosts)*len(schemes) && !slices.ContainsFunc(parts, differs) && r.Path == importer.AllPaths:
 		r.redirect(parts[0].target, permanent)
 		return
 	}
@@ -76,18 +91,9 @@ func (c *converter) partRoute(r *route, n *source.Node, p redirectPart, permanen
 	part := &route{Route: c.NewRoute(r.ID+"-redirect", r.From), listener: r.listener, priority: r.priority, precedes: r.applied}
 	part.Route.Route = r.conditions()
 	part.Hosts, part.Headers, part.IPAllowList, part.ForwardAuth = []spec.Host{p.host}, slices.Clone(r.Headers), r.IPAllowList, r.ForwardAuth
-	switch {
-	case len(r.start) > len(p.start):
-		part.Path, part.PathRegex = r.Path, r.PathRegex
-		part.Close(n, noRegexInRedirects)
-	case p.target == "" || r.Path != importer.AllPaths && r.PathRegex != spec.Regex(regexp.QuoteMeta(r.start)+".*"):
-		part.PathRegex = spec.Regex(regexp.QuoteMeta(p.start) + ".*")
-		part.Close(n, noRegexInRedirects)
-	default:
-		part.Path = p.path
-		part.redirect(p.target, permanent)
-	}
-	if r.IsClosed() || r.Credentials != nil {
+	part.Path = p.path
+	part.redirect(p.target, permanent)
+	if r.IsClosed() {
 		part.Close(n, "it needs the same protection as route %s", r.ID)
 	}
 	return part

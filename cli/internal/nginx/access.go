@@ -1,13 +1,8 @@
 package nginx
 
 import (
-	"cmp"
 	"net/netip"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
@@ -29,13 +24,10 @@ func addressesOf(rules []*directive) (a addresses) {
 			}
 			break
 		}
-		p, err := netip.ParsePrefix(d.args[0])
-		if ip, notIP := netip.ParseAddr(d.args[0]); notIP == nil {
-			p, err = ip.Prefix(ip.BitLen())
-		}
-		switch ranges := []netip.Prefix{p.Masked()}; {
+		p, ok := prefixOf(d.args[0])
+		switch ranges := []netip.Prefix{p}; {
 		case d.args[0] == "unix:":
-		case err != nil || p.Addr().Is4In6():
+		case !ok:
 			d.Fail("%q is not an address, a range such as 10.0.0.0/8, or all", d.args[0])
 		case d.Name == "allow":
 			a.allowed = append(a.allowed, without(d, ranges, a.denied)...)
@@ -44,6 +36,15 @@ func addressesOf(rules []*directive) (a addresses) {
 		}
 	}
 	return a
+}
+
+// prefixOf parses an address or a range.
+func prefixOf(text string) (_ netip.Prefix, ok bool) {
+	p, err := netip.ParsePrefix(text)
+	if ip, notIP := netip.ParseAddr(text); notIP == nil {
+		p, err = ip.Prefix(ip.BitLen())
+	}
+	return p.Masked(), err == nil && !p.Addr().Is4In6()
 }
 
 // without returns the parts of ranges that are in none of the holes.
@@ -70,102 +71,103 @@ func cidrs(ranges []netip.Prefix) (all []spec.CIDR) {
 	return all
 }
 
-// waysOfAccess returns a function for each route that the rules need. It restricts the route, and returns false if no
-// client may use it.
-func (c *converter) waysOfAccess(rules *scope) []func(*route) bool {
+var accessDirectives = []string{"allow", "auth_basic", "auth_basic_user_file", "auth_request", "satisfy"}
+
+// restricts reports whether a block rejects some clients.
+func (s *scope) restricts() bool {
+	return s.isOn("auth_basic") || s.isOn("auth_request") || slices.ContainsFunc(s.all("allow"), func(d *directive) bool { return d.Name == "deny" })
+}
+
+// guarded returns the flow with the block whose access rules apply. After try_files, nginx checks those of both locations.
+func (f flow) guarded() (_ flow, rules *scope) {
+	switch {
+	case f.first == nil || !f.first.at.differsIn(f.at.scope, accessDirectives...) || !f.first.at.restricts():
+		return f, f.at.scope
+	case !f.at.restricts():
+		return f, f.first.at.scope
+	}
+	return f.closed(f.first.at.directive, "it passes requests on to the location in line %d, which has other access rules", f.at.Line), f.at.scope
+}
+
+// protect adds the rules for a flow that passes the access checks. serve completes their routes.
+func (c *converter) protect(f flow, serve func(*route)) {
+	f, rules := f.guarded()
+	if f.files != nil && rules != f.first.at.scope && rules.restricts() && rules.differsIn(f.first.at.scope, accessDirectives...) {
+		c.Note(f.files.from.Node, "the files have the access rules of the location in line %d", f.at.Line)
+	}
 	a := addressesOf(rules.all("allow"))
-	checkRealIP := func(r *route) {
-		if d := rules.all("set_real_ip_from"); d != nil && rules.all("allow") != nil {
-			r.Close(d[0].Node, "allow and deny would check the address of the proxy; set trustedProxies in gateway/config/headers")
+	if d := rules.all("set_real_ip_from"); d != nil {
+		if trusted := f.site.listeners[0].trusted; trusted != nil && rules.differsIn(trusted, realIP...) {
+			c.Omit(d[0].Node, "a listener trusts the same proxies for all paths")
+		}
+		if trusted := f.site.listeners[0].trusted; (trusted == nil || rules.differsIn(trusted, realIP...)) && rules.all("allow") != nil {
+			f = f.closed(d[0], "allow and deny would check another address; set trustedProxies for the listener")
 		}
 	}
-	if rules.value("satisfy", "all") == "any" && (rules.value("auth_basic", "off") != "off" || rules.value("auth_request", "off") != "off") {
-		byAddress := func(r *route) bool { checkRealIP(r); r.Clients = cidrs(a.allowed); return true }
-		byIdentity := func(r *route) bool { c.authenticate(r, rules); return true }
-		if a.allowed == nil {
-			return []func(*route) bool{byIdentity}
+	complete := func(r *route) {
+		if r.files != nil {
+			c.staticFirst(r)
 		}
-		return []func(*route) bool{byAddress, byIdentity}
+		c.limit(r)
+		serve(r)
+		c.errorPages(r)
 	}
-	return []func(*route) bool{func(r *route) bool {
-		if a.othersDenied {
-			r.IPAllowList = importer.Intersect(r.IPAllowList, append([]spec.CIDR{}, cidrs(a.allowed)...), func(outer, inner spec.CIDR) bool {
-				return outer.Prefix().Overlaps(inner.Prefix()) && outer.Prefix().Bits() <= inner.Prefix().Bits()
-			})
-			if len(r.IPAllowList) == 0 {
-				r.IPAllowList = nil
-				return false
-			}
-		} else {
-			r.Deny(cidrs(a.denied))
+	if rules.value("satisfy", "all") == "any" && (rules.isOn("auth_basic") || rules.isOn("auth_request")) {
+		if rules.isOn("auth_basic") && rules.isOn("auth_request") {
+			c.Note(rules.one("satisfy").Node, "clients from other addresses need both the password and the consent of the service")
 		}
-		checkRealIP(r)
-		c.authenticate(r, rules)
+		if a.allowed != nil {
+			known, _ := f.and(conditions{clients: cidrs(a.allowed)})
+			known.add(complete)
+		}
+		a = addresses{}
+	}
+	if a.othersDenied && a.allowed == nil {
+		c.fail(f, 403)
+		return
+	}
+	f.add(func(r *route) {
+		if !r.admit(a) {
+			r.Respond = &spec.Respond{Status: 403}
+			return
+		}
+		c.askForPassword(r, rules)
+		c.askService(r, rules)
+		complete(r)
+	})
+}
+
+// admit restricts a route to some addresses. It returns false if no client remains.
+func (r *route) admit(a addresses) bool {
+	r.at.Spend((len(a.allowed) + len(a.denied)) * directiveWork / 4)
+	if !a.othersDenied {
+		r.Deny(cidrs(a.denied))
 		return true
-	}}
+	}
+	both := importer.Intersect(r.IPAllowList, cidrs(a.allowed), func(outer, inner spec.CIDR) bool {
+		return outer.Prefix().Overlaps(inner.Prefix()) && outer.Prefix().Bits() <= inner.Prefix().Bits()
+	})
+	if len(both) > 0 {
+		r.IPAllowList = both
+	}
+	return len(both) > 0
 }
 
-func (c *converter) authenticate(r *route, rules *scope) {
-	if d := rules.one("auth_request"); d != nil && d.args[0] != "off" {
-		r.Close(d.Node, "set forwardAuth, whose service receives other headers than from nginx; see docs/guides/forward-auth.md")
-	}
-	if d := rules.one("auth_basic"); d != nil && d.args[0] != "off" {
-		r.Credentials = &spec.Credentials{Basic: true, Forward: true}
-		if file := rules.one("auth_basic_user_file"); file == nil || r.AddUsersOfFile(file.Node, c.path(file.args[0])) == 0 {
-			r.Close(d.Node, "none of the users is converted")
-		}
-	}
-}
-
-var rateSyntax = regexp.MustCompile(`^([1-9]\d{0,8})r/([sm])$`)
-
-// limitRate converts limit_req. Routes with the same zone and burst share a policy.
-func (c *converter) limitRate(r *route) {
-	limits := r.at.all("limit_req")
-	if limits == nil {
+func (c *converter) askForPassword(r *route, rules *scope) {
+	d, file := rules.one("auth_basic"), rules.one("auth_basic_user_file")
+	if d == nil {
 		return
 	}
-	if len(limits) > 1 {
-		r.Close(limits[1].Node, "a route has only one rate limit")
-	}
-	d, zones := limits[0], c.http.all("limit_req_zone")
-	name, burst := d.parameter("zone"), cmp.Or(d.parameter("burst"), "0")
-	i := slices.IndexFunc(zones, func(zone *directive) bool { return strings.HasPrefix(zone.parameter("zone"), name+":") })
-	if i < 0 {
-		r.Close(d.Node, "the zone %q is not in the files; import nginx.conf", name)
+	realm := r.expand(d.args[0])
+	switch {
+	case realm == "off":
 		return
+	case hasVariable(realm):
+		r.Close(d.Node, "a variable can turn the password off, so the route asks all clients for it")
 	}
-	rate, by := rateSyntax.FindStringSubmatch(zones[i].parameter("rate")), rateKey(zones[i].args[0])
-	extra, err := strconv.ParseUint(burst, 10, 24)
-	if rate == nil || by == "" || err != nil {
-		r.Close(d.Node, "the key, rate or burst of the zone %q is not converted; set limits.rate", name)
-		return
+	r.Credentials = &spec.Credentials{Basic: true, Forward: true}
+	r.SetRealm(d.Node, realm)
+	if file == nil || r.AddUsers(file.Node, c.read(file, c.path(r.expand(file.args[0])))) == 0 {
+		r.Close(d.Node, "none of the users is converted")
 	}
-	key := [2]string{name, burst}
-	if c.policies[key] == "" {
-		p := &spec.Policy{Window: spec.Duration(time.Second), Burst: int(extra) + 1, By: by}
-		if p.Limit, _ = strconv.Atoi(rate[1]); rate[2] == "m" {
-			p.Window *= 60
-		}
-		importer.Put(&c.policies, key, spec.Name(c.ID("policies", name)))
-		c.Add("policies", string(c.policies[key]), p, d.Node)
-	}
-	if extra > 0 && !slices.Contains(d.args, "nodelay") {
-		c.Note(d.Node, "a burst is forwarded immediately, as with nodelay")
-	}
-	importer.Ensure(&r.Limits).Rate = c.policies[key]
-}
-
-var headerVariable = regexp.MustCompile(`^\$http_(\w+)$`)
-
-func rateKey(key string) spec.RateBy {
-	switch m := headerVariable.FindStringSubmatch(key); {
-	case key == "$binary_remote_addr", key == "$remote_addr":
-		return "client"
-	case key == "$server_name", !hasVariable(key):
-		return "all"
-	case m != nil:
-		return spec.RateBy("header:" + strings.ReplaceAll(m[1], "_", "-"))
-	}
-	return ""
 }

@@ -12,34 +12,74 @@ import (
 	"grapevine/internal/pathregex"
 )
 
-var lookaround = regexp.MustCompile(`\(\?<?[=!](?:\\.|[^()\\]|\((?:\\.|[^()\\])*\))*\)`)
-
 func isValid(regex string) bool {
 	return spec.Regex(regex).WithinLimits() && new(spec.Regex).UnmarshalText([]byte(regex)) == nil
 }
 
-// asExpression converts a location with a regular expression. If that is not possible, the result is closed, and matches
-// more paths than the original.
-func (l location) asExpression(ignoreCase bool) location {
-	l.kind = expression
-	regex := l.text
-	if !isValid(regex) {
-		regex, l.problem = lookaround.ReplaceAllString(regex, ""), "Go's regular expressions lack a feature of this one, such as lookahead; the route matches more paths than the location"
+var (
+	lookaround = regexp.MustCompile(`\(\?<?[=!](?:\\.|[^()\\]|\((?:\\.|[^()\\])*\))*\)`)
+	// finalLookahead matches an expression such as /\.(?!well-known).*, which excludes one word at its end.
+	finalLookahead = regexp.MustCompile(`^([^()|]*)\(\?!((?:[\w/-]|\\[./-]){1,64})\)(?:\.\*\$?)?$`)
+	matchesAnyEnd  = regexp.MustCompile(`[^\\]\.\*$|\(\.\*\)$`)
+	innerParts     = regexp.MustCompile(`\\.|\[\^?\]?(?:\\.|\[:\w+:\]|[^\]\\])*\]|[()|]`)
+)
+
+// translate converts an expression of nginx to one for the whole path in the form that routes match, with the same
+// groups. If that is not possible, problem says why, and the result matches more paths than the original.
+func translate(from *directive, regex string, ignoreCase bool) (_, problem string) {
+	if m := finalLookahead.FindStringSubmatch(regex); m != nil {
+		regex = m[1] + notBeginningWith(strings.ReplaceAll(m[2], `\`, ""))
 	}
-	if l.own["location"] != nil {
-		l.problem = "locations within a regular expression are not converted"
+	if from.Spend(16*len(regex)) && !isValid(regex) {
+		regex, problem = lookaround.ReplaceAllString(regex, ""), "Go's regular expressions lack a feature of this one, such as lookahead; the route matches more paths than the original"
 	}
-	if l.regex = whole(regex); ignoreCase {
-		l.regex = "(?i)" + l.regex
+	if !from.Spend(routeWork) || !isValid(regex) {
+		return ".*", "this is not a regular expression of Go; the route matches all remaining paths"
 	}
-	if !isValid(regex) || !isValid(l.regex) {
-		l.regex, l.problem = ".*", "this is not a regular expression of Go; the route matches all remaining paths"
-	} else if t, ok := pathregex.Translate(l.regex, pathregex.Bytes); ok {
-		l.regex = t.Regex
-	} else {
-		l.regex, l.problem = ".*", "this expression can't be applied to paths with escapes; the route matches all remaining paths"
+	regex = whole(regex)
+	if ignoreCase {
+		regex = "(?i)" + regex
 	}
-	return l
+	t, ok := pathregex.Translate(regex, pathregex.Bytes)
+	if !ok {
+		return ".*", "this expression can't be applied to paths with escapes; the route matches all remaining paths"
+	}
+	return t.Regex, problem
+}
+
+// notBeginningWith returns an expression for the texts that don't begin with a word.
+func notBeginningWith(word string) string {
+	rest := ""
+	if len(word) > 1 {
+		rest = "|" + regexp.QuoteMeta(word[:1]) + notBeginningWith(word[1:])
+	}
+	return "(?:$|[^" + regexp.QuoteMeta(word[:1]) + "]" + rest + ")"
+}
+
+// whole returns an expression that matches a whole text if regex matches a part of it.
+func whole(regex string) string {
+	depth := 0
+	for _, part := range innerParts.FindAllString(regex, -1) {
+		depth += map[string]int{"(": 1, ")": -1}[part]
+		if part == "|" && depth == 0 {
+			return ".*?(?:" + regex + ").*"
+		}
+	}
+	regex, anchored := strings.CutPrefix(regex, "^")
+	switch {
+	case anchored, strings.HasPrefix(regex, ".*"), strings.HasPrefix(regex, "(.*)"):
+	case strings.Contains(regex, "("): // the groups are those of the first match
+		regex = ".*?" + regex
+	default:
+		regex = ".*" + regex
+	}
+	switch {
+	case strings.HasSuffix(regex, "$") && !strings.HasSuffix(regex, `\$`):
+		return strings.TrimSuffix(regex, "$")
+	case matchesAnyEnd.MatchString(regex):
+		return regex
+	}
+	return regex + ".*"
 }
 
 func inClass(class *syntax.Regexp, r rune) bool {
@@ -51,26 +91,9 @@ func inClass(class *syntax.Regexp, r rune) bool {
 	return false
 }
 
-// whole returns an expression that matches a whole text if regex matches a part of it.
-func whole(regex string) string {
-	if strings.Contains(regex, "|") {
-		regex = "(?:" + regex + ")"
-	}
-	if !strings.HasPrefix(regex, "^/") {
-		regex = ".*" + regex
-	}
-	if !strings.HasSuffix(regex, "$") || strings.HasSuffix(regex, `\$`) {
-		regex += ".*"
-	}
-	return regex
-}
-
-// below limits an expression to the paths that begin with start. ok is false if there are none.
-func (l location) below(start string) (_ location, ok bool) {
-	if start == "/" {
-		return l, true
-	}
-	parsed, _ := syntax.Parse(l.regex, syntax.Perl) // asExpression has checked it
+// below limits an expression to the paths that begin with start. The results are those of intersect.
+func (p paths) below(from *directive, start string) (both paths, empty, ok bool) {
+	parsed, _ := syntax.Parse(p.regex, syntax.Perl) // translate has checked it
 	d := derivation{rests: [][]*syntax.Regexp{{parsed.Simplify()}}}
 	for i, r := range escape(start) {
 		rests := d.rests
@@ -83,11 +106,14 @@ func (l location) below(start string) (_ location, ok bool) {
 	for _, rest := range d.rests {
 		texts = append(texts, textOf(rest))
 	}
-	quoted := regexp.QuoteMeta(escape(start))
-	if l.regex = quoted + "(?:" + strings.Join(importer.Unique(texts), "|") + ")"; d.steps > maxSteps || !isValid(l.regex) {
-		l.regex, l.problem = quoted+".*", "this expression can't be combined with the location "+start+"; the route matches all its remaining paths"
+	regex := pathregex.QuotePath(escape(start)) + "(?:" + strings.Join(importer.Unique(texts), "|") + ")"
+	switch {
+	case !from.Spend(routeWork + d.steps*directiveWork), d.steps <= maxSteps && texts == nil:
+		return paths{}, true, true
+	case d.steps > maxSteps || !isValid(regex):
+		return paths{}, false, false
 	}
-	return l, l.Spend(routeWork+d.steps*directiveWork) && (texts != nil || d.steps > maxSteps)
+	return pathsOf(regex), false, true
 }
 
 // derivation computes what remains of an expression after some characters (Antimirov's partial derivatives).

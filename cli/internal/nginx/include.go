@@ -36,7 +36,7 @@ func (c *converter) parse(input spec.Input, parents []string) []*directive {
 }
 
 // hasData contains the blocks whose content is not directives.
-var hasData = set("map geo split_clients types charset_map stream mail")
+var hasData = set("geo split_clients types charset_map stream mail")
 
 func (c *converter) expand(all []*directive, parents []string) (expanded []*directive) {
 	for _, d := range all {
@@ -44,6 +44,8 @@ func (c *converter) expand(all []*directive, parents []string) (expanded []*dire
 		case !d.check():
 		case d.Name == "include":
 			expanded = append(expanded, c.include(d, parents)...)
+		case d.Name == "map": // its entries are not directives
+			expanded = append(expanded, d)
 		case hasData[d.Name]:
 			d.block = nil
 			fallthrough
@@ -59,13 +61,8 @@ func (c *converter) expand(all []*directive, parents []string) (expanded []*dire
 func (c *converter) include(d *directive, parents []string) (all []*directive) {
 	names := []string{c.path(d.args[0])}
 	if pattern := names[0]; strings.ContainsAny(d.args[0], "*?[") {
-		var err error
-		if names, err = filepath.Glob(strings.ReplaceAll(pattern, "[!", "[^")); err != nil {
-			d.Fail("%q is not a valid pattern", d.args[0])
-		}
-		// As in a shell, a wildcard doesn't match hidden files.
-		names = slices.DeleteFunc(names, func(name string) bool { return filepath.Base(name)[0] == '.' && filepath.Base(pattern)[0] != '.' })
-		if _, err := os.ReadDir(filepath.Dir(pattern)); err != nil && len(names) == 0 {
+		names = glob(d, pattern)
+		if _, err := os.Stat(filepath.Dir(pattern)); err != nil && len(names) == 0 {
 			d.missing = err.Error()
 		}
 	}
@@ -87,6 +84,48 @@ func (c *converter) include(d *directive, parents []string) (all []*directive) {
 		all = append(all, d)
 	}
 	return all
+}
+
+// entryWork is the work for a name in a directory. It limits a conversion to about 250,000 of them.
+const entryWork = 1 << 10
+
+// glob is like filepath.Glob, but counts its work, because links can make the number of paths exponential. As in a
+// shell, a wildcard doesn't match hidden files.
+func glob(d *directive, pattern string) (names []string) {
+	if !strings.ContainsAny(pattern, "*?[") {
+		return []string{pattern}
+	}
+	last := strings.ReplaceAll(filepath.Base(pattern), "[!", "[^")
+	if _, err := filepath.Match(last, ""); err != nil || strings.Count(pattern, "/") > 4*maxDepth {
+		d.Fail("%q is not a valid pattern", d.args[0])
+		return nil
+	}
+	for _, directory := range glob(d, filepath.Dir(pattern)) {
+		if !d.Spend(entryWork) {
+			return nil
+		}
+		for _, name := range namesIn(d, directory) {
+			if matches, _ := filepath.Match(last, name); matches && (name[0] != '.' || last[0] == '.') {
+				names = append(names, filepath.Join(directory, name))
+			}
+		}
+	}
+	return names
+}
+
+// namesIn returns the sorted names in a directory, or none if it is something else.
+func namesIn(d *directive, directory string) (names []string) {
+	f, err := os.Open(directory + "/.") // opening a named pipe would block
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	for more := []string{""}; len(more) > 0 && d.Spend(len(more)*entryWork); {
+		more, _ = f.Readdirnames(256) // none at the end, and after an error
+		names = append(names, more...)
+	}
+	slices.Sort(names)
+	return names
 }
 
 // path resolves the name of a file, which is relative to the directory of nginx.conf.

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,10 +17,23 @@ import (
 
 type server struct {
 	*scope
-	listens   []*listen
-	locations []location // in the order in which they are tried
+	locations []location          // in the order in which they are tried
+	named     map[string]location // by their names, such as @app
 }
 
+func (c *converter) servers() (servers []*server) {
+	for _, d := range c.http.own["server"] {
+		if !d.isBlock || d.args != nil {
+			d.Fail("must have a block, and no arguments")
+		}
+		s := &server{scope: c.newScope(d, c.http)}
+		s.locations = c.flatten(s, location{scope: s.scope, paths: allPaths, written: "/"}, nil)
+		servers = append(servers, s)
+	}
+	return servers
+}
+
+// reach says who can connect to an address. The default listeners replace the addresses with the highest value.
 type reach int
 
 const (
@@ -28,121 +42,208 @@ const (
 	public
 )
 
-type listen struct {
-	*directive
-	scheme, port string
-	reach        reach
-	isDefault    bool
-	replaced     bool // by a listener of the gateway
+// listener is a port of nginx with the addresses that one listener of the gateway replaces.
+type listener struct {
+	*directive                // the first listen
+	scheme, host, port string // host is "" for all addresses, and unix:/path for a socket
+	reach              reach
+	proxyProtocol      bool
+	servers            []*server
+	explicit           *server // has default_server
+
+	name     spec.ListenerName
+	settings spec.Listener
+	// trusted is the block whose set_real_ip_from the settings have, or nil.
+	trusted *scope
 }
 
-// servers returns all servers. The gateway has one listener for each scheme, which replaces the most public port.
-func (c *converter) servers() (servers []*server) {
-	var all []*listen
-	for _, d := range c.http.own["server"] {
-		if !d.isBlock || d.args != nil {
-			d.Fail("must have a block, and no arguments")
-		}
-		s := &server{scope: c.newScope(d, c.http)}
+// listeners returns the listeners of all servers, those for https first.
+func (c *converter) listeners(servers []*server) (all []*listener) {
+	byAddress := map[[2]string]*listener{}
+	for _, s := range servers {
 		directives := s.own["listen"]
 		if directives == nil {
-			directives = []*directive{{Node: d.Node, args: []string{"80"}}}
+			directives = []*directive{{Node: s.Node, args: []string{"80"}}}
 		}
 		for _, d := range directives {
-			s.listens = append(s.listens, parseListen(d, s.value("ssl", "off") == "on"))
+			parsed := parseListen(d)
+			key := [2]string{parsed.host, parsed.port}
+			if parsed.host == "::1" || parsed.host == "localhost" {
+				key[0] = "127.0.0.1"
+			}
+			if byAddress[key] == nil {
+				byAddress[key], all = parsed, append(all, parsed)
+			}
+			c.join(byAddress[key], s, d)
 		}
-		s.locations = c.locations(s.scope)
-		servers, all = append(servers, s), append(all, s.listens...)
 	}
-	widest, secure, ports := private, map[string]bool{}, map[string]string{}
+	all = slices.DeleteFunc(all, func(l *listener) bool {
+		wide := byAddress[[2]string{"", l.port}]
+		if l.host == "" || wide == nil {
+			return false
+		}
+		c.Omit(l.Node, "another listen has all addresses of this port, and receives these requests; use a port of its own")
+		return true
+	})
 	for _, l := range all {
-		widest, secure[l.port] = max(widest, l.reach), secure[l.port] || l.scheme == "https"
+		c.convertRealIP(l)
 	}
-	for _, l := range all {
-		if secure[l.port] { // ssl in one server applies to all servers of the port
-			l.scheme, c.usesTLS = "https", true
-		}
-		if l.reach == widest && (ports[l.scheme] == "" || l.port == "80" || l.port == "443") {
-			ports[l.scheme] = l.port
-		}
+	c.nameListeners(all)
+	slices.SortStableFunc(all, func(a, b *listener) int { return strings.Compare(b.scheme, a.scheme) })
+	return all
+}
+
+// join adds a server to a listener. The parameters of its listen apply to all servers of the address.
+func (c *converter) join(l *listener, s *server, d *directive) {
+	has := func(parameter string) bool { return slices.Contains(d.args[1:], parameter) }
+	if len(l.servers) == 0 || l.servers[len(l.servers)-1] != s {
+		l.servers = append(l.servers, s)
 	}
-	noted := map[string]bool{}
-	for _, l := range all {
-		if l.replaced = l.reach == widest && widest != private && l.port == ports[l.scheme]; l.replaced && !noted[l.scheme] {
-			noted[l.scheme] = true
-			c.Note(l.Node, "listeners are not converted: start the agent with --%s and this address", l.scheme)
-		}
-		if slices.Contains(l.args, "proxy_protocol") {
-			c.Note(l.Node, "for proxy_protocol, set proxyProtocol in gateway/config/headers")
-		}
+	if has("default_server") || has("default") {
+		l.explicit = cmp.Or(l.explicit, s)
 	}
-	return servers
+	if has("ssl") || has("quic") || s.isOn("ssl") {
+		l.scheme = "https"
+	}
+	if has("quic") {
+		c.Note(d.Node, "for quic, start the agent with --http3 and this address")
+	}
+	l.proxyProtocol = l.proxyProtocol || has("proxy_protocol")
 }
 
 var sharedRange = netip.MustParsePrefix("100.64.0.0/10") // RFC 6598; VPNs use it
 
-func parseListen(d *directive, ssl bool) *listen {
-	l := &listen{directive: d, scheme: "http", isDefault: slices.Contains(d.args, "default_server") || slices.Contains(d.args, "default")}
-	if ssl || slices.Contains(d.args, "ssl") || slices.Contains(d.args, "quic") {
-		l.scheme = "https"
-	}
+func parseListen(d *directive) *listener {
+	l := &listener{directive: d, scheme: "http"}
 	host, port, err := net.SplitHostPort(d.args[0])
-	if _, notPort := strconv.ParseUint(d.args[0], 10, 16); notPort == nil {
+	switch _, notPort := strconv.ParseUint(d.args[0], 10, 16); {
+	case strings.HasPrefix(d.args[0], "unix:"):
+		l.host = d.args[0]
+		return l
+	case notPort == nil:
 		host, port = "*", d.args[0]
-	} else if err != nil {
+	case err != nil:
 		host, port = strings.Trim(d.args[0], "[]"), "80"
 	}
-	l.port = port
+	l.host, l.port = host, port
 	switch ip, _ := netip.ParseAddr(host); {
 	case host == "localhost", ip.IsLoopback():
 		l.reach = loopback
-	case host == "*", ip.IsUnspecified(), ip.IsGlobalUnicast() && !ip.IsPrivate() && !sharedRange.Contains(ip):
+	case host == "*", ip.IsUnspecified():
+		l.host, l.reach = "", public
+	case ip.IsGlobalUnicast() && !ip.IsPrivate() && !sharedRange.Contains(ip):
 		l.reach = public
 	}
 	return l
 }
 
-// listenFor returns the listen that decides how requests with a scheme reach the server, or nil.
-func (s *server) listenFor(scheme string) (best *listen) {
-	for _, l := range s.listens {
-		if l.scheme == scheme && (best == nil || l.precedence() > best.precedence()) {
-			best = l
+// nameListeners chooses the default listeners. They replace the ports 80 and 443, or else the first port of each scheme.
+func (c *converter) nameListeners(all []*listener) {
+	widest := loopback
+	for _, l := range all {
+		widest = max(widest, l.reach)
+	}
+	chosen := map[string]*listener{}
+	for _, l := range all {
+		// Routes for loopback are protected by ipAllowList, which would see the addresses that a trusted proxy sends.
+		fits := l.reach == public || l.reach == widest && l.trusted == nil
+		if fits && (chosen[l.scheme] == nil || l.hasDefaultPort() && !chosen[l.scheme].hasDefaultPort()) {
+			chosen[l.scheme] = l
 		}
 	}
-	return best
-}
-
-// precedence is higher for the listen that is chosen for unknown hosts.
-func (l *listen) precedence() int {
-	switch {
-	case !l.replaced:
-		return 0
-	case !l.isDefault:
-		return 1
-	}
-	return 2
-}
-
-func (c *converter) certificates(servers []*server) (all []spec.CertificateFiles) {
-	for _, s := range servers {
-		l, keys := s.listenFor("https"), s.all("ssl_certificate_key")
-		if l == nil {
+	for _, l := range all {
+		address := net.JoinHostPort(l.host, l.port)
+		if chosen[l.scheme] == l {
+			l.name = spec.ListenerName(l.scheme)
+			c.Note(l.Node, "start the agent with --%s %s", l.scheme, address)
 			continue
 		}
-		for i, d := range s.all("ssl_certificate") {
-			files := spec.CertificateFiles{Cert: c.existing(d)}
-			if i < len(keys) {
-				files.Key = c.existing(keys[i])
-			}
-			if files.Cert != "" && files.Key != "" && l.precedence() == 2 {
-				all = slices.Insert(all, 0, files) // the first is the default
-			} else if files.Cert != "" && files.Key != "" {
-				all = append(all, files)
+		l.name, l.settings.Address = spec.ListenerName(c.ID("listeners", l.scheme+"-"+cmp.Or(l.port, "socket"))), spec.ListenerURL(l.scheme+"://"+address)
+		if socket, ok := strings.CutPrefix(l.host, "unix:"); ok && l.scheme == "http" {
+			l.settings.Address = spec.ListenerURL("unix://" + socket)
+		}
+		if err := new(spec.ListenerURL).UnmarshalText([]byte(l.settings.Address)); err != nil {
+			l.Fail("%q is not an address for a listener: %v", l.args[0], err)
+		}
+	}
+}
+
+func (l *listener) hasDefaultPort() bool {
+	return l.port == map[string]string{"http": "80", "https": "443"}[l.scheme]
+}
+
+// convertRealIP converts set_real_ip_from and real_ip_header, if all servers of the listener have the same.
+func (c *converter) convertRealIP(l *listener) {
+	first := l.servers[0].scope
+	for _, s := range l.servers {
+		if from := append(slices.Clone(s.all("set_real_ip_from")), first.all("set_real_ip_from")...); from != nil && s.differsIn(first, realIP...) {
+			c.Omit(from[0].Node, "other servers of the address trust other proxies; set trustedProxies for the listener")
+			return
+		}
+	}
+	var proxies []spec.TrustedProxy
+	for _, d := range first.all("set_real_ip_from") {
+		if p, ok := prefixOf(d.args[0]); ok {
+			proxies = append(proxies, spec.TrustedProxy(p.String()))
+		} else {
+			c.Omit(d.Node, "a trusted proxy must be an address or a range; see trustedProxies and trustAllProxies of the listener")
+			return
+		}
+	}
+	header := first.value("real_ip_header", "X-Real-IP")
+	if l.proxyProtocol && (proxies == nil || header != "proxy_protocol") {
+		c.Note(l.Node, "for proxy_protocol, list the load balancers in proxyProtocol of the listener")
+	}
+	switch {
+	case proxies == nil, header == "proxy_protocol" && !l.proxyProtocol:
+		return
+	case header == "proxy_protocol":
+		l.settings.ProxyProtocol = importer.Unique(proxies)
+	case strings.EqualFold(header, "X-Forwarded-For"):
+		l.settings.TrustedProxies = importer.Unique(proxies)
+	default:
+		l.settings.TrustedProxies, l.settings.ClientAddressHeader = importer.Unique(proxies), spec.HeaderName(header)
+	}
+	if l.port == "" || new(spec.HeaderName).UnmarshalText([]byte(header)) != nil || strings.EqualFold(header, "Forwarded") {
+		l.settings = spec.Listener{}
+		c.Omit(first.all("set_real_ip_from")[0].Node, "see trustedProxies, trustAllProxies and clientAddressHeader of the listener")
+		return
+	}
+	l.trusted = first
+}
+
+var realIP = []string{"set_real_ip_from", "real_ip_header"}
+
+func (c *converter) addListeners(all []*listener) {
+	for _, l := range all {
+		if !reflect.ValueOf(l.settings).IsZero() && !c.Add("listeners", string(l.name), &l.settings, l.Node) {
+			l.Fail("can't be converted to a valid listener")
+		}
+	}
+}
+
+func (c *converter) certificates(listeners []*listener) (all []spec.CertificateFiles) {
+	for _, l := range listeners {
+		if l.scheme != "https" {
+			continue
+		}
+		for _, s := range importer.Unique(append([]*server{l.defaultServer()}, l.servers...)) { // the first certificate is the default
+			keys := s.all("ssl_certificate_key")
+			for i, d := range s.all("ssl_certificate") {
+				files := spec.CertificateFiles{Cert: c.existing(d)}
+				if i < len(keys) {
+					files.Key = c.existing(keys[i])
+				}
+				if files.Cert != "" && files.Key != "" {
+					all = append(all, files)
+				}
 			}
 		}
 	}
 	return importer.Unique(all)
 }
+
+func (l *listener) defaultServer() *server { return cmp.Or(l.explicit, l.servers[0]) }
 
 // existing returns the absolute path of the file that d names, or "" if there is no such file.
 func (c *converter) existing(d *directive) string {

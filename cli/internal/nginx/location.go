@@ -1,46 +1,30 @@
 package nginx
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 
 	"grapevine/cli/importer"
-	"grapevine/gateway/spec"
-	"grapevine/internal/pathregex"
-)
-
-type kind int
-
-const (
-	exact        kind = iota
-	withoutSlash      // nginx redirects /a to /a/ if the location /a/ has proxy_pass
-	prefix
-	expression
 )
 
 // location is a set of paths, and the block that serves them.
 type location struct {
 	*scope
-	kind    kind
-	text    string
-	stops   bool   // the modifier ^~
-	only    string // if set, the routes are only for this path
-	isGuard bool   // nginx chooses another location, so the route responds with 404
-	regex   string // of an expression: for the whole path
-	problem string // why its routes are closed
+	paths
+	written   string // the path or the expression in the file
+	groups    string // of a location with an expression: its translation, which has the groups
+	stops     bool   // the modifier ^~
+	addsSlash bool   // nginx redirects /a to /a/ if the location /a/ forwards requests
+	problem   string // why its routes are closed
 }
 
-// locations returns the locations of a server, so that the first one that matches a path is the one that nginx chooses.
-func (c *converter) locations(server *scope) []location {
-	return c.flatten(location{scope: server, kind: prefix, text: "/"}, nil)
-}
-
-// flatten returns the locations within a prefix location, and then that location. nginx prefers an exact location. Else
-// it continues in the longest prefix, and then tries the expressions in their order, unless that prefix has ^~. outer are
-// the expressions of the levels above.
-func (c *converter) flatten(in location, outer []location) (all []location) {
-	exacts, prefixes, expressions := c.children(in.scope)
+// flatten returns the locations within a prefix location, and then that location, so that the first one that matches a
+// path is the one that nginx chooses. nginx prefers an exact location. Else it continues in the longest prefix, and then
+// tries the expressions in their order, unless that prefix has ^~. outer are the expressions of the levels above.
+func (c *converter) flatten(s *server, in location, outer []location) (all []location) {
+	exacts, prefixes, expressions := c.children(s, in)
 	all = exacts
 	// Most prefixes can follow the expressions. The others come first, each with its own part of the expressions.
 	var first []string
@@ -52,51 +36,58 @@ func (c *converter) flatten(in location, outer []location) (all []location) {
 	var last []location
 	for _, p := range prefixes {
 		switch {
-		case !p.Spend(len(first) * len(p.text)):
 		case p.stops:
-			all = append(all, c.flatten(p, outer)...)
+			all = append(all, c.flatten(s, p, outer)...)
+		case !p.Spend(len(first)):
 		case slices.ContainsFunc(first, func(text string) bool { return strings.HasPrefix(p.text, text) }):
-			all = append(all, c.flatten(p, slices.Concat(expressions, outer))...)
+			all = append(all, c.flatten(s, p, slices.Concat(expressions, outer))...)
 		default:
 			last = append(last, p)
 		}
 	}
 	for _, e := range slices.Concat(expressions, outer) {
-		if e, ok := e.below(in.text); ok {
+		if !in.Spend(directiveWork/4) || !in.overlaps(e.directive, e.paths) {
+			continue
+		}
+		both, empty, ok := e.intersect(e.directive, in.paths)
+		if !ok {
+			both, e.problem = in.paths, "this expression can't be combined with the location "+in.text+"; the route matches all its remaining paths"
+		}
+		if !empty {
+			e.paths = both
 			all = append(all, e)
 		}
 	}
-	all = append(append(all, last...), in)
-	if i := slices.IndexFunc(all, func(l location) bool { return l.kind == prefix && l.text == in.text }); i >= 0 {
-		return all[:i+1] // no request gets further
-	}
-	return all
+	return append(append(all, last...), in)
 }
 
 // children returns the locations directly in a block. The longest prefix comes first.
-func (c *converter) children(parent *scope) (exacts, prefixes, expressions []location) {
-	seen := map[string]*directive{}
+func (c *converter) children(s *server, parent location) (exacts, prefixes, expressions []location) {
 	for _, d := range parent.own["location"] {
-		l := location{scope: c.newScope(d, parent), kind: prefix}
 		m := modifier.FindStringSubmatch(strings.Join(d.args, " "))
-		switch l.text, l.stops = m[2], m[1] == "^~"; {
+		l := location{scope: c.newScope(d, parent.scope), paths: paths{kind: prefix, text: m[2]}, written: m[2], stops: m[1] == "^~"}
+		switch {
 		case len(d.args) == 2 && m[1] != d.args[0], l.text == "":
 			d.Fail("must have a path, after one of the modifiers =, ^~, ~ and ~* or none")
 		case strings.HasPrefix(m[1], "~"):
-			expressions = append(expressions, l.asExpression(m[1] == "~*"))
+			expressions = append(expressions, c.withExpression(s, l, m[1] == "~*")...)
+		case l.text[0] == '@':
+			importer.Put(&s.named, l.text, l)
 		case l.text[0] != '/':
 			c.Omit(d.Node, "no request of a client matches this location")
-		case parent.Name == "location" && !strings.HasPrefix(l.text, modifier.FindStringSubmatch(strings.Join(parent.args, " "))[2]):
+		case !strings.HasPrefix(l.text, parent.text):
 			d.Fail("is outside the path of the location around it")
 		case m[1] == "=":
 			l.kind = exact
-			if exacts = append(exacts, l); l.own["location"] != nil {
+			exacts = append(exacts, l)
+			if l.own["location"] != nil {
 				d.Fail("an exact location can't contain others")
 			}
 		default:
 			prefixes = append(prefixes, l)
 		}
 	}
+	seen := map[string]*directive{}
 	for _, l := range slices.Concat(exacts, prefixes) {
 		if other := seen[l.text]; other != nil && (l.kind == exact || !strings.HasPrefix(other.args[0], "=")) {
 			l.Fail("occurs twice; first in line %d", other.Line)
@@ -104,8 +95,12 @@ func (c *converter) children(parent *scope) (exacts, prefixes, expressions []loc
 		seen[l.text] = l.directive
 	}
 	for _, l := range slices.Concat(exacts, prefixes) {
-		if short, ok := strings.CutSuffix(l.text, "/"); ok && short != "" && seen[short] == nil && l.own["proxy_pass"] != nil {
-			exacts, seen[short] = append(exacts, location{scope: l.scope, kind: withoutSlash, text: short}), l.directive
+		if short, ok := strings.CutSuffix(l.text, "/"); ok && short != "" && seen[short] == nil && l.pass() != nil {
+			if i := slices.IndexFunc(exacts, func(e location) bool { return e.text == l.text }); l.Spend(len(exacts)) && i >= 0 {
+				l = exacts[i] // its headers apply
+			}
+			l.paths, l.addsSlash = paths{kind: exact, text: short}, true
+			exacts, seen[short] = append(exacts, l), l.directive
 		}
 	}
 	slices.SortStableFunc(prefixes, func(a, b location) int { return len(b.text) - len(a.text) })
@@ -114,51 +109,48 @@ func (c *converter) children(parent *scope) (exacts, prefixes, expressions []loc
 
 var modifier = regexp.MustCompile(`(?s)^(=|\^~|~\*|~)? ?(.*)$`)
 
-// escape returns a path of nginx, which has no escapes, in the form that routes match.
-func escape(path string) string { return importer.EscapePath(strings.ReplaceAll(path, "%", "%25")) }
-
-func quote(path string) spec.Regex { return spec.Regex(pathregex.QuotePath(escape(path))) }
-
-// paths returns the path or the pathRegex of a route. Prefixes of nginx are not whole segments, so most need the latter.
-func (l location) paths() (spec.Path, spec.Regex) {
-	quoted := quote(l.text)
-	switch {
-	case l.only != "":
-		return "", quote(l.only)
-	case l.kind == expression:
-		return "", spec.Regex(l.regex)
-	case l.kind != prefix:
-		return "", quoted
-	case l.text == "/":
-		return l.template(), ""
+// withExpression returns the locations within a location with a regular expression, and then that location.
+func (c *converter) withExpression(s *server, l location, ignoreCase bool) []location {
+	l.groups, l.problem = translate(l.directive, l.written, ignoreCase)
+	l.paths = pathsOf(l.groups)
+	if l.own["location"] == nil {
+		return []location{l}
 	}
-	return "", quoted + ".*"
-}
-
-// template returns the template for all paths below a prefix, or "" if there is none.
-func (l location) template() (path spec.Path) {
-	if l.kind != prefix || l.only != "" || path.UnmarshalText([]byte(strings.TrimSuffix(escape(l.text), "/")+"/{**rest}")) != nil {
-		return ""
+	exacts, prefixes, inner := c.children(s, location{scope: l.scope, paths: allPaths})
+	var all []location
+	for _, e := range inner {
+		if !l.overlaps(e.directive, e.paths) {
+			continue
+		}
+		both, empty, ok := l.intersect(e.directive, e.paths)
+		if !ok {
+			l.problem = "the locations within this regular expression are not converted"
+		} else if !empty {
+			e.paths, e.problem = both, cmp.Or(l.problem, e.problem)
+			all = append(all, e)
+		}
 	}
-	return path
-}
-
-// index returns the position of the first location that matches a path, or -1.
-func index(all []location, path string) int {
-	return slices.IndexFunc(all, func(l location) bool {
-		return l.Spend(1+len(l.regex)*directiveWork/8) && l.matches(path) || l.kind == prefix && l.text == "/"
-	})
+	if exacts != nil || prefixes != nil {
+		l.problem = "the locations within this regular expression are not converted"
+	}
+	return append(all, l)
 }
 
 // find returns the location that serves a path.
-func (s *server) find(path string) location { return s.locations[index(s.locations, path)] }
-
-func (l location) matches(path string) bool {
-	switch l.kind {
-	case expression:
-		return spec.Regex(l.regex).Whole().MatchString(escape(path))
-	case prefix:
-		return strings.HasPrefix(path, l.text)
+func (s *server) find(path string) location {
+	s.Spend(len(s.locations))
+	for i := range s.locations {
+		if l := &s.locations[i]; l.matches(l.directive, path) {
+			return *l
+		}
 	}
-	return path == l.text
+	return s.locations[len(s.locations)-1]
+}
+
+// script returns the directives of the rewrite module that run in a location. Those of the server have run before.
+func (l location) script() []*directive {
+	if l.Name == "server" {
+		return nil
+	}
+	return l.own["return"]
 }

@@ -1,12 +1,15 @@
 // Package nginx converts the configuration of nginx.
 //
-// nginx first chooses a server, and then one of its locations. Each location becomes a route, and the routes of a server
-// together match all paths. So a request never falls through to another server.
+// nginx first chooses a server, and then one of its locations, whose directives may pass a request on to other
+// locations. The converter follows these steps for sets of requests (see flow). Each set that arrives at a response
+// becomes a rule, and the rules of a server together match all paths. So a request never falls through to another server.
+// See docs/design/configuration.md#import.
 package nginx
 
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
@@ -20,18 +23,23 @@ type converter struct {
 	directory string
 	includes  int
 
-	http     *scope
-	usesTLS  bool
-	clusters map[string]*importer.Cluster // by scheme and host of proxy_pass
-	policies map[[2]string]spec.Name      // by zone and burst
-	routes   []*importer.Route
-	ranks    map[*importer.Route][2]int
+	http      *scope
+	upstreams map[string]*directive // by name in lower case
+	zones     map[string]*directive // by the directive and the zone's name, see zone
+	constants map[string]string     // the variables of maps that have one result
+
+	clusters map[string]*backend     // by their settings
+	policies map[[3]string]spec.Name // by zone, key and burst
+	bursts   map[string]string       // of the first use of each zone
+	files    map[string]string       // the contents of the files that directives name
+
+	authorityFiles map[string]spec.TLSRef
 }
 
-// Convert converts nginx.conf, or files with server blocks. It reads the files that they include, and files of users.
-// inputs must not be empty. The error is of type spec.Faults.
+// Convert converts nginx.conf, or files with server blocks. It reads the files that they include, files of users, and
+// those of certificate authorities. inputs must not be empty. The error is of type spec.Faults.
 func Convert(inputs []spec.Input) (*importer.Result, error) {
-	c := &converter{Builder: importer.NewBuilder(), directory: directoryOf(inputs[0].Name), ranks: map[*importer.Route][2]int{}}
+	c := &converter{Builder: importer.NewBuilder(), directory: directoryOf(inputs[0].Name)}
 	var content []*directive
 	for _, input := range inputs {
 		content = append(content, c.httpContent(c.parse(input, nil))...)
@@ -46,18 +54,42 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 	if err := c.reader.Err(); err != nil {
 		return nil, err
 	}
+	c.indexDefinitions()
 	servers := c.servers()
-	for _, s := range c.sites(servers) {
+	listeners := c.listeners(servers)
+	sites := c.sites(listeners)
+	for _, s := range sites {
 		c.convertSite(s)
 	}
-	c.AddRoutes(c.routes, func(a, b *importer.Route) int {
-		return cmp.Or(c.ranks[b][0]-c.ranks[a][0], c.ranks[a][1]-c.ranks[b][1])
-	})
-	certificates := c.certificates(servers)
+	c.addRoutes(sites)
+	c.addListeners(listeners)
+	certificates := c.certificates(listeners)
 	result := c.Finish(c.roots...)
 	result.Certificates = certificates
 	return result, c.reader.Err()
 }
+
+// indexDefinitions collects the blocks and zones to which other directives refer by name.
+func (c *converter) indexDefinitions() {
+	for _, d := range c.http.own["upstream"] {
+		importer.Put(&c.upstreams, strings.ToLower(d.args[0]), d)
+		c.ID("routes", d.args[0]) // a route with backends must not have the id of a cluster
+	}
+	for _, kind := range []string{"limit_req_zone", "limit_conn_zone", "proxy_cache_path"} {
+		for _, d := range c.http.own[kind] {
+			name, _, _ := strings.Cut(cmp.Or(d.parameter("zone"), d.parameter("keys_zone")), ":")
+			importer.Put(&c.zones, kind+" "+name, d)
+		}
+	}
+	for _, d := range c.http.own["map"] {
+		if value, ok := c.constantOf(d); ok {
+			importer.Put(&c.constants, strings.ToLower(strings.TrimPrefix(d.args[1], "$")), value)
+		}
+	}
+}
+
+// zone returns the directive that defines a zone, or nil.
+func (c *converter) zone(kind, name string) *directive { return c.zones[kind+" "+name] }
 
 // httpContent returns the content of the block http. A file without that block is such content itself.
 func (c *converter) httpContent(file []*directive) (content []*directive) {

@@ -2,8 +2,7 @@ package nginx
 
 import (
 	"cmp"
-	"fmt"
-	"net"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,47 +13,172 @@ import (
 	"grapevine/gateway/spec"
 )
 
-var passSyntax = regexp.MustCompile(`^(https?)://(?:(unix:[^:$]+):?|([^/$]+))(/[^$?]*)?$`)
+// pass is a parsed proxy_pass or grpc_pass.
+type pass struct {
+	*directive
+	module       string // proxy or grpc, with which the names of its settings begin
+	scheme, host string // host may be the name of an upstream, or unix:/path
+	uri          string // expanded; "" if it has none
+	isComputed   bool   // it has variables, so that uri replaces the whole target
+}
 
-func (c *converter) proxy(r *route, d *directive) {
-	m := passSyntax.FindStringSubmatch(d.args[0])
+var passSyntax = regexp.MustCompile(`^(?:http|grpc)(s?)://(?:(unix:[^:$]+):?|([^/$]+))([/$].*)?$`)
+
+// passOf parses the directive that forwards the requests of a flow. ok is false if its host depends on the request.
+func (f flow) passOf(d *directive) (p pass, ok bool) {
+	p = pass{directive: d, module: strings.TrimSuffix(d.Name, "_pass"), isComputed: hasVariable(d.args[0])}
+	text := f.expand(d.args[0])
+	if p.module == "grpc" && !strings.Contains(text, "://") {
+		text = "grpc://" + text
+	}
+	m := passSyntax.FindStringSubmatch(text)
 	if m == nil {
-		r.Close(d.Node, "only an http or https URL without variables and query is converted; set backends")
+		return p, false
+	}
+	p.scheme, p.host, p.uri = "http"+m[1], m[2]+m[3], m[4]
+	return p, !strings.HasPrefix(p.uri, "$") || beginsWithPath.MatchString(p.uri) && !strings.HasSuffix(p.host, ":")
+}
+
+var beginsWithPath = regexp.MustCompile(`^\$\{(request_uri|uri|\d)\}`)
+
+// authority returns $proxy_host, the Host that nginx sends by default.
+func (p pass) authority() string {
+	if strings.HasPrefix(p.host, "unix:") {
+		return spec.SocketHost
+	}
+	return strings.TrimSuffix(p.host, map[string]string{"http": ":80", "https": ":443"}[p.scheme])
+}
+
+func (c *converter) proxy(r *route) {
+	p, ok := r.passOf(r.at.pass())
+	if !ok {
+		r.Close(p.Node, "only an http or https URL whose host doesn't depend on the request is converted; set backends")
 		return
 	}
-	scheme, host, uri := m[1], m[2]+m[3], m[4]
-	r.Cluster = spec.ClusterID(c.cluster(d, scheme, host).ID)
-	if n := len(c.cluster(d, scheme, host).Destinations); n > 1 {
-		r.Retry = &spec.Retry{Attempts: min(n-1, 10)}
+	if r.at.value("proxy_pass_request_headers", "on") == "off" {
+		r.Close(r.at.one("proxy_pass_request_headers").Node, "the backend would receive the client's headers")
 	}
-	if files := r.at.own["try_files"]; files != nil {
-		r.Close(files[0].Node, "a route either responds with files or forwards requests")
+	if r.at.value("proxy_pass_request_body", "on") == "off" {
+		c.Note(r.at.one("proxy_pass_request_body").Node, "for requests of clients, the backend receives the body")
 	}
-	script := r.at.own["return"]
-	switch rewrites := script != nil && script[len(script)-1].Name == "rewrite"; {
-	case uri != "" && (rewrites || r.at.kind == expression):
-		r.Close(d.Node, "a URL with a path is not converted together with a rewrite or a regular expression")
-	case rewrites:
-		r.rewritePath(script[len(script)-1])
-	case uri != "" && uri != r.at.text:
-		r.Rewrite = &spec.Rewrite{Regex: spec.Regex("^" + regexp.QuoteMeta(escape(r.at.text))), To: importer.EscapePath(uri)}
-	}
-	if m[2] != "" {
-		host = spec.SocketHost
-	}
-	c.requestHeaders(r, d, strings.TrimSuffix(host, map[string]string{"http": ":80", "https": ":443"}[scheme]))
+	b := c.backend(r.flow, p)
+	r.Cluster, r.Backends = b.cluster, b.addresses
+	c.forwardedPath(r, p)
+	c.requestHeaders(r, p)
+	c.replaceLocation(r, p)
+	c.retry(r, p, b.size)
+	c.sendFiles(r)
 	// The defaults are those of nginx.
-	r.Timeout = spec.Duration(quantity(r.at.one("proxy_read_timeout"), timeUnits, int64(time.Minute)))
-	if r.at.one("proxy_read_timeout") != nil {
+	timeout := r.at.one(p.module + "_read_timeout")
+	r.Timeout = spec.Duration(quantity(timeout, timeUnits, int64(time.Minute)))
+	if timeout != nil {
 		r.IdleTimeout = r.Timeout
 	}
-	if size := quantity(r.at.one("client_max_body_size"), sizeUnits, 1<<20); size > 0 {
-		importer.Ensure(&r.Limits).MaxBodyBytes = spec.Size(size)
+	if r.maxBody > 0 {
+		importer.Ensure(&r.Limits).MaxBodyBytes = spec.Size(r.maxBody)
+	}
+}
+
+// forwardedPath converts the path of a proxy_pass, and an earlier rewrite.
+func (c *converter) forwardedPath(r *route, p pass) {
+	w, replaced := r.rewrite, r.at.written
+	uri, err := url.PathUnescape(p.uri)
+	switch {
+	case p.uri == "${request_uri}" && p.isComputed, p.uri == "" && w == nil:
+		if p.module == "proxy" { // nginx forwards the target as it is, and // matters in the keys of S3, for example
+			r.PathPolicy = &spec.PathPolicy{Keep: []string{"emptySegment"}}
+		}
+	case p.isComputed && p.uri != "":
+		if w != nil && (!strings.HasPrefix(p.uri, "${uri}") || numbered.MatchString(p.uri)) {
+			r.Close(p.Node, "a path with variables is not converted together with a rewrite")
+			return
+		}
+		own := c.rewritten(r.flow, p.directive, cmp.Or(r.at.groups, ".*"), cmp.Or(uri, p.uri), true)
+		switch {
+		case len(own.problems) > len(r.problems):
+			r.Close(p.Node, "only a path with groups such as $1 is converted, without a query or other variables")
+		case w != nil:
+			r.replacePath(w.regex, strings.Replace(own.rewrite.to, "${0}", w.to, 1))
+		default:
+			r.replacePath(own.rewrite.regex, own.rewrite.to)
+		}
+	case w != nil && (p.uri == "" || w.stays): // nginx then ignores the path of the URL
+		r.replacePath(w.regex, w.to)
+	case err != nil || strings.Contains(uri, "?") || r.at.groups != "" || strings.HasPrefix(replaced, "@"):
+		r.Close(p.Node, "the path of this URL is not converted; see rewrite and transforms.query of the route")
+	case w != nil:
+		r.replacePath(w.regex, uri+strings.TrimPrefix(w.to, replaced))
+	default:
+		if !strings.HasSuffix(replaced, "/") && strings.HasSuffix(uri, "/") && r.paths.kind != exact {
+			c.Note(p.Node, "for %s/x, the backend receives %sx, while nginx sends %[2]s/x", replaced, uri)
+		}
+		r.replacePrefix(replaced, uri)
+	}
+}
+
+// replaceLocation converts proxy_redirect, which is on by default.
+func (c *converter) replaceLocation(r *route, p pass) {
+	all := r.at.all("proxy_redirect")
+	if all == nil {
+		all = []*directive{{Node: p.Node, args: []string{"default"}}}
+	}
+	for _, d := range all {
+		var from, to string
+		switch {
+		case p.module != "proxy", d.args[0] == "off", d.args[0] == "default" && p.isComputed:
+			continue
+		case d.args[0] == "default" && p.uri == "":
+			from, to = p.args[0]+"/", "/"
+		case d.args[0] == "default":
+			from, to = p.args[0], escape(r.at.written)
+		case len(d.args) == 2 && !strings.HasPrefix(d.args[0], "~"):
+			from, to = d.args[0], d.args[1]
+		}
+		if strings.Contains(from, "://unix:") { // no backend knows this name for itself
+			continue
+		}
+		more := map[string]string{"proxy_host": p.authority()}
+		old, missing := r.requestText(r.expand(from), more)
+		now, alsoMissing := r.requestText(r.expand(to), more)
+		if old == "" || now == "" || missing+alsoMissing != "" {
+			c.Omit(d.Node, "transforms.replaceLocation of the route replaces only the beginning of a URL")
+			continue
+		}
+		changes := importer.Ensure(&r.Changes)
+		changes.ReplaceLocation = append(changes.ReplaceLocation, spec.Replacement{From: old, To: now})
+	}
+}
+
+// retry converts proxy_next_upstream for a cluster with size destinations.
+func (c *converter) retry(r *route, p pass, size int) {
+	reasons, attempts := []string{"error"}, min(size-1, 10)
+	d := r.at.one(p.module + "_next_upstream")
+	if d != nil {
+		reasons = d.args
+	}
+	if tries := int(quantity(r.at.one(p.module+"_next_upstream_tries"), sizeUnits, 0)); tries > 0 {
+		attempts = min(attempts, tries-1)
+	}
+	if attempts <= 0 || slices.Contains(reasons, "off") {
+		return
+	}
+	r.Retry = &spec.Retry{Attempts: attempts, On: []spec.RetryOn{"connect"}}
+	for _, reason := range reasons {
+		switch status, isStatus := strings.CutPrefix(reason, "http_"); {
+		case reason == "error", reason == "invalid_header":
+			r.Retry.On = importer.Unique(append(r.Retry.On, "reset"))
+		case isStatus:
+			r.Retry.On = importer.Unique(append(r.Retry.On, spec.RetryOn(status)))
+		case reason == "non_idempotent":
+			c.Note(d.Node, "the gateway never executes POST or PATCH twice")
+		}
 	}
 }
 
 var (
-	timeUnits    = map[string]int64{"ms": 1e6, "": 1e9, "s": 1e9, "m": 60e9, "h": 3600e9, "d": 86400e9, "w": 7 * 86400e9}
+	timeUnits = map[string]int64{
+		"ms": 1e6, "": 1e9, "s": 1e9, "m": 60e9, "h": 3600e9, "d": 86400e9, "w": 7 * 86400e9, "M": 30 * 86400e9, "y": 365 * 86400e9,
+	}
 	sizeUnits    = map[string]int64{"": 1, "k": 1 << 10, "K": 1 << 10, "m": 1 << 20, "M": 1 << 20, "g": 1 << 30, "G": 1 << 30}
 	quantityPart = regexp.MustCompile(`^(\d{1,15})([a-zA-Z]*) ?`)
 )
@@ -76,69 +200,7 @@ func quantity(d *directive, units map[string]int64, absent int64) (sum int64) {
 	return sum
 }
 
-// cluster returns the cluster for the host of a proxy_pass, which may be the name of an upstream.
-func (c *converter) cluster(pass *directive, scheme, host string) *importer.Cluster {
-	key := scheme + "://" + host
-	if c.clusters[key] != nil {
-		return c.clusters[key]
-	}
-	cl := c.NewCluster(pass.At(pass.Line, host))
-	cl.From = pass.Node
-	importer.Put(&c.clusters, key, cl)
-	upstreams := c.http.all("upstream")
-	if i := slices.IndexFunc(upstreams, func(d *directive) bool { return strings.EqualFold(d.args[0], host) }); i >= 0 {
-		c.upstream(cl, upstreams[i], scheme)
-	} else {
-		cl.AddDestination(pass.Node, "server", spec.Destination{Address: spec.Address(key)})
-	}
-	if scheme == "https" {
-		c.Note(pass.Node, "%s", importer.AdviceOnCertificates)
-	}
-	cl.Finish()
-	return cl
-}
-
-func (c *converter) upstream(cl *importer.Cluster, block *directive, scheme string) {
-	for _, d := range block.block {
-		switch {
-		case d.Name == "server" && d.args != nil:
-			c.addServer(cl, d, scheme)
-		case d.Name == "least_conn":
-			cl.LoadBalancing = "leastRequest"
-		case d.Name == "random":
-			cl.LoadBalancing = "random"
-		case d.Name == "ip_hash", d.Name == "hash" && rateKey(d.args[0]) == "client":
-			cl.LoadBalancing = "hash"
-		case d.Name == "hash" && (d.args[0] == "$uri" || d.args[0] == "$request_uri"):
-			cl.LoadBalancing, cl.HashOn = "hash", "path"
-		case !tuning.MatchString(d.Name):
-			c.Omit(d.Node, cmp.Or(d.missing, "see the fields of a cluster"))
-		}
-	}
-}
-
-func (c *converter) addServer(cl *importer.Cluster, d *directive, scheme string) {
-	address := d.args[0]
-	if _, _, err := net.SplitHostPort(address); err != nil {
-		address += ":80" // also for https
-	}
-	destination := spec.Destination{Address: spec.Address(scheme + "://" + address)}
-	for _, arg := range d.args[1:] {
-		switch name, value, _ := strings.Cut(arg, "="); name {
-		case "weight":
-			weight, err := strconv.Atoi(value)
-			if destination.Weight = &weight; err != nil || weight < 1 || weight > 1e6 {
-				d.Fail("the weight %q is not a number from 1 to 1000000", value)
-			}
-		case "down":
-			destination.Status = "draining"
-		case "backup":
-			// A degraded destination is only used after all others are ejected. The numbers are the defaults of nginx.
-			destination.Status, cl.PanicPercent = cmp.Or(destination.Status, "degraded"), new(0)
-			cl.Health = &spec.Health{Passive: &spec.PassiveHealth{ConsecutiveFailures: 1, MaxEjectedPercent: 100, EjectFor: spec.Duration(10 * time.Second)}}
-		default:
-			c.Note(d.Node, "not converted: %s; see health.passive and maxConnections of the cluster", arg)
-		}
-	}
-	cl.AddDestination(d.Node, fmt.Sprint("server-", len(cl.Destinations)+1), destination)
+// with returns a directive at the same place with one argument, for quantity.
+func (d *directive) with(argument string) *directive {
+	return &directive{Node: d.Node, args: []string{argument}}
 }

@@ -1,158 +1,185 @@
 package nginx
 
 import (
-	"cmp"
-	"regexp"
+	"os"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
 
-	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
-	"grapevine/internal/pathregex"
 )
 
-// script converts the directives return, if, rewrite and set of a block. nginx runs them in order, before it checks
-// access. ended is true if they answer all requests. If one can't be converted, the later routes must be closed for it.
-func (c *converter) script(s *site, at location) (ended bool, unconverted *directive) {
-	all := at.own["return"]
-	for i, d := range all {
-		switch {
-		case d.Name == "set" && d.args[0] != "$args" && d.args[0] != "$limit_rate":
-			c.Omit(d.Node, "the gateway has no variables")
-		case d.Name == "if" && c.conditional(s, at, d):
-		case d.Name == "rewrite" && d.args[len(d.args)-1] == "break" && i == len(all)-1 && at.own["proxy_pass"] != nil: // see rewritePath
-		case returnOf(d) != nil:
-			c.respond(c.newRoute(s, at), returnOf(d))
-			return true, nil
-		default:
-			return false, d
+// run converts the directives return, if, rewrite, set and break of a block. nginx runs them in order, before it checks
+// access. next continues the requests that they don't answer.
+func (c *converter) run(f flow, script []*directive, next func(flow)) {
+	for i, d := range script {
+		if !d.Spend(directiveWork / 4) {
+			return
+		}
+		goesOn := true
+		switch rest := script[i+1:]; d.Name {
+		case "set":
+			f = f.assign(d, true)
+		case "break":
+			next(f.stopped())
+			return
+		case "return":
+			c.respond(f, d)
+			return
+		case "rewrite":
+			f, goesOn = c.rewrite(f, d, rest, next)
+		case "if":
+			f, goesOn = c.branch(f, d, rest, next)
+		}
+		if !goesOn {
+			return
+		}
+		if usesRegex := d.Name == "rewrite" || d.Name == "if" && strings.Contains(strings.Join(d.args, " "), "~"); usesRegex && !strings.Contains(f.at.groups, "<") {
+			f.at.groups = "" // nginx forgets $1 when it tries another expression, but keeps named groups
 		}
 	}
-	return false, nil
+	next(f)
 }
 
-func closeFor(r *importer.Route, unconverted *directive) {
-	if unconverted != nil {
-		r.Close(unconverted.Node, "this %s is not converted, and it may restrict access", unconverted.Name)
-	}
-}
+// maxBranches limits how often conditions can double the routes of a location.
+const maxBranches = 3
 
-// wholePaths contains expressions that match all paths, and the text that stands for the path in their replacements.
-var wholePaths = map[string]string{
-	"^": "$uri", ".*": "$uri", "^.*$": "$uri", "^/": "$uri", "(.*)": "$1", "^(.*)": "$1", "^(.*)$": "$1", "^/(.*)": "/$1", "^/(.*)$": "/$1",
-}
-
-// returnOf returns d if it is a return, or the return that is equivalent to a rewrite, or nil.
-func returnOf(d *directive) *directive {
-	if d.Name == "return" {
-		return d
-	}
-	if d.Name != "rewrite" || len(d.args) < 3 || wholePaths[d.args[0]] == "" {
-		return nil
-	}
-	status, to := map[string]string{"permanent": "301", "redirect": "302"}[d.args[2]], d.args[1]
-	if base, ok := strings.CutSuffix(to, wholePaths[d.args[0]]); ok {
-		to = base + "$request_uri"
-	} else if base, ok := strings.CutSuffix(to, "?"); ok {
-		to = base
-	} else if !strings.HasSuffix(to, "$request_uri") {
-		to += "$is_args$args"
-	}
-	if status == "" {
-		return nil
-	}
-	return &directive{Node: d.Node, args: []string{status, to}}
-}
-
-var comparison = regexp.MustCompile(`^\( ?\$(host|scheme|request_method) (!?=) ([\w.-]+) ?\)$`)
-
-// conditional converts an if that compares the host, the scheme or the method, and only responds.
-func (c *converter) conditional(s *site, at location, d *directive) bool {
-	m := comparison.FindStringSubmatch(strings.Join(d.args, " "))
-	if m == nil || len(d.block) != 1 || returnOf(d.block[0]) == nil {
-		return false
-	}
-	var r *route
-	switch variable, equal, value := m[1], m[2] == "=", m[3]; {
-	case variable == "scheme":
-		if equal == (value == cmp.Or(s.scheme, "http")) {
-			r = c.newRoute(s, at)
+// branch converts an if. It returns the flow for the requests that go on with the rest of the script, if there are any.
+func (c *converter) branch(f flow, d *directive, rest []*directive, next func(flow)) (_ flow, goesOn bool) {
+	body := c.newScope(d, f.at.scope)
+	script := body.own["return"]
+	test := f.testOf(d)
+	onlySets := !slices.ContainsFunc(d.block, func(inner *directive) bool { return inner.Name != "set" && !isHarmless(inner.Name) })
+	onlyDecorates := !slices.ContainsFunc(d.block, func(inner *directive) bool { return !decorating[inner.Name] && !isHarmless(inner.Name) })
+	ends := slices.ContainsFunc(script, func(inner *directive) bool { return inner.Name == "return" })
+	taken := func(f flow) {
+		if f.at.Name != "server" {
+			body.parent = f.at.locationScope()
+			f.at.scope = body
 		}
-	case !equal:
+		if body.unknown != nil {
+			f = f.closed(body.unknown[0], "this directive is not converted, and it may restrict access")
+		}
+		if ends {
+			c.run(f, script, next)
+		} else if d.Spend(len(rest) * 8) {
+			c.run(f, slices.Concat(script, rest), next)
+		}
+	}
+	switch words := conditionOf(d); {
+	case testsFile(d) && words[0][0] == '!' && words[1] == "$request_filename" && len(rest) == 0 && forwardsMissing(f, body):
+		first := f
+		f.first, f.files = &first, &files{from: d, directories: words[0] == "!-e"}
+		taken(f)
+		return f, false
+	case testsFile(d) && words[0][0] != '!' && !exists(f.expand(words[1])) && (!ends || !hasVariable(f.expand(words[1]))):
+		if len(d.block) != 1 || d.block[0].Name != "break" || f.at.pass() != nil || !slices.ContainsFunc(rest, testsFile) {
+			c.Omit(d.Node, "routes can't test for other files than the requested one; for a maintenance page, see agent maintenance")
+		}
+		return f, true
+	case test.isKnown && test.when == nil && test.negated:
+		return f, true
+	case test.isKnown && test.when == nil:
+		taken(f)
+		return f, false
+	case onlySets:
+		for _, inner := range script {
+			f = f.assign(inner, false)
+		}
+		return f, true
+	case onlyDecorates && (!test.isKnown || f.branches == maxBranches):
+		c.Omit(d.Node, "its condition is not converted, so responses lack its headers")
+		return f, true
+	case !test.isKnown || f.branches == maxBranches && !ends:
+		return f.closedFor(d), true
+	}
+	if !ends {
+		f.branches++
+	}
+	part, some := f.and(*test.when)
+	switch {
+	case !test.negated && some:
+		taken(part)
+	case test.negated:
+		if some { // routes have no negation, so the others come first
+			c.run(part, rest, next)
+		}
+		taken(f)
+	}
+	return f, !test.negated
+}
+
+func testsFile(d *directive) bool {
+	if d.Name != "if" {
 		return false
-	case variable == "request_method":
-		r = c.newRoute(s, at)
-		r.Methods = []spec.Method{spec.Method(value)}
-	case s.hosts == nil || slices.ContainsFunc(s.hosts, func(h spec.Host) bool { return importer.CoversHost(h, spec.Host(value)) }):
-		r = c.newRoute(s, at)
-		r.Hosts = []spec.Host{spec.Host(value)}
 	}
-	if r != nil {
-		c.respond(r, returnOf(d.block[0]))
+	words := conditionOf(d)
+	return len(words) == 2 && slices.Contains([]string{"-f", "-e", "!-f", "!-e"}, words[0])
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
+}
+
+// forwardsMissing reports whether an if in a location for files passes its requests on, like the end of try_files.
+func forwardsMissing(f flow, body *scope) bool {
+	script := body.own["return"]
+	moves := script != nil && script[0].Name == "rewrite" && script[0].args[len(script[0].args)-1] == "last"
+	return f.at.Name == "location" && f.at.pass() == nil && f.at.own["try_files"] == nil && f.at.all("root") != nil && f.first == nil && f.rewrite == nil &&
+		(moves || body.own["proxy_pass"] != nil)
+}
+
+var decorating = set("add_header expires more_set_headers more_clear_headers gzip set")
+
+// locationScope returns the block of the location, also within an if.
+func (l location) locationScope() *scope {
+	if l.Name == "if" {
+		return l.parent
 	}
-	return true
+	return l.scope
 }
 
 // respond converts a return.
-func (c *converter) respond(r *route, d *directive) {
+func (c *converter) respond(f flow, d *directive) {
 	status, err := strconv.Atoi(d.args[0])
 	text := strings.Join(d.args[1:], "")
 	if err != nil {
 		status, text = 302, d.args[0]
 	}
+	text = f.expand(text)
 	switch {
 	case slices.Contains([]int{301, 302, 303, 307, 308}, status):
-		r.redirect(d, status, text)
+		c.redirect(f, d, redirection{status: status, to: text, groups: f.at.groups})
 	case status == 444:
-		r.Respond = &spec.Respond{Status: 403}
 		c.Note(d.Node, "clients receive 403 instead of a closed connection")
+		c.answer(f, 403)
 	case hasVariable(text):
-		r.Close(d.Node, "a response can't contain variables")
+		c.answer(f.closed(d, "a response can't contain variables"), status)
+	case text == "" && status >= 400:
+		c.fail(f, status)
 	case text == "" || status == 204:
-		r.Respond = &spec.Respond{Status: status}
+		c.answer(f, status)
 	default:
-		r.Respond = &spec.Respond{Status: status, Body: text, ContentType: spec.MediaType(r.at.value("default_type", ""))}
+		f.add(func(r *route) { r.Respond = &spec.Respond{Status: status, Body: text, ContentType: r.typeOfText()} })
 	}
-	c.responseHeaders(r)
 }
 
-var bracedVariable = regexp.MustCompile(`\$\{(\w+)\}`)
-
-func (r *route) redirect(d *directive, status int, to string) {
-	name := "$server_name"
-	if names := r.site.own["server_name"]; names != nil && names[0].args != nil {
-		name = strings.TrimPrefix(names[0].args[0], ".")
-	}
-	to = bracedVariable.ReplaceAllString(to, "$$$1")
-	to = strings.NewReplacer("$scheme:", cmp.Or(r.site.scheme, "http")+":", "//$host", "//{host}", "//$http_host", "//{host}", "$server_name", name).Replace(to)
-	to, keepsQuery := strings.CutSuffix(to, "$is_args$args")
-	base, keepsPath := strings.CutSuffix(to, "$request_uri")
-	switch {
-	case keepsPath && (r.at.kind == exact || r.at.only != ""):
-		to = base + escape(cmp.Or(r.at.only, r.at.text))
-	case keepsPath && r.at.template() != "" && strings.HasSuffix(r.at.text, "/"):
-		to, r.Path, r.PathRegex = base+escape(r.at.text)+"{rest}", r.at.template(), ""
-	case !keepsQuery && !strings.ContainsAny(to, "?#"):
-		to += "?" // drops the request's query
-	}
-	if hasVariable(to) {
-		r.Close(d.Node, "the target has a variable that is not converted here; write a route with path and redirect")
-		return
-	}
-	r.Redirect = &spec.Redirect{To: spec.Target(to), Status: status}
+// answer adds a rule that responds with a status, without a body.
+func (c *converter) answer(f flow, status int) {
+	f.add(func(r *route) { r.Respond = &spec.Respond{Status: status} })
 }
 
-var group = regexp.MustCompile(`\$(\d)`)
+// textTypes has the entries of mime.types for the names that a return usually stands for.
+var textTypes = map[string]spec.MediaType{
+	".txt": "text/plain", ".json": "application/json", ".html": "text/html", ".htm": "text/html", ".xml": "text/xml", ".js": "application/javascript", ".css": "text/css",
+}
 
-// rewritePath converts a rewrite with the flag break, which replaces the whole path.
-func (r *route) rewritePath(d *directive) {
-	t, ok := pathregex.Translate("^.*?(?:"+d.args[0]+")", pathregex.Bytes)
-	ok = ok && isValid(d.args[0])
-	to := d.args[1]
-	if !strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "$") || strings.ContainsAny(group.ReplaceAllString(to, ""), "$?") || !ok {
-		r.Close(d.Node, "only a rewrite to a path with groups such as $1 is converted")
-		return
+// typeOfText returns the Content-Type of a return, for which nginx looks at the path's extension first.
+func (f flow) typeOfText() spec.MediaType {
+	if p := f.current(); p.kind == exact && f.at.own["types"] == nil && textTypes[path.Ext(p.text)] != "" {
+		return textTypes[path.Ext(p.text)]
 	}
-	r.Rewrite = &spec.Rewrite{Regex: spec.Regex(t.Regex + ".*$"), To: group.ReplaceAllString(escape(to), "$${$1}")}
+	return spec.MediaType(f.at.value("default_type", ""))
 }

@@ -3,125 +3,252 @@ package nginx
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
-	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
 )
 
-// static converts root, alias, index and try_files.
-func (c *converter) static(r *route) {
-	d := r.at.one("root")
-	switch {
-	case d == nil:
-		r.Respond = &spec.Respond{Status: 404}
-		return
-	case hasVariable(d.args[0]) || !path.IsAbs(d.args[0]):
-		r.Close(d.Node, "only an absolute path without variables is converted; set static")
-		return
-	case d.Name == "root":
-		r.Static = &spec.Static{Directory: d.args[0]}
-	case r.at.own["root"] != nil && r.at.kind == exact && r.at.own["try_files"] == nil:
-		r.Static = &spec.Static{File: d.args[0]}
-		return
-	case r.at.own["root"] != nil && r.at.kind == prefix && r.at.only == strings.TrimSuffix(r.at.text, "/")+"/":
-		r.Static = &spec.Static{}
-		c.index(r)
-		r.Static = &spec.Static{File: path.Join(d.args[0], cmp.Or(r.Static.Index, spec.DefaultIndex))}
-		return
-	case r.at.own["root"] != nil && r.at.template() != "":
-		r.Static = &spec.Static{Directory: d.args[0]}
-		r.Path, r.PathRegex = r.at.template(), ""
-		if !strings.HasSuffix(r.at.text, "/") { // the template doesn't match /ab for the location /a
-			c.newRoute(r.site, r.at).Respond = &spec.Respond{Status: 404}
-		}
-	default:
-		r.Close(d.Node, "an alias is not converted for a regular expression or a nested location; set static")
-		return
-	}
-	if r.at.value("gzip_static", "off") == "off" {
-		r.Static.Precompressed = new(false)
-	}
-	c.index(r)
-	if files := single(r.at.own["try_files"]); files != nil {
-		c.tryFiles(r, files, d)
-	}
+// files says which files a location looks for.
+type files struct {
+	from        *directive // try_files, or nil
+	moved       move       // how try_files changes the path
+	directories bool       // a directory is served by its index
+	index       string     // the name with which try_files looks for an index itself, or ""
+	fallback    string     // the path of the page for missing files, or ""
 }
 
-var anchoredDirectory = regexp.MustCompile(`^\^(/[\w/-]*/)`)
+// move replaces the beginning of a path.
+type move struct{ from, to string }
 
-func (c *converter) index(r *route) {
-	from, name := r.at.directive, spec.DefaultIndex
-	if all := r.at.all("index"); all != nil {
+// disk maps paths to files: a path without its prefix is below the directory.
+type disk struct{ prefix, directory string }
+
+func (d disk) file(name string) string { return d.directory + strings.TrimPrefix(name, d.prefix) }
+
+// before returns the mapping for the paths as they were before a move. ok is false if it leaves the mapped paths.
+func (d disk) before(m move) (_ disk, ok bool) {
+	if m == (move{}) {
+		return d, true
+	}
+	return disk{m.from, d.file(m.to)}, strings.HasPrefix(m.to, d.prefix)
+}
+
+// diskOf converts root or alias, with a rewrite before them. problem is set if that is not possible. single is the only
+// file, if all requests receive the same.
+func (f flow) diskOf(moved move) (d disk, single, problem string) {
+	const notConverted = "for files, only a change of the path's beginning is converted; set static"
+	root := f.at.one("root")
+	value, owner := f.expand(root.args[0]), f.at.scope
+	for owner.own["root"] == nil {
+		owner = owner.parent
+	}
+	from, with, isPrefix := prefixes(cmp.Or(f.at.groups, ".*"), value)
+	switch {
+	case !path.IsAbs(value) || hasVariable(value) && !(root.Name == "alias" && isPrefix):
+		return d, "", "only an absolute path without variables is converted; set static"
+	case root.Name == "root":
+		d = disk{directory: strings.TrimSuffix(value, "/")}
+	case isPrefix:
+		d = disk{from, with}
+	case strings.HasPrefix(owner.args[0], "~"):
+		return d, value, ""
+	default:
+		d = disk{modifier.FindStringSubmatch(strings.Join(owner.args, " "))[2], value}
+	}
+	d, ok := d.before(moved)
+	if ok && f.rewrite != nil && f.rewrite.result.kind == exact {
+		single = d.file(f.rewrite.result.text)
+		if strings.HasSuffix(single, "/") {
+			single += f.at.value("index", spec.DefaultIndex)
+		}
+		return d, single, ""
+	}
+	if ok && f.rewrite != nil {
+		from, with, isPrefix = prefixes(f.rewrite.regex, f.rewrite.to)
+		d, ok = d.before(move{from, with})
+		ok = ok && isPrefix
+	}
+	if !ok {
+		return d, "", notConverted
+	}
+	return d, "", ""
+}
+
+// place returns the fields with which a route finds its files. If wide is set, the directory is the widest possible one.
+// ok is false if the paths and the directory don't fit together at a slash.
+func (p paths) place(d disk, index string, wide bool) (s *spec.Static, ok bool) {
+	hasTemplate, endsWithSlash := p.template() != "", strings.HasSuffix(d.prefix, "/")
+	switch {
+	case wide:
+	case p.kind == exact && strings.HasSuffix(p.text, "/"):
+		return &spec.Static{File: path.Join(d.file(p.text), index)}, true
+	case p.kind == exact && (path.Ext(d.file(p.text)) != "" || p.text == d.prefix && !strings.HasSuffix(d.directory, "/")):
+		return &spec.Static{File: d.file(p.text)}, true
+	case p.kind != exact && hasTemplate:
+		return &spec.Static{Directory: path.Clean(d.file(p.text))}, p.kind == segments || strings.HasSuffix(d.file(p.text), "/")
+	}
+	s = &spec.Static{Directory: path.Clean(d.directory + "/"), RemovePrefix: spec.Prefix(strings.TrimSuffix(escape(d.prefix), "/"))}
+	if hasTemplate {
+		s.RemovePrefix = cmp.Or(s.RemovePrefix, "/")
+	}
+	return s, d.prefix == "" || endsWithSlash && strings.HasSuffix(d.directory, "/") || !endsWithSlash && strings.HasPrefix(p.text+"/", d.prefix+"/")
+}
+
+func notFound(r *route) { r.Respond = &spec.Respond{Status: 404} }
+
+// static adds the rules that respond with files.
+func (c *converter) static(f flow, tried files) {
+	if f.at.all("root") == nil {
+		c.protect(f, notFound)
+		return
+	}
+	if named, isNamed := f.handlerOf(404); isNamed && f.first == nil && tried.fallback == "" && (tried.from == nil || tried.from.Name == "try_files") {
+		tried.from = cmp.Or(tried.from, f.at.directive)
+		c.passOn(f, &tried, named)
+		return
+	}
+	if d, single, _ := f.diskOf(tried.moved); single == "" && d.prefix != "" && f.paths.kind == prefix && f.paths.text == d.prefix && !strings.HasSuffix(d.prefix, "/") {
+		// For the location /a, nginx maps /ab to a sibling of the directory.
+		below := f
+		below.paths.kind = segments
+		c.static(below, tried)
+		c.protect(f, notFound)
+		return
+	}
+	if tried.index == "" && (f.rewrite == nil || f.rewrite.result.kind != exact) {
+		f = c.checkIndex(f)
+	}
+	c.protect(f, func(r *route) { r.Static = c.place(r, r.flow, tried) })
+}
+
+// place converts the files of a flow for a route.
+func (c *converter) place(r *route, f flow, tried files) *spec.Static {
+	root := f.at.one("root")
+	d, single, problem := f.diskOf(tried.moved)
+	if problem != "" {
+		r.Close(root.Node, "%s", problem)
+		return nil
+	}
+	if single != "" {
+		return &spec.Static{File: single}
+	}
+	index := cmp.Or(tried.index, c.index(r, f))
+	s, ok := r.paths.place(d, index, false)
+	if tried.fallback != "" {
+		page := c.fallback(r, f, tried)
+		if s.Directory == "" || !strings.HasPrefix(page, s.Directory+"/") {
+			s, ok = r.paths.place(d, index, true)
+		}
+		below, isBelow := strings.CutPrefix(page, strings.TrimSuffix(s.Directory, "/")+"/")
+		if isBelow {
+			s.Fallback, s.APIPrefixes = below, []spec.Prefix{}
+		} else if page != "" {
+			r.Close(tried.from.Node, "the fallback must be below the directory of the files; set static")
+		}
+	}
+	if !ok {
+		r.Close(root.Node, "the location and the directory must both end with a slash, or both without one; set static")
+	}
+	if s.Directory != "" && !f.at.isOn("gzip_static") {
+		s.Precompressed = new(false)
+	}
+	if s.Directory != "" && (index != spec.DefaultIndex || r.files != nil) && (tried.directories || r.files == nil) {
+		s.Index = index
+	}
+	for _, name := range []string{"default_type", "types"} {
+		if d := f.at.own[name]; d != nil && f.at.Name != "server" && !strings.Contains(f.at.written, "acme-challenge") {
+			c.Omit(d[0].Node, "the type of a file follows from its extension; set Content-Type in transforms.response.set of the route")
+		}
+	}
+	return s
+}
+
+// index returns the name of the file for a directory.
+func (c *converter) index(r *route, f flow) string {
+	all := f.at.all("index")
+	if all == nil {
+		return spec.DefaultIndex
+	}
+	name := f.expand(all[0].args[0])
+	if len(all) > 1 || len(all[0].args) > 1 {
+		c.Note(all[0].Node, "only the first file is converted")
+	}
+	if hasVariable(name) {
+		r.Close(all[0].Node, "the name of a file can't contain variables")
+	}
+	return name
+}
+
+// checkIndex closes the directories whose index nginx serves from a location with other rules, for example by running it.
+func (c *converter) checkIndex(f flow) flow {
+	from, name := f.at.directive, spec.DefaultIndex
+	if all := f.at.all("index"); all != nil {
 		from, name = all[0], all[0].args[0]
-		if r.Static.Index = name; len(all) > 1 || len(from.args) > 1 {
-			c.Note(from.Node, "only the first file is converted")
-		}
-		if hasVariable(name) {
-			r.Close(from.Node, "the name of a file can't contain variables")
-		}
 	}
-	// nginx serves the index of a directory from the location that matches the file.
-	directories := []string{"/"}
-	if r.at.kind != expression {
-		directories[0] = strings.TrimSuffix(r.at.text, "/") + "/"
-	}
-	whole := slices.Clone(directories) // these stand for the directories below them too
-	for _, l := range r.site.locations {
-		if l.Spend(len(l.text)) && l.kind != expression && strings.HasSuffix(l.text, "/"+name) {
-			directories = append(directories, strings.TrimSuffix(l.text, name))
-		} else if m := anchoredDirectory.FindStringSubmatch(l.text); m != nil {
-			directories, whole = append(directories, m[1]), append(whole, m[1])
+	const problem = "nginx serves %s from the location in line %d, which has other rules"
+	own := strings.TrimSuffix(f.current().text, "/") + "/"
+	if other := f.site.find(own + name); f.current().matches(from, own) {
+		if f.servesDifferently(other) {
+			return f.closed(from, problem, own+name, other.Line)
 		}
+		c.noteHeaders(f, other, own+name)
 	}
-	for _, directory := range importer.Unique(directories) {
-		if r.site.find(directory).scope != r.at.scope || !r.servesDifferently(directory+name) {
+	for _, l := range f.site.locations {
+		// The text of an expression stands for the directories below it too.
+		directory, isIndex := strings.CutSuffix(l.text, name)
+		part := f
+		part.paths = paths{kind: exact, text: directory}
+		if l.kind == expression {
+			part.paths.kind = prefix
+		}
+		if !l.Spend(1) || !isIndex && l.kind != expression || !strings.HasSuffix(directory, "/") || !f.current().matches(from, directory) {
 			continue
 		}
-		closed := r
-		if r.at.only == "" && directory != "/" && !slices.Contains(whole, directory) {
-			at := r.at
-			at.only = strings.TrimSuffix(directory, "/")
-			closed = c.newRoute(r.site, at)
-			c.ranks[closed.Route], c.ranks[r.Route] = c.ranks[r.Route], c.ranks[closed.Route]
+		other := f.site.find(directory + name)
+		switch {
+		case f.site.find(directory).scope != f.at.locationScope():
+		case !f.servesDifferently(other):
+			c.noteHeaders(f, other, directory+name)
+		case f.rewrite != nil || !f.paths.covers(from, part.paths):
+			return f.closed(from, problem, directory+name, other.Line)
+		default:
+			c.answer(part.closed(from, problem, directory+name, other.Line), 503)
 		}
-		closed.checkRedirect(from, directory+name)
+	}
+	return f
+}
+
+// noteHeaders adds a notice if nginx serves an index or a fallback with the headers of another location.
+func (c *converter) noteHeaders(f flow, other location, file string) {
+	if other.differsIn(f.at.scope, "add_header", "expires", "more_set_headers", "gzip") {
+		c.Note(f.at.Node, "unless %s is requested by its name, it has the headers of this location, not those of line %d", file, other.Line)
 	}
 }
 
-func (c *converter) tryFiles(r *route, d, root *directive) {
-	files, last := d.args[:len(d.args)-1], d.args[len(d.args)-1]
-	usual := []string{"$uri", "$uri/", "$uri/" + cmp.Or(r.Static.Index, spec.DefaultIndex)}
-	if last == "=404" && len(files) > 1 && !hasVariable(files[len(files)-1]) {
-		files, last = files[:len(files)-1], files[len(files)-1]
-	}
-	base := "/"
-	if root.Name == "alias" {
-		base = strings.TrimSuffix(r.at.text, "/") + "/"
-	}
-	switch fallback, below := strings.CutPrefix(last, base); {
-	case files[0] != "$uri", slices.ContainsFunc(files, func(file string) bool { return !slices.Contains(usual, file) }):
-		r.Close(d.Node, "only $uri and $uri/ are converted as files to try; set static")
-	case last == "=404":
-	case !below || strings.ContainsAny(last, "$?"):
-		r.Close(d.Node, "the last argument must be =404 or a file; a route either responds with files or forwards requests")
-	default:
-		r.Static.Fallback = fallback
-		r.checkRedirect(d, last)
-		c.Note(d.Node, "only page views of browsers receive the fallback; see docs/guides/web.md#static-files")
-	}
+// servesDifferently reports whether another location would do more with a file than the flow's own.
+func (f flow) servesDifferently(other location) bool {
+	return other.scope != f.at.locationScope() &&
+		(other.pass() != nil || other.restrictsMoreThan(f.at.scope) || other.script() != nil || other.differsIn(f.at.scope, "root"))
 }
 
-// checkRedirect closes the route if nginx would serve a file in another way than the route, for example by running it.
-func (r *route) checkRedirect(from *directive, file string) {
-	if r.servesDifferently(file) {
-		r.Close(from.Node, "nginx serves %s from the location in line %d, which has other rules", file, r.site.find(file).Line)
+// fallback returns the file for the last path of try_files, or "" if the route is closed.
+func (c *converter) fallback(r *route, f flow, tried files) string {
+	page := f
+	if !slices.Contains(tried.from.args[:len(tried.from.args)-1], tried.fallback) { // nginx then chooses a location for it
+		page.at, page.rewrite = f.site.find(tried.fallback), nil
 	}
-}
-
-func (r *route) servesDifferently(file string) bool {
-	other := r.site.find(file)
-	return other.scope != r.at.scope && (other.own["proxy_pass"] != nil || r.at.lacksRulesOf(other) || r.at.differsIn(other, "root"))
+	if page.at.scope != f.at.scope && (page.at.restrictsMoreThan(f.at.scope) || page.at.script() != nil || page.at.all("root") == nil) {
+		r.Close(tried.from.Node, "nginx serves %s from the location in line %d, which has other rules", tried.fallback, page.at.Line)
+		return ""
+	}
+	c.noteHeaders(f, page.at, tried.fallback)
+	page.rewrite = nil
+	d, single, problem := page.diskOf(move{})
+	if problem != "" {
+		r.Close(tried.from.Node, "%s", problem)
+		return ""
+	}
+	c.Note(tried.from.Node, "only page views of browsers receive the fallback; see docs/guides/web.md#static-files")
+	return path.Clean(cmp.Or(single, d.file(tried.fallback)))
 }

@@ -3,7 +3,6 @@ package nginx
 import (
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
 	"grapevine/cli/importer/source"
 )
@@ -62,7 +61,6 @@ func (s *scanner) peek() byte {
 var (
 	wordSyntax = regexp.MustCompile(`(?s)^(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|(?:\\.|\$\{|[^ \t\r\n;{"'\\])(?:\\.|\$\{|[^ \t\r\n;{\\])*)`)
 	unescape   = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t", `\r`, "\r", `\n`, "\n")
-	luaToken   = regexp.MustCompile(`(?s)"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|\[\[.*?\]\]|--\[\[.*?\]\]|--[^\n]*|[{}]`)
 )
 
 func (s *scanner) word() string {
@@ -127,6 +125,7 @@ func (s *scanner) directive(depth int) *directive {
 	return d
 }
 
+// skipLua skips a block of Lua code, whose strings and comments can contain braces.
 func (s *scanner) skipLua(opened int) {
 	for depth := 1; depth > 0; {
 		at := luaToken.FindStringIndex(s.text)
@@ -134,50 +133,25 @@ func (s *scanner) skipLua(opened int) {
 			s.fail(opened, "this block is not closed: add }")
 			return
 		}
-		switch s.take(at[1])[at[0]:] {
-		case "{":
+		switch token := s.take(at[1])[at[0]:]; {
+		case token == "{":
 			depth++
-		case "}":
+		case token == "}":
 			depth--
+		case token == "--":
+			s.skipTo("\n")
+		case strings.HasSuffix(token, "["):
+			s.skipTo("]" + strings.Trim(token, "-[") + "]")
 		}
 	}
 }
 
-// arities has the minimum and maximum number of arguments of the directives whose arguments are read. Others may have any
-// number. An exceeded maximum usually means that a ; is missing, and that the next directive would be lost.
-var arities = map[string][2]int{
-	"add_header": {2, 3}, "alias": {1, 1}, "allow": {1, 1}, "auth_basic": {1, 1}, "auth_basic_user_file": {1, 1}, "auth_request": {1, 1},
-	"client_max_body_size": {1, 1}, "default_type": {1, 1}, "deny": {1, 1}, "gzip": {1, 1}, "gzip_static": {1, 1}, "hash": {1, 2}, "if": {1, 6},
-	"include": {1, 1}, "index": {1, 99}, "internal": {0, 0}, "limit_except": {1, 99}, "limit_req": {1, 3}, "limit_req_zone": {3, 4},
-	"listen": {1, 99}, "location": {1, 2}, "proxy_hide_header": {1, 1}, "proxy_pass": {1, 1}, "proxy_read_timeout": {1, 1},
-	"proxy_set_header": {2, 2}, "return": {1, 2}, "rewrite": {2, 3}, "root": {1, 1}, "satisfy": {1, 1}, "set": {2, 2}, "ssl": {1, 1},
-	"ssl_certificate": {1, 1}, "ssl_certificate_key": {1, 1}, "ssl_verify_client": {1, 1}, "try_files": {2, 99}, "upstream": {1, 1},
-}
+// luaToken matches a brace, a string in quotes up to its end or that of the line, or the beginning of a long string or
+// a comment. No alternative fails after a long search, which would take quadratic time.
+var luaToken = regexp.MustCompile(`(?s)(?:--)?\[={0,16}\[|--|[{}]|"(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?`)
 
-// check reports whether the directive has a form that nginx accepts.
-func (d *directive) check() bool {
-	arity, known := arities[d.Name]
-	switch i := strings.IndexFunc(d.Name, func(r rune) bool { return r >= utf8.RuneSelf }); {
-	case i >= 0:
-		d.Fail("the name contains %s: remove it, or replace it with its ASCII form", source.Character(d.Name[i:]))
-	case known && len(d.args) < arity[0]:
-		d.Fail("has too few arguments: it needs %d", arity[0])
-	case known && len(d.args) > arity[1]:
-		d.Fail("has too many arguments: is a ; missing?")
-	case d.isBlock != needsBlock[d.Name] && d.Name != "server" && (known || needsBlock[d.Name] || d.Name == "server_name" || isHarmless(d.Name)):
-		d.Fail("has a block that it can't have, or lacks one: is a ; or { missing?")
-	default:
-		return true
-	}
-	return false
-}
-
-var needsBlock = set("http events stream mail upstream location if limit_except map geo split_clients types charset_map")
-
-func set(words string) map[string]bool {
-	all := map[string]bool{}
-	for word := range strings.FieldsSeq(words) {
-		all[word] = true
-	}
-	return all
+// skipTo skips the text up to and including end, or all text if there is no end.
+func (s *scanner) skipTo(end string) {
+	before, _, _ := strings.Cut(s.text, end)
+	s.take(min(len(before)+len(end), len(s.text)))
 }

@@ -1,0 +1,241 @@
+package cli
+
+import (
+	"cmp"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"grapevine/cli/importer"
+	"grapevine/cli/importer/source"
+	"grapevine/cli/internal/nginx"
+	"grapevine/gateway/http1"
+	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
+)
+
+// TestImportOfRandomSitesRespondsLikeNginx sends the same requests to nginx and to its imported configuration. Each
+// difference needs a notice for a line that the request has passed, or an entry in knownDifferences. GRAPEVINE_SEED
+// is the first seed, and GRAPEVINE_SEEDS their number.
+func TestImportOfRandomSitesRespondsLikeNginx(t *testing.T) {
+	testutil.NeedsLoopbackNetwork(t)
+	if _, err := exec.LookPath("nginx"); err != nil {
+		testutil.Missing(t, "nginx is not installed")
+	}
+	first, _ := strconv.Atoi(os.Getenv("GRAPEVINE_SEED"))
+	count, _ := strconv.Atoi(os.Getenv("GRAPEVINE_SEEDS"))
+	switch {
+	case count > 0:
+	case first > 0:
+		count = 1
+	case testing.Short():
+		count = 40
+	default:
+		count = 400
+	}
+	var tally nginxTally
+	for seed := max(first, 1); seed < max(first, 1)+count; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithNginx(t, uint64(seed), &tally) })
+	}
+	t.Logf("%+v", tally)
+	if count > 10 && (tally.noticed*20 > tally.requests || tally.forwarded*10 < tally.requests) {
+		t.Errorf("the comparison says too little: %+v", tally)
+	}
+}
+
+// nginxTally counts requests: all, those that reached a backend, and those whose difference has a notice.
+type nginxTally struct{ requests, forwarded, noticed int }
+
+const moreHeadersModule = "/usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so"
+
+func compareWithNginx(t *testing.T, seed uint64, tally *nginxTally) {
+	_, noModule := os.Stat(moreHeadersModule)
+	generator, dir := &nginxGenerator{Rand: rand.New(rand.NewPCG(seed, 0)), moreHeaders: noModule == nil}, writeSiteFiles(t)
+	text := strings.NewReplacer("DIR", dir, "a.invalid", siteBackend(t, "a"), "b.invalid", siteBackend(t, "b")).Replace(generator.config())
+	site := strings.NewReplacer("PORT", "80", "SECOND", "8081", "TRACE", "", "SHOW", "").Replace(text)
+	result, err := nginx.Convert([]spec.Input{{Name: "site.conf", Data: []byte(site)}})
+	if err != nil {
+		t.Fatalf("%v\n%s", err, site)
+	}
+	g, converted := loadImported(t, result)
+	ours, theirs := []net.Addr{serveOn(t, g.Server()), serveOn(t, g.ListenerServer("http-8081"))}, startTracingNginx(t, dir, text, noModule == nil)
+	for id := range 100 {
+		request, port := generator.request(id), generator.IntN(5)/4
+		c := comparison{request: request, want: observe(t, theirs[port], request), got: observe(t, ours[port], request), site: site, isSecondPort: port == 1}
+		tally.requests++
+		if c.want.backend != nil {
+			tally.forwarded++
+		}
+		passed := strings.Fields(c.want.header.Get("X-Lines"))
+		for _, number := range passed {
+			n, _ := strconv.Atoi(number)
+			c.passed = append(c.passed, strings.Split(site, "\n")[n-1])
+		}
+		// No notice excuses a response for a client that nginx refuses, unless the backend has asked for it.
+		switch opens := c.want.isRefusal() && c.got.status < 300 && c.want.header.Get("Content-Disposition") == ""; {
+		case c.isEqual():
+		case !opens && hasNotice(result, site, passed, c.want):
+			tally.noticed++
+		default:
+			t.Fatalf("port %d, lines %v: %s\nnginx    %v\nimported %v\n%s\n%s", port, passed, request, c.want, c.got, numbered(site), converted)
+		}
+	}
+}
+
+// hasNotice reports whether a notice is about one of the lines, or about a rewrite of a server. Some notices explain no difference.
+func hasNotice(result *importer.Result, site string, lines []string, want observation) bool {
+	return slices.ContainsFunc(result.Notices, func(m source.Message) bool {
+		applies := slices.Contains(lines, fmt.Sprint(m.Line)) || strings.HasPrefix(strings.Split(site, "\n")[m.Line-1], "rewrite") ||
+			m.Field == "error_page" && strings.Contains(want.body, "error.html")
+		return applies && !strings.Contains(m.Text, "weak hash")
+	})
+}
+
+func numbered(text string) (all string) {
+	for i, line := range strings.Split(text, "\n") {
+		all += fmt.Sprintln(i+1, line)
+	}
+	return all
+}
+
+func writeSiteFiles(t *testing.T) (dir string) {
+	dir = t.TempDir()
+	files := map[string]string{"staff": "ann:$apr1$abcdefgh$5VEbMkemELfbhC5ck.U.z1\n", "admins": "bob:$apr1$abcdefgh$5VEbMkemELfbhC5ck.U.z1\n"}
+	for _, root := range []string{"www", "other"} {
+		for _, folder := range []string{"", "a", "a/a", "a/b", "s", "s/x", ".well-known"} {
+			for _, name := range []string{"index.html", "f.txt", "x.css", "error.html"} {
+				file := filepath.Join(root, folder, name)
+				files[file] = strings.Repeat(file+"\n", 40)
+			}
+		}
+	}
+	for name, content := range files {
+		name = filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(content), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func listenOnLoopback(t *testing.T) *net.TCPListener {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	return listener
+}
+
+func serveOn(t *testing.T, server *http1.Server) net.Addr {
+	listener := listenOnLoopback(t)
+	go server.Serve(listener)
+	t.Cleanup(func() { server.Close() })
+	return listener.Addr()
+}
+
+// startTracingNginx runs a generated configuration. The header X-Lines lists the locations that a request has passed.
+func startTracingNginx(t *testing.T, dir, text string, moreHeaders bool) []net.Addr {
+	first, second := listenOnLoopback(t), listenOnLoopback(t)
+	config := "pid nginx.pid; error_log stderr emerg; events {} http { access_log off; uninitialized_variable_warn off; absolute_redirect off;" +
+		"client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;"
+	if moreHeaders {
+		config = "load_module " + moreHeadersModule + ";" + config
+	}
+	for i, line := range strings.Split(text, "\n") {
+		config += strings.NewReplacer("PORT", first.Addr().String(), "SECOND", second.Addr().String(),
+			"TRACE", fmt.Sprintf(`set $lines "$lines %d";`, i+1), "SHOW", "add_header X-Lines $lines always;").Replace(line) + "\n"
+	}
+	file := filepath.Join(dir, "nginx.conf")
+	if err := os.WriteFile(file, []byte(config+"}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	startNginx(t, file, first, second)
+	return []net.Addr{first.Addr(), second.Addr()}
+}
+
+// seenRequest is what a backend has received.
+type seenRequest struct {
+	Backend, Method, Target, Host, Body string
+	Header                              http.Header
+}
+
+// siteBackend describes each request in the header X-Seen. The query can ask it for a redirect, a file or an error. Its
+// path /auth accepts the requests with X-Key, unless they are for a style sheet.
+func siteBackend(t *testing.T, name string) (host string) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		seen, _ := json.Marshal(seenRequest{name, r.Method, r.RequestURI, r.Host, string(body), r.Header})
+		own := r.Context().Value(http.LocalAddrContextKey).(net.Addr).String()
+		maps.Copy(w.Header(), http.Header{"X-Seen": {string(seen)}, "Server": {"backend"}, "X-Hidden": {"1"}, "X-Backend": {name}, "Content-Type": {"text/plain"}})
+		switch do := r.URL.Query().Get("do"); {
+		case r.URL.Path == "/auth" && r.Header.Get("X-Key") == "":
+			w.WriteHeader(http.StatusUnauthorized)
+		case r.URL.Path == "/auth" && strings.Contains(r.Header.Get("X-Original-URI"), ".css"):
+			w.WriteHeader(http.StatusForbidden)
+		case do == "redirect":
+			w.Header().Set("Location", "http://"+cmp.Or(map[string]string{"pool": "pool"}[r.Host], own)+"/v1/next")
+			w.WriteHeader(http.StatusFound)
+		case do == "send":
+			maps.Copy(w.Header(), http.Header{"X-Accel-Redirect": {"/vault/a/f.txt"}, "Content-Disposition": {"attachment"}})
+		case do == "fail":
+			w.WriteHeader(http.StatusNotFound)
+		}
+		io.WriteString(w, strings.Repeat("backend\n", 40))
+	}))
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+// observation is a response, and the request that a backend has received for it.
+type observation struct {
+	status  int
+	header  http.Header
+	body    string
+	backend *seenRequest
+}
+
+func (o observation) String() string {
+	return fmt.Sprintf("%d %v %.40q %+v", o.status, o.header, o.body, o.backend)
+}
+
+func (o observation) isRefusal() bool {
+	return o.status == http.StatusUnauthorized || o.status == http.StatusForbidden
+}
+
+func observe(t *testing.T, server net.Addr, request string) (o observation) {
+	response := sendTo(t, server, request)
+	defer response.Body.Close()
+	var body io.Reader = response.Body
+	if response.Header.Get("Content-Encoding") == "gzip" && response.Request.Method != http.MethodHead {
+		var err error
+		if body, err = gzip.NewReader(body); err != nil {
+			t.Fatalf("%s: %v", request, err)
+		}
+	}
+	text, err := io.ReadAll(body)
+	if err != nil {
+		t.Fatalf("%s: %v", request, err)
+	}
+	o = observation{status: response.StatusCode, header: response.Header, body: string(text)}
+	if seen := o.header.Get("X-Seen"); seen != "" {
+		if err := json.Unmarshal([]byte(seen), &o.backend); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return o
+}

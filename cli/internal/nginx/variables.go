@@ -1,0 +1,148 @@
+package nginx
+
+import (
+	"cmp"
+	"maps"
+	"net/textproto"
+	"regexp"
+	"slices"
+	"strings"
+
+	"grapevine/cli/importer"
+	"grapevine/gateway/spec"
+)
+
+var variable = regexp.MustCompile(`\$(?:(\d)|(\w+)|\{(\w+)\})`)
+
+func hasVariable(text string) bool { return strings.Contains(text, "$") }
+
+// replaceVariables replaces each variable with the result of value for its name, which is in lower case.
+func replaceVariables(text string, value func(name string) string) string {
+	return variable.ReplaceAllStringFunc(text, func(written string) string {
+		return value(strings.ToLower(strings.Trim(written, "${}")))
+	})
+}
+
+// expand replaces the variables whose values are the same for all requests of the flow, and writes the others as ${name}.
+func (f flow) expand(text string) string {
+	return replaceVariables(text, func(name string) string {
+		value, known := f.variables[name]
+		if !known {
+			value, known = f.site.constant(name)
+		}
+		if name == "document_root" {
+			value = f.at.value("root", "$")
+			known = !hasVariable(value)
+		}
+		if !known || !f.at.Spend(len(value)) {
+			return "${" + name + "}"
+		}
+		return value
+	})
+}
+
+// constant returns the value of a variable of nginx, if it is the same for all requests of the site.
+func (s *site) constant(name string) (value string, known bool) {
+	first := s.listeners[0]
+	sameScheme := !slices.ContainsFunc(s.listeners, func(l *listener) bool { return l.scheme != first.scheme })
+	switch name {
+	case "scheme":
+		return first.scheme, sameScheme
+	case "https":
+		return map[string]string{"https": "on"}[first.scheme], sameScheme
+	case "server_port":
+		return first.port, !slices.ContainsFunc(s.listeners, func(l *listener) bool { return l.port != first.port })
+	case "server_name":
+		if names := s.own["server_name"]; names != nil && names[0].args != nil {
+			return strings.ToLower(strings.TrimPrefix(names[0].args[0], ".")), true
+		}
+		return "", true
+	}
+	return "", false
+}
+
+// changing matches the variables whose values a later directive can change.
+var changing = regexp.MustCompile(`\$\{(\d|uri|document_uri|args|query_string|is_args)\}`)
+
+// assign returns the flow after the directive set. If certain is false, only some of its requests run the directive.
+func (f flow) assign(d *directive, certain bool) flow {
+	name, value := strings.ToLower(strings.TrimPrefix(d.args[0], "$")), f.expand(d.args[1])
+	if name == "args" {
+		return f.closedFor(d)
+	}
+	d.Spend(len(f.variables) * directiveWork / 4)
+	f.variables = maps.Clone(f.variables)
+	delete(f.variables, name)
+	if certain && !changing.MatchString(value) {
+		importer.Put(&f.variables, name, value)
+	}
+	return f
+}
+
+// constantOf returns the result of a map whose entries all have the same one, or that only chooses the scheme.
+func (c *converter) constantOf(d *directive) (value string, ok bool) {
+	var values []string
+	for _, entry := range d.block {
+		if entry.Name == "include" {
+			return "", false
+		}
+		values, ok = append(values, entry.args...), ok || entry.Name == "default"
+	}
+	values = importer.Unique(values)
+	if d.args[0] == "$http_x_forwarded_proto" && slices.Contains(values, "$scheme") && includes([]string{"$scheme", d.args[0], "https", "http"}, values) {
+		c.Note(d.Node, "the gateway takes the scheme from X-Forwarded-Proto only if trustedProxies lists the sender")
+		return "${scheme}", true
+	}
+	if ok && d.args[0] == "$status" && len(values) == 2 && slices.Contains(values, "") { // it leaves a header out of some responses
+		c.Note(d.Node, "responses with all statuses have its value that is not empty")
+		values = slices.DeleteFunc(values, func(value string) bool { return value == "" })
+	}
+	if !ok || len(values) != 1 || hasVariable(values[0]) {
+		return "", false
+	}
+	return values[0], true
+}
+
+// placeholders has the variables for which the gateway has a placeholder.
+var placeholders = map[string]string{
+	"remote_addr": "{client}", "scheme": "{scheme}", "host": "{host}", "server_port": "{port}", "request_method": "{method}",
+	"request_uri": "{uri}", "uri": "{path}", "document_uri": "{path}", "args": "{query}", "query_string": "{query}", "request_id": "{correlationId}",
+	"proxy_add_x_forwarded_for": "{header:X-Forwarded-For}", "content_type": "{header:Content-Type}",
+}
+
+// requestText converts an expanded text with variables. more has further placeholders. missing is a variable that can't
+// be converted, or "".
+func (f flow) requestText(expanded string, more map[string]string) (_ spec.RequestText, missing string) {
+	var text strings.Builder
+	done := 0
+	for _, at := range variable.FindAllStringIndex(expanded, -1) {
+		name := strings.Trim(expanded[at[0]:at[1]], "${}")
+		placeholder := cmp.Or(more[name], placeholders[name])
+		if header := headerOf(name); header != "" {
+			placeholder = "{header:" + header + "}"
+		}
+		if placeholder == "" || placeholder == "{path}" && f.rewrite != nil || new(spec.RequestText).UnmarshalText([]byte(placeholder)) != nil {
+			return "", "$" + name
+		}
+		text.WriteString(strings.ReplaceAll(expanded[done:at[0]], "{", "{{") + placeholder)
+		done = at[1]
+	}
+	return spec.RequestText(strings.TrimSpace(text.String() + strings.ReplaceAll(expanded[done:], "{", "{{"))), ""
+}
+
+// headerOf returns the header that a variable such as http_user_agent stands for, or "".
+func headerOf(variable string) string {
+	name, ok := strings.CutPrefix(variable, "http_")
+	if !ok {
+		return ""
+	}
+	return textproto.CanonicalMIMEHeaderKey(strings.ReplaceAll(name, "_", "-"))
+}
+
+// onlyVariable returns the name of the variable of which an expanded text consists, or "".
+func onlyVariable(expanded string) string {
+	if variable.FindString(expanded) != expanded {
+		return ""
+	}
+	return strings.Trim(expanded, "${}")
+}
