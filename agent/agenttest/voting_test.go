@@ -134,3 +134,24 @@ func (l *churn) write(n int) {
 }
 
 func (l *churn) note(what string, args ...any) { l.done = append(l.done, fmt.Sprintf(what, args...)) }
+
+
+// A learner hears from no voter during an election, so only gossip can tell it that a majority is alive.
+func TestWriteOnALearnerWaitsForASlowElection(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
+		s := agenttest.NewSimulation(t, memnet.New(1), "10.0.0")
+		s.Grow(4, "voter")
+		s.AwaitVoters(3)
+		role := func(name string) []*agenttest.Simulated {
+			return slices.DeleteFunc(slices.Clone(s.Nodes), func(n *agenttest.Simulated) bool { return !n.Up() || n.Role() != name })
+		}
+		s.AwaitAll("a learner", time.Minute, func(*agenttest.Simulated) bool { return len(role("learner")) == 1 && len(role("voter")) == 3 })
+		s.AwaitLeader(time.Minute).Crash()
+		voters := role("voter")
+		s.Network.Partition([]string{voters[0].IP}, []string{voters[1].IP})
+		time.AfterFunc(8*time.Second, s.Network.Heal)
+		if _, err := role("learner")[0].Set("app/k", "v", time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

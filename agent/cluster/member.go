@@ -157,7 +157,7 @@ func (m *member) openRaft() (*consensus.Raft, error) {
 func (m *member) raftOptions(server string) consensus.Options {
 	n := m.n
 	return consensus.Options{
-		Node: n.o.ID, Server: server, Address: n.advertise.Address.String(), Patience: leaderTimeout,
+		Node: n.o.ID, Server: server, Address: n.advertise.Address.String(), Patience: leaderTimeout, Voters: m.voters,
 		Store: n.o.Store, Check: m.check, Amend: n.o.Amend, Admit: m.sound, Permit: m.permit, Sign: m.id.Authority().Sign, Dir: n.file("raft"), Room: m.capacity.holds,
 		Listener: m.mux.Listener(identity.ProtocolRaft), Dial: m.dialer(identity.ProtocolRaft),
 		Resolve: m.addressOfServer, Remote: m.remote, OnLeadership: m.lead.changed,

@@ -27,6 +27,9 @@ type Options struct {
 	// Patience is how long a request waits for a leader while too few voters can be
 	// reached to elect one. 0 means until the request's context ends.
 	Patience time.Duration
+	// Voters, if set, returns the ids of all voters and of the unreachable ones, for Patience. Without it, a voter is
+	// unreachable if it has sent this node no message recently, which during an election is true of living voters too.
+	Voters func() (all, unreachable []string)
 
 	// Store receives the commits. While the node is in raft's configuration, others may merge only what this cluster
 	// has committed, and must keep the store's raft index. With a higher index than the log's, the node has to rejoin.

@@ -34,7 +34,11 @@ func (r *Raft) Read(ctx context.Context) (kv.View, error) {
 }
 
 func (r *Raft) requests() requests {
-	return requests{route: route{leader: r.leader, voters: r.voters, quit: r.quit, timeout: r.o.Patience}, store: r.o.Store, remote: r.o.Remote}
+	voters := r.o.Voters
+	if voters == nil {
+		voters = r.voters
+	}
+	return requests{route: route{leader: r.leader, voters: voters, quit: r.quit, timeout: r.o.Patience}, store: r.o.Store, remote: r.o.Remote}
 }
 
 // Edge is the Log of a node that is not in raft. It calls the leader. Its store gets commits by gossip.
