@@ -172,9 +172,9 @@ var knownDifferences = []struct {
 		}
 		if c.want.backend != nil && c.got.backend != nil && !strings.Contains(c.got.backend.Target, "//") && c.got.backend.Target != strings.ReplaceAll(c.url().RequestURI(), "//", "/") {
 			c.want.backend.Target = strings.ReplaceAll(c.want.backend.Target, "//", "/")
-			if value := c.got.backend.Header.Get("X-B"); value != "" {
-				c.got.backend.Header.Set("X-B", strings.Replace(value, strings.ReplaceAll(c.url().RequestURI(), "//", "/"), c.url().RequestURI(), 1))
-			}
+		}
+		if c.want.backend != nil && c.got.backend != nil && c.got.backend.Header.Get("X-B") != c.want.backend.Header.Get("X-B") && !strings.Contains(c.got.backend.Target, "//") {
+			c.got.backend.Header.Set("X-B", strings.Replace(c.got.backend.Header.Get("X-B"), strings.ReplaceAll(c.url().RequestURI(), "//", "/"), c.url().RequestURI(), 1))
 		}
 	}},
 	{"Backends always receive", func(c *comparison) {

@@ -12,6 +12,9 @@ import (
 // which only a directory can have. ok is false if the name is not allowed. Hidden files are not allowed, except for the
 // directory /.well-known. Names with an encoded separator, such as %2F, are not allowed either.
 func (f *Files) name(target []byte) (name string, slash, ok bool) {
+	for bytes.Contains(target, []byte("//")) { // the route keeps empty segments for its backend
+		target = bytes.ReplaceAll(target, []byte("//"), []byte("/"))
+	}
 	slash = bytes.HasSuffix(target, []byte("/"))
 	rest := strings.Trim(string(rawtarget.CutSegments(target, f.remove)), "/")
 	if rest == "" {

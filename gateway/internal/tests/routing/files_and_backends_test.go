@@ -33,11 +33,11 @@ func TestStaticFirst(t *testing.T) {
 	to := gatewaytest.Serve(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "backend") })
 	f.Routes(map[string]string{
 		"r":     gatewaytest.Forwarding(`"path":"/{**rest}","staticFirst":{"directory":"`+dir+`","headers":{"X-File":"1"}}`, to),
-		"index": gatewaytest.Forwarding(`"pathRegex":"/i/.*","order":-1,"staticFirst":{"directory":"`+dir+`","removePrefix":"/i","index":"index.html"}`, to),
+		"index": gatewaytest.Forwarding(`"pathRegex":"/i/.*","order":-1,"pathPolicy":{"keep":["emptySegment"]},"staticFirst":{"directory":"`+dir+`","removePrefix":"/i","index":"index.html"}`, to),
 	})
 	for request, want := range map[string]string{
 		"GET /a%20b.txt": "a b.txt1", "POST /a%20b.txt": "backend", "GET /none": "backend", "GET /": "backend", "GET /docs/": "backend",
-		"GET /.env": "backend", "GET /link.txt": "backend", "GET /i/docs/": "docs/index.html", "GET /i/shop/": "backend",
+		"GET /.env": "backend", "GET /link.txt": "backend", "GET /i/docs/": "docs/index.html", "GET /i/shop/": "backend", "GET //i//shop//app.js": "shop/app.js",
 	} {
 		if a := f.Send(request); a.Body+a.Header.Get("X-File") != want {
 			t.Errorf("%s: got %q and %v, want %s", request, a.Body, a.Header, want)
@@ -95,8 +95,9 @@ func TestFilesSurviveAnnouncedEndpoints(t *testing.T) {
 		"GET /shop/app.js": "shop/app.js", "GET /shop/7/edit" + page: "index.html", "GET /shop/new" + page: "index.html", "GET /shop/7/items" + page: "service",
 		"GET /shop/none.js": "no_endpoint", "GET /shop/7/edit": "no_endpoint", "POST /shop/app.js": "no_endpoint",
 	})
-	f.Put("gateway/routes/app", `{"path":"/{**file}","ipAllowList":["10.0.0.1"],"static":{"directory":"`+dir+`"}}`)
-	check(map[string]string{"GET /shop/app.js": "client_not_allowed"})
+	f.Put("gateway/config/tenancy", `{"header":"X-Tenant"}`)
+	f.Put("gateway/routes/app", `{"path":"/{**file}","requireTenant":true,"static":{"directory":"`+dir+`"}}`)
+	check(map[string]string{"GET /shop/app.js": "tenant"})
 	f.Put("gateway/routes/app", gatewaytest.Forwarding(`"path":"/{**file}","staticFirst":{"directory":"`+dir+`"}`, to))
 	check(map[string]string{"GET /shop/app.js": "no_endpoint"})
 }
