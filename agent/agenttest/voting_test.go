@@ -135,7 +135,6 @@ func (l *churn) write(n int) {
 
 func (l *churn) note(what string, args ...any) { l.done = append(l.done, fmt.Sprintf(what, args...)) }
 
-
 // A learner hears from no voter during an election, so only gossip can tell it that a majority is alive.
 func TestWriteOnALearnerWaitsForASlowElection(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
