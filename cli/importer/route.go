@@ -82,7 +82,7 @@ func (r *Route) complete() {
 		return
 	}
 	r.Cluster, r.Split, r.Mirror, r.Retry, r.Timeout, r.IdleTimeout = "", nil, nil, nil, 0, 0
-	r.Rewrite, r.PathPrefix, r.Backends, r.Cache, r.StaticFirst, r.SendFile = nil, "", nil, nil, nil, nil
+	r.Rewrite, r.PathPrefix, r.Backends, r.Cache, r.StaticFirst, r.SendFile, r.ReplaceLocation = nil, "", nil, nil, nil, nil, nil
 	if r.Static == nil && (r.Redirect == nil || !r.Redirect.AppendPath) {
 		r.PathRemovePrefix = ""
 	}
@@ -93,7 +93,7 @@ func (r *Route) complete() {
 		r.Limits = &spec.Limits{Rate: r.Limits.Rate, MaxConcurrentPerClient: r.Limits.MaxConcurrentPerClient}
 	}
 	if r.Changes != nil {
-		r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix, r.Changes.ReplaceLocation = nil, nil, false, nil
+		r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix = nil, nil, false
 		if r.Changes.Response == nil {
 			r.Changes = nil
 		}

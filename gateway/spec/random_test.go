@@ -468,9 +468,9 @@ func settleRoute(t *rapid.T, r *Route) {
 	if r.Redirect != nil || r.Respond != nil || r.Static != nil {
 		r.Upgrades = nil
 		r.PathRemovePrefix, r.PathPrefix, r.Rewrite, r.Timeout, r.IdleTimeout, r.KeepAliveComments, r.Mirror, r.Retry, r.Limits = "", "", nil, 0, 0, 0, nil, nil, nil
-		r.Cache, r.StaticFirst, r.SendFile = nil, nil, nil
+		r.Cache, r.StaticFirst, r.SendFile, r.ReplaceLocation = nil, nil, nil, nil
 		if r.Changes != nil {
-			r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix, r.Changes.ReplaceLocation = nil, nil, false, nil
+			r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix = nil, nil, false
 		}
 	}
 }

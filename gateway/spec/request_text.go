@@ -166,6 +166,13 @@ func (r *Route) checkPlaceholders(c *checks) {
 	if r.ForwardAuth != nil {
 		checkAll("forwardAuth.fromRequest", r.ForwardAuth.FromRequest, false)
 	}
+	if len(r.ReplaceLocation) > maxReplacedLocation {
+		c.fault("replaceLocation", "has %d entries, at most %d are allowed", len(r.ReplaceLocation), maxReplacedLocation)
+	}
+	for i, each := range r.ReplaceLocation {
+		check(fmt.Sprintf("replaceLocation[%d].from", i), each.From, false)
+		check(fmt.Sprintf("replaceLocation[%d].to", i), each.To, false)
+	}
 	if r.Changes == nil {
 		return
 	}
@@ -174,9 +181,5 @@ func (r *Route) checkPlaceholders(c *checks) {
 	}
 	if r.Changes.Response != nil {
 		checkAll("transforms.response.fromRequest", r.Changes.Response.FromRequest, false)
-	}
-	for i, each := range r.Changes.ReplaceLocation {
-		check(fmt.Sprintf("transforms.replaceLocation[%d].from", i), each.From, false)
-		check(fmt.Sprintf("transforms.replaceLocation[%d].to", i), each.To, false)
 	}
 }

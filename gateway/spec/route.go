@@ -46,6 +46,8 @@ type Route struct {
 	StaticFirst *Static        `json:"staticFirst,omitzero" access:"none" since:"3" doc:"with backends: respond to GET and HEAD with a file if it exists, and forward all other requests; index has no default here, and there is no fallback"`
 	SendFile    *SendFile      `json:"sendFile,omitzero" access:"none" since:"3" doc:"let a response of the backend name a file that is sent instead, as with X-Accel-Redirect"`
 
+	ReplaceLocation []Replacement `json:"replaceLocation,omitzero" access:"none" since:"3" doc:"replace the beginning of the URL in the backend's Location and Refresh; the first match counts"`
+
 	PathRemovePrefix Path   `json:"pathRemovePrefix,omitzero" access:"none" doc:"leading segments of path that are removed from requests to the backend"`
 	PathPrefix       Prefix `json:"pathPrefix,omitzero" access:"none" doc:"added before the path after pathRemovePrefix was removed: /a/x becomes /b/x, /a becomes /b"`
 
@@ -139,8 +141,6 @@ type Transforms struct {
 
 	RestorePaths  bool `json:"restorePaths,omitzero" since:"1" doc:"in Location, Content-Location and the Path of cookies, replace the backend's address and paths with the address and paths that clients use; this reverses pathRemovePrefix and pathPrefix"`
 	ForwardPrefix bool `json:"forwardPrefix,omitzero" since:"2" doc:"send the beginning of the path that pathRemovePrefix or rewrite has removed in X-Forwarded-Prefix, after the prefix of a trusted proxy or a tenant"`
-
-	ReplaceLocation []Replacement `json:"replaceLocation,omitzero" since:"3" doc:"replace the beginning of the URL in the backend's Location and Refresh; the first match counts"`
 }
 
 // HeaderChanges are applied in the order fromRequest, remove, set, append.

@@ -144,7 +144,7 @@ func (r *Route) refuseForwarding(c *checks) {
 			fault(f.name, problem)
 		}
 	}
-	for _, f := range []choice{{"staticFirst", r.StaticFirst != nil}, {"sendFile", r.SendFile != nil}, {"transforms.replaceLocation", changes.ReplaceLocation != nil}} {
+	for _, f := range []choice{{"staticFirst", r.StaticFirst != nil}, {"sendFile", r.SendFile != nil}, {"replaceLocation", r.ReplaceLocation != nil}} {
 		if f.given {
 			c.fault(f.name, problem)
 		}

@@ -54,9 +54,6 @@ func (t *Transforms) check(c *checks) {
 		checkRequestChanges(c, "request", r)
 		refuse(c.faultSince1, "request", isAttempt, r.Set, r.Append, r.Remove, "the gateway uses it to number retries")
 	}
-	if len(t.ReplaceLocation) > maxReplacedLocation {
-		c.fault("replaceLocation", "has %d entries, at most %d are allowed", len(t.ReplaceLocation), maxReplacedLocation)
-	}
 	if t.Query != nil {
 		noticeSecrets(c, "query.set", t.Query.Set)
 	}

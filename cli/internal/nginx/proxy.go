@@ -141,11 +141,10 @@ func (c *converter) replaceLocation(r *route, p pass) {
 		old, missing := r.requestText(r.expand(from), more)
 		now, alsoMissing := r.requestText(r.expand(to), more)
 		if old == "" || now == "" || missing+alsoMissing != "" {
-			c.Omit(d.Node, "transforms.replaceLocation of the route replaces only the beginning of a URL")
+			c.Omit(d.Node, "replaceLocation of the route replaces only the beginning of a URL")
 			continue
 		}
-		changes := importer.Ensure(&r.Changes)
-		changes.ReplaceLocation = append(changes.ReplaceLocation, spec.Replacement{From: old, To: now})
+		r.ReplaceLocation = append(r.ReplaceLocation, spec.Replacement{From: old, To: now})
 	}
 }
 

@@ -81,7 +81,7 @@ func NewRequestTexts(r *spec.Route, secret func(spec.SecretRef) string) exchange
 	if r.Changes == nil || r.Changes.Request == nil {
 		return exchange.Step{}
 	}
-	f, keeps := NewFromRequest(r.Changes.Request.FromRequest, r.Path, secret), responseNeedsHeaders(r.Changes)
+	f, keeps := NewFromRequest(r.Changes.Request.FromRequest, r.Path, secret), responseNeedsHeaders(r)
 	if f == nil && !keeps {
 		return exchange.Step{}
 	}
@@ -93,12 +93,12 @@ func NewRequestTexts(r *spec.Route, secret func(spec.SecretRef) string) exchange
 	}}
 }
 
-func responseNeedsHeaders(t *spec.Transforms) bool {
+func responseNeedsHeaders(r *spec.Route) bool {
 	var texts []spec.RequestText
-	if t.Response != nil {
-		texts = slices.Collect(maps.Values(t.Response.FromRequest))
+	if r.Changes.Response != nil {
+		texts = slices.Collect(maps.Values(r.Changes.Response.FromRequest))
 	}
-	for _, each := range t.ReplaceLocation {
+	for _, each := range r.ReplaceLocation {
 		texts = append(texts, each.From, each.To)
 	}
 	return slices.ContainsFunc(texts, func(text spec.RequestText) bool { return strings.Contains(string(text), "{header:") })
@@ -126,16 +126,16 @@ func NewResponseTexts(r *spec.Route) exchange.Step {
 	}}
 }
 
-// locations are the entries of transforms.replaceLocation.
+// locations are the entries of replaceLocation.
 type locations []struct{ from, to text }
 
-// NewLocations returns the step for transforms.replaceLocation, or the zero Step.
+// NewLocations returns the step for replaceLocation, or the zero Step.
 func NewLocations(r *spec.Route) exchange.Step {
-	if r.Changes == nil || len(r.Changes.ReplaceLocation) == 0 {
+	if len(r.ReplaceLocation) == 0 {
 		return exchange.Step{}
 	}
-	all := make(locations, len(r.Changes.ReplaceLocation))
-	for i, each := range r.Changes.ReplaceLocation {
+	all := make(locations, len(r.ReplaceLocation))
+	for i, each := range r.ReplaceLocation {
 		all[i].from, all[i].to = newText(each.From, r.Path, nil), newText(each.To, r.Path, nil)
 	}
 	return exchange.Step{Name: "replace location", Response: all.apply}

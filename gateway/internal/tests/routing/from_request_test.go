@@ -60,7 +60,7 @@ func TestHeadersFromTheRequestAreInTheCachesKey(t *testing.T) {
 
 func TestReplaceLocation(t *testing.T) {
 	f := gatewaytest.Start(t, "")
-	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","transforms":{"replaceLocation":[{"from":"http://inner/","to":"/"},{"from":"http://{host}/","to":"https://{host}/"}]}`,
+	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","replaceLocation":[{"from":"http://inner/","to":"/"},{"from":"http://{host}/","to":"https://{host}/"}]`,
 		gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Location", r.Header.Get("X-To"))
 			w.Header().Set("Refresh", "5; url="+r.Header.Get("X-To"))
