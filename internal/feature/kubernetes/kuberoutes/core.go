@@ -18,8 +18,10 @@ var (
 type Service struct {
 	Head
 	Spec struct {
-		Type  string
-		Ports []ServicePort
+		Type, ExternalName string
+		ClusterIP          string
+		ExternalIPs        []string
+		Ports              []ServicePort
 	}
 	Status struct {
 		LoadBalancer struct {

@@ -1,6 +1,7 @@
 package kuberoutes
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"iter"
@@ -12,11 +13,15 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// Controller is the controller's name in a GatewayClass or an IngressClass.
+// Controller is the controller's default name in a GatewayClass or an IngressClass.
 const Controller = "grapevine.example/gateway"
 
 // HostOwner is the label of an Ingress's routes with the namespace to which their host belongs.
 const HostOwner = "hostOwner"
+
+// Closed is a label of routes that respond with an error because their resource can't be served. Their description is the
+// reason.
+const Closed = "closed"
 
 // Operator is the owner of a host that only an operator's routes name. No namespace has this name.
 const Operator = "(operator)"
@@ -48,6 +53,12 @@ type Input struct {
 	TakenPorts map[int]string
 	// Published are the IP addresses or host names of the default listeners, for the status of Ingresses.
 	Published []string
+	// PublishedService is the Service in front of the default listeners, or nil.
+	PublishedService *Service
+	// ControllerName is the name in our classes; "" means Controller.
+	ControllerName string
+	// GatewayHosts is Output.GatewayHosts of the translation of Gateway API, for that of Ingresses.
+	GatewayHosts map[string]string
 	// HostOwners returns the present owners of hosts; "" stands for the rules without one. It may be nil.
 	HostOwners func() map[string]string
 	// Rejected contains why the gateway has rejected keys of an object. The object's status reports it, and its keys are
@@ -55,11 +66,18 @@ type Input struct {
 	Rejected map[Ref]string
 }
 
+// Controller returns the name that our classes have.
+func (in *Input) Controller() string { return cmp.Or(in.ControllerName, Controller) }
+
 // Output is the result of a translation. A later translation may return the same pointers for what has not changed.
 type Output struct {
 	Keys     []Key
 	Statuses []Status
 	Events   []Event
+	// GatewayHosts has the namespaces that own the hosts of Gateways on the default listeners.
+	GatewayHosts map[string]string
+	// Relaxations describe the protections that an administrator has switched off, each in one short sentence.
+	Relaxations []string
 }
 
 // Key is a key that the store must have.

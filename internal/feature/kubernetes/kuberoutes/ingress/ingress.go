@@ -87,7 +87,7 @@ func (t *translation) items() (items []*item) {
 		}
 	}
 	for _, i := range kuberoutes.ByAge[*Ingress](t.Objects, Ingresses) {
-		if c := classes[i.ClassName()]; c != nil && c.Spec.Controller == kuberoutes.Controller {
+		if c := classes[i.ClassName()]; c != nil && c.Spec.Controller == t.Controller() {
 			items = append(items, &item{Ingress: i, t: t, ref: kuberoutes.RefOf(Ingresses, i), class: c})
 		}
 	}
