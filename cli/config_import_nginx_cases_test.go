@@ -42,6 +42,19 @@ func TestImportOfNginxSites(t *testing.T) {
 		site            string
 		requests, texts []string
 	}{
+		"proxies that all listeners trust are in a section that config apply writes": {
+			site:  "server { listen 80; server_name a.test; set_real_ip_from 10.0.0.1; real_ip_header X-Forwarded-For; location / {" + passToA + "} }",
+			texts: []string{"config:\n  headers:\n    trustedProxies:", "!\nlisteners:", "as with real_ip_recursive on"},
+		},
+		"a condition on a forwarding header has a notice": {
+			site:  `server { listen 80; if ($http_x_forwarded_proto != "https") { return 301 https://$host; } location / {` + passToA + "} }",
+			texts: []string{"replaces the client's X-Forwarded-Proto"},
+		},
+		"no file is sent without the access rules of its location, or if the header is ignored": {
+			site: "server { listen 80; location /a/ {" + passToA + "} location /in/ { internal; root DIR; } location /in/x/ { internal; root DIR; deny all; } }" +
+				"server { listen 80; server_name b.test; location / { proxy_ignore_headers X-Accel-Redirect;" + passToA + "} location /in/ { internal; root DIR; } }",
+			texts: []string{"!sendFile:", "its files are not sent"},
+		},
 		"a single site keeps its name and its second port": {
 			site:     "server { listen 80; listen 7654; server_name shop.test; location / {" + passToA + "} }",
 			requests: []string{"GET http://shop.test/health => 200 a /health", "GET http://other.test/a => 404"},

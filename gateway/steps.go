@@ -97,6 +97,7 @@ func (c *compiler) steps(r *route) *program {
 		c.subsetStep(r),
 		// After the last access check, and before the mirror and the cluster, which never see an injected error.
 		c.injection(r, s, whenForwarded),
+		r.namedFiles.InterimStep(),
 		// As late as possible, so that no other step sees the secrets.
 		secrets.Step(),
 		// The request is copied directly before "forward", so that the copy is equal to the forwarded request.

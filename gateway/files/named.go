@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -37,6 +38,38 @@ func NewNamed(s *spec.SendFile, locate func(path string) Location) *Named {
 	return n
 }
 
+// InterimStep returns the step that removes the header from informational responses, or the zero Step if n is nil. It
+// must precede the one that forwards.
+func (n *Named) InterimStep() exchange.Step {
+	if n == nil {
+		return exchange.Step{}
+	}
+	return exchange.Step{Request: func(x *exchange.Exchange) bool {
+		if relay := x.Interim; relay != nil {
+			x.Interim = func(status int, fields exchange.Fields) {
+				fields.Del(n.header)
+				relay(status, fields)
+			}
+		}
+		return true
+	}}
+}
+
+// withoutTrailer is a body that removes a trailer from its response.
+type withoutTrailer struct {
+	io.ReadCloser
+	response *exchange.Response
+	name     string
+}
+
+func (b *withoutTrailer) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err == io.EOF {
+		b.response.Trailers.Del(b.name)
+	}
+	return n, err
+}
+
 // Step returns the step that replaces a response with the file that it names, or the zero Step if n is nil.
 func (n *Named) Step() exchange.Step {
 	if n == nil {
@@ -54,6 +87,10 @@ func (n *Named) replace(x *exchange.Exchange) {
 	r := &x.Response
 	target := bytes.Clone(r.Fields.Get(n.header))
 	r.Fields.Del(n.header)
+	if len(target) == 0 && r.Body != nil && (r.ContentLength < 0 || len(r.Trailers) > 0) {
+		r.Trailers.Del(n.header)
+		r.Body = &withoutTrailer{r.Body, r, n.header}
+	}
 	if len(target) == 0 || x.Reason != "" || r.Tunnel != nil {
 		return
 	}

@@ -74,7 +74,9 @@ func (t RequestText) parse() (pieces []RequestPiece, err error) {
 		known := slices.Contains(plainPlaceholders, inside) || word == "param" && isParameterName(name) || word == "header" && tokenSyntax.MatchString(name)
 		count++
 		switch {
-		case !closes || !known:
+		case !closes:
+			return nil, fmt.Errorf("{%s lacks its }; write {{ for a brace", syntax.Shorten(inside))
+		case !known:
 			return nil, fmt.Errorf("{%s} is not one of {%s}, {param:NAME} and {header:NAME}; write {{ for a brace",
 				syntax.Shorten(inside), strings.Join(plainPlaceholders, "}, {"))
 		case word == "header" && isHopHeader(name):

@@ -37,7 +37,7 @@ func (n *Node) Set(from *Node, key, text string) *Node {
 		}
 	}
 	if n.text != "" && n.text != text {
-		from.Fail("%s has a different value in %s:%d", key, n.file, n.Line)
+		from.Fail("%s has a different value in %s:%d: keep one, or if one Compose file overrides the other, give both the same top-level name", key, n.file, n.Line)
 	}
 	n.kind, n.text = max(n.kind, scalar), text
 	return n

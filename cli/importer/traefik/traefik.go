@@ -71,7 +71,7 @@ func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 		for _, gap := range c.gaps {
 			gap.At.Fail("%s", gap.Text)
 		}
-		roots[0].Fail("has neither http.routers nor http.services: give all files of Traefik's dynamic configuration together, or a Compose file with its labels")
+		roots[0].Fail("has neither http.routers nor http.services: give all files of Traefik's dynamic configuration together, or a Compose file with its labels; an override file can remove them, or set traefik.enable=false")
 		return nil, c.reader.Err()
 	}
 	for n := range source.WithinLimits(c.services.all) {

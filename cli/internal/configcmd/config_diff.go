@@ -116,6 +116,9 @@ func readConfiguration(s *command.Session, c *urfave.Context) (*spec.File, error
 	if own := slices.DeleteFunc(slices.Clone(others), isSecretSection); len(own) > 0 {
 		s.Say("notice: not compared, because each node has its own: %s", strings.Join(own, ", "))
 	}
+	if slices.Contains(others, "listeners") {
+		s.Say("notice: the addresses, trusted proxies and client certificates of listeners are not written; use agent run --config, or agent config set gateway/listeners/NAME")
+	}
 	if secret := slices.DeleteFunc(others, func(name string) bool { return !isSecretSection(name) }); len(secret) > 0 {
 		s.Say("notice: not compared, because the cluster does not show its secrets: %s; write them with agent config set gateway/%s/NAME -", strings.Join(secret, ", "), secret[0])
 	}

@@ -201,6 +201,9 @@ func (c *converter) convertRealIP(l *listener) {
 		l.settings.ProxyProtocol = importer.Unique(proxies)
 	case strings.EqualFold(header, "X-Forwarded-For"):
 		l.settings.TrustedProxies = importer.Unique(proxies)
+		if first.all("real_ip_recursive") == nil { // if it is off, it has its own notice
+			c.Note(first.one("real_ip_header").Node, "%s, as with real_ip_recursive on", advice["real_ip_recursive"])
+		}
 	default:
 		l.settings.TrustedProxies, l.settings.ClientAddressHeader = importer.Unique(proxies), spec.HeaderName(header)
 	}
@@ -215,10 +218,32 @@ func (c *converter) convertRealIP(l *listener) {
 var realIP = []string{"set_real_ip_from", "real_ip_header"}
 
 func (c *converter) addListeners(all []*listener) {
+	c.shareTrust(all)
 	for _, l := range all {
-		if !reflect.ValueOf(l.settings).IsZero() && !c.Add("listeners", string(l.name), &l.settings, l.Node) {
+		if reflect.ValueOf(l.settings).IsZero() {
+			continue
+		}
+		if !c.Add("listeners", string(l.name), &l.settings, l.Node) {
 			l.Fail("can't be converted to a valid listener")
 		}
+		c.Note(l.Node, "agent config apply leaves out listeners.%s, which the routes rely on: give the file to agent run --config, or write gateway/listeners/%[1]s", l.name)
+	}
+}
+
+// shareTrust moves the trusted proxies to gateway/config/headers if all listeners have the same, because config apply
+// writes that section.
+func (c *converter) shareTrust(all []*listener) {
+	trustOf := func(l *listener) *spec.Headers {
+		return &spec.Headers{TrustedProxies: l.settings.TrustedProxies, ProxyProtocol: l.settings.ProxyProtocol, ClientAddressHeader: l.settings.ClientAddressHeader}
+	}
+	if len(all) == 0 || slices.ContainsFunc(all, func(l *listener) bool { return l.trusted == nil || !reflect.DeepEqual(trustOf(l), trustOf(all[0])) }) {
+		return
+	}
+	if !c.Add("config", "headers", trustOf(all[0]), all[0].Node) {
+		all[0].Fail("its trusted proxies can't be converted")
+	}
+	for _, l := range all {
+		l.settings.TrustedProxies, l.settings.ProxyProtocol, l.settings.ClientAddressHeader = nil, nil, ""
 	}
 }
 

@@ -50,6 +50,9 @@ func (c *converter) branch(f flow, d *directive, rest []*directive, next func(fl
 	body := c.newScope(d, f.at.scope)
 	script := body.own["return"]
 	test := f.testOf(d)
+	if test.when != nil {
+		c.noteForwarding(f, d, f.expand(conditionOf(d)[0]))
+	}
 	onlySets := !slices.ContainsFunc(d.block, func(inner *directive) bool { return inner.Name != "set" && !isHarmless(inner.Name) })
 	onlyDecorates := !slices.ContainsFunc(d.block, func(inner *directive) bool { return !decorating[inner.Name] && !isHarmless(inner.Name) })
 	ends := slices.ContainsFunc(script, func(inner *directive) bool { return inner.Name == "return" })

@@ -1,7 +1,9 @@
 package nginx
 
 import (
+	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"grapevine/cli/importer"
@@ -16,6 +18,12 @@ type internalFiles struct {
 
 // sendFiles lets the backend name the files of the server's internal locations in X-Accel-Redirect.
 func (c *converter) sendFiles(r *route) {
+	if slices.ContainsFunc(r.at.all("proxy_ignore_headers"), func(d *directive) bool {
+		return slices.ContainsFunc(d.args, func(name string) bool { return strings.EqualFold(name, "X-Accel-Redirect") })
+	}) {
+		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "X-Accel-Redirect"})
+		return
+	}
 	if r.site.internal == nil {
 		r.site.internal = new(internalFiles)
 		for i, l := range r.site.locations {
@@ -28,12 +36,18 @@ func (c *converter) sendFiles(r *route) {
 	if all.directories == nil || !r.at.Spend(len(all.directories)*directiveWork) {
 		return
 	}
-	r.SendFile = &spec.SendFile{Directories: all.directories}
+	directories := maps.Clone(all.directories)
 	for _, l := range all.locations {
-		if l.restricts() && l.differsIn(r.at.scope, accessDirectives...) {
-			c.Note(l.Node, "after X-Accel-Redirect, its files have the access rules of the route that has forwarded the request")
+		if l.restricts() && l.differsIn(r.at.scope, accessDirectives...) && r.at.Spend(len(directories)) {
+			c.Note(l.Node, "its files are not sent after X-Accel-Redirect from a location with other access rules, because a route checks access only once")
+			maps.DeleteFunc(directories, func(prefix spec.Prefix, _ string) bool { return strings.HasPrefix(escape(l.text), string(prefix)) })
 		}
 	}
+	if len(directories) == 0 {
+		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "X-Accel-Redirect"})
+		return
+	}
+	r.SendFile = &spec.SendFile{Directories: directories}
 }
 
 // addInternal converts an internal location. earlier are the locations that nginx tries before it.

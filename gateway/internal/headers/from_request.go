@@ -116,12 +116,8 @@ func NewResponseTexts(r *spec.Route) exchange.Step {
 			value, _ := field.text.render(s, false) // one that is too long is left out
 			replace(&x.Response.Fields, field.name, value)
 		}
-		for _, field := range f { // for the caches of clients and CDNs
-			for _, p := range field.text {
-				if p.Placeholder == "header" && !strings.EqualFold(p.Text, "Host") {
-					x.Response.Fields.AddVary(p.Text)
-				}
-			}
+		for _, field := range f {
+			field.text.addVary(&x.Response.Fields)
 		}
 	}}
 }
@@ -152,6 +148,12 @@ func (all locations) apply(x *exchange.Exchange) {
 		case exchange.EqualName(f.Name, "Refresh"): // such as "5; url=/next"
 			start := bytes.IndexByte(f.Value, '=') + 1
 			f.Value = slices.Concat(f.Value[:start], all.replace(x, f.Value[start:]))
+		}
+	}
+	if x.Response.Fields.Has("Location") || x.Response.Fields.Has("Refresh") {
+		for _, each := range all {
+			each.from.addVary(&x.Response.Fields)
+			each.to.addVary(&x.Response.Fields)
 		}
 	}
 }

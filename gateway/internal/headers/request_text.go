@@ -2,6 +2,7 @@ package headers
 
 import (
 	"bytes"
+	"strings"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/routing"
@@ -137,4 +138,13 @@ func (s source) appendHeader(b []byte, name string) []byte {
 		b = append(b, value...)
 	}
 	return b
+}
+
+// addVary names the headers of the text in a response, for the caches of clients and CDNs.
+func (t text) addVary(response *exchange.Fields) {
+	for _, p := range t {
+		if p.Placeholder == "header" && !strings.EqualFold(p.Text, "Host") {
+			response.AddVary(p.Text)
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -72,6 +73,28 @@ func TestSendFile(t *testing.T) {
 		if a.StatusCode < 300 && (kept != "attachmenta/bmax-age=60" || a.Header.Get("Etag") == `"backend"`) {
 			t.Errorf("%q: got %v", request, a.Header)
 		}
+	}
+}
+
+func TestSendFileHidesItsHeaderInHintsAndTrailers(t *testing.T) {
+	f, dir := filesForBackends(t)
+	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","sendFile":{"directories":{"/in":"`+dir+`"}}`,
+		gatewaytest.Serve(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Accel-Redirect", "/in/hinted")
+			w.WriteHeader(http.StatusEarlyHints)
+			w.Header().Del("X-Accel-Redirect")
+			w.Header().Set("Trailer", "X-Accel-Redirect, X-Sum")
+			io.WriteString(w, "body")
+			w.Header().Set("X-Accel-Redirect", "/in/late")
+			w.Header().Set("X-Sum", "kept")
+		})))
+	conn, err := net.Dial("tcp", f.Address)
+	gatewaytest.MustSucceed(t, err)
+	defer conn.Close()
+	io.WriteString(conn, "GET /r HTTP/1.1\r\nHost: a\r\nTE: trailers\r\nConnection: close\r\n\r\n")
+	got, _ := io.ReadAll(conn)
+	if testutil.Contains(t, string(got), " 103 ", "kept"); strings.Contains(string(got), "Accel") {
+		t.Errorf("got %s", got)
 	}
 }
 

@@ -58,6 +58,15 @@ func TestHeadersFromTheRequestAreInTheCachesKey(t *testing.T) {
 	}
 }
 
+func TestReplacedLocationVariesByItsHeaders(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","replaceLocation":[{"from":"/","to":"https://{header:X-Site}/"}]`,
+		gatewaytest.Serve(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Location", "/a") })))
+	if a := f.Send("GET /r\nX-Site: s.test"); a.Header.Get("Location") != "https://s.test/a" || a.Header.Get("Vary") != "X-Site" {
+		t.Errorf("got %v", a.Header)
+	}
+}
+
 func TestReplaceLocation(t *testing.T) {
 	f := gatewaytest.Start(t, "")
 	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","replaceLocation":[{"from":"http://inner/","to":"/"},{"from":"http://{host}/","to":"https://{host}/"}]`,
