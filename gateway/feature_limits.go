@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"context"
+	"net/netip"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -97,19 +99,36 @@ func (c *compiler) clientLimit(r *route, s *spec.Route) exchange.Step {
 		return exchange.Step{}
 	}
 	counts, shed := c.gateway.metrics.of(r), c.gateway.limitMetrics.routeShed
-	return r.perClient.Step(s.Limits.MaxConcurrentPerClient, func() { counts.count(shed) })
+	return exceptFor(s.UnlimitedClients, r.perClient.Step(s.Limits.MaxConcurrentPerClient, func() { counts.count(shed) }))
 }
 
-// rateLimit returns the step for limits.rate if it belongs to this place in the list.
-func (c *compiler) rateLimit(s *spec.Route, place bool) exchange.Step {
+// rateLimits returns the steps for those of limits.rate and limits.secondRate that belong to this place in the list.
+func (c *compiler) rateLimits(s *spec.Route, place bool) (steps exchange.Steps) {
 	if s.Limits == nil {
-		return exchange.Step{}
+		return nil
 	}
-	policy := c.plan.Policy(s.Limits.Rate)
-	if policy == nil || rate.AfterIdentity(policy) != place { // without a valid policy, nothing is limited
-		return exchange.Step{}
+	for _, name := range []spec.Name{s.Limits.Rate, s.Limits.SecondRate} {
+		// Without a valid policy, nothing is limited.
+		if policy := c.plan.Policy(name); policy != nil && rate.AfterIdentity(policy) == place {
+			steps = append(steps, exceptFor(s.UnlimitedClients, c.gateway.rates.Step(name, policy)))
+		}
 	}
-	return c.gateway.rates.Step(s.Limits.Rate, policy)
+	return steps
+}
+
+// exceptFor returns a step that lets the requests of some clients pass.
+func exceptFor(clients []spec.CIDR, step exchange.Step) exchange.Step {
+	if len(clients) == 0 {
+		return step
+	}
+	ranges, check := make([]netip.Prefix, len(clients)), step.Request
+	for i, each := range clients {
+		ranges[i] = each.Prefix()
+	}
+	step.Request = func(x *exchange.Exchange) bool {
+		return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(x.Request.Client) }) || check(x)
+	}
+	return step
 }
 
 // lintPolicy returns a fault if a rate limit counts requests by tenant, but tenants are not configured. Such a rate

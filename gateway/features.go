@@ -46,6 +46,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.tailFeature(),
 		g.httpsFeature(),
 		g.certificatesFeature(),
+		g.clientCertificateFeature(),
 		g.maintenanceFeature(),
 		g.limitsFeature(),
 		g.inflightFeature(),
@@ -101,6 +102,7 @@ type tableState struct {
 	tenantTable
 	listenerTable
 	canaryTable
+	clientCertificateTable
 	https       https.Policy
 	access      *access              // nil: no access log
 	tracer      *spans.Tracer        // nil: no request is traced

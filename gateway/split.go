@@ -14,18 +14,19 @@ import (
 
 // split distributes a route's requests among clusters: first by conditions, then by weight. Requests never move
 // to another cluster because of failures, so that a canary's failures are visible. Only a cluster without a
-// valid version gets no requests.
+// valid version, or an optional one without destinations, gets no requests.
 type split struct {
 	parts         []part
 	byWeight      *balance.Balancer // chooses among parts
 	turn          *atomic.Uint64    // shared by all versions of the route
-	hasConditions bool              // at least one part has conditions
+	hasConditions bool              // at least one part has conditions, or is sticky
 }
 
-// part is one cluster of a split. cluster is nil if it has no valid version.
+// part is one cluster of a split. cluster is nil if it gets no requests.
 type part struct {
 	cluster          *upstream.Cluster
 	weighted         bool // it gets requests that meet no condition
+	sticky           bool
 	forwardPolicy    upstream.Policy
 	headers, cookies []routing.Condition
 }
@@ -40,14 +41,14 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 	var targets []balance.Target
 	for i, share := range planned.Spec.Split {
 		cluster := planned.Split[i]
-		p := part{headers: routing.NewMatches(share.Headers), cookies: routing.NewMatches(share.Cookies)}
+		p := part{sticky: share.Sticky, headers: routing.NewMatches(share.Headers), cookies: routing.NewMatches(share.Cookies)}
 		target := balance.Target{Address: cluster.ID}
-		if cluster.ClosedTo(planned) == "" {
+		if cluster.ClosedTo(planned) == "" && !(share.Optional && len(cluster.Destinations) == 0) {
 			target.Weight, p.weighted = share.Weight, share.Weight > 0
 			p.cluster = c.clustered.Get(plan.ClusterPrefix + cluster.ID)
 			p.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, cluster)
 		}
-		s.hasConditions = s.hasConditions || len(p.headers)+len(p.cookies) > 0
+		s.hasConditions = s.hasConditions || p.sticky || len(p.headers)+len(p.cookies) > 0
 		s.parts, targets = append(s.parts, p), append(targets, target)
 	}
 	policy := ""
@@ -61,6 +62,11 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 // choose returns the part for a request, or nil. The caller counts the turns.
 func (s *split) choose(turn uint64, x *exchange.Request) *part {
 	if s.hasConditions {
+		for i := range s.parts {
+			if p := &s.parts[i]; p.sticky && p.cluster != nil && p.cluster.HasAffinity(x) {
+				return p
+			}
+		}
 		for i := range s.parts {
 			if p := &s.parts[i]; p.cluster != nil && p.matches(x) {
 				return p

@@ -65,13 +65,14 @@ func (c *compiler) steps(r *route) *program {
 		c.limits(r, s),
 		c.clientAddresses(r, s),
 		c.clientLimit(r, s),
-		c.rateLimit(s, beforeIdentity),
+	}, c.rateLimits(s, beforeIdentity), exchange.Steps{
+		// Before the authentication service is asked, which receives its headers too.
+		c.clientCertificate(s),
 		// Before the first step that removes a credential.
 		r.cache.RecordStep(),
 		// Session cookies are removed before the request is sent to a backend or an authentication service.
 		c.stripSessions(s),
-	}, c.customSteps(r.planned, beforeIdentity), callers, identified, c.customSteps(r.planned, afterIdentity), exchange.Steps{
-		c.rateLimit(s, afterIdentity),
+	}, c.customSteps(r.planned, beforeIdentity), callers, identified, c.customSteps(r.planned, afterIdentity), c.rateLimits(s, afterIdentity), exchange.Steps{
 		c.injection(r, s, whenAnswered),
 		// The coding is chosen before the steps that answer conditional requests, and before the route changes the
 		// request's headers.
@@ -202,7 +203,7 @@ func isPlain(r *plan.Route) bool {
 	rest := *r.Spec
 	rest.Meta, rest.RouteID, rest.Enabled, rest.Order, rest.Type = spec.Meta{}, "", nil, 0, ""
 	rest.Path, rest.Hosts, rest.Methods, rest.Headers, rest.Query, rest.CaseInsensitive = "", nil, nil, nil, nil, false
-	rest.ExactPath, rest.Listeners = false, nil
+	rest.ExactPath, rest.Listeners, rest.ServeProbePaths = false, nil, false
 	rest.Backends, rest.Cluster, rest.PathRemovePrefix, rest.PathPrefix = nil, "", "", ""
 	rest.Timeout, rest.IdleTimeout, rest.Retry, rest.AllowAnonymous = 0, 0, nil, false
 	return reflect.ValueOf(&rest).Elem().IsZero()

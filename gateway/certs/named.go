@@ -2,6 +2,7 @@ package certs
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"net"
 	"strings"
@@ -81,4 +82,25 @@ func ForHost[T any](entries map[string]T, host []byte) (entry T, found bool) {
 // ListenAs is like Listen for a listener of ConfigureListeners. Handshakes fail while it has no settings.
 func (s *Store) ListenAs(name string, l net.Listener) net.Listener {
 	return &listener{l, s, s.newConfig(name, false), s.newConfig(name, true)}
+}
+
+// AskClients makes the handshakes for some hosts ask for a certificate of these authorities, without verifying it. The
+// keys are those of ForHost. It has no effect where the settings have ClientCAs.
+func (s *Store) AskClients(hosts map[string]*x509.CertPool) { s.asked.Store(&hosts) }
+
+// asking applies AskClients to the configuration for a client.
+func (s *Store) asking(c *tls.Config, hello *tls.ClientHelloInfo) *tls.Config {
+	hosts := s.asked.Load()
+	if hosts == nil || c.ClientCAs != nil {
+		return c
+	}
+	authorities, asks := ForHost(*hosts, []byte(strings.ToLower(hello.ServerName)))
+	if !asks {
+		return c
+	}
+	c = c.Clone()
+	// A client would resume a session from before the setting, which has no certificate.
+	c.ClientAuth, c.ClientCAs, c.SessionTicketsDisabled = tls.RequestClientCert, authorities, true
+	c.VerifyConnection = refuseNegativeSerials
+	return c
 }

@@ -42,6 +42,7 @@ type Store struct {
 	table      atomic.Pointer[table]
 	challenges atomic.Pointer[func(host string) *tls.Certificate]
 	named      atomic.Pointer[map[string]listenerConfigs]
+	asked      atomic.Pointer[map[string]*x509.CertPool] // see AskClients
 	failures   failures
 }
 
@@ -81,10 +82,13 @@ func (s *Store) newConfig(listener string, http2 bool) *tls.Config {
 			return c, nil
 		}
 		c, err := s.configsOf(listener, hello)
-		if http2 {
-			return c.http2, err
+		switch {
+		case err != nil:
+			return nil, err
+		case http2:
+			return s.asking(c.http2, hello), nil
 		}
-		return c.config, err
+		return s.asking(c.config, hello), nil
 	}}
 }
 

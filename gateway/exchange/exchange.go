@@ -2,6 +2,7 @@ package exchange
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"io"
 	"log/slog"
@@ -175,6 +176,8 @@ type Request struct {
 	Conn *Conn
 	// Certificate is the client's certificate if the front has verified one, otherwise nil.
 	Certificate *x509.Certificate
+	// TLS is the state of the connection if the client has sent certificates, verified or not. Otherwise it is nil.
+	TLS *tls.ConnectionState
 	// ServerName is the host that the client named in the TLS handshake (SNI), or "".
 	ServerName string
 	// Listener is the name of the listener that has received the request. The gateway sets it.

@@ -2,6 +2,7 @@ package forwardauth
 
 import (
 	"bytes"
+	"cmp"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
@@ -32,7 +33,7 @@ func (a *checker) subrequest(x *exchange.Exchange) *exchange.Exchange {
 	q.Started, q.CorrelationID, q.Route = x.Started, x.CorrelationID, x.Route
 	q.TraceID, q.Recording, q.AuthRequest = x.TraceID, x.Recording, true
 	from, to := &x.Request, &q.Request
-	to.Method, to.Target, to.Authority, to.Protocol, to.Scheme = "GET", a.Target, a.Host, from.Protocol, from.Scheme
+	to.Method, to.Target, to.Authority, to.Protocol, to.Scheme = cmp.Or(string(a.spec.Method), "GET"), a.Target, a.Host, from.Protocol, from.Scheme
 	to.Peer, to.Client, to.Conn = from.Peer, from.Client, from.Conn
 	for _, f := range from.Fields {
 		if a.sends(f.Name) {

@@ -35,7 +35,9 @@ type conn struct {
 	now    nowReader         // nil if raw is not, or if the type of TLS connection doesn't implement it
 	sni    string            // the host in the TLS handshake; "" before the first request
 	cert   *x509.Certificate // the client's certificate; nil if it has none, and before the first request
-	shared exchange.Conn     // what its exchanges share
+	// presented is exchange.Request.TLS.
+	presented *tls.ConnectionState
+	shared    exchange.Conn // what its exchanges share
 
 	state atomic.Int32
 	// waits is odd while waiting for a handler or for a response's body.
@@ -213,6 +215,9 @@ func (c *conn) awaitByte() nextStep {
 			return passToHTTP2
 		}
 		c.sni = state.ServerName
+		if len(state.PeerCertificates) > 0 {
+			c.presented = new(state)
+		}
 		if len(state.VerifiedChains) > 0 {
 			c.cert = state.VerifiedChains[0][0]
 		}

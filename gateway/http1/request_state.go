@@ -240,7 +240,7 @@ func (t *requestState) fillExchange() {
 	r := &x.Request
 	r.Fields = h.Fields
 	r.Method, r.Target, r.Authority, r.Trailers, r.Upgrade = h.Method, h.Target, h.Authority, h.Trailers, h.Upgrade
-	r.Scheme, r.Peer, r.Client, r.Certificate, r.ServerName = c.scheme, c.peer, c.peer.Addr(), c.cert, c.sni
+	r.Scheme, r.Peer, r.Client, r.Certificate, r.TLS, r.ServerName = c.scheme, c.peer, c.peer.Addr(), c.cert, c.presented, c.sni
 	r.Conn, r.Protocol, r.OtherUpgrade = &c.shared, "1.1", h.protocol
 	if h.Minor == 0 {
 		r.Protocol = "1.0"

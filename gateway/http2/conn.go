@@ -22,7 +22,9 @@ type conn struct {
 	peer   netip.AddrPort
 	scheme string
 	cert   *x509.Certificate // the client's certificate, or nil
-	sni    string            // the host that the client named in the TLS handshake, or ""
+	// presented is exchange.Request.TLS.
+	presented *tls.ConnectionState
+	sni       string // the host that the client named in the TLS handshake, or ""
 
 	direct socket.Conn     // reads from conn and writes to it if plain is set
 	now    nowReader       // reads from conn without blocking; nil if the type of conn doesn't support that
@@ -92,6 +94,9 @@ func newConn(s *Server, netConn net.Conn, peer netip.AddrPort) *conn {
 	if secure, ok := netConn.(interface{ ConnectionState() tls.ConnectionState }); ok {
 		state := secure.ConnectionState()
 		c.scheme, c.sni = "https", state.ServerName
+		if len(state.PeerCertificates) > 0 {
+			c.presented = new(state)
+		}
 		if len(state.VerifiedChains) > 0 {
 			c.cert = state.VerifiedChains[0][0]
 		}

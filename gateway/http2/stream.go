@@ -105,7 +105,7 @@ func (s *stream) prepare() {
 		x.Interim = s.relayInterim
 	}
 	r := &x.Request
-	r.Scheme, r.Protocol, r.Certificate, r.ServerName = c.scheme, "2", c.cert, c.sni
+	r.Scheme, r.Protocol, r.Certificate, r.TLS, r.ServerName = c.scheme, "2", c.cert, c.presented, c.sni
 	r.Peer, r.Client = c.peer, c.peer.Addr()
 	if s.ended {
 		return

@@ -30,11 +30,15 @@ func (p *planner) validatePolicy(key string) *Verdict {
 
 // policyFaults returns a fault if a route refers to a rate limit that doesn't exist.
 func (p *planner) policyFaults(key string, r *spec.Route) spec.Faults {
-	if r.Limits == nil || r.Limits.Rate == "" {
+	if r.Limits == nil {
 		return nil
 	}
-	p.depends(dependencyOnPolicy(strings.ToLower(string(r.Limits.Rate))))
-	return p.rateFaults(key, "limits.rate", r.Limits.Rate)
+	for _, name := range []spec.Name{r.Limits.Rate, r.Limits.SecondRate} {
+		if name != "" {
+			p.depends(dependencyOnPolicy(strings.ToLower(string(name))))
+		}
+	}
+	return append(p.rateFaults(key, "limits.rate", r.Limits.Rate), p.rateFaults(key, "limits.secondRate", r.Limits.SecondRate)...)
 }
 
 // tenantRateFaults returns a fault if a tenant refers to a rate limit that doesn't exist, or doesn't count its requests

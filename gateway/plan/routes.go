@@ -258,6 +258,10 @@ func (p *planner) checkRoute(key, layer string, r *spec.Route) spec.Faults {
 	_, faults := p.steps(key, r)
 	faults = append(faults, p.checkRequiredTenant(key, r)...)
 	faults = append(faults, p.policyFaults(key, r)...)
+	if c := r.ClientCertificate; c != nil {
+		p.depends(c.CA.Key())
+		faults = append(faults, p.authorityFaults(key, "clientCertificate.ca", c.CA)...)
+	}
 	faults = append(faults, p.tokenFaults(key, layer, r)...)
 	faults = append(faults, p.loginFaults(key, r)...)
 	faults = append(faults, p.headerSecretFaults(key, r)...)

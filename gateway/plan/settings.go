@@ -158,15 +158,15 @@ func (p *planner) authorityFaults(key, field string, ref spec.TLSRef) spec.Fault
 // Bounds returns the time limits of an attempt. The route's limits have precedence, then those of the cluster,
 // the section, and the defaults.
 func (s *Settings) Bounds(route *spec.Route, policy *spec.Cluster) exchange.Bounds {
-	var clusterTimeout spec.Duration
+	var clusterTimeout, connect spec.Duration
 	if policy.Resilience != nil {
-		clusterTimeout = policy.Resilience.Timeout
+		clusterTimeout, connect = policy.Resilience.Timeout, policy.Resilience.ConnectTimeout
 	}
 	timeout := FirstSet(spec.DefaultTimeout, route.Timeout, clusterTimeout, s.Timeouts.Timeout)
 	return exchange.Bounds{
 		Timeout: min(timeout, FirstSet(timeout, s.Timeouts.Cap)), // the default cap is not for operators' timeouts
 		Idle:    FirstSet(spec.DefaultIdleTimeout, route.IdleTimeout, s.Timeouts.IdleTimeout),
-		Connect: FirstSet(spec.DefaultConnect, s.Timeouts.Connect),
+		Connect: FirstSet(spec.DefaultConnect, connect, s.Timeouts.Connect),
 	}
 }
 

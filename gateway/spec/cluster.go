@@ -34,6 +34,7 @@ type Cluster struct {
 	MaxLongLived   int                           `json:"maxLongLived,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of long-lived connections (WebSockets, and requests that accept text/event-stream) that a node has to the whole cluster; 0: unlimited"`
 
 	AdaptiveConcurrency *AdaptiveConcurrency `json:"adaptiveConcurrency,omitzero" access:"none" since:"2" doc:"reject requests while the cluster is overloaded, with a limit that follows its latency; absent: off"`
+	RefuseLocal         bool                 `json:"refuseLocal,omitzero" access:"none" since:"3" doc:"never connect to a loopback or link-local address, whatever the names of the destinations resolve to"`
 }
 
 // AdaptiveConcurrency limits the requests that wait for a cluster, so that its latency stays near that without load.
@@ -55,12 +56,18 @@ type Destination struct {
 type Affinity struct {
 	Cookie HeaderName `json:"cookie" required:"true" doc:"name of the cookie that identifies the destination"`
 	TTL    Duration   `json:"ttl,omitzero" range:"1s.." doc:"lifetime of the cookie; absent: until the browser closes"`
+
+	Path     Prefix `json:"path,omitzero" since:"3" default:"/" doc:"the cookie's Path"`
+	Domain   Host   `json:"domain,omitzero" since:"3" doc:"the cookie's Domain; absent: it is only for the request's host"`
+	SameSite string `json:"sameSite,omitzero" since:"3" enum:"Lax|Strict|None|NoneIfSupported" default:"Lax" doc:"the cookie's SameSite; NoneIfSupported leaves it out for old browsers that misread None"`
+	Secure   bool   `json:"secure,omitzero" since:"3" doc:"mark the cookie as Secure also in responses over http"`
 }
 
 // Resilience limits the effect of a failing cluster.
 type Resilience struct {
 	Timeout        Duration        `json:"timeout,omitzero" range:"1ms.." doc:"maximum time from the end of the request to the head of the response"`
 	CircuitBreaker *CircuitBreaker `json:"circuitBreaker,omitzero" doc:"stop sending requests to a failing cluster"`
+	ConnectTimeout Duration        `json:"connectTimeout,omitzero" range:"1ms..1h" since:"3" doc:"maximum time to connect to a destination; default: connect of gateway/config/timeouts"`
 }
 
 // CircuitBreaker opens if, within the sampling window, at least minimumThroughput requests have ended and
@@ -119,6 +126,7 @@ type TLS struct {
 	AllowSelfSigned bool   `json:"allowSelfSigned,omitzero" doc:"accept a pinned certificate that no trusted authority has issued, or that has formal defects; its name and dates are still checked"`
 
 	SubjectAltNames []string `json:"subjectAltNames,omitzero" since:"2" doc:"host names or URIs, such as spiffe://example.com/orders, of which the certificate must have one; serverName is then only sent in the handshake"`
+	Unverified      bool     `json:"unverified,omitzero" since:"3" doc:"accept any certificate; only in keys that the Kubernetes controller generates"`
 }
 
 // Defaults for fields of Cluster. They are documented there.
@@ -148,7 +156,19 @@ func (cl *Cluster) check(c *checks) {
 	if cl.Discover != nil && len(cl.Destinations) > 0 {
 		c.fault("discover", "can't be combined with destinations: remove one of the two")
 	}
+	if cl.TLS != nil && cl.TLS.Unverified && (cl.ManagedBy == "" || c.d.inFile) {
+		c.fault("tls.unverified", "is only for generated keys: set tls.ca, or tls.allowSelfSigned and tls.pins")
+	}
 	noticeMetadata(c, cl)
+}
+
+func (a *Affinity) check(c *checks) {
+	if strings.ContainsAny(string(a.Path), "?;") {
+		c.fault("path", "must be a path without ? and ;")
+	}
+	if _, wildcard := a.Domain.Wildcard(); wildcard {
+		c.fault("domain", "must be one name, without a wildcard; the cookie is also for the names below it")
+	}
 }
 
 // checkHashOn refuses hashOn unless the load balancing policy is hash, because other policies don't use it. It

@@ -23,6 +23,7 @@ type ForwardAuth struct {
 	OriginalHeaders bool   `json:"originalHeaders,omitzero" access:"exact" since:"2" doc:"also send X-Original-URL and X-Original-Method, which services for auth_request of nginx read"`
 
 	FromRequest map[HeaderName]RequestText `json:"fromRequest,omitzero" access:"exact" since:"3" doc:"further headers for the service, with the placeholders of transforms.request.fromRequest, as in X-Original-URI: \"{uri}\"; they replace all others of their names"`
+	Method      Method                     `json:"method,omitzero" access:"exact" since:"3" default:"GET" doc:"method of the request to the service, which never has a body"`
 }
 
 // DefaultForwardAuthTimeout is the default of ForwardAuth.Timeout.
@@ -31,6 +32,9 @@ const DefaultForwardAuthTimeout = 5 * time.Second
 func (f *ForwardAuth) check(c *checks) {
 	if c.exclusive(choice{"url", f.URL != ""}, choice{"cluster", f.Cluster != ""}) == 0 {
 		c.fault("url", "is missing: the address of the service, or a cluster")
+	}
+	if f.Method == "CONNECT" {
+		c.fault("method", "must not be CONNECT")
 	}
 	checkRequestTexts(c, "fromRequest", f.FromRequest)
 	noticeSecrets(c, "fromRequest", f.FromRequest)

@@ -20,7 +20,7 @@ type RequestPiece struct {
 	Text string
 }
 
-var plainPlaceholders = []string{"client", "scheme", "host", "port", "method", "uri", "path", "query", "correlationId"}
+var plainPlaceholders = []string{"client", "scheme", "host", "port", "method", "uri", "path", "query", "correlationId", "caller"}
 
 // These limits bound the work for a request.
 const (

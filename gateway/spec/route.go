@@ -63,6 +63,9 @@ type Route struct {
 
 	RequireTenant *bool `json:"requireTenant,omitzero" access:"require" since:"1" doc:"refuse requests without a tenant; default: required of gateway/config/tenancy"`
 
+	ClientCertificate *RouteCertificate `json:"clientCertificate,omitzero" access:"require" since:"3" doc:"ask the clients of the route's hosts for a certificate, and describe it to the backend in ssl-client-verify, ssl-client-subject-dn and ssl-client-issuer-dn"`
+	UnlimitedClients  []CIDR            `json:"unlimitedClients,omitzero" access:"none" since:"3" doc:"client addresses to which limits.rate, limits.secondRate and limits.maxConcurrentPerClient don't apply"`
+
 	Steps []Step `json:"steps,omitzero" access:"require" since:"2" doc:"custom steps of the nodes' program; they run in order, but those for before the authentication first; a gateway that lacks one responds with 503"`
 
 	Timeout           Duration         `json:"timeout,omitzero" access:"none" range:"1ms.." doc:"maximum time from the end of the request to the head of the response, for all attempts together"`
@@ -108,6 +111,9 @@ type Share struct {
 	Weight  int       `json:"weight" required:"true" range:"0..1000000" doc:"share of the requests, relative to the sum of the weights; 0: only requests that meet its conditions"`
 	Headers []Match   `json:"headers,omitzero" doc:"a request that meets these conditions, and those on cookies, is sent to this cluster regardless of the weights; the first matching cluster is used"`
 	Cookies []Match   `json:"cookies,omitzero" doc:"the same for cookies"`
+
+	Optional bool `json:"optional,omitzero" since:"3" doc:"while the cluster has no destinations, the other clusters get its requests"`
+	Sticky   bool `json:"sticky,omitzero" since:"3" doc:"a request with the affinity cookie of one of the cluster's destinations is sent there, whatever the conditions and weights are"`
 }
 
 // Redirect responds with a redirect.
@@ -149,7 +155,7 @@ type HeaderChanges struct {
 	Append map[HeaderName]HeaderValue `json:"append,omitzero" doc:"add a value to a header"`
 	Remove []HeaderName               `json:"remove,omitzero" doc:"remove a header, also if it is spelled with _ instead of -"`
 
-	FromRequest map[HeaderName]RequestText `json:"fromRequest,omitzero" since:"3" doc:"like set, with the placeholders {client}, {scheme}, {host}, {port}, {method}, {uri}, {path}, {query}, {correlationId}, {param:NAME} and {header:NAME}; an empty result removes the header; not for a mirror"`
+	FromRequest map[HeaderName]RequestText `json:"fromRequest,omitzero" since:"3" doc:"like set, with the placeholders {client}, {scheme}, {host}, {port}, {method}, {uri}, {path}, {query}, {correlationId}, {caller}, {param:NAME} and {header:NAME}; an empty result removes the header; not for a mirror"`
 }
 
 // QueryChanges are applied in the order remove, set.
@@ -165,7 +171,8 @@ type Limits struct {
 	MaxBodyBytes  Size `json:"maxBodyBytes,omitzero" doc:"maximum size of a request body"`
 	MaxLongLived  int  `json:"maxLongLived,omitzero" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections: WebSockets, and requests that accept text/event-stream"`
 
-	MaxConcurrentPerClient int `json:"maxConcurrentPerClient,omitzero" range:"0..10000000" since:"3" doc:"maximum number of concurrent requests and long-lived connections of a client address on a node; not for tenants"`
+	MaxConcurrentPerClient int  `json:"maxConcurrentPerClient,omitzero" range:"0..10000000" since:"3" doc:"maximum number of concurrent requests and long-lived connections of a client address on a node; not for tenants"`
+	SecondRate             Name `json:"secondRate,omitzero" since:"3" doc:"a further rate limit, such as one for each minute beside one for each second; not for tenants"`
 }
 
 // Retry defines when a request is sent again. A request that may have been executed is only repeated if its

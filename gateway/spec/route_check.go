@@ -25,6 +25,7 @@ func (r *Route) check(c *checks) {
 	r.checkConditions(c)
 	r.checkSchedule(c)
 	r.checkAuth(c)
+	r.checkClientCertificate(c)
 	r.checkSteps(c)
 	checkUpgrades(c, r.Upgrades)
 }

@@ -26,6 +26,9 @@ func (t *Tenant) check(c *checks) {
 	if t.Limits != nil && t.Limits.MaxConcurrentPerClient > 0 {
 		c.fault("limits.maxConcurrentPerClient", "is only for routes: move it there")
 	}
+	if t.Limits != nil && t.Limits.SecondRate != "" {
+		c.fault("limits.secondRate", "is only for routes: move it there")
+	}
 }
 
 // Sources of a tenant's name, in their default order of precedence.

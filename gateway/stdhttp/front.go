@@ -172,6 +172,9 @@ func fillRequest(x *exchange.Exchange, r *http.Request) {
 	if r.TLS != nil {
 		req.Scheme = "https"
 		req.ServerName = r.TLS.ServerName
+		if len(r.TLS.PeerCertificates) > 0 {
+			req.TLS = r.TLS
+		}
 		if len(r.TLS.VerifiedChains) > 0 {
 			req.Certificate = r.TLS.VerifiedChains[0][0]
 		}

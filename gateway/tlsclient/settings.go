@@ -22,6 +22,8 @@ type Settings struct {
 	Pins []spec.Pin
 	// AllowSelfSigned accepts a pinned certificate that no trusted authority has issued, or that has formal defects.
 	AllowSelfSigned bool
+	// Unverified accepts any certificate.
+	Unverified bool
 	// Certificate identifies the gateway if the destination asks for a certificate; nil: none.
 	Certificate *tls.Certificate
 	// ID identifies the settings: equal settings have the same ID on all nodes. It is "" for the zero value.

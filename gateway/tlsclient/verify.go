@@ -39,6 +39,9 @@ func (s *Settings) verify(name string, chain []*x509.Certificate) *Rejection {
 	if len(chain) == 0 {
 		return &Rejection{reason: "no_certificate", text: "the destination sent no certificate"}
 	}
+	if s.Unverified {
+		return nil
+	}
 	leaf := chain[0]
 	if s.AllowSelfSigned {
 		return s.verifyPinned(name, leaf)

@@ -107,6 +107,12 @@ func (p *piece) appendTo(b []byte, s source, withSecrets bool) []byte {
 		return append(b, s.query...)
 	case "correlationId":
 		return append(b, s.CorrelationID...)
+	case "caller":
+		if _, user, isOwn := strings.Cut(s.Principal, ":"); isOwn && s.Realm.Kind == "consumer" {
+			return append(b, user...)
+		}
+		// The subject of a token can be any text.
+		return append(b, strings.Map(func(r rune) rune { return max(r, ' ') }, strings.ReplaceAll(s.Principal, "\x7f", " "))...)
 	case "param":
 		value := bytes.TrimPrefix(rawtarget.CutSegments(s.path, p.segment), []byte("/"))
 		if !p.catchAll {

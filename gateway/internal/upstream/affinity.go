@@ -1,10 +1,14 @@
 package upstream
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"regexp"
+	"strings"
 	"time"
 
 	"grapevine/gateway/balance"
@@ -19,6 +23,8 @@ type affinity struct {
 	cookie string
 	names  map[string]int // destination indexes by cookie value
 	lines  []cookieLines  // for each destination
+	// conditional is set if old browsers get the cookie without SameSite.
+	conditional bool
 }
 
 // cookieLines holds the value of Set-Cookie for http and for https.
@@ -34,7 +40,7 @@ func newAffinity(c *Cluster, secret []byte) *affinity {
 	if policy == nil {
 		return nil
 	}
-	a := &affinity{cookie: string(policy.Cookie), names: map[string]int{}}
+	a := &affinity{cookie: string(policy.Cookie), names: map[string]int{}, conditional: policy.SameSite == "NoneIfSupported"}
 	for i, d := range c.destinations {
 		mac := hmac.New(sha256.New, secret)
 		fmt.Fprintf(mac, "grapevine affinity\x00%s\x00%s", c.ID, d.address)
@@ -48,11 +54,32 @@ func newAffinity(c *Cluster, secret []byte) *affinity {
 }
 
 func newCookieLines(policy *spec.Affinity, value string) cookieLines {
-	line := string(policy.Cookie) + "=" + value + "; Path=/; HttpOnly; SameSite=Lax"
+	line := string(policy.Cookie) + "=" + value + "; Path=" + string(cmp.Or(policy.Path, "/"))
+	if policy.Domain != "" {
+		line += "; Domain=" + string(policy.Domain)
+	}
+	line += "; HttpOnly; SameSite=" + strings.TrimSuffix(cmp.Or(policy.SameSite, "Lax"), "IfSupported")
 	if policy.TTL > 0 {
 		line += fmt.Sprintf("; Max-Age=%d", max(time.Duration(policy.TTL)/time.Second, 1))
 	}
-	return cookieLines{plain: []byte(line), secure: []byte(line + "; Secure")}
+	lines := cookieLines{plain: []byte(line), secure: []byte(line + "; Secure")}
+	if policy.Secure {
+		lines.plain = lines.secure
+	}
+	return lines
+}
+
+// misreadsNone matches the browsers that drop a cookie with SameSite=None, or treat it as Strict: Chrome 51 to 66, and
+// Safari of iOS 12 and macOS 10.14.
+var misreadsNone = regexp.MustCompile(`Chrom(e|ium)/(5[1-9]|6[0-6])\.|CPU (iPhone )?OS 12_|Mac OS X 10_14.*Version/.*Safari/`)
+
+// HasAffinity reports whether the request has the cookie of a destination that keeps its clients.
+func (c *Cluster) HasAffinity(x *exchange.Request) bool {
+	if c.affinity == nil {
+		return false
+	}
+	i := c.affinity.indexOf(x)
+	return i >= 0 && c.lineup.Load().keepsClients[i]
 }
 
 // indexOf returns the index of the destination that the request's cookie names, or -1.
@@ -74,6 +101,9 @@ func (a *affinity) setCookie(x *exchange.Exchange, i int) {
 	line := a.lines[i].plain
 	if x.Request.Scheme == "https" {
 		line = a.lines[i].secure
+	}
+	if a.conditional && misreadsNone.Match(x.Request.Fields.Get("User-Agent")) {
+		line = bytes.Replace(line, []byte("; SameSite=None"), nil, 1)
 	}
 	x.Response.Fields.Add("Set-Cookie", line)
 }

@@ -75,6 +75,9 @@ func (r *Registry) healthPolicy(c *plan.Cluster, tlsID string) *health.Policy {
 	if c.Layer == plan.LayerStatic && slices.ContainsFunc(c.Destinations, isSocket) {
 		p.TLS += " in a file" // it connects by other rules than the clusters of the store, so they must not share checks
 	}
+	if c.Policy.RefuseLocal {
+		p.TLS += " remote"
+	}
 	if last := r.lastHealth; last == nil || *last != p {
 		r.lastHealth = new(p)
 	}

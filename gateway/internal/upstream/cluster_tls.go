@@ -16,7 +16,7 @@ func tlsSettings(c *plan.Cluster) tlsclient.Settings {
 	if t == nil {
 		return tlsclient.Settings{}
 	}
-	s := tlsclient.Settings{ServerName: string(t.ServerName), AltNames: t.SubjectAltNames, Pins: t.Pins, AllowSelfSigned: t.AllowSelfSigned}
+	s := tlsclient.Settings{ServerName: string(t.ServerName), AltNames: t.SubjectAltNames, Pins: t.Pins, AllowSelfSigned: t.AllowSelfSigned, Unverified: t.Unverified}
 	sum := sha256.New()
 	sum.Write(spec.Encode(t))
 	if c.TLS.CA != nil {

@@ -26,15 +26,19 @@ func (e *Registry) dialer(key poolKey, p *poolClient) health.Dial {
 		return e.socketDialer(key, path)
 	}
 	host, port := HostPort(key.origin())
+	dialer := e.plain
+	if key.options.Value().socket == socketRemote {
+		dialer = withoutLocal(dialer)
+	}
 	if _, err := netip.ParseAddr(host); err != nil {
 		p.name = names.New(names.Options{
-			Host: host, Port: port, Resolver: e.o.Resolver, Logger: e.o.Logger, Dialer: e.plain,
+			Host: host, Port: port, Resolver: e.o.Resolver, Logger: e.o.Logger, Dialer: dialer,
 			Drain: p.drain,
 		})
 		return p.name.Dial
 	}
 	address := net.JoinHostPort(host, port)
-	return func(ctx context.Context) (net.Conn, error) { return e.plain.DialContext(ctx, "tcp", address) }
+	return func(ctx context.Context) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", address) }
 }
 
 // HostPort returns the host of an origin, and its port or the default of its scheme.

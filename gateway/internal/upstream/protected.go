@@ -30,6 +30,21 @@ func (p *protected) dialer() *net.Dialer {
 	}}
 }
 
+var errLocal = errors.New("the cluster has refuseLocal, and this is a loopback or link-local address")
+
+// withoutLocal returns a dialer that also refuses the addresses of refuseLocal. It checks them after names are resolved.
+func withoutLocal(d *net.Dialer) *net.Dialer {
+	stricter := *d
+	stricter.Control = func(network, address string, conn syscall.RawConn) error {
+		to, err := netip.ParseAddrPort(address)
+		if ip := to.Addr().Unmap(); err != nil || ip.IsLoopback() || ip.IsLinkLocalUnicast() || ip.WithZone("").IsUnspecified() {
+			return errLocal
+		}
+		return d.Control(network, address, conn)
+	}
+	return &stricter
+}
+
 // Protect refuses all further connections to an address of this host.
 func (r *Registry) Protect(address netip.AddrPort) { r.protected.address.Store(&address) }
 

@@ -14,7 +14,7 @@ import (
 	"grapevine/gateway/tunneled"
 )
 
-// socketAccess is how far this node trusts whoever has named a unix socket. It is part of a pool's key, so that a
+// socketAccess is how far this node trusts whoever has named a unix socket or a host. It is part of a pool's key, so that a
 // route in the store never gets a connection that was opened for a configuration file.
 type socketAccess uint8
 
@@ -22,6 +22,7 @@ const (
 	socketConfined socketAccess = iota // must be below a socket root; also the value for all other addresses
 	socketInFile                       // may be anywhere
 	socketForeign                      // was announced to another node, and is a file of that node's host
+	socketRemote                       // is no socket, and must not be a loopback or link-local address
 )
 
 const errForeignSocket = unixsock.Denied("its socket is on the host of another node; to serve all nodes, it needs a port or a tunnel")
@@ -33,6 +34,8 @@ func isSocket(d plan.Destination) bool {
 
 func (r *Registry) socketAccess(c *plan.Cluster, d *plan.Destination) socketAccess {
 	switch {
+	case !isSocket(*d) && c.Policy.RefuseLocal:
+		return socketRemote
 	case !isSocket(*d):
 	case d.Instance == nil && c.Layer == plan.LayerStatic:
 		return socketInFile

@@ -147,6 +147,9 @@ func usedBy(id string, r *spec.Route) (keys []string) {
 	if r.Limits != nil && r.Limits.Rate != "" {
 		keys = append(keys, plan.PolicyPrefix+strings.ToLower(string(r.Limits.Rate)))
 	}
+	if r.Limits != nil && r.Limits.SecondRate != "" {
+		keys = append(keys, plan.PolicyPrefix+strings.ToLower(string(r.Limits.SecondRate)))
+	}
 	return keys
 }
 

@@ -1,0 +1,67 @@
+package gateway
+
+import (
+	"crypto/x509"
+	"strings"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/index"
+	"grapevine/gateway/internal/https"
+	"grapevine/gateway/spec"
+)
+
+// clientCertificateTable lists the routes with clientCertificate.
+type clientCertificateTable struct {
+	verifying        index.Map[*route] // by key
+	verifyingChanged bool              // since the previous table
+}
+
+func (g *Gateway) clientCertificateFeature() feature {
+	return feature{
+		begin: func(c *compiler) { c.verifying = c.previous.verifying },
+		count: func(c *compiler, r *route, n int) {
+			if r.planned.Spec.ClientCertificate == nil {
+				return
+			}
+			edit := c.verifying.Edit()
+			if n > 0 {
+				edit.Set(r.planned.Key, r)
+			} else {
+				edit.Del(r.planned.Key)
+			}
+			c.verifying, c.verifyingChanged = edit.Now(), true
+		},
+		install: func(t *Table) {
+			if t.verifyingChanged {
+				g.certs.AskClients(t.authoritiesByHost())
+			}
+		},
+	}
+}
+
+// authoritiesByHost returns the argument for certs.Store.AskClients.
+func (t *Table) authoritiesByHost() map[string]*x509.CertPool {
+	pools, added := map[string]*x509.CertPool{}, map[[2]string]bool{}
+	for _, r := range t.verifying.Under("") {
+		ca := r.planned.Spec.ClientCertificate.CA
+		for _, host := range r.planned.Spec.Hosts {
+			key := strings.TrimPrefix(string(host), "*")
+			if pools[key] == nil {
+				pools[key] = x509.NewCertPool()
+			}
+			if pair := [2]string{key, string(ca)}; !added[pair] {
+				added[pair] = true
+				pools[key].AppendCertsFromPEM(t.plan.Material(ca))
+			}
+		}
+	}
+	return pools
+}
+
+// clientCertificate returns the step for the field of that name, or the zero Step.
+func (c *compiler) clientCertificate(s *spec.Route) exchange.Step {
+	if s.ClientCertificate == nil {
+		return exchange.Step{}
+	}
+	return https.Verify(s.ClientCertificate, c.plan.Material(s.ClientCertificate.CA))
+}
