@@ -47,6 +47,7 @@ var layers = map[string]layer{
 	"gateway/":           parts,
 	"internal/feature/":  parts,
 	"internal/pathregex": parts,
+	"internal/nginxconf": parts,
 
 	"gateway":                      proxy,
 	"gateway/follow":               proxy,

@@ -6,62 +6,16 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
-// addresses is the result of a list of allow and deny, in which the first matching rule wins.
-type addresses struct {
-	allowed, denied []netip.Prefix // they don't overlap
-	othersDenied    bool
-}
-
-var everyone = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
-
-func addressesOf(rules []*directive) (a addresses) {
+func addressesOf(rules []*directive) (a nginxconf.Addresses) {
 	for _, d := range rules {
-		if d.args[0] == "all" {
-			if a.othersDenied = d.Name == "deny"; !a.othersDenied {
-				a.allowed = append(a.allowed, without(d, everyone, a.denied)...)
-			}
-			break
-		}
-		p, ok := prefixOf(d.args[0])
-		switch ranges := []netip.Prefix{p}; {
-		case d.args[0] == "unix:":
-		case !ok:
-			d.Fail("%q is not an address, a range such as 10.0.0.0/8, or all", d.args[0])
-		case d.Name == "allow":
-			a.allowed = append(a.allowed, without(d, ranges, a.denied)...)
-		default:
-			a.denied = append(a.denied, without(d, ranges, a.allowed)...)
+		if err := a.Add(d, d.Name == "allow", d.args[0]); err != nil {
+			d.Fail("%v", err)
 		}
 	}
 	return a
-}
-
-// prefixOf parses an address or a range.
-func prefixOf(text string) (_ netip.Prefix, ok bool) {
-	p, err := netip.ParsePrefix(text)
-	if ip, notIP := netip.ParseAddr(text); notIP == nil {
-		p, err = ip.Prefix(ip.BitLen())
-	}
-	return p.Masked(), err == nil && !p.Addr().Is4In6()
-}
-
-// without returns the parts of ranges that are in none of the holes.
-func without(d *directive, ranges, holes []netip.Prefix) (rest []netip.Prefix) {
-	for _, p := range ranges {
-		switch {
-		case !d.Spend(len(holes)):
-		case !slices.ContainsFunc(holes, p.Overlaps):
-			rest = append(rest, p)
-		case !slices.ContainsFunc(holes, func(hole netip.Prefix) bool { return hole.Overlaps(p) && hole.Bits() <= p.Bits() }):
-			upper := p.Addr().AsSlice()
-			upper[p.Bits()/8] |= 0x80 >> (p.Bits() % 8)
-			ip, _ := netip.AddrFromSlice(upper)
-			rest = append(rest, without(d, []netip.Prefix{netip.PrefixFrom(p.Addr(), p.Bits()+1), netip.PrefixFrom(ip, p.Bits()+1)}, holes)...)
-		}
-	}
-	return rest
 }
 
 func cidrs(ranges []netip.Prefix) (all []spec.CIDR) {
@@ -116,13 +70,13 @@ func (c *converter) protect(f flow, serve func(*route)) {
 		if rules.isOn("auth_basic") && rules.isOn("auth_request") {
 			c.Note(rules.one("satisfy").Node, "clients from other addresses need both the password and the consent of the service")
 		}
-		if a.allowed != nil {
-			known, _ := f.and(conditions{clients: cidrs(a.allowed)})
+		if a.Allowed != nil {
+			known, _ := f.and(conditions{clients: cidrs(a.Allowed)})
 			known.add(complete)
 		}
-		a = addresses{}
+		a = nginxconf.Addresses{}
 	}
-	if a.othersDenied && a.allowed == nil {
+	if a.OthersDenied && a.Allowed == nil {
 		c.fail(f, 403)
 		return
 	}
@@ -138,13 +92,13 @@ func (c *converter) protect(f flow, serve func(*route)) {
 }
 
 // admit restricts a route to some addresses. It returns false if no client remains.
-func (r *route) admit(a addresses) bool {
-	r.at.Spend((len(a.allowed) + len(a.denied)) * directiveWork / 4)
-	if !a.othersDenied {
-		r.Deny(cidrs(a.denied))
+func (r *route) admit(a nginxconf.Addresses) bool {
+	r.at.Spend((len(a.Allowed) + len(a.Denied)) * directiveWork / 4)
+	if !a.OthersDenied {
+		r.Deny(cidrs(a.Denied))
 		return true
 	}
-	both := importer.Intersect(r.IPAllowList, cidrs(a.allowed), func(outer, inner spec.CIDR) bool {
+	both := importer.Intersect(r.IPAllowList, cidrs(a.Allowed), func(outer, inner spec.CIDR) bool {
 		return outer.Prefix().Overlaps(inner.Prefix()) && outer.Prefix().Bits() <= inner.Prefix().Bits()
 	})
 	if len(both) > 0 {
@@ -162,7 +116,7 @@ func (c *converter) askForPassword(r *route, rules *scope) {
 	switch {
 	case realm == "off":
 		return
-	case hasVariable(realm):
+	case nginxconf.HasVariable(realm):
 		r.Close(d.Node, "a variable can turn the password off, so the route asks all clients for it")
 	}
 	r.Credentials = &spec.Credentials{Basic: true, Forward: true}

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // askService converts auth_request, whose location must only forward the subrequest.
@@ -25,13 +26,13 @@ func (c *converter) askService(r *route, rules *scope) {
 		}
 		sub = sub.assign(each, true)
 	}
-	if hasVariable(target) || sub.at.pass() == nil || sub.at.unknown != nil || sub.at.problem != "" || sub.at.addsSlash || sub.at.own["try_files"] != nil {
+	if nginxconf.HasVariable(target) || sub.at.pass() == nil || sub.at.unknown != nil || sub.at.problem != "" || sub.at.addsSlash || sub.at.own["try_files"] != nil {
 		r.Close(d.Node, "the location of an auth_request may only forward it; set forwardAuth")
 		return
 	}
 	p, ok := sub.passOf(sub.at.pass())
 	switch {
-	case !ok || hasVariable(p.uri):
+	case !ok || nginxconf.HasVariable(p.uri):
 		r.Close(p.Node, "the URL of the service can't contain variables; set forwardAuth")
 		return
 	case p.isComputed && p.uri != "":
@@ -79,8 +80,8 @@ func (r *route) grantedHeaders() (byVariable map[string]string) {
 		return nil
 	}
 	for _, d := range r.at.all("auth_request_set") {
-		if name, ok := strings.CutPrefix(onlyVariable(d.args[1]), "upstream_"); ok && headerOf(name) != "" {
-			importer.Put(&byVariable, strings.ToLower(strings.TrimPrefix(d.args[0], "$")), "{header:"+headerOf(name)+"}")
+		if name, ok := strings.CutPrefix(nginxconf.OnlyVariable(d.args[1]), "upstream_"); ok && nginxconf.HeaderOf(name) != "" {
+			importer.Put(&byVariable, strings.ToLower(strings.TrimPrefix(d.args[0], "$")), "{header:"+nginxconf.HeaderOf(name)+"}")
 		}
 	}
 	return byVariable
@@ -89,7 +90,7 @@ func (r *route) grantedHeaders() (byVariable map[string]string) {
 // useGranted makes the route take over the headers of the service to which an expanded text refers.
 func (r *route) useGranted(expanded string) {
 	granted := r.grantedHeaders()
-	for _, written := range variable.FindAllString(expanded, -1) {
+	for _, written := range nginxconf.Variable.FindAllString(expanded, -1) {
 		if placeholder := granted[strings.Trim(written, "${}")]; placeholder != "" {
 			header := spec.HeaderName(strings.TrimSuffix(strings.TrimPrefix(placeholder, "{header:"), "}"))
 			r.ForwardAuth.ResponseHeaders = importer.Unique(append(r.ForwardAuth.ResponseHeaders, header))
@@ -112,11 +113,11 @@ func (r *route) signIn(target string) bool {
 		return false
 	}
 	scheme, known := r.site.constant("scheme")
-	target = r.expand(signInPlaceholders.Replace(replaceVariables(target, func(name string) string { return "${" + name + "}" })))
+	target = r.expand(signInPlaceholders.Replace(nginxconf.ReplaceVariables(target, func(name string) string { return "${" + name + "}" })))
 	if strings.HasPrefix(target, "/") && known {
 		target = scheme + "://{host}" + target
 	}
-	if hasVariable(target) || !absoluteURL.MatchString(target) {
+	if nginxconf.HasVariable(target) || !nginxconf.IsAbsolute(target) {
 		return false
 	}
 	r.ForwardAuth.SignIn = target

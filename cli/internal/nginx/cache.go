@@ -8,6 +8,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // inEveryKey contains the variables whose values the gateway's key always has.
@@ -29,9 +30,9 @@ func (c *converter) forward(f flow) {
 	for _, d := range slices.Concat(f.at.all("proxy_no_cache"), f.at.all("proxy_cache_bypass")) {
 		for _, condition := range d.args {
 			value := f.expand(condition)
-			match := matchFor(onlyVariable(value))
+			match := matchFor(nginxconf.OnlyVariable(value))
 			switch {
-			case value == "" || value == "0" || neverShared[onlyVariable(value)]:
+			case value == "" || value == "0" || neverShared[nginxconf.OnlyVariable(value)]:
 			case slices.ContainsFunc(bypasses, func(m spec.Match) bool { return m.Name == match.Name && m.Regex == match.Regex }):
 			case match.Name != "" && len(bypasses) < maxBypasses:
 				bypasses = append(bypasses, match)
@@ -57,7 +58,7 @@ func matchFor(variable string) spec.Match {
 	if cookie, ok := strings.CutPrefix(variable, "cookie_"); ok {
 		return spec.Match{Name: "Cookie", Regex: spec.Regex(`(?i)(.*[;, ])?` + cookie + ` *=.*`)}
 	}
-	if header := headerOf(variable); header != "" && header != "Host" && !ofConnection[strings.ToLower(header)] {
+	if header := nginxconf.HeaderOf(variable); header != "" && header != "Host" && !nginxconf.IsOfConnection(header) {
 		return spec.Match{Name: header, Present: new(true)}
 	}
 	return spec.Match{}
@@ -67,15 +68,15 @@ func matchFor(variable string) spec.Match {
 func (c *converter) cache(r *route) {
 	cache := &spec.Cache{Enabled: new(true)}
 	if d := r.at.one("proxy_cache_key"); d != nil {
-		for _, written := range variable.FindAllString(d.args[0], -1) {
+		for _, written := range nginxconf.Variable.FindAllString(d.args[0], -1) {
 			name := strings.Trim(written, "${}")
 			cookie, isCookie := strings.CutPrefix(name, "cookie_")
 			switch {
-			case inEveryKey[name], strings.HasPrefix(name, "arg_"), !hasVariable(r.expand(written)):
+			case inEveryKey[name], strings.HasPrefix(name, "arg_"), !nginxconf.HasVariable(r.expand(written)):
 			case isCookie:
 				cache.Cookies = importer.Unique(append(cache.Cookies, cookie))
-			case headerOf(name) != "" && name != "http_cookie":
-				cache.Headers = importer.Unique(append(cache.Headers, spec.HeaderName(headerOf(name))))
+			case nginxconf.HeaderOf(name) != "" && name != "http_cookie":
+				cache.Headers = importer.Unique(append(cache.Headers, spec.HeaderName(nginxconf.HeaderOf(name))))
 			default:
 				c.Omit(d.Node, "the key can't contain "+written+", so the route has no cache; see cache.headers and cache.perCaller")
 				return

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // conditions select requests by more than their paths. A nil list selects all.
@@ -89,13 +90,13 @@ func (f flow) testOf(d *directive) test {
 		value = f.expand(value)
 		regex = "^" + regexp.QuoteMeta(value) + "$"
 	}
-	if regex == "" || operator == "=" && hasVariable(value) || !isValid(regex) {
+	if regex == "" || operator == "=" && nginxconf.HasVariable(value) || !nginxconf.IsValid(regex) {
 		return test{}
 	}
-	matches, name := spec.Regex(regex).Compile().MatchString, onlyVariable(subject)
+	matches, name := spec.Regex(regex).Compile().MatchString, nginxconf.OnlyVariable(subject)
 	methods := methodList.FindStringSubmatch(value)
 	switch {
-	case !hasVariable(subject):
+	case !nginxconf.HasVariable(subject):
 		return test{negated: negated == matches(subject), isKnown: true}
 	case name == "request_method" && methods != nil:
 		var when conditions
@@ -105,16 +106,16 @@ func (f flow) testOf(d *directive) test {
 		return test{&when, negated, when.methods != nil}
 	case name == "host":
 		return f.testOfHost(operator, value, matches, negated)
-	case headerOf(name) == "" || name == "http_host" || name == "http_upgrade" || name == "http_connection":
+	case nginxconf.HeaderOf(name) == "" || name == "http_host" || name == "http_upgrade" || name == "http_connection":
 		return test{}
 	case operator == "=" && value == "":
-		return test{&conditions{headers: []spec.Match{{Name: headerOf(name), Regex: ".+"}}}, !negated, true}
+		return test{&conditions{headers: []spec.Match{{Name: nginxconf.HeaderOf(name), Regex: ".+"}}}, !negated, true}
 	case operator == "=":
-		return test{&conditions{headers: []spec.Match{{Name: headerOf(name), Value: value}}}, negated, true}
+		return test{&conditions{headers: []spec.Match{{Name: nginxconf.HeaderOf(name), Value: value}}}, negated, true}
 	case matches(""): // the condition of a route doesn't hold for a missing header
 		return test{}
 	}
-	return test{&conditions{headers: []spec.Match{{Name: headerOf(name), Regex: spec.Regex(map[string]string{"~*": "(?i)"}[operator] + whole(value))}}}, negated, true}
+	return test{&conditions{headers: []spec.Match{{Name: nginxconf.HeaderOf(name), Regex: spec.Regex(map[string]string{"~*": "(?i)"}[operator] + nginxconf.Whole(value))}}}, negated, true}
 }
 
 func (f flow) testOfHost(operator, value string, matches func(string) bool, negated bool) test {

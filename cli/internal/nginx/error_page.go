@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // errorPage is a parsed error_page.
@@ -92,7 +93,7 @@ func (c *converter) errorPages(r *route) {
 
 // fileOf returns the HTML file that the server has for a path, or "".
 func (f flow) fileOf(target string) string {
-	if !strings.HasPrefix(target, "/") || hasVariable(target) || !strings.HasPrefix(path.Ext(target), ".htm") {
+	if !strings.HasPrefix(target, "/") || nginxconf.HasVariable(target) || !strings.HasPrefix(path.Ext(target), ".htm") {
 		return ""
 	}
 	own := f.at.scope

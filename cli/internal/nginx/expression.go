@@ -1,86 +1,15 @@
 package nginx
 
 import (
-	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strings"
 	"unicode"
 
 	"grapevine/cli/importer"
-	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 	"grapevine/internal/pathregex"
 )
-
-func isValid(regex string) bool {
-	return spec.Regex(regex).WithinLimits() && new(spec.Regex).UnmarshalText([]byte(regex)) == nil
-}
-
-var (
-	lookaround = regexp.MustCompile(`\(\?<?[=!](?:\\.|[^()\\]|\((?:\\.|[^()\\])*\))*\)`)
-	// finalLookahead matches an expression such as /\.(?!well-known).*, which excludes one word at its end.
-	finalLookahead = regexp.MustCompile(`^([^()|]*)\(\?!((?:[\w/-]|\\[./-]){1,64})\)(?:\.\*\$?)?$`)
-	matchesAnyEnd  = regexp.MustCompile(`[^\\]\.\*$|\(\.\*\)$`)
-	innerParts     = regexp.MustCompile(`\\.|\[\^?\]?(?:\\.|\[:\w+:\]|[^\]\\])*\]|[()|]`)
-)
-
-// translate converts an expression of nginx to one for the whole path in the form that routes match, with the same
-// groups. If that is not possible, problem says why, and the result matches more paths than the original.
-func translate(from *directive, regex string, ignoreCase bool) (_, problem string) {
-	if m := finalLookahead.FindStringSubmatch(regex); m != nil {
-		regex = m[1] + notBeginningWith(strings.ReplaceAll(m[2], `\`, ""))
-	}
-	if from.Spend(16*len(regex)) && !isValid(regex) {
-		regex, problem = lookaround.ReplaceAllString(regex, ""), "Go's regular expressions lack a feature of this one, such as lookahead; the route matches more paths than the original"
-	}
-	if !from.Spend(routeWork) || !isValid(regex) {
-		return ".*", "this is not a regular expression of Go; the route matches all remaining paths"
-	}
-	regex = whole(regex)
-	if ignoreCase {
-		regex = "(?i)" + regex
-	}
-	t, ok := pathregex.Translate(regex, pathregex.Bytes)
-	if !ok {
-		return ".*", "this expression can't be applied to paths with escapes; the route matches all remaining paths"
-	}
-	return t.Regex, problem
-}
-
-// notBeginningWith returns an expression for the texts that don't begin with a word.
-func notBeginningWith(word string) string {
-	rest := ""
-	if len(word) > 1 {
-		rest = "|" + regexp.QuoteMeta(word[:1]) + notBeginningWith(word[1:])
-	}
-	return "(?:$|[^" + regexp.QuoteMeta(word[:1]) + "]" + rest + ")"
-}
-
-// whole returns an expression that matches a whole text if regex matches a part of it.
-func whole(regex string) string {
-	depth := 0
-	for _, part := range innerParts.FindAllString(regex, -1) {
-		depth += map[string]int{"(": 1, ")": -1}[part]
-		if part == "|" && depth == 0 {
-			return ".*?(?:" + regex + ").*"
-		}
-	}
-	regex, anchored := strings.CutPrefix(regex, "^")
-	switch {
-	case anchored, strings.HasPrefix(regex, ".*"), strings.HasPrefix(regex, "(.*)"):
-	case strings.Contains(regex, "("): // the groups are those of the first match
-		regex = ".*?" + regex
-	default:
-		regex = ".*" + regex
-	}
-	switch {
-	case strings.HasSuffix(regex, "$") && !strings.HasSuffix(regex, `\$`):
-		return strings.TrimSuffix(regex, "$")
-	case matchesAnyEnd.MatchString(regex):
-		return regex
-	}
-	return regex + ".*"
-}
 
 func inClass(class *syntax.Regexp, r rune) bool {
 	for bounds := range slices.Chunk(class.Rune, 2) {
@@ -110,7 +39,7 @@ func (p paths) below(from *directive, start string) (both paths, empty, ok bool)
 	switch {
 	case !from.Spend(routeWork + d.steps*directiveWork), d.steps <= maxSteps && texts == nil:
 		return paths{}, true, true
-	case d.steps > maxSteps || !isValid(regex):
+	case d.steps > maxSteps || !nginxconf.IsValid(regex):
 		return paths{}, false, false
 	}
 	return pathsOf(regex), false, true

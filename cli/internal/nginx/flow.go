@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // flow is a set of requests on their way through a server, with what has happened to them so far.
@@ -153,7 +154,7 @@ func (c *converter) enter(f flow, l location) {
 	case l.all("internal") != nil && !isInternal:
 		c.fail(f, 404)
 	case l.addsSlash:
-		c.redirect(f, l.directive, redirection{status: 301, to: escape(l.text) + "/", keepsQuery: true})
+		c.redirect(f, l.directive, nginxconf.Redirection{Status: 301, To: escape(l.text) + "/", KeepsQuery: true})
 	default:
 		c.run(f, l.script(), c.serve)
 	}

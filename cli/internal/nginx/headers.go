@@ -9,6 +9,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 var (
@@ -20,15 +21,14 @@ var (
 	// onDefaultPorts contains those for requests whose Host has no port.
 	onDefaultPorts = map[string]string{"host": "$host", "x-forwarded-host": "$host", "x-forwarded-port": "$server_port"}
 	// informative contains headers that don't tell a backend who the client is, so that it is safe to leave them out.
-	informative  = set("x-request-id x-request-start x-queue-start x-scheme x-forwarded-scheme x-forwarded-protocol x-forwarded-server x-forwarded-ssl early-data")
-	forwarding   = set("x-forwarded-for x-forwarded-proto x-forwarded-host x-forwarded-port x-real-ip forwarded")
-	ofConnection = set("upgrade connection keep-alive proxy-connection te transfer-encoding content-length expect")
+	informative = set("x-request-id x-request-start x-queue-start x-scheme x-forwarded-scheme x-forwarded-protocol x-forwarded-server x-forwarded-ssl early-data")
+	forwarding  = set("x-forwarded-for x-forwarded-proto x-forwarded-host x-forwarded-port x-real-ip forwarded")
 )
 
 // isBuiltIn reports whether the gateway sends the header of a proxy_set_header by itself.
 func (f flow) isBuiltIn(d *directive) bool {
 	name, value := strings.ToLower(d.args[0]), d.args[1]
-	return ofConnection[name] || slices.Contains(builtIn[name], value) || name == "x-forwarded-proto" && f.expand(value) == "${scheme}" || value == onDefaultPorts[name] && value != "" && f.site.hasDefaultPorts() ||
+	return nginxconf.IsOfConnection(name) || slices.Contains(builtIn[name], value) || name == "x-forwarded-proto" && f.expand(value) == "${scheme}" || value == onDefaultPorts[name] && value != "" && f.site.hasDefaultPorts() ||
 		name == "x-forwarded-for" && value == "$remote_addr" && f.site.listeners[0].trusted == nil
 }
 
@@ -48,7 +48,7 @@ func (c *converter) requestHeaders(r *route, p pass) {
 		case r.isBuiltIn(d):
 		case passes:
 			r.useGranted(value)
-		case !hasVariable(value):
+		case !nginxconf.HasVariable(value):
 			r.ChangeRequest(d.Node, importer.HeaderChange{Name: name, Value: strings.TrimSpace(value), Append: seen[name] && value != ""})
 		case missing == "" && !(r.at.isOn("proxy_cache") && strings.Contains(value, "${request_id}")):
 			r.useGranted(value)
@@ -61,7 +61,7 @@ func (c *converter) requestHeaders(r *route, p pass) {
 		default:
 			r.Close(d.Node, "a header can't contain %s, so the backend would receive the client's own %s", missing, d.args[0])
 		}
-		if seen[name] && hasVariable(value) {
+		if seen[name] && nginxconf.HasVariable(value) {
 			c.Note(d.Node, "the backend receives only one value of %s", d.args[0])
 		}
 		seen[name] = true
@@ -76,8 +76,8 @@ func (f flow) expandFor(p pass, text string) string {
 
 // noteForwarding adds a notice if a text has a header that the gateway accepts only from trusted proxies.
 func (c *converter) noteForwarding(f flow, d *directive, expanded string) {
-	for _, written := range variable.FindAllString(expanded, -1) {
-		if header := headerOf(strings.Trim(written, "${}")); forwarding[strings.ToLower(header)] && f.site.listeners[0].trusted == nil {
+	for _, written := range nginxconf.Variable.FindAllString(expanded, -1) {
+		if header := nginxconf.HeaderOf(strings.Trim(written, "${}")); forwarding[strings.ToLower(header)] && f.site.listeners[0].trusted == nil {
 			c.Note(d.Node, "the gateway replaces the client's %s; if a proxy is in front, list it in trustedProxies of gateway/config/headers", header)
 		}
 	}
@@ -91,7 +91,7 @@ func (c *converter) responseHeaders(r *route) {
 			r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Server"})
 		}
 		for _, d := range r.at.all(module + "_hide_header") {
-			if !ofConnection[strings.ToLower(d.args[0])] {
+			if !nginxconf.IsOfConnection(d.args[0]) {
 				r.ChangeResponse(d.Node, importer.HeaderChange{Name: d.args[0]})
 			}
 		}
@@ -138,7 +138,7 @@ func isValidStatic(s spec.Static) bool {
 }
 
 func (f flow) isCacheControl(d *directive) bool {
-	return strings.EqualFold(d.args[0], "Cache-Control") && !hasVariable(f.expand(d.args[1]))
+	return strings.EqualFold(d.args[0], "Cache-Control") && !nginxconf.HasVariable(f.expand(d.args[1]))
 }
 
 // cacheControl returns the Cache-Control that results from expires and add_header.
@@ -169,14 +169,14 @@ func (c *converter) addHeader(r *route, d *directive, name, value string, append
 	value = strings.TrimSpace(r.expand(value))
 	text, missing := r.requestText(value, nil)
 	switch lower := strings.ToLower(name); {
-	case value == "" && appends, ofConnection[lower]:
-	case lower == "set-cookie" && r.ForwardAuth != nil && r.grantedHeaders()[onlyVariable(value)] == "{header:Set-Cookie}":
+	case value == "" && appends, nginxconf.IsOfConnection(lower):
+	case lower == "set-cookie" && r.ForwardAuth != nil && r.grantedHeaders()[nginxconf.OnlyVariable(value)] == "{header:Set-Cookie}":
 		r.ForwardAuth.ClientHeaders = nil
 	case missing == "$upstream_cache_status":
 		c.Omit(d.Node, "responses have the header Cache-Status instead")
 	case missing != "":
 		c.Omit(d.Node, "a header can't contain "+missing)
-	case hasVariable(value):
+	case nginxconf.HasVariable(value):
 		r.ChangeResponse(d.Node, importer.HeaderChange{Name: name, Value: string(text), FromRequest: true})
 	case r.Respond != nil && lower == "content-type":
 		if err := r.Respond.ContentType.UnmarshalText([]byte(value)); err != nil {

@@ -9,6 +9,7 @@ import (
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/nginxconf"
 )
 
 const (
@@ -28,11 +29,7 @@ func (c *converter) parse(input spec.Input, parents []string) []*directive {
 	}
 	text := strings.TrimPrefix(string(input.Data), "\ufeff")
 	root.FindInvisible(text)
-	s := scanner{root: root, text: text, line: 1, ok: true}
-	if all := s.block(0, 0); s.ok {
-		return c.expand(all, append(slices.Clip(parents), input.Name))
-	}
-	return nil
+	return c.expand(parse(root, text), append(slices.Clip(parents), input.Name))
 }
 
 // hasData contains the blocks whose content is not directives.
@@ -67,9 +64,9 @@ func (c *converter) include(d *directive, parents []string) (all []*directive) {
 		}
 	}
 	for _, name := range names {
-		if c.includes++; c.includes > maxIncludes || len(parents) > maxDepth || slices.Contains(parents, name) {
+		if c.includes++; c.includes > maxIncludes || len(parents) > nginxconf.MaxDepth || slices.Contains(parents, name) {
 			if c.reader.Err() == nil {
-				d.Fail("a file includes itself, or the limit of %d levels or %d files is exceeded", maxDepth, maxIncludes)
+				d.Fail("a file includes itself, or the limit of %d levels or %d files is exceeded", nginxconf.MaxDepth, maxIncludes)
 			}
 			c.includes = maxIncludes
 			return nil
@@ -96,7 +93,7 @@ func glob(d *directive, pattern string) (names []string) {
 		return []string{pattern}
 	}
 	last := strings.ReplaceAll(filepath.Base(pattern), "[!", "[^")
-	if _, err := filepath.Match(last, ""); err != nil || strings.Count(pattern, "/") > 4*maxDepth {
+	if _, err := filepath.Match(last, ""); err != nil || strings.Count(pattern, "/") > 4*nginxconf.MaxDepth {
 		d.Fail("%q is not a valid pattern", d.args[0])
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // limit converts limit_req and limit_conn. nginx applies them once, in the first location that has any.
@@ -79,14 +80,14 @@ func (f flow) keyOf(zone *directive) (by spec.RateBy, constant string) {
 	if hosts := f.site.hosts; len(hosts) == 1 && !strings.HasPrefix(string(hosts[0]), "*") {
 		key = strings.NewReplacer("${host}", string(hosts[0]), "${http_host}", string(hosts[0])).Replace(key)
 	}
-	variables, constant := variable.FindAllString(key, -1), variable.ReplaceAllString(key, "")
-	switch name := onlyVariable(strings.Join(variables, "")); {
+	variables, constant := nginxconf.Variable.FindAllString(key, -1), nginxconf.Variable.ReplaceAllString(key, "")
+	switch name := nginxconf.OnlyVariable(strings.Join(variables, "")); {
 	case variables == nil:
 		return "all", constant
 	case name == "binary_remote_addr", name == "remote_addr":
 		return "client", constant
-	case headerOf(name) != "" && name != "http_host":
-		return spec.RateBy("header:" + headerOf(name)), constant
+	case nginxconf.HeaderOf(name) != "" && name != "http_host":
+		return spec.RateBy("header:" + nginxconf.HeaderOf(name)), constant
 	}
 	return "", ""
 }

@@ -13,6 +13,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 type server struct {
@@ -183,7 +184,7 @@ func (c *converter) convertRealIP(l *listener) {
 	}
 	var proxies []spec.TrustedProxy
 	for _, d := range first.all("set_real_ip_from") {
-		if p, ok := prefixOf(d.args[0]); ok {
+		if p, ok := nginxconf.PrefixOf(d.args[0]); ok {
 			proxies = append(proxies, spec.TrustedProxy(p.String()))
 		} else {
 			c.Omit(d.Node, "a trusted proxy must be an address or a range; see trustedProxies and trustAllProxies of the listener")
@@ -273,7 +274,7 @@ func (l *listener) defaultServer() *server { return cmp.Or(l.explicit, l.servers
 // existing returns the absolute path of the file that d names, or "" if there is no such file.
 func (c *converter) existing(d *directive) string {
 	name, err := filepath.Abs(c.path(d.args[0]))
-	if _, absent := os.Stat(name); cmp.Or(err, absent) != nil || hasVariable(name) {
+	if _, absent := os.Stat(name); cmp.Or(err, absent) != nil || nginxconf.HasVariable(name) {
 		c.Omit(d.Node, "there is no file "+name+"; add it to the section certificates, or use agent certs set")
 		return ""
 	}

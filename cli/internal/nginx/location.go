@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/cli/importer"
+	"grapevine/internal/nginxconf"
 )
 
 // location is a set of paths, and the block that serves them.
@@ -111,7 +112,7 @@ var modifier = regexp.MustCompile(`(?s)^(=|\^~|~\*|~)? ?(.*)$`)
 
 // withExpression returns the locations within a location with a regular expression, and then that location.
 func (c *converter) withExpression(s *server, l location, ignoreCase bool) []location {
-	l.groups, l.problem = translate(l.directive, l.written, ignoreCase)
+	l.groups, l.problem = nginxconf.Translate(l.directive, l.written, ignoreCase)
 	l.paths = pathsOf(l.groups)
 	if l.own["location"] == nil {
 		return []location{l}

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 	"grapevine/internal/pathregex"
 )
 
@@ -123,5 +124,5 @@ func (p paths) restrict(r *spec.Route) {
 		return
 	}
 	r.PathRegex = spec.Regex(cmp.Or(p.regex, pathregex.QuotePath(escape(p.text))+map[kind]string{prefix: ".*", segments: "(?:/.*)?"}[p.kind]))
-	r.ExactPath = !matchesAnyEnd.MatchString(string(r.PathRegex)) || strings.Contains(p.regex, "$") || strings.Contains(p.regex, `\z`)
+	r.ExactPath = !nginxconf.MatchesAnyEnd.MatchString(string(r.PathRegex)) || strings.Contains(p.regex, "$") || strings.Contains(p.regex, `\z`)
 }

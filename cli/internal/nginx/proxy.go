@@ -11,6 +11,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // pass is a parsed proxy_pass or grpc_pass.
@@ -26,7 +27,7 @@ var passSyntax = regexp.MustCompile(`^(?:http|grpc)(s?)://(?:(unix:[^:$]+):?|([^
 
 // passOf parses the directive that forwards the requests of a flow. ok is false if its host depends on the request.
 func (f flow) passOf(d *directive) (p pass, ok bool) {
-	p = pass{directive: d, module: strings.TrimSuffix(d.Name, "_pass"), isComputed: hasVariable(d.args[0])}
+	p = pass{directive: d, module: strings.TrimSuffix(d.Name, "_pass"), isComputed: nginxconf.HasVariable(d.args[0])}
 	text := f.expand(d.args[0])
 	if p.module == "grpc" && !strings.Contains(text, "://") {
 		text = "grpc://" + text
@@ -89,7 +90,7 @@ func (c *converter) forwardedPath(r *route, p pass) {
 			r.PathPolicy = &spec.PathPolicy{Keep: []string{"emptySegment"}}
 		}
 	case p.isComputed && p.uri != "":
-		if w != nil && (!strings.HasPrefix(p.uri, "${uri}") || numbered.MatchString(p.uri)) {
+		if w != nil && (!strings.HasPrefix(p.uri, "${uri}") || nginxconf.Numbered.MatchString(p.uri)) {
 			r.Close(p.Node, "a path with variables is not converted together with a rewrite")
 			return
 		}

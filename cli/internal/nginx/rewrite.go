@@ -2,14 +2,13 @@ package nginx
 
 import (
 	"cmp"
-	"regexp"
 	"regexp/syntax"
 	"slices"
-	"strconv"
 	"strings"
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 	"grapevine/internal/pathregex"
 )
 
@@ -38,14 +37,12 @@ func (f flow) relocated() flow {
 	return f
 }
 
-var absoluteURL = regexp.MustCompile(`^(https?://|\$\{?scheme)`)
-
 // rewrite converts a rewrite. It returns the flow for the requests that don't match, if there are any.
 func (c *converter) rewrite(f flow, d *directive, rest []*directive, next func(flow)) (_ flow, goesOn bool) {
-	regex, why := translate(d, d.args[0], false)
+	regex, why := nginxconf.Translate(d, d.args[0], false)
 	matched, flag := pathsOf(regex), strings.Join(d.args[2:], "")
 	status := map[string]int{"permanent": 301, "redirect": 302}[flag]
-	if status == 0 && absoluteURL.MatchString(d.args[1]) {
+	if status == 0 && nginxconf.IsAbsolute(d.args[1]) {
 		status = 302
 	}
 	if !slices.Contains([]string{"", "last", "break", "permanent", "redirect"}, flag) {
@@ -68,9 +65,9 @@ func (c *converter) rewrite(f flow, d *directive, rest []*directive, next func(f
 	case f.rewrite != nil:
 		return f.closed(d, "a route can change the path only once, and the rewrite in line %d has done so", f.rewrite.Line), true
 	case status != 0 && ok:
-		c.redirect(part, d, redirection{status: status, to: to, groups: regex, keepsQuery: !dropsQuery})
+		c.redirect(part, d, nginxconf.Redirection{Status: status, To: to, Groups: regex, KeepsQuery: !dropsQuery})
 	case status != 0:
-		return c.redirectSome(f, d, redirection{status: status, to: to, groups: regex, keepsQuery: !dropsQuery}), true
+		return c.redirectSome(f, d, nginxconf.Redirection{Status: status, To: to, Groups: regex, KeepsQuery: !dropsQuery}), true
 	case !ok && !(flag == "break" && len(rest) == 0 && forwardsAsSent(f)):
 		return f.closed(d, "this expression can't be combined with that of the location"), true
 	default:
@@ -99,21 +96,7 @@ func (c *converter) closeUnlessOthers(part, all flow, isApart bool) (_ flow, goe
 // forwardsAsSent reports whether a location only forwards requests, without a change of their paths.
 func forwardsAsSent(f flow) bool {
 	pass := f.at.pass()
-	return pass != nil && f.at.own["try_files"] == nil && !hasVariable(pass.args[0]) && strings.Count(pass.args[0], "/") <= len("//")
-}
-
-var group = regexp.MustCompile(`\$\{(\w+)\}`)
-
-// hasOnlyGroups reports whether all variables of an expanded text are groups of an expression.
-func hasOnlyGroups(text, regex string) bool {
-	parsed, err := syntax.Parse(regex, syntax.Perl)
-	return err == nil && !hasVariable(group.ReplaceAllStringFunc(text, func(written string) string {
-		name := strings.Trim(written, "${}")
-		if n, err := strconv.Atoi(name); err == nil && n <= parsed.MaxCap() || slices.Contains(parsed.CapNames(), name) {
-			return ""
-		}
-		return written
-	}))
+	return pass != nil && f.at.own["try_files"] == nil && !nginxconf.HasVariable(pass.args[0]) && strings.Count(pass.args[0], "/") <= len("//")
 }
 
 // rewritten returns the flow after its path was replaced. to is expanded.
@@ -130,7 +113,7 @@ func (c *converter) rewritten(f flow, d *directive, regex, to string, dropsQuery
 		f.rewrite.result = paths{kind: prefix, text: cmp.Or(start, "/")}
 	}
 	switch {
-	case strings.Contains(to, "?") || !hasOnlyGroups(to, regex) || !strings.HasPrefix(f.rewrite.result.text, "/"):
+	case strings.Contains(to, "?") || !nginxconf.HasOnlyGroups(to, regex) || !strings.HasPrefix(f.rewrite.result.text, "/"):
 		f.rewrite.result, f.rewrite.to = allPaths, "${0}"
 		return f.closed(d, "only a path with groups such as $1 is converted, without a query or other variables")
 	case dropsQuery && !f.at.passesOnlyFiles():

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // run converts the directives return, if, rewrite, set and break of a block. nginx runs them in order, before it checks
@@ -76,7 +77,7 @@ func (c *converter) branch(f flow, d *directive, rest []*directive, next func(fl
 		f.first, f.files = &first, &files{from: d, directories: words[0] == "!-e"}
 		taken(f)
 		return f, false
-	case testsFile(d) && words[0][0] != '!' && !exists(f.expand(words[1])) && (!ends || !hasVariable(f.expand(words[1]))):
+	case testsFile(d) && words[0][0] != '!' && !exists(f.expand(words[1])) && (!ends || !nginxconf.HasVariable(f.expand(words[1]))):
 		if len(d.block) != 1 || d.block[0].Name != "break" || f.at.pass() != nil || !slices.ContainsFunc(rest, testsFile) {
 			c.Omit(d.Node, "routes can't test for other files than the requested one; for a maintenance page, see agent maintenance")
 		}
@@ -154,11 +155,11 @@ func (c *converter) respond(f flow, d *directive) {
 	text = f.expand(text)
 	switch {
 	case slices.Contains([]int{301, 302, 303, 307, 308}, status):
-		c.redirect(f, d, redirection{status: status, to: text, groups: f.at.groups})
+		c.redirect(f, d, nginxconf.Redirection{Status: status, To: text, Groups: f.at.groups})
 	case status == 444:
 		c.Note(d.Node, "clients receive 403 instead of a closed connection")
 		c.answer(f, 403)
-	case hasVariable(text):
+	case nginxconf.HasVariable(text):
 		c.answer(f.closed(d, "a response can't contain variables"), status)
 	case text == "" && status >= 400:
 		c.fail(f, status)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // files says which files a location looks for.
@@ -45,7 +46,7 @@ func (f flow) diskOf(moved move) (d disk, single, problem string) {
 	}
 	from, with, isPrefix := prefixes(cmp.Or(f.at.groups, ".*"), value)
 	switch {
-	case !path.IsAbs(value) || hasVariable(value) && !(root.Name == "alias" && isPrefix):
+	case !path.IsAbs(value) || nginxconf.HasVariable(value) && !(root.Name == "alias" && isPrefix):
 		return d, "", "only an absolute path without variables is converted; set static"
 	case root.Name == "root":
 		d = disk{directory: strings.TrimSuffix(value, "/")}
@@ -174,7 +175,7 @@ func (c *converter) index(r *route, f flow) string {
 	if len(all) > 1 || len(all[0].args) > 1 {
 		c.Note(all[0].Node, "only the first file is converted")
 	}
-	if hasVariable(name) {
+	if nginxconf.HasVariable(name) {
 		r.Close(all[0].Node, "the name of a file can't contain variables")
 	}
 	return name

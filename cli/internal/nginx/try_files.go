@@ -9,6 +9,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 // neverExists matches the names that try_files has only to go on to its last argument.
@@ -39,7 +40,7 @@ func (c *converter) tryFiles(f flow, d *directive) {
 			c.Note(d.Node, "requests for missing files receive 404")
 		}
 		c.static(f, *tried)
-	case !strings.HasPrefix(page, "/") || hasVariable(page) || f.rewrite != nil && f.site.find(page).pass() != nil:
+	case !strings.HasPrefix(page, "/") || nginxconf.HasVariable(page) || f.rewrite != nil && f.site.find(page).pass() != nil:
 		c.static(f.closed(d, "the last argument must be a status, a named location or a fixed path"), files{})
 	case tried != nil && f.site.find(page).pass() == nil && f.site.find(page).unknown == nil:
 		tried.fallback = page
@@ -74,9 +75,9 @@ func (c *converter) triedFiles(f flow, d *directive) (tried *files, fixed string
 		index, isDirectory := strings.CutPrefix(after, "/")
 		switch {
 		case neverExists.MatchString(name) || f.at.all("root") == nil:
-		case !hasVariable(name) && strings.HasPrefix(name, "/") && fixed == "" && (tried != nil || !strings.Contains(strings.Join(d.args, " "), "$uri")):
+		case !nginxconf.HasVariable(name) && strings.HasPrefix(name, "/") && fixed == "" && (tried != nil || !strings.Contains(strings.Join(d.args, " "), "$uri")):
 			fixed = name
-		case !hasPath || fixed != "" || hasVariable(before+after) || after != "" && !isDirectory || strings.Contains(index, "/") || tried != nil && tried.moved != moved:
+		case !hasPath || fixed != "" || nginxconf.HasVariable(before+after) || after != "" && !isDirectory || strings.Contains(index, "/") || tried != nil && tried.moved != moved:
 			c.Note(d.Node, "not converted: %s; a route looks only for the requested file, or for the index of a directory", written)
 		default:
 			tried = cmp.Or(tried, &files{from: d, moved: moved})
@@ -128,7 +129,7 @@ func (c *converter) staticFirst(r *route) {
 		name, value := spec.HeaderName(d.args[0]), spec.HeaderValue(strings.TrimSpace(first.expand(d.args[1])))
 		switch {
 		case value == "" || first.isCacheControl(d) || !lacks(shared, d):
-		case hasVariable(string(value)) || r.StaticFirst.Headers[name] != "" || !isValidStatic(spec.Static{Headers: map[spec.HeaderName]spec.HeaderValue{name: value}}):
+		case nginxconf.HasVariable(string(value)) || r.StaticFirst.Headers[name] != "" || !isValidStatic(spec.Static{Headers: map[spec.HeaderName]spec.HeaderValue{name: value}}):
 			c.Omit(d.Node, "see staticFirst.headers of the route")
 		default:
 			importer.Put(&r.StaticFirst.Headers, name, value)

@@ -15,6 +15,7 @@ import (
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/nginxconf"
 )
 
 // backend is where a route forwards to: a cluster, or an address that needs no settings.
@@ -156,14 +157,14 @@ func (c *converter) upstream(cl *importer.Cluster, block *directive, scheme stri
 
 // hashOn converts the key of hash, or returns "".
 func hashOn(key string) spec.HashOn {
-	name := onlyVariable(key)
+	name := nginxconf.OnlyVariable(key)
 	switch kind, rest, _ := strings.Cut(name, "_"); {
 	case name == "remote_addr", name == "binary_remote_addr":
 		return "ip"
 	case name == "uri", name == "request_uri":
 		return "path"
 	case kind == "http" && name != "http_host":
-		return spec.HashOn("header:" + headerOf(name))
+		return spec.HashOn("header:" + nginxconf.HeaderOf(name))
 	case kind == "cookie":
 		return spec.HashOn("cookie:" + rest)
 	case kind == "arg":

@@ -1,38 +1,26 @@
 package nginx
 
 import (
-	"cmp"
 	"maps"
-	"net/textproto"
 	"regexp"
 	"slices"
 	"strings"
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
-
-var variable = regexp.MustCompile(`\$(?:(\d)|(\w+)|\{(\w+)\})`)
-
-func hasVariable(text string) bool { return strings.Contains(text, "$") }
-
-// replaceVariables replaces each variable with the result of value for its name, which is in lower case.
-func replaceVariables(text string, value func(name string) string) string {
-	return variable.ReplaceAllStringFunc(text, func(written string) string {
-		return value(strings.ToLower(strings.Trim(written, "${}")))
-	})
-}
 
 // expand replaces the variables whose values are the same for all requests of the flow, and writes the others as ${name}.
 func (f flow) expand(text string) string {
-	return replaceVariables(text, func(name string) string {
+	return nginxconf.ReplaceVariables(text, func(name string) string {
 		value, known := f.variables[name]
 		if !known {
 			value, known = f.site.constant(name)
 		}
 		if name == "document_root" {
 			value = f.at.value("root", "$")
-			known = !hasVariable(value)
+			known = !nginxconf.HasVariable(value)
 		}
 		if !known || !f.at.Spend(len(value)) {
 			return "${" + name + "}"
@@ -97,52 +85,18 @@ func (c *converter) constantOf(d *directive) (value string, ok bool) {
 		c.Note(d.Node, "responses with all statuses have its value that is not empty")
 		values = slices.DeleteFunc(values, func(value string) bool { return value == "" })
 	}
-	if !ok || len(values) != 1 || hasVariable(values[0]) {
+	if !ok || len(values) != 1 || nginxconf.HasVariable(values[0]) {
 		return "", false
 	}
 	return values[0], true
 }
 
-// placeholders has the variables for which the gateway has a placeholder.
-var placeholders = map[string]string{
-	"remote_addr": "{client}", "scheme": "{scheme}", "host": "{host}", "server_port": "{port}", "request_method": "{method}",
-	"request_uri": "{uri}", "uri": "{path}", "document_uri": "{path}", "args": "{query}", "query_string": "{query}", "request_id": "{correlationId}",
-	"proxy_add_x_forwarded_for": "{header:X-Forwarded-For}", "content_type": "{header:Content-Type}",
-}
-
-// requestText converts an expanded text with variables. more has further placeholders. missing is a variable that can't
-// be converted, or "".
+// requestText is nginxconf.RequestText for a flow, whose path may no longer be the client's.
 func (f flow) requestText(expanded string, more map[string]string) (_ spec.RequestText, missing string) {
-	var text strings.Builder
-	done := 0
-	for _, at := range variable.FindAllStringIndex(expanded, -1) {
-		name := strings.Trim(expanded[at[0]:at[1]], "${}")
-		placeholder := cmp.Or(more[name], placeholders[name])
-		if header := headerOf(name); header != "" {
-			placeholder = "{header:" + header + "}"
-		}
-		if placeholder == "" || placeholder == "{path}" && f.rewrite != nil || new(spec.RequestText).UnmarshalText([]byte(placeholder)) != nil {
-			return "", "$" + name
-		}
-		text.WriteString(strings.ReplaceAll(expanded[done:at[0]], "{", "{{") + placeholder)
-		done = at[1]
+	if f.rewrite != nil {
+		more = maps.Clone(more)
+		importer.Put(&more, "uri", "")
+		more["document_uri"] = ""
 	}
-	return spec.RequestText(strings.TrimSpace(text.String() + strings.ReplaceAll(expanded[done:], "{", "{{"))), ""
-}
-
-// headerOf returns the header that a variable such as http_user_agent stands for, or "".
-func headerOf(variable string) string {
-	name, ok := strings.CutPrefix(variable, "http_")
-	if !ok {
-		return ""
-	}
-	return textproto.CanonicalMIMEHeaderKey(strings.ReplaceAll(name, "_", "-"))
-}
-
-// onlyVariable returns the name of the variable of which an expanded text consists, or "".
-func onlyVariable(expanded string) string {
-	if variable.FindString(expanded) != expanded {
-		return ""
-	}
-	return strings.Trim(expanded, "${}")
+	return nginxconf.RequestText(expanded, more)
 }
