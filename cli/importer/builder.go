@@ -25,6 +25,7 @@ type Result struct {
 	Closed  []string          // ids of the routes that refuse all clients
 
 	Certificates []spec.CertificateFiles // for the section of that name
+	Summary      []string                // lines for the end of the command's output
 }
 
 // Builder collects the converted values.

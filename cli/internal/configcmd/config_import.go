@@ -79,6 +79,9 @@ func runConfigImport(s *command.Session, c *urfave.Context) error {
 	if len(result.Closed) > 0 {
 		s.Say("closed with 403 until you complete them: %s", strings.Join(result.Closed, ", "))
 	}
+	for _, line := range result.Summary {
+		s.Say("%s", line)
+	}
 	return nil
 }
 

@@ -31,6 +31,8 @@ type reader struct {
 	objects kuberoutes.Objects
 	places  map[kuberoutes.Ref]source.Message // without Text
 	result  importer.Result
+	// classes has the annotations of the IngressClasses in the files, by name.
+	classes map[string]map[string]string
 }
 
 // Convert translates all Ingresses and Gateways in the files, whatever their class.
@@ -41,6 +43,7 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 			return nil, spec.Faults{{File: input.Name, Problem: err.Error()}}
 		}
 	}
+	r.shareClassSettings()
 	out := new(all.Translator).Translate(kuberoutes.Input{Objects: r.objects, Addresses: []netip.Prefix{exampleAddresses}})
 	for _, e := range out.Events {
 		r.note(kuberoutes.RefOf(e.Kind, e.Object), e.Message)
@@ -51,6 +54,7 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 	for _, key := range out.Keys {
 		r.addKey(key)
 	}
+	r.result.Summary = summary(r.objects, out)
 	if len(out.Keys) == 0 && len(r.result.Notices) == 0 {
 		return nil, spec.Faults{{File: inputs[0].Name, Problem: "has no Ingress and no Gateway; render a chart with helm template, or run kubectl get ingress,service -A -o yaml"}}
 	}
@@ -93,8 +97,15 @@ func (r *reader) add(o object, at source.Message) error {
 	name, _ := o["kind"].(string)
 	version, _ := o["apiVersion"].(string)
 	i := slices.IndexFunc(all.Kinds, func(k *kuberoutes.Kind) bool { return k.Name == name })
-	if i < 0 || name == "IngressClass" || name == "GatewayClass" {
+	if i < 0 || name == "GatewayClass" {
 		return nil
+	}
+	if name == "IngressClass" {
+		class, err := decode(ingress.Classes, o)
+		if err == nil {
+			importer.Put(&r.classes, class.Meta().Name, class.Meta().Annotations)
+		}
+		return err
 	}
 	kind := all.Kinds[i]
 	if group, _, _ := strings.Cut(kind.APIVersion, "/"); name == "Ingress" && version != kind.APIVersion {
@@ -125,7 +136,20 @@ func (r *reader) add(o object, at source.Message) error {
 	return err
 }
 
-func (r *reader) put(kind *kuberoutes.Kind, o object, at source.Message) (kuberoutes.Object, error) {
+// shareClassSettings gives our classes the administrator's annotations of those that they replace.
+func (r *reader) shareClassSettings() {
+	for name, annotations := range r.classes {
+		for _, class := range kuberoutes.ByAge[*ingress.Class](r.objects, ingress.Classes) {
+			if own := class.Meta(); own.Name == name || own.Name == "" && annotations[ingress.DefaultClass] == "true" {
+				for _, key := range []string{ingress.Allow, ingress.AllowNamespaces, ingress.DefaultCertificate} {
+					own.Annotations[key] = annotations[key]
+				}
+			}
+		}
+	}
+}
+
+func decode(kind *kuberoutes.Kind, o object) (kuberoutes.Object, error) {
 	decoded := kind.New()
 	data, err := json.Marshal(o)
 	if err == nil {
@@ -135,6 +159,14 @@ func (r *reader) put(kind *kuberoutes.Kind, o object, at source.Message) (kubero
 		return nil, fmt.Errorf("%s: the field %s has the wrong type; quote the values of annotations", kind.Name, wrong.Field)
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", kind.Name, err)
+	}
+	return decoded, nil
+}
+
+func (r *reader) put(kind *kuberoutes.Kind, o object, at source.Message) (kuberoutes.Object, error) {
+	decoded, err := decode(kind, o)
+	if err != nil {
+		return nil, err
 	}
 	if m := decoded.Meta(); !kind.Global {
 		m.Namespace = cmp.Or(m.Namespace, "default")
@@ -176,9 +208,15 @@ func (r *reader) addKey(key kuberoutes.Key) {
 	if _, ok := key.Value.(*spec.Listener); ok {
 		r.note(key.Owner, "its address is an example: the controller takes one from --kubernetes-addresses")
 	}
+	if c, ok := key.Value.(*spec.Cluster); ok && c.TLS != nil && c.TLS.Unverified {
+		r.note(key.Owner, "the controller would not check the certificates of its backends; only generated keys can do so, and this file checks them")
+		verified := *c
+		verified.TLS = &spec.TLS{ServerName: c.TLS.ServerName}
+		key.Value = &verified
+	}
 	var fields map[string]json.RawMessage
 	_ = json.Unmarshal(spec.Encode(key.Value), &fields) // Encode returns an object
-	fields["description"] = fields["managedBy"]
+	fields["description"] = fields["managedBy"]         // the reason why a route is closed is in the notices
 	delete(fields, "managedBy")
 	r.result.Values[key.Key], _ = json.Marshal(fields) // they are valid JSON
 }

@@ -3,6 +3,7 @@ package kuberoutes
 import (
 	"encoding/json"
 	"maps"
+	"regexp"
 	"slices"
 )
 
@@ -34,6 +35,7 @@ type Service struct {
 type ServicePort struct {
 	Name, Protocol, AppProtocol string
 	Port                        int
+	TargetPort                  any // a number or a name
 }
 
 // Secret is a Secret.
@@ -53,11 +55,17 @@ type ConfigMap struct {
 // programs' credentials in memory.
 type Used[T any] map[string]T
 
-var usedKeys = []string{"tls.crt", "tls.key", "ca.crt", "auth"}
+var usedKeys = []string{"tls.crt", "tls.key", "ca.crt", "ca.crl", "auth"}
+
+// PasswordHash matches the beginning of the hashes that basic authentication accepts. Such a value is kept under any key.
+var PasswordHash = regexp.MustCompile(`^(\$2[aby]\$|\$apr1\$|\{SHA\})`)
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (u *Used[T]) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, (*map[string]T)(u))
-	maps.DeleteFunc(*u, func(key string, _ T) bool { return !slices.Contains(usedKeys, key) })
+	maps.DeleteFunc(*u, func(key string, value T) bool {
+		secret, _ := any(value).([]byte)
+		return !slices.Contains(usedKeys, key) && !PasswordHash.Match(secret)
+	})
 	return err
 }

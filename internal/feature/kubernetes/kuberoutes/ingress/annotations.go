@@ -3,6 +3,7 @@ package ingress
 import (
 	"cmp"
 	"maps"
+	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 const prefix = "nginx.ingress.kubernetes.io/"
@@ -20,21 +22,25 @@ type settings struct {
 	route   spec.Route   // the fields that are the same for all paths
 	cluster spec.Cluster // without discover and tls
 
-	regex, allowHTTP, forceHTTPS, closesHosts bool
-	rewrite                                   string
+	regex, allowHTTP, forceHTTPS, closesHosts, www bool
+	rewrite, appRoot                               string
+	aliases                                        []string
+	redirect                                       *nginxconf.Redirection
+	rates                                          []*spec.Policy
 
-	backendTLS             bool
+	backendTLS, verifies   bool
 	backendName, backendCA string
+	// cookieByPath is set if the affinity cookie is only for the path of the rule.
+	cookieByPath bool
 
-	auth   *external
-	canary *canary
+	snippet, serverSnippet *snippet
+	clients                *clientCertificates
+	auth                   *external
+	canary                 *canary
 }
 
-func (s *settings) restricts() bool { return s.auth != nil || s.route.RestrictsAccess() }
-
-type canary struct {
-	weight, total int
-	always, never spec.Share // only their conditions
+func (s *settings) restricts() bool {
+	return s.auth != nil || s.route.RestrictsAccess() || s.snippet != nil && (s.snippet.rules != nil || s.snippet.end != nil)
 }
 
 // annotations reads those of one Ingress. What is not taken is unknown.
@@ -48,10 +54,15 @@ func (i *item) readAnnotations() {
 	s := &i.settings
 	s.source = i.ref.String()
 	s.rewrite = a.take("rewrite-target")
-	s.regex = a.is("use-regex", false) || s.rewrite != ""
+	s.regex = a.is("use-regex", false)
+	s.www, s.aliases = a.is("from-to-www-redirect", false), list[string](strings.ToLower(a.take("server-alias")))
 	s.allowHTTP, s.forceHTTPS = !a.is("ssl-redirect", true), a.is("force-ssl-redirect", false)
 	s.route.IPAllowList = a.ranges("allowlist-source-range", "whitelist-source-range")
 	s.route.IPDenyList = a.ranges("denylist-source-range", "blacklist-source-range")
+	a.readRedirects()
+	a.readSnippets()
+	a.readClientCertificates()
+	a.readRates()
 	a.readLimits()
 	a.readBackend()
 	a.readHeaders()
@@ -73,7 +84,8 @@ func (a *annotations) take(name string) string {
 func (a *annotations) is(name string, absent bool) bool {
 	value, err := strconv.ParseBool(cmp.Or(a.take(name), strconv.FormatBool(absent)))
 	if err != nil {
-		a.close("%s must be true or false", name)
+		a.warn(reasonIgnored, "%s must be true or false", name)
+		return absent
 	}
 	return value
 }
@@ -129,72 +141,85 @@ func (a *annotations) readLimits() {
 	if m := size.FindStringSubmatch(cmp.Or(a.take("proxy-body-size"), "0")); m == nil {
 		a.warn(reasonIgnored, "proxy-body-size must be a size such as 8m")
 	} else if n, _ := strconv.ParseInt(m[1], 10, 64); n > 0 {
-		r.Limits = &spec.Limits{MaxBodyBytes: spec.Size(n << map[string]int{"k": 10, "m": 20, "g": 30}[strings.ToLower(m[2])])}
+		r.Limits.MaxBodyBytes = spec.Size(n << map[string]int{"k": 10, "m": 20, "g": 30}[strings.ToLower(m[2])])
 	}
 	const longest = 365 * 24 * time.Hour
 	r.Timeout = a.seconds("proxy-read-timeout", 0, longest)
 	r.IdleTimeout = max(r.Timeout, a.seconds("proxy-send-timeout", 0, longest))
 }
 
-func (a *annotations) readBackend() {
+// readRates gives the limits of ingress-nginx: a burst of five times the rate, beside the request that is due.
+func (a *annotations) readRates() {
+	const most = 1_000_000
+	s, multiplier := &a.settings, a.number("limit-burst-multiplier", 5, 999)
+	for _, each := range []struct {
+		name   string
+		window time.Duration
+	}{{"limit-rps", time.Second}, {"limit-rpm", time.Minute}} {
+		if n := a.limit(each.name, most); n > 0 {
+			s.rates = append(s.rates, &spec.Policy{Meta: a.meta(), Limit: n, Window: spec.Duration(each.window), Burst: n*multiplier + 1})
+		}
+	}
+	s.route.Limits = &spec.Limits{MaxConcurrentPerClient: a.limit("limit-connections", most)}
+	for _, word := range list[string](cmp.Or(a.take("limit-allowlist"), a.take("limit-whitelist"))) {
+		var r spec.CIDR
+		if err := r.UnmarshalText([]byte(word)); err != nil {
+			a.warn(reasonIgnored, "limit-allowlist: %.60q %v", word, err)
+			continue
+		}
+		s.route.UnlimitedClients = append(s.route.UnlimitedClients, r)
+	}
+}
+
+// limit is like number, but an invalid value closes the Ingress, as ingress-nginx doesn't serve it either.
+func (a *annotations) limit(name string, most int) int {
+	n, err := strconv.Atoi(cmp.Or(a.take(name), "0"))
+	if err != nil {
+		a.close("%s must be a number without a unit", name)
+	}
+	return max(min(n, most), 0)
+}
+
+func (a *annotations) readRedirects() {
 	s := &a.settings
-	switch protocol := strings.ToUpper(a.take("backend-protocol")); protocol {
-	case "", "HTTP", "AUTO_HTTP":
-	case "HTTPS", "GRPC", "GRPCS":
-		s.backendTLS = protocol != "GRPC"
-		if protocol != "HTTPS" {
-			s.cluster.HTTP2 = "on"
+	for _, each := range []struct {
+		name   string
+		status int
+	}{{"permanent-redirect", http.StatusMovedPermanently}, {"temporal-redirect", http.StatusFound}} { // the latter has precedence
+		to, status := a.take(each.name), a.number(each.name+"-code", each.status, 999)
+		if !isRedirect(status) {
+			a.warn(reasonIgnored, "%s-code must be 301, 302, 303, 307 or 308", each.name)
+			status = each.status
 		}
-	default:
-		a.close("backend-protocol must be HTTP, HTTPS, GRPC or GRPCS")
+		if to != "" {
+			s.redirect = &nginxconf.Redirection{Status: status, To: to}
+		}
 	}
-	if s.backendTLS {
-		a.readBackendTLS()
-	}
-	if kind := a.take("affinity"); kind == "cookie" {
-		ttl := cmp.Or(a.seconds("session-cookie-max-age", 0, 400*24*time.Hour), a.seconds("session-cookie-expires", 0, 400*24*time.Hour))
-		s.cluster.Affinity = &spec.Affinity{Cookie: spec.HeaderName(cmp.Or(a.take("session-cookie-name"), "INGRESSCOOKIE")), TTL: ttl}
-		a.take("affinity-mode") // a client stays as long as its pod
-	} else if kind != "" {
-		a.warn(reasonIgnored, "affinity must be cookie")
+	if root := a.take("app-root"); strings.HasPrefix(root, "/") && !strings.HasPrefix(root, "//") && !nginxconf.HasVariable(root) && root != "/" {
+		s.appRoot = root
+	} else if root != "" {
+		a.warn(reasonIgnored, "app-root must be a path other than /, without variables")
 	}
 }
 
-func (a *annotations) readBackendTLS() {
-	s, name := &a.settings, a.take("proxy-ssl-secret")
-	s.backendName = a.take("proxy-ssl-name")
-	a.take("proxy-ssl-verify")
-	a.take("proxy-ssl-server-name")
-	if name == "" {
-		a.warn(reasonIgnored, "the certificates of backends are always verified; unless a public authority has issued them, requests fail: set proxy-ssl-secret and proxy-ssl-name")
-		return
-	}
-	var err error
-	if s.backendCA, err = a.secret(name, "ca.crt"); err != nil {
-		a.close("proxy-ssl-secret %.260q: %v", name, err)
-	} else if _, err := a.secret(name, "tls.key"); err == nil {
-		a.warn(reasonIgnored, "only ca.crt of proxy-ssl-secret is used; backends get no client certificate")
-	}
-}
-
+// readHeaders makes the annotations for headers the first directives of the snippet.
 func (a *annotations) readHeaders() {
-	set := map[spec.HeaderName]spec.HeaderValue{}
+	var changes []headerChange
 	for _, pair := range [][2]string{{"upstream-vhost", "Host"}, {"x-forwarded-prefix", "X-Forwarded-Prefix"}} {
-		if value := a.take(pair[0]); strings.Contains(value, "$") || strings.Contains(strings.ToLower(value), "secret:") {
-			a.close("%s can't have variables, or refer to a secret", pair[0])
-		} else if value != "" {
-			set[spec.HeaderName(pair[1])] = spec.HeaderValue(value)
+		if value := a.take(pair[0]); value != "" {
+			changes = append(changes, headerChange{from: pair[0], name: pair[1], value: value})
 		}
 	}
-	if len(set) > 0 {
-		a.settings.route.Changes = &spec.Transforms{Request: &spec.HeaderChanges{Set: set}}
+	if changes != nil {
+		s := cmp.Or(a.settings.snippet, new(snippet))
+		s.request, a.settings.snippet = append(changes, s.request...), s
 	}
 }
 
 func (a *annotations) readCORS() {
 	const headers = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization"
 	c := &spec.CORS{
-		Origins:       list[spec.Origin](cmp.Or(a.take("cors-allow-origin"), "*")),
+		Origins:       a.origins(),
 		Methods:       list[spec.Method](cmp.Or(a.take("cors-allow-methods"), "GET,PUT,POST,DELETE,PATCH,OPTIONS")),
 		Headers:       list[spec.HeaderName](cmp.Or(a.take("cors-allow-headers"), headers)),
 		ExposeHeaders: list[spec.HeaderName](a.take("cors-expose-headers")),
@@ -205,31 +230,22 @@ func (a *annotations) readCORS() {
 	if c.Credentials {
 		c.ExposeHeaders = slices.DeleteFunc(c.ExposeHeaders, func(h spec.HeaderName) bool { return h == "*" })
 	}
-	if a.is("enable-cors", false) {
+	if a.is("enable-cors", false) && len(c.Origins) > 0 {
 		a.settings.route.CORS = c
 	}
 }
 
-func (a *annotations) readCanary() {
-	c := &canary{total: max(a.number("canary-weight-total", 100, 1_000_000), 1)}
-	c.weight = a.number("canary-weight", 0, c.total)
-	header, cookie := a.take("canary-by-header"), a.take("canary-by-cookie")
-	value, pattern := a.take("canary-by-header-value"), a.take("canary-by-header-pattern")
-	switch {
-	case header != "" && value != "":
-		c.always.Headers = []spec.Match{{Name: header, Value: value}}
-	case header != "" && pattern != "":
-		c.always.Headers = []spec.Match{{Name: header, Regex: spec.Regex(".*(?:" + pattern + ").*")}}
-	case header != "":
-		c.always.Headers, c.never.Headers = []spec.Match{{Name: header, Value: "always"}}, []spec.Match{{Name: header, Value: "never"}}
-	case cookie != "":
-		c.always.Cookies, c.never.Cookies = []spec.Match{{Name: cookie, Value: "always"}}, []spec.Match{{Name: cookie, Value: "never"}}
+// origins leaves out the invalid ones, as ingress-nginx does.
+func (a *annotations) origins() []spec.Origin {
+	all := list[spec.Origin](cmp.Or(a.take("cors-allow-origin"), "*"))
+	if slices.Contains(all, "*") {
+		return []spec.Origin{"*"}
 	}
-	if !a.is("canary", false) {
-		return
-	}
-	a.settings.canary = c
-	if header != "" && cookie != "" {
-		a.warn(reasonIgnored, "canary-by-cookie is not used together with canary-by-header")
-	}
+	return slices.DeleteFunc(all, func(o spec.Origin) bool {
+		err := new(spec.Origin).UnmarshalText([]byte(o))
+		if err != nil {
+			a.warn(reasonIgnored, "cors-allow-origin: %.100q %v", o, err)
+		}
+		return err != nil
+	})
 }

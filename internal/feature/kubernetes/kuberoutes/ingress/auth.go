@@ -1,12 +1,15 @@
 package ingress
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,6 +21,8 @@ import (
 type external struct {
 	url, signIn string
 	headers     []spec.HeaderName
+	method      string
+	changes     []headerChange // of the request to the service
 }
 
 func (a *annotations) readBasic() {
@@ -26,11 +31,14 @@ func (a *annotations) readBasic() {
 		return
 	}
 	realm := cmp.Or(a.take("auth-realm"), "Authentication required")
-	if kind != "basic" || format != "" && format != "auth-file" {
-		a.close("auth-type must be basic, and auth-secret-type auth-file")
+	if kind != "basic" || !slices.Contains([]string{"", "auth-file", "auth-map"}, format) {
+		a.close("auth-type must be basic, and auth-secret-type auth-file or auth-map")
 		return
 	}
 	text, err := a.secret(name, "auth")
+	if format == "auth-map" {
+		text, err = a.userMap(name)
+	}
 	if err != nil {
 		a.close("auth-secret %.260q: %v", name, err)
 		return
@@ -56,10 +64,28 @@ func (a *annotations) readBasic() {
 	}
 }
 
+// userMap returns the lines of an htpasswd file for a Secret that has a key for each user.
+func (a *annotations) userMap(reference string) (string, error) {
+	secret := a.ownSecret(reference)
+	if secret == nil {
+		return "", errNoSecret
+	}
+	var lines strings.Builder
+	for _, user := range slices.Sorted(maps.Keys(secret.Data)) {
+		if kuberoutes.PasswordHash.Match(secret.Data[user]) {
+			fmt.Fprintf(&lines, "%s:%s\n", user, bytes.TrimSpace(secret.Data[user]))
+		}
+	}
+	return lines.String(), nil
+}
+
+func (a *annotations) ownSecret(reference string) *kuberoutes.Secret {
+	return kuberoutes.Get[*kuberoutes.Secret](a.t.Objects, kuberoutes.Secrets, a.ref.Namespace, strings.TrimPrefix(reference, a.ref.Namespace+"/"))
+}
+
 // secret returns one value of a Secret, which must be in the namespace of the Ingress.
 func (a *annotations) secret(reference, key string) (string, error) {
-	name := strings.TrimPrefix(reference, a.ref.Namespace+"/")
-	secret := kuberoutes.Get[*kuberoutes.Secret](a.t.Objects, kuberoutes.Secrets, a.ref.Namespace, name)
+	secret := a.ownSecret(reference)
 	switch {
 	case secret == nil:
 		return "", errNoSecret
@@ -82,6 +108,14 @@ func (a *annotations) readExternal() {
 		return
 	}
 	a.settings.auth, e.headers = e, list[spec.HeaderName](a.take("auth-response-headers"))
+	e.method = a.take("auth-method")
+	e.changes = []headerChange{{from: "auth-request-redirect", name: "X-Auth-Request-Redirect", value: cmp.Or(a.take("auth-request-redirect"), "$request_uri")}}
+	if e.method != "" {
+		e.changes = append(e.changes, headerChange{name: "X-Original-URI", value: "$request_uri"}, headerChange{name: "X-Scheme", value: "$scheme"})
+	}
+	if s := a.parseSnippet("auth-snippet"); s != nil {
+		e.changes = append(e.changes, slices.DeleteFunc(s.request, headerChange.isOfConnection)...)
+	}
 	parameter := cmp.Or(a.take("auth-signin-redirect-param"), "rd")
 	e.signIn = urlVariables.Replace(hostVariables.Replace(a.take("auth-signin")))
 	if e.signIn == "" {
@@ -109,22 +143,35 @@ func (b *builder) authenticate(e *external) error {
 	if err != nil || strings.ContainsAny(u.String(), "$") || u.Scheme != "http" && u.Scheme != "https" {
 		return fmt.Errorf("auth-url %.200q must be an http or https URL, with no other variable than $host", e.url)
 	}
-	f := &spec.ForwardAuth{ResponseHeaders: e.headers, SignIn: e.signIn, OriginalHeaders: true, Path: spec.Prefix(u.RequestURI())}
+	f := &spec.ForwardAuth{ResponseHeaders: e.headers, SignIn: e.signIn, OriginalHeaders: true, Path: spec.Prefix(u.RequestURI()), Method: spec.Method(e.method)}
+	f.FromRequest = map[spec.HeaderName]spec.RequestText{}
+	for _, c := range e.changes {
+		if f.FromRequest[c.header()], err = b.valueOf(c); err != nil {
+			return err
+		}
+	}
 	b.route.ForwardAuth = f
 	served := b.t.hosts[u.Hostname()]
 	if own {
 		served = b.host
 	}
+	if served != nil && served.main != nil && served.paths == nil { // an alias
+		served = served.main
+	}
 	_, notAddress := netip.ParseAddr(u.Hostname())
 	switch service := serviceName.FindStringSubmatch(u.Hostname()); {
 	case service != nil:
 		f.Cluster, err = b.authService(service[2], service[1], u)
-	case served != nil && u.Hostname() != "":
+	case served != nil && u.Hostname() != "" && len(served.items) > 0:
 		f.Cluster, err = b.authPath(served, u.Path)
 	case u.Scheme == "https" && notAddress != nil:
 		f.URL, f.Path = spec.ServiceURL(u.String()), ""
+	case b.path.item.class.allows(externalName):
+		c := new(spec.Cluster)
+		reach(c, u.Scheme, u.Host)
+		f.Cluster, err = b.addCluster(b.path.item, c, &settings{}, "", "auth")
 	default:
-		err = errors.New("it must name SERVICE.NAMESPACE.svc, the host of an Ingress, or another host name with https")
+		err = fmt.Errorf("it must name SERVICE.NAMESPACE.svc, the host of an Ingress, or another host name with https; for any other address, %s", needs(externalName))
 	}
 	if err != nil {
 		return fmt.Errorf("auth-url %.200q: %w", e.url, err)
@@ -135,13 +182,13 @@ func (b *builder) authenticate(e *external) error {
 func (b *builder) authService(namespace, name string, u *url.URL) (spec.ClusterID, error) {
 	i := b.path.item
 	service := kuberoutes.Get[*kuberoutes.Service](b.t.Objects, kuberoutes.Services, namespace, name)
-	if namespace != i.ref.Namespace && (service == nil || !grants(service, i.ref.Namespace)) {
-		return "", fmt.Errorf("a Service in another namespace needs the annotation %s: %s", AllowNamespaces, i.ref.Namespace)
+	if namespace != i.ref.Namespace && !i.class.allows(foreignAuth) && (service == nil || !grants(service, i.ref.Namespace)) {
+		return "", fmt.Errorf("a Service in another namespace needs the annotation %s: %s; for all Services, %s", AllowNamespaces, i.ref.Namespace, needs(foreignAuth))
 	}
 	var to backend
 	to.Service.Name = name
 	to.Service.Port.Number, _ = strconv.Atoi(cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
-	return b.cluster(i, namespace, &to, &settings{source: "auth " + u.Scheme, backendTLS: u.Scheme == "https", backendName: u.Hostname()})
+	return b.cluster(i, namespace, &to, &settings{source: "auth " + u.Scheme, backendTLS: u.Scheme == "https", backendName: u.Hostname(), verifies: !i.class.allows(unverifiedTLS)})
 }
 
 // authPath returns the cluster to which a host sends a path. Anybody can reach it there, so it needs no grant.
@@ -153,12 +200,21 @@ func (b *builder) authPath(h *host, text string) (spec.ClusterID, error) {
 			regex, err := regexp.Compile("(?i)^(?:" + p.text + ")")
 			matches = err != nil || regex.MatchString(text)
 		}
-		if matches && p.item.settings.canary == nil && (longest == nil || len(p.text) > len(longest.text) || p.kind == exact) {
+		if matches && p.item.settings.canary == nil && (longest == nil || len(p.text) > len(longest.text) || p.isExact) {
 			longest = p
 		}
 	}
-	if longest == nil || h.closer != nil || longest.item.closed || longest.item.settings.restricts() || longest.item.settings.rewrite != "" {
+	if longest == nil || longest.backend == nil || h.restricts() || longest.item.closed != "" || !longest.item.settings.onlyForwards() {
 		return "", errors.New("no Ingress serves this path without restrictions and without rewrite-target")
 	}
 	return b.cluster(b.path.item, longest.item.ref.Namespace, longest.backend, &longest.item.settings)
+}
+
+func (h *host) restricts() bool {
+	return h.closer != nil || h.clients != nil || h.snippet != nil && (h.snippet.rules != nil || h.snippet.end != nil || h.snippet.script != nil)
+}
+
+// onlyForwards reports whether the backends receive all requests of the paths, at the same paths.
+func (s *settings) onlyForwards() bool {
+	return !s.restricts() && s.rewrite == "" && s.redirect == nil && (s.snippet == nil || s.snippet.script == nil)
 }

@@ -1,13 +1,10 @@
 package ingress
 
 import (
-	"crypto/tls"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 
-	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
@@ -26,6 +23,15 @@ type host struct {
 	secure    bool  // an Ingress lists it for TLS
 	certified bool  // it has a certificate
 	closer    *item // has an annotation that could restrict access to the whole host
+
+	usesRegex bool
+	aliases   []spec.Host // further names, from server-alias
+	// main is the host of which this one is an alias, or to which it redirects.
+	main *host
+	// These are from the oldest Ingress that has the annotation.
+	snippet *snippet
+	appRoot string
+	clients *clientCertificates
 }
 
 func (i *item) hostNames() (names []string) {
@@ -33,7 +39,11 @@ func (i *item) hostNames() (names []string) {
 		names = append(names, rule.Host)
 	}
 	for _, entry := range i.Spec.TLS {
-		names = append(names, entry.Hosts...)
+		for _, name := range entry.Hosts {
+			if !strings.HasPrefix(name, "*") { // many namespaces have a copy of one wildcard certificate
+				names = append(names, name)
+			}
+		}
 	}
 	if len(i.Spec.Rules) == 0 && i.Spec.DefaultBackend != nil {
 		names = append(names, "")
@@ -45,16 +55,16 @@ func (i *item) hostNames() (names []string) {
 // claimHosts gives each host to one namespace. The present owner comes before the oldest Ingress, because a host can be
 // added to an Ingress of any age.
 func (t *translation) claimHosts(items []*item) {
-	var present map[string]string
 	if t.HostOwners != nil && len(items) > 0 {
-		present = t.HostOwners()
+		t.present = t.HostOwners()
+	}
+	for name, owner := range t.GatewayHosts {
+		t.hosts[name] = &host{t: t, name: name, owner: owner}
 	}
 	for _, owns := range []bool{true, false} {
 		for _, i := range items {
 			for _, name := range i.hostNames() {
-				if present[name] == kuberoutes.Operator && !grants(i.class, i.ref.Namespace) {
-					i.warn(reasonIgnored, "host %q belongs to an operator's route; the annotation %s of the IngressClass can share it", name, AllowNamespaces)
-				} else if (present[name] == i.ref.Namespace) == owns {
+				if (t.present[name] == i.ref.Namespace) == owns {
 					i.claim(name, owns, items)
 				}
 			}
@@ -63,6 +73,10 @@ func (t *translation) claimHosts(items []*item) {
 }
 
 func (i *item) claim(name string, owns bool, all []*item) {
+	if i.t.present[name] == kuberoutes.Operator && !grants(i.class, i.ref.Namespace) {
+		i.warn(reasonIgnored, "host %q belongs to an operator's route; the annotation %s of the IngressClass can share it", name, AllowNamespaces)
+		return
+	}
 	if name != "" {
 		if h := new(spec.Host); h.UnmarshalText([]byte(name)) != nil || string(*h) != name {
 			i.warn(reasonIgnored, "host %.260q is not a host name in lower case", name)
@@ -126,65 +140,4 @@ func (i *item) host(name string) *host {
 
 func (t *translation) sortedHosts() []*host {
 	return slices.SortedFunc(maps.Values(t.hosts), func(a, b *host) int { return strings.Compare(a.name, b.name) })
-}
-
-// addCertificates binds each certificate to its hosts, so that its other names don't count.
-func (i *item) addCertificates() {
-	for _, entry := range i.Spec.TLS {
-		names := entry.Hosts
-		if len(names) == 0 {
-			names = i.hostNames()
-		}
-		c := &spec.Certificate{Meta: i.meta(), Listeners: []spec.ListenerName{spec.ListenerHTTPS}}
-		for _, name := range names {
-			if h := i.host(name); h != nil && name != "" {
-				h.secure = true
-				if !h.certified && !slices.Contains(c.Hosts, spec.Host(name)) {
-					c.Hosts = append(c.Hosts, spec.Host(name))
-				}
-			}
-		}
-		if slices.Equal(names, []string{""}) {
-			i.warn(reasonIgnored, "tls without a host is not used; only an operator can set the default certificate")
-		}
-		if entry.SecretName == "" || len(c.Hosts) == 0 {
-			continue
-		}
-		key, err := i.certificate(entry.SecretName, c)
-		if err != nil {
-			i.warn(reasonIgnored, "Secret %.260q is not used for TLS: %v", entry.SecretName, err)
-			continue
-		}
-		for _, name := range c.Hosts {
-			i.t.hosts[string(name)].certified = true
-		}
-		i.t.emit(key)
-	}
-}
-
-var errNoSecret = errors.New("it does not exist in this namespace")
-
-func (i *item) certificate(name string, c *spec.Certificate) (kuberoutes.Key, error) {
-	secret := kuberoutes.Get[*kuberoutes.Secret](i.t.Objects, kuberoutes.Secrets, i.ref.Namespace, name)
-	switch {
-	case secret == nil:
-		return kuberoutes.Key{}, errNoSecret
-	case len(secret.Data["tls.key"]) == 0:
-		return kuberoutes.Key{}, errors.New("it has no tls.key")
-	case i.t.Rejected[i.ref] != "":
-		return kuberoutes.Key{}, errors.New("the gateway has rejected the Ingress")
-	}
-	c.Cert, c.Key = string(secret.Data["tls.crt"]), spec.Sealed(secret.Data["tls.key"])
-	return i.check("gateway/certs/"+kuberoutes.ID("ing", i.ref.Namespace, i.ref.Name, string(c.Hosts[0])), c)
-}
-
-func checkCertificate(c *spec.Certificate) error {
-	if c.Key == "" {
-		_, err := certs.Roots([]byte(c.Cert))
-		return err
-	}
-	if _, err := tls.X509KeyPair([]byte(c.Cert), []byte(c.Key)); err != nil {
-		return errors.New("tls.crt and tls.key are not a certificate and its key in PEM") // the error may quote the key
-	}
-	return nil
 }

@@ -24,7 +24,7 @@ const (
 
 // Reasons of events.
 const (
-	reasonClosed  = "Closed" // requests get 503
+	ReasonClosed  = "Closed" // requests get 503
 	reasonIgnored = "Ignored"
 )
 
@@ -43,6 +43,9 @@ type translation struct {
 	known, valid map[string]checked
 	emitted      map[string]bool
 	hosts        map[string]*host
+	present      map[string]string // the result of HostOwners
+
+	hasDefaultCertificate bool
 }
 
 // item is one of our Ingresses.
@@ -52,13 +55,15 @@ type item struct {
 	ref      kuberoutes.Ref
 	class    *Class
 	settings settings
-	closed   bool // all its paths respond with 503
+	closed   string // the first reason why all its paths respond with 503, or ""
 	said     []string
+	derived  []string // the hosts of server-alias and from-to-www-redirect that it has got
 }
 
 // Translate depends only on in.
 func (tr *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
 	t := &translation{Input: in, known: tr.valid, valid: map[string]checked{}, emitted: map[string]bool{}, hosts: map[string]*host{}}
+	t.readClasses()
 	items := t.items()
 	t.claimHosts(items)
 	for _, i := range items {
@@ -67,8 +72,14 @@ func (tr *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
 			i.close("the gateway has rejected it: %s", why)
 		}
 		i.addPaths()
-		i.addCertificates()
 		i.publish()
+	}
+	for _, i := range items {
+		i.addAliases(items)
+	}
+	t.addCertificates(items)
+	for _, h := range t.hosts {
+		h.applyRegex()
 	}
 	for _, h := range t.sortedHosts() {
 		h.addRoutes()
@@ -96,22 +107,22 @@ func (t *translation) items() (items []*item) {
 
 func (i *item) warn(reason, format string, args ...any) {
 	message := escape.Line(fmt.Sprintf(format, args...))
-	if !slices.Contains(i.said, message) && (len(i.said) < maxEvents || reason == reasonClosed && len(i.said) < 2*maxEvents) {
+	if !slices.Contains(i.said, message) && (len(i.said) < maxEvents || reason == ReasonClosed && len(i.said) < 2*maxEvents) {
 		i.said = append(i.said, message)
 		i.t.out.Events = append(i.t.out.Events, kuberoutes.Event{Kind: Ingresses, Object: i.Ingress, Reason: reason, Message: message})
 	}
 }
 
 func (i *item) close(format string, args ...any) {
-	i.closed = true
-	i.warn(reasonClosed, "responds with 503: "+format, args...)
+	i.closed = cmp.Or(i.closed, fmt.Sprintf(format, args...))
+	i.warn(ReasonClosed, "responds with 503: "+format, args...)
 }
 
 func (i *item) meta() spec.Meta { return spec.Meta{ManagedBy: i.ref.String()} }
 
 // check returns the key for a value, or the value's first fault.
-func (i *item) check(key string, raw any) (kuberoutes.Key, error) {
-	c := i.t.known[key]
+func (t *translation) check(owner kuberoutes.Ref, key string, raw any) (kuberoutes.Key, error) {
+	c := t.known[key]
 	if !reflect.DeepEqual(c.raw, raw) {
 		value, err := decode(key, raw)
 		if err != nil {
@@ -119,8 +130,8 @@ func (i *item) check(key string, raw any) (kuberoutes.Key, error) {
 		}
 		c = checked{raw, value}
 	}
-	i.t.valid[key] = c
-	return kuberoutes.Key{Key: key, Value: c.value, Owner: i.ref}, nil
+	t.valid[key] = c
+	return kuberoutes.Key{Key: key, Value: c.value, Owner: owner}, nil
 }
 
 func decode(key string, raw any) (any, error) {

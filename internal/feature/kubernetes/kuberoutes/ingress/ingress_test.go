@@ -32,8 +32,9 @@ func newFixture(t *testing.T) *fixture {
 	for _, name := range []string{"a/one", "a/two", "a/three", "b/one"} {
 		f.put(kuberoutes.Services, name, "", object{"spec": object{"ports": []object{{"name": "web", "port": 80}}}})
 	}
-	f.put(kuberoutes.Services, "a/external", "", object{"spec": object{"type": "ExternalName"}})
+	f.put(kuberoutes.Services, "a/external", "", object{"spec": object{"type": "ExternalName", "externalName": "far.test."}})
 	f.put(kuberoutes.Secrets, "a/users", "", object{"data": object{"auth": []byte("ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\nbob:plain\n")}})
+	f.put(kuberoutes.Secrets, "a/map", "", object{"data": object{"ann": []byte("{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="), "token": []byte("other")}})
 	f.put(kuberoutes.Secrets, "a/nobody", "", object{"data": object{"auth": []byte("bob:plain\n")}})
 	return f
 }
@@ -110,6 +111,17 @@ func (r result) route(url string) *spec.Route {
 	return nil
 }
 
+// text returns the events, and the values other than certificates.
+func (r result) text() string {
+	text := r.events
+	for _, key := range r.Keys {
+		if !strings.HasPrefix(key.Key, "gateway/certs/") {
+			text += string(spec.Encode(key.Value))
+		}
+	}
+	return text
+}
+
 func (r result) service(id spec.ClusterID) string {
 	k := r.values["gateway/clusters/"+string(id)].(*spec.Cluster).Discover.Kubernetes
 	return k.Namespace + "/" + k.Service
@@ -123,6 +135,8 @@ func (f *fixture) expect(pairs string) result {
 		got := "none"
 		if route := r.route(w[0]); route != nil && route.Respond != nil {
 			got = fmt.Sprint(route.Respond.Status)
+		} else if route != nil && route.OnlyRedirects() {
+			got = route.Redirects[0].To
 		} else if route != nil {
 			got = r.service(route.Cluster)
 		}
@@ -173,16 +187,38 @@ func TestAnnotations(t *testing.T) {
 		"auth-url=https://id.test/auth\nauth-signin=https://$host/start": `"signIn":"https://{host}/start?rd={url}"`,
 		"proxy-buffer-size=8k":                                           "proxy-buffer-size is not supported, and has no effect",
 		"haproxy.org/timeout-server=1s":                                  "is for another controller, and has no effect",
-		"cert-manager.io/cluster-issuer=ca":                              `"port":"web"`,
+		"force-ssl-redirect=yes":                                         "must be true or false",
+		"secure-backends=true":                                           "has no effect",
+		"backend-protocol=h2c":                                           "must be HTTP",
+		"enable-cors=true\ncors-allow-origin=nonsense, https://a.test":   `"origins":["https://a.test"]`,
+		"kubernetes.io/ingress.allow-http=false":                         `"httpsOnly":true`,
+		"traefik.ingress.kubernetes.io/router.entrypoints=websecure":     `"httpsOnly":true`,
+		"rewrite-target=$2":                                              `"to":"${2}"`,
+		"rewrite-target=https://new.test/$2":                             `"status":302,"to":"https://new.test/${2}"`,
+		"permanent-redirect=https://new.test$request_uri":                `"pathRegex":".*","status":301,"to":"https://new.test${0}"`,
+		"permanent-redirect=https://a.test\ntemporal-redirect=https://b.test\ntemporal-redirect-code=307": `"status":307,"to":"https://b.test?"`,
+		"permanent-redirect=$scheme://new.test$request_uri":                                               `"to":"${scheme}://new.test${request_uri}"`,
+		"app-root=/p":               `"pathRegex":"/","status":302,"to":"/p?"`,
+		"limit-rps=2":               `"burst":11,"limit":2,"managedBy":"Ingress a/i","window":"1s"`,
+		"limit-rps=2\nlimit-rpm=60": `"secondRate":"k8s.ing.a.i.1m.`,
+		"limit-connections=3\nlimit-whitelist=10.0.0.0/8": `"unlimitedClients":["10.0.0.0/8"]`,
+		"limit-connections=3":                             `"maxConcurrentPerClient":3`,
+		"load-balance=ewma":                               `"loadBalancing":"latency"`,
+		"upstream-hash-by=$http_x_user":                   `"hashOn":"header:X-User"`,
+		"proxy-connect-timeout=7":                         `"connectTimeout":"7s"`,
+		"affinity=cookie\nsession-cookie-path=/p\nsession-cookie-domain=.h\nsession-cookie-samesite=none\nsession-cookie-secure=true": `"domain":"h","path":"/p","sameSite":"None","secure":true`,
+		"auth-type=basic\nauth-secret=map\nauth-secret-type=auth-map":                                                                 `"users":"ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n"`,
+		"auth-type=basic\nauth-secret=users\nconfiguration-snippet=proxy_set_header X-Org $remote_user;":                              `"X-Org":"{caller}"`,
+		"auth-url=https://id.test/\nauth-method=POST":                                                                                 `"method":"POST"`,
+		"auth-url=https://id.test/\nauth-request-redirect=https://$host/x":                                                            `"X-Auth-Request-Redirect":"https://{host}/x"`,
+		"auth-url=https://id.test/\nauth-snippet=proxy_set_header X-M $request_method;":                                               `"X-M":"{method}"`,
+		"upstream-vhost=$service_name.$namespace:$service_port":                                                                       `"Host":"one.a:80"`,
+		"cert-manager.io/cluster-issuer=ca":                                                                                           `"port":"web"`,
 	} {
 		f := newFixture(t)
 		f.ingress("a/i", annotations, "h ImplementationSpecific /p(/|$)(.*) one")
-		r := f.translate()
-		got := r.events
-		for _, key := range r.Keys {
-			got += string(spec.Encode(key.Value))
-		}
-		if !strings.Contains(got, want) || strings.Contains(got, "503") {
+		got := f.translate().text()
+		if !strings.Contains(got, want) || strings.Contains(got, "with 503") {
 			t.Errorf("%s: got %s, want %s", annotations, got, want)
 		}
 	}
@@ -190,11 +226,12 @@ func TestAnnotations(t *testing.T) {
 
 func TestWhatCouldRestrictAccessCloses(t *testing.T) {
 	for _, annotations := range []string{
-		"configuration-snippet=deny all;", "not-invented-yet=1", "enable-modsecurity=true", "traefik.ingress.kubernetes.io/router.middlewares=a-auth",
-		"ingress.kubernetes.io/auth-type=basic", "whitelist-source-range=10.0.0.0/33", "whitelist-source-range=", "force-ssl-redirect=yes",
+		"enable-modsecurity=true", "limit-rps=1r/s", "traefik.ingress.kubernetes.io/router.entrypoints=intranet", "alb.ingress.kubernetes.io/scheme=internal",
+		"konghq.com/methods=GET", "appgw.ingress.kubernetes.io/use-private-ip=true", "traefik.ingress.kubernetes.io/router.middlewares=a-auth",
+		"ingress.kubernetes.io/auth-type=basic", "whitelist-source-range=10.0.0.0/33", "whitelist-source-range=",
 		"auth-type=digest\nauth-secret=users", "auth-type=basic", "auth-type=basic\nauth-secret=b/users", "auth-type=basic\nauth-secret=nobody",
 		"auth-url=http://one.b.svc/", "auth-url=http://internal.test/", "auth-url=https://192.0.2.1/", "auth-url=https://id.test/$request_uri", "auth-url=https://$host/p",
-		"upstream-vhost=secret:key", "rewrite-target=/$host", "backend-protocol=FCGI", "enable-cors=true\ncors-allow-origin=nonsense",
+		"upstream-vhost=secret:key", "rewrite-target=/$host", "backend-protocol=FCGI",
 	} {
 		f := newFixture(t)
 		f.ingress("a/closed", annotations, "h Prefix /p two")
@@ -273,17 +310,21 @@ func TestAuthenticationByAnotherIngress(t *testing.T) {
 func TestCanary(t *testing.T) {
 	for annotations, want := range map[string]string{
 		"canary-weight=10": "a/two 10 [] a/one 90 []",
-		"canary-weight=5\ncanary-weight-total=1000\ncanary-by-header=X": "a/two 5 [always] a/one 995 [never]",
-		"canary-weight=10\nconfiguration-snippet=x":                     "",
+		"canary-weight=5\ncanary-weight-total=1000\ncanary-by-header=X":                                             "a/two 5 [always] a/one 995 [never]",
+		"canary-weight=5\ncanary-weight-total=10\ncanary-by-header=X\ncanary-by-header-value=v\ncanary-by-cookie=c": "a/two 5 [v] a/one 95 [] a/two 0 [always] a/one 0 [never]",
+		"canary-weight=10\nconfiguration-snippet=x":                                                                 "",
 	} {
 		f := newFixture(t)
 		f.ingress("a/canary", "canary=true\n"+annotations, "h Prefix /p two", "h Prefix /q two")
-		f.ingress("a/main", "whitelist-source-range=10.0.0.0/8", "h Prefix /p one")
+		f.ingress("a/main", "whitelist-source-range=10.0.0.0/8\naffinity=cookie", "h Prefix /p one")
 		r := f.expect("h/q none")
 		var got []string
 		for _, share := range r.route("h/p").Split {
+			if share.Optional != (r.service(share.Cluster) == "a/two") || !share.Sticky {
+				t.Errorf("%s: got %+v", annotations, share)
+			}
 			var values []string
-			for _, m := range share.Headers {
+			for _, m := range slices.Concat(share.Headers, share.Cookies) {
 				values = append(values, m.Value)
 			}
 			got = append(got, fmt.Sprint(r.service(share.Cluster), " ", share.Weight, " ", values))

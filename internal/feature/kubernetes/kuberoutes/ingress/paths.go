@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/internal/pathregex"
 )
@@ -21,6 +23,7 @@ const (
 	segments   = "Prefix"
 	characters = "characters" // ImplementationSpecific: a prefix that may end within a segment
 	expression = "expression"
+	anchored   = "anchored" // Exact, among expressions
 	fallback   = "fallback" // the default backend
 )
 
@@ -28,6 +31,9 @@ const (
 type path struct {
 	item       *item
 	kind, text string
+	written    string   // as in the rule
+	tie        int      // the number of paths of its length that are tried before it
+	isExact    bool     // by its pathType
 	backend    *backend // nil: respond with 404
 	canary     *path
 }
@@ -52,24 +58,59 @@ func (i *item) addPaths() {
 			if i.Spec.DefaultBackend != nil {
 				h.paths = append(h.paths, &path{item: i, kind: fallback, backend: i.Spec.DefaultBackend})
 			}
-			if i.settings.closesHosts {
+			if i.settings.closesHosts && h.owner == i.ref.Namespace {
 				h.closer = i
 			}
+			h.adopt(i)
 		}
 	}
 }
 
+// adopt takes the annotations of an Ingress that are for the whole host. Only its owner can set them.
+func (h *host) adopt(i *item) {
+	s := &i.settings
+	switch {
+	case s.canary != nil || s.serverSnippet == nil && s.appRoot == "" && s.clients == nil:
+	case h.owner != i.ref.Namespace && s.serverSnippet == nil && s.clients == nil:
+		i.warn(reasonIgnored, "app-root is not used, because host %q belongs to another namespace", h.name)
+	case h.owner != i.ref.Namespace:
+		i.close("server-snippet and auth-tls-secret apply to all paths of host %q, which belongs to another namespace", h.name)
+	case s.serverSnippet != nil && h.snippet != nil && h.snippet.text != s.serverSnippet.text:
+		i.close("an older Ingress has another server-snippet for host %q; join them", h.name)
+	case s.clients != nil && h.clients != nil && !reflect.DeepEqual(h.clients.settings, s.clients.settings):
+		i.close("an older Ingress has other auth-tls annotations for host %q; give them the same", h.name)
+	default:
+		h.snippet, h.appRoot, h.clients = cmp.Or(h.snippet, s.serverSnippet), cmp.Or(h.appRoot, s.appRoot), cmp.Or(h.clients, s.clients)
+	}
+}
+
 func (i *item) newPath(pathType, text string, to *backend) *path {
-	p := &path{item: i, kind: characters, text: text, backend: to}
+	p := &path{item: i, kind: characters, text: text, written: text, backend: to}
 	switch {
 	case pathType == exact:
-		p.kind = exact
-	case i.settings.regex && (text != "/" || cmp.Or(i.settings.rewrite, "/") != "/"):
-		p.kind = expression
+		p.kind, p.isExact = exact, true
 	case pathType == segments || strings.HasSuffix(text, "/"):
 		p.kind, p.text = segments, strings.TrimRight(text, "/")
 	}
 	return p
+}
+
+// applyRegex makes all paths of the host expressions if one Ingress asks for that, as ingress-nginx does. There, even
+// Exact is then a prefix. Here it is only if the Ingress restricts access.
+func (h *host) applyRegex() {
+	h.usesRegex = slices.ContainsFunc(h.paths, func(p *path) bool {
+		s := &p.item.settings
+		return s.canary == nil && p.kind != fallback && (s.regex || s.rewrite != "" && s.rewrite != p.written)
+	})
+	for _, p := range h.paths {
+		switch {
+		case !h.usesRegex || p.kind == fallback:
+		case p.kind == exact && !p.item.settings.restricts() && p.item.closed == "":
+			p.kind = anchored
+		case p.written != "/" || p.kind == exact:
+			p.kind, p.text = expression, p.written
+		}
+	}
 }
 
 func (p *path) String() string {
@@ -84,6 +125,9 @@ func (h *host) served() (list []*path) {
 	first := map[[2]string]*path{}
 	for _, p := range h.paths {
 		same := [2]string{p.kind, p.text}
+		if p.isExact {
+			same[0] = exact
+		}
 		switch older := first[same]; {
 		case p.item.settings.canary != nil:
 		case older == nil:
@@ -93,7 +137,7 @@ func (h *host) served() (list []*path) {
 		}
 	}
 	for _, p := range h.paths {
-		if p.item.settings.canary == nil || p.item.closed {
+		if p.item.settings.canary == nil || p.item.closed != "" {
 			continue
 		}
 		if main := mainOf(p, list); main != nil && main.canary == nil {
@@ -106,7 +150,8 @@ func (h *host) served() (list []*path) {
 		return slices.DeleteFunc(list, func(p *path) bool { return p.kind == fallback })
 	}
 	// Without a 404, the other paths of this host would reach a wildcard, which may belong to another namespace.
-	if h.name != "" && first[[2]string{fallback, ""}] == nil && (len(list) == 0 || h.t.hosts[""] != nil || h.t.covering(h.name) != nil) {
+	if h.name != "" && first[[2]string{fallback, ""}] == nil && h.t.GatewayHosts[h.name] == "" &&
+		(len(list) == 0 || h.t.hosts[""] != nil || h.t.covering(h.name) != nil || h.snippet != nil || h.appRoot != "") {
 		list = append(list, &path{item: h.items[0], kind: fallback})
 	}
 	return list
@@ -115,8 +160,7 @@ func (h *host) served() (list []*path) {
 // mainOf ignores annotations that change the kind of a path, because a canary need not repeat them.
 func mainOf(canary *path, list []*path) *path {
 	for _, p := range list {
-		sameKind := (p.kind == exact) == (canary.kind == exact) && (p.kind == fallback) == (canary.kind == fallback)
-		if sameKind && strings.TrimRight(p.text, "/") == strings.TrimRight(canary.text, "/") {
+		if p.isExact == canary.isExact && (p.kind == fallback) == (canary.kind == fallback) && strings.TrimRight(p.text, "/") == strings.TrimRight(canary.text, "/") {
 			return p
 		}
 	}
@@ -132,20 +176,34 @@ type matcher struct {
 }
 
 func (h *host) addRoutes() {
-	paths, m := h.served(), matcher{host: h}
-	for _, p := range paths {
-		m.folds = m.folds || p.kind == expression
-		m.ordered = m.folds || m.ordered || p.kind == characters
+	if len(h.items) == 0 || h.main != nil && h.paths == nil { // it is a Gateway's, or an alias
+		return
 	}
+	m := matcher{host: h, folds: h.usesRegex}
+	paths := h.served()
+	m.ordered = m.folds || slices.ContainsFunc(paths, func(p *path) bool { return p.kind == characters })
+	breakTies(paths)
 	for _, p := range paths {
 		keys, err := m.open(p)
 		if err != nil {
-			if !p.item.closed {
-				p.item.warn(reasonClosed, "%s of host %q responds with 503: %v", p, h.name, err)
+			if p.item.closed == "" {
+				p.item.warn(ReasonClosed, "%s of host %q responds with 503: %v", p, h.name, err)
 			}
-			keys = m.closed(p)
+			keys = m.closed(p, err)
 		}
 		h.t.emit(keys...)
+	}
+}
+
+// breakTies orders the paths of equal length: Exact first, and then backwards through the alphabet, as ingress-nginx does.
+func breakTies(paths []*path) {
+	isLater := func(p *path) string { return fmt.Sprint(p.kind == fallback, !p.isExact) }
+	earlier := map[int]int{}
+	for _, p := range slices.SortedStableFunc(slices.Values(paths), func(a, b *path) int {
+		return cmp.Or(cmp.Compare(isLater(a), isLater(b)), cmp.Compare(b.text, a.text))
+	}) {
+		p.tie = earlier[len(p.text)]
+		earlier[len(p.text)]++
 	}
 }
 
@@ -155,15 +213,21 @@ func (m matcher) key(p *path) string {
 	if m.ordered {
 		rank = fmt.Sprintf("ing%04d", max(9999-len(p.text), 0))
 	}
+	if m.ordered && p.tie > 0 {
+		rank += fmt.Sprintf("t%05d", p.tie)
+	}
 	return "gateway/routes/" + kuberoutes.ID(rank, p.item.ref.Namespace, p.item.ref.Name, m.name, p.kind, p.text)
 }
 
 // match returns a route that only selects the requests of a path.
 func (m matcher) match(p *path) (*spec.Route, error) {
 	r := &spec.Route{Meta: p.item.meta()}
-	r.Labels = map[string]string{kuberoutes.HostOwner: m.owner}
+	r.Labels = map[string]string{}
+	if m.main == nil {
+		r.Labels[kuberoutes.HostOwner] = m.owner
+	}
 	if m.name != "" {
-		r.Hosts = []spec.Host{spec.Host(m.name)}
+		r.Hosts, r.ServeProbePaths = append([]spec.Host{spec.Host(m.name)}, m.aliases...), p.kind != fallback
 	}
 	literal := (&url.URL{Path: p.text}).EscapedPath()
 	switch {
@@ -175,7 +239,7 @@ func (m matcher) match(p *path) (*spec.Route, error) {
 		return r, nil
 	}
 	regex, err := m.regex(p)
-	r.PathRegex, r.CaseInsensitive = spec.Regex(regex), m.folds
+	r.PathRegex, r.CaseInsensitive, r.ExactPath = spec.Regex(regex), m.folds, p.kind == anchored
 	return r, err
 }
 
@@ -187,10 +251,14 @@ func (m matcher) regex(p *path) (string, error) {
 	} else if p.kind == segments && p.text != "" && !m.folds {
 		text += "(?:/|$)"
 	}
+	end := ".*"
+	if p.kind == anchored {
+		end = ""
+	}
 	if _, err := regexp.Compile(text); err != nil {
 		return "", fmt.Errorf("it must be a regular expression in RE2 syntax: %w", err)
 	}
-	translated, ok := pathregex.Translate("(?:"+text+").*", pathregex.Bytes)
+	translated, ok := pathregex.Translate("(?:"+text+")"+end, pathregex.Bytes)
 	if !ok {
 		return "", errors.New("the expression is too complex, or depends on characters that are escaped in a path")
 	}
@@ -199,11 +267,12 @@ func (m matcher) regex(p *path) (string, error) {
 
 // closed returns a route that responds with 503 to at least the requests of a path. If the path itself is invalid, the
 // route has its longest valid beginning, and comes before the other routes of the host that could match.
-func (m matcher) closed(p *path) []kuberoutes.Key {
+func (m matcher) closed(p *path, reason error) []kuberoutes.Key {
 	for wider := *p; ; {
 		r, err := m.match(&wider)
+		r.Labels[kuberoutes.Closed], r.Description = "true", escape.Cut(escape.Line(reason.Error()), 500)
 		r.Respond = &spec.Respond{Status: http.StatusServiceUnavailable, Body: "This Ingress can't be served. Its events have the reason.\n"}
-		if key, fault := p.item.check(m.key(p), r); err == nil && fault == nil {
+		if key, fault := m.t.check(p.item.ref, m.key(p), r); err == nil && fault == nil {
 			return []kuberoutes.Key{key}
 		}
 		if wider.kind == fallback {

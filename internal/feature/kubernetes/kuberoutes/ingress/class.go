@@ -1,0 +1,72 @@
+package ingress
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"grapevine/internal/base/escape"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+)
+
+// Annotations of an IngressClass, which only the cluster's administrator can write.
+const (
+	// Allow lists the protections that are off for all Ingresses of the class, with commas.
+	Allow = "grapevine.example/allow"
+	// DefaultCertificate names a Secret, as NAMESPACE/NAME, for the hosts that have no certificate.
+	DefaultCertificate = "grapevine.example/default-certificate"
+)
+
+// The words of Allow.
+const (
+	externalName  = "externalName"
+	foreignAuth   = "authURLAcrossNamespaces"
+	unverifiedTLS = "unverifiedTLS"
+)
+
+var relaxations = map[string]string{
+	externalName:  "lets all namespaces reach any host through Services of type ExternalName and auth-url",
+	foreignAuth:   "lets auth-url name the Services of all namespaces",
+	unverifiedTLS: "lets Ingresses use HTTPS to backends without checking their certificates",
+}
+
+func (c *Class) allows(word string) bool {
+	return slices.Contains(words(c.Metadata.Annotations[Allow]), word)
+}
+
+// needs returns the end of a message about something that an administrator can allow.
+func needs(word string) string {
+	return fmt.Sprintf("the annotation %s: %s of the IngressClass allows it", Allow, word)
+}
+
+// readClasses applies the annotations of our classes. The oldest usable default certificate counts.
+func (t *translation) readClasses() {
+	for _, c := range kuberoutes.ByAge[*Class](t.Objects, Classes) {
+		if c.Spec.Controller != t.Controller() {
+			continue
+		}
+		ref := kuberoutes.RefOf(Classes, c)
+		warn := func(format string, args ...any) {
+			t.out.Events = append(t.out.Events, kuberoutes.Event{Kind: Classes, Object: c, Reason: reasonIgnored, Message: escape.Line(fmt.Sprintf(format, args...))})
+		}
+		for _, word := range list[string](c.Metadata.Annotations[Allow]) {
+			if text := relaxations[word]; text != "" {
+				t.out.Relaxations = append(t.out.Relaxations, ref.String()+" "+text)
+			} else {
+				warn("%s: %.60q is not one of %s, %s and %s", Allow, word, externalName, foreignAuth, unverifiedTLS)
+			}
+		}
+		reference := c.Metadata.Annotations[DefaultCertificate]
+		if reference == "" || t.hasDefaultCertificate {
+			continue
+		}
+		namespace, name, _ := strings.Cut(reference, "/")
+		key, err := t.certificate(ref, kuberoutes.Name{Namespace: namespace, Name: name}, nil)
+		if err != nil {
+			warn("%s: Secret %.260q, which must be written as NAMESPACE/NAME, is not used: %v", DefaultCertificate, reference, err)
+			continue
+		}
+		t.emit(key)
+		t.hasDefaultCertificate = true
+	}
+}

@@ -1,0 +1,201 @@
+package ingress
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
+)
+
+// Limits of a snippet.
+const (
+	maxSnippet     = 64 << 10 // bytes
+	maxDirectives  = 200
+	maxSnippetWork = 4 << 20
+)
+
+// budget implements nginxconf.Budget.
+type budget int
+
+func (b *budget) Spend(work int) bool {
+	*b -= budget(work)
+	return *b >= 0
+}
+
+// snippet has the directives of an annotation that contains configuration of nginx.
+type snippet struct {
+	text string
+	// request and response apply in their order. A server's hidden and added apply only if the location has none.
+	request, response, hidden, added []headerChange
+	passed                           []spec.HeaderName // not hidden after all; the gateway hides no others
+	rules                            []addressRule
+	script                           []step
+	end                              *ending
+}
+
+type addressRule struct {
+	allow bool
+	who   string
+}
+
+// step is a rewrite. Without a status, it changes the path for the backend.
+type step = nginxconf.Redirection
+
+// ending is a return.
+type ending struct {
+	status int
+	text   string
+}
+
+func (a *annotations) readSnippets() {
+	s := &a.settings
+	s.snippet = a.parseSnippet("configuration-snippet")
+	present := strings.TrimSpace(a.rest[prefix+"server-snippet"]) != ""
+	s.serverSnippet = a.parseSnippet("server-snippet")
+	s.closesHosts = present && s.serverSnippet == nil
+}
+
+// parseSnippet returns nil if the annotation is absent, or if it closes the Ingress.
+func (a *annotations) parseSnippet(annotation string) *snippet {
+	s, work := &snippet{text: a.take(annotation)}, budget(maxSnippetWork)
+	if s.text == "" {
+		return nil
+	}
+	if len(s.text) > maxSnippet {
+		a.close("%s is longer than %d KiB", annotation, maxSnippet>>10)
+		return nil
+	}
+	directives, invalid := nginxconf.Parse(s.text, &work)
+	if invalid != nil {
+		a.close("%s: %v", annotation, invalid)
+		return nil
+	}
+	for _, d := range directives[:min(len(directives), maxDirectives)] {
+		if err := s.add(annotation, d, &work); err != nil {
+			a.close("%s: line %d: %.60s %v", annotation, d.Line, d.Name, err)
+			return nil
+		}
+	}
+	if work < 0 || len(directives) > maxDirectives {
+		a.close("%s is too complex, or has more than %d directives", annotation, maxDirectives)
+		return nil
+	}
+	return s
+}
+
+// arities has the directives that are translated, with their least and greatest number of arguments.
+var arities = map[string][2]int{
+	"proxy_set_header": {2, 2}, "grpc_set_header": {2, 2}, "more_set_input_headers": {1, 99}, "more_clear_input_headers": {1, 99},
+	"add_header": {2, 3}, "proxy_hide_header": {1, 1}, "grpc_hide_header": {1, 1}, "more_set_headers": {1, 99}, "more_clear_headers": {1, 99},
+	"proxy_pass_header": {1, 1}, "grpc_pass_header": {1, 1},
+	"allow": {1, 1}, "deny": {1, 1}, "return": {1, 2}, "rewrite": {2, 3},
+}
+
+// add returns the end of a sentence about the directive if it can't be translated completely.
+func (s *snippet) add(annotation string, d *nginxconf.Directive, work *budget) error {
+	arity, known := arities[d.Name]
+	switch {
+	case !known || d.IsBlock || annotation == "auth-snippet" && d.Name != "proxy_set_header":
+		return errors.New("is not supported; a snippet may only set or remove headers, and have return, rewrite, allow and deny")
+	case len(d.Args) < arity[0] || len(d.Args) > arity[1]:
+		return errors.New("has too few or too many arguments: is a ; missing?")
+	case slices.ContainsFunc(d.Args, refersToSecret):
+		return errSecret
+	}
+	change := headerChange{from: annotation, name: d.Args[0], value: strings.Join(d.Args[1:min(len(d.Args), 2)], "")}
+	switch d.Name {
+	case "proxy_set_header", "grpc_set_header":
+		if annotation != "server-snippet" { // every location has its own, which replace those of the server
+			s.request = append(s.request, change)
+		}
+	case "proxy_hide_header", "grpc_hide_header":
+		s.hidden = append(s.hidden, change)
+	case "proxy_pass_header", "grpc_pass_header":
+		s.passed = append(s.passed, change.header())
+	case "add_header":
+		change.appends = true
+		s.added = append(s.added, change)
+	case "allow", "deny":
+		s.rules = append(s.rules, addressRule{d.Name == "allow", d.Args[0]})
+		return new(nginxconf.Addresses).Add(work, true, d.Args[0])
+	case "return":
+		return s.addReturn(d)
+	case "rewrite":
+		return s.addRewrite(annotation, d, work)
+	default:
+		return s.addMoreHeaders(annotation, d)
+	}
+	return nil
+}
+
+func (s *snippet) addMoreHeaders(annotation string, d *nginxconf.Directive) error {
+	list := &s.response
+	if strings.Contains(d.Name, "input") {
+		list = &s.request
+	}
+	for _, arg := range d.Args {
+		name, value, _ := strings.Cut(arg, ":")
+		if strings.HasPrefix(name, "-") || strings.HasSuffix(name, "*") {
+			return errors.New("is not supported with options or wildcards")
+		}
+		if strings.Contains(d.Name, "clear") {
+			value = ""
+		}
+		*list = append(*list, headerChange{from: annotation, name: strings.TrimSpace(name), value: value})
+	}
+	return nil
+}
+
+// changesPath reports whether a rewrite with break ends the script for some requests.
+func (s *snippet) changesPath() bool {
+	return len(s.script) > 0 && s.script[len(s.script)-1].Status == 0
+}
+
+var errAfterBreak = errors.New("is not supported after a rewrite with break")
+
+func (s *snippet) addReturn(d *nginxconf.Directive) error {
+	status, err := strconv.Atoi(d.Args[0])
+	end := &ending{status, strings.Join(d.Args[1:], "")}
+	if err != nil {
+		end = &ending{http.StatusFound, d.Args[0]}
+	}
+	if s.changesPath() {
+		return errAfterBreak
+	}
+	s.end = cmp.Or(s.end, end)
+	return nil
+}
+
+func (s *snippet) addRewrite(annotation string, d *nginxconf.Directive, work *budget) error {
+	regex, problem := nginxconf.Translate(work, strings.TrimPrefix(d.Args[0], "(?i)"), strings.HasPrefix(d.Args[0], "(?i)"))
+	to, dropsQuery := strings.CutSuffix(d.Args[1], "?")
+	flag := strings.Join(d.Args[2:], "")
+	status := map[string]int{"permanent": http.StatusMovedPermanently, "redirect": http.StatusFound}[flag]
+	if status == 0 && nginxconf.IsAbsolute(to) {
+		status = http.StatusFound
+	}
+	switch {
+	case problem != "":
+		return errors.New("needs a regular expression in RE2 syntax")
+	case s.changesPath():
+		return errAfterBreak
+	case status == 0 && (flag != "break" || annotation == "server-snippet" || dropsQuery):
+		return errors.New("must redirect, or keep the query and have the flag break in a configuration-snippet: the gateway doesn't choose another path's route")
+	case s.end == nil:
+		s.script = append(s.script, step{Status: status, To: to, Groups: regex, KeepsQuery: !dropsQuery})
+	}
+	return nil
+}
+
+var errSecret = errors.New("can't refer to a secret")
+
+// refersToSecret reports whether the gateway might replace a part of a text with an operator's secret.
+func refersToSecret(text string) bool { return secretReference.MatchString(text) }
+
+var secretReference = regexp.MustCompile(`(?i)secret:[^\s]`)
