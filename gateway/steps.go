@@ -101,6 +101,8 @@ func (c *compiler) steps(r *route) *program {
 		secrets.Step(),
 		// The request is copied directly before "forward", so that the copy is equal to the forwarded request.
 		c.mirror(r, s),
+		// After the mirror, because these headers are for one cluster.
+		action.NewShareRequest(s),
 		// The cache is a part of "forward". So it follows every access check, and stores the backend's own response.
 		secrets.Until(r.forwardStep(g.maintenance)),
 
@@ -117,6 +119,7 @@ func (c *compiler) steps(r *route) *program {
 		// Before the route's own changes, which may remove the correlation id.
 		exchange.Step{Name: "correlation", Response: headers.EchoCorrelation},
 		// The route's own changes of the response come after all steps above, so that they have precedence.
+		action.NewShareResponse(s),
 		headers.NewResponseTexts(s),
 		action.NewResponse(s),
 		// After the route's own changes, which may allow caching or remove cookies.

@@ -65,6 +65,14 @@ func (h *Headers) Apply(fields *exchange.Fields) {
 	*fields = append(*fields, h.add...)
 }
 
+// applyToRequest is like Apply, and also sets the Authority.
+func (h *Headers) applyToRequest(r *exchange.Request) {
+	h.Apply(&r.Fields)
+	if h != nil && h.Authority != nil {
+		r.Authority = h.Authority
+	}
+}
+
 // withoutCaching returns h without the fields that allow caches to store a response. A route sets these fields for
 // its content. Caches should not store the gateway's own errors, such as a 503 or the 404 for a missing file,
 // because the next request may succeed.

@@ -57,12 +57,7 @@ func (c *request) apply(x *exchange.Exchange) bool {
 		AppendPrefix(x, c.target.removed(x.Request.Target, target))
 	}
 	x.Request.Target = target
-	if c.fields != nil {
-		c.fields.Apply(&x.Request.Fields)
-		if c.fields.Authority != nil {
-			x.Request.Authority = c.fields.Authority
-		}
-	}
+	c.fields.applyToRequest(&x.Request)
 	return true
 }
 

@@ -16,10 +16,13 @@ import (
 // Policy defines which web pages may read responses. It is immutable. The steps of a nil Policy do nothing.
 type Policy struct {
 	origins origins
+	echo    bool     // responses name the origin, although all are allowed
 	methods []string // nil if all methods are allowed
 	// The values of the header fields in responses. allowMethods is nil if all methods are allowed. allowHeaders is
 	// nil if all headers are allowed. credentials is nil if credentials are not allowed.
 	allowMethods, allowHeaders, credentials, expose, maxAge []byte
+	// ownExpose is expose without the headers of the gateway, or nil.
+	ownExpose []byte
 }
 
 const defaultMaxAge = 10 * time.Minute
@@ -35,7 +38,7 @@ func New(s *spec.CORS) *Policy {
 	if !s.IsEnabled() {
 		return nil
 	}
-	p := &Policy{origins: newOrigins(s.Origins), methods: texts(s.Methods)}
+	p := &Policy{origins: newOrigins(s.Origins), echo: s.EchoOrigin, methods: texts(s.Methods), ownExpose: list(texts(s.ExposeHeaders))}
 	if len(p.methods) == 0 {
 		p.methods = []string{"GET", "HEAD", "POST"}
 	}
@@ -86,9 +89,10 @@ func (p *Policy) respond(x *exchange.Exchange) {
 	fields := &x.Response.Fields
 	fields.DelFunc(isCORS)
 	origin := anyOrigin
-	if !p.origins.all {
+	if !p.origins.all || p.echo {
 		fields.AddVary("Origin") // also for origins that are not allowed, because caches store these responses, too
-		if origin = originOf(x); !p.origins.contain(origin) {
+		origin = originOf(x)
+		if len(origin) == 0 || !p.origins.contain(origin) {
 			return
 		}
 	}
@@ -120,6 +124,9 @@ func (p *Policy) permit(x *exchange.Exchange) {
 	fields.Add("Access-Control-Allow-Methods", methods)
 	if len(headers) > 0 {
 		fields.Add("Access-Control-Allow-Headers", headers)
+	}
+	if p.ownExpose != nil { // browsers ignore it here, but Gateway API requires it
+		fields.Add("Access-Control-Expose-Headers", p.ownExpose)
 	}
 	fields.Add("Access-Control-Max-Age", p.maxAge)
 }

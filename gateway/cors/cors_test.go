@@ -61,6 +61,7 @@ func TestPolicy(t *testing.T) {
 	const (
 		listed = `{"origins":["https://app.example.com"]}`
 		all    = `{"origins":["*"]}`
+		echo   = `{"origins":["*"],"echoOrigin":true,"credentials":true}`
 		strict = `{"origins":["https://app.example.com"],"credentials":true,"methods":["PUT"],"headers":["X-A","X-B"],"exposeHeaders":["X-C"],"maxAge":"1h"}`
 		open   = `{"origins":["https://app.example.com"],"credentials":true,"methods":["*"],"headers":["*"]}`
 	)
@@ -71,6 +72,8 @@ func TestPolicy(t *testing.T) {
 		{"null", listed, "GET\nOrigin: null", "", "200\nVary: Origin"},
 		{"all origins", all, "GET\nOrigin: https://a.example", "", "200\nAccess-Control-Allow-Origin: *\n" + exposed},
 		{"all origins, none sent", all, "GET", "", "200\nAccess-Control-Allow-Origin: *\n" + exposed},
+		{"echo", echo, "GET\nOrigin: https://a.example", "", "200\nVary: Origin\nAccess-Control-Allow-Origin: https://a.example\nAccess-Control-Allow-Credentials: true\n" + exposed},
+		{"echo, none sent", echo, "GET", "", "200\nVary: Origin"},
 		{"all origins, null", all, "GET\nOrigin: null", "", "200\nAccess-Control-Allow-Origin: *\n" + exposed},
 		{
 			"credentials", strict, "GET\nOrigin: https://app.example.com", "",
@@ -92,7 +95,7 @@ func TestPolicy(t *testing.T) {
 		{
 			"preflight with settings", strict, "OPTIONS\nOrigin: https://app.example.com\nAccess-Control-Request-Method: DELETE\nAccess-Control-Request-Headers: x-z", "",
 			"204\nVary: Origin\nAccess-Control-Allow-Origin: https://app.example.com\nAccess-Control-Allow-Credentials: true\n" +
-				"Access-Control-Allow-Methods: PUT\nAccess-Control-Allow-Headers: X-A, X-B\nAccess-Control-Max-Age: 3600",
+				"Access-Control-Allow-Methods: PUT\nAccess-Control-Allow-Headers: X-A, X-B\nAccess-Control-Expose-Headers: X-C\nAccess-Control-Max-Age: 3600",
 		},
 		{
 			"preflight for any method", open, "OPTIONS\nOrigin: https://app.example.com\nAccess-Control-Request-Method: PATCH", "",

@@ -19,6 +19,7 @@ type CORS struct {
 	Headers       []HeaderName `json:"headers,omitzero" access:"exact" default:"*" doc:"request headers that they may set; * means all"`
 	ExposeHeaders []HeaderName `json:"exposeHeaders,omitzero" access:"grant" doc:"response headers that they may read, in addition to those that browsers always allow, and to X-Correlation-ID, Retry-After, RateLimit and RateLimit-Policy"`
 	Credentials   bool         `json:"credentials,omitzero" access:"grant" doc:"browsers may send cookies, client certificates and passwords, and let the pages read the responses to such requests"`
+	EchoOrigin    bool         `json:"echoOrigin,omitzero" access:"grant" since:"3" doc:"with the origin *, name the page's own origin in responses; with credentials, every page can then read what its visitor may read"`
 	MaxAge        Duration     `json:"maxAge,omitzero" access:"none" range:"1s..24h" default:"10m" doc:"how long a browser may cache the response to a preflight"`
 }
 
@@ -36,10 +37,13 @@ func (c *CORS) check(k *checks) {
 			k.faultSince1("origins", problem+"; cors of a route replaces gateway/config/cors completely")
 		}
 	}
+	if c.EchoOrigin && !slices.Contains(c.Origins, "*") && !k.failed("origins") {
+		k.fault("echoOrigin", "needs the origin *: responses always name a listed origin")
+	}
 	if !c.Credentials {
 		return
 	}
-	if slices.Contains(c.Origins, "*") {
+	if slices.Contains(c.Origins, "*") && !c.EchoOrigin {
 		k.fault("credentials", "browsers refuse credentials for every origin (*): list the origins, such as https://app.example.com or https://*.example.com")
 	}
 	if i := slices.Index(c.ExposeHeaders, "*"); i >= 0 {

@@ -108,6 +108,9 @@ type Share struct {
 	Weight  int       `json:"weight" required:"true" range:"0..1000000" doc:"share of the requests, relative to the sum of the weights; 0: only requests that meet its conditions"`
 	Headers []Match   `json:"headers,omitzero" doc:"a request that meets these conditions, and those on cookies, is sent to this cluster regardless of the weights; the first matching cluster is used"`
 	Cookies []Match   `json:"cookies,omitzero" doc:"the same for cookies"`
+
+	Request  *HeaderChanges `json:"request,omitzero" since:"3" doc:"changes to the headers of requests to this cluster, after those of transforms; set may contain the Host; without fromRequest and secrets, and not with cache"`
+	Response *HeaderChanges `json:"response,omitzero" since:"3" doc:"changes to the headers of this cluster's responses, before those of transforms; without fromRequest, and not with cache"`
 }
 
 // Redirect responds with a redirect.

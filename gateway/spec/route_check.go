@@ -106,6 +106,9 @@ func (r *Route) checkTarget(c *checks) {
 	noticeMetadata(c, r)
 	r.checkType(c, targets)
 	checkSplit(c, r.Split)
+	if r.Cache.IsEnabled() && slices.ContainsFunc(r.Split, Share.ChangesHeaders) {
+		c.fault("cache", "can't be combined with request or response in split: use transforms, or remove cache")
+	}
 	if r.SplitOn != "" && len(r.Split) == 0 && !c.failed("split") {
 		c.fault("splitOn", "needs split")
 	}

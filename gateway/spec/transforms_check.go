@@ -77,6 +77,24 @@ func (t *Transforms) check(c *checks) {
 	}
 }
 
+// ChangesHeaders reports whether the share has request or response.
+func (s Share) ChangesHeaders() bool { return s.Request != nil || s.Response != nil }
+
+func (s *Share) check(c *checks) {
+	(&Transforms{Request: s.Request, Response: s.Response}).check(c)
+	if s.Request != nil {
+		for _, h := range s.Request.secretHeaders("request", false) {
+			c.fault(h.Field, "can't contain secret:NAME in a split: use transforms.request")
+		}
+	}
+	if s.Request != nil && s.Request.FromRequest != nil {
+		c.fault("request.fromRequest", "is not for a split: use transforms.request")
+	}
+	if s.Response != nil && s.Response.FromRequest != nil {
+		c.fault("response.fromRequest", "is not for a split: use transforms.response")
+	}
+}
+
 func (m *Mirror) check(c *checks) {
 	if m.Headers != nil {
 		checkRequestChanges(c, "headers", m.Headers)
