@@ -2,6 +2,8 @@ package gatewayapi
 
 import (
 	"cmp"
+	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -67,6 +69,7 @@ func (b *builder) backendOf(r *reference) backend {
 type target struct {
 	backend
 	client spec.TLSRef
+	twin   int // distinguishes the clusters of a backend that a rule has several times, with different filters
 }
 
 type cluster struct {
@@ -76,14 +79,14 @@ type cluster struct {
 }
 
 // clusterOf returns nil if the backend can't be used.
-func (b *builder) clusterOf(to backend, client clientCertificate) *cluster {
+func (b *builder) clusterOf(to backend, client clientCertificate, twin int) *cluster {
 	if to.policy == nil {
 		client = clientCertificate{}
 	}
 	if to.problem.exists() || client.invalid {
 		return nil
 	}
-	if c := b.Translator.clusters[target{to, client.ref}]; c != nil {
+	if c := b.Translator.clusters[target{to, client.ref, twin}]; c != nil {
 		return c
 	}
 	owner := kuberoutes.Ref{Kind: kuberoutes.Services.Name, Namespace: to.service.Namespace, Name: to.service.Name}
@@ -98,20 +101,22 @@ func (b *builder) clusterOf(to backend, client clientCertificate) *cluster {
 		s.TLS.Cert = client.ref
 	}
 	// All other settings belong to the port, so its cluster keeps its id and its instances when they change.
-	id := idOf(owner, to.port, string(client.ref), group)
+	id := idOf(owner, to.port, string(client.ref), group+strings.Repeat("+", twin))
 	key, err := newKey(clusterPrefix+id, s, owner)
 	if err != nil {
 		b.unresolved = cmp.Or(b.unresolved, problemf("BackendNotFound", "%s can't be used: %v", owner, err))
 		return nil
 	}
 	c := &cluster{id: spec.ClusterID(id), key: key}
-	b.Translator.clusters[target{to, client.ref}] = c
+	b.Translator.clusters[target{to, client.ref, twin}] = c
 	return c
 }
 
 type share struct {
 	backend
-	weight int
+	name              string
+	weight            int
+	request, response *spec.HeaderChanges
 }
 
 // forever ends the fault that answers for invalid backends.
@@ -128,28 +133,55 @@ func (b *builder) forward(s *spec.Route, a *action, client clientCertificate) (u
 			continue
 		}
 		total += each.weight
-		if c := b.clusterOf(each.backend, client); c == nil {
-			lost += each.weight
-		} else if at := slices.Index(used, c); at >= 0 {
-			s.Split[at].Weight += each.weight
+		if c := b.addShare(s, each, client); c != nil {
+			used = append(used, c)
 		} else {
-			used, s.Split = append(used, c), append(s.Split, spec.Share{Cluster: c.id, Weight: each.weight})
+			lost += each.weight
 		}
 	}
-	switch len(used) {
-	case 0:
-		s.Respond = b.failure()
+	switch {
+	case len(used) == 0:
+		b.close(s, a.whyNoBackend())
 		return nil
-	case 1:
+	case len(s.Split) == 1 && !s.Split[0].ChangesHeaders():
 		s.Cluster, s.Split = used[0].id, nil
 	}
 	if lost > 0 {
 		s.Fault = &spec.Injection{Status: b.failure().Status, Percent: 100 * float64(lost) / float64(total), Until: forever}
 	}
 	if a.mirror != nil && a.mirrorPercent > 0 {
-		if c := b.clusterOf(*a.mirror, client); c != nil {
+		if c := b.clusterOf(*a.mirror, client, 0); c != nil {
 			used, s.Mirror = append(used, c), &spec.Mirror{Cluster: c.id, Percent: a.mirrorPercent}
 		}
 	}
 	return used
+}
+
+// addShare adds a backend to the split of a route. It returns its cluster, or nil if the backend can't be used.
+func (b *builder) addShare(s *spec.Route, to share, client clientCertificate) *cluster {
+	for twin := 0; ; twin++ { // a split has each cluster once
+		c := b.clusterOf(to.backend, client, twin)
+		if c == nil {
+			return nil
+		}
+		at := slices.IndexFunc(s.Split, func(other spec.Share) bool { return other.Cluster == c.id })
+		if at < 0 {
+			s.Split = append(s.Split, spec.Share{Cluster: c.id, Weight: to.weight, Request: to.request, Response: to.response})
+			return c
+		}
+		if same := &s.Split[at]; reflect.DeepEqual(same.Request, to.request) && reflect.DeepEqual(same.Response, to.response) {
+			same.Weight += to.weight
+			return c
+		}
+	}
+}
+
+// whyNoBackend explains why forward has found no cluster.
+func (a *action) whyNoBackend() string {
+	at := slices.IndexFunc(a.shares, func(s share) bool { return s.weight > 0 })
+	if at < 0 {
+		return "the rule has no backend with a weight"
+	}
+	s := a.shares[at]
+	return fmt.Sprintf("the backend %s %s", s.name, cmp.Or(s.problem.message, "has invalid settings, or the Gateway's client certificate is invalid"))
 }

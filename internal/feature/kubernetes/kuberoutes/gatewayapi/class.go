@@ -1,7 +1,5 @@
 package gatewayapi
 
-import "grapevine/internal/feature/kubernetes/kuberoutes"
-
 // features are the features whose conformance tests pass. The specification requires alphabetical order.
 var features = []string{
 	"BackendTLSPolicy",
@@ -22,7 +20,9 @@ var features = []string{
 	"HTTPRoute308RedirectStatusCode",
 	"HTTPRouteBackendProtocolH2C",
 	"HTTPRouteBackendProtocolWebSocket",
+	"HTTPRouteBackendRequestHeaderModification",
 	"HTTPRouteBackendTimeout",
+	"HTTPRouteCORS",
 	"HTTPRouteDestinationPortMatching",
 	"HTTPRouteHostRewrite",
 	"HTTPRouteMethodMatching",
@@ -41,8 +41,8 @@ var features = []string{
 	"ReferenceGrant",
 }
 
-func (c *gatewayClass) isOurs() bool {
-	return c != nil && c.Spec.ControllerName == kuberoutes.Controller
+func (t *translation) isOurs(c *gatewayClass) bool {
+	return c != nil && c.Spec.ControllerName == t.Controller()
 }
 
 func (c *gatewayClass) problem() problem {
@@ -55,7 +55,7 @@ func (c *gatewayClass) problem() problem {
 func (t *translation) reportClasses() {
 	for _, o := range t.Objects[classes] {
 		c := o.(*gatewayClass)
-		if !c.isOurs() {
+		if !t.isOurs(c) {
 			continue
 		}
 		status := classStatus{Conditions: t.conditions(c, c.Status.Conditions, c.problem().denies(accepted))}

@@ -48,6 +48,21 @@ func (b *builder) addFilter(a *action, f filter) error {
 	return nil
 }
 
+// addFilters applies the filters of a backendRef.
+func (s *share) addFilters(filters []filter) error {
+	for _, f := range filters {
+		switch {
+		case f.Type == "RequestHeaderModifier" && f.RequestHeaderModifier != nil && s.request == nil:
+			s.request = f.RequestHeaderModifier.changes()
+		case f.Type == "ResponseHeaderModifier" && f.ResponseHeaderModifier != nil && s.response == nil:
+			s.response = f.ResponseHeaderModifier.changes()
+		default:
+			return fmt.Errorf("the filter %s of a backendRef is not supported, only one RequestHeaderModifier and one ResponseHeaderModifier are", f.Type)
+		}
+	}
+	return nil
+}
+
 func (m *requestMirror) percent() float64 {
 	if f := m.Fraction; f != nil {
 		return 100 * float64(f.Numerator) / float64(cmp.Or(f.Denominator, 100))
@@ -84,6 +99,7 @@ func (f *corsFilter) policy() *spec.CORS {
 		Headers: texts[spec.HeaderName](f.AllowHeaders), ExposeHeaders: texts[spec.HeaderName](f.ExposeHeaders),
 		MaxAge: spec.Duration(time.Duration(min(cmp.Or(f.MaxAge, defaultMaxAge), longestMaxAge)) * time.Second),
 	}
+	c.EchoOrigin = c.Credentials && slices.Contains(c.Origins, "*")
 	if c.Headers == nil { // an absent list would allow all headers; browsers allow this one anyway
 		c.Headers = []spec.HeaderName{"Accept"}
 	}

@@ -45,7 +45,7 @@ const listenersNotValid = "ListenersNotValid"
 
 // translateGateways returns this controller's Gateways and their ListenerSets.
 func (t *translation) translateGateways() (owners []*owner) {
-	list := slices.DeleteFunc(kuberoutes.ByAge[*gateway](t.Objects, gateways), func(g *gateway) bool { return !t.classOf(g).isOurs() })
+	list := slices.DeleteFunc(kuberoutes.ByAge[*gateway](t.Objects, gateways), func(g *gateway) bool { return !t.isOurs(t.classOf(g)) })
 	sets := map[kuberoutes.Name][]*listenerSet{}
 	for _, s := range kuberoutes.ByAge[*listenerSet](t.Objects, listenerSets) {
 		if r := s.Spec.ParentRef; r.is(group, gateways.Name, gateways.Name) {

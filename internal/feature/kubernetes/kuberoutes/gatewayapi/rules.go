@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
@@ -59,14 +61,17 @@ func (b *builder) addRule(index int, r *rule, places []placement) {
 			s := selection
 			s.Meta, s.Order, s.Hosts, s.Listeners = managedBy(b.ref), firstOrder(at.hostRank)+s.Order, at.hosts, at.listeners
 			key := routePrefix + routeID(b.ref, b.object.Metadata.CreationTimestamp.Unix(), index, fmt.Sprint(i, at.hostRank, at.listeners[0]))
-			if unusable == nil && !b.closed.exists() {
-				err := b.addRoute(key, s, a, prefix, at)
-				if err == nil {
+			why := unusable
+			if b.closed.exists() {
+				why = errors.New(b.closed.message)
+			} else if why == nil {
+				why = b.addRoute(key, s, a, prefix, at)
+				if why == nil {
 					continue
 				}
-				report(err)
+				report(why)
 			}
-			s.Respond = b.failure()
+			b.close(&s, why.Error())
 			invalid = b.addKey(key, &s)
 		}
 		if invalid != nil {
@@ -82,7 +87,20 @@ func (b *builder) addRule(index int, r *rule, places []placement) {
 	}
 }
 
-// failure returns the response of a rule that can't be served. The reason is only in the status, because it names resources.
+// close makes a route respond with an error.
+func (b *builder) close(s *spec.Route, why string) {
+	s.Respond = b.failure()
+	markClosed(&s.Meta, why)
+}
+
+// markClosed records why a route can't be served, for operators.
+func markClosed(m *spec.Meta, why string) {
+	labels := map[string]string{kuberoutes.Closed: "true"}
+	maps.Copy(labels, m.Labels)
+	m.Labels, m.Description = labels, escape.Line(shorten(why))
+}
+
+// failure returns the response of a rule that can't be served. Clients don't get the reason, because it names resources.
 func (b *builder) failure() *spec.Respond {
 	r := &spec.Respond{Status: 500, Body: "This route has no valid configuration.\n"}
 	if b.kind == grpcRoutes {
@@ -128,10 +146,9 @@ func (b *builder) actionOf(r *rule) (*action, error) {
 	var err error
 	for i := range r.BackendRefs {
 		to := &r.BackendRefs[i]
-		a.shares = append(a.shares, share{b.backendOf(&to.reference), *cmp.Or(to.Weight, new(1))})
-		if len(to.Filters) > 0 {
-			err = errors.New("filters of a backendRef are not supported")
-		}
+		s := share{backend: b.backendOf(&to.reference), name: to.Name, weight: *cmp.Or(to.Weight, new(1))}
+		err = cmp.Or(err, s.addFilters(to.Filters))
+		a.shares = append(a.shares, s)
 	}
 	for i, f := range r.Filters {
 		if f.Type != "RequestMirror" && slices.ContainsFunc(r.Filters[:i], func(g filter) bool { return g.Type == f.Type }) {

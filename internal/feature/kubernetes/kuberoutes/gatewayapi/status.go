@@ -80,8 +80,11 @@ type problem struct{ reason, message string }
 const maxMessage = 1024
 
 func problemf(reason, format string, args ...any) problem {
-	message := fmt.Sprintf(format, args...)
-	return problem{reason, strings.ToValidUTF8(message[:min(len(message), maxMessage)], "")}
+	return problem{reason, shorten(fmt.Sprintf(format, args...))}
+}
+
+func shorten(message string) string {
+	return strings.ToValidUTF8(message[:min(len(message), maxMessage)], "")
 }
 
 func (p problem) exists() bool { return p.reason != "" }
@@ -132,11 +135,11 @@ func (t *translation) conditions(o kuberoutes.Object, present []condition, wante
 func (t *translation) parentStatuses(o kuberoutes.Object, present, wanted []parentStatus) []parentStatus {
 	all, wanted := []parentStatus{}, slices.Clone(wanted)
 	add := func(s parentStatus, before []condition) {
-		s.ControllerName, s.Conditions = kuberoutes.Controller, t.conditions(o, before, s.Conditions...)
+		s.ControllerName, s.Conditions = t.Controller(), t.conditions(o, before, s.Conditions...)
 		all = append(all, s)
 	}
 	for _, p := range present {
-		if p.ControllerName != kuberoutes.Controller {
+		if p.ControllerName != t.Controller() {
 			all = append(all, p)
 		} else if at := slices.IndexFunc(wanted, func(w parentStatus) bool {
 			return reflect.DeepEqual(cmp.Or(w.ParentRef, w.AncestorRef), cmp.Or(p.ParentRef, p.AncestorRef))
