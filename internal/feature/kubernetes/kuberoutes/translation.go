@@ -16,7 +16,7 @@ import (
 // Controller is the controller's default name in a GatewayClass or an IngressClass.
 const Controller = "grapevine.example/gateway"
 
-// HostOwner is the label of an Ingress's routes with the namespace to which their host belongs.
+// HostOwner is a label of generated routes on the default listeners, with the namespace to which their host belongs.
 const HostOwner = "hostOwner"
 
 // Closed is a label of routes that respond with an error because their resource can't be served. Their description is the
@@ -47,11 +47,11 @@ type Input struct {
 	Objects Objects
 	// Now is the time for conditions that change.
 	Now time.Time
-	// Addresses are the ranges from which each Gateway gets an address.
+	// Addresses are the ranges from which each Gateway gets an address. Without any, Gateways share the published one.
 	Addresses []netip.Prefix
 	// TakenPorts are the ports that the node's own listeners have on all addresses, with the names of these listeners.
 	TakenPorts map[int]string
-	// Published are the IP addresses or host names of the default listeners, for the status of Ingresses.
+	// Published are the IP addresses or host names of the default listeners, for statuses.
 	Published []string
 	// PublishedService is the Service in front of the default listeners, or nil.
 	PublishedService *Service
@@ -59,6 +59,9 @@ type Input struct {
 	ControllerName string
 	// GatewayHosts is Output.GatewayHosts of the translation of Gateway API, for that of Ingresses.
 	GatewayHosts map[string]string
+	// IngressHosts has the hosts that Ingresses are about to get, for the translation of Gateway API. Each has the metadata
+	// of its oldest Ingress.
+	IngressHosts map[string]*Metadata
 	// HostOwners returns the present owners of hosts; "" stands for the rules without one. It may be nil.
 	HostOwners func() map[string]string
 	// Rejected contains why the gateway has rejected keys of an object. The object's status reports it, and its keys are
@@ -74,7 +77,8 @@ type Output struct {
 	Keys     []Key
 	Statuses []Status
 	Events   []Event
-	// GatewayHosts has the namespaces that own the hosts of Gateways on the default listeners.
+	// GatewayHosts has the namespaces that own the hosts of Gateways on the default listeners; "" stands for the
+	// routes without one.
 	GatewayHosts map[string]string
 	// Relaxations describe the protections that an administrator has switched off, each in one short sentence.
 	Relaxations []string

@@ -3,7 +3,9 @@ package all
 
 import (
 	"slices"
+	"sync"
 
+	"grapevine/gateway/spec"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/internal/feature/kubernetes/kuberoutes/gatewayapi"
 	"grapevine/internal/feature/kubernetes/kuberoutes/ingress"
@@ -22,6 +24,48 @@ type Translator struct {
 
 // Translate returns all keys, and the statuses and events that are due.
 func (t *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
-	a, b := t.gatewayAPI.Translate(in), t.ingress.Translate(in)
-	return kuberoutes.Output{Keys: slices.Concat(a.Keys, b.Keys), Statuses: slices.Concat(a.Statuses, b.Statuses), Events: slices.Concat(a.Events, b.Events)}
+	owners := in.HostOwners
+	if owners == nil {
+		owners = func() map[string]string { return nil }
+	}
+	in.HostOwners = sync.OnceValue(owners)
+	a := t.gatewayAPI.Translate(in)
+	in.IngressHosts = t.newIngressHosts(in, a.GatewayHosts)
+	if len(in.IngressHosts) > 0 {
+		a = t.gatewayAPI.Translate(in)
+	}
+	in.GatewayHosts = a.GatewayHosts
+	b := t.ingress.Translate(in)
+	return kuberoutes.Output{
+		Keys:     slices.Concat(a.Keys, gatewayapi.ProtectIngresses(b.Keys, a.GatewayHosts)),
+		Statuses: slices.Concat(a.Statuses, b.Statuses), Events: slices.Concat(a.Events, b.Events),
+		GatewayHosts: a.GatewayHosts, Relaxations: slices.Concat(a.Relaxations, b.Relaxations),
+	}
+}
+
+// newIngressHosts returns Input.IngressHosts if Gateways are about to get new hosts too, as in the first translation of a
+// cluster. Otherwise a Gateway would win against an older Ingress only because it is translated first.
+func (t *Translator) newIngressHosts(in kuberoutes.Input, gatewayHosts map[string]string) map[string]*kuberoutes.Metadata {
+	in.GatewayHosts = map[string]string{}
+	for host, namespace := range gatewayHosts {
+		if in.HostOwners()[host] == namespace {
+			in.GatewayHosts[host] = namespace
+		}
+	}
+	if len(in.GatewayHosts) == len(gatewayHosts) {
+		return nil
+	}
+	hosts := map[string]*kuberoutes.Metadata{}
+	for _, k := range t.ingress.Translate(in).Keys {
+		r, isRoute := k.Value.(*spec.Route)
+		i := kuberoutes.Get[kuberoutes.Object](in.Objects, ingress.Ingresses, k.Owner.Namespace, k.Owner.Name)
+		if !isRoute || i == nil || r.Labels[kuberoutes.HostOwner] != k.Owner.Namespace {
+			continue
+		}
+		host := string(append(slices.Clip(r.Hosts), "")[0])
+		if first := hosts[host]; in.HostOwners()[host] == "" && (first == nil || i.Meta().CreationTimestamp.Before(first.CreationTimestamp)) {
+			hosts[host] = i.Meta()
+		}
+	}
+	return hosts
 }

@@ -47,9 +47,13 @@ func assignAddresses(list []*gateway, ranges []netip.Prefix) []assignment {
 			}
 		}
 	}
+	why := "No address is left: add a range to --kubernetes-addresses, or delete another Gateway."
+	if len(ranges) == 0 {
+		why = "The controller has no address: it needs --kubernetes-publish-service, --kubernetes-publish or --kubernetes-addresses."
+	}
 	for i := range all {
 		if open(i) {
-			all[i].problem = problem{"AddressNotAssigned", "No address is left: add a range to --kubernetes-addresses, or delete another Gateway."}
+			all[i].problem = problem{"AddressNotAssigned", why}
 		}
 	}
 	return all

@@ -3,7 +3,7 @@
 //
 // # Gateways
 //
-// Each Gateway gets one address from the ranges, the lowest free one, and keeps the one in its status. spec.addresses may
+// With ranges, each Gateway gets one address from the ranges, the lowest free one, and keeps the one in its status. spec.addresses may
 // ask for one free address within the ranges. Each port becomes a named listener without probe paths. It offers only the
 // certificates of its Gateway, each for the hostname of its listener. A request belongs to the listener with the most
 // specific hostname, and gets 404 if no route of that listener matches.
@@ -17,15 +17,22 @@
 // neither HTTP nor HTTPS. TCPRoutes, UDPRoutes and TLSRoutes only get a status that says so. A Gateway or a GatewayClass
 // with a parametersRef is not accepted.
 //
+// # The shared address
+//
+// Without ranges, Gateways share the published address, and the default listeners serve their routes beside those of
+// Ingresses. Each host belongs to one namespace: that of the listener that names it, or that of the route if the listener
+// has no hostname. A certificate is offered only for such hosts. Frontend validation is refused. Routes with hosts have
+// negative orders, and receive the paths of probes if they or their listener name the host.
+//
 // # Routes
 //
-// Each match of a rule becomes a route whose order is positive, so an operator's route on the same listener comes first
+// Each match of a rule becomes a route. On a named listener its order is positive, so an operator's route comes first
 // by default. The precedence is the specification's: hostname, exact path, regular expression (RE2, for the whole path),
 // longest prefix, method, number of headers, number of query parameters, age, name, and position of the rule. Only the
 // first 36 characters of namespace/name count. HTTPRoutes and GRPCRoutes may share a hostname.
 //
 // A rule responds with 500 if it has no backend, or a filter that can't be applied: ExtensionRef, ExternalAuth, an
-// unknown type, a filter of a backendRef, CORS with credentials for every origin, or a request header whose value has the
+// unknown type, a filter of a backendRef that doesn't change headers, or a request header whose value has the
 // form secret:NAME. An invalid match receives no requests; if its rule also has such a filter, all rules of the resource
 // respond with 500. The status of the resource has the reason. Mirrors after the first, retry and sessionPersistence
 // are ignored, and cause an event. A GRPCRoute responds with 503 instead of 500, which its clients report as UNAVAILABLE.

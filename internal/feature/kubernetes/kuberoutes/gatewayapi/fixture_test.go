@@ -206,6 +206,9 @@ func (f *fixture) match(port int, request string) *spec.Route {
 		Method: words[0], Host: []byte(host), Path: []byte(path), Query: []byte("?" + query),
 		Listener: spec.ListenerName(idOf(kuberoutes.Ref{Kind: "Gateway", Namespace: "a", Name: "g"}, fmt.Sprint(port))),
 	}
+	if len(f.Addresses) == 0 {
+		r.Listener = map[int]spec.ListenerName{80: spec.ListenerHTTP, 443: spec.ListenerHTTPS}[port]
+	}
 	for _, header := range words[2:] {
 		name, value, _ := strings.Cut(header, "=")
 		r.Fields = append(r.Fields, exchange.Field{Name: []byte(name), Value: []byte(value)})

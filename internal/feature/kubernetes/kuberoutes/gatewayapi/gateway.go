@@ -28,11 +28,12 @@ func newOwner(kind *kuberoutes.Kind, o kuberoutes.Object, present gatewayStatus)
 // site is a Gateway with its ListenerSets.
 type site struct {
 	*gateway
-	address netip.Addr
-	owners  []*owner // the Gateway, then its ListenerSets by age
-	ports   map[int]*port
-	count   int // of listeners
-	client  clientCertificate
+	address    netip.Addr
+	owners     []*owner // the Gateway, then its ListenerSets by age
+	ports      map[int]*port
+	count      int // of listeners
+	client     clientCertificate
+	acceptance condition // of the Gateway
 }
 
 // clientCertificate identifies a Gateway to backends. The zero value means none.
@@ -53,10 +54,27 @@ func (t *translation) translateGateways() (owners []*owner) {
 			sets[name] = append(sets[name], s)
 		}
 	}
-	for i, a := range assignAddresses(list, t.Addresses) {
-		m := list[i].Meta()
-		owners = append(owners, t.translateGateway(list[i], a, sets[kuberoutes.Name{Namespace: m.Namespace, Name: m.Name}])...)
+	setsOf := func(g *gateway) []*listenerSet {
+		return sets[kuberoutes.Name{Namespace: g.Metadata.Namespace, Name: g.Metadata.Name}]
 	}
+	if t.shared == nil {
+		for i, a := range assignAddresses(list, t.Addresses) {
+			s := t.draftSite(list[i], a, setsOf(list[i]))
+			t.completeSite(s) // before the next one, which gets the ports that are left
+			owners = append(owners, s.owners...)
+		}
+		return owners
+	}
+	var sites []*site
+	for _, g := range list {
+		s := t.draftSite(g, t.shareAddress(g), setsOf(g))
+		sites, owners = append(sites, s), append(owners, s.owners...)
+	}
+	t.permitRoutes(owners) // before the certificates, which depend on the hosts of routes
+	for _, s := range sites {
+		t.completeSite(s)
+	}
+	t.guardHosts()
 	return owners
 }
 
@@ -64,11 +82,11 @@ func (t *translation) classOf(g *gateway) *gatewayClass {
 	return kuberoutes.Get[*gatewayClass](t.Objects, classes, "", g.Spec.GatewayClassName)
 }
 
-func (t *translation) translateGateway(g *gateway, a assignment, sets []*listenerSet) []*owner {
+func (t *translation) draftSite(g *gateway, a assignment, sets []*listenerSet) *site {
 	o := newOwner(gateways, g, g.Status)
 	s := &site{gateway: g, address: a.address, owners: []*owner{o}, ports: map[int]*port{}}
 	t.draftListeners(s, o, g.Spec.Listeners)
-	acceptance := t.acceptGateway(s, a)
+	s.acceptance = t.acceptGateway(s, a)
 	o.idle = cmp.Or(a.problem, t.rejection("Invalid", o.ref))
 	if o.refused.exists() {
 		o.idle = problem{"Invalid", o.refused.message}
@@ -76,8 +94,18 @@ func (t *translation) translateGateway(g *gateway, a assignment, sets []*listene
 	for _, set := range sets {
 		t.addListenerSet(s, set)
 	}
-	unresolved := t.openSite(s)
+	if a.address.IsValid() {
+		o.status.Addresses = []address{{"IPAddress", a.address.String()}}
+	} else if t.shared != nil && !o.idle.exists() { // external-dns would publish the hosts of an idle Gateway
+		o.status.Addresses = t.publishedAddresses()
+	}
+	return s
+}
 
+// completeSite adds the keys of a site, and sets the conditions of its owners.
+func (t *translation) completeSite(s *site) {
+	g, o := s.gateway, s.owners[0]
+	unresolved, unreachable := t.openSite(s), t.unreachable()
 	attachedSets := 0
 	for _, each := range s.owners {
 		if !each.idle.exists() && !slices.ContainsFunc(each.drafts, (*draft).isValid) {
@@ -85,22 +113,26 @@ func (t *translation) translateGateway(g *gateway, a assignment, sets []*listene
 		}
 		t.publish(s, each)
 		if each != o {
-			each.status.Conditions = []condition{each.refused.denies(accepted), each.idle.denies(programmed)}
+			each.status.Conditions = []condition{each.refused.denies(accepted), cmp.Or(each.idle, unreachable).denies(programmed)}
 			if !each.refused.exists() {
 				attachedSets++
 			}
 		}
 	}
 	o.status.AttachedListenerSets = &attachedSets
-	o.status.Conditions = []condition{acceptance, o.idle.denies(programmed), unresolved.denies(resolvedRefs)}
+	o.status.Conditions = []condition{s.acceptance, cmp.Or(o.idle, unreachable).denies(programmed), unresolved.denies(resolvedRefs)}
 	if slices.ContainsFunc(g.Spec.Listeners, func(l listenerSpec) bool { return g.validationOf(l.Port).isInsecure() }) {
 		o.status.Conditions = append(o.status.Conditions,
 			problem{"ConfigurationChanged", "Clients need no certificate, because the mode is AllowInsecureFallback."}.affirms(insecureFrontend))
 	}
-	if a.address.IsValid() {
-		o.status.Addresses = []address{{"IPAddress", a.address.String()}}
+}
+
+// unreachable returns why clients can't reach the Gateways yet. Their keys exist nevertheless.
+func (t *translation) unreachable() problem {
+	if t.shared != nil && len(t.Published) == 0 {
+		return problem{"AddressNotAssigned", "The Service of the controller has no address yet."}
 	}
-	return s.owners
+	return problem{}
 }
 
 // acceptGateway sets the Gateway's field refused, and returns its condition Accepted.
@@ -145,8 +177,7 @@ func (t *translation) addListenerSet(s *site, set *listenerSet) {
 func (t *translation) publish(s *site, o *owner) {
 	p := &parent{gateway: s.owners[0].ref, client: s.client}
 	for _, d := range o.drafts {
-		l := &listener{name: d.Name, hostname: d.Hostname, port: d.Port, kinds: d.kinds, namespaces: d.AllowedRoutes.Namespaces}
-		l.namespaces.From = cmp.Or(l.namespaces.From, "Same")
+		l := new(d.listener())
 		if d.isValid() && !o.idle.exists() {
 			l.socket = s.ports[d.Port].socket
 		}

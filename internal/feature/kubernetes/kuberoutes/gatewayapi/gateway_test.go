@@ -178,3 +178,13 @@ func TestBackendTLSPolicies(t *testing.T) {
 	f.secret("a/client")
 	wantCluster(`"cert":"certs:`)
 }
+
+func TestControllerName(t *testing.T) {
+	f := newFixture(t)
+	f.ControllerName = "example.com/other"
+	f.put(gateways, "b/g", `spec:{gatewayClassName:'theirs',listeners:[`+openListener+`]}`)
+	f.put(httpRoutes, "b/r", `spec:{parentRefs:[{name:'g'}],rules:[{`+to("one")+`}]}`)
+	f.translate()
+	f.wantStatus(httpRoutes, "b/r", `"controllerName":"example.com/other"`, "Accepted=True")
+	f.wantAnswers(80, "GET h/ -> closed")
+}

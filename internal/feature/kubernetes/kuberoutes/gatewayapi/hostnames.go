@@ -1,6 +1,7 @@
 package gatewayapi
 
 import (
+	"iter"
 	"strings"
 
 	"grapevine/gateway/spec"
@@ -34,14 +35,27 @@ func intersect(a, b string) (_ string, ok bool) {
 	return a, covers(b, a)
 }
 
+func isWildcard(hostname string) bool { return strings.HasPrefix(hostname, "*") }
+
+// hostAndWildcards yields a hostname, and then the wildcards that cover it, the most specific first.
+func hostAndWildcards(hostname string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for name := hostname; yield(name); {
+			_, domain, ok := strings.Cut(strings.TrimPrefix(name, "*."), ".")
+			if !ok {
+				return
+			}
+			name = "*." + domain
+		}
+	}
+}
+
 // listenerFor returns the most specific hostname of the socket's listeners that covers hostname.
 func (s *socket) listenerFor(hostname string) string {
-	for !s.hostnames[hostname] {
-		_, domain, ok := strings.Cut(strings.TrimPrefix(hostname, "*."), ".")
-		if !ok {
-			return ""
+	for name := range hostAndWildcards(hostname) {
+		if s.hostnames[name] {
+			return name
 		}
-		hostname = "*." + domain
 	}
-	return hostname
+	return ""
 }

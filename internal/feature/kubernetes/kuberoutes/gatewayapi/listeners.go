@@ -13,14 +13,20 @@ const (
 	maxListeners = 1024
 )
 
+const hostnameConflict = "HostnameConflict"
+
 // draft is a listener during its translation.
 type draft struct {
 	listenerSpec
 	owner        *owner
+	site         *site
 	kinds        []string // of routes
 	certificates []*spec.Certificate
 	// A listener is not served if it is refused or has an invalid reference. Unknown kinds are only reported.
 	refused, conflict, unresolved, unknownKinds problem
+
+	admitted   bool            // it has its port and hostname on the shared address
+	routeHosts map[string]bool // on the shared address, what its routes name if it has no hostname
 }
 
 // port is a port of a Gateway. Its listeners have one protocol, and different hostnames.
@@ -45,12 +51,21 @@ func (d *draft) conditions() []condition {
 	return []condition{d.refused.denies(accepted), idle.denies(programmed), cmp.Or(d.unresolved, d.unknownKinds).denies(resolvedRefs), conflict}
 }
 
+// listener returns what routes need to know, except for the socket.
+func (d *draft) listener() listener {
+	l := listener{
+		owner: d.owner.ref, name: d.Name, hostname: d.Hostname, port: d.Port, kinds: d.kinds, namespaces: d.AllowedRoutes.Namespaces, shared: d.admitted,
+	}
+	l.namespaces.From = cmp.Or(l.namespaces.From, "Same")
+	return l
+}
+
 func (l *listenerSpec) isHTTP() bool { return l.Protocol == "HTTP" || l.Protocol == "HTTPS" }
 
 // draftListeners checks the listeners of o. Those of earlier owners have precedence.
 func (t *translation) draftListeners(s *site, o *owner, list []listenerSpec) {
 	for _, l := range list {
-		d := &draft{listenerSpec: l, owner: o}
+		d := &draft{listenerSpec: l, owner: o, site: s}
 		o.drafts = append(o.drafts, d)
 		d.checkKinds()
 		d.conflict = s.conflictOf(l, list)
@@ -108,7 +123,7 @@ func (s *site) conflictOf(l listenerSpec, siblings []listenerSpec) problem {
 		p == nil && slices.ContainsFunc(siblings, func(o listenerSpec) bool { return o.Port == l.Port && o.isHTTP() && o.Protocol != l.Protocol }):
 		return problem{"ProtocolConflict", "Another listener has this port with another protocol."}
 	case p != nil && p.byHostname[l.Hostname] != nil:
-		return problem{"HostnameConflict", "Another listener has this port and hostname."}
+		return problem{hostnameConflict, "Another listener has this port and hostname."}
 	}
 	return problem{}
 }
@@ -119,14 +134,21 @@ func (t *translation) claim(s *site, d *draft) problem {
 	switch {
 	case s.count == maxListeners:
 		return problemf(unsupportedValue, "A Gateway can have only %d listeners.", maxListeners)
-	case p != nil:
+	case p != nil, t.shared != nil:
 	case t.TakenPorts[d.Port] != "":
 		return problemf("PortUnavailable", "The nodes' own listener %s has this port: choose another, or move that listener.", t.TakenPorts[d.Port])
 	case len(s.ports) == maxPorts:
 		return problemf("PortUnavailable", "A Gateway can have only %d ports.", maxPorts)
 	case t.ports+len(s.ports) >= spec.MaxListeners:
 		return problemf("PortUnavailable", "All Gateways together can have only %d ports.", spec.MaxListeners)
-	default:
+	}
+	if t.shared != nil {
+		if why := t.shared.admit(d); why.exists() {
+			return why
+		}
+		d.admitted = true
+	}
+	if p == nil {
 		p = &port{protocol: d.Protocol, byHostname: map[string]*draft{}}
 		s.ports[d.Port] = p
 	}
@@ -139,6 +161,10 @@ func (t *translation) claim(s *site, d *draft) problem {
 func (t *translation) secure(s *site, d *draft) {
 	const invalid = "InvalidCertificateRef"
 	if v := s.validationOf(d.Port); v != nil {
+		if t.shared != nil && !v.isInsecure() {
+			d.refused = problem{unsupportedValue, "Client certificates can't be validated on the shared address: the controller needs --kubernetes-addresses."}
+			return
+		}
 		authorities, why := t.authorities(s.owners[0].ref, v.CACertificateRefs, "InvalidCACertificateKind")
 		if why.exists() {
 			d.refused, d.unresolved = problem{noValidAuthority, why.message}, why

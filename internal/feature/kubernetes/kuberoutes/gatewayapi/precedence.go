@@ -50,6 +50,11 @@ func firstOrder(hostRank int) int { return hostRank * ordersPerHost }
 // lastOrder follows all matches with a rank of hostnames.
 func lastOrder(hostRank int) int { return firstOrder(hostRank + 1) }
 
+// sharedOrder replaces firstOrder for routes with hosts on the default listeners. It is negative, because the routes of
+// Ingresses and operators that have no host, and the order 0, would otherwise get their requests. Each rank leaves room
+// before it for Ingresses.
+func sharedOrder(rank int) int { return (2*(rank-hostRank("")) - 1) * ordersPerHost }
+
 // routeID returns an id of at most 63 characters. variant distinguishes the routes of one rule.
 func routeID(owner kuberoutes.Ref, created int64, rule int, variant string) string {
 	const (

@@ -25,6 +25,7 @@ type translatedRoute struct {
 	rejected  problem
 	parents   []*parent // for each of parentRefs
 	backends  []resolution
+	permitted []permit
 
 	keys      []kuberoutes.Key
 	clusters  []*cluster
@@ -70,7 +71,7 @@ func (t *translation) isCurrent(ref kuberoutes.Ref, r *translatedRoute) bool {
 			return false
 		}
 	}
-	return r.namespace == t.namespace(ref.Namespace) && r.rejected == t.rejection(unsupportedValue, ref)
+	return r.namespace == t.namespace(ref.Namespace) && r.rejected == t.rejection(unsupportedValue, ref) && slices.Equal(r.permitted, t.permitsOf(ref))
 }
 
 // emit adds the result for a route to the output, and to the statuses of the objects that it uses.
@@ -115,7 +116,7 @@ type builder struct {
 // translateRoute reuses the unchanged values of before, which may be nil.
 func (t *translation) translateRoute(kind *kuberoutes.Kind, o *route, before *translatedRoute) *translatedRoute {
 	ref := kuberoutes.RefOf(kind, o)
-	r := &translatedRoute{object: o, namespace: t.namespace(ref.Namespace), rejected: t.rejection(unsupportedValue, ref)}
+	r := &translatedRoute{object: o, namespace: t.namespace(ref.Namespace), rejected: t.rejection(unsupportedValue, ref), permitted: t.permitsOf(ref)}
 	b := &builder{translation: t, translatedRoute: r, kind: kind, ref: ref, spots: map[spot][]spec.Host{}, closed: r.rejected}
 	var detached []problem
 	for i := range o.Spec.ParentRefs {

@@ -95,8 +95,13 @@ func TestFilters(t *testing.T) {
 
 		to("one") + `,filters:[{type:'ResponseHeaderModifier',responseHeaderModifier:{set:[{name:'a',value:'1'},{name:'A',value:'2'}],
 			add:[{name:'b',value:'3'}],remove:['a','c']}}]`: `response:{append:{B:'3'},remove:['C'],set:{A:'1'}}`,
-		`backendRefs:[{name:'one',port:80},{name:'two',port:80,weight:7},{name:'one',port:80,weight:2},{name:'none',port:80,weight:0}]`: `weight:3},{cluster:`,
-		`backendRefs:[{name:'one',port:80,weight:3},{name:'none',port:80}]`:                                                             `fault:{percent:25,status:500`,
+		`backendRefs:[{name:'one',port:80},{name:'two',port:80,weight:7},{name:'one',port:80,weight:2},{name:'none',port:80,weight:0}]`:                  `weight:3},{cluster:`,
+		to("one") + `,filters:[{type:'CORS',cors:{allowOrigins:['*'],allowCredentials:true}}]`:                                                           `credentials:true,echoOrigin:true`,
+		`backendRefs:[{name:'one',port:80,filters:[{type:'ResponseHeaderModifier',responseHeaderModifier:{remove:['a']}}]}]`:                             `response:{remove:['A']},weight:1}]`,
+		`backendRefs:[{name:'one',port:80},{name:'one',port:80,weight:2,filters:[{type:'RequestHeaderModifier',requestHeaderModifier:{remove:['a']}}]}]`: `request:{remove:['A']},weight:2}]`,
+		`backendRefs:[{name:'none',port:80}]`:                               ` exist",labels:{closed:'true'}`,
+		to("one") + `,filters:[{type:'ExtensionRef'}]`:                      `description:'the filter ExtensionRef is not supported',labels:{closed:'true'}`,
+		`backendRefs:[{name:'one',port:80,weight:3},{name:'none',port:80}]`: `fault:{percent:25,status:500`,
 	} {
 		f := newFixture(t)
 		f.route("a/r", ``, `{matches:[{path:{value:'/a'}}],`+rule+`}`)
@@ -115,6 +120,8 @@ func TestRulesFailClosed(t *testing.T) {
 		to("one") + `,filters:[{type:'RequestHeaderModifier',requestHeaderModifier:{add:[{name:'a',value:'Bearer secret:api'}]}}]`: "secret:NAME",
 		to("one") + `,filters:[{type:'RequestHeaderModifier',requestHeaderModifier:{remove:['via']}}]`:                             "detect loops",
 		`filters:[{type:'RequestRedirect',requestRedirect:{hostname:'x.test/y'}}]`:                                                 "hostname of the redirect",
+
+		`backendRefs:[{name:'one',port:80,filters:[{type:'RequestHeaderModifier',requestHeaderModifier:{set:[{name:'a',value:'secret:api'}]}}]}]`: "secret:NAME",
 
 		`backendRefs:[{name:'one',port:80,filters:[{type:'ExtensionRef'}]}]`: "Dropped Rule 0",
 		`backendRefs:[{name:'one',port:80,namespace:'b'}]`:                   "ResolvedRefs=False/RefNotPermitted",

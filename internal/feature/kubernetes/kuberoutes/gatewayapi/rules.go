@@ -30,7 +30,7 @@ func (b *builder) addRules() problem {
 		b.addRule(i, &rules[i], places)
 	}
 	if b.closed.exists() && !wasClosed { // the earlier rules must be closed too
-		b.keys, b.translatedRoute.clusters, b.backends, b.events = nil, nil, nil, nil
+		b.keys, b.translatedRoute.clusters, b.backends = nil, nil, nil
 		return b.addRules()
 	}
 	if b.validRules == 0 {
@@ -54,13 +54,13 @@ func (b *builder) addRule(index int, r *rule, places []placement) {
 	}
 	for i, m := range matches {
 		selection, prefix, invalid := m.selection()
-		for _, at := range places {
+		for n, at := range places {
 			if invalid != nil {
 				break
 			}
 			s := selection
-			s.Meta, s.Order, s.Hosts, s.Listeners = managedBy(b.ref), firstOrder(at.hostRank)+s.Order, at.hosts, at.listeners
-			key := routePrefix + routeID(b.ref, b.object.Metadata.CreationTimestamp.Unix(), index, fmt.Sprint(i, at.hostRank, at.listeners[0]))
+			variant := fmt.Sprintf("%d %s", i, b.locate(&s, at, n))
+			key := routePrefix + routeID(b.ref, b.object.Metadata.CreationTimestamp.Unix(), index, variant)
 			why := unusable
 			if b.closed.exists() {
 				why = errors.New(b.closed.message)
@@ -179,8 +179,10 @@ func (a *action) limitTime(text string) error {
 }
 
 // ignore reports a field that has no effect. Such a field must not concern access.
-func (b *builder) ignore(message string) {
-	if e := (kuberoutes.Event{Kind: b.kind, Object: b.object, Reason: "IgnoredField", Message: message}); !slices.Contains(b.events, e) {
+func (b *builder) ignore(message string) { b.warn("IgnoredField", message) }
+
+func (b *builder) warn(reason, message string) {
+	if e := (kuberoutes.Event{Kind: b.kind, Object: b.object, Reason: reason, Message: message}); !slices.Contains(b.events, e) {
 		b.events = append(b.events, e)
 	}
 }

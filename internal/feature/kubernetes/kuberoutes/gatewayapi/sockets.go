@@ -12,11 +12,11 @@ import (
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
-// socket is an open port of a Gateway, which is a named listener of the nodes. It is immutable.
+// socket is an open port of a Gateway, which is a listener of the nodes. It is immutable.
 type socket struct {
 	name      spec.ListenerName
 	origin    origin
-	hostnames map[string]bool // of its listeners
+	hostnames map[string]bool // of its listeners; nil on the shared address
 }
 
 type origin struct {
@@ -67,7 +67,11 @@ func (t *translation) openSite(s *site) (unresolved problem) {
 		return unresolved
 	}
 	for _, number := range slices.Sorted(maps.Keys(s.ports)) {
-		k.addPort(s, number)
+		if t.shared != nil {
+			k.sharePort(s, number)
+		} else {
+			k.addPort(s, number)
+		}
 	}
 	if k.err != nil {
 		for _, o := range s.owners {
@@ -75,7 +79,10 @@ func (t *translation) openSite(s *site) (unresolved problem) {
 		}
 		return unresolved
 	}
-	t.out.Keys, t.ports = append(t.out.Keys, k.keys...), t.ports+len(s.ports)
+	t.out.Keys = append(t.out.Keys, k.keys...)
+	if t.shared == nil {
+		t.ports += len(s.ports)
+	}
 	return unresolved
 }
 
@@ -109,10 +116,25 @@ func (k *siteKeys) addPort(s *site, number int) {
 	}
 	k.add(listenerPrefix, l, g, text)
 	// The last route of each hostname hides the routes of less specific listeners. It also replaces the gateway's 405.
-	for hostname := range p.byHostname {
-		k.add(routePrefix, &spec.Route{
-			Meta: managedBy(g), Order: lastOrder(hostRank(hostname)), Path: "/{**rest}", Hosts: hostsOf(hostname), Listeners: names,
-			Respond: &spec.Respond{Status: 404, Body: "No route matches this request.\n"},
-		}, g, text, hostname)
+	for hostname, d := range p.byHostname {
+		r := notFound(g, hostname, lastOrder(hostRank(hostname)))
+		r.Listeners = names
+		d.markIfClosed(r)
+		k.add(routePrefix, r, g, text, hostname)
+	}
+}
+
+// notFound returns a route for all paths of a hostname.
+func notFound(owner kuberoutes.Ref, hostname string, order int) *spec.Route {
+	return &spec.Route{
+		Meta: managedBy(owner), Order: order, Path: "/{**rest}", Hosts: hostsOf(hostname),
+		Respond: &spec.Respond{Status: 404, Body: "No route matches this request.\n"},
+	}
+}
+
+// markIfClosed marks the last route of a listener if the listener is not served.
+func (d *draft) markIfClosed(r *spec.Route) {
+	if why := cmp.Or(d.refused, d.unresolved, d.owner.idle); why.exists() {
+		markClosed(&r.Meta, why.message)
 	}
 }

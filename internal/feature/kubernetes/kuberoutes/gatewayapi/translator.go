@@ -28,7 +28,8 @@ type Translator struct {
 type translation struct {
 	*Translator
 	kuberoutes.Input
-	out kuberoutes.Output
+	out    kuberoutes.Output
+	shared *sharedAddress // nil: each Gateway has its own
 
 	grants   map[string][]*referenceGrant          // by namespace
 	secured  map[kuberoutes.Name][]*attachedPolicy // by Service, the oldest first
@@ -48,7 +49,7 @@ func (tr *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
 	tr.pems.turn()
 	tr.values.turn()
 	t := &translation{
-		Translator: tr, Input: in,
+		Translator: tr, Input: in, shared: newSharedAddress(&in),
 		grants: map[string][]*referenceGrant{}, secured: map[kuberoutes.Name][]*attachedPolicy{}, attached: map[*listener]int{},
 	}
 	t.out.Keys = make([]kuberoutes.Key, 0, len(tr.routes)+len(tr.clusters)+len(tr.values.before)+8)
