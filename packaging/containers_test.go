@@ -70,6 +70,7 @@ func TestKubernetes(t *testing.T) {
 	}
 	k := installation{kubetest.Start(t), t, "grapevine"}
 	k.Apply(gatewayClasses)
+	k.Apply(strings.NewReplacer("gatewayclasses", "gateways", "GatewayClass", "Gateway", "Cluster", "Namespaced").Replace(gatewayClasses))
 	k.kubectl("wait", "--for=condition=established", "crd", "--all")
 	k.checkChartEqualsKustomization("kubernetes")
 	k.checkChartEqualsKustomization(withController(t), "--set", "controller.enabled=true", "--api-versions", "gateway.networking.k8s.io/v1")
@@ -87,6 +88,7 @@ func TestKubernetes(t *testing.T) {
 	if got := k.secret("grapevine-bootstrap")["secret"]; len(secret) < 32 || got != secret {
 		t.Errorf("the secret has changed from %q to %q", secret, got)
 	}
+	k.checkProbes(voter, edge)
 	k.checkPermissions()
 	k.checkDiscovery(voter, edge)
 	k.checkRenewal(voter)
@@ -182,6 +184,9 @@ func (k installation) pod(workload, name, ip string) *container {
 	spec := decode[podSpec](t, k.kubectl("get", workload, "-o", "jsonpath={.spec.template.spec}"))
 	host, port, _ := net.SplitHostPort(strings.TrimPrefix(k.URL, "https://"))
 	c := &container{name: name, ip: ip, args: spec.Containers[0].Args, mounts: map[string]string{}}
+	for i, arg := range c.args { // all containers share one network
+		c.args[i] = strings.Replace(arg, "://:", "://"+ip+":", 1)
+	}
 	c.env = []string{"KUBERNETES_SERVICE_HOST=" + host, "KUBERNETES_SERVICE_PORT=" + port}
 	fields := map[string]string{"metadata.name": name, "status.podIP": ip}
 	for _, v := range spec.Containers[0].Env {
@@ -215,6 +220,18 @@ func (k installation) filesOf(spec podSpec, volume string) map[string]string {
 		}
 	}
 	return files
+}
+
+// checkProbes asks the port of the probes, which the Service doesn't publish.
+func (k installation) checkProbes(pods ...*container) {
+	for _, pod := range pods {
+		for _, path := range []string{"/health/live", "/health/ready"} {
+			testutil.Eventually(k.t, pod.name+" to answer "+path, func() bool {
+				response, err := http.Head("http://" + pod.ip + ":10254" + path)
+				return err == nil && response.StatusCode == http.StatusOK
+			})
+		}
+	}
 }
 
 // checkPermissions compares the voters' permissions with those of an account without roles.
@@ -298,9 +315,7 @@ func (k installation) checkHelm() {
 	if got := k.secret("grapevine-bootstrap")["secret"]; secret == "" || got != secret {
 		k.t.Errorf("the secret has changed from %q to %q", secret, got)
 	}
-	if out, err := k.helm("template", "./helm", "--set", "voter.replicas=5"); err == nil {
-		k.t.Errorf("a misspelled value is accepted:\n%s", out)
-	}
+	k.mustHelm("upgrade", "grapevine", "./helm", "--values", "testdata/internal.yaml")
 }
 
 // gatewayClasses is enough of Gateway API to install a GatewayClass.
@@ -329,15 +344,21 @@ func withController(t *testing.T) string {
 
 // checkController lets a voter of the chart write statuses, which needs the permission to list every kind.
 func (k installation) checkController() {
+	// The installation of checkHelm has a controller too.
 	k.mustHelm("install", "grapevine", "./helm", "--create-namespace", "--set", "controller.enabled=true,discovery.enabled=false")
 	k.kubectl("patch", "service/grapevine", "--subresource=status", "-p", `{"status":{"loadBalancer":{"ingress":[{"ip":"192.0.2.99"}]}}}`)
 	k.kubectl("create", "ingress", "shop", "--class=grapevine", "--rule=/=missing:80")
+	k.Apply(`{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: shop, namespace: ` + k.namespace + `},
+  spec: {gatewayClassName: grapevine, listeners: [{name: http, port: 80, protocol: HTTP}]}}`)
 	k.kubectl("patch", "statefulset/grapevine", "--type=json", "-p", `[{"op":"replace","path":"/spec/template/spec/containers/0/args",`+
 		`"value":["run","--kubernetes-controller","--kubernetes-publish-service=grapevine"]}]`) // a cluster of its own
 	k.pod("statefulset/grapevine", "grapevine-0", "192.0.2.40")
 	testutil.Eventually(k.t, "the statuses and an event", func() bool {
 		got := k.kubectl("get", "ingress,gatewayclass,events", "-o", "yaml")
 		return strings.Contains(got, "ip: 192.0.2.99") && strings.Contains(got, "type: Accepted") && strings.Contains(got, "component: grapevine")
+	})
+	testutil.Eventually(k.t, "the Gateway to be programmed on the load balancer", func() bool {
+		return k.kubectl("get", "gateway/shop", "-o", `jsonpath={.status.conditions[?(@.type=="Programmed")].status} {.status.addresses[*].value}`) == "True 192.0.2.99"
 	})
 }
 

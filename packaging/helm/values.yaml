@@ -2,6 +2,9 @@
 image: registry.example.com/grapevine:latest
 imagePullSecrets: [] # such as [{name: registry}]
 
+# How long a stopping node still accepts requests, so that the load balancer notices first. Its pod gets 55 more seconds.
+graceSeconds: 5
+
 voters:
   replicas: 3 # from 7 on, five of them vote
   storage: 4Gi # can't be changed after the installation, nor can storageClass
@@ -10,6 +13,12 @@ voters:
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 1Gi}
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
 
 # kubectl scale or an autoscaler sets the number of edges, which is 1 at first.
 edges:
@@ -18,14 +27,34 @@ edges:
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 1Gi}
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
 
 # Lets the voters list and watch EndpointSlices in all namespaces.
 discovery:
   enabled: true
 
-# Serves Ingress and Gateway API resources of the class grapevine, and adds port 443. It lets the voters read all Secrets.
+# Serves Ingress and Gateway API resources of its class, and adds port 443. It lets the voters read all Secrets.
 controller:
   enabled: false
+  className: grapevine # of the IngressClass and the GatewayClass; each installation in a cluster needs its own
+  name: "" # the controller in these classes; empty: grapevine.example/gateway, followed by -CLASSNAME for another className
+  allow: [] # what Ingresses may do although it is unsafe: externalName, authURLAcrossNamespaces, unverifiedTLS
+  defaultCertificate: "" # a Secret for hosts without a certificate, as NAMESPACE/NAME, or NAME in this namespace
 
 service:
   type: LoadBalancer # or NodePort, or ClusterIP
+  annotations: {}
+
+# Adds a port for metrics, which needs no token, and the Service grapevine-metrics.
+metrics:
+  enabled: false
+  port: 9090
+  serviceMonitor: # needs the CRDs of the Prometheus Operator
+    enabled: false
+    labels: {} # such as {release: prometheus}
+    interval: "" # empty: that of Prometheus

@@ -38,6 +38,7 @@ spec:
             - --leave-on-stop
             - --join=grapevine-0.grapevine-peers:7946,grapevine-1.grapevine-peers:7946,grapevine-2.grapevine-peers:7946
             - --token-file=/run/secrets/grapevine/token
+            - --listener=probes=http://:10254
           env:
             - name: AGENT_NODE
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -47,17 +48,18 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: peers, containerPort: 7946, protocol: TCP}
             - {name: peers-udp, containerPort: 7946, protocol: UDP}
+            - {name: probes, containerPort: 10254}
           startupProbe:
-            httpGet: {path: /health/live, port: http}
+            httpGet: {path: /health/live, port: probes}
             periodSeconds: 2
             failureThreshold: 150
           livenessProbe:
-            httpGet: {path: /health/live, port: http}
+            httpGet: {path: /health/live, port: probes}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /health/ready, port: http}
+            httpGet: {path: /health/ready, port: probes}
             periodSeconds: 2
             failureThreshold: 2
           resources:

@@ -7,7 +7,7 @@ metadata:
   labels: {app.kubernetes.io/name: grapevine}
 rules:
   - apiGroups: [""]
-    resources: [configmaps, namespaces, secrets, services]
+    resources: [configmaps, namespaces, nodes, secrets, services]
     verbs: [list, watch]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
@@ -42,16 +42,25 @@ subjects:
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
-  name: grapevine
+  name: {{ quote .Values.controller.className }}
   labels: {app.kubernetes.io/name: grapevine}
-spec: {controller: grapevine.example/gateway}
+  {{- if or .Values.controller.allow .Values.controller.defaultCertificate }}
+  annotations:
+    {{- with .Values.controller.allow }}
+    grapevine.example/allow: {{ join "," . | quote }}
+    {{- end }}
+    {{- with .Values.controller.defaultCertificate }}
+    grapevine.example/default-certificate: {{ contains "/" . | ternary . (print $.Release.Namespace "/" .) | quote }}
+    {{- end }}
+  {{- end }}
+spec: {controller: {{ include "grapevine.controllerName" . | quote }}}
 {{- if .Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1" }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata:
-  name: grapevine
+  name: {{ quote .Values.controller.className }}
   labels: {app.kubernetes.io/name: grapevine}
-spec: {controllerName: grapevine.example/gateway}
+spec: {controllerName: {{ include "grapevine.controllerName" . | quote }}}
 {{- end }}
 {{- end }}

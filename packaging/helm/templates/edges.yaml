@@ -1,3 +1,4 @@
+{{- $pod := dict "Values" .Values "role" .Values.edges "component" "edge" }}
 {{- if .Values.edges.enabled }}
 # Nodes that serve requests and never vote. They need no disk, so they can be scaled at any time.
 apiVersion: apps/v1
@@ -14,11 +15,11 @@ spec:
     matchLabels: {app.kubernetes.io/name: grapevine, app.kubernetes.io/component: edge}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: grapevine, app.kubernetes.io/component: edge}
+      {{- include "grapevine.podMetadata" $pod | nindent 6 }}
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 60
+      {{- include "grapevine.podSpec" $pod | nindent 6 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -45,35 +46,25 @@ spec:
             - --leave-on-stop
             - --join=grapevine-0.grapevine-peers:7946,grapevine-1.grapevine-peers:7946,grapevine-2.grapevine-peers:7946
             - --token-file=/run/secrets/grapevine/token
+            {{- include "grapevine.listeners" $pod | nindent 12 }}
             {{- if .Values.controller.enabled }}
             - --https=:8443
             {{- end }}
           env:
-            - name: AGENT_NODE
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: AGENT_ADVERTISE
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            {{- range .Values.edges.env }}
-            - {{ toJson . }}
-            {{- end }}
+            {{- include "grapevine.env" $pod | nindent 12 }}
           ports:
-            - {name: http, containerPort: 8080}
-            - {name: peers, containerPort: 7946, protocol: TCP}
-            - {name: peers-udp, containerPort: 7946, protocol: UDP}
-            {{- if .Values.controller.enabled }}
-            - {name: https, containerPort: 8443}
-            {{- end }}
+            {{- include "grapevine.ports" $pod | nindent 12 }}
           startupProbe:
-            httpGet: {path: /health/live, port: http}
+            httpGet: {path: /health/live, port: probes}
             periodSeconds: 2
             failureThreshold: 150
           livenessProbe:
-            httpGet: {path: /health/live, port: http}
+            httpGet: {path: /health/live, port: probes}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /health/ready, port: http}
+            httpGet: {path: /health/ready, port: probes}
             periodSeconds: 2
             failureThreshold: 2
           resources: {{ toJson .Values.edges.resources }}

@@ -1,3 +1,4 @@
+{{- $pod := dict "Values" .Values "role" .Values.voters "component" "voter" }}
 # The nodes that vote on changes, each with its own disk. They also serve requests. See docs/operations/containers.md.
 apiVersion: v1
 kind: ServiceAccount
@@ -67,13 +68,12 @@ spec:
     matchLabels: {app.kubernetes.io/name: grapevine, app.kubernetes.io/component: voter}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: grapevine, app.kubernetes.io/component: voter}
+      {{- include "grapevine.podMetadata" $pod | nindent 6 }}
     spec:
       enableServiceLinks: false
       serviceAccountName: grapevine
       automountServiceAccountToken: true
-      # A node stops after the grace period of 5 seconds, and at most 45 more seconds for requests in progress.
-      terminationGracePeriodSeconds: 60
+      {{- include "grapevine.podSpec" $pod | nindent 6 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -102,38 +102,31 @@ spec:
             - --join=grapevine-0.grapevine-peers:7946,grapevine-1.grapevine-peers:7946,grapevine-2.grapevine-peers:7946
             - --keep-secret=kubernetes:grapevine-bootstrap
             - --keep-edge-token=kubernetes:grapevine-edge-token
+            {{- include "grapevine.listeners" $pod | nindent 12 }}
             {{- if .Values.controller.enabled }}
             - --kubernetes-controller
+            {{- if ne (include "grapevine.controllerName" .) "grapevine.example/gateway" }}
+            - {{ print "--kubernetes-controller-name=" (include "grapevine.controllerName" .) | quote }}
+            {{- end }}
             - --kubernetes-publish-service=grapevine
             - --https=:8443
             {{- end }}
           env:
-            - name: AGENT_NODE
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: AGENT_ADVERTISE
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            {{- range .Values.voters.env }}
-            - {{ toJson . }}
-            {{- end }}
+            {{- include "grapevine.env" $pod | nindent 12 }}
           ports:
-            - {name: http, containerPort: 8080}
-            - {name: peers, containerPort: 7946, protocol: TCP}
-            - {name: peers-udp, containerPort: 7946, protocol: UDP}
-            {{- if .Values.controller.enabled }}
-            - {name: https, containerPort: 8443}
-            {{- end }}
+            {{- include "grapevine.ports" $pod | nindent 12 }}
           # Loading a large store takes time.
           startupProbe:
-            httpGet: {path: /health/live, port: http}
+            httpGet: {path: /health/live, port: probes}
             periodSeconds: 2
             failureThreshold: 150
           livenessProbe:
-            httpGet: {path: /health/live, port: http}
+            httpGet: {path: /health/live, port: probes}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /health/ready, port: http}
+            httpGet: {path: /health/ready, port: probes}
             periodSeconds: 2
             failureThreshold: 2
           resources: {{ toJson .Values.voters.resources }}
@@ -169,6 +162,9 @@ kind: Service
 metadata:
   name: grapevine
   labels: {app.kubernetes.io/name: grapevine}
+  {{- with .Values.service.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   type: {{ .Values.service.type }}
   {{- if ne .Values.service.type "ClusterIP" }}

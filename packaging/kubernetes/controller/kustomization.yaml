@@ -8,7 +8,7 @@ patches:
     patch: |
       - {op: add, path: /spec/template/spec/containers/0/args/-, value: --kubernetes-controller}
       - {op: add, path: /spec/template/spec/containers/0/args/-, value: --kubernetes-publish-service=grapevine}
-  # The ports 80 and 443 are left to Gateways, for which the sysctl lets the agent listen on them.
+  # The ports 80 and 443 are left to Gateways with addresses of their own, for which the sysctl lets the agent listen on them.
   - target: {kind: StatefulSet|Deployment|DaemonSet}
     patch: |
       - {op: add, path: /spec/template/spec/containers/0/args/-, value: "--https=:8443"}

@@ -1,0 +1,68 @@
+{{/* What voters and edges have in common. "role" is .Values.voters or .Values.edges. */}}
+
+{{/* Two installations with one controller name would serve each other's classes, so it follows the class by default. */}}
+{{- define "grapevine.controllerName" -}}
+{{- $c := .Values.controller -}}
+{{- $c.name | default (eq $c.className "grapevine" | ternary "grapevine.example/gateway" (print "grapevine.example/gateway-" $c.className)) -}}
+{{- end }}
+
+{{- define "grapevine.podMetadata" -}}
+labels: {{ merge (dict "app.kubernetes.io/name" "grapevine" "app.kubernetes.io/component" .component) .role.podLabels | toJson }}
+{{- with .role.podAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{- define "grapevine.podSpec" -}}
+# A node stops at most 50 seconds after its grace period.
+terminationGracePeriodSeconds: {{ add .Values.graceSeconds 55 }}
+{{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+{{- with get $.role $field }}
+{{ $field }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "grapevine.listeners" -}}
+- --listener=probes=http://:10254
+{{- /* The flag would hide the variable. */}}
+{{- range .role.env }}
+{{- if eq .name "AGENT_LISTENER" }}
+{{- range required "AGENT_LISTENER needs a value, not valueFrom" .value | splitList "," }}
+- {{ print "--listener=" (trim .) | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if .Values.metrics.enabled }}
+- --metrics=:{{ .Values.metrics.port }}
+{{- end }}
+{{- end }}
+
+{{- define "grapevine.env" -}}
+- name: AGENT_NODE
+  valueFrom: {fieldRef: {fieldPath: metadata.name}}
+- name: AGENT_ADVERTISE
+  valueFrom: {fieldRef: {fieldPath: status.podIP}}
+{{- if ne (int .Values.graceSeconds) 5 }}
+- {name: AGENT_GRACE, value: {{ int .Values.graceSeconds }}s}
+{{- end }}
+{{- range .role.env }}
+{{- if and (eq .name "AGENT_GRACE") (ne (int $.Values.graceSeconds) 5) }}
+{{- fail "graceSeconds sets AGENT_GRACE: remove it from env" }}
+{{- end }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{- define "grapevine.ports" -}}
+- {name: http, containerPort: 8080}
+- {name: peers, containerPort: 7946, protocol: TCP}
+- {name: peers-udp, containerPort: 7946, protocol: UDP}
+- {name: probes, containerPort: 10254}
+{{- if .Values.controller.enabled }}
+- {name: https, containerPort: 8443}
+{{- end }}
+{{- if .Values.metrics.enabled }}
+- {name: metrics, containerPort: {{ .Values.metrics.port }}}
+{{- end }}
+{{- end }}
