@@ -25,6 +25,7 @@ type listener struct {
 	kinds          []string
 	namespaces     namespaces
 	socket         *socket // nil if the listener is not served
+	conflicted     bool    // on the shared address
 	shared         bool    // permits decide which hosts its routes get
 }
 
@@ -84,6 +85,10 @@ func (b *builder) attach(p *parent, r *reference) problem {
 			continue
 		}
 		allowed = true
+		if l.conflicted {
+			denied = true
+			continue
+		}
 		if l.shared {
 			some, refused := b.attachPermitted(p, l)
 			attached, denied = attached || some, denied || refused

@@ -178,6 +178,7 @@ func (t *translation) publish(s *site, o *owner) {
 	p := &parent{gateway: s.owners[0].ref, client: s.client}
 	for _, d := range o.drafts {
 		l := new(d.listener())
+		l.conflicted = t.shared != nil && d.conflict.reason == hostnameConflict
 		if d.isValid() && !o.idle.exists() {
 			l.socket = s.ports[d.Port].socket
 		}
