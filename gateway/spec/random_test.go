@@ -227,6 +227,13 @@ func settle(t *rapid.T, value any) {
 		v.Status = 404
 	case *Rewrite:
 		v.To = rapid.StringMatching(`|(/|\$\{0\})[a-z@]{0,3}(%2[Ff]|\$\$|\$\{0\})?(/\$0)?/?`).Draw(t, "to")
+	case *Share:
+		settleTransforms(t, &Transforms{Request: v.Request, Response: v.Response})
+		for _, h := range []*HeaderChanges{v.Request, v.Response} {
+			if h != nil {
+				h.FromRequest = nil
+			}
+		}
 	case *Transforms:
 		settleTransforms(t, v)
 	case *HeaderChanges:
@@ -241,7 +248,8 @@ func settle(t *rapid.T, value any) {
 		}
 	case *CORS:
 		v.Origins = append(v.Origins, "https://last.example")
-		v.Credentials = v.Credentials && !slices.Contains(v.Origins, "*")
+		v.EchoOrigin = v.EchoOrigin && slices.Contains(v.Origins, "*")
+		v.Credentials = v.Credentials && (v.EchoOrigin || !slices.Contains(v.Origins, "*"))
 	case *ErrorPages:
 		if len(v.Pages) == 0 {
 			v.Pages = map[StatusClass]ErrorPage{"404": {HTML: "missing"}}
@@ -488,6 +496,9 @@ func settleTarget(t *rapid.T, r *Route) {
 	case 2:
 		r.SplitOn = kept.SplitOn
 		r.Split = append(kept.Split, Share{Cluster: "last", Weight: 1})
+		if slices.ContainsFunc(r.Split, Share.ChangesHeaders) {
+			r.Cache = nil
+		}
 	case 3:
 		r.Redirect, r.Type = &Redirect{To: "/x?"}, "redirect"
 		for _, s := range r.Path.Template().Segments {

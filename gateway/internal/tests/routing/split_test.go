@@ -2,10 +2,13 @@ package routing_test
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -59,6 +62,31 @@ func TestSplitTakesTurns(t *testing.T) {
 	}
 	if came != "scscsc" && came != "cscscs" {
 		t.Errorf("the requests went to %s", came)
+	}
+}
+
+func TestSplitChangesHeadersOfOneCluster(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("X-Part")) }))
+	defer backend.Close()
+	for _, id := range []string{"stable", "canary"} {
+		f.Put("gateway/clusters/"+id, `{"destinations":{"a":"`+backend.URL+`"}}`)
+	}
+	const changes = `,"request":{"set":{"X-Part":"canary"}},"response":{"set":{"X-From":"canary"}}}],"transforms":{"request":{"set":{"X-Part":"all"}}}}`
+	for canary, want := range []string{"all ", "canary canary"} {
+		setWeights(f, 1-canary, canary, changes)
+		if a := f.Get("/r"); a.Body+" "+a.Header.Get("X-From") != want {
+			t.Errorf("got %q and %v, want %q", a.Body, a.Header, want)
+		}
+	}
+	for rest, want := range map[string]string{
+		`"request":{"set":{"A":"secret:api"}}}]`:      "can't contain secret:NAME",
+		`"request":{"remove":["Via"]}}]`:              "detect loops",
+		`"response":{"fromRequest":{"A":"{host}"}}}]`: "not for a split",
+		`"request":{"remove":["A"]}}],"cache":{}`:     "can't be combined",
+	} {
+		route := `{"path":"/r","split":[{"cluster":"stable","weight":1,` + rest + `}`
+		testutil.ErrorContains(t, f.Check(kv.Put("gateway/routes/r", []byte(route))), want)
 	}
 }
 
