@@ -120,6 +120,9 @@ type Config struct {
 
 	// KubernetesController lets the node generate keys from Ingress and Gateway API resources. One such node does at a time.
 	KubernetesController bool
+	// KubernetesControllerName is the controller of the IngressClasses and GatewayClasses that are served. "" means
+	// grapevine.example/gateway.
+	KubernetesControllerName string
 	// KubernetesAddresses are the ranges, in CIDR notation, from which each Gateway gets an address. The node opens listeners
 	// from the store on them, also without KubernetesController.
 	KubernetesAddresses []string

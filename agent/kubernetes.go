@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"path"
@@ -12,7 +13,11 @@ import (
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
+// maxControllerName is the limit of an IngressClass, in bytes. That of a GatewayClass is higher.
+const maxControllerName = 250
+
 var (
+	controllerPath   = regexp.MustCompile(`^[-A-Za-z0-9/._~%!$&'()*+,;=:]+$`)
 	publishedHost    = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`)
 	publishedService = regexp.MustCompile(`^([-a-z0-9]+/)?[-a-z0-9]+$`)
 )
@@ -20,7 +25,14 @@ var (
 // resolveKubernetes returns the settings of the controller, or nil if it is off, and the ranges for the listeners of Gateways.
 func (r *resolver) resolveKubernetes(c Config) (_ *controller.Settings, ranges []spec.ListenerRange) {
 	const noGateway, noController = "can't be combined with --no-gateway, which disables the proxy", "needs --kubernetes-controller"
-	s := &controller.Settings{Published: c.KubernetesPublish}
+	s := &controller.Settings{ControllerName: c.KubernetesControllerName, Published: c.KubernetesPublish}
+	if text := c.KubernetesControllerName; text != "" {
+		flag := r.fromFlag("kubernetes-controller-name", text)
+		domain, rest, _ := strings.Cut(text, "/")
+		r.refuse(!publishedHost.MatchString(domain) || !controllerPath.MatchString(rest), flag, "must be a domain in lower case and a path, such as example.com/internal")
+		r.refuse(len(text) > maxControllerName, flag, fmt.Sprintf("must have at most %d characters", maxControllerName))
+		r.refuse(!c.KubernetesController, flag, noController)
+	}
 	for _, text := range c.KubernetesAddresses {
 		var addresses spec.CIDR
 		flag := r.fromFlag("kubernetes-addresses", text)

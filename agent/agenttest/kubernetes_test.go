@@ -217,7 +217,12 @@ func TestKubernetesFlags(t *testing.T) {
 		"--kubernetes-addresses":        func(c *agent.Config) { c.KubernetesAddresses = []string{"10.0.0.0/33"} },
 		"without a port":                func(c *agent.Config) { c.KubernetesController, c.KubernetesPublish = true, []string{"a.test:80"} },
 		"needs --kubernetes-controller": func(c *agent.Config) { c.KubernetesPublishService = "a/b" },
-		"NAMESPACE/NAME":                func(c *agent.Config) { c.KubernetesController, c.KubernetesPublishService = true, "a/b/c" },
+		"and a path":                    func(c *agent.Config) { c.KubernetesController, c.KubernetesControllerName = true, "example.com" },
+		"a domain in lower case":        func(c *agent.Config) { c.KubernetesController, c.KubernetesControllerName = true, "Example.com/a" },
+		"at most 250": func(c *agent.Config) {
+			c.KubernetesController, c.KubernetesControllerName = true, "a/"+strings.Repeat("b", 249)
+		},
+		"NAMESPACE/NAME": func(c *agent.Config) { c.KubernetesController, c.KubernetesPublishService = true, "a/b/c" },
 	} {
 		config := agenttest.Config(t, 1)
 		change(&config)

@@ -53,6 +53,7 @@ func (s *runSettings) flags() []runFlag {
 		textFlag("acme-dns-command", &s.ACMEDNSCommand, "run the program `FILE` to change DNS records, if gateway/config/acme has the challenge dns"),
 		wordsFlag("discovery-dns", &s.DiscoveryDNS, "ask the DNS server at `ADDRESS` for the SRV records that clusters discover; may be repeated; off: leave them to other nodes (default: the servers in /etc/resolv.conf)"),
 		boolFlag("kubernetes-controller", &s.KubernetesController, "generate routes from Ingress and Gateway API resources; one of the nodes with this flag does it at a time"),
+		textFlag("kubernetes-controller-name", &s.KubernetesControllerName, "serve the IngressClasses and GatewayClasses whose controller is `NAME`; give all nodes the same (default: grapevine.example/gateway)"),
 		wordsFlag("kubernetes-addresses", &s.KubernetesAddresses, "give each Gateway an address from `CIDR`, and open listeners from the store on these addresses; may be repeated"),
 		wordsFlag("kubernetes-publish", &s.KubernetesPublish, "write the IP address or host name `ADDRESS` to the status of Ingresses; may be repeated"),
 		textFlag("kubernetes-publish-service", &s.KubernetesPublishService, "write the load balancer addresses of the Service `NAMESPACE/NAME` to the status of Ingresses; NAME alone is in the namespace of this node"),

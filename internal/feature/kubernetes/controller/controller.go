@@ -36,10 +36,11 @@ const (
 
 // Settings come from the node's flags.
 type Settings struct {
-	// Addresses, TakenPorts and Published: see kuberoutes.Input.
-	Addresses  []netip.Prefix
-	TakenPorts map[int]string
-	Published  []string
+	// ControllerName, Addresses, TakenPorts and Published: see kuberoutes.Input.
+	ControllerName string
+	Addresses      []netip.Prefix
+	TakenPorts     map[int]string
+	Published      []string
 	// PublishedService, unless it is zero, names a Service whose load balancer's addresses are published too. Its default
 	// namespace is that of the client.
 	PublishedService kuberoutes.Name

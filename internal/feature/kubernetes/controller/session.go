@@ -164,8 +164,9 @@ func (s *session) translation(rejected map[kuberoutes.Ref]string) kuberoutes.Out
 	maps.Copy(rejected, r.unreadable)
 	in := kuberoutes.Input{
 		Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, TakenPorts: s.TakenPorts, Published: s.Published, Rejected: maps.Clone(rejected),
+		ControllerName: s.ControllerName, PublishedService: kuberoutes.Get[*kuberoutes.Service](r.objects, kuberoutes.Services, s.service.Namespace, s.service.Name),
 	}
-	if service, ok := r.objects[kuberoutes.Services][s.service].(*kuberoutes.Service); ok {
+	if service := in.PublishedService; service != nil {
 		in.Published = slices.Clip(in.Published)
 		for _, address := range service.Status.LoadBalancer.Ingress {
 			in.Published = append(in.Published, cmp.Or(address.IP, address.Hostname))
