@@ -127,7 +127,7 @@ type Config struct {
 	// from the store on them, also without KubernetesController.
 	KubernetesAddresses []string
 	// KubernetesPublish are the IP addresses or host names for the status of Ingresses. KubernetesPublishService, as
-	// NAMESPACE/NAME or a NAME in the node's namespace, adds those of a Service's load balancer.
+	// NAMESPACE/NAME or a NAME in the node's namespace, adds those of a Service.
 	KubernetesPublish        []string
 	KubernetesPublishService string
 

@@ -56,7 +56,7 @@ func (s *runSettings) flags() []runFlag {
 		textFlag("kubernetes-controller-name", &s.KubernetesControllerName, "serve the IngressClasses and GatewayClasses whose controller is `NAME`; give all nodes the same (default: grapevine.example/gateway)"),
 		wordsFlag("kubernetes-addresses", &s.KubernetesAddresses, "give each Gateway an address from `CIDR`, and open listeners from the store on these addresses; may be repeated"),
 		wordsFlag("kubernetes-publish", &s.KubernetesPublish, "write the IP address or host name `ADDRESS` to the status of Ingresses; may be repeated"),
-		textFlag("kubernetes-publish-service", &s.KubernetesPublishService, "write the load balancer addresses of the Service `NAMESPACE/NAME` to the status of Ingresses; NAME alone is in the namespace of this node"),
+		textFlag("kubernetes-publish-service", &s.KubernetesPublishService, "write the addresses of the Service `NAMESPACE/NAME` to the status of Ingresses; NAME alone is in the namespace of this node"),
 		listFlag("static-root", &s.StaticRoots, "allow routes in the store to serve the files below `DIRECTORY`; may be repeated (default: only routes in this node's configuration files can serve files)"),
 		listFlag("socket-root", &s.SocketRoots, "allow routes in the store and announced services to use the unix sockets below `DIRECTORY`; may be repeated (default: only this node's configuration files can name sockets)"),
 		textFlag("admin", &s.Admin, "listen on `ADDRESS` for requests to the API; addresses other than loopback use TLS, and require tokens or client certificates"),

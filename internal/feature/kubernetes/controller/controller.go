@@ -41,7 +41,7 @@ type Settings struct {
 	Addresses      []netip.Prefix
 	TakenPorts     map[int]string
 	Published      []string
-	// PublishedService, unless it is zero, names a Service whose load balancer's addresses are published too. Its default
+	// PublishedService, unless it is zero, names a Service whose addresses are published too. Its default
 	// namespace is that of the client.
 	PublishedService kuberoutes.Name
 }
@@ -70,7 +70,7 @@ type Options struct {
 
 // state is the value of a node's key.
 type state struct {
-	// Working means that the node has the current resources, and writes their keys.
+	// Working means that the node writes the keys of the resources, or is about to continue after a brief failure.
 	Working bool      `json:"working,omitzero"`
 	Problem string    `json:"problem,omitzero"`
 	Since   time.Time `json:"since,omitzero"` // of the problem
@@ -168,7 +168,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	for backoff := new(reach.Backoff); !stopped && c.awaitTurn(running); {
 		began := time.Now()
 		err := c.attempt(running)
-		if errors.Is(err, errOvertaken) || running.Err() != nil {
+		if errors.Is(err, errOvertaken) || errors.Is(err, errVersionsChanged) || running.Err() != nil {
 			err = nil
 		}
 		c.report(false, err)

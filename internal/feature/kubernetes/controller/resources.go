@@ -6,64 +6,68 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"strings"
 	"sync"
-	"time"
 
 	"grapevine/internal/base/notify"
-	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/kubernetes/kube"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
-const (
-	maxObjects = 200_000 // of each kind
-	// lookAgain is the interval at which a kind that is not installed is requested.
-	lookAgain = 3 * time.Second
-)
+const maxObjects = 200_000 // of each kind
+
+// usableSecrets leaves out the types that hold nothing for a route. The releases of Helm are most of a cluster's Secrets.
+const usableSecrets = "type!=helm.sh/release.v1,type!=kubernetes.io/service-account-token,type!=bootstrap.kubernetes.io/token," +
+	"type!=kubernetes.io/dockercfg,type!=kubernetes.io/dockerconfigjson"
 
 // resources is a copy of the objects of all kinds.
 type resources struct {
-	complete chan struct{} // closed when each kind is listed, or known to be absent
-	changed  chan struct{} // has a value if the objects differ from those of the last translation
+	client   *kube.Client
+	kinds    []*kuberoutes.Kind
+	versions versions      // set before the first kind is listed
+	changed  chan struct{} // has a value if the objects differ from those of the last translation, or a kind has failed
+	progress chan struct{} // has a value if a kind was listed, or has failed
 
 	mu         sync.Mutex // guards the fields below, and the published lists
 	objects    kuberoutes.Objects
-	unreadable map[kuberoutes.Ref]string // objects that are only partly decoded, with the reason
-	known      map[*kuberoutes.Kind]bool
-	kinds      int
+	unreadable map[kuberoutes.Ref]string    // objects that are only partly decoded, with the reason
+	known      map[*kuberoutes.Kind]bool    // listed, or known to be absent
+	failures   map[*kuberoutes.Kind]failure // the key nil stands for the served versions
 }
 
-func newResources(kinds int) *resources {
+func newResources(client *kube.Client, kinds []*kuberoutes.Kind) *resources {
 	return &resources{
-		complete: make(chan struct{}), changed: make(chan struct{}, 1), kinds: kinds,
-		objects: kuberoutes.Objects{}, unreadable: map[kuberoutes.Ref]string{}, known: map[*kuberoutes.Kind]bool{},
+		client: client, kinds: kinds, changed: make(chan struct{}, 1), progress: make(chan struct{}, 1),
+		objects: kuberoutes.Objects{}, unreadable: map[kuberoutes.Ref]string{}, known: map[*kuberoutes.Kind]bool{}, failures: map[*kuberoutes.Kind]failure{},
 	}
+}
+
+// start adds the goroutines that keep the copy current to tasks. They end with ctx, or by calling fail.
+func (r *resources) start(ctx context.Context, fail func(error), tasks *sync.WaitGroup) {
+	begin := func(served versions) {
+		r.versions = served
+		for _, kind := range r.kinds {
+			tasks.Go(func() { fail(r.retry(ctx, kind, func() error { return r.follow(ctx, kind) })) })
+		}
+	}
+	tasks.Go(func() { fail(r.followVersions(ctx, begin)) })
 }
 
 // follow keeps a kind current. It returns the first failure.
-func (r *resources) follow(ctx context.Context, client *kube.Client, kind *kuberoutes.Kind) error {
-	// Every API server has the other kinds, so for them 404 comes from something else, such as a proxy.
-	custom := strings.HasPrefix(kind.APIVersion, "gateway.networking.k8s.io/")
-	for absent := false; ; {
-		var last *list
-		err := kube.Follow(ctx, client, kube.Collection{APIVersion: kind.APIVersion, Resource: kind.Resource}, func() kube.Store[json.RawMessage] {
-			last = &list{resources: r, kind: kind, items: map[kuberoutes.Name]kuberoutes.Object{}, faults: map[kuberoutes.Ref]string{}}
-			return last
-		})
-		if !custom || kube.StatusCode(err) != http.StatusNotFound {
-			return err
-		}
-		if last.published { // only a list can tell that the kind is gone
-			absent = false
-		} else if !absent {
-			absent = true
-			(&list{resources: r, kind: kind}).Publish()
-		}
-		if !sleep.For(ctx, lookAgain) {
-			return context.Cause(ctx)
-		}
+func (r *resources) follow(ctx context.Context, kind *kuberoutes.Kind) error {
+	what := kube.Collection{APIVersion: r.versions[kind].name, Resource: kind.Resource}
+	if kind == kuberoutes.Secrets {
+		what.FieldSelector = usableSecrets
 	}
+	err := kube.Follow(ctx, r.client, what, func() kube.Store[json.RawMessage] {
+		return &list{resources: r, kind: kind, items: map[kuberoutes.Name]kuberoutes.Object{}, faults: map[kuberoutes.Ref]string{}}
+	})
+	// Both must agree: discovery may lag, and a 404 may only mean that this version is gone.
+	if !r.versions[kind].absent || kube.StatusCode(err) != http.StatusNotFound {
+		return err
+	}
+	(&list{resources: r, kind: kind}).Publish()
+	<-ctx.Done()
+	return context.Cause(ctx)
 }
 
 // list has the objects of one kind. It implements kube.Store.
@@ -77,7 +81,12 @@ type list struct {
 
 func (l *list) Put(data *json.RawMessage) error {
 	object := l.kind.New()
-	err := json.Unmarshal(*data, object)
+	var err error
+	if v := l.versions[l.kind]; v.unknown { // its fields may mean something else
+		err = fmt.Errorf("%s is not supported", v.name)
+	} else {
+		err = json.Unmarshal(*data, object)
+	}
 	if err != nil { // decoding may have ended before the metadata
 		var head kuberoutes.Head
 		if json.Unmarshal(*data, &head) != nil {
@@ -128,11 +137,8 @@ func (l *list) Publish() {
 	maps.DeleteFunc(l.unreadable, func(ref kuberoutes.Ref, _ string) bool { return ref.Kind == l.kind.Name })
 	maps.Copy(l.unreadable, l.faults)
 	l.faults, l.published = l.unreadable, true
-	if !l.known[l.kind] {
-		l.known[l.kind] = true
-		if len(l.known) == l.kinds {
-			close(l.complete)
-		}
-	}
+	l.known[l.kind] = true
+	delete(l.failures, l.kind)
 	notify.Wake(l.changed)
+	notify.Wake(l.progress)
 }

@@ -128,13 +128,16 @@ func (s *sender[T, K]) problem() error {
 
 type object = map[string]any
 
-func newStatusSender(client *kube.Client) *sender[kuberoutes.Status, kuberoutes.Object] {
+func newStatusSender(client *kube.Client, served versions) *sender[kuberoutes.Status, kuberoutes.Object] {
 	return &sender[kuberoutes.Status, kuberoutes.Object]{
 		workers: statusWorkers,
 		id:      func(s kuberoutes.Status) kuberoutes.Object { return s.Object },
 		same:    func(a, b kuberoutes.Status) bool { return reflect.DeepEqual(a.Status, b.Status) },
 		send: func(ctx context.Context, s kuberoutes.Status) error {
-			meta, path := s.Object.Meta(), "/apis/"+s.Kind.APIVersion
+			if served[s.Kind].unknown { // the status would replace one that could not be read
+				return nil
+			}
+			meta, path := s.Object.Meta(), "/apis/"+served[s.Kind].name
 			if !s.Kind.Global {
 				path += "/namespaces/" + url.PathEscape(meta.Namespace)
 			}
@@ -156,7 +159,7 @@ func idOfEvent(e kuberoutes.Event) eventID {
 	return eventID{e.Object.Meta().UID, e.Reason, e.Message, e.Object.Meta().Generation}
 }
 
-func newEventSender(client *kube.Client, node string) *sender[kuberoutes.Event, eventID] {
+func newEventSender(client *kube.Client, served versions, node string) *sender[kuberoutes.Event, eventID] {
 	return &sender[kuberoutes.Event, eventID]{
 		workers: 1, id: idOfEvent, same: func(_, _ kuberoutes.Event) bool { return true },
 		send: func(ctx context.Context, e kuberoutes.Event) error {
@@ -167,7 +170,7 @@ func newEventSender(client *kube.Client, node string) *sender[kuberoutes.Event, 
 			name := fmt.Sprintf("%s.%x", strings.TrimRight(meta.Name[:min(len(meta.Name), 200)], ".-"), sum[:8])
 			err := client.Do(ctx, http.MethodPost, "/api/v1/namespaces/"+url.PathEscape(cmp.Or(meta.Namespace, "default"))+"/events", object{
 				"apiVersion": "v1", "kind": "Event", "metadata": object{"name": name},
-				"involvedObject": object{"apiVersion": e.Kind.APIVersion, "kind": e.Kind.Name, "namespace": meta.Namespace, "name": meta.Name, "uid": meta.UID},
+				"involvedObject": object{"apiVersion": served[e.Kind].name, "kind": e.Kind.Name, "namespace": meta.Namespace, "name": meta.Name, "uid": meta.UID},
 				"type":           "Warning", "reason": e.Reason, "message": shorten(e.Message, maxReason),
 				"source": object{"component": "grapevine", "host": node}, "firstTimestamp": now, "lastTimestamp": now, "count": 1,
 			}, nil)

@@ -24,7 +24,7 @@ const (
 	maxReason   = 1000 // bytes; an event's message has at most 1 KiB
 )
 
-// session is the work on one set of lists. Any failure ends it, so that nothing is written from outdated resources.
+// session is the work on one set of lists. It writes nothing while one of them is out of date.
 type session struct {
 	*Options
 	resources *resources
@@ -47,23 +47,23 @@ func (c *Controller) session(ctx context.Context, fail func(error), tasks *sync.
 	}
 	defer client.Close()
 	// The keys are read first, so that the lists are at least as new as what any controller has written.
-	s := &session{Options: &c.o, keys: newKeys(&c.o), resources: newResources(len(c.o.Kinds)), translate: c.o.NewTranslator()}
+	s := &session{Options: &c.o, keys: newKeys(&c.o), resources: newResources(client, c.o.Kinds), translate: c.o.NewTranslator()}
 	s.service = kuberoutes.Name{Namespace: cmp.Or(c.o.PublishedService.Namespace, client.Namespace()), Name: c.o.PublishedService.Name}
-	for _, kind := range c.o.Kinds {
-		tasks.Go(func() { fail(s.resources.follow(ctx, client, kind)) })
-	}
-	select {
-	case <-s.resources.complete:
-	case <-ctx.Done():
+	s.resources.start(ctx, fail, tasks)
+	if !c.awaitLists(ctx, s.resources) {
 		return nil
 	}
-	statuses, events := newStatusSender(client), newEventSender(client, c.o.Name)
+	served := s.resources.versions
+	statuses, events := newStatusSender(client, served), newEventSender(client, served, c.o.Name)
 	statuses.start(ctx, tasks)
 	events.start(ctx, tasks)
 	retry := time.NewTicker(retryEvery)
 	defer retry.Stop()
-	for ctx.Err() == nil {
+	for c.awaitLists(ctx, s.resources) {
 		out, err := s.reconcile(ctx)
+		if errors.Is(err, errOutdated) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (c *Controller) session(ctx context.Context, fail func(error), tasks *sync.
 		events.set(limitEvents(out.Events))
 		for due := false; !due; {
 			changed := c.o.Store.Changed()
-			c.report(true, cmp.Or(statuses.problem(), events.problem()))
+			c.report(true, cmp.Or(served.problem(c.o.Kinds), statuses.problem(), events.problem()))
 			if before := s.keys.view.Rev(); s.keys.refresh() || s.waits() && s.keys.view.Rev() != before {
 				break
 			}
@@ -91,6 +91,25 @@ func (c *Controller) session(ctx context.Context, fail func(error), tasks *sync.
 	return nil
 }
 
+// awaitLists waits until all lists are current, and reports why they aren't. It returns false if ctx is done.
+func (c *Controller) awaitLists(ctx context.Context, r *resources) bool {
+	for ctx.Err() == nil {
+		f, current := r.oldestFailure()
+		if current {
+			return true
+		}
+		if f.err != nil {
+			c.report(c.Working() && f.isBrief(), f.err)
+		}
+		select {
+		case <-r.progress:
+		case <-time.After(turn):
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
+
 // waits reports whether a change of an operator's key may let the session write more.
 func (s *session) waits() bool { return len(s.rejected)+len(s.keys.spared) > 0 }
 
@@ -107,8 +126,10 @@ func (s *session) reconcile(ctx context.Context) (_ kuberoutes.Output, err error
 	rejected, skipped := map[kuberoutes.Ref]string{}, map[kv.Key]bool{}
 	clear(s.keys.spared)
 	for ctx.Err() == nil {
-		out := s.translation(rejected)
-		err := s.keys.write(ctx, out.Keys, skipped)
+		out, err := s.translation(rejected)
+		if err == nil {
+			err = s.keys.write(ctx, out.Keys, skipped)
+		}
 		faults, invalid := errors.AsType[spec.Faults](err)
 		switch {
 		case err == nil:
@@ -152,8 +173,8 @@ func (s *session) blame(faults spec.Faults, wanted []kuberoutes.Key, rejected ma
 	return differs || s.keys.spare(faults)
 }
 
-// translation returns the translation of the present resources.
-func (s *session) translation(rejected map[kuberoutes.Ref]string) kuberoutes.Output {
+// translation returns the translation of the present resources, or errOutdated.
+func (s *session) translation(rejected map[kuberoutes.Ref]string) (kuberoutes.Output, error) {
 	r := s.resources
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -161,16 +182,13 @@ func (s *session) translation(rejected map[kuberoutes.Ref]string) kuberoutes.Out
 	case <-r.changed: // it is part of this translation
 	default:
 	}
+	if !r.isCurrent() {
+		return kuberoutes.Output{}, errOutdated
+	}
 	maps.Copy(rejected, r.unreadable)
-	in := kuberoutes.Input{
-		Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, TakenPorts: s.TakenPorts, Published: s.Published, Rejected: maps.Clone(rejected),
-		ControllerName: s.ControllerName, PublishedService: kuberoutes.Get[*kuberoutes.Service](r.objects, kuberoutes.Services, s.service.Namespace, s.service.Name),
-	}
-	if service := in.PublishedService; service != nil {
-		in.Published = slices.Clip(in.Published)
-		for _, address := range service.Status.LoadBalancer.Ingress {
-			in.Published = append(in.Published, cmp.Or(address.IP, address.Hostname))
-		}
-	}
-	return s.translate(in)
+	service := kuberoutes.Get[*kuberoutes.Service](r.objects, kuberoutes.Services, s.service.Namespace, s.service.Name)
+	return s.translate(kuberoutes.Input{
+		Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, TakenPorts: s.TakenPorts, Rejected: maps.Clone(rejected),
+		ControllerName: s.ControllerName, Published: published(s.Published, service), PublishedService: service,
+	}), nil
 }

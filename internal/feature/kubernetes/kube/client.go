@@ -20,6 +20,9 @@
 // An object or event has at most 8 MiB. A list has at most 1 GiB in 2,000 pages of 500 objects. A request, or a page, may
 // take a minute. A connection that has died silently is detected within 30 s with HTTP/2, and otherwise within 90 s.
 // Redirects are not followed.
+//
+// After a response with Retry-After, the next request for that collection or object waits that long, but at most a minute.
+// If it was the response to a write, all writes with that method wait. The client repeats no request by itself.
 package kube
 
 import (
@@ -59,6 +62,7 @@ type Client struct {
 	open      context.Context // done after Close
 	close     context.CancelFunc
 	issued    atomic.Pointer[issued] // the plugin's last output
+	pauses    pauses
 
 	// lock guards the fields below, and lets one plugin run at a time. It is a channel so that waiting can be cancelled.
 	lock chan struct{}
@@ -141,6 +145,9 @@ func (c *Client) send(ctx context.Context, method, path string, body []byte, tim
 	if !strings.HasPrefix(path, "/") { // it could continue the server's name
 		return nil, errors.New("the path does not begin with /")
 	}
+	if !c.pauses.wait(ctx, method, path) {
+		return nil, context.Cause(ctx)
+	}
 	client, token, err := c.prepare(ctx)
 	if err != nil {
 		return nil, err
@@ -173,6 +180,7 @@ func (c *Client) send(ctx context.Context, method, path string, body []byte, tim
 	if resp.StatusCode == http.StatusUnauthorized {
 		c.issued.Store(nil)
 	}
+	c.pauses.add(method, path, outbound.RetryAfter(resp.Header.Get("Retry-After"), maxPause))
 	status, _ := bounded.ReadAll(r, maxStatus) // the code suffices
 	return nil, statusError(resp.StatusCode, status, token)
 }

@@ -34,6 +34,7 @@ type Collection struct {
 	Resource      string // such as endpointslices
 	Namespace     string // "": all
 	LabelSelector string
+	FieldSelector string
 }
 
 func (c Collection) path(query url.Values) string {
@@ -46,6 +47,9 @@ func (c Collection) path(query url.Values) string {
 	}
 	if c.LabelSelector != "" {
 		query.Set("labelSelector", c.LabelSelector)
+	}
+	if c.FieldSelector != "" {
+		query.Set("fieldSelector", c.FieldSelector)
 	}
 	return prefix + "/" + c.Resource + "?" + query.Encode()
 }

@@ -16,6 +16,8 @@ type Kind struct {
 	APIVersion string // such as gateway.networking.k8s.io/v1
 	Resource   string // such as httproutes
 	Global     bool   // its objects have no namespace
+	// Older are the earlier versions of a custom resource, such as v1beta1, that New can decode too. The newest comes first.
+	Older []string
 	// New returns an empty object, into which JSON can be decoded.
 	New func() Object
 }

@@ -32,6 +32,9 @@ func (t *translation) translatePolicies() (all []*attachedPolicy) {
 	for _, o := range kuberoutes.ByAge[*backendTLSPolicy](t.Objects, tlsPolicies) {
 		p := &attachedPolicy{object: o, ancestors: map[kuberoutes.Ref]bool{}}
 		p.policy = t.policies.keep(kuberoutes.Name{Namespace: o.Metadata.Namespace, Name: o.Metadata.Name}, &policy{t.tlsOf(p)})
+		if p.tls == nil && len(o.Spec.TargetRefs) == 0 { // it can't be read, so it may target any Service of its namespace
+			t.secured[kuberoutes.Name{Namespace: o.Metadata.Namespace}] = []*attachedPolicy{p}
+		}
 		for _, r := range o.Spec.TargetRefs {
 			if !r.is("", kuberoutes.Services.Name, "") {
 				continue
@@ -103,6 +106,9 @@ func (t *translation) targeting(service kuberoutes.Name, section string) *attach
 
 // policyOf returns the policy for a port of a Service, or nil.
 func (t *translation) policyOf(service kuberoutes.Name, port string) *policy {
+	if unreadable := t.secured[kuberoutes.Name{Namespace: service.Namespace}]; unreadable != nil {
+		return unreadable[0].policy
+	}
 	if p := cmp.Or(t.targeting(service, port), t.targeting(service, "")); p != nil {
 		return p.policy
 	}

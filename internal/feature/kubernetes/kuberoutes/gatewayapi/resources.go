@@ -9,26 +9,27 @@ import (
 const group = "gateway.networking.k8s.io"
 
 var (
-	classes      = newKind[gatewayClass]("GatewayClass", "gatewayclasses")
-	gateways     = newKind[gateway]("Gateway", "gateways")
+	classes      = newKind[gatewayClass]("GatewayClass", "gatewayclasses", "v1beta1")
+	gateways     = newKind[gateway]("Gateway", "gateways", "v1beta1")
 	listenerSets = newKind[listenerSet]("ListenerSet", "listenersets")
-	grants       = newKind[referenceGrant]("ReferenceGrant", "referencegrants")
-	tlsPolicies  = newKind[backendTLSPolicy]("BackendTLSPolicy", "backendtlspolicies")
-	httpRoutes   = newKind[route]("HTTPRoute", "httproutes")
-	grpcRoutes   = newKind[route]("GRPCRoute", "grpcroutes")
+	grants       = newKind[referenceGrant]("ReferenceGrant", "referencegrants", "v1beta1", "v1alpha2")
+	tlsPolicies  = newKind[backendTLSPolicy]("BackendTLSPolicy", "backendtlspolicies", "v1alpha3")
+	httpRoutes   = newKind[route]("HTTPRoute", "httproutes", "v1beta1")
+	grpcRoutes   = newKind[route]("GRPCRoute", "grpcroutes", "v1alpha2")
 
 	routeKinds = []*kuberoutes.Kind{
 		httpRoutes, grpcRoutes,
-		newKind[route]("TLSRoute", "tlsroutes"), newKind[route]("TCPRoute", "tcproutes"), newKind[route]("UDPRoute", "udproutes"),
+		newKind[route]("TLSRoute", "tlsroutes", "v1alpha3", "v1alpha2"),
+		newKind[route]("TCPRoute", "tcproutes", "v1alpha2"), newKind[route]("UDPRoute", "udproutes", "v1alpha2"),
 	}
 )
 
 // Kinds are the kinds that Translate reads, besides those of the core API.
 var Kinds = append([]*kuberoutes.Kind{classes, gateways, listenerSets, grants, tlsPolicies}, routeKinds...)
 
-func newKind[T any](name, resource string) *kuberoutes.Kind {
+func newKind[T any](name, resource string, older ...string) *kuberoutes.Kind {
 	return &kuberoutes.Kind{
-		Name: name, APIVersion: group + "/v1", Resource: resource, Global: name == "GatewayClass",
+		Name: name, APIVersion: group + "/v1", Resource: resource, Global: name == "GatewayClass", Older: older,
 		New: func() kuberoutes.Object { return any(new(T)).(kuberoutes.Object) },
 	}
 }

@@ -1,0 +1,36 @@
+package controller
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+)
+
+// published returns the given addresses and those of a Service, which may be nil. Each occurs once.
+func published(given []string, service *kuberoutes.Service) []string {
+	if service == nil {
+		return given
+	}
+	all := slices.Clone(given)
+	add := func(addresses ...string) {
+		for _, address := range addresses {
+			if address != "" && !slices.Contains(all, address) {
+				all = append(all, address)
+			}
+		}
+	}
+	for _, balancer := range service.Status.LoadBalancer.Ingress {
+		add(cmp.Or(balancer.IP, balancer.Hostname))
+	}
+	add(service.Spec.ExternalIPs...)
+	if service.Spec.Type == "ExternalName" {
+		add(strings.TrimSuffix(service.Spec.ExternalName, "."))
+	}
+	// external-dns publishes these addresses, so the cluster IP is only for a Service that will never have a better one.
+	if len(all) == 0 && service.Spec.Type != "LoadBalancer" && service.Spec.ClusterIP != "None" {
+		add(service.Spec.ClusterIP)
+	}
+	return all
+}
