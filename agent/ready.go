@@ -21,7 +21,7 @@ func (a *Agent) unready() string {
 	if a.certificates != nil && a.certificates.Lacks() {
 		return "a certificate file can't be used, so TLS handshakes would fail; see agent status"
 	}
-	return ""
+	return a.services.Waiting()
 }
 
 // waiting returns the reason why the node may lack changes of its cluster, or "" if there is none. Once the node has been

@@ -49,6 +49,7 @@ type Explanation struct {
 
 	Route        string `json:"route" doc:"id of the matching route; empty if there is none"`
 	ManagedBy    string `json:"managedBy,omitempty" doc:"the resource from which the matching route is generated, if any"`
+	Closed       string `json:"closed,omitempty" doc:"why the matching route responds with an error instead of serving its resource; absent otherwise"`
 	RestrictedBy string `json:"restrictedBy,omitempty" doc:"id of the route that would get the request without announcements, if it restricts access; its restrictions apply"`
 	AnsweredBy   string `json:"answeredBy,omitempty" doc:"part of the gateway that responds before a route is chosen: http, health probe, https, limits, login or resource metadata; absent otherwise"`
 	Tenant       string `json:"tenant,omitempty" doc:"id of the tenant to which the request belongs, if there is one"`
@@ -392,7 +393,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, kind probe, found m
 	case found.route == nil:
 		t.failUnmatched(x, found)
 	default:
-		e.Route, e.ManagedBy = found.route.id, found.route.planned.Spec.ManagedBy
+		e.Route, e.ManagedBy, e.Closed = found.route.id, found.route.planned.Spec.ManagedBy, whyClosed(found.route.planned.Spec)
 		if guard := found.route.guard; guard != nil {
 			e.RestrictedBy = guard.id
 		}

@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/files"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 )
 
 // Readiness describes whether a node should get traffic, and why. It contains no addresses, because it is
@@ -108,6 +109,15 @@ func (g *Gateway) details(t *Table) Readiness {
 	}
 	return r
 }
+
+// ControllerRecord returns the value of spec.ControllerKey at the table's revision, or nil. The caller must not modify it.
+func (t *Table) ControllerRecord() []byte {
+	entry, _ := t.plan.View.Get(spec.ControllerKey)
+	return entry.Value
+}
+
+// HasOnlyGeneratedRoutes reports whether no route comes from an operator, a file or an announcement.
+func (t *Table) HasOnlyGeneratedRoutes() bool { return t.Len() == t.plan.Counts.Generated }
 
 // required reports whether the required clusters are usable, according to the policy.
 func (t *Table) required() (bool, string) {

@@ -15,10 +15,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"grapevine/agent"
 	"grapevine/agent/agenttest"
+	"grapevine/agent/api"
 	"grapevine/gateway"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/internal/testing/porttest"
@@ -27,6 +29,8 @@ import (
 
 // apiServer lists and watches objects in the namespace team. It accepts all writes, and ignores them.
 type apiServer struct {
+	down atomic.Bool // new requests fail
+
 	mu      sync.Mutex // guards the fields below
 	objects map[string]map[string]object
 	log     []watchEvent
@@ -85,6 +89,14 @@ func (s *apiServer) put(resource, name string, o object) {
 func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	resource, out := path.Base(r.URL.Path), json.NewEncoder(w)
 	next, _ := strconv.Atoi(r.URL.Query().Get("resourceVersion"))
+	if s.down.Load() {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	if resource == "gateway.networking.k8s.io" { // a kind that discovery lacks is still listed
+		w.WriteHeader(http.StatusNotFound)
+		return
+	}
 	for r.Context().Err() == nil {
 		s.mu.Lock()
 		log, changed, items := s.log, s.changed, slices.Collect(maps.Values(s.objects[resource]))
@@ -210,6 +222,35 @@ func TestOwnershipOfGeneratedKeys(t *testing.T) {
 	n.Await("the generated keys are deleted", func() bool { status, _ := n.Call("DELETE", "/v1/generated", nil, nil); return status == 200 })
 	wantStatus("/shop", 404)
 	testutil.Contains(t, edge.Log(), "runs the Kubernetes controller")
+}
+
+func TestNewClusterIsReadyAfterItsFirstList(t *testing.T) {
+	kubernetes := startAPIServer(t, "http://127.0.0.1:1")
+	kubernetes.down.Store(true)
+	config := agenttest.Config(t, 1)
+	config.KubernetesController = true
+	n := agenttest.Run(t, config)
+	config = agenttest.Config(t, 2)
+	config.Join = []string{n.Token("edge")}
+	edge := agenttest.Run(t, config)
+	await := func(n *agenttest.Node, alarm bool, waiting string) {
+		t.Helper()
+		n.Await(fmt.Sprintf("alarm %v, waiting for %q", alarm, waiting), func() bool {
+			var s api.Status
+			_, err := n.Call("GET", "/v1/status", nil, &s)
+			return err == nil && len(s.ControllerAlarms) > 0 == alarm && s.Ready == (waiting == "") && strings.Contains(s.Waiting, waiting)
+		})
+	}
+	await(n, true, "Kubernetes controller")
+	await(edge, true, "Kubernetes controller")
+
+	kubernetes.down.Store(false) // it has no Ingress
+	await(n, false, "")
+	await(edge, false, "")
+
+	kubernetes.down.Store(true)
+	n.Stop()
+	await(n.Again(), true, "")
 }
 
 func TestKubernetesFlags(t *testing.T) {

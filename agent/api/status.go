@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/revision"
+	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
@@ -24,6 +25,8 @@ func (a *API) status(c *operation.Call) error {
 	}
 	if len(c.Prefixes()) > 0 {
 		s.Table.Canary = "" // it names keys
+	} else if a.Gateway != nil {
+		s.Closed, s.MoreClosed = a.Gateway.Table().Closed()
 	}
 	c.Answer(http.StatusOK, s)
 	return nil
@@ -33,6 +36,7 @@ func (a *API) currentStatus() Status {
 	view := a.Store.View()
 	s := Status{Node: a.Node(), Rev: view.Rev().String(), Keys: view.Len(), Instances: a.instanceCount(view), Cluster: a.clusterStatus()}
 	s.Ready, s.Waiting = a.isReady()
+	s.Relaxations = controller.Relaxations(view)
 	if a.Gateway != nil {
 		table := a.Gateway.Table()
 		s.Table, s.Maintenance = tableStatus(table), table.Maintenance()

@@ -145,6 +145,10 @@ type Status struct {
 	Table       TableStatus                 `json:"table" doc:"the live table"`
 	Maintenance []gateway.MaintenanceStatus `json:"maintenance" doc:"what is under maintenance"`
 	Unconfirmed *Rollout                    `json:"unconfirmed,omitempty" doc:"the change that is reverted unless it is confirmed"`
+	// Closed resources and relaxations are no faults of the node.
+	Closed      []gateway.ClosedResource `json:"closed,omitempty" doc:"at most 20 Kubernetes resources with routes that respond with an error, and why; absent for a token that is limited to prefixes"`
+	MoreClosed  int                      `json:"moreClosed,omitempty" doc:"number of further closed resources"`
+	Relaxations []string                 `json:"relaxations,omitempty" doc:"protections of generated routes that the administrator of the Kubernetes cluster has switched off"`
 	// Cluster is nil for a node without a cluster.
 	Cluster *ClusterStatus `json:"cluster,omitempty" doc:"the cluster, as the node sees it; absent if the node is in no cluster"`
 }

@@ -29,6 +29,8 @@ type Service struct {
 	// Alarms returns the problems that need an operator, and Problems those that are recorded as events.
 	Alarms   func() []string
 	Problems func() []events.Problem
+	// Waiting returns why the gateway is not ready yet, or "". Every client can read the text.
+	Waiting func() string
 	// OnTable is called with the live table, and then with each new one. It must not block.
 	OnTable func(*gateway.Table)
 }

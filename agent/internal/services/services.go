@@ -247,6 +247,22 @@ func (s *Set) Alarms(names ...string) (alarms []string) {
 	return alarms
 }
 
+// Waiting returns why a service keeps the gateway from being ready, or "".
+func (s *Set) Waiting() string {
+	if !s.started.Load() {
+		return "it is starting"
+	}
+	for _, one := range s.services {
+		if one.Waiting == nil {
+			continue
+		}
+		if why := one.Waiting(); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
 // refreshKeys implements keyset.Refresh.
 func (s *Set) refreshKeys(ctx context.Context, provider string) (*keyset.Document, error) {
 	if !s.started.Load() {

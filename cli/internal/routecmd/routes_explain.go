@@ -139,6 +139,9 @@ func writeVerdict(b *strings.Builder, e gateway.Explanation) {
 		fmt.Fprintf(b, "setting: %s\n", command.Printable(e.Setting))
 	}
 	fmt.Fprintf(b, "%s %s, %s: %s\n", command.Printable(e.Method), command.Printable(e.Path), command.Printable(host), taker(e))
+	if e.Closed != "" {
+		fmt.Fprintf(b, "closed: %s\n", command.Printable(e.Closed))
+	}
 	if e.Canary != "" {
 		fmt.Fprintf(b, "canary: %s\n", command.Printable(e.Canary))
 	}

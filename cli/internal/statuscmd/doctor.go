@@ -64,7 +64,7 @@ func runDoctor(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkMemory, e.checkExposure, e.checkListeners} {
+	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkKubernetes, e.checkMemory, e.checkExposure, e.checkListeners} {
 		check()
 	}
 	if s.Agent.Place.Network == "unix" {
@@ -152,6 +152,8 @@ func (e *examination) fixReadiness() string {
 		return "start the destinations, or change require in gateway/config/ready"
 	case strings.Contains(e.status.Waiting, "new nodes"):
 		return "start the other nodes in --join, with the same secret"
+	case strings.Contains(e.status.Waiting, "Kubernetes controller"):
+		return "correct what the controller's alarm names; if there is none, wait for its first list"
 	case strings.HasSuffix(e.status.Waiting, "draining"):
 		return "start the agent again"
 	}

@@ -34,9 +34,6 @@ func (e *examination) checkBackends() {
 			e.add(levelProblem, "start the backend or correct its address; "+show, "cluster %s has no working destination: %s: %s", c.ID, c.Destinations[i].Address, c.Destinations[i].Why)
 		}
 	}
-	for _, alarm := range e.status.ControllerAlarms {
-		e.add(levelProblem, "make the API server reachable, or correct the controller's credentials or role", "%s", alarm)
-	}
 	for _, alarm := range e.status.DiscoveryAlarms {
 		e.add(levelProblem, "make the source reachable, or correct the nodes' credentials or discover in the cluster", "%s", alarm)
 	}

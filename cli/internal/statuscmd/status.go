@@ -113,6 +113,12 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 	for _, notice := range st.Table.Notices {
 		rows = append(rows, []string{"notice", notice.Error()})
 	}
+	for _, closed := range st.Closed {
+		rows = append(rows, []string{"closed", closed.ManagedBy + ": " + closed.Reason})
+	}
+	if st.MoreClosed > 0 {
+		rows = append(rows, []string{"closed", fmt.Sprintf("%d more; agent routes explain URL has the reason for a route", st.MoreClosed)})
+	}
 	return command.Table{Rows: rows}.Write(w, command.Style{})
 }
 

@@ -74,6 +74,8 @@ type state struct {
 	Working bool      `json:"working,omitzero"`
 	Problem string    `json:"problem,omitzero"`
 	Since   time.Time `json:"since,omitzero"` // of the problem
+	// Concludes means that the node writes a record before it is Working. Older versions don't.
+	Concludes bool `json:"concludes,omitzero"`
 }
 
 // states yields the states of the live nodes, ordered by id.
@@ -233,7 +235,7 @@ func (c *Controller) report(working bool, problem error) {
 	if c.stopped {
 		return
 	}
-	now := state{Working: working}
+	now := state{Working: working, Concludes: true}
 	if problem != nil {
 		now.Problem, now.Since = shorten("node "+c.o.Name+": "+problem.Error(), maxProblem), cmp.Or(c.state.Since, time.Now())
 	}

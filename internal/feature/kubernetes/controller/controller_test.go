@@ -110,7 +110,7 @@ func TestNothingIsDeletedWithoutAllLists(t *testing.T) {
 	for _, c := range []struct {
 		resource string
 		status   int
-	}{{"things", 403}, {"things", 401}, {"things", 503}, {"services", 404}} {
+	}{{"things", 403}, {"things", 401}, {"things", 503}, {"things", 429}, {"things", 404}, {"services", 404}, {customGroup, 403}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			f := newFixture(t)
 			f.thing("a", route("a", "one"))
@@ -134,11 +134,11 @@ func TestNothingIsDeletedWithoutAllLists(t *testing.T) {
 
 func TestKindIsInstalledLater(t *testing.T) {
 	f := newFixture(t)
-	f.refuse["things"] = 404
+	f.version = ""
 	c, _ := f.run()
 	f.await("true", func() string { return fmt.Sprint(c.Working()) })
 	f.thing("a", route("a", "one"))
-	f.with(func() { clear(f.refuse) })
+	f.with(func() { f.version = "v1" })
 	f.awaitKey("routes/a", "one")
 }
 

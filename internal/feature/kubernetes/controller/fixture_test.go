@@ -32,13 +32,14 @@ import (
 // thing is a resource that lists its keys.
 type thing struct {
 	kuberoutes.Head
-	Keys    map[string]json.RawMessage
-	Warning string
-	Status  string
+	Keys        map[string]json.RawMessage
+	Warning     string
+	Relaxations []string
+	Status      string
 }
 
 var (
-	things = &kuberoutes.Kind{Name: "Thing", APIVersion: "gateway.networking.k8s.io/v1", Resource: "things", New: func() kuberoutes.Object { return new(thing) }}
+	things = &kuberoutes.Kind{Name: "Thing", APIVersion: "gateway.networking.k8s.io/v1", Resource: "things", Older: []string{"v1beta1"}, New: func() kuberoutes.Object { return new(thing) }}
 	kinds  = []*kuberoutes.Kind{kuberoutes.Services, things}
 )
 
@@ -56,6 +57,7 @@ func translate(in kuberoutes.Input) (out kuberoutes.Output) {
 		if o.Status != status {
 			out.Statuses = append(out.Statuses, kuberoutes.Status{Kind: things, Object: o, Status: status})
 		}
+		out.Relaxations = append(out.Relaxations, o.Relaxations...)
 		if o.Warning != "" {
 			out.Events = append(out.Events, kuberoutes.Event{Kind: things, Object: o, Reason: "Odd", Message: o.Warning})
 		}
@@ -71,8 +73,11 @@ type server struct {
 	objects map[string]map[string]object
 	log     []logged
 	changed chan struct{}
-	refuse  map[string]int // the status for a resource, or for "status"
-	events  []string       // the names in all requests to create one
+	refuse  map[string]int      // the status for a resource, or for "status"
+	version string              // in which things are served; "": not at all
+	hidden  bool                // discovery doesn't list things
+	lists   map[string][]string // the field selectors of the requests for each resource's list
+	events  []string            // the names in all requests to create one
 }
 
 type logged struct {
@@ -81,7 +86,7 @@ type logged struct {
 }
 
 func newServer(t *testing.T) *server {
-	s := &server{objects: map[string]map[string]object{"things": {}, "services": {}}, changed: make(chan struct{}), refuse: map[string]int{}}
+	s := &server{objects: map[string]map[string]object{"things": {}, "services": {}}, changed: make(chan struct{}), refuse: map[string]int{}, version: "v1", lists: map[string][]string{}}
 	listening := httptest.NewServer(s)
 	t.Cleanup(listening.Close)
 	s.config = filepath.Join(t.TempDir(), "kubeconfig")
@@ -135,9 +140,16 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.with(func() {
+		s.lists[resource] = append(s.lists[resource], r.URL.Query().Get("fieldSelector"))
 		switch {
 		case s.refuse[resource] != 0:
 			w.WriteHeader(s.refuse[resource])
+		case resource == customGroup && s.version != "" && !s.hidden:
+			fmt.Fprintf(w, `{"versions":[{"version":%q}]}`, s.version)
+		case !s.serves(r):
+			w.WriteHeader(http.StatusNotFound)
+		case resource == s.version:
+			fmt.Fprint(w, `{"resources":[{"name":"things"},{"name":"things/status"}]}`)
 		case resource == "events":
 			var event kuberoutes.Head
 			_ = json.Unmarshal(body, &event)
@@ -158,11 +170,25 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
+func (s *server) serves(r *http.Request) bool {
+	return !strings.Contains(r.URL.Path, customGroup) || strings.HasPrefix(r.URL.Path+"/", "/apis/"+customGroup+"/"+s.version+"/")
+}
+
+// listed returns the number of requests for a list.
+func (s *server) listed(resource string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.lists[resource])
+}
+
 func (s *server) watch(w http.ResponseWriter, r *http.Request, resource string) {
 	next, _ := strconv.Atoi(r.URL.Query().Get("resourceVersion"))
 	for {
 		s.mu.Lock()
 		log, changed, refused := s.log, s.changed, s.refuse[resource]
+		if !s.serves(r) {
+			refused = http.StatusNotFound
+		}
 		s.mu.Unlock()
 		if refused != 0 {
 			fmt.Fprintf(w, `{"type":"ERROR","object":{"code":%d}}`, refused)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -220,7 +221,7 @@ func (k *keys) isListed(at lists.Location) bool {
 // transactions returns one transaction if the changes fit, with room for the fence. Otherwise, no key refers to a missing one
 // in between, and routes that restrict access are the first to be written and the last to be deleted.
 func transactions(changes []change) (txns []kv.Txn) {
-	const reserve = 4 << 10 // bytes for the fence
+	const reserve = 4<<10 + maxRecord // bytes for the fence
 	var sorted [2][]restore.Change
 	for _, c := range changes {
 		position := 0
@@ -263,17 +264,12 @@ func (k *keys) commit(ctx context.Context, txns []kv.Txn, changes []change) erro
 		for _, op := range ops {
 			owners[byKey[op.Key].owner] = true
 		}
-		t.ID, t.By, t.At, t.Message = rand.Text(), kv.ByOn(Author, k.Name), time.Now(), message(owners)
-		t.Compare = append(t.Compare, kv.Compare{Key: spec.ControllerKey, Target: kv.TargetModRev, Op: kv.Equal, Rev: k.fence})
-		t.Then = append(t.Then, kv.Put(spec.ControllerKey, []byte("{}")))
-		rev, err := k.propose(ctx, t)
-		if err != nil {
+		t.Message = message(owners)
+		if err := k.propose(ctx, t, recordOf(k.view)); err != nil {
 			return err
 		}
-		k.fence = rev
-		k.refresh()
 		for _, op := range ops {
-			if now := k.stored[op.Key]; now != nil && now.rev == rev {
+			if now := k.stored[op.Key]; now != nil && now.rev == k.fence {
 				now.value = byKey[op.Key].want.Value
 			}
 		}
@@ -281,7 +277,12 @@ func (k *keys) commit(ctx context.Context, txns []kv.Txn, changes []change) erro
 	return nil
 }
 
-func (k *keys) propose(ctx context.Context, t kv.Txn) (kv.Rev, error) {
+// propose adds the fence with its new value to a transaction, writes it, and waits until this node has it.
+func (k *keys) propose(ctx context.Context, t kv.Txn, r record) error {
+	value, _ := json.Marshal(r)
+	t.ID, t.By, t.At = rand.Text(), kv.ByOn(Author, k.Name), time.Now()
+	t.Compare = append(t.Compare, kv.Compare{Key: spec.ControllerKey, Target: kv.TargetModRev, Op: kv.Equal, Rev: k.fence})
+	t.Then = append(t.Then, kv.Put(spec.ControllerKey, value))
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	result, err := k.Propose(ctx, t)
@@ -290,11 +291,13 @@ func (k *keys) propose(ctx context.Context, t kv.Txn) (kv.Rev, error) {
 	}
 	switch {
 	case err != nil:
-		return kv.Rev{}, fmt.Errorf("can't write the generated keys: %w", err)
+		return fmt.Errorf("can't write the generated keys: %w", err)
 	case !result.Succeeded:
-		return kv.Rev{}, errConflict
+		return errConflict
 	}
-	return result.Rev, nil
+	k.fence = result.Rev
+	k.refresh()
+	return nil
 }
 
 // message names the resources of a write. It is short, because it counts towards the size of each written key.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -43,7 +44,7 @@ func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort
 			return 0
 		})
 	}
-	one := service.Service{Name: Name, Alarms: alarms, Problems: problems, Metrics: []prometheus.Collector{
+	one := service.Service{Name: Name, Alarms: alarms, Problems: problems, Waiting: waiting(n, settings != nil), Metrics: []prometheus.Collector{
 		gauge("grapevine_kubernetes_controller_failing", "1 if changes of Kubernetes resources or their statuses can't be written, else 0. `agent status` has the reason.",
 			func() bool { return alarms() != nil }),
 		gauge("grapevine_kubernetes_controller_active", "1 if this node writes the keys that are generated from Kubernetes resources, else 0.",
@@ -63,6 +64,24 @@ func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort
 	})
 	one.Run, one.HandOver = c.Run, c.Stop
 	return one
+}
+
+// waiting returns the function for Service.Waiting.
+func waiting(n *service.Node, hasController bool) func() string {
+	// A node with the controller may have other routes. It must not lose their requests when an upgrade ends.
+	var released atomic.Bool
+	return func() string {
+		if released.Load() {
+			return ""
+		}
+		// The controller waits for nodes of level 1, and their rolling upgrade would wait for this one. Level 0 is no reason to
+		// be ready, because the nodes of a new cluster have it until they have reported theirs.
+		if awaitsKeys(n.Gateway.Table(), n.Store.View(), hasController) && (n.Cluster == nil || n.Peers.LowestLevel() != 1) {
+			return "the Kubernetes controller has not written its first routes yet; see agent status"
+		}
+		released.Store(hasController)
+		return ""
+	}
 }
 
 func newTranslator(g *gateway.Gateway) func(kuberoutes.Input) kuberoutes.Output {

@@ -130,6 +130,9 @@ func (s *session) reconcile(ctx context.Context) (_ kuberoutes.Output, err error
 		if err == nil {
 			err = s.keys.write(ctx, out.Keys, skipped)
 		}
+		if err == nil {
+			err = s.keys.conclude(ctx, out.Relaxations)
+		}
 		faults, invalid := errors.AsType[spec.Faults](err)
 		switch {
 		case err == nil:
