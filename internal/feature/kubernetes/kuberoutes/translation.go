@@ -51,6 +51,8 @@ type Input struct {
 	Addresses []netip.Prefix
 	// TakenPorts are the ports that the node's own listeners have on all addresses, with the names of these listeners.
 	TakenPorts map[int]string
+	// Listening reports whether a node has opened a named listener. If it is nil, all count as open.
+	Listening func(spec.ListenerName) bool
 	// Published are the IP addresses or host names of the default listeners, for statuses.
 	Published []string
 	// PublishedService is the Service in front of the default listeners, or nil.

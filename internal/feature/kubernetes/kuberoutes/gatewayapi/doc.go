@@ -10,7 +10,8 @@
 //
 // A Gateway can't have the port of the node's API, gossip or metrics, nor that of http or https if these listen on all
 // interfaces, as with the default :8080. Bind them to one address to share their ports with Gateways. A node opens a
-// Gateway's ports when the address is local to it, and until then raises an alarm; the Gateway's status doesn't show that.
+// Gateway's ports when the address is local to it, and until then raises an alarm. With Input.Listening, the Gateway is
+// not programmed until a node has opened each port.
 //
 // Frontend validation requires client certificates on the port. In the mode AllowInsecureFallback, none is requested.
 // A listener is not served if it has tls.options, an invalid certificate or an invalid authority, or if its protocol is

@@ -145,6 +145,9 @@ func (f *fixture) writeStatuses(out kuberoutes.Output) {
 
 func sorted(out kuberoutes.Output) kuberoutes.Output {
 	slices.SortFunc(out.Keys, func(a, b kuberoutes.Key) int { return cmp.Compare(a.Key, b.Key) })
+	slices.SortFunc(out.Events, func(a, b kuberoutes.Event) int {
+		return cmp.Compare(kuberoutes.RefOf(a.Kind, a.Object).String()+a.Message, kuberoutes.RefOf(b.Kind, b.Object).String()+b.Message)
+	})
 	slices.SortFunc(out.Statuses, func(a, b kuberoutes.Status) int {
 		return cmp.Compare(kuberoutes.RefOf(a.Kind, a.Object).String(), kuberoutes.RefOf(b.Kind, b.Object).String())
 	})

@@ -2,6 +2,7 @@ package gatewayapi
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -105,7 +106,8 @@ func (t *translation) draftSite(g *gateway, a assignment, sets []*listenerSet) *
 // completeSite adds the keys of a site, and sets the conditions of its owners.
 func (t *translation) completeSite(s *site) {
 	g, o := s.gateway, s.owners[0]
-	unresolved, unreachable := t.openSite(s), t.unreachable()
+	unresolved := t.openSite(s)
+	unreachable := t.unreachable(s)
 	attachedSets := 0
 	for _, each := range s.owners {
 		if !each.idle.exists() && !slices.ContainsFunc(each.drafts, (*draft).isValid) {
@@ -127,10 +129,18 @@ func (t *translation) completeSite(s *site) {
 	}
 }
 
-// unreachable returns why clients can't reach the Gateways yet. Their keys exist nevertheless.
-func (t *translation) unreachable() problem {
+// unreachable returns why clients can't reach an open site yet. Its keys exist nevertheless.
+func (t *translation) unreachable(s *site) problem {
 	if t.shared != nil && len(t.Published) == 0 {
 		return problem{"AddressNotAssigned", "The Service of the controller has no address yet."}
+	}
+	if t.shared != nil || t.Listening == nil {
+		return problem{}
+	}
+	for _, number := range slices.Sorted(maps.Keys(s.ports)) {
+		if open := s.ports[number].socket; open != nil && !t.Listening(open.name) {
+			return problemf("Pending", "No node listens on port %d of %s: a node needs this address, and --kubernetes-addresses.", number, s.address)
+		}
 	}
 	return problem{}
 }

@@ -188,3 +188,14 @@ func TestControllerName(t *testing.T) {
 	f.wantStatus(httpRoutes, "b/r", `"controllerName":"example.com/other"`, "Accepted=True")
 	f.wantAnswers(80, "GET h/ -> closed")
 }
+
+func TestGatewayThatNobodyListensFor(t *testing.T) {
+	f := newFixture(t)
+	f.route("a/r", ``, `{`+to("one")+`}`)
+	for _, want := range []string{"False/Pending", "True/Programmed"} {
+		f.Listening = func(spec.ListenerName) bool { return want == "True/Programmed" }
+		f.translate()
+		f.wantStatus(gateways, "a/g", "Programmed="+want)
+		f.wantAnswers(80, "GET h/ -> a/one") // without the keys, no node would begin to listen
+	}
+}
