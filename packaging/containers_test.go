@@ -3,6 +3,8 @@
 package packaging
 
 import (
+	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,6 +21,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"grapevine/agent/identity"
+	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/feature/bootstrap/joinstore"
 	"grapevine/internal/testing/kubetest"
 	"grapevine/internal/testing/testutil"
@@ -70,7 +73,9 @@ func TestKubernetes(t *testing.T) {
 	}
 	k := installation{kubetest.Start(t), t, "grapevine"}
 	k.Apply(gatewayClasses)
-	k.Apply(strings.NewReplacer("gatewayclasses", "gateways", "GatewayClass", "Gateway", "Cluster", "Namespaced").Replace(gatewayClasses))
+	for _, kind := range []string{"Gateway", "HTTPRoute"} {
+		k.Apply(strings.NewReplacer("gatewayclasses", strings.ToLower(kind)+"s", "GatewayClass", kind, "Cluster", "Namespaced").Replace(gatewayClasses))
+	}
 	k.kubectl("wait", "--for=condition=established", "crd", "--all")
 	k.checkChartEqualsKustomization("kubernetes")
 	k.checkChartEqualsKustomization(withController(t), "--set", "controller.enabled=true", "--api-versions", "gateway.networking.k8s.io/v1")
@@ -348,18 +353,53 @@ func (k installation) checkController() {
 	k.mustHelm("install", "grapevine", "./helm", "--create-namespace", "--set", "controller.enabled=true,discovery.enabled=false")
 	k.kubectl("patch", "service/grapevine", "--subresource=status", "-p", `{"status":{"loadBalancer":{"ingress":[{"ip":"192.0.2.99"}]}}}`)
 	k.kubectl("create", "ingress", "shop", "--class=grapevine", "--rule=/=missing:80")
-	k.Apply(`{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: shop, namespace: ` + k.namespace + `},
-  spec: {gatewayClassName: grapevine, listeners: [{name: http, port: 80, protocol: HTTP}]}}`)
 	k.kubectl("patch", "statefulset/grapevine", "--type=json", "-p", `[{"op":"replace","path":"/spec/template/spec/containers/0/args",`+
-		`"value":["run","--kubernetes-controller","--kubernetes-publish-service=grapevine"]}]`) // a cluster of its own
+		`"value":["run","--kubernetes-controller","--kubernetes-publish-service=grapevine","--https=192.0.2.40:8443"]}]`) // a cluster of its own
 	k.pod("statefulset/grapevine", "grapevine-0", "192.0.2.40")
 	testutil.Eventually(k.t, "the statuses and an event", func() bool {
 		got := k.kubectl("get", "ingress,gatewayclass,events", "-o", "yaml")
 		return strings.Contains(got, "ip: 192.0.2.99") && strings.Contains(got, "type: Accepted") && strings.Contains(got, "component: grapevine")
 	})
-	testutil.Eventually(k.t, "the Gateway to be programmed on the load balancer", func() bool {
+	k.checkGateway("192.0.2.40")
+}
+
+// checkGateway sends requests to a Gateway on the chart's load balancer, beside the Ingress without a host.
+func (k installation) checkGateway(node string) {
+	pair := certstest.NewAuthority(k.t, "root").Issue(k.t, "shop.test")
+	k.kubectl("create", "secret", "generic", "shop", "--from-literal=tls.crt="+string(pair.CertPEM()), "--from-literal=tls.key="+string(pair.KeyPEM()))
+	k.kubectl("create", "service", "clusterip", "web", "--tcp=80")
+	listener, err := net.Listen("tcp", "192.0.2.102:80")
+	if err != nil {
+		k.t.Fatal(err)
+	}
+	backend := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })}
+	go backend.Serve(listener)
+	defer backend.Close()
+	k.SetEndpointSlice(kubetest.EndpointSlice{
+		Namespace: k.namespace, Service: "web", Ports: []kubetest.Port{{Name: "80", Port: 80}}, Endpoints: []kubetest.Endpoint{{Address: "192.0.2.102"}},
+	})
+	k.kubectl("apply", "-f", "testdata/gateway.yaml")
+	testutil.Eventually(k.t, "the Gateway to be programmed", func() bool {
 		return k.kubectl("get", "gateway/shop", "-o", `jsonpath={.status.conditions[?(@.type=="Programmed")].status} {.status.addresses[*].value}`) == "True 192.0.2.99"
 	})
+	transport := &http.Transport{
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+		DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
+			_, port, _ := net.SplitHostPort(address)
+			return net.Dial("tcp", node+map[string]string{"80": ":8080", "443": ":8443"}[port])
+		},
+	}
+	defer transport.CloseIdleConnections()
+	for url, want := range map[string]int{
+		"https://shop.test/health": http.StatusTeapot, "http://shop.test/": http.StatusFound, "http://other.test/": http.StatusServiceUnavailable,
+		"http://other.test/health": http.StatusOK, "https://other.test/": 0, // it has no certificate
+	} {
+		testutil.Eventually(k.t, fmt.Sprint(want, " for ", url), func() bool {
+			request, _ := http.NewRequest("HEAD", url, nil) // the URL is valid
+			response, err := transport.RoundTrip(request)
+			return err != nil && want == 0 || err == nil && response.StatusCode == want
+		})
+	}
 }
 
 // checkSecrets applies voters.yaml beside a secret that an operator has created, and lets nodes race for a new one.
