@@ -128,6 +128,7 @@ var triedBy = map[string]string{
 	"packaging/postrm":            "packaging/debian_test.go TestDebianPackage",
 	"packaging/prerm":             "packaging/debian_test.go TestDebianPackage",
 	"packaging/rules.mk":          "packaging/install_test.go TestInstallFromClone",
+	"packaging/testdata":          "packaging/containers_test.go TestKubernetes",
 	"packaging/version":           "packaging/install_test.go TestInstallFromClone",
 }
 
