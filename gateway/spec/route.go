@@ -114,6 +114,9 @@ type Share struct {
 
 	Optional bool `json:"optional,omitzero" since:"3" doc:"while the cluster has no destinations, the other clusters get its requests"`
 	Sticky   bool `json:"sticky,omitzero" since:"3" doc:"a request with the affinity cookie of one of the cluster's destinations is sent there, whatever the conditions and weights are"`
+
+	Request  *HeaderChanges `json:"request,omitzero" since:"3" doc:"changes to the headers of requests to this cluster, after those of transforms; set may contain the Host; without fromRequest and secrets, and not with cache"`
+	Response *HeaderChanges `json:"response,omitzero" since:"3" doc:"changes to the headers of this cluster's responses, before those of transforms; without fromRequest, and not with cache"`
 }
 
 // Redirect responds with a redirect.

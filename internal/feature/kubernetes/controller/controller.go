@@ -36,11 +36,12 @@ const (
 
 // Settings come from the node's flags.
 type Settings struct {
-	// Addresses, TakenPorts and Published: see kuberoutes.Input.
-	Addresses  []netip.Prefix
-	TakenPorts map[int]string
-	Published  []string
-	// PublishedService, unless it is zero, names a Service whose load balancer's addresses are published too. Its default
+	// ControllerName, Addresses, TakenPorts and Published: see kuberoutes.Input.
+	ControllerName string
+	Addresses      []netip.Prefix
+	TakenPorts     map[int]string
+	Published      []string
+	// PublishedService, unless it is zero, names a Service whose addresses are published too. Its default
 	// namespace is that of the client.
 	PublishedService kuberoutes.Name
 }
@@ -69,10 +70,12 @@ type Options struct {
 
 // state is the value of a node's key.
 type state struct {
-	// Working means that the node has the current resources, and writes their keys.
+	// Working means that the node writes the keys of the resources, or is about to continue after a brief failure.
 	Working bool      `json:"working,omitzero"`
 	Problem string    `json:"problem,omitzero"`
 	Since   time.Time `json:"since,omitzero"` // of the problem
+	// Concludes means that the node writes a record before it is Working. Older versions don't.
+	Concludes bool `json:"concludes,omitzero"`
 }
 
 // states yields the states of the live nodes, ordered by id.
@@ -167,7 +170,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	for backoff := new(reach.Backoff); !stopped && c.awaitTurn(running); {
 		began := time.Now()
 		err := c.attempt(running)
-		if errors.Is(err, errOvertaken) || running.Err() != nil {
+		if errors.Is(err, errOvertaken) || errors.Is(err, errVersionsChanged) || running.Err() != nil {
 			err = nil
 		}
 		c.report(false, err)
@@ -232,7 +235,7 @@ func (c *Controller) report(working bool, problem error) {
 	if c.stopped {
 		return
 	}
-	now := state{Working: working}
+	now := state{Working: working, Concludes: true}
 	if problem != nil {
 		now.Problem, now.Since = shorten("node "+c.o.Name+": "+problem.Error(), maxProblem), cmp.Or(c.state.Since, time.Now())
 	}

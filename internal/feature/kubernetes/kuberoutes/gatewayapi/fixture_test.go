@@ -145,6 +145,9 @@ func (f *fixture) writeStatuses(out kuberoutes.Output) {
 
 func sorted(out kuberoutes.Output) kuberoutes.Output {
 	slices.SortFunc(out.Keys, func(a, b kuberoutes.Key) int { return cmp.Compare(a.Key, b.Key) })
+	slices.SortFunc(out.Events, func(a, b kuberoutes.Event) int {
+		return cmp.Compare(kuberoutes.RefOf(a.Kind, a.Object).String()+a.Message, kuberoutes.RefOf(b.Kind, b.Object).String()+b.Message)
+	})
 	slices.SortFunc(out.Statuses, func(a, b kuberoutes.Status) int {
 		return cmp.Compare(kuberoutes.RefOf(a.Kind, a.Object).String(), kuberoutes.RefOf(b.Kind, b.Object).String())
 	})
@@ -205,6 +208,9 @@ func (f *fixture) match(port int, request string) *spec.Route {
 	r := &routing.Request{
 		Method: words[0], Host: []byte(host), Path: []byte(path), Query: []byte("?" + query),
 		Listener: spec.ListenerName(idOf(kuberoutes.Ref{Kind: "Gateway", Namespace: "a", Name: "g"}, fmt.Sprint(port))),
+	}
+	if len(f.Addresses) == 0 {
+		r.Listener = map[int]spec.ListenerName{80: spec.ListenerHTTP, 443: spec.ListenerHTTPS}[port]
 	}
 	for _, header := range words[2:] {
 		name, value, _ := strings.Cut(header, "=")

@@ -178,3 +178,24 @@ func TestBackendTLSPolicies(t *testing.T) {
 	f.secret("a/client")
 	wantCluster(`"cert":"certs:`)
 }
+
+func TestControllerName(t *testing.T) {
+	f := newFixture(t)
+	f.ControllerName = "example.com/other"
+	f.put(gateways, "b/g", `spec:{gatewayClassName:'theirs',listeners:[`+openListener+`]}`)
+	f.put(httpRoutes, "b/r", `spec:{parentRefs:[{name:'g'}],rules:[{`+to("one")+`}]}`)
+	f.translate()
+	f.wantStatus(httpRoutes, "b/r", `"controllerName":"example.com/other"`, "Accepted=True")
+	f.wantAnswers(80, "GET h/ -> closed")
+}
+
+func TestGatewayThatNobodyListensFor(t *testing.T) {
+	f := newFixture(t)
+	f.route("a/r", ``, `{`+to("one")+`}`)
+	for _, want := range []string{"False/Pending", "True/Programmed"} {
+		f.Listening = func(spec.ListenerName) bool { return want == "True/Programmed" }
+		f.translate()
+		f.wantStatus(gateways, "a/g", "Programmed="+want)
+		f.wantAnswers(80, "GET h/ -> a/one") // without the keys, no node would begin to listen
+	}
+}
