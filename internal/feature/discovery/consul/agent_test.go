@@ -50,6 +50,18 @@ func TestInstancesInConsul(t *testing.T) {
 	reporttest.Start(t, source, Target{Service: "shop", Datacenter: "dc2"}).Await("No path to datacenter")
 }
 
+func TestInstanceWithoutPortFreezesNothing(t *testing.T) {
+	t.Parallel()
+	server := consultest.Start(t, consultest.Options{})
+	server.Register(shop)
+	w := reporttest.Start(t, open(t, Options{Address: server.Address}), Target{Service: "shop"})
+	server.Register(consultest.Service{Name: "shop", ID: "worker"})
+	w.Await(shopList + " skipped: instance node-1/worker: port 0")
+	server.Register(consultest.Service{Name: "shop", ID: "b", Port: 81})
+	server.Deregister("a")
+	w.Await("[node-1/b 127.0.0.1:81 1 healthy] skipped")
+}
+
 func TestRestartOfConsul(t *testing.T) {
 	t.Parallel()
 	server := consultest.Start(t, consultest.Options{})

@@ -32,7 +32,7 @@
 //
 // A Service has at most 10,000 instances. The slices of a namespace may take 256 MiB in memory, which is enough for two
 // million endpoints. Package kube has the limits of responses. After a failure, the namespace is listed again within
-// 3 s. A list is reported only when it is complete.
+// 3 s, or after the API server's Retry-After. A list is reported only when it is complete.
 package kubernetes
 
 import (

@@ -103,7 +103,7 @@ func (c *Controller) awaitLists(ctx context.Context, r *resources) bool {
 		}
 		select {
 		case <-r.progress:
-		case <-time.After(turn):
+		case <-time.After(reportAfter): // the failure may no longer be brief
 		case <-ctx.Done():
 		}
 	}
