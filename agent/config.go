@@ -80,6 +80,8 @@ type Config struct {
 	// KeepSecret replaces TokenFile for BootstrapExpect: the first node generates the secret there. KeepEdgeToken is where
 	// the node keeps a short-lived join token for edges. Each is file:PATH, or kubernetes:NAME for an existing Secret.
 	KeepSecret, KeepEdgeToken string
+	// ReadOnlyEdges makes the token in KeepEdgeToken admit read-only edges.
+	ReadOnlyEdges bool
 	// Adopt allows the node to discard the keys of its own cluster when it joins another one.
 	Adopt bool
 	// LeaveOnStop makes an edge leave its cluster when it stops, so that the other nodes don't count it as failed.

@@ -78,6 +78,9 @@ func checkPlaces(c Config) error {
 			faults = append(faults, fmt.Errorf("%s: only for voters with --bootstrap-expect; other nodes use --token-file", setting[0]))
 		}
 	}
+	if c.ReadOnlyEdges && c.KeepEdgeToken == "" {
+		faults = append(faults, errors.New("--read-only-edges: needs --keep-edge-token"))
+	}
 	if c.KeepSecret != "" && c.TokenFile != "" {
 		faults = append(faults, errors.New("--keep-secret and --token-file: give only one of them"))
 	}

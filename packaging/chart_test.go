@@ -20,12 +20,13 @@ func render(t *testing.T, args ...string) (string, error) {
 }
 
 func TestChartValues(t *testing.T) {
-	got, err := render(t, "--values", "testdata/internal.yaml", "--set", "metrics.serviceMonitor.enabled=true")
+	got, err := render(t, "--values", "testdata/internal.yaml", "--set", "metrics.serviceMonitor.enabled=true,edges.readOnly=true")
 	if err != nil {
 		t.Fatalf("%v: %s", err, got)
 	}
 	for part, want := range map[string]int{
 		`annotations: {"scheme":"internal-only"}`:                         1,
+		"--read-only-edges":                                               1,
 		"kind: ServiceMonitor":                                            1,
 		`grapevine.example/allow: "externalName,unverifiedTLS"`:           1,
 		`grapevine.example/default-certificate: "inner/wildcard"`:         1,

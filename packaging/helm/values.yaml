@@ -23,6 +23,7 @@ voters:
 # kubectl scale or an autoscaler sets the number of edges, which is 1 at first.
 edges:
   enabled: true
+  readOnly: false # true: other nodes let new edges change nothing
   env: []
   resources:
     requests: {cpu: 250m, memory: 512Mi}

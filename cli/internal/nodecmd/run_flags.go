@@ -71,6 +71,7 @@ func (s *runSettings) flags() []runFlag {
 		parsedFlag("bootstrap-expect", &s.BootstrapExpect, parseNodes, "form one cluster when `NUMBER` new nodes run at the addresses of --join, or join the one that exists there"),
 		textFlag("keep-secret", &s.KeepSecret, "read the secret for --bootstrap-expect from `PLACE`, and generate it if there is none; file:PATH, or kubernetes:NAME for a Secret"),
 		textFlag("keep-edge-token", &s.KeepEdgeToken, "with --bootstrap-expect, keep a join token for edges in `PLACE`; it is valid for 24 hours, and replaced after 8"),
+		boolFlag("read-only-edges", &s.ReadOnlyEdges, "with --keep-edge-token, keep a token for edges that other nodes let change nothing; give it to all voters"),
 		textFlag("voter", &s.Voter, "whether the node votes; `WHEN` is auto (the cluster decides), yes or no"),
 		boolFlag("adopt", &s.Adopt, "discard this node's own cluster and its keys when joining another one"),
 		boolFlag("leave-on-stop", &s.LeaveOnStop, "leave the cluster when stopping, so that this node does not count as failed; only for edges"),

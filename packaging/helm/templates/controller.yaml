@@ -7,7 +7,7 @@ metadata:
   labels: {app.kubernetes.io/name: grapevine}
 rules:
   - apiGroups: [""]
-    resources: [configmaps, namespaces, nodes, secrets, services]
+    resources: [configmaps, namespaces, secrets, services]
     verbs: [list, watch]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]

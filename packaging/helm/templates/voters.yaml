@@ -102,6 +102,9 @@ spec:
             - --join=grapevine-0.grapevine-peers:7946,grapevine-1.grapevine-peers:7946,grapevine-2.grapevine-peers:7946
             - --keep-secret=kubernetes:grapevine-bootstrap
             - --keep-edge-token=kubernetes:grapevine-edge-token
+            {{- if .Values.edges.readOnly }}
+            - --read-only-edges
+            {{- end }}
             {{- include "grapevine.listeners" $pod | nindent 12 }}
             {{- if .Values.controller.enabled }}
             - --kubernetes-controller

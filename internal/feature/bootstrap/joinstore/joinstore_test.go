@@ -69,7 +69,7 @@ func (c *cluster) CreateToken(_ context.Context, wish api.TokenWish) (string, ap
 	defer c.mu.Unlock()
 	token := identity.Token{Role: identity.Role(wish.Role), Expires: time.Now().Add(wish.TTL), Seeds: []string{"127.0.0.1:1"}}
 	rand.Read(token.Secret[:])
-	c.tokens = append(c.tokens, api.Token{ID: token.ID(), Role: wish.Role, Created: time.Now(), Expires: token.Expires})
+	c.tokens = append(c.tokens, api.Token{ID: token.ID(), Role: wish.Role, ReadOnly: wish.ReadOnly, Created: time.Now(), Expires: token.Expires})
 	return token.Encode(), api.Token{}, nil
 }
 
@@ -146,6 +146,23 @@ func TestUnwritablePlaceRaisesAlarm(t *testing.T) {
 		tokenAfter(t, time.Minute, file)
 		if created, _ := c.Tokens(t.Context()); len(created) != 1 || e.Alarms() != nil {
 			t.Errorf("got %d tokens and the alarms %q, want one and none", len(created), e.Alarms())
+		}
+	})
+}
+
+
+func TestEdgeTokenBecomesReadOnly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, file := &cluster{}, filepath.Join(t.TempDir(), "token")
+		writing, _, _ := c.CreateToken(t.Context(), api.TokenWish{Role: "edge", TTL: identity.TokenLife})
+		if err := os.WriteFile(file, []byte(writing), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		e := &EdgeToken{Place: Place("file:" + file), Cluster: c, Logger: slog.New(slog.DiscardHandler), ReadOnly: true}
+		go e.Run(t.Context())
+		kept := tokenAfter(t, time.Minute, file).ID()
+		if all, _ := c.Tokens(t.Context()); !slices.ContainsFunc(all, func(t api.Token) bool { return t.ID == kept && t.ReadOnly }) {
+			t.Errorf("got %s of %+v", kept, all)
 		}
 	})
 }

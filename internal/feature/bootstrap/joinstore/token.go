@@ -41,6 +41,8 @@ type EdgeToken struct {
 	Cluster Cluster
 	Logger  *slog.Logger
 	Clock   *clock.Clock // nil: the system's
+	// ReadOnly makes the token admit read-only edges.
+	ReadOnly bool
 
 	// created is the last token that this node has created. If it couldn't be stored, it is used again, so that a lasting
 	// failure doesn't fill the store with tokens.
@@ -101,7 +103,7 @@ func (e *EdgeToken) check(ctx context.Context) error {
 			return present, err
 		}
 		if !e.isFresh(e.created, known) {
-			e.created, _, err = e.Cluster.CreateToken(ctx, api.TokenWish{Role: string(identity.Edge), TTL: identity.TokenLife})
+			e.created, _, err = e.Cluster.CreateToken(ctx, api.TokenWish{Role: string(identity.Edge), ReadOnly: e.ReadOnly, TTL: identity.TokenLife})
 		}
 		return e.created, err
 	})
@@ -115,12 +117,12 @@ func (e *EdgeToken) check(ctx context.Context) error {
 func (e *EdgeToken) isFresh(text string, known []api.Token) bool {
 	token, err := identity.ParseToken(text)
 	return err == nil && slices.ContainsFunc(known, func(t api.Token) bool {
-		return t.ID == token.ID() && isLikeOurs(t) && e.Clock.Now().Sub(t.Created).Abs() < renewAfter
+		return t.ID == token.ID() && isLikeOurs(t) && t.ReadOnly == e.ReadOnly && e.Clock.Now().Sub(t.Created).Abs() < renewAfter
 	})
 }
 
 func isLikeOurs(t api.Token) bool {
-	return t.Role == string(identity.Edge) && !t.ReadOnly && t.Uses == 0 && t.Expires.Sub(t.Created).Round(time.Minute) == identity.TokenLife
+	return t.Role == string(identity.Edge) && !t.AllowAnnounce && t.Uses == 0 && t.Expires.Sub(t.Created).Round(time.Minute) == identity.TokenLife
 }
 
 // removeExpired keeps the list of tokens short. A replaced token stays until it expires, because edges may be about to use it.
