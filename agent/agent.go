@@ -355,7 +355,7 @@ func (a *Agent) startServices(log api.Log) {
 	env := services.Environment{Propose: log.Propose, Report: a.nodeReport, CertificateProblems: a.certificateProblems, DNSCommand: a.config.ACMEDNSCommand}
 	env.OpenSource, env.IsNamedListener, env.Check = a.openSource, a.isNamedListener, a.check
 	if env.Controller = a.settings.controller; env.Controller != nil {
-		env.Controller.TakenPorts = a.listeners.takenPorts()
+		env.Controller.TakenPorts, env.Controller.Listening = a.listeners.takenPorts(), a.clusterHasListener
 	}
 	if a.listeners.https != nil {
 		env.HTTPS = a.listeners.https.Addr()

@@ -150,7 +150,6 @@ func TestUnwritablePlaceRaisesAlarm(t *testing.T) {
 	})
 }
 
-
 func TestEdgeTokenBecomesReadOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, file := &cluster{}, filepath.Join(t.TempDir(), "token")

@@ -36,6 +36,8 @@ const (
 
 // Settings come from the node's flags.
 type Settings struct {
+	// Listening: see kuberoutes.Input. A change of its result must change the store.
+	Listening func(spec.ListenerName) bool
 	// ControllerName, Addresses, TakenPorts and Published: see kuberoutes.Input.
 	ControllerName string
 	Addresses      []netip.Prefix

@@ -20,6 +20,9 @@ import (
 // Name is the name of the service.
 const Name = "controller"
 
+// neededLevel is the feature level of the fields that generated keys have. Writing them earlier would close their routes.
+const neededLevel = 3
+
 // NewService returns the service that runs the controller, unless settings is nil. Every gateway reports its problems. See
 // Options for refuses.
 func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort) bool) service.Service {
@@ -74,9 +77,12 @@ func waiting(n *service.Node, hasController bool) func() string {
 		if released.Load() {
 			return ""
 		}
-		// The controller waits for nodes of level 1, and their rolling upgrade would wait for this one. Level 0 is no reason to
+		// The controller waits for older nodes, and their rolling upgrade would wait for this one. Level 0 is no reason to
 		// be ready, because the nodes of a new cluster have it until they have reported theirs.
-		if awaitsKeys(n.Gateway.Table(), n.Store.View(), hasController) && (n.Cluster == nil || n.Peers.LowestLevel() != 1) {
+		upgrades := func() bool {
+			return n.Cluster != nil && n.Peers.LowestLevel() > 0 && n.Peers.LowestLevel() < neededLevel
+		}
+		if awaitsKeys(n.Gateway.Table(), n.Store.View(), hasController) && !upgrades() {
 			return "the Kubernetes controller has not written its first routes yet; see agent status"
 		}
 		released.Store(hasController)
@@ -99,8 +105,8 @@ func prepare(ctx context.Context, n *service.Node) error {
 	if err := n.Cluster.Read(ctx); err != nil {
 		return err
 	}
-	if n.Peers.LowestLevel() < 2 {
-		return errors.New("waiting until all nodes have feature level 2; upgrade the older ones")
+	if n.Peers.LowestLevel() < neededLevel {
+		return errors.New("waiting until all nodes have feature level 3; upgrade the older ones")
 	}
 	return nil
 }

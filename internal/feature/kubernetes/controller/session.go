@@ -32,6 +32,7 @@ type session struct {
 	keys      *keys
 	service   kuberoutes.Name           // PublishedService with its namespace
 	rejected  map[kuberoutes.Ref]string // by the last reconcile
+	unopened  []spec.ListenerName       // that the last translation has waited for
 }
 
 // session returns its first error. Its goroutines are added to tasks, and end with ctx. They report errors to fail.
@@ -72,6 +73,9 @@ func (c *Controller) session(ctx context.Context, fail func(error), tasks *sync.
 		for due := false; !due; {
 			changed := c.o.Store.Changed()
 			c.report(true, cmp.Or(served.problem(c.o.Kinds), statuses.problem(), events.problem()))
+			if slices.ContainsFunc(s.unopened, s.Listening) {
+				break
+			}
 			if before := s.keys.view.Rev(); s.keys.refresh() || s.waits() && s.keys.view.Rev() != before {
 				break
 			}
@@ -190,8 +194,18 @@ func (s *session) translation(rejected map[kuberoutes.Ref]string) (kuberoutes.Ou
 	}
 	maps.Copy(rejected, r.unreadable)
 	service := kuberoutes.Get[*kuberoutes.Service](r.objects, kuberoutes.Services, s.service.Namespace, s.service.Name)
+	s.unopened = nil
 	return s.translate(kuberoutes.Input{
 		Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, TakenPorts: s.TakenPorts, Rejected: maps.Clone(rejected),
-		ControllerName: s.ControllerName, Published: published(s.Published, service), PublishedService: service,
+		ControllerName: s.ControllerName, Published: published(s.Published, service), PublishedService: service, Listening: s.isListening,
 	}), nil
+}
+
+// isListening records the listeners that no node has opened, so that the status follows as soon as one does.
+func (s *session) isListening(name spec.ListenerName) bool {
+	open := s.Listening == nil || s.Listening(name)
+	if !open {
+		s.unopened = append(s.unopened, name)
+	}
+	return open
 }
