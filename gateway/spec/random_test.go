@@ -289,13 +289,21 @@ func settle(t *rapid.T, value any) {
 	case *TLS:
 		v.SubjectAltNames = slices.DeleteFunc(v.SubjectAltNames, func(s string) bool { return s == "" })
 		v.AllowSelfSigned = v.AllowSelfSigned && len(v.Pins) > 0 && len(v.SubjectAltNames) == 0
-		v.ServerName = Host(strings.TrimPrefix(string(v.ServerName), "*."))
+		v.ServerName, v.Unverified = Host(strings.TrimPrefix(string(v.ServerName), "*.")), false
+	case *Affinity:
+		v.Domain = Host(strings.TrimPrefix(string(v.Domain), "*."))
+		if strings.ContainsAny(string(v.Path), "?;") {
+			v.Path = "/a"
+		}
 	case *Certificate:
 		v.Default = v.Default && len(v.Hosts)+len(v.Listeners) == 0
 	case *Access:
 		v.IPAllowList = listed(v.IPAllowList)
 	case *ForwardAuth:
 		v.FromRequest = oneText(v.FromRequest)
+		if v.Method == "CONNECT" {
+			v.Method = ""
+		}
 		if v.SignIn != "" {
 			v.SignIn = "https://{host}/start?rd={uri}"
 		}
@@ -383,7 +391,7 @@ func settle(t *rapid.T, value any) {
 		}
 	case *Tenant:
 		if v.Limits != nil {
-			v.Limits.MaxConcurrentPerClient = 0
+			v.Limits.MaxConcurrentPerClient, v.Limits.SecondRate = 0, ""
 		}
 	case *Meta, *SecurityHeaders, *Static:
 	}
@@ -459,6 +467,9 @@ func settleRoute(t *rapid.T, r *Route) {
 	}
 	settleTarget(t, r)
 	r.ServeProbePaths = r.ServeProbePaths && len(r.Hosts) > 0
+	if len(r.Hosts) == 0 || r.Cache != nil {
+		r.ClientCertificate = nil
+	}
 	if r.StaticFirst != nil {
 		r.StaticFirst = &Static{Directory: "/srv", RemovePrefix: "/", Headers: map[HeaderName]HeaderValue{"X-A": "b"}}
 	}
