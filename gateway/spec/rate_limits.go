@@ -23,7 +23,7 @@ type Policy struct {
 const DefaultRateWindow = time.Minute
 
 func (p *Policy) check(c *checks) {
-	if p.Burst > p.Limit && p.Limit > 0 {
+	if p.Burst > p.Limit && p.Limit > 0 && p.ManagedBy == "" { // an Ingress always has such a burst
 		c.notice("burst", "is larger than the limit: a caller can exceed the limit after each pause")
 	}
 	if p.CountsCallersTogether() && p.Burst > 0 && !c.failed("by") {

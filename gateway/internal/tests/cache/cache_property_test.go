@@ -70,6 +70,7 @@ var routeExamples = map[string][]string{
 	"pathRemovePrefix": {`"/app"`},
 	"pathPrefix":       {`"/inner"`},
 	"ipAllowList":      {`["127.0.0.0/8"]`},
+	"unlimitedClients": {`["127.0.0.0/8"]`},
 	"ipDenyList":       {`["192.0.2.0/24"]`},
 	"forwardAuth":      {`{"url":"DECIDER","responseHeaders":["Remote-User"],"principalHeader":"Remote-User"}`, `{"url":"DECIDER","responseHeaders":["Remote-User"]}`},
 	"credentials": {
@@ -101,7 +102,7 @@ var routeExamples = map[string][]string{
 
 // notGenerated has the fields that the test sets itself, that only select requests, or with which nothing is forwarded.
 const notGenerated = `- schema managedBy description labels routeId enabled order type path pathRegex hosts headers query clients activeFrom activeUntil
-	listeners serveProbePaths pathPolicy cluster splitOn redirect redirects respond static staticFirst sendFile httpsOnly upgrades cache`
+	listeners serveProbePaths pathPolicy cluster splitOn redirect redirects respond static staticFirst sendFile httpsOnly upgrades cache clientCertificate`
 
 // cacheExamples is like routeExamples for the fields of cache.
 var cacheExamples = map[string][]string{

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"iter"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
@@ -30,10 +29,14 @@ const Operator = "(operator)"
 func OwnersOfHosts(routes iter.Seq[*spec.Route]) map[string]string {
 	owners := map[string]string{}
 	for r := range routes {
-		if r.ManagedBy != "" && r.Labels[HostOwner] != "" {
-			owners[string(append(slices.Clip(r.Hosts), "")[0])] = r.Labels[HostOwner]
+		owner := r.Labels[HostOwner]
+		if r.ManagedBy != "" && owner != "" && len(r.Hosts) == 0 {
+			owners[""] = owner
 		}
 		for _, host := range r.Hosts {
+			if r.ManagedBy != "" && owner != "" {
+				owners[string(host)] = owner
+			}
 			if r.ManagedBy == "" && r.OnDefaultListener() && owners[string(host)] == "" {
 				owners[string(host)] = Operator
 			}

@@ -3,6 +3,7 @@ package ingress
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"strings"
 
 	"grapevine/gateway/spec"
@@ -11,8 +12,40 @@ import (
 
 const maxAliases = 100
 
-// addAliases adds the hosts of server-alias and from-to-www-redirect. They come after all hosts of rules, and don't
-// become the namespace's own: a later rule of any namespace can take them.
+func (a *annotations) readAliases() {
+	s := &a.settings
+	s.www = a.is("from-to-www-redirect", false)
+	for _, name := range words(strings.ToLower(a.take("server-alias"))) {
+		switch {
+		case new(spec.Host).UnmarshalText([]byte(name)) != nil:
+			a.warn(reasonIgnored, "server-alias: %.260q is not a host name or a wildcard", name)
+		case len(s.aliases) == maxAliases:
+			a.warn(reasonIgnored, "only the first %d names of server-alias are used", maxAliases)
+		default:
+			s.aliases = append(s.aliases, name)
+		}
+	}
+}
+
+func toggleWWW(name string) string {
+	if rest, ok := strings.CutPrefix(name, "www."); ok {
+		return rest
+	}
+	return "www." + name
+}
+
+// aliasNames returns the hosts that the annotations ask for.
+func (i *item) aliasNames() []string {
+	names := slices.Clone(i.settings.aliases)
+	for _, rule := range i.Spec.Rules {
+		if i.settings.www && rule.Host != "" {
+			names = append(names, toggleWWW(rule.Host))
+		}
+	}
+	return names
+}
+
+// addAliases adds the hosts of server-alias and from-to-www-redirect. A new one comes after all hosts of rules.
 func (i *item) addAliases(all []*item) {
 	var first *host
 	for _, rule := range i.Spec.Rules {
@@ -24,18 +57,11 @@ func (i *item) addAliases(all []*item) {
 		if !i.settings.www || isWildcard(h.name) {
 			continue
 		}
-		name, hasPrefix := strings.CutPrefix(h.name, "www.")
-		if !hasPrefix {
-			name = "www." + name
-		}
-		if other := i.derive("from-to-www-redirect", name, h, all); other != nil {
+		if other := i.derive("from-to-www-redirect", toggleWWW(h.name), h, all); other != nil {
 			other.paths = []*path{{item: i, kind: fallback}}
 		}
 	}
-	if len(i.settings.aliases) > maxAliases {
-		i.warn(reasonIgnored, "only the first %d names of server-alias are used", maxAliases)
-	}
-	for _, name := range i.settings.aliases[:min(len(i.settings.aliases), maxAliases)] {
+	for _, name := range i.settings.aliases {
 		if first != nil && i.derive("server-alias", name, first, all) != nil {
 			first.aliases = append(first.aliases, spec.Host(name))
 		}
@@ -52,7 +78,7 @@ func (i *item) derive(annotation, name string, main *host, all []*item) *host {
 		i.warn(reasonIgnored, "%s is not used, because host %q belongs to another namespace", annotation, main.name)
 		return nil
 	case present == kuberoutes.Operator, h != nil && (h.owner != i.ref.Namespace || len(h.paths) > 0 || h.main != nil || i.t.GatewayHosts[name] != ""),
-		i.t.covering(name) != nil && i.t.covering(name).owner != i.ref.Namespace:
+		h == nil && i.t.covering(name) != nil && i.t.covering(name).owner != i.ref.Namespace:
 		i.warn(reasonIgnored, "%s is not used for %.260q, which is another route's host", annotation, name)
 		return nil
 	}

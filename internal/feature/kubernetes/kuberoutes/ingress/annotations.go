@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"cmp"
+	"encoding"
 	"maps"
 	"net/http"
 	"regexp"
@@ -55,7 +56,7 @@ func (i *item) readAnnotations() {
 	s.source = i.ref.String()
 	s.rewrite = a.take("rewrite-target")
 	s.regex = a.is("use-regex", false)
-	s.www, s.aliases = a.is("from-to-www-redirect", false), list[string](strings.ToLower(a.take("server-alias")))
+	a.readAliases()
 	s.allowHTTP, s.forceHTTPS = !a.is("ssl-redirect", true), a.is("force-ssl-redirect", false)
 	s.route.IPAllowList = a.ranges("allowlist-source-range", "whitelist-source-range")
 	s.route.IPDenyList = a.ranges("denylist-source-range", "blacklist-source-range")
@@ -102,6 +103,17 @@ func (a *annotations) number(name string, absent, most int) int {
 
 func (a *annotations) seconds(name string, absent int, most time.Duration) spec.Duration {
 	return spec.Duration(time.Duration(a.number(name, absent, int(most/time.Second))) * time.Second)
+}
+
+// checkedText returns the value of an annotation, or "" if it is not a valid T.
+func checkedText[T ~string, P interface {
+	*T
+	encoding.TextUnmarshaler
+}](a *annotations, name, text string) (value T) {
+	if err := P(&value).UnmarshalText([]byte(text)); err != nil && text != "" {
+		a.warn(reasonIgnored, "%s %v", name, err)
+	}
+	return value
 }
 
 func words(text string) []string {

@@ -21,7 +21,7 @@ import (
 type external struct {
 	url, signIn string
 	headers     []spec.HeaderName
-	method      string
+	method      spec.Method
 	changes     []headerChange // of the request to the service
 }
 
@@ -108,7 +108,7 @@ func (a *annotations) readExternal() {
 		return
 	}
 	a.settings.auth, e.headers = e, list[spec.HeaderName](a.take("auth-response-headers"))
-	e.method = a.take("auth-method")
+	e.method = checkedText[spec.Method](a, "auth-method", a.take("auth-method"))
 	e.changes = []headerChange{{from: "auth-request-redirect", name: "X-Auth-Request-Redirect", value: cmp.Or(a.take("auth-request-redirect"), "$request_uri")}}
 	if e.method != "" {
 		e.changes = append(e.changes, headerChange{name: "X-Original-URI", value: "$request_uri"}, headerChange{name: "X-Scheme", value: "$scheme"})
@@ -139,12 +139,19 @@ func (b *builder) authenticate(e *external) error {
 	}
 	text := hostVariables.Replace(e.url)
 	own := strings.Contains(text, "://{host}/")
-	u, err := url.Parse(strings.Replace(text, "://{host}/", "://own/", 1))
-	if err != nil || strings.ContainsAny(u.String(), "$") || u.Scheme != "http" && u.Scheme != "https" {
-		return fmt.Errorf("auth-url %.200q must be an http or https URL, with no other variable than $host", e.url)
+	text = strings.Replace(text, "://{host}/", "://own/", 1)
+	if b.name != "" && !isWildcard(b.name) && b.aliases == nil {
+		text = strings.ReplaceAll(text, "{host}", b.name)
 	}
-	f := &spec.ForwardAuth{ResponseHeaders: e.headers, SignIn: e.signIn, OriginalHeaders: true, Path: spec.Prefix(u.RequestURI()), Method: spec.Method(e.method)}
-	f.FromRequest = map[spec.HeaderName]spec.RequestText{}
+	u, err := url.Parse(text)
+	if err != nil || strings.ContainsAny(text, "${") || u.Scheme != "http" && u.Scheme != "https" {
+		return fmt.Errorf("auth-url %.200q must be an http or https URL, with no other variable than $host; in its path and query, that needs a rule for a single host", e.url)
+	}
+	f := &spec.ForwardAuth{ResponseHeaders: e.headers, SignIn: e.signIn, OriginalHeaders: true, Path: spec.Prefix(u.RequestURI()), Method: e.method}
+	f.FromRequest = map[spec.HeaderName]spec.RequestText{"Host": spec.RequestText(u.Host)}
+	if own {
+		f.FromRequest["Host"] = "{host}"
+	}
 	for _, c := range e.changes {
 		if f.FromRequest[c.header()], err = b.valueOf(c); err != nil {
 			return err

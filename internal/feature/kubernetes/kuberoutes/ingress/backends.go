@@ -97,10 +97,13 @@ func (a *annotations) readAffinity() {
 	}
 	const longest = 400 * 24 * time.Hour
 	c := &spec.Affinity{
-		Cookie: spec.HeaderName(cmp.Or(a.take("session-cookie-name"), "INGRESSCOOKIE")),
+		Cookie: cmp.Or(checkedText[spec.HeaderName](a, "session-cookie-name", a.take("session-cookie-name")), "INGRESSCOOKIE"),
 		TTL:    cmp.Or(a.seconds("session-cookie-max-age", 0, longest), a.seconds("session-cookie-expires", 0, longest)),
-		Path:   spec.Prefix(a.take("session-cookie-path")), Domain: spec.Host(strings.TrimPrefix(a.take("session-cookie-domain"), ".")),
+		Domain: checkedText[spec.Host](a, "session-cookie-domain", strings.TrimLeft(a.take("session-cookie-domain"), "*.")),
 		Secure: a.is("session-cookie-secure", false),
+	}
+	if path := a.take("session-cookie-path"); path != "" {
+		c.Path = checkedText[spec.Prefix](a, "session-cookie-path", strings.NewReplacer(";", "%3B", "?", "%3F").Replace(path))
 	}
 	text, conditional := a.take("session-cookie-samesite"), a.is("session-cookie-conditional-samesite-none", false)
 	c.SameSite = map[string]string{"lax": "Lax", "strict": "Strict", "none": "None"}[strings.ToLower(text)]

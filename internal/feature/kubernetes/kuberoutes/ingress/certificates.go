@@ -89,7 +89,7 @@ func (i *item) certify(secret string, hosts []*host) {
 	}
 }
 
-var errNoSecret = errors.New("it does not exist in this namespace")
+var errNoSecret = errors.New("it does not exist, or is in another namespace than the Ingress")
 
 // certificate returns the key for the certificate of a Secret. Without hosts, it is for all that have no other.
 func (t *translation) certificate(owner kuberoutes.Ref, name kuberoutes.Name, hosts []spec.Host) (kuberoutes.Key, error) {

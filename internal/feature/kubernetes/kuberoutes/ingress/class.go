@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -62,8 +63,11 @@ func (t *translation) readClasses() {
 		}
 		namespace, name, _ := strings.Cut(reference, "/")
 		key, err := t.certificate(ref, kuberoutes.Name{Namespace: namespace, Name: name}, nil)
+		if errors.Is(err, errNoSecret) {
+			err = errors.New("there is no Secret with this NAMESPACE/NAME")
+		}
 		if err != nil {
-			warn("%s: Secret %.260q, which must be written as NAMESPACE/NAME, is not used: %v", DefaultCertificate, reference, err)
+			warn("%s: Secret %.260q is not used: %v", DefaultCertificate, reference, err)
 			continue
 		}
 		t.emit(key)

@@ -39,6 +39,9 @@ func (b *builder) valueOf(c headerChange) (spec.RequestText, error) {
 	return text, nil
 }
 
+// overwritten has the headers that applications behind ingress-nginx may trust, and that the gateway would pass on.
+var overwritten = []headerChange{{name: "X-Forwarded-Scheme", value: "$scheme"}, {name: "X-Scheme", value: "$scheme"}, {name: "Proxy"}}
+
 // changeHeaders adds the changes of the host's snippet, and then those of the path's.
 func (b *builder) changeHeaders(s *settings, forwards bool) (err error) {
 	server, own := cmp.Or(b.snippet, new(snippet)), cmp.Or(s.snippet, new(snippet))
@@ -53,7 +56,7 @@ func (b *builder) changeHeaders(s *settings, forwards bool) (err error) {
 		return slices.Contains(slices.Concat(server.passed, own.passed), c.header())
 	})
 	var t spec.Transforms
-	if t.Request, err = b.headerChanges(slices.Concat(server.request, own.request)); err != nil {
+	if t.Request, err = b.headerChanges(slices.Concat(overwritten, server.request, own.request)); err != nil {
 		return err
 	}
 	if t.Response, err = b.headerChanges(slices.Concat(hidden, server.response, own.response, added)); err != nil {

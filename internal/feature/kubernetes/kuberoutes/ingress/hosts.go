@@ -61,6 +61,13 @@ func (t *translation) claimHosts(items []*item) {
 	for name, owner := range t.GatewayHosts {
 		t.hosts[name] = &host{t: t, name: name, owner: owner}
 	}
+	for _, i := range items {
+		for _, name := range i.aliasNames() {
+			if t.present[name] == i.ref.Namespace && i.host(name) == nil {
+				i.claim(name, true, items)
+			}
+		}
+	}
 	for _, owns := range []bool{true, false} {
 		for _, i := range items {
 			for _, name := range i.hostNames() {

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,9 +68,14 @@ func TestAliasesStayInTheirNamespace(t *testing.T) {
 	f.GatewayHosts = map[string]string{"gateway": "c"}
 	f.HostOwners = func() map[string]string { return map[string]string{"operator": kuberoutes.Operator} }
 	r := f.expect("alias/a a/one  alias/b a/two  taken/a b/one  x.w/a b/one  z.v/a none  gateway/a none  operator/a none  www.h/x ${1}://h  g/ b/one  copy/ none")
-	if got, want := r.certificates(), "Ingress a/i[h www.h alias]"; got != want || r.route("s/").Redirects != nil || r.route("www.h/").Labels[kuberoutes.HostOwner] != "" {
+	if got, want := r.certificates(), "Ingress a/i[h www.h alias]"; got != want || r.route("s/").Redirects != nil {
 		t.Errorf("got %s, want %s\n%s", got, want, r.events)
 	}
+
+	routes := []*spec.Route{r.route("alias/a"), r.route("www.h/")}
+	f.HostOwners = func() map[string]string { return kuberoutes.OwnersOfHosts(slices.Values(routes)) }
+	f.ingress("b/later", "", "alias Prefix / one", "www.h Prefix / one")
+	f.expect("alias/a a/one  alias/x none  www.h/x ${1}://h")
 }
 
 func TestProbesAndChallenges(t *testing.T) {
@@ -96,8 +102,10 @@ func TestClientCertificatesAreForTheWholeHost(t *testing.T) {
 	f.ingress("a/open", "", "h Prefix / one", "g Prefix / one")
 	f.ingress("a/i", "auth-tls-secret=a/ca\nauth-tls-verify-client=optional\nauth-tls-match-cn=CN=ann\nauth-tls-pass-certificate-to-upstream=true", "h Prefix /p two")
 	f.ingress("a/other", "auth-tls-secret=a/ca", "h Prefix /q two")
+	f.ingress("a/moving", "auth-tls-secret=ca", "m Prefix /p two")
+	f.GatewayHosts = map[string]string{"m": "a"}
 	f.ingress("a/revoking", "auth-tls-secret=a/revoking", "g Prefix /p two")
-	r := f.expect("h/ a/one  h/p a/two  h/q 503  g/ 503")
+	r := f.expect("h/ a/one  h/p a/two  h/q 503  g/ 503  m/other 404")
 	testutil.Contains(t, string(spec.Encode(r.route("h/"))), `"forward":true,"maxIntermediates":1,"mode":"optional","subject":"CN=ann"`)
 	if closed := r.route("g/p"); closed.Labels[kuberoutes.Closed] != "true" || !strings.Contains(closed.Description, "ca.crl") {
 		t.Errorf("got %s", spec.Encode(closed))

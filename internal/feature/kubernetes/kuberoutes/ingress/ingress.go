@@ -65,9 +65,11 @@ func (tr *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
 	t := &translation{Input: in, known: tr.valid, valid: map[string]checked{}, emitted: map[string]bool{}, hosts: map[string]*host{}}
 	t.readClasses()
 	items := t.items()
-	t.claimHosts(items)
 	for _, i := range items {
 		i.readAnnotations()
+	}
+	t.claimHosts(items)
+	for _, i := range items {
 		if why := in.Rejected[i.ref]; why != "" {
 			i.close("the gateway has rejected it: %s", why)
 		}

@@ -164,7 +164,7 @@ func TestInvalidPathStaysClosed(t *testing.T) {
 	f := newFixture(t)
 	f.ingress("a/admin", "use-regex=true\nwhitelist-source-range=10.0.0.0/8", "h ImplementationSpecific /admin/(?!public) two", "g ImplementationSpecific /a/(?=b)|/c two")
 	f.ingress("a/open", "", "h Prefix / one", "g Prefix / one")
-	testutil.Contains(t, f.expect("h/admin/secret 503  h/shop a/one  g/c 503").events, "RE2")
+	testutil.Contains(t, f.expect("h/admin/secret 503  h/shop a/one  g/c 503").events, "RE2", `below "/admin/" also for other Ingresses`)
 }
 
 func TestAnnotations(t *testing.T) {
@@ -187,6 +187,8 @@ func TestAnnotations(t *testing.T) {
 		"auth-url=https://id.test/auth\nauth-signin=https://$host/start": `"signIn":"https://{host}/start?rd={url}"`,
 		"proxy-buffer-size=8k":                                           "proxy-buffer-size is not supported, and has no effect",
 		"haproxy.org/timeout-server=1s":                                  "is for another controller, and has no effect",
+		"affinity=cookie\nsession-cookie-name=a b;":                      `"cookie":"INGRESSCOOKIE"`,
+		"auth-url=http://two.a.svc:80/v?h=$host":                         `"Host":"two.a.svc:80","X-Auth-Request-Redirect":"{uri}"},"originalHeaders":true,"path":"/v?h=h"`,
 		"force-ssl-redirect=yes":                                         "must be true or false",
 		"secure-backends=true":                                           "has no effect",
 		"backend-protocol=h2c":                                           "must be HTTP",

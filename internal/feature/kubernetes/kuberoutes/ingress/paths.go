@@ -149,12 +149,21 @@ func (h *host) served() (list []*path) {
 	if first[[2]string{segments, ""}] != nil {
 		return slices.DeleteFunc(list, func(p *path) bool { return p.kind == fallback })
 	}
-	// Without a 404, the other paths of this host would reach a wildcard, which may belong to another namespace.
-	if h.name != "" && first[[2]string{fallback, ""}] == nil && h.t.GatewayHosts[h.name] == "" &&
-		(len(list) == 0 || h.t.hosts[""] != nil || h.t.covering(h.name) != nil || h.snippet != nil || h.appRoot != "") {
+	if first[[2]string{fallback, ""}] == nil && h.needsFallback(len(list)) {
 		list = append(list, &path{item: h.items[0], kind: fallback})
 	}
 	return list
+}
+
+// needsFallback reports whether the host needs a route for the requests that none of its paths matches.
+func (h *host) needsFallback(paths int) bool {
+	if h.t.GatewayHosts[h.name] != "" && h.restricts() {
+		h.items[0].warn(reasonIgnored, "the routes of Gateways get no requests for host %q, because they would bypass its auth-tls or server-snippet", h.name)
+		return true
+	}
+	// Without a 404, the other paths of this host would reach a wildcard, which may belong to another namespace.
+	return h.name != "" && h.t.GatewayHosts[h.name] == "" &&
+		(paths == 0 || h.t.hosts[""] != nil || h.t.covering(h.name) != nil || h.snippet != nil || h.appRoot != "")
 }
 
 // mainOf ignores annotations that change the kind of a path, because a canary need not repeat them.
@@ -222,10 +231,7 @@ func (m matcher) key(p *path) string {
 // match returns a route that only selects the requests of a path.
 func (m matcher) match(p *path) (*spec.Route, error) {
 	r := &spec.Route{Meta: p.item.meta()}
-	r.Labels = map[string]string{}
-	if m.main == nil {
-		r.Labels[kuberoutes.HostOwner] = m.owner
-	}
+	r.Labels = map[string]string{kuberoutes.HostOwner: m.owner}
 	if m.name != "" {
 		r.Hosts, r.ServeProbePaths = append([]spec.Host{spec.Host(m.name)}, m.aliases...), p.kind != fallback
 	}
@@ -273,6 +279,9 @@ func (m matcher) closed(p *path, reason error) []kuberoutes.Key {
 		r.Labels[kuberoutes.Closed], r.Description = "true", escape.Cut(escape.Line(reason.Error()), 500)
 		r.Respond = &spec.Respond{Status: http.StatusServiceUnavailable, Body: "This Ingress can't be served. Its events have the reason.\n"}
 		if key, fault := m.t.check(p.item.ref, m.key(p), r); err == nil && fault == nil {
+			if wider.kind != p.kind {
+				p.item.warn(ReasonClosed, "%s is invalid, so the host %q may respond with 503 below %.200q also for other Ingresses", p, m.name, wider.text+"/")
+			}
 			return []kuberoutes.Key{key}
 		}
 		if wider.kind == fallback {

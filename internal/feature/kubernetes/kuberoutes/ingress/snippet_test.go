@@ -13,8 +13,8 @@ func TestSnippets(t *testing.T) {
 	for text, want := range map[string]string{
 		`more_set_headers "X-A: 1" "Server:"; add_header X-B 2 always; add_header x-b 3;`:                        `"response":{"append":{"X-B":"2, 3"},"remove":["Server"],"set":{"X-A":"1"}}`,
 		`more_set_headers "X-Id: $req_id"; proxy_hide_header X-C; proxy_hide_header X-D; proxy_pass_header x-d;`: `"fromRequest":{"X-Id":"{correlationId}"},"remove":["X-C"]`,
-		`proxy_set_header Upgrade $http_upgrade; proxy_set_header X-A 1; more_clear_input_headers X-A;`:          `"transforms":{"request":{"remove":["X-A"]}}`,
-		`proxy_set_header X-A "{id} $remote_addr";`:                                                              `"fromRequest":{"X-A":"{{id} {client}"}`,
+		`proxy_set_header Upgrade $http_upgrade; proxy_set_header X-A 1; more_clear_input_headers X-A;`:          `{"request":{"fromRequest":{"X-Forwarded-Scheme":"{scheme}","X-Scheme":"{scheme}"},"remove":["Proxy","X-A"]}}`,
+		`proxy_set_header X-A "{id} $remote_addr";`:                                                              `"fromRequest":{"X-A":"{{id} {client}",`,
 		`rewrite ^(/p)$ $1/ redirect; rewrite ^/p/(.*) /v2/$1 break;`:                                            `"redirects":[{"pathRegex":"(/p)","status":302,"to":"${1}/"}],"rewrite":{"regex":"^/p/(.*)$","to":"/v2/${1}"}`,
 		`return 301 https://$host$request_uri;`:                                                                  `"status":301,"to":"https://{host}${0}"`,
 		`return 200 "ok";`:                                                                                       `"respond":{"body":"ok","contentType":"text/html","status":200}`,
