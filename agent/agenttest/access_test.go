@@ -105,6 +105,7 @@ var examples = map[string]string{
 	"*spec.ForwardAuth":        `{"cluster":"decider"}`,
 	"*spec.RouteAuth":          `{"claims":[{"type":"role","value":"admin"}]}`,
 	"*spec.ClientCertificates": `{"ca":"secret:clients"}`,
+	"*spec.RouteCertificate":   `{"ca":"secret:clients"}`,
 }
 
 // scenario is one part of a seed's run. Its ids and paths begin with its name, so that no earlier one affects it.
@@ -210,7 +211,12 @@ func (s *scenario) configure() {
 		if s.IntN(2) == 0 {
 			r.value["cache"] = object{"duringMaintenance": s.IntN(2) == 0}
 		}
-		if s.routes = append(s.routes, r); r.inFile {
+		if r.value["clientCertificate"] != nil {
+			r.value["hosts"] = []string{"site.test"}
+			delete(r.value, "cache")
+		}
+		s.routes = append(s.routes, r)
+		if r.inFile {
 			inFile[r.id] = r.value
 		}
 	}
