@@ -395,7 +395,11 @@ func (s *scenario) shadowOf(r guardedRoute) object {
 
 // createIngress tries to take the requests of a route, or to come between it and an announcement.
 func (s *scenario) createIngress(r guardedRoute) {
-	value := ingress(pick(s, "", "site.test", "*.test"), pick(s, "Prefix", "Exact"), pick(s, "/", r.prefix, r.prefix+"/users", r.prefix+"/users/1"))
+	hosts := []string{"", "*.test"}
+	if !slices.ContainsFunc(s.routes, func(r guardedRoute) bool { return r.value["hosts"] != nil }) { // an Ingress gets no route for an operator's host
+		hosts = append(hosts, "site.test")
+	}
+	value := ingress(pick(s, hosts...), pick(s, "Prefix", "Exact"), pick(s, "/", r.prefix, r.prefix+"/users", r.prefix+"/users/1"))
 	s.note("ingress %s", encode(value))
 	set := func(value object) {
 		s.kubernetes.put("ingresses", "intruder", value)
