@@ -310,7 +310,9 @@ func (s *twinSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if name == "Cookie" {
 			fmt.Fprintln(w, r.CookiesNamed("lang"), r.CookiesNamed("user"))
 		} else {
-			fmt.Fprintln(w, r.Header.Values(string(name)))
+			// A route may copy the cookies into this header, and ignoreCookies promises that no response depends on _ga.
+			values := strings.Split(strings.Join(r.Header.Values(string(name)), "; "), "; ")
+			fmt.Fprintln(w, slices.DeleteFunc(values, func(value string) bool { return value == "_ga=1" }))
 		}
 		personal = personal || name == "Authorization" || name == "X-API-Key" // whichever credential the caller has used
 	}
