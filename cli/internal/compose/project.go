@@ -51,7 +51,7 @@ func (l *Loader) Load(roots []*source.Node) (services []*Service, gaps []Value) 
 	var projects []*project
 	for root := range source.WithinLimits(roots) {
 		if cmp.Or(root.Get("services"), root.Get("include")) != nil {
-			root.Skip()
+			root.Skip() // most fields of a Compose file are not for a proxy, and need no notice
 			importer.Put(&l.roots, absolute(fileOf(root)), root)
 			projects = l.assign(projects, root)
 		}
@@ -153,7 +153,8 @@ func (sc scope) overrides() []string {
 }
 
 func (p *project) addFile(root *source.Node, gaps []Value) {
-	if p.gaps = append(p.gaps, gaps...); root != nil {
+	p.gaps = append(p.gaps, gaps...)
+	if root != nil {
 		p.files = append(p.files, root)
 	}
 }

@@ -78,7 +78,8 @@ func (l *Loader) base(sc scope, all, extends *source.Node, chain []*source.Node)
 // attribute returns nil if the attribute is absent or reset.
 func attribute(n *source.Node, path string) *source.Node {
 	for name := range strings.SplitSeq(path, ".") {
-		if n = n.Get(name); n.Tag() == "!reset" {
+		n = n.Get(name)
+		if n.Tag() == "!reset" {
 			return nil
 		}
 	}
@@ -159,7 +160,8 @@ func (sc scope) pairs(section *source.Node, inherit bool) (values []Value) {
 		if v.inList {
 			v.Name, v.Text, hasValue = strings.Cut(v.Text, "=")
 		}
-		if v.Name = strings.TrimSpace(v.Name); inherit && !hasValue {
+		v.Name = strings.TrimSpace(v.Name)
+		if inherit && !hasValue {
 			v.Text, _ = sc.variables(v.Name)
 		}
 		if n.Tag() != "!reset" {

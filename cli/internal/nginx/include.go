@@ -64,7 +64,8 @@ func (c *converter) include(d *directive, parents []string) (all []*directive) {
 		}
 	}
 	for _, name := range names {
-		if c.includes++; c.includes > maxIncludes || len(parents) > nginxconf.MaxDepth || slices.Contains(parents, name) {
+		c.includes++
+		if c.includes > maxIncludes || len(parents) > nginxconf.MaxDepth || slices.Contains(parents, name) {
 			if c.reader.Err() == nil {
 				d.Fail("a file includes itself, or the limit of %d levels or %d files is exceeded", nginxconf.MaxDepth, maxIncludes)
 			}
