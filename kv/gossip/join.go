@@ -24,9 +24,10 @@ const (
 	// maxContacts is the number of peers tried in one round: all remembered ones and some seeds. It is so low
 	// that a round ends before the next begins, even if no peer responds.
 	maxContacts = 24
-	// departures is how often all members are notified that a node left, because packets may be lost.
-	// departurePause is the time in between.
-	departures     = 3
+	// departures is how often all members are notified that a node left, and departurePause is the time in between.
+	// Nothing repairs a departure that a member missed. If a fifth of all packets is lost, one member in ten million
+	// misses ten.
+	departures     = 10
 	departurePause = 100 * time.Millisecond
 	// settling is how long a change of the members may take to reach the others.
 	settling = time.Second
