@@ -361,7 +361,7 @@ func (a *Agent) startServices(log api.Log) {
 		env.HTTPS = a.listeners.https.Addr()
 	}
 	if a.dir != nil {
-		env.EventsFile, env.UsageFile = a.dir.file("events.json"), a.dir.file("usage")
+		env.EventsFile, env.UsageFile, env.QuotasFile = a.dir.file("events.json"), a.dir.file("usage"), a.dir.file("quotas")
 	}
 	a.services.Start(env)
 	a.metrics.registry.MustRegister(a.services.Metrics()...)
@@ -409,5 +409,6 @@ func (a *Agent) node() api.Node {
 		Listeners: a.Addresses(), ClosedListeners: closed, Reload: a.reload.Load(), LastGood: a.lastGood.Load(),
 		CertificateAlarms: append(a.certificateAlarms(), a.services.Alarms(services.ACME)...), ProviderAlarms: a.services.Alarms(services.KeySets),
 		DiscoveryAlarms: a.services.Alarms(services.Discovery), ControllerAlarms: a.services.Alarms(services.Controller),
+		QuotaAlarms: a.services.Alarms(services.Quotas),
 	}
 }

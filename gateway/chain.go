@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/headers"
+	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/rawtarget"
 )
@@ -30,6 +31,7 @@ func (t *Table) serve(x *exchange.Exchange) {
 	t.answer(x, usesTLS)
 	// After every possible response, including the one for a panic.
 	headers.EchoCorrelation(x)
+	rate.AddHeaders(x)
 	t.https.Secure(x)
 	if own := t.gateway.altSvc.Load(); own != nil && usesTLS && x.Request.Listener == string(spec.ListenerHTTPS) {
 		t.https.OfferHTTP3(x, *own)

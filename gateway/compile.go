@@ -69,6 +69,7 @@ type compiler struct {
 	rebuildAll bool
 	changes    tableChanges
 	spare      *routeState // for the next route
+	policies   map[string]*spec.Policy
 
 	routing   *routing.Edit
 	replacing *routing.Edit
@@ -77,8 +78,9 @@ type compiler struct {
 }
 
 func newCompiler(t, previous *Table) *compiler {
-	c := &compiler{Table: t, previous: cmp.Or(previous, &Table{})}
-	c.rebuildAll = previous == nil || t.plan.Base != previous.plan.ID || t.plan.Settings != previous.plan.Settings
+	c := &compiler{Table: t, previous: cmp.Or(previous, &Table{}), policies: t.plan.Policies()}
+	t.planSteps = planStepsFor(c.policies)
+	c.rebuildAll = previous == nil || t.plan.Base != previous.plan.ID || t.plan.Settings != previous.plan.Settings || t.planSteps != previous.planSteps
 	base := previous
 	if c.rebuildAll {
 		base = &Table{}

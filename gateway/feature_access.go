@@ -49,6 +49,7 @@ func (g *Gateway) corsFeature() feature {
 
 func (g *Gateway) credentialsFeature() feature {
 	g.credentials = credentials.NewChecker()
+	g.credentials.Now = g.options.Now
 	return feature{
 		install: func(t *Table) {
 			changed := map[string]*spec.Consumer{}
@@ -72,7 +73,7 @@ func (g *Gateway) credentialsFeature() feature {
 // FileConsumer returns the consumer that the configuration files define, or nil. A key in the store replaces it.
 func (t *Table) FileConsumer(name string) *spec.Consumer { return t.plan.Static.Consumers[name] }
 
-// lintConsumer finds ids in the consumer's list of routes that match no route.
+// lintConsumer finds ids in the consumer's list of routes that match no route, and a plan without an effect.
 func (t *Table) lintConsumer(key string, c *spec.Consumer) (found []spec.Fault) {
 	for i, pattern := range c.Routes {
 		matches := false
@@ -84,5 +85,5 @@ func (t *Table) lintConsumer(key string, c *spec.Consumer) (found []spec.Fault) 
 			found = append(found, spec.Fault{Key: key, Field: fmt.Sprintf("routes[%d]", i), Value: string(pattern), Problem: "matches no existing route"})
 		}
 	}
-	return found
+	return append(found, t.lintPlan(key, "limits.rate", c.Plan())...)
 }

@@ -88,7 +88,7 @@ func (c *compiler) describeCallers(o *httpcache.Route, r *plan.Route) {
 	o.Identifies = s.ForwardAuth != nil || len(s.Steps) > 0 // these steps may check callers without naming them
 	o.IdentityHeaders = identity.NewNames(append(c.plan.Settings.Identity.Reserved(), carriers...)...)
 	if o.Consumers = s.Credentials != nil; o.Consumers && s.Credentials.APIKey != nil {
-		carriers, o.KeyQuery = append(carriers, string(s.Credentials.APIKey.Header)), s.Credentials.APIKey.Query
+		carriers, o.KeyQuery = append(carriers, s.Credentials.APIKey.HeaderName()), s.Credentials.APIKey.Query
 	}
 	o.CredentialHeaders = identity.NewNames(append(carriers, "DPoP")...)
 	if s.Auth != nil {

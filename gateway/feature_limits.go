@@ -102,16 +102,26 @@ func (c *compiler) clientLimit(r *route, s *spec.Route) exchange.Step {
 	return exceptFor(s.UnlimitedClients, r.perClient.Step(s.Limits.MaxConcurrentPerClient, func() { counts.count(shed) }))
 }
 
-// rateLimits returns the steps for those of limits.rate and limits.secondRate that belong to this place in the list.
-func (c *compiler) rateLimits(s *spec.Route, place bool) (steps exchange.Steps) {
-	if s.Limits == nil {
-		return nil
+// rateLimits returns the steps for those of limits.rate, limits.secondRate and the caller's plan that belong to this place in
+// the list.
+func (c *compiler) rateLimits(r *route, s *spec.Route, place bool) (steps exchange.Steps) {
+	var names []spec.Name
+	if s.Limits != nil {
+		names = []spec.Name{s.Limits.Rate, s.Limits.SecondRate}
 	}
-	for _, name := range []spec.Name{s.Limits.Rate, s.Limits.SecondRate} {
-		// Without a valid policy, nothing is limited.
-		if policy := c.plan.Policy(name); policy != nil && rate.AfterIdentity(policy) == place {
+	var replaceable exchange.Steps
+	hasPlans := place == afterIdentity && c.mayHavePlan(r, s)
+	for _, name := range names {
+		switch policy := c.plan.Policy(name); {
+		case policy == nil || rate.AfterIdentity(policy) != place: // without a valid policy, nothing is limited
+		case hasPlans && policy.By == "caller":
+			replaceable = append(replaceable, c.gateway.rates.Step(name, policy))
+		default:
 			steps = append(steps, exceptFor(s.UnlimitedClients, c.gateway.rates.Step(name, policy)))
 		}
+	}
+	if hasPlans { // first, so that a caller beyond its plan uses up no limit of its tenant
+		steps = slices.Insert(steps, 0, exceptFor(s.UnlimitedClients, c.gateway.rates.ForCallers(replaceable)))
 	}
 	return steps
 }

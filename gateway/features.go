@@ -49,6 +49,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.clientCertificateFeature(),
 		g.maintenanceFeature(),
 		g.limitsFeature(),
+		g.plansFeature(),
 		g.inflightFeature(),
 		g.credentialsFeature(),
 		g.tokensFeature(),
@@ -108,6 +109,7 @@ type tableState struct {
 	tracer      *spans.Tracer        // nil: no request is traced
 	windows     *maintenance.Windows // nil: no maintenance
 	edge        *rate.Edge
+	planSteps   planSteps
 	hasLogins   bool
 	probeRoutes int               // routes with serveProbePaths
 	static      index.Map[*route] // routes that serve files, by key

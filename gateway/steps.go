@@ -65,15 +65,16 @@ func (c *compiler) steps(r *route) *program {
 		c.limits(r, s),
 		c.clientAddresses(r, s),
 		c.clientLimit(r, s),
-	}, c.rateLimits(s, beforeIdentity), exchange.Steps{
+	}, c.rateLimits(r, s, beforeIdentity), exchange.Steps{
 		// Before the authentication service is asked, which receives its headers too.
 		c.clientCertificate(s),
 		// Before the first step that removes a credential.
 		r.cache.RecordStep(),
 		// Session cookies are removed before the request is sent to a backend or an authentication service.
 		c.stripSessions(s),
-	}, c.customSteps(r.planned, beforeIdentity), callers, identified, c.customSteps(r.planned, afterIdentity), c.rateLimits(s, afterIdentity), exchange.Steps{
+	}, c.customSteps(r.planned, beforeIdentity), callers, identified, c.customSteps(r.planned, afterIdentity), c.rateLimits(r, s, afterIdentity), exchange.Steps{
 		c.injection(r, s, whenAnswered),
+		c.charge(r, s, whenAnswered),
 		// The coding is chosen before the steps that answer conditional requests, and before the route changes the
 		// request's headers.
 		c.compressionOf(s).Request(),
@@ -98,6 +99,7 @@ func (c *compiler) steps(r *route) *program {
 		c.subsetStep(r),
 		// After the last access check, and before the mirror and the cluster, which never see an injected error.
 		c.injection(r, s, whenForwarded),
+		c.charge(r, s, whenForwarded),
 		r.namedFiles.InterimStep(),
 		// As late as possible, so that no other step sees the secrets.
 		secrets.Step(),
@@ -158,7 +160,7 @@ const (
 	afterIdentity  = true
 )
 
-// These are the two places for a route's fault injection.
+// These are the two places for a route's fault injection, and for counting a request for its quotas.
 const (
 	whenAnswered  = false
 	whenForwarded = true

@@ -134,7 +134,7 @@ func (n *Simulated) TryStart() (err error) {
 	}
 	n.services.Start(services.Environment{
 		Propose: node.Propose, Report: func() stats.NodeReport { return stats.NodeReport{} }, CertificateProblems: func() []certs.Problem { return nil },
-		OpenSource: n.openSource, IsNamedListener: func(netip.AddrPort) bool { return false },
+		OpenSource: n.openSource, IsNamedListener: func(netip.AddrPort) bool { return false }, QuotasFile: n.File("quotas"),
 	})
 	n.Cluster, n.Keys, n.up = node, n.services.Keys, true
 	var ctx context.Context

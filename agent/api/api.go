@@ -21,6 +21,7 @@ import (
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -132,6 +133,8 @@ type Options struct {
 	Tail *tail.Collector
 	// Purges brings purges of the response cache to all nodes. Nil: they are refused.
 	Purges *purge.Spreader
+	// Quotas brings resets of quotas to all nodes. Nil: they are refused.
+	Quotas *usageservice.Resetter
 	// Rollouts chooses the nodes of canaries. Log must use its Amend. Nil: canaries and unconfirmed changes are refused.
 	Rollouts *rolloutservice.Decider
 	// Metrics serves /metrics; nil: there is no such path.

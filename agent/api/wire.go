@@ -178,6 +178,7 @@ type Node struct {
 	CertificateAlarms []string  `json:"certificateAlarms,omitempty" doc:"certificates for clients that expire within 14 days, and files that can't be used"`
 	DiscoveryAlarms   []string  `json:"discoveryAlarms,omitempty" doc:"clusters whose source can't be read, with the cause and the age of the list that stays in use"`
 	ControllerAlarms  []string  `json:"controllerAlarms,omitempty" doc:"why the Kubernetes controller can't write keys or statuses; the generated keys stay in use"`
+	QuotaAlarms       []string  `json:"quotaAlarms,omitempty" doc:"quotas have reached their limit of callers, or their counts can't be saved"`
 	ProviderAlarms    []string  `json:"providerAlarms,omitempty" doc:"providers of gateway/config/auth whose public keys can't be fetched, since when and why; the last keys stay in use"`
 	LastGood          *LastGood `json:"lastGood,omitempty" doc:"the static files were rejected at the start, and the last good configuration is served"`
 }

@@ -135,6 +135,8 @@ func chatLine(source string, e Event) string {
 	switch {
 	case e.Kind == testKind:
 		line = "Test: " + e.Text
+	case e.Subject.Policy != "":
+		line = "Quota: " + e.Text
 	case e.Subject.Change != "":
 		line = "Change of " + e.Subject.Change + ": " + e.Text
 	case e.Resolves != "":

@@ -34,7 +34,13 @@ const (
 	ChangeReverted Kind = "change.reverted"
 )
 
-var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted}
+// Kinds of the events that report callers at 80 % and at 100 % of a quota. No problem begins or ends with them.
+const (
+	QuotaWarning   Kind = "quota.warning"
+	QuotaExhausted Kind = "quota.exhausted"
+)
+
+var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, QuotaWarning, QuotaExhausted}
 
 // problemType describes the two events of a problem.
 type problemType struct {
@@ -88,6 +94,7 @@ type Subject struct {
 	Node        string `json:"node,omitempty" doc:"name of the node"`
 	NodeID      string `json:"nodeId,omitempty" doc:"id of the node, in the events whose kind begins with node"`
 	Change      string `json:"change,omitempty" doc:"the first keys of a canary or a reverted change"`
+	Policy      string `json:"policy,omitempty" doc:"name of the policy with the quota"`
 }
 
 func (s Subject) String() string {
@@ -95,6 +102,8 @@ func (s Subject) String() string {
 	switch {
 	case s.NodeID != "":
 		return "node " + s.Node
+	case s.Policy != "":
+		text = "quota " + s.Policy
 	case s.Change != "":
 		text = "the change of " + s.Change
 	case s.Destination != "":
@@ -134,14 +143,15 @@ type Event struct {
 	Text       string              `json:"text" doc:"one line for people, with the reason"`
 	Reason     string              `json:"reason,omitempty" doc:"why the problem began or ended"`
 	SeenBy     []string            `json:"seenBy,omitempty" doc:"names of up to five nodes that saw the problem first"`
+	Callers    []string            `json:"callers,omitempty" doc:"those that have reached the threshold of a quota: the name of a consumer, or a text such as tenant acme or user ann of main"`
 	Reporter   string              `json:"reporter" doc:"name of the node that recorded it"`
-	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event; its own id: it reports a verdict on a change"`
+	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event; its own id: it reports a verdict on a change, or a quota"`
 	Deliveries map[string]Delivery `json:"deliveries,omitempty" doc:"state of the delivery to each webhook"`
 }
 
-// IsBad reports whether a problem begins with the event, or a change has failed.
+// IsBad reports whether a problem begins with the event, a change has failed, or a quota runs out.
 func (e Event) IsBad() bool {
-	return e.Resolves == "" || e.Kind == CanaryAborted || e.Kind == ChangeReverted
+	return e.Resolves == "" || e.Kind == CanaryAborted || e.Kind == ChangeReverted || e.Subject.Policy != ""
 }
 
 // Delivery is the state of one event for one webhook.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Historian is a Gateway that knows the recent verdicts on changes.
+// Historian is a Gateway that knows the recent verdicts on changes, and other events that begin no problem.
 type Historian interface {
 	// Verdicts returns events with an ID, a Time, a Kind, a Subject and a Text, the newest first. Each is recorded once.
 	Verdicts() []Event

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
@@ -89,11 +90,13 @@ func leave(in *shards.Edit[[]*consumer], key string, one *consumer) {
 type Checker struct {
 	consumers atomic.Pointer[Consumers]
 	passwords *passwords
+	// Now returns the time at which consumers expire. It must not be changed once the Checker is in use.
+	Now func() time.Time
 }
 
 // NewChecker returns a Checker without consumers, which refuses all requests.
 func NewChecker() *Checker {
-	c := &Checker{passwords: newPasswords()}
+	c := &Checker{passwords: newPasswords(), Now: time.Now}
 	c.Use(NewConsumers(nil))
 	return c
 }
@@ -108,16 +111,14 @@ func (c *Checker) Change(consumers map[string]*spec.Consumer) {
 	}
 }
 
-const defaultHeader = "X-API-Key"
-
 // Step returns the step of a route, or the zero Step if the route needs no credentials.
 func (c *Checker) Step(route string, s *spec.Credentials) exchange.Step {
 	if s == nil {
 		return exchange.Step{}
 	}
-	r := &rule{checker: c, route: route, Credentials: s, header: defaultHeader}
-	if s.APIKey != nil && s.APIKey.Header != "" {
-		r.header = string(s.APIKey.Header)
+	r := &rule{checker: c, route: route, Credentials: s}
+	if s.APIKey != nil {
+		r.header = s.APIKey.HeaderName()
 	}
 	if s.Users != "" {
 		r.users = map[string]*consumer{}
@@ -144,8 +145,9 @@ type rule struct {
 // that Explain can describe the next steps.
 func (r *rule) check(x *exchange.Exchange) bool {
 	found, problem := r.identify(x)
-	if problem == nil && !found.MayUse(r.route) {
-		problem = new(errcode.ConsumerNotAllowed.Problem("This API key or password is not valid for this route."))
+	if problem == nil {
+		identified.Set(x, found)
+		problem = r.refusalOf(found)
 	}
 	if problem != nil {
 		if x.DryRun != nil {
@@ -160,6 +162,28 @@ func (r *rule) check(x *exchange.Exchange) bool {
 		r.remove(x)
 	}
 	return true
+}
+
+// refusalOf returns why a consumer with the right credentials is refused, or nil.
+func (r *rule) refusalOf(c *consumer) *exchange.Problem {
+	switch {
+	case !c.Expires.IsZero() && c.IsExpired(r.checker.Now()):
+		return r.refusal(errcode.CredentialsWrong, "The API key or password expired at "+c.Expires.Format(time.RFC3339)+".")
+	case !c.MayUse(r.route):
+		return new(errcode.ConsumerNotAllowed.Problem("This API key or password is not valid for this route."))
+	}
+	return nil
+}
+
+var identified exchange.Slot[*consumer]
+
+// ConsumerOf returns the consumer whose key or password a request has, even if the route refuses it, or a later step names
+// another caller. It returns nil if there is none.
+func ConsumerOf(x *exchange.Exchange) (name string, s *spec.Consumer) {
+	if c := identified.Get(x); c != nil {
+		return c.name, c.Consumer
+	}
+	return "", nil
 }
 
 func (r *rule) identify(x *exchange.Exchange) (*consumer, *exchange.Problem) {
@@ -202,6 +226,9 @@ func (r *rule) wanted() string {
 	var ways []string
 	if r.APIKey != nil {
 		way := "an API key in the header " + r.header
+		if r.APIKey.Scheme != "" {
+			way += ": " + r.APIKey.Scheme + " KEY"
+		}
 		if r.APIKey.Query != "" {
 			way += " or the query parameter " + r.APIKey.Query
 		}
@@ -220,7 +247,7 @@ func (r *rule) refusal(code *errcode.Code, detail string) *exchange.Problem {
 		p.Fields = append(p.Fields, exchange.Field{Name: []byte("WWW-Authenticate"), Value: []byte(scheme)})
 	}
 	if r.APIKey != nil {
-		challenge(`ApiKey realm="` + r.route + `"`)
+		challenge(cmp.Or(r.APIKey.Scheme, "ApiKey") + ` realm="` + r.route + `"`)
 	}
 	if r.Basic {
 		challenge(`Basic realm="` + cmp.Or(r.Realm, r.route) + `", charset="UTF-8"`)
@@ -230,9 +257,7 @@ func (r *rule) refusal(code *errcode.Code, detail string) *exchange.Problem {
 
 // key returns the API key of a request, and the number of keys that the request contains.
 func (r *rule) key(x *exchange.Exchange) (key []byte, count int) {
-	for value := range x.Request.Fields.Values(r.header) {
-		key, count = value, count+1
-	}
+	key, count = r.keyInHeader(x)
 	if r.APIKey.Query == "" {
 		return key, count
 	}
@@ -243,6 +268,21 @@ func (r *rule) key(x *exchange.Exchange) (key []byte, count int) {
 	}
 	for value := range query.Values(r.APIKey.Query) {
 		key, count = []byte(value), count+1
+	}
+	return key, count
+}
+
+// keyInHeader is like key, for the header alone. It ignores lines with another scheme than the route's.
+func (r *rule) keyInHeader(x *exchange.Exchange) (key []byte, count int) {
+	for value := range x.Request.Fields.Values(r.header) {
+		if r.APIKey.Scheme != "" {
+			scheme, rest, _ := bytes.Cut(value, []byte(" "))
+			if !exchange.EqualName(scheme, r.APIKey.Scheme) {
+				continue
+			}
+			value = bytes.TrimLeft(rest, " ")
+		}
+		key, count = value, count+1
 	}
 	return key, count
 }
@@ -278,7 +318,9 @@ func (r *rule) remove(x *exchange.Exchange) {
 	if r.APIKey == nil {
 		return
 	}
-	x.Request.Fields.Del(r.header)
+	if _, count := r.keyInHeader(x); count > 0 {
+		x.Request.Fields.Del(r.header)
+	}
 	before, raw, found := bytes.Cut(x.Request.Target, []byte("?"))
 	query, err := exchange.ParseQuery(raw)
 	if !found || r.APIKey.Query == "" || err != nil {

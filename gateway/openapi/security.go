@@ -1,7 +1,6 @@
 package openapi
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -93,8 +92,14 @@ func requiredScopes(claims []spec.Claim) []string {
 func credentialSchemes(schemes object, c *spec.Credentials) (names []string) {
 	add := func(name string, scheme object) { schemes[name], names = scheme, append(names, name) }
 	if key := c.APIKey; key != nil {
-		header := cmp.Or(string(key.Header), "X-API-Key")
-		add("header-"+header, object{"type": "apiKey", "in": "header", "name": header})
+		switch header, scheme := key.HeaderName(), strings.ToLower(key.Scheme); {
+		case scheme == "":
+			add("header-"+header, object{"type": "apiKey", "in": "header", "name": header})
+		case strings.EqualFold(header, "Authorization"):
+			add("key-"+scheme, object{"type": "http", "scheme": scheme})
+		default:
+			add("header-"+header+"-"+scheme, object{"type": "apiKey", "in": "header", "name": header, "description": key.Scheme + " KEY"})
+		}
 		if key.Query != "" {
 			add("query-"+key.Query, object{"type": "apiKey", "in": "query", "name": key.Query})
 		}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"strings"
 
 	"grapevine/gateway/spec"
@@ -88,13 +89,20 @@ func (p *Plan) policyOf(id string, v *Verdict) *spec.Policy {
 	return p.Static.Policies[id]
 }
 
-// TenantPolicies returns the rate limits that count the requests of each tenant together, by name.
-func (p *Plan) TenantPolicies() map[string]*spec.Policy {
+// Policies returns the valid rate limits by name.
+func (p *Plan) Policies() map[string]*spec.Policy {
 	policies := map[string]*spec.Policy{}
 	for key, v := range p.Verdicts.Under(PolicyPrefix) {
-		if policy := p.policyOf(IDOf(key), v); policy != nil && policy.By == "tenant" {
+		if policy := p.policyOf(IDOf(key), v); policy != nil {
 			policies[IDOf(key)] = policy
 		}
 	}
+	return policies
+}
+
+// TenantPolicies returns the rate limits that count the requests of each tenant together, by name.
+func (p *Plan) TenantPolicies() map[string]*spec.Policy {
+	policies := p.Policies()
+	maps.DeleteFunc(policies, func(_ string, policy *spec.Policy) bool { return policy.By != "tenant" })
 	return policies
 }

@@ -2,6 +2,7 @@ package rate
 
 import (
 	"cmp"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,7 @@ type Policies struct {
 	shared  atomic.Pointer[[]*policy] // policies that all nodes enforce together; used by Follow
 	peers   Peers                     // nil: none
 	usage   *usage.Set
+	plans   atomic.Pointer[plans]
 	edges   map[string]*together // by the name of the edge
 	// allKnowRealms is set while no node counts callers by their names alone.
 	allKnowRealms atomic.Bool
@@ -40,6 +42,7 @@ func NewPolicies(c Counter, peers Peers) *Policies {
 	p := &Policies{byName: map[string]*policy{}, counter: c, peers: peers, usage: usage.NewSet(), edges: map[string]*together{}}
 	_, mayBeOlder := peers.(leveled)
 	p.allKnowRealms.Store(!mayBeOlder)
+	p.plans.Store(new(plans))
 	p.listShared()
 	return p
 }
@@ -50,7 +53,9 @@ type policy struct {
 	spec    *spec.Policy
 	tally   *tally
 	refusal refusal
-	// One of limiter, shared and together counts the requests. limiter gets the caller's id from the function caller.
+	quota   *quota // nil: none
+	// One of limiter, shared and together counts the requests in the window, unless the policy has only a quota. limiter
+	// gets the caller's id from the function caller.
 	limiter  *Limiter
 	caller   func(x *exchange.Exchange) (id uint64, known bool)
 	shared   *Shared
@@ -60,14 +65,22 @@ type policy struct {
 // Step returns the step that enforces a policy. The counts of a policy are kept as long as p contains it, and its
 // rule stays the same.
 func (p *Policies) Step(name spec.Name, s *spec.Policy) exchange.Step {
-	id := strings.ToLower(string(name))
-	current := p.byName[id]
-	if current == nil || !current.sameRule(s) {
-		current = p.newPolicy(id, s, current)
-		p.byName[id] = current
+	return exchange.Step{Name: stepName, Request: p.policyFor(strings.ToLower(string(name)), s).admit}
+}
+
+const stepName = "rate limit"
+
+func (p *Policies) policyFor(name string, s *spec.Policy) *policy {
+	before := p.byName[name]
+	if before != nil && before.sameRule(s) {
+		return before
+	}
+	next := p.newPolicy(name, s, before)
+	p.byName[name] = next
+	if next.shared != nil || before != nil && before.shared != nil {
 		p.listShared()
 	}
-	return exchange.Step{Name: "rate limit", Request: current.admit}
+	return next
 }
 
 // nodes returns the number of nodes that enforce limits together.
@@ -107,10 +120,11 @@ func (p *Policies) newPolicy(name string, s *spec.Policy, before *policy) *polic
 	window := time.Duration(cmp.Or(s.Window, spec.Duration(spec.DefaultRateWindow)))
 	rule := Rule{Limit: s.Limit, Window: window, Burst: s.Burst}
 	next := &policy{name: name, spec: s, tally: &tally{policy: name, counter: p.counter}, refusal: newRefusal(name, rule)}
+	next.quota = newQuota(s.Quota, p.usage.Quotas)
 	if before != nil {
 		next.tally = before.tally
 	}
-	if s.CountsCallersTogether() {
+	if s.CountsCallersTogether() && s.Limit > 0 {
 		by := strings.ToLower(string(cmp.Or(s.By, "client")))
 		next.together = newTogether(p.usage, "policy/"+name+"/"+by, s.By, rule)
 		next.together.allKnowRealms = &p.allKnowRealms
@@ -119,10 +133,10 @@ func (p *Policies) newPolicy(name string, s *spec.Policy, before *policy) *polic
 	if before != nil && before.together != nil && (next.together == nil || next.together.table != before.together.table) {
 		before.together.close()
 	}
-	if next.together != nil {
+	if next.together != nil || s.Limit == 0 {
 		return next
 	}
-	if before != nil && before.spec.By == s.By && before.spec.Scope == s.Scope && (before.spec.Burst == 0) == (s.Burst == 0) {
+	if before != nil && before.spec.Limit > 0 && before.spec.By == s.By && before.spec.Scope == s.Scope && (before.spec.Burst == 0) == (s.Burst == 0) {
 		next.limiter, next.caller, next.shared = before.limiter, before.caller, before.shared
 		if next.shared != nil {
 			next.shared.SetRule(rule)
@@ -140,7 +154,8 @@ func (p *Policies) newPolicy(name string, s *spec.Policy, before *policy) *polic
 }
 
 func (p *policy) sameRule(s *spec.Policy) bool {
-	return p.spec == s || p.spec.Limit == s.Limit && p.spec.Window == s.Window && p.spec.Burst == s.Burst && p.spec.By == s.By && p.spec.Scope == s.Scope
+	return p.spec == s || p.spec.Limit == s.Limit && p.spec.Window == s.Window && p.spec.Burst == s.Burst && p.spec.By == s.By && p.spec.Scope == s.Scope &&
+		p.spec.Headers == s.Headers && reflect.DeepEqual(p.spec.Quota, s.Quota)
 }
 
 // AfterIdentity reports whether the step of a policy needs to know who the caller is.
@@ -150,17 +165,29 @@ func (p *policy) admit(x *exchange.Exchange) bool {
 	if exempt(x.Request.Target) {
 		return true
 	}
+	// The quota comes first, because its Retry-After is the later one.
+	return (p.quota == nil || p.checkQuota(x)) && (p.spec.Limit == 0 || p.admitInWindow(x))
+}
+
+func (p *policy) unattributed(x *exchange.Exchange) {
+	if x.DryRun == nil {
+		p.tally.count(Counter.Unattributed)
+	}
+}
+
+func (p *policy) admitInWindow(x *exchange.Exchange) bool {
 	take, known := p.take(x)
 	if !known {
-		if x.DryRun == nil {
-			p.tally.count(Counter.Unattributed)
-		}
+		p.unattributed(x)
 		return true
 	}
 	if x.DryRun != nil && !take.OK {
 		x.DryRun.GovernedBy("limit, window and burst in gateway/policies/" + p.name)
 	}
 	if p.refusal.admits(x, take) {
+		if p.spec.Headers {
+			billOf(x).noteWindow(p, take)
+		}
 		return true
 	}
 	if x.DryRun == nil {

@@ -24,8 +24,11 @@ func newRefusal(name string, r Rule) refusal {
 	if r.Burst > 0 {
 		rule += fmt.Sprintf(", %d at once", r.Burst)
 	}
-	return refusal{name, rule, fmt.Appendf(nil, "%q;q=%d;w=%d", name, r.Limit, int64(r.Window/time.Second))}
+	return refusal{name, rule, fmt.Appendf(nil, "%q;q=%d;w=%d", name, r.Limit, wholeSeconds(r.Window))}
 }
+
+// wholeSeconds rounds up, so that a client that keeps to the result is admitted.
+func wholeSeconds(d time.Duration) int64 { return max(int64((d+time.Second-1)/time.Second), 1) }
 
 // admits responds with 429 if a request exceeds the limit. result describes the state of its caller.
 func (r *refusal) admits(x *exchange.Exchange, result Result) bool {
@@ -41,7 +44,7 @@ func (r *refusal) admits(x *exchange.Exchange, result Result) bool {
 // problem returns a response with the status 429 (RFC 6585). Its RateLimit fields are those of
 // draft-ietf-httpapi-ratelimit-headers-10.
 func (r *refusal) problem(reset time.Duration) exchange.Problem {
-	seconds := strconv.FormatInt(int64((reset+time.Second-1)/time.Second), 10)
+	seconds := strconv.FormatInt(wholeSeconds(reset), 10)
 	return errcode.RateLimited.Problem("Too many requests. The limit is "+r.rule+".",
 		exchange.Fields{
 			{Name: []byte("Retry-After"), Value: []byte(seconds)},

@@ -55,6 +55,8 @@ type part struct {
 	rate   float64 // requests per second
 	burst  float64 // highest level
 	credit float64 // most credit, without slack
+	// longest is the number of seconds in which the whole rule renews its limit or its burst.
+	longest float64
 }
 
 // Requests don't arrive at even intervals, least of all at one of many nodes. So a small bucket refuses requests at
@@ -93,9 +95,9 @@ func (s *Shared) take(caller string, at time.Time, count bool) Result {
 	r := Result{OK: level+1 <= c.part.burst+rounding}
 	if r.OK {
 		r.Remaining = int(max(c.part.burst-level-1+rounding, 0))
-		r.Reset = seconds(max(level+1, 0) / c.part.rate)
+		r.Reset = c.part.timeFor(max(level+1, 0))
 	} else {
-		r.Reset = seconds((level + 1 - c.part.burst) / c.part.rate)
+		r.Reset = c.part.timeFor(level + 1 - c.part.burst)
 	}
 	if !count {
 		return r
@@ -126,13 +128,11 @@ func (c *sharedCaller) levelAt(at time.Time) (level float64, wasted bool) {
 // rounding is the tolerance for rounding errors in sums of floating-point numbers.
 const rounding = 1e-6
 
-func seconds(n float64) time.Duration {
-	return time.Duration(min(n, longestReset.Seconds()) * float64(time.Second))
+// timeFor returns the time in which the level falls by a number of requests. It is at most p.longest, because a tiny part
+// would give very long times, although it grows as soon as the node gets requests.
+func (p part) timeFor(requests float64) time.Duration {
+	return time.Duration(min(requests/p.rate, p.longest) * float64(time.Second))
 }
-
-// longestReset is the maximum of Result.Reset. Without this maximum, a node with a tiny part of the limit would
-// return very long times, although its part may grow soon.
-const longestReset = time.Hour
 
 func (s *Shared) caller(name string) *sharedCaller {
 	if c, there := s.callers.Load(name); there {
@@ -149,12 +149,13 @@ func (s *Shared) partOf(caller string, c *sharedCaller) part {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	limit, most := s.rule.perSecond(), float64(cmp.Or(s.rule.Burst, s.rule.Limit))
+	longest := max(s.rule.Window.Seconds(), most/limit)
 	if s.nodes == 1 {
-		return part{rate: limit, burst: most}
+		return part{rate: limit, burst: most, longest: longest}
 	}
 	own, others, nodes := c.reported, s.others[caller], float64(s.nodes)
 	demand, level := own.Requests+others.Requests, own.Level+others.Level
-	p := part{rate: allowance(limit, own.Requests, others.Requests, s.nodes)}
+	p := part{rate: allowance(limit, own.Requests, others.Requests, s.nodes), longest: longest}
 	p.burst = min(most*p.rate/limit, max(most-others.Level, 0)) // requests that other nodes have admitted reduce the burst
 	if demand < limit {
 		// Most of the unused rate goes to the nodes that have requests, or still have a level.

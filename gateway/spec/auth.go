@@ -74,6 +74,22 @@ type Provider struct {
 	AllowUncheckedBinding *bool               `json:"allowUncheckedBinding,omitzero" access:"grant" since:"3" default:"false" doc:"accept tokens that are bound to a key or a certificate (claim cnf) without their proof, because a backend or a load balancer checks it; if the store leaves it out, the value of a file's provider with the same name and authority applies"`
 	Introspection         *Introspection      `json:"introspection,omitzero" access:"require" doc:"ask the provider about tokens with certain scopes on every request"`
 	Login                 *Login              `json:"login,omitzero" access:"grant" since:"1" doc:"login of browsers"`
+	Plans                 *Plans              `json:"plans,omitzero" access:"none" since:"3" doc:"choose the policy of a caller by a claim, as limits.rate does for a consumer"`
+}
+
+// Plans assigns policies to the callers of a provider.
+type Plans struct {
+	Claim    string          `json:"claim" required:"true" doc:"name of the claim, as in auth.claims of a route; if it is a list, its first value with a policy counts"`
+	Policies map[string]Name `json:"policies" required:"true" doc:"for each value of the claim, a policy with by=caller; for other values, the route's policy applies"`
+}
+
+func (p *Plans) check(c *checks) {
+	if p.Claim == "" && !c.failed("claim") {
+		c.fault("claim", "is empty: give the name of the claim that contains the plan")
+	}
+	if len(p.Policies) == 0 && !c.failed("policies") {
+		c.fault("policies", "is empty: give the policy for at least one value, such as {pro: paid}")
+	}
 }
 
 // DefaultClockSkew is the default of Provider.ClockSkew.
@@ -211,6 +227,11 @@ func (r *Route) checkAuth(c *checks) {
 	}
 	if r.Credentials != nil && r.Credentials.Basic && r.Credentials.APIKey == nil && r.NeedsToken() {
 		c.fault("credentials.basic", "can't be combined with a required token: a request has only one Authorization header; use credentials.apiKey")
+	}
+	if r.Credentials != nil && r.Credentials.APIKey != nil && r.NeedsToken() {
+		if key := r.Credentials.APIKey; key.Scheme != "" && strings.EqualFold(key.HeaderName(), "Authorization") {
+			c.fault("credentials.apiKey.scheme", "can't be combined with a required token: a request has only one Authorization header; send the key in another header")
+		}
 	}
 }
 

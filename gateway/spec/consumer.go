@@ -1,12 +1,14 @@
 package spec
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Consumer is a program or a person with an API key or a password. Its key is gateway/consumers/{name}.
@@ -17,6 +19,27 @@ type Consumer struct {
 	Password PasswordHash   `json:"password,omitzero" access:"grant" credential:"consumers" doc:"hash of its password, as bcrypt, or as $apr1$ or {SHA} from htpasswd; agent consumers password sets it"`
 	Username string         `json:"username,omitzero" access:"grant" since:"2" doc:"a further name for basic authentication that is not a valid name of a consumer, such as ann@example.com; if two consumers have the same, it is rejected"`
 	Routes   []RoutePattern `json:"routes,omitzero" access:"allow" doc:"ids of the routes that it may use, with * as a wildcard, such as shop-*; absent: all"`
+
+	Expires Time            `json:"expires,omitzero" access:"exact" since:"3" doc:"from this time on, its keys and its password are refused; absent: never"`
+	Limits  *ConsumerLimits `json:"limits,omitzero" access:"none" since:"3" doc:"its plan"`
+}
+
+// ConsumerLimits contains the limits of a consumer.
+type ConsumerLimits struct {
+	Rate Name `json:"rate" required:"true" doc:"a policy with by=caller under gateway/policies/; it replaces such policies of routes, and also applies on routes without one"`
+}
+
+// Plan returns the name of the consumer's own policy, or "".
+func (k *Consumer) Plan() Name {
+	if k.Limits == nil {
+		return ""
+	}
+	return k.Limits.Rate
+}
+
+// IsExpired reports whether the consumer has expired at a time.
+func (k *Consumer) IsExpired(now time.Time) bool {
+	return !k.Expires.IsZero() && !now.Before(k.Expires.Time)
 }
 
 // IsEnabled reports whether the consumer's keys and password are accepted.
@@ -130,8 +153,30 @@ func isUsername(name string) bool {
 
 // APIKey defines where clients send their API keys.
 type APIKey struct {
-	Header HeaderName `json:"header,omitzero" default:"X-API-Key" doc:"header with the key"`
+	Header HeaderName `json:"header,omitzero" default:"X-API-Key" doc:"header with the key; with scheme, the default is Authorization"`
 	Query  string     `json:"query,omitzero" doc:"query parameter with the key, for clients that can't set a header; such keys can appear in logs and browser histories"`
+	Scheme string     `json:"scheme,omitzero" since:"3" doc:"word before the key in the header, such as Bearer; absent: the header contains only the key"`
+}
+
+// HeaderName returns the header with the key.
+func (k *APIKey) HeaderName() string {
+	if k.Scheme != "" {
+		return cmp.Or(string(k.Header), "Authorization")
+	}
+	return cmp.Or(string(k.Header), "X-API-Key")
+}
+
+// maxScheme is the maximum length of APIKey.Scheme.
+const maxScheme = 64
+
+func (k *APIKey) check(c *checks) {
+	switch {
+	case k.Scheme == "":
+	case len(k.Scheme) > maxScheme || !tokenSyntax.MatchString(k.Scheme):
+		c.fault("scheme", "must be one word without a space, such as Bearer")
+	case strings.EqualFold(k.Scheme, "Basic"):
+		c.fault("scheme", "is for names and passwords: set credentials.basic instead")
+	}
 }
 
 func (k *Credentials) check(c *checks) {

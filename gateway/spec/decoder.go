@@ -249,11 +249,20 @@ func (d *decoder) missing(n *syntax.Tree, path string, p *plan, seen map[*field]
 // unknown reports an unknown field. It records which fields may have been meant, so that they are not reported
 // as missing.
 func (d *decoder) unknown(e syntax.Entry, path string, p *plan) {
+	confidential := d.confidential
+	// A password that was written by mistake has caused a fault before the rest of it is taken for a field.
+	if strings.HasPrefix(d.key, "gateway/consumers/") && len(d.faults) == 0 && fieldLike.MatchString(e.Name) {
+		d.confidential = false
+	}
 	d.faultName(e, path, "unknown field %q%s", syntax.Shorten(e.Name), DidYouMean(e.Name, p.names()))
+	d.confidential = confidential
 	for _, name := range near(e.Name, p.names()) {
 		d.meant = append(d.meant, join(path, p.byName[fold(name)].name))
 	}
 }
+
+// fieldLike matches the names that people give to fields, and hardly any API key or generated password.
+var fieldLike = regexp.MustCompile(`^[A-Za-z_-]{1,20}$`)
 
 // duplicateProblem returns the problem of two entries for the same field: a repeated name, two spellings, or a
 // name and its alias.

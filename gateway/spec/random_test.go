@@ -246,6 +246,16 @@ func settle(t *rapid.T, value any) {
 		if v.CountsCallersTogether() {
 			v.Burst = 0
 		}
+		v.Limit = max(v.Limit, 1)
+		if !slices.Contains([]RateBy{"caller", "tenant", "route", "all"}, v.By) {
+			v.Quota = nil
+		}
+	case *APIKey:
+		if v.Scheme != "" {
+			v.Header, v.Scheme = "X-Key", "Bearer"
+		}
+	case *Plans:
+		*v = Plans{Claim: "plan", Policies: map[string]Name{"pro": "paid"}}
 	case *CORS:
 		v.Origins = append(v.Origins, "https://last.example")
 		v.EchoOrigin = v.EchoOrigin && slices.Contains(v.Origins, "*")

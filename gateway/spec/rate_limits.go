@@ -12,17 +12,36 @@ import (
 // Policy is a rate limit that routes refer to by name. Its key is gateway/policies/{name}.
 type Policy struct {
 	Meta
-	Limit  int      `json:"limit" access:"none" required:"true" range:"1..1000000000" doc:"maximum number of requests of a caller in each window"`
+	Limit  int      `json:"limit,omitzero" access:"none" range:"1..1000000000" doc:"maximum number of requests of a caller in each window; required without quota"`
 	Window Duration `json:"window,omitzero" access:"none" range:"1s..24h" default:"1m" doc:"length of the window"`
 	Burst  int      `json:"burst,omitzero" access:"none" range:"0..1000000000" doc:"if set, requests are admitted evenly over the window (token bucket), and this many at once after a pause; absent: all requests of a window can come at once"`
 	By     RateBy   `json:"by,omitzero" access:"none" default:"client" doc:"what requests have in common that are counted together: client (its address), route, caller (the consumer, or the user of a provider or an authentication service, each counted separately; otherwise the client's address), tenant, header:NAME (the client's address if the header is absent), or all (all requests together)"`
 	Scope  string   `json:"scope,omitzero" access:"none" enum:"node|cluster" default:"node" doc:"node: each node admits this many requests; cluster: all nodes together do; with burst, that needs by=route, by=tenant or by=all"`
+
+	Quota   *Quota `json:"quota,omitzero" access:"none" since:"3" doc:"maximum number of requests in a month or a day, always on all nodes together; needs by=caller, tenant, route or all"`
+	Headers bool   `json:"headers,omitzero" access:"none" since:"3" doc:"send RateLimit and RateLimit-Policy with every response, not only with a 429"`
+}
+
+// Quota limits the admitted requests in a period of the calendar.
+type Quota struct {
+	Limit  int    `json:"limit" required:"true" range:"1..1000000000" doc:"maximum number of requests in each period"`
+	Period string `json:"period,omitzero" enum:"month|day" default:"month" doc:"month or day, by the calendar in UTC"`
 }
 
 // DefaultRateWindow is the default of Policy.Window.
 const DefaultRateWindow = time.Minute
 
 func (p *Policy) check(c *checks) {
+	switch {
+	case p.Limit > 0 || c.failed("limit") || c.failed("quota"):
+	case p.Quota == nil:
+		c.fault("limit", "is missing: maximum number of requests of a caller in each window")
+	case p.Window != 0 || p.Burst != 0:
+		c.fault("limit", "is missing: window and burst belong to it; a quota has only a limit and a period")
+	}
+	if p.Quota != nil && !slices.Contains([]RateBy{"caller", "tenant", "route", "all"}, p.By) && !c.failed("by") {
+		c.fault("quota", "needs by=caller, by=tenant, by=route or by=all, because clients can choose their addresses and headers")
+	}
 	if p.Burst > p.Limit && p.Limit > 0 && p.ManagedBy == "" { // an Ingress always has such a burst
 		c.notice("burst", "is larger than the limit: a caller can exceed the limit after each pause")
 	}

@@ -42,6 +42,26 @@ func Meets(caller *exchange.Identity, claim *spec.Claim) bool {
 	return false
 }
 
+// PlanOf returns the policy for the first value of the caller's claim that has one, or "".
+func PlanOf(caller *exchange.Identity, plans *spec.Plans) spec.Name {
+	if isScope(plans.Claim) {
+		for _, scope := range caller.Scopes {
+			for value, policy := range plans.Policies {
+				if strings.EqualFold(value, scope) {
+					return policy
+				}
+			}
+		}
+		return ""
+	}
+	for value := range valuesOf(caller.Claim(plans.Claim)) {
+		if policy := plans.Policies[value]; policy != "" {
+			return policy
+		}
+	}
+	return ""
+}
+
 // valuesOf yields the texts, numbers and truth values of a claim, which may be a list.
 func valuesOf(claim any) iter.Seq[string] {
 	return func(yield func(string) bool) {

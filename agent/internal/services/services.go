@@ -57,7 +57,8 @@ func (s *Set) list() (list []service.Service) {
 	var keys service.Service
 	s.Keys, keys = keysetservice.New(s.Node)
 	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), s.ticketService(), s.maintenanceService(), s.tracingService(),
-		usageservice.New(s.Node, s.env.UsageFile), discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
+		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
+		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
 		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node))
 }
 
@@ -84,8 +85,8 @@ type Environment struct {
 	HTTPS      net.Addr
 	DNSCommand string
 	EventsFile string
-	// UsageFile keeps the counts of rate limits across restarts; "": they are only in memory.
-	UsageFile string
+	// UsageFile and QuotasFile keep the counts of rate limits and quotas across restarts; "": they are only in memory.
+	UsageFile, QuotasFile string
 	// OpenSource and IsNamedListener: see Open and Refuses in discoveryservice.Options.
 	OpenSource      func(name string) (discoveryservice.Source, error)
 	IsNamedListener func(netip.AddrPort) bool
@@ -108,11 +109,12 @@ type Set struct {
 	Purges     *purge.Spreader
 	OtherFiles *review.Others
 
-	env      Environment
-	cluster  *cluster.Node // nil if the node is in none
-	acme     *acme.Manager
-	tracing  *tracing.Exporter
-	services []service.Service
+	env         Environment
+	cluster     *cluster.Node // nil if the node is in none
+	acme        *acme.Manager
+	tracing     *tracing.Exporter
+	quotaEvents usageservice.Announcer
+	services    []service.Service
 	// started is set when no field changes any more. The gateway may call its hooks earlier.
 	started    atomic.Bool
 	stopEvents func(context.Context)
@@ -192,6 +194,7 @@ func (s *Set) Start(env Environment) {
 // AddTo gives the API what its operations need of the services. Call it after Start.
 func (s *Set) AddTo(o *api.Options) {
 	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
+	o.Quotas = &usageservice.Resetter{Node: s.Node}
 }
 
 func (s *Set) useTable(t *gateway.Table) {
@@ -235,6 +238,7 @@ const (
 	KeySets    = keysetservice.Name
 	Discovery  = discoveryservice.Name
 	Controller = controller.Name
+	Quotas     = usageservice.QuotasName
 )
 
 // Alarms returns the alarms of the named services, or of all if there are no names.

@@ -22,7 +22,7 @@ import (
 )
 
 func Consumers(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "consumers", Usage: "manage the API keys and passwords that clients of routes use", Subcommands: []*urfave.Command{
+	return &urfave.Command{Name: "consumers", Usage: "manage the clients of routes: their API keys, passwords and usage", Subcommands: append([]*urfave.Command{
 		command.WithNode(&urfave.Command{
 			Name: "key", Usage: "create an API key for a consumer, and print it", ArgsUsage: "NAME",
 			Description: "The cluster stores only the hash of the key, so it can't be shown again. The previous key stays valid until you create\n" +
@@ -47,7 +47,7 @@ func Consumers(p *command.Program) *urfave.Command {
 			Category: command.ChangeCategory,
 			Action:   p.InSession(runConsumerPassword),
 		}),
-	}}
+	}, customerCommands(p)...)}
 }
 
 func runConsumerKey(s *command.Session, c *urfave.Context) error {

@@ -30,10 +30,10 @@ type Session struct {
 }
 
 // newSession returns the session that the global flags describe.
-func newSession(c *urfave.Context, p *Program) (*Session, error) {
-	format := c.String("output")
-	if !slices.Contains(Formats, format) {
-		return nil, UsageError("--output %q: not one of %s%s", format, strings.Join(Formats, ", "), spec.DidYouMean(format, slices.Values(Formats)))
+func newSession(c *urfave.Context, p *Program, ownFormats ...string) (*Session, error) {
+	format, formats := c.String("output"), slices.Concat(Formats, ownFormats)
+	if !slices.Contains(formats, format) {
+		return nil, UsageError("--output %q: not one of %s%s", format, strings.Join(formats, ", "), spec.DidYouMean(format, slices.Values(formats)))
 	}
 	timeout, err := time.ParseDuration(c.String("timeout"))
 	if err != nil || timeout <= 0 {
@@ -145,10 +145,11 @@ type Program struct {
 	BuildVersion, BuildSource string
 }
 
-// InSession returns the Action of a command that runs in a session.
-func (p *Program) InSession(run func(*Session, *urfave.Context) error) urfave.ActionFunc {
+// InSession returns the Action of a command that runs in a session. ownFormats are further values of --output, which run
+// prints itself.
+func (p *Program) InSession(run func(*Session, *urfave.Context) error, ownFormats ...string) urfave.ActionFunc {
 	return func(c *urfave.Context) error {
-		s, err := newSession(c, p)
+		s, err := newSession(c, p, ownFormats...)
 		if err != nil {
 			return err
 		}

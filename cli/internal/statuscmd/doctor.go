@@ -131,6 +131,10 @@ func (e *examination) checkNode() {
 	for _, fault := range e.status.Table.Faults {
 		e.add(levelProblem, e.fixValue(fault), "%s", fault.Error())
 	}
+	for _, alarm := range e.status.QuotaAlarms {
+		what, fix := advised(alarm, "see agent consumers usage --all")
+		e.add(levelProblem, fix, "%s", what)
+	}
 	for _, alarm := range e.status.CertificateAlarms {
 		what, fix := advised(alarm, "correct gateway/config/acme")
 		if strings.HasPrefix(alarm, "certificate file ") {

@@ -103,7 +103,7 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 	if st.Reload != nil && st.Reload.Error != "" {
 		rows = append(rows, perLine("reload", "refused "+command.Age(st.Reload.At, now)+" ago: "+st.Reload.Error)...)
 	}
-	for _, alarm := range slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms) {
+	for _, alarm := range slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms, st.QuotaAlarms) {
 		rows = append(rows, []string{"alarm", alarm})
 	}
 	rows = append(rows, routecmd.MaintenanceRows(st.Maintenance, now)...)

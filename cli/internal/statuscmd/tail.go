@@ -138,6 +138,9 @@ func requestTable(records []*tail.Record, timeLayout string) (t command.Table) {
 		if r.Client.IsValid() {
 			client = r.Client.String()
 		}
+		if r.Consumer != "" {
+			client = r.Consumer + "@" + client
+		}
 		if r.Status >= 500 && !slices.Contains(t.Bad, status) {
 			t.Bad = append(t.Bad, status)
 		}

@@ -150,7 +150,8 @@ func (c *client) report(f *fetch, hadStale bool) {
 		setStatus(x, exchange.CacheCollapsed, status+"; collapsed")
 		return
 	}
-	if x.Response.Fields = append(x.Response.Fields, f.cookies...); f.shared {
+	x.Response.Fields = append(x.Response.Fields, f.personal...)
+	if f.shared {
 		status += "; stored"
 	}
 	setStatus(x, result, status)

@@ -215,12 +215,12 @@ func words(fields exchange.Fields, names ...string) (all []string) {
 }
 
 // detach gives the entry its own copy of the fields, without those that are for one client or one moment. It returns
-// the cookies.
-func (e *entry) detach() (cookies exchange.Fields) {
+// those for the client whose request has fetched the response: cookies, and what is left of its rate limits.
+func (e *entry) detach() (personal exchange.Fields) {
 	kept := make(exchange.Fields, 0, len(e.fields)+1)
 	for _, f := range e.fields {
-		if isSetCookie(f.Name) {
-			cookies = append(cookies, f)
+		if isSetCookie(f.Name) || exchange.EqualName(f.Name, "RateLimit") || exchange.EqualName(f.Name, "RateLimit-Policy") {
+			personal = append(personal, f)
 		} else if !exchange.EqualName(f.Name, "Age") {
 			kept = append(kept, f)
 		}
@@ -229,7 +229,7 @@ func (e *entry) detach() (cookies exchange.Fields) {
 		kept.Add("Date", e.received.UTC().AppendFormat(nil, http.TimeFormat))
 	}
 	e.fields = cloneFields(kept)
-	return cloneFields(cookies)
+	return cloneFields(personal)
 }
 
 // cloneFields copies fields into one block of memory.

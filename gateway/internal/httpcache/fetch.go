@@ -47,10 +47,10 @@ type fetch struct {
 	purgedTags []string // until then
 
 	// head is closed when these are set. Without an entry, only the leader gets the response, from x.
-	head    chan struct{}
-	entry   *entry
-	shared  bool            // all clients may get the entry
-	cookies exchange.Fields // for the leader
+	head     chan struct{}
+	entry    *entry
+	shared   bool            // all clients may get the entry
+	personal exchange.Fields // for the leader, see entry.detach
 	// outdated means that there is no response: a 304 was for another one than stale.
 	outdated bool
 	outcome
@@ -293,7 +293,7 @@ func (f *fetch) decide() {
 		why, lifetime = "too many other responses were being fetched", 0
 	}
 	if why == "" || validated {
-		f.entry, f.cookies = e, e.detach()
+		f.entry, f.personal = e, e.detach()
 		e.phrase, e.from = bytes.Clone(r.Phrase()), f.destination
 		e.key, e.scope, e.at, e.aliases = string(f.appendCoding(f.appendVariant([]byte(f.url), e.vary), e)), f.scope, f.at, f.aliases
 	}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"grapevine/gateway/credentials"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/trace"
 )
@@ -24,6 +25,7 @@ type Record struct {
 	Code          string     `json:"code,omitempty" doc:"the gateway's error code, response_broken or client_gone; missing if the backend's response was passed on"`
 	Cause         string     `json:"cause,omitempty" doc:"the error behind the code"`
 	Setting       string     `json:"setting,omitempty" doc:"the settings that govern the code"`
+	Consumer      string     `json:"consumer,omitempty" doc:"name of the consumer whose API key or password the request had"`
 	Route         string     `json:"route,omitempty" doc:"id of the route"`
 	Cluster       string     `json:"cluster,omitempty" doc:"id of the cluster"`
 	Destination   string     `json:"destination,omitempty" doc:"address of the last destination that was tried"`
@@ -90,6 +92,8 @@ func (o outcome) record() *Record {
 		Code: clip(o.code, maxName), Cause: clip(hideInText(o.cause()), maxCause), CorrelationID: clip(x.CorrelationID, maxID),
 		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination,
 	}
+	consumer, _ := credentials.ConsumerOf(x)
+	r.Consumer = clip(consumer, maxName)
 	if name := x.Request.Listener; name != "http" && name != "https" {
 		r.Listener = name
 	}

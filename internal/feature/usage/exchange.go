@@ -5,11 +5,49 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 )
+
+// sharing exchanges the counts of a Set or of Quotas with the other nodes, and saves them.
+type sharing struct {
+	counts  counts
+	what    string // what the counts are for, in log lines
+	began   time.Time
+	changed notify.Signal // a table was added or removed
+	nodes   atomic.Int64  // living nodes, including this one; 0 while Exchange doesn't run
+	unsaved atomic.Bool
+	// due and urgent wake the reports, and stale wakes the repairs.
+	due, urgent, stale chan struct{}
+
+	reporting sync.Mutex // is held during a round
+	mu        sync.Mutex // guards peers
+	peers     peer.Senders[receiver]
+}
+
+// counts is what sharing needs of a Set or of Quotas.
+type counts interface {
+	// tableIDs returns the values of Query.Table. There are none while nothing is counted.
+	tableIDs() []uint64
+	// takeDue passes the counts that are to be reported to send, in parts of about fullMessage bytes.
+	takeDue(send func(data []byte))
+	merge(c Counts) error
+	save(path string) (size int, err error)
+}
+
+func (s *sharing) init(c counts, what string) {
+	s.counts, s.what, s.began = c, what, time.Now()
+	s.due, s.urgent, s.stale = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+}
+
+// clock returns the milliseconds since the counts were created. Nodes need not agree on the time of day.
+func (s *sharing) clock(at time.Time) int64 { return at.Sub(s.began).Milliseconds() }
+
+func (s *sharing) now() int64 { return s.clock(time.Now()) }
 
 // Link reaches the other nodes. Its calls have a time limit.
 type Link interface {
@@ -29,28 +67,29 @@ type Report struct {
 }
 
 // Receive merges the report of another node.
-func (s *Set) Receive(r Report) error {
+func (s *sharing) Receive(r Report) error {
 	s.mu.Lock()
 	if p := s.peers.Of[r.Incomplete]; p != nil { // an unknown node is asked when it becomes known
 		s.markStale(p)
 	}
 	s.mu.Unlock()
-	return s.mergeMessage(r.Counts)
+	return s.counts.merge(r.Counts)
 }
 
-// receiver is another node. The Set's mu guards the fields after wake.
+// receiver is another node. The mu of sharing guards the fields after wake.
 type receiver struct {
 	id   string
 	wake chan struct{}
 
 	unsent  [][]byte // blocks, which all peers share
 	size    int      // of unsent
+	sending bool     // a report is on its way
 	dropped bool     // the node may lack reports
 	stale   bool     // this node may lack its reports
 }
 
 // Exchange shares the counts with the other nodes until ctx is done. Without tables, it sends nothing.
-func (s *Set) Exchange(ctx context.Context, link Link, logger *slog.Logger) {
+func (s *sharing) Exchange(ctx context.Context, link Link, logger *slog.Logger) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	defer s.peers.Wait()
@@ -61,7 +100,7 @@ func (s *Set) Exchange(ctx context.Context, link Link, logger *slog.Logger) {
 		var self string
 		var living []string
 		var nodesChanged <-chan struct{}
-		if len(*s.tables.Load()) > 0 {
+		if len(s.counts.tableIDs()) > 0 {
 			self, living, nodesChanged = link.Nodes()
 		}
 		others := slices.DeleteFunc(slices.Clone(living), func(id string) bool { return id == self })
@@ -78,7 +117,7 @@ func (s *Set) Exchange(ctx context.Context, link Link, logger *slog.Logger) {
 }
 
 // newReceiver returns the state of a node that may lack all reports, and whose own this node may lack. The caller holds mu.
-func (s *Set) newReceiver(id string) *receiver {
+func (s *sharing) newReceiver(id string) *receiver {
 	p := &receiver{id: id, wake: make(chan struct{}, 1), dropped: true}
 	s.markStale(p)
 	notify.Wake(p.wake)
@@ -99,7 +138,7 @@ const (
 )
 
 // report passes the counts that are due to all peers, in rounds.
-func (s *Set) report(ctx context.Context) {
+func (s *sharing) report(ctx context.Context) {
 	var spent time.Time // urgent rounds have used their allowance up to this time
 	for {
 		select {
@@ -128,19 +167,31 @@ func (s *Set) report(ctx context.Context) {
 	}
 }
 
-func (s *Set) round() {
-	for _, t := range *s.tables.Load() {
-		for more := true; more; {
-			var data []byte
-			data, more = t.appendDue(nil)
-			if len(data) > 0 {
-				s.enqueue(data)
-			}
-		}
+func (s *sharing) round() {
+	s.reporting.Lock()
+	defer s.reporting.Unlock()
+	s.counts.takeDue(s.enqueue)
+}
+
+// Flush returns when the living nodes have received all reports, or ctx is done.
+func (s *sharing) Flush(ctx context.Context) {
+	s.round()
+	for s.isSending() && sleep.For(ctx, urgentPause) {
 	}
 }
 
-func (s *Set) enqueue(data []byte) {
+func (s *sharing) isSending() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.peers.Of {
+		if p.sending || p.size > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *sharing) enqueue(data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.peers.Of {
@@ -158,7 +209,7 @@ func (p *receiver) add(data []byte) {
 }
 
 // send sends the reports for one node, so that a node that hangs delays no other.
-func (s *Set) send(ctx context.Context, link Link, self string, p *receiver, logger *slog.Logger) {
+func (s *sharing) send(ctx context.Context, link Link, self string, p *receiver, logger *slog.Logger) {
 	for failures := 0; ; {
 		select {
 		case <-p.wake:
@@ -167,7 +218,7 @@ func (s *Set) send(ctx context.Context, link Link, self string, p *receiver, log
 		}
 		s.mu.Lock()
 		unsent, dropped := p.unsent, p.dropped
-		p.unsent, p.size, p.dropped = nil, 0, false
+		p.unsent, p.size, p.dropped, p.sending = nil, 0, false, len(unsent) > 0
 		s.mu.Unlock()
 		if len(unsent) == 0 && !dropped {
 			continue
@@ -177,18 +228,21 @@ func (s *Set) send(ctx context.Context, link Link, self string, p *receiver, log
 			r.Incomplete = self
 		}
 		err := link.Report(ctx, p.id, r)
+		s.mu.Lock()
+		p.sending = false
+		if err != nil {
+			p.add(r.Data)
+			p.dropped = p.dropped || dropped
+		}
+		s.mu.Unlock()
 		if err == nil {
 			failures = 0
 			continue
 		}
 		failures++
 		if failures == warnAfter {
-			logger.Warn("a node doesn't receive the counts of rate limits, so it may admit too many requests", "to", p.id, "err", err)
+			logger.Warn("a node doesn't receive the counts of "+s.what+", so it may admit too many requests", "to", p.id, "err", err)
 		}
-		s.mu.Lock()
-		p.add(r.Data)
-		p.dropped = p.dropped || dropped
-		s.mu.Unlock()
 		notify.Wake(p.wake)
 		sleep.For(ctx, retryPause)
 	}

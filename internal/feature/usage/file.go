@@ -31,26 +31,40 @@ func (s *Set) Load(path string) error {
 	if len(*s.tables.Load()) == 0 {
 		return nil
 	}
-	data, err := bounded.ReadFile(path, maxFile)
+	data, err := readFile(path, fileMagic)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	rest, known := bytes.CutPrefix(data, []byte(fileMagic))
-	if !known || len(rest) < 8+8+4 || crc32.ChecksumIEEE(data[:len(data)-4]) != binary.BigEndian.Uint32(data[len(data)-4:]) {
-		return fmt.Errorf("%s is damaged, or from a later version", path)
-	}
-	r := reader{data: rest[:len(rest)-4]}
+	r := reader{data: data}
 	saved, clock := int64(r.fixed(8)), int64(r.fixed(8))
-	return s.merge(Counts{Clock: clock + max(time.Now().UnixMilli()-saved, 0), Data: r.data})
+	return s.mergeData(Counts{Clock: clock + max(time.Now().UnixMilli()-saved, 0), Data: r.data})
+}
+
+// readFile returns what is between the magic and the checksum of a file.
+func readFile(path, magic string) ([]byte, error) {
+	data, err := bounded.ReadFile(path, maxFile)
+	if err != nil {
+		return nil, err
+	}
+	rest, known := bytes.CutPrefix(data, []byte(magic))
+	if !known || len(rest) < 4 || crc32.ChecksumIEEE(data[:len(data)-4]) != binary.BigEndian.Uint32(data[len(data)-4:]) {
+		return nil, fmt.Errorf("%s is damaged, or from a later version", path)
+	}
+	return rest[:len(rest)-4], nil
+}
+
+func writeFile(path string, data []byte) error {
+	return fsync.WriteFile(path, binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data)))
 }
 
 // Keep saves the counts to a file while they change, and once more when ctx is done.
-func (s *Set) Keep(ctx context.Context, path string, logger *slog.Logger) {
+func (s *sharing) Keep(ctx context.Context, path string, logger *slog.Logger) {
 	for pause, failed := saveEvery, false; ctx.Err() == nil; {
-		if changed := s.changed.Next(); len(*s.tables.Load()) > 0 {
+		changed := s.changed.Next()
+		if len(s.counts.tableIDs()) > 0 {
 			sleep.For(ctx, pause)
 		} else {
 			select {
@@ -61,18 +75,18 @@ func (s *Set) Keep(ctx context.Context, path string, logger *slog.Logger) {
 		if !s.unsaved.Swap(false) {
 			continue
 		}
-		size, err := s.save(path)
+		size, err := s.counts.save(path)
 		if err != nil {
 			s.unsaved.Store(true)
 			if !failed {
-				logger.Warn("can't save the counts of rate limits; trying again later", "err", err)
+				logger.Warn("can't save the counts of "+s.what+"; trying again later", "err", err)
 			}
 		}
 		pause, failed = saveEvery+time.Duration(size/saveRate)*time.Second, err != nil
 	}
 	if s.unsaved.Load() { // counts that changed during the last save
-		if _, err := s.save(path); err != nil {
-			logger.Warn("can't save the counts of rate limits", "err", err)
+		if _, err := s.counts.save(path); err != nil {
+			logger.Warn("can't save the counts of "+s.what, "err", err)
 		}
 	}
 }
@@ -88,5 +102,5 @@ func (s *Set) save(path string) (size int, err error) {
 			}
 		}
 	}
-	return len(data), fsync.WriteFile(path, binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data)))
+	return len(data), writeFile(path, data)
 }

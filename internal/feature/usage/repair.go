@@ -42,7 +42,7 @@ func (s *Set) Page(q Query) (p Page, err error) {
 }
 
 // markStale has the counts of a node fetched. The caller holds s.mu.
-func (s *Set) markStale(p *receiver) {
+func (s *sharing) markStale(p *receiver) {
 	p.stale = true
 	notify.Wake(s.stale)
 }
@@ -56,7 +56,7 @@ const (
 )
 
 // repair fetches the counts of the nodes whose reports may have been missed, from one node at a time.
-func (s *Set) repair(ctx context.Context, link Link) {
+func (s *sharing) repair(ctx context.Context, link Link) {
 	for {
 		select {
 		case <-s.stale:
@@ -72,15 +72,17 @@ func (s *Set) repair(ctx context.Context, link Link) {
 			stale := p.stale && s.peers.Of[p.id] == p
 			p.stale = false
 			s.mu.Unlock()
-			switch {
-			case !stale:
-			case s.fetch(ctx, link, p.id, fetched >= completeFetches) == nil:
-				fetched++
-			default:
+			if !stale {
+				continue
+			}
+			switch readOnly, err := s.fetch(ctx, link, p.id, fetched >= completeFetches); {
+			case err != nil:
 				failed = true
 				s.mu.Lock()
 				s.markStale(p)
 				s.mu.Unlock()
+			case !readOnly: // the counts of other nodes are not accepted from it
+				fetched++
 			}
 		}
 		if failed && !sleep.For(ctx, retryPause) {
@@ -89,18 +91,19 @@ func (s *Set) repair(ctx context.Context, link Link) {
 	}
 }
 
-func (s *Set) fetch(ctx context.Context, link Link, node string, onlyOwn bool) error {
-	for id := range *s.tables.Load() {
+func (s *sharing) fetch(ctx context.Context, link Link, node string, onlyOwn bool) (readOnly bool, _ error) {
+	for _, id := range s.counts.tableIDs() {
 		for q := (Query{Table: id, OnlyOwn: onlyOwn}); ; sleep.For(ctx, pagePause) {
 			page, err := link.Fetch(ctx, node, q)
-			if err = errors.Join(err, s.mergeMessage(page.Counts)); err != nil {
-				return err
+			if err = errors.Join(err, s.counts.merge(page.Counts)); err != nil {
+				return false, err
 			}
-			if page.Next <= q.From || page.Next >= shards {
+			readOnly = page.ReadOnly
+			if page.Next <= q.From || page.Next >= max(shards, quotaShards) {
 				break
 			}
 			q.From = page.Next
 		}
 	}
-	return nil
+	return readOnly, nil
 }

@@ -4,41 +4,28 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
-	"sync"
+	"slices"
 	"sync/atomic"
 	"time"
-
-	"grapevine/internal/base/notify"
-	"grapevine/internal/peer"
 )
 
 // Set has the tables of a node. It is safe for concurrent use.
 type Set struct {
-	began   time.Time
-	tables  atomic.Pointer[map[uint64]*Table] // by id; immutable
-	changed notify.Signal                     // a table was added or removed
-	nodes   atomic.Int64                      // living nodes, including this one; 0 while Exchange doesn't run
-	unsaved atomic.Bool
-
-	// due and urgent wake the reports, and stale wakes the repairs.
-	due, urgent, stale chan struct{}
-
-	// mu guards changes of tables, and peers.
-	mu    sync.Mutex
-	peers peer.Senders[receiver]
+	sharing
+	tables atomic.Pointer[map[uint64]*Table] // by id; immutable. mu guards changes.
+	// Quotas are exchanged and saved separately, because they must never be forgotten.
+	Quotas *Quotas
 }
 
 // NewSet returns a Set without tables.
 func NewSet() *Set {
-	s := &Set{began: time.Now(), due: make(chan struct{}, 1), urgent: make(chan struct{}, 1), stale: make(chan struct{}, 1)}
+	s := &Set{Quotas: NewQuotas()}
+	s.init(s, "rate limits")
 	s.tables.Store(&map[uint64]*Table{})
 	return s
 }
 
-// clock returns the milliseconds since the Set was created. Nodes need not agree on the time of day.
-func (s *Set) clock(at time.Time) int64 { return at.Sub(s.began).Milliseconds() }
-
-func (s *Set) now() int64 { return s.clock(time.Now()) }
+func (s *Set) tableIDs() []uint64 { return slices.Collect(maps.Keys(*s.tables.Load())) }
 
 // Open returns the table with a name and sets its rule. Tables with the same name count together on all nodes.
 func (s *Set) Open(name string, limit int, window time.Duration) *Table {

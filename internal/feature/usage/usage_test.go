@@ -282,7 +282,7 @@ func FuzzReceive(f *testing.F) {
 	f.Fuzz(func(t *testing.T, clock int64, data []byte) {
 		s := NewSet()
 		table := s.Open("plan", 5, time.Hour)
-		_ = s.Receive(Report{Counts: Counts{clock, data}})
+		_ = s.Receive(Report{Counts: Counts{Clock: clock, Data: data}})
 		if _, left, reset := table.Take(1, time.Now(), false); left < 0 || left > 4 || reset <= 0 || reset > time.Hour {
 			t.Errorf("%d left for %s", left, reset)
 		}

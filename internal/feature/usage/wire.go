@@ -18,6 +18,8 @@ type Counts struct {
 	// Clock is the sender's time in milliseconds. The starts in Data refer to the same clock.
 	Clock int64  `json:"clock"`
 	Data  []byte `json:"data,omitempty"`
+	// ReadOnly is set by the receiver if the counts are from a read-only edge.
+	ReadOnly bool `json:"-"`
 }
 
 const (
@@ -68,6 +70,18 @@ func (t *Table) appendDue(data []byte) (_ []byte, more bool) {
 	return endBlock(data, from), more
 }
 
+func (s *Set) takeDue(send func([]byte)) {
+	for _, t := range *s.tables.Load() {
+		for more := true; more; {
+			var data []byte
+			data, more = t.appendDue(nil)
+			if len(data) > 0 {
+				send(data)
+			}
+		}
+	}
+}
+
 // appendShard appends the current windows of a shard, with all their counts or only with this table's own.
 func (t *Table) appendShard(data []byte, shard int, onlyOwn bool) []byte {
 	from, s, now, r := len(data), &t.shards[shard], t.set.now(), t.rule.Load()
@@ -88,16 +102,16 @@ func (t *Table) appendShard(data []byte, shard int, onlyOwn bool) []byte {
 
 var errDamaged = errors.New("the counts are damaged")
 
-// mergeMessage merges the counts of another node.
-func (s *Set) mergeMessage(c Counts) error {
+// merge merges the counts of another node.
+func (s *Set) merge(c Counts) error {
 	if len(c.Data) > maxMessage {
 		return fmt.Errorf("the counts have %d bytes; the limit is %d", len(c.Data), maxMessage)
 	}
-	return s.merge(c)
+	return s.mergeData(c)
 }
 
-// merge ignores the counts of unknown tables. After an error, the windows before it are merged.
-func (s *Set) merge(c Counts) error {
+// mergeData ignores the counts of unknown tables. After an error, the windows before it are merged.
+func (s *Set) mergeData(c Counts) error {
 	r, now, tables := reader{data: c.Data}, s.now(), *s.tables.Load()
 	var counts []count
 	for len(r.data) > 0 {
@@ -160,4 +174,13 @@ func (r *reader) signed() int64 {
 	n, size := binary.Varint(r.data)
 	r.skip(size, size > 0)
 	return n
+}
+
+// text reads a length, and as many bytes.
+func (r *reader) text(most uint64) []byte {
+	size := int(r.number(most))
+	if data := r.data; r.skip(size, len(data) >= size) {
+		return data[:size]
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-// Package usageservice shares the counts of rate limits for callers with other nodes, and keeps them across restarts.
+// Package usageservice shares the counts of rate limits and quotas with other nodes, and keeps them across restarts.
 package usageservice
 
 import (

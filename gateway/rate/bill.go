@@ -1,0 +1,113 @@
+package rate
+
+import (
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/internal/feature/usage"
+)
+
+// bill lists the limits of a request that matter after their own step: quotas, which are charged later, and windows
+// whose state the response shows.
+type bill struct {
+	items []item
+	keys  []byte // memory of the items' keys
+}
+
+// item is the state of a caller for the window or the quota of a policy.
+type item struct {
+	policy *policy
+	left   int64
+	reset  time.Duration
+
+	// These are only set for a quota.
+	key     []byte
+	period  usage.Period
+	refused bool
+}
+
+var (
+	bills       exchange.Slot[*bill]
+	unusedBills = sync.Pool{New: func() any { return new(bill) }}
+)
+
+// billOf returns the bill of a request, and creates it if necessary.
+func billOf(x *exchange.Exchange) *bill {
+	b := bills.Get(x)
+	if b == nil {
+		b = unusedBills.Get().(*bill)
+		bills.Set(x, b)
+		x.OnFinish(b)
+	}
+	return b
+}
+
+// Finished implements exchange.Hook.
+func (b *bill) Finished(*exchange.Exchange, error) {
+	clear(b.items)
+	*b = bill{items: b.items[:0], keys: b.keys[:0]}
+	unusedBills.Put(b)
+}
+
+func (b *bill) hasQuota(policy string) bool {
+	return slices.ContainsFunc(b.items, func(i item) bool { return i.key != nil && i.policy.name == policy })
+}
+
+// noteWindow records the state of a window that has admitted the request.
+func (b *bill) noteWindow(p *policy, r Result) {
+	b.items = slices.DeleteFunc(b.items, func(i item) bool { return i.key == nil && i.policy.name == p.name })
+	b.items = append(b.items, item{policy: p, left: int64(r.Remaining), reset: r.Reset})
+}
+
+// AddHeaders adds RateLimit and RateLimit-Policy to a response, for the policies with headers that its request has passed,
+// and for a quota that has refused it. Call it after all steps, so that no cache stores them.
+func AddHeaders(x *exchange.Exchange) {
+	if b := bills.Get(x); b != nil && x.Response.Status != 0 {
+		b.addHeader(x, "RateLimit-Policy", (*item).appendPolicy)
+		b.addHeader(x, "RateLimit", (*item).appendState)
+	}
+}
+
+// addHeader joins the items with those of a backend or a refusal, because some clients read only one line.
+func (b *bill) addHeader(x *exchange.Exchange, name string, appendItem func(*item, []byte) []byte) {
+	value := append(x.Scratch(), x.Response.Fields.Joined(name)...)
+	others := len(value)
+	for n := range b.items {
+		i := &b.items[n]
+		if !i.policy.spec.Headers && !i.refused {
+			continue
+		}
+		if len(value) > 0 {
+			value = append(value, ", "...)
+		}
+		value = appendItem(i, value)
+	}
+	if len(value) > others {
+		x.Response.Fields.Set(name, x.Keep(value))
+	}
+}
+
+// appendName needs no escapes for the name of a policy. That name has no slash, so it differs from those of quotas.
+func (i *item) appendName(value []byte) []byte {
+	value = append(append(value, '"'), i.policy.name...)
+	if i.key != nil {
+		value = append(append(value, '/'), i.period.Unit()...)
+	}
+	return append(value, '"')
+}
+
+func (i *item) appendPolicy(value []byte) []byte {
+	if i.key == nil {
+		return append(value, i.policy.refusal.policy...)
+	}
+	value = strconv.AppendInt(append(i.appendName(value), ";q="...), i.policy.quota.Limit, 10)
+	return strconv.AppendInt(append(value, ";w="...), wholeSeconds(i.period.End().Sub(i.period.Start())), 10)
+}
+
+func (i *item) appendState(value []byte) []byte {
+	value = strconv.AppendInt(append(i.appendName(value), ";r="...), i.left, 10)
+	return strconv.AppendInt(append(value, ";t="...), wholeSeconds(i.reset), 10)
+}

@@ -1,0 +1,97 @@
+package rate
+
+import (
+	"grapevine/gateway/credentials"
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/spec"
+	"grapevine/gateway/tokens"
+	"grapevine/internal/base/ascii"
+	"grapevine/internal/feature/usage"
+)
+
+// plans are the policies that callers can have instead of a route's. They are immutable.
+type plans struct {
+	byName    map[spec.Name]*policy // those with by=caller
+	providers map[spec.Name]*spec.Provider
+}
+
+// Use sets the quotas, and the policies that consumers and the providers in auth can name. all has every valid policy by its
+// name, and auth may be nil.
+func (p *Policies) Use(all map[string]*spec.Policy, auth *spec.Auth) {
+	next, rules := &plans{byName: map[spec.Name]*policy{}}, map[string]usage.Rule{}
+	if auth != nil {
+		next.providers = auth.Providers
+	}
+	for name, s := range all {
+		if s.By == "caller" {
+			next.byName[spec.Name(name)] = p.policyFor(name, s)
+		}
+		if s.Quota != nil {
+			rules[name] = newQuota(s.Quota, nil).Rule
+		}
+	}
+	p.plans.Store(next)
+	p.usage.Quotas.SetRules(rules)
+}
+
+// ForCallers returns the step for the plan of a request's caller. own are the steps for the route's policies with by=caller,
+// which apply to callers without a plan.
+func (p *Policies) ForCallers(own exchange.Steps) exchange.Step {
+	return exchange.Step{Name: stepName, Request: func(x *exchange.Exchange) bool {
+		plans := p.plans.Load()
+		consumer, s := credentials.ConsumerOf(x)
+		if plan := plans.ofConsumer(s); plan != nil {
+			return plan.admitConsumer(x, consumer)
+		}
+		if plan := plans.ofUser(x); plan != nil {
+			return plan.admit(x)
+		}
+		for _, step := range own {
+			if !step.Request(x) {
+				return false
+			}
+		}
+		return true
+	}}
+}
+
+// named returns a plan, or nil. The case of the name doesn't matter.
+func (p *plans) named(name spec.Name) *policy {
+	var memory [64]byte // strings.ToLower may allocate
+	lower := append(memory[:0], name...)
+	for i, c := range lower {
+		lower[i] = ascii.Lower(c)
+	}
+	return p.byName[spec.Name(lower)]
+}
+
+func (p *plans) ofConsumer(s *spec.Consumer) *policy {
+	if s == nil {
+		return nil
+	}
+	return p.named(s.Plan())
+}
+
+// ofUser returns the plan that a claim of the caller's token or session selects, or nil.
+func (p *plans) ofUser(x *exchange.Exchange) *policy {
+	if x.Identity == nil || x.Realm.Kind != "provider" {
+		return nil
+	}
+	provider := p.providers[spec.Name(x.Realm.Name)]
+	if provider == nil || provider.Plans == nil {
+		return nil
+	}
+	return p.named(tokens.PlanOf(x.Identity, provider.Plans))
+}
+
+var consumerRealm = exchange.Realm{Kind: "consumer"}
+
+// admitConsumer counts a request for a consumer, even if a token has also named a user. Otherwise the consumer would have its
+// plan once for each user.
+func (p *policy) admitConsumer(x *exchange.Exchange, consumer string) bool {
+	principal, realm := x.Principal, x.Realm
+	x.Principal, x.Realm = consumer, consumerRealm
+	admitted := p.admit(x)
+	x.Principal, x.Realm = principal, realm
+	return admitted
+}

@@ -1,0 +1,132 @@
+package rate
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/usage"
+)
+
+// quota is the quota of a policy.
+type quota struct {
+	usage.Rule
+	counts *usage.Quotas
+}
+
+func newQuota(s *spec.Quota, counts *usage.Quotas) *quota {
+	if s == nil {
+		return nil
+	}
+	return &quota{usage.Rule{Limit: int64(s.Limit), Monthly: s.Period != "day"}, counts}
+}
+
+// accountOf returns what the policy's quota counts a request for. known is false if that is nobody.
+func (p *policy) accountOf(x *exchange.Exchange) (c usage.Caller, known bool) {
+	c.Policy = p.name
+	switch p.spec.By {
+	case "all":
+		c.Kind = usage.All
+		return c, true
+	case "route":
+		c.Kind, c.Name = usage.Route, x.Route
+	case "tenant":
+		c.Kind, c.Name = usage.Tenant, x.Tenant
+	default:
+		c.Kind, c.Realm, c.Issuer, c.Name = kindOf(x.Realm), x.Realm.Name, x.Realm.Issuer, x.Principal
+	}
+	return c, c.Name != ""
+}
+
+func kindOf(r exchange.Realm) usage.Kind {
+	switch r.Kind {
+	case consumerRealm.Kind:
+		return usage.Consumer
+	case "provider":
+		return usage.ProviderUser
+	case "forwardAuth":
+		return usage.ForwardAuthUser
+	case "step":
+		return usage.StepUser
+	}
+	return usage.OtherUser
+}
+
+// checkQuota refuses a request whose quota is used up. Otherwise it notes the quota for Charge.
+func (p *policy) checkQuota(x *exchange.Exchange) bool {
+	caller, known := p.accountOf(x)
+	if !known {
+		if p.spec.Limit == 0 { // otherwise the window reports whether the caller is unknown
+			p.unattributed(x)
+		}
+		return true
+	}
+	bill := billOf(x)
+	if bill.hasQuota(p.name) { // for example, of both the edge and the route
+		return true
+	}
+	from := len(bill.keys)
+	bill.keys = caller.AppendKey(bill.keys)
+	now := p.quota.counts.Now()
+	i := item{policy: p, key: bill.keys[from:], period: usage.PeriodAt(now, p.quota.Monthly)}
+	i.reset = i.period.End().Sub(now)
+	verdict, left := p.quota.counts.Peek(i.key, i.period, p.quota.Limit)
+	i.left = left
+	bill.items = append(bill.items, i)
+	if x.DryRun != nil {
+		x.DryRun.Note(fmt.Sprintf("%d more in %s; the quota %s is %s", left, i.period, p.name, i.describeQuota()))
+	}
+	return bill.items[len(bill.items)-1].admits(x, verdict)
+}
+
+// Charge returns the step that counts a request for the quotas that it has passed. It belongs after the steps that may refuse
+// the request.
+func Charge() exchange.Step { return exchange.Step{Name: "quota", Request: charge} }
+
+func charge(x *exchange.Exchange) bool {
+	bill := bills.Get(x)
+	if bill == nil || x.DryRun != nil {
+		return true
+	}
+	for n := range bill.items {
+		i := &bill.items[n]
+		if i.key == nil {
+			continue
+		}
+		var verdict usage.Verdict
+		verdict, i.left = i.policy.quota.counts.Take(i.key, i.period, i.policy.quota.Limit, x.Started)
+		if !i.admits(x, verdict) { // another request has taken the rest since checkQuota
+			return false
+		}
+	}
+	return true
+}
+
+// admits responds to a request unless the item's quota admits it.
+func (i *item) admits(x *exchange.Exchange, verdict usage.Verdict) bool {
+	p := i.policy
+	switch verdict {
+	case usage.Admitted:
+		return true
+	case usage.TooManyCallers:
+		x.Fail(errcode.TooManyCallers.Problem("The gateway has reached its limit of callers with a quota.", failure.RetryAfter))
+	default:
+		x.DryRun.GovernedBy("quota in gateway/policies/" + p.name)
+		x.Fail(errcode.QuotaExceeded.Problem(
+			fmt.Sprintf("The quota of %s is used up. It is renewed at %s.", i.describeQuota(), i.period.End().Format(time.RFC3339)),
+			exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, wholeSeconds(i.reset), 10)}))
+		i.refused = true
+	}
+	if x.DryRun == nil {
+		p.tally.count(Counter.Limited)
+	}
+	return false
+}
+
+func (i *item) describeQuota() string {
+	return fmt.Sprintf("%d requests in a %s", i.policy.quota.Limit, i.period.Unit())
+}

@@ -1,0 +1,269 @@
+package usage
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
+)
+
+// Quotas has the counts of all quotas of a node. They don't depend on the configuration, so they outlast a policy that is
+// deleted or invalid for a while. It is safe for concurrent use.
+type Quotas struct {
+	sharing
+	// Now returns the cluster's time. It must be set before any other use.
+	Now func() time.Time
+
+	origin      uint32 // identifies this node's own counts
+	seed        maphash.Seed
+	mostCallers int64
+	ledgers     atomic.Pointer[map[Period]*ledger] // immutable; mu guards changes
+	rules       atomic.Pointer[map[string]Rule]    // by policy; immutable
+	saveFailure atomic.Pointer[string]             // why the latest save has failed, or nil
+}
+
+// Rule is the quota of a policy.
+type Rule struct {
+	Limit   int64
+	Monthly bool
+}
+
+const (
+	// MostCallers is the number of callers in a period from which new ones are refused. A caller counts once for each policy.
+	MostCallers = 500_000
+	// mostQuotaOrigins is the maximum number of nodes whose counts are kept for a caller in one period.
+	mostQuotaOrigins = 8192
+	// quotaShards is large enough that a shard fits into one message.
+	quotaShards = 1024
+)
+
+// ledger has the counts of one period.
+type ledger struct {
+	period  Period
+	callers atomic.Int64
+	crowded atomic.Bool // an account has reached mostQuotaOrigins
+	hasDue  atomic.Bool
+	shards  [quotaShards]ledgerShard
+}
+
+type ledgerShard struct {
+	mu       sync.Mutex // guards the other fields, and the accounts
+	accounts map[string]*account
+	due      []*account // to be reported
+}
+
+// account has the requests of a caller in a period. Its numbers only grow, so each is merged by its maximum.
+type account struct {
+	key       string
+	others    []count // of other nodes, and of this node before a crash
+	total     int64   // own, and the sum of others
+	forgiven  int64   // total at the latest reset
+	announced int64   // the highest total that an event has reported as a threshold
+	own       uint32
+	reported  uint32 // the part of own that other nodes were told
+	changed   uint32 // when total last grew, by the clock of sharing; it may overflow
+	due       bool   // the account is in ledgerShard.due
+}
+
+func (a *account) used() int64 { return max(a.total-a.forgiven, 0) }
+
+// NewQuotas returns Quotas without counts.
+func NewQuotas() *Quotas {
+	q := &Quotas{Now: time.Now, origin: rand.Uint32(), seed: maphash.MakeSeed(), mostCallers: MostCallers}
+	q.init(q, "quotas")
+	q.ledgers.Store(&map[Period]*ledger{})
+	q.rules.Store(&map[string]Rule{})
+	return q
+}
+
+// SetRules replaces the quotas of all policies, by their names. The map must not be changed afterwards.
+func (q *Quotas) SetRules(rules map[string]Rule) {
+	if before := q.rules.Swap(&rules); (len(*before) == 0) != (len(rules) == 0) {
+		q.changed.Notify()
+	}
+}
+
+// Rules returns the argument of SetRules.
+func (q *Quotas) Rules() map[string]Rule { return *q.rules.Load() }
+
+func (q *Quotas) isOn() bool { return len(q.Rules()) > 0 || len(*q.ledgers.Load()) > 0 }
+
+func (q *Quotas) tableIDs() []uint64 {
+	if !q.isOn() {
+		return nil
+	}
+	return []uint64{0}
+}
+
+// pause waits until there are quotas, and then for a duration. It returns false if ctx is done.
+func (q *Quotas) pause(ctx context.Context, d time.Duration) bool {
+	return sleep.Until(ctx, q.changed.Next, q.isOn) == nil && sleep.For(ctx, d)
+}
+
+// ledgerOf returns the ledger of a period, and creates it if necessary.
+func (q *Quotas) ledgerOf(p Period) *ledger {
+	if l := (*q.ledgers.Load())[p]; l != nil {
+		return l
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	ledgers := maps.Clone(*q.ledgers.Load())
+	if ledgers[p] == nil {
+		ledgers[p] = &ledger{period: p}
+		q.ledgers.Store(&ledgers)
+		q.changed.Notify()
+	}
+	return ledgers[p]
+}
+
+// Expire deletes the periods before the previous one, until ctx is done. passed reports whether a time is certainly over.
+func (q *Quotas) Expire(ctx context.Context, passed func(time.Time) bool) {
+	for q.pause(ctx, time.Minute) {
+		q.expire(passed)
+	}
+}
+
+func (q *Quotas) expire(passed func(time.Time) bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	ledgers := maps.Clone(*q.ledgers.Load())
+	maps.DeleteFunc(ledgers, func(p Period, _ *ledger) bool { return passed(p.Next().End()) })
+	if len(ledgers) < len(*q.ledgers.Load()) {
+		q.ledgers.Store(&ledgers)
+		q.unsaved.Store(true)
+		q.changed.Notify()
+	}
+}
+
+func (q *Quotas) shardOf(l *ledger, key []byte) *ledgerShard {
+	return &l.shards[maphash.Bytes(q.seed, key)%quotaShards]
+}
+
+// open returns the account with a key. It creates it, unless the ledger has most callers. The caller holds s.mu.
+func (l *ledger) open(s *ledgerShard, key []byte, most int64) *account {
+	a := s.accounts[string(key)]
+	if a != nil || l.callers.Load() >= most {
+		return a
+	}
+	if s.accounts == nil {
+		s.accounts = map[string]*account{}
+	}
+	a = &account{key: string(key)}
+	s.accounts[a.key] = a
+	l.callers.Add(1)
+	return a
+}
+
+// Verdict says whether a quota admits a request.
+type Verdict int
+
+// These are the verdicts. With TooManyCallers, the caller is new, and its requests can't be counted.
+const (
+	Admitted Verdict = iota
+	Exhausted
+	TooManyCallers
+)
+
+// Peek returns what Take would decide, and how many requests the caller has left now.
+func (q *Quotas) Peek(key []byte, p Period, limit int64) (v Verdict, left int64) {
+	l := (*q.ledgers.Load())[p]
+	if l == nil {
+		return Admitted, limit
+	}
+	s := q.shardOf(l, key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch a := s.accounts[string(key)]; {
+	case a == nil && l.callers.Load() >= q.mostCallers:
+		return TooManyCallers, limit
+	case a == nil:
+		return Admitted, limit
+	case a.used() >= limit:
+		return Exhausted, 0
+	default:
+		return Admitted, limit - a.used()
+	}
+}
+
+// Take counts a request that began at a time, unless the caller has used up the limit. It returns how many requests the
+// caller has left afterwards. The key is from Caller.AppendKey.
+func (q *Quotas) Take(key []byte, p Period, limit int64, at time.Time) (v Verdict, left int64) {
+	l := q.ledgerOf(p)
+	s := q.shardOf(l, key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := l.open(s, key, q.mostCallers)
+	switch {
+	case a == nil:
+		return TooManyCallers, limit
+	case a.used() >= limit || a.own == math.MaxUint32:
+		return Exhausted, 0
+	}
+	now := uint32(q.clock(at))
+	busy := a.total > 0 && int32(now-a.changed) <= busyWithin
+	a.own, a.total, a.changed = a.own+1, a.total+1, now
+	left = limit - a.used()
+	q.markDue(l, s, a)
+	if busy && int64(a.own-a.reported)*q.nodes.Load()*urgentPart >= left {
+		notify.Wake(q.urgent)
+	}
+	return Admitted, left
+}
+
+// markDue has a changed account saved and reported. Unlike a Table, Quotas report every change, so that a node can
+// disappear at any time. The caller holds s.mu.
+func (q *Quotas) markDue(l *ledger, s *ledgerShard, a *account) {
+	q.markUnsaved()
+	if !a.due && q.nodes.Load() > 1 { // a node that arrives later fetches all counts
+		a.due, s.due = true, append(s.due, a)
+		if !l.hasDue.Load() {
+			l.hasDue.Store(true)
+			notify.Wake(q.due)
+		}
+	}
+}
+
+func (q *Quotas) markUnsaved() {
+	if !q.unsaved.Load() { // most requests then write to no memory that they share
+		q.unsaved.Store(true)
+	}
+}
+
+// Callers returns the number of callers in the current month or day, whichever has more.
+func (q *Quotas) Callers() (most int64) {
+	now := q.Now()
+	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
+		if l := (*q.ledgers.Load())[p]; l != nil {
+			most = max(most, l.callers.Load())
+		}
+	}
+	return most
+}
+
+// Alarms returns the problems that need an operator.
+func (q *Quotas) Alarms() (alarms []string) {
+	now := q.Now()
+	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
+		l := (*q.ledgers.Load())[p]
+		if l != nil && l.callers.Load() >= q.mostCallers {
+			alarms = append(alarms, fmt.Sprintf("quotas have reached their limit of %d callers in %s, so new callers receive 503; "+
+				"remove the quota of their policy until the period ends", q.mostCallers, p))
+		}
+		if l != nil && l.crowded.Load() {
+			alarms = append(alarms, fmt.Sprintf("quotas miss requests in %s, because more than %d nodes have served one caller; "+
+				"let nodes keep their data directories when they are replaced", p, mostQuotaOrigins))
+		}
+	}
+	if why := q.saveFailure.Load(); why != nil {
+		alarms = append(alarms, "the counts of quotas can't be saved, so a restart of all nodes would lose requests: "+*why+"; check the data directory")
+	}
+	return alarms
+}

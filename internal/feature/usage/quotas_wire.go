@@ -1,0 +1,195 @@
+package usage
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// For Quotas, Counts.Clock has no meaning, and Counts.Data is a sequence of these blocks:
+//
+//	block:   period (4 bytes), origin (4 bytes), accounts, a zero byte
+//	account: length of the key, key, count of the block's origin, forgiven, announced, number of others, others
+//	other:   origin (4 bytes), count
+//
+// Numbers without a size are unsigned varints.
+
+// mostPeriods limits the periods that are accepted although they are far from this node's time, which may be wrong.
+const mostPeriods = 64
+
+func (q *Quotas) beginBlock(data []byte, l *ledger) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(data, uint32(l.period)), q.origin)
+}
+
+func appendAccount(data []byte, a *account, others []count) []byte {
+	data = append(binary.AppendUvarint(data, uint64(len(a.key))), a.key...)
+	for _, n := range [...]int64{int64(a.own), a.forgiven, a.announced, int64(len(others))} {
+		data = binary.AppendUvarint(data, uint64(n))
+	}
+	for _, c := range others {
+		data = binary.AppendUvarint(binary.BigEndian.AppendUint32(data, c.origin), uint64(c.n))
+	}
+	return data
+}
+
+func (q *Quotas) takeDue(send func([]byte)) {
+	for _, l := range *q.ledgers.Load() {
+		if !l.hasDue.Swap(false) {
+			continue
+		}
+		data := q.beginBlock(nil, l)
+		empty := len(data)
+		for i := range l.shards {
+			s := &l.shards[i]
+			s.mu.Lock()
+			for _, a := range s.due {
+				a.due, a.reported, data = false, a.own, appendAccount(data, a, nil)
+			}
+			s.due = s.due[:0]
+			s.mu.Unlock()
+			if len(data) >= fullMessage || i == quotaShards-1 && len(data) > empty {
+				send(append(data, 0))
+				data = q.beginBlock(nil, l)
+			}
+		}
+	}
+}
+
+// appendShard appends the accounts of a shard in all periods, with all their counts or only with this node's own.
+func (q *Quotas) appendShard(data []byte, shard int, onlyOwn bool) []byte {
+	for _, l := range *q.ledgers.Load() {
+		s := &l.shards[shard]
+		s.mu.Lock()
+		if len(s.accounts) > 0 {
+			data = q.beginBlock(data, l)
+			for _, a := range s.accounts {
+				if !onlyOwn {
+					data = appendAccount(data, a, a.others)
+				} else if a.own > 0 || a.forgiven > 0 {
+					data = appendAccount(data, a, nil)
+				}
+			}
+			data = append(data, 0)
+		}
+		s.mu.Unlock()
+	}
+	return data
+}
+
+// Page responds to the query of another node.
+func (q *Quotas) Page(query Query) (p Page, err error) {
+	if query.From < 0 || query.From >= quotaShards {
+		return p, fmt.Errorf("the position %d is not between 0 and %d", query.From, quotaShards-1)
+	}
+	for p.Next = query.From; p.Next < quotaShards && len(p.Data) < fullMessage; p.Next++ {
+		p.Data = q.appendShard(p.Data, p.Next, query.OnlyOwn)
+	}
+	p.Next %= quotaShards
+	return p, nil
+}
+
+// merge believes a read-only edge only about its own requests, so that it can't reset a caller or suppress an event. After
+// an error, the accounts before it are merged.
+func (q *Quotas) merge(c Counts) error {
+	r, now := reader{data: c.Data}, q.Now()
+	var from account
+	for len(r.data) > 0 {
+		p, origin := Period(r.fixed(4)), uint32(r.fixed(4))
+		ledgers := *q.ledgers.Load()
+		accepted := p.isNear(now) || ledgers[p] != nil || len(ledgers) < mostPeriods
+		if c.ReadOnly {
+			accepted = p.isNear(now) && origin != q.origin
+		}
+		for key := r.text(maxKey); len(key) > 0; key = r.text(maxKey) {
+			from.others = append(from.others[:0], count{origin, uint32(r.number(math.MaxUint32))})
+			from.forgiven, from.announced = int64(r.number(math.MaxInt64/2)), int64(r.number(math.MaxInt64))
+			for range r.number(mostQuotaOrigins) {
+				from.others = append(from.others, count{uint32(r.fixed(4)), uint32(r.number(math.MaxUint32))})
+			}
+			if c.ReadOnly {
+				from = account{others: from.others[:1]}
+			}
+			if accepted && !r.failed {
+				q.mergeAccount(q.ledgerOf(p), key, &from)
+			}
+		}
+	}
+	if r.failed {
+		return errDamaged
+	}
+	return nil
+}
+
+func (q *Quotas) mergeAccount(l *ledger, key []byte, from *account) {
+	s := q.shardOf(l, key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := l.open(s, key, 2*q.mostCallers) // both sides of a partition may have reached the limit
+	if a == nil {
+		return
+	}
+	before := *a
+	a.forgiven, a.announced = max(a.forgiven, from.forgiven), max(a.announced, from.announced)
+	for _, c := range from.others {
+		if c.origin == q.origin { // from the file, or from another node after the file was restored from a backup
+			a.total += int64(max(c.n, a.own) - a.own)
+			a.own, a.reported = max(c.n, a.own), max(c.n, a.reported)
+		} else if c.n > 0 && !a.raise(c) {
+			l.crowded.Store(true)
+		}
+	}
+	if a.total > before.total {
+		a.changed = uint32(q.now())
+	}
+	if a.total > before.total || a.forgiven > before.forgiven || a.announced > before.announced {
+		q.markUnsaved()
+	}
+}
+
+// raise sets the count of another origin, unless it is higher already. It returns false if there are too many origins.
+func (a *account) raise(c count) bool {
+	i, known := slices.BinarySearchFunc(a.others, c.origin, func(c count, origin uint32) int { return cmp.Compare(c.origin, origin) })
+	if !known {
+		if len(a.others) == mostQuotaOrigins {
+			return false
+		}
+		if len(a.others) == cap(a.others) { // append would double the memory
+			a.others = append(slices.Grow([]count(nil), len(a.others)+1), a.others...)
+		}
+		a.others = slices.Insert(a.others, i, count{origin: c.origin})
+	}
+	if c.n > a.others[i].n {
+		a.total += int64(c.n - a.others[i].n)
+		a.others[i].n = c.n
+	}
+	return true
+}
+
+// reconcileEvery is the pause between two pages of Reconcile.
+const reconcileEvery = 10 * time.Second
+
+// Reconcile slowly fetches all counts from one node after another, until ctx is done. It spreads the last report of a node
+// that has disappeared, which may have reached only some nodes.
+func (q *Quotas) Reconcile(ctx context.Context, link Link) {
+	node, query := "", Query{}
+	for q.pause(ctx, reconcileEvery) {
+		if query.From == 0 {
+			self, living, _ := link.Nodes()
+			others := slices.DeleteFunc(slices.Clone(living), func(id string) bool { return id == self })
+			if len(others) == 0 {
+				continue
+			}
+			node = others[rand.IntN(len(others))]
+		}
+		page, err := link.Fetch(ctx, node, query)
+		if err != nil || q.merge(page.Counts) != nil || page.Next <= query.From {
+			page.Next = 0
+		}
+		query.From = page.Next
+	}
+}

@@ -1,0 +1,108 @@
+package usageservice
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/internal/feature/usage"
+	"grapevine/internal/operation"
+	"grapevine/internal/peer"
+	"grapevine/internal/service"
+)
+
+// QuotasName is the name of the service for quotas.
+const QuotasName = "quotas"
+
+// Nodes serve these calls from feature level 3. Read-only edges enforce quotas too, and are believed about their own requests.
+var (
+	callQuotaReport = peer.Post[usage.Report, peer.None]("/node/quotas").Within(timeout).ToReadOnly().FromReadOnly()
+	callQuotaPage   = peer.Post[usage.Query, usage.Page]("/node/quotas/page").Within(timeout).ToReadOnly().FromReadOnly()
+)
+
+// flushTimeout is how long a node that stops waits until the others have its last counts.
+const flushTimeout = 2 * time.Second
+
+// NewQuotas returns the service for quotas. If file is empty, the counts are only in memory.
+func NewQuotas(n *service.Node, file string) service.Service {
+	quotas, link := n.Gateway.Usage().Quotas, quotaLink{Link{n.ID, n.Peers}}
+	if file != "" {
+		if err := quotas.Load(file); err != nil {
+			n.Logger.Error("can't read the saved counts of quotas; only those that other nodes know remain", "err", err)
+		}
+	}
+	callQuotaReport.Serve(n.Router, func(ctx context.Context, r usage.Report) (peer.None, error) {
+		r.ReadOnly = peer.CallerIsReadOnly(ctx)
+		return peer.None{}, quotas.Receive(r)
+	})
+	callQuotaPage.Serve(n.Router, func(_ context.Context, q usage.Query) (usage.Page, error) { return quotas.Page(q) })
+	return service.Service{
+		Name: QuotasName, Alarms: quotas.Alarms,
+		Run: func(ctx context.Context) error {
+			var workers sync.WaitGroup
+			if file != "" {
+				workers.Go(func() { quotas.Keep(ctx, file, n.Logger) })
+			}
+			if n.Peers != nil {
+				workers.Go(func() { quotas.Exchange(ctx, link, n.Logger) })
+				workers.Go(func() { quotas.Reconcile(ctx, link) })
+			}
+			quotas.Expire(ctx, n.Passed)
+			workers.Wait()
+			return nil
+		},
+		HandOver: func() {
+			ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
+			defer cancel()
+			quotas.Flush(ctx)
+		},
+		Metrics: []prometheus.Collector{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "grapevine_quota_callers",
+			Help: "Callers that quotas have counted in the current month or day, whichever has more. From 500,000 on, new callers receive 503.",
+		}, func() float64 { return float64(quotas.Callers()) })},
+	}
+}
+
+// quotaLink implements usage.Link for quotas.
+type quotaLink struct{ Link }
+
+func (l quotaLink) Report(ctx context.Context, node string, r usage.Report) error {
+	_, err := callQuotaReport.Ask(ctx, l.Peers, node, r)
+	return err
+}
+
+func (l quotaLink) Fetch(ctx context.Context, node string, q usage.Query) (usage.Page, error) {
+	page, readOnly, err := callQuotaPage.AskAny(ctx, l.Peers, node, q)
+	page.ReadOnly = readOnly
+	return page, err
+}
+
+// Resetter resets the quotas of consumers on all nodes.
+type Resetter struct{ Node *service.Node }
+
+// Reset returns the number of requests that no longer count, when all living nodes know of it or ctx is done.
+func (r *Resetter) Reset(ctx context.Context, consumer string) (forgiven int64, applied operation.Applied) {
+	n, began := r.Node, time.Now()
+	forgiven, report := n.Gateway.Usage().Quotas.Reset(consumer)
+	applied = operation.Applied{Nodes: 1, Of: 1}
+	if n.Peers == nil {
+		return forgiven, applied
+	}
+	names, _ := n.Peers.Gateways()
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(names)), func(id string) bool { return id == n.ID })
+	link := quotaLink{Link{n.ID, n.Peers}}
+	for i, err := range peer.Map(others, peer.AllNodes, func(id string) error { return link.Report(ctx, id, report) }) {
+		if err == nil {
+			applied.Nodes++
+		} else {
+			applied.Missing = append(applied.Missing, names[others[i]])
+		}
+	}
+	applied.Unreachable, _ = n.Peers.Absent()
+	applied.Of, applied.Ms = 1+len(others), time.Since(began).Milliseconds()
+	return forgiven, applied
+}
