@@ -17,11 +17,11 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/consumerservice"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/feature/tail"
-	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -133,8 +133,8 @@ type Options struct {
 	Tail *tail.Collector
 	// Purges brings purges of the response cache to all nodes. Nil: they are refused.
 	Purges *purge.Spreader
-	// Quotas brings resets of quotas to all nodes. Nil: they are refused.
-	Quotas *usageservice.Resetter
+	// ResetQuotas resets the quotas of a consumer on all nodes. Nil: that is refused.
+	ResetQuotas consumerservice.Reset
 	// Rollouts chooses the nodes of canaries. Log must use its Amend. Nil: canaries and unconfirmed changes are refused.
 	Rollouts *rolloutservice.Decider
 	// Metrics serves /metrics; nil: there is no such path.

@@ -1,6 +1,9 @@
 package api_test
 
 import (
+	"context"
+	"strings"
+
 	"grapevine/agent/api"
 	"grapevine/kv"
 )
@@ -102,11 +105,28 @@ func clusterContracts() map[string]contract {
 	all["revokeSessions 200"], all["revokeSessions 202"], all["revokeSessions 400"] = end, end.with(slow), request("POST", "/v1/revocations", `{}`)
 	all["purgeCache 200"], all["purgeCache 400"] = request("POST", "/v1/cache/purge", `{"tag":"news"}`), request("POST", "/v1/cache/purge", `{"route":"none"}`)
 	all["purgeCache 202"] = request("POST", "/v1/cache/purge?wait=all", `{"prefix":"/"}`).with(func(s *setup) { s.WaitBound = 1 })
+	ann := func(n *node) {
+		n.socket.do("PUT", "/v1/kv/gateway/consumers/ann", `{"keys":["`+strings.Repeat("ab", 32)+`"]}`)
+	}
+	inStore := func(s *setup) { s.Store = storeWith("gateway/consumers/ann") }
+	resetOn := func(nodes int) func(*setup) {
+		return func(s *setup) {
+			s.ResetQuotas = func(context.Context, string) (int64, api.Applied) { return 1, api.Applied{Nodes: nodes, Of: 2} }
+		}
+	}
+	revokeKeys, reset := request("POST", "/v1/consumers/ann/revoke", "{}"), request("POST", "/v1/consumers/ann/reset", "{}")
+	all["listConsumers 200"], all["listConsumers 400"] = request("GET", "/v1/consumers", "").on(ann), request("GET", "/v1/consumers?limit=0", "")
+	all["getConsumer 200"], all["getConsumer 404"] = request("GET", "/v1/consumers/ann", "").on(ann), request("GET", "/v1/consumers/ann", "")
+	all["listUsage 200"], all["listUsage 400"] = request("GET", "/v1/usage", "").on(ann), request("GET", "/v1/usage?order=age", "")
+	all["resetConsumer 200"], all["resetConsumer 202"], all["resetConsumer 404"] = reset.on(ann).with(resetOn(2)), reset.on(ann).with(resetOn(1)), reset
+	all["revokeConsumer 200"], all["revokeConsumer 202"], all["revokeConsumer 404"] = revokeKeys.on(ann), revokeKeys.on(ann).with(slow), revokeKeys
+	all["revokeConsumer 400"] = request("POST", "/v1/consumers/ann/revoke", `{"key":1}`)
 	all["listRevocations 200"] = request("GET", "/v1/revocations", "").on(func(n *node) { end.send(n) })
 	for status, err := range map[string]error{
 		" 409": &api.RefusedError{Reason: "it must not be"}, " 503": quorumLost, " 504": &api.UnknownOutcomeError{Err: kv.ErrClosed},
 	} {
 		all["revokeSessions"+status] = end.with(failing(err))
+		all["revokeConsumer"+status] = revokeKeys.with(func(s *setup) { inStore(s); failing(err)(s) })
 		all["createAccess"+status] = create.with(failing(err))
 		all["revokeAccess"+status] = revoke.with(func(s *setup) { s.Log, s.Store = refusing{err}, storeWith("cluster/access/ci") })
 	}

@@ -1,8 +1,12 @@
 package main
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -71,4 +75,73 @@ func TestTokenWithPrefix(t *testing.T) {
 			t.Errorf("%s: exit %d, no %q in %s", row.command, exit, row.says, stderr)
 		}
 	}
+}
+
+func TestCustomersAreManaged(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "gateway.yaml")
+	config := fmt.Sprintf(`
+routes:
+  api: {path: /api, respond: {}, credentials: {apiKey: {}}}
+policies:
+  free: {by: caller, quota: {limit: 2}}
+consumers:
+  "007": {keys: [%x], limits: {rate: free}}
+  old: {keys: [%x], expires: 2020-01-01T00:00:00Z}
+`, sha256.Sum256([]byte("bond")), sha256.Sum256([]byte("old")))
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := startAgent(t, dir, "--config", file)
+	request := func(want int) {
+		t.Helper()
+		r, _ := http.NewRequest("GET", "http://"+p.proxy+"/api", nil)
+		r.Header.Set("X-API-Key", "bond")
+		r.Close = true
+		response, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		if response.StatusCode != want {
+			t.Fatalf("got %d, want %d", response.StatusCode, want)
+		}
+	}
+	run := func(command string, wantExit int, pattern string) {
+		t.Helper()
+		exit, stdout, stderr := p.cli(strings.Fields(command)...)
+		if exit != wantExit || !regexp.MustCompile(pattern).MatchString(stdout+stderr) {
+			t.Errorf("%s: exit %d, and no %s in\n%s%s", command, exit, pattern, stdout, stderr)
+		}
+	}
+	request(200)
+	request(200)
+	request(429)
+	run("consumers list", 0, `007 +active +free +1 +no +never +all\nold +expired `)
+	run("consumers list --search OL -o name", 0, `^old\n$`)
+	run("consumers show 007", 0, `requests +free: 2 of 2 in [0-9-]{7}; 0 in `)
+	run("consumers show 00", 4, `consumer "00": not found`)
+	run("consumers usage", 0, `007 +free +[0-9-]{7} +2 +2 +100% +0\nold +- `)
+	run("consumers usage -o csv", 0, `^name,kind,.*\n'007,consumer,,active,free,2,[0-9-]{7},2,[0-9-]{7},0,0\nold,consumer,,expired,`)
+	run("consumers list -o csv", 2, `not one of`)
+	run("tail --recent", 0, `007@127.0.0.1 +429 .*quota_exceeded`)
+	run("consumers reset 007", 0, `forgives 2 requests`)
+	request(200)
+	run("consumers usage -o jsonl", 0, `"current":1,.*"forgiven":2`)
+
+	_, token, _ := p.cli("token", "create", "billing", "--role", "write", "--prefix", "gateway/consumers/old")
+	tokenFile := filepath.Join(dir, "token")
+	if err := os.WriteFile(tokenFile, []byte(token), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"list", "usage", "show 007", "reset 007", "revoke 007"} {
+		run("consumers "+command+" --api-token-file "+tokenFile, 8, `is limited to keys under`)
+	}
+	run("consumers revoke old --api-token-file "+tokenFile, 0, `old has no API key`)
+
+	run("consumers revoke 007", 0, `now replaces the consumer of the configuration file`)
+	request(401)
+	run("consumers show 007", 0, `state +revoked\nplan +free\n`)
+	run("config set --merge gateway/consumers/007 plan=gold", 3, `unknown field "plan"`)
+	run("config set gateway/consumers/new password=my,secret=text", 3, `the name of a field is unknown`)
 }

@@ -7,7 +7,6 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
-	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/usage"
 )
@@ -109,13 +108,13 @@ func charge(x *exchange.Exchange) bool {
 // admits responds to a request unless the item's quota admits it.
 func (i *item) admits(x *exchange.Exchange, verdict usage.Verdict) bool {
 	p := i.policy
-	switch verdict {
-	case usage.Admitted:
+	if verdict == usage.Admitted {
 		return true
-	case usage.TooManyCallers:
-		x.Fail(errcode.TooManyCallers.Problem("The gateway has reached its limit of callers with a quota.", failure.RetryAfter))
-	default:
-		x.DryRun.GovernedBy("quota in gateway/policies/" + p.name)
+	}
+	x.DryRun.GovernedBy("quota in gateway/policies/" + p.name)
+	if verdict == usage.TooManyCallers {
+		x.Fail(errcode.TooManyCallers.Problem("The gateway has reached its limit of callers with a quota."))
+	} else {
 		x.Fail(errcode.QuotaExceeded.Problem(
 			fmt.Sprintf("The quota of %s is used up. It is renewed at %s.", i.describeQuota(), i.period.End().Format(time.RFC3339)),
 			exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, wholeSeconds(i.reset), 10)}))

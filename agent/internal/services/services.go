@@ -194,7 +194,12 @@ func (s *Set) Start(env Environment) {
 // AddTo gives the API what its operations need of the services. Call it after Start.
 func (s *Set) AddTo(o *api.Options) {
 	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
-	o.Quotas = &usageservice.Resetter{Node: s.Node}
+	o.ResetQuotas = s.ResetQuotas
+}
+
+// ResetQuotas implements consumerservice.Reset.
+func (s *Set) ResetQuotas(ctx context.Context, consumer string) (int64, api.Applied) {
+	return usageservice.Reset(ctx, s.Node, consumer)
 }
 
 func (s *Set) useTable(t *gateway.Table) {

@@ -10,6 +10,7 @@ import { names, revision } from './lib/format'
 import { activeMaintenances, live, needsToken, pollError, refresh, showPage, stopPolling, type Page } from './live'
 import { clusterPage } from './pages/cluster'
 import { clustersPage } from './pages/clusters'
+import { consumersPage } from './pages/consumers'
 import { HistoryPage } from './pages/history'
 import { overviewPage } from './pages/overview'
 import { routePage, routesPage } from './pages/routes'
@@ -26,6 +27,7 @@ const sections: Section[] = [
   overview,
   { path: 'routes', title: 'Routes', open: (id) => (id ? routePage(id) : routesPage()) },
   { path: 'clusters', title: 'Clusters', open: (id) => (id ? clusterPage(id) : clustersPage()) },
+  { path: 'consumers', title: 'Consumers', open: consumersPage },
   { path: 'history', title: 'History', open: (prefix) => new HistoryPage(prefix) },
 ]
 

@@ -161,7 +161,7 @@ func runConsumerRevoke(s *command.Session, c *urfave.Context) error {
 	}
 	s.SayFaults("notice", done.Notices)
 	s.Say("%s has no API key and no password", done.Name)
-	if err := command.PrintOne(s.Out, done, done.Name, command.PrintNothing); err != nil || !done.Changed {
+	if err := command.PrintOne(s.Out, done, done.Name, command.PrintNothing); err != nil {
 		return err
 	}
 	return s.Receipt(done.Rev, done.Applied, share)

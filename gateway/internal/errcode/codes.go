@@ -47,7 +47,7 @@ var (
 	TooManyPasswords          = served(429, "too_many_passwords", "trustedProxies in gateway/config/headers, if a proxy hides the clients' addresses", "too many passwords from the client's address are waiting to be checked")
 	InternalError             = served(500, "internal_error", "none; the log has the details", "a fault in the gateway. The log has the details")
 	QuotaExceeded             = served(429, "quota_exceeded", "quota of the policy in limits.rate of the consumer or the route", "the caller has used up its requests for the month or the day: see [quotas](../guides/plans.md#quotas)")
-	TooManyCallers            = served(503, "too_many_callers", "quota in gateway/policies/", "quotas already count the maximum number of callers in this period, and this caller is new: see [quotas](../guides/plans.md#quotas)")
+	TooManyCallers            = served(503, "too_many_callers", "quota of the policy in limits.rate of the consumer or the route", "quotas already count the maximum number of callers in this period, and this caller is new: see [quotas](../guides/plans.md#quotas)")
 	RateLimited               = served(429, "rate_limited", "limits.rate"+InRoute+", or gateway/config/edge", "the caller has sent too many requests: see [rate limits](../guides/rate-limits.md)")
 	MethodNotSupported        = served(501, "method_not_supported", client, "the gateway does not support CONNECT, nor TRACE on a route that sends secrets in headers")
 	BadResponse               = served(502, "bad_response", "the scheme of the destination, and http2"+InCluster, "the backend closed the connection or reset the stream, or its response is not valid")

@@ -11,7 +11,6 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/usage"
-	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -42,7 +41,6 @@ type ConsumerDetails struct {
 // RevokedConsumer is the response to POST /v1/consumers/{name}/revoke.
 type RevokedConsumer struct {
 	Name    string            `json:"name" doc:"its name"`
-	Changed bool              `json:"changed" doc:"false: it had no credentials before"`
 	Rev     string            `json:"rev" doc:"the revision of the change"`
 	Applied operation.Applied `json:"applied" doc:"the nodes that serve it"`
 	Notices []spec.Fault      `json:"notices,omitempty" doc:"findings about the consumer"`
@@ -154,7 +152,7 @@ func revokeConsumer(c *operation.Call) error {
 	if unchanged.Target == kv.TargetAbsent {
 		w.Notices = append(w.Notices, spec.Fault{Key: key, Problem: "now replaces the consumer of the configuration file; remove its credentials there too"})
 	}
-	c.Answer(w.Status(), RevokedConsumer{name, len(w.Result.Changed) > 0, w.Result.Rev.String(), w.Applied, w.Notices})
+	c.Answer(w.Status(), RevokedConsumer{name, w.Result.Rev.String(), w.Applied, w.Notices})
 	return nil
 }
 
@@ -179,7 +177,7 @@ func notFound(name string) error {
 	return operation.CodeNotFound.Errorf("consumer %.80q: not found; agent consumers list has the names", name).About(plan.ConsumerPrefix + name)
 }
 
-func resetConsumer(c *operation.Call, resetter *usageservice.Resetter) error {
+func resetConsumer(c *operation.Call, reset Reset) error {
 	if err := c.Optional(new(operation.Nothing)); err != nil {
 		return err
 	}
@@ -187,12 +185,12 @@ func resetConsumer(c *operation.Call, resetter *usageservice.Resetter) error {
 	if err != nil {
 		return err
 	}
-	if resetter == nil {
+	if reset == nil {
 		return operation.CodeRefused.Errorf("node %q can't reset quotas", c.Node.Name())
 	}
 	ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, c.Node.WaitBound))
 	defer cancel()
-	forgiven, applied := resetter.Reset(ctx, name)
+	forgiven, applied := reset(ctx, name)
 	c.Audited = true
 	c.Node.Logger.Info("audit: quotas reset", "by", c.Author(), "consumer", name, "forgiven", forgiven)
 	c.Answer(operation.WriteResult{Waited: true, Reached: applied.Nodes == applied.Of}.Status(), QuotaReset{name, forgiven, applied})

@@ -30,7 +30,8 @@ func WriteCSV(w io.Writer, rows []CallerUsage) error {
 }
 
 // convertible matches what a spreadsheet may take for a formula, a number, a truth value or a date, such as =A1, 007, true and mar-1.
-var convertible = regexp.MustCompile(`(?i)^([^\pL]|(true|false)$|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)\pL*[-./ ]?[0-9][-./ 0-9]*$)`)
+var convertible = regexp.MustCompile(`(?i)^([^\pL]|(true|false)$|` +
+	`(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(uary|ruary|ch|il|e|y|ust|t|tember|ober|ember)?[-./ ]?[0-9][-./ 0-9]*$)`)
 
 // cellStart matches the beginning of a formula after a semicolon, at which the spreadsheets of some countries begin a new cell.
 var cellStart = regexp.MustCompile(`;[ "]*[-=+@]`)

@@ -2,13 +2,13 @@
 package consumerservice
 
 import (
+	"context"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
 
 	"grapevine/agent/access"
-	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/operation"
 )
 
@@ -21,8 +21,11 @@ var (
 	ListUsage      = operation.Get("listUsage", "/v1/usage", access.RoleRead, operation.KeysInBody)
 )
 
-// Operations returns the operations of the API. Without a resetter, resets are refused.
-func Operations(resetter *usageservice.Resetter) []operation.Operation {
+// Reset resets the quotas of a consumer on all nodes, and returns the number of requests that no longer count.
+type Reset func(ctx context.Context, consumer string) (forgiven int64, applied operation.Applied)
+
+// Operations returns the operations of the API. If reset is nil, resets are refused.
+func Operations(reset Reset) []operation.Operation {
 	selection := []operation.Param{
 		{Name: "search", Text: "only those whose name contains this text, ignoring case"},
 		{Name: "limit", Text: "how many to list; default: all"},
@@ -47,9 +50,10 @@ func Operations(resetter *usageservice.Resetter) []operation.Operation {
 		Responses: operation.ChangeResponses(RevokedConsumer{}, "the consumer has no credentials", unknown,
 			operation.Response{Status: 202, Text: "it is stored, but not all requested nodes serve it yet", Document: RevokedConsumer{}}),
 	}, {
-		Endpoint: ResetConsumer, Serve: func(c *operation.Call) error { return resetConsumer(c, resetter) }, NeedsGateway: true,
+		Endpoint: ResetConsumer, Serve: func(c *operation.Call) error { return resetConsumer(c, reset) }, NeedsGateway: true,
 		Summary: "Renew the quotas of a consumer for the current period",
 		Text:    "A reset is no change of the store: it needs no leader, and has no revision. Nodes that are cut off apply it when they reconnect.",
+		Params:  []operation.Param{operation.TimeoutParam},
 		Body:    nothing,
 		Responses: []operation.Response{
 			{Status: 200, Text: "all living nodes have applied it", Document: QuotaReset{}},
@@ -61,7 +65,7 @@ func Operations(resetter *usageservice.Resetter) []operation.Operation {
 		Summary: "The requests of each consumer in the current and the previous period",
 		Text:    "Only quotas count requests. The counts are those of all nodes, as far as this node has received them.",
 		Params: slices.Concat(selection, []operation.Param{
-			{Name: "all", Text: "also list users, tenants, routes and quotas with by=all", Values: []string{"0", "1"}},
+			{Name: "all", Text: "also list users, tenants, routes and quotas with by=all", Values: operation.SwitchValues()},
 			{Name: "order", Text: "name, which is the default, or used: the largest share of a quota first", Values: []string{"name", "used"}},
 			{Name: "format", Text: "json, which is the default, or csv", Values: []string{"json", "csv"}},
 		}),

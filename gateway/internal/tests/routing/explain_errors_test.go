@@ -7,14 +7,17 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/gateway/tokens/jwttest"
 	"grapevine/gateway/tunneled"
+	"grapevine/internal/feature/usage"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -47,6 +50,12 @@ func predictedErrors() []predictedError {
 			for range n {
 				f.Get("/x")
 			}
+		}
+	}
+	fillQuotas := func(f *gatewaytest.Fixture) {
+		quotas, month := f.Gateway.Table().Quotas(), usage.PeriodAt(time.Now(), true)
+		for i := range usage.MostCallers {
+			quotas.Take(strconv.AppendInt(nil, int64(i), 10), month, 1, time.Time{})
 		}
 	}
 	hold := func(f *gatewaytest.Fixture) { f.OpenStream("Accept: text/event-stream", "X-Hang: 1") }
@@ -108,6 +117,8 @@ func predictedErrors() []predictedError {
 		{code: "rate_limited", keys: []string{"config/edge", `{"permitLimit":1,"window":"1h","scope":"cluster"}`}, before: send(1), setting: "permitLimit and window in gateway/config/edge"},
 		{code: "rate_limited", route: `"cluster":"c","limits":{"rate":"p"}`, keys: []string{"policies/p", `{"limit":1,"window":"1h"}`}, before: send(1), setting: "limit, window and burst in gateway/policies/p"},
 		{code: "rate_limited", keys: []string{"config/edge", `{"permitLimit":1,"window":"1h"}`}, before: send(1), setting: "permitLimit and window in gateway/config/edge"},
+		{code: "quota_exceeded", route: `"cluster":"c","limits":{"rate":"p"}`, keys: []string{"policies/p", `{"by":"all","quota":{"limit":1}}`}, before: send(1), setting: "quota in gateway/policies/p"},
+		{code: "too_many_callers", route: `"cluster":"c","limits":{"rate":"p"}`, keys: []string{"policies/p", `{"by":"all","quota":{"limit":1}}`}, before: fillQuotas, setting: "quota in gateway/policies/p"},
 		{code: "overloaded", route: `"cluster":"c","limits":{"maxConcurrent":1}`, before: hold, setting: "limits.maxConcurrent in gateway/routes/r"},
 		{code: "overloaded", keys: cluster("GOOD", `,"maxConcurrent":1`), before: hold, setting: "maxConcurrent in gateway/clusters/c"},
 		{code: "overloaded", keys: cluster("GOOD", `,"maxConnections":1`), before: hold, setting: "maxConnections in gateway/clusters/c"},

@@ -81,12 +81,10 @@ func (l quotaLink) Fetch(ctx context.Context, node string, q usage.Query) (usage
 	return page, err
 }
 
-// Resetter resets the quotas of consumers on all nodes.
-type Resetter struct{ Node *service.Node }
-
-// Reset returns the number of requests that no longer count, when all living nodes know of it or ctx is done.
-func (r *Resetter) Reset(ctx context.Context, consumer string) (forgiven int64, applied operation.Applied) {
-	n, began := r.Node, time.Now()
+// Reset resets the quotas of a consumer, and waits until all living nodes know of it or ctx is done. It returns the number of
+// requests that no longer count.
+func Reset(ctx context.Context, n *service.Node, consumer string) (forgiven int64, applied operation.Applied) {
+	began := time.Now()
 	forgiven, report := n.Gateway.Usage().Quotas.Reset(consumer)
 	applied = operation.Applied{Nodes: 1, Of: 1}
 	if n.Peers == nil {
