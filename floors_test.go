@@ -55,6 +55,7 @@ var layers = map[string]layer{
 	"gateway/internal/tests/":      proxy,
 
 	"agent/":                                 services,
+	"agent/internal/dnsprovider":             services,
 	"internal/service":                       services,
 	"internal/operation/":                    services,
 	"internal/feature/review":                services,

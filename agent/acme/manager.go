@@ -13,6 +13,7 @@ import (
 
 	"github.com/caddyserver/certmagic"
 
+	"grapevine/agent/internal/dnsprovider"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/certs"
 	"grapevine/internal/peer"
@@ -62,6 +63,8 @@ type Config struct {
 	Profile   string
 	DNS       bool // use dns-01 challenges
 	DNSWait   time.Duration
+	// DNSProvider creates the records of dns-01 challenges in its zone; nil: only Options.DNSCommand does.
+	DNSProvider *dnsprovider.Provider
 	// KeyID and MACKey identify the external account, if the ACME server requires one.
 	KeyID, MACKey string
 }

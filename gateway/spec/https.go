@@ -118,10 +118,12 @@ type ACME struct {
 	Directory URL       `json:"directory,omitzero" access:"none" default:"https://acme-v02.api.letsencrypt.org/directory" doc:"URL of the server's directory"`
 	CA        TLSRef    `json:"ca,omitzero" access:"none" doc:"certificate authorities to trust when connecting to the server: secret:NAME or certs:NAME; default: the system's"`
 	Profile   string    `json:"profile,omitzero" access:"none" doc:"profile of the certificates, if the server has several"`
-	Challenge string    `json:"challenge,omitzero" access:"none" enum:"auto|dns" default:"auto" doc:"auto: http-01 or tls-alpn-01, which any node can answer; dns: dns-01 with the command of agent run --acme-dns-command, which wildcards require"`
+	Challenge string    `json:"challenge,omitzero" access:"none" enum:"auto|dns" default:"auto" doc:"auto: http-01 or tls-alpn-01, which any node can answer; dns: dns-01 with dnsProvider or the command of agent run --acme-dns-command, which wildcards require"`
 	DNSWait   Duration  `json:"dnsWait,omitzero" access:"none" range:"0s..1h" default:"30s" doc:"time to wait until all authoritative name servers have a new record"`
 	KeyID     string    `json:"keyId,omitzero" access:"none" doc:"id of the external account, if the server requires one"`
 	MACKey    SecretRef `json:"macKey,omitzero" access:"none" doc:"key of the external account: secret:NAME"`
+
+	DNSProvider *DNSProvider `json:"dnsProvider,omitzero" access:"none" since:"3" doc:"service in which the agents create the records of the challenge dns"`
 }
 
 // HostsOfRoutes is the element of ACME.Hosts that means the exact hosts of all enabled routes.
@@ -135,6 +137,9 @@ func (a *ACME) check(c *checks) {
 	wildcard := slices.ContainsFunc(a.Hosts, func(h Host) bool { _, is := h.Wildcard(); return is })
 	if wildcard && a.Challenge != "dns" && !c.failed("challenge") {
 		c.fault("hosts", "a wildcard needs the challenge dns")
+	}
+	if a.DNSProvider != nil && a.Challenge != "dns" && !c.failed("challenge") {
+		c.fault("dnsProvider", "needs the challenge dns")
 	}
 	if (a.KeyID == "") != (a.MACKey == "") && !c.failed("macKey") {
 		c.fault("keyId", "must be set together with macKey")

@@ -354,6 +354,14 @@ func settle(t *rapid.T, value any) {
 		v.Domain = Host(strings.TrimPrefix(string(v.Domain), "*."))
 	case *ACME:
 		v.Hosts, v.Challenge, v.KeyID, v.MACKey = append(v.Hosts, "last.example"), "dns", "", ""
+	case *DNSProvider:
+		v.Zone, v.Resolvers = "example.com", []string{"192.0.2.1:53"}
+		v.Cloudflare = nil
+		if v.RFC2136 == nil {
+			v.Cloudflare = &CloudflareDNS{Token: "secret:token"}
+		}
+	case *DNSUpdates:
+		v.Server, v.KeyName = "ns1.example.com", "acme"
 	case *Endpoint:
 		v.AllowAnonymous = v.AllowAnonymous && !v.NeedsToken()
 	case *Instance:

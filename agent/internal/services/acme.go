@@ -101,6 +101,11 @@ func acmeConfig(table *gateway.Table) (*acme.Config, error) {
 		}
 		ref.set(content)
 	}
+	provider, err := dnsProvider(table)
+	if err != nil {
+		return nil, err
+	}
+	c.DNSProvider = provider
 	return c, nil
 }
 
