@@ -95,7 +95,8 @@ const gatewayFixture, gatewayTests = "gateway/internal/gatewaytest", "gateway/in
 // library can be replaced in one place. A final slash stands for everything in a folder.
 var importers = map[string][]string{
 	"github.com/letsencrypt/pebble/v2":      {"agent/acme/acmetest"},
-	"github.com/miekg/dns":                  {"agent/acme/acmetest", "internal/feature/discovery/dnssrv"},
+	"github.com/miekg/dns":                  {"agent/acme/acmetest", "internal/feature/discovery/dnssrv", "agent/internal/dnsprovider", "internal/testing/knottest"},
+	"github.com/libdns":                     {"agent/internal/dnsprovider"},
 	"github.com/caddyserver/certmagic":      {"agent/acme"},
 	"github.com/mholt/acmez/v3":             {"agent/acme"},
 	"github.com/maypok86/otter/v2":          {"gateway/internal/httpcache"},

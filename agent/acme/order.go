@@ -31,7 +31,7 @@ func (t *term) client() (*acmez.Client, *retryAfterTransport) {
 	transport := &retryAfterTransport{next: t.http}
 	solvers := map[string]acmez.Solver{acme.ChallengeTypeHTTP01: storeSolver{t}}
 	if t.config.DNS {
-		solvers = map[string]acmez.Solver{acme.ChallengeTypeDNS01: dnsSolver{t}}
+		solvers = map[string]acmez.Solver{acme.ChallengeTypeDNS01: &dnsSolver{term: t}}
 	} else if t.o.HTTPS != nil {
 		solvers[acme.ChallengeTypeTLSALPN01] = storeSolver{t}
 	}

@@ -13,7 +13,7 @@ var sections = map[string]section{
 		store:     func(s *Settings, v *spec.Access) { s.Access = v },
 		ifInvalid: func(_ *planner, s *Settings, _ *spec.Access) { s.Access = nil },
 	},
-	"acme":     row[spec.ACME]{store: func(s *Settings, v *spec.ACME) { s.ACME = v }},
+	"acme":     row[spec.ACME]{store: func(s *Settings, v *spec.ACME) { s.ACME = v }, references: (*planner).dnsProviderFaults},
 	"announce": row[spec.Announce]{store: func(s *Settings, v *spec.Announce) { s.announce = *v }},
 	"auth": row[spec.Auth]{
 		store:       func(s *Settings, v *spec.Auth) { s.Auth = v },

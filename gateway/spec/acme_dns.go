@@ -29,6 +29,14 @@ type CloudflareDNS struct {
 	Token SecretRef `json:"token" required:"true" doc:"API token with the permissions Zone:Read and DNS:Edit for the zone: secret:NAME"`
 }
 
+// Credential returns the secret of a valid provider, and the path of the field that refers to it.
+func (p *DNSProvider) Credential() (field string, secret SecretRef) {
+	if p.RFC2136 != nil {
+		return "rfc2136.key", p.RFC2136.Key
+	}
+	return "cloudflare.token", p.Cloudflare.Token
+}
+
 const maxResolvers = 8
 
 func (p *DNSProvider) check(c *checks) {

@@ -1,18 +1,34 @@
 // Package dnsprovider creates and removes the TXT records of dns-01 challenges, with dynamic updates (RFC 2136) or the
-// API of Cloudflare.
+// API of Cloudflare. Names are in lower case, and have no final dot.
 package dnsprovider
 
-import "strings"
+import (
+	"context"
+	"strings"
+	"time"
+)
 
-// Provider changes the records of one zone. It has only settings, so that reflect.DeepEqual tells whether they have
-// changed. It is safe for concurrent use.
+// ttl is that of new records. It is the least that Cloudflare accepts.
+const ttl = time.Minute
+
+// Provider is a zone and the service that has it. It contains only settings, so that reflect.DeepEqual tells whether
+// they have changed. It is safe for concurrent use.
 type Provider struct {
-	// Zone is in lower case, without a final dot.
-	Zone string
+	Zone    string
+	Service Service
+	// Resolvers are asked for CNAMEs, in this order. Each is HOST or HOST:PORT; empty: those of /etc/resolv.conf.
+	Resolvers []string
 }
 
-// InZone reports whether a name is the zone's or below it. The name is in lower case, has no final dot, and may be a
-// wildcard. A nil Provider has no names.
+// Service changes the TXT records of a name in a zone. It leaves the name's other values alone, because other orders
+// may need them. Errors contain no credentials.
+type Service interface {
+	// Add also succeeds if the record exists.
+	Add(ctx context.Context, zone, name, value string) error
+	Remove(ctx context.Context, zone, name, value string) error
+}
+
+// InZone reports whether a name is the zone's or below it. The name may be a wildcard. A nil Provider has no names.
 func (p *Provider) InZone(name string) bool {
 	return p != nil && (name == p.Zone || strings.HasSuffix(name, "."+p.Zone))
 }
