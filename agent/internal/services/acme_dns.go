@@ -21,13 +21,12 @@ func dnsProvider(table *gateway.Table) (*dnsprovider.Provider, error) {
 	if secret == "" {
 		return nil, fmt.Errorf("gateway/config/acme: dnsProvider.%s %q: the key does not exist or has no valid value", field, ref)
 	}
-	provider := &dnsprovider.Provider{Zone: string(section.Zone), Resolvers: section.Resolvers}
-	if updates := section.RFC2136; updates != nil {
-		provider.Service = dnsprovider.RFC2136{
-			Server: updates.Server, KeyName: string(updates.KeyName), Key: secret, Algorithm: cmp.Or(updates.Algorithm, "hmac-sha256"),
-		}
-	} else {
-		provider.Service = dnsprovider.Cloudflare{Token: secret}
+	return &dnsprovider.Provider{Zone: string(section.Zone), Service: dnsService(section, secret), Resolvers: section.Resolvers}, nil
+}
+
+func dnsService(section *spec.DNSProvider, secret string) dnsprovider.Service {
+	if u := section.RFC2136; u != nil {
+		return dnsprovider.RFC2136{Server: u.Server, KeyName: string(u.KeyName), Key: secret, Algorithm: cmp.Or(u.Algorithm, "hmac-sha256")}
 	}
-	return provider, nil
+	return dnsprovider.Cloudflare{Token: secret}
 }

@@ -1,0 +1,21 @@
+package services
+
+import (
+	"testing"
+
+	"grapevine/agent/internal/dnsprovider"
+	"grapevine/gateway/spec"
+)
+
+func TestDNSService(t *testing.T) {
+	for want, section := range map[dnsprovider.Service]*spec.DNSProvider{
+		dnsprovider.Cloudflare{Token: "s"}: {Cloudflare: &spec.CloudflareDNS{}},
+		dnsprovider.RFC2136{Server: "ns", KeyName: "k", Key: "s", Algorithm: "hmac-sha512"}: {
+			RFC2136: &spec.DNSUpdates{Server: "ns", KeyName: "k", Algorithm: "hmac-sha512"},
+		},
+	} {
+		if got := dnsService(section, "s"); got != want {
+			t.Errorf("got %#v, want %#v", got, want)
+		}
+	}
+}
