@@ -2,14 +2,12 @@ package gateway
 
 import (
 	"bytes"
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/https"
-	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 )
 
@@ -40,18 +38,12 @@ func (t *Table) answerChallenge(x *exchange.Exchange) bool {
 func (t *Table) ACME() *spec.ACME { return t.plan.Settings.ACME }
 
 // Hosts returns the exact hosts of the live routes of operators and files, sorted. Announced and generated hosts are left
-// out, so that services can't order certificates. So are the hosts of named listeners, because certificates publish their names.
+// out, as are those of named listeners. These are the hosts of the word routes, see ACMEHosts.
 func (t *Table) Hosts() []string {
 	hosts := map[string]bool{}
-	for _, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
-		r := cmp.Or(v.Replaced, v.Route)
-		if r == nil || r.Blocked || r.Layer == plan.LayerAnnounced || r.Spec.ManagedBy != "" || !r.Spec.OnDefaultListener() {
-			continue
-		}
-		for _, host := range r.Spec.Hosts {
-			if _, wildcard := host.Wildcard(); !wildcard {
-				hosts[string(host)] = true
-			}
+	for _, host := range t.operatorsHosts((*spec.Route).OnDefaultListener) {
+		if _, wildcard := host.Wildcard(); !wildcard {
+			hosts[string(host)] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(hosts))

@@ -12,8 +12,8 @@ import (
 )
 
 // Lint finds configuration that works but is probably a mistake: routes that get no requests, clusters that no
-// route uses, duplicate destinations, paths hidden by probes, and consumers of missing routes. It checks every route, so call it only on
-// request.
+// route uses, duplicate destinations, paths hidden by probes, consumers of missing routes, and hosts without a
+// certificate. It checks every route, so call it only on request.
 func (t *Table) Lint() []spec.Fault {
 	found := spec.Faults{}
 	for key, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
@@ -23,7 +23,7 @@ func (t *Table) Lint() []spec.Fault {
 		used, named := t.usesOf(v.Cluster.ID)
 		found = append(found, upstream.Lint(key, v.Cluster, used, named)...)
 	}
-	found = append(found, t.lintBypasses(nil)...)
+	found = slices.Concat(found, t.lintBypasses(nil), t.lintCertificates())
 	return t.located(append(found, t.lintFeatures()...))
 }
 

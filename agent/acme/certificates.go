@@ -11,6 +11,9 @@ import (
 	"grapevine/kv"
 )
 
+// source is the Source of the certificates that this package obtains.
+const source = "acme"
+
 // pair is a certificate with its private key in the store.
 type pair struct {
 	*certs.Certificate // nil if a file is missing or unreadable, or if the two don't match
@@ -30,7 +33,7 @@ func (m *Manager) readPair(view kv.View, name kv.Key, before pair) pair {
 	chain, stored := m.load(view, name+".crt")
 	key, _ := m.load(view, name+".key")
 	if c, _, err := certs.Read(path.Base(string(name)), chain, key); err == nil {
-		c.Source = "acme"
+		c.Source = source
 		p.Certificate, p.authority, p.stored = c, path.Base(path.Dir(path.Dir(string(name)))), stored
 	}
 	return p
@@ -56,7 +59,8 @@ func (m *Manager) readPairs(view kv.View, before map[kv.Key]pair) map[kv.Key]pai
 	return all
 }
 
-// toServe returns one certificate for each host, sorted by name. config may be nil.
+// toServe returns one certificate for each host, sorted by name. Beside hosts of tenants or announcements, those of the
+// operator come first, because the first certificate may become the default. config may be nil.
 func toServe(all map[kv.Key]pair, config *Config) (list []*certs.Certificate) {
 	authority, now, best := authorityOf(config), time.Now(), map[string]pair{}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -65,10 +69,33 @@ func toServe(all map[kv.Key]pair, config *Config) (list []*certs.Certificate) {
 			best[p.Name] = p
 		}
 	}
+	own := ownNames(config)
+	var others []*certs.Certificate
 	for _, name := range slices.Sorted(maps.Keys(best)) {
-		list = append(list, best[name].Certificate)
+		if own[name] {
+			list = append(list, best[name].Certificate)
+		} else {
+			others = append(others, best[name].Certificate)
+		}
 	}
-	return list
+	return append(list, others...)
+}
+
+// ownNames returns the names of the certificates for the operator's hosts, or nil if there are no other hosts.
+func ownNames(config *Config) map[string]bool {
+	if config == nil {
+		return nil
+	}
+	own := map[string]bool{}
+	for _, host := range config.Hosts {
+		if !config.origin(host).IsForeign() {
+			own[safe(host)] = true
+		}
+	}
+	if len(own) == len(config.Hosts) {
+		return nil
+	}
+	return own
 }
 
 // precedes reports whether p is served instead of other: a certificate that has not expired, else that of the

@@ -63,8 +63,11 @@ func (m *Manager) challenge(kind, host string) (c acme.Challenge, there bool) {
 }
 
 // HTTPAnswer returns the response to an http-01 challenge for a host and a token, or "" if there is no such
-// challenge.
+// challenge. It also answers the leader's check of a host.
 func (m *Manager) HTTPAnswer(host, token string) string {
+	if sealed, isCheck := strings.CutPrefix(token, checkToken); isCheck {
+		return m.answerHTTPCheck(host, sealed)
+	}
 	if c, there := m.challenge(acme.ChallengeTypeHTTP01, host); there && c.Token == token {
 		return c.KeyAuthorization
 	}
@@ -72,11 +75,11 @@ func (m *Manager) HTTPAnswer(host, token string) string {
 }
 
 // TLSAnswer returns the certificate that answers a tls-alpn-01 challenge for a host, or nil if there is no such
-// challenge.
+// challenge. While hosts are checked, it then returns the answer to the check.
 func (m *Manager) TLSAnswer(host string) *tls.Certificate {
 	c, there := m.challenge(acme.ChallengeTypeTLSALPN01, host)
 	if !there {
-		return nil
+		return m.answerTLSCheck(host)
 	}
 	certificate, err := acmez.TLSALPN01ChallengeCert(c)
 	if err != nil {

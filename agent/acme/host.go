@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -11,6 +12,7 @@ import (
 	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3/acme"
 
+	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
@@ -29,14 +31,20 @@ const (
 // host decides when the certificate of one host is ordered.
 type host struct {
 	*term
-	name string
-	key  kv.Key // its certificateKey
+	name   string
+	origin spec.HostOrigin
+	key    kv.Key // its certificateKey
 
 	pair      pair          // from the configured authority
 	retry     time.Duration // the wait after the last order; 0: it has not failed
 	account   string        // URL of the account that has ordered pair, if known
 	advice    acme.RenewalInfo
 	nextQuery time.Time
+
+	// These are only for the hosts of tenants and announcements.
+	reachedBy string // the type of challenge whose port has passed the last check
+	queued    bool   // it waits for a budget
+	paid      bool   // the budgets have been charged for its next order
 }
 
 // keep obtains and renews the certificate until ctx is done. authorities are those that have certificates in the store.
@@ -44,7 +52,11 @@ func (h *host) keep(ctx context.Context, authorities []string) {
 	if err := h.markLatest(ctx, authorities); err != nil {
 		h.o.Logger.Warn("can't record the state of a certificate", "host", h.name, "err", err)
 	}
-	for sleep.For(ctx, h.step(ctx)) {
+	for wait := h.resume(); sleep.For(ctx, wait) && ctx.Err() == nil; {
+		wait = h.step(ctx)
+	}
+	if h.paid && h.lasting.Err() == nil { // the host is gone before its order has begun
+		h.save(nil)
 	}
 }
 
@@ -67,10 +79,12 @@ func (h *host) markLatest(ctx context.Context, authorities []string) error {
 
 // step orders the certificate if it is due, and returns the time until the next step.
 func (h *host) step(ctx context.Context) time.Duration {
+	if h.isCovered(h.name, h.origin) || h.awaitsWildcard() {
+		h.save(nil)
+		return coverCheck
+	}
 	if wait := h.untilDue(ctx); wait > 0 {
-		if h.hasProblem() { // with another authority, or of another leader
-			_, _ = h.write(ctx, "end of the failure for "+h.name, kv.Delete(problemKey(h.name))) // the next step tries again
-		}
+		h.save(nil) // a failure with another authority, or of another leader
 		return min(wait, h.o.RenewCheck)
 	}
 	// A host and its wildcard have the same DNS record, and many DNS programs can set only one value.
@@ -79,42 +93,74 @@ func (h *host) step(ctx context.Context) time.Duration {
 		return 0
 	}
 	defer done()
-	if h.pauseOf(h.name) == nil && !h.pace(ctx) {
-		return 0
+	if wait := h.admit(ctx); wait > 0 {
+		return wait
+	}
+	if h.pauseOf(h.name) == nil {
+		leave, ok := h.orders.enter(ctx, h.priority(h.retry > 0))
+		defer leave()
+		if !ok || !h.pace(ctx) {
+			return 0
+		}
+		defer time.AfterFunc(slowOrder, leave).Stop()
 	}
 	if p := h.pauseOf(h.name); p != nil { // it may have begun while pace waited
-		if !h.hasProblem() {
-			h.record(h.name, p, nil)
+		if !h.hasProblem(h.name) {
+			h.fail(p, time.Until(p.Until))
 		}
 		return time.Until(p.Until)
 	}
+	return h.attempt(ctx)
+}
+
+func (h *host) isRenewal() bool { return h.pair.Certificate != nil }
+
+// priority returns the host's place in a queue. repeated means that its last attempt has failed.
+func (h *host) priority(repeated bool) priority {
+	switch {
+	case h.isRenewal():
+		return ofRenewals
+	case !h.origin.IsForeign():
+		return ofOperators
+	case repeated:
+		return ofRetries
+	}
+	return ofNewHosts
+}
+
+// attempt orders the certificate, and returns the time until the next step.
+func (h *host) attempt(ctx context.Context) time.Duration {
+	if h.origin.IsForeign() {
+		ctx = h.lasting // a service that restarts during its order must not need another one
+	}
+	_, hadRecord := readRecord(h.o.Store.View(), h.name)
 	leaf, err := h.order(ctx)
 	if err == nil {
-		h.retry = 0
+		h.retry, h.paid = 0, false
 		h.o.Logger.Info("obtained a certificate", "host", h.name, "expires", leaf.NotAfter)
+		if hadRecord {
+			h.report(HostStatus{State: HostServed, NotAfter: leaf.NotAfter})
+		}
 		return max(poll, min(h.o.RenewCheck, time.Until(leaf.NotAfter)/3)) // even if the server advises to renew it at once
 	}
 	h.retry = min(max(2*h.retry, firstRetry), lastRetry)
 	if p, paused := errors.AsType[*pause](err); paused {
-		h.record(h.name, err, p)
-		return max(time.Until(p.Until), h.retry)
+		wait := max(time.Until(p.Until), h.retry)
+		h.fail(err, wait, p.put(h.authority, h.name))
+		return wait
 	}
 	if ctx.Err() == nil {
-		h.record(h.name, err, nil)
+		h.fail(err, h.retry)
 	}
 	return h.retry
-}
-
-func (h *host) hasProblem() bool {
-	_, there := h.o.Store.View().Get(problemKey(h.name))
-	return there
 }
 
 // untilDue returns the time until a third of the certificate's lifetime is left, or until the server advises to renew
 // it, if that is earlier. Files that are missing or don't match are due at once.
 func (h *host) untilDue(ctx context.Context) time.Duration {
 	view, before := h.o.Store.View(), h.pair
-	if h.pair = h.readPair(view, h.key, before); h.pair.Certificate == nil {
+	known := cmp.Or(before, (*h.pairs.Load())[h.key])
+	if h.pair = h.readPair(view, h.key, known); h.pair.Certificate == nil {
 		return 0
 	}
 	leaf := h.pair.TLS.Leaf

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,8 @@ import (
 	"grapevine/agent/internal/dnsprovider"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/certs"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/sleep"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 )
@@ -38,6 +41,12 @@ type Options struct {
 	Config func() (*Config, error)
 	// OnCertificates is called with the certificates to serve, one for each host, whenever one changes.
 	OnCertificates func([]*certs.Certificate)
+	// Certificates has all certificates that the node serves, including those from OnCertificates. If it is nil, no
+	// certificate covers another host, and Hosts reports none as served.
+	Certificates *certs.Store
+	// OnState is called on the leader when the host of a tenant or an announcement begins to wait for DNS, is ordered,
+	// or is served. It may be nil, and must not block.
+	OnState func(HostStatus)
 	// HTTPS is the address of the gateway's listener for TLS; nil: it has none, and tls-alpn-01 is not used.
 	HTTPS net.Addr
 	// DNSCommand is a program that changes DNS records; empty: none.
@@ -67,6 +76,26 @@ type Config struct {
 	DNSProvider *dnsprovider.Provider
 	// KeyID and MACKey identify the external account, if the ACME server requires one.
 	KeyID, MACKey string
+
+	// Origins has the origins of Hosts. A host without one counts as listed.
+	Origins map[string]spec.HostOrigin
+	// These apply to the hosts of tenants and announcements, see spec.ACME. Their zero values are the defaults.
+	Check                       spec.HostCheck
+	WeeklyBudget, OrdersPerHour int
+}
+
+func (c *Config) origin(host string) spec.HostOrigin {
+	return cmp.Or(c.Origins[host], spec.OriginListed)
+}
+
+// usesDNS reports whether a host is validated with dns-01. The operator can't change the records of customers.
+func (c *Config) usesDNS(host string, origin spec.HostOrigin) bool {
+	return c.DNS && (!origin.IsForeign() || c.DNSProvider.InZone(host))
+}
+
+// checks reports whether a host must lead to the cluster before it is ordered.
+func (c *Config) checks(host string, origin spec.HostOrigin) bool {
+	return origin.IsForeign() && c.Check.IsEnabled() && !c.usesDNS(host, origin)
 }
 
 func (c *Config) directory() string { return cmp.Or(c.Directory, certmagic.LetsEncryptProductionCA) }
@@ -83,20 +112,36 @@ func Obtainable(hosts []string, directory string) []string {
 // OnCertificates.
 type Manager struct {
 	o         Options
-	transport func(*Config) http.RoundTripper // tests replace it
-	latest    atomic.Pointer[reading]
+	transport func(*Config) http.RoundTripper                                        // tests replace it
+	dial      func(ctx context.Context, network, address string) (net.Conn, error)   // of the check; tests replace it
+	lookup    func(ctx context.Context, resolver, host string) ([]netip.Addr, error) // likewise
+	pairs     atomic.Pointer[map[kv.Key]pair]                                        // the last result of readPairs
+
+	reads  sync.Mutex // is held while Options.Config is called and its result is stored in latest
+	latest atomic.Pointer[reading]
 }
 
 // reading is a result of Options.Config.
 type reading struct {
 	config *Config
 	err    error
+	hosts  []string // those of config that are within maxForeignHosts, sorted
+	checks bool     // one of the hosts is checked
+}
+
+func (r *reading) wants(host string) bool {
+	_, found := slices.BinarySearch(r.hosts, host)
+	return found
 }
 
 // New returns a Manager.
 func New(o Options) *Manager {
 	o.RenewCheck = cmp.Or(o.RenewCheck, 10*time.Minute)
-	m := &Manager{o: o, transport: newTransport}
+	if o.Certificates == nil {
+		o.Certificates = certs.NewStore()
+	}
+	m := &Manager{o: o, transport: newTransport, dial: new(net.Dialer).DialContext, lookup: lookup}
+	m.pairs.Store(new(map[kv.Key]pair))
 	m.latest.Store(new(reading))
 	return m
 }
@@ -119,12 +164,32 @@ func (m *Manager) Run(ctx context.Context) error {
 	return nil
 }
 
-func (m *Manager) readConfig() {
-	config, err := m.o.Config()
-	if before := m.latest.Swap(&reading{config, err}); err != nil && (before.err == nil || before.err.Error() != err.Error()) {
-		m.o.Logger.Error("certificates can't be obtained", "err", err)
+func (m *Manager) readConfig() *reading {
+	m.reads.Lock()
+	defer m.reads.Unlock()
+	before, now := m.latest.Load(), new(reading)
+	now.config, now.err = m.o.Config()
+	switch {
+	case now.config == nil:
+	case now.config == before.config:
+		now.hosts, now.checks = before.hosts, before.checks
+	default:
+		now.hosts = withinLimit(m.o.Store.View(), now.config)
+		now.checks = slices.ContainsFunc(now.hosts, func(host string) bool { return now.config.checks(host, now.config.origin(host)) })
 	}
+	m.latest.Store(now)
+	if now.err != nil && (before.err == nil || before.err.Error() != now.err.Error()) {
+		m.o.Logger.Error("certificates can't be obtained", "err", now.err)
+	}
+	return now
 }
+
+// Each round of pass reads all certificates. It rests for a time in proportion to their number, so that its share of
+// the CPU doesn't grow with them.
+const (
+	restAfterChange  = 100 * time.Microsecond
+	restWhenNoChange = 2 * time.Millisecond
+)
 
 // pass follows the configuration and the store, and calls OnCertificates whenever the certificates to serve change,
 // until ctx is done.
@@ -134,20 +199,25 @@ func (m *Manager) pass(ctx context.Context) {
 	var known map[kv.Key]pair
 	var served []*certs.Certificate
 	var seen kv.Rev
+	var seenAt time.Time
 	for {
 		changed := m.o.Store.Changed()
 		if view := m.o.Store.View(); view.Rev() != seen {
-			seen, known = view.Rev(), m.readPairs(view, known)
+			seen, seenAt, known = view.Rev(), time.Now(), m.readPairs(view, known)
+			m.pairs.Store(new(known))
 			if list := toServe(known, m.latest.Load().config); !slices.Equal(list, served) {
 				served = list
 				m.o.OnCertificates(list)
 			}
+			sleep.For(ctx, time.Duration(len(known))*restAfterChange)
 		}
 		select {
 		case <-changed:
 		case <-ticker.C:
 			m.readConfig()
-			seen = kv.Rev{} // the choice also depends on the configuration, the time and the keys that decrypt
+			if time.Since(seenAt) >= time.Duration(len(known))*restWhenNoChange {
+				seen = kv.Rev{} // the choice also depends on the configuration, the time and the keys that decrypt
+			}
 		case <-ctx.Done():
 			return
 		}

@@ -26,17 +26,25 @@ import (
 // orderTimeout limits an order, in addition to the wait for DNS records.
 const orderTimeout = 15 * time.Minute
 
-// client returns a client for one order or query, and its transport.
-func (t *term) client() (*acmez.Client, *retryAfterTransport) {
-	transport := &retryAfterTransport{next: t.http}
-	solvers := map[string]acmez.Solver{acme.ChallengeTypeHTTP01: storeSolver{t}}
-	if t.config.DNS {
-		solvers = map[string]acmez.Solver{acme.ChallengeTypeDNS01: dnsSolver{t}}
-	} else if t.o.HTTPS != nil {
-		solvers[acme.ChallengeTypeTLSALPN01] = storeSolver{t}
+// solvers returns the solvers of the challenges that can succeed for the host.
+func (h *host) solvers() map[string]acmez.Solver {
+	store := storeSolver{h.term}
+	switch {
+	case h.config.usesDNS(h.name, h.origin):
+		return map[string]acmez.Solver{acme.ChallengeTypeDNS01: dnsSolver{h.term}}
+	case h.reachedBy != "":
+		return map[string]acmez.Solver{h.reachedBy: store}
+	case h.o.HTTPS != nil:
+		return map[string]acmez.Solver{acme.ChallengeTypeHTTP01: store, acme.ChallengeTypeTLSALPN01: store}
 	}
-	return &acmez.Client{ChallengeSolvers: solvers, Client: &acme.Client{
-		Directory: t.config.directory(), UserAgent: "grapevine", Logger: slog.New(slog.DiscardHandler),
+	return map[string]acmez.Solver{acme.ChallengeTypeHTTP01: store}
+}
+
+// client returns a client for one order or query, and its transport.
+func (h *host) client() (*acmez.Client, *retryAfterTransport) {
+	transport := &retryAfterTransport{next: h.http}
+	return &acmez.Client{ChallengeSolvers: h.solvers(), Client: &acme.Client{
+		Directory: h.config.directory(), UserAgent: "grapevine", Logger: slog.New(slog.DiscardHandler),
 		HTTPClient: &http.Client{Transport: transport, Timeout: requestTimeout},
 	}}, transport
 }
@@ -78,10 +86,15 @@ func (h *host) check() error {
 		return err
 	case directory.Scheme != "https" && !certmagic.SubjectIsInternal(directory.Host):
 		return fmt.Errorf("directory %s: a public server must be used with https", directory)
-	case strings.HasSuffix(directory.Hostname(), ".api.letsencrypt.org") && !certmagic.SubjectQualifiesForPublicCert(h.name):
+	case h.config.isLetsEncrypt() && !certmagic.SubjectQualifiesForPublicCert(h.name):
 		return errors.New("the name is not public: remove it from hosts, or set the directory of your own authority")
 	}
 	return nil
+}
+
+func (c *Config) isLetsEncrypt() bool {
+	directory, err := url.Parse(c.directory())
+	return err == nil && strings.HasSuffix(directory.Hostname(), ".api.letsencrypt.org")
 }
 
 func newKey() (*ecdsa.PrivateKey, []byte, error) {
@@ -137,6 +150,7 @@ func (h *host) store(issued acme.Certificate, key []byte) (*x509.Certificate, er
 	if err != nil {
 		return nil, err
 	}
-	_, err = h.write(h.running, "certificate for "+h.name, append(ops, kv.Delete(problemKey(h.name)), kv.Delete(pauseKey(h.authority, h.name)))...)
+	ops = append(ops, kv.Delete(problemKey(h.name)), kv.Delete(progressKey(h.name)), kv.Delete(pauseKey(h.authority, h.name)))
+	_, err = h.write(h.running, "certificate for "+h.name, ops...)
 	return c.TLS.Leaf, err
 }

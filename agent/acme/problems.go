@@ -42,13 +42,17 @@ func (m *Manager) Problems() (problems []Problem) {
 	if m == nil {
 		return nil
 	}
-	if err := m.latest.Load().err; err != nil {
-		problems = append(problems, Problem{Error: err.Error()})
+	now := m.latest.Load()
+	if now.err != nil {
+		problems = append(problems, Problem{Error: now.err.Error()})
+	}
+	if now.config != nil && len(now.hosts) < len(now.config.Hosts) {
+		problems = append(problems, Problem{Error: fmt.Sprintf("%d hosts get no certificate: %s", len(now.config.Hosts)-len(now.hosts), tooManyHosts)})
 	}
 	for entry := range m.o.Store.View().Under(problemsPrefix) {
-		var p Problem
-		if json.Unmarshal(entry.Value, &p) == nil {
-			problems = append(problems, p)
+		var r record
+		if json.Unmarshal(entry.Value, &r) == nil && (r.Retry == 0 || now.wants(r.Host)) {
+			problems = append(problems, r.Problem)
 		}
 	}
 	return problems
@@ -79,18 +83,17 @@ func (t *term) pauseOf(host string) (longest *pause) {
 	return longest
 }
 
-// record stores a failure, so that all nodes show it, and so that the next leader keeps its pause. p may be nil.
-func (t *term) record(host string, failure error, p *pause) {
-	t.o.Logger.Error("a certificate can't be obtained", "host", host, "err", failure)
-	ops := []kv.Op{putJSON(problemKey(host), Problem{Host: host, Error: fmt.Sprintf("%.4000s", failure), At: time.Now().UTC()})}
-	if p != nil && p.all {
-		ops = append(ops, putJSON(pauseKey(t.authority, allHosts), p))
-	} else if p != nil {
-		ops = append(ops, putJSON(pauseKey(t.authority, host), p))
+// put returns the operation that stores the pause, so that the next leader keeps it.
+func (p *pause) put(authority, host string) kv.Op {
+	if p.all {
+		host = allHosts
 	}
-	if _, err := t.write(t.running, "failure for "+host, ops...); err != nil {
-		t.o.Logger.Warn("can't record the state of a certificate", "host", host, "err", err)
-	}
+	return putJSON(pauseKey(authority, host), p)
+}
+
+func (m *Manager) hasProblem(host string) bool {
+	_, there := m.o.Store.View().Get(problemKey(host))
+	return there
 }
 
 func putJSON(key kv.Key, value any) kv.Op {

@@ -2,15 +2,14 @@ package acme
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
-	"path"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
@@ -21,12 +20,16 @@ type term struct {
 	*Manager
 	// running is done when Run must end. It is for work that must be completed after the term, such as storing a
 	// certificate that has been issued.
-	running   context.Context
-	config    *Config // nil: there is none. Its Hosts are not current
-	authority string
-	http      http.RoundTripper
-	queries   chan struct{} // has an element for each query of renewal information in progress
-	refusal   *pause        // of the last registration of an account; guarded by the turn for allHosts
+	running        context.Context
+	lasting        context.Context // done when the term ends
+	began          time.Time
+	config         *Config // nil: there is none. Its Hosts and Origins are not current
+	authority      string
+	http           http.RoundTripper
+	queries        chan struct{} // has an element for each query of renewal information in progress
+	refusal        *pause        // of the last registration of an account; guarded by the turn for allHosts
+	orders, checks *queue
+	spending       chan struct{} // has an element while a budget is read and written
 
 	mu        sync.Mutex               // guards the fields below
 	turns     map[string]chan struct{} // see turn
@@ -35,16 +38,22 @@ type term struct {
 
 // job is the goroutine that keeps the certificate of a host.
 type job struct {
+	origin spec.HostOrigin
 	cancel context.CancelFunc
 	ended  chan struct{}
 }
 
+const loggedHosts = 100
+
 // lead obtains and renews certificates until leading is done, or a setting other than the hosts changes.
 // config may be nil.
 func (m *Manager) lead(running, leading context.Context, config *Config) {
+	lasting, end := context.WithCancel(running)
+	defer end()
 	t := &term{
-		Manager: m, running: running, config: config, authority: authorityOf(config),
+		Manager: m, running: running, lasting: lasting, began: time.Now(), config: config, authority: authorityOf(config),
 		queries: make(chan struct{}, maxQueries), turns: map[string]chan struct{}{},
+		orders: &queue{free: parallelOrders}, checks: &queue{free: parallelChecks}, spending: make(chan struct{}, 1),
 	}
 	if config != nil {
 		t.http = m.transport(config)
@@ -53,11 +62,11 @@ func (m *Manager) lead(running, leading context.Context, config *Config) {
 			m.o.Logger.Warn("can't begin to obtain certificates", "err", err)
 			return
 		}
-		m.o.Logger.Info("obtaining and renewing certificates", "hosts", config.Hosts, "directory", config.directory())
+		m.o.Logger.Info("obtaining and renewing certificates", "hosts", config.Hosts[:min(len(config.Hosts), loggedHosts)], "count", len(config.Hosts), "directory", config.directory())
 	}
 	jobs := map[string]job{}
 	defer func() {
-		t.assign(jobs, nil)
+		end()
 		for _, j := range jobs {
 			<-j.ended
 		}
@@ -68,13 +77,14 @@ func (m *Manager) lead(running, leading context.Context, config *Config) {
 		if now.err != nil || !sameSettings(now.config, config) {
 			return
 		}
-		var hosts []string
-		if config != nil {
-			hosts = now.config.Hosts
+		ended, due := t.assign(jobs, now), time.Since(cleaned) >= m.o.RenewCheck
+		if ended || due || now.config != before {
+			t.remove(t.oldRecords(now))
+			before = now.config
 		}
-		if ended := t.assign(jobs, hosts); ended || now.config != before || time.Since(cleaned) >= m.o.RenewCheck {
-			t.cleanUp(hosts)
-			before, cleaned = now.config, time.Now()
+		if due {
+			t.remove(t.expired(now))
+			cleaned = time.Now()
 		}
 	}
 }
@@ -84,7 +94,7 @@ func sameSettings(a, b *Config) bool {
 		return a == b
 	}
 	first, second := *a, *b
-	first.Hosts, second.Hosts = nil, nil
+	first.Hosts, second.Hosts, first.Origins, second.Origins = nil, nil, nil, nil
 	return reflect.DeepEqual(first, second)
 }
 
@@ -109,30 +119,31 @@ func (t *term) authorities(prefix string) (list []string) {
 	return list
 }
 
-// assign starts a job for each host that has none, and cancels those of other hosts. A canceled job stays in jobs until
-// it has ended, so that a host never has two. assign reports whether one has ended.
-func (t *term) assign(jobs map[string]job, hosts []string) (ended bool) {
+// assign starts a job for each host that has none, and cancels those of other hosts and origins. A canceled job stays in
+// jobs until it has ended, so that a host never has two. assign reports whether one has ended.
+func (t *term) assign(jobs map[string]job, now *reading) (ended bool) {
 	for name, j := range jobs {
 		select {
 		case <-j.ended:
 			delete(jobs, name)
 			ended = true
 		default:
-			if _, wanted := slices.BinarySearch(hosts, name); !wanted {
+			if !now.wants(name) || now.config.origin(name) != j.origin {
 				j.cancel()
 			}
 		}
 	}
 	var others []string
-	for _, name := range hosts {
+	for _, name := range now.hosts {
 		if _, there := jobs[name]; there {
 			continue
 		}
 		if others == nil {
 			others = t.authorities(certificatesPrefix)
 		}
-		ctx, cancel := context.WithCancel(t.running)
-		j, h := job{cancel, make(chan struct{})}, &host{term: t, name: name, key: certificateKey(t.authority, name)}
+		ctx, cancel := context.WithCancel(t.lasting)
+		h := &host{term: t, name: name, origin: now.config.origin(name), key: certificateKey(t.authority, name)}
+		j := job{h.origin, cancel, make(chan struct{})}
 		jobs[name] = j
 		go func(others []string) {
 			defer close(j.ended)
@@ -140,45 +151,6 @@ func (t *term) assign(jobs map[string]job, hosts []string) (ended bool) {
 		}(others)
 	}
 	return ended
-}
-
-// expiredFor is how long a certificate or a pause is kept after it has expired.
-const expiredFor = 24 * time.Hour
-
-// cleanUp deletes the problems of hosts that are no longer configured. Once they have expired, it deletes pauses, and
-// the certificates of such hosts and of other authorities.
-func (t *term) cleanUp(hosts []string) {
-	view, wanted := t.o.Store.View(), map[kv.Key]bool{}
-	for _, name := range hosts {
-		wanted[problemKey(name)], wanted[certificateKey(t.authority, name)] = true, true
-	}
-	var old []kv.Op
-	for entry := range view.Under(problemsPrefix) {
-		if !wanted[entry.Key] {
-			old = append(old, kv.Delete(entry.Key))
-		}
-	}
-	for entry := range view.Under(pausesPrefix) {
-		var p pause
-		if json.Unmarshal(entry.Value, &p) != nil || time.Since(p.Until) > expiredFor {
-			old = append(old, kv.Delete(entry.Key))
-		}
-	}
-	for entry := range view.Under(certificatesPrefix) {
-		name, isCertificate := strings.CutSuffix(string(entry.Key), ".crt")
-		if !isCertificate || wanted[kv.Key(name)] {
-			continue
-		}
-		if p := t.readPair(view, kv.Key(name), pair{}); p.Certificate != nil && time.Since(p.TLS.Leaf.NotAfter) > expiredFor {
-			old = append(old, kv.DeleteRange(path.Dir(name)))
-		}
-	}
-	for ops := range slices.Chunk(old, 1000) { // within the limits of a transaction
-		if _, err := t.write(t.running, "removal of old certificates and problems", ops...); err != nil {
-			t.o.Logger.Warn("can't clean up after ACME", "err", err)
-			return
-		}
-	}
 }
 
 // turn waits until nobody else has the turn for a name. The caller must call done, unless ctx has ended first.
@@ -206,7 +178,8 @@ func (t *term) turn(ctx context.Context, name string) (done func(), err error) {
 	}
 }
 
-// A term begins orderBurst orders at once, and then one in each orderEvery.
+// A term begins orderBurst orders at once, and then one in each orderEvery, unless OrdersPerHour allows more. Let's
+// Encrypt accepts a burst of 10 requests for nonces, and each order needs one.
 const (
 	orderBurst = 10
 	orderEvery = time.Second
@@ -214,9 +187,10 @@ const (
 
 // pace waits until another order may begin. It returns false if ctx is done first.
 func (t *term) pace(ctx context.Context) bool {
+	every := min(orderEvery, time.Hour/time.Duration(t.config.ordersPerHour()))
 	t.mu.Lock()
-	wait := max(time.Until(t.nextOrder), -(orderBurst-1)*orderEvery)
-	t.nextOrder = time.Now().Add(wait + orderEvery)
+	wait := max(time.Until(t.nextOrder), -(orderBurst-1)*every)
+	t.nextOrder = time.Now().Add(wait + every)
 	t.mu.Unlock()
 	return sleep.For(ctx, wait)
 }

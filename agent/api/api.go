@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/agent/acme"
 	"grapevine/agent/announcing"
 	"grapevine/agent/bundle"
 	"grapevine/agent/events"
@@ -97,6 +98,8 @@ type Options struct {
 	Leases *announcing.Leases
 	// Events has the events of the cluster; nil: they are not available.
 	Events *events.Recorder
+	// ACME reports the states of the hosts that need certificates; nil: there are none.
+	ACME *acme.Manager
 	// Tunnels reports the state of tunnels; nil: it is not reported.
 	Tunnels *tunnel.Hub
 	// Secrets encrypts the secrets in written values. Nil: values with secrets are refused.

@@ -7,7 +7,9 @@ import (
 	"net/http"
 	"time"
 
+	"grapevine/agent/acme"
 	"grapevine/agent/identity"
+	"grapevine/gateway/spec"
 	"grapevine/internal/operation"
 )
 
@@ -86,6 +88,7 @@ func (a *API) certificates(c *operation.Call) error {
 // ClientCertificateList is the response to GET /v1/certs.
 type ClientCertificateList struct {
 	Certificates []ClientCertificate `json:"certificates" doc:"the certificates of the HTTPS listeners, in order of precedence: from keys, from files, from ACME"`
+	Hosts        []acme.HostStatus   `json:"hosts,omitempty" doc:"the hosts for which gateway/config/acme requests certificates, by name"`
 }
 
 // ClientCertificate is a certificate that clients of the gateway get.
@@ -109,6 +112,19 @@ func (a *API) clientCertificates(c *operation.Call) error {
 			Issuer: s.Issuer, NotBefore: s.NotBefore, NotAfter: s.NotAfter, Fingerprint: s.Fingerprint,
 		})
 	}
-	c.Answer(http.StatusOK, ClientCertificateList{Certificates: list})
+	c.Answer(http.StatusOK, ClientCertificateList{Certificates: list, Hosts: a.ACME.Hosts()})
+	return nil
+}
+
+func (a *API) certificateHost(c *operation.Call) error {
+	var host spec.Host
+	if err := host.UnmarshalText([]byte(c.Rest)); err != nil {
+		return operation.CodeNotFound.Errorf("host %.300q: %v", c.Rest, err)
+	}
+	status, found := a.ACME.Host(string(host))
+	if !found {
+		return operation.CodeNotFound.Errorf("host %q: gateway/config/acme requests no certificate for it; GET /v1/certs lists the hosts", host)
+	}
+	c.Answer(http.StatusOK, status)
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"grapevine/agent/acme"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -65,6 +66,13 @@ func slow(s *setup) { s.idle, s.WaitBound = true, 1 }
 
 func failing(err error) func(*setup) {
 	return func(s *setup) { s.Log = refusing{err} }
+}
+
+// ordering requests a certificate for shop.example.com, but orders nothing.
+func ordering(s *setup) {
+	store, _ := kv.Open(kv.Options{}) // in memory, which can't fail
+	config := &acme.Config{Hosts: []string{"shop.example.com"}}
+	s.ACME = acme.New(acme.Options{Store: store, Config: func() (*acme.Config, error) { return config, nil }})
 }
 
 // referred creates a cluster that a route uses.
@@ -179,7 +187,9 @@ func contracts() map[string]contract {
 		"failures 200":               request("GET", "/v1/failures?status=5xx&limit=5", ""),
 		"failures 400":               request("GET", "/v1/failures?limit=0", ""),
 		"stats 400":                  request("GET", "/v1/stats?routes=many", ""),
-		"listClientCertificates 200": request("GET", "/v1/certs", ""),
+		"listClientCertificates 200": request("GET", "/v1/certs", "").with(ordering),
+		"getCertificateHost 200":     request("GET", "/v1/certs/hosts/Shop.Example.com", "").with(ordering),
+		"getCertificateHost 404":     request("GET", "/v1/certs/hosts/other.example.com", "").with(ordering),
 		"explainRoutes 200":          request("GET", "/v1/routes/explain?url=http://h/shop/1%3Fx&header=X-A:+1&client=10.0.0.1", "").on(referred),
 		"explainRoutes 400":          request("GET", "/v1/routes/explain?url=", ""),
 		"showExposure 200":           request("GET", "/v1/exposure", "").on(referred),

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/agent/acme"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/kubernetes/controller"
@@ -155,8 +156,17 @@ func nodeOperations(a *API) []operation.Operation {
 		{
 			Endpoint: endpoint.ListClientCertificates, NeedsGateway: true, Serve: a.clientCertificates,
 			Summary:   "The certificates that clients of the gateway get",
-			Text:      "Lists the certificates of the answering node, without private keys. For the certificates that nodes use among themselves, see /v1/certificates.",
+			Text:      "Lists the certificates of the answering node, without private keys, and the states of the hosts of gateway/config/acme. For the certificates that nodes use among themselves, see /v1/certificates.",
 			Responses: []operation.Response{{Status: 200, Text: "the certificates", Document: ClientCertificateList{}}},
+		},
+		{
+			Endpoint: endpoint.GetCertificateHost, NeedsGateway: true, Serve: a.certificateHost,
+			Summary: "The state of one host's certificate",
+			Text:    "For an application that shows its customer whether a domain works. Every node with a gateway can answer.",
+			Responses: []operation.Response{
+				{Status: 200, Text: "the state", Document: acme.HostStatus{}},
+				{Status: 404, Text: "not_found: gateway/config/acme requests no certificate for the host", Document: Problem{}},
+			},
 		},
 		{
 			Endpoint: endpoint.ExplainRoutes, NeedsGateway: true, Serve: a.explain,

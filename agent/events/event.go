@@ -34,7 +34,14 @@ const (
 	ChangeReverted Kind = "change.reverted"
 )
 
-var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted}
+// Kinds of the events that report the new state of a host that needs a certificate. They are recorded like verdicts.
+const (
+	CertificateWaiting Kind = "certificate.waiting"
+	CertificateOrdered Kind = "certificate.ordered"
+	CertificateServed  Kind = "certificate.served"
+)
+
+var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, CertificateWaiting, CertificateOrdered, CertificateServed}
 
 // problemType describes the two events of a problem.
 type problemType struct {
@@ -135,7 +142,7 @@ type Event struct {
 	Reason     string              `json:"reason,omitempty" doc:"why the problem began or ended"`
 	SeenBy     []string            `json:"seenBy,omitempty" doc:"names of up to five nodes that saw the problem first"`
 	Reporter   string              `json:"reporter" doc:"name of the node that recorded it"`
-	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event; its own id: it reports a verdict on a change"`
+	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event; its own id: it reports a verdict on a change, or the state of a host"`
 	Deliveries map[string]Delivery `json:"deliveries,omitempty" doc:"state of the delivery to each webhook"`
 }
 

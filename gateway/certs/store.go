@@ -352,6 +352,18 @@ func (s *Store) CoversOn(listener, serverName, host string) bool {
 	})
 }
 
+// Valid returns the certificates that a listener can offer for a host in lower case, and that are valid for it now. The
+// default listener's name is https.
+func (s *Store) Valid(listener, host string) (valid []*Certificate) {
+	lists, _ := s.table.Load().choices(listener, host)
+	for _, c := range slices.Concat(lists[:]...) {
+		if current(c.TLS.Leaf) && c.TLS.Leaf.VerifyHostname(host) == nil {
+			valid = append(valid, c)
+		}
+	}
+	return valid
+}
+
 func localIP(conn net.Conn) string {
 	if conn == nil {
 		return ""

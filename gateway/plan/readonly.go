@@ -1,6 +1,10 @@
 package plan
 
-import "slices"
+import (
+	"slices"
+
+	"grapevine/gateway/spec"
+)
 
 // A read-only edge may add instances. It chooses their versions and start times itself, so these must not let it displace
 // the instances of other nodes.
@@ -16,4 +20,15 @@ func preferTrusted(instances []*Instance) []*Instance {
 		return trusted
 	}
 	return instances
+}
+
+// Trusted returns the announcement of a member that serves and doesn't belong to a read-only edge, or nil. All members
+// that serve have the same hosts and path.
+func (f *Fleet) Trusted() *spec.Instance {
+	for _, m := range f.Members {
+		if m.Why == "" && !m.readOnly() {
+			return m.Spec
+		}
+	}
+	return nil
 }

@@ -179,3 +179,6 @@ func FirstSet(otherwise time.Duration, durations ...spec.Duration) time.Duration
 	}
 	return otherwise
 }
+
+// Grants returns the grants of gateway/config/announce. The caller must not modify them.
+func (s *Settings) Grants() []spec.Grant { return s.announce.Grants }

@@ -114,7 +114,7 @@ func (Pin) pattern() string { return `^[0-9a-f]{64}$` }
 type ACME struct {
 	Meta
 	Email     string    `json:"email,omitzero" access:"none" doc:"email address for the server's notices about the account"`
-	Hosts     []Host    `json:"hosts" access:"none" required:"true" doc:"hosts that need certificates; the word routes means the exact hosts of all enabled routes in keys and files. By listing hosts, you agree to the terms of the server's operator"`
+	Hosts     []Host    `json:"hosts" access:"none" required:"true" since:"3:tenants|announced" doc:"hosts that need certificates; the word routes means the exact hosts of all enabled routes in keys and files, tenants those of enabled tenants, and announced those of announcements that a grant or domains allows. By listing hosts, you agree to the terms of the server's operator"`
 	Directory URL       `json:"directory,omitzero" access:"none" default:"https://acme-v02.api.letsencrypt.org/directory" doc:"URL of the server's directory"`
 	CA        TLSRef    `json:"ca,omitzero" access:"none" doc:"certificate authorities to trust when connecting to the server: secret:NAME or certs:NAME; default: the system's"`
 	Profile   string    `json:"profile,omitzero" access:"none" doc:"profile of the certificates, if the server has several"`
@@ -124,6 +124,12 @@ type ACME struct {
 	MACKey    SecretRef `json:"macKey,omitzero" access:"none" doc:"key of the external account: secret:NAME"`
 
 	DNSProvider *DNSProvider `json:"dnsProvider,omitzero" access:"none" since:"3" doc:"service in which the agents create the records of the challenge dns"`
+
+	Domains       []Host         `json:"domains,omitzero" access:"none" since:"3" doc:"with the word announced: announced hosts below these domains get certificates without a grant"`
+	Listeners     []ListenerName `json:"listeners,omitzero" access:"none" since:"3" doc:"named TLS listeners whose exact hosts get certificates; a public authority publishes these names"`
+	CheckHosts    *HostCheck     `json:"checkHosts,omitzero" access:"none" since:"3" doc:"before an order for a tenant or an announcement, verify that the host leads to this cluster; can be written as true or false"`
+	WeeklyBudget  int            `json:"weeklyBudget,omitzero" access:"none" since:"3" range:"1..1000000" default:"40" doc:"new certificates in a week for the hosts of tenants and announcements in one registered domain"`
+	OrdersPerHour int            `json:"ordersPerHour,omitzero" access:"none" since:"3" range:"1..360000" default:"80 for Let's Encrypt, else 3600" doc:"orders in an hour for new hosts of tenants and announcements; those of three hours may be used at once"`
 }
 
 // HostsOfRoutes is the element of ACME.Hosts that means the exact hosts of all enabled routes.
@@ -131,7 +137,8 @@ const HostsOfRoutes Host = "routes"
 
 func (a *ACME) check(c *checks) {
 	unique(c, "hosts", a.Hosts)
-	if len(a.Hosts) == 0 && c.given("hosts") && !c.failed("hosts") {
+	a.checkOrigins(c)
+	if len(a.Hosts)+len(a.Listeners) == 0 && c.given("hosts") && !c.failed("hosts") {
 		c.fault("hosts", "is empty: list hosts, or write routes")
 	}
 	wildcard := slices.ContainsFunc(a.Hosts, func(h Host) bool { _, is := h.Wildcard(); return is })

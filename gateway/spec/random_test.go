@@ -354,6 +354,12 @@ func settle(t *rapid.T, value any) {
 		v.Domain = Host(strings.TrimPrefix(string(v.Domain), "*."))
 	case *ACME:
 		v.Hosts, v.Challenge, v.KeyID, v.MACKey = append(v.Hosts, "last.example"), "dns", "", ""
+		v.Listeners = slices.DeleteFunc(v.Listeners, ListenerName.IsDefault)
+		if len(v.Domains) > 0 {
+			v.Hosts, v.Domains = []Host{HostsOfAnnouncements}, []Host{"example.com"}
+		}
+	case *HostCheck:
+		v.Resolver = "192.0.2.1:53"
 	case *DNSProvider:
 		v.Zone, v.Resolvers = "example.com", []string{"192.0.2.1:53"}
 		v.Cloudflare = nil

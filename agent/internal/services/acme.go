@@ -24,7 +24,8 @@ func (s *Set) acmeService() service.Service {
 	o := acme.Options{
 		Name: s.Name, Store: s.Store, Propose: s.Propose, Secrets: s.Secrets,
 		Spread: func(context.Context, kv.Rev) {}, Leads: s.Leads,
-		Config:         perTable(s.Gateway.Table, acmeConfig),
+		Config:       perTable(s.Gateway.Table, s.acmeConfig),
+		Certificates: s.Gateway.Certificates(), OnState: s.recordHostState,
 		OnCertificates: func(list []*certs.Certificate) { s.Gateway.Certificates().Set(certs.ACME, list) },
 		DNSCommand:     s.env.DNSCommand, HTTPS: s.env.HTTPS, Logger: s.Logger,
 	}
@@ -36,12 +37,7 @@ func (s *Set) acmeService() service.Service {
 	s.Gateway.Certificates().SetChallenges(s.acme.TLSAnswer)
 	return service.Service{
 		Name: ACME, Run: s.acme.Run,
-		Alarms: func() (alarms []string) {
-			for _, p := range s.acme.Problems() {
-				alarms = append(alarms, p.String())
-			}
-			return alarms
-		},
+		Alarms: s.acmeAlarms,
 		Metrics: []prometheus.Collector{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "grapevine_acme_problems", Help: "Hosts whose certificate can't be obtained or renewed by ACME. `agent status` has the reasons.",
 		}, func() float64 { return float64(len(s.acme.Problems())) })},
@@ -49,6 +45,26 @@ func (s *Set) acmeService() service.Service {
 }
 
 const everyNode api.Share = 100
+
+// maxForeignAlarms limits the alarms for the hosts of tenants and announcements, of which thousands may fail.
+const maxForeignAlarms = 10
+
+func (s *Set) acmeAlarms() (alarms []string) {
+	foreign := 0
+	for _, p := range s.acme.Problems() {
+		status, _ := s.acme.Host(p.Host)
+		if status.Origin.IsForeign() {
+			foreign++
+		}
+		if !status.Origin.IsForeign() || foreign <= maxForeignAlarms {
+			alarms = append(alarms, p.String())
+		}
+	}
+	if foreign > maxForeignAlarms {
+		alarms = append(alarms, fmt.Sprintf("certificates for %d more hosts can't be obtained; agent certs list has the reasons", foreign-maxForeignAlarms))
+	}
+	return alarms
+}
 
 // perTable returns a function that reads the configuration of the live table. The function calls read only when
 // the live table has changed, and otherwise returns the previous result. It is not safe for concurrent use.
@@ -66,7 +82,7 @@ func perTable(live func() *gateway.Table, read func(*gateway.Table) (*acme.Confi
 }
 
 // acmeConfig returns a table's configuration for ACME, or nil if there is none.
-func acmeConfig(table *gateway.Table) (*acme.Config, error) {
+func (s *Set) acmeConfig(table *gateway.Table) (*acme.Config, error) {
 	section := table.ACME()
 	if section == nil {
 		return nil, nil
@@ -74,16 +90,25 @@ func acmeConfig(table *gateway.Table) (*acme.Config, error) {
 	c := &acme.Config{
 		Email: section.Email, Directory: string(section.Directory), Profile: section.Profile, DNS: section.Challenge == "dns",
 		DNSWait: cmp.Or(time.Duration(section.DNSWait), defaultDNSWait), KeyID: section.KeyID,
+		Check: *cmp.Or(section.CheckHosts, new(spec.HostCheck)), WeeklyBudget: section.WeeklyBudget, OrdersPerHour: section.OrdersPerHour,
+		Origins: table.ACMEHosts(),
 	}
-	for _, host := range section.Hosts {
-		if host == spec.HostsOfRoutes {
-			c.Hosts = append(c.Hosts, acme.Obtainable(table.Hosts(), c.Directory)...)
-		} else {
-			c.Hosts = append(c.Hosts, string(host))
+	// Before feature level 3, these words were hosts. A certificate that a private authority has issued for one is kept.
+	for _, word := range []spec.Host{spec.HostsOfTenants, spec.HostsOfAnnouncements} {
+		if slices.Contains(section.Hosts, word) && acme.HasCertificate(s.Store.View(), c, string(word)) {
+			c.Origins[string(word)] = spec.OriginListed
 		}
 	}
+	var found []string
+	for host, origin := range c.Origins {
+		if origin == spec.OriginListed {
+			c.Hosts = append(c.Hosts, host)
+		} else {
+			found = append(found, host)
+		}
+	}
+	c.Hosts = append(c.Hosts, acme.Obtainable(found, c.Directory)...)
 	slices.Sort(c.Hosts)
-	c.Hosts = slices.Compact(c.Hosts)
 	for _, ref := range []struct {
 		field string
 		to    spec.TLSRef

@@ -204,4 +204,6 @@ func lacksSubject(c gateway.LiveCluster, kind events.Kind, subject events.Subjec
 }
 
 // Verdicts implements events.Historian.
-func (s eventSource) Verdicts() []events.Event { return rolloutservice.Verdicts(s.Store.View()) }
+func (s eventSource) Verdicts() []events.Event {
+	return append(rolloutservice.Verdicts(s.Store.View()), s.hostEvents.since(s.Clock.Now().Add(-hostEventLifetime))...)
+}

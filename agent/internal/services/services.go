@@ -108,11 +108,12 @@ type Set struct {
 	Purges     *purge.Spreader
 	OtherFiles *review.Others
 
-	env      Environment
-	cluster  *cluster.Node // nil if the node is in none
-	acme     *acme.Manager
-	tracing  *tracing.Exporter
-	services []service.Service
+	env        Environment
+	cluster    *cluster.Node // nil if the node is in none
+	acme       *acme.Manager
+	hostEvents hostEvents
+	tracing    *tracing.Exporter
+	services   []service.Service
 	// started is set when no field changes any more. The gateway may call its hooks earlier.
 	started    atomic.Bool
 	stopEvents func(context.Context)
@@ -192,6 +193,7 @@ func (s *Set) Start(env Environment) {
 // AddTo gives the API what its operations need of the services. Call it after Start.
 func (s *Set) AddTo(o *api.Options) {
 	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
+	o.ACME = s.acme
 }
 
 func (s *Set) useTable(t *gateway.Table) {

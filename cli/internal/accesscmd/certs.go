@@ -22,7 +22,9 @@ func Certs(p *command.Program) *urfave.Command {
 			command.WithNode(&urfave.Command{
 				Name: "list", Usage: "list the certificates, and on how many nodes they are served",
 				Description: "NODES is the number of live nodes that serve the certificate. Nodes can have different certificate files.\n" +
+					"A second table has the hosts of gateway/config/acme that wait for DNS, are ordered, or have failed.\n" +
 					"\"agent tls\" shows the certificates that the nodes use to authenticate each other.",
+				Flags:  []urfave.Flag{&urfave.BoolFlag{Name: "hosts", Usage: "list all hosts of gateway/config/acme with their states, instead of the certificates"}},
 				Action: p.InSession(runCertsList),
 			}),
 			command.WithNode(certsSet(p)),
@@ -44,6 +46,9 @@ type sharedCertificate struct {
 }
 
 func runCertsList(s *command.Session, c *urfave.Context) error {
+	if c.Bool("hosts") {
+		return listHosts(s, c)
+	}
 	answers, err := certificates(s, c)
 	if err != nil {
 		return err
@@ -58,7 +63,7 @@ func runCertsList(s *command.Session, c *urfave.Context) error {
 		})
 	}
 	err = command.PrintTable(s, shared, name, t, "no certificates: see agent certs set")
-	return errors.Join(err, command.Unanswered(s, answers))
+	return errors.Join(err, printUnserved(s, answers), command.Unanswered(s, answers))
 }
 
 // certificates gets the certificates of every live node, or of the one that --node names.

@@ -23,6 +23,7 @@ var (
 	Reload                 = operation.Post("reload", "/v1/reload", access.RoleAdmin, operation.AllKeys).OnReadOnlyEdges()
 	ListRoutes             = operation.Get("listRoutes", "/v1/routes", access.RoleRead, operation.AllKeys)
 	ListClientCertificates = operation.Get("listClientCertificates", "/v1/certs", access.RoleRead, operation.AllKeys)
+	GetCertificateHost     = operation.Get("getCertificateHost", "/v1/certs/hosts/{host}", access.RoleRead, operation.AllKeys)
 	ExplainRoutes          = operation.Get("explainRoutes", "/v1/routes/explain", access.RoleRead, operation.AllKeys)
 	LintRoutes             = operation.Get("lintRoutes", "/v1/routes/lint", access.RoleRead, operation.AllKeys)
 	ListLimits             = operation.Get("listLimits", "/v1/limits", access.RoleRead, operation.AllKeys)

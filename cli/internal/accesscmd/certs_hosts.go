@@ -1,0 +1,52 @@
+package accesscmd
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/acme"
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/internal/operation/endpoint"
+)
+
+// listHosts prints all hosts of gateway/config/acme. Their states are in the store, so one node's answer is enough.
+func listHosts(s *command.Session, c *urfave.Context) error {
+	var list api.ClientCertificateList
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListClientCertificates}, &list); err != nil {
+		return err
+	}
+	name := func(h acme.HostStatus) string { return h.Host }
+	return command.PrintTable(s, list.Hosts, name, hostTable(list.Hosts), "no hosts: see gateway/config/acme")
+}
+
+// printUnserved adds the hosts that are not in the state served to the table of certificates.
+func printUnserved(s *command.Session, answers []nodeCertificates) error {
+	first := slices.IndexFunc(answers, func(n nodeCertificates) bool { return len(n.Hosts) > 0 })
+	if first < 0 || s.Out.Format != command.FormatTable {
+		return nil
+	}
+	hosts := slices.DeleteFunc(slices.Clone(answers[first].Hosts), func(h acme.HostStatus) bool { return h.State == acme.HostServed })
+	if len(hosts) == 0 {
+		return nil
+	}
+	if _, err := fmt.Fprintln(s.Out.Writer); err != nil {
+		return err
+	}
+	return hostTable(hosts).Write(s.Out.Writer, s.Out.Style)
+}
+
+func hostTable(hosts []acme.HostStatus) command.Table {
+	t := command.Table{Head: []string{"HOST", "ORIGIN", "STATE", "NEXT ATTEMPT", "REASON"}, Bad: []string{acme.HostFailed}, Good: []string{acme.HostServed}}
+	for _, h := range hosts {
+		next := "-"
+		if !h.NextAttempt.IsZero() {
+			next = "in " + command.FormatDuration(max(time.Until(h.NextAttempt), 0).Round(time.Second))
+		}
+		t.Rows = append(t.Rows, []string{h.Host, string(h.Origin), h.State, next, h.Reason})
+	}
+	return t
+}
