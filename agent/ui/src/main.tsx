@@ -8,6 +8,7 @@ import { maintenanceBanner } from './dialogs/maintenance'
 import { h, render, type Child } from './lib/dom'
 import { names, revision } from './lib/format'
 import { activeMaintenances, live, needsToken, pollError, refresh, showPage, stopPolling, type Page } from './live'
+import { certificatesPage } from './pages/certificates'
 import { clusterPage } from './pages/cluster'
 import { clustersPage } from './pages/clusters'
 import { HistoryPage } from './pages/history'
@@ -26,6 +27,7 @@ const sections: Section[] = [
   overview,
   { path: 'routes', title: 'Routes', open: (id) => (id ? routePage(id) : routesPage()) },
   { path: 'clusters', title: 'Clusters', open: (id) => (id ? clusterPage(id) : clustersPage()) },
+  { path: 'certificates', title: 'Certificates', open: certificatesPage },
   { path: 'history', title: 'History', open: (prefix) => new HistoryPage(prefix) },
 ]
 
