@@ -33,6 +33,8 @@ type authority struct {
 	accounts int
 	forgot   int                // the number of accounts that it no longer knows
 	refusals map[string]refusal // by the element of requests
+	solved   map[string]string  // the type of the last challenge of each host
+	stuck    map[string]bool    // hosts whose validation never ends
 	renewAt  time.Time          // its advice for all certificates; zero: after their end
 }
 
@@ -50,7 +52,7 @@ type fakeOrder struct {
 func newAuthority(validity time.Duration) *authority {
 	key, _, _ := newKey()
 	// The name is unique, because acmez remembers directories.
-	return &authority{name: strings.ToLower(rand.Text()) + ".test", validity: validity, key: key, refusals: map[string]refusal{}}
+	return &authority{name: strings.ToLower(rand.Text()) + ".test", validity: validity, key: key, refusals: map[string]refusal{}, solved: map[string]string{}, stuck: map[string]bool{}}
 }
 
 func (a *authority) config(hosts ...string) *Config {
@@ -129,10 +131,12 @@ func (a *authority) answer(w http.ResponseWriter, r *http.Request) object {
 	if n, err := strconv.Atoi(strings.TrimPrefix(header.KID, base+"user/")); err == nil && n <= a.forgot {
 		return fail(400, "accountDoesNotExist")
 	}
-	o.valid = o.valid || step == "challenge"
+	if step == "challenge" {
+		o.valid, a.solved[o.host] = !a.stuck[o.host], r.URL.RawQuery
+	}
 	status := map[bool]string{false: "pending", true: "valid"}[o.valid]
 	challenge := func(kind string) object {
-		return object{"type": kind, "url": base + "challenge/" + id, "token": "token" + id, "status": status}
+		return object{"type": kind, "url": base + "challenge/" + id + "?" + kind, "token": "token" + id, "status": status}
 	}
 	switch step {
 	case "dir":
@@ -154,7 +158,7 @@ func (a *authority) answer(w http.ResponseWriter, r *http.Request) object {
 		return challenge("http-01")
 	case "authz":
 		identifier := object{"type": "dns", "value": strings.TrimPrefix(o.host, "*.")}
-		return object{"status": status, "identifier": identifier, "challenges": []object{challenge("http-01"), challenge("dns-01")}}
+		return object{"status": status, "identifier": identifier, "challenges": []object{challenge("http-01"), challenge("tls-alpn-01"), challenge("dns-01")}}
 	case "cert":
 		w.Header().Set("Content-Type", "application/pem-certificate-chain")
 		w.Write(o.chain)

@@ -37,6 +37,9 @@ type leader struct {
 	authorities []*authority
 	command     string
 	stop        func()
+	internet    *internet
+	certs       *certs.Store
+	states      chan HostStatus
 
 	config   atomic.Pointer[Config]
 	served   atomic.Pointer[[]*certs.Certificate]
@@ -53,6 +56,7 @@ func inFakeTime(t *testing.T, test func(t *testing.T, l *leader, a *authority)) 
 		}
 		defer store.Close()
 		l := &leader{t: t, store: store, log: consensus.NewSingle(store, nil), authorities: []*authority{newAuthority(90 * day)}, stop: func() {}}
+		l.internet, l.states = &internet{}, make(chan HostStatus, 1000)
 		l.box, _ = secrets.NewBox(bytes.Repeat([]byte("k"), 32))
 		defer func() { l.stop() }()
 		test(t, l, l.authorities[0])
@@ -64,6 +68,7 @@ func (l *leader) start(c *Config) {
 	l.stop()
 	l.config.Store(c)
 	l.served.Store(new([]*certs.Certificate))
+	l.certs = certs.NewStore()
 	l.Manager = New(Options{
 		Name: "test", Store: l.store, Secrets: l.box, Spread: func(context.Context, kv.Rev) {}, DNSCommand: l.command,
 		Propose: func(ctx context.Context, txn kv.Txn) (kv.Result, error) {
@@ -77,9 +82,11 @@ func (l *leader) start(c *Config) {
 		},
 		Leads:          func() bool { return !l.noQuorum.Load() },
 		Config:         func() (*Config, error) { return l.config.Load(), nil },
-		OnCertificates: func(list []*certs.Certificate) { l.served.Store(&list) },
-		Logger:         slog.New(slog.NewTextHandler(l.t.Output(), nil)),
+		OnCertificates: func(list []*certs.Certificate) { l.served.Store(&list); l.certs.Set(certs.ACME, list) },
+		Certificates:   l.certs, OnState: func(s HostStatus) { l.states <- s },
+		Logger: slog.New(slog.NewTextHandler(l.t.Output(), nil)),
 	})
+	l.internet.connect(l.Manager)
 	l.transport = func(c *Config) http.RoundTripper {
 		for _, a := range l.authorities {
 			if c.Directory == a.config().Directory {

@@ -28,7 +28,7 @@ import (
 
 // site is three nodes with a common file and all kinds of listeners, and the servers that their routes use. Only the first
 // node may serve files for keys and open listeners from the store, and only the second has a file of its own. The third is
-// a read-only edge.
+// a read-only edge that may announce.
 type site struct {
 	t        *testing.T
 	nodes    []*agenttest.Node
@@ -76,7 +76,7 @@ func startSite(t *testing.T) *site {
 		case 1:
 			c.Join, c.ConfigFiles = []string{s.nodes[0].Token("edge")}, []string{s.file, s.ownFile}
 		case 2:
-			c.Join = []string{s.nodes[0].Token(readOnlyEdge)}
+			c.Join = []string{s.nodes[0].Token(announcingEdge)}
 		}
 		s.nodes = append(s.nodes, agenttest.Run(t, c))
 	}

@@ -15,8 +15,8 @@ func storiesOf(seed uint64) []func(*scenario) {
 	all := [][]func(*scenario){
 		{(*scenario).moveRestriction, (*scenario).removePrivateRoute, (*scenario).trustListener},
 		{(*scenario).restrictAfterTeam, (*scenario).mergeElsewhere, (*scenario).rollBackUsers},
-		{(*scenario).moveRestriction, (*scenario).addSecretAfterTeam},
-		{(*scenario).rollBackPending, (*scenario).listenAfterTeam},
+		{(*scenario).moveRestriction, (*scenario).addSecretAfterTeam, (*scenario).causeCertificates},
+		{(*scenario).rollBackPending, (*scenario).listenAfterTeam, (*scenario).causeCertificates},
 	}
 	return all[seed%uint64(len(all))]
 }

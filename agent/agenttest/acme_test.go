@@ -16,7 +16,7 @@ import (
 )
 
 // portOf returns the port of one of a node's listeners.
-func portOf(t *testing.T, n *agenttest.Node, listener string) int {
+func portOf(t testing.TB, n *agenttest.Node, listener string) int {
 	t.Helper()
 	_, digits, err := net.SplitHostPort(n.Addresses()[listener])
 	if err != nil {
@@ -100,7 +100,7 @@ func TestACMEInACluster(t *testing.T) {
 }
 
 // startHTTPS starts a cluster of n nodes with HTTPS listeners.
-func startHTTPS(t *testing.T, n int) []*agenttest.Node {
+func startHTTPS(t testing.TB, n int) []*agenttest.Node {
 	t.Helper()
 	var nodes []*agenttest.Node
 	for i := range n {

@@ -76,6 +76,10 @@ func TestNewerPartsInsideNewerParts(t *testing.T) {
 		{"routes/r", `{"path":"/","respond":{},"auth":{"login":true,"tokenQuery":"t"}}`, []Newer{{Field: "auth", Level: 1}, {Field: "auth.tokenQuery", Level: 2}}},
 		{"config/auth", provider, []Newer{{Level: 1}, {Field: "providers.a.login.userinfo", Level: 2}}},
 		{"config/https", `{"clientCertificates":{"ca":"secret:a","allowPlainHttp":true}}`, []Newer{{Level: 1}, {Field: "clientCertificates.allowPlainHttp", Level: 2}}},
+		{"config/acme", `{"hosts":["routes","tenants","announced"],"checkHosts":false}`, []Newer{
+			{Level: 1}, {Field: "checkHosts", Level: 3}, {Field: "hosts[1]", Value: "tenants", Level: 3}, {Field: "hosts[2]", Value: "announced", Level: 3},
+		}},
+		{"config/acme", `{"hosts":[],"listeners":["partners"]}`, []Newer{{Level: 1}, {Field: "listeners", Level: 3}}},
 		{"revocations/a", `{"subject":"ann"}`, []Newer{{Level: 2}}},
 	} {
 		if diff := cmp.Diff(tt.want, NewerParts("gateway/"+tt.key, []byte(tt.value))); diff != "" {

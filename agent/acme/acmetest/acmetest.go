@@ -28,12 +28,15 @@ type Options struct {
 	Validity time.Duration
 	// Lookup returns the values of a name's TXT records; nil: no name has any.
 	Lookup func(name string) []string
+	// Missing reports whether a name, which ends with a dot, doesn't exist; nil: all do.
+	Missing func(name string) bool
 }
 
 // Server is a running ACME server.
 type Server struct {
 	Directory string // URL of its directory
 	CA        []byte // CA certificate of the server itself, as PEM
+	Resolver  string // TCP address of the DNS server that it uses
 }
 
 // Start starts a server that is closed at the end of the test.
@@ -41,14 +44,14 @@ func Start(t testing.TB, o Options) *Server {
 	t.Helper()
 	t.Setenv("PEBBLE_VA_NOSLEEP", "1")
 	t.Setenv("PEBBLE_VA_ALWAYS_VALID", "0")
-	resolver := serveDNS(t, o.Lookup)
+	resolver := serveDNS(t, o)
 	logger := log.New(io.Discard, "", 0)
 	validity := uint64(o.Validity / time.Second)
 	store := db.NewMemoryStore()
 	authority := ca.New(logger, store, "", "ecdsa", 0, 1, map[string]ca.Profile{"default": {Description: "for tests", ValidityPeriod: validity}})
 	validation := va.New(logger, o.HTTPPort, o.TLSPort, false, resolver, store)
 	front := wfe.New(logger, store, validation, authority, []string{"pebble.letsencrypt.org"}, false, false, 1, 1)
-	s := &Server{}
+	s := &Server{Resolver: resolver}
 	server := httptest.NewTLSServer(front.Handler())
 	t.Cleanup(server.Close)
 	s.Directory = server.URL + wfe.DirectoryPath
@@ -56,8 +59,8 @@ func Start(t testing.TB, o Options) *Server {
 	return s
 }
 
-// serveDNS starts a DNS server. It returns 127.0.0.1 for every name, and TXT records from lookup.
-func serveDNS(t testing.TB, lookup func(string) []string) (address string) {
+// serveDNS starts a DNS server. It returns 127.0.0.1 for every name that is not missing, and TXT records from o.Lookup.
+func serveDNS(t testing.TB, o Options) (address string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0") // Pebble sends its queries over TCP
 	if err != nil {
@@ -65,13 +68,16 @@ func serveDNS(t testing.TB, lookup func(string) []string) (address string) {
 	}
 	server := &dns.Server{Listener: listener, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, request *dns.Msg) {
 		answer := new(dns.Msg).SetReply(request)
+		answer.Authoritative = true
 		for _, q := range request.Question {
 			header := dns.RR_Header{Name: q.Name, Rrtype: q.Qtype, Class: dns.ClassINET}
 			switch {
+			case o.Missing != nil && o.Missing(strings.ToLower(q.Name)):
+				answer.Rcode = dns.RcodeNameError
 			case q.Qtype == dns.TypeA:
 				answer.Answer = append(answer.Answer, &dns.A{Hdr: header, A: net.IPv4(127, 0, 0, 1)})
-			case q.Qtype == dns.TypeTXT && lookup != nil:
-				for _, value := range lookup(strings.ToLower(q.Name)) {
+			case q.Qtype == dns.TypeTXT && o.Lookup != nil:
+				for _, value := range o.Lookup(strings.ToLower(q.Name)) {
 					answer.Answer = append(answer.Answer, &dns.TXT{Hdr: header, Txt: []string{value}})
 				}
 			}

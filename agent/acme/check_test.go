@@ -1,0 +1,138 @@
+package acme
+
+import (
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"grapevine/agent/internal/dnsprovider"
+	"grapevine/gateway/spec"
+)
+
+func TestCheck(t *testing.T) {
+	const (
+		local   = "the name has only loopback, link-local or unusable addresses"
+		other   = "port 80 is not answered by this cluster, and port 443 is not answered by this cluster"
+		nothing = "port 80 accepts no connection, and port 443 accepts no connection"
+	)
+	for name, test := range map[string]struct {
+		addresses []string
+		check     spec.HostCheck
+		dialed    []string
+		// One of these is set.
+		challenge, reason string
+	}{
+		"the cluster":        {addresses: []string{ours}, dialed: []string{ours + ":80"}, challenge: "http-01"},
+		"only port 443":      {addresses: []string{onlyTLS}, dialed: []string{onlyTLS + ":443", onlyTLS + ":80"}, challenge: "tls-alpn-01"},
+		"another port":       {addresses: []string{ours}, check: spec.HostCheck{HTTPPort: 5002}, dialed: []string{ours + ":5002"}, challenge: "http-01"},
+		"no address":         {reason: "the name has no address"},
+		"a redirect":         {addresses: []string{stranger}, dialed: []string{stranger + ":443", stranger + ":80"}, reason: other},
+		"copied answers":     {addresses: []string{mirror}, dialed: []string{mirror + ":443", mirror + ":80"}, reason: other},
+		"no response":        {addresses: []string{silent}, dialed: []string{silent + ":443", silent + ":80"}, reason: nothing},
+		"one is unreachable": {addresses: []string{silent, ours}, dialed: []string{ours + ":80", silent + ":80"}, challenge: "http-01"},
+		"one is a stranger":  {addresses: []string{ours, stranger}, dialed: []string{ours + ":443", ours + ":80", stranger + ":443", stranger + ":80"}, reason: other},
+		"local addresses":    {addresses: []string{"127.0.0.1", "::1", "::ffff:127.0.0.2", "169.254.1.1", "fe80::1", "0.0.0.0", "::", "224.0.0.1"}, reason: local},
+		"allowLocal":         {addresses: []string{"0.0.0.0", "127.0.0.1"}, check: spec.HostCheck{AllowLocal: true}, dialed: []string{"127.0.0.1:80"}, challenge: "http-01"},
+		"off":                {check: spec.HostCheck{Enabled: new(false)}, challenge: "http-01"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+				l.internet.point(shop, test.addresses...)
+				c := a.withTenants(shop)
+				c.Check = test.check
+				l.start(c)
+				pass(time.Second)
+				want := HostServed
+				if test.reason != "" {
+					want = HostWaiting
+					l.wantRequests("after the check", a, "dir", 0)
+				}
+				l.wantState("after the check", shop, want, test.reason)
+				l.stop()
+				if got := slices.Compact(slices.Sorted(slices.Values(l.internet.dialed))); !slices.Equal(got, test.dialed) {
+					t.Errorf("the check connects to %q, want %q", got, test.dialed)
+				}
+				if got := a.solved[shop]; got != test.challenge {
+					t.Errorf("the challenge is %q, want %q", got, test.challenge)
+				}
+			})
+		})
+	}
+}
+
+func TestWaitsForDNS(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		l.internet.point(shop)
+		l.start(a.withTenants(shop))
+		before := l.store.View().Rev()
+		pass(time.Hour)
+		checks := l.internet.checksOf(shop)
+		var pauses []time.Duration
+		for i := range checks[1:] {
+			pauses = append(pauses, checks[i+1].Sub(checks[i]))
+		}
+		if got, want := fmt.Sprint(pauses), "[2s 4s 8s 16s 32s 1m4s 2m8s 4m16s 8m32s 15m0s 15m0s]"; got != want {
+			t.Errorf("the pauses are %s, want %s", got, want)
+		}
+		l.start(a.withTenants(shop)) // the next leader keeps the schedule
+		next := checks[len(checks)-1].Add(lastCheck)
+		if s := l.wantState("after an hour", shop, HostWaiting, "the name has no address"); !s.NextAttempt.Equal(next) {
+			t.Errorf("the next attempt is at %v, want %v", s.NextAttempt, next)
+		}
+		if now, p := l.store.View().Rev(), l.Problems(); now != before || p != nil {
+			t.Errorf("the checks have led from revision %v to %v, with the problems %v", before, now, p)
+		}
+		l.internet.point(shop, ours)
+		pass(time.Until(next) + 5*time.Second)
+		l.wantState("after the change of DNS", shop, HostServed, "")
+		l.wantRequests("after the change of DNS", a, "new "+shop, 1)
+		var states []string
+		for len(l.states) > 0 {
+			states = append(states, (<-l.states).State)
+		}
+		if want := []string{HostWaiting, HostOrdered, HostServed}; !slices.Equal(states, want) {
+			t.Errorf("the reported states are %q, want %q", states, want)
+		}
+	})
+}
+
+func TestCheckIsOnlyAnsweredForItsHost(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		token := func(name string) string {
+			sealed, _ := l.box.Seal(name, []byte("text"))
+			return checkToken + base64.RawURLEncoding.EncodeToString([]byte(sealed))
+		}
+		l.start(a.config(shop))
+		if l.HTTPAnswer(shop, token(checkName(shop))) != "" || l.TLSAnswer(shop) != nil {
+			t.Error("a check is answered although no host is checked")
+		}
+		l.configure(a.withTenants(shop))
+		for name, want := range map[string]string{checkName(shop): "text", checkName("other.example.com"): "", shop: "", "gateway/secrets/" + shop: ""} {
+			if got := l.HTTPAnswer(shop, token(name)); got != want {
+				t.Errorf("the answer to a text that is sealed for %q is %q, want %q", name, got, want)
+			}
+		}
+	})
+}
+
+func TestChallengeOfForeignHosts(t *testing.T) {
+	c := Config{DNS: true, DNSProvider: &dnsprovider.Provider{Zone: "example.com"}}
+	for _, test := range []struct {
+		host   string
+		origin spec.HostOrigin
+		want   string
+	}{
+		{"shop.example.org", spec.OriginRoute, "dns-01"},
+		{"shop.example.org", spec.OriginListener, "dns-01"},
+		{"shop.example.org", spec.OriginTenant, "http-01"},
+		{"badexample.com", spec.OriginAnnounced, "http-01"},
+		{"shop.example.com", spec.OriginAnnounced, "dns-01"},
+	} {
+		h := &host{term: &term{Manager: New(Options{}), config: &c}, name: test.host, origin: test.origin}
+		if got := h.solvers(); len(got) != 1 || got[test.want] == nil || c.checks(test.host, test.origin) != (test.want == "http-01") {
+			t.Errorf("%s of the origin %s has the solvers %v and is checked: %t, want %s", test.host, test.origin, got, c.checks(test.host, test.origin), test.want)
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package access_test
+
+import (
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/gateway/certs"
+	"grapevine/gateway/certs/certstest"
+	"grapevine/gateway/internal/gatewaytest"
+)
+
+func TestOriginsOfHostsForACME(t *testing.T) {
+	a := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, `
+listeners:
+  partners: {address: "https://127.0.0.1:0", hosts: {settings.test: {clientCertificates: off}}}
+routes:
+  public: {hosts: [listed.test, route.test], path: /a, respond: {}}
+  partners: {hosts: [route.test, listener.test], path: /b, listeners: [partners], respond: {}}
+tenants:
+  first: {hosts: [listener.test, tenant.test]}
+config:
+  acme: {hosts: [listed.test, routes, tenants, announced], listeners: [partners], domains: [test]}
+`))
+	a.Announce("shop/a", "/shop", "http://127.0.0.1:5001", "hosts", `["tenant.test","announced.test"]`)
+	a.Announce("shop/b", "/shop", "http://127.0.0.1:5002", "hosts", `["tenant.test","announced.test"]`)
+	a.Announce("shop/outvoted", "/shop", "http://127.0.0.1:5003", "hosts", `["outvoted.test"]`)
+	a.Put("gateway/routes/hidden", `{"path":"/c","respond":{}}`)
+	a.Announce("hidden/a", "/hidden", "http://127.0.0.1:5004", "hosts", `["hidden.test"]`)
+	a.Put("gateway/tenants/invalid", `{"hosts":["invalid.test"],"enabled":"?"}`)
+	want := "map[announced.test:announced listed.test:listed listener.test:listener route.test:route settings.test:listener tenant.test:tenant]"
+	if got := fmt.Sprint(a.Gateway.Table().ACMEHosts()); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestLintNamesHostsWithoutACertificate(t *testing.T) {
+	f := gatewaytest.Start(t, `
+routes:
+  shop: {hosts: [bare.test, expired.test, ordered.test, shop.covered.test, "*.any.test"], path: /a, respond: {}}
+  plain: {hosts: [plain.test], path: /b, listeners: [http], respond: {}}
+tenants:
+  first: {hosts: [tenant.test]}
+  second: {hosts: [disabled.test], enabled: false}
+config:
+  acme: {hosts: [ordered.test]}
+`)
+	authority := certstest.NewAuthority(t, "own")
+	f.Gateway.Certificates().Set(certs.Files, []*certs.Certificate{
+		gatewaytest.ReadCertificate(t, "wildcard", authority.Issue(t, "*.covered.test")),
+		gatewaytest.ReadCertificate(t, "expired", authority.IssueWith(t, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }, "expired.test")),
+	})
+	findings := func() (hosts []string) {
+		for _, fault := range f.Gateway.Table().Lint() {
+			if advice, found := strings.CutPrefix(fault.Problem, "is served over HTTPS, but has no valid certificate: "); found {
+				hosts = append(hosts, fault.Value+" "+strings.Fields(advice)[0])
+			}
+		}
+		return slices.Sorted(slices.Values(hosts))
+	}
+	if got := findings(); got != nil {
+		t.Errorf("without an HTTPS listener: got %q", got)
+	}
+	f.Gateway.SetHTTPSPort(443)
+	if got, want := findings(), []string{"bare.test store", "expired.test store", "ordered.test agent", "tenant.test store"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
