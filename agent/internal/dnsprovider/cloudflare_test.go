@@ -62,7 +62,7 @@ func TestCloudflareFailures(t *testing.T) {
 		"a token that only reads": {token, zone, fail(403, 10000, "Authentication error"), advice + zone},
 		"a quoted token":          {token, zone, fail(400, 6003, token+" is wrong"), "TOKEN is wrong"},
 		"the rate limit":          {token, zone, fail(429, 971, "Please wait"), "API of Cloudflare: status 429, Please wait (code 971)"},
-		"a proxy's page":          {token, zone, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>", 502) }, "status 502"},
+		"a proxy's page":          {token, zone, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>", http.StatusBadGateway) }, "status 502"},
 		"a huge response":         {token, zone, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, strings.Repeat(" ", 1<<20+1)) }, "too large"},
 	} {
 		t.Run(name, func(t *testing.T) {
