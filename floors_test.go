@@ -55,6 +55,7 @@ var layers = map[string]layer{
 	"gateway/internal/tests/":      proxy,
 
 	"agent/":                                 services,
+	"agent/internal/dnsprovider":             services,
 	"internal/service":                       services,
 	"internal/operation/":                    services,
 	"internal/feature/review":                services,
@@ -94,7 +95,8 @@ const gatewayFixture, gatewayTests = "gateway/internal/gatewaytest", "gateway/in
 // library can be replaced in one place. A final slash stands for everything in a folder.
 var importers = map[string][]string{
 	"github.com/letsencrypt/pebble/v2":      {"agent/acme/acmetest"},
-	"github.com/miekg/dns":                  {"agent/acme/acmetest", "internal/feature/discovery/dnssrv"},
+	"github.com/miekg/dns":                  {"agent/acme/acmetest", "internal/feature/discovery/dnssrv", "agent/internal/dnsprovider", "internal/testing/knottest"},
+	"github.com/libdns":                     {"agent/internal/dnsprovider"},
 	"github.com/caddyserver/certmagic":      {"agent/acme"},
 	"github.com/mholt/acmez/v3":             {"agent/acme"},
 	"github.com/maypok86/otter/v2":          {"gateway/internal/httpcache"},
@@ -117,8 +119,8 @@ var importers = map[string][]string{
 	"github.com/MicahParks/jwkset":          {"gateway/keyset", "gateway/tokens", "gateway/tokens/jwttest"},
 	"go.opentelemetry.io":                   {"agent/tracing", "examples/spans"},
 	"golang.org/x/crypto":                   {"gateway/credentials", "gateway/certs"},
-	"golang.org/x/net":                      {"gateway/names", "gateway/spec", "gateway/http2/hpack", "gateway/http2", gatewayFixture, gatewayTests, "agent/tunnel", "bench/wire"}, // gateway/http2: only in tests
-	"github.com/quic-go/quic-go":            {"gateway/http3", "bench/wire", gatewayFixture, gatewayTests, "cli/agent", "agent/agenttest"},                                         // all but the first two: only in tests
+	"golang.org/x/net":                      {"agent/acme", "gateway/names", "gateway/spec", "gateway/http2/hpack", "gateway/http2", gatewayFixture, gatewayTests, "agent/tunnel", "bench/wire"}, // gateway/http2: only in tests
+	"github.com/quic-go/quic-go":            {"gateway/http3", "bench/wire", gatewayFixture, gatewayTests, "cli/agent", "agent/agenttest"},                                                       // all but the first two: only in tests
 	"github.com/quic-go/qpack":              {"gateway/http3", gatewayFixture, gatewayTests},
 	"google.golang.org/grpc":                {"examples/grpc", "cli/agent"}, // cli/agent: only in tests
 	"golang.org/x/term":                     {"cli/screen"},

@@ -40,7 +40,14 @@ const (
 	QuotaExhausted Kind = "quota.exhausted"
 )
 
-var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, QuotaWarning, QuotaExhausted}
+// Kinds of the events that report the new state of a host that needs a certificate. They are recorded like verdicts.
+const (
+	CertificateWaiting Kind = "certificate.waiting"
+	CertificateOrdered Kind = "certificate.ordered"
+	CertificateServed  Kind = "certificate.served"
+)
+
+var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, CertificateWaiting, CertificateOrdered, CertificateServed, QuotaWarning, QuotaExhausted}
 
 // problemType describes the two events of a problem.
 type problemType struct {
@@ -145,7 +152,7 @@ type Event struct {
 	SeenBy     []string            `json:"seenBy,omitempty" doc:"names of up to five nodes that saw the problem first"`
 	Callers    []string            `json:"callers,omitempty" doc:"those that have reached the threshold of a quota: the name of a consumer, or a text such as tenant acme or user ann of main"`
 	Reporter   string              `json:"reporter" doc:"name of the node that recorded it"`
-	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event; its own id: it reports a verdict on a change, or a quota"`
+	Resolves   string              `json:"resolves,omitempty" doc:"id of the event with which the problem began; absent: a problem begins with this event; its own id: it reports a verdict on a change, the state of a host, or a quota"`
 	Deliveries map[string]Delivery `json:"deliveries,omitempty" doc:"state of the delivery to each webhook"`
 }
 

@@ -205,5 +205,6 @@ func lacksSubject(c gateway.LiveCluster, kind events.Kind, subject events.Subjec
 
 // Verdicts implements events.Historian.
 func (s eventSource) Verdicts() []events.Event {
-	return append(s.quotaEvents.Events(s.Gateway.Usage().Quotas), rolloutservice.Verdicts(s.Store.View())...)
+	quotas, hosts := s.quotaEvents.Events(s.Gateway.Usage().Quotas), s.hostEvents.since(s.Clock.Now().Add(-hostEventLifetime))
+	return slices.Concat(quotas, rolloutservice.Verdicts(s.Store.View()), hosts)
 }

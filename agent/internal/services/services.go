@@ -112,6 +112,7 @@ type Set struct {
 	env         Environment
 	cluster     *cluster.Node // nil if the node is in none
 	acme        *acme.Manager
+	hostEvents  hostEvents
 	tracing     *tracing.Exporter
 	quotaEvents usageservice.Announcer
 	services    []service.Service
@@ -194,6 +195,7 @@ func (s *Set) Start(env Environment) {
 // AddTo gives the API what its operations need of the services. Call it after Start.
 func (s *Set) AddTo(o *api.Options) {
 	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
+	o.ACME = s.acme
 	o.ResetQuotas = s.ResetQuotas
 }
 

@@ -8,6 +8,7 @@ import { maintenanceBanner } from './dialogs/maintenance'
 import { h, render, type Child } from './lib/dom'
 import { names, revision } from './lib/format'
 import { activeMaintenances, live, needsToken, pollError, refresh, showPage, stopPolling, type Page } from './live'
+import { certificatesPage } from './pages/certificates'
 import { clusterPage } from './pages/cluster'
 import { clustersPage } from './pages/clusters'
 import { consumersPage } from './pages/consumers'
@@ -28,6 +29,7 @@ const sections: Section[] = [
   { path: 'routes', title: 'Routes', open: (id) => (id ? routePage(id) : routesPage()) },
   { path: 'clusters', title: 'Clusters', open: (id) => (id ? clusterPage(id) : clustersPage()) },
   { path: 'consumers', title: 'Consumers', open: consumersPage },
+  { path: 'certificates', title: 'Certificates', open: certificatesPage },
   { path: 'history', title: 'History', open: (prefix) => new HistoryPage(prefix) },
 ]
 

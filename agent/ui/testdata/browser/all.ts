@@ -3,6 +3,7 @@ import './pages.js'
 import './changes.js'
 import './rollouts.js'
 import './consumers.js'
+import './certificates.js'
 import './operations.js'
 import { cleanUp } from './nodes.js'
 
