@@ -105,9 +105,9 @@ func (c *compiler) clientLimit(r *route, s *spec.Route) exchange.Step {
 // rateLimits returns the steps for those of limits.rate, limits.secondRate and the caller's plan that belong to this place in
 // the list.
 func (c *compiler) rateLimits(r *route, s *spec.Route, place bool) (steps exchange.Steps) {
-	var names []spec.Name
+	names := c.inheritedQuotas(r)
 	if s.Limits != nil {
-		names = []spec.Name{s.Limits.Rate, s.Limits.SecondRate}
+		names = append(names, s.Limits.Rate, s.Limits.SecondRate)
 	}
 	var replaceable exchange.Steps
 	hasPlans := place == afterIdentity && c.mayHavePlan(r, s)
@@ -115,9 +115,9 @@ func (c *compiler) rateLimits(r *route, s *spec.Route, place bool) (steps exchan
 		switch policy := c.plan.Policy(name); {
 		case policy == nil || rate.AfterIdentity(policy) != place: // without a valid policy, nothing is limited
 		case hasPlans && policy.By == "caller":
-			replaceable = append(replaceable, c.gateway.rates.Step(name, policy))
+			replaceable = append(replaceable, c.rateStep(name, policy))
 		default:
-			steps = append(steps, exceptFor(s.UnlimitedClients, c.gateway.rates.Step(name, policy)))
+			steps = append(steps, exceptFor(s.UnlimitedClients, c.rateStep(name, policy)))
 		}
 	}
 	if hasPlans { // first, so that a caller beyond its plan uses up no limit of its tenant

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
@@ -26,10 +27,44 @@ func planStepsFor(policies map[string]*spec.Policy) (s planSteps) {
 func (g *Gateway) plansFeature() feature {
 	g.Usage().Quotas.Now = g.options.Now
 	return feature{
-		begin:     func(c *compiler) { g.rates.Use(c.policies, c.plan.Settings.Auth) },
-		lint:      func(t *Table) []spec.Fault { return t.lintProviderPlans(authKey, t.plan.Settings.Auth) },
-		lintValue: lintOf((*Table).lintProviderPlans),
+		begin: (*compiler).usePolicies,
+		lint: func(t *Table) []spec.Fault {
+			return append(t.lintProviderPlans(authKey, t.plan.Settings.Auth), t.lintEdgeQuota(edgeKey, &t.plan.Settings.Edge)...)
+		},
+		lintValue: func(t *Table, key string, value any) []spec.Fault {
+			return append(lintOf((*Table).lintProviderPlans)(t, key, value), lintOf((*Table).lintEdgeQuota)(t, key, value)...)
+		},
 	}
+}
+
+func (c *compiler) usePolicies() {
+	c.gateway.rates.Use(c.policies, c.plan.Settings.Auth)
+	c.quotaRates = map[string]exchange.Step{}
+	for name, policy := range c.policies {
+		if policy.Quota != nil {
+			c.quotaRates[name] = c.gateway.rates.Step(spec.Name(name), policy)
+		}
+	}
+}
+
+// inheritedQuotas returns those policies of an announced route's guard that have a quota. The route inherits the guard's
+// credentials, so without them an announcement would give all customers free requests.
+func (c *compiler) inheritedQuotas(r *route) (names []spec.Name) {
+	if r.guard == nil || r.guard.planned.Spec.Limits == nil {
+		return nil
+	}
+	limits := r.guard.planned.Spec.Limits
+	return slices.DeleteFunc([]spec.Name{limits.Rate, limits.SecondRate}, func(name spec.Name) bool {
+		return c.quotaRates[strings.ToLower(string(name))].Request == nil
+	})
+}
+
+// rateStep returns the step of a policy. For one with a quota, requests may call it while another table is compiled.
+func (c *compiler) rateStep(name spec.Name, policy *spec.Policy) exchange.Step {
+	if step, known := c.quotaRates[strings.ToLower(string(name))]; known {
+		return step
+	}
+	return c.gateway.rates.Step(name, policy)
 }
 
 // mayHavePlan reports whether a route can identify a caller that has a plan.
@@ -37,29 +72,62 @@ func (c *compiler) mayHavePlan(r *route, s *spec.Route) bool {
 	return c.planSteps.plans && !r.planned.Blocked && (s.Credentials != nil || r.planned.Tokens != nil)
 }
 
-// charge returns the step that counts a request for its quotas, if it belongs to this place in the list. It follows the last
-// access check, which is earlier in a route that may respond itself.
-func (c *compiler) charge(r *route, s *spec.Route, forwarded bool) exchange.Step {
-	if !c.planSteps.quotas || r.planned.Blocked {
-		return exchange.Step{}
-	}
-	mayRespond := r.planned.RespondsItself() || len(s.Redirects) > 0 || r.firstFiles != nil || r.planned == c.plan.Settings.OpenAPIRoute
-	if mayRespond == forwarded {
+// charge returns the step that counts a request for its quotas.
+func (c *compiler) charge() exchange.Step {
+	if !c.planSteps.quotas {
 		return exchange.Step{}
 	}
 	return rate.Charge()
 }
 
+// LostPlan returns a notice if consumers lose their plan because the value of a key changes. The arguments are those of
+// Unenforced, and t may be nil.
+func (t *Table) LostPlan(key string, before, after []byte) spec.Faults {
+	isPlan := func(stored []byte) bool {
+		policy, _ := t.inEffect(key, stored).(*spec.Policy)
+		return policy != nil && policy.By == "caller"
+	}
+	if t == nil || !strings.HasPrefix(key, plan.PolicyPrefix) || !isPlan(before) || isPlan(after) {
+		return nil
+	}
+	first, count := "", 0
+	for name, s := range t.Consumers("") {
+		if s != nil && strings.EqualFold(string(s.Plan()), plan.IDOf(key)) {
+			first, count = cmp.Or(first, name), count+1
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	if count > 1 {
+		first += fmt.Sprintf(" and %d more", count-1)
+	}
+	return spec.Faults{{Key: key, Problem: "was the plan of consumer " + first + "; now only the policies of the routes limit them"}}
+}
+
+// IsPlan reports whether there is a valid policy with a name that can be a plan.
+func (t *Table) IsPlan(name spec.Name) bool {
+	policy := t.plan.Policy(name)
+	return policy != nil && policy.By == "caller"
+}
+
 // lintPlan returns a fault if a field names a policy that can't be a plan.
 func (t *Table) lintPlan(key, field string, name spec.Name) []spec.Fault {
 	problem := "there is no valid policy of this name"
-	switch policy := t.plan.Policy(name); {
-	case name == "" || policy != nil && policy.By == "caller":
+	switch {
+	case name == "" || t.IsPlan(name):
 		return nil
-	case policy != nil:
+	case t.plan.Policy(name) != nil:
 		problem = "the policy must have by=caller"
 	}
 	return []spec.Fault{{Key: key, Field: field, Value: string(name), Problem: "has no effect, so the policies of the routes apply: " + problem}}
+}
+
+func (t *Table) lintEdgeQuota(key string, edge *spec.Edge) []spec.Fault {
+	if policy := t.plan.Policy(edge.Rate); policy == nil || policy.Quota == nil || policy.By == "all" {
+		return nil
+	}
+	return []spec.Fault{{Key: key, Field: "rate", Value: string(edge.Rate), Problem: "its quota has no effect, because the caller and the route are not known yet: name the policy in routes, or use by=all"}}
 }
 
 func (t *Table) lintProviderPlans(key string, auth *spec.Auth) (found []spec.Fault) {

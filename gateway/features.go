@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/cors"
 	"grapevine/gateway/credentials"
 	"grapevine/gateway/errorpages"
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/files"
 	"grapevine/gateway/forwardauth"
 	"grapevine/gateway/index"
@@ -109,6 +110,7 @@ type tableState struct {
 	tracer      *spans.Tracer        // nil: no request is traced
 	windows     *maintenance.Windows // nil: no maintenance
 	edge        *rate.Edge
+	quotaRates  map[string]exchange.Step // the steps of the policies with a quota, by name
 	planSteps   planSteps
 	hasLogins   bool
 	probeRoutes int               // routes with serveProbePaths

@@ -73,8 +73,8 @@ func (c *compiler) steps(r *route) *program {
 		// Session cookies are removed before the request is sent to a backend or an authentication service.
 		c.stripSessions(s),
 	}, c.customSteps(r.planned, beforeIdentity), callers, identified, c.customSteps(r.planned, afterIdentity), c.rateLimits(r, s, afterIdentity), exchange.Steps{
+		c.charge(),
 		c.injection(r, s, whenAnswered),
-		c.charge(r, s, whenAnswered),
 		// The coding is chosen before the steps that answer conditional requests, and before the route changes the
 		// request's headers.
 		c.compressionOf(s).Request(),
@@ -99,7 +99,6 @@ func (c *compiler) steps(r *route) *program {
 		c.subsetStep(r),
 		// After the last access check, and before the mirror and the cluster, which never see an injected error.
 		c.injection(r, s, whenForwarded),
-		c.charge(r, s, whenForwarded),
 		r.namedFiles.InterimStep(),
 		// As late as possible, so that no other step sees the secrets.
 		secrets.Step(),
@@ -160,7 +159,7 @@ const (
 	afterIdentity  = true
 )
 
-// These are the two places for a route's fault injection, and for counting a request for its quotas.
+// These are the two places for a route's fault injection.
 const (
 	whenAnswered  = false
 	whenForwarded = true

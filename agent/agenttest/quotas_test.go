@@ -248,5 +248,13 @@ func TestQuotaEventsAndResets(t *testing.T) {
 		if got := s.send(s.Nodes[2], "ann", 5); got != 2 {
 			t.Errorf("the node that has missed the reset admits %d requests, want 2", got)
 		}
+
+		s.send(s.Nodes[1], "cat", 1)
+		time.Sleep(10 * time.Millisecond) // the next report has to wait
+		s.send(s.Nodes[1], "bob", 1)
+		s.call(s.Nodes[0], "POST", "/v1/consumers/bob/reset", &reset)
+		if reset.Forgiven != 9 {
+			t.Errorf("%d of 9 requests are forgiven", reset.Forgiven)
+		}
 	})
 }

@@ -36,6 +36,7 @@ func (a *API) unenforced(before kv.View, t kv.Txn, result kv.Result) (notices []
 	for _, key := range result.Changed {
 		old, _ := before.Get(key)
 		notices = append(notices, table.Unenforced(string(key), old.Value, written[key])...)
+		notices = append(notices, table.LostPlan(string(key), old.Value, written[key])...)
 	}
 	return notices
 }

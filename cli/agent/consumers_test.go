@@ -122,7 +122,7 @@ consumers:
 	run("consumers show 007", 0, `requests +free: 2 of 2 in [0-9-]{7}; 0 in `)
 	run("consumers show 00", 4, `consumer "00": not found`)
 	run("consumers usage", 0, `007 +free +[0-9-]{7} +2 +2 +100% +0\nold +- `)
-	run("consumers usage -o csv", 0, `^name,kind,.*\n'007,consumer,,active,free,2,[0-9-]{7},2,[0-9-]{7},0,0\nold,consumer,,expired,`)
+	run("consumers usage -o csv", 0, `^name,kind,.*\n'007,consumer,,active,free,2,[0-9-]{7},2,[0-9-]{7},0,0,0\nold,consumer,,expired,`)
 	run("consumers list -o csv", 2, `not one of`)
 	run("tail --recent", 0, `007@127.0.0.1 +429 .*quota_exceeded`)
 	run("consumers reset 007", 0, `forgives 2 requests`)
@@ -142,6 +142,9 @@ consumers:
 	run("consumers revoke 007", 0, `now replaces the consumer of the configuration file`)
 	request(401)
 	run("consumers show 007", 0, `state +revoked\nplan +free\n`)
+	run("config set gateway/policies/free limit=1", 0, `was the plan of consumer 007`)
+	run("consumers list", 0, `007 +revoked +free \(missing\)`)
+	run("consumers key old", 0, `has expired`)
 	run("config set --merge gateway/consumers/007 plan=gold", 3, `unknown field "plan"`)
 	run("config set gateway/consumers/new password=my,secret=text", 3, `the name of a field is unknown`)
 }

@@ -103,6 +103,8 @@ type Exchange struct {
 	// Leash lets the gateway end the exchange early. It is nil if the front doesn't support that.
 	Leash Leash
 
+	// OnAttempt is called when an attempt at a destination begins, or is nil.
+	OnAttempt func(x *Exchange)
 	// OnRetry is called before each attempt after the first, or is nil.
 	OnRetry func(x *Exchange)
 

@@ -24,9 +24,10 @@ type item struct {
 	reset  time.Duration
 
 	// These are only set for a quota.
-	key     []byte
-	period  usage.Period
-	refused bool
+	key         []byte
+	period      usage.Period
+	reservation usage.Reservation
+	refused     bool
 }
 
 var (
@@ -47,9 +48,19 @@ func billOf(x *exchange.Exchange) *bill {
 
 // Finished implements exchange.Hook.
 func (b *bill) Finished(*exchange.Exchange, error) {
+	b.cancel() // the client may have left before there was a response
 	clear(b.items)
 	*b = bill{items: b.items[:0], keys: b.keys[:0]}
 	unusedBills.Put(b)
+}
+
+// cancel gives back the reservations that were not committed.
+func (b *bill) cancel() {
+	for n := range b.items {
+		if i := &b.items[n]; i.reservation.Cancel() {
+			i.left++
+		}
+	}
 }
 
 func (b *bill) hasQuota(policy string) bool {

@@ -162,8 +162,8 @@ func (p *policy) sameRule(s *spec.Policy) bool {
 func AfterIdentity(s *spec.Policy) bool { return s.By == "caller" || s.By == "tenant" }
 
 func (p *policy) admit(x *exchange.Exchange) bool {
-	if exempt(x.Request.Target) {
-		return true
+	if exempt(x.Request.Target) { // a customer must not get free requests from a backend that ignores the path
+		return p.quota == nil || p.spec.By != "caller" || p.checkQuota(x)
 	}
 	// The quota comes first, because its Retry-After is the later one.
 	return (p.quota == nil || p.checkQuota(x)) && (p.spec.Limit == 0 || p.admitInWindow(x))

@@ -1,8 +1,10 @@
 package rate
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -36,15 +38,25 @@ func (p *policy) accountOf(x *exchange.Exchange) (c usage.Caller, known bool) {
 	case "tenant":
 		c.Kind, c.Name = usage.Tenant, x.Tenant
 	default:
-		c.Kind, c.Realm, c.Issuer, c.Name = kindOf(x.Realm), x.Realm.Name, x.Realm.Issuer, x.Principal
+		c.Kind, c.Realm, c.Issuer, c.Name = kindOf(x), x.Realm.Name, x.Realm.Issuer, x.Principal
+		if c.Name == "" && c.Kind == usage.ProviderUser && x.Identity != nil { // a valid token without a subject is not anonymous
+			c.Kind, c.Name = usage.Client, cmp.Or(textClaim(x, "client_id"), textClaim(x, "azp"), "unknown")
+		}
 	}
 	return c, c.Name != ""
 }
 
-func kindOf(r exchange.Realm) usage.Kind {
-	switch r.Kind {
+func textClaim(x *exchange.Exchange, name string) string {
+	text, _ := x.Identity.Claims[name].(string)
+	return text
+}
+
+func kindOf(x *exchange.Exchange) usage.Kind {
+	switch x.Realm.Kind {
 	case consumerRealm.Kind:
-		return usage.Consumer
+		if !strings.Contains(x.Principal, ":") { // otherwise it is one of a route's own users
+			return usage.Consumer
+		}
 	case "provider":
 		return usage.ProviderUser
 	case "forwardAuth":
@@ -82,11 +94,11 @@ func (p *policy) checkQuota(x *exchange.Exchange) bool {
 	return bill.items[len(bill.items)-1].admits(x, verdict)
 }
 
-// Charge returns the step that counts a request for the quotas that it has passed. It belongs after the steps that may refuse
-// the request.
-func Charge() exchange.Step { return exchange.Step{Name: "quota", Request: charge} }
+// Charge returns the step that reserves a request in the quotas that it has passed. It belongs after all limits. The request
+// counts once it is sent to a backend, or is answered without an error of the gateway.
+func Charge() exchange.Step { return exchange.Step{Name: "quota", Request: reserve, Response: settle} }
 
-func charge(x *exchange.Exchange) bool {
+func reserve(x *exchange.Exchange) bool {
 	bill := bills.Get(x)
 	if bill == nil || x.DryRun != nil {
 		return true
@@ -97,12 +109,31 @@ func charge(x *exchange.Exchange) bool {
 			continue
 		}
 		var verdict usage.Verdict
-		verdict, i.left = i.policy.quota.counts.Take(i.key, i.period, i.policy.quota.Limit, x.Started)
+		i.reservation, verdict, i.left = i.policy.quota.counts.Reserve(i.key, i.period, i.policy.quota.Limit)
 		if !i.admits(x, verdict) { // another request has taken the rest since checkQuota
 			return false
 		}
 	}
+	x.OnAttempt = commit
 	return true
+}
+
+func commit(x *exchange.Exchange) {
+	if bill := bills.Get(x); bill != nil {
+		for n := range bill.items {
+			bill.items[n].reservation.Commit(x.Started)
+		}
+	}
+}
+
+func settle(x *exchange.Exchange) {
+	switch bill := bills.Get(x); {
+	case bill == nil:
+	case x.Reason == "" || x.Attempts > 0: // the cache makes its attempts with another exchange
+		commit(x)
+	default:
+		bill.cancel()
+	}
 }
 
 // admits responds to a request unless the item's quota admits it.

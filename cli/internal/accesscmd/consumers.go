@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	urfave "github.com/urfave/cli/v2"
 
@@ -161,6 +162,9 @@ func changeConsumer(s *command.Session, c *urfave.Context, change func(*spec.Con
 		}
 	}
 	change(&consumer)
+	if !consumer.IsEnabled() || consumer.IsExpired(time.Now()) {
+		s.Say("notice: %s is disabled or has expired, so its requests are refused; change enabled or expires", r.Key)
+	}
 	r.Body = json.RawMessage(spec.Encode(&consumer))
 	r.Header.Set("Content-Type", "application/json")
 	if err = s.Agent.Fetch(c.Context, r, &w); err == nil && inFile {

@@ -84,7 +84,7 @@ func consumerCells(c consumerservice.ConsumerStatus) []string {
 		routes = append(routes, string(route))
 	}
 	return []string{
-		c.Name, c.State, cmp.Or(c.Plan, "-"), strconv.Itoa(c.Keys), cmp.Or(command.When(c.Password, "yes"), "no"),
+		c.Name, c.State, cmp.Or(c.Plan, "-") + command.When(c.PlanMissing, " (missing)"), strconv.Itoa(c.Keys), cmp.Or(command.When(c.Password, "yes"), "no"),
 		cmp.Or(command.When(!c.Expires.IsZero(), c.Expires.Format(time.RFC3339)), "never"), cmp.Or(strings.Join(routes, ","), "all"),
 	}
 }
@@ -132,7 +132,7 @@ func runConsumerUsage(s *command.Session, c *urfave.Context) error {
 }
 
 func usageCells(u consumerservice.CallerUsage) []string {
-	name := u.Name
+	name := u.Name + command.When(u.State == "deleted", " (deleted)")
 	if u.Kind != "consumer" {
 		name = strings.TrimSpace(u.Kind+" "+u.Name) + command.When(u.Source != "", " of "+u.Source)
 	}

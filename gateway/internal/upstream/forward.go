@@ -154,6 +154,9 @@ func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 		return err
 	}
 	x.Attempts++
+	if x.OnAttempt != nil {
+		x.OnAttempt(x)
+	}
 	x.Cluster, x.Destination = c.ID, d.address
 	c.state.metrics.attempted()
 	if x.Recording != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/usage"
@@ -23,13 +24,14 @@ type ConsumerList struct {
 
 // ConsumerStatus describes a consumer without its credentials.
 type ConsumerStatus struct {
-	Name     string              `json:"name" doc:"its name"`
-	State    string              `json:"state" doc:"active, or why its requests are refused: invalid, revoked (it has no key and no password), disabled or expired"`
-	Plan     string              `json:"plan,omitempty" doc:"the policy in its limits.rate"`
-	Keys     int                 `json:"keys" doc:"the number of its API keys"`
-	Password bool                `json:"password" doc:"it has a password"`
-	Routes   []spec.RoutePattern `json:"routes,omitempty" doc:"the routes that it may use; absent: all"`
-	Expires  time.Time           `json:"expires,omitzero" doc:"when its credentials expire; absent: never"`
+	Name        string              `json:"name" doc:"its name"`
+	State       string              `json:"state" doc:"active, or why its requests are refused: invalid, revoked (it has no key and no password), disabled or expired"`
+	Plan        string              `json:"plan,omitempty" doc:"the policy in its limits.rate"`
+	PlanMissing bool                `json:"planMissing,omitempty" doc:"there is no valid policy of that name with by=caller, so the policies of the routes apply"`
+	Keys        int                 `json:"keys" doc:"the number of its API keys"`
+	Password    bool                `json:"password" doc:"it has a password"`
+	Routes      []spec.RoutePattern `json:"routes,omitempty" doc:"the routes that it may use; absent: all"`
+	Expires     time.Time           `json:"expires,omitzero" doc:"when its credentials expire; absent: never"`
 }
 
 // ConsumerDetails is the response to GET /v1/consumers/{name}.
@@ -68,11 +70,12 @@ func stateOf(s *spec.Consumer, now time.Time) string {
 	return "active"
 }
 
-func statusOf(name string, s *spec.Consumer, now time.Time) ConsumerStatus {
+func statusOf(t *gateway.Table, name string, s *spec.Consumer, now time.Time) ConsumerStatus {
 	status := ConsumerStatus{Name: name, State: stateOf(s, now)}
 	if s != nil {
 		status.Plan, status.Keys, status.Password = string(s.Plan()), len(s.Keys), s.Password != ""
 		status.Routes, status.Expires = s.Routes, s.Expires.Time
+		status.PlanMissing = s.Plan() != "" && !t.IsPlan(s.Plan())
 	}
 	return status
 }
@@ -89,7 +92,7 @@ func listConsumers(c *operation.Call) error {
 		}
 		list.Total++
 		if list.Total <= selected.limit {
-			list.Consumers = append(list.Consumers, statusOf(name, s, now))
+			list.Consumers = append(list.Consumers, statusOf(c.Node.Table(), name, s, now))
 		}
 	}
 	c.Answer(http.StatusOK, list)
@@ -118,7 +121,7 @@ func getConsumer(c *operation.Call) error {
 	}
 	rows := usageOf(c, func(caller usage.Caller) bool { return caller.Kind == usage.Consumer && caller.Name == name }, name)
 	rows = slices.DeleteFunc(rows, func(row CallerUsage) bool { return row.Policy == "" })
-	c.Answer(http.StatusOK, ConsumerDetails{statusOf(name, s, c.Node.Now()), rows})
+	c.Answer(http.StatusOK, ConsumerDetails{statusOf(c.Node.Table(), name, s, c.Node.Now()), rows})
 	return nil
 }
 

@@ -14,7 +14,7 @@ import (
 func WriteCSV(w io.Writer, rows []CallerUsage) error {
 	out := csv.NewWriter(w)
 	// Write keeps its errors for Error.
-	_ = out.Write([]string{"name", "kind", "source", "state", "policy", "limit", "period", "current", "previousPeriod", "previous", "forgiven"})
+	_ = out.Write([]string{"name", "kind", "source", "state", "policy", "limit", "period", "current", "previousPeriod", "previous", "forgiven", "previousForgiven"})
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	for _, r := range rows {
 		limit := ""
@@ -22,7 +22,8 @@ func WriteCSV(w io.Writer, rows []CallerUsage) error {
 			limit = number(r.Limit)
 		}
 		_ = out.Write([]string{
-			asText(r.Name), r.Kind, asText(r.Source), r.State, asText(r.Policy), limit, r.Period, number(r.Current), r.PreviousPeriod, number(r.Previous), number(r.Forgiven),
+			asText(r.Name), r.Kind, asText(r.Source), r.State, asText(r.Policy), limit,
+			r.Period, number(r.Current), r.PreviousPeriod, number(r.Previous), number(r.Forgiven), number(r.PreviousForgiven),
 		})
 	}
 	out.Flush()

@@ -19,17 +19,18 @@ type UsageList struct {
 
 // CallerUsage has the requests that one quota has counted for a caller.
 type CallerUsage struct {
-	Name           string `json:"name" doc:"name of the consumer, user, tenant or route; empty for the kind all"`
-	Kind           string `json:"kind" doc:"consumer, user, tenant, route or all"`
-	Source         string `json:"source,omitempty" doc:"of a user: the provider, authentication service or step that has named it"`
-	State          string `json:"state,omitempty" doc:"of a consumer: as in /v1/consumers, or deleted"`
-	Policy         string `json:"policy,omitempty" doc:"the policy with the quota; absent: no quota has counted a request of this consumer"`
-	Limit          int64  `json:"limit,omitempty" doc:"the quota; absent: the policy no longer has one for such a period"`
-	Period         string `json:"period,omitempty" doc:"the current period, such as 2026-12 or 2026-12-31"`
-	Current        int64  `json:"current" doc:"admitted requests in the current period, since the latest reset"`
-	PreviousPeriod string `json:"previousPeriod,omitempty" doc:"the period before it"`
-	Previous       int64  `json:"previous" doc:"admitted requests in the previous period, since its latest reset"`
-	Forgiven       int64  `json:"forgiven,omitempty" doc:"admitted requests in the current period before the latest reset"`
+	Name             string `json:"name" doc:"name of the consumer, user, tenant or route; empty for the kind all"`
+	Kind             string `json:"kind" doc:"consumer, user, client (of a token without a subject), tenant, route or all"`
+	Source           string `json:"source,omitempty" doc:"of a user or a client: the provider, authentication service or step that has named it"`
+	State            string `json:"state,omitempty" doc:"of a consumer: as in /v1/consumers, or deleted"`
+	Policy           string `json:"policy,omitempty" doc:"the policy with the quota; absent: no quota has counted a request of this consumer"`
+	Limit            int64  `json:"limit,omitempty" doc:"the quota; absent: the policy no longer has one for such a period"`
+	Period           string `json:"period,omitempty" doc:"the current period, such as 2026-12 or 2026-12-31"`
+	Current          int64  `json:"current" doc:"admitted requests in the current period, since the latest reset"`
+	PreviousPeriod   string `json:"previousPeriod,omitempty" doc:"the period before it"`
+	Previous         int64  `json:"previous" doc:"admitted requests in the previous period, since its latest reset"`
+	Forgiven         int64  `json:"forgiven,omitempty" doc:"admitted requests in the current period before the latest reset"`
+	PreviousForgiven int64  `json:"previousForgiven,omitempty" doc:"admitted requests in the previous period before its latest reset"`
 }
 
 func (u *CallerUsage) share() float64 {
@@ -78,7 +79,8 @@ func usageOf(c *operation.Call, wanted func(usage.Caller) bool, prefix string) [
 			row.Current, row.Forgiven = a.Used, a.Forgiven
 		}
 		for _, a := range quotas.Accounts(period.Previous(), wanted) {
-			b.row(a.Caller, monthly).Previous = a.Used
+			row := b.row(a.Caller, monthly)
+			row.Previous, row.PreviousForgiven = a.Used, a.Forgiven
 		}
 	}
 	counted := map[string]bool{}

@@ -41,18 +41,26 @@ func (q *Quotas) Accounts(p Period, wanted func(Caller) bool) (accounts []Accoun
 // Reset forgives the requests of a consumer in the current month and day. It returns their number, and a report with the
 // reset. The other nodes also learn of it without that report.
 func (q *Quotas) Reset(consumer string) (forgiven int64, r Report) {
+	r.Counts = q.countsOf(consumer, func(l *ledger, s *ledgerShard, a *account) {
+		forgiven += a.used()
+		a.forgiven = max(a.forgiven, a.total)
+		q.markDue(l, s, a)
+	})
+	return forgiven, r
+}
+
+// countsOf returns the accounts of a consumer in the current month and day, after change has been called for each.
+func (q *Quotas) countsOf(consumer string, change func(*ledger, *ledgerShard, *account)) (counts Counts) {
 	now := q.Now()
 	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
 		q.each(p, func(c Caller, l *ledger, s *ledgerShard, a *account) {
 			if c.Kind == Consumer && c.Name == consumer {
-				forgiven += a.used()
-				a.forgiven = max(a.forgiven, a.total)
-				q.markDue(l, s, a)
-				r.Data = append(appendAccount(q.beginBlock(r.Data, l), a, a.others), 0)
+				change(l, s, a)
+				counts.Data = append(appendAccount(q.beginBlock(counts.Data, l), a, a.others), 0)
 			}
 		})
 	}
-	return forgiven, r
+	return counts
 }
 
 // Batch lists callers that have reached the same threshold of a quota.
@@ -72,7 +80,7 @@ const (
 	// mostBatches and batchBytes limit the result of Crossings, because all events together must fit into one message.
 	mostBatches, batchBytes = 4, 1024
 	// crossingGrace is how long the callers of a period are still reported after its end.
-	crossingGrace = time.Minute
+	crossingGrace = time.Hour
 )
 
 // Crossings returns callers that have reached a threshold, and that no node has returned yet. If there are too many, later

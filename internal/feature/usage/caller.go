@@ -25,16 +25,19 @@ const (
 	ForwardAuthUser Kind = 'f'
 	StepUser        Kind = 's'
 	OtherUser       Kind = 'u'
+	Client          Kind = 'l' // of a provider, if its token has no subject
 	Tenant          Kind = 't'
 	Route           Kind = 'r'
 	All             Kind = 'a'
 )
 
-// String returns consumer, user, tenant, route or all.
+// String returns consumer, user, client, tenant, route or all.
 func (k Kind) String() string {
 	switch k {
 	case Consumer:
 		return "consumer"
+	case Client:
+		return "client"
 	case Tenant:
 		return "tenant"
 	case Route:

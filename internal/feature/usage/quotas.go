@@ -27,6 +27,7 @@ type Quotas struct {
 	mostCallers int64
 	ledgers     atomic.Pointer[map[Period]*ledger] // immutable; mu guards changes
 	rules       atomic.Pointer[map[string]Rule]    // by policy; immutable
+	damaged     string                             // where Load has moved an unreadable file, or ""
 	saveFailure atomic.Pointer[string]             // why the latest save has failed, or nil
 }
 
@@ -70,10 +71,18 @@ type account struct {
 	own       uint32
 	reported  uint32 // the part of own that other nodes were told
 	changed   uint32 // when total last grew, by the clock of sharing; it may overflow
+	reserved  uint16 // requests of this node that are admitted, but may still be refused
 	due       bool   // the account is in ledgerShard.due
 }
 
 func (a *account) used() int64 { return max(a.total-a.forgiven, 0) }
+
+func (a *account) left(limit int64) int64 {
+	if a.reserved == math.MaxUint16 || a.own >= math.MaxUint32-math.MaxUint16 { // the numbers must not overflow
+		return 0
+	}
+	return max(limit-a.used()-int64(a.reserved), 0)
+}
 
 // NewQuotas returns Quotas without counts.
 func NewQuotas() *Quotas {
@@ -162,62 +171,6 @@ func (l *ledger) open(s *ledgerShard, key []byte, most int64) *account {
 	return a
 }
 
-// Verdict says whether a quota admits a request.
-type Verdict int
-
-// These are the verdicts. With TooManyCallers, the caller is new, and its requests can't be counted.
-const (
-	Admitted Verdict = iota
-	Exhausted
-	TooManyCallers
-)
-
-// Peek returns what Take would decide, and how many requests the caller has left now.
-func (q *Quotas) Peek(key []byte, p Period, limit int64) (v Verdict, left int64) {
-	l := (*q.ledgers.Load())[p]
-	if l == nil {
-		return Admitted, limit
-	}
-	s := q.shardOf(l, key)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch a := s.accounts[string(key)]; {
-	case a == nil && l.callers.Load() >= q.mostCallers:
-		return TooManyCallers, limit
-	case a == nil:
-		return Admitted, limit
-	case a.used() >= limit:
-		return Exhausted, 0
-	default:
-		return Admitted, limit - a.used()
-	}
-}
-
-// Take counts a request that began at a time, unless the caller has used up the limit. It returns how many requests the
-// caller has left afterwards. The key is from Caller.AppendKey.
-func (q *Quotas) Take(key []byte, p Period, limit int64, at time.Time) (v Verdict, left int64) {
-	l := q.ledgerOf(p)
-	s := q.shardOf(l, key)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	a := l.open(s, key, q.mostCallers)
-	switch {
-	case a == nil:
-		return TooManyCallers, limit
-	case a.used() >= limit || a.own == math.MaxUint32:
-		return Exhausted, 0
-	}
-	now := uint32(q.clock(at))
-	busy := a.total > 0 && int32(now-a.changed) <= busyWithin
-	a.own, a.total, a.changed = a.own+1, a.total+1, now
-	left = limit - a.used()
-	q.markDue(l, s, a)
-	if busy && int64(a.own-a.reported)*q.nodes.Load()*urgentPart >= left {
-		notify.Wake(q.urgent)
-	}
-	return Admitted, left
-}
-
 // markDue has a changed account saved and reported. Unlike a Table, Quotas report every change, so that a node can
 // disappear at any time. The caller holds s.mu.
 func (q *Quotas) markDue(l *ledger, s *ledgerShard, a *account) {
@@ -261,6 +214,10 @@ func (q *Quotas) Alarms() (alarms []string) {
 			alarms = append(alarms, fmt.Sprintf("quotas miss requests in %s, because more than %d nodes have served one caller; "+
 				"let nodes keep their data directories when they are replaced", p, mostQuotaOrigins))
 		}
+	}
+	if q.damaged != "" && exists(q.damaged) {
+		alarms = append(alarms, "the saved counts of quotas could not be read, so only those that other nodes know remain; "+
+			"check agent consumers usage, and delete "+q.damaged)
 	}
 	if why := q.saveFailure.Load(); why != nil {
 		alarms = append(alarms, "the counts of quotas can't be saved, so a restart of all nodes would lose requests: "+*why+"; check the data directory")

@@ -30,7 +30,8 @@ func (q *Quotas) Load(path string) error {
 		return nil
 	}
 	if err != nil {
-		return errors.Join(err, os.Rename(path, path+".damaged"))
+		q.damaged = path + ".damaged"
+		return errors.Join(err, os.Rename(path, q.damaged))
 	}
 	r := reader{data: data}
 	origin := uint32(r.fixed(4))
@@ -65,4 +66,9 @@ func (q *Quotas) save(path string) (size int, err error) {
 		q.saveFailure.Store(nil)
 	}
 	return len(data), err
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }

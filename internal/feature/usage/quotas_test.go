@@ -76,6 +76,13 @@ func newTestQuotas() *Quotas {
 	return q
 }
 
+// Take reserves and commits a request.
+func (q *Quotas) Take(key []byte, p Period, limit int64, at time.Time) (Verdict, int64) {
+	r, verdict, left := q.Reserve(key, p, limit)
+	r.Commit(at)
+	return verdict, left
+}
+
 // take returns how many requests of a consumer are admitted.
 func (q *Quotas) take(consumer string, requests int, limit int64) (admitted int) {
 	for range requests {
@@ -187,6 +194,17 @@ func TestReconcile(t *testing.T) {
 	})
 }
 
+func TestReservationHoldsItsPlace(t *testing.T) {
+	q := newTestQuotas()
+	held, _, _ := q.Reserve(keyOf("ann"), testMonth, 2)
+	if got := q.take("ann", 2, 2); got != 1 {
+		t.Errorf("beside a reservation, %d requests are admitted, want 1", got)
+	}
+	if !held.Cancel() || held.Cancel() || q.take("ann", 2, 2) != 1 {
+		t.Errorf("after it was canceled, %d requests are counted, want 2", q.used("ann"))
+	}
+}
+
 func TestNewCallersAreRefusedAtTheLimit(t *testing.T) {
 	q := newTestQuotas()
 	q.mostCallers = 2
@@ -262,9 +280,12 @@ func TestQuotasFile(t *testing.T) {
 	if err := os.WriteFile(path, []byte("grapevine quotas 2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	err := newTestQuotas().Load(path)
-	if _, missing := os.Stat(path + ".damaged"); err == nil || missing != nil {
-		t.Errorf("a file of a later version: %v, %v", err, missing)
+	damaged := newTestQuotas()
+	if err := damaged.Load(path); err == nil || len(damaged.Alarms()) != 1 {
+		t.Errorf("a file of a later version: %v, with the alarms %q", err, damaged.Alarms())
+	}
+	if err := os.Remove(path + ".damaged"); err != nil || damaged.Alarms() != nil {
+		t.Errorf("after it was deleted: %v, with the alarms %q", err, damaged.Alarms())
 	}
 	q.Keep(stopped, filepath.Join(path, "no", "folder"), logger)
 	if alarms := q.Alarms(); len(alarms) != 1 || !strings.Contains(alarms[0], "can't be saved") {

@@ -83,6 +83,9 @@ func (q *Quotas) appendShard(data []byte, shard int, onlyOwn bool) []byte {
 
 // Page responds to the query of another node.
 func (q *Quotas) Page(query Query) (p Page, err error) {
+	if query.Consumer != "" {
+		return Page{Counts: q.countsOf(query.Consumer, func(*ledger, *ledgerShard, *account) {})}, nil
+	}
 	if query.From < 0 || query.From >= quotaShards {
 		return p, fmt.Errorf("the position %d is not between 0 and %d", query.From, quotaShards-1)
 	}

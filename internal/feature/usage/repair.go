@@ -18,6 +18,8 @@ type Query struct {
 	From  int    `json:"from,omitempty"`
 	// OnlyOwn leaves out what the node knows about other nodes.
 	OnlyOwn bool `json:"onlyOwn,omitempty"`
+	// Consumer asks Quotas only for the current counts of this consumer.
+	Consumer string `json:"consumer,omitempty"`
 }
 
 // Page is the response to a Query.

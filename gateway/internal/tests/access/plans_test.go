@@ -2,6 +2,7 @@ package access_test
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"regexp"
 	"strconv"
@@ -174,12 +175,52 @@ func TestQuotaCountsOnlyAdmittedRequests(t *testing.T) {
 	s.want(4, "/plain", "stranger") // the rest of the quota for all
 }
 
+// A request counts if a backend has received it, and not if the gateway has refused it.
+func TestQuotaCountsAttempts(t *testing.T) {
+	s, held := startShop(t), gatewaytest.NewHeldBackend(t)
+	s.Put("gateway/policies/plan", `{"by":"all","quota":{"limit":3},"headers":true}`)
+	s.Put("gateway/clusters/one", `{"destinations":{"a":"`+gatewaytest.Serve(t, held.Hold)+`"},"maxConcurrent":1}`)
+	s.Put("gateway/routes/busy", `{"path":"/busy","cluster":"one","limits":{"rate":"plan"}}`)
+	s.Put("gateway/routes/broken", `{"path":"/broken","backends":["`+gatewaytest.TCP(t, func(c net.Conn) { c.Close() })+`"],"limits":{"rate":"plan"}}`)
+	s.Occupy(held, "/busy")
+	for _, row := range []struct{ target, want string }{{"/busy", "503 r=2"}, {"/busy", "503 r=2"}, {"/broken", "502 r=1"}, {"/broken", "502 r=0"}, {"/broken", "429 r=0"}} {
+		a := s.Get(row.target)
+		if got := fmt.Sprint(a.StatusCode, " ", strings.Split(a.Header.Get("RateLimit")+";", ";")[1]); got != row.want {
+			t.Errorf("%s: got %s, want %s", row.target, got, row.want)
+		}
+	}
+}
+
+func TestCustomerCannotEvadeItsQuota(t *testing.T) {
+	s := startShop(t)
+	s.Put("gateway/policies/free", `{"by":"caller","quota":{"limit":2}}`)
+	s.Put("gateway/routes/api", `{"path":"/{**rest}","respond":{},"credentials":{"apiKey":{}},"limits":{"rate":"free"}}`)
+	gatewaytest.AnnounceTo(t, s.Fixture).Announce("service/a", "/{**rest}", gatewaytest.Backend(t, "b"), "hosts", `["service.test"]`)
+	const toService = "GET /api HTTP/1.1\nHost: service.test\nX-API-Key: ann\nConnection: close\n\n"
+	s.Raw(toService).Seen(t)
+	s.want(1, "/api", "ann")
+	s.Raw(toService).WantProblem(t, 429, "quota_exceeded")
+	s.want(0, "/.well-known/x", "ann")
+
+	f, issuer := gatewaytest.StartIssuer(t, "")
+	f.Put("gateway/config/auth", gatewaytest.Provider(""))
+	f.Put("gateway/policies/free", `{"by":"caller","quota":{"limit":2}}`)
+	f.Put("gateway/routes/api", `{"path":"/api","respond":{},"auth":{},"limits":{"rate":"free"}}`)
+	for _, claims := range []map[string]any{{"sub": "a"}, {"sub": "", "client_id": "a"}, {"sub": "", "azp": "b"}, {"sub": ""}} {
+		if got := admitted(f, "/api", gatewaytest.Bearer(issuer, claims)); got != 2 {
+			t.Errorf("with %v, %d requests are admitted, want 2", claims, got)
+		}
+	}
+}
+
 func TestQuotaByCallerIgnoresAnonymousRequests(t *testing.T) {
 	s := startShop(t)
 	s.Put("gateway/policies/plan", `{"by":"caller","quota":{"limit":1}}`)
 	s.Put("gateway/routes/open", `{"path":"/open","respond":{},"limits":{"rate":"plan"}}`)
 	s.want(8, "/open", "ann")
 	s.WantMetric(`grapevine_rate_unattributed_total{policy="plan"}`, 8)
+	s.Put("gateway/config/edge", `{"rate":"plan"}`)
+	testutil.Contains(t, strings.Join(s.Lint(), "\n"), "its quota has no effect")
 }
 
 func TestQuotaOfATenant(t *testing.T) {

@@ -55,7 +55,7 @@ func predictedErrors() []predictedError {
 	fillQuotas := func(f *gatewaytest.Fixture) {
 		quotas, month := f.Gateway.Table().Quotas(), usage.PeriodAt(time.Now(), true)
 		for i := range usage.MostCallers {
-			quotas.Take(strconv.AppendInt(nil, int64(i), 10), month, 1, time.Time{})
+			quotas.Reserve(strconv.AppendInt(nil, int64(i), 10), month, 1)
 		}
 	}
 	hold := func(f *gatewaytest.Fixture) { f.OpenStream("Accept: text/event-stream", "X-Hang: 1") }

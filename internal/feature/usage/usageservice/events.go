@@ -46,7 +46,7 @@ func eventOf(b *usage.Batch, now time.Time) events.Event {
 		case c.Kind == usage.All:
 			e.Callers = append(e.Callers, "all callers")
 		case c.Realm != "":
-			e.Callers = append(e.Callers, "user "+name+" of "+escape.Line(c.Source()))
+			e.Callers = append(e.Callers, c.Kind.String()+" "+name+" of "+escape.Line(c.Source()))
 		case c.Kind == usage.Consumer:
 			e.Callers = append(e.Callers, name)
 		default:

@@ -24,8 +24,12 @@ var (
 	callQuotaPage   = peer.Post[usage.Query, usage.Page]("/node/quotas/page").Within(timeout).ToReadOnly().FromReadOnly()
 )
 
-// flushTimeout is how long a node that stops waits until the others have its last counts.
-const flushTimeout = 2 * time.Second
+const (
+	// flushTimeout is how long a node that stops waits until the others have its last counts.
+	flushTimeout = 2 * time.Second
+	// gatherTimeout is how long a reset waits for the last counts of the others.
+	gatherTimeout = time.Second
+)
 
 // NewQuotas returns the service for quotas. If file is empty, the counts are only in memory.
 func NewQuotas(n *service.Node, file string) service.Service {
@@ -85,14 +89,22 @@ func (l quotaLink) Fetch(ctx context.Context, node string, q usage.Query) (usage
 // requests that no longer count.
 func Reset(ctx context.Context, n *service.Node, consumer string) (forgiven int64, applied operation.Applied) {
 	began := time.Now()
-	forgiven, report := n.Gateway.Usage().Quotas.Reset(consumer)
-	applied = operation.Applied{Nodes: 1, Of: 1}
-	if n.Peers == nil {
-		return forgiven, applied
+	quotas, link := n.Gateway.Usage().Quotas, quotaLink{Link{n.ID, n.Peers}}
+	var names map[string]string
+	if n.Peers != nil {
+		names, _ = n.Peers.Gateways()
+		applied.Unreachable, _ = n.Peers.Absent()
 	}
-	names, _ := n.Peers.Gateways()
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(names)), func(id string) bool { return id == n.ID })
-	link := quotaLink{Link{n.ID, n.Peers}}
+	gathering, cancel := context.WithTimeout(ctx, gatherTimeout)
+	defer cancel()
+	peer.Each(others, peer.AllNodes, func(_ int, id string) { // requests that are not reported yet must be forgiven too
+		if page, err := link.Fetch(gathering, id, usage.Query{Consumer: consumer}); err == nil {
+			_ = quotas.Receive(usage.Report{Counts: page.Counts}) // without it, the consumer loses a few requests
+		}
+	})
+	forgiven, report := quotas.Reset(consumer)
+	applied.Nodes = 1
 	for i, err := range peer.Map(others, peer.AllNodes, func(id string) error { return link.Report(ctx, id, report) }) {
 		if err == nil {
 			applied.Nodes++
@@ -100,7 +112,6 @@ func Reset(ctx context.Context, n *service.Node, consumer string) (forgiven int6
 			applied.Missing = append(applied.Missing, names[others[i]])
 		}
 	}
-	applied.Unreachable, _ = n.Peers.Absent()
 	applied.Of, applied.Ms = 1+len(others), time.Since(began).Milliseconds()
 	return forgiven, applied
 }

@@ -1,0 +1,96 @@
+package usage
+
+import (
+	"time"
+
+	"grapevine/internal/base/notify"
+)
+
+// Verdict says whether a quota admits a request.
+type Verdict int
+
+// These are the verdicts. With TooManyCallers, the caller is new, and its requests can't be counted.
+const (
+	Admitted Verdict = iota
+	Exhausted
+	TooManyCallers
+)
+
+// Peek returns what Reserve would decide, and how many requests the caller has left now.
+func (q *Quotas) Peek(key []byte, p Period, limit int64) (v Verdict, left int64) {
+	l := (*q.ledgers.Load())[p]
+	if l == nil {
+		return Admitted, limit
+	}
+	s := q.shardOf(l, key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch a := s.accounts[string(key)]; {
+	case a == nil && l.callers.Load() >= q.mostCallers:
+		return TooManyCallers, limit
+	case a == nil:
+		return Admitted, limit
+	case a.left(limit) == 0:
+		return Exhausted, 0
+	default:
+		return Admitted, a.left(limit)
+	}
+}
+
+// Reservation is a request that a quota has admitted. Only this node knows of it until Commit, because a count that was
+// reported can't be taken back. The methods do nothing for the zero value, and leave the zero value behind.
+type Reservation struct {
+	quotas  *Quotas
+	ledger  *ledger
+	shard   *ledgerShard
+	account *account
+	limit   int64
+}
+
+// Reserve admits a request, unless the caller has used up the limit. It returns how many requests the caller has left
+// afterwards. The key is from Caller.AppendKey.
+func (q *Quotas) Reserve(key []byte, p Period, limit int64) (r Reservation, v Verdict, left int64) {
+	l := q.ledgerOf(p)
+	s := q.shardOf(l, key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := l.open(s, key, q.mostCallers)
+	switch {
+	case a == nil:
+		return r, TooManyCallers, limit
+	case a.left(limit) == 0:
+		return r, Exhausted, 0
+	}
+	a.reserved++
+	return Reservation{q, l, s, a, limit}, Admitted, a.left(limit)
+}
+
+// Commit counts the request, which began at a time.
+func (r *Reservation) Commit(at time.Time) {
+	q, a := r.quotas, r.account
+	if a == nil {
+		return
+	}
+	now := uint32(q.clock(at))
+	r.shard.mu.Lock()
+	busy := a.total > 0 && int32(now-a.changed) <= busyWithin
+	a.reserved, a.own, a.total, a.changed = a.reserved-1, a.own+1, a.total+1, now
+	q.markDue(r.ledger, r.shard, a)
+	if busy && int64(a.own-a.reported)*q.nodes.Load()*urgentPart >= a.left(r.limit) {
+		notify.Wake(q.urgent)
+	}
+	r.shard.mu.Unlock()
+	*r = Reservation{}
+}
+
+// Cancel gives the request back to the caller. It reports whether there was one.
+func (r *Reservation) Cancel() bool {
+	if r.account == nil {
+		return false
+	}
+	r.shard.mu.Lock()
+	r.account.reserved--
+	r.shard.mu.Unlock()
+	*r = Reservation{}
+	return true
+}
