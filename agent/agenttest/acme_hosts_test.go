@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -137,11 +138,12 @@ func TestCertificateForTheHostTenantsIsKept(t *testing.T) {
 // BenchmarkCertificates measures how long a node and Pebble take to serve the hosts of new tenants, a tenth of which
 // never resolve. The memory includes Pebble's. Meanwhile, a client requests another host over HTTPS.
 func BenchmarkCertificates(b *testing.B) {
-	for _, hosts := range []int{1000, 5000} {
+	sizes := []int{20, 100}
+	if os.Getenv("GRAPEVINE_LONG") != "" {
+		sizes = []int{1000, 5000}
+	}
+	for _, hosts := range sizes {
 		b.Run(fmt.Sprint(hosts), func(b *testing.B) {
-			if testing.Short() {
-				hosts /= 50
-			}
 			for range b.N {
 				issueCertificates(b, hosts)
 			}

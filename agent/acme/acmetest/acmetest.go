@@ -7,8 +7,10 @@ import (
 	"io"
 	"log"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -52,11 +54,22 @@ func Start(t testing.TB, o Options) *Server {
 	validation := va.New(logger, o.HTTPPort, o.TLSPort, false, resolver, store)
 	front := wfe.New(logger, store, validation, authority, []string{"pebble.letsencrypt.org"}, false, false, 1, 1)
 	s := &Server{Resolver: resolver}
-	server := httptest.NewTLSServer(front.Handler())
+	server := httptest.NewTLSServer(oneAtATime(front.Handler()))
 	t.Cleanup(server.Close)
 	s.Directory = server.URL + wfe.DirectoryPath
 	s.CA = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	return s
+}
+
+// oneAtATime keeps Pebble from a deadlock: a new order locks its store and then each authorization, and a request for an
+// authorization takes these locks in the other order.
+func oneAtATime(next http.Handler) http.Handler {
+	var serving sync.Mutex
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		serving.Lock()
+		defer serving.Unlock()
+		next.ServeHTTP(w, r)
+	})
 }
 
 // serveDNS starts a DNS server. It returns 127.0.0.1 for every name that is not missing, and TXT records from o.Lookup.
