@@ -106,7 +106,10 @@ func (c *conn) Write(p []byte) (n int, err error) {
 
 func (c *conn) Read(p []byte) (int, error) {
 	if !c.begun {
-		_ = c.handshake() // Read returns its error, too
+		err := c.handshake() // Read returns it, too
+		if err == nil && c.ConnectionState().NegotiatedProtocol == challengeProtocol {
+			return 0, io.EOF // such a connection carries no data (RFC 8737 §3), and the listener's settings were not applied to it
+		}
 	}
 	n, err := c.Conn.Read(p)
 	if !c.begun {

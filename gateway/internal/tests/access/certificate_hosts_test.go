@@ -1,8 +1,10 @@
 package access_test
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -67,5 +69,21 @@ config:
 	f.Gateway.SetHTTPSPort(443)
 	if got, want := findings(), []string{"bare.test store", "expired.test store", "ordered.test agent", "tenant.test store"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The handshake for a challenge has none of the listener's settings, such as its minimum version.
+func TestConnectionForAChallengeServesNoRequest(t *testing.T) {
+	f := gatewaytest.Start(t, `routes: {r: {path: /, respond: {}}}`)
+	answer := certstest.NewAuthority(t, "challenge").Issue(t, "shop.test").TLS()
+	f.Gateway.Certificates().SetChallenges(func(string) *tls.Certificate { return &answer })
+	conn, err := tls.Dial("tcp", f.ListenTLS(), &tls.Config{ServerName: "shop.test", NextProtos: []string{"acme-tls/1"}, InsecureSkipVerify: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	io.WriteString(conn, "GET / HTTP/1.1\r\nHost: shop.test\r\nConnection: close\r\n\r\n")
+	if response, _ := io.ReadAll(conn); len(response) > 0 {
+		t.Errorf("got the response %q", response)
 	}
 }
