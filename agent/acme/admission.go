@@ -79,7 +79,7 @@ func (h *host) resume() time.Duration {
 	if !there || !h.origin.IsForeign() {
 		return 0
 	}
-	h.queued, h.paid = r.Queued, r.State == HostOrdered && !r.Queued
+	h.queued, h.paid = r.Queued, r.Paid
 	if r.Next.IsZero() || r.At.Before(h.began) {
 		return 0
 	}
@@ -162,18 +162,26 @@ func (h *host) pay() time.Duration {
 	view := h.o.Store.View()
 	domain, account := h.config.budgets(h.name, h.retry > 0)
 	domainWait, accountWait := domain.wait(view), account.wait(view)
-	if h.queued = domainWait+accountWait > 0; !h.queued {
-		if h.paid = h.writeRecord(h.newRecord(HostOrdered, ""), domain.charge(view, 1), account.charge(view, 1)); !h.paid {
+	h.queued = domainWait+accountWait > 0
+	before, there := readRecord(view, h.name)
+	r := h.newRecord(HostOrdered, "")
+	switch {
+	case there && before.State == "" && h.retry > 0: // a failure lasts until an order succeeds
+		r.Problem, r.State = before.Problem, ""
+	case domainWait > 0:
+		r.State, r.Error = "", fmt.Sprintf("the weekly budget for %s is used up", registeredDomain(h.name))
+	case accountWait > 0:
+		r.Error = "it waits for the limit of orders in an hour"
+	}
+	if !h.queued {
+		r.Paid = true
+		if h.paid = h.writeRecord(r, domain.charge(view, 1), account.charge(view, 1)); !h.paid {
 			return poll
 		}
 		return 0
 	}
-	before, _ := readRecord(view, h.name)
-	switch {
-	case domainWait > 0 && (!before.Queued || before.State != ""):
-		h.writeRecord(h.newRecord("", fmt.Sprintf("the weekly budget for %s is used up", registeredDomain(h.name))))
-	case !before.Queued:
-		h.writeRecord(h.newRecord(HostOrdered, "it waits for the limit of orders in an hour"))
+	if !before.Queued || r.State == "" && before.State != "" { // the two budgets may take turns, which is not worth a write
+		h.writeRecord(r)
 	}
 	return min(max(domainWait, accountWait), h.o.RenewCheck) // a failed order of another host is refunded
 }

@@ -103,6 +103,19 @@ func TestOnlyNewCertificatesUseTheWeeklyBudget(t *testing.T) {
 	})
 }
 
+func TestNextLeaderDoesNotPayAgain(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		c := a.withTenants(shop)
+		c.WeeklyBudget, a.stuck[shop] = 1, true
+		l.start(c)
+		l.wantState("during the order", shop, HostOrdered, "")
+		l.stop()
+		clear(a.stuck)
+		l.start(c)
+		l.wantState("with the next leader", shop, HostServed, "")
+	})
+}
+
 func TestOrdersPerHour(t *testing.T) {
 	if got := new(Config).ordersPerHour(); got != 80 {
 		t.Errorf("Let's Encrypt gets %d orders in an hour, want 80", got)
@@ -127,7 +140,8 @@ func TestFailingHostsLeaveOrdersForNewOnes(t *testing.T) {
 		pass(20 * time.Minute)
 		l.wantRequests("with half of the budget", a, "new bad.test", 3)
 		l.configure(more)
-		l.wantCounts("with new hosts", map[string]int{HostServed: 3, HostOrdered: 1})
+		l.wantCounts("with new hosts", map[string]int{HostServed: 3, HostFailed: 1})
+		l.wantState("while it waits", "bad.test", HostFailed, "HTTP 403")
 	})
 }
 

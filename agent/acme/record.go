@@ -20,9 +20,10 @@ type record struct {
 	Problem
 	State string    `json:"state,omitempty"` // empty: HostFailed
 	Next  time.Time `json:"next,omitzero"`   // the attempt after a failed order
-	// Retry and Queued are those of the host, if it is a tenant's or an announced one.
+	// Retry, Queued and Paid are those of the host, if it is a tenant's or an announced one.
 	Retry  time.Duration `json:"retry,omitempty"`
 	Queued bool          `json:"queued,omitempty"`
+	Paid   bool          `json:"paid,omitempty"`
 }
 
 func readRecord(view kv.View, host string) (r record, there bool) {
