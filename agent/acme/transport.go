@@ -20,7 +20,9 @@ const (
 
 func newTransport(c *Config) http.RoundTripper {
 	client, _ := outbound.NewClient(outbound.Options{Roots: c.Roots}) // with invalid roots, requests report the certificate
-	return client.Transport
+	transport := client.Transport.(*http.Transport)
+	transport.MaxIdleConnsPerHost = parallelOrders // for a server without HTTP/2
+	return transport
 }
 
 // retryAfterTransport is the transport of one order or query. It obeys the field Retry-After of errors (RFC 8555 §6.6), which
