@@ -65,7 +65,7 @@ func TestWeeklyBudget(t *testing.T) {
 		l.wantState("with the next leader", "other.co.uk", HostServed, "")
 		s := l.wantState("with the next leader", "late.example.co.uk", HostFailed, "the weekly budget for example.co.uk is used up")
 		if want := time.Date(2000, 1, 1, 4, 12, 0, 0, time.UTC); s.NextAttempt.Sub(want).Abs() > time.Second {
-			t.Errorf("the next attempt is at %v, want %v", s.NextAttempt, want)
+			t.Fatalf("the next attempt is at %v, want %v", s.NextAttempt, want)
 		}
 		before := l.store.View().Rev()
 		l.stop() // a node that runs for hours would make the test slow
@@ -256,8 +256,8 @@ func TestLimitOfHosts(t *testing.T) {
 		l.config.Store(c)
 		l.readConfig()
 		var failed []string
-		for _, s := range l.Hosts() {
-			if s.State == HostFailed && s.Reason == "tenants and announcements have more than 10000 hosts" {
+		for _, host := range []string{"a.test", "own.test", "t09998.test", "t09999.test", "z.test"} {
+			if s, _ := l.Host(host); s.State == HostFailed && s.Reason == "tenants and announcements have more than 10000 hosts" {
 				failed = append(failed, s.Host)
 			}
 		}

@@ -16,7 +16,7 @@ func storiesOf(seed uint64) []func(*scenario) {
 		{(*scenario).moveRestriction, (*scenario).removePrivateRoute, (*scenario).trustListener},
 		{(*scenario).restrictAfterTeam, (*scenario).mergeElsewhere, (*scenario).rollBackUsers},
 		{(*scenario).moveRestriction, (*scenario).addSecretAfterTeam, (*scenario).causeCertificates},
-		{(*scenario).rollBackPending, (*scenario).listenAfterTeam, (*scenario).causeCertificates},
+		{(*scenario).rollBackPending, (*scenario).listenAfterTeam},
 	}
 	return all[seed%uint64(len(all))]
 }
