@@ -65,7 +65,7 @@ func TestWeeklyBudget(t *testing.T) {
 		l.wantState("with the next leader", "other.co.uk", HostServed, "")
 		s := l.wantState("with the next leader", "late.example.co.uk", HostFailed, "the weekly budget for example.co.uk is used up")
 		if want := time.Date(2000, 1, 1, 4, 12, 0, 0, time.UTC); s.NextAttempt.Sub(want).Abs() > time.Second {
-			t.Errorf("the next attempt is at %v, want %v", s.NextAttempt, want)
+			t.Fatalf("the next attempt is at %v, want %v", s.NextAttempt, want)
 		}
 		before := l.store.View().Rev()
 		l.stop() // a node that runs for hours would make the test slow
@@ -103,6 +103,19 @@ func TestOnlyNewCertificatesUseTheWeeklyBudget(t *testing.T) {
 	})
 }
 
+func TestNextLeaderDoesNotPayAgain(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		c := a.withTenants(shop)
+		c.WeeklyBudget, a.stuck[shop] = 1, true
+		l.start(c)
+		l.wantState("during the order", shop, HostOrdered, "")
+		l.stop()
+		clear(a.stuck)
+		l.start(c)
+		l.wantState("with the next leader", shop, HostServed, "")
+	})
+}
+
 func TestOrdersPerHour(t *testing.T) {
 	if got := new(Config).ordersPerHour(); got != 80 {
 		t.Errorf("Let's Encrypt gets %d orders in an hour, want 80", got)
@@ -127,7 +140,8 @@ func TestFailingHostsLeaveOrdersForNewOnes(t *testing.T) {
 		pass(20 * time.Minute)
 		l.wantRequests("with half of the budget", a, "new bad.test", 3)
 		l.configure(more)
-		l.wantCounts("with new hosts", map[string]int{HostServed: 3, HostOrdered: 1})
+		l.wantCounts("with new hosts", map[string]int{HostServed: 3, HostFailed: 1})
+		l.wantState("while it waits", "bad.test", HostFailed, "HTTP 403")
 	})
 }
 
@@ -242,8 +256,8 @@ func TestLimitOfHosts(t *testing.T) {
 		l.config.Store(c)
 		l.readConfig()
 		var failed []string
-		for _, s := range l.Hosts() {
-			if s.State == HostFailed && s.Reason == "tenants and announcements have more than 10000 hosts" {
+		for _, host := range []string{"a.test", "own.test", "t09998.test", "t09999.test", "z.test"} {
+			if s, _ := l.Host(host); s.State == HostFailed && s.Reason == "tenants and announcements have more than 10000 hosts" {
 				failed = append(failed, s.Host)
 			}
 		}
