@@ -139,6 +139,8 @@ func chatLine(source string, e Event) string {
 		line = "Quota: " + e.Text
 	case e.Subject.Change != "":
 		line = "Change of " + e.Subject.Change + ": " + e.Text
+	case e.Resolves == e.ID && e.Subject.Certificate != "": // the state of a host, which ends no problem
+		line = "Note: " + e.Text
 	case e.Resolves != "":
 		line = "Resolved: " + e.Text
 	}

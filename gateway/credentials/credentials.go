@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unique"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
@@ -29,6 +30,8 @@ type Consumers struct {
 type consumer struct {
 	name string
 	*spec.Consumer
+	// plan is Consumer.Plan. All consumers share its memory, which saves a request two misses of the processor's cache.
+	plan unique.Handle[spec.Name]
 }
 
 func (c *consumer) logins() []string {
@@ -67,7 +70,7 @@ func (c *Consumers) with(changes map[string]*spec.Consumer) *Consumers {
 			}
 		}
 		if now != nil && now.IsEnabled() {
-			entries(&consumer{name, now}, enter)
+			entries(&consumer{name, now, unique.Make(now.Plan())}, enter)
 		}
 	}
 	return &Consumers{byKey.Map, byLogin.Map}
@@ -126,7 +129,7 @@ func (c *Checker) Step(route string, s *spec.Credentials) exchange.Step {
 	for name, password := range s.Users.All {
 		if r.users[name] == nil { // the first line with a name counts, as for nginx
 			// No consumer has this name, so the author of a route can't create a caller that other routes trust.
-			r.users[name] = &consumer{route + ":" + name, &spec.Consumer{Password: password}}
+			r.users[name] = &consumer{name: route + ":" + name, Consumer: &spec.Consumer{Password: password}, plan: unique.Make(spec.Name(""))}
 		}
 	}
 	return exchange.Step{Name: "credentials", Request: r.check}
@@ -177,13 +180,13 @@ func (r *rule) refusalOf(c *consumer) *exchange.Problem {
 
 var identified exchange.Slot[*consumer]
 
-// ConsumerOf returns the consumer whose key or password a request has, even if the route refuses it, or a later step names
-// another caller. It returns nil if there is none.
-func ConsumerOf(x *exchange.Exchange) (name string, s *spec.Consumer) {
+// ConsumerOf returns the name and the plan of the consumer whose key or password a request has, even if the route refuses it,
+// or a later step names another caller. The name is "" if there is none.
+func ConsumerOf(x *exchange.Exchange) (name string, plan spec.Name) {
 	if c := identified.Get(x); c != nil {
-		return c.name, c.Consumer
+		return c.name, c.plan.Value()
 	}
-	return "", nil
+	return "", ""
 }
 
 func (r *rule) identify(x *exchange.Exchange) (*consumer, *exchange.Problem) {

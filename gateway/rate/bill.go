@@ -15,17 +15,20 @@ import (
 type bill struct {
 	items []item
 	keys  []byte // memory of the items' keys
+	// hasHeaders is set if the response shows one of the items.
+	hasHeaders bool
 }
 
 // item is the state of a caller for the window or the quota of a policy.
 type item struct {
 	policy *policy
 	left   int64
-	reset  time.Duration
+	reset  time.Duration // only of a window
 
 	// These are only set for a quota.
 	key         []byte
 	period      usage.Period
+	at          time.Time // by the cluster's clock
 	reservation usage.Reservation
 	refused     bool
 }
@@ -71,12 +74,13 @@ func (b *bill) hasQuota(policy string) bool {
 func (b *bill) noteWindow(p *policy, r Result) {
 	b.items = slices.DeleteFunc(b.items, func(i item) bool { return i.key == nil && i.policy.name == p.name })
 	b.items = append(b.items, item{policy: p, left: int64(r.Remaining), reset: r.Reset})
+	b.hasHeaders = true
 }
 
 // AddHeaders adds RateLimit and RateLimit-Policy to a response, for the policies with headers that its request has passed,
 // and for a quota that has refused it. Call it after all steps, so that no cache stores them.
 func AddHeaders(x *exchange.Exchange) {
-	if b := bills.Get(x); b != nil && x.Response.Status != 0 {
+	if b := bills.Get(x); b != nil && b.hasHeaders && x.Response.Status != 0 {
 		b.addHeader(x, "RateLimit-Policy", (*item).appendPolicy)
 		b.addHeader(x, "RateLimit", (*item).appendState)
 	}
@@ -85,7 +89,6 @@ func AddHeaders(x *exchange.Exchange) {
 // addHeader joins the items with those of a backend or a refusal, because some clients read only one line.
 func (b *bill) addHeader(x *exchange.Exchange, name string, appendItem func(*item, []byte) []byte) {
 	value := append(x.Scratch(), x.Response.Fields.Joined(name)...)
-	others := len(value)
 	for n := range b.items {
 		i := &b.items[n]
 		if !i.policy.spec.Headers && !i.refused {
@@ -96,9 +99,15 @@ func (b *bill) addHeader(x *exchange.Exchange, name string, appendItem func(*ite
 		}
 		value = appendItem(i, value)
 	}
-	if len(value) > others {
-		x.Response.Fields.Set(name, x.Keep(value))
+	x.Response.Fields.Set(name, x.Keep(value))
+}
+
+// seconds returns the time until the caller's requests are renewed.
+func (i *item) seconds() int64 {
+	if i.key == nil {
+		return wholeSeconds(i.reset)
 	}
+	return wholeSeconds(i.period.End().Sub(i.at))
 }
 
 // appendName needs no escapes for the name of a policy. That name has no slash, so it differs from those of quotas.
@@ -120,5 +129,5 @@ func (i *item) appendPolicy(value []byte) []byte {
 
 func (i *item) appendState(value []byte) []byte {
 	value = strconv.AppendInt(append(i.appendName(value), ";r="...), i.left, 10)
-	return strconv.AppendInt(append(value, ";t="...), wholeSeconds(i.reset), 10)
+	return strconv.AppendInt(append(value, ";t="...), i.seconds(), 10)
 }

@@ -39,8 +39,8 @@ func (p *Policies) Use(all map[string]*spec.Policy, auth *spec.Auth) {
 func (p *Policies) ForCallers(own exchange.Steps) exchange.Step {
 	return exchange.Step{Name: stepName, Request: func(x *exchange.Exchange) bool {
 		plans := p.plans.Load()
-		consumer, s := credentials.ConsumerOf(x)
-		if plan := plans.ofConsumer(s); plan != nil {
+		consumer, name := credentials.ConsumerOf(x)
+		if plan := plans.named(name); plan != nil {
 			return plan.admitConsumer(x, consumer)
 		}
 		if plan := plans.ofUser(x); plan != nil {
@@ -57,19 +57,15 @@ func (p *Policies) ForCallers(own exchange.Steps) exchange.Step {
 
 // named returns a plan, or nil. The case of the name doesn't matter.
 func (p *plans) named(name spec.Name) *policy {
+	if found := p.byName[name]; found != nil || name == "" {
+		return found
+	}
 	var memory [64]byte // strings.ToLower may allocate
 	lower := append(memory[:0], name...)
 	for i, c := range lower {
 		lower[i] = ascii.Lower(c)
 	}
 	return p.byName[spec.Name(lower)]
-}
-
-func (p *plans) ofConsumer(s *spec.Consumer) *policy {
-	if s == nil {
-		return nil
-	}
-	return p.named(s.Plan())
 }
 
 // ofUser returns the plan that a claim of the caller's token or session selects, or nil.

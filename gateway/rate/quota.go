@@ -83,15 +83,15 @@ func (p *policy) checkQuota(x *exchange.Exchange) bool {
 	from := len(bill.keys)
 	bill.keys = caller.AppendKey(bill.keys)
 	now := p.quota.counts.Now()
-	i := item{policy: p, key: bill.keys[from:], period: usage.PeriodAt(now, p.quota.Monthly)}
-	i.reset = i.period.End().Sub(now)
+	bill.items = append(bill.items, item{})
+	i := &bill.items[len(bill.items)-1]
+	i.policy, i.key, i.period, i.at = p, bill.keys[from:], usage.PeriodAt(now, p.quota.Monthly), now
 	verdict, left := p.quota.counts.Peek(i.key, i.period, p.quota.Limit)
-	i.left = left
-	bill.items = append(bill.items, i)
+	i.left, bill.hasHeaders = left, bill.hasHeaders || p.spec.Headers
 	if x.DryRun != nil {
 		x.DryRun.Note(fmt.Sprintf("%d more in %s; the quota %s is %s", left, i.period, p.name, i.describeQuota()))
 	}
-	return bill.items[len(bill.items)-1].admits(x, verdict)
+	return i.admits(x, verdict)
 }
 
 // Charge returns the step that reserves a request in the quotas that it has passed. It belongs after all limits. The request
@@ -148,8 +148,8 @@ func (i *item) admits(x *exchange.Exchange, verdict usage.Verdict) bool {
 	} else {
 		x.Fail(errcode.QuotaExceeded.Problem(
 			fmt.Sprintf("The quota of %s is used up. It is renewed at %s.", i.describeQuota(), i.period.End().Format(time.RFC3339)),
-			exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, wholeSeconds(i.reset), 10)}))
-		i.refused = true
+			exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, i.seconds(), 10)}))
+		i.refused, bills.Get(x).hasHeaders = true, true
 	}
 	if x.DryRun == nil {
 		p.tally.count(Counter.Limited)

@@ -116,16 +116,17 @@ func runConsumerUsage(s *command.Session, c *urfave.Context) error {
 	if c.Bool("all") {
 		r.Query.Set("all", "1")
 	}
+	if s.Out.Format == formatCSV {
+		r.Query.Set("format", formatCSV)
+		return s.Out.Write(s.Agent.Do(c.Context, r))
+	}
 	var list consumerservice.UsageList
 	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
 		return err
 	}
-	if s.Out.Format == formatCSV {
-		return consumerservice.WriteCSV(s.Out.Writer, list.Usage)
-	}
 	t := command.Table{Head: []string{"NAME", "POLICY", "PERIOD", "CURRENT", "QUOTA", "USED", "PREVIOUS"}, Bad: []string{"100%"}}
-	for _, u := range list.Usage {
-		t.Rows = append(t.Rows, usageCells(u))
+	for i := 0; s.Out.Format == command.FormatTable && i < len(list.Usage); i++ {
+		t.Rows = append(t.Rows, usageCells(list.Usage[i]))
 	}
 	none := "no consumers" + command.When(c.IsSet("search"), " match")
 	return command.PrintTable(s, list.Usage, func(u consumerservice.CallerUsage) string { return u.Name }, t, none)

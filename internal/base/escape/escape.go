@@ -13,6 +13,9 @@ import (
 // Line replaces each character that is not printable with its escape in Go's syntax, such as \n. The result is one line
 // of valid UTF-8.
 func Line(s string) string {
+	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' }) { // large tables have millions of such cells
+		return s
+	}
 	var b strings.Builder
 	for _, r := range s {
 		if strconv.IsPrint(r) {

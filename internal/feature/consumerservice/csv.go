@@ -10,8 +10,8 @@ import (
 	"grapevine/internal/base/escape"
 )
 
-// WriteCSV writes rows with a header line.
-func WriteCSV(w io.Writer, rows []CallerUsage) error {
+// writeCSV writes rows with a header line.
+func writeCSV(w io.Writer, rows []CallerUsage) error {
 	out := csv.NewWriter(w)
 	// Write keeps its errors for Error.
 	_ = out.Write([]string{"name", "kind", "source", "state", "policy", "limit", "period", "current", "previousPeriod", "previous", "forgiven", "previousForgiven"})

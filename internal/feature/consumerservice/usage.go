@@ -2,6 +2,7 @@ package consumerservice
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -61,84 +62,89 @@ func listUsage(c *operation.Call) error {
 		return nil
 	}
 	c.W.Header().Set("Content-Type", "text/csv; charset=utf-8")
-	_ = WriteCSV(c.W, list.Usage) // an error means that the client has left
+	_ = writeCSV(c.W, list.Usage) // an error means that the client has left
 	return nil
 }
 
-// usageOf returns the sorted rows of the callers that wanted accepts. Each such consumer whose name begins with prefix has
-// at least one, and one for the quota of its plan.
+// usageOf returns the rows of the callers that wanted accepts: existing consumers, deleted ones, and then others, each by
+// name. Each such consumer whose name begins with prefix has at least one row, and one for the quota of its plan.
 func usageOf(c *operation.Call, wanted func(usage.Caller) bool, prefix string) []CallerUsage {
 	table, now := c.Node.Table(), c.Node.Now()
-	quotas := table.Quotas()
-	b := rowBuilder{rows: []CallerUsage{}, index: map[rowKey]int{}, rules: quotas.Rules(), labels: map[bool][2]string{}}
+	b := rowBuilder{rules: table.Quotas().Rules(), periods: map[bool][2]string{}}
+	consumers, others := map[string][]CallerUsage{}, map[string][]CallerUsage{} // by name
 	for _, monthly := range []bool{true, false} {
-		period := usage.PeriodAt(now, monthly)
-		b.labels[monthly] = [2]string{period.String(), period.Previous().String()}
-		for _, a := range quotas.Accounts(period, wanted) {
-			row := b.row(a.Caller, monthly)
-			row.Current, row.Forgiven = a.Used, a.Forgiven
-		}
-		for _, a := range quotas.Accounts(period.Previous(), wanted) {
-			row := b.row(a.Caller, monthly)
-			row.Previous, row.PreviousForgiven = a.Used, a.Forgiven
+		current := usage.PeriodAt(now, monthly)
+		b.periods[monthly] = [2]string{current.String(), current.Previous().String()}
+		for _, period := range []usage.Period{current, current.Previous()} {
+			for _, a := range table.Quotas().Accounts(period, wanted) {
+				byName := others
+				if a.Kind == usage.Consumer {
+					byName = consumers
+				}
+				rows, row := b.add(byName[a.Name], a.Caller, monthly)
+				if period == current {
+					row.Current, row.Forgiven = row.Current+a.Used, row.Forgiven+a.Forgiven
+				} else {
+					row.Previous, row.PreviousForgiven = row.Previous+a.Used, row.PreviousForgiven+a.Forgiven
+				}
+				byName[a.Name] = rows
+			}
 		}
 	}
-	counted := map[string]bool{}
-	for key := range b.index {
-		if key.Kind == usage.Consumer {
-			counted[key.Name] = true
-		}
-	}
-	states := map[string]string{}
+	all := make([]CallerUsage, 0, len(consumers)+len(others))
 	for name, s := range table.Consumers(prefix) {
 		caller := usage.Caller{Kind: usage.Consumer, Name: name}
 		if !wanted(caller) {
 			continue
 		}
-		states[name] = stateOf(s, now)
 		if s != nil {
 			caller.Policy = strings.ToLower(string(s.Plan()))
 		}
+		rows := consumers[name]
+		delete(consumers, name)
 		if rule, hasQuota := b.rules[caller.Policy]; hasQuota {
-			b.row(caller, rule.Monthly)
-		} else if !counted[name] {
-			b.rows = append(b.rows, CallerUsage{Name: name, Kind: usage.Consumer.String()})
+			rows, _ = b.add(rows, caller, rule.Monthly)
+		} else if rows == nil {
+			rows = []CallerUsage{{Name: name, Kind: usage.Consumer.String()}}
 		}
+		all = appendSorted(all, rows, stateOf(s, now))
 	}
-	for i := range b.rows {
-		if row := &b.rows[i]; row.Kind == usage.Consumer.String() {
-			row.State = cmp.Or(states[row.Name], "deleted")
-		}
+	for _, name := range slices.Sorted(maps.Keys(consumers)) {
+		all = appendSorted(all, consumers[name], "deleted")
 	}
-	slices.SortFunc(b.rows, func(a, b CallerUsage) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Policy, b.Policy), cmp.Compare(a.Period, b.Period))
+	for _, name := range slices.Sorted(maps.Keys(others)) {
+		all = appendSorted(all, others[name], "")
+	}
+	return all
+}
+
+// appendSorted appends the rows with one name, and sets their state.
+func appendSorted(all, rows []CallerUsage, state string) []CallerUsage {
+	slices.SortFunc(rows, func(a, b CallerUsage) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Policy, b.Policy), cmp.Compare(a.Period, b.Period))
 	})
-	return b.rows
-}
-
-// rowBuilder joins the accounts of two periods.
-type rowBuilder struct {
-	rows   []CallerUsage
-	index  map[rowKey]int
-	rules  map[string]usage.Rule
-	labels map[bool][2]string // of the current and the previous period, by whether they are months
-}
-
-type rowKey struct {
-	usage.Caller
-	monthly bool
-}
-
-// row returns the row of a caller, and adds it if necessary. The result is valid until the next call.
-func (b *rowBuilder) row(c usage.Caller, monthly bool) *CallerUsage {
-	i, known := b.index[rowKey{c, monthly}]
-	if !known {
-		row := CallerUsage{Name: c.Name, Kind: c.Kind.String(), Source: c.Source(), Policy: c.Policy, Period: b.labels[monthly][0], PreviousPeriod: b.labels[monthly][1]}
-		if rule := b.rules[c.Policy]; rule.Monthly == monthly {
-			row.Limit = rule.Limit
-		}
-		i, b.rows = len(b.rows), append(b.rows, row)
-		b.index[rowKey{c, monthly}] = i
+	for i := range rows {
+		rows[i].State = state
 	}
-	return &b.rows[i]
+	return append(all, rows...)
+}
+
+type rowBuilder struct {
+	rules   map[string]usage.Rule
+	periods map[bool][2]string // the current and the previous one, by whether they are months
+}
+
+// add returns rows with one for a caller, which it appends unless it exists.
+func (b *rowBuilder) add(rows []CallerUsage, c usage.Caller, monthly bool) ([]CallerUsage, *CallerUsage) {
+	row := CallerUsage{Name: c.Name, Kind: c.Kind.String(), Source: c.Source(), Policy: c.Policy, Period: b.periods[monthly][0], PreviousPeriod: b.periods[monthly][1]}
+	if rule := b.rules[c.Policy]; rule.Monthly == monthly {
+		row.Limit = rule.Limit
+	}
+	i := slices.IndexFunc(rows, func(r CallerUsage) bool {
+		return r.Kind == row.Kind && r.Source == row.Source && r.Policy == row.Policy && r.Period == row.Period
+	})
+	if i < 0 {
+		i, rows = len(rows), append(rows, row)
+	}
+	return rows, &rows[i]
 }

@@ -179,10 +179,11 @@ func TestQuotaCountsOnlyAdmittedRequests(t *testing.T) {
 func TestQuotaCountsAttempts(t *testing.T) {
 	s, held := startShop(t), gatewaytest.NewHeldBackend(t)
 	s.Put("gateway/policies/plan", `{"by":"all","quota":{"limit":3},"headers":true}`)
-	s.Put("gateway/clusters/one", `{"destinations":{"a":"`+gatewaytest.Serve(t, held.Hold)+`"},"maxConcurrent":1}`)
+	s.Put("gateway/clusters/one", `{"destinations":{"a":"`+held.URL+`"},"maxConcurrent":1}`)
 	s.Put("gateway/routes/busy", `{"path":"/busy","cluster":"one","limits":{"rate":"plan"}}`)
 	s.Put("gateway/routes/broken", `{"path":"/broken","backends":["`+gatewaytest.TCP(t, func(c net.Conn) { c.Close() })+`"],"limits":{"rate":"plan"}}`)
-	s.Occupy(held, "/busy")
+	done := s.Occupy(held, "/busy")
+	defer func() { close(held.Release); <-done }()
 	for _, row := range []struct{ target, want string }{{"/busy", "503 r=2"}, {"/busy", "503 r=2"}, {"/broken", "502 r=1"}, {"/broken", "502 r=0"}, {"/broken", "429 r=0"}} {
 		a := s.Get(row.target)
 		if got := fmt.Sprint(a.StatusCode, " ", strings.Split(a.Header.Get("RateLimit")+";", ";")[1]); got != row.want {
