@@ -19,8 +19,8 @@ func (q *Quotas) each(p Period, do func(c Caller, l *ledger, s *ledgerShard, a *
 	for i := 0; l != nil && i < quotaShards; i++ {
 		s := &l.shards[i]
 		s.mu.Lock()
-		for key, a := range s.accounts {
-			if c, valid := callerOf(key); valid {
+		for _, a := range s.accounts {
+			if c, valid := callerOf(a.key); valid {
 				do(c, l, s, a)
 			}
 		}

@@ -56,9 +56,9 @@ type ledger struct {
 }
 
 type ledgerShard struct {
-	mu       sync.Mutex // guards the other fields, and the accounts
-	accounts map[string]*account
-	due      []*account // to be reported
+	mu       sync.Mutex          // guards the other fields, and the accounts
+	accounts map[uint64]*account // by the hash of their key
+	due      []*account          // to be reported
 }
 
 // account has the requests of a caller in a period. Its numbers only grow, so each is merged by its maximum.
@@ -152,21 +152,24 @@ func (q *Quotas) expire(passed func(time.Time) bool) {
 	}
 }
 
-func (q *Quotas) shardOf(l *ledger, key []byte) *ledgerShard {
-	return &l.shards[maphash.Bytes(q.seed, key)%quotaShards]
+// find returns the shard of a key, and its hash. The seed is random, so clients can't choose a name that collides with
+// another, and comparing the keys would cost a request a miss of the processor's cache.
+func (q *Quotas) find(l *ledger, key []byte) (s *ledgerShard, hash uint64) {
+	hash = maphash.Bytes(q.seed, key)
+	return &l.shards[hash%quotaShards], hash
 }
 
-// open returns the account with a key. It creates it, unless the ledger has most callers. The caller holds s.mu.
-func (l *ledger) open(s *ledgerShard, key []byte, most int64) *account {
-	a := s.accounts[string(key)]
+// open returns the account with a key and its hash. It creates it, unless the ledger has most callers. The caller holds s.mu.
+func (l *ledger) open(s *ledgerShard, hash uint64, key []byte, most int64) *account {
+	a := s.accounts[hash]
 	if a != nil || l.callers.Load() >= most {
 		return a
 	}
 	if s.accounts == nil {
-		s.accounts = map[string]*account{}
+		s.accounts = map[uint64]*account{}
 	}
 	a = &account{key: string(key)}
-	s.accounts[a.key] = a
+	s.accounts[hash] = a
 	l.callers.Add(1)
 	return a
 }

@@ -129,10 +129,10 @@ func (q *Quotas) merge(c Counts) error {
 }
 
 func (q *Quotas) mergeAccount(l *ledger, key []byte, from *account) {
-	s := q.shardOf(l, key)
+	s, hash := q.find(l, key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := l.open(s, key, 2*q.mostCallers) // both sides of a partition may have reached the limit
+	a := l.open(s, hash, key, 2*q.mostCallers) // both sides of a partition may have reached the limit
 	if a == nil {
 		return
 	}

@@ -22,10 +22,10 @@ func (q *Quotas) Peek(key []byte, p Period, limit int64) (v Verdict, left int64)
 	if l == nil {
 		return Admitted, limit
 	}
-	s := q.shardOf(l, key)
+	s, hash := q.find(l, key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch a := s.accounts[string(key)]; {
+	switch a := s.accounts[hash]; {
 	case a == nil && l.callers.Load() >= q.mostCallers:
 		return TooManyCallers, limit
 	case a == nil:
@@ -51,10 +51,10 @@ type Reservation struct {
 // afterwards. The key is from Caller.AppendKey.
 func (q *Quotas) Reserve(key []byte, p Period, limit int64) (r Reservation, v Verdict, left int64) {
 	l := q.ledgerOf(p)
-	s := q.shardOf(l, key)
+	s, hash := q.find(l, key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := l.open(s, key, q.mostCallers)
+	a := l.open(s, hash, key, q.mostCallers)
 	switch {
 	case a == nil:
 		return r, TooManyCallers, limit
