@@ -120,6 +120,11 @@ type RouteStatus struct {
 	Maintenance bool     `json:"maintenance,omitempty" doc:"under maintenance: only admitted clients are served"`
 	Hidden      bool     `json:"hidden,omitempty" doc:"shadowed because a route of a higher layer has the same id"`
 	ServingRev  string   `json:"servingRev,omitempty" doc:"revision of the live version; absent for announced and static routes, and if the route responds with 503"`
+
+	Requires []string `json:"requires,omitempty" doc:"the credentials that it needs: apiKey, password, token, login, forwardAuth or clientCertificate; of apiKey and password, one is enough"`
+	Limited  bool     `json:"limited,omitempty" doc:"it has limits of its own"`
+	Policies []string `json:"policies,omitempty" doc:"the rate limits among them"`
+	Cache    bool     `json:"cache,omitempty" doc:"it uses the response cache"`
 }
 
 // Routes lists live, invalid and shadowed routes by id.
@@ -148,6 +153,9 @@ const (
 // status describes a live route, which other routes may still hide.
 func (t *Table) status(r *route) RouteStatus {
 	row := statusOf(r.planned)
+	if guarded := t.guards.typical(r); guarded != nil && guarded != r && !guarded.planned.Blocked {
+		row.Requires = requirementsOf(guarded.planned) // an announced route inherits them
+	}
 	row.Maintenance = t.windows.ActiveFor(r.clusterID(), t.now())
 	if row.State != stateLive {
 		return row
@@ -179,6 +187,7 @@ func statusOf(r *plan.Route) RouteStatus {
 	for _, name := range r.Spec.Listeners {
 		row.Listeners = append(row.Listeners, string(name))
 	}
+	describeFeatures(&row, r)
 	if r.Problem != "" {
 		row.State = stateInvalid
 	}

@@ -92,8 +92,9 @@ func tableStatus(table *gateway.Table) TableStatus {
 func (a *API) routes(c *operation.Call) error {
 	table := a.Gateway.Table()
 	c.Answer(http.StatusOK, RouteList{
-		Rev:    table.Rev().String(),
-		Routes: append([]gateway.RouteStatus{}, table.Routes()...),
+		Rev:      table.Rev().String(),
+		Routes:   append([]gateway.RouteStatus{}, table.Routes()...),
+		Policies: table.Policies(),
 	})
 	return nil
 }

@@ -130,8 +130,9 @@ type Verdict struct {
 
 // RouteList is the response to GET /v1/routes.
 type RouteList struct {
-	Rev    string                `json:"rev" doc:"the revision of the live table"`
-	Routes []gateway.RouteStatus `json:"routes" doc:"every route, in the order in which they are tried"`
+	Rev      string                 `json:"rev" doc:"the revision of the live table"`
+	Routes   []gateway.RouteStatus  `json:"routes" doc:"every route, in the order in which they are tried"`
+	Policies []gateway.PolicyStatus `json:"policies,omitempty" doc:"the valid rate limits, by name"`
 }
 
 // Status is the response to GET /v1/status.

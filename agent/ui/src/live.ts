@@ -41,8 +41,8 @@ async function loadStatus(signal: AbortSignal): Promise<Status> {
   const { members } = await get<{ members: Member[] }>(['members'], {}, signal)
   const gateway = (state: Member['status']) => members.find((m) => m.status === state && !m.noGateway)?.id
   live.gatewayNode = gateway('alive') ?? gateway('suspect')
-  const { table, maintenance } = await getLive<Status>(['status'], signal)
-  return { ...status, table, maintenance }
+  const { table, maintenance, listeners, closedListeners } = await getLive<Status>(['status'], signal)
+  return { ...status, table, maintenance, listeners, closedListeners }
 }
 
 async function loadPage(signal: AbortSignal): Promise<void> {

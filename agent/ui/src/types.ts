@@ -63,6 +63,8 @@ export interface Status {
   name: string
   rev: string
   table: { builtAt?: string; routes: number; canary?: string }
+  listeners: Record<string, string>
+  closedListeners?: Record<string, string>
   unconfirmed?: Rollout
   maintenance: Maintenance[] | null
   cluster?: { alive: number; members: number; tolerance: string }
@@ -118,9 +120,24 @@ export interface Route {
   problem?: string
   maintenance?: boolean
   hidden?: boolean
+  requires?: string[]
+  limited?: boolean
+  policies?: string[]
+  cache?: boolean
+}
+
+export interface Policy {
+  name: string
+  by: string
+  limit?: number
+  window?: string
+  scope?: string
+  quota?: number
+  period?: string
 }
 
 export interface Explanation {
+  listener?: string
   route: string
   status?: number
   code?: string
@@ -223,6 +240,7 @@ export interface Failure {
   cause?: string
   destination?: string
   correlationId?: string
+  consumer?: string
 }
 
 export interface Failures {

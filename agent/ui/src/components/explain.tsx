@@ -3,14 +3,36 @@ import { h, onSubmit, redraw, type Child, type Fields } from '../lib/dom'
 import { live } from '../live'
 import type { Explanation } from '../types'
 import { Card, errorMessage, Link, State } from './basics'
+import { listeners, namedListeners } from './listeners'
 
 const methods = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'HEAD', 'OPTIONS']
+
+/** Returns the named listener that has the port of a URL, if there is one. */
+function listenerAt(url: string): string | undefined {
+  const parsed = URL.parse(url)
+  const port = parsed && (parsed.port || { 'http:': '80', 'https:': '443' }[parsed.protocol])
+  return namedListeners().find((l) => port && l.address?.endsWith(`:${port}`))?.name
+}
+
+function listenerSelect(): Child {
+  return (
+    namedListeners().length > 0 && (
+      <select name="listener" aria-label="Listener">
+        <option value="">Listener by the URL</option>
+        {listeners().map((l) => (
+          <option>{l.name}</option>
+        ))}
+      </select>
+    )
+  )
+}
 
 /** Returns a view that explains how a request would be routed. */
 export function explainView(): () => Child {
   let result: Child
   async function explain(field: Fields) {
-    const query = { method: field('method'), url: field('url'), header: field('header'), node: live.gatewayNode }
+    const listener = field('listener') || listenerAt(field('url'))
+    const query = { method: field('method'), url: field('url'), header: field('header'), listener, node: live.gatewayNode }
     result = await get<Explanation>(['routes', 'explain'], query).then(explanation, errorMessage)
     redraw()
   }
@@ -31,6 +53,7 @@ export function explainView(): () => Child {
           spellcheck="false"
         />
         <input name="header" aria-label="Header" placeholder="Header: value (optional)" spellcheck="false" />
+        {listenerSelect()}
         <button>Explain</button>
       </form>
       <div aria-live="polite">{result && <div class="padded stack divided">{result}</div>}</div>
@@ -38,7 +61,7 @@ export function explainView(): () => Child {
   )
 }
 
-function explanation({ forward, status, code, detail, setting, canary, candidates }: Explanation): Child {
+function explanation({ forward, status, code, detail, setting, canary, candidates, listener }: Explanation): Child {
   return [
     <p>
       {forward && !status && (
@@ -51,6 +74,7 @@ function explanation({ forward, status, code, detail, setting, canary, candidate
       )}
       {(status || !forward) && <b>The gateway responds {status ? `with ${status} ${code ?? ''}` : 'itself'}</b>}
       <small>{detail}</small>
+      {listener && <small>Listener: {listener}</small>}
       {setting && <small>Setting: {setting}</small>}
       {canary && <small>Canary: {canary}</small>}
     </p>,

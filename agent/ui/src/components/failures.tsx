@@ -16,7 +16,7 @@ export class RecentFailures {
       { title: 'Time', cell: (f: Failure): Child => [<Time at={f.at} />, <small>{f.node}</small>] },
       {
         title: 'Request',
-        cell: (f: Failure): Child => [<code>{`${f.method ?? ''} ${f.path ?? ''}`}</code>, <small>{f.correlationId}</small>],
+        cell: (f: Failure): Child => [<code>{`${f.method ?? ''} ${f.path ?? ''}`}</code>, <small>{f.correlationId}{f.consumer && `, of ${f.consumer}`}</small>],
       },
       {
         title: 'Failure',

@@ -1,11 +1,12 @@
 // This file shows the running canary, the unconfirmed change, and how the last ones have ended.
-import { get } from '../api'
+import { get, getEntry } from '../api'
 import { abortButton, confirmButton, keyList, promoteButton } from '../dialogs/rollout'
 import { h, type Child } from '../lib/dom'
-import { duration, names, percent, period, revision } from '../lib/format'
+import { count, duration, names, percent, period, revision } from '../lib/format'
 import { live } from '../live'
-import type { Comparison, Figures, Rollout, RolloutStatus } from '../types'
+import type { Comparison, Entry, Figures, KeyChange, Rollout, RolloutStatus } from '../types'
 import { Card, State, Time, toneOf } from './basics'
+import { changesView } from './changes'
 import { Table, type Column } from './table'
 
 const outcomeLifetimeMs = 10 * 60_000
@@ -13,11 +14,13 @@ const outcomeLifetimeMs = 10 * 60_000
 export class Rollouts {
   private canary?: RolloutStatus
   private unconfirmed?: RolloutStatus
+  private changes?: () => Child
   private comparisons = newComparisonTable()
 
   /** Each start and each end is a revision, so only the figures of a running canary need polling. */
   async load(signal: AbortSignal, changed: boolean): Promise<void> {
     if (changed || this.canary?.running) this.canary = await get<RolloutStatus>(['canary'], {}, signal)
+    if (changed) this.changes = this.canary?.running && (await loadChanges(this.canary.running, signal))
     if (changed) this.unconfirmed = await get<RolloutStatus>(['unconfirmed'], {}, signal)
   }
 
@@ -35,10 +38,26 @@ export class Rollouts {
               <small class="padded divided">Each cell has the figure of the canary, then that of the baseline.</small>
             </div>
           )}
+          <div class="padded stack divided">{this.changes?.()}</div>
         </Card>
       ),
     ]
   }
+}
+
+/** Each key needs two requests, so the card shows the values of only so many. */
+const maxChanges = 20
+
+/** Returns a view of the values that a canary changes. Their new values are stored below gateway/canary/put/. */
+async function loadChanges({ keys }: Rollout, signal: AbortSignal): Promise<() => Child> {
+  async function changeOf(key: string): Promise<KeyChange> {
+    const entries: (Entry | undefined)[] = await Promise.all([key, `gateway/canary/put/${key}`].map((k) => getEntry(k, signal)))
+    const [before, after] = entries
+    return { key, before, after, change: after ? (before ? 'update' : 'create') : 'delete' }
+  }
+  const view = changesView(await Promise.all(keys.slice(0, maxChanges).map(changeOf)))
+  const more = keys.length - maxChanges
+  return () => [view(), more > 0 && <small>The canary changes {count(more, 'more key')}, whose new values are below gateway/canary/put/.</small>]
 }
 
 /** The note of the status is about "this node", which is misleading if the dashboard's node runs no gateway. */

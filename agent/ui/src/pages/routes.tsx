@@ -3,13 +3,15 @@ import { Card, Heading, Link, State } from '../components/basics'
 import { Chart, Metrics, trafficMetrics } from '../components/chart'
 import { explainView } from '../components/explain'
 import { RecentFailures } from '../components/failures'
+import { ListenersAndPolicies } from '../components/listeners'
 import { cacheShares, Table, trafficColumns, type Column } from '../components/table'
 import { create, entryActions } from '../dialogs/edit'
+import { purgeButton } from '../dialogs/purge'
 import { h, type Child } from '../lib/dom'
 import { count, names, valueText } from '../lib/format'
 import { getLive, type Page } from '../live'
 import { noTraffic, RouteRates, Series } from '../series'
-import type { Entry, Route, Stats, Traffic } from '../types'
+import type { Entry, Policy, Route, Stats, Traffic } from '../types'
 
 /** This is more than the API ever returns. */
 const statsQuery = { routes: 20_000 }
@@ -25,7 +27,7 @@ const columns: Column<Route>[] = [
   { title: 'Route', cell: (r) => [<Link section="routes" id={r.id} />, <small>{r.managedBy ?? r.source}</small>] },
   { title: 'Path and host', cell: (r) => [<code>{r.path}</code>, <small>{names(r.hosts) || 'any host'}{r.listeners && `, on ${names(r.listeners)}`}</small>] },
   { title: 'Target', cell: target },
-  { title: 'State', cell: (r) => [<State state={stateOf(r)} />, r.problem && <small>{r.problem}</small>] },
+  { title: 'State', cell: (r) => [<State state={stateOf(r)} />, r.problem && <small>{r.problem}</small>, featureList(r)] },
 ]
 
 const table = new Table<Route>({
@@ -36,9 +38,23 @@ const table = new Table<Route>({
     { title: 'Trend', cell: (r) => !r.hidden && <Chart points={rates.points(r.id)} /> },
   ],
   key,
-  text: (r) => [r.id, ...r.hosts, ...(r.listeners ?? []), r.path, r.target, r.managedBy ?? r.source, stateOf(r)].join(' '),
+  text: (r) => [r.id, ...r.hosts, ...(r.listeners ?? []), r.path, r.target, r.managedBy ?? r.source, stateOf(r), ...features(r)].join(' '),
   empty: 'There are no routes yet. Add one with “New route”, or announce a service.',
 })
+
+const credentialNames: Record<string, string> = { apiKey: 'API key', forwardAuth: 'auth service', clientCertificate: 'certificate' }
+const credentials = (r: Route): string[] => r.requires?.map((name) => credentialNames[name] ?? name) ?? []
+
+function features(r: Route): string[] {
+  const limits = r.policies?.map((name) => `limit ${name}`) ?? (r.limited ? ['limit'] : [])
+  return [...credentials(r), ...limits, ...(r.cache ? ['cache'] : [])]
+}
+
+/** The features have no column of their own, because the table is already as wide as a laptop's screen. */
+function featureList(r: Route): Child {
+  const text = features(r).join(' · ')
+  return text && <small><b>{text}</b></small>
+}
 
 function target(r: Route): Child {
   const [kind, id] = r.target.split(' ')
@@ -53,21 +69,26 @@ function onStats({ routes }: Stats): void {
   rates.add(routes)
 }
 
-const loadRoutes = async (signal: AbortSignal) => (await getLive<{ routes: Route[] }>(['routes'], signal)).routes
+const loadRoutes = (signal: AbortSignal) => getLive<{ routes: Route[]; policies?: Policy[] }>(['routes'], signal)
 
 export function routesPage(): Page {
   let routes: Route[] | undefined
   const explain = explainView()
+  const shared = new ListenersAndPolicies()
   traffic = new Map()
   return {
     title: 'Routes',
     statsQuery,
     onStats,
     async load(signal, changed) {
-      if (changed) routes = await loadRoutes(signal)
+      if (!changed) return
+      const list = await loadRoutes(signal)
+      routes = list.routes
+      shared.set(routes, list.policies ?? [])
     },
     view: () => [
       <Heading title="Routes" detail={routes && `${count(routes.length, 'route')}, with the traffic of all nodes`}>
+        {routes?.some((route) => route.cache) && purgeButton()}
         <button class="primary" onclick={() => create('route')}>
           New route
         </button>
@@ -76,6 +97,7 @@ export function routesPage(): Page {
       <Card title="All routes" actions={table.pager.input('Filter routes')}>
         {table.view(routes)}
       </Card>,
+      shared.view(),
     ],
   }
 }
@@ -107,10 +129,11 @@ export function routePage(id: string): Page {
       void failures.load(signal)
       if (!changed) return
       entry = await getEntry(`gateway/routes/${id}`, signal)
-      routes = (await loadRoutes(signal)).filter((route) => route.id === id)
+      routes = (await loadRoutes(signal)).routes.filter((route) => route.id === id)
     },
     view: () => [
       <Heading title={`Route ${id}`} detail={generated() ?? entry?.key ?? readOnly()}>
+        {routes?.some((route) => route.cache) && purgeButton(id)}
         {entry && !generated() && entryActions(entry)}
       </Heading>,
       <Metrics series={series} metrics={trafficMetrics} />,

@@ -19,7 +19,7 @@ function backend(typicalMs: number, status = 200): Promise<string> {
 // The ordinary run has one voter, so that a busy machine can't cause an election in the middle of a write.
 const voters = process.env.GRAPEVINE_LONG || process.env.GRAPEVINE_SCREENSHOTS ? 3 : 1
 
-export const first = await start('node-1')
+export const first = await start('node-1', '--listener', 'backoffice=http://127.0.0.1:0')
 const join = await first.createToken('tokens', { role: voters > 1 ? 'voter' : 'edge' })
 export const [second, third] = await Promise.all([start('node-2', '--join', join), start('node-3', '--join', join)])
 export const nodes = [first, second, third]
@@ -59,6 +59,14 @@ await first.set({ 'routes/catalog-old': { ...catalog, order: 10 } }, 'Keep the o
 await first.set(
   { 'routes/search': { path: '/search/{**query}', methods: ['GET'], backends: [await backend(30)] } },
   'Move the search to its new backend',
+)
+await first.set(
+  {
+    'policies/partners': { by: 'caller', limit: 600, quota: { limit: 100_000 } },
+    'routes/prices': { path: '/prices', backends: [healthy], credentials: { apiKey: {} }, limits: { rate: 'partners' }, cache: {} },
+    'routes/ledger': { path: '/books', listeners: ['backoffice'], backends: [healthy] },
+  },
+  'Add the prices and the ledger',
 )
 await first.set({ 'clusters/orders': { health, resilience: { circuitBreaker: {} } } }, 'Check the health of orders')
 for (const [i, node] of nodes.entries()) {

@@ -37,7 +37,7 @@ export async function listen(server: Server): Promise<string> {
 }
 
 export class Agent {
-  listeners = { http: '', admin: '' }
+  listeners = { http: '', admin: '', backoffice: '' }
   /** The token for calls. Its name is the author in the history. */
   token = ''
   private process: ChildProcess

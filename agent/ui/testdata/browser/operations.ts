@@ -1,6 +1,6 @@
 // These tests cover tokens, large tables and failing nodes.
 import assert from 'node:assert/strict'
-import { press, dialog, go, inspect, page, region, row, shows, test } from './browser.js'
+import { press, dialog, go, inspect, page, region, shows, test } from './browser.js'
 import { dashboard, first, startCanary, third } from './cluster.js'
 import { Agent } from './nodes.js'
 
@@ -56,9 +56,9 @@ test('many routes are paged and filtered', async () => {
   await page.getByRole('searchbox').fill('many')
   await press('Next')
   await shows(region('All routes'), `51–100 of ${count.toLocaleString('en')}`)
-  assert.equal(await row('').count(), 50)
+  assert.equal(await region('All routes').locator('tbody tr').count(), 50)
   await page.getByRole('searchbox').fill(`MANY-${count - 1} catalog`)
-  assert.equal(await row('').count(), 1)
+  assert.equal(await region('All routes').locator('tbody tr').count(), 1)
 })
 
 test('a hidden tab sends no requests', async () => {

@@ -1,7 +1,7 @@
 // These tests visit each page, and change nothing.
 import assert from 'node:assert/strict'
-import { press, go, inspect, page, region, row, screenshot, shows, test } from './browser.js'
-import { broken, nodes } from './cluster.js'
+import { dialog, press, go, inspect, page, region, result, row, screenshot, shows, test } from './browser.js'
+import { broken, first, nodes } from './cluster.js'
 
 test('the overview shows all nodes, and failures that only another node sees', async () => {
   for (const { name } of nodes)
@@ -28,13 +28,37 @@ test('the routes have their state and traffic, and a URL is explained', async ()
   await press('Errors')
 })
 
+test('the routes show their features, listeners and policies', async () => {
+  await shows(row('/prices'), 'API key · limit partners · cache')
+  await shows(region('Listeners').locator('tr'), /backoffice127.0.0.1:\d+1 route$/)
+  await shows(region('Policies').locator('tr'), 'partnersby caller600 in 1mon each node100,000 in a month1 route')
+  await page.getByLabel('URL', { exact: true }).fill(`http://${first.listeners.backoffice}/books`)
+  await press('Explain')
+  await shows(region('Explain a URL'), /Cluster ledger gets.*Listener: backoffice/)
+  await page.getByLabel('Listener', { exact: true }).selectOption('http')
+  await press('Explain')
+  await shows(region('Explain a URL'), /responds with 404.*Listener: http/)
+})
+
+test('the cache is purged', async () => {
+  await press('Purge cache')
+  await dialog.getByLabel('What to remove').selectOption('route')
+  await dialog.getByLabel('URL, tag or route').fill('prices')
+  await inspect('purge')
+  const sent = page.waitForRequest(/v1\/cache\/purge/)
+  await dialog.getByRole('button', { name: 'Purge' }).press('Enter')
+  assert.equal((await sent).postData(), '{"route":"prices"}')
+  await shows(result, 'The responses are purged on')
+  await press('Dismiss')
+})
+
 test('the keyboard filters and opens a route, and an update keeps the focus', async () => {
   await page.keyboard.press('/')
   await page.keyboard.type('sea')
   await page.waitForResponse(/v1\/stats/)
   await page.keyboard.type('rch')
   assert.equal(await page.getByRole('searchbox').inputValue(), 'search')
-  assert.equal(await row('').count(), 1)
+  assert.equal(await region('All routes').locator('tbody tr').count(), 1)
   for (let i = 0; i < 5; i++) await page.keyboard.press('Tab') // four columns can be sorted
   await page.keyboard.press('Enter')
   await shows(region('Configuration'), '"path": "/search/{**query}"')

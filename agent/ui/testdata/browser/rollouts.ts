@@ -33,9 +33,11 @@ test('a canary is shown with the figures of both groups', async () => {
   await shows(canary, /Measured for .* manual decision.*Aborted in 5 hours/)
   await eventually(async () => {
     await Promise.all([first.get('/offer'), third.get('/offer')])
-    const cells = await row('routes/offer').locator('td').allTextContents()
+    const cells = await row('routes/offer').first().locator('td').allTextContents()
     assert.match(cells.join('|'), /\|[1-9][\d,]* \/ [1-9][\d,]*\|100% \/ 0%\|0% \/ 0%\|.*ms\|.*ms\|worse./)
   })
+  await shows(canary.locator('del'), '"old"')
+  await shows(canary.locator('ins'), '"broken"')
   await shows(marked, 'node-3')
   assert.equal(await marked.count(), 1)
   await inspect('canary')
