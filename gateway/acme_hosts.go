@@ -7,6 +7,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/kv"
 )
 
 // ACMEHosts returns the hosts for which gateway/config/acme requests certificates, or nil without that section. Only
@@ -74,9 +75,10 @@ func (t *Table) listenersHosts(names []spec.ListenerName) (hosts []spec.Host) {
 	})...)
 }
 
+// tenantsHosts leaves out the tenants that a canary changes, because an abort couldn't take a certificate back.
 func (t *Table) tenantsHosts() (hosts []spec.Host) {
-	for _, v := range t.plan.Verdicts.Under(plan.TenantPrefix) {
-		if tenant := v.Tenant; !tenant.Blocked && tenant.Spec.IsEnabled() {
+	for key, v := range t.plan.Verdicts.Under(plan.TenantPrefix) {
+		if tenant := v.Tenant; !tenant.Blocked && tenant.Spec.IsEnabled() && !t.plan.View.Overlay().Has(kv.Key(key)) {
 			hosts = append(hosts, tenant.Hosts...)
 		}
 	}
@@ -86,6 +88,10 @@ func (t *Table) tenantsHosts() (hosts []spec.Host) {
 // announcedHosts returns the hosts of served announcements that an operator has allowed by a grant or a domain. The
 // grants are checked again here, because the clients of an agent's socket need none to announce a host.
 func (t *Table) announcedHosts(section *spec.ACME) (hosts []spec.Host) {
+	private := map[spec.Host]bool{} // a service must not publish these names
+	for _, host := range t.operatorsHosts(func(r *spec.Route) bool { return !r.OnDefaultListener() }) {
+		private[host] = true
+	}
 	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
 		instance, r := v.Fleet.Trusted(), t.plan.Verdicts.Get(plan.RoutePrefix+v.Fleet.ID).GetRoute()
 		if instance == nil || len(instance.Hosts) == 0 || r == nil || r.Blocked || r.Layer != plan.LayerAnnounced {
@@ -93,7 +99,7 @@ func (t *Table) announcedHosts(section *spec.ACME) (hosts []spec.Host) {
 		}
 		granted := slices.ContainsFunc(t.plan.Settings.Grants(), func(g spec.Grant) bool { return g.Covers(v.Fleet.ID, instance) })
 		for _, host := range instance.Hosts {
-			if granted || section.InDomains(host) {
+			if (granted || section.InDomains(host)) && !private[host] {
 				hosts = append(hosts, host)
 			}
 		}

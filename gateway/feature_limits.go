@@ -104,16 +104,16 @@ func (c *compiler) clientLimit(r *route, s *spec.Route) exchange.Step {
 
 // rateLimits returns the steps for those of limits.rate, limits.secondRate and the caller's plan that belong to this place in
 // the list.
-func (c *compiler) rateLimits(r *route, s *spec.Route, place bool) (steps exchange.Steps) {
+func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps exchange.Steps) {
 	names := c.inheritedQuotas(r)
 	if s.Limits != nil {
 		names = append(names, s.Limits.Rate, s.Limits.SecondRate)
 	}
 	var replaceable exchange.Steps
-	hasPlans := place == afterIdentity && c.mayHavePlan(r, s)
+	hasPlans := identified && c.mayHavePlan(r, s)
 	for _, name := range names {
 		switch policy := c.plan.Policy(name); {
-		case policy == nil || rate.AfterIdentity(policy) != place: // without a valid policy, nothing is limited
+		case policy == nil || rate.AfterIdentity(policy) != identified: // without a valid policy, nothing is limited
 		case hasPlans && policy.By == "caller":
 			replaceable = append(replaceable, c.rateStep(name, policy))
 		default:

@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -25,6 +27,11 @@ func (t *Table) lintCertificates() (found []spec.Fault) {
 				advice = "agent certs list shows the state of its order"
 			}
 			found = append(found, spec.Fault{Key: key, Field: "hosts", Value: string(host), Problem: "is served over HTTPS, but has no valid certificate: " + advice})
+		}
+	}
+	for i, name := range cmp.Or(t.ACME(), new(spec.ACME)).Listeners {
+		if _, known := t.plan.Settings.Listeners[name]; !known {
+			found = append(found, spec.Fault{Key: "gateway/config/acme", Field: fmt.Sprintf("listeners[%d]", i), Value: string(name), Problem: "this node has no listener of that name"})
 		}
 	}
 	for key, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {

@@ -66,10 +66,15 @@ func (m *Manager) isCovered(host string, origin spec.HostOrigin) bool {
 	})
 }
 
-// awaitsWildcard reports whether a listed wildcard, whose order has not failed, is about to cover the host.
+// awaitsWildcard reports whether a listed wildcard, whose order has not failed in this term, is about to cover the host. A
+// corrected setting begins a new term.
 func (h *host) awaitsWildcard() bool {
 	_, parent, _ := strings.Cut(h.name, ".")
-	return (h.origin.IsForeign() || h.origin == spec.OriginListener) && h.latest.Load().wants("*."+parent) && !h.hasProblem("*."+parent)
+	if !h.origin.IsForeign() && h.origin != spec.OriginListener || !h.latest.Load().wants("*."+parent) {
+		return false
+	}
+	r, recorded := readRecord(h.o.Store.View(), "*."+parent)
+	return !recorded || r.At.Before(h.began) && h.pauseOf("*."+parent) == nil
 }
 
 // resume continues with the stored record, and returns the time until the first step. Within a term, the pause after a

@@ -16,7 +16,8 @@ const source = "acme"
 
 // pair is a certificate with its private key in the store.
 type pair struct {
-	*certs.Certificate // nil if a file is missing or unreadable, or if the two don't match
+	*certs.Certificate                    // nil if a file is missing or unreadable, or if the two don't match
+	foreign            *certs.Certificate // the same, but never the default
 	authority          string
 	stored             time.Time
 	revs               [2]kv.Rev // of the two files
@@ -34,6 +35,8 @@ func (m *Manager) readPair(view kv.View, name kv.Key, before pair) pair {
 	key, _ := m.load(view, name+".key")
 	if c, _, err := certs.Read(path.Base(string(name)), chain, key); err == nil {
 		c.Source = source
+		p.foreign = new(*c)
+		p.foreign.NeverDefault = true
 		p.Certificate, p.authority, p.stored = c, path.Base(path.Dir(path.Dir(string(name)))), stored
 	}
 	return p
@@ -59,8 +62,8 @@ func (m *Manager) readPairs(view kv.View, before map[kv.Key]pair) map[kv.Key]pai
 	return all
 }
 
-// toServe returns one certificate for each host, sorted by name. Beside hosts of tenants or announcements, those of the
-// operator come first, because the first certificate may become the default. config may be nil.
+// toServe returns one certificate for each host, sorted by name. Beside hosts of tenants or announcements, only those of
+// the operator can become the default. config may be nil.
 func toServe(all map[kv.Key]pair, config *Config) (list []*certs.Certificate) {
 	authority, now, best := authorityOf(config), time.Now(), map[string]pair{}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -70,15 +73,14 @@ func toServe(all map[kv.Key]pair, config *Config) (list []*certs.Certificate) {
 		}
 	}
 	own := ownNames(config)
-	var others []*certs.Certificate
 	for _, name := range slices.Sorted(maps.Keys(best)) {
-		if own[name] {
+		if own == nil || own[name] {
 			list = append(list, best[name].Certificate)
 		} else {
-			others = append(others, best[name].Certificate)
+			list = append(list, best[name].foreign)
 		}
 	}
-	return append(list, others...)
+	return list
 }
 
 // ownNames returns the names of the certificates for the operator's hosts, or nil if there are no other hosts.

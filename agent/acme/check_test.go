@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -64,6 +65,7 @@ func TestCheck(t *testing.T) {
 
 func TestWaitsForDNS(t *testing.T) {
 	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		a.validity = time.Hour
 		l.internet.point(shop)
 		l.start(a.withTenants(shop))
 		before := l.store.View().Rev()
@@ -94,6 +96,13 @@ func TestWaitsForDNS(t *testing.T) {
 		}
 		if want := []string{HostWaiting, HostOrdered, HostServed}; !slices.Equal(states, want) {
 			t.Errorf("the reported states are %q, want %q", states, want)
+		}
+
+		l.internet.point(shop)
+		served, _ := l.Host(shop)
+		pass(time.Until(served.NotAfter) * 9 / 10)
+		if p := l.Problems(); len(p) != 1 || !strings.Contains(p[0].String(), "its renewal waits for DNS") {
+			t.Errorf("after the customer has removed the name, the problems are %v", p)
 		}
 	})
 }

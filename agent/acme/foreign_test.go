@@ -241,8 +241,12 @@ func TestCoveredHostIsNotOrdered(t *testing.T) {
 		}
 		pass(2 * time.Minute)
 		l.wantIssuer("shortly before the wildcard expires", shop, a)
-		if first := (*l.served.Load())[1].Name; first != "wildcard_.example.org" {
-			t.Errorf("%s comes before a certificate of the operator, and may become the default", first)
+		l.certs.Set(certs.Keys, nil)
+		l.certs.Set(certs.ACME, *l.served.Load())
+		for _, s := range l.certs.List() {
+			if s.Default != (s.Name == "own.example.com") {
+				t.Errorf("%s is the default: %t", s.Name, s.Default)
+			}
 		}
 	})
 }

@@ -86,6 +86,8 @@ func (h *host) check() error {
 		return err
 	case directory.Scheme != "https" && !certmagic.SubjectIsInternal(directory.Host):
 		return fmt.Errorf("directory %s: a public server must be used with https", directory)
+	case h.origin.IsForeign() && strings.Contains(h.name, "_"):
+		return errors.New("a certificate can't have a name with an underscore")
 	case h.config.isLetsEncrypt() && !certmagic.SubjectQualifiesForPublicCert(h.name):
 		return errors.New("the name is not public: remove it from hosts, or set the directory of your own authority")
 	}

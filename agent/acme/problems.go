@@ -3,6 +3,7 @@ package acme
 import (
 	"encoding/json"
 	"fmt"
+	"path"
 	"time"
 
 	"grapevine/kv"
@@ -36,7 +37,7 @@ func (p Problem) String() string {
 	return fmt.Sprintf("certificate for %s: can't be obtained (%s): %s", p.Host, p.At.Format(time.RFC3339), p.Error)
 }
 
-// Problems returns the reasons why certificates can't be obtained, sorted by host. The host is empty for an error in
+// Problems returns the reasons why certificates can't be obtained or renewed. The host is empty for an error in
 // the configuration. m may be nil.
 func (m *Manager) Problems() (problems []Problem) {
 	if m == nil {
@@ -52,6 +53,23 @@ func (m *Manager) Problems() (problems []Problem) {
 	for entry := range m.o.Store.View().Under(problemsPrefix) {
 		var r record
 		if json.Unmarshal(entry.Value, &r) == nil && (r.Retry == 0 || now.wants(r.Host)) {
+			problems = append(problems, r.Problem)
+		}
+	}
+	return append(problems, m.blockedRenewals(now)...)
+}
+
+// blockedRenewals returns the hosts that have a certificate, but no longer pass the check. A new host that waits for DNS is
+// no problem, but these will lose their certificates.
+func (m *Manager) blockedRenewals(now *reading) (problems []Problem) {
+	view := m.o.Store.View()
+	for entry := range view.Under(progressPrefix) {
+		host := path.Base(string(entry.Key))
+		if !now.wants(host) || !HasCertificate(view, now.config, host) {
+			continue
+		}
+		if r, there := readRecord(view, host); there && r.State == HostWaiting {
+			r.Error = "its renewal waits for DNS: " + r.Error
 			problems = append(problems, r.Problem)
 		}
 	}

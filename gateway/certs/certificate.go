@@ -24,6 +24,8 @@ type Certificate struct {
 	TLS     *tls.Certificate // Leaf is set
 	// Scope is nil if the certificate is offered on all listeners, for its own names.
 	Scope *Scope
+	// NeverDefault keeps the certificate from clients that ask for other hosts, because its name is a customer's.
+	NeverDefault bool
 }
 
 // Read finds the certificate that the private key in files belongs to, and returns it with the key and the
@@ -207,7 +209,7 @@ func hostsOf(leaf *x509.Certificate) []string {
 
 // equal reports whether both have the same names and the same chain, and thus the same key.
 func (c *Certificate) equal(d *Certificate) bool {
-	return c.Name == d.Name && c.Source == d.Source && c.Default == d.Default && slices.EqualFunc(c.TLS.Certificate, d.TLS.Certificate, bytes.Equal)
+	return c.Name == d.Name && c.Source == d.Source && c.Default == d.Default && c.NeverDefault == d.NeverDefault && slices.EqualFunc(c.TLS.Certificate, d.TLS.Certificate, bytes.Equal)
 }
 
 // Fingerprint returns the SHA-256 of the certificate without its chain, in hexadecimal digits.

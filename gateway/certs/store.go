@@ -246,7 +246,7 @@ func refuseNegativeSerials(state tls.ConnectionState) error {
 // certificates.
 func (s *Store) defaultCertificate() *Certificate {
 	// The node's own files come first, so that a new certificate in the store does not change the default.
-	all := slices.DeleteFunc(slices.Concat(s.layers[Files], s.layers[Keys], s.layers[ACME]), hasScope)
+	all := slices.DeleteFunc(slices.Concat(s.layers[Files], s.layers[Keys], s.layers[ACME]), func(c *Certificate) bool { return hasScope(c) || c.NeverDefault })
 	if at := slices.IndexFunc(all, func(c *Certificate) bool { return c.Default }); at >= 0 {
 		return all[at]
 	}

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestOriginsOfHostsForACME(t *testing.T) {
@@ -33,6 +34,9 @@ config:
 	a.Put("gateway/routes/hidden", `{"path":"/c","respond":{}}`)
 	a.Announce("hidden/a", "/hidden", "http://127.0.0.1:5004", "hosts", `["hidden.test"]`)
 	a.Put("gateway/tenants/invalid", `{"hosts":["invalid.test"],"enabled":"?"}`)
+	a.Put("gateway/listeners/staff", `{"address":"https://127.0.0.1:1"}`)
+	a.Put("gateway/routes/staff", `{"hosts":["private.test"],"path":"/d","listeners":["staff"],"respond":{}}`)
+	a.Announce("curious/a", "/curious", "http://127.0.0.1:5005", "hosts", `["private.test"]`)
 	want := "map[announced.test:announced listed.test:listed listener.test:listener route.test:route settings.test:listener tenant.test:tenant]"
 	if got := fmt.Sprint(a.Gateway.Table().ACMEHosts()); got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -48,7 +52,7 @@ tenants:
   first: {hosts: [tenant.test]}
   second: {hosts: [disabled.test], enabled: false}
 config:
-  acme: {hosts: [ordered.test]}
+  acme: {hosts: [ordered.test], listeners: [typo]}
 `)
 	authority := certstest.NewAuthority(t, "own")
 	f.Gateway.Certificates().Set(certs.Files, []*certs.Certificate{
@@ -67,6 +71,7 @@ config:
 		t.Errorf("without an HTTPS listener: got %q", got)
 	}
 	f.Gateway.SetHTTPSPort(443)
+	testutil.Contains(t, strings.Join(f.Lint(), "\n"), "has no listener of that name")
 	if got, want := findings(), []string{"bare.test store", "expired.test store", "ordered.test agent", "tenant.test store"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
