@@ -40,6 +40,7 @@ build: ## build bin/agent and bin/echo
 	$(GO) build -trimpath -o bin/echo ./examples/echo
 
 run: build ## start one node with two echo backends: proxy :8080, API 127.0.0.1:8500
+	@echo "Dashboard: http://$${AGENT_ADMIN:-127.0.0.1:8500}/ui/"
 	@examples/laptop/run
 
 demo: build ## start three nodes, two backends and some traffic on loopback; prints what to try

@@ -73,15 +73,15 @@ func anchorsOf(t *testing.T, page string) (anchors []string) {
 	return anchors
 }
 
-// The index lists every page of the manual.
+// The README lists every page of the manual.
 func TestIndex(t *testing.T) {
-	index, err := os.ReadFile("docs/README.md")
+	index, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, page := range filesBelow(t, "docs", ".md") {
-		if page = strings.TrimPrefix(page, "docs/"); page != "README.md" && !strings.HasPrefix(page, "design/") && !strings.Contains(string(index), "("+page+")") {
-			t.Errorf("docs/README.md has no link to %s", page)
+		if page = strings.TrimPrefix(page, "docs/"); page != "README.md" && !strings.HasPrefix(page, "design/") && !strings.Contains(string(index), "(docs/"+page+")") {
+			t.Errorf("README.md has no link to %s", page)
 		}
 	}
 }

@@ -27,13 +27,13 @@ import (
 
 const guides = "../docs/guides/"
 
-// The commands of the README and of every page of the manual print what the page shows.
+// The commands of every page of the manual print what the page shows. TestRecipes runs the recipes.
 func TestManual(t *testing.T) {
 	t.Parallel()
 	pages, _ := filepath.Glob("../docs/*.md")
 	below, _ := filepath.Glob("../docs/*/*.md")
-	for _, page := range append(append(pages, below...), "../README.md") {
-		if text := read(t, page); len(stepsOf(text)) > 0 {
+	for _, page := range append(pages, below...) {
+		if text := read(t, page); len(stepsOf(text)) > 0 && page != recipes {
 			t.Run(strings.TrimPrefix(page, "../"), func(t *testing.T) {
 				t.Parallel()
 				newLaptop(t, text).play(text)
@@ -130,8 +130,13 @@ func (l *laptop) play(page string) {
 	page = portInLoop.ReplaceAllString(page, `$$(echo ${1}1 ${1}2 ${1}3 | cut -d' ' -f$$n)`)
 	page = strings.ReplaceAll(l.ports.taken(page), "authority=https://id.example.com", "requireHttpsMetadata=false,providers.main.authority="+provider.URL)
 	token := provider.Token(map[string]any{"aud": "https://api.example.com", "scope": "email"})
+	l.shell("TOKEN=" + token).play(page)
+}
+
+// shell starts the reader's second shell.
+func (l *laptop) shell(env ...string) *shell {
 	// Commands find the agent by themselves, but must never find another one on this machine.
-	startShell(l.t, l.dir, "TOKEN="+token, "AGENT_ADDR=unix://grapevine-data/agent.sock", "CURL_HOME="+l.dir).play(page)
+	return startShell(l.t, l.dir, append(env, "AGENT_ADDR=unix://grapevine-data/agent.sock", "CURL_HOME="+l.dir)...)
 }
 
 // serveWithExpiredCertificate starts a backend, and writes the certificate of its authority to ca.pem.
