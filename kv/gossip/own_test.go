@@ -250,7 +250,7 @@ func TestTwentyFiveOwnersConverge(t *testing.T) {
 	}
 }
 
-// Pitfall 13: a key that is withdrawn while other nodes are disconnected,
+// Pitfall 13 in docs/design/replication.md#known-pitfalls: a key that is withdrawn while other nodes are disconnected,
 // for however long, does not return.
 func TestPitfall13DeletedWhilePartitionedStaysDeleted(t *testing.T) {
 	withoutRace(t)
