@@ -37,6 +37,10 @@ func TestExplainWithoutMatch(t *testing.T) {
 	if r := n.call("routes explain /x -o json"); r.exit != command.ExitNotFound || !strings.Contains(r.stdout, `"code": "no_route"`) {
 		t.Errorf("%+v", r)
 	}
+	n.must("config set gateway/routes/booking " + bookingRoute)
+	if r := n.call("routes explain /bookings/1"); !strings.Contains(r.stdout, "\nbooking        path does not match /booking/") {
+		t.Errorf("%+v", r)
+	}
 	line := "routes explain /x -o name"
 	n.call(line).check(t, line, command.ExitNotFound, "", "error: GET /x: no route matches\n")
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -67,6 +68,7 @@ type Explanation struct {
 	Steps          []exchange.StepReport `json:"steps,omitempty" doc:"steps that the request reached, in order: the limits of all routes, and the steps of its route"`
 	UnreachedSteps []string              `json:"unreachedSteps,omitempty" doc:"names of the route's custom steps that the request did not reach"`
 	Candidates     []Candidate           `json:"candidates" doc:"routes whose host and path match, in the order in which they are tried"`
+	Near           []NearRoute           `json:"near,omitempty" doc:"for the status 404: up to five other routes that almost match, the nearest first"`
 	Forward        *Forward              `json:"forward,omitempty" doc:"the request as a backend would receive it; absent if the gateway responds itself"`
 }
 
@@ -104,6 +106,9 @@ func (t *Table) Explain(q Question) (Explanation, error) {
 	e, err := t.explain(q)
 	if e.Code != "" {
 		e.Setting = errcode.Setting(e.Code, e.Setting, e.owners())
+	}
+	if e.Status == http.StatusNotFound && e.AnsweredBy == "" {
+		e.Near = t.near(q, &e)
 	}
 	if err == nil {
 		e.Recent, e.Canary = t.gateway.recentFailure(&e), t.CanaryNote()

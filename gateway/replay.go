@@ -78,7 +78,7 @@ func (t *Table) try(q *replay.Request) (result replay.Result, valid bool) {
 	if q.Listener != "" && t.on(spec.ListenerName(q.Listener)) == nil {
 		return replay.Result{Outcome: replay.Outcome{Target: "no listener", Code: errcode.NoRoute.Name}}, true
 	}
-	e, err := t.Explain(Question{Method: q.Method, URL: q.URL + q.Query, Fields: q.Fields, Client: q.Client, Listener: q.Listener})
+	e, err := t.explain(Question{Method: q.Method, URL: q.URL + q.Query, Fields: q.Fields, Client: q.Client, Listener: q.Listener})
 	if err != nil {
 		return result, false
 	}

@@ -26,7 +26,7 @@ func RoutesExplain(p *command.Program) *urfave.Command {
 		Name: "explain", Usage: "explain which route receives a request, and why", ArgsUsage: "[METHOD] URL",
 		Description: "Nothing is sent to a backend. URL is absolute, or a path for any host, and METHOD is GET unless it is given.\n" +
 			"Prints the status that a client would receive now, the reason and the setting that governs an error. Then follow\n" +
-			"the routes in the order in which they are tried, and what a backend would receive.\n" +
+			"the routes in the order in which they are tried, and what a backend would receive. For a 404, it names the nearest routes.\n" +
 			"Exits with 4 if no route matches, unless the gateway responds itself, such as to health probes.",
 		Flags: []urfave.Flag{
 			&urfave.StringSliceFlag{Name: "header", Aliases: []string{"H"}, Usage: "a header `LINE` of the request, as 'Name: value'; may be repeated"},
@@ -121,6 +121,10 @@ func writeExplanation(w io.Writer, e gateway.Explanation, style command.Style) e
 		b.WriteByte('\n')
 		_ = candidateTable(e.Candidates).Write(&b, style) // a strings.Builder returns no errors
 	}
+	if len(e.Near) > 0 {
+		b.WriteByte('\n')
+		_ = nearTable(e.Near).Write(&b, style)
+	}
 	if e.Forward != nil {
 		b.WriteByte('\n')
 		writeForward(&b, *e.Forward)
@@ -201,6 +205,14 @@ func candidateTable(candidates []gateway.Candidate) command.Table {
 		t.Rows = append(t.Rows, []string{
 			fmt.Sprint(i + 1), c.ID, fmt.Sprint(c.Order), cmp.Or(c.Host, "-"), c.Path, cmp.Or(c.ManagedBy, c.Source), c.State, c.Why,
 		})
+	}
+	return t
+}
+
+func nearTable(routes []gateway.NearRoute) command.Table {
+	t := command.Table{Head: []string{"NEAREST ROUTE", "WHY IT DOES NOT MATCH"}}
+	for _, r := range routes {
+		t.Rows = append(t.Rows, []string{r.Route, r.Reason})
 	}
 	return t
 }
