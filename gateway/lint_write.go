@@ -45,6 +45,9 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 		}
 	}
 	found = append(found, after.lintBypasses(after.routesOf(keys))...)
+	found = append(found, after.lintRequired(func(id string) bool {
+		return written[readyKey] || written[plan.ClusterPrefix+id] || written[plan.RoutePrefix+id]
+	})...)
 	if written[readyKey] {
 		for _, r := range after.routes.Under("") {
 			if !written[r.planned.Key] {

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
 
@@ -141,5 +142,31 @@ func TestRequiredClusterBecomesUnhealthy(t *testing.T) {
 				t.Fatalf("destinations unhealthy: %v, but readiness doesn't follow", now)
 			}
 		}
+	}
+}
+
+func TestRequiredClusterWithoutActiveChecksHasANotice(t *testing.T) {
+	t.Parallel()
+	f := gatewaytest.Start(t, "")
+	address := gatewaytest.Backend(t, "a")
+	f.Put("gateway/routes/shop", gatewaytest.Route("/shop", address))
+	f.Put("gateway/routes/other", gatewaytest.Route("/other", address))
+	asks := func(found []spec.Fault) bool {
+		return strings.Contains(fmt.Sprint(found), "set health.active in gateway/clusters/shop")
+	}
+	onWrite := func(key kv.Key, value string) bool {
+		return asks(f.Gateway.Table().LintWrite([]kv.Key{key}, []kv.Op{kv.Put(key, []byte(value))}))
+	}
+	const required, checked = `{"require":["shop"]}`, `{"health":{"active":{}}}`
+	if !onWrite("gateway/config/ready", required) || asks(f.Gateway.Table().Lint()) {
+		t.Error("only the write of ready.require must have the notice")
+	}
+	f.Put("gateway/config/ready", required)
+	if !asks(f.Gateway.Table().Lint()) || onWrite("gateway/clusters/shop", checked) || onWrite("gateway/routes/other", gatewaytest.Route("/o", address)) {
+		t.Error("only lint must have the notice")
+	}
+	f.Put("gateway/clusters/shop", checked)
+	if asks(f.Gateway.Table().Lint()) || !onWrite("gateway/clusters/shop", `{}`) {
+		t.Error("only the removal of the checks must have the notice")
 	}
 }
