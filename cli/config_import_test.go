@@ -259,3 +259,14 @@ http:
 		t.Errorf("a router whose entry point has no address: %s", got)
 	}
 }
+
+func TestImportConvertsTheLimitsOfAUI(t *testing.T) {
+	result, err := convertAs("yarp", spec.Input{Name: "a.json", Data: []byte(`{"ReverseProxy": {"Routes": {}},
+		"UiRateLimiting": {"PermitLimit": 7}, "BlazorCircuitLimits": {"MaxActiveCircuits": 3}}`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := string(result.Values["gateway/config/edge"]); got != `{"maxLongLived":3,"permitLimit":7,"profile":"ui"}` {
+		t.Errorf("got %s", got)
+	}
+}

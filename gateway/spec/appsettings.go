@@ -26,7 +26,7 @@ var moves = slices.Concat([]move{
 	{from: "Gateway.Clusters", to: "clusters"},
 	{from: "AgentSocketPath", to: "listeners.socket"},
 	{from: "Pragmatic.Agent.Announce", to: "announce"},
-}, conversions("Gateway."), conversions(""))
+}, conversions("Gateway."), conversions(""), uiConversions("Gateway."), uiConversions(""))
 
 // conversions returns the moves for all sections that can be converted. These sections can be inside of the section
 // Gateway or next to it. Cookies are converted last, because their conversion needs the settings of OpenIdConnect.
@@ -173,6 +173,11 @@ const rateSection = "GatewayRateLimiting"
 
 // rateOptions converts rateSection. Its defaults are those of the profile gateway.
 func (r *fileReader) rateOptions(root *syntax.Tree, section string, from syntax.Entry) {
+	r.edgeOptions(root, section, from, "gateway")
+}
+
+// edgeOptions converts a section of rate limits to config.edge.
+func (r *fileReader) edgeOptions(root *syntax.Tree, section string, from syntax.Entry, profile string) {
 	edge := root.Own("config", from.At, syntax.Dict).Own("edge", from.At, syntax.Dict)
 	if edge.Kind != syntax.Dict {
 		r.fault(from.At, section, "can't be combined with this value of config.edge: remove one of them")
@@ -189,7 +194,7 @@ func (r *fileReader) rateOptions(root *syntax.Tree, section string, from syntax.
 		}
 	})
 	if !o.has("profile") {
-		o.set("profile", from, textAt("gateway", from.At))
+		o.set("profile", from, textAt(profile, from.At))
 	}
 }
 
@@ -199,6 +204,8 @@ func whyUnused(e syntax.Entry) string {
 	switch name := fold(e.Name); {
 	case strings.Contains(name, "ratelimit") || DidYouMean(e.Name, slices.Values([]string{rateSection})) != "":
 		return "is ignored, so it limits nothing: write " + rateSection + ", or config.edge"
+	case strings.Contains(name, "circuitlimit"):
+		return "is ignored, so it limits nothing: write " + circuitSection + ", or config.edge"
 	case strings.HasPrefix(name, "gateway"):
 		return "is ignored, because the gateway has no such section"
 	case name == "reverseproxy":

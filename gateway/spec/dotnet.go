@@ -33,8 +33,14 @@ func (o *options) each(from *syntax.Tree, within string, convert func(name strin
 			convert(fold(e.Name), e)
 		}
 	}
-	if within != "" && o.ignored != nil {
-		o.notice(from.At, o.section, strings.Join(o.ignored, ", ")+": ignored, because it has no effect in a gateway")
+	if within != "" {
+		o.noticeIgnored(from.At)
+	}
+}
+
+func (o *options) noticeIgnored(at syntax.Place) {
+	if o.ignored != nil {
+		o.notice(at, o.section, strings.Join(o.ignored, ", ")+": ignored, because it has no effect in a gateway")
 	}
 }
 

@@ -41,7 +41,7 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 		routes = append(routes, c.route(n))
 	}
 	c.AddRoutes(routes, func(a, b *importer.Route) int { return c.ranks[a].compare(c.ranks[b]) })
-	c.edge(c.root.Get("GatewayRateLimiting"))
+	c.edge()
 	c.Note(section, "check the program's code: its middleware and its fallback authorization policy are not in this file")
 	for _, name := range []string{"Urls", "Kestrel"} {
 		c.Omit(c.root.Get(name), "set listeners and certificates in the configuration file of each node")
@@ -49,20 +49,42 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 	return c.Finish(c.root), reader.Err()
 }
 
-// edge converts the limits for all routes, with the defaults that agent run uses for the same section.
-func (c *converter) edge(n *source.Node) {
-	if n == nil {
-		return
+// edge converts the limits for all routes, with the defaults that agent run uses for the same sections.
+func (c *converter) edge() {
+	var edge *spec.Edge
+	from, ui := c.root.Get("GatewayRateLimiting"), c.root.Get("UiRateLimiting")
+	switch {
+	case from != nil:
+		edge = rateLimits(from, "gateway")
+		c.Omit(ui, "GatewayRateLimiting sets the same limits")
+	case ui != nil:
+		if limits := rateLimits(ui, "ui"); limits.Enabled == nil {
+			edge, from = limits, ui
+		}
 	}
+	switch circuits := c.root.Get("BlazorCircuitLimits"); {
+	case circuits == nil:
+	case edge != nil && edge.Enabled != nil:
+		c.Omit(circuits, "GatewayRateLimiting disables the limits for all routes")
+	default:
+		edge, from = cmp.Or(edge, &spec.Edge{}), cmp.Or(from, circuits)
+		edge.MaxLongLived = circuits.Get("MaxActiveCircuits").Int(200)
+	}
+	if edge != nil {
+		c.Add("config", "edge", edge, from)
+	}
+}
+
+func rateLimits(n *source.Node, profile string) *spec.Edge {
 	edge := &spec.Edge{
-		Profile: cmp.Or(n.Get("Profile").Text(), "gateway"), PermitLimit: n.Get("PermitLimit").Int(0),
+		Profile: cmp.Or(n.Get("Profile").Text(), profile), PermitLimit: n.Get("PermitLimit").Int(0),
 		Window:                 spec.Duration(time.Duration(n.Get("WindowSeconds").Int(0)) * time.Second),
 		GlobalConcurrencyLimit: n.Get("GlobalConcurrencyLimit").Int(0), BypassPathPrefixes: source.Texts[spec.Prefix](n.Get("BypassPathPrefixes")),
 	}
 	if !n.Get("Enabled").Bool(true) {
 		edge.Enabled = new(false)
 	}
-	c.Add("config", "edge", edge, n)
+	return edge
 }
 
 // section returns the section with the routes and clusters, or nil. A program can give it any name.
