@@ -1,6 +1,10 @@
 package cli
 
-import "testing"
+import (
+	"testing"
+
+	"grapevine/internal/testing/testutil"
+)
 
 const someStats = `{"rev":"1.7","requestsPerSecond":1203,"errorsPerSecond":1,"p50Ms":0.54,"p99Ms":48.2,"connections":12,
 "nodes":[
@@ -33,4 +37,21 @@ shop               1200   0%      0.5ms  9.0ms
 	if r := call("", "top", "--rows", "2", "--sort", "errors", "--addr", inTurn(t, someStats)); r.exit != 0 || r.stdout != want {
 		t.Errorf("exit %d\n%s%swant\n%s", r.exit, r.stdout, r.stderr, want)
 	}
+}
+
+func TestTopShowsPendingChanges(t *testing.T) {
+	const change = `"keys":["gateway/routes/shop"],"deadline":"2030-01-02T00:01:30Z","nodes":[{"name":"b"}]`
+	for pending, want := range map[string]string{
+		`"canary":{` + change + `,"manual":true}`: "canary on b: gateway/routes/shop\n  aborted in 1m30s, unless you run agent canary promote\n",
+		`"canary":{` + change + `}`:               "canary on b: gateway/routes/shop\n  promoted or aborted within 1m30s; see agent canary status\n",
+		`"unconfirmed":{` + change + `}`:          "unconfirmed change: gateway/routes/shop\n  reverted in 1m30s, unless you run agent config confirm\n",
+	} {
+		testutil.Contains(t, call("", "top", "--addr", inTurn(t, `{"rev":"1.7","at":"2030-01-02T00:00:00Z",`+pending+`}`)).stdout, want)
+	}
+}
+
+func TestTopLearnsOfAnUnconfirmedChange(t *testing.T) {
+	n := startNode(t)
+	n.must("config set gateway/routes/booking " + bookingRoute + " --confirm-within 1h")
+	testutil.Contains(t, n.must("top").stdout, "unconfirmed change: gateway/routes/booking\n")
 }

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/agent/stats"
 	"grapevine/gateway"
+	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 )
@@ -22,6 +23,9 @@ type Stats struct {
 	Health      []stats.HealthState         `json:"health" doc:"states of destinations and circuit breakers; empty without the parameters health and cluster"`
 	Maintenance []gateway.MaintenanceStatus `json:"maintenance,omitempty" doc:"what is under maintenance on the node that answers"`
 	Truncated   bool                        `json:"truncated,omitempty" doc:"routes or health is incomplete, because there are more than 10,000 routes with requests or 1,000 states; the totals are complete"`
+
+	Canary      *Rollout `json:"canary,omitempty" doc:"the running canary, without its figures"`
+	Unconfirmed *Rollout `json:"unconfirmed,omitempty" doc:"the change that is reverted unless it is confirmed"`
 }
 
 // NodeStats is a member with its statistics.
@@ -71,6 +75,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 	for _, n := range s.Nodes {
 		s.Connections += n.Connections
 	}
+	s.Canary, s.Unconfirmed = a.running(c, rollout.Canary), a.running(c, rollout.Unconfirmed)
 	if a.Gateway != nil {
 		s.Maintenance = a.Gateway.Table().Maintenance()
 	}

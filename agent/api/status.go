@@ -20,9 +20,7 @@ import (
 
 func (a *API) status(c *operation.Call) error {
 	s := a.currentStatus()
-	if r := rollout.Unconfirmed.Read(a.Store.View()); r != nil && c.CoversKeys(r.Keys()) == nil {
-		s.Unconfirmed = rolloutservice.Describe(r)
-	}
+	s.Unconfirmed = a.running(c, rollout.Unconfirmed)
 	if len(c.Prefixes()) > 0 {
 		s.Table.Canary = "" // it names keys
 	} else if a.Gateway != nil {
@@ -185,5 +183,13 @@ func (a *API) checkProviders(c *operation.Call) error {
 		return operation.CodeNotFound.Errorf("the gateway of this program can't try its providers")
 	}
 	c.Answer(http.StatusOK, ProviderChecks{append([]gateway.ProviderCheck{}, g.CheckProviders(c.R.Context())...)})
+	return nil
+}
+
+// running returns the canary or the unconfirmed change. It returns nil if there is none, or if the client may not read its keys.
+func (a *API) running(c *operation.Call, kind rollout.Kind) *Rollout {
+	if r := kind.Read(a.Store.View()); r != nil && c.CoversKeys(r.Keys()) == nil {
+		return rolloutservice.Describe(r)
+	}
 	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/routecmd"
 	"grapevine/cli/screen"
+	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -30,6 +31,7 @@ func Top(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "top", Usage: "show the live traffic and the problems of all nodes",
 		Description: "The figures are averages of up to ten seconds. ERRORS is the share of responses with a 5xx status.\n" +
+			"A running canary or an unconfirmed change is shown below the totals.\n" +
 			"On a terminal, the view is updated until you press q. The key s changes the order, and the arrow keys scroll.\n" +
 			"Without a terminal, or with --output, the command prints the figures once.",
 		Flags: command.WatchFlags(
@@ -89,6 +91,9 @@ func (v *topView) print(s *command.Session, c *urfave.Context) error {
 	st.Routes = st.Routes[:min(len(st.Routes), v.rows)]
 	return command.PrintOne(s.Out, st, st.Rev, func(w io.Writer) error {
 		fmt.Fprintln(w, topSummary(st))
+		for _, line := range topChanges(st) {
+			fmt.Fprintln(w, command.Printable(line))
+		}
 		for _, t := range []command.Table{topNodes(st.Nodes), topProblems(st), topRoutes(st.Routes, order)} {
 			if err := v.writeSection(w, t, s.Out.Style); err != nil {
 				return err
@@ -136,6 +141,22 @@ func topSummary(st api.Stats) string {
 	}
 	return fmt.Sprintf("%d of %s reporting, revision %s, %s\n%s, %s",
 		reporting, command.Plural(len(st.Nodes), "node"), command.ShortRev(st.Rev), led(leader), traffic, command.Plural(st.Connections, "connection"))
+}
+
+// topChanges describes the running canary and the unconfirmed change. Times are by the agent's clock.
+func topChanges(st api.Stats) (lines []string) {
+	left := func(r *api.Rollout) time.Duration { return max(0, r.Deadline.Sub(st.At)).Round(time.Second) }
+	if r := st.Canary; r != nil {
+		next := fmt.Sprintf("  promoted or aborted within %s; see agent canary status", left(r))
+		if r.Manual {
+			next = fmt.Sprintf("  aborted in %s, unless you run agent canary promote", left(r))
+		}
+		lines = append(lines, fmt.Sprintf("canary on %s: %s", rollout.Names(r.Nodes), rollout.List(r.Keys)), next)
+	}
+	if r := st.Unconfirmed; r != nil {
+		lines = append(lines, "unconfirmed change: "+rollout.List(r.Keys), fmt.Sprintf("  reverted in %s, unless you run agent config confirm", left(r)))
+	}
+	return lines
 }
 
 // trafficHead contains the column names for trafficCells.
