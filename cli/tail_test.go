@@ -13,7 +13,7 @@ import (
 func TestTailShowsAllNodes(t *testing.T) {
 	nodes := agenttest.Start(t, 2)
 	address, backend := nodes[0].Addresses()["admin"], "http://"+porttest.Reserve(t)
-	nodes[0].Set("gateway/routes/shop", `{"path":"/shop","backends":["`+backend+`"]}`, "all")
+	nodes[0].Set("gateway/routes/shop", `{"path":"/shop","backends":["`+backend+`"],"cache":"on"}`, "all")
 	w := startWatch(t, address, "tail --status 5xx -o jsonl")
 	w.said(w.stderr, "watching 2 nodes")
 	nodes[1].Get("/other")
@@ -26,8 +26,8 @@ func TestTailShowsAllNodes(t *testing.T) {
 	w.ends(130)
 
 	r := call("", "tail", "--recent", "--route", "shop", "--client", "127.0.0.0/8", "--addr", address)
-	testutil.Contains(t, r.stdout, "node-2", backend, "connection refused")
-	if lines := strings.Count(r.stdout, "\n"); lines != 2 || r.exit != 0 {
+	testutil.Contains(t, r.stdout, "node-2", backend, "refused", "  miss  ")
+	if failures := strings.Count(r.stdout, "\n  id "); failures != 1 || r.exit != 0 {
 		t.Errorf("exit %d\n%s%s", r.exit, r.stdout, r.stderr)
 	}
 	testutil.Contains(t, call("", "tail", "--status", "bad").stderr, `--status "bad"`, "5xx")

@@ -124,7 +124,7 @@ consumers:
 	run("consumers usage", 0, `007 +free +[0-9-]{7} +2 +2 +100% +0\nold +- `)
 	run("consumers usage -o csv", 0, `^name,kind,.*\n'007,consumer,,active,free,2,[0-9-]{7},2,[0-9-]{7},0,0,0\nold,consumer,,expired,`)
 	run("consumers list -o csv", 2, `not one of`)
-	run("tail --recent", 0, `007@127.0.0.1 +429 .*quota_exceeded`)
+	run("tail --recent", 0, `007@127.0.0.1 +429 (?s:.*)quota_exceeded`)
 	run("consumers reset 007", 0, `forgives 2 requests`)
 	request(200)
 	run("consumers usage -o jsonl", 0, `"current":1,.*"forgiven":2`)

@@ -1,14 +1,12 @@
 package statuscmd
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/url"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	urfave "github.com/urfave/cli/v2"
@@ -24,7 +22,9 @@ func Tail(p *command.Program) *urfave.Command {
 		Name: "tail", Usage: "show live requests or recent failures of all nodes",
 		Description: "Prints each request when it ends, until you interrupt it. It needs no access log. A busy node sends a random sample\n" +
 			"of the requests that match, and a notice says how many were dropped. Query values and what looks like a token appear as ***.\n" +
-			"With --recent, it prints the failures that the nodes have kept: the gateway's own errors, and backends' responses with 5xx.",
+			"With --recent, it prints the failures that the nodes have kept: the gateway's own errors, and backends' responses with 5xx.\n" +
+			"Lines fit 100 columns: a failure continues with its id, destination and cause, and other requests may be shortened.\n" +
+			"-o jsonl prints all fields of each request on one line.",
 		Flags: []urfave.Flag{
 			&urfave.BoolFlag{Name: "recent", Usage: "print the recent failures, and exit"},
 			&urfave.StringFlag{Name: "id", Usage: "only requests with the correlation `ID`"},
@@ -62,8 +62,6 @@ func runTail(s *command.Session, c *urfave.Context) error {
 	if report.Dropped > 0 {
 		s.Say("notice: left out %s; narrow the list with --id, --route, --status or --client", command.Plural(report.Dropped, "older failure"))
 	}
-	t := requestTable(report.Requests, time.DateTime)
-	t.Head = []string{"TIME", "NODE", "ID", "CLIENT", "STATUS", "DURATION", "ROUTE", "DESTINATION", "REQUEST", "ERROR"}
 	none := "no recent failures"
 	if len(r.Query) > 0 {
 		none += " match"
@@ -71,7 +69,14 @@ func runTail(s *command.Session, c *urfave.Context) error {
 	if n := len(report.Requests); n > 0 && s.Out.Format == command.FormatTable && report.Requests[n-1].Setting != "" {
 		defer s.Say("setting for %s: %s", report.Requests[n-1].Code, report.Requests[n-1].Setting)
 	}
-	return command.PrintTable(s, report.Requests, func(r *tail.Record) string { return r.CorrelationID }, t, none)
+	return command.PrintList(s.Out, report.Requests, func(r *tail.Record) string { return r.CorrelationID }, func(w io.Writer) error {
+		if len(report.Requests) == 0 {
+			s.Say("%s", none)
+			return nil
+		}
+		lines := requestLines{timeLayout: time.Stamp, head: true}
+		return lines.write(w, report.Requests, s.Out.Style)
+	})
 }
 
 // followRequests prints live requests until ctx is done.
@@ -81,7 +86,7 @@ func followRequests(ctx context.Context, s *command.Session, r command.Request) 
 		return err
 	}
 	defer body.Close()
-	before := tail.Report{Nodes: -1}
+	before, lines := tail.Report{Nodes: -1}, &requestLines{timeLayout: time.TimeOnly}
 	for event, err := range sse.Events(body) {
 		if err != nil && ctx.Err() == nil {
 			return &command.Failure{Code: command.ExitUnreachable, Problem: "the stream broke: " + err.Error(), Next: "agent status"}
@@ -97,7 +102,7 @@ func followRequests(ctx context.Context, s *command.Session, r command.Request) 
 			s.Say("watching %s", command.Plural(report.Nodes, "node"))
 		}
 		sayMissing(s, report.Missing, before.Missing)
-		if err := printRequests(s, report.Batch); err != nil {
+		if err := printRequests(s, report.Batch, lines); err != nil {
 			return err
 		}
 		before = report
@@ -108,12 +113,12 @@ func followRequests(ctx context.Context, s *command.Session, r command.Request) 
 	return &command.Failure{Code: command.ExitUnreachable, Problem: "the agent has ended the stream: it has stopped, or the token is no longer valid", Next: "agent status"}
 }
 
-func printRequests(s *command.Session, b tail.Batch) error {
+func printRequests(s *command.Session, b tail.Batch, lines *requestLines) error {
 	if b.Dropped > 0 {
 		defer s.Say("notice: dropped %d of %d requests; narrow them with --route, --status or --client", b.Dropped, b.Dropped+len(b.Requests))
 	}
 	if s.Out.Format == command.FormatTable {
-		return requestTable(b.Requests, time.TimeOnly+".000").Write(s.Out.Writer, s.Out.Style)
+		return lines.write(s.Out.Writer, b.Requests, s.Out.Style)
 	}
 	for _, r := range b.Requests {
 		if err := s.Out.Next(r, r.CorrelationID); err != nil {
@@ -130,24 +135,4 @@ func sayMissing(s *command.Session, missing, known []tail.MissingNode) {
 			s.Say("notice: the requests of node %s are missing: %s", m.Node, m.Problem)
 		}
 	}
-}
-
-func requestTable(records []*tail.Record, timeLayout string) (t command.Table) {
-	for _, r := range records {
-		client, status := "-", strconv.Itoa(r.Status)
-		if r.Client.IsValid() {
-			client = r.Client.String()
-		}
-		if r.Consumer != "" {
-			client = r.Consumer + "@" + client
-		}
-		if r.Status >= 500 && !slices.Contains(t.Bad, status) {
-			t.Bad = append(t.Bad, status)
-		}
-		t.Rows = append(t.Rows, []string{
-			r.At.Local().Format(timeLayout), r.Node, cmp.Or(r.CorrelationID, "-"), client, status, fmt.Sprintf("%.1fms", r.DurationMs),
-			cmp.Or(r.Route, "-"), cmp.Or(r.Destination, "-"), cmp.Or(strings.TrimSpace(r.Method+" "+r.Host+r.Path), "-"), cmp.Or(command.RecordProblem(r), "-"),
-		})
-	}
-	return t
 }

@@ -29,6 +29,7 @@ type Record struct {
 	Route         string     `json:"route,omitempty" doc:"id of the route"`
 	Cluster       string     `json:"cluster,omitempty" doc:"id of the cluster"`
 	Destination   string     `json:"destination,omitempty" doc:"address of the last destination that was tried"`
+	Cache         string     `json:"cache,omitempty" doc:"what the cache did: hit, stale, collapsed, revalidated, miss or bypass; missing on a route without the cache"`
 	DurationMs    float64    `json:"durationMs" doc:"time from the request's head to the end of the response, in milliseconds"`
 	CorrelationID string     `json:"correlationId,omitempty" doc:"the id that the client received"`
 	TraceID       string     `json:"traceId,omitempty" doc:"id of the request's trace"`
@@ -90,7 +91,7 @@ func (o outcome) record() *Record {
 		At: now, Client: x.Request.Client.Unmap(), Status: o.status, DurationMs: float64(now.Sub(x.Started).Microseconds()) / 1000,
 		Method: clip(x.Request.Method, maxName), Host: clip(hideUser(string(x.AskedHost)), maxName), Path: clip(hideInTarget(x.Asked), maxPath),
 		Code: clip(o.code, maxName), Cause: clip(hideInText(o.cause()), maxCause), CorrelationID: clip(x.CorrelationID, maxID),
-		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination,
+		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination, Cache: x.CacheResult().String(),
 	}
 	consumer, _ := credentials.ConsumerOf(x)
 	r.Consumer = clip(consumer, maxName)
