@@ -30,6 +30,7 @@ var help = command.Help{
 		"instances list":    {"agent instances list", "agent instances list --route warehouse"},
 		"instances drain":   {"agent instances drain warehouse/7f3a --timeout 1m"},
 		"instances undrain": {"agent instances undrain warehouse/7f3a"},
+		"instances weight":  {"agent instances weight warehouse/7f3a 5", "agent instances weight warehouse/7f3a reset"},
 		"config get":        {"agent config get gateway/routes/shop", "agent config get gateway/routes/shop --at 41 --detail"},
 		"config set": {
 			"agent config set gateway/routes/shop 'path=/shop/{**rest},backends=http://10.0.0.5:80'",
@@ -40,7 +41,7 @@ var help = command.Help{
 		"config delete":   {"agent config delete gateway/routes/shop", "agent config delete -r app/ --dry-run"},
 		"config list":     {"agent config list", "agent config list gateway/routes/ --values"},
 		"config watch":    {"agent config watch gateway/routes/", "agent config watch app/ --exec ./reload.sh"},
-		"config validate": {"agent config validate gateway.yaml", "agent config validate --config-dir /etc/grapevine"},
+		"config validate": {"agent config validate gateway.yaml", "agent config validate -f /etc/grapevine"},
 		"config import": {
 			"agent config import --from nginx /etc/nginx/nginx.conf > gateway.yaml",
 			"agent config import --from yarp appsettings.json > gateway.yaml",
@@ -54,7 +55,7 @@ var help = command.Help{
 			"agent config apply -f gateway.yaml --canary 10%",
 			"agent config apply -f gateway.yaml --confirm-within 5m",
 		},
-		"config export":   {"agent config export > gateway.yaml", "agent config export -f config/"},
+		"config export":   {"agent config export > gateway.yaml", "agent config export -f config/ --listeners"},
 		"config edit":     {"agent config edit gateway/routes/shop"},
 		"config history":  {"agent config history", "agent config history gateway/routes/shop --diff -n 3"},
 		"config rollback": {"agent config rollback 41", "agent config rollback 41 --prefix gateway/routes/shop --dry-run"},

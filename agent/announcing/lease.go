@@ -173,7 +173,7 @@ func (h Heartbeat) check() error {
 	return errors.Join(problems...)
 }
 
-// InvalidError means that a heartbeat is invalid.
+// InvalidError means that a heartbeat or a weight is invalid.
 type InvalidError struct{ error }
 
 // Beat applies a heartbeat and returns the instance's new status. Errors: an *InvalidError, a *NoLeaseError, or

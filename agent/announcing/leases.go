@@ -166,6 +166,7 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 	}
 	sentStart := a.Instance.StartedAt
 	a.Instance.Region = cmp.Or(a.Instance.Region, l.o.Region)
+	a.Instance.OperatorWeight = l.weightBefore(a.Key, former)
 	// The instance that started last gets an address, so one from the future would keep it for good.
 	if sentStart.IsZero() || sentStart.After(time.Now()) {
 		a.Instance.StartedAt = l.startedBefore(a.Key)

@@ -55,7 +55,13 @@ func owned(s *setup) {
 
 func announceContracts() map[string]contract {
 	one := "/v1/instances/shop/one/drain"
+	weight := "/v1/instances/shop/one/weight"
 	here := func(n *node) { announced(n) }
+	olderNode := func(s *setup) {
+		s.Readable = func(key string, parts ...spec.Newer) error {
+			return &api.UpgradeError{Faults: spec.Faults{{Key: key, Field: parts[0].Field, Problem: "needs feature level 3"}}}
+		}
+	}
 	goes := func(n *node) {
 		if _, err := announced(n).Drain(n.t.Context(), announcing.ByClient, ""); err != nil {
 			n.t.Fatal(err)
@@ -98,6 +104,16 @@ func announceContracts() map[string]contract {
 		"undrainInstance 404": request("DELETE", one, ""),
 		"undrainInstance 409": request("DELETE", one, "").on(goes),
 		"undrainInstance 502": request("DELETE", one, "").with(owned),
+
+		"setInstanceWeight 200":   request("PUT", weight, `{"weight":0}`).on(here),
+		"setInstanceWeight 400":   request("PUT", weight, `{"weight":-1}`).on(here),
+		"setInstanceWeight 404":   request("PUT", weight, `{"weight":1}`),
+		"setInstanceWeight 409":   request("PUT", weight, `{"weight":1}`).with(olderNode).on(here),
+		"setInstanceWeight 502":   request("PUT", weight, `{"weight":1}`).with(owned),
+		"resetInstanceWeight 200": request("DELETE", weight, "").on(here),
+		"resetInstanceWeight 400": request("DELETE", "/v1/instances/shop/%20/weight", ""),
+		"resetInstanceWeight 404": request("DELETE", weight, ""),
+		"resetInstanceWeight 502": request("DELETE", weight, "").with(owned),
 	}
 }
 

@@ -48,6 +48,9 @@ type Instance struct {
 	Key      string          `json:"key" doc:"the key of the announcement, or of the cluster that has discovered it"`
 	Value    json.RawMessage `json:"value" doc:"the announced value, or the weight and region of a discovered instance"`
 
+	Weight           int  `json:"weight" doc:"its share of the requests, relative to the others"`
+	WeightByOperator bool `json:"weightByOperator,omitempty" doc:"an operator has set the weight, in place of the announced one"`
+
 	EndpointCount int             `json:"endpointCount,omitempty" doc:"the number of endpoints that it announced"`
 	Endpoints     []spec.Endpoint `json:"endpoints,omitempty" doc:"these endpoints; only if the request names a route"`
 }
@@ -58,9 +61,10 @@ type Undrained struct {
 	Instance string `json:"instance" doc:"the instance, which gets requests again"`
 }
 
+var noSuchInstance = operation.Response{Status: 404, Text: "not_found: no such instance is announced", Document: Problem{}}
+
 func instanceOperations(a *API) []operation.Operation {
-	noSuchInstance := operation.Response{Status: 404, Text: "not_found: no such instance is announced", Document: Problem{}}
-	return []operation.Operation{
+	return append([]operation.Operation{
 		{
 			Endpoint: endpoint.ListInstances, Serve: a.instances,
 			Summary:   "The announced and discovered instances",
@@ -83,7 +87,7 @@ func instanceOperations(a *API) []operation.Operation {
 			Params:    []operation.Param{operation.TimeoutParam},
 			Responses: []operation.Response{{Status: 200, Text: "the instance gets requests again", Document: Undrained{}}, operation.BadRequest, noSuchInstance, operation.Refused, operation.Unreachable},
 		},
-	}
+	}, weightOperations(a)...)
 }
 
 func (a *API) instances(c *operation.Call) error {
@@ -139,7 +143,7 @@ func (a *API) discovered(cluster string, names map[string]string) (list []Instan
 		list = append(list, Instance{
 			Route: d.Cluster, Instance: d.ID, Source: d.Source, Address: string(d.Address), State: cmp.Or(d.Status, "healthy"), Version: d.Version,
 			OwnerID: string(d.Watcher), Owner: cmp.Or(names[string(d.Watcher)], string(d.Watcher)), Draining: d.Status == plan.StatusDraining,
-			Serves: d.Serves, Use: d.Use, Why: d.Why, Key: plan.ClusterPrefix + d.Cluster, Value: spec.Encode(&spec.Destination{Address: d.Address, Weight: &d.Weight, Region: d.Region}),
+			Weight: d.Weight, Serves: d.Serves, Use: d.Use, Why: d.Why, Key: plan.ClusterPrefix + d.Cluster, Value: spec.Encode(&spec.Destination{Address: d.Address, Weight: &d.Weight, Region: d.Region}),
 		})
 	}
 	return list
@@ -177,6 +181,7 @@ func newInstance(entry kv.Entry, names map[string]string) Instance {
 		value := decoded.Value.(*spec.Instance)
 		i.Address, i.Version, i.Since = string(value.Address), value.Version, value.StartedAt.Time
 		i.State = cmp.Or(value.Status, i.State)
+		i.Weight, i.WeightByOperator = *cmp.Or(value.OperatorWeight, value.Weight, new(1)), value.OperatorWeight != nil
 		if value.Tunnel {
 			i.Address = string(spec.TunnelAddress(i.Route + "/" + i.Instance))
 		}
@@ -191,7 +196,7 @@ func newInstance(entry kv.Entry, names map[string]string) Instance {
 }
 
 func (a *API) drainInstance(c *operation.Call) error {
-	return a.atOwner(c, func(key kv.Key) error {
+	return a.atOwner(c, nil, func(key kv.Key) error {
 		ctx, cancel := context.WithTimeout(c.R.Context(), cmp.Or(c.Timeout, operatorDrain))
 		defer cancel()
 		handshake, err := a.Leases.Drain(ctx, key, "by "+cmp.Or(c.Author(), "an operator"))
@@ -203,7 +208,7 @@ func (a *API) drainInstance(c *operation.Call) error {
 }
 
 func (a *API) undrainInstance(c *operation.Call) error {
-	return a.atOwner(c, func(key kv.Key) error {
+	return a.atOwner(c, nil, func(key kv.Key) error {
 		err := a.Leases.Undrain(key)
 		if err == nil {
 			c.Answer(http.StatusOK, Undrained{Route: c.Named[0], Instance: c.Named[1]})
@@ -212,8 +217,9 @@ func (a *API) undrainInstance(c *operation.Call) error {
 	})
 }
 
-// atOwner executes a request on the node that announces the instance: here, or by forwarding it.
-func (a *API) atOwner(c *operation.Call, here func(kv.Key) error) error {
+// atOwner executes a request on the node that announces the instance: here, or by forwarding it. body is nil if
+// the operation has none.
+func (a *API) atOwner(c *operation.Call, body *operation.Body, here func(kv.Key) error) error {
 	if err := a.checkNotDiscovered(c.Named[0], c.Named[1]); err != nil {
 		return err
 	}
@@ -237,5 +243,5 @@ func (a *API) atOwner(c *operation.Call, here func(kv.Key) error) error {
 	if err != nil {
 		return &UnreachableError{Node: owner, Err: fmt.Errorf("the instance is announced there, but the node is not a member: %v", err)} // %v hides the type of err, which would determine the response's status
 	}
-	return a.forward(c, operation.Operation{}, other)
+	return a.forward(c, operation.Operation{Body: body}, other)
 }

@@ -139,8 +139,8 @@ func (f *Fleet) settle(leader *Instance) {
 
 func (i *Instance) destination() Destination {
 	d := Destination{ID: i.ID, Address: i.Spec.Address, Weight: 1, Region: i.Spec.Region, Status: i.Spec.Status, Instance: i}
-	if i.Spec.Weight != nil {
-		d.Weight = *i.Spec.Weight
+	if weight := cmp.Or(i.Spec.OperatorWeight, i.Spec.Weight); weight != nil {
+		d.Weight = *weight
 	}
 	if i.Draining() {
 		d.Status = StatusDraining

@@ -26,6 +26,8 @@ type Instance struct {
 	Endpoints       []Endpoint `json:"endpoints,omitzero" access:"exact" since:"1" doc:"the methods and paths that it serves; it gets no other requests; absent: it gets all requests of the route"`
 	EndpointsDigest string     `json:"endpointsDigest,omitzero" access:"exact" since:"1" doc:"set by the agent, which stores the endpoints separately: their SHA-256"`
 	OpenAPI         string     `json:"openapi,omitzero" access:"none" since:"1" doc:"path at which it serves its OpenAPI 3 document, such as /openapi.json; see gateway/config/openapi"`
+
+	OperatorWeight *int `json:"operatorWeight,omitzero" access:"none" since:"3" range:"0..1000000" doc:"set by agent instances weight, and not by the instance: replaces weight"`
 }
 
 // maxAnnouncedHosts limits the hosts of an instance, because each is an entry in the table of every gateway.
@@ -47,6 +49,9 @@ func (i *Instance) check(c *checks) {
 	}
 	if i.Path != "" && len(i.Hosts) == 0 && !i.Path.Template().begins(Literal) {
 		c.fault("path", "must begin with a literal segment in an announcement, not with a parameter, unless it has hosts")
+	}
+	if i.OperatorWeight != nil && (c.d.announcement || c.d.inFile) {
+		c.fault("operatorWeight", "can only be set with agent instances weight: announce weight instead")
 	}
 	noticeMetadata(c, i)
 	checkRemoved(c, i.Path, i.PathRemovePrefix)

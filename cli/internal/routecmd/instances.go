@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,7 +21,7 @@ import (
 
 func Instances(p *command.Program) *urfave.Command {
 	const named = "INSTANCE is a route and an instance, as warehouse/7f3a."
-	return &urfave.Command{Name: "instances", Usage: "show the instances of services, and drain announced ones", Subcommands: []*urfave.Command{
+	return &urfave.Command{Name: "instances", Usage: "show the instances of services, and drain announced ones or set their weights", Subcommands: []*urfave.Command{
 		command.WithNode(&urfave.Command{
 			Name: "list", Usage: "list the announced and discovered instances, as seen by one node",
 			Description: "STATE is healthy, degraded, unhealthy, draining, or orphaned (its agent can't be reached).\n" +
@@ -43,6 +44,13 @@ func Instances(p *command.Program) *urfave.Command {
 			Description: named,
 			Category:    command.ChangeCategory,
 			Action:      p.InSession(runInstancesUndrain),
+		},
+		{
+			Name: "weight", Usage: "set an instance's share of the requests on all nodes", ArgsUsage: "INSTANCE N|reset",
+			Description: named + " N is from 0 to 1000000, relative to the other instances;\n" +
+				"with 0, it gets no new requests. N replaces the announced weight until reset, or until the instance is gone.",
+			Category: command.ChangeCategory,
+			Action:   p.InSession(runInstancesWeight),
 		},
 	}}
 }
@@ -88,6 +96,11 @@ func instanceTable(instances []api.Instance, now time.Time) command.Table {
 	}
 	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.Source != "" }) {
 		addColumn("SOURCE", func(i api.Instance) string { return cmp.Or(i.Source, "announced") })
+	}
+	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.WeightByOperator }) {
+		addColumn("WEIGHT", func(i api.Instance) string {
+			return strconv.Itoa(i.Weight) + command.When(i.WeightByOperator, " (operator)")
+		})
 	}
 	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.Tunnel != nil }) {
 		addColumn("TUNNEL", func(i api.Instance) string { return describeTunnel(i.Tunnel, now) })
@@ -156,4 +169,27 @@ func runInstancesUndrain(s *command.Session, c *urfave.Context) error {
 	}
 	s.Say("%s gets requests again", c.Args().First())
 	return command.PrintOne(s.Out, undrained, c.Args().First(), command.PrintNothing)
+}
+
+func runInstancesWeight(s *command.Session, c *urfave.Context) error {
+	instance, word := c.Args().Get(0), c.Args().Get(1)
+	e, done := endpoint.ResetInstanceWeight, "the weight that it announces"
+	var body any
+	if word != "reset" {
+		weight, err := strconv.Atoi(word)
+		if err != nil || weight < 0 || weight > 1_000_000 {
+			return command.UsageError("weight %q: write a whole number from 0 to 1000000, or reset", word)
+		}
+		e, done, body = endpoint.SetInstanceWeight, "the weight "+strconv.Itoa(weight), api.InstanceWeight{Weight: &weight}
+	}
+	e, err := instanceEndpoint(e, instance)
+	if err != nil {
+		return err
+	}
+	var result api.InstanceWeight
+	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, body, &result); err != nil {
+		return err
+	}
+	s.Say("%s has %s", instance, done)
+	return command.PrintOne(s.Out, result, instance, command.PrintNothing)
 }

@@ -50,6 +50,8 @@ var (
 	ListInstances           = operation.Get("listInstances", "/v1/instances", access.RoleRead, operation.AllKeys)
 	DrainInstance           = operation.Post("drainInstance", "/v1/instances/{route}/{instance}/drain", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
 	UndrainInstance         = operation.Delete("undrainInstance", "/v1/instances/{route}/{instance}/drain", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
+	SetInstanceWeight       = operation.Put("setInstanceWeight", "/v1/instances/{route}/{instance}/weight", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
+	ResetInstanceWeight     = operation.Delete("resetInstanceWeight", "/v1/instances/{route}/{instance}/weight", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
 	ListMaintenance         = operation.Get("listMaintenance", "/v1/maintenance", access.RoleRead, operation.AllKeys)
 	BeginMaintenance        = operation.Put("beginMaintenance", "/v1/maintenance", access.RoleWrite, operation.AllKeys)
 	EndMaintenance          = operation.Delete("endMaintenance", "/v1/maintenance", access.RoleWrite, operation.AllKeys)

@@ -1,0 +1,70 @@
+package api
+
+import (
+	"net/http"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
+	"grapevine/kv"
+)
+
+// InstanceWeight is the body and the response of PUT /v1/instances/{route}/{instance}/weight.
+type InstanceWeight struct {
+	Weight *int `json:"weight" doc:"the instance's share of the requests relative to the others, from 0 to 1000000; null in a response: the announced weight applies"`
+}
+
+var weightBody = &operation.Body{Types: []string{operation.TypeJSON}, Document: InstanceWeight{}, Limit: operation.MaxSmallBody}
+
+func weightOperations(a *API) []operation.Operation {
+	return []operation.Operation{
+		{
+			Endpoint: endpoint.SetInstanceWeight, Serve: a.setWeight,
+			Summary: "Set the weight of an instance",
+			Text: "Any node accepts the request and passes it to the node where the instance is announced, which tells all others. The weight replaces " +
+				"the announced one until this is undone or the instance is gone, even if the agent restarts. It needs feature level 3.",
+			Params: []operation.Param{operation.TimeoutParam}, Body: weightBody,
+			Responses: []operation.Response{
+				{Status: 200, Text: "the weight is set", Document: InstanceWeight{}}, operation.BadRequest, noSuchInstance, operation.TooOld, operation.Unreachable,
+			},
+		},
+		{
+			Endpoint: endpoint.ResetInstanceWeight, Serve: a.resetWeight,
+			Summary: "Return to the weight that an instance announces",
+			Params:  []operation.Param{operation.TimeoutParam},
+			Responses: []operation.Response{
+				{Status: 200, Text: "the announced weight applies", Document: InstanceWeight{}}, operation.BadRequest, noSuchInstance, operation.Unreachable,
+			},
+		},
+	}
+}
+
+func (a *API) setWeight(c *operation.Call) error {
+	if a.Readable != nil { // an older node would stop using the instance, and an older owner doesn't know the operation
+		if err := a.Readable(instancePrefix+c.Named[0]+"/"+c.Named[1], spec.Newer{Field: "operatorWeight", Level: 3}); err != nil {
+			return err
+		}
+	}
+	return a.atOwner(c, weightBody, func(key kv.Key) error {
+		var asked InstanceWeight
+		if err := c.Document(weightBody.Limit, &asked); err != nil {
+			return err
+		}
+		if asked.Weight == nil {
+			return operation.CodeBadRequest.Errorf("weight: is missing; DELETE returns to the announced weight")
+		}
+		return a.answerWeight(c, key, asked)
+	})
+}
+
+func (a *API) resetWeight(c *operation.Call) error {
+	return a.atOwner(c, nil, func(key kv.Key) error { return a.answerWeight(c, key, InstanceWeight{}) })
+}
+
+func (a *API) answerWeight(c *operation.Call, key kv.Key, w InstanceWeight) error {
+	err := a.Leases.SetWeight(key, w.Weight)
+	if err == nil {
+		c.Answer(http.StatusOK, w)
+	}
+	return err
+}
