@@ -59,10 +59,12 @@ func (a *Agent) logNotices(file *spec.File) {
 	if more > 0 {
 		a.logger.Warn("more notices on the configuration", "count", more)
 	}
-	if a.config.ConfigDir == "" {
-		return
-	}
-	if files, others, err := DirectoryFiles(a.config.ConfigDir); err == nil && len(files) == 0 {
-		a.logger.Warn("configuration directory "+NoFiles, "directory", a.config.ConfigDir, "others", fmt.Sprint(others))
+	for _, path := range a.config.configPaths() {
+		if !a.config.isDirectory(path) {
+			continue
+		}
+		if files, others, err := DirectoryFiles(path); err == nil && len(files) == 0 {
+			a.logger.Warn("configuration directory "+NoFiles, "directory", path, "others", fmt.Sprint(others))
+		}
 	}
 }

@@ -30,6 +30,7 @@ const (
 // Config contains the settings from the command line and the environment. For an empty field, the static files
 // decide, and then the default.
 type Config struct {
+	// ConfigFiles are files, or directories that are read like ConfigDir.
 	ConfigFiles []string
 	// ConfigDir is read as if each of its .yaml, .yml and .json files were in ConfigFiles.
 	ConfigDir string

@@ -54,17 +54,34 @@ func DirectoryHint(err error) string {
 	return ""
 }
 
-// fileNames returns the paths of the static files. Those of the directory come last, sorted by name.
-func (c Config) fileNames() ([]string, error) {
-	names := slices.Clone(c.ConfigFiles)
+// fileNames returns the paths of the static files. Those of a directory are sorted by name.
+func (c Config) fileNames() (names []string, err error) {
+	for _, path := range c.configPaths() {
+		if !c.isDirectory(path) {
+			names = append(names, path)
+			continue
+		}
+		files, _, err := DirectoryFiles(path)
+		if err != nil {
+			return nil, exit(exitInvalid, fmt.Errorf("configuration directory %q: %w", path, withoutPath(err)))
+		}
+		names = append(names, files...)
+	}
+	return names, nil
+}
+
+// configPaths returns ConfigFiles, and then ConfigDir.
+func (c Config) configPaths() []string {
 	if c.ConfigDir == "" {
-		return names, nil
+		return c.ConfigFiles
 	}
-	files, _, err := DirectoryFiles(c.ConfigDir)
-	if err != nil {
-		return nil, exit(exitInvalid, fmt.Errorf("configuration directory %q: %w", c.ConfigDir, withoutPath(err)))
-	}
-	return append(names, files...), nil
+	return append(slices.Clone(c.ConfigFiles), c.ConfigDir)
+}
+
+// isDirectory reports whether one of configPaths is read as a directory.
+func (c Config) isDirectory(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir() || path != "" && path == c.ConfigDir
 }
 
 // NoFiles is the message for a configuration directory in which DirectoryFiles finds no configuration files.

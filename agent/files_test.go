@@ -47,8 +47,8 @@ func TestMissingFiles(t *testing.T) {
 	c := config(t)
 	c.ConfigFiles = []string{"/nowhere/a.yaml", "/nowhere/b.yaml"}
 	testutil.Contains(t, fails(t, c, 3), `"/nowhere/a.yaml": no such file`, `"/nowhere/b.yaml": no such file`)
-	c.ConfigFiles = []string{t.TempDir()}
-	testutil.Contains(t, fails(t, c, 3), "is a directory: give it with --config-dir")
+	c.ConfigFiles = []string{filepath.Dir(file(t, "inside.yaml", "rotes: {}"))}
+	testutil.Contains(t, fails(t, c, 3), "inside.yaml:1:")
 	c.ConfigFiles, c.ConfigDir = nil, "/nowhere"
 	testutil.Contains(t, fails(t, c, 3), `"/nowhere": no such file`)
 }

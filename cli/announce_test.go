@@ -37,6 +37,7 @@ func TestInvalidAnnounceFlags(t *testing.T) {
 		{"announce --config /nowhere", command.ExitUsage, []string{`--config "/nowhere"`}},
 		{"announce --config " + dir + "/none.yaml", command.ExitInvalid, []string{"has no section announce"}},
 		{"announce --config " + dir + "/bad.yaml", command.ExitInvalid, []string{"bad.yaml:1:"}},
+		{"announce -f " + dir, command.ExitInvalid, []string{"bad.yaml:1:"}},
 		{"announce --docker --route x --port 1 --region eu --drain never ls", command.ExitUsage, []string{
 			"--route can't be combined with --docker: use labels", "--port can't be combined", `--drain "never"`, `"ls": --docker announces containers`,
 		}},

@@ -3,9 +3,12 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"grapevine/internal/testing/testutil"
 )
 
 // An export contains routes, clusters, tenants and settings, but no secrets. Applying the export changes nothing.
@@ -66,4 +69,24 @@ tenants: {}
 	n.must("config delete gateway/config/logging")
 	n.must("config export -f " + dir)
 	n.call("config diff --prune -f "+dir).check(t, "diff after a delete", 0, "", "no differences\n")
+}
+
+func TestExportAndApplyListeners(t *testing.T) {
+	n, dir := startNode(t), t.TempDir()
+	n.must("config set gateway/listeners/office address=http://127.0.0.1:9000")
+	n.must("config set gateway/listeners/https minVersion=1.3")
+	if r := n.must("config export"); strings.Contains(r.stdout, "office") || !strings.Contains(r.stderr, "2 stored listeners; add --listeners") {
+		t.Errorf("without --listeners: %+v", r)
+	}
+	n.must("config export --listeners -f " + dir)
+	n.must("config diff --listeners --prune -f " + dir)
+
+	n.must("config set gateway/listeners/office address=http://127.0.0.1:9001")
+	n.must("config set gateway/listeners/other address=http://127.0.0.1:9002")
+	n.must("config diff --prune -f " + dir)
+	line := "config apply --listeners --prune --yes -o name -f " + dir
+	if r := n.must(line); r.stdout != "gateway/listeners/office\ngateway/listeners/other\n" {
+		t.Errorf("%s: %+v", line, r)
+	}
+	testutil.Contains(t, n.must("config get gateway/listeners/office").stdout, "127.0.0.1:9000")
 }

@@ -34,6 +34,8 @@ func TestValidFiles(t *testing.T) {
 	for _, test := range []struct{ line, stderr string }{
 		{"config validate -f good.yaml", "good.yaml: valid: 1 route\n"},
 		{"config validate good.yaml", "good.yaml: valid: 1 route\n"},
+		{"config validate -f d", "d/one.yaml, d/two.json: valid: 2 routes\n"},
+		{"config validate d", "d/one.yaml, d/two.json: valid: 2 routes\n"},
 		{"config validate --config-dir d", "d/one.yaml, d/two.json: valid: 2 routes\n"},
 		{"config validate -f good.yaml d/two.json", "good.yaml, d/two.json: valid: 2 routes\n"},
 		{"config validate -f good.yaml -q", ""},
@@ -108,7 +110,7 @@ func TestFilesThatCannotBeRead(t *testing.T) {
 		{"config validate", command.ExitUsage, "config validate: give files with -f, or --config-dir\ntry: agent config validate --help"},
 		{"config validate -f a --config-dir b", command.ExitUsage, "config validate: give files or --config-dir, not both\ntry: agent config validate --help"},
 		{"config validate -f a.yaml -f b.yaml", command.ExitInvalid, "a.yaml: no such file or directory\n  b.yaml: no such file or directory"},
-		{"config validate empty", command.ExitInvalid, "empty: is a directory: give it with --config-dir"},
+		{"config validate empty", command.ExitInvalid, "empty: holds no .yaml, .yml or .json file, but x.txt"},
 		{"config validate --config-dir none", command.ExitInvalid, "none: no such file or directory"},
 		{"config validate --config-dir empty", command.ExitInvalid, "empty: holds no .yaml, .yml or .json file, but x.txt"},
 	} {

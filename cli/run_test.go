@@ -46,6 +46,9 @@ func TestFlagsOverrideEnvironment(t *testing.T) {
 		!slices.Equal(config.ConfigFiles, []string{"a,b.yaml"}) {
 		t.Errorf("%+v", config)
 	}
+	if config, err := configOf(t, "run -f d -f e.yaml"); err != nil || !slices.Equal(config.ConfigFiles, []string{"d", "e.yaml"}) {
+		t.Errorf("-f: got %v, %v", config.ConfigFiles, err)
+	}
 	config, err = configOf(t, "run --dev=false --config-dir d")
 	if err != nil || config.Dev || config.ConfigDir != "d" || config.ConfigFiles != nil {
 		t.Errorf("%+v, %v", config, err)

@@ -17,6 +17,7 @@ import (
 
 	urfave "github.com/urfave/cli/v2"
 
+	"grapevine/agent"
 	"grapevine/agent/api"
 	"grapevine/announce"
 	"grapevine/cli/internal/command"
@@ -67,7 +68,7 @@ func Announce(p *command.Program) *urfave.Command {
 			&urfave.StringFlag{Name: "token-file", Usage: "read the token from `FILE`, if gateway/config/announce requires one (default: that of --api-token-file)"},
 			&urfave.BoolFlag{Name: "docker", Usage: "announce labelled containers instead of a command"},
 			&urfave.StringFlag{Name: "docker-network", Usage: "with --docker, gateways reach containers in the network `NAME` (default: by published ports)"},
-			&urfave.StringFlag{Name: "config", Usage: "read settings without a flag from the section announce of `FILE`, YAML or JSON"},
+			&urfave.StringFlag{Name: "config", Aliases: []string{"f", "file"}, Usage: "read settings without a flag from the section announce in `FILE|DIR`, YAML or JSON"},
 		},
 		Action: func(c *urfave.Context) error { return runAnnounce(p, c) },
 	}
@@ -165,11 +166,11 @@ func ReadWrapping(c *urfave.Context) (w Wrapping, err error) {
 }
 
 func announceFile(name string) (config announce.Config, tunnel bool, err error) {
-	data, err := bounded.ReadFile(name, bounded.ConfigFile)
+	inputs, err := announceInputs(name)
 	if err != nil {
-		return config, false, command.UsageError("--config %q: %v", name, command.RootCause(err))
+		return config, false, err
 	}
-	file, err := spec.ParseFiles(spec.Input{Name: name, Data: data})
+	file, err := spec.ParseFiles(inputs...)
 	if err != nil {
 		return config, false, command.Faulty(name, err)
 	}
@@ -190,6 +191,25 @@ func announceFile(name string) (config announce.Config, tunnel bool, err error) 
 		AllowAnonymous: i.AllowAnonymous, Claims: announcedClaims(i.Claims), Heartbeat: time.Duration(i.Heartbeat), Labels: i.Labels,
 		Endpoints: announcedEndpoints(i.Endpoints), OpenAPI: i.OpenAPI, Hosts: hosts, Description: i.Description,
 	}, i.Tunnel, nil
+}
+
+// announceInputs reads a file, or the configuration files of a directory.
+func announceInputs(path string) (inputs []spec.Input, err error) {
+	names := []string{path}
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		if names, _, err = agent.DirectoryFiles(path); err != nil {
+			return nil, command.UsageError("--config %q: %v", path, command.RootCause(err))
+		}
+	}
+	var all bounded.Configuration
+	for _, name := range names {
+		data, err := all.ReadFile(name)
+		if err != nil {
+			return nil, command.UsageError("--config %q: %v", name, command.RootCause(err))
+		}
+		inputs = append(inputs, spec.Input{Name: name, Data: data})
+	}
+	return inputs, nil
 }
 
 // announceFlags parses flags and collects all errors.

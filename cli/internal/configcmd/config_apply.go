@@ -46,7 +46,7 @@ func runConfigApply(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	found, err := diffFile(c.Context, s, file, c.Bool("prune"))
+	found, err := diffFile(s, c, file)
 	if err != nil {
 		return err
 	}

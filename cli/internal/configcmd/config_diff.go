@@ -2,10 +2,8 @@ package configcmd
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -34,8 +32,9 @@ func Diff(p *command.Program) *urfave.Command {
 // filesFlags returns the flags of the commands that compare the cluster with files.
 func filesFlags() []urfave.Flag {
 	return []urfave.Flag{
-		&urfave.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "read `FILE`, which can be a directory; - is the standard input; may be repeated"},
+		fileFlag(),
 		&urfave.BoolFlag{Name: "prune", Usage: "delete keys that are not in the files, if the files have other keys of that kind"},
+		&urfave.BoolFlag{Name: "listeners", Usage: "include the named listeners of the files, and the settings of http and https, as gateway/listeners/NAME"},
 	}
 }
 
@@ -73,6 +72,8 @@ func requestedDifferences(s *command.Session, c *urfave.Context) ([]difference, 
 	switch {
 	case revisions && (c.IsSet("file") || c.IsSet("prune")):
 		return nil, command.UsageError("config diff: --from and --to compare revisions, and can't be used with -f or --prune")
+	case revisions && c.IsSet("listeners"):
+		return nil, command.UsageError("config diff: --listeners needs -f; revisions are always compared with their listeners")
 	case revisions:
 		return diffRevisions(c.Context, s, c.String("prefix"), c.String("from"), c.String("to"))
 	case c.IsSet("prefix"):
@@ -87,7 +88,7 @@ func diffFiles(s *command.Session, c *urfave.Context) ([]difference, error) {
 	if err != nil {
 		return nil, err
 	}
-	return diffFile(c.Context, s, file, c.Bool("prune"))
+	return diffFile(s, c, file)
 }
 
 func readConfiguration(s *command.Session, c *urfave.Context) (*spec.File, error) {
@@ -95,17 +96,9 @@ func readConfiguration(s *command.Session, c *urfave.Context) (*spec.File, error
 	if len(names) == 0 {
 		return nil, command.UsageError("config %s: give files with -f", c.Command.Name)
 	}
-	var inputs []spec.Input
-	for _, name := range names {
-		files, dir := []string{name}, ""
-		if info, err := os.Stat(name); err == nil && info.IsDir() {
-			files, dir = nil, name
-		}
-		more, err := readInputs(s.Program, files, dir)
-		if err != nil {
-			return nil, err
-		}
-		inputs = append(inputs, more...)
+	inputs, err := readInputs(s.Program, names)
+	if err != nil {
+		return nil, err
 	}
 	file, err := spec.ParseFiles(inputs...)
 	if err != nil {
@@ -113,11 +106,17 @@ func readConfiguration(s *command.Session, c *urfave.Context) (*spec.File, error
 	}
 	s.SayFaults("notice", file.Notices)
 	_, others := file.SharedSections()
+	if i := slices.Index(others, "listeners"); i >= 0 && c.Bool("listeners") {
+		others = slices.Delete(others, i, i+1)
+		if file.Listeners != (spec.Listeners{}) {
+			s.Say("notice: not compared, because each node has its own: the addresses of http, https, admin and the other built-in listeners")
+		}
+	}
 	if own := slices.DeleteFunc(slices.Clone(others), isSecretSection); len(own) > 0 {
 		s.Say("notice: not compared, because each node has its own: %s", strings.Join(own, ", "))
 	}
 	if slices.Contains(others, "listeners") {
-		s.Say("notice: the addresses, trusted proxies and client certificates of listeners are not written; use agent run --config, or agent config set gateway/listeners/NAME")
+		s.Say("notice: the addresses, trusted proxies and client certificates of listeners are not written; use agent run --config, or add --listeners")
 	}
 	if secret := slices.DeleteFunc(others, func(name string) bool { return !isSecretSection(name) }); len(secret) > 0 {
 		s.Say("notice: not compared, because the cluster does not show its secrets: %s; write them with agent config set gateway/%s/NAME -", strings.Join(secret, ", "), secret[0])
@@ -130,11 +129,23 @@ func isSecretSection(name string) bool { return name == "secrets" || name == "ce
 // keptByPrune is a key that --prune never deletes, because it contains the tokens of services.
 const keptByPrune = "gateway/config/announce"
 
-// diffFile compares the cluster with a configuration from files. If prune is true, the result also contains the stored
+// fileValues returns the values of files by their keys in the store.
+func fileValues(file *spec.File, withListeners bool) map[string][]byte {
+	values := file.SharedValues()
+	if withListeners {
+		for name, l := range file.NamedListeners {
+			values["gateway/listeners/"+name] = spec.Encode(l)
+		}
+	}
+	return values
+}
+
+// diffFile compares the cluster with a configuration from files. With --prune, the result also contains the stored
 // keys that are missing in the files, as keys to delete. Sections that don't occur in the files are ignored.
-func diffFile(ctx context.Context, s *command.Session, file *spec.File, prune bool) ([]difference, error) {
+func diffFile(s *command.Session, c *urfave.Context, file *spec.File) ([]difference, error) {
+	prune, withListeners := c.Bool("prune"), c.Bool("listeners")
 	values := map[string]wanted{}
-	for key, value := range file.SharedValues() {
+	for key, value := range fileValues(file, withListeners) {
 		at := file.Locate(spec.Fault{Key: key})
 		values[key] = wanted{
 			value: value, origin: fmt.Sprintf("%s:%d", at.File, at.Line),
@@ -142,10 +153,13 @@ func diffFile(ctx context.Context, s *command.Session, file *spec.File, prune bo
 		}
 	}
 	var stored []api.Envelope
-	sections, _ := file.SharedSections()
+	sections, others := file.SharedSections()
+	if withListeners && slices.Contains(others, "listeners") {
+		sections = append(sections, "listeners")
+	}
 	for _, section := range sections {
 		var listing api.Listing
-		if err := s.Agent.Fetch(ctx, command.ListRequest("gateway/"+section+"/", false), &listing); err != nil {
+		if err := s.Agent.Fetch(c.Context, command.ListRequest("gateway/"+section+"/", false), &listing); err != nil {
 			return nil, err
 		}
 		stored = append(stored, listing.Entries...)

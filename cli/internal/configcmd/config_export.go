@@ -27,6 +27,7 @@ func Export(p *command.Program) *urfave.Command {
 			"except for keys that are generated from Kubernetes resources.",
 		Flags: []urfave.Flag{
 			&urfave.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "write one file for each section to `DIRECTORY`, and replace older ones"},
+			&urfave.BoolFlag{Name: "listeners", Usage: "include the stored listeners, for agent config apply --listeners"},
 			&urfave.StringFlag{Name: "at", Usage: "the configuration at revision `REV`"},
 		},
 		Action: p.InSession(runConfigExport),
@@ -52,6 +53,9 @@ func runConfigExport(s *command.Session, c *urfave.Context) error {
 	for _, name := range exported {
 		sections[name] = map[string]any{}
 	}
+	if c.Bool("listeners") {
+		sections["listeners"] = map[string]any{}
+	}
 	left := map[string]int{} // number of omitted keys by prefix
 	var hidden []api.Envelope
 	for _, e := range listing.Entries {
@@ -72,6 +76,9 @@ func runConfigExport(s *command.Session, c *urfave.Context) error {
 			return err
 		}
 		entries[id] = value
+	}
+	if n := left["gateway/listeners"]; n > 0 {
+		s.Say("notice: left out %s; add --listeners", command.Plural(n, "stored listener"))
 	}
 	text := command.AppendYAML(remarks(left), sections)
 	if err := checkExport(text, listing.Entries); err != nil {
@@ -132,7 +139,7 @@ func checkExport(text []byte, stored []api.Envelope) error {
 	if err != nil {
 		return command.Faulty("", err)
 	}
-	values := file.SharedValues()
+	values := fileValues(file, true)
 	for _, e := range stored {
 		if value, ok := values[e.Key]; ok && !isSame(e, wanted{value: value}) {
 			return command.Invalid("%s: can't be exported, because a file would give it another value: %s", e.Key, value)

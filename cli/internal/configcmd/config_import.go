@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
@@ -23,12 +24,13 @@ import (
 
 func Import(p *command.Program) *urfave.Command {
 	return &urfave.Command{
-		Name: "import", Usage: "convert the configuration of nginx, Traefik or YARP, or Kubernetes manifests, without an agent", ArgsUsage: "FILE [FILE...]",
+		Name: "import", Usage: "convert the configuration of nginx, Traefik or YARP, or Kubernetes manifests, without an agent", ArgsUsage: "[FILE...]",
 		Description: "Prints a file for agent run --config or agent config apply. Each setting that is not converted is reported with its line.\n" +
 			"If such a setting may restrict access, its route is closed: it responds with 403 until you complete it.\n" +
 			"Give all files together, including Traefik's static file. For YARP, later files override earlier ones. - is the standard input.\n" +
 			"For kubernetes, it shows what the controller would generate from Ingresses and Gateways of any class. Give their Services too.",
 		Flags: []urfave.Flag{
+			&urfave.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "read `FILE|DIR`, like an argument; a directory only for traefik and kubernetes; may be repeated"},
 			&urfave.StringFlag{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik, yarp or kubernetes"},
 			&urfave.StringSliceFlag{
 				Name: "entry-point", Usage: "convert only the routers of Traefik's entry point `NAME`, for the default listeners; default: " + strings.Join(traefik.DefaultEntryPoints(), ", ") + ", and others become named listeners",
@@ -43,12 +45,7 @@ func runConfigImport(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range c.Args().Slice() {
-		if info, err := os.Stat(name); err == nil && info.IsDir() {
-			return command.Invalid("%s: is a directory: give its files, as %s", name, filepath.Join(name, "*"))
-		}
-	}
-	inputs, err := readFiles(s.Program, c.Args().Slice())
+	inputs, err := readImported(s.Program, c)
 	if err != nil {
 		return err
 	}
@@ -83,6 +80,24 @@ func runConfigImport(s *command.Session, c *urfave.Context) error {
 		s.Say("%s", line)
 	}
 	return nil
+}
+
+// readImported reads the files to convert. A directory is ambiguous for nginx, whose files include each other, and for
+// YARP, whose files are for different environments and override each other.
+func readImported(p *command.Program, c *urfave.Context) ([]spec.Input, error) {
+	paths := append(c.StringSlice("file"), c.Args().Slice()...)
+	if len(paths) == 0 {
+		return nil, command.UsageError("config import: give files with -f, or as arguments")
+	}
+	switch strings.ToLower(c.String("from")) {
+	case "traefik":
+		return readInputs(p, paths, ".toml")
+	case "nginx", "yarp":
+		if i := slices.IndexFunc(paths, isDirectory); i >= 0 {
+			return nil, command.Invalid("%s: is a directory: give its files, as %s", paths[i], filepath.Join(paths[i], "*"))
+		}
+	}
+	return readInputs(p, paths)
 }
 
 func converterFor(c *urfave.Context) (func([]spec.Input) (*importer.Result, error), error) {

@@ -56,7 +56,7 @@ func planFiles(s *command.Session, c *urfave.Context) (report replay.Report, err
 	if err != nil {
 		return report, err
 	}
-	found, err := diffFile(c.Context, s, file, c.Bool("prune"))
+	found, err := diffFile(s, c, file)
 	if err != nil {
 		return report, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
@@ -12,7 +13,6 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/bounded"
 )
 
 func Validate(p *command.Program) *urfave.Command {
@@ -21,7 +21,7 @@ func Validate(p *command.Program) *urfave.Command {
 		Description: "Checks files as agent run does when it starts. Prints up to 20 faults as file:line:column, and exits with 3 if there is one.\n" +
 			"${NAME} is replaced by the environment variable NAME, which must be set here, too.",
 		Flags: []urfave.Flag{
-			&urfave.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "validate `FILE`; - is the standard input"},
+			fileFlag(),
 			&urfave.StringFlag{Name: "config-dir", Usage: "validate the .yaml, .yml and .json files in `DIRECTORY`"},
 		},
 		Action: p.InSession(runConfigValidate),
@@ -29,7 +29,19 @@ func Validate(p *command.Program) *urfave.Command {
 }
 
 func runConfigValidate(s *command.Session, c *urfave.Context) error {
-	inputs, err := readInputs(s.Program, append(c.StringSlice("file"), c.Args().Slice()...), c.String("config-dir"))
+	paths, dir := append(c.StringSlice("file"), c.Args().Slice()...), c.String("config-dir")
+	switch {
+	case len(paths) > 0 && dir != "":
+		return command.UsageError("config validate: give files or --config-dir, not both")
+	case len(paths) == 0 && dir == "":
+		return command.UsageError("config validate: give files with -f, or --config-dir")
+	case dir != "":
+		if _, err := os.ReadDir(dir); err != nil { // a file is not accepted here
+			return command.Unreadable(dir, err)
+		}
+		paths = []string{dir}
+	}
+	inputs, err := readInputs(s.Program, paths)
 	if err != nil {
 		return err
 	}
@@ -130,62 +142,4 @@ func names(inputs []spec.Input) string {
 		list = append(list, input.Name)
 	}
 	return strings.Join(list, ", ")
-}
-
-// readInputs reads the given files, or the files of a directory in order of their names.
-func readInputs(p *command.Program, files []string, dir string) ([]spec.Input, error) {
-	switch {
-	case len(files) > 0 && dir != "":
-		return nil, command.UsageError("config validate: give files or --config-dir, not both")
-	case len(files) == 0 && dir == "":
-		return nil, command.UsageError("config validate: give files with -f, or --config-dir")
-	case dir != "":
-		return readDirectory(dir)
-	}
-	return readFiles(p, files)
-}
-
-// readFiles continues after a file that can't be read, to report all of them.
-func readFiles(p *command.Program, files []string) ([]spec.Input, error) {
-	var inputs []spec.Input
-	var unread []string
-	var all bounded.Configuration
-	for _, name := range files {
-		data, err := readFile(p, &all, name)
-		if err != nil {
-			unread = append(unread, command.Unreadable(name, err).Problem+agent.DirectoryHint(err))
-		}
-		inputs = append(inputs, spec.Input{Name: name, Data: data})
-	}
-	if len(unread) > 0 {
-		return nil, &command.Failure{Code: command.ExitInvalid, Problem: unread[0], Details: unread[1:]}
-	}
-	return inputs, nil
-}
-
-func readFile(p *command.Program, all *bounded.Configuration, name string) ([]byte, error) {
-	if name == "-" {
-		return all.ReadAll(p.Stdin)
-	}
-	return all.ReadFile(name)
-}
-
-func readDirectory(dir string) ([]spec.Input, error) {
-	files, others, err := agent.DirectoryFiles(dir)
-	switch {
-	case err != nil:
-		return nil, command.Unreadable(dir, err)
-	case len(files) == 0:
-		return nil, command.Invalid("%s: %s%s", dir, agent.NoFiles, command.When(len(others) > 0, ", but "+strings.Join(others[:min(len(others), 3)], ", ")))
-	}
-	var inputs []spec.Input
-	var all bounded.Configuration
-	for _, name := range files {
-		data, err := all.ReadFile(name)
-		if err != nil {
-			return nil, command.Unreadable(name, err)
-		}
-		inputs = append(inputs, spec.Input{Name: name, Data: data})
-	}
-	return inputs, nil
 }
