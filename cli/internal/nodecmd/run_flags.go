@@ -35,7 +35,7 @@ type runFlag struct {
 // flags returns the flags of agent run, which set the fields of s.
 func (s *runSettings) flags() []runFlag {
 	return []runFlag{
-		{&urfave.StringSliceFlag{Name: "config", Aliases: []string{"f", "file"}, Usage: "read `FILE|DIR`: a file, or the .yaml, .yml and .json files in a directory; may be repeated"}, s.readFiles},
+		{&urfave.StringSliceFlag{Name: "config", Aliases: []string{"f", "file"}, Usage: "read `PATH`: a file, or the .yaml, .yml and .json files in a directory; may be repeated"}, s.readFiles},
 		{&urfave.StringFlag{Name: "config-dir", Usage: "read the .yaml, .yml and .json files in `DIRECTORY`"}, s.readFiles},
 		boolFlag("keep-last-good", &s.KeepLastGood, "if the files are rejected, start with the last accepted configuration"),
 		textFlag("data-dir", &s.DataDir, "store data in `DIRECTORY`"),

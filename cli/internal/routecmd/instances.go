@@ -48,7 +48,7 @@ func Instances(p *command.Program) *urfave.Command {
 		{
 			Name: "weight", Usage: "set an instance's share of the requests on all nodes", ArgsUsage: "INSTANCE N|reset",
 			Description: named + " N is from 0 to 1000000, relative to the other instances;\n" +
-				"with 0, it gets no new requests. N replaces the announced weight until reset, or until the instance is gone.",
+				"with 0, it receives no new requests. N replaces the announced weight until reset, or until the instance is gone.",
 			Category: command.ChangeCategory,
 			Action:   p.InSession(runInstancesWeight),
 		},
