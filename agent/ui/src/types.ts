@@ -145,6 +145,7 @@ export interface Explanation {
   setting?: string
   canary?: string
   candidates: { id: string; host: string; path: string; state: string; why: string }[]
+  near?: { route: string; reason: string }[]
   forward?: { cluster: string; method: string; target: string }
 }
 

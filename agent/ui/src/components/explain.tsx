@@ -61,7 +61,8 @@ export function explainView(): () => Child {
   )
 }
 
-function explanation({ forward, status, code, detail, setting, canary, candidates, listener }: Explanation): Child {
+function explanation(e: Explanation): Child {
+  const { forward, status, code, detail, setting, canary, candidates, near = [], listener } = e
   return [
     <p>
       {forward && !status && (
@@ -87,6 +88,12 @@ function explanation({ forward, status, code, detail, setting, canary, candidate
           {c.path}
         </code>
         <span class="muted">{c.why}</span>
+      </div>
+    )),
+    near.map((n) => (
+      <div class="row">
+        Nearest route: <Link section="routes" id={n.route} />
+        <span class="muted">{n.reason}</span>
       </div>
     )),
   ]

@@ -37,7 +37,7 @@ test('the routes show their features, listeners and policies', async () => {
   await shows(region('Explain a URL'), /Cluster ledger gets.*Listener: backoffice/)
   await page.getByLabel('Listener', { exact: true }).selectOption('http')
   await press('Explain')
-  await shows(region('Explain a URL'), /responds with 404.*Listener: http/)
+  await shows(region('Explain a URL'), /404.*Listener: http.*Nearest route: ledger.*is not backoffice/)
 })
 
 test('the cache is purged', async () => {
