@@ -15,8 +15,8 @@ func TestHugeFileIsNotRead(t *testing.T) {
 	if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, 3<<30)); err != nil {
 		t.Fatal(err)
 	}
-	_, fileErr := readInputs(new(command.Program), []string{name}, "")
-	_, directoryErr := readInputs(new(command.Program), nil, filepath.Dir(name))
+	_, fileErr := readInputs(new(command.Program), []string{name})
+	_, directoryErr := readInputs(new(command.Program), []string{filepath.Dir(name)})
 	for _, err := range []error{fileErr, directoryErr} {
 		if command.ExitCode(err) != command.ExitInvalid || !strings.Contains(err.Error(), "huge.yaml: larger than the limit of 64 MiB") {
 			t.Errorf("got %v", err)
