@@ -11,7 +11,7 @@ import (
 
 // InstanceWeight is the body and the response of PUT /v1/instances/{route}/{instance}/weight.
 type InstanceWeight struct {
-	Weight *int `json:"weight" doc:"the instance's share of the requests relative to the others, from 0 to 1000000; null in a response: the announced weight applies"`
+	Weight *int `json:"weight,omitempty" doc:"the instance's share of the requests relative to the others, from 0 to 1000000; required in a request; absent in a response: the announced weight applies"`
 }
 
 var weightBody = &operation.Body{Types: []string{operation.TypeJSON}, Document: InstanceWeight{}, Limit: operation.MaxSmallBody}
