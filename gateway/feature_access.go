@@ -49,7 +49,7 @@ func (g *Gateway) corsFeature() feature {
 
 func (g *Gateway) credentialsFeature() feature {
 	g.credentials = credentials.NewChecker()
-	g.credentials.Now = g.options.Now
+	g.credentials.SetClock(g.options.Now)
 	return feature{
 		install: func(t *Table) {
 			changed := map[string]*spec.Consumer{}

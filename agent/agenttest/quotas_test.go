@@ -10,7 +10,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -105,9 +104,6 @@ func TestQuotasAcrossTheEndOfAMonth(t *testing.T) {
 	seeds := uint64(2)
 	if !testing.Short() {
 		seeds = 6
-	}
-	if n, err := strconv.Atoi(os.Getenv("QUOTA_SEEDS")); err == nil {
-		seeds = uint64(n)
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

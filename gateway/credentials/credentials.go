@@ -93,16 +93,18 @@ func leave(in *shards.Edit[[]*consumer], key string, one *consumer) {
 type Checker struct {
 	consumers atomic.Pointer[Consumers]
 	passwords *passwords
-	// Now returns the time at which consumers expire. It must not be changed once the Checker is in use.
-	Now func() time.Time
+	now       *func() time.Time // a pointer, because released programs may compare Checkers
 }
 
 // NewChecker returns a Checker without consumers, which refuses all requests.
 func NewChecker() *Checker {
-	c := &Checker{passwords: newPasswords(), Now: time.Now}
+	c := &Checker{passwords: newPasswords(), now: new(time.Now)}
 	c.Use(NewConsumers(nil))
 	return c
 }
+
+// SetClock sets the clock by which consumers expire. It must be called before the Checker is in use.
+func (c *Checker) SetClock(now func() time.Time) { c.now = &now }
 
 // Use replaces the consumers.
 func (c *Checker) Use(consumers *Consumers) { c.consumers.Store(consumers) }
@@ -170,7 +172,7 @@ func (r *rule) check(x *exchange.Exchange) bool {
 // refusalOf returns why a consumer with the right credentials is refused, or nil.
 func (r *rule) refusalOf(c *consumer) *exchange.Problem {
 	switch {
-	case !c.Expires.IsZero() && c.IsExpired(r.checker.Now()):
+	case !c.Expires.IsZero() && c.IsExpired((*r.checker.now)()):
 		return r.refusal(errcode.CredentialsWrong, "The API key or password expired at "+c.Expires.Format(time.RFC3339)+".")
 	case !c.MayUse(r.route):
 		return new(errcode.ConsumerNotAllowed.Problem("This API key or password is not valid for this route."))
