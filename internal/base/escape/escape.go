@@ -11,10 +11,10 @@ import (
 )
 
 // Line replaces each character that is not printable with its escape in Go's syntax, such as \n. The result is one line
-// of valid UTF-8.
+// of valid UTF-8. It is always a copy, so callers can keep it when s is part of a reused or a large buffer.
 func Line(s string) string {
 	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' }) { // large tables have millions of such cells
-		return s
+		return strings.Clone(s)
 	}
 	var b strings.Builder
 	for _, r := range s {

@@ -2,6 +2,7 @@ package escape_test
 
 import (
 	"testing"
+	"unsafe"
 
 	"grapevine/internal/base/escape"
 )
@@ -20,5 +21,14 @@ func TestEscapes(t *testing.T) {
 		if got := string(escape.JSON([]byte(row.text))); got != row.json {
 			t.Errorf("JSON(%q) = %q, want %q", row.text, got, row.json)
 		}
+	}
+}
+
+func TestLineCopies(t *testing.T) {
+	buffer := []byte("first")
+	line := escape.Line(unsafe.String(&buffer[0], len(buffer)))
+	copy(buffer, "later")
+	if line != "first" {
+		t.Errorf("got %q after the buffer was reused", line)
 	}
 }
