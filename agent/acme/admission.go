@@ -180,7 +180,8 @@ func (h *host) pay() time.Duration {
 	}
 	if !h.queued {
 		r.Paid = true
-		if h.paid = h.writeRecord(r, domain.charge(view, 1), account.charge(view, 1)); !h.paid {
+		h.paid = h.writeRecord(r, domain.charge(view, 1), account.charge(view, 1))
+		if !h.paid {
 			return poll
 		}
 		return 0

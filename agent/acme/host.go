@@ -160,7 +160,8 @@ func (h *host) attempt(ctx context.Context) time.Duration {
 func (h *host) untilDue(ctx context.Context) time.Duration {
 	view, before := h.o.Store.View(), h.pair
 	known := cmp.Or(before, (*h.pairs.Load())[h.key])
-	if h.pair = h.readPair(view, h.key, known); h.pair.Certificate == nil {
+	h.pair = h.readPair(view, h.key, known)
+	if h.pair.Certificate == nil {
 		return 0
 	}
 	leaf := h.pair.TLS.Leaf

@@ -164,7 +164,8 @@ func issueCertificates(b *testing.B, hosts int) {
 	var requests, failures int
 	client.Go(func() {
 		for ; !done.Load(); time.Sleep(20 * time.Millisecond) {
-			if requests++; !servesHTTPS(n, "own.example.com") {
+			requests++
+			if !servesHTTPS(n, "own.example.com") {
 				failures++
 			}
 		}
@@ -186,7 +187,8 @@ func issueCertificates(b *testing.B, hosts int) {
 			want = acme.HostWaiting
 		}
 		for s := (acme.HostStatus{}); s.State != want; {
-			if n.MustCall("GET", "/v1/certs/hosts/"+host, nil, &s); s.State == acme.HostFailed {
+			n.MustCall("GET", "/v1/certs/hosts/"+host, nil, &s)
+			if s.State == acme.HostFailed {
 				b.Fatalf("%s: %s", host, s.Reason)
 			}
 			if s.State != want {
