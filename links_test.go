@@ -80,7 +80,8 @@ func TestIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, page := range filesBelow(t, "docs", ".md") {
-		if page = strings.TrimPrefix(page, "docs/"); page != "README.md" && !strings.HasPrefix(page, "design/") && !strings.Contains(string(index), "(docs/"+page+")") {
+		page = strings.TrimPrefix(page, "docs/")
+		if page != "README.md" && !strings.HasPrefix(page, "design/") && !strings.Contains(string(index), "(docs/"+page+")") {
 			t.Errorf("README.md has no link to %s", page)
 		}
 	}

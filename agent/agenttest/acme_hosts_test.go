@@ -130,7 +130,8 @@ func TestCertificateForTheHostTenantsIsKept(t *testing.T) {
 	awaitHost(n, "tenants", acme.HostServed, "")
 	n.MustCall("DELETE", "/v1/kv/gateway/routes/r?wait=all", nil, nil)
 	var list api.ClientCertificateList
-	if n.MustCall("GET", "/v1/certs", nil, &list); len(list.Hosts) != 1 || list.Hosts[0].Host != "tenants" || list.Hosts[0].Origin != "listed" {
+	n.MustCall("GET", "/v1/certs", nil, &list)
+	if len(list.Hosts) != 1 || list.Hosts[0].Host != "tenants" || list.Hosts[0].Origin != "listed" {
 		t.Errorf("the hosts are %+v, want only the listed host tenants", list.Hosts)
 	}
 }
@@ -173,7 +174,8 @@ func issueCertificates(b *testing.B, hosts int) {
 	defer done.Store(true)
 	names, puts := make([]string, hosts), make([]object, hosts)
 	for i := range hosts {
-		if names[i] = fmt.Sprintf("customer-%d.example", i); i%10 == 0 {
+		names[i] = fmt.Sprintf("customer-%d.example", i)
+		if i%10 == 0 {
 			names[i] = "missing-" + names[i]
 		}
 		puts[i] = object{"put": object{"key": fmt.Sprint("gateway/tenants/t", i), "value": object{"hosts": names[i : i+1]}}}

@@ -49,7 +49,8 @@ func (h *HostCheck) check(c *checks) {
 const maxDomains = 1000
 
 func (a *ACME) checkOrigins(c *checks) {
-	if unique(c, "domains", a.Domains); len(a.Domains) > maxDomains {
+	unique(c, "domains", a.Domains)
+	if len(a.Domains) > maxDomains {
 		c.fault("domains", "has %d entries, at most %d are allowed", len(a.Domains), maxDomains)
 	}
 	for i, domain := range a.Domains {
@@ -60,7 +61,8 @@ func (a *ACME) checkOrigins(c *checks) {
 	if len(a.Domains) > 0 && !slices.Contains(a.Hosts, HostsOfAnnouncements) && !c.failed("hosts") {
 		c.fault("domains", "needs the word announced in hosts")
 	}
-	if unique(c, "listeners", a.Listeners); len(a.Listeners) > MaxListeners {
+	unique(c, "listeners", a.Listeners)
+	if len(a.Listeners) > MaxListeners {
 		c.fault("listeners", "has %d entries, at most %d are allowed", len(a.Listeners), MaxListeners)
 	}
 	if i := slices.IndexFunc(a.Listeners, ListenerName.IsDefault); i >= 0 {
