@@ -90,7 +90,9 @@ proxy_set_header Host $host;
 proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
 proxy_set_header X-Forwarded-Proto $scheme;
 proxy_set_header X-Forwarded-Host $host;
-` + when(s.body == "64k", "proxy_buffer_size 64k; proxy_buffers 17 64k; proxy_busy_buffers_size 256k;\n")
+` + when(s.body == "64k" || s.body == "10m", "proxy_buffer_size 64k; proxy_buffers 17 64k; proxy_busy_buffers_size 256k; proxy_max_temp_file_size 0;\n") +
+		when(s.upload, "client_max_body_size 0; client_body_buffer_size 256k; proxy_request_buffering off;\n") +
+		when(s.events(), "proxy_buffering off;\n")
 }
 
 func nginxFeatures(s setup) string {

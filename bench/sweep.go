@@ -148,7 +148,7 @@ func (p *plan) start(ctx context.Context, which peer, w work, upstream int) (*ru
 
 func (p *plan) awaitReady(ctx context.Context, r *running) error {
 	s, path := r.setup, r.setup.path()
-	if s.webSocket() {
+	if s.webSocket() || s.events() {
 		path = "/"
 	}
 	r.process.http2 = s.http2()

@@ -46,6 +46,7 @@ type work struct {
 	tls     wire.TLS
 	closes  bool // a new connection without TLS for each request
 	post    bool // requests have a body of 1 KiB
+	upload  bool // requests have a body of 10 MiB
 	http3   bool
 
 	twoWorkers bool
@@ -74,6 +75,11 @@ var allWork = []work{
 	{name: "two/logged", title: "two workers", backend: plainBackend, conns: 64, twoWorkers: true},
 	{name: "token", title: "a route with a token", backend: plainBackend, conns: 64, token: true},
 	{name: "large", title: "64 KiB", body: "64k", conns: 64},
+	{name: "download/https", title: "download of 10 MiB, HTTPS", body: "10m", conns: 4, tls: wire.Kept},
+	{name: "download/http2", title: "download of 10 MiB, HTTP/2", body: "10m", conns: 4, streams: 1, tls: wire.Kept},
+	{name: "upload/https", title: "upload of 10 MiB, HTTPS", body: "100", upload: true, conns: 4, tls: wire.Kept},
+	{name: "upload/http2", title: "upload of 10 MiB, HTTP/2", body: "100", upload: true, conns: 4, streams: 1, tls: wire.Kept},
+	{name: "events", title: "a stream of 30 events, 1,000 at a time, HTTP/2", body: wire.EventsPath, conns: 250, streams: 4, tls: wire.Kept},
 	{name: "features", title: "a limit, CORS and gzip", conns: 64, features: true},
 	{name: "routes", title: "10,000 routes", conns: 64, routes: 10000},
 	{name: "https/new", title: "HTTPS, a connection for each request", conns: 64, tls: wire.Full},
@@ -107,6 +113,8 @@ func (w work) https() bool { return w.tls != "" }
 func (w work) http2() bool { return w.streams > 0 && !w.http3 }
 
 func (w work) webSocket() bool { return w.body == wire.WebSocketPath }
+
+func (w work) events() bool { return w.body == wire.EventsPath }
 
 func (w work) workers() int {
 	if w.twoWorkers {
@@ -153,7 +161,10 @@ func prefixes(n int) []string {
 func (w work) load(port int, duration time.Duration) wire.Load {
 	l := wire.Load{
 		Port: port, Path: w.path(), Conns: w.conns, Rate: float64(w.rate), TLS: w.tls, Streams: w.streams,
-		HTTP3: w.http3, WebSocket: w.webSocket(), Duration: duration,
+		HTTP3: w.http3, WebSocket: w.webSocket(), Events: w.events(), Duration: duration,
+	}
+	if w.upload {
+		l.Upload = 10 << 20
 	}
 	if w.features {
 		l.Origin = origin

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"syscall"
 )
 
@@ -14,7 +15,7 @@ import (
 var Bodies = []struct {
 	Name string
 	Size int
-}{{"100", 100}, {"1k", 1 << 10}, {"64k", 64 << 10}, {"1m", 1 << 20}, {"json", 2 << 10}, {WebSocketPath, 0}}
+}{{"100", 100}, {"1k", 1 << 10}, {"64k", 64 << 10}, {"1m", 1 << 20}, {"10m", 10 << 20}, {"json", 2 << 10}, {WebSocketPath, 0}, {EventsPath, 0}}
 
 // maxRequest is the maximum size of a request header, including what proxies add.
 const maxRequest = 16 << 10
@@ -23,6 +24,8 @@ type backend struct {
 	poller    *poller
 	responses map[string][]byte
 	conns     table[backendConn]
+	events    eventSchedule
+	trash     [256 << 10]byte
 }
 
 type backendConn struct {
@@ -31,10 +34,12 @@ type backendConn struct {
 	out       []byte // the unsent part of the response
 	full      bool   // the send buffer of the socket is full
 	webSocket bool
+	upload    int // bytes of the request's body that have not been discarded yet
+	events    int // events that have not been sent yet
 }
 
-// Backend responds to GET requests at port until the process ends. If the last segment is unknown, the body has
-// 100 bytes.
+// Backend responds to requests at port until the process ends. If the last segment is unknown, the body has 100 bytes.
+// A POST request must have a Content-Length, and always gets that short response.
 func Backend(port int) error {
 	poller, err := newPoller()
 	if err != nil {
@@ -49,6 +54,8 @@ func Backend(port int) error {
 		b.responses[body.Name] = response(content)
 	}
 	b.responses[WebSocketPath] = switched
+	b.responses[EventsPath] = eventsHead
+	poller.timer = b.events.sendDue
 	return poller.serve(port, b.accept, b.ready)
 }
 
@@ -73,7 +80,7 @@ func response(content []byte) []byte {
 
 func (b *backend) ready(fd int, events uint32) {
 	if c := b.conns.at(fd); c != nil && b.serve(c, events) != nil {
-		b.conns[fd] = nil
+		b.conns[fd], c.events = nil, 0
 		syscall.Close(fd)
 	}
 }
@@ -92,6 +99,9 @@ func (b *backend) serve(c *backendConn, events uint32) error {
 			return err
 		}
 	}
+	if c.upload > 0 && len(c.in) == 0 {
+		return b.discardUpload(c)
+	}
 	if events&^syscall.EPOLLOUT != 0 {
 		n, err := receive(c.fd, c.in[len(c.in):cap(c.in)])
 		if err != nil {
@@ -100,6 +110,23 @@ func (b *backend) serve(c *backendConn, events uint32) error {
 		c.in = c.in[:len(c.in)+n]
 	}
 	return b.answer(c)
+}
+
+// discardUpload drops what has arrived of a request's body, and responds at its end.
+func (b *backend) discardUpload(c *backendConn) error {
+	n, err := receive(c.fd, b.trash[:min(c.upload, len(b.trash))])
+	if err != nil {
+		return err
+	}
+	b.countUpload(c, n)
+	return b.flush(c)
+}
+
+func (b *backend) countUpload(c *backendConn, n int) {
+	c.upload -= n
+	if c.upload == 0 {
+		c.out = b.responses[Bodies[0].Name]
+	}
 }
 
 // answer responds to all complete requests, in order, until the send buffer is full.
@@ -133,8 +160,20 @@ func (b *backend) next(c *backendConn) (size int) {
 	if end < 0 {
 		return 0
 	}
+	if bytes.HasPrefix(c.in, []byte("POST ")) {
+		size = end + len("\r\n\r\n")
+		_, rest, _ := bytes.Cut(bytes.ToLower(c.in[:size]), []byte("\r\ncontent-length: "))
+		digits, _, _ := bytes.Cut(rest, []byte("\r"))
+		c.upload, _ = strconv.Atoi(string(digits))
+		arrived := min(c.upload, len(c.in)-size)
+		b.countUpload(c, arrived)
+		return size + arrived
+	}
 	name := cmp.Or(lastSegment(c.in[:end]), Bodies[0].Name)
 	c.out, c.webSocket = b.responses[name], name == WebSocketPath
+	if name == EventsPath {
+		b.events.add(c)
+	}
 	return end + len("\r\n\r\n")
 }
 

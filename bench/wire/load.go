@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Load configures the load client. It sends GET requests over keep-alive connections, without retries.
+// Load configures the load client. It sends requests over keep-alive connections, without retries.
 type Load struct {
 	Port      int
 	Path      string
@@ -25,6 +25,8 @@ type Load struct {
 	Origin    string // value of the header Origin; "": none. Only for HTTP/1.1 without TLS
 	HTTP3     bool   // with Streams: HTTP/3 instead of HTTP/2
 	WebSocket bool   // each connection is a WebSocket, and a request is a message that the backend answers
+	Upload    int    // size of the body of a POST request; 0: GET. Only with TLS
+	Events    bool   // the responses are the backend's event streams. Only with TLS
 	Duration  time.Duration
 	// Warm is called after each connection has had a response, unless it is nil. Requests before the call are
 	// not counted. The measurement starts when it returns.
@@ -107,8 +109,8 @@ type reply struct {
 // ended.
 func (l Load) Run(stop *atomic.Bool) (Result, error) {
 	switch {
-	case l.HTTP3:
-		return l.runHTTP3(stop)
+	case l.needsLibrary():
+		return l.runLibrary(stop)
 	case l.Streams > 0:
 		return l.runHTTP2(stop)
 	case l.TLS != "" || l.WebSocket:

@@ -23,6 +23,8 @@ type poller struct {
 	fd     int
 	limit  syscall.Timespec
 	events [256]syscall.EpollEvent
+	// timer, unless it is nil, is called before each wait of serve, and returns the timeout of that wait.
+	timer func() time.Duration
 }
 
 func newPoller() (*poller, error) {
@@ -90,7 +92,11 @@ func (p *poller) serve(port int, accepted func(fd int), ready func(fd int, event
 		return err
 	}
 	for {
-		events, err := p.wait(-1)
+		timeout := time.Duration(-1)
+		if p.timer != nil {
+			timeout = p.timer()
+		}
+		events, err := p.wait(timeout)
 		if err != nil {
 			return err
 		}
