@@ -118,7 +118,21 @@ func (c *conn) Read(p []byte) (int, error) {
 			c.failed(err)
 		}
 	}
+	if err == nil && n >= maxRecord/2 && len(p)-n >= maxRecord && c.socket.Socket() != nil {
+		n += c.readArrived(p[n:])
+	}
 	return n, err
+}
+
+// readArrived reads the further records that have arrived. crypto/tls returns one at a time, so an upload would be
+// forwarded in small writes. The next Read returns an error again.
+func (c *conn) readArrived(p []byte) (n int) {
+	_ = c.socket.Socket().Control(func(fd uintptr) { // fails only if the connection is closed
+		for more := 1; more > 0 && n < len(p); n += more {
+			more, _ = c.ReadNow(fd, n == 0, p[n:])
+		}
+	})
+	return n
 }
 
 func (c *conn) handshake() error {

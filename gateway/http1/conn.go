@@ -90,6 +90,8 @@ const (
 	resetConn
 	// passToHTTP2: pass the connection to Server.HTTP2, which serves it until it ends.
 	passToHTTP2
+	// relayConn: respond with 101, and serve the tunnel until it ends.
+	relayConn
 	// beginConn: read the PROXY protocol header of a new connection, if there is one.
 	beginConn
 	// keepWaiting: continue an interrupted wait for a request, without restarting the idle timeout.
@@ -137,6 +139,8 @@ func (c *conn) serve(step nextStep) (isParked bool) {
 		case resetConn:
 			c.reset()
 			return false
+		case relayConn:
+			return c.t.switchProtocols()
 		case passToHTTP2:
 			c.serveHTTP2()
 			return false
@@ -259,7 +263,7 @@ func (c *conn) serveArrived(fd uintptr, arrived bool) (done, again bool) {
 // busy. Otherwise, the connection must be closed unless the result is EAGAIN.
 func (c *conn) receiveRequest(fd uintptr, arrived bool) syscall.Errno {
 	t := takeRequestState(c)
-	n, errno := c.receiveNow(fd, arrived, t.page[:])
+	n, errno := c.receiveNow(fd, arrived, t.page)
 	if errno != 0 || n == 0 || !c.becomeBusy() {
 		t.release()
 		return errno
@@ -304,6 +308,9 @@ func (c *conn) serveRequest() nextStep {
 	c.beforeBlocking()
 	err := c.t.readHead()
 	if err == nil {
+		if c.t.asksForUpgrade() {
+			c.t = c.t.shrink()
+		}
 		return c.t.exchange()
 	}
 	if err == errLateHead && c.t.pending() == 0 {

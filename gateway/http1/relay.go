@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"io"
 	"sync"
+	"syscall"
 	"time"
 
 	"grapevine/gateway/internal/wsrelay"
@@ -14,6 +15,7 @@ type relay struct {
 	c         *conn
 	far       io.ReadWriteCloser
 	websocket bool
+	copying   wsrelay.Relay
 
 	// mu is held while writing to the client. It guards frames and leaving.
 	mu      sync.Mutex
@@ -26,17 +28,33 @@ type relay struct {
 	err   error
 }
 
-// switchProtocols responds with 101 and serves the tunnel until it ends.
-func (t *requestState) switchProtocols() {
+// switchProtocols responds with 101 and serves the tunnel. If it returns true, the tunnel continues in other goroutines,
+// which also end the connection.
+func (t *requestState) switchProtocols() (isParked bool) {
 	c := t.c
 	r := &relay{c: c, far: t.x.Response.Tunnel, websocket: t.head.Upgrade != ""}
-	err := t.openRelay(r)
-	if err == nil {
-		t.x.BytesIn, t.x.BytesOut, err = r.run(t.in[t.from:t.to], cmp.Or(t.x.Response.TunnelIdle, c.s.tunnelIdle()))
+	if err := t.openRelay(r); err != nil {
+		t.finishTunnel(err)
+		return false
 	}
-	c.relay.Store(nil)
+	if !c.canPark {
+		ended := make(chan error, 1)
+		r.start(func(err error) { ended <- err })
+		t.finishTunnel(<-ended)
+		return false
+	}
+	r.start(func(err error) {
+		defer c.s.endConn(c)
+		defer c.s.recoverConn()
+		t.finishTunnel(err)
+	})
+	return true
+}
+
+func (t *requestState) finishTunnel(err error) {
+	t.c.relay.Store(nil)
 	t.x.Finish(err)
-	c.renewContext()
+	t.c.renewContext()
 }
 
 // openRelay sends the 101 response. It stores r in the connection first, because Shutdown or Recall may be called as
@@ -57,18 +75,39 @@ func (t *requestState) openRelay(r *relay) error {
 	return err
 }
 
-// run copies until both directions have ended. early is what the client has sent already.
-func (r *relay) run(early []byte, idleTimeout time.Duration) (up, down int64, err error) {
+// start copies in other goroutines, and calls done when both directions have ended.
+func (r *relay) start(done func(err error)) {
+	t := r.c.t
 	unwatch := r.c.exchangeCtx.Load().AfterFunc(r.close) // for the server's Close
-	defer unwatch()
-	up, down = wsrelay.Copy(r, r.far, early, idleTimeout)
-	r.close()
-	r.errMu.Lock()
-	defer r.errMu.Unlock()
-	return up, down, r.err
+	r.copying.Start(r, r.far, t.in[t.from:t.to], cmp.Or(t.x.Response.TunnelIdle, r.c.s.tunnelIdle()), func(up, down int64) {
+		unwatch()
+		r.close()
+		t.x.BytesIn, t.x.BytesOut = up, down
+		r.errMu.Lock()
+		err := r.err
+		r.errMu.Unlock()
+		done(err)
+	})
 }
 
 func (r *relay) Read(p []byte) (int, error) { return r.c.Read(p) }
+
+// Socket implements feed.Socket.
+func (r *relay) Socket() syscall.RawConn {
+	if r.c.now != nil {
+		return r.c.poll.socket
+	}
+	return r.c.raw
+}
+
+func (r *relay) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
+	if r.c.now != nil {
+		return r.c.now.ReadNow(fd, arrived, p)
+	}
+	return r.c.direct.ReadNow(fd, arrived, p)
+}
+
+func (r *relay) SetReadDeadline(t time.Time) error { return r.c.conn.SetReadDeadline(t) }
 
 func (r *relay) EndSending() bool { return r.c.closeWrite() }
 
@@ -108,7 +147,8 @@ func (r *relay) goAway() {
 	}
 	r.leaving = true
 	r.far.Close()
-	_ = r.c.conn.SetReadDeadline(time.Now().Add(closeFrameTimeout)) // instead of closing at once, which could reset the connection before the client has read the frame
+	r.copying.Wake()
+	time.AfterFunc(closeFrameTimeout, r.close) // instead of closing at once, which could reset the connection before the client has read the frame
 }
 
 // Fail closes the tunnel. It records err if it is the first one and not io.EOF.
@@ -125,5 +165,6 @@ func (r *relay) close() {
 	r.closing.Do(func() {
 		r.c.conn.Close()
 		r.far.Close()
+		r.copying.Wake()
 	})
 }

@@ -1,6 +1,7 @@
 package http1
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -47,24 +48,51 @@ type requestState struct {
 
 	firstBody requestBody
 
-	// Large fields come last. The small fields, which are used while waiting for a request, then share a few
-	// pages of memory.
+	page   []byte
+	pooled bool
+}
+
+// pooledState is a requestState with the memory for most requests. The large fields come last. The small fields, which
+// are used while waiting for a request, then share a few pages of memory.
+type pooledState struct {
+	requestState
 	memory exchange.Memory
-	page   [requestPage]byte
+	bytes  [requestPage]byte
 }
 
 var requestStates = sync.Pool{New: func() any {
-	t := new(requestState)
-	t.body, t.relayInterim = &t.firstBody, t.interim
-	t.firstBody.init(t)
+	t := new(pooledState)
 	t.x.Use(&t.memory)
-	t.head.Fields = t.x.Request.Fields
-	return t
+	t.init(t.bytes[:])
+	t.pooled = true
+	return &t.requestState
 }}
+
+func (t *requestState) init(page []byte) {
+	t.page, t.body, t.relayInterim = page, &t.firstBody, t.interim
+	t.firstBody.init(t)
+	t.head.Fields = t.x.Request.Fields
+}
+
+// shrink releases t, and returns a state with the same request and no spare memory, because a tunnel keeps it for long.
+// The request's head must just have been read.
+func (t *requestState) shrink() *requestState {
+	defer t.release()
+	small := &requestState{c: t.c}
+	small.x.Request.Fields = make(exchange.Fields, 0, len(t.head.Fields)+addedFields)
+	small.init(bytes.Clone(bytes.TrimPrefix(t.in[:t.to], []byte("\r\n"))))
+	small.in, small.to = small.page, len(small.page)
+	small.from, _ = small.head.Parse(small.page, 0) // it has been valid before
+	small.bodyAt = small.from
+	return small
+}
+
+// addedFields is the number of fields that the gateway usually adds to a request.
+const addedFields = 5
 
 func takeRequestState(c *conn) *requestState {
 	t := requestStates.Get().(*requestState)
-	t.c, t.in, t.skipEmptyLine, t.parsed = c, t.page[:], true, false
+	t.c, t.in, t.skipEmptyLine, t.parsed = c, t.page, true, false
 	return t
 }
 
@@ -73,7 +101,9 @@ func (t *requestState) release() {
 	t.settle()
 	t.x.Reset(context.Background()) // must not keep the previous request's data
 	t.c = nil
-	requestStates.Put(t)
+	if t.pooled {
+		requestStates.Put(t)
+	}
 }
 
 // settle releases the memory of the finished request, and moves the unused bytes to the front.
@@ -83,13 +113,13 @@ func (t *requestState) settle() {
 		t.older.release()
 		t.older = nil
 	}
-	if n := copy(t.page[:], ahead); n == len(ahead) {
+	if n := copy(t.page, ahead); n == len(ahead) {
 		poison(t.page[n:])
 		if t.larger != nil {
 			t.larger.release()
 			t.larger = nil
 		}
-		t.in = t.page[:]
+		t.in = t.page
 	} else {
 		copy(t.in, ahead)
 		poison(t.in[len(ahead):])
@@ -157,9 +187,11 @@ func (t *requestState) hasWholeRequest() bool {
 	}
 	t.from += n
 	t.bodyAt = t.from
-	t.parsed = t.head.Framing == ByChunks || t.head.ContentLength > int64(t.pending()) || t.head.Upgrade != "" || t.head.protocol != nil
+	t.parsed = t.head.Framing == ByChunks || t.head.ContentLength > int64(t.pending()) || t.asksForUpgrade()
 	return !t.parsed
 }
+
+func (t *requestState) asksForUpgrade() bool { return t.head.Upgrade != "" || t.head.protocol != nil }
 
 // headBegins skips one empty line before a request (RFC 9112 §2.2), and reports whether there is something after
 // it.
@@ -200,9 +232,9 @@ func (t *requestState) exchange() nextStep {
 	t.fillExchange()
 	t.handle()
 	if t.x.Response.Status == 101 && t.x.Response.Tunnel != nil && t.x.Request.Upgrade != "" {
-		if t.body.stop(); t.body.wasReadToEnd() {
-			t.switchProtocols()
-			return closeConn
+		t.body.stop()
+		if t.body.wasReadToEnd() {
+			return relayConn
 		}
 		t.x.Response.Tunnel.Close()
 		t.x.Fail(exchange.Problem{Status: errSwitchedEarly.Status, Code: errSwitchedEarly.Code, Detail: "The backend " + errSwitchedEarly.Detail + "."})

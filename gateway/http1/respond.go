@@ -130,9 +130,11 @@ func (t *requestState) sendPlain(head []byte, length int64) error {
 		return t.sendLast(buf[:len(head)+n], n)
 	}
 	if err == nil || n > 0 {
-		if sendErr := t.sendBody(buf[:len(head)+n], n); sendErr != nil {
+		moved, sendErr := t.forwardArrived(buf, len(head)+n, n, left)
+		if sendErr != nil {
 			return sendErr
 		}
+		left -= moved
 	}
 	for left > 0 && err == nil {
 		if moved, err := t.splice(left); err != nil {

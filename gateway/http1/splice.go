@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	// minSplice is the minimum number of remaining body bytes for which the kernel copies from socket to socket.
-	// For fewer bytes, creating the pipe costs as much as an ordinary copy.
+	// minForward is the minimum number of remaining body bytes for which the kernel moves them from socket to socket.
+	// For fewer bytes, the additional system call costs as much as an ordinary copy.
+	minForward = 16 << 10
+	// minSplice is the minimum number for which a response keeps a pipe while it waits.
 	minSplice = 1 << 20
 	// splicePiece is the number of bytes to splice before the write timeout starts again.
 	splicePiece = 4 << 20
@@ -33,6 +35,29 @@ type movable interface {
 type storedFile interface {
 	BeginFile() (file *os.File, left int64)
 	EndFile(n int64)
+}
+
+// forwardArrived writes buf[:have], which ends with n bytes of the body, and then as much of the rest of the body as has
+// arrived. The kernel moves that rest from socket to socket. left is its length, and moved is the part that was written.
+func (t *requestState) forwardArrived(buf []byte, have, n int, left int64) (moved int64, err error) {
+	a, own := t.x.Response.Body.(*attempt)
+	for more := own && t.c.raw != nil && !t.c.out.failed && left < minSplice; more && left-moved >= minForward && a.isMovable(); {
+		t.begin()
+		most := int(min(left-moved, int64(len(buf)-have)))
+		taken, unsent := socket.Forward(t.c.raw, a.link.raw, buf, have, most)
+		if taken == 0 {
+			break
+		}
+		a.skip(taken)
+		if err := t.sendBody(unsent, n+taken); err != nil {
+			return moved, err
+		}
+		moved, have, n, more = moved+int64(taken), 0, 0, taken == most && len(unsent) == 0
+	}
+	if moved == 0 {
+		err = t.sendBody(buf[:have], n)
+	}
+	return moved, err
 }
 
 // splice lets the kernel copy the next bytes of the body if possible. It returns 0 if not. An error ends the

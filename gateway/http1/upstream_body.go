@@ -236,9 +236,14 @@ func (a *attempt) Discard(n int) {
 	case a.body == ByChunks:
 		a.chunks.Skip(int64(n))
 	case a.body == ByLength:
-		if err := a.countRead(int64(n), nil); err != nil {
-			a.finish(err)
-		}
+		a.skip(n)
+	}
+}
+
+// skip records that n bytes of a body with a length were taken without Read.
+func (a *attempt) skip(n int) {
+	if err := a.countRead(int64(n), nil); err != nil {
+		a.finish(err)
 	}
 }
 
@@ -256,9 +261,14 @@ func (a *attempt) Begin() (conn *net.TCPConn, left int64) {
 	return nil, 0
 }
 
+// isMovable reports whether the next bytes of the link's socket are the rest of the body.
+func (a *attempt) isMovable() bool {
+	return a.err == nil && a.from == a.to && a.body == ByLength && a.link != nil && a.link.tcp != nil
+}
+
 // beginMove is like Begin, but also works for a link that has been in an event loop.
 func (a *attempt) beginMove() (from syscall.RawConn, left int64) {
-	if a.err != nil || a.from < a.to || a.body != ByLength || a.link == nil || a.link.tcp == nil || a.bounds.Idle < coarseFrom {
+	if !a.isMovable() || a.bounds.Idle < coarseFrom {
 		return nil, 0
 	}
 	a.beforeBlocking()

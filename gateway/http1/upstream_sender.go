@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// sendSize is the buffer size for sending a request's body.
+	// sendSize is the buffer size for sending a chunked body, which may be a stream that is idle for long.
 	sendSize = 32 << 10
 	// sendGrace is how long a finished response waits for the end of its request, so that the connection can be
 	// reused. It is the same as in net/http.
@@ -95,18 +95,20 @@ func (s *sender) expire() {
 
 // copyBody sends the rest of the body. The error is a *requestBodyError if the client caused it.
 func (s *sender) copyBody() error {
-	page := sendPages.Get().(*[sendSize]byte)
-	defer sendPages.Put(page)
 	if chunked(&s.x.Request) {
+		page := sendPages.Get().(*[sendSize]byte)
+		defer sendPages.Put(page)
 		return s.copyChunks(page)
 	}
-	return s.copyLength(page)
+	large := buffers.Get().(*buffer)
+	defer large.release()
+	return s.copyLength(large.b[:writePiece])
 }
 
-func (s *sender) copyLength(page *[sendSize]byte) error {
+func (s *sender) copyLength(page []byte) error {
 	length := s.x.Request.ContentLength
 	for s.sent < length {
-		n, err := s.read(page[:min(sendSize, length-s.sent)])
+		n, err := s.read(page[:min(int64(len(page)), length-s.sent)])
 		s.sent += int64(n)
 		s.drained.Store(s.sent == length)
 		if werr := s.write(page[:n]); werr != nil {

@@ -156,7 +156,7 @@ func (w *wire) divertRecord(record []byte) (n int) {
 
 // writeInLoop is like writeInBatch for a request that runs in a loop. Only its task may call it.
 func (w *wire) writeInLoop(p []byte) (rest []byte) {
-	if w.out.failed || w.direct.More || w.raw == nil {
+	if w.out.failed || w.direct.More || w.raw == nil || len(p) == 0 {
 		return p
 	}
 	return p[w.loop.task.Load().Write(p):]

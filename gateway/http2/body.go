@@ -107,11 +107,7 @@ func (b *requestBody) read(c *conn, p []byte) (n int, err error, write bool) {
 	if b.err == nil && len(p) == 0 {
 		return 0, nil, false
 	}
-	b.reading = true
-	for b.err == nil && b.length == 0 {
-		b.wait(c)
-	}
-	b.reading = false
+	b.await(c)
 	if b.err != nil {
 		b.errSeen = true
 		b.canRead.Broadcast() // stop may be waiting for this read
@@ -123,6 +119,15 @@ func (b *requestBody) read(c *conn, p []byte) (n int, err error, write bool) {
 		b.finish()
 	}
 	return n, b.err, b.credit(c, n)
+}
+
+// await waits until there are unread bytes, or b.err is set. The connection's mu is held.
+func (b *requestBody) await(c *conn) {
+	b.reading = true
+	for b.err == nil && b.length == 0 {
+		b.wait(c)
+	}
+	b.reading = false
 }
 
 // wait waits until bytes arrive or the state of the request changes. If no more bytes can be read, it sets b.err

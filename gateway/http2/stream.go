@@ -133,18 +133,21 @@ func (s *stream) halt() {
 
 // run implements job.
 func (s *stream) run() {
-	c := s.c
 	if s.head.refusal != nil {
 		s.refuse()
 	} else {
 		s.handle()
 	}
-	var err error
-	if s.x.Response.Status == http.StatusSwitchingProtocols && s.x.Response.Tunnel != nil && s.x.Request.Upgrade != "" {
-		err = s.switchProtocols()
-	} else {
-		err = s.answer()
+	if s.x.Response.Status != http.StatusSwitchingProtocols || s.x.Response.Tunnel == nil || s.x.Request.Upgrade == "" {
+		s.finish(s.answer())
+	} else if err := s.switchProtocols(); err != nil {
+		s.finish(err)
 	}
+}
+
+// finish ends the exchange, and releases s.
+func (s *stream) finish(err error) {
+	c := s.c
 	s.body.stop()
 	s.x.Finish(err)
 	s.release()

@@ -24,19 +24,20 @@ func (s *stream) askUpgrade() {
 // tunnel is the client's end of a WebSocket. It implements wsrelay.Client. far is the connection to the backend.
 type tunnel struct {
 	// goAway and the idle timer may run after s has been released. They may use s only while t.ended is false.
-	s   *stream
-	c   *conn
-	far io.ReadWriteCloser
+	s       *stream
+	c       *conn
+	far     io.ReadWriteCloser
+	copying wsrelay.Relay
 
 	// The fields below are guarded by the connection's mu.
 
 	frames  wsrelay.Tracker // tracks the frames sent to the client
 	leaving bool            // a close frame was sent to the client
-	ended   bool            // the server has ended its side of the stream, or run has finished
+	ended   bool            // the server has ended its side of the stream, or the tunnel has ended
 	err     error           // the first error, except io.EOF and errors after ended was set
 }
 
-// switchProtocols accepts a request for a WebSocket, and copies data until the tunnel ends.
+// switchProtocols accepts a request for a WebSocket. Unless it fails, other goroutines copy the data and finish the stream.
 func (s *stream) switchProtocols() error {
 	r := &s.x.Response
 	t := &tunnel{s: s, c: s.c, far: r.Tunnel}
@@ -61,18 +62,25 @@ func (s *stream) switchProtocols() error {
 		return err
 	}
 	s.c.flush()
-	return t.run()
+	t.start()
+	return nil
 }
 
 // hasOpenTunnel reports whether s is a WebSocket whose response has been queued. The caller must hold s.c.mu.
 func (s *stream) hasOpenTunnel() bool { return s.tunnel != nil && s.begun }
 
-// run copies until both directions have ended.
-func (t *tunnel) run() error {
+func (t *tunnel) start() {
+	s := t.s
+	unwatch := s.ctx.AfterFunc(t.closeFar)
+	t.copying.Start(t, t.far, nil, cmp.Or(s.x.Response.TunnelIdle, t.c.s.TunnelIdle, http1.DefaultTunnelIdle), func(_, _ int64) {
+		unwatch()
+		s.finish(t.end())
+	})
+}
+
+// end is called when both directions have ended. It returns the tunnel's error.
+func (t *tunnel) end() error {
 	s, c := t.s, t.c
-	unwatch := s.ctx.AfterFunc(func() { t.far.Close() })
-	wsrelay.Copy(t, t.far, nil, cmp.Or(s.x.Response.TunnelIdle, c.s.TunnelIdle, http1.DefaultTunnelIdle))
-	unwatch()
 	c.mu.Lock()
 	s.tunnel = nil
 	if t.ended && !s.gone {
@@ -83,6 +91,18 @@ func (t *tunnel) run() error {
 	c.mu.Unlock()
 	c.flush()
 	return err
+}
+
+func (t *tunnel) closeFar() {
+	t.far.Close()
+	t.copying.Wake()
+}
+
+// Await implements feed.Awaiter.
+func (t *tunnel) Await() {
+	t.c.mu.Lock()
+	defer t.c.mu.Unlock()
+	t.s.body.await(t.c)
 }
 
 func (t *tunnel) Read(p []byte) (int, error) { return t.s.body.Read(p) }
@@ -146,7 +166,7 @@ func (t *tunnel) Fail(err error) {
 		c.abort(t.s, codeCancel)
 	}
 	c.mu.Unlock()
-	t.far.Close()
+	t.closeFar()
 	c.flush()
 }
 
@@ -167,5 +187,5 @@ func (t *tunnel) goAway() {
 	}
 	c.startWriter() // flush would block the caller if the client does not read
 	c.mu.Unlock()
-	t.far.Close()
+	t.closeFar()
 }

@@ -29,6 +29,10 @@ var (
 	errResponseLong = refusal(errcode.BadContentLength, "the body is longer than its Content-Length")
 )
 
+// maxInput limits the growth of a connection's buffer for received bytes. With a large buffer, a whole response arrives
+// at once, and reaches its client in one write.
+const maxInput = 4 * inputSize
+
 // receive waits for data, and handles its frames. After an error, it must not be called again.
 func (c *clientConn) receive() error {
 	n, err := c.conn.Read(c.in[c.have:])
@@ -46,6 +50,9 @@ func (c *clientConn) receive() error {
 		}
 		c.fail(code, err)
 		return err
+	}
+	if len(in) == len(c.in) && len(c.in) < maxInput { // more has probably arrived
+		c.in = make([]byte, 2*len(c.in))
 	}
 	c.have, c.heard, c.askedAt = copy(c.in, rest), true, 0
 	c.flush()

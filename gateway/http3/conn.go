@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -70,6 +71,7 @@ func (c *conn) leave(ctx context.Context) {
 // ServeHTTP handles one request. Each read of the request's body and each write of the response's body has a
 // time limit.
 func (c *conn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	growStack()
 	c.busy.Add(1)
 	defer c.busy.Add(-1)
 	if isMalformed(r.Header) {
@@ -99,6 +101,15 @@ func (c *conn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}()
 	c.front.ServeHTTP(response, r)
 	complete = true
+}
+
+// growStack grows the goroutine's stack to the size that a request needs. quic-go starts a new goroutine for each one, and
+// the stack is cheapest to copy while it has few frames.
+//
+//go:noinline
+func growStack() {
+	var frame [5 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 type requestBody struct {

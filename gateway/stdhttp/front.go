@@ -31,10 +31,11 @@ type Front struct {
 // ServeHTTP handles one request. It panics with http.ErrAbortHandler to close the connection if a response was
 // cut off after its head was sent.
 func (f Front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	// Without full duplex, an HTTP/1.1 server reads the whole request body before the response can begin. HTTP/2
-	// doesn't need it and returns an error.
-	_ = http.NewResponseController(w).EnableFullDuplex()
-	x := new(exchange.Exchange)
+	// Without full duplex, an HTTP/1.1 server reads the whole request body before the response can begin.
+	if r.ProtoMajor == 1 {
+		_ = http.NewResponseController(w).EnableFullDuplex()
+	}
+	x := exchanges.Get().(*exchange.Exchange)
 	parent, detach := r.Context(), func() bool { return false }
 	if r.ProtoMajor == 1 && r.ContentLength != 0 {
 		// net/http ends the context when a read fails. After Abandon, that doesn't mean that the client has left.
@@ -55,7 +56,13 @@ func (f Front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		detach()
 		_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // as in stopBody
 	}
-	defer x.Finish(http.ErrAbortHandler) // the exchange is only unfinished here after a panic
+	defer func() {
+		x.Finish(http.ErrAbortHandler) // the exchange is only unfinished here after a panic
+		if body == nil {               // a body refers to x, and may still have a reader
+			x.Reset(context.Background())
+			exchanges.Put(x)
+		}
+	}()
 	interim := &interimWriter{w: w}
 	if relaysInterim(r) {
 		x.Interim = interim.relay
@@ -87,6 +94,12 @@ func (f Front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		abort(w, r)
 	}
 }
+
+var exchanges = sync.Pool{New: func() any {
+	x := new(exchange.Exchange)
+	x.Use(new(exchange.Memory))
+	return x
+}}
 
 // streamResetter is a ResponseWriter that can ask its client for HTTP/1.1 instead of responding. Those of net/http can't.
 type streamResetter interface{ RequireHTTP1() }

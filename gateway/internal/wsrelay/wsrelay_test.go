@@ -36,12 +36,23 @@ type backend struct {
 
 func (b *backend) CloseWrite() error { b.ended = true; return nil }
 
+// relay runs a tunnel to its end.
+func relay(c *client, b *backend, early []byte, idle time.Duration) (up, down int64) {
+	ended := make(chan struct{})
+	new(wsrelay.Relay).Start(c, b, early, idle, func(u, d int64) {
+		up, down = u, d
+		close(ended)
+	})
+	<-ended
+	return up, down
+}
+
 func TestBothDirectionsEndAlone(t *testing.T) {
 	var received bytes.Buffer
 	long := strings.Repeat("down", 5000)
 	c := &client{Reader: iotest.DataErrReader(strings.NewReader(" up")), close: func() {}}
 	b := &backend{Reader: strings.NewReader(long), Writer: &received}
-	up, down := wsrelay.Copy(c, b, []byte("early"), time.Hour)
+	up, down := relay(c, b, []byte("early"), time.Hour)
 	if received.String() != "early up" || up != 8 || c.received.String() != long || down != int64(len(long)) {
 		t.Errorf("up: %q, counted as %d; down: %d bytes, counted as %d", &received, up, c.received.Len(), down)
 	}
@@ -55,7 +66,8 @@ func TestOnlyLeavingClientIsReadAfterBackendIsClosed(t *testing.T) {
 		r, w := io.Pipe()
 		r.Close()
 		c := &client{Reader: strings.NewReader("late"), leaving: leaving, close: func() {}}
-		if wsrelay.Copy(c, &backend{Reader: r, Writer: w}, nil, time.Hour); c.err != want {
+		relay(c, &backend{Reader: r, Writer: w}, nil, time.Hour)
+		if c.err != want {
 			t.Errorf("leaving %t: got %v, want %v", leaving, c.err, want)
 		}
 	}
@@ -69,7 +81,7 @@ func TestEitherDirectionRestartsIdleTimeout(t *testing.T) {
 		time.AfterFunc(50*time.Second, func() { io.WriteString(clientSends, "up") })
 		time.AfterFunc(100*time.Second, func() { io.WriteString(backendSends, "down") })
 		began := time.Now()
-		wsrelay.Copy(c, &backend{Reader: fromBackend, Writer: io.Discard}, nil, time.Minute)
+		relay(c, &backend{Reader: fromBackend, Writer: io.Discard}, nil, time.Minute)
 		if took := time.Since(began); took != 160*time.Second || !strings.Contains(c.err.Error(), "idle") {
 			t.Errorf("ended after %s with %v", took, c.err)
 		}

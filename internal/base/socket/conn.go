@@ -111,6 +111,15 @@ func (c *Conn) BeginNow(fd uintptr, arrived bool) {
 // EndNow ends the effect of BeginNow.
 func (c *Conn) EndNow() { c.now = false }
 
+// ReadNow is one Read between BeginNow and EndNow.
+func (c *Conn) ReadNow(fd uintptr, arrived bool, p []byte) (int, error) {
+	c.empty, c.fd = c.empty && !arrived, fd
+	return c.readNow(p)
+}
+
+// Socket gives access to the descriptor. It returns nil if Init has returned false.
+func (c *Conn) Socket() syscall.RawConn { return c.raw }
+
 func (c *Conn) readNow(p []byte) (int, error) {
 	if c.empty {
 		return 0, syscall.EAGAIN

@@ -80,6 +80,9 @@ func SignalEvent(uintptr) bool { return false }
 // Splice returns ErrNoCopy.
 func Splice(_, _ syscall.RawConn, _ int64) (int64, error) { return 0, ErrNoCopy }
 
+// Forward takes nothing.
+func Forward(_, _ syscall.RawConn, _ []byte, _, _ int) (taken int, unsent []byte) { return 0, nil }
+
 // SendFile returns ErrNoCopy.
 func SendFile(syscall.RawConn, *os.File, int64) (int64, error) { return 0, ErrNoCopy }
 
