@@ -33,9 +33,11 @@ type conn struct {
 	ready  func(fd uintptr) bool
 
 	// in contains the received bytes that were not handled yet, because their frame is incomplete. It is nil if
-	// there are no such bytes. have is the number of these bytes. Only the goroutine of serve uses both fields.
-	in   *input
-	have int
+	// there are no such bytes. have is the number of these bytes. largeIn means that the client may send large frames.
+	// Only the goroutine of serve uses these fields.
+	in      *part
+	have    int
+	largeIn bool
 	// started contains the requests whose heads were received, but whose goroutines were not started yet. Only
 	// the goroutine of serve uses it.
 	started []*stream
@@ -78,12 +80,10 @@ type nowReader interface {
 	ReadNow(fd uintptr, arrived bool, p []byte) (int, error)
 }
 
-// inputSize is enough for two frames of the maximum length.
+// inputSize is enough for two frames of the default length.
 const inputSize = 2 * (frameHeadSize + maxFrame)
 
-type input struct{ b [inputSize]byte }
-
-var inputs = sync.Pool{New: func() any { return new(input) }}
+var inputs, largeInputs = newPartPool(inputSize), newPartPool(maxInput)
 
 func newConn(s *Server, netConn net.Conn, peer netip.AddrPort) *conn {
 	c := &conn{s: s, conn: netConn, peer: peer, scheme: "http"}
@@ -169,17 +169,24 @@ func (c *conn) begin(received bool) {
 
 // input returns the buffer for received bytes. The first c.have bytes are in use, and new bytes belong after
 // them.
-func (c *conn) input() *input {
+func (c *conn) input() *part {
+	pool := inputs
+	if c.largeIn {
+		pool = largeInputs
+	}
 	if c.in == nil {
-		c.in, c.have = inputs.Get().(*input), 0
+		c.in, c.have = pool.Get().(*part), 0
+	} else if small := c.in; small.pool != pool {
+		c.in = pool.Get().(*part)
+		copy(c.in.b, small.b[:c.have])
+		small.release()
 	}
 	return c.in
 }
 
 func (c *conn) releaseInput() {
 	if c.in != nil {
-		poison(c.in.b[:])
-		inputs.Put(c.in)
+		c.in.release()
 		c.in, c.have = nil, 0
 	}
 }

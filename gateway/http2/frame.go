@@ -40,7 +40,8 @@ const (
 	maxWindow                  = 1<<31 - 1
 	defaultTableSize           = 4096
 	frameHeadSize              = 9
-	maxFrame                   = 1 << 14 // maximum length of received frames, and the default maximum for sent frames
+	maxFrame                   = 1 << 14 // the default maximum length of frames
+	largeFrame                 = 1 << 16 // maximum length of received frames, after it was announced
 	priorityLength             = 5
 	prefaceText                = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 	maxID               uint32 = 1<<31 - 1

@@ -9,7 +9,7 @@ const (
 	largePart = 64 << 10
 )
 
-// part is a buffer for a part of a response's body.
+// part is a buffer for a part of a response's body, or for received frames.
 type part struct {
 	b    []byte
 	pool *sync.Pool
@@ -42,6 +42,10 @@ func (c *conn) releasePart(p *part) {
 	if len(p.b) == largePart {
 		c.large.Add(-1)
 	}
+	p.release()
+}
+
+func (p *part) release() {
 	poison(p.b)
 	p.pool.Put(p)
 }

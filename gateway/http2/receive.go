@@ -15,7 +15,7 @@ func (c *conn) receive(n int) (open bool) {
 	started := c.takeStarted()
 	write := !c.writing && !c.dead && (len(c.out) > 0 || c.mustHangUp())
 	c.writing = c.writing || write
-	open = !c.dead
+	open, c.largeIn = !c.dead, c.maxReceived > maxFrame
 	c.mu.Unlock()
 	if c.have = copy(in, rest); c.have == 0 {
 		c.releaseInput()

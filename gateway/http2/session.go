@@ -21,6 +21,7 @@ type session struct {
 	sendWindow   int // bytes that the peer accepts on all streams together
 	streamWindow int // initial send window of new streams
 	maxFrame     int // maximum length of sent frames
+	maxReceived  int // maximum length of received frames
 	noTable      tableUpdate
 
 	useless  int   // see countUseless
@@ -35,7 +36,14 @@ type session struct {
 
 func (c *session) init(fields *hpack.Classifier) {
 	c.decoder.Init(fields, defaultTableSize)
-	c.sendWindow, c.streamWindow, c.maxFrame = defaultWindow, defaultWindow, maxFrame
+	c.sendWindow, c.streamWindow, c.maxFrame, c.maxReceived = defaultWindow, defaultWindow, maxFrame, maxFrame
+}
+
+// allowLargeFrames returns the setting that must be sent to the peer. A body in larger frames needs fewer system calls
+// at both ends.
+func (c *session) allowLargeFrames() setting {
+	c.maxReceived = largeFrame
+	return setting{settingMaxFrame, largeFrame}
 }
 
 // handleFrames checks the complete frames in b, and passes them to handle. It returns the incomplete rest. If code is
@@ -43,7 +51,7 @@ func (c *session) init(fields *hpack.Classifier) {
 func (c *session) handleFrames(b []byte, handle func(f frame) errorCode) (rest []byte, code errorCode) {
 	for len(b) >= frameHeadSize {
 		length := int(b[0])<<16 | int(b[1])<<8 | int(b[2])
-		if length > maxFrame {
+		if length > c.maxReceived {
 			return nil, codeFrameSize
 		}
 		end := frameHeadSize + length

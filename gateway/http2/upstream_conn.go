@@ -68,7 +68,8 @@ func newClientConn(u *Upstream, conn net.Conn, current context.Context) *clientC
 	c.output()
 	// Without a dynamic table, decoding needs no allocations. Some servers would add every field to it, each time.
 	c.out = appendSettings(append(c.out, prefaceText...),
-		setting{settingTableSize, 0}, setting{settingPush, 0}, setting{settingWindow, firstWindow}, setting{settingMaxHead, maxResponseHead})
+		setting{settingTableSize, 0}, setting{settingPush, 0}, setting{settingWindow, firstWindow}, setting{settingMaxHead, maxResponseHead},
+		c.allowLargeFrames())
 	c.out = appendNumber(c.out, frameWindowUpdate, 0, clientWindow-defaultWindow)
 	return c
 }

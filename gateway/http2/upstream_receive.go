@@ -29,9 +29,9 @@ var (
 	errResponseLong = refusal(errcode.BadContentLength, "the body is longer than its Content-Length")
 )
 
-// maxInput limits the growth of a connection's buffer for received bytes. With a large buffer, a whole response arrives
-// at once, and reaches its client in one write.
-const maxInput = 4 * inputSize
+// maxInput limits the growth of a connection's buffer for received bytes. It is enough for two frames of the
+// maximum length.
+const maxInput = 2 * (frameHeadSize + largeFrame)
 
 // receive waits for data, and handles its frames. After an error, it must not be called again.
 func (c *clientConn) receive() error {
@@ -52,7 +52,7 @@ func (c *clientConn) receive() error {
 		return err
 	}
 	if len(in) == len(c.in) && len(c.in) < maxInput { // more has probably arrived
-		c.in = make([]byte, 2*len(c.in))
+		c.in = make([]byte, min(2*len(c.in), maxInput))
 	}
 	c.have, c.heard, c.askedAt = copy(c.in, rest), true, 0
 	c.flush()

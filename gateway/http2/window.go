@@ -57,6 +57,10 @@ func (b *requestBody) credit(c *conn, n int) (write bool) {
 	waits, open := b.length == 0, !b.s.ended && !b.s.gone
 	if waits && (c.recv.isDue(n) || b.recv.isDue(n) && b.recv.size == c.recv.size) && c.s.grown.Load() < maxGrown && c.bytes.Budget.Spares(c.recv.size) {
 		c.s.grown.Add(int64(c.recv.grow(largestWindow)))
+		if c.maxReceived < largeFrame && !c.dead && !c.hungUp { // only now, because such frames need a larger buffer
+			c.output()
+			c.out = appendSettings(c.out, c.allowLargeFrames())
+		}
 	}
 	if waits && open && b.recv.isDue(n) {
 		b.recv.grow(c.recv.size)

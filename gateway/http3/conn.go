@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -205,7 +206,8 @@ type responseWriter struct {
 	http.ResponseWriter
 	body   *requestBody
 	within time.Duration
-	early  *http3.Stream // nil unless the response began before the end of the request
+	early  *http3.Stream // nil unless the response began before the end of the request, or was queued as a whole
+	whole  int           // the length of a small body of which nothing was written yet, otherwise 0
 }
 
 // limit sets the deadline for the next write.
@@ -230,14 +232,25 @@ func (w *responseWriter) WriteHeader(status int) {
 	w.body.endLimit()
 	if header := w.Header(); header["Content-Length"] == nil {
 		header["Content-Length"] = nil // otherwise quic-go adds a length of 0 to the response to a HEAD
+	} else if length, _ := strconv.Atoi(header["Content-Length"][0]); length <= maxQueued {
+		w.whole = length
 	}
 	if !w.body.ended.Load() {
-		w.early = w.ResponseWriter.(http3.HTTPStreamer).HTTPStream()
-		if w.FlushError() != nil {
-			cancelStream(w.early, http3.ErrCodeRequestCanceled)
-		}
+		w.takeStream()
 	}
 }
+
+// takeStream sends the head. The rest of the response is then written directly to the stream.
+func (w *responseWriter) takeStream() {
+	w.early = w.ResponseWriter.(http3.HTTPStreamer).HTTPStream()
+	if w.FlushError() != nil {
+		cancelStream(w.early, http3.ErrCodeRequestCanceled)
+	}
+}
+
+// maxQueued is the size of the largest body that is queued without waiting. Its packets and the end of its stream then
+// leave with one system call. An ordinary Write returns only when all but the last packet have been sent.
+const maxQueued = 16 << 10
 
 // FlushError is called by http.ResponseController.
 func (w *responseWriter) FlushError() error {
@@ -249,7 +262,16 @@ func (w *responseWriter) FlushError() error {
 func (w *responseWriter) SetReadDeadline(at time.Time) error { return w.body.setDeadline(at) }
 
 func (w *responseWriter) Write(p []byte) (int, error) {
-	if w.limit(); w.early != nil {
+	whole := len(p) == w.whole && w.early == nil
+	w.whole = 0
+	if whole {
+		w.takeStream()
+		if w.early.TryWriteAll(p) == nil {
+			return len(p), nil
+		}
+	}
+	w.limit()
+	if w.early != nil {
 		return w.early.Write(p)
 	}
 	return w.ResponseWriter.Write(p)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,7 +30,7 @@ func (w *responseWriter) endEarly() {
 		cancelStream(w.early, http3.ErrCodeRequestCanceled)
 		return
 	}
-	if !w.body.waits { // otherwise the client was never asked for its body
+	if !w.body.waits && !w.body.ended.Load() { // a client that waits was never asked for its body
 		discard(w.early)
 	}
 	w.early.CancelRead(quic.StreamErrorCode(http3.ErrCodeNoError))
@@ -54,21 +55,22 @@ func discard(body interface {
 // trailerFrame returns the HEADERS frame with the trailers that a handler has set in header, or nil if there are none.
 // quic-go doesn't send them on a stream that was taken over.
 func trailerFrame(header http.Header) []byte {
-	announced := map[string]bool{}
-	for _, name := range header["Trailer"] {
-		announced[name] = true
-	}
-	var block bytes.Buffer
-	encoder := qpack.NewEncoder(&block)
+	announced := header["Trailer"]
+	var fields []qpack.HeaderField
 	for name, values := range header {
-		if name, late := strings.CutPrefix(name, http.TrailerPrefix); late || announced[name] {
+		if name, late := strings.CutPrefix(name, http.TrailerPrefix); late || slices.Contains(announced, name) {
 			for _, value := range values {
-				_ = encoder.WriteField(qpack.HeaderField{Name: strings.ToLower(name), Value: value}) // writes to memory
+				fields = append(fields, qpack.HeaderField{Name: strings.ToLower(name), Value: value})
 			}
 		}
 	}
-	if block.Len() == 0 {
+	if len(fields) == 0 {
 		return nil
+	}
+	var block bytes.Buffer
+	encoder := qpack.NewEncoder(&block)
+	for _, field := range fields {
+		_ = encoder.WriteField(field) // writes to memory
 	}
 	const headers = 1 // RFC 9114 §7.2.2
 	return append(quicvarint.Append([]byte{headers}, uint64(block.Len())), block.Bytes()...)
