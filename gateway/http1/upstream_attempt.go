@@ -44,13 +44,14 @@ type attempt struct {
 	to     int
 
 	// bodyAt is the position of the response's body in buf, after the head.
-	bodyAt int
-	head   ResponseHead
-	keep   bool // the link can be used for another exchange
-	body   Framing
-	left   int64 // remaining bytes, for ByLength
-	chunks ChunkedDecoder
-	err    error // returned by all further reads
+	bodyAt  int
+	head    ResponseHead
+	keep    bool // the link can be used for another exchange
+	body    Framing
+	left    int64 // remaining bytes, for ByLength
+	chunks  ChunkedDecoder
+	drained bool  // ReadNow has emptied the socket
+	err     error // returned by all further reads
 
 	// timeout is the time limit of the current call to ReadWithin, or 0 during other reads. silence is how long the
 	// destination has sent nothing during consecutive calls to ReadWithin.

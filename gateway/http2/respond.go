@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/feed"
 )
 
 var (
@@ -157,7 +158,14 @@ func (s *stream) respond() (err error) {
 // sendBody sends the rest of the body. left is the length of the rest, or negative if the length is unknown. sendBody
 // holds no buffer while the client accepts no data.
 func (s *stream) sendBody(left int64) error {
-	for filled := false; ; {
+	for filled, small := false, 0; ; small++ {
+		if filled {
+			small = 0
+		} else if small == streamParts && left < 0 {
+			if err := s.followBody(); err != nil {
+				return err
+			}
+		}
 		capacity, err := s.awaitCapacity()
 		if err != nil {
 			return err
@@ -174,6 +182,27 @@ func (s *stream) sendBody(left int64) error {
 			return err
 		}
 	}
+}
+
+// streamParts is the number of small parts in a row from which a body of unknown length counts as a stream of events.
+const streamParts = 3
+
+// followBody sends the parts of a stream as they arrive, if the body supports that. Read returns its end or its error.
+func (s *stream) followBody() (err error) {
+	source, ok := s.x.Response.Body.(feed.Socket)
+	if !ok || source.Socket() == nil {
+		return nil
+	}
+	p := s.c.takePart(false)
+	defer s.c.releasePart(p)
+	_ = feed.Follow(source, p.b, func(part []byte) error {
+		err = s.send(part, false)
+		if len(part) == len(p.b) { // no stream of small events after all
+			return cmp.Or(err, feed.ErrStop)
+		}
+		return err
+	})
+	return err
 }
 
 // readPart reads the next part of the body. left is the length of the unread body, or negative if the length is

@@ -24,6 +24,9 @@ type Socket interface {
 	SetReadDeadline(time.Time) error
 }
 
+// ErrStop is for a Socket that must be read in the ordinary way from now on.
+var ErrStop = errors.New("the source has left its feed")
+
 // Awaiter is a source that can wait without a buffer.
 type Awaiter interface {
 	// Await waits until Read would return at once.
@@ -57,7 +60,8 @@ type Feed struct {
 	unsure atomic.Bool
 
 	// These fields belong to the feed's goroutine.
-	period    time.Duration // 0 if the socket can't be watched
+	period    time.Duration // 0 if the feed never parks
+	buf       []byte        // nil if it takes a buffer whenever data has arrived
 	looked    bool          // the source was read in this period
 	delivered bool          // it had data in this period
 	err       error
@@ -80,14 +84,29 @@ func (f *Feed) Run(source io.Reader, deliver func(p []byte) error, end func(err 
 		end(f.copy(source))
 		return
 	}
-	f.ready = f.readArrived
-	f.mu.Lock()
-	f.source = source.(Socket)
-	f.mu.Unlock()
-	if f.watch.start(f.raw, f.Wake) {
+	if f.start(source.(Socket)) {
 		f.period = shortPeriod
 	}
 	f.follow()
+}
+
+// Follow is like Run, but reads into buf, stays in the calling goroutine, and returns the error. source must have a
+// descriptor. It has no read deadline afterwards.
+func Follow(source Socket, buf []byte, deliver func(p []byte) error) error {
+	f := &Feed{raw: source.Socket(), buf: buf, deliver: deliver, end: func(error) {}}
+	f.start(source)
+	f.follow()
+	_ = source.SetReadDeadline(time.Time{}) // fails only if the source is closed
+	return f.err
+}
+
+// start reports whether the socket is watched.
+func (f *Feed) start(source Socket) bool {
+	f.ready = f.readArrived
+	f.mu.Lock()
+	f.source = source
+	f.mu.Unlock()
+	return f.watch.start(f.raw, f.Wake)
 }
 
 // Wake must be called after a Socket was closed, because a parked feed doesn't notice that. Other calls are harmless.
@@ -163,7 +182,7 @@ func (f *Feed) follow() {
 		case err == nil:
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			f.err = err
-		case f.looked && !f.delivered && f.park(): // without a look, TLS may hold data that epoll doesn't report
+		case f.period > 0 && f.looked && !f.delivered && f.park(): // without a look, TLS may hold data that epoll doesn't report
 			return
 		}
 	}
@@ -176,11 +195,15 @@ func (f *Feed) follow() {
 
 // readArrived delivers everything that has arrived. It returns false to wait for more.
 func (f *Feed) readArrived(fd uintptr) (ended bool) {
-	b := buffers.Get().(*buffer)
-	defer buffers.Put(b)
+	b := f.buf
+	if b == nil {
+		pooled := buffers.Get().(*buffer)
+		defer buffers.Put(pooled)
+		b = pooled[:]
+	}
 	f.looked = true
 	for arrived := true; f.err == nil; arrived = f.unsure.Load() {
-		n, err := f.source.ReadNow(fd, arrived, b[:])
+		n, err := f.source.ReadNow(fd, arrived, b)
 		if err == syscall.EAGAIN {
 			return false
 		}
