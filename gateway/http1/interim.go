@@ -46,15 +46,12 @@ func (t *requestState) waitsForContinue() bool {
 
 // send writes a part of the final response. After that, no interim responses are sent.
 func (t *requestState) send(p []byte) error {
-	c, first := t.c, !t.begun
-	if first {
+	c := t.c
+	if !t.begun {
 		t.begin()
 	}
-	switch {
-	case c.below != nil && c.maySeal(len(p), first):
+	if c.below != nil && c.maySeal(len(p)) {
 		return c.writeSealed(p, c.s.writeTimeout())
-	case first:
-		p = c.writeInBatch(p)
 	}
 	if p = c.writeInLoop(p); len(p) == 0 {
 		return nil

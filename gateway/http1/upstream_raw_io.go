@@ -4,7 +4,6 @@ import (
 	"io"
 	"syscall"
 
-	"grapevine/gateway/http1/batch"
 	"grapevine/gateway/internal/tlsconn"
 	"grapevine/internal/base/socket"
 )
@@ -25,8 +24,6 @@ type rawIO struct {
 
 	unchecked bool // data may have arrived while the link was idle
 	unusable  bool // data did arrive
-	batched   bool // the request is in a batch, and is not known to be sent
-	batch     batch.Conn
 }
 
 func (t *rawIO) bind() {
@@ -54,7 +51,7 @@ func (l *link) sendAndRead(a *attempt) (sent, n int, err error) {
 	} else {
 		l.socket.Leave()
 		if l.tcp != nil {
-			l.tcp.Register() // a second call of sendReady would withdraw the request from its batch
+			l.tcp.Register() // otherwise, sendReady would be called again at once, and read in vain
 		}
 		sent, n, err = l.sendAndWait(a, request)
 	}
@@ -75,8 +72,6 @@ func (l *link) sendAndWait(a *attempt, request []byte) (sent, n int, err error) 
 	switch {
 	case t.unusable:
 		return 0, 0, errUnusable
-	case t.batched && t.batch.Finish() != batch.Sent:
-		return batchError(t.batch.Finish(), len(request), waitErr)
 	case err == errWouldBlock:
 		return l.sendThenRead(a, request, sent)
 	}
@@ -128,13 +123,13 @@ func (t *rawIO) end(err error) (int, error) {
 }
 
 func (t *rawIO) sendReady(fd uintptr) (done bool) {
+	if t.unchecked {
+		t.unchecked, t.unusable = false, !socket.IsQuiet(fd)
+	}
 	switch {
-	case t.unchecked:
-		return t.sendUnchecked(fd)
-	case t.batched && t.batch.Finish() != batch.Sent:
-		return true // what has arrived is not the response
+	case t.unusable:
+		return true
 	case len(t.out) == 0:
-		t.batched = false
 		return t.readReady(fd)
 	}
 	for len(t.out) > 0 {
