@@ -102,3 +102,57 @@ func TestLazyClusterOfADeletedRoute(t *testing.T) {
 		t.Error("a request with the previous table has left resources behind")
 	}
 }
+
+const (
+	namedKey = plan.ClusterPrefix + "n"
+	named    = `{"destinations":{"a":{"address":"http://127.0.0.1:3"},"b":{"address":"https://localhost:4","weight":3}}}`
+)
+
+func TestUnusedNamedClusterHasTheStatusOfAUsedOne(t *testing.T) {
+	g, change := startLazy(t)
+	change(kv.Put(namedKey, []byte(named)))
+	change(kv.Put("gateway/config/timeouts", []byte(`{"cap":"9m"}`))) // rebuilds all clusters
+	got, _ := g.Table().Cluster("n")
+	if len(references(g)) > 0 {
+		t.Error("the cluster was started without a request")
+	}
+	g.Table().clusters.Get(namedKey).Destination(0)
+	if want, _ := g.Table().Cluster("n"); len(references(g)) == 0 || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// The first request can come with the previous table, before or after a change. The new table's connections stay
+// usable, and nothing remains after the cluster is deleted.
+func TestFirstRequestToAReplacedNamedCluster(t *testing.T) {
+	for name, value := range map[string]string{
+		"address": `{"destinations":{"a":{"address":"http://127.0.0.1:3"}}}`,
+		"policy":  `{"destinations":{"a":{"address":"http://127.0.0.1:3"}},"maxConnections":2}`,
+	} {
+		for _, concurrent := range []int{0, 8} {
+			t.Run(fmt.Sprint(name, concurrent), func(t *testing.T) {
+				g, change := startLazy(t)
+				change(kv.Put(namedKey, []byte(named)))
+				old := g.Table().clusters.Get(namedKey)
+				var requests sync.WaitGroup
+				for range concurrent {
+					requests.Go(func() { old.Destination(1) })
+				}
+				change(kv.Put(namedKey, []byte(value)))
+				requests.Wait()
+				if old.Live() != 2 {
+					t.Errorf("the previous table has %d destinations", old.Live())
+				}
+				now := g.Table().clusters.Get(namedKey).Destination(0)
+				change(kv.Delete(lazyKey))
+				if isRetired(peek(now, "pool")) || !isRetired(peek(old.Destination(1), "pool")) {
+					t.Error("exactly the address that the new table lacks must be retired")
+				}
+				change(kv.Delete(namedKey))
+				if len(references(g)) > 0 {
+					t.Errorf("%v remain", references(g))
+				}
+			})
+		}
+	}
+}

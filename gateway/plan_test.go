@@ -245,7 +245,9 @@ func checkReferences(t *rapid.T, g *Gateway) {
 		}
 	}
 	for _, c := range g.Table().clusters.Under("") {
-		count(c)
+		if !peek(c, "state").IsNil() { // otherwise it has not been used yet
+			count(c)
+		}
 	}
 	for _, r := range g.Table().routes.Under("") {
 		if r.cluster != nil && !r.planned.Cluster.Named || r.lazy != nil && !peek(r.lazy, "built", "v").IsZero() {

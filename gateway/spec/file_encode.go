@@ -92,6 +92,9 @@ func (f *File) SharedValues() map[string][]byte {
 // SharedValue returns the decoded value of a key in the shared sections, or nil. The caller must not modify it.
 func (f *File) SharedValue(key string) any {
 	kind, id, _ := strings.Cut(strings.TrimPrefix(key, root+"/"), "/")
+	if kind == "config" { // each node asks for one at its start, and a search would unpack all places
+		return f.Config[id].Value
+	}
 	if _, found := f.places.Find(key); !found {
 		return nil
 	}
@@ -106,8 +109,6 @@ func (f *File) SharedValue(key string) any {
 		return f.Tenants[id]
 	case "policies":
 		return f.Policies[id]
-	case "config":
-		return f.Config[id].Value
 	}
 	return nil
 }

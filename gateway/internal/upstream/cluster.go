@@ -34,6 +34,7 @@ type Cluster struct {
 	// repeatedly.
 	byAddress map[string]*Destination
 	lookups   int
+	delay     delay
 	digest    atomic.Uint64 // 0 until Digest is called
 }
 
@@ -56,16 +57,15 @@ func (c *Cluster) AffinityCookie() string {
 	return c.affinity.cookie
 }
 
-// newCluster returns a cluster with its state and its destinations. before is the replaced cluster, or nil. The caller
-// holds r.mu.
-func (r *Registry) newCluster(planned *plan.Cluster, before *Cluster) *Cluster {
-	tls := tlsSettings(planned)
-	c := &Cluster{
-		ID: planned.ID, Planned: planned, region: r.o.Region, neighbors: r.o.NeighborRegions,
-		state: r.state(planned.ID), watched: r.healthPolicy(planned, tls.ID),
-	}
+func (r *Registry) newCluster(planned *plan.Cluster) *Cluster {
+	return &Cluster{ID: planned.ID, Planned: planned, region: r.o.Region, neighbors: r.o.NeighborRegions}
+}
+
+// equip gives a cluster its state and its destinations. before is the replaced cluster, or nil. The caller holds r.mu.
+func (r *Registry) equip(c, before *Cluster) {
+	tls := tlsSettings(c.Planned)
+	c.state, c.watched = r.state(c.ID), r.healthPolicy(c.Planned, tls.ID)
 	c.destinations = r.newDestinations(c, before, &tls)
-	return c
 }
 
 // healthPolicy returns the health policy of a cluster. Most clusters have the same, so they share it.

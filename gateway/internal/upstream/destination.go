@@ -186,4 +186,7 @@ type ownRequest struct{ to *Destination }
 func (r ownRequest) Finished(*exchange.Exchange, error) { r.to.end() }
 
 // Destination returns the live destination for an index of Planned.Destinations.
-func (c *Cluster) Destination(i int) *Destination { return c.destinations[i] }
+func (c *Cluster) Destination(i int) *Destination {
+	c.start()
+	return c.destinations[i]
+}

@@ -24,7 +24,9 @@ func TestDestinationReuse(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.put(plan.ClusterPrefix+"c", string(spec.Encode(file.Clusters["c"])))
-		return f.cluster("c").destinations
+		c := f.cluster("c")
+		c.start()
+		return c.destinations
 	}
 	const a, b = "a: {address: 'http://a.test:1'}", "b: {address: 'http://b.test:1', weight: 2}"
 	for _, c := range []struct {

@@ -68,6 +68,7 @@ const (
 // Explain describes x as a destination of the cluster would receive it, and the result in a sentence. It reports to
 // x.DryRun if the cluster would refuse the request.
 func (c *Cluster) Explain(x *exchange.Exchange, s *plan.Settings, r *plan.Route) (f *Forward, detail string) {
+	c.start()
 	f = &Forward{
 		Cluster: c.ID, Balancing: c.Planned.Balancing(),
 		Method: x.Request.Method, Target: string(x.Request.Target), Host: string(x.Request.Authority), Fields: []string{},

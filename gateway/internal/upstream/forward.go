@@ -41,6 +41,7 @@ type Policy struct {
 
 // Forward sends x to a destination of the cluster, unless a limit or the circuit breaker refuses it.
 func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
+	c.start()
 	if needsHTTP1(&x.Request) {
 		x.RequireHTTP1()
 		return

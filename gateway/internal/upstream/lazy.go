@@ -19,6 +19,8 @@ type Lazy struct {
 
 // Lazy returns nil if the route's cluster must be built now. before belongs to the replaced route, and may be nil.
 func (r *Registry) Lazy(planned *plan.Cluster, before *Lazy) *Lazy {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	switch {
 	case planned.Named || r.hasStateFor(planned) || slices.ContainsFunc(planned.Destinations, isSocket): // a socket may have to be reported
 		return nil
@@ -33,10 +35,8 @@ func (r *Registry) Lazy(planned *plan.Cluster, before *Lazy) *Lazy {
 
 // hasStateFor reports whether a cluster would take over the state of its id, or the connections to one of its
 // addresses. That includes all clusters with a policy: it comes from a named cluster with the same id, which is built
-// before the routes.
+// before the routes. The caller holds r.mu.
 func (r *Registry) hasStateFor(planned *plan.Cluster) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	return r.states[planned.ID] != nil || slices.ContainsFunc(planned.Destinations, func(d plan.Destination) bool {
 		return r.defaultPool(d) != nil
 	})
@@ -62,7 +62,8 @@ func (l *Lazy) build() *Cluster {
 	if c := l.built.Load(); c != nil {
 		return c
 	}
-	c := r.newCluster(l.Planned, nil)
+	c := r.newCluster(l.Planned)
+	r.equip(c, nil)
 	r.count(c, 1)
 	c.state.monitor.enter(c)
 	l.built.Store(c)
@@ -74,12 +75,20 @@ func (l *Lazy) Status(source string) LiveCluster {
 	if c := l.built.Load(); c != nil {
 		return c.Status(source)
 	}
-	l.registry.mu.Lock()
-	defer l.registry.mu.Unlock()
-	s := LiveCluster{ID: l.Planned.ID, Source: source, Balancing: l.Planned.Balancing()}
-	for _, d := range l.Planned.Destinations {
+	return l.registry.unusedStatus(l.Planned, source)
+}
+
+// unusedStatus describes a cluster with the default policy that has had no request.
+func (r *Registry) unusedStatus(planned *plan.Cluster, source string) LiveCluster {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := LiveCluster{ID: planned.ID, Source: source, Balancing: planned.Balancing()}
+	for _, d := range planned.Destinations {
 		f := ForwardDestination{Address: string(d.Address), Weight: d.Weight, Health: health.Unknown.String(), Use: UseYes}
-		if p := l.registry.defaultPool(d); p != nil {
+		if planned.Named {
+			f.Name = d.ID
+		}
+		if p := r.defaultPool(d); p != nil {
 			p.report(&f)
 		}
 		s.Destinations = append(s.Destinations, f)

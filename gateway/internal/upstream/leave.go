@@ -93,7 +93,7 @@ func (c *Cluster) at(address string) *Destination {
 
 // DestinationOf returns the destination of an instance, or nil. c and instance may be nil.
 func (c *Cluster) DestinationOf(instance *plan.Instance) *Destination {
-	for i := 0; c != nil && instance != nil && i < len(c.destinations); i++ {
+	for i := 0; c != nil && !c.isDelayed() && instance != nil && i < len(c.destinations); i++ {
 		if d := c.destinations[i]; d.instance == instance {
 			return d
 		}

@@ -31,4 +31,7 @@ func (c *Cluster) inFlight() (n int64) {
 }
 
 // Copies counts the unfinished copies of requests that mirrors send to the cluster.
-func (c *Cluster) Copies() *limit.Gate { return &c.state.copies }
+func (c *Cluster) Copies() *limit.Gate {
+	c.start()
+	return &c.state.copies
+}

@@ -41,6 +41,7 @@ func (p Prediction) Refuse(x *exchange.Exchange, detail string) {
 
 // Predict returns the error that a request of the gateway itself, with the policy w, would cause now.
 func (c *Cluster) Predict(w *Policy) Prediction {
+	c.start()
 	return c.predict(c.lineup.Load(), new(exchange.Request), timeout{limit: w.bounds.Timeout})
 }
 

@@ -69,6 +69,7 @@ type Registry struct {
 	pools      map[poolKey]*pool
 	states     map[string]*clusterState
 	lastHealth *health.Policy // of the cluster that was built last
+	late       []*Cluster     // see releaseLate
 	closed     bool
 }
 
@@ -94,7 +95,15 @@ func NewRegistry(o Options) *Registry {
 func (r *Registry) Build(p *plan.Plan, planned *plan.Cluster, before *Cluster) *Cluster {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	live := r.newCluster(planned, before)
+	if before != nil && before.removeDelayed() {
+		before = nil
+	}
+	live := r.newCluster(planned)
+	if r.mayDelay(planned) {
+		live.delay.registry = r
+		return live
+	}
+	r.equip(live, before)
 	live.subsets = newSubsets(planned, p.Settings, before)
 	secret := p.View.Head().EpochID
 	live.affinity = newAffinity(live, secret[:])
@@ -108,6 +117,9 @@ func (r *Registry) Build(p *plan.Plan, planned *plan.Cluster, before *Cluster) *
 // Requests in flight keep what they use.
 func (r *Registry) Settle(added, removed []*Cluster) {
 	for _, c := range added {
+		if c.delay.registry != nil { // start counts it
+			continue
+		}
 		r.mu.Lock()
 		r.count(c, 1)
 		r.mu.Unlock()
@@ -122,6 +134,12 @@ func (r *Registry) Settle(added, removed []*Cluster) {
 		}
 	}
 	for _, c := range removed {
+		r.mu.Lock()
+		unused := c.removeDelayed()
+		r.mu.Unlock()
+		if unused {
+			continue
+		}
 		c.state.monitor.leave(c)
 		if _, had := r.withBreaker.LoadAndDelete(c); had {
 			r.breakersChanged.Notify()
@@ -132,6 +150,7 @@ func (r *Registry) Settle(added, removed []*Cluster) {
 		r.count(c, -1)
 		r.mu.Unlock()
 	}
+	r.releaseLate()
 }
 
 // Close ends the health checks and closes the idle connections.

@@ -121,7 +121,7 @@ func (r *Registry) noteNotAllowed(c *Cluster, replaced []*Cluster) {
 // NotAllowed yields the ids of this node's instances whose sockets it refuses, each with the reason. c may be nil.
 func (c *Cluster) NotAllowed() iter.Seq2[string, string] {
 	return func(yield func(id, why string) bool) {
-		for i := 0; c != nil && i < len(c.destinations); i++ {
+		for i := 0; c != nil && !c.isDelayed() && i < len(c.destinations); i++ {
 			d := c.destinations[i]
 			if d.instance == nil || d.pool.unreachable == errForeignSocket {
 				continue

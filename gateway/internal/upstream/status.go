@@ -26,6 +26,9 @@ type LiveCluster struct {
 
 // Status describes the cluster. source is the layer of the configuration that defines it.
 func (c *Cluster) Status(source string) LiveCluster {
+	if c.isDelayed() {
+		return c.delay.registry.unusedStatus(c.Planned, source)
+	}
 	l, policy := c.lineup.Load(), c.Planned.Policy
 	return LiveCluster{
 		ID: c.ID, Source: source, Discover: c.discover(), Balancing: c.Planned.Balancing(), Breaker: c.breaker.explain(), Panic: l.panics, InFlight: c.inFlight(), LongLived: c.state.streams.Load(),
@@ -68,6 +71,7 @@ func (c *Cluster) ResetBreaker() (before string) {
 
 // Live counts the usable destinations. Degraded ones count, draining ones don't.
 func (c *Cluster) Live() (n int) {
+	c.start()
 	for _, d := range c.destinations {
 		if d.weight > 0 && d.pool.unreachable == nil && d.status != plan.StatusDraining && d.status != plan.StatusUnhealthy && d.health.State().Usable() && !d.health.Refuses() {
 			n++
@@ -84,6 +88,7 @@ func (c *Cluster) Usages() map[string]Usage {
 	if c == nil {
 		return nil
 	}
+	c.start()
 	uses, l := make(map[string]Usage, len(c.destinations)), c.lineup.Load()
 	for i, d := range c.destinations {
 		if d.instance == nil && c.Planned.Discovery == nil {

@@ -8,6 +8,7 @@ type stream Cluster
 
 // HoldStream marks an exchange as a WebSocket or an event stream, and counts it until it ends.
 func (c *Cluster) HoldStream(x *exchange.Exchange) {
+	c.start()
 	x.Hold((*stream)(c))
 	c.state.streams.Add(1)
 	x.OnFinish((*streamOfCluster)(c.state))
