@@ -6,7 +6,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/metric"
+	"grapevine/internal/base/percpu"
 )
 
 // clientLeft is the class of requests whose client left before the response.
@@ -35,7 +37,7 @@ func (t *Table) RequestCounts() map[string]RequestCounts {
 	counts := map[string]RequestCounts{}
 	add := func(m *routeMetrics) {
 		if s := m.series.Bound(); s != nil {
-			counts[m.id] = s.counts()
+			counts[m.id] = s.sum().counts()
 		}
 	}
 	add(t.unmatched)
@@ -49,26 +51,53 @@ func (t *Table) RequestCounts() map[string]RequestCounts {
 
 // routeSeries counts the requests of a route. Prometheus's own counters and histogram would take twenty times the memory.
 type routeSeries struct {
+	shards percpu.Shards[routeCounters]
+	merged *routeSeries // if set, it counts the requests too, and is reported instead
+}
+
+type routeCounters struct {
 	byClass    [len(classes)]atomic.Uint64
 	byDuration [len(durationBounds) + 1]atomic.Uint64
 	micros     atomic.Uint64               // nanoseconds would overflow within days on a route with many WebSockets
 	cached     atomic.Pointer[cacheCounts] // nil before the first request to a cache
-	merged     *routeSeries                // if set, it counts the requests too, and is reported instead
 }
 
-func (s *routeSeries) observe(status int, took time.Duration) {
+// sum returns the counters of all shards together.
+func (s *routeSeries) sum() *routeCounters {
+	sum := new(routeCounters)
+	add := func(to, from []atomic.Uint64) {
+		for i := range from {
+			to[i].Add(from[i].Load())
+		}
+	}
+	for c := range s.shards.All {
+		add(sum.byClass[:], c.byClass[:])
+		add(sum.byDuration[:], c.byDuration[:])
+		sum.micros.Add(c.micros.Load())
+		if cached := c.cached.Load(); cached != nil {
+			add(sum.cacheCounts()[:], cached[:])
+		}
+	}
+	return sum
+}
+
+func (s *routeSeries) observe(status int, took time.Duration, cache exchange.CacheResult) {
 	bucket, seconds := 0, took.Seconds()
 	for bucket < len(durationBounds) && seconds > durationBounds[bucket] {
 		bucket++
 	}
 	for ; s != nil; s = s.merged {
-		s.byClass[status/100%len(classes)].Add(1)
-		s.byDuration[bucket].Add(1)
-		s.micros.Add(uint64(max(0, took+time.Microsecond/2) / time.Microsecond))
+		c := s.shards.Local()
+		c.byClass[status/100%len(classes)].Add(1)
+		c.byDuration[bucket].Add(1)
+		c.micros.Add(uint64(max(0, took+time.Microsecond/2) / time.Microsecond))
+		if cache != 0 {
+			c.cacheCounts()[cache].Add(1)
+		}
 	}
 }
 
-func (s *routeSeries) counts() (c RequestCounts) {
+func (s *routeCounters) counts() (c RequestCounts) {
 	for i := range s.byDuration {
 		c.ByDuration[i] = s.byDuration[i].Load()
 	}
@@ -84,13 +113,13 @@ var (
 )
 
 func (g *Gateway) collectRequests(ch chan<- prometheus.Metric) {
-	g.metrics.unmatched.collect(ch, "")
-	g.metrics.other.collect(ch, metric.Other)
+	g.metrics.unmatched.sum().collect(ch, "")
+	g.metrics.other.sum().collect(ch, metric.Other)
 	if t := g.Table(); t != nil {
 		for _, r := range t.routes.Under("") {
 			if m := r.metrics.Load(); m != nil {
 				if s := m.series.Bound(); s != nil && s.merged == nil {
-					s.collect(ch, r.id)
+					s.sum().collect(ch, r.id)
 				}
 			}
 		}
@@ -98,7 +127,7 @@ func (g *Gateway) collectRequests(ch chan<- prometheus.Metric) {
 }
 
 // collect sends the series, if there has been a request.
-func (s *routeSeries) collect(ch chan<- prometheus.Metric, route string) {
+func (s *routeCounters) collect(ch chan<- prometheus.Metric, route string) {
 	var total uint64
 	buckets := make(map[float64]uint64, len(durationBounds))
 	for i, n := range s.counts().ByDuration {

@@ -12,11 +12,11 @@ func TestDurationsAreCountedLikePrometheus(t *testing.T) {
 	var s routeSeries
 	reference := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "n", Buckets: durationBounds[:]})
 	for _, took := range []time.Duration{0, time.Millisecond, time.Millisecond + time.Microsecond, 2500 * time.Millisecond, 30 * time.Second, time.Hour} {
-		s.observe(200, took)
+		s.observe(200, took, 0)
 		reference.Observe(took.Seconds())
 	}
 	collected := make(chan prometheus.Metric, 1+len(classes))
-	s.collect(collected, "r")
+	s.sum().collect(collected, "r")
 	var got, want dto.Metric
 	if err := (<-collected).Write(&got); err != nil || reference.Write(&want) != nil {
 		t.Fatal(err)

@@ -189,13 +189,11 @@ func cacheNote(steps []exchange.StepReport) string {
 // cacheCounts counts the requests of a route by exchange.CacheResult.
 type cacheCounts [exchange.CacheBypass + 1]atomic.Uint64
 
-func (s *routeSeries) countCache(result exchange.CacheResult) {
-	for ; s != nil && result != 0; s = s.merged {
-		if s.cached.Load() == nil {
-			s.cached.CompareAndSwap(nil, new(cacheCounts))
-		}
-		s.cached.Load()[result].Add(1)
+func (c *routeCounters) cacheCounts() *cacheCounts {
+	if c.cached.Load() == nil {
+		c.cached.CompareAndSwap(nil, new(cacheCounts))
 	}
+	return c.cached.Load()
 }
 
 // summary returns the values for RequestCounts. c may be nil.

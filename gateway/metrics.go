@@ -117,8 +117,7 @@ func (r *routeMetrics) Finished(x *exchange.Exchange, _ error) {
 		x.Reason = errcode.Maintenance.Name
 	}
 	if s := r.series.Get(r.bind); s != nil {
-		s.observe(x.Response.Status, time.Since(x.Started))
-		s.countCache(x.CacheResult())
+		s.observe(x.Response.Status, time.Since(x.Started), x.CacheResult())
 	}
 	r.countCompression(x)
 }

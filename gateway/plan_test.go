@@ -245,7 +245,7 @@ func checkReferences(t *rapid.T, g *Gateway) {
 		}
 	}
 	for _, c := range g.Table().clusters.Under("") {
-		if !peek(c, "state").IsNil() { // otherwise it has not been used yet
+		if peek(c, "state").IsValid() { // otherwise it has not been used yet
 			count(c)
 		}
 	}

@@ -3,6 +3,7 @@ package accesslog
 import (
 	"context"
 	"io"
+	"sync"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -14,12 +15,16 @@ const flushEvery = 200 * time.Millisecond
 // Logger writes the access log. It is safe for concurrent use.
 type Logger struct {
 	lines *lines.Queue
+}
 
-	// entry and clock are used to format a line. They may be used only between
-	// lines.Begin and lines.End, which lock the queue.
+// formatter is the memory for formatting a line, which needs no lock.
+type formatter struct {
+	line  []byte
 	entry entry
 	clock clock
 }
+
+var formatters = sync.Pool{New: func() any { return new(formatter) }}
 
 // New returns a logger. Lines are written while Run runs.
 func New(out io.Writer) *Logger { return &Logger{lines: lines.New(out, flushEvery)} }
@@ -42,14 +47,12 @@ func (l *Logger) Log(p *Policy, x *exchange.Exchange, err error) {
 		return
 	}
 	now := time.Now()
-	buffer, ok := l.lines.Begin()
-	if !ok {
-		return
-	}
-	l.entry = entry{x, err, now}
-	buffer = p.appendLine(l.clock.appendTime(append(buffer, `{"time":"`...), now), &l.entry)
-	l.entry = entry{}
-	l.lines.End(buffer)
+	f := formatters.Get().(*formatter)
+	f.entry = entry{x, err, now}
+	f.line = p.appendLine(f.clock.appendTime(append(f.line[:0], `{"time":"`...), now), &f.entry)
+	f.entry = entry{}
+	_, _ = l.lines.Write(f.line) // never fails
+	formatters.Put(f)
 }
 
 // clock caches the formatted time of the current second.

@@ -18,5 +18,12 @@ func (u *Upstream) Pass(d time.Duration) {
 func (u *Upstream) Links() (all, idle int) {
 	u.pool.mu.Lock()
 	defer u.pool.mu.Unlock()
-	return len(u.pool.all), len(u.pool.idle)
+	u.pool.removeIdle(nil, func(*link) bool {
+		idle++
+		return false
+	})
+	return len(u.pool.all), idle
 }
+
+// Spread gives each processor its own idle connections, as a heavy load does.
+func (u *Upstream) Spread() { u.pool.idle.Spread() }

@@ -3,7 +3,10 @@
 package http1_test
 
 import (
+	"context"
+	"fmt"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -117,4 +120,89 @@ func TestShortIdleTimeoutPreventsParking(t *testing.T) {
 	c := dial(t, listen(t, &http1.Server{Handler: exchange.HandlerFunc(echo), IdleTimeout: 600 * time.Millisecond}))
 	c.mustEcho("/")
 	c.mustEnd()
+}
+
+// tunnelGoroutines returns the number of goroutines that serve a connection or a direction of a tunnel.
+func tunnelGoroutines() int {
+	stacks := make([]byte, 1<<20)
+	text := string(stacks[:runtime.Stack(stacks, true)])
+	return strings.Count(text, "feed.(*Feed).follow") + strings.Count(text, "(*requestState).switchProtocols(")
+}
+
+// withParkedTunnel runs test with an idle tunnel to a real upstream, with and without TLS at the client's end.
+func withParkedTunnel(t *testing.T, test func(s *http1.Server, c, far *client)) {
+	for _, scheme := range []string{"http", "https"} {
+		fars, logged := make(chan *client, 1), make(chan string, 1)
+		u := newUpstream(t, serveRaw(t, func(c *visit) {
+			c.request()
+			c.say(switched)
+			fars <- &client{TB: t, Conn: c.Conn, in: newReader(c.Conn)}
+			<-t.Context().Done()
+		}))
+		s := &http1.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
+			if x.Request.Upgrade == "" {
+				echo(x)
+				return
+			}
+			u.RoundTrip(x, wide)
+			x.Response.Fields.DropHopByHop()
+			x.OnFinish(headsHook(logged))
+		})}
+		var c *client
+		if scheme == "https" {
+			c, _ = dialTLS(t, listenTLS(t, s))
+		} else {
+			c = dial(t, listen(t, s))
+		}
+		c.send(upgrade)
+		c.expect(switched)
+		far := <-fars
+		c.send("up")
+		far.expect("up")
+		far.send("\x81\x00")
+		c.expect("\x81\x00")
+		awaitCount(t, "goroutines", tunnelGoroutines, 0)
+		test(s, c, far)
+		expect(t, "the heads at the end", <-logged, "GET / 1")
+		awaitCount(t, "connections", s.Connections, 0)
+	}
+}
+
+// headsHook sends parts of the request and the response, whose first memory has been released and overwritten.
+type headsHook chan string
+
+func (h headsHook) Finished(x *exchange.Exchange, _ error) {
+	h <- fmt.Sprintf("%s %s %s", x.Request.Method, x.Request.Target, x.Response.Fields.Get("X"))
+}
+
+func TestParkedTunnelsEnd(t *testing.T) {
+	for name, end := range map[string]func(s *http1.Server, c, far *client){
+		"Close": func(s *http1.Server, c, far *client) {
+			s.Close()
+			far.mustEnd()
+		},
+		"Shutdown": func(s *http1.Server, c, far *client) {
+			ctx, cancel := context.WithCancel(context.Background())
+			cancel()
+			go s.Shutdown(ctx)
+			c.expect("\x88\x02\x03\xe9")
+			c.Close()
+		},
+		"client first": func(_ *http1.Server, c, far *client) {
+			c.send("bye")
+			c.Close()
+			far.expect("bye")
+			far.mustEnd()
+			far.Close()
+		},
+		"backend first": func(_ *http1.Server, c, far *client) {
+			far.send("bye")
+			far.Close()
+			c.expect("bye")
+			c.mustEnd()
+			c.Close()
+		},
+	} {
+		t.Run(name, func(t *testing.T) { withParkedTunnel(t, end) })
+	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/http1/loop"
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/percpu"
 )
 
 // maxIdle is the maximum number of idle connections to a destination. Further connections are closed when their
@@ -32,12 +33,21 @@ type linkPool struct {
 	// serves all earlier requests.
 	wake chan struct{}
 
+	idle percpu.Shards[idleList]
+	// closed is set before the idle links are removed, and read with the lock of their list.
+	closed atomic.Bool
+
 	// mu guards the fields below.
 	mu       sync.Mutex
-	idle     []idleLink // the most recently used one is last
 	all      map[*link]struct{}
-	closed   bool
 	sweeping bool
+}
+
+// idleList is the idle links of one processor, or of all.
+type idleList struct {
+	mu    sync.Mutex
+	links []idleLink   // the most recently used one is last
+	size  atomic.Int32 // len(links), for readers without the lock
 }
 
 // idleLink stores a link's loop next to the link, so that pop can search the list without following pointers.
@@ -85,26 +95,63 @@ func (p *linkPool) take(in loop.ID, fresh bool) *link {
 	}
 }
 
-// pop removes and returns an idle link, or nil if there is none. It prefers the most recently used link of the
-// given loop. If the loop has no suitable link, pop returns the most recently used of all links. If fresh is set,
-// only a link that was in use a moment ago is suitable.
+// pop removes and returns an idle link, or nil if there is none. It prefers the links of the calling processor.
 func (p *linkPool) pop(in loop.ID, fresh bool) *link {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	last := len(p.idle) - 1
+	local := p.idle.Local()
+	if l := local.pop(in, fresh); l != nil {
+		return l
+	}
+	for other := range p.idle.All {
+		if other == local {
+			continue
+		}
+		if l := other.pop(in, fresh); l != nil {
+			return l
+		}
+	}
+	return nil
+}
+
+// pop prefers the most recently used link of the given loop. If the loop has no suitable link, pop returns the most
+// recently used of all links. If fresh is set, only a link that was in use a moment ago is suitable.
+func (s *idleList) pop(in loop.ID, fresh bool) *link {
+	if s.size.Load() == 0 {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := len(s.links) - 1
 	if last < 0 {
 		return nil
 	}
 	i := last
-	for i >= 0 && p.idle[i].loop != in {
+	for i >= 0 && s.links[i].loop != in {
 		i--
 	}
-	if i < 0 || i < last && fresh && !p.idle[i].isFresh() {
+	if i < 0 || i < last && fresh && !s.links[i].isFresh() {
 		i = last
 	}
-	l := p.idle[i].link
-	p.idle = slices.Delete(p.idle, i, i+1)
+	l := s.links[i].link
+	s.links = slices.Delete(s.links, i, i+1)
+	s.size.Store(int32(last))
 	return l
+}
+
+// removeIdle removes the idle links for which ends returns true, and appends them to ended.
+func (p *linkPool) removeIdle(ended []*link, ends func(*link) bool) []*link {
+	for s := range p.idle.All {
+		s.mu.Lock()
+		s.links = slices.DeleteFunc(s.links, func(l idleLink) bool {
+			over := ends(l.link)
+			if over {
+				ended = append(ended, l.link)
+			}
+			return over
+		})
+		s.size.Store(int32(len(s.links)))
+		s.mu.Unlock()
+	}
+	return ended
 }
 
 // put returns a link that can be used for another request.
@@ -115,13 +162,32 @@ func (p *linkPool) put(l *link) {
 	}
 }
 
+// push returns false if the link must be closed. The processors' lists share the room that the first list has left.
 func (p *linkPool) push(l *link) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed || l.drained || len(p.idle) == maxIdle {
+	local, first := p.idle.Local(), p.idle.First()
+	if local == first {
+		return p.pushTo(first, l, maxIdle)
+	}
+	share := (maxIdle - int(first.size.Load())) / (p.idle.Len() - 1)
+	if p.pushTo(local, l, share) {
+		return true
+	}
+	for other := range p.idle.All {
+		if other != first && p.pushTo(other, l, share) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *linkPool) pushTo(s *idleList, l *link, most int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p.closed.Load() || l.drained.Load() || len(s.links) >= most {
 		return false
 	}
-	p.idle = append(p.idle, idleLink{l, l.socket.Loop()})
+	s.links = append(s.links, idleLink{l, l.socket.Loop()})
+	s.size.Store(int32(len(s.links)))
 	return true
 }
 
@@ -139,12 +205,9 @@ func (p *linkPool) drop(l *link) {
 
 // close closes the idle links. Those in use are closed when they are returned.
 func (p *linkPool) close() {
-	p.mu.Lock()
-	idle := p.idle
-	p.idle, p.closed = nil, true
-	p.mu.Unlock()
-	for _, l := range idle {
-		p.drop(l.link)
+	p.closed.Store(true)
+	for _, l := range p.removeIdle(nil, func(*link) bool { return true }) {
+		p.drop(l)
 	}
 }
 
@@ -153,15 +216,11 @@ func (p *linkPool) close() {
 func (p *linkPool) drain(keep func(end net.Addr) bool) (open int) {
 	p.mu.Lock()
 	for l := range p.all {
-		l.drained = l.drained || !keep(l.conn.RemoteAddr())
-	}
-	var ended []*link
-	p.idle = slices.DeleteFunc(p.idle, func(l idleLink) bool {
-		if l.drained {
-			ended = append(ended, l.link)
+		if !keep(l.conn.RemoteAddr()) {
+			l.drained.Store(true)
 		}
-		return l.drained
-	})
+	}
+	ended := p.removeIdle(nil, func(l *link) bool { return l.drained.Load() })
 	open = len(p.all) - len(ended)
 	p.mu.Unlock()
 	for _, l := range ended {

@@ -1,9 +1,6 @@
 package http1
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 const (
 	// tickLength is the interval between sweeps. A coarse deadline is late by at most two of them.
@@ -55,12 +52,5 @@ func (p *linkPool) expired(ended []*link) (_ []*link, done bool) {
 		l.expire(now)
 	}
 	clock := p.clock.Load()
-	p.idle = slices.DeleteFunc(p.idle, func(l idleLink) bool {
-		over := !p.dedicated && clock-l.idleSince >= int64(l.maxIdle)
-		if over {
-			ended = append(ended, l.link)
-		}
-		return over
-	})
-	return ended, false
+	return p.removeIdle(ended, func(l *link) bool { return !p.dedicated && clock-l.idleSince >= int64(l.maxIdle) }), false
 }

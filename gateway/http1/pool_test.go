@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -58,6 +59,7 @@ func TestPoolLastUsedFirst(t *testing.T) {
 	finish(held)
 }
 
+// The lists of the processors have equal shares, so they may leave a little room unused.
 func TestPoolIdleConnectionsAreBounded(t *testing.T) {
 	u := newUpstream(t, serveRaw(t, numbered))
 	const some = http1.MaxIdle + 20
@@ -65,9 +67,20 @@ func TestPoolIdleConnectionsAreBounded(t *testing.T) {
 	if all, idle := u.Links(); all != some || idle != 0 {
 		t.Errorf("%d connections, %d idle; want %d in use", all, idle, some)
 	}
-	finish(held)
-	if all, idle := u.Links(); all != http1.MaxIdle || idle != http1.MaxIdle {
+	finish(held[:some/2])
+	u.Spread()
+	finish(held[some/2:])
+	all, idle := u.Links()
+	if all != idle || idle > http1.MaxIdle || idle <= http1.MaxIdle-runtime.GOMAXPROCS(0) {
 		t.Errorf("%d connections, %d idle; want %d idle", all, idle, http1.MaxIdle)
+	}
+	held = hold(t, u, idle)
+	if now, idle := u.Links(); now != all || idle != 0 {
+		t.Errorf("%d connections, %d idle; want the same %d in use", now, idle, all)
+	}
+	finish(held)
+	if open := u.Drain(func(net.Addr) bool { return false }); open != 0 {
+		t.Errorf("%d connections are open after a drain", open)
 	}
 }
 

@@ -55,8 +55,8 @@ type link struct {
 	// idleSince is when the link became idle, by the pool's clock. maxIdle is how long it may stay idle.
 	idleSince int64
 	maxIdle   time.Duration
-	// drained means that no further request may be sent on the link. The pool's mu guards it.
-	drained bool
+	// drained means that no further request may be sent on the link.
+	drained atomic.Bool
 	// leave is the method value of clientLeft, created once.
 	leave      func()
 	kernelCopy copyProgress

@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	xhttp2 "golang.org/x/net/http2"
 
@@ -243,4 +244,27 @@ func TestHandlerPanics(t *testing.T) {
 	c := dial(t, listen(t, &http2.Server{Handler: exchange.HandlerFunc(func(*exchange.Exchange) { panic("test") })}))
 	c.request(1, true, get...)
 	c.expect("1: 500")
+}
+
+// Only a connection with a large upload may send frames above the default size.
+func TestLargeFramesFollowALargeUpload(t *testing.T) {
+	count := func(x *exchange.Exchange) {
+		n, _ := io.Copy(io.Discard, x.Request.Body)
+		text(x, itoa(int(n)))
+	}
+	const post = "\x83\x86\x84\x01\x01a"
+	upload := func(c *client, id uint32, frames, size int) {
+		c.raw(frame(1, 4, id, post))
+		for range frames {
+			c.raw(frame(0, 0, id, strings.Repeat("a", size)))
+			synctest.Wait()
+		}
+		c.raw(frame(0, 1, id, ""))
+	}
+	inMemory(t, newServer(count), func(c *client) {
+		upload(c, 1, 10, 16<<10)
+		c.expect("1: 200", "1: data 163840")
+		upload(c, 3, 3, 64<<10)
+		c.expect("3: 200", "3: data 196608")
+	})
 }

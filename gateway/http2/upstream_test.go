@@ -97,7 +97,7 @@ func TestUpstreamResponses(t *testing.T) {
 		"push":              {steps(raw(frame(5, 4, 1, "\x00\x00\x00\x02"))), "exchange: bad_http2"},
 		"unopened stream":   {steps(raw(frame(0, 0, 3, "a"))), "exchange: bad_http2"},
 		"bad compression":   {steps(raw(frame(1, 5, 1, "\xff\x00"))), "exchange: bad_http2"},
-		"large frame":       {steps(raw("\x00\x40\x01\x00\x00\x00\x00\x00\x01")), "exchange: bad_http2"},
+		"large frame":       {steps(raw("\x01\x00\x01\x00\x00\x00\x00\x00\x01")), "exchange: bad_http2"},
 		"useless frames":    {steps(raw(strings.Repeat(frame(0x42, 0, 0, ""), 10_001))), "exchange: bad_http2"},
 
 		"short body":      {steps(head(false, ok, "content-length: 2"), data(true, "a")), "200 a: unexpected EOF"},

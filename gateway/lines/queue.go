@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/percpu"
 )
 
 const (
@@ -21,6 +22,8 @@ const (
 	// flushAt is the number of pending bytes that are written at once, without waiting for the delay. Each write
 	// wakes the runtime's monitor thread, which then polls for a millisecond, so writes should be rare.
 	flushAt = 256 << 10
+	// spillAt is the number of bytes that a processor collects before it takes the lock of the queue.
+	spillAt = 16 << 10
 )
 
 // Queue holds lines until they are written. It is safe for concurrent use.
@@ -34,9 +37,20 @@ type Queue struct {
 	wake    chan struct{}
 	dropped atomic.Uint64
 
+	// collected has the lines that are not pending yet. Only a queue with a delay and many lines uses it, and its
+	// first shard stays empty.
+	collected percpu.Shards[collection]
+
 	// mu guards pending.
 	mu      sync.Mutex
 	pending []byte
+}
+
+// collection is the latest lines of one processor.
+type collection struct {
+	mu    sync.Mutex // guards the fields below, and is taken before the lock of the queue
+	lines []byte
+	count uint64
 }
 
 // New returns a queue. While Run runs, each line is written after delay at the latest.
@@ -83,6 +97,11 @@ func (q *Queue) hasCapacity() bool {
 
 // flush writes the pending lines and returns their buffer, to be used again as spare.
 func (q *Queue) flush(spare []byte) ([]byte, error) {
+	for c := range q.collected.All {
+		c.mu.Lock()
+		q.spill(c)
+		c.mu.Unlock()
+	}
 	q.mu.Lock()
 	lines := q.pending
 	q.pending = spare[:0]
@@ -128,10 +147,42 @@ func (q *Queue) End(buffer []byte) {
 	notify.Wake(q.wake)
 }
 
-// Write adds one line. It never fails and never waits for the output.
+// Write adds one line. It never fails and never waits for the output. If the queue has a delay and gets very many
+// lines, those that are written within one delay may change their order.
 func (q *Queue) Write(line []byte) (int, error) {
-	if buffer, ok := q.Begin(); ok {
+	if c := q.collection(); c != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.lines, c.count = append(c.lines, line...), c.count+1
+		if len(c.lines) >= spillAt {
+			q.spill(c)
+		}
+	} else if buffer, ok := q.Begin(); ok {
 		q.End(append(buffer, line...))
 	}
 	return len(line), nil
+}
+
+// collection returns nil if lines are added directly to the pending ones.
+func (q *Queue) collection() *collection {
+	if q.delay == 0 {
+		return nil
+	}
+	if c := q.collected.Local(); c != q.collected.First() {
+		return c
+	}
+	return nil
+}
+
+// spill moves collected lines to the pending ones, or drops them. c.mu is held.
+func (q *Queue) spill(c *collection) {
+	if c.count == 0 {
+		return
+	}
+	if buffer, ok := q.Begin(); ok {
+		q.End(append(buffer, c.lines...))
+	} else {
+		q.dropped.Add(c.count - 1) // Begin has counted one
+	}
+	c.lines, c.count = c.lines[:0], 0
 }

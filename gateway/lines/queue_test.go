@@ -80,3 +80,21 @@ func TestFailingOutput(t *testing.T) {
 		<-done
 	})
 }
+
+func TestCollectedLinesAreWrittenOrCounted(t *testing.T) {
+	var out strings.Builder
+	q := New(&out, time.Second)
+	q.collected.Spread()
+	line := []byte(strings.Repeat("x", 999) + "\n")
+	const count = 2*MaxPending/1000 + 3
+	for range count {
+		q.Write(line)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	q.Run(ctx)
+	written := strings.Count(out.String(), string(line))
+	if out.Len() != written*len(line) || out.Len() > MaxPending+2*spillAt || written+int(q.Dropped()) != count {
+		t.Errorf("%d lines in %d bytes, and %d dropped; want %d in all", written, out.Len(), q.Dropped(), count)
+	}
+}

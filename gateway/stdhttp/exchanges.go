@@ -6,10 +6,13 @@ import (
 	"sync"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/base/percpu"
 )
 
 // Exchanges holds the exchanges in progress of a Front. The zero value is ready to use. It must not be copied.
-type Exchanges struct {
+type Exchanges struct{ shards percpu.Shards[leashes] }
+
+type leashes struct {
 	// mu guards all.
 	mu  sync.Mutex
 	all map[*leash]struct{}
@@ -19,12 +22,14 @@ type Exchanges struct {
 // the handler can still respond with an error. A response that has begun is cut off. by and client are the
 // arguments of Exchange.Hold; exchanges without Hold are not ended. match must be fast.
 func (e *Exchanges) Recall(match func(by any, client netip.Addr) bool) (recalled int) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for l := range e.all {
-		if l.recall(match) {
-			recalled++
+	for s := range e.shards.All {
+		s.mu.Lock()
+		for l := range s.all {
+			if l.recall(match) {
+				recalled++
+			}
 		}
+		s.mu.Unlock()
 	}
 	return recalled
 }
@@ -35,17 +40,17 @@ func (e *Exchanges) begin(parent context.Context) (ctx context.Context, l exchan
 		return parent, nil, func() {}
 	}
 	ctx, cancel := context.WithCancel(parent)
-	held := &leash{cancel: cancel}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.all == nil {
-		e.all = map[*leash]struct{}{}
+	held, s := &leash{cancel: cancel}, e.shards.Local()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.all == nil {
+		s.all = map[*leash]struct{}{}
 	}
-	e.all[held] = struct{}{}
+	s.all[held] = struct{}{}
 	return ctx, held, func() {
-		e.mu.Lock()
-		delete(e.all, held)
-		e.mu.Unlock()
+		s.mu.Lock()
+		delete(s.all, held)
+		s.mu.Unlock()
 		cancel()
 	}
 }

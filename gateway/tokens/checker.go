@@ -110,7 +110,7 @@ func (c *Checker) Counts() iter.Seq[Count] {
 	return func(yield func(Count) bool) {
 		for _, name := range slices.Sorted(maps.Keys(issuers)) {
 			for r := range results {
-				if !yield(Count{name, results[r], issuers[name].counts[r].Load()}) {
+				if !yield(Count{name, results[r], issuers[name].count(r)}) {
 					return
 				}
 			}

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/percpu"
 	"grapevine/internal/feature/revocation"
 )
 
@@ -29,7 +30,7 @@ type issuer struct {
 	inFile  atomic.Pointer[spec.Provider] // see Checker.UseFile
 	// introspector is nil if the provider is not asked about tokens.
 	introspector atomic.Pointer[introspector]
-	counts       [len(results)]atomic.Uint64
+	counts       percpu.Shards[[len(results)]atomic.Uint64]
 
 	mu         sync.Mutex // guards refreshing and changes of current
 	refreshing *refreshing
@@ -232,4 +233,12 @@ func (i *issuer) renew(ctx context.Context, v *verifier) (shared bool, err error
 	}
 	r.err = err
 	return false, err
+}
+
+// count returns the number of tokens with a result.
+func (i *issuer) count(result int) (n uint64) {
+	for counts := range i.counts.All {
+		n += counts[result].Load()
+	}
+	return n
 }

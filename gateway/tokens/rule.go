@@ -104,7 +104,7 @@ func (c *check) identify(x *exchange.Exchange) bool {
 
 func (c *check) count(x *exchange.Exchange, result int) {
 	if x.DryRun == nil {
-		c.issuer.counts[result].Add(1)
+		c.issuer.counts.Local()[result].Add(1)
 	}
 }
 

@@ -119,5 +119,5 @@ func (c *Cluster) first(l *lineup, x *exchange.Request) int {
 			return i
 		}
 	}
-	return l.pick(l.turn.Add(1)-1, x)
+	return l.pick(l.turn.Local().Add(1)-1, x)
 }

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/limit"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/percpu"
 )
 
 // Cluster is a live cluster of destinations.
@@ -86,8 +87,8 @@ func (r *Registry) healthPolicy(c *plan.Cluster, tlsID string) *health.Policy {
 
 // clusterState outlives changes of the cluster's configuration.
 type clusterState struct {
-	// turn counts picks. It determines the next destination.
-	turn    atomic.Uint64
+	// turn counts picks. It determines the next destination. Under a heavy load, each processor takes its own turns.
+	turn    turns
 	metrics *clusterMetrics
 	monitor *clusterMonitor
 	// breaker is the live cluster's circuit breaker, or nil.
@@ -99,3 +100,5 @@ type clusterState struct {
 	copies   limit.Gate   // unfinished copies of requests
 	refs     int32        // number of live clusters with this state
 }
+
+type turns = percpu.Shards[atomic.Uint64]

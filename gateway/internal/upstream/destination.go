@@ -138,7 +138,6 @@ func (d *Destination) enter(limit int64) error {
 	} else if !d.load.BeginWithin(limit) {
 		return errFull
 	}
-	d.pool.users.Add(1)
 	if d.isShut() { // after counting: shut is set before the counts are read
 		d.end()
 		return errShut
@@ -146,10 +145,10 @@ func (d *Destination) enter(limit int64) error {
 	return nil
 }
 
-// end ends a use. The last use of a retired pool closes its idle connections.
+// end ends a use. A use of a retired pool also closes its idle connections.
 func (d *Destination) end() {
 	d.load.End()
-	if d.pool.users.Add(-1) == 0 && d.pool.retired.Load() {
+	if d.pool.retired.Load() {
 		d.pool.client().closeIdle()
 	}
 }

@@ -99,7 +99,7 @@ func (c *Cluster) predictDestination(l *lineup, x *exchange.Request) int {
 			return i
 		}
 	}
-	return l.pick(l.turn.Load(), x)
+	return l.pick(l.turn.Local().Load(), x)
 }
 
 func (l *lineup) use(i int, d *Destination) string {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/balance"
@@ -31,7 +30,7 @@ type lineup struct {
 	// rampingUp means that the weight of a destination is increasing in steps.
 	rampingUp bool
 	// turn counts picks. It determines the next destination.
-	turn *atomic.Uint64
+	turn *turns
 	// subsets contains the lineups that cluster.lineupOf has created. It is nil if the cluster has no subsets.
 	subsets *sync.Map
 }

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/metric"
+	"grapevine/internal/base/percpu"
 )
 
 // metrics are those of all clusters. The series of a cluster exist while a table contains it.
@@ -78,9 +79,13 @@ type clusterMetrics struct {
 
 // clusterSeries counts the attempts of a cluster. Prometheus's own counters would take thirty times the memory.
 type clusterSeries struct {
-	inFlight atomic.Int64
-	attempts atomic.Uint64
+	shards   percpu.Shards[attemptCounters]
 	failures [exchange.Phases]atomic.Uint64
+}
+
+type attemptCounters struct {
+	inFlight atomic.Int64 // negative if more responses have ended on this processor than have begun there
+	attempts atomic.Uint64
 }
 
 func (m *metrics) collectSeries(ch chan<- prometheus.Metric) {
@@ -90,9 +95,13 @@ func (m *metrics) collectSeries(ch chan<- prometheus.Metric) {
 	}
 	for key, value := range m.series.Range {
 		label, s := key.(string), value.(*clusterSeries)
-		ch <- prometheus.MustNewConstMetric(inFlightDesc, prometheus.GaugeValue, float64(s.inFlight.Load()), label)
+		inFlight, attempts := int64(0), uint64(0)
+		for c := range s.shards.All {
+			inFlight, attempts = inFlight+c.inFlight.Load(), attempts+c.attempts.Load()
+		}
+		ch <- prometheus.MustNewConstMetric(inFlightDesc, prometheus.GaugeValue, float64(max(inFlight, 0)), label)
 		own := metric.NewPair("cluster", label)
-		ch <- metric.Count(attemptsDesc, s.attempts.Load(), own)
+		ch <- metric.Count(attemptsDesc, attempts, own)
 		for i, phase := range phases {
 			ch <- metric.Count(failuresDesc, s.failures[i].Load(), own, phase)
 		}
@@ -103,7 +112,7 @@ func (m *metrics) cluster(id string) *clusterMetrics { return &clusterMetrics{id
 
 func (c *clusterMetrics) attempted() {
 	if s := c.series.Get(c.bind); s != nil {
-		s.attempts.Add(1)
+		s.shards.Local().attempts.Add(1)
 	}
 }
 
@@ -116,7 +125,7 @@ func (c *clusterMetrics) failed(phase exchange.Phase) {
 func (c *clusterMetrics) answered() {
 	c.series.Get(c.bind)
 	if s := c.kept.Load(); s != nil {
-		s.inFlight.Add(1)
+		s.shards.Local().inFlight.Add(1)
 	}
 }
 
@@ -126,7 +135,7 @@ func (c *clusterMetrics) Finished(x *exchange.Exchange, _ error) {
 		c.refused(why.Reason())
 	}
 	if s := c.kept.Load(); s != nil {
-		s.inFlight.Add(-1)
+		s.shards.Local().inFlight.Add(-1)
 	}
 }
 

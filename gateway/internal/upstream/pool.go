@@ -52,7 +52,6 @@ type pool struct {
 	registry    *Registry
 	tls         *tlsclient.Settings        // nil without TLS
 	created     atomic.Pointer[poolClient] // nil before the first request or health check
-	users       atomic.Int32               // requests in flight
 	refs        int32                      // number of live destinations with this pool
 	retired     atomic.Bool
 	unreachable error // see whyUnreachable

@@ -218,7 +218,7 @@ func (r *Registry) state(id string) *clusterState {
 
 func (r *Registry) newState(id string) *clusterState {
 	s := &clusterState{metrics: r.metrics.cluster(id)}
-	s.turn.Store(balance.FirstTurn())
+	s.turn.First().Store(balance.FirstTurn())
 	s.monitor = &clusterMonitor{id: id, logger: r.o.Logger, metrics: s.metrics}
 	s.monitor.health = r.Health.NewGroup(id, s.monitor.lineUp)
 	return s

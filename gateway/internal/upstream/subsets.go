@@ -3,7 +3,6 @@ package upstream
 import (
 	"cmp"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/balance"
@@ -110,8 +109,8 @@ func (c *Cluster) lineupOf(s subset) *lineup {
 	}
 	l := c.lineUpByGrades(grades, time.Now())
 	// With the cluster's counter, clients that alternate between two subsets would skip half of the destinations.
-	l.turn = new(atomic.Uint64)
-	l.turn.Store(balance.FirstTurn())
+	l.turn = new(turns)
+	l.turn.First().Store(balance.FirstTurn())
 	stored, _ := known.LoadOrStore(key, l)
 	return stored.(*lineup)
 }

@@ -1,0 +1,92 @@
+// Package percpu spreads a value that many requests write over the processors, so that they don't compete for one lock or
+// cache line. See docs/design/http.md#many-cores.
+package percpu
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// maxShards limits the memory of a value.
+	maxShards = 64
+	// A value is spread when it was used hotUses times within hotMillis. Below that rate, its users rarely meet.
+	hotUses   = 1024
+	hotMillis = 100
+)
+
+// Shards is a T that begins as one shard, and gets another one for each processor when it is used often. Most routes of a
+// large table therefore need no more memory. Several goroutines may use a shard at once, so T needs its own
+// synchronization. The zero value is ready for use, and must not be copied.
+type Shards[T any] struct {
+	more  atomic.Pointer[[]padded[T]]
+	uses  atomic.Uint32
+	since atomic.Uint32 // milliseconds after epoch at which uses was last a multiple of hotUses
+	first T
+}
+
+type padded[T any] struct {
+	value T
+	_     [64]byte // keeps two shards on different cache lines
+}
+
+var epoch = time.Now()
+
+// Local returns the shard of the calling processor.
+func (s *Shards[T]) Local() *T {
+	if more := s.more.Load(); more != nil {
+		return &(*more)[index()%len(*more)].value
+	}
+	if s.uses.Add(1)%hotUses == 0 {
+		now := uint32(time.Since(epoch).Milliseconds())
+		if now-s.since.Swap(now) < hotMillis && runtime.GOMAXPROCS(0) > 1 {
+			s.Spread()
+		}
+	}
+	return &s.first
+}
+
+// First returns the shard that Local returns until the value is spread.
+func (s *Shards[T]) First() *T { return &s.first }
+
+// Spread adds the shards for the processors now, unless they exist.
+func (s *Shards[T]) Spread() {
+	more := make([]padded[T], min(runtime.GOMAXPROCS(0), maxShards))
+	s.more.CompareAndSwap(nil, &more)
+}
+
+// Len returns the number of shards.
+func (s *Shards[T]) Len() int {
+	if more := s.more.Load(); more != nil {
+		return 1 + len(*more)
+	}
+	return 1
+}
+
+// All yields each shard.
+func (s *Shards[T]) All(yield func(*T) bool) {
+	if !yield(&s.first) {
+		return
+	}
+	if more := s.more.Load(); more != nil {
+		for i := range *more {
+			if !yield(&(*more)[i].value) {
+				return
+			}
+		}
+	}
+}
+
+// numbers usually has one number for each processor, because a sync.Pool keeps a value where it was put.
+var (
+	numbers    = sync.Pool{New: func() any { return new(int(lastNumber.Add(1) % (1 << 30))) }}
+	lastNumber atomic.Uint32
+)
+
+func index() int {
+	number := numbers.Get().(*int)
+	numbers.Put(number)
+	return *number
+}

@@ -1,0 +1,50 @@
+package percpu
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestOnlyAValueInFrequentUseIsSpread(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	for pause, want := range map[time.Duration]int{time.Millisecond: 1, 10 * time.Microsecond: 5} {
+		synctest.Test(t, func(t *testing.T) {
+			var s Shards[int]
+			for range 3 * hotUses {
+				s.Local()
+				time.Sleep(pause)
+			}
+			if got := s.Len(); got != want {
+				t.Errorf("a use every %v: %d shards, want %d", pause, got, want)
+			}
+		})
+	}
+}
+
+func TestNoCountIsLostWhileAValueIsSpread(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	var s Shards[atomic.Int64]
+	var users sync.WaitGroup
+	for range 8 {
+		users.Go(func() {
+			for i := range 1000 {
+				s.Local().Add(1)
+				if i == 500 {
+					s.Spread()
+				}
+			}
+		})
+	}
+	users.Wait()
+	var sum int64
+	for shard := range s.All {
+		sum += shard.Load()
+	}
+	if first := s.First().Load(); sum != 8000 || first == 0 || first == sum {
+		t.Errorf("counted %d, of which %d in the first shard", sum, first)
+	}
+}
