@@ -263,8 +263,8 @@ func TestLargeFramesFollowALargeUpload(t *testing.T) {
 	}
 	inMemory(t, newServer(count), func(c *client) {
 		upload(c, 1, 10, 16<<10)
-		c.expect("1: 200", "1: data 163840")
+		c.expect("1: 200", `1: "163840" end`)
 		upload(c, 3, 3, 64<<10)
-		c.expect("3: 200", "3: data 196608")
+		c.expect("3: 200", `3: "196608" end`)
 	})
 }
