@@ -7,6 +7,9 @@ import (
 	"runtime/debug"
 	runtimemetrics "runtime/metrics"
 	"sync"
+	"time"
+
+	"grapevine/internal/base/sleep"
 )
 
 const (
@@ -92,6 +95,9 @@ func (g *garbageLimit) giveBack(ctx context.Context, reloaded <-chan struct{}) e
 		g.mu.Unlock()
 		if limited && heap[0].Value.Uint64()+heap[1].Value.Uint64() > freeGarbage {
 			debug.FreeOSMemory()
+			if sleep.For(ctx, time.Second) { // the services have then processed the new file too
+				debug.FreeOSMemory()
+			}
 		}
 		select {
 		case <-ctx.Done():
