@@ -4,6 +4,7 @@ import (
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
+	"grapevine/internal/feature/queue"
 )
 
 // Peers are the other nodes. Its methods are safe for concurrent use and don't block.
@@ -16,6 +17,7 @@ type (
 	ForwardDestination   = upstream.ForwardDestination
 	LastFailure          = upstream.LastFailure
 	ForwardBreaker       = upstream.ForwardBreaker
+	QueueStatus          = queue.Status
 	AdaptiveLimit        = upstream.AdaptiveLimit
 	ForwardEndpoint      = upstream.ForwardEndpoint
 	RefusedResponses     = upstream.RefusedResponses

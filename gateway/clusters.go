@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/queue"
 )
 
 // Clusters lists the live clusters by id: named clusters, and the clusters of routes with their own backends.
@@ -86,6 +87,9 @@ func (g *Gateway) FailedDestinations() []health.Failure {
 func (g *Gateway) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	return g.upstreams.DialContext(ctx, network, address)
 }
+
+// Queues returns the queues of the clusters, so that an agent can share them with other nodes.
+func (g *Gateway) Queues() *queue.Set { return g.upstreams.Queues }
 
 // Works reports whether this node has seen a destination of a cluster work. If address is empty, it reports whether any
 // destination has served its last request successfully.

@@ -21,7 +21,7 @@ type EffectiveLimit struct {
 }
 
 // limitField matches the fields of routes, clusters, listeners and tenants that are limits or contain some.
-var limitField = regexp.MustCompile(`^(limits|edge|timeout|idleTimeout|hold|retry|resilience|adaptive\w*|max[A-Z]\w*)$`)
+var limitField = regexp.MustCompile(`^(limits|edge|timeout|idleTimeout|hold|queue|retry|resilience|adaptive\w*|max[A-Z]\w*)$`)
 
 // EffectiveLimits lists every field of the sections for limits and timeouts and of the rate limits, and those limits of routes,
 // clusters and tenants that are set. It visits every route, so call it only on request.

@@ -42,7 +42,7 @@ func (r *seedRun) healAll() {
 }
 
 func (r *seedRun) add() *seedNode {
-	n := &seedNode{Simulated: r.cluster.Add()}
+	n := &seedNode{Simulated: r.cluster.Add(), index: len(r.nodes)}
 	n.Change = func(o *cluster.Options) {
 		o.Answers = func(kv.Entry) bool { return true } // faults affect only the links between nodes
 	}
@@ -50,11 +50,12 @@ func (r *seedRun) add() *seedNode {
 	return n
 }
 
-// start starts a node, which announces its service.
+// start starts a node, which announces its service and sends requests to the shared queue.
 func (r *seedRun) start(n *seedNode) {
 	n.Start()
 	n.admin = newAdminClient(n.AdminHandler())
 	r.announce(n)
+	r.sendToQueue(n)
 	r.noteChange()
 }
 

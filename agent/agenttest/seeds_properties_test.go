@@ -24,6 +24,7 @@ const (
 	purgesArrive        = "a purge reaches every node with a path"
 	revocationsHold     = "a revocation ends present tokens"
 	timeToConfirmIsKept = "an unconfirmed change lasts as long as requested"
+	placesAreCounted    = "no place of a shared queue is lost or given twice"
 	nodesKeepRunning    = "no node gives up"
 )
 
@@ -74,6 +75,7 @@ func heldSince(since time.Time, holds bool) time.Time {
 
 // observe checks the properties that must hold at every moment.
 func (r *seedRun) observe() {
+	r.checkQueue()
 	r.observeVoters()
 	for _, n := range r.running() {
 		if err, ended := n.Ended(); ended {

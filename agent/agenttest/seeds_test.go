@@ -96,6 +96,7 @@ type seedRun struct {
 	calls   int // in progress
 	ledger  seedLedger
 	voters  voterHistory
+	queue   seedQueue
 
 	schedule  []string
 	violation string
@@ -104,6 +105,7 @@ type seedRun struct {
 // seedNode is a node with what the run knows about it.
 type seedNode struct {
 	*agenttest.Simulated
+	index int          // in seedRun.nodes
 	admin *adminClient // of the current start
 	nodeObservations
 }
@@ -166,6 +168,7 @@ func (r *seedRun) play(t *testing.T) {
 	}
 	r.healAll()
 	r.checkHealed()
+	r.checkPlacesReturned()
 }
 
 // size returns the number of nodes. Most clusters are small, because the cost grows faster than the size.

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/tunnel"
+	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/tail"
@@ -25,6 +26,8 @@ func nameOf(t reflect.Type) string {
 		return "Announcement" // the name Instance is taken by the instances that the API lists
 	case reflect.TypeFor[tunnel.Status]():
 		return "Tunnel" // the name Status is taken by the status of a node
+	case reflect.TypeFor[gateway.QueueStatus]():
+		return "QueueStatus"
 	case reflect.TypeFor[rollout.Outcome]():
 		return "RolloutOutcome"
 	case reflect.TypeFor[rollout.Node]():

@@ -21,6 +21,7 @@ type Stats struct {
 	Nodes       []NodeStats                 `json:"nodes" doc:"the nodes that have not left, by name"`
 	Routes      []stats.RouteTraffic        `json:"routes" doc:"the routes with recent requests, the busiest first; empty without the parameter routes"`
 	Health      []stats.HealthState         `json:"health" doc:"states of destinations and circuit breakers; empty without the parameters health and cluster"`
+	Queues      []stats.QueueState          `json:"queues,omitempty" doc:"the queues in which requests wait, or that lack an owner; the 1,000 longest, the longest first"`
 	Maintenance []gateway.MaintenanceStatus `json:"maintenance,omitempty" doc:"what is under maintenance on the node that answers"`
 	Truncated   bool                        `json:"truncated,omitempty" doc:"routes or health is incomplete, because there are more than 10,000 routes with requests or 1,000 states; the totals are complete"`
 
@@ -71,6 +72,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 	s := Stats{
 		At: time.Now(), Rev: a.Store.View().Rev().String(), Traffic: report.Total.Traffic(), Nodes: nodeStats(members, report),
 		Routes: report.Busiest()[:min(limit, len(report.Routes))], Health: append([]stats.HealthState{}, report.Health...), Truncated: report.Truncated,
+		Queues: report.Queues,
 	}
 	for _, n := range s.Nodes {
 		s.Connections += n.Connections

@@ -41,6 +41,8 @@ type Options struct {
 	Table func() Table
 	// Failures returns the destinations that fail on this node. It is required if Table is set.
 	Failures func() []health.Failure
+	// Queues returns the state of each queue by the id of its cluster. It may be nil.
+	Queues func() map[string]*gateway.QueueStatus
 	// HideVariables replaces the values of the variables in this node's files. It is nil on a node without a gateway.
 	HideVariables func(string) string
 	// Ask calls Collector.Answer on the node with this id. It is nil on a node without a cluster.
@@ -152,6 +154,9 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 				r.Health[i].Address, r.Health[i].Why = hide(s.Address), hide(s.Why)
 			}
 		}
+	}
+	if c.o.Queues != nil {
+		r.Queues = queuesOf(c.o.Queues())
 	}
 	state := c.o.State()
 	state.Traffic, state.Waiting, state.Alarms = r.Total.Traffic(), hide(state.Waiting), shorten(state.Alarms, hide)

@@ -12,6 +12,7 @@ import (
 const (
 	maxRoutes = 10_000
 	maxHealth = 1_000
+	maxQueues = 1_000
 	maxNames  = 12 // in a HealthState
 	maxAlarms = 10 // of a node
 )
@@ -36,6 +37,8 @@ type Report struct {
 	Health []HealthState         `json:"health,omitempty"` // sorted by cluster, address and state
 	// Cache has those of Routes that use the response cache. Nodes below feature level 2 drop it.
 	Cache map[string]CacheTraffic `json:"cache,omitempty"`
+	// Queues has the queues in which requests wait, or that lack an owner. Nodes below feature level 3 drop it.
+	Queues []QueueState `json:"queues,omitempty"`
 	// Truncated means that Routes or Health had too many entries, and some were dropped.
 	Truncated bool `json:"truncated,omitempty"`
 }
@@ -95,8 +98,10 @@ func merge(reports ...Report) Report {
 			sum.Cache[id] = sum.Cache[id].plus(rates)
 		}
 		sum.Health = append(sum.Health, r.Health...)
+		sum.Queues = append(sum.Queues, r.Queues...)
 		sum.Truncated = sum.Truncated || r.Truncated
 	}
+	sum.Queues = mergeQueues(sum.Queues)
 	if sum.Health = mergeHealth(sum.Health); len(sum.Health) > maxHealth {
 		sum.Health, sum.Truncated = sum.Health[:maxHealth], true
 	}

@@ -50,6 +50,7 @@ var fields = []field{
 	{name: "bytesOut", write: func(line []byte, e *entry) []byte { return strconv.AppendInt(line, e.BytesOut, 10) }},
 	{name: "durationMs", write: func(line []byte, e *entry) []byte { return appendMillis(line, e.now.Sub(e.Started)) }},
 	{name: "upstreamMs", write: func(line []byte, e *entry) []byte { return appendMillis(line, e.Upstream) }},
+	{name: queueField, write: func(line []byte, e *entry) []byte { return appendMillis(line, e.Queued) }},
 	{name: "correlationId", write: func(line []byte, e *entry) []byte { return appendText(line, e.CorrelationID) }},
 	{name: "traceId", write: func(line []byte, e *entry) []byte { return appendTrace(line, e.TraceID) }},
 	{name: "principal", optional: true, write: func(line []byte, e *entry) []byte { return appendText(line, e.Principal) }},
@@ -63,7 +64,11 @@ var fields = []field{
 	}},
 }
 
-const cacheField = "cache"
+// These fields are only written for requests that have used their feature.
+const (
+	cacheField = "cache"
+	queueField = "queueMs"
+)
 
 // clientGone is the logged status if the client did not wait for the response, as in nginx.
 const clientGone = 499
@@ -96,7 +101,7 @@ func (e *entry) parameters() string {
 func (p *Policy) appendLine(line []byte, e *entry) []byte {
 	line = append(line, `","level":"INFO","msg":"request"`...)
 	for i := range p.fields {
-		if p.fields[i].name == cacheField && e.CacheResult() == 0 {
+		if name := p.fields[i].name; name == cacheField && e.CacheResult() == 0 || name == queueField && e.Queued == 0 {
 			continue
 		}
 		line = p.fields[i].write(append(line, p.fields[i].key...), e)

@@ -74,6 +74,8 @@ type Exchange struct {
 	Dedicated bool
 	// Upstream is the total time that the attempts waited for a response's head.
 	Upstream time.Duration
+	// Queued is how long the request has waited in the queue of a cluster. It is 0 only if it has passed no queue.
+	Queued time.Duration
 	// Asked is the request target as the client sent it, but without QueryToken.
 	Asked []byte
 	// AskedHost is Request.Authority before a route has changed it.

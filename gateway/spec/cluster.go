@@ -34,7 +34,15 @@ type Cluster struct {
 	MaxLongLived   int                           `json:"maxLongLived,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of long-lived connections (WebSockets, and requests that accept text/event-stream) that a node has to the whole cluster; 0: unlimited"`
 
 	AdaptiveConcurrency *AdaptiveConcurrency `json:"adaptiveConcurrency,omitzero" access:"none" since:"2" doc:"reject requests while the cluster is overloaded, with a limit that follows its latency; absent: off"`
+	Queue               *Queue               `json:"queue,omitzero" access:"none" since:"3" doc:"let requests beyond maxConnections or maxConcurrent wait for a place; absent: they get 503"`
 	RefuseLocal         bool                 `json:"refuseLocal,omitzero" access:"none" since:"3" doc:"never connect to a loopback or link-local address, whatever the names of the destinations resolve to"`
+}
+
+// Queue lets requests wait for a place within the limits of their cluster, first come first served.
+type Queue struct {
+	Timeout Duration `json:"timeout,omitzero" range:"1ms..1h" default:"30s" doc:"how long a request waits at most; it then gets 503"`
+	Size    int      `json:"size,omitzero" range:"1..100000" default:"1000" doc:"maximum number of requests that wait; further ones get 503"`
+	Scope   string   `json:"scope,omitzero" enum:"node|cluster" default:"node" doc:"node: each node has its own limits and queue; cluster: maxConnections, maxConcurrent, size and the order hold for all nodes together, for which a request may wait a round trip to another node"`
 }
 
 // AdaptiveConcurrency limits the requests that wait for a cluster, so that its latency stays near that without load.
@@ -158,6 +166,9 @@ func (cl *Cluster) check(c *checks) {
 	}
 	if cl.TLS != nil && cl.TLS.Unverified && (cl.ManagedBy == "" || c.d.inFile) {
 		c.fault("tls.unverified", "is only for generated keys: set tls.ca, or tls.allowSelfSigned and tls.pins")
+	}
+	if cl.Queue != nil && cl.MaxConnections == 0 && cl.MaxConcurrent == 0 && !c.failed("maxConnections") && !c.failed("maxConcurrent") {
+		c.fault("queue", "needs a limit to wait for: set maxConnections or maxConcurrent")
 	}
 	noticeMetadata(c, cl)
 }

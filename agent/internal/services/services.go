@@ -32,6 +32,7 @@ import (
 	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/purge/purgeservice"
+	"grapevine/internal/feature/queue/queueservice"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/revocation/revocationservice"
 	"grapevine/internal/feature/rollout/rolloutservice"
@@ -50,7 +51,7 @@ func (s *Set) list() (list []service.Service) {
 	s.Stats, s.Tail = statsservice.New(s.Node, s.env.Report), tailservice.New(s.Node)
 	s.Purges, purges = purgeservice.New(s.Node)
 	s.OtherFiles = review.NewOthers(s.Node)
-	list = append(list, s.revisionService(), s.tunnelService(), s.eventService(), purges, s.OtherFiles.Service(s.Node))
+	list = append(list, s.revisionService(), s.tunnelService(), s.eventService(), purges, s.OtherFiles.Service(s.Node), queueservice.New(s.Node))
 	if s.Gateway == nil {
 		return list
 	}

@@ -47,6 +47,7 @@ export interface Stats extends Traffic {
   nodes: NodeStats[]
   routes: (Traffic & { id: string })[]
   health: HealthState[]
+  queues?: { cluster: string; waiting: number; waitMs: number; alone?: number }[]
   truncated?: boolean
 }
 
@@ -163,6 +164,7 @@ export interface Cluster {
   source: string
   balancing: string
   breaker?: { state: string }
+  queue?: { size: number; scope: 'node' | 'cluster'; owner?: string }
   panic?: boolean
   destinations: Destination[]
 }

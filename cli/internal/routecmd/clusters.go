@@ -110,6 +110,23 @@ func adaptiveLine(a gateway.AdaptiveLimit) string {
 	return line
 }
 
+func queueLine(q gateway.QueueStatus) string {
+	line := fmt.Sprintf("%d of at most %d waiting", q.Waiting+q.Elsewhere, q.Size)
+	if q.Elsewhere > 0 {
+		line += fmt.Sprintf(", %d of them on this node", q.Waiting)
+	}
+	if q.Waiting > 0 {
+		line += fmt.Sprintf(", the oldest here for %.0fms", q.WaitMs)
+	}
+	switch {
+	case q.Alone:
+		line += "; no owner serves this node, so it uses its share of the limits"
+	case q.Owner != "":
+		line += "; " + q.Owner + " counts for all nodes"
+	}
+	return line
+}
+
 // The coloured states of breakers and destinations.
 var BrokenStates, HalfOpen = []string{"open*", "unhealthy", "ejected"}, []string{"half-open"}
 
@@ -119,6 +136,9 @@ func requestsOf(cl gateway.LiveCluster) string {
 	text := inFlight(cl.InFlight, cl.MaxConcurrent)
 	if cl.LongLived > 0 {
 		text += fmt.Sprintf(" (%d long-lived)", cl.LongLived)
+	}
+	if cl.Queue != nil && cl.Queue.Waiting > 0 {
+		text += fmt.Sprintf(" (+%d in the queue)", cl.Queue.Waiting)
 	}
 	return text
 }
@@ -152,6 +172,9 @@ func runClustersShow(s *command.Session, c *urfave.Context) error {
 		}
 		if cl.Adaptive != nil {
 			s.Say("adaptive concurrency: %s", adaptiveLine(*cl.Adaptive))
+		}
+		if cl.Queue != nil {
+			s.Say("queue: %s", queueLine(*cl.Queue))
 		}
 		for _, d := range cl.Destinations {
 			if r := d.Refused; r != nil {

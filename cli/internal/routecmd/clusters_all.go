@@ -56,10 +56,14 @@ func showAll(s *command.Session, c *urfave.Context, id string) error {
 		return err
 	}
 	known := false
+	var queues []string
 	for i := range answers {
 		cl, there := answers[i].cluster(id)
 		answers[i].Clusters = []gateway.LiveCluster{}
 		known = known || there
+		if cl.Queue != nil {
+			queues = append(queues, fmt.Sprintf("queue on %s: %s", answers[i].Node, queueLine(*cl.Queue)))
+		}
 		if there {
 			answers[i].Clusters = []gateway.LiveCluster{cl}
 		}
@@ -75,7 +79,11 @@ func showAll(s *command.Session, c *urfave.Context, id string) error {
 			t.Rows = append(t.Rows, n.rowsOf(address)...)
 		}
 	}
-	return errors.Join(command.PrintTable(s, answers, name, t, ""), command.Unanswered(s, answers))
+	err = command.PrintTable(s, answers, name, t, "")
+	for _, line := range queues {
+		s.Say("%s", line)
+	}
+	return errors.Join(err, command.Unanswered(s, answers))
 }
 
 func (n nodeClusters) rowsOf(address string) (rows [][]string) {

@@ -36,7 +36,7 @@ func Top(p *command.Program) *urfave.Command {
 			"Without a terminal, or with --output, the command prints the figures once.",
 		Flags: command.WatchFlags(
 			&urfave.StringFlag{Name: "sort", Value: topOrders[0], Usage: "sort routes by `COLUMN`: " + strings.Join(topOrders, ", ")},
-			&urfave.StringFlag{Name: "rows", Value: "10", Usage: "show at most `N` nodes, problems and routes"},
+			&urfave.StringFlag{Name: "rows", Value: "10", Usage: "show at most `N` nodes, problems, queues and routes"},
 			&urfave.BoolFlag{Name: "once", Usage: "print the figures once, also on a terminal"},
 		),
 		Action: p.InSession(runTop),
@@ -94,7 +94,7 @@ func (v *topView) print(s *command.Session, c *urfave.Context) error {
 		for _, line := range topChanges(st) {
 			fmt.Fprintln(w, command.Printable(line))
 		}
-		for _, t := range []command.Table{topNodes(st.Nodes), topProblems(st), topRoutes(st.Routes, order)} {
+		for _, t := range []command.Table{topNodes(st.Nodes), topProblems(st), topQueues(st.Queues), topRoutes(st.Routes, order)} {
 			if err := v.writeSection(w, t, s.Out.Style); err != nil {
 				return err
 			}
@@ -231,8 +231,23 @@ func topProblems(st api.Stats) command.Table {
 		}
 		t.Rows = append(t.Rows, []string{h.State, details})
 	}
+	for _, q := range st.Queues {
+		if q.Alone > 0 {
+			t.Rows = append(t.Rows, []string{"no owner", fmt.Sprintf("queue of %s, on %s: its limits are not exact", q.Cluster, command.Plural(q.Alone, "node"))})
+		}
+	}
 	for _, n := range st.Nodes {
 		t.Rows = append(t.Rows, nodeProblems(n)...)
+	}
+	return t
+}
+
+func topQueues(queues []stats.QueueState) command.Table {
+	t := command.Table{Head: []string{"QUEUE", "WAITING", "LONGEST WAIT"}}
+	for _, q := range queues {
+		if q.Waiting > 0 {
+			t.Rows = append(t.Rows, []string{q.Cluster, strconv.Itoa(q.Waiting), rounded(q.WaitMs) + "ms"})
+		}
 	}
 	return t
 }

@@ -83,7 +83,7 @@ func (c *client) waitForHead() bool {
 	f.interim = nil
 	f.interimMu.Unlock()
 	if arrived {
-		x.Attempts, x.Destination, x.Upstream = f.attempts, f.destination, f.upstream
+		x.Attempts, x.Destination, x.Upstream, x.Queued = f.attempts, f.destination, f.upstream, f.queued
 		if x.Recording != nil {
 			x.Recording.Spans = append(x.Recording.Spans, f.spans...)
 		}

@@ -74,7 +74,7 @@ type outcome struct {
 	answered         bool // the status is the backend's
 	length           int64
 	destination      string
-	upstream         time.Duration
+	upstream, queued time.Duration
 	spans            []trace.Span
 }
 
@@ -256,7 +256,7 @@ func (p *Policy) sendCopy(x *exchange.Exchange) {
 func (f *fetch) send() {
 	x := f.x
 	f.policy.sendCopy(x)
-	f.outcome = outcome{status: x.Response.Status, attempts: x.Attempts, length: x.Response.ContentLength, destination: x.Destination, upstream: x.Upstream}
+	f.outcome = outcome{status: x.Response.Status, attempts: x.Attempts, length: x.Response.ContentLength, destination: x.Destination, upstream: x.Upstream, queued: x.Queued}
 	f.answered = f.status != 0 && x.Reason == ""
 	if x.Recording != nil {
 		if f.spans = slices.Clone(x.Recording.Spans[1:]); len(f.spans) > 0 && f.spans[len(f.spans)-1].End.IsZero() {

@@ -111,6 +111,14 @@ func (a *affinity) setCookie(x *exchange.Exchange, i int) {
 // first returns the index of the destination to try first, or -1 if there is none. This is the destination to
 // which the client's connection is bound, or the one in its cookie, if it is usable, and otherwise the balancer's choice.
 func (c *Cluster) first(l *lineup, x *exchange.Request) int {
+	if i := c.own(l, x); i >= 0 {
+		return i
+	}
+	return l.pick(l.turn.Local().Add(1)-1, x)
+}
+
+// own returns the index of the usable destination that the request's connection or cookie names, or -1.
+func (c *Cluster) own(l *lineup, x *exchange.Request) int {
 	if i := c.boundDestination(l, x); i >= 0 {
 		return i
 	}
@@ -119,5 +127,5 @@ func (c *Cluster) first(l *lineup, x *exchange.Request) int {
 			return i
 		}
 	}
-	return l.pick(l.turn.Local().Add(1)-1, x)
+	return -1
 }

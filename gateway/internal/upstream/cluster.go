@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/percpu"
+	"grapevine/internal/feature/queue"
 )
 
 // Cluster is a live cluster of destinations.
@@ -27,6 +28,7 @@ type Cluster struct {
 	affinity     *affinity         // nil: disabled
 	breaker      *clusterBreaker   // nil: no circuit breaker
 	limiter      *adaptive.Limiter // nil: no adaptive concurrency
+	queue        *queue.Queue      // nil: requests beyond a limit are refused
 	state        *clusterState
 	// lineup is the current selection of destinations by their health. Each request loads it once.
 	lineup  atomic.Pointer[lineup]

@@ -4,9 +4,11 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/gateway/health"
+	"grapevine/internal/feature/queue"
 )
 
 // clusterMonitor holds the live clusters with the same id, and updates their lineups when a destination's health
@@ -16,6 +18,7 @@ type clusterMonitor struct {
 	logger  *slog.Logger
 	metrics *clusterMetrics
 	health  *health.Group
+	queue   atomic.Pointer[queue.Queue] // the latest that the id has had, or nil
 
 	// mu guards the fields below.
 	mu        sync.Mutex
@@ -88,6 +91,9 @@ func (r *clusterMonitor) lineUp() {
 	}
 	r.logPanic(panics)
 	r.scheduleNext(step)
+	if q := r.queue.Load(); q != nil {
+		q.Changed()
+	}
 }
 
 // scheduleNext schedules the next update while weights ramp up. A step of 0 means that no weight is ramping up.

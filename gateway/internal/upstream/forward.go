@@ -57,6 +57,15 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 		}
 		x.OnFinish(&c.state.inside.LongLived)
 	}
+	c.sendWithinLimit(x, w)
+}
+
+// sendWithinLimit sends x if maxConcurrent allows it, or when it is its turn in the queue.
+func (c *Cluster) sendWithinLimit(x *exchange.Exchange, w *Policy) {
+	if c.queue != nil {
+		c.sendInTurn(x, w)
+		return
+	}
 	if most := int64(c.Planned.Policy.MaxConcurrent); most > 0 {
 		if !c.state.inside.Requests.Enter(most) {
 			c.shed(x)
@@ -64,6 +73,10 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 		}
 		c.state.inside.Requests.HoldRequest(x)
 	}
+	c.sendAdmitted(x, w)
+}
+
+func (c *Cluster) sendAdmitted(x *exchange.Exchange, w *Policy) {
 	if c.limiter != nil {
 		c.sendAdaptively(x, w)
 	} else {
@@ -117,7 +130,11 @@ func (c *Cluster) sendTo(l *lineup, x *exchange.Exchange, w *Policy) breaker.Out
 }
 
 func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker.Outcome {
-	next := c.first(l, &x.Request)
+	next, err := c.firstWithPlace(l, x)
+	if err != nil {
+		c.failInQueue(x, err)
+		return breaker.Void
+	}
 	if next < 0 {
 		failNoDestination(x, c.ID, l)
 		if len(c.destinations) > 0 && c.subsets == nil {
@@ -126,7 +143,7 @@ func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker
 		}
 		return breaker.Void
 	}
-	err := c.attempt(x, next, &w.bounds)
+	err = c.attempt(x, next, &w.bounds)
 	if err != nil || w.retry != nil && w.retry.status.Has(x.Response.Status) {
 		next, err = c.retry(x, w, l, next, err)
 	}
@@ -136,6 +153,8 @@ func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker
 		return c.accept(x, next)
 	case err == errFull:
 		c.shed(x)
+	case isQueueError(err):
+		c.failInQueue(x, err)
 	case err == errShut:
 		return c.sendWithNewestTable(x, w)
 	default:
@@ -151,7 +170,8 @@ var epoch = time.Now()
 // destination is in use until accept or discard is called. If the error is errFull or errShut, nothing was sent.
 func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 	d := c.destinations[at]
-	if err := d.enter(int64(c.Planned.Policy.MaxConnections)); err != nil {
+	if err := d.enter(c.maxConnections()); err != nil {
+		c.vacate(x)
 		return err
 	}
 	x.Attempts++
@@ -182,6 +202,7 @@ func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 	}
 	if err != nil {
 		d.end()
+		c.vacate(x)
 		c.state.metrics.failed(failure.PhaseOf(err))
 		c.noteRefused(d, err)
 	}
@@ -217,6 +238,7 @@ func (c *Cluster) discard(x *exchange.Exchange, d *Destination) {
 	}
 	x.DropResponse()
 	d.end()
+	c.vacate(x)
 }
 
 // continueAfter is how long to wait for the backend's 100 response. Clients don't wait longer either.

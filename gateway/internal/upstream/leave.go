@@ -20,7 +20,7 @@ import (
 var errShut = errors.New("the destination is about to end")
 
 // nothingSent reports whether an attempt ended before anything was sent.
-func nothingSent(err error) bool { return err == errFull || err == errShut }
+func nothingSent(err error) bool { return err == errFull || err == errShut || isQueueError(err) }
 
 // sendWithNewestTable sends a request to the current destinations of the cluster. It is used if the destinations
 // in the request's older table are shut.

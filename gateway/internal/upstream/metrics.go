@@ -62,6 +62,7 @@ func (r *Registry) Collector() prometheus.Collector {
 		m.panicking, m.state, m.transitions, m.rejected, m.retries, m.denied, m.shed, m.held, m.refused, m.certificates,
 		metric.Computed{Descs: []*prometheus.Desc{destinationHealthy, destinationEjections, healthChecks}, Send: r.collectHealth},
 		metric.Computed{Descs: []*prometheus.Desc{adaptiveLimit}, Send: r.collectLimits},
+		r.Queues,
 	}
 }
 

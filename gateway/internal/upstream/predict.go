@@ -51,10 +51,12 @@ func (c *Cluster) predict(l *lineup, x *exchange.Request, t timeout) Prediction 
 	}
 	none, most := c.predictDestination(l, x) < 0, int64(c.Planned.Policy.MaxConcurrent)
 	longLived := int64(c.Planned.Policy.MaxLongLived)
-	switch b, a := c.breaker.explain(), c.adaptiveLimit(); {
+	switch b, a, q := c.breaker.explain(), c.adaptiveLimit(), c.queue.Status(); {
 	case longLived > 0 && c.state.inside.LongLived.Now() >= longLived && limit.IsLongLived(x):
 		return unavailable(errcode.TooManyConnections, "maxLongLived"+errcode.InCluster, "its cluster %s has reached its limit of %d long-lived connections.", c.ID, longLived)
-	case most > 0 && c.state.inside.Requests.Now() >= most:
+	case q != nil && q.Waiting+q.Elsewhere >= q.Size:
+		return unavailable(errcode.QueueFull, "queue.size"+errcode.InCluster, "its cluster %s is busy, and %d requests wait in its queue.", c.ID, q.Size)
+	case q == nil && most > 0 && c.state.inside.Requests.Now() >= most:
 		return unavailable(errcode.Overloaded, "maxConcurrent"+errcode.InCluster, "its cluster %s has reached its limit of %d concurrent requests.", c.ID, most)
 	case a.rejects():
 		return unavailable(errcode.Overloaded, "adaptiveConcurrency"+errcode.InCluster, "its cluster %s is slow, and has reached its adaptive limit of %d concurrent requests.", c.ID, a.Limit)
@@ -82,7 +84,7 @@ func (c *Cluster) firstProblem() string {
 
 // predictAttempts predicts an error if every destination that the request can reach is full or expected to fail.
 func (c *Cluster) predictAttempts(l *lineup, x *exchange.Request, t timeout) Prediction {
-	most := int64(c.Planned.Policy.MaxConnections)
+	most := c.maxConnections()
 	var failed *failedAttempt
 	var address string
 	for i, d := range c.destinations {

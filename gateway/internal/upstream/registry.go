@@ -22,6 +22,7 @@ import (
 	"grapevine/gateway/tlsclient"
 	"grapevine/gateway/tunneled"
 	"grapevine/internal/base/notify"
+	"grapevine/internal/feature/queue"
 )
 
 // Options configure a Registry. The fields have the meaning of those in gateway.Options. Logger is required, and Source
@@ -44,6 +45,8 @@ type Options struct {
 type Registry struct {
 	// Health checks the destinations of all clusters. The owner must run its method Follow.
 	Health *health.Monitor
+	// Queues has the queues of all clusters.
+	Queues *queue.Set
 	// Sockets connects to unix sockets.
 	Sockets *unixsock.Dialer
 
@@ -83,7 +86,7 @@ func NewRegistry(o Options) *Registry {
 	}
 	r := &Registry{
 		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source, o.HideVariables)), o: o, metrics: newMetrics(o.Labels),
-		pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
+		Queues: queue.NewSet(), pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
 	}
 	r.plain, r.Sockets = r.protected.dialer(), unixsock.NewDialer(o.SocketRoots)
 	r.unchecked = r.Health.NewGroup("", func() {}).Member("", nil)
@@ -110,6 +113,7 @@ func (r *Registry) Build(p *plan.Plan, planned *plan.Cluster, before *Cluster) *
 	live.lineup.Store(live.lineUp(time.Now()))
 	live.breaker = newClusterBreaker(live, r.o.Logger, &r.breakersChanged)
 	live.limiter = newLimiter(live, before)
+	live.queue = r.queueFor(live)
 	return live
 }
 
@@ -229,6 +233,7 @@ func (r *Registry) count(c *Cluster, n int32) {
 	if c.state.refs += n; c.state.refs == 0 {
 		delete(r.states, c.ID)
 		c.state.metrics.drop()
+		r.Queues.Drop(c.state.monitor.queue.Load())
 	}
 	for _, d := range c.destinations {
 		if d.pool.refs += n; d.pool.refs == 0 {

@@ -128,6 +128,13 @@ func (c *Cluster) retry(x *exchange.Exchange, w *Policy, l *lineup, at int, err 
 		if err == nil {
 			c.discard(x, c.destinations[at])
 		}
+		if c.queuesForDestinations() {
+			before := x.Queued
+			if next, err = c.reserve(l, x, next, c.choicesAfter(l, next, t.tried)); err != nil {
+				return at, err
+			}
+			t.deadline = t.deadline.Add(x.Queued - before)
+		}
 		at, err = next, t.attempt(next)
 	}
 	return at, err

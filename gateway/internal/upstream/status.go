@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway/health"
 	"grapevine/gateway/plan"
+	"grapevine/internal/feature/queue"
 )
 
 // LiveCluster describes a live cluster on this node.
@@ -16,6 +17,7 @@ type LiveCluster struct {
 	Balancing      string               `json:"balancing" doc:"load balancing policy"`
 	Breaker        *ForwardBreaker      `json:"breaker,omitempty" doc:"its circuit breaker, if it has one"`
 	Adaptive       *AdaptiveLimit       `json:"adaptive,omitempty" doc:"its adaptive concurrency, if it is on"`
+	Queue          *queue.Status        `json:"queue,omitempty" doc:"its queue, if it has one"`
 	Panic          bool                 `json:"panic,omitempty" doc:"too few destinations are healthy, so all are used"`
 	InFlight       int64                `json:"inFlight" doc:"this node's requests in flight to it"`
 	LongLived      int64                `json:"longLived,omitempty" doc:"WebSockets and event streams among them"`
@@ -32,7 +34,8 @@ func (c *Cluster) Status(source string) LiveCluster {
 	l, policy := c.lineup.Load(), c.Planned.Policy
 	return LiveCluster{
 		ID: c.ID, Source: source, Discover: c.discover(), Balancing: c.Planned.Balancing(), Breaker: c.breaker.explain(), Panic: l.panics, InFlight: c.inFlight(), LongLived: c.state.streams.Load(),
-		MaxConcurrent: policy.MaxConcurrent, MaxConnections: policy.MaxConnections, Adaptive: c.adaptiveLimit(), Destinations: c.explainDestinations(l),
+		MaxConcurrent: policy.MaxConcurrent, MaxConnections: policy.MaxConnections, Adaptive: c.adaptiveLimit(), Queue: c.queue.Status(),
+		Destinations: c.explainDestinations(l),
 	}
 }
 

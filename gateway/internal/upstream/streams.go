@@ -1,6 +1,9 @@
 package upstream
 
-import "grapevine/gateway/exchange"
+import (
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/limit"
+)
 
 // stream marks a cluster as the owner of a long-lived exchange: a WebSocket or an event stream (see Exchange.Hold).
 // The owner of any other exchange is a *Cluster.
@@ -11,6 +14,9 @@ func (c *Cluster) HoldStream(x *exchange.Exchange) {
 	c.start()
 	x.Hold((*stream)(c))
 	c.state.streams.Add(1)
+	if t := tickets.Get(x); t != nil && limit.IsLongLived(&x.Request) { // as in limit.BeginStream
+		t.LeaveSlot()
+	}
 	x.OnFinish((*streamOfCluster)(c.state))
 }
 

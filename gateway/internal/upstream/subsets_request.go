@@ -56,16 +56,37 @@ func (s *subsets) vary(x *exchange.Exchange) {
 // admit returns the subset for a request, and whether a destination has its version. If ok is false, admit has
 // responded. route is nil for the gateway's own requests, which get the default version.
 func (s *subsets) admit(x *exchange.Exchange, route *plan.Route) (found subset, exists, ok bool) {
-	var requested []byte
-	if s.header != "" && route != nil {
-		requested = x.Request.Fields.Joined(s.header)
-	}
+	requested := s.requested(&x.Request, route)
 	v := s.version(requested)
 	if v == nil {
 		return subset{version: cmp.Or(string(requested), s.defaultVersion)}, false, true
 	}
 	e, ok := v.match(x)
 	return subset{v.name, e}, true, ok && authorizeEndpoint(x, e, route)
+}
+
+// lineupFor returns the lineup that send would use for a request, or nil if it would use none. It doesn't check access.
+func (c *Cluster) lineupFor(r *exchange.Request, route *plan.Route) *lineup {
+	if c.subsets == nil {
+		return c.lineup.Load()
+	}
+	v := c.subsets.version(c.subsets.requested(r, route))
+	if v == nil {
+		return nil
+	}
+	e, ok := v.match(&exchange.Exchange{Request: exchange.Request{Method: r.Method, Target: r.Target}})
+	if !ok {
+		return nil
+	}
+	return c.lineupOf(subset{v.name, e})
+}
+
+// requested returns the version that a request asks for, or nil. route is as for admit.
+func (s *subsets) requested(r *exchange.Request, route *plan.Route) []byte {
+	if s.header == "" || route == nil {
+		return nil
+	}
+	return r.Fields.Joined(s.header)
 }
 
 // version returns the requested version or the default one, or nil if no destination has it.

@@ -19,7 +19,7 @@ func New(n *service.Node, state func() stats.NodeReport) *stats.Collector {
 	o := stats.Options{ID: n.ID, Name: n.Name, State: state}
 	if n.Gateway != nil {
 		o.Table = func() stats.Table { return n.Gateway.Table() }
-		o.Failures, o.HideVariables = n.Gateway.FailedDestinations, n.Gateway.HideVariables
+		o.Failures, o.HideVariables, o.Queues = n.Gateway.FailedDestinations, n.Gateway.HideVariables, n.Gateway.Queues().Statuses
 	}
 	if n.Peers != nil {
 		o.Ask = func(ctx context.Context, node string, r stats.Request) (stats.Report, error) {

@@ -5,7 +5,7 @@ import { drainDestinationButton, drainInstanceButton } from '../dialogs/drain'
 import { entryActions } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
-import { names } from '../lib/format'
+import { count, duration, names } from '../lib/format'
 import { getLive, live, type Page } from '../live'
 import type { Cluster, Destination, Entry, Instance } from '../types'
 
@@ -48,6 +48,11 @@ export function clusterPage(id: string): Page {
           {instanceTable.view(instances)}
         </Card>
       ),
+      cluster?.queue && (
+        <Card title="Queue">
+          <div class="padded">{queueState(id, cluster.queue)}</div>
+        </Card>
+      ),
       cluster?.breaker && (
         <Card title="Circuit breaker">
           <div class="padded">{statesByNode(undefined)}</div>
@@ -59,6 +64,25 @@ export function clusterPage(id: string): Page {
 
 function ignoreNotFound(error: unknown): undefined {
   if (!(error instanceof ApiError && error.status === 404)) throw error
+}
+
+function queueState(id: string, queue: NonNullable<Cluster['queue']>): Child {
+  if (!live.stats) return <span class="muted">Loading…</span>
+  const state = live.stats.queues?.find((q) => q.cluster === id)
+  return [
+    <div class="node-state">
+      {state?.waiting
+        ? `${count(state.waiting, 'request')} waiting, the oldest for ${duration(state.waitMs)}`
+        : 'No request is waiting'}
+      <small>
+        Room for {count(queue.size, 'request')} {queue.scope === 'cluster' ? 'of all nodes' : 'on each node'}
+        {queue.owner && ` · Owner: ${queue.owner}`}
+      </small>
+    </div>,
+    state?.alone !== undefined && (
+      <p class="notice bad">The limits are not exact, because no owner serves {count(state.alone, 'node')}.</p>
+    ),
+  ]
 }
 
 /** Shows which nodes see which state of a destination. Without an address, it shows the circuit breaker. */

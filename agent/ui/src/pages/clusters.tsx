@@ -3,7 +3,7 @@ import { Table } from '../components/table'
 import { create } from '../dialogs/edit'
 import { underMaintenance } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
-import { count, names } from '../lib/format'
+import { count, duration, names } from '../lib/format'
 import { getLive, live, type Page } from '../live'
 import type { Cluster, HealthState } from '../types'
 
@@ -28,6 +28,7 @@ const table = new Table<Cluster>({
       cell: (c) => (
         <div class="row">
           {health(c)}
+          {queued(c)}
           {underMaintenance(c.id) && <State state="maintenance" />}
         </div>
       ),
@@ -54,6 +55,17 @@ function health(c: Cluster): Child {
     ),
     draining > 0 && <Badge tone="warn">{draining} draining</Badge>,
   ]
+}
+
+function queued(c: Cluster): Child {
+  const state = c.queue && live.stats?.queues?.find((q) => q.cluster === c.id && q.waiting > 0)
+  return (
+    state && (
+      <Badge tone="warn">
+        {state.waiting} queued, up to {duration(state.waitMs)}
+      </Badge>
+    )
+  )
 }
 
 function breaker(c: Cluster): Child {

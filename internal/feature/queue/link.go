@@ -1,0 +1,234 @@
+package queue
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"grapevine/internal/base/notify"
+	"grapevine/internal/base/sleep"
+)
+
+// redial is the pause between two attempts to open a stream.
+const redial = 200 * time.Millisecond
+
+// link tells one owner about this node's tickets in all of its queues, over one stream at a time. Its methods for tickets
+// do nothing for a nil link.
+type link struct {
+	set     *Set
+	node    string
+	session string
+	wake    chan struct{}
+
+	// mu guards the fields below.
+	mu      sync.Mutex
+	tickets map[uint64]*Ticket
+	used    time.Time // when it last had a ticket
+	heard   time.Time // the last reply, or the time from which one is expected
+	end     func()    // ends the current stream; nil while there is none
+	changed []*Ticket // since the last write on that stream
+	beatDue bool
+}
+
+func newLink(s *Set, node string) *link {
+	return &link{set: s, node: node, session: rand.Text(), wake: make(chan struct{}, 1), tickets: map[uint64]*Ticket{}}
+}
+
+func (l *link) add(t *Ticket) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.tickets) == 0 {
+		l.heard = time.Now()
+	}
+	l.tickets[t.id] = t
+}
+
+func (l *link) remove(t *Ticket) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	delete(l.tickets, t.id)
+	l.used = time.Now()
+	l.mu.Unlock()
+	l.send(t)
+}
+
+// send makes sure that the owner learns the ticket's current claim.
+func (l *link) send(t *Ticket) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.end != nil { // a new stream begins with all tickets
+		l.changed = append(l.changed, t)
+	}
+	notify.Wake(l.wake)
+}
+
+func (l *link) touch() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.used = time.Now()
+}
+
+func (l *link) isIdle() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.tickets) == 0 && time.Since(l.used) > idleAfter
+}
+
+// run keeps a stream open while there are tickets, until ctx is done or the link has been idle for long.
+func (l *link) run(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	var streams sync.WaitGroup
+	defer streams.Wait()
+	defer cancel()
+	streams.Go(func() {
+		for l.awaitTicket(ctx) {
+			l.talk(ctx)
+			sleep.For(ctx, redial)
+		}
+	})
+	for sleep.For(ctx, beat) && !l.set.retire(l) {
+		for q := range l.tick() {
+			q.check(l)
+		}
+	}
+}
+
+// tick sends a sign of life, and ends a stream whose owner sends none. It returns the queues with tickets.
+func (l *link) tick() map[*Queue]bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	queues := map[*Queue]bool{}
+	for _, t := range l.tickets {
+		queues[t.queue] = true
+	}
+	if len(queues) > 0 && l.end != nil {
+		l.beatDue = true
+		notify.Wake(l.wake)
+		if time.Since(l.heard) > patience {
+			l.end()
+		}
+	}
+	return queues
+}
+
+func (l *link) awaitTicket(ctx context.Context) bool {
+	for ctx.Err() == nil {
+		l.mu.Lock()
+		busy := len(l.tickets) > 0
+		l.mu.Unlock()
+		if busy {
+			return true
+		}
+		select {
+		case <-l.wake:
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
+
+// talk opens a stream and uses it until it fails.
+func (l *link) talk(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	slow := time.AfterFunc(2*patience, cancel)
+	stream, err := l.set.open(ctx, l.node)
+	slow.Stop()
+	if err != nil {
+		return // the queues notice that their owner is silent
+	}
+	l.mu.Lock()
+	l.end, l.heard, l.beatDue, l.changed = cancel, time.Now(), true, slices.Collect(maps.Values(l.tickets))
+	l.mu.Unlock()
+	var halves sync.WaitGroup
+	halves.Go(func() {
+		defer cancel()
+		readEach(stream, l.receive)
+	})
+	halves.Go(func() {
+		defer cancel()
+		l.write(ctx, stream)
+	})
+	<-ctx.Done()
+	stream.Close()
+	halves.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.end, l.changed = nil, nil
+}
+
+func (l *link) receive(r reply) bool {
+	l.mu.Lock()
+	t := l.tickets[r.ID]
+	l.heard = time.Now()
+	l.mu.Unlock()
+	if t != nil {
+		t.queue.receive(l, r)
+	}
+	return true
+}
+
+func (l *link) write(ctx context.Context, stream io.Writer) {
+	out, updates := bufio.NewWriter(stream), []update{{Session: l.session}}
+	for writeAll(out, append(updates, l.takeUpdates()...), &l.set.sent) == nil {
+		updates = nil
+		select {
+		case <-l.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// takeUpdates returns what the owner doesn't know yet. Claims that wait come last, in their order of arrival, so that none
+// receives a place that another one has.
+func (l *link) takeUpdates() (updates []update) {
+	l.mu.Lock()
+	changed, beatDue := l.changed, l.beatDue
+	l.changed, l.beatDue = nil, false
+	l.mu.Unlock()
+	slices.SortFunc(changed, byArrival)
+	var waiting []update
+	for _, t := range slices.Compact(changed) {
+		if u := t.updateFor(l); u.waits() {
+			waiting = append(waiting, u)
+		} else {
+			updates = append(updates, u)
+		}
+	}
+	updates = append(updates, waiting...)
+	if beatDue {
+		updates = append(updates, update{})
+	}
+	return updates
+}
+
+func (t *Ticket) updateFor(l *link) update {
+	q := t.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.link != l || q.tickets[t.id] == nil {
+		return update{ID: t.id}
+	}
+	u := update{ID: t.id, Version: t.version, Queue: q.name, claim: t.claim}
+	if t.waits() {
+		u.Age = time.Since(t.since)
+	}
+	if t.waits() && !t.admitted {
+		u.Size = q.settings.Size
+	}
+	return u
+}
