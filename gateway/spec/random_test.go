@@ -279,6 +279,9 @@ func settle(t *rapid.T, value any) {
 		if v.Discover != nil {
 			v.Destinations = nil
 		}
+		if v.MaxConnections == 0 && v.MaxConcurrent == 0 {
+			v.Queue = nil
+		}
 	case *Discover:
 		one := []Discover{{Kubernetes: &KubernetesService{"shop", "web", "80"}}, {DNS: &DNSService{"_a._tcp.b"}}, {Consul: &ConsulService{Service: "web"}}}
 		scheme := v.Scheme

@@ -70,6 +70,7 @@ func readEach[T any](stream io.Reader, handle func(T) bool) {
 			return
 		}
 	}
+	_ = lines.Err() // every end of a stream has the same remedy: the link opens a new one
 }
 
 // writeAll writes messages together, and counts them in sent.
