@@ -50,6 +50,7 @@ type nodeObservations struct {
 // noteChange updates what follows from the model and from the set of running nodes.
 func (r *seedRun) noteChange() {
 	r.changed = time.Now()
+	r.noteLinks()
 	running := r.running()
 	for _, n := range r.nodes {
 		group := r.reachable(n, r.model.hears)

@@ -1,9 +1,11 @@
 package agenttest_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,8 +17,7 @@ const (
 	// seedPlaces is the limit of a queue that all nodes share, and queueingNodes the number of nodes with requests for it.
 	seedPlaces    = 2
 	queueingNodes = 4
-	// longestHold is shorter than the time after which an owner takes back the places of a silent node, and than the pause
-	// of a new owner. So no owner may ever lend more than the limit.
+	// longestHold is shorter than the pause of a new owner, so that the places of a dead node are free when that ends.
 	longestHold = 1500 * time.Millisecond
 	// exactAfter is how long the cluster must have been without faults before the limit must be exact.
 	exactAfter = time.Minute
@@ -26,11 +27,42 @@ var seedNeed = queue.Need{Destinations: []queue.Destination{queue.DestinationAt(
 
 // seedQueue is what the requests in the shared queue have seen. It is safe for concurrent use.
 type seedQueue struct {
-	mu      sync.Mutex
-	held    map[string]int // by the one who has granted the places: an owner, or a node without one
-	total   int
-	problem string
-	ended   bool
+	mu   sync.Mutex
+	held []*seedPlace
+	// soundSince says since when a node and an owner, by their names, have had a working link without added delay.
+	soundSince map[[2]string]time.Time
+	problem    string
+	ended      bool
+}
+
+// seedPlace is a request at the backend.
+type seedPlace struct {
+	queue *queue.Queue
+	node  string
+	owner string // that counts it; empty if the node has used its share, or has turned to another owner since
+}
+
+func (p *seedPlace) String() string { return p.node + " from " + cmp.Or(p.owner, "no owner") }
+
+func servingOwner(q *queue.Queue) string {
+	if s := q.Status(); !s.Alone {
+		return s.Owner
+	}
+	return ""
+}
+
+// noteLinks must be called after each change of the network.
+func (r *seedRun) noteLinks() {
+	r.queue.change(func() {
+		sound := map[[2]string]time.Time{}
+		for _, a := range r.nodes[:min(len(r.nodes), queueingNodes)] {
+			for _, b := range r.nodes {
+				pair, slow := [2]string{a.Name, b.Name}, r.model.hosts[a].bitsPerSecond+r.model.hosts[b].bitsPerSecond > 0
+				sound[pair] = heldSince(r.queue.soundSince[pair], r.model.works(a, b) && !slow)
+			}
+		}
+		r.queue.soundSince = sound
+	})
 }
 
 func (n *seedNode) queue() *queue.Queue {
@@ -65,30 +97,33 @@ func (s *seedQueue) request(ctx context.Context, q *queue.Queue, node string, ho
 		}
 		return false
 	}
-	grantor := node + " alone"
-	if status := q.Status(); !status.Alone && status.Owner != "" {
-		grantor = "the owner " + status.Owner
-	}
-	count := func(n int) (ended bool) {
-		return s.change(func() {
-			s.held[grantor] += n
-			s.total += n
-			if s.held[grantor] > seedPlaces {
-				s.problem = fmt.Sprintf("%s has granted too many places: %v", grantor, s.held)
-			}
-		})
-	}
-	count(1)
+	place := &seedPlace{q, node, servingOwner(q)}
+	s.change(func() { s.take(place) })
 	sleep.For(ctx, hold)
-	return !count(-1)
+	return !s.change(func() { s.held = slices.DeleteFunc(s.held, func(p *seedPlace) bool { return p == place }) })
+}
+
+// take checks that the owner has not lent more than the limit to the nodes that reach it. s.mu is held.
+func (s *seedQueue) take(place *seedPlace) {
+	s.held = append(s.held, place)
+	lent := 0
+	for _, p := range s.held {
+		if p.owner != servingOwner(p.queue) {
+			p.owner = ""
+		}
+		since := s.soundSince[[2]string{p.node, p.owner}]
+		if p.owner == place.owner && !since.IsZero() && time.Since(since) > stableAfter {
+			lent++
+		}
+	}
+	if lent > seedPlaces {
+		s.problem = fmt.Sprintf("an owner has lent too many places: %v", s.held)
+	}
 }
 
 func (s *seedQueue) change(do func()) (ended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.held == nil {
-		s.held = map[string]int{}
-	}
 	do()
 	return s.ended
 }
@@ -98,7 +133,7 @@ func (r *seedRun) checkQueue() {
 	var problem string
 	r.queue.change(func() {
 		problem = r.queue.problem
-		if r.queue.total > seedPlaces && len(r.faults) == 0 && time.Since(r.changed) > exactAfter {
+		if len(r.queue.held) > seedPlaces && len(r.faults) == 0 && time.Since(r.changed) > exactAfter {
 			problem = fmt.Sprintf("the limit is not exact without faults: %v", r.queue.held)
 		}
 	})

@@ -86,7 +86,7 @@ func NewRegistry(o Options) *Registry {
 	}
 	r := &Registry{
 		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source, o.HideVariables)), o: o, metrics: newMetrics(o.Labels),
-		Queues: queue.NewSet(), pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
+		Queues: queue.NewSet(o.Logger), pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
 	}
 	r.plain, r.Sockets = r.protected.dialer(), unixsock.NewDialer(o.SocketRoots)
 	r.unchecked = r.Health.NewGroup("", func() {}).Member("", nil)

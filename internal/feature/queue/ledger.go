@@ -1,9 +1,11 @@
 package queue
 
 import (
+	"cmp"
 	"container/list"
 	"hash/fnv"
 	"io"
+	"math"
 	"time"
 )
 
@@ -18,7 +20,7 @@ func DestinationAt(address string) Destination {
 }
 
 // claim is what a request holds and what it waits for. A slot is a place within the limit of the whole cluster. Each
-// claim has its own limits, so that an owner needs no configuration, and no node can change the limits of another.
+// claim has its own limits, so that an owner needs no configuration, and no node can raise the limits of another.
 type claim struct {
 	Slot bool        `json:"slot,omitempty"`
 	At   Destination `json:"at,omitempty"`
@@ -55,7 +57,7 @@ type ledger struct {
 
 // set replaces the claim of an entry. An entry with the zero claim is not in the ledger.
 func (l *ledger) set(e *entry, c claim) {
-	before := e.claim
+	before, ceiling := e.claim, l.ceiling()
 	l.replace(e, c)
 	var freed claim
 	freed.Slot = before.Slot && !c.Slot
@@ -76,6 +78,22 @@ func (l *ledger) set(e *entry, c claim) {
 	if e.waiting != nil {
 		l.grant(e)
 	}
+	if l.ceiling() != ceiling {
+		l.dispatch()
+	}
+}
+
+type limits struct{ slots, at int }
+
+// ceiling returns the limits of the oldest entry that waits, which hold for all others too. Nodes have different limits
+// during a canary, and those with higher ones would otherwise take every place.
+func (l *ledger) ceiling() limits {
+	ceiling := limits{math.MaxInt, math.MaxInt}
+	if oldest := l.waiting.Front(); oldest != nil {
+		e := oldest.Value.(*entry)
+		ceiling = limits{cmp.Or(e.MaxSlots, ceiling.slots), cmp.Or(e.MaxAt, ceiling.at)}
+	}
+	return ceiling
 }
 
 // dispatch grants all that is possible. It must be called after paused or divisor was changed.
@@ -89,12 +107,13 @@ func (l *ledger) dispatch() {
 
 // grant ends the wait of an entry, if there are places for it.
 func (l *ledger) grant(e *entry) bool {
-	if l.paused || e.WantsSlot && l.slots >= l.share(e.MaxSlots) {
+	ceiling := l.ceiling()
+	if l.paused || e.WantsSlot && l.slots >= l.share(min(e.MaxSlots, ceiling.slots)) {
 		return false
 	}
 	var free Destination
 	for _, d := range e.Wants {
-		if l.at[d] < l.share(e.MaxAt) {
+		if l.at[d] < l.share(min(e.MaxAt, ceiling.at)) {
 			free = d
 			break
 		}

@@ -142,6 +142,7 @@ func (q *Queue) decide() {
 // goAlone makes the node use its share of the limits until the owner serves the queue again. q.mu is held.
 func (q *Queue) goAlone() {
 	if q.probe == nil {
+		q.set.logger.Warn("the owner of a queue does not serve it; this node uses its share of the limits", "cluster", q.name, "owner", q.owner.Name)
 		q.probe = q.add()
 		q.probe.report()
 		q.decide()
@@ -192,7 +193,10 @@ func (q *Queue) receive(l *link, r reply) {
 		notify.Wake(t.wake)
 	}
 	q.heard, q.elsewhere = time.Now(), max(0, r.Waiting-q.ledger.waiting.Len())
-	q.endProbe()
+	if q.probe != nil {
+		q.set.logger.Info("the owner of a queue serves it again", "cluster", q.name, "owner", q.owner.Name)
+		q.endProbe()
+	}
 }
 
 // Status describes the queue of a cluster on one node.

@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"io"
+	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -15,6 +16,7 @@ type Dial func(ctx context.Context, node string) (io.ReadWriteCloser, error)
 
 // Set is the queues of one node, and the places that it owns. It has no goroutines until a shared queue has a request.
 type Set struct {
+	logger  *slog.Logger
 	metrics *metrics
 	owner   owner
 	lastID  atomic.Uint64        // of tickets
@@ -33,8 +35,8 @@ type Set struct {
 }
 
 // NewSet returns a set without queues. Until SetView is called, all of them count only this node's requests.
-func NewSet() *Set {
-	s := &Set{metrics: newMetrics(), queues: map[string]*Queue{}, links: map[string]*link{}}
+func NewSet(logger *slog.Logger) *Set {
+	s := &Set{logger: logger, metrics: newMetrics(), queues: map[string]*Queue{}, links: map[string]*link{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.owner.init(&s.sent)
 	return s

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -31,7 +32,7 @@ func onNetwork(t *testing.T, nodes int, test func(*testing.T, *network)) {
 		n := &network{t: t, cut: map[*Set]bool{}, streams: map[*Set][]io.Closer{}}
 		byID := map[string]*Set{}
 		for i := range nodes {
-			s := NewSet()
+			s := NewSet(slog.New(slog.DiscardHandler))
 			n.sets, byID[fmt.Sprint(i)] = append(n.sets, s), s
 			s.Connect(func(_ context.Context, node string) (io.ReadWriteCloser, error) { return n.dial(s, byID[node]) })
 		}
@@ -148,6 +149,19 @@ func TestLimitOrderAndSizeHoldForAllNodes(t *testing.T) {
 	})
 }
 
+func TestNodeWithAHigherLimitOvertakesNobody(t *testing.T) {
+	onNetwork(t, 3, func(_ *testing.T, n *network) {
+		q := n.open("c", 1, 10)
+		q[2].Configure(Settings{MaxConnections: 2, Size: 10, Timeout: time.Minute, Shared: true})
+		a, b, c, d := n.send(q[2]), n.send(q[2]), n.send(q[1]), n.send(q[2])
+		n.want("holds holds waits waits", a, b, c, d)
+		a.Close()
+		n.want("waits waits", c, d)
+		b.Close()
+		n.want("holds holds", c, d)
+	})
+}
+
 func TestNewOwnerRebuildsTheCount(t *testing.T) {
 	onNetwork(t, 3, func(_ *testing.T, n *network) {
 		q := n.open("c", 3, 10)
@@ -164,11 +178,15 @@ func TestNewOwnerRebuildsTheCount(t *testing.T) {
 
 func TestNodeWithoutOwnerUsesItsShare(t *testing.T) {
 	onNetwork(t, 3, func(t *testing.T, n *network) {
-		q := n.open("c", 6, 10)
+		q := n.open("c", 6, 3)
 		n.setCut(q[1].set, true)
 		a, b, c := n.send(q[1]), n.send(q[1]), n.send(q[1])
 		time.Sleep(patience + 2*beat)
 		n.want("holds holds waits", a, b, c)
+		d, e, f := n.send(q[1]), n.send(q[1]), n.send(q[1])
+		n.want("waits waits full", d, e, f) // the size is not divided
+		d.cancel()
+		e.cancel()
 		a.Close()
 		n.want("holds", c)
 		if !q[1].Status().Alone {

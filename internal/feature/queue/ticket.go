@@ -92,7 +92,7 @@ func (t *Ticket) ask(need Need, changes uint64, now time.Time) (s Settings, wait
 		notify.Wake(t.wake)
 	}
 	t.change(t.claimFor(need))
-	if t.waits() && !t.admitted && !q.ledger.paused && q.ledger.waiting.Len() > q.ledger.share(q.settings.Size) {
+	if t.waits() && !t.admitted && !q.ledger.paused && q.ledger.waiting.Len() > q.settings.Size {
 		t.refused = true
 	}
 	waits, err = t.settle(nil)

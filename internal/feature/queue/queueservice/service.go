@@ -25,7 +25,7 @@ func New(n *service.Node) service.Service {
 	if n.Peers == nil {
 		return service.Service{}
 	}
-	queues := queue.NewSet()
+	queues := queue.NewSet(n.Logger)
 	if n.Gateway != nil {
 		queues = n.Gateway.Queues()
 	}
