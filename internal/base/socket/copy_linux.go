@@ -19,6 +19,8 @@ const pipeSize = 1 << 20
 type pipe struct {
 	ends    [2]int // the descriptors for reading and writing
 	cleanup runtime.Cleanup
+	// Only Splice enlarges a pipe, because the sizes of all pipes of a user count against fs.pipe-user-pages-soft.
+	enlarged bool
 
 	// The state of Forward. The functions are method values, created once.
 	fill, flush func(fd uintptr)
@@ -37,7 +39,6 @@ func takePipe() (*pipe, error) {
 	if err := unix.Pipe2(p.ends[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 		return nil, os.NewSyscallError("pipe2", err)
 	}
-	_, _ = unix.FcntlInt(uintptr(p.ends[0]), unix.F_SETPIPE_SZ, pipeSize) // a smaller pipe is only slower
 	p.fill, p.flush = p.fillNow, p.flushNow
 	p.cleanup = runtime.AddCleanup(p, closeEnds, p.ends)
 	return p, nil
@@ -59,6 +60,10 @@ func Splice(to, from syscall.RawConn, most int64) (written int64, err error) {
 	p, err := takePipe()
 	if err != nil {
 		return 0, ErrNoCopy
+	}
+	if !p.enlarged {
+		p.enlarged = true
+		_, _ = unix.FcntlInt(uintptr(p.ends[0]), unix.F_SETPIPE_SZ, pipeSize) // a smaller pipe is only slower
 	}
 	for written < most && err == nil {
 		var inPipe int64
