@@ -41,6 +41,8 @@ type conn struct {
 	// started contains the requests whose heads were received, but whose goroutines were not started yet. Only
 	// the goroutine of serve uses it.
 	started []*stream
+	// mayHaveEnded means that no request was running after the last frames. Only the goroutine of serve uses it.
+	mayHaveEnded bool
 
 	// due is the earliest time when a timeout of the connection or of its streams may expire. It is noTimeout if
 	// no timeout is set.
@@ -195,7 +197,8 @@ func (c *conn) releaseInput() {
 // more. It returns true when the connection has ended.
 func (c *conn) readReady(fd uintptr) (ended bool) {
 	c.s.pacer.wait()
-	for arrived := true; ; arrived = false {
+	// An end that has arrived together with the last frames causes no further call, and only another read finds it.
+	for arrived := true; ; arrived = c.mayHaveEnded {
 		n, err := c.receiveNow(fd, arrived, c.input().b[c.have:])
 		if err == syscall.EAGAIN {
 			if c.have == 0 {

@@ -15,7 +15,7 @@ func (c *conn) receive(n int) (open bool) {
 	started := c.takeStarted()
 	write := !c.writing && !c.dead && (len(c.out) > 0 || c.mustHangUp())
 	c.writing = c.writing || write
-	open, c.largeIn = !c.dead, c.maxReceived > maxFrame
+	open, c.largeIn, c.mayHaveEnded = !c.dead, c.maxReceived > maxFrame, c.running == 0
 	c.mu.Unlock()
 	if c.have = copy(in, rest); c.have == 0 {
 		c.releaseInput()
