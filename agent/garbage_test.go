@@ -5,6 +5,8 @@ import (
 	"runtime"
 	runtimemetrics "runtime/metrics"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // With very little data, GOGC is above 100. With much data, it is below 100, but at least 33.
@@ -28,13 +30,16 @@ func TestGiveBack(t *testing.T) {
 		runtimemetrics.Read(sample)
 		return sample[0].Value.Uint64()
 	}
-	for percent, want := range map[int]uint64{0: 0, defaultGarbage: 2} {
-		ctx, cancel := context.WithCancel(t.Context())
-		before, reloaded := forced(), make(chan struct{})
-		go func() { reloaded <- struct{}{}; cancel() }()
-		err := (&garbageLimit{percent: percent}).giveBack(ctx, reloaded)
-		if got := forced() - before; err != nil || got != want {
-			t.Errorf("with GOGC %d: %d collections and %v, want %d", percent, got, err, want)
-		}
+	for percent, want := range map[int]uint64{0: 0, defaultGarbage: 4} { // twice each time
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			before, reloaded := forced(), make(chan struct{}, 1)
+			reloaded <- struct{}{}
+			err := (&garbageLimit{percent: percent}).giveBack(ctx, reloaded)
+			if got := forced() - before; err != nil || got != want {
+				t.Errorf("with GOGC %d: %d collections and %v, want %d", percent, got, err, want)
+			}
+		})
 	}
 }

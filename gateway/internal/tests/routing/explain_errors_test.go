@@ -59,6 +59,14 @@ func predictedErrors() []predictedError {
 		}
 	}
 	hold := func(f *gatewaytest.Fixture) { f.OpenStream("Accept: text/event-stream", "X-Hang: 1") }
+	fillQueue := func(f *gatewaytest.Fixture) {
+		hold(f)
+		conn, err := net.Dial("tcp", f.Address)
+		gatewaytest.MustSucceed(f.T, err)
+		f.T.Cleanup(func() { conn.Close() })
+		io.WriteString(conn, "GET /x HTTP/1.1\r\nHost: a\r\n\r\n")
+		f.AwaitMetric(f.T, `grapevine_queue_waiting{cluster="c"}`, 1)
+	}
 	return []predictedError{
 		{code: "bad_path", request: "GET /a%5Cb", setting: "pathPolicy.allow=backslash in gateway/routes/r"},
 		{code: "bad_path", route: `"cluster":"c","pathPolicy":{"refuse":["semicolon"]}`, request: "GET /a;b", setting: "pathPolicy.refuse=semicolon in gateway/routes/r"},
@@ -123,6 +131,7 @@ func predictedErrors() []predictedError {
 		{code: "overloaded", keys: cluster("GOOD", `,"maxConcurrent":1`), before: hold, setting: "maxConcurrent in gateway/clusters/c"},
 		{code: "overloaded", keys: cluster("GOOD", `,"maxConnections":1`), before: hold, setting: "maxConnections in gateway/clusters/c"},
 		{code: "overloaded", keys: []string{"config/edge", gatewaytest.SmallBudget}, before: func(f *gatewaytest.Fixture) { f.TakeBytes(4 << 20) }, setting: "maxInflightBytes in gateway/config/edge"},
+		{code: "queue_full", keys: cluster("GOOD", `,"maxConnections":1,"queue":{"size":1,"timeout":"1h"}`), before: fillQueue, setting: "queue.size in gateway/clusters/c"},
 		{code: "too_many_connections", route: `"cluster":"c","limits":{"maxLongLived":1}`, before: hold, request: stream, setting: "limits.maxLongLived in gateway/routes/r"},
 		{code: "too_many_connections", keys: cluster("GOOD", `,"maxLongLived":1`), before: hold, request: stream, setting: "maxLongLived in gateway/clusters/c"},
 		{code: "too_many_connections", keys: []string{"config/edge", `{"maxLongLived":1}`}, before: hold, request: stream, setting: "maxLongLived in gateway/config/edge"},

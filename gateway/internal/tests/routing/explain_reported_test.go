@@ -81,6 +81,15 @@ func reportedErrors() []reportedError {
 		{"coding_in_http10", client, raw("POST /x HTTP/1.0\nTransfer-Encoding: chunked\n\n"), ""},
 		{"bad_request_body", client, raw(chunked + "1\na\nz\n"), "POST /x"},
 		{"request_timeout", "clientBody in gateway/config/timeouts", raw(chunked + "1\na\n"), "POST /x"},
+		{"queue_timeout", "queue.timeout in gateway/clusters/c", func(t *testing.T) *gatewaytest.Fixture {
+			f, h := gatewaytest.Start(t, ""), gatewaytest.NewHeldBackend(t)
+			f.Put("gateway/clusters/c", `{"destinations":{"a":"`+h.URL+`"},"maxConnections":1,"queue":{"timeout":"1ms"}}`)
+			f.Put("gateway/routes/r", gatewaytest.OnCluster("/x", "c"))
+			first := f.Occupy(h, "/x")
+			t.Cleanup(func() { close(h.Release); <-first })
+			f.Get("/x")
+			return f
+		}, "GET /x"},
 		{"login_expired", "login.domain", login(secret, func(f *gatewaytest.Fixture, _ *logintest.Provider, _ *gatewaytest.User) {
 			f.Send(callback + "?state=a&code=b")
 		}), callback},
