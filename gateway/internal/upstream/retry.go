@@ -130,7 +130,8 @@ func (c *Cluster) retry(x *exchange.Exchange, w *Policy, l *lineup, at int, err 
 		}
 		if c.queuesForDestinations() {
 			before := x.Queued
-			if next, err = c.reserve(l, x, next, c.choicesAfter(l, next, t.tried)); err != nil {
+			next, err = c.reserve(l, x, next, c.choicesAfter(l, next, t.tried))
+			if err != nil {
 				return at, err
 			}
 			t.deadline = t.deadline.Add(x.Queued - before)
