@@ -32,6 +32,10 @@ func Receive(fd uintptr, p []byte, flags uintptr) (int, syscall.Errno) {
 		if flags == 0 {
 			return unix.Read(int(fd), p)
 		}
+		fds := [1]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
+		if Poll(fds[:]) == 0 && fds[0].Revents == 0 { // Recvfrom allocates, and usually finds nothing
+			return -1, syscall.EAGAIN
+		}
 		n, _, err := unix.Recvfrom(int(fd), p, int(flags))
 		return n, err
 	})
