@@ -250,7 +250,7 @@ func (c *conn) serveArrived(fd uintptr, arrived bool) (done, again bool) {
 	if errno := c.receiveRequest(fd, arrived); c.t == nil {
 		return errno != syscall.EAGAIN, false
 	}
-	c.out.fd, c.out.mayBatch = fd, c.raw != nil
+	c.out.fd, c.out.mayBatch = fd, c.raw != nil || c.below != nil
 	step := c.serveReceived()
 	c.out.mayBatch = false
 	if step != keepWaiting {

@@ -46,12 +46,15 @@ func (t *requestState) waitsForContinue() bool {
 
 // send writes a part of the final response. After that, no interim responses are sent.
 func (t *requestState) send(p []byte) error {
-	c := t.c
-	if !t.begun {
+	c, first := t.c, !t.begun
+	if first {
 		t.begin()
 	}
-	if c.below != nil && c.maySeal(len(p)) {
+	switch {
+	case c.below != nil && c.maySeal(len(p), first):
 		return c.writeSealed(p, c.s.writeTimeout())
+	case first:
+		p = c.writeInBatch(p)
 	}
 	if p = c.writeInLoop(p); len(p) == 0 {
 		return nil

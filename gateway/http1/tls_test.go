@@ -170,7 +170,7 @@ func TestShutdownClosesIdleTLS(t *testing.T) {
 	c.mustEnd()
 }
 
-// Each response to concurrent clients reaches its own client.
+// Responses to concurrent clients are written in batches, and each reaches its own client.
 func TestConcurrentClientsWithTLS(t *testing.T) {
 	address := listenTLS(t, &http1.Server{Handler: exchange.HandlerFunc(echo)})
 	clients := make([]*client, 32)
@@ -178,7 +178,7 @@ func TestConcurrentClientsWithTLS(t *testing.T) {
 		clients[i], _ = dialTLS(t, address)
 	}
 	for round := range 8 {
-		path := func(i int) string { return "/" + itoa(i) + strings.Repeat("a", 1000*round) }
+		path := func(i int) string { return "/" + itoa(i) + strings.Repeat("a", 1000*round) } // the longer ones fit no batch
 		for i, c := range clients {
 			c.send(get(path(i)))
 		}

@@ -74,6 +74,7 @@ func newLink(p *linkPool, conn net.Conn) *link {
 	if l.raw != nil {
 		l.rawIO.bind()
 		l.socket.Init(l.raw, l.rawIO.receiveOnly)
+		l.rawIO.batch.Init(conn, l.raw)
 	}
 	return l
 }

@@ -4,6 +4,7 @@ import (
 	"io"
 	"syscall"
 
+	"grapevine/gateway/http1/batch"
 	"grapevine/gateway/internal/tlsconn"
 	"grapevine/internal/base/socket"
 )
@@ -24,6 +25,8 @@ type rawIO struct {
 
 	unchecked bool // data may have arrived while the link was idle
 	unusable  bool // data did arrive
+	batched   bool // the request is in a batch, and is not known to be sent
+	batch     batch.Conn
 }
 
 func (t *rawIO) bind() {
@@ -51,7 +54,7 @@ func (l *link) sendAndRead(a *attempt) (sent, n int, err error) {
 	} else {
 		l.socket.Leave()
 		if l.tcp != nil {
-			l.tcp.Register() // otherwise, sendReady would be called again at once, and read in vain
+			l.tcp.Register() // a second call of sendReady would withdraw the request from its batch
 		}
 		sent, n, err = l.sendAndWait(a, request)
 	}
@@ -72,6 +75,8 @@ func (l *link) sendAndWait(a *attempt, request []byte) (sent, n int, err error) 
 	switch {
 	case t.unusable:
 		return 0, 0, errUnusable
+	case t.batched && t.batch.Finish() != batch.Sent:
+		return batchError(t.batch.Finish(), len(request), waitErr)
 	case err == errWouldBlock:
 		return l.sendThenRead(a, request, sent)
 	}
@@ -123,13 +128,13 @@ func (t *rawIO) end(err error) (int, error) {
 }
 
 func (t *rawIO) sendReady(fd uintptr) (done bool) {
-	if t.unchecked {
-		t.unchecked, t.unusable = false, !socket.IsQuiet(fd)
-	}
 	switch {
-	case t.unusable:
-		return true
+	case t.unchecked:
+		return t.sendUnchecked(fd)
+	case t.batched && t.batch.Finish() != batch.Sent:
+		return true // what has arrived is not the response
 	case len(t.out) == 0:
+		t.batched = false
 		return t.readReady(fd)
 	}
 	for len(t.out) > 0 {

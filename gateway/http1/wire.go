@@ -45,7 +45,7 @@ type wire struct {
 		moving atomic.Int64 // the timeout while the kernel copies, else 0
 		acked  uint64       // bytes received by the client at the sweeper's last check
 
-		// mayBatch is set while serveReady serves a request without TLS, and so keeps fd open. See sendLast.
+		// mayBatch is set while serveReady serves a request, and so keeps fd open.
 		mayBatch bool
 		fd       uintptr
 		failed   bool // a write has failed; a batch would ignore its expired deadline
@@ -116,13 +116,21 @@ func (w *wire) writeWithin(p []byte, bound time.Duration) error {
 	return err
 }
 
-// maySeal reports whether writeSealed may write size bytes. In a task, the whole request has been read, so no other
-// goroutine uses the connection.
-func (w *wire) maySeal(size int) bool {
-	return size <= maxSealed && !w.out.failed && w.loop.task.Load() != nil
+// writeInBatch tries to write p together with the messages of other connections. It returns what is left to write.
+func (w *wire) writeInBatch(p []byte) (rest []byte) {
+	if !w.out.mayBatch || w.out.failed || w.direct.More || w.raw == nil {
+		return p
+	}
+	return p[w.out.batch.Write(w.out.fd, p):]
 }
 
-// writeSealed is like write for a connection with TLS. It tries to send the records in the request's loop.
+// maySeal reports whether writeSealed may write size bytes. first means that they begin the response. Both of its
+// cases imply that the whole request has been read, so no other goroutine uses the connection.
+func (w *wire) maySeal(size int, first bool) bool {
+	return size <= maxSealed && !w.out.failed && (first && w.out.mayBatch || w.loop.task.Load() != nil)
+}
+
+// writeSealed is like write for a connection with TLS. It tries to send the records in a batch or in the request's loop.
 func (w *wire) writeSealed(p []byte, bound time.Duration) error {
 	w.out.sealing = true
 	err := w.writeWithin(p, bound)
@@ -133,7 +141,11 @@ func (w *wire) writeSealed(p []byte, bound time.Duration) error {
 // divertRecord gets the records that crypto/tls writes. The rest of a record is written by a call that may wait.
 func (w *wire) divertRecord(record []byte) (n int) {
 	task := w.loop.task.Load()
-	if w.out.sealing {
+	switch {
+	case !w.out.sealing:
+	case w.out.mayBatch:
+		return w.out.batch.Write(w.out.fd, record)
+	default:
 		n = task.Write(record)
 	}
 	if n < len(record) {
@@ -142,8 +154,7 @@ func (w *wire) divertRecord(record []byte) (n int) {
 	return n
 }
 
-// writeInLoop tries to write p at the end of the loop's round, and returns what is left to write. Only the request's own
-// goroutine or task may call it.
+// writeInLoop is like writeInBatch for a request that runs in a loop. Only its task may call it.
 func (w *wire) writeInLoop(p []byte) (rest []byte) {
 	if w.out.failed || w.direct.More || w.raw == nil || len(p) == 0 {
 		return p

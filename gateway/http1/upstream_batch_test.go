@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,7 +17,8 @@ import (
 
 // Concurrent requests skip the connections that have received data or have ended. Each request is sent once, and gets
 // its own response.
-func TestConcurrentRequestsSkipUnusableConnections(t *testing.T) {
+func TestBatchesSkipUnusableConnections(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that the requests meet in batches
 	const conns = 150
 	var requests atomic.Int32
 	visits := make(chan *visit, 3*conns)
