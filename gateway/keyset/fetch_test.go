@@ -281,7 +281,8 @@ func TestUsable(t *testing.T) {
 	if got, want := ids(t, keys), "edwards edwards-unmarked private rsa verifies"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	for _, member := range []string{`"d"`, `"k"`, "x5c"} {
+	// The names have quotes, because the base64 of a random key can contain any letters.
+	for _, member := range []string{`"d"`, `"k"`, `"x5c"`} {
 		if strings.Contains(string(keys), member) {
 			t.Errorf("the key set contains %s", member)
 		}
