@@ -43,7 +43,7 @@ type linkPool struct {
 	sweeping bool
 }
 
-// idleList is the idle links of one processor, or of all.
+// idleList is the idle links of one loop or processor, or of all.
 type idleList struct {
 	mu    sync.Mutex
 	links []idleLink   // the most recently used one is last
@@ -95,9 +95,18 @@ func (p *linkPool) take(in loop.ID, fresh bool) *link {
 	}
 }
 
-// pop removes and returns an idle link, or nil if there is none. It prefers the links of the calling processor.
+// listOf returns the idle list of a loop, or that of the calling processor for the zero ID. Loops change their processors,
+// and moving a link to another loop takes two system calls.
+func (p *linkPool) listOf(in loop.ID) *idleList {
+	if number, ok := in.Number(); ok {
+		return p.idle.Of(number)
+	}
+	return p.idle.Local()
+}
+
+// pop removes and returns an idle link, or nil if there is none. It prefers the links in the caller's own list.
 func (p *linkPool) pop(in loop.ID, fresh bool) *link {
-	local := p.idle.Local()
+	local := p.listOf(in)
 	if l := local.pop(in, fresh); l != nil {
 		return l
 	}
@@ -164,7 +173,7 @@ func (p *linkPool) put(l *link) {
 
 // push returns false if the link must be closed. The processors' lists share the room that the first list has left.
 func (p *linkPool) push(l *link) bool {
-	local, first := p.idle.Local(), p.idle.First()
+	local, first := p.listOf(l.socket.Loop()), p.idle.First()
 	if local == first {
 		return p.pushTo(first, l, maxIdle)
 	}

@@ -72,7 +72,7 @@ func (g *Group) nextLoop() *loop {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.turn = min((g.turn+1)%runtime.GOMAXPROCS(0), len(g.loops)); g.turn == len(g.loops) {
-		l := &loop{group: g, poller: poller{waiters: &g.waiters}}
+		l := &loop{group: g, number: len(g.loops), poller: poller{waiters: &g.waiters}}
 		if l.poller.open() != nil {
 			return nil
 		}

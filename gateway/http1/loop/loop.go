@@ -19,10 +19,19 @@ const (
 // ID identifies a loop. The zero ID stands for no loop.
 type ID struct{ loop *loop }
 
+// Number returns the loop's position in its group. ok is false for the zero ID.
+func (id ID) Number() (number int, ok bool) {
+	if id.loop == nil {
+		return 0, false
+	}
+	return id.loop.number, true
+}
+
 // loop is one event loop. One goroutine runs it at a time. Its state is in this struct and not on the stack, so that
 // another goroutine can take over in the middle of a round.
 type loop struct {
 	group  *Group
+	number int
 	poller poller
 	io     rawIO
 

@@ -4,9 +4,9 @@ package percpu
 
 import (
 	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
+	_ "unsafe" // for go:linkname
 )
 
 const (
@@ -37,8 +37,22 @@ var epoch = time.Now()
 // Local returns the shard of the calling processor.
 func (s *Shards[T]) Local() *T {
 	if more := s.more.Load(); more != nil {
-		return &(*more)[index()%len(*more)].value
+		return &(*more)[processor()%len(*more)].value
 	}
+	return s.countUse()
+}
+
+// Of is Local for a caller that has a number of its own, such as an event loop, and keeps its shard when it moves to
+// another processor.
+func (s *Shards[T]) Of(number int) *T {
+	if more := s.more.Load(); more != nil {
+		return &(*more)[number%len(*more)].value
+	}
+	return s.countUse()
+}
+
+// countUse returns the first shard, and spreads the value if it is used often.
+func (s *Shards[T]) countUse() *T {
 	if s.uses.Add(1)%hotUses == 0 {
 		now := uint32(time.Since(epoch).Milliseconds())
 		if now-s.since.Swap(now) < hotMillis && runtime.GOMAXPROCS(0) > 1 {
@@ -79,14 +93,17 @@ func (s *Shards[T]) All(yield func(*T) bool) {
 	}
 }
 
-// numbers usually has one number for each processor, because a sync.Pool keeps a value where it was put.
-var (
-	numbers    = sync.Pool{New: func() any { return new(int(lastNumber.Add(1) % (1 << 30))) }}
-	lastNumber atomic.Uint32
-)
-
-func index() int {
-	number := numbers.Get().(*int)
-	numbers.Put(number)
-	return *number
+// processor returns the number of the processor that runs the caller, as sync.Pool finds it.
+func processor() int {
+	number := procPin()
+	procUnpin()
+	return number
 }
+
+// The runtime doesn't export these two, but promises to keep them: see go.dev/issue/67401.
+
+//go:linkname procPin runtime.procPin
+func procPin() int
+
+//go:linkname procUnpin runtime.procUnpin
+func procUnpin()

@@ -2,6 +2,7 @@ package percpu
 
 import (
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -46,5 +47,20 @@ func TestNoCountIsLostWhileAValueIsSpread(t *testing.T) {
 	}
 	if first := s.First().Load(); sum != 8000 || first == 0 || first == sum {
 		t.Errorf("counted %d, of which %d in the first shard", sum, first)
+	}
+}
+
+func TestANumberKeepsItsShard(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	var s Shards[int]
+	if s.Of(3) != s.First() {
+		t.Error("a value that isn't spread has a second shard")
+	}
+	s.Spread()
+	for number := range 8 {
+		*s.Of(number) += number
+	}
+	if got, want := []int{*s.First(), *s.Of(0), *s.Of(1), *s.Of(2), *s.Of(3)}, []int{0, 4, 6, 8, 10}; !slices.Equal(got, want) {
+		t.Errorf("the shards have %v, want %v", got, want)
 	}
 }
