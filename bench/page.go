@@ -18,10 +18,6 @@ const (
 	markEnd   = "<!-- bench: end -->"
 )
 
-// isMissed reports whether the page needs a peer that was skipped. Varnish is optional, because it is only in the rows of
-// the cache, beside nginx. The tables say if it was not measured.
-func isMissed(p peerFacts) bool { return p.Skipped != "" && p.Name != "varnish" }
-
 // show prints the tables, and updates the page if requested.
 func show(found run, o options, stdout io.Writer) error {
 	tables := found.tables()
@@ -32,7 +28,7 @@ func show(found run, o options, stdout io.Writer) error {
 		return fmt.Errorf("%s is unchanged: %w", o.page, err)
 	}
 	if slices.ContainsFunc(found.rows, row.hasProblem) || len(found.present(func(work) bool { return true })) < len(allWork) ||
-		slices.ContainsFunc(found.Peers, isMissed) {
+		slices.ContainsFunc(found.Peers, func(p peerFacts) bool { return p.Skipped != "" }) {
 		return fmt.Errorf("%s is unchanged: it shows one whole run, and this one lacks a peer or a measurement", o.page)
 	}
 	page, err := os.ReadFile(o.page)

@@ -28,7 +28,6 @@ func TestUpdate(t *testing.T) {
 		"busy":         func(r *run) { r.Others = 0.2 },
 		"missing work": func(r *run) { r.rows = r.rows[6:] },
 		"missing peer": func(r *run) { r.Peers = append(r.Peers, peerFacts{Name: "nginx", Skipped: "not installed"}) },
-		"no Varnish":   func(r *run) { r.Peers = append(r.Peers, peerFacts{Name: "varnish", Skipped: "not installed"}) },
 		"problem":      func(r *run) { r.rows = append(r.rows, row{Work: "http1", Peer: "nginx", Problem: "it ended"}) },
 	} {
 		dir, found := t.TempDir(), whole
@@ -40,7 +39,7 @@ func TestUpdate(t *testing.T) {
 		err := show(found, options{update: true, page: file}, io.Discard)
 		got, _ := os.ReadFile(file)
 		_, chartErr := os.Stat(filepath.Join(dir, "images", "performance.svg"))
-		if want := name == "whole" || name == "no Varnish"; strings.Contains(string(got), "Grapevine abc123") != want || (chartErr == nil) != want || (err == nil) != want {
+		if want := name == "whole"; strings.Contains(string(got), "Grapevine abc123") != want || (chartErr == nil) != want || (err == nil) != want {
 			t.Errorf("%s: %v, chart: %v, want an update: %v", name, err, chartErr, want)
 		}
 	}

@@ -38,14 +38,10 @@ func measureDiscovery(ctx context.Context, t *testing.T, o options, out io.Write
 		return err
 	}
 	processes, err := startProcesses(ctx, o)
-	defer func() {
-		for _, p := range processes {
-			p.stop()
-		}
-	}()
 	if err != nil {
 		return err
 	}
+	defer stopAll(processes)
 	fmt.Fprintf(out, "%d processes, %d services with %d endpoints; load average %s\n", o.processes, o.services, o.services*podsOfService, loadAverage())
 	if err := measureMemory(ctx, o, processes, out); err != nil {
 		return err

@@ -122,7 +122,19 @@ func agentBinary(ctx context.Context, o options) (string, error) {
 	return binary, nil
 }
 
+func stopAll(processes []*process) {
+	for _, p := range processes {
+		p.stop()
+	}
+}
+
+// startProcesses starts a cluster and waits for its leader. After an error, no process is left running.
 func startProcesses(ctx context.Context, o options) (processes []*process, err error) {
+	defer func() {
+		if err != nil {
+			stopAll(processes)
+		}
+	}()
 	binary, err := agentBinary(ctx, o)
 	if err != nil {
 		return nil, err
@@ -158,14 +170,10 @@ func startProcesses(ctx context.Context, o options) (processes []*process, err e
 
 func measureProcesses(ctx context.Context, o options, out io.Writer) error {
 	processes, err := startProcesses(ctx, o)
-	defer func() {
-		for _, p := range processes {
-			p.stop()
-		}
-	}()
 	if err != nil {
 		return err
 	}
+	defer stopAll(processes)
 	var s status
 	if err := processes[0].call(ctx, http.MethodGet, "/v1/status", "", &s); err != nil {
 		return err

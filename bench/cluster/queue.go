@@ -31,14 +31,10 @@ const (
 // measureQueue compares agents that share a queue with one HAProxy, and with as many HAProxys as there are agents.
 func measureQueue(ctx context.Context, o options, out io.Writer) error {
 	processes, err := startProcesses(ctx, o)
-	defer func() {
-		for _, p := range processes {
-			p.stop()
-		}
-	}()
 	if err != nil {
 		return err
 	}
+	defer stopAll(processes)
 	ours, one, many := &slowSite{name: "agents"}, &slowSite{name: "one HAProxy"}, &slowSite{name: "an HAProxy for each agent"}
 	sites := []*slowSite{ours, one, many}
 	for _, s := range sites {
