@@ -72,8 +72,9 @@ type conn struct {
 	// large is the number of large buffers that responses are using, see maxLarge.
 	large atomic.Int32
 
-	writing bool // a goroutine is writing, or will write soon
-	leaving leaving
+	writing  bool // a goroutine is writing, or will write soon
+	leaving  leaving
+	delivery delivery
 }
 
 // nowReader is implemented by the TLS connections of certs.Store. ReadNow doesn't block, so a connection needs no

@@ -44,6 +44,9 @@ func (c *conn) expire(now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	isDue := func(at int64) bool { return at > 0 && at <= now }
+	if isDue(c.lingerDue) && c.isDelivering(now) {
+		c.set(&c.lingerDue, lingerFor)
+	}
 	switch {
 	case isDue(c.writeDue), isDue(c.lingerDue):
 		c.die()

@@ -3,6 +3,8 @@ package http2
 import (
 	"net/netip"
 	"time"
+
+	"grapevine/internal/base/socket"
 )
 
 // leaving is the progress of a connection's shutdown.
@@ -28,6 +30,9 @@ const (
 	// lingerFor is how long the client has to close the connection after the server's last frame. If the server
 	// closed the connection at once, the client could receive a TCP reset before it has read the last response.
 	lingerFor = 2 * time.Second
+	// maxStall is how long after the last request, or after the last acknowledged byte, the server waits for the
+	// acknowledgement of the rest.
+	maxStall = 10 * time.Second
 )
 
 // leave tells the client to send no more requests, and ends the connection after the last request. If begin was
@@ -83,8 +88,8 @@ func (c *conn) mustHangUp() bool {
 	return c.leaving >= finishing && c.streams.count == 0 && len(c.lingering) == 0 && len(c.out) == 0 && !c.hungUp && !c.dead
 }
 
-// hangUp closes the server's side of the connection. The client must then close the connection within lingerFor. c.mu
-// is held.
+// hangUp closes the server's side of the connection. The client must close the connection within lingerFor after it has
+// received everything. c.mu is held.
 func (c *conn) hangUp() {
 	c.hungUp = true
 	half, ok := c.conn.(interface{ CloseWrite() error })
@@ -93,6 +98,7 @@ func (c *conn) hangUp() {
 		return
 	}
 	c.set(&c.lingerDue, lingerFor)
+	c.delivery = delivery{acknowledged: socket.StatsOfConn(c.conn).Acknowledged, advancedAt: c.quietAt}
 	c.writing = true
 	c.mu.Unlock()
 	err := half.CloseWrite() // may block, because a TLS connection first sends a close_notify alert
@@ -100,6 +106,25 @@ func (c *conn) hangUp() {
 	if c.writing = false; err != nil {
 		c.die()
 	}
+}
+
+// delivery is the progress of the bytes that the kernel still had at hangUp.
+type delivery struct {
+	acknowledged uint64 // at the last check
+	advancedAt   int64
+	pending      bool // at the last check, some bytes were not acknowledged
+}
+
+// isDelivering reports whether responses may still be on their way after hangUp. A client sends WINDOW_UPDATE frames while
+// it receives them. A closed socket would answer with a TCP reset, and discard the rest. c.mu is held.
+func (c *conn) isDelivering(now int64) bool {
+	d, stats := &c.delivery, socket.StatsOfConn(c.conn)
+	if stats.Acknowledged > d.acknowledged {
+		d.acknowledged, d.advancedAt = stats.Acknowledged, now
+	}
+	wasPending := d.pending // the client then needs time to read the last bytes
+	d.pending = stats.Awaits || stats.Unsent
+	return (d.pending || wasPending) && now-d.advancedAt < int64(maxStall) && c.leaving != left && c.servedID > 0
 }
 
 // idleSince returns when the last request ended. idle is false if the connection has a request, has never had

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"syscall"
 	"time"
 
 	"grapevine/gateway/exchange"
@@ -137,16 +136,7 @@ func (c *clientConn) seemsLost(k *call, err error) bool {
 }
 
 // awaitsAcknowledgement reports whether TCP has sent data or a probe, and has received nothing since the last check.
-func (c *clientConn) awaitsAcknowledgement() (waits bool) {
-	inner, ok := socket.Innermost(c.conn).(syscall.Conn)
-	if !ok {
-		return false
-	}
-	if raw, err := inner.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // fails only if the connection is closed
-			stats := socket.StatsOf(fd)
-			waits = stats.Awaits && stats.Silence >= checkEvery
-		})
-	}
-	return waits
+func (c *clientConn) awaitsAcknowledgement() bool {
+	stats := socket.StatsOfConn(c.conn)
+	return stats.Awaits && stats.Silence >= checkEvery
 }

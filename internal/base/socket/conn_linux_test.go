@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"grapevine/internal/base/socket"
 )
 
 func TestAckEarly(t *testing.T) {
@@ -45,5 +47,24 @@ func TestAckEarly(t *testing.T) {
 	}
 	if err := <-read; err != nil || c.AckEarly {
 		t.Errorf("%v, AckEarly is still %v", err, c.AckEarly)
+	}
+}
+
+func TestStatsShowUnsentData(t *testing.T) {
+	c, _ := pair(t)
+	if stats := socket.StatsOfConn(c.Conn); stats.Unsent || stats.Awaits {
+		t.Errorf("a new connection: %+v", stats)
+	}
+	raw, err := c.Conn.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = raw.Control(func(fd uintptr) { // the client doesn't read, so the buffers fill
+		for block, err := make([]byte, 64<<10), error(nil); err == nil; {
+			_, err = unix.Write(int(fd), block)
+		}
+	})
+	if stats := socket.StatsOfConn(c.Conn); err != nil || !stats.Unsent {
+		t.Errorf("a full connection: %+v, %v", stats, err)
 	}
 }

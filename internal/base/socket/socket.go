@@ -25,6 +25,22 @@ type Stats struct {
 	// Awaits is set if data or a probe is not yet acknowledged. Silence is the time since the last acknowledgement.
 	Awaits  bool
 	Silence time.Duration
+	// Unsent is set if the kernel has data that it could not send yet.
+	Unsent bool
+}
+
+// StatsOfConn returns the counters of the TCP connection below conn. They are zero if there is none, or if it is closed. A
+// simulated connection can provide its own with a method Stats.
+func StatsOfConn(conn net.Conn) (stats Stats) {
+	switch inner := Innermost(conn).(type) {
+	case interface{ Stats() Stats }:
+		return inner.Stats()
+	case syscall.Conn:
+		if raw, err := inner.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { stats = StatsOf(fd) }) // fails only if the connection is closed
+		}
+	}
+	return stats
 }
 
 // IsQuiet reports whether a socket has nothing to read: no data, no error, and not the end of its connection.

@@ -85,6 +85,7 @@ func StatsOf(fd uintptr) Stats {
 	return Stats{
 		Acknowledged: info.Bytes_acked, Received: info.Bytes_received,
 		Awaits: info.Unacked > 0 || info.Probes > 0, Silence: time.Duration(info.Last_ack_recv) * time.Millisecond,
+		Unsent: info.Notsent_bytes > 0,
 	}
 }
 
