@@ -2,7 +2,6 @@ package http3
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -28,7 +27,9 @@ type conn struct {
 	front   stdhttp.Front
 	server  http3.Server
 	windows *windows
+	stats   func() quic.ConnectionStats
 	busy    atomic.Int64 // requests in progress
+	ended   atomic.Int64 // when the last request ended, after epoch; 0 if none has
 }
 
 func newConn(s *Server) *conn {
@@ -42,39 +43,12 @@ func newConn(s *Server) *conn {
 	return c
 }
 
-// lingerFor is the minimum time that a connection stays open after its last request, because the client may not
-// have received the whole response yet.
-const lingerFor = 500 * time.Millisecond
-
-// leave tells the client to send no more requests. It closes the connection when all requests have ended, or when ctx
-// ends.
-func (c *conn) leave(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() { // closes the connection after two consecutive ticks without a request in progress
-		defer cancel()
-		ticker := time.NewTicker(lingerFor)
-		defer ticker.Stop()
-		for idle := 0; idle < 2; idle++ {
-			select {
-			case <-ticker.C:
-			case <-ctx.Done():
-				return
-			}
-			if c.busy.Load() > 0 {
-				idle = -1 // start again, because the two ticks must be consecutive
-			}
-		}
-	}()
-	_ = c.server.Shutdown(ctx) // the only possible error is ctx.Err()
-}
-
 // ServeHTTP handles one request. Each read of the request's body and each write of the response's body has a
 // time limit.
 func (c *conn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	growStack()
 	c.busy.Add(1)
-	defer c.busy.Add(-1)
+	defer c.endRequest()
 	if isMalformed(r.Header) {
 		reset(w, http3.ErrCodeMessageError)
 		return

@@ -148,7 +148,7 @@ func (s *Server) admit(ctx context.Context, _ *quic.ClientInfo) (context.Context
 
 func (s *Server) serve(accepted *quic.Conn) {
 	c := newConn(s)
-	c.windows = windowsOf(accepted.Context())
+	c.windows, c.stats = windowsOf(accepted.Context()), accepted.ConnectionStats
 	s.mu.Lock()
 	s.conns[c] = struct{}{}
 	stopped := s.stopped

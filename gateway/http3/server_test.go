@@ -30,13 +30,19 @@ const waitTimeout = 5 * time.Minute
 // listen runs s on a free port until the test ends, and returns its URL.
 func listen(t *testing.T, s *http3.Server) string {
 	t.Helper()
-	pair := certstest.NewAuthority(t, "Test Root").Issue(t, "a")
-	store := certs.NewStore()
-	store.Set(certs.Files, []*certs.Certificate{{TLS: &tls.Certificate{Certificate: [][]byte{pair.Cert.Raw}, PrivateKey: pair.Key, Leaf: pair.Cert}}})
 	socket, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+	return serveOn(t, s, socket)
+}
+
+// serveOn is like listen with the given socket.
+func serveOn(t *testing.T, s *http3.Server, socket net.PacketConn) string {
+	t.Helper()
+	pair := certstest.NewAuthority(t, "Test Root").Issue(t, "a")
+	store := certs.NewStore()
+	store.Set(certs.Files, []*certs.Certificate{{TLS: &tls.Certificate{Certificate: [][]byte{pair.Cert.Raw}, PrivateKey: pair.Key, Leaf: pair.Cert}}})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(socket, store.Config()) }()
 	t.Cleanup(func() {

@@ -1,0 +1,101 @@
+package http3_test
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quic-go/quic-go"
+	quichttp3 "github.com/quic-go/quic-go/http3"
+	"github.com/quic-go/quic-go/testutils/simnet"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/http3"
+)
+
+// brokenRouter loses all packets while it is down.
+type brokenRouter struct {
+	simnet.PerfectRouter
+	down atomic.Bool
+}
+
+func (r *brokenRouter) SendPacket(p simnet.Packet) error {
+	if r.down.Load() {
+		return nil
+	}
+	return r.PerfectRouter.SendPacket(p)
+}
+
+// simulate connects a client to s over a simulated network. It must be called in a synctest bubble.
+func simulate(t *testing.T, s *http3.Server) (router *brokenRouter, client *http.Client, url string) {
+	router = new(brokenRouter)
+	network, link := &simnet.Simnet{Router: router}, simnet.NodeBiDiLinkSettings{Latency: 20 * time.Millisecond}
+	near := network.NewEndpoint(&net.UDPAddr{IP: net.IPv4(127, 0, 0, 2), Port: 1000}, link)
+	far := network.NewEndpoint(&net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 443}, link)
+	dialer := &quic.Transport{Conn: near}
+	transport := &quichttp3.Transport{
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+		Dial: func(ctx context.Context, _ string, config *tls.Config, settings *quic.Config) (*quic.Conn, error) {
+			return dialer.Dial(ctx, far.LocalAddr(), config, settings)
+		},
+	}
+	t.Cleanup(func() {
+		transport.Close()
+		dialer.Close()
+		near.Close()
+		network.Close()
+	})
+	return router, &http.Client{Transport: transport}, serveOn(t, s, far)
+}
+
+func TestShutdownResendsALostResponse(t *testing.T) {
+	body := strings.Repeat("a", 1000)
+	for _, outage := range []time.Duration{600 * time.Millisecond, 2 * time.Second, 5 * time.Second} {
+		for _, stopBefore := range []time.Duration{0, 250 * time.Millisecond, 490 * time.Millisecond} {
+			synctest.Test(t, func(t *testing.T) {
+				s := new(http3.Server)
+				ended := make(chan error, 1)
+				var router atomic.Pointer[brokenRouter]
+				s.Handler = exchange.HandlerFunc(func(x *exchange.Exchange) {
+					go func() { ended <- s.Shutdown(t.Context()) }()
+					time.Sleep(stopBefore)
+					router.Load().down.Store(true)
+					time.AfterFunc(outage, func() { router.Load().down.Store(false) })
+					text(x, body)
+				})
+				r, client, url := simulate(t, s)
+				router.Store(r)
+				response, err := client.Get(url)
+				if got := receive(t, response, err); got != body {
+					t.Errorf("after an outage of %v: got %d bytes", outage, len(got))
+				}
+				if err := <-ended; err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	}
+}
+
+func TestShutdownDoesNotWaitLongForAClientThatIsGone(t *testing.T) {
+	for idleFor, want := range map[time.Duration]time.Duration{0: 10 * time.Second, 15 * time.Second: time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &http3.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) { text(x, "a") })}
+			router, client, url := simulate(t, s)
+			response, err := client.Get(url)
+			receive(t, response, err)
+			time.Sleep(idleFor)
+			router.down.Store(true)
+			began := time.Now()
+			if err := s.Shutdown(t.Context()); err != nil || time.Since(began).Truncate(time.Second) != want {
+				t.Errorf("idle for %v: took %v, want %v: %v", idleFor, time.Since(began), want, err)
+			}
+		})
+	}
+}
