@@ -221,7 +221,11 @@ func (r *outgoing) encodeHead() bool {
 	for i := range q.Fields {
 		f := &q.Fields[i]
 		forbidden := exchange.EqualName(f.Name, "Host") || exchange.EqualName(f.Name, "TE") && string(f.Value) != "trailers"
-		if !forbidden && !isConnectionField(f.Name) {
+		switch {
+		case forbidden || isConnectionField(f.Name):
+		case r.deadline != noTimeout && exchange.EqualName(f.Name, "Grpc-Timeout"):
+			r.addField(f.Name, r.grpcTimeout(trimBlanks(f.Value)))
+		default:
 			r.addField(f.Name, trimBlanks(f.Value))
 		}
 	}
@@ -244,6 +248,18 @@ func (r *outgoing) encodeHead() bool {
 	}
 	r.large = r.large || len(q.Target) > largeField || r.headSize > largeHead
 	return true
+}
+
+// grpcTimeout returns the value of grpc-timeout for the destination. For a call that has waited in the gateway, for example in
+// a queue or for a retry, that is the time left. It is rounded up, so that the gateway's deadline comes first.
+func (r *outgoing) grpcTimeout(received []byte) []byte {
+	const minWait, maxMillis = 100 * time.Millisecond, 99_999_999 // the value has at most 8 digits
+	left, _ := r.x.TimeLeft()
+	millis := max(left.Milliseconds(), 0) + 1
+	if time.Since(r.x.Started) < minWait || millis > maxMillis {
+		return received
+	}
+	return append(strconv.AppendInt(nil, millis, 10), 'm')
 }
 
 func (r *outgoing) addField(name, value []byte) {

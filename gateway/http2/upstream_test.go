@@ -15,6 +15,7 @@ import (
 	"time"
 
 	xhttp2 "golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http2"
@@ -429,6 +430,28 @@ func TestUpstreamEndsACallAtItsDeadline(t *testing.T) {
 			t.Errorf("it ended %v after the message, want 1s", took)
 		}
 	})
+}
+
+func TestUpstreamForwardsTheTimeLeftOfACallThatHasWaited(t *testing.T) {
+	for _, test := range []struct {
+		timeout string
+		waited  time.Duration
+		want    string
+	}{{"3S", 99 * time.Millisecond, "3S"}, {"3S", 2 * time.Second, "1001m"}, {"28H", time.Second, "28H"}, {"soon", time.Second, "soon"}} {
+		withDestination(t, plain, func(d *destination) {
+			x := postOf("a")
+			x.Started = time.Now().Add(-test.waited)
+			x.Request.Fields.Add("Content-Type", []byte("application/grpc"))
+			x.Request.Fields.Add("Grpc-Timeout", []byte(test.timeout))
+			r, c := d.send(x), d.accept()
+			c.expect("1: POST /", `1: "a" end`)
+			if !slices.Contains(c.fields, hpack.HeaderField{Name: "grpc-timeout", Value: test.want}) {
+				t.Errorf("%s after %v: got %v, want %s", test.timeout, test.waited, c.fields, test.want)
+			}
+			c.request(1, true, ":status: 200")
+			r.want("200")
+		})
+	}
 }
 
 func TestUpstreamCancels(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"grapevine/gateway/internal/failure"
 )
 
-// The deadline of a gRPC call shortens all time limits, and replaces those that nobody has configured. grpc-timeout is
-// forwarded unchanged. So the service's deadline is never before the gateway's, and the time of a failure tells whether
-// the deadline has caused it.
+// The deadline of a gRPC call shortens all time limits, and replaces those that nobody has configured. The forwarded
+// grpc-timeout is at least the time left. So the service's deadline is never before the gateway's, and the time of a failure
+// tells whether the deadline has caused it.
 
 // errDeadline is the error of an attempt that ended at its call's deadline. It is no failure of the destination, because
 // otherwise any client could open a circuit breaker.
