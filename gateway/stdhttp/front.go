@@ -52,9 +52,12 @@ func (f Front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.Started = time.Now()
 	fillRequest(x, r)
 	body, _ := x.Request.Body.(*requestBody) // steps may replace x.Request.Body
-	x.Request.Abandon = func() {
-		detach()
-		_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // as in stopBody
+	// A step may add a body to a request that has none. The deadline would then end net/http's own read, and so the context.
+	if body != nil {
+		x.Request.Abandon = func() {
+			detach()
+			_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // as in stopBody
+		}
 	}
 	defer func() {
 		x.Finish(http.ErrAbortHandler) // the exchange is only unfinished here after a panic
