@@ -43,7 +43,8 @@ func (a *attempt) tryIdle() error {
 // sendUnchecked is like sendReady, for a link that may have received data while it was idle.
 func (t *rawIO) sendUnchecked(fd uintptr) (done bool) {
 	t.unchecked = false
-	if t.batched = t.batch.Submit(fd, t.out); t.batched {
+	t.batched = t.batch.Submit(fd, t.out)
+	if t.batched {
 		t.out = nil
 		t.a.dropPage()
 		return false

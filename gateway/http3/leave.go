@@ -44,14 +44,17 @@ func (c *conn) awaitDelivery(ctx context.Context) {
 	for quiet := 0; quiet < 2 && sleep.For(ctx, checkEvery); {
 		now := c.stats()
 		sent := now.PacketsSent - before.PacketsSent
-		if unanswered += sent; now.PacketsReceived > before.PacketsReceived {
+		unanswered += sent
+		if now.PacketsReceived > before.PacketsReceived {
 			unanswered = 0
 		}
 		before = now
 		busy, ended := c.busy.Load() > 0, time.Duration(c.ended.Load())
 		recent := ended != 0 && time.Since(epoch)-ended < maxDelivery
-		if quiet++; busy || recent && (sent > 0 || unanswered >= probePackets) {
+		if busy || recent && (sent > 0 || unanswered >= probePackets) {
 			quiet = 0
+		} else {
+			quiet++
 		}
 	}
 }

@@ -110,7 +110,8 @@ func sendHTTP2(t *testing.T, conn net.Conn, fields, trailers []string) string {
 	}
 	io.WriteString(conn, http2.ClientPreface)
 	framer.WriteSettings()
-	if write(fields, trailers == nil); trailers != nil {
+	write(fields, trailers == nil)
+	if trailers != nil {
 		framer.WriteData(1, false, []byte("x"))
 		write(trailers, true)
 	}
