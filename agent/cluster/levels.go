@@ -17,7 +17,7 @@ import (
 // FeatureLevel is the version of the data that this program can read, both from the store and from other
 // nodes. It is incremented by each release that stores or sends something which the previous release can't
 // read. Nodes of the first release report no level, which counts as 0.
-const FeatureLevel = 3
+const FeatureLevel = 4
 
 // lowestLevel returns the lowest feature level of all nodes: those in levels, all live nodes, and all raft
 // servers. Dead servers count because they will read the log entries that they missed. A node that has not

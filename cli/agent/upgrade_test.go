@@ -97,11 +97,13 @@ func testUpgrade(t *testing.T, release released.Release) {
 	writeEverywhere(t, all, "old-leads")
 	lead(t, voters, second)
 	writeEverywhere(t, all, "new-leads")
+	readsAll := release.Level == 3 // no field needs level 4
 	code, body, err := edges[1].api("PUT", newerKey, newer)
 	has := fmt.Sprintf("(%s) has %d", release.Commit, release.Level)
-	if err != nil || code != http.StatusConflict || !strings.Contains(body, `"needs_upgrade"`) ||
-		!strings.Contains(body, fmt.Sprintf("needs feature level %d; nodes old-1 %s, old-3 %[2]s, old-edge %[2]s", release.Level+1, has)) {
-		t.Errorf("write of a value that old nodes can't read: %d %s %v", code, body, err)
+	named := fmt.Sprintf("needs feature level %d; nodes old-1 %s, old-3 %[2]s, old-edge %[2]s", release.Level+1, has)
+	refused := code == http.StatusConflict && strings.Contains(body, `"needs_upgrade"`) && strings.Contains(body, named)
+	if err != nil || refused == readsAll {
+		t.Errorf("write of a newer value beside old nodes: %d %s %v", code, body, err)
 	}
 
 	w := &clusterWriter{acknowledged: map[string]string{}}
@@ -142,6 +144,9 @@ func testUpgrade(t *testing.T, release released.Release) {
 	first.await("all nodes", func(s clusterStatus) bool { return s.Alive == 6 })
 	writeEverywhere(t, all, "late")
 	first.must("PUT", newerKey, `{"description":"changed",`+newer[1:]) // accepted, because the stored value has the newer field already
+	if readsAll {
+		return
+	}
 	testutil.Eventually(t, "the late node's feature level is known", func() bool {
 		first.must("DELETE", newerKey, "")
 		code, body, err = first.api("PUT", newerKey, newer)
@@ -187,7 +192,7 @@ func testDowngrade(t *testing.T, release released.Release) {
 		field, served = `"auth":{"tokenQuery":"token"}`, http.StatusUnauthorized
 	}
 	downgraded := http.StatusServiceUnavailable
-	if release.Level == 2 { // no field of a route needs level 3
+	if release.Level >= 2 { // no field of a route needs a higher level
 		downgraded = served
 	}
 	n.must("PUT", "/v1/kv/gateway/routes/newer", fmt.Sprintf(`{"path":"/newer","backends":[%q],%s}`, backend.URL, field))

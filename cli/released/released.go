@@ -31,6 +31,9 @@ const SecondCommit = "8c76434a"
 // thirdCommit is the commit of the third release, which has feature level 2.
 const thirdCommit = "1518b88f"
 
+// fourthCommit is the commit of the fourth release, which has feature level 3.
+const fourthCommit = "ea05ba83"
+
 // decode is the source of a program that is built inside the source tree of the release.
 //
 //go:embed testdata/decode/main.go
@@ -57,9 +60,14 @@ func (r Release) Agent(t testing.TB) string { return program(t, r.Commit, "agent
 // Decode is like the function Decode, for this release.
 func (r Release) Decode(t testing.TB) string { return program(t, r.Commit, "decode") }
 
+// All returns the releases, the oldest first.
+func All() []Release {
+	return []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}, {fourthCommit, 3}}
+}
+
 // Each runs test for each release, as parallel subtests.
 func Each(t *testing.T, test func(*testing.T, Release)) {
-	for _, r := range []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}} {
+	for _, r := range All() {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
