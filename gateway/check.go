@@ -40,20 +40,24 @@ func worsened(before, after *plan.Plan) error {
 	return nil
 }
 
-// Intrusions returns a fault for each route or tenant with which a write takes requests from a restricted route or a
-// tenant of someone else. owns reports whether a key belongs to the writer. If g is nil, only the routes in the store are
-// known. The error is that of Check for patterns that are too large.
+// Intrusions is IntrusionsOf for a writer without hosts and paths. owns reports whether a key belongs to the writer.
 func (g *Gateway) Intrusions(current, candidate kv.View, owns func(key string) bool) (spec.Faults, error) {
+	return g.IntrusionsOf(current, candidate, plan.Writer{Owns: owns})
+}
+
+// IntrusionsOf returns a fault for each key with which a write of w affects another owner; see plan.Writer.Intrusions.
+// If g is nil, only the keys in the store are known. The error is that of Check for patterns that are too large.
+func (g *Gateway) IntrusionsOf(current, candidate kv.View, w plan.Writer) (spec.Faults, error) {
 	if err := spec.CheckPatterns(written(current, candidate)); err != nil {
 		return nil, err
 	}
 	if g != nil {
 		before, after := g.plans(current, candidate)
-		return plan.Intrusions(before, after, owns), nil
+		return w.Intrusions(before, after), nil
 	}
 	none, e := new(spec.File), plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }}
 	before := plan.New(nil, none, current, e)
-	return plan.Intrusions(before, plan.New(before, none, candidate, e), owns), nil
+	return w.Intrusions(before, plan.New(before, none, candidate, e)), nil
 }
 
 // written returns the routes that a write adds or changes, with their values.

@@ -12,11 +12,17 @@ import (
 	"grapevine/gateway/tokens"
 )
 
-// Intrusions returns a fault for each route or tenant that a party writes, and that takes requests from a restricted
-// route or a tenant of someone else. owns reports whether a key belongs to that party. A route that already takes such
+// Intrusions is Writer.Intrusions for a writer without hosts and paths.
+func Intrusions(before, after *Plan, owns func(key string) bool) spec.Faults {
+	return Writer{Owns: owns}.Intrusions(before, after)
+}
+
+// Intrusions returns a fault for each route or tenant that w writes, and that takes requests from a restricted
+// route or a tenant of someone else. A route that already takes such
 // requests can still be changed, unless it then selects other requests or admits more. A cluster that receives a
 // secret of someone else is a fault too.
-func Intrusions(before, after *Plan, owns func(key string) bool) (faults spec.Faults) {
+func (w Writer) Intrusions(before, after *Plan) (faults spec.Faults) {
+	owns := w.Owns
 	var others []*routing.Rule
 	for c := range after.Since(before) {
 		if !owns(c.Key) {
