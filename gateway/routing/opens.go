@@ -12,7 +12,11 @@ import (
 // Opens reports whether r may get requests that guard would get without it, because r is tried first. Conditions are
 // ignored, and a regular expression is assumed to match every path below its literal beginning.
 func (r *Rule) Opens(guard *Rule) bool {
-	if !r.outline().Overlaps(guard.outline()) || !r.Conditions.sharesListener(guard.Conditions) && !guard.reserves() {
+	// This is only faster than the loop below, which matters for a check of all routes.
+	if r.Order > guard.Order || (r.Order == guard.Order && len(r.Hosts) == 0 && len(guard.Hosts) > 0) {
+		return false
+	}
+	if !r.Outline().Overlaps(guard.Outline()) || !r.Conditions.sharesListener(guard.Conditions) && !guard.reserves() {
 		return false
 	}
 	for _, c := range candidates(r) {
@@ -40,8 +44,8 @@ func (r *Rule) Shields(other, guard *Rule) bool {
 	return true
 }
 
-// outline returns a template that matches at least the paths of the rule, if case is ignored.
-func (r *Rule) outline() spec.Template {
+// Outline returns a template that matches at least the paths of the rule, if case is ignored.
+func (r *Rule) Outline() spec.Template {
 	if r.Regex == nil {
 		return r.Path
 	}

@@ -9,8 +9,8 @@ import (
 // Access is gateway/config/access: the clients that may use the routes.
 type Access struct {
 	Meta
-	IPAllowList []CIDR `json:"ipAllowList,omitzero" access:"allow" doc:"client addresses that may use the routes, as CIDR or single addresses; all others get 403; absent: all may"`
-	IPDenyList  []CIDR `json:"ipDenyList,omitzero" access:"deny" doc:"client addresses that get 403, even if a list of allowed addresses contains them"`
+	IPAllowList []CIDR `json:"ipAllowList,omitzero" access:"allow" owner:"none" doc:"client addresses that may use the routes, as CIDR or single addresses; all others get 403; absent: all may"`
+	IPDenyList  []CIDR `json:"ipDenyList,omitzero" access:"deny" owner:"none" doc:"client addresses that get 403, even if a list of allowed addresses contains them"`
 }
 
 func (a *Access) check(c *checks) { checkAddressLists(c, a.IPAllowList, a.IPDenyList) }

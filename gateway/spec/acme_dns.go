@@ -10,23 +10,23 @@ import (
 
 // DNSProvider is the service in which the agents create the records of dns-01 challenges.
 type DNSProvider struct {
-	Zone       Host           `json:"zone" required:"true" doc:"DNS zone that the provider may change, such as example.com; a host outside it needs a CNAME from _acme-challenge.HOST to a name in it"`
-	RFC2136    *DNSUpdates    `json:"rfc2136,omitzero" doc:"send dynamic updates (RFC 2136) to a name server such as BIND, Knot or PowerDNS"`
-	Cloudflare *CloudflareDNS `json:"cloudflare,omitzero" doc:"use the API of Cloudflare"`
-	Resolvers  []string       `json:"resolvers,omitzero" default:"those of /etc/resolv.conf" doc:"name servers that are asked for CNAMEs, as HOST or HOST:PORT; set them if the nodes see other records than the public does"`
+	Zone       Host           `json:"zone" owner:"none" required:"true" doc:"DNS zone that the provider may change, such as example.com; a host outside it needs a CNAME from _acme-challenge.HOST to a name in it"`
+	RFC2136    *DNSUpdates    `json:"rfc2136,omitzero" owner:"none" doc:"send dynamic updates (RFC 2136) to a name server such as BIND, Knot or PowerDNS"`
+	Cloudflare *CloudflareDNS `json:"cloudflare,omitzero" owner:"none" doc:"use the API of Cloudflare"`
+	Resolvers  []string       `json:"resolvers,omitzero" owner:"refers:address" default:"those of /etc/resolv.conf" doc:"name servers that are asked for CNAMEs, as HOST or HOST:PORT; set them if the nodes see other records than the public does"`
 }
 
 // DNSUpdates is a name server that accepts updates which are signed with a TSIG key (RFC 8945).
 type DNSUpdates struct {
-	Server    string    `json:"server" required:"true" doc:"the zone's primary name server, as HOST or HOST:PORT; it is contacted over TCP"`
-	KeyName   Host      `json:"keyName" required:"true" doc:"name of the TSIG key in the server's configuration"`
-	Key       SecretRef `json:"key" required:"true" doc:"secret of the TSIG key, in base64: secret:NAME"`
-	Algorithm string    `json:"algorithm,omitzero" enum:"hmac-sha1|hmac-sha224|hmac-sha256|hmac-sha384|hmac-sha512" default:"hmac-sha256" doc:"algorithm of the TSIG key"`
+	Server    string    `json:"server" owner:"refers:address" required:"true" doc:"the zone's primary name server, as HOST or HOST:PORT; it is contacted over TCP"`
+	KeyName   Host      `json:"keyName" owner:"none" required:"true" doc:"name of the TSIG key in the server's configuration"`
+	Key       SecretRef `json:"key" owner:"refers:secret" required:"true" doc:"secret of the TSIG key, in base64: secret:NAME"`
+	Algorithm string    `json:"algorithm,omitzero" owner:"none" enum:"hmac-sha1|hmac-sha224|hmac-sha256|hmac-sha384|hmac-sha512" default:"hmac-sha256" doc:"algorithm of the TSIG key"`
 }
 
 // CloudflareDNS is an account at Cloudflare.
 type CloudflareDNS struct {
-	Token SecretRef `json:"token" required:"true" doc:"API token with the permissions Zone:Read and DNS:Edit for the zone: secret:NAME"`
+	Token SecretRef `json:"token" owner:"refers:secret" required:"true" doc:"API token with the permissions Zone:Read and DNS:Edit for the zone: secret:NAME"`
 }
 
 // Credential returns the secret of a valid provider, and the path of the field that refers to it.

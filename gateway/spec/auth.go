@@ -15,7 +15,7 @@ import (
 // Auth is gateway/config/auth.
 type Auth struct {
 	Meta
-	Providers map[Name]*Provider `json:"providers,omitzero" access:"fields" doc:"issuers of tokens by name"`
+	Providers map[Name]*Provider `json:"providers,omitzero" access:"fields" owner:"none" doc:"issuers of tokens by name"`
 }
 
 // MainProvider is the name of the provider for routes that name none, if there are several.
@@ -59,28 +59,28 @@ const (
 
 // Provider is an issuer of tokens.
 type Provider struct {
-	Authority            URL       `json:"authority" access:"exact" required:"true" doc:"URL of the issuer"`
-	MetadataURL          URL       `json:"metadataUrl,omitzero" access:"exact" since:"2" default:"AUTHORITY/.well-known/openid-configuration" doc:"URL of the provider's metadata, if the gateway reaches the provider at another address than clients do; the gateway's other requests to the authority's server go there too"`
-	Issuers              []string  `json:"issuers,omitzero" access:"grant" since:"2" doc:"values of the claim iss that are accepted besides the authority; {tenantid} in a path stands for every tenant of Entra ID"`
-	Audience             string    `json:"audience,omitzero" access:"require" doc:"audience that a token must have; without it, tokens that the issuer made for other services are accepted"`
-	RequireHTTPSMetadata *bool     `json:"requireHttpsMetadata,omitzero" access:"require" default:"true" doc:"false allows http in authority, metadataUrl and introspection.endpoint"`
-	CA                   TLSRef    `json:"ca,omitzero" access:"exact" since:"1" doc:"trusted certificate authorities for requests to the provider: secret:NAME or certs:NAME; default: the system's"`
-	Mode                 string    `json:"mode,omitzero" access:"rank:off|observe|optional|required" enum:"off|observe|optional|required" default:"off" doc:"for routes without their own setting: observe only counts absent and invalid tokens, optional refuses invalid ones, required also refuses requests without a token"`
-	Algorithms           []string  `json:"algorithms,omitzero" access:"allow" enum:"RS256|RS384|RS512|PS256|PS384|PS512|ES256|ES384|ES512|EdDSA" default:"all of them" doc:"accepted signature algorithms"`
-	ClockSkew            *Duration `json:"clockSkew,omitzero" access:"exact" range:"0s..10m" default:"30s" doc:"how much the clocks of the issuer and the gateway may differ"`
+	Authority            URL       `json:"authority" access:"exact" owner:"refers:address" required:"true" doc:"URL of the issuer"`
+	MetadataURL          URL       `json:"metadataUrl,omitzero" access:"exact" owner:"refers:address" since:"2" default:"AUTHORITY/.well-known/openid-configuration" doc:"URL of the provider's metadata, if the gateway reaches the provider at another address than clients do; the gateway's other requests to the authority's server go there too"`
+	Issuers              []string  `json:"issuers,omitzero" access:"grant" owner:"none" since:"2" doc:"values of the claim iss that are accepted besides the authority; {tenantid} in a path stands for every tenant of Entra ID"`
+	Audience             string    `json:"audience,omitzero" access:"require" owner:"none" doc:"audience that a token must have; without it, tokens that the issuer made for other services are accepted"`
+	RequireHTTPSMetadata *bool     `json:"requireHttpsMetadata,omitzero" access:"require" owner:"none" default:"true" doc:"false allows http in authority, metadataUrl and introspection.endpoint"`
+	CA                   TLSRef    `json:"ca,omitzero" access:"exact" owner:"refers:secret" since:"1" doc:"trusted certificate authorities for requests to the provider: secret:NAME or certs:NAME; default: the system's"`
+	Mode                 string    `json:"mode,omitzero" access:"rank:off|observe|optional|required" owner:"none" enum:"off|observe|optional|required" default:"off" doc:"for routes without their own setting: observe only counts absent and invalid tokens, optional refuses invalid ones, required also refuses requests without a token"`
+	Algorithms           []string  `json:"algorithms,omitzero" access:"allow" owner:"none" enum:"RS256|RS384|RS512|PS256|PS384|PS512|ES256|ES384|ES512|EdDSA" default:"all of them" doc:"accepted signature algorithms"`
+	ClockSkew            *Duration `json:"clockSkew,omitzero" access:"exact" owner:"none" range:"0s..10m" default:"30s" doc:"how much the clocks of the issuer and the gateway may differ"`
 	// ImpliedScopes maps each scope to the scopes that it includes. A token with the scope also has the included
 	// scopes.
-	ImpliedScopes         map[string][]string `json:"impliedScopes,omitzero" access:"grant" doc:"scopes that include others, such as orders: [orders:read, orders:write]"`
-	AllowUncheckedBinding *bool               `json:"allowUncheckedBinding,omitzero" access:"grant" since:"3" default:"false" doc:"accept tokens that are bound to a key or a certificate (claim cnf) without their proof, because a backend or a load balancer checks it; if the store leaves it out, the value of a file's provider with the same name and authority applies"`
-	Introspection         *Introspection      `json:"introspection,omitzero" access:"require" doc:"ask the provider about tokens with certain scopes on every request"`
-	Login                 *Login              `json:"login,omitzero" access:"grant" since:"1" doc:"login of browsers"`
-	Plans                 *Plans              `json:"plans,omitzero" access:"none" since:"3" doc:"choose the policy of a caller by a claim, as limits.rate does for a consumer"`
+	ImpliedScopes         map[string][]string `json:"impliedScopes,omitzero" access:"grant" owner:"none" doc:"scopes that include others, such as orders: [orders:read, orders:write]"`
+	AllowUncheckedBinding *bool               `json:"allowUncheckedBinding,omitzero" access:"grant" owner:"none" since:"3" default:"false" doc:"accept tokens that are bound to a key or a certificate (claim cnf) without their proof, because a backend or a load balancer checks it; if the store leaves it out, the value of a file's provider with the same name and authority applies"`
+	Introspection         *Introspection      `json:"introspection,omitzero" access:"require" owner:"none" doc:"ask the provider about tokens with certain scopes on every request"`
+	Login                 *Login              `json:"login,omitzero" access:"grant" owner:"none" since:"1" doc:"login of browsers"`
+	Plans                 *Plans              `json:"plans,omitzero" access:"none" owner:"none" since:"3" doc:"choose the policy of a caller by a claim, as limits.rate does for a consumer"`
 }
 
 // Plans assigns policies to the callers of a provider.
 type Plans struct {
-	Claim    string          `json:"claim" required:"true" doc:"name of the claim, as in auth.claims of a route; if it is a list, its first value with a policy counts"`
-	Policies map[string]Name `json:"policies" required:"true" doc:"for each value of the claim, a policy with by=caller; for other values, the route's policy applies"`
+	Claim    string          `json:"claim" owner:"none" required:"true" doc:"name of the claim, as in auth.claims of a route; if it is a list, its first value with a policy counts"`
+	Policies map[string]Name `json:"policies" owner:"refers:policy" required:"true" doc:"for each value of the claim, a policy with by=caller; for other values, the route's policy applies"`
 }
 
 func (p *Plans) check(c *checks) {
@@ -163,16 +163,16 @@ func checkIssuers(c *checks, issuers []string) {
 
 // RouteAuth defines the tokens that a route requires.
 type RouteAuth struct {
-	Provider Name    `json:"provider,omitzero" access:"exact" doc:"a provider of gateway/config/auth; default: the only one, else main"`
-	Mode     string  `json:"mode,omitzero" access:"rank:observe|optional|required" enum:"observe|optional|required" default:"required" doc:"observe only counts absent and invalid tokens, optional refuses invalid ones, required also refuses requests without a token; with allowAnonymous, the default is optional"`
-	Claims   []Claim `json:"claims,omitzero" access:"require" doc:"claims that must all be met; empty: any valid token is accepted"`
-	Login    bool    `json:"login,omitzero" access:"grant" since:"1" doc:"accept sessions of browsers, and send browsers without one to the provider's login page; with allowAnonymous, a session is optional"`
+	Provider Name    `json:"provider,omitzero" access:"exact" owner:"refers:provider" doc:"a provider of gateway/config/auth; default: the only one, else main"`
+	Mode     string  `json:"mode,omitzero" access:"rank:observe|optional|required" owner:"none" enum:"observe|optional|required" default:"required" doc:"observe only counts absent and invalid tokens, optional refuses invalid ones, required also refuses requests without a token; with allowAnonymous, the default is optional"`
+	Claims   []Claim `json:"claims,omitzero" access:"require" owner:"none" doc:"claims that must all be met; empty: any valid token is accepted"`
+	Login    bool    `json:"login,omitzero" access:"grant" owner:"none" since:"1" doc:"accept sessions of browsers, and send browsers without one to the provider's login page; with allowAnonymous, a session is optional"`
 
-	ForwardAccessToken bool   `json:"forwardAccessToken,omitzero" access:"none" since:"2" doc:"send the access token of the browser's session to the backend, as Authorization: Bearer; needs login"`
-	TokenQuery         string `json:"tokenQuery,omitzero" access:"grant" since:"2" doc:"query parameter that may contain the token, such as access_token, for WebSockets and event streams of browsers; it is removed from the request"`
-	ResourceMetadata   bool   `json:"resourceMetadata,omitzero" access:"none" since:"2" doc:"tell clients, such as those of MCP, which provider issues the tokens (RFC 9728): at /.well-known/oauth-protected-resource, and in WWW-Authenticate"`
+	ForwardAccessToken bool   `json:"forwardAccessToken,omitzero" access:"none" owner:"none" since:"2" doc:"send the access token of the browser's session to the backend, as Authorization: Bearer; needs login"`
+	TokenQuery         string `json:"tokenQuery,omitzero" access:"grant" owner:"none" since:"2" doc:"query parameter that may contain the token, such as access_token, for WebSockets and event streams of browsers; it is removed from the request"`
+	ResourceMetadata   bool   `json:"resourceMetadata,omitzero" access:"none" owner:"none" since:"2" doc:"tell clients, such as those of MCP, which provider issues the tokens (RFC 9728): at /.well-known/oauth-protected-resource, and in WWW-Authenticate"`
 
-	OverrideEndpoints bool `json:"overrideEndpoints,omitzero" access:"grant" since:"1" doc:"ignore requireAuth and claims of announced endpoints; by default, they apply in addition"`
+	OverrideEndpoints bool `json:"overrideEndpoints,omitzero" access:"grant" owner:"none" since:"1" doc:"ignore requireAuth and claims of announced endpoints; by default, they apply in addition"`
 }
 
 func (a *RouteAuth) check(c *checks) {
@@ -188,9 +188,9 @@ var parameterName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
 // Claim is a required claim. If neither value nor allowedValues is given, the claim must only be present.
 type Claim struct {
-	Type          string   `json:"type" access:"exact" required:"true" doc:"name of the claim; dots separate the names of nested claims, as in realm_access.roles, and names may contain dots too; scope is the union of scope and scp, ignoring case"`
-	Value         string   `json:"value,omitzero" access:"exact" doc:"required value; if the claim is a list, it must contain the value"`
-	AllowedValues []string `json:"allowedValues,omitzero" access:"exact" doc:"accepted values, of which one is enough"`
+	Type          string   `json:"type" access:"exact" owner:"none" required:"true" doc:"name of the claim; dots separate the names of nested claims, as in realm_access.roles, and names may contain dots too; scope is the union of scope and scp, ignoring case"`
+	Value         string   `json:"value,omitzero" access:"exact" owner:"none" doc:"required value; if the claim is a list, it must contain the value"`
+	AllowedValues []string `json:"allowedValues,omitzero" access:"exact" owner:"none" doc:"accepted values, of which one is enough"`
 }
 
 func (Claim) example(text string) string {
@@ -250,11 +250,11 @@ func checkClaims(c *checks, field string, claims []Claim, anonymous bool) {
 // Introspection defines for which tokens the gateway asks the provider on every request (RFC 7662), so that a
 // revocation takes effect at once.
 type Introspection struct {
-	Scopes       []string  `json:"scopes" access:"require" required:"true" doc:"the provider is asked about tokens with one of these scopes; other tokens are accepted until they expire"`
-	Endpoint     URL       `json:"endpoint,omitzero" access:"exact" doc:"default: introspection_endpoint in the provider's metadata"`
-	ClientID     string    `json:"clientId" access:"none" required:"true" doc:"id of the gateway at the provider"`
-	ClientSecret SecretRef `json:"clientSecret" access:"none" required:"true" doc:"the client's secret: secret:NAME"`
-	Timeout      Duration  `json:"timeout,omitzero" access:"none" range:"100ms..30s" default:"5s" doc:"a request whose token is not confirmed within this time gets 503"`
+	Scopes       []string  `json:"scopes" access:"require" owner:"none" required:"true" doc:"the provider is asked about tokens with one of these scopes; other tokens are accepted until they expire"`
+	Endpoint     URL       `json:"endpoint,omitzero" access:"exact" owner:"refers:address" doc:"default: introspection_endpoint in the provider's metadata"`
+	ClientID     string    `json:"clientId" access:"none" owner:"none" required:"true" doc:"id of the gateway at the provider"`
+	ClientSecret SecretRef `json:"clientSecret" access:"none" owner:"refers:secret" required:"true" doc:"the client's secret: secret:NAME"`
+	Timeout      Duration  `json:"timeout,omitzero" access:"none" owner:"none" range:"100ms..30s" default:"5s" doc:"a request whose token is not confirmed within this time gets 503"`
 }
 
 // DefaultIntrospectionTimeout is the default of Introspection.Timeout.

@@ -12,20 +12,20 @@ import (
 
 // Cache configures the response cache for a route.
 type Cache struct {
-	Enabled              *bool        `json:"enabled,omitzero" default:"true" bare:"true" doc:"false disables it; on and off can be written in place of all fields"`
-	Lifetime             Duration     `json:"lifetime,omitzero" range:"1ms..720h" doc:"how long a response without max-age, s-maxage or Expires is fresh; never for requests with an identity, or with a cookie that cookies doesn't list; absent: a tenth of the time since Last-Modified, at most a day"`
-	StaleWhileRevalidate Duration     `json:"staleWhileRevalidate,omitzero" range:"1ms..720h" doc:"how long after its lifetime a response is served while it is fetched again, unless the backend sets stale-while-revalidate or forbids it"`
-	StaleIfError         Duration     `json:"staleIfError,omitzero" range:"1ms..720h" doc:"how long after its lifetime a response is served if the backend fails, unless the backend sets stale-if-error or forbids it"`
-	DuringMaintenance    bool         `json:"duringMaintenance,omitzero" doc:"during a maintenance, serve the responses that are fresh or would be served if the backend failed"`
-	MaxResponseBytes     Size         `json:"maxResponseBytes,omitzero" default:"8MiB" doc:"responses with a larger body are not stored; an eighth of a node's cache size is a limit too"`
-	Query                []string     `json:"query,omitzero" doc:"the only query parameters in the key; the others are removed from GET and HEAD requests; a * at the end stands for any further characters; absent: all"`
-	IgnoreQuery          []string     `json:"ignoreQuery,omitzero" doc:"instead of query: the parameters that are removed, such as utm_*, or * for all"`
-	Headers              []HeaderName `json:"headers,omitzero" doc:"request headers in the key, in addition to those that the response's Vary names"`
-	Cookies              []string     `json:"cookies,omitzero" doc:"names of the cookies in the key"`
-	IgnoreCookies        []string     `json:"ignoreCookies,omitzero" since:"3" doc:"cookies that are removed from GET and HEAD requests, such as _ga*, or * for all; those in cookies, and those for affinity and hashOn, stay"`
-	PerCaller            bool         `json:"perCaller,omitzero" since:"3" doc:"keep a copy for each credential, also of private responses; not for callers whom only forward authentication or a custom step identifies"`
-	CDNCacheControl      bool         `json:"cdnCacheControl,omitzero" since:"3" doc:"obey a response's CDN-Cache-Control instead of its Cache-Control and Expires (RFC 9213)"`
-	InvalidateAllNodes   bool         `json:"invalidateAllNodes,omitzero" since:"3" doc:"what a POST, PUT, PATCH or DELETE removes is also removed on the other nodes, shortly after the response"`
+	Enabled              *bool        `json:"enabled,omitzero" owner:"none" default:"true" bare:"true" doc:"false disables it; on and off can be written in place of all fields"`
+	Lifetime             Duration     `json:"lifetime,omitzero" owner:"none" range:"1ms..720h" doc:"how long a response without max-age, s-maxage or Expires is fresh; never for requests with an identity, or with a cookie that cookies doesn't list; absent: a tenth of the time since Last-Modified, at most a day"`
+	StaleWhileRevalidate Duration     `json:"staleWhileRevalidate,omitzero" owner:"none" range:"1ms..720h" doc:"how long after its lifetime a response is served while it is fetched again, unless the backend sets stale-while-revalidate or forbids it"`
+	StaleIfError         Duration     `json:"staleIfError,omitzero" owner:"none" range:"1ms..720h" doc:"how long after its lifetime a response is served if the backend fails, unless the backend sets stale-if-error or forbids it"`
+	DuringMaintenance    bool         `json:"duringMaintenance,omitzero" owner:"none" doc:"during a maintenance, serve the responses that are fresh or would be served if the backend failed"`
+	MaxResponseBytes     Size         `json:"maxResponseBytes,omitzero" owner:"none" default:"8MiB" doc:"responses with a larger body are not stored; an eighth of a node's cache size is a limit too"`
+	Query                []string     `json:"query,omitzero" owner:"none" doc:"the only query parameters in the key; the others are removed from GET and HEAD requests; a * at the end stands for any further characters; absent: all"`
+	IgnoreQuery          []string     `json:"ignoreQuery,omitzero" owner:"none" doc:"instead of query: the parameters that are removed, such as utm_*, or * for all"`
+	Headers              []HeaderName `json:"headers,omitzero" owner:"none" doc:"request headers in the key, in addition to those that the response's Vary names"`
+	Cookies              []string     `json:"cookies,omitzero" owner:"none" doc:"names of the cookies in the key"`
+	IgnoreCookies        []string     `json:"ignoreCookies,omitzero" owner:"none" since:"3" doc:"cookies that are removed from GET and HEAD requests, such as _ga*, or * for all; those in cookies, and those for affinity and hashOn, stay"`
+	PerCaller            bool         `json:"perCaller,omitzero" owner:"none" since:"3" doc:"keep a copy for each credential, also of private responses; not for callers whom only forward authentication or a custom step identifies"`
+	CDNCacheControl      bool         `json:"cdnCacheControl,omitzero" owner:"none" since:"3" doc:"obey a response's CDN-Cache-Control instead of its Cache-Control and Expires (RFC 9213)"`
+	InvalidateAllNodes   bool         `json:"invalidateAllNodes,omitzero" owner:"none" since:"3" doc:"what a POST, PUT, PATCH or DELETE removes is also removed on the other nodes, shortly after the response"`
 }
 
 // DefaultCacheResponse is the default of Cache.MaxResponseBytes.

@@ -14,79 +14,79 @@ import (
 // route with the same id.
 type Cluster struct {
 	Meta
-	Destinations   map[DestinationID]Destination `json:"destinations,omitzero" access:"none" doc:"destinations by name"`
-	Discover       *Discover                     `json:"discover,omitzero" access:"none" since:"2" doc:"take the destinations from Kubernetes, DNS or Consul; a token with prefixes can't set it"`
-	LoadBalancing  string                        `json:"loadBalancing,omitzero" access:"none" enum:"roundRobin|random|leastRequest|powerOfTwo|hash|latency" default:"roundRobin" doc:"how the next destination is chosen"`
-	HashOn         HashOn                        `json:"hashOn,omitzero" access:"none" default:"ip" doc:"part of a request that loadBalancing hash uses: ip, path, header:NAME, cookie:NAME or query:NAME"`
-	Affinity       *Affinity                     `json:"affinity,omitzero" access:"none" doc:"keep each client on the same destination"`
-	Resilience     *Resilience                   `json:"resilience,omitzero" access:"none" doc:"timeout and circuit breaker"`
-	Health         *Health                       `json:"health,omitzero" access:"none" doc:"how unhealthy destinations are detected"`
-	AllowDegraded  *bool                         `json:"allowDegraded,omitzero" access:"none" default:"true" doc:"use degraded destinations when none is healthy"`
-	PreferRegion   *bool                         `json:"preferRegion,omitzero" access:"none" default:"true" doc:"prefer destinations in the node's region, and then those in its neighborRegions"`
-	Versions       *Versions                     `json:"versions,omitzero" access:"none" since:"1" doc:"let requests choose the version of their destination with a header; absent: all versions share the requests"`
-	PanicPercent   *int                          `json:"panicPercent,omitzero" access:"none" range:"0..100" default:"50" doc:"if a lower percentage of the destinations is healthy, all are used; 0: never"`
-	SlowStart      Duration                      `json:"slowStart,omitzero" access:"none" range:"0s..24h" doc:"time in which the share of a new destination grows to its weight; 0s: at once"`
-	TLS            *TLS                          `json:"tls,omitzero" access:"exact" since:"1" doc:"TLS settings for https destinations"`
-	AllowSecrets   []SecretRef                   `json:"allowSecrets,omitzero" access:"none" since:"2" doc:"secrets, as secret:NAME, that routes may send in headers if the destinations are announced or discovered instances, or if the cluster is a tenant's own; with other secrets, their requests get 503"`
-	HTTP2          string                        `json:"http2,omitzero" access:"none" since:"1" enum:"auto|on|off" default:"auto" doc:"auto: HTTP/2 for gRPC, and if TLS negotiates it; on: HTTP/2 for all requests except WebSockets, also without TLS; off: only HTTP/1.1"`
-	MaxConnections int                           `json:"maxConnections,omitzero" access:"none" range:"0..1000000" doc:"maximum number of requests, and thus connections, that a node has in flight to each destination; 0: unlimited"`
-	MaxConcurrent  int                           `json:"maxConcurrent,omitzero" access:"none" range:"0..10000000" doc:"maximum number of requests that a node has in flight to the whole cluster, without established long-lived connections; 0: unlimited"`
-	MaxLongLived   int                           `json:"maxLongLived,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of long-lived connections (WebSockets, and requests that accept text/event-stream) that a node has to the whole cluster; 0: unlimited"`
+	Destinations   map[DestinationID]Destination `json:"destinations,omitzero" access:"none" owner:"none" doc:"destinations by name"`
+	Discover       *Discover                     `json:"discover,omitzero" access:"none" owner:"refers:registry" since:"2" doc:"take the destinations from Kubernetes, DNS or Consul; a token with prefixes can't set it"`
+	LoadBalancing  string                        `json:"loadBalancing,omitzero" access:"none" owner:"none" enum:"roundRobin|random|leastRequest|powerOfTwo|hash|latency" default:"roundRobin" doc:"how the next destination is chosen"`
+	HashOn         HashOn                        `json:"hashOn,omitzero" access:"none" owner:"none" default:"ip" doc:"part of a request that loadBalancing hash uses: ip, path, header:NAME, cookie:NAME or query:NAME"`
+	Affinity       *Affinity                     `json:"affinity,omitzero" access:"none" owner:"none" doc:"keep each client on the same destination"`
+	Resilience     *Resilience                   `json:"resilience,omitzero" access:"none" owner:"none" doc:"timeout and circuit breaker"`
+	Health         *Health                       `json:"health,omitzero" access:"none" owner:"none" doc:"how unhealthy destinations are detected"`
+	AllowDegraded  *bool                         `json:"allowDegraded,omitzero" access:"none" owner:"none" default:"true" doc:"use degraded destinations when none is healthy"`
+	PreferRegion   *bool                         `json:"preferRegion,omitzero" access:"none" owner:"none" default:"true" doc:"prefer destinations in the node's region, and then those in its neighborRegions"`
+	Versions       *Versions                     `json:"versions,omitzero" access:"none" owner:"none" since:"1" doc:"let requests choose the version of their destination with a header; absent: all versions share the requests"`
+	PanicPercent   *int                          `json:"panicPercent,omitzero" access:"none" owner:"none" range:"0..100" default:"50" doc:"if a lower percentage of the destinations is healthy, all are used; 0: never"`
+	SlowStart      Duration                      `json:"slowStart,omitzero" access:"none" owner:"none" range:"0s..24h" doc:"time in which the share of a new destination grows to its weight; 0s: at once"`
+	TLS            *TLS                          `json:"tls,omitzero" access:"exact" owner:"none" since:"1" doc:"TLS settings for https destinations"`
+	AllowSecrets   []SecretRef                   `json:"allowSecrets,omitzero" access:"none" owner:"refers:secret" since:"2" doc:"secrets, as secret:NAME, that routes may send in headers if the destinations are announced or discovered instances, or if the cluster is a tenant's own; with other secrets, their requests get 503"`
+	HTTP2          string                        `json:"http2,omitzero" access:"none" owner:"none" since:"1" enum:"auto|on|off" default:"auto" doc:"auto: HTTP/2 for gRPC, and if TLS negotiates it; on: HTTP/2 for all requests except WebSockets, also without TLS; off: only HTTP/1.1"`
+	MaxConnections int                           `json:"maxConnections,omitzero" access:"none" owner:"none" range:"0..1000000" doc:"maximum number of requests, and thus connections, that a node has in flight to each destination; 0: unlimited"`
+	MaxConcurrent  int                           `json:"maxConcurrent,omitzero" access:"none" owner:"none" range:"0..10000000" doc:"maximum number of requests that a node has in flight to the whole cluster, without established long-lived connections; 0: unlimited"`
+	MaxLongLived   int                           `json:"maxLongLived,omitzero" access:"none" owner:"none" range:"0..10000000" since:"1" doc:"maximum number of long-lived connections (WebSockets, and requests that accept text/event-stream) that a node has to the whole cluster; 0: unlimited"`
 
-	AdaptiveConcurrency *AdaptiveConcurrency `json:"adaptiveConcurrency,omitzero" access:"none" since:"2" doc:"reject requests while the cluster is overloaded, with a limit that follows its latency; absent: off"`
-	Queue               *Queue               `json:"queue,omitzero" access:"none" since:"3" doc:"let requests beyond maxConnections or maxConcurrent wait for a place; absent: they get 503"`
-	RefuseLocal         bool                 `json:"refuseLocal,omitzero" access:"none" since:"3" doc:"never connect to a loopback or link-local address, whatever the names of the destinations resolve to"`
+	AdaptiveConcurrency *AdaptiveConcurrency `json:"adaptiveConcurrency,omitzero" access:"none" owner:"none" since:"2" doc:"reject requests while the cluster is overloaded, with a limit that follows its latency; absent: off"`
+	Queue               *Queue               `json:"queue,omitzero" access:"none" owner:"none" since:"3" doc:"let requests beyond maxConnections or maxConcurrent wait for a place; absent: they get 503"`
+	RefuseLocal         bool                 `json:"refuseLocal,omitzero" access:"none" owner:"none" since:"3" doc:"never connect to a loopback or link-local address, whatever the names of the destinations resolve to"`
 }
 
 // Queue lets requests wait for a place within the limits of their cluster, first come first served.
 type Queue struct {
-	Timeout Duration `json:"timeout,omitzero" range:"1ms..1h" default:"30s" doc:"how long a request waits at most; it then gets 503"`
-	Size    int      `json:"size,omitzero" range:"1..100000" default:"1000" doc:"maximum number of requests that wait; further ones get 503"`
-	Scope   string   `json:"scope,omitzero" enum:"node|cluster" default:"node" doc:"node: each node has its own limits and queue; cluster: maxConnections, maxConcurrent, size and the order hold for all nodes together, for which a request may wait a round trip to another node"`
+	Timeout Duration `json:"timeout,omitzero" owner:"none" range:"1ms..1h" default:"30s" doc:"how long a request waits at most; it then gets 503"`
+	Size    int      `json:"size,omitzero" owner:"none" range:"1..100000" default:"1000" doc:"maximum number of requests that wait; further ones get 503"`
+	Scope   string   `json:"scope,omitzero" owner:"none" enum:"node|cluster" default:"node" doc:"node: each node has its own limits and queue; cluster: maxConnections, maxConcurrent, size and the order hold for all nodes together, for which a request may wait a round trip to another node"`
 }
 
 // AdaptiveConcurrency limits the requests that wait for a cluster, so that its latency stays near that without load.
 type AdaptiveConcurrency struct {
-	MinLimit         int `json:"minLimit,omitzero" range:"1..1000000" default:"3" doc:"number of concurrent requests that each node always admits"`
-	TolerancePercent int `json:"tolerancePercent,omitzero" range:"25..1000" default:"50" doc:"by how much the mean latency may exceed that without load"`
+	MinLimit         int `json:"minLimit,omitzero" owner:"none" range:"1..1000000" default:"3" doc:"number of concurrent requests that each node always admits"`
+	TolerancePercent int `json:"tolerancePercent,omitzero" owner:"none" range:"25..1000" default:"50" doc:"by how much the mean latency may exceed that without load"`
 }
 
 // Destination is one instance. It can also be written as just the address.
 type Destination struct {
-	Address Address `json:"address" required:"true" bare:"true" doc:"scheme://host:port, or unix:///path of a socket"`
-	Weight  *int    `json:"weight,omitzero" range:"0..1000000" default:"1" doc:"share of the requests, relative to the others; 0: none"`
-	Region  string  `json:"region,omitzero" doc:"region where it runs"`
-	Version string  `json:"version,omitzero" doc:"version that it runs"`
-	Status  string  `json:"status,omitzero" enum:"healthy|degraded|draining" default:"healthy" doc:"degraded: only used if no destination is healthy, see allowDegraded; draining: gets no new requests, but completes those in flight"`
+	Address Address `json:"address" owner:"refers:address" required:"true" bare:"true" doc:"scheme://host:port, or unix:///path of a socket"`
+	Weight  *int    `json:"weight,omitzero" owner:"none" range:"0..1000000" default:"1" doc:"share of the requests, relative to the others; 0: none"`
+	Region  string  `json:"region,omitzero" owner:"none" doc:"region where it runs"`
+	Version string  `json:"version,omitzero" owner:"none" doc:"version that it runs"`
+	Status  string  `json:"status,omitzero" owner:"none" enum:"healthy|degraded|draining" default:"healthy" doc:"degraded: only used if no destination is healthy, see allowDegraded; draining: gets no new requests, but completes those in flight"`
 }
 
 // Affinity keeps each client on the same destination.
 type Affinity struct {
-	Cookie HeaderName `json:"cookie" required:"true" doc:"name of the cookie that identifies the destination"`
-	TTL    Duration   `json:"ttl,omitzero" range:"1s.." doc:"lifetime of the cookie; absent: until the browser closes"`
+	Cookie HeaderName `json:"cookie" owner:"none" required:"true" doc:"name of the cookie that identifies the destination"`
+	TTL    Duration   `json:"ttl,omitzero" owner:"none" range:"1s.." doc:"lifetime of the cookie; absent: until the browser closes"`
 
-	Path     Prefix `json:"path,omitzero" since:"3" default:"/" doc:"the cookie's Path"`
-	Domain   Host   `json:"domain,omitzero" since:"3" doc:"the cookie's Domain; absent: it is only for the request's host"`
-	SameSite string `json:"sameSite,omitzero" since:"3" enum:"Lax|Strict|None|NoneIfSupported" default:"Lax" doc:"the cookie's SameSite; NoneIfSupported leaves it out for old browsers that misread None"`
-	Secure   bool   `json:"secure,omitzero" since:"3" doc:"mark the cookie as Secure also in responses over http"`
+	Path     Prefix `json:"path,omitzero" owner:"none" since:"3" default:"/" doc:"the cookie's Path"`
+	Domain   Host   `json:"domain,omitzero" owner:"none" since:"3" doc:"the cookie's Domain; absent: it is only for the request's host"`
+	SameSite string `json:"sameSite,omitzero" owner:"none" since:"3" enum:"Lax|Strict|None|NoneIfSupported" default:"Lax" doc:"the cookie's SameSite; NoneIfSupported leaves it out for old browsers that misread None"`
+	Secure   bool   `json:"secure,omitzero" owner:"none" since:"3" doc:"mark the cookie as Secure also in responses over http"`
 }
 
 // Resilience limits the effect of a failing cluster.
 type Resilience struct {
-	Timeout        Duration        `json:"timeout,omitzero" range:"1ms.." doc:"maximum time from the end of the request to the head of the response"`
-	CircuitBreaker *CircuitBreaker `json:"circuitBreaker,omitzero" doc:"stop sending requests to a failing cluster"`
-	ConnectTimeout Duration        `json:"connectTimeout,omitzero" range:"1ms..1h" since:"3" doc:"maximum time to connect to a destination; default: connect of gateway/config/timeouts"`
+	Timeout        Duration        `json:"timeout,omitzero" owner:"none" range:"1ms.." doc:"maximum time from the end of the request to the head of the response"`
+	CircuitBreaker *CircuitBreaker `json:"circuitBreaker,omitzero" owner:"none" doc:"stop sending requests to a failing cluster"`
+	ConnectTimeout Duration        `json:"connectTimeout,omitzero" owner:"none" range:"1ms..1h" since:"3" doc:"maximum time to connect to a destination; default: connect of gateway/config/timeouts"`
 }
 
 // CircuitBreaker opens if, within the sampling window, at least minimumThroughput requests have ended and
 // failureThreshold has been reached.
 type CircuitBreaker struct {
-	FailureThreshold  float64  `json:"failureThreshold,omitzero" default:"10" doc:"1 or more: number of failures in the window; between 0 and 1: ratio of failures"`
-	BreakDuration     Duration `json:"breakDuration,omitzero" range:"1ms..24h" default:"30s" doc:"how long the breaker stays open"`
-	MinimumThroughput int      `json:"minimumThroughput,omitzero" range:"1..1000000" default:"20" doc:"minimum number of completed requests in the window for the breaker to open"`
-	Sampling          Duration `json:"sampling,omitzero" range:"10ms..24h" default:"10s" doc:"length of the window"`
-	HalfOpenRequests  int      `json:"halfOpenRequests,omitzero" range:"1..1000" default:"1" doc:"number of requests allowed while the breaker is half-open; all must succeed for it to close"`
-	FailureStatus     []Status `json:"failureStatus,omitzero" default:"502, 503, 504" doc:"status codes that count as failures, in addition to connection errors, timeouts and incomplete responses"`
+	FailureThreshold  float64  `json:"failureThreshold,omitzero" owner:"none" default:"10" doc:"1 or more: number of failures in the window; between 0 and 1: ratio of failures"`
+	BreakDuration     Duration `json:"breakDuration,omitzero" owner:"none" range:"1ms..24h" default:"30s" doc:"how long the breaker stays open"`
+	MinimumThroughput int      `json:"minimumThroughput,omitzero" owner:"none" range:"1..1000000" default:"20" doc:"minimum number of completed requests in the window for the breaker to open"`
+	Sampling          Duration `json:"sampling,omitzero" owner:"none" range:"10ms..24h" default:"10s" doc:"length of the window"`
+	HalfOpenRequests  int      `json:"halfOpenRequests,omitzero" owner:"none" range:"1..1000" default:"1" doc:"number of requests allowed while the breaker is half-open; all must succeed for it to close"`
+	FailureStatus     []Status `json:"failureStatus,omitzero" owner:"none" default:"502, 503, 504" doc:"status codes that count as failures, in addition to connection errors, timeouts and incomplete responses"`
 }
 
 // Failures returns the status codes that count as failures.
@@ -99,42 +99,42 @@ func (b *CircuitBreaker) Failures() []Status {
 
 // Health defines how unhealthy destinations are detected.
 type Health struct {
-	Active  *ActiveHealth  `json:"active,omitzero" doc:"periodic checks"`
-	Passive *PassiveHealth `json:"passive,omitzero" doc:"ejection after failed requests; absent: enabled with its defaults"`
+	Active  *ActiveHealth  `json:"active,omitzero" owner:"none" doc:"periodic checks"`
+	Passive *PassiveHealth `json:"passive,omitzero" owner:"none" doc:"ejection after failed requests; absent: enabled with its defaults"`
 }
 
 // ActiveHealth sends periodic requests to all destinations. Clusters with equal checks of an address share them.
 type ActiveHealth struct {
-	Path           Prefix   `json:"path,omitzero" doc:"path to request, optionally with a query, such as /health?ready=1; absent: a check only opens a TCP connection"`
-	Host           Host     `json:"host,omitzero" doc:"Host of the request; default: the host of the address"`
-	Status         []Status `json:"status,omitzero" doc:"successful status codes; default: 200 to 299"`
-	Interval       Duration `json:"interval,omitzero" range:"100ms..1h" default:"10s" doc:"time from the start of one check to the start of the next, varied at random by up to 10%"`
-	Timeout        Duration `json:"timeout,omitzero" range:"1ms..1h" default:"2s" doc:"timeout of a check; at most interval, which also limits the default"`
-	HealthyAfter   int      `json:"healthyAfter,omitzero" range:"1..100" default:"2" doc:"consecutive successes until an unhealthy destination is used again; for a new destination the first check is enough"`
-	UnhealthyAfter int      `json:"unhealthyAfter,omitzero" range:"1..100" default:"3" doc:"consecutive failures until a destination is unhealthy"`
-	Probers        int      `json:"probers,omitzero" range:"1..100" default:"2" doc:"number of nodes that check each healthy destination for the whole cluster; a node that notices failures makes its own checks"`
+	Path           Prefix   `json:"path,omitzero" owner:"none" doc:"path to request, optionally with a query, such as /health?ready=1; absent: a check only opens a TCP connection"`
+	Host           Host     `json:"host,omitzero" owner:"none" doc:"Host of the request; default: the host of the address"`
+	Status         []Status `json:"status,omitzero" owner:"none" doc:"successful status codes; default: 200 to 299"`
+	Interval       Duration `json:"interval,omitzero" owner:"none" range:"100ms..1h" default:"10s" doc:"time from the start of one check to the start of the next, varied at random by up to 10%"`
+	Timeout        Duration `json:"timeout,omitzero" owner:"none" range:"1ms..1h" default:"2s" doc:"timeout of a check; at most interval, which also limits the default"`
+	HealthyAfter   int      `json:"healthyAfter,omitzero" owner:"none" range:"1..100" default:"2" doc:"consecutive successes until an unhealthy destination is used again; for a new destination the first check is enough"`
+	UnhealthyAfter int      `json:"unhealthyAfter,omitzero" owner:"none" range:"1..100" default:"3" doc:"consecutive failures until a destination is unhealthy"`
+	Probers        int      `json:"probers,omitzero" owner:"none" range:"1..100" default:"2" doc:"number of nodes that check each healthy destination for the whole cluster; a node that notices failures makes its own checks"`
 }
 
 // PassiveHealth ejects a destination after consecutive failures: connection errors, timeouts, invalid or
 // incomplete responses, and status codes that count as failures.
 type PassiveHealth struct {
-	Enabled             *bool    `json:"enabled,omitzero" default:"true" bare:"true" doc:"false: failed requests eject no destination; on and off can be written in place of all fields"`
-	ConsecutiveFailures int      `json:"consecutiveFailures,omitzero" range:"1..1000" default:"5" doc:"consecutive failures until a destination is ejected"`
-	FailureStatus       []Status `json:"failureStatus,omitzero" default:"502, 503, 504" doc:"status codes that count as failures"`
-	EjectFor            Duration `json:"ejectFor,omitzero" range:"1ms..24h" default:"30s" doc:"duration of the first ejection; each ejection that follows soon after is longer by this time, up to ten times as long"`
-	MaxEjectedPercent   int      `json:"maxEjectedPercent,omitzero" range:"1..100" default:"50" doc:"maximum percentage of ejected destinations, rounded down: a single destination is never ejected"`
+	Enabled             *bool    `json:"enabled,omitzero" owner:"none" default:"true" bare:"true" doc:"false: failed requests eject no destination; on and off can be written in place of all fields"`
+	ConsecutiveFailures int      `json:"consecutiveFailures,omitzero" owner:"none" range:"1..1000" default:"5" doc:"consecutive failures until a destination is ejected"`
+	FailureStatus       []Status `json:"failureStatus,omitzero" owner:"none" default:"502, 503, 504" doc:"status codes that count as failures"`
+	EjectFor            Duration `json:"ejectFor,omitzero" owner:"none" range:"1ms..24h" default:"30s" doc:"duration of the first ejection; each ejection that follows soon after is longer by this time, up to ten times as long"`
+	MaxEjectedPercent   int      `json:"maxEjectedPercent,omitzero" owner:"none" range:"1..100" default:"50" doc:"maximum percentage of ejected destinations, rounded down: a single destination is never ejected"`
 }
 
 // TLS defines how the certificate of an https destination is verified.
 type TLS struct {
-	ServerName      Host   `json:"serverName,omitzero" doc:"name that must be in the certificate; default: the host of the address"`
-	CA              TLSRef `json:"ca,omitzero" doc:"trusted certificate authorities: secret:NAME or certs:NAME; default: the system's"`
-	Cert            TLSRef `json:"cert,omitzero" doc:"client certificate of the gateway: certs:NAME"`
-	Pins            []Pin  `json:"pins,omitzero" doc:"SHA-256 of the accepted certificates, in hex; all others are rejected"`
-	AllowSelfSigned bool   `json:"allowSelfSigned,omitzero" doc:"accept a pinned certificate that no trusted authority has issued, or that has formal defects; its name and dates are still checked"`
+	ServerName      Host   `json:"serverName,omitzero" owner:"none" doc:"name that must be in the certificate; default: the host of the address"`
+	CA              TLSRef `json:"ca,omitzero" owner:"refers:secret" doc:"trusted certificate authorities: secret:NAME or certs:NAME; default: the system's"`
+	Cert            TLSRef `json:"cert,omitzero" owner:"refers:secret" doc:"client certificate of the gateway: certs:NAME"`
+	Pins            []Pin  `json:"pins,omitzero" owner:"none" doc:"SHA-256 of the accepted certificates, in hex; all others are rejected"`
+	AllowSelfSigned bool   `json:"allowSelfSigned,omitzero" owner:"none" doc:"accept a pinned certificate that no trusted authority has issued, or that has formal defects; its name and dates are still checked"`
 
-	SubjectAltNames []string `json:"subjectAltNames,omitzero" since:"2" doc:"host names or URIs, such as spiffe://example.com/orders, of which the certificate must have one; serverName is then only sent in the handshake"`
-	Unverified      bool     `json:"unverified,omitzero" since:"3" doc:"accept any certificate; only in keys that the Kubernetes controller generates"`
+	SubjectAltNames []string `json:"subjectAltNames,omitzero" owner:"none" since:"2" doc:"host names or URIs, such as spiffe://example.com/orders, of which the certificate must have one; serverName is then only sent in the handshake"`
+	Unverified      bool     `json:"unverified,omitzero" owner:"none" since:"3" doc:"accept any certificate; only in keys that the Kubernetes controller generates"`
 }
 
 // Defaults for fields of Cluster. They are documented there.

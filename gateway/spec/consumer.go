@@ -14,19 +14,19 @@ import (
 // Consumer is a program or a person with an API key or a password. Its key is gateway/consumers/{name}.
 type Consumer struct {
 	Meta
-	Enabled  *bool          `json:"enabled,omitzero" access:"grant" default:"true" doc:"false: its keys and its password are refused"`
-	Keys     []TokenHash    `json:"keys,omitzero" access:"grant" credential:"consumers" doc:"SHA-256 of its API keys; two are allowed, so that clients can change to a new key; agent consumers key adds one"`
-	Password PasswordHash   `json:"password,omitzero" access:"grant" credential:"consumers" doc:"hash of its password, as bcrypt, or as $apr1$ or {SHA} from htpasswd; agent consumers password sets it"`
-	Username string         `json:"username,omitzero" access:"grant" since:"2" doc:"a further name for basic authentication that is not a valid name of a consumer, such as ann@example.com; if two consumers have the same, it is rejected"`
-	Routes   []RoutePattern `json:"routes,omitzero" access:"allow" doc:"ids of the routes that it may use, with * as a wildcard, such as shop-*; absent: all"`
+	Enabled  *bool          `json:"enabled,omitzero" access:"grant" owner:"none" default:"true" doc:"false: its keys and its password are refused"`
+	Keys     []TokenHash    `json:"keys,omitzero" access:"grant" owner:"claims:apiKey" credential:"consumers" doc:"SHA-256 of its API keys; two are allowed, so that clients can change to a new key; agent consumers key adds one"`
+	Password PasswordHash   `json:"password,omitzero" access:"grant" owner:"none" credential:"consumers" doc:"hash of its password, as bcrypt, or as $apr1$ or {SHA} from htpasswd; agent consumers password sets it"`
+	Username string         `json:"username,omitzero" access:"grant" owner:"claims:user" since:"2" doc:"a further name for basic authentication that is not a valid name of a consumer, such as ann@example.com; if two consumers have the same, it is rejected"`
+	Routes   []RoutePattern `json:"routes,omitzero" access:"allow" owner:"refers:route" doc:"ids of the routes that it may use, with * as a wildcard, such as shop-*; absent: all"`
 
-	Expires Time            `json:"expires,omitzero" access:"exact" since:"3" doc:"from this time on, its keys and its password are refused; absent: never"`
-	Limits  *ConsumerLimits `json:"limits,omitzero" access:"none" since:"3" doc:"its plan"`
+	Expires Time            `json:"expires,omitzero" access:"exact" owner:"none" since:"3" doc:"from this time on, its keys and its password are refused; absent: never"`
+	Limits  *ConsumerLimits `json:"limits,omitzero" access:"none" owner:"none" since:"3" doc:"its plan"`
 }
 
 // ConsumerLimits contains the limits of a consumer.
 type ConsumerLimits struct {
-	Rate Name `json:"rate" required:"true" doc:"a policy with by=caller under gateway/policies/; it replaces such policies of routes, and also applies on routes without one"`
+	Rate Name `json:"rate" owner:"refers:policy" required:"true" doc:"a policy with by=caller under gateway/policies/; it replaces such policies of routes, and also applies on routes without one"`
 }
 
 // Plan returns the name of the consumer's own policy, or "".
@@ -103,12 +103,12 @@ func (r RoutePattern) Matches(route string) bool {
 
 // Credentials defines how the clients of a route identify themselves.
 type Credentials struct {
-	APIKey  *APIKey `json:"apiKey,omitzero" access:"grant" doc:"accept the API keys of consumers"`
-	Basic   bool    `json:"basic,omitzero" access:"grant" doc:"accept the names and passwords of consumers (basic authentication)"`
-	Forward bool    `json:"forward,omitzero" access:"grant" doc:"forward the key or password to the backend; otherwise it is removed"`
+	APIKey  *APIKey `json:"apiKey,omitzero" access:"grant" owner:"none" doc:"accept the API keys of consumers"`
+	Basic   bool    `json:"basic,omitzero" access:"grant" owner:"none" doc:"accept the names and passwords of consumers (basic authentication)"`
+	Forward bool    `json:"forward,omitzero" access:"grant" owner:"none" doc:"forward the key or password to the backend; otherwise it is removed"`
 
-	Users Users  `json:"users,omitzero" access:"exact" credential:"consumers,alone" since:"2" verbatim:"true" doc:"up to 1,000 lines of NAME:HASH, as in an htpasswd file, that basic accepts instead of the passwords of consumers; the caller is named ROUTE:NAME"`
-	Realm string `json:"realm,omitzero" access:"none" since:"2" doc:"realm of basic authentication, for which browsers remember a password; default: the route's id"`
+	Users Users  `json:"users,omitzero" access:"exact" owner:"none" credential:"consumers,alone" since:"2" verbatim:"true" doc:"up to 1,000 lines of NAME:HASH, as in an htpasswd file, that basic accepts instead of the passwords of consumers; the caller is named ROUTE:NAME"`
+	Realm string `json:"realm,omitzero" access:"none" owner:"none" since:"2" doc:"realm of basic authentication, for which browsers remember a password; default: the route's id"`
 }
 
 // Users are lines of NAME:HASH.
@@ -153,9 +153,9 @@ func isUsername(name string) bool {
 
 // APIKey defines where clients send their API keys.
 type APIKey struct {
-	Header HeaderName `json:"header,omitzero" default:"X-API-Key" doc:"header with the key; with scheme, the default is Authorization"`
-	Query  string     `json:"query,omitzero" doc:"query parameter with the key, for clients that can't set a header; such keys can appear in logs and browser histories"`
-	Scheme string     `json:"scheme,omitzero" since:"3" doc:"word before the key in the header, such as Bearer; absent: the header contains only the key"`
+	Header HeaderName `json:"header,omitzero" owner:"none" default:"X-API-Key" doc:"header with the key; with scheme, the default is Authorization"`
+	Query  string     `json:"query,omitzero" owner:"none" doc:"query parameter with the key, for clients that can't set a header; such keys can appear in logs and browser histories"`
+	Scheme string     `json:"scheme,omitzero" owner:"none" since:"3" doc:"word before the key in the header, such as Bearer; absent: the header contains only the key"`
 }
 
 // HeaderName returns the header with the key.

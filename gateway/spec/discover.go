@@ -8,29 +8,29 @@ import (
 
 // Discover names the service in another system whose instances are the destinations of a cluster.
 type Discover struct {
-	Kubernetes *KubernetesService `json:"kubernetes,omitzero" doc:"the EndpointSlices of a Kubernetes service"`
-	DNS        *DNSService        `json:"dns,omitzero" doc:"the SRV records of a name"`
-	Consul     *ConsulService     `json:"consul,omitzero" doc:"the instances of a service in Consul's catalog"`
-	Scheme     string             `json:"scheme,omitzero" enum:"http|https" doc:"scheme of the instances; default: the one that the source reports, or else http"`
+	Kubernetes *KubernetesService `json:"kubernetes,omitzero" owner:"none" doc:"the EndpointSlices of a Kubernetes service"`
+	DNS        *DNSService        `json:"dns,omitzero" owner:"none" doc:"the SRV records of a name"`
+	Consul     *ConsulService     `json:"consul,omitzero" owner:"none" doc:"the instances of a service in Consul's catalog"`
+	Scheme     string             `json:"scheme,omitzero" owner:"none" enum:"http|https" doc:"scheme of the instances; default: the one that the source reports, or else http"`
 }
 
 // KubernetesService selects one port of a Kubernetes service.
 type KubernetesService struct {
-	Namespace string `json:"namespace,omitzero" default:"default" doc:"its namespace"`
-	Service   string `json:"service" required:"true" bare:"true" doc:"its name"`
-	Port      string `json:"port,omitzero" doc:"name of the service's port, or number of the pods' port; may be omitted if the service has only one"`
+	Namespace string `json:"namespace,omitzero" owner:"none" default:"default" doc:"its namespace"`
+	Service   string `json:"service" owner:"none" required:"true" bare:"true" doc:"its name"`
+	Port      string `json:"port,omitzero" owner:"none" doc:"name of the service's port, or number of the pods' port; may be omitted if the service has only one"`
 }
 
 // DNSService selects SRV records.
 type DNSService struct {
-	SRV string `json:"srv" required:"true" bare:"true" doc:"full name of the records, such as _http._tcp.orders.example.com"`
+	SRV string `json:"srv" owner:"none" required:"true" bare:"true" doc:"full name of the records, such as _http._tcp.orders.example.com"`
 }
 
 // ConsulService selects instances in Consul.
 type ConsulService struct {
-	Service    string `json:"service" required:"true" bare:"true" doc:"its name"`
-	Tag        string `json:"tag,omitzero" doc:"only instances with this tag"`
-	Datacenter string `json:"datacenter,omitzero" doc:"default: that of the Consul agent"`
+	Service    string `json:"service" owner:"none" required:"true" bare:"true" doc:"its name"`
+	Tag        string `json:"tag,omitzero" owner:"none" doc:"only instances with this tag"`
+	Datacenter string `json:"datacenter,omitzero" owner:"none" doc:"default: that of the Consul agent"`
 }
 
 // Results of Discover.Source.

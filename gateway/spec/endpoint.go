@@ -11,12 +11,12 @@ import (
 
 // Endpoint is a method and a path that an instance serves.
 type Endpoint struct {
-	Method         Method   `json:"method,omitzero" doc:"request method; GET includes HEAD; absent: any method"`
-	Path           Path     `json:"path" required:"true" doc:"template of the path as the instance receives it, without pathRemovePrefix"`
-	Timeout        Duration `json:"timeout,omitzero" range:"1ms.." doc:"replaces the timeout of the route"`
-	RequireAuth    bool     `json:"requireAuth,omitzero" doc:"refuse requests without a valid token"`
-	AllowAnonymous bool     `json:"allowAnonymous,omitzero" doc:"requireAuth and claims of the instance don't apply to this endpoint"`
-	Claims         []Claim  `json:"claims,omitzero" doc:"claims that a token must have, in addition to those of the instance"`
+	Method         Method   `json:"method,omitzero" owner:"none" doc:"request method; GET includes HEAD; absent: any method"`
+	Path           Path     `json:"path" owner:"none" required:"true" doc:"template of the path as the instance receives it, without pathRemovePrefix"`
+	Timeout        Duration `json:"timeout,omitzero" owner:"none" range:"1ms.." doc:"replaces the timeout of the route"`
+	RequireAuth    bool     `json:"requireAuth,omitzero" owner:"none" doc:"refuse requests without a valid token"`
+	AllowAnonymous bool     `json:"allowAnonymous,omitzero" owner:"none" doc:"requireAuth and claims of the instance don't apply to this endpoint"`
+	Claims         []Claim  `json:"claims,omitzero" owner:"none" doc:"claims that a token must have, in addition to those of the instance"`
 }
 
 // Name returns the method and the path, such as "GET /orders/{id}". Any method is written as "*".

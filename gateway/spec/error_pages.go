@@ -11,16 +11,16 @@ import (
 // ErrorPages defines the pages that browsers get for errors.
 type ErrorPages struct {
 	Meta
-	Enabled  *bool                     `json:"enabled,omitzero" access:"none" default:"true" bare:"true" doc:"false: browsers get the problem documents of the gateway too; off can be written in place of all fields"`
-	Pages    map[StatusClass]ErrorPage `json:"pages,omitzero" access:"none" doc:"pages by status, such as 404, or by class, such as 5xx"`
-	Backends bool                      `json:"backends,omitzero" access:"none" doc:"also replace the error responses of backends; by default, only those of the gateway itself"`
+	Enabled  *bool                     `json:"enabled,omitzero" access:"none" owner:"none" default:"true" bare:"true" doc:"false: browsers get the problem documents of the gateway too; off can be written in place of all fields"`
+	Pages    map[StatusClass]ErrorPage `json:"pages,omitzero" access:"none" owner:"none" doc:"pages by status, such as 404, or by class, such as 5xx"`
+	Backends bool                      `json:"backends,omitzero" access:"none" owner:"none" doc:"also replace the error responses of backends; by default, only those of the gateway itself"`
 }
 
 // ErrorPage is an HTML page. The placeholders {status} and {correlationId} are replaced with the values of the
 // response.
 type ErrorPage struct {
-	File string `json:"file,omitzero" bare:"true" doc:"file with the page; in a configuration file, a relative path is below the directory of that file"`
-	HTML string `json:"html,omitzero" verbatim:"true" doc:"instead of file: the page itself"`
+	File string `json:"file,omitzero" owner:"refers:file" bare:"true" doc:"file with the page; in a configuration file, a relative path is below the directory of that file"`
+	HTML string `json:"html,omitzero" owner:"none" verbatim:"true" doc:"instead of file: the page itself"`
 }
 
 // IsEnabled reports whether the pages are used, which is the default. It returns false if e is nil.

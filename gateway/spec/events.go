@@ -10,10 +10,10 @@ import (
 // Events is the section gateway/config/events. It defines when the cluster records events, and which webhooks get them.
 type Events struct {
 	Meta
-	Webhooks       map[Name]Webhook `json:"webhooks,omitzero" access:"none" doc:"receivers of the events, by name"`
-	Source         Name             `json:"source,omitzero" access:"none" doc:"name of this installation in the messages, such as production"`
-	RecoverAfter   Duration         `json:"recoverAfter,omitzero" access:"none" range:"1s..1h" default:"15s" doc:"how long a destination, circuit breaker, source of instances or node must work before its recovery is recorded"`
-	ForgottenAfter Duration         `json:"forgottenAfter,omitzero" access:"none" range:"1s..8760h" default:"1h" doc:"how long a maintenance without an end may last before it counts as forgotten"`
+	Webhooks       map[Name]Webhook `json:"webhooks,omitzero" access:"none" owner:"none" doc:"receivers of the events, by name"`
+	Source         Name             `json:"source,omitzero" access:"none" owner:"none" doc:"name of this installation in the messages, such as production"`
+	RecoverAfter   Duration         `json:"recoverAfter,omitzero" access:"none" owner:"none" range:"1s..1h" default:"15s" doc:"how long a destination, circuit breaker, source of instances or node must work before its recovery is recorded"`
+	ForgottenAfter Duration         `json:"forgottenAfter,omitzero" access:"none" owner:"none" range:"1s..8760h" default:"1h" doc:"how long a maintenance without an end may last before it counts as forgotten"`
 }
 
 // Defaults of Events.
@@ -24,12 +24,12 @@ const (
 
 // Webhook is a receiver of events.
 type Webhook struct {
-	URL     WebhookURL               `json:"url" required:"true" doc:"URL that gets the POST requests, or secret:NAME of a secret that contains the URL"`
-	Format  string                   `json:"format,omitzero" enum:"json|slack|discord|teams" default:"json" doc:"json: one event in each request, for programs; slack, discord, teams: a message for that chat service"`
-	Kinds   []string                 `json:"kinds,omitzero" enum:"destination|destination.failed|destination.recovered|breaker|breaker.opened|breaker.closed|node|node.failed|node.recovered|node.behind|node.current|node.unreachable|node.reachable|quorum|quorum.lost|quorum.restored|certificate|certificate.failed|certificate.recovered|certificate.expiring|certificate.replaced|certificate.waiting|certificate.ordered|certificate.served|maintenance|maintenance.forgotten|maintenance.ended|discovery|discovery.failed|discovery.recovered|controller|controller.failed|controller.recovered|canary|canary.promoted|canary.aborted|change|change.reverted|quota|quota.warning|quota.exhausted" since:"2:discovery|discovery.failed|discovery.recovered|controller|controller.failed|controller.recovered|canary|canary.promoted|canary.aborted|change|change.reverted,3:node.behind|node.current|node.unreachable|node.reachable|certificate.waiting|certificate.ordered|certificate.served|quota|quota.warning|quota.exhausted" default:"all of them" doc:"kinds of events to send; a word such as node selects all kinds that begin with it"`
-	Secret  SecretRef                `json:"secret,omitzero" doc:"secret:NAME of the key that signs each request (header Webhook-Signature); absent: requests are not signed"`
-	Headers map[HeaderName]SecretRef `json:"headers,omitzero" doc:"further headers, each with the secret that has its value, such as Authorization: secret:pager"`
-	CA      TLSRef                   `json:"ca,omitzero" doc:"certificate authorities to trust when connecting to the receiver: secret:NAME or certs:NAME; default: the system's"`
+	URL     WebhookURL               `json:"url" owner:"refers:secret" required:"true" doc:"URL that gets the POST requests, or secret:NAME of a secret that contains the URL"`
+	Format  string                   `json:"format,omitzero" owner:"none" enum:"json|slack|discord|teams" default:"json" doc:"json: one event in each request, for programs; slack, discord, teams: a message for that chat service"`
+	Kinds   []string                 `json:"kinds,omitzero" owner:"none" enum:"destination|destination.failed|destination.recovered|breaker|breaker.opened|breaker.closed|node|node.failed|node.recovered|node.behind|node.current|node.unreachable|node.reachable|quorum|quorum.lost|quorum.restored|certificate|certificate.failed|certificate.recovered|certificate.expiring|certificate.replaced|certificate.waiting|certificate.ordered|certificate.served|maintenance|maintenance.forgotten|maintenance.ended|discovery|discovery.failed|discovery.recovered|controller|controller.failed|controller.recovered|canary|canary.promoted|canary.aborted|change|change.reverted|quota|quota.warning|quota.exhausted" since:"2:discovery|discovery.failed|discovery.recovered|controller|controller.failed|controller.recovered|canary|canary.promoted|canary.aborted|change|change.reverted,3:node.behind|node.current|node.unreachable|node.reachable|certificate.waiting|certificate.ordered|certificate.served|quota|quota.warning|quota.exhausted" default:"all of them" doc:"kinds of events to send; a word such as node selects all kinds that begin with it"`
+	Secret  SecretRef                `json:"secret,omitzero" owner:"refers:secret" doc:"secret:NAME of the key that signs each request (header Webhook-Signature); absent: requests are not signed"`
+	Headers map[HeaderName]SecretRef `json:"headers,omitzero" owner:"refers:secret" doc:"further headers, each with the secret that has its value, such as Authorization: secret:pager"`
+	CA      TLSRef                   `json:"ca,omitzero" owner:"refers:secret" doc:"certificate authorities to trust when connecting to the receiver: secret:NAME or certs:NAME; default: the system's"`
 }
 
 func (w *Webhook) check(c *checks) {

@@ -13,23 +13,26 @@ func (g Grant) Covers(routeID string, i *Instance) bool {
 		start, open := strings.CutSuffix(pattern, "*")
 		return strings.EqualFold(pattern, routeID) || open && strings.HasPrefix(routeID, strings.ToLower(start))
 	}
-	path := func(pattern string) bool { return coversPath(pattern, i.Path.Template()) }
-	return (len(g.Routes) == 0 || slices.ContainsFunc(g.Routes, route)) &&
-		(len(g.Paths) == 0 || slices.ContainsFunc(g.Paths, path)) && coversHosts(g.Hosts, i.Hosts)
+	return (len(g.Routes) == 0 || slices.ContainsFunc(g.Routes, route)) && g.CoversPath(i.Path.Template()) && g.CoversHosts(i.Hosts...)
 }
 
-// coversHosts reports whether all wanted hosts are granted. A grant with hosts doesn't include an announcement without
+// CoversPath reports whether the grant includes all paths that a template matches.
+func (g Grant) CoversPath(t Template) bool {
+	return len(g.Paths) == 0 || slices.ContainsFunc(g.Paths, func(pattern string) bool { return coversPath(pattern, t) })
+}
+
+// CoversHosts reports whether all wanted hosts are granted. A grant with hosts doesn't include an announcement without
 // any, which would get requests for other hosts.
-func coversHosts(granted, wanted []Host) bool {
+func (g Grant) CoversHosts(wanted ...Host) bool {
 	for _, host := range wanted {
-		if !slices.ContainsFunc(granted, func(pattern Host) bool {
+		if !slices.ContainsFunc(g.Hosts, func(pattern Host) bool {
 			domain, wildcard := pattern.Wildcard()
 			return pattern == host || wildcard && strings.HasSuffix(string(host), "."+domain)
 		}) {
 			return false
 		}
 	}
-	return len(wanted) > 0 || len(granted) == 0
+	return len(wanted) > 0 || len(g.Hosts) == 0
 }
 
 // coversPath reports whether everything that a template matches is below a pattern such as /warehouse/**.

@@ -12,38 +12,38 @@ import (
 // HTTPS is gateway/config/https: redirects to HTTPS, and the requirements of the HTTPS listeners.
 type HTTPS struct {
 	Meta
-	Redirect *HTTPSRedirect `json:"redirect,omitzero" access:"fields" doc:"redirect requests from http to https; can be written as on or off"`
-	HSTS     *HSTS          `json:"hsts,omitzero" access:"none" doc:"tell browsers to use only https for the host (Strict-Transport-Security)"`
+	Redirect *HTTPSRedirect `json:"redirect,omitzero" access:"fields" owner:"none" doc:"redirect requests from http to https; can be written as on or off"`
+	HSTS     *HSTS          `json:"hsts,omitzero" access:"none" owner:"none" doc:"tell browsers to use only https for the host (Strict-Transport-Security)"`
 
-	MinVersion         string              `json:"minVersion,omitzero" access:"rank:1.2|1.3" enum:"1.2|1.3" default:"1.2" doc:"minimum TLS version for clients"`
-	HTTP2              string              `json:"http2,omitzero" access:"none" since:"1" enum:"on|off" default:"on" doc:"off: clients can use only HTTP/1.1, with and without TLS"`
-	HTTP3Port          int                 `json:"http3Port,omitzero" access:"none" since:"1" range:"1..65535" doc:"port at which clients can use HTTP/3, for the header Alt-Svc; default: the port of the http3 listener"`
-	ClientCertificates *ClientCertificates `json:"clientCertificates,omitzero" access:"require" doc:"request certificates from clients"`
+	MinVersion         string              `json:"minVersion,omitzero" access:"rank:1.2|1.3" owner:"none" enum:"1.2|1.3" default:"1.2" doc:"minimum TLS version for clients"`
+	HTTP2              string              `json:"http2,omitzero" access:"none" owner:"none" since:"1" enum:"on|off" default:"on" doc:"off: clients can use only HTTP/1.1, with and without TLS"`
+	HTTP3Port          int                 `json:"http3Port,omitzero" access:"none" owner:"none" since:"1" range:"1..65535" doc:"port at which clients can use HTTP/3, for the header Alt-Svc; default: the port of the http3 listener"`
+	ClientCertificates *ClientCertificates `json:"clientCertificates,omitzero" access:"require" owner:"none" doc:"request certificates from clients"`
 }
 
 // ClientCertificates defines which certificates clients need to connect.
 type ClientCertificates struct {
-	CA     TLSRef     `json:"ca" access:"exact" required:"true" doc:"authorities that issue the clients' certificates: secret:NAME or certs:NAME"`
-	Mode   string     `json:"mode,omitzero" access:"rank:optional|required" enum:"required|optional" default:"required" doc:"required: clients without a certificate are refused; optional: they are accepted; clients with an invalid certificate are always refused"`
-	Header HeaderName `json:"header,omitzero" access:"exact" doc:"request header in which backends get the subject of the certificate, such as X-Client-Subject; it is removed if the client has no certificate"`
+	CA     TLSRef     `json:"ca" access:"exact" owner:"refers:secret" required:"true" doc:"authorities that issue the clients' certificates: secret:NAME or certs:NAME"`
+	Mode   string     `json:"mode,omitzero" access:"rank:optional|required" owner:"none" enum:"required|optional" default:"required" doc:"required: clients without a certificate are refused; optional: they are accepted; clients with an invalid certificate are always refused"`
+	Header HeaderName `json:"header,omitzero" access:"exact" owner:"none" doc:"request header in which backends get the subject of the certificate, such as X-Client-Subject; it is removed if the client has no certificate"`
 
-	AllowPlainHTTP bool `json:"allowPlainHttp,omitzero" access:"grant" since:"2" doc:"serve routes on the plain HTTP port without a certificate; otherwise, while certificates are required, that port answers only probes, pending ACME challenges and the redirect to https"`
+	AllowPlainHTTP bool `json:"allowPlainHttp,omitzero" access:"grant" owner:"none" since:"2" doc:"serve routes on the plain HTTP port without a certificate; otherwise, while certificates are required, that port answers only probes, pending ACME challenges and the redirect to https"`
 }
 
 // HTTPSRedirect redirects requests from http to the same URL with https. It does not redirect probes,
 // WebSockets, and requests of certificate authorities below /.well-known/acme-challenge/.
 type HTTPSRedirect struct {
-	Enabled bool `json:"enabled" access:"require" required:"true" bare:"true" doc:"true: redirect requests"`
-	Host    Host `json:"host,omitzero" access:"none" doc:"host to redirect to; default: the host of the request"`
-	Port    int  `json:"port,omitzero" access:"none" range:"1..65535" doc:"port to redirect to; default: the port of the https listener, or 443 without one"`
-	Status  int  `json:"status,omitzero" access:"none" range:"300..399" default:"308" doc:"301, 302, 307 or 308; with 301 and 302, clients repeat a POST as GET"`
+	Enabled bool `json:"enabled" access:"require" owner:"none" required:"true" bare:"true" doc:"true: redirect requests"`
+	Host    Host `json:"host,omitzero" access:"none" owner:"none" doc:"host to redirect to; default: the host of the request"`
+	Port    int  `json:"port,omitzero" access:"none" owner:"none" range:"1..65535" doc:"port to redirect to; default: the port of the https listener, or 443 without one"`
+	Status  int  `json:"status,omitzero" access:"none" owner:"none" range:"300..399" default:"308" doc:"301, 302, 307 or 308; with 301 and 302, clients repeat a POST as GET"`
 }
 
 // HSTS defines the header Strict-Transport-Security (RFC 6797).
 type HSTS struct {
-	MaxAge            *Duration `json:"maxAge" required:"true" doc:"how long browsers must use https for the host, such as 8760h for a year; 0s: they no longer have to"`
-	IncludeSubDomains bool      `json:"includeSubDomains,omitzero" doc:"apply to all subdomains of the host, too"`
-	Preload           bool      `json:"preload,omitzero" doc:"allow browsers to add the host to their built-in list; removing it from that list takes long"`
+	MaxAge            *Duration `json:"maxAge" owner:"none" required:"true" doc:"how long browsers must use https for the host, such as 8760h for a year; 0s: they no longer have to"`
+	IncludeSubDomains bool      `json:"includeSubDomains,omitzero" owner:"none" doc:"apply to all subdomains of the host, too"`
+	Preload           bool      `json:"preload,omitzero" owner:"none" doc:"allow browsers to add the host to their built-in list; removing it from that list takes long"`
 }
 
 // preloadAge is the minimum maxAge that browsers' preload list accepts (https://hstspreload.org).
@@ -113,23 +113,23 @@ func (Pin) pattern() string { return `^[0-9a-f]{64}$` }
 // ACME is gateway/config/acme: certificates from an ACME server such as Let's Encrypt.
 type ACME struct {
 	Meta
-	Email     string    `json:"email,omitzero" access:"none" doc:"email address for the server's notices about the account"`
-	Hosts     []Host    `json:"hosts" access:"none" required:"true" since:"3:tenants|announced" doc:"hosts that need certificates; the word routes means the exact hosts of all enabled routes in keys and files, tenants those of enabled tenants, and announced those of announcements that a grant or domains allows. By listing hosts, you agree to the terms of the server's operator"`
-	Directory URL       `json:"directory,omitzero" access:"none" default:"https://acme-v02.api.letsencrypt.org/directory" doc:"URL of the server's directory"`
-	CA        TLSRef    `json:"ca,omitzero" access:"none" doc:"certificate authorities to trust when connecting to the server: secret:NAME or certs:NAME; default: the system's"`
-	Profile   string    `json:"profile,omitzero" access:"none" doc:"profile of the certificates, if the server has several"`
-	Challenge string    `json:"challenge,omitzero" access:"none" enum:"auto|dns" default:"auto" doc:"auto: http-01 or tls-alpn-01, which any node can answer; dns: dns-01 with dnsProvider or the command of agent run --acme-dns-command, which wildcards require"`
-	DNSWait   Duration  `json:"dnsWait,omitzero" access:"none" range:"0s..1h" default:"30s" doc:"time to wait until all authoritative name servers have a new record"`
-	KeyID     string    `json:"keyId,omitzero" access:"none" doc:"id of the external account, if the server requires one"`
-	MACKey    SecretRef `json:"macKey,omitzero" access:"none" doc:"key of the external account: secret:NAME"`
+	Email     string    `json:"email,omitzero" access:"none" owner:"none" doc:"email address for the server's notices about the account"`
+	Hosts     []Host    `json:"hosts" access:"none" owner:"claims:serverName" required:"true" since:"3:tenants|announced" doc:"hosts that need certificates; the word routes means the exact hosts of all enabled routes in keys and files, tenants those of enabled tenants, and announced those of announcements that a grant or domains allows. By listing hosts, you agree to the terms of the server's operator"`
+	Directory URL       `json:"directory,omitzero" access:"none" owner:"refers:address" default:"https://acme-v02.api.letsencrypt.org/directory" doc:"URL of the server's directory"`
+	CA        TLSRef    `json:"ca,omitzero" access:"none" owner:"refers:secret" doc:"certificate authorities to trust when connecting to the server: secret:NAME or certs:NAME; default: the system's"`
+	Profile   string    `json:"profile,omitzero" access:"none" owner:"none" doc:"profile of the certificates, if the server has several"`
+	Challenge string    `json:"challenge,omitzero" access:"none" owner:"none" enum:"auto|dns" default:"auto" doc:"auto: http-01 or tls-alpn-01, which any node can answer; dns: dns-01 with dnsProvider or the command of agent run --acme-dns-command, which wildcards require"`
+	DNSWait   Duration  `json:"dnsWait,omitzero" access:"none" owner:"none" range:"0s..1h" default:"30s" doc:"time to wait until all authoritative name servers have a new record"`
+	KeyID     string    `json:"keyId,omitzero" access:"none" owner:"none" doc:"id of the external account, if the server requires one"`
+	MACKey    SecretRef `json:"macKey,omitzero" access:"none" owner:"refers:secret" doc:"key of the external account: secret:NAME"`
 
-	DNSProvider *DNSProvider `json:"dnsProvider,omitzero" access:"none" since:"3" doc:"service in which the agents create the records of the challenge dns"`
+	DNSProvider *DNSProvider `json:"dnsProvider,omitzero" access:"none" owner:"none" since:"3" doc:"service in which the agents create the records of the challenge dns"`
 
-	Domains       []Host         `json:"domains,omitzero" access:"none" since:"3" doc:"with the word announced: announced hosts below these domains get certificates without a grant"`
-	Listeners     []ListenerName `json:"listeners,omitzero" access:"none" since:"3" doc:"named TLS listeners whose exact hosts get certificates; a public authority publishes these names"`
-	CheckHosts    *HostCheck     `json:"checkHosts,omitzero" access:"none" since:"3" doc:"before an order for a tenant or an announcement, verify that the host leads to this cluster; can be written as true or false"`
-	WeeklyBudget  int            `json:"weeklyBudget,omitzero" access:"none" since:"3" range:"1..1000000" default:"40" doc:"new certificates in a week for the hosts of tenants and announcements in one registered domain"`
-	OrdersPerHour int            `json:"ordersPerHour,omitzero" access:"none" since:"3" range:"1..360000" default:"80 for Let's Encrypt, else 3600" doc:"orders in an hour for new hosts of tenants and announcements; those of three hours may be used at once"`
+	Domains       []Host         `json:"domains,omitzero" access:"none" owner:"none" since:"3" doc:"with the word announced: announced hosts below these domains get certificates without a grant"`
+	Listeners     []ListenerName `json:"listeners,omitzero" access:"none" owner:"refers:listener" since:"3" doc:"named TLS listeners whose exact hosts get certificates; a public authority publishes these names"`
+	CheckHosts    *HostCheck     `json:"checkHosts,omitzero" access:"none" owner:"none" since:"3" doc:"before an order for a tenant or an announcement, verify that the host leads to this cluster; can be written as true or false"`
+	WeeklyBudget  int            `json:"weeklyBudget,omitzero" access:"none" owner:"none" since:"3" range:"1..1000000" default:"40" doc:"new certificates in a week for the hosts of tenants and announcements in one registered domain"`
+	OrdersPerHour int            `json:"ordersPerHour,omitzero" access:"none" owner:"none" since:"3" range:"1..360000" default:"80 for Let's Encrypt, else 3600" doc:"orders in an hour for new hosts of tenants and announcements; those of three hours may be used at once"`
 }
 
 // HostsOfRoutes is the element of ACME.Hosts that means the exact hosts of all enabled routes.

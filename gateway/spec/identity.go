@@ -13,19 +13,19 @@ import (
 // Identity is gateway/config/identity: what backends learn about callers, and which headers clients can't send.
 type Identity struct {
 	Meta
-	Headers         map[HeaderName]string `json:"headers,omitzero" access:"exact" default:"X-User-Id: sub, X-User-Roles: roles" doc:"headers that tell backends who the caller is, each with the name of a claim; a claim within an object is written as a path, such as realm_access.roles; clients can't send these headers"`
-	ReservedHeaders []HeaderPattern       `json:"reservedHeaders,omitzero" access:"require" doc:"further headers that clients can't send, with * as a wildcard at the end, such as Remote-User or X-Acme-*; X-User-Id, X-User-Roles, X-Tenant-Id and X-Gw-Identity are reserved without it"`
-	PassHeaders     []HeaderName          `json:"passHeaders,omitzero" access:"grant" since:"2" doc:"those of X-User-Id, X-User-Roles and X-Tenant-Id that clients can send to backends, for applications with their own use of these names; rejected while the configuration makes the gateway set or trust the header"`
-	TrustHeaders    bool                  `json:"trustHeaders,omitzero" access:"grant" doc:"forward all these headers if they come from a proxy in trustedProxies of the listener, or else of gateway/config/headers, such as oauth2-proxy"`
-	Mode            string                `json:"mode,omitzero" access:"exact" enum:"add|replace" default:"add" doc:"replace: for callers with a valid token, backends get these headers instead of Authorization, unless the route sets forwardAuthorization"`
-	Signed          *SignedIdentity       `json:"signed,omitzero" access:"exact" doc:"add the header X-Gw-Identity, with which backends can verify who the caller is"`
+	Headers         map[HeaderName]string `json:"headers,omitzero" access:"exact" owner:"none" default:"X-User-Id: sub, X-User-Roles: roles" doc:"headers that tell backends who the caller is, each with the name of a claim; a claim within an object is written as a path, such as realm_access.roles; clients can't send these headers"`
+	ReservedHeaders []HeaderPattern       `json:"reservedHeaders,omitzero" access:"require" owner:"none" doc:"further headers that clients can't send, with * as a wildcard at the end, such as Remote-User or X-Acme-*; X-User-Id, X-User-Roles, X-Tenant-Id and X-Gw-Identity are reserved without it"`
+	PassHeaders     []HeaderName          `json:"passHeaders,omitzero" access:"grant" owner:"none" since:"2" doc:"those of X-User-Id, X-User-Roles and X-Tenant-Id that clients can send to backends, for applications with their own use of these names; rejected while the configuration makes the gateway set or trust the header"`
+	TrustHeaders    bool                  `json:"trustHeaders,omitzero" access:"grant" owner:"none" doc:"forward all these headers if they come from a proxy in trustedProxies of the listener, or else of gateway/config/headers, such as oauth2-proxy"`
+	Mode            string                `json:"mode,omitzero" access:"exact" owner:"none" enum:"add|replace" default:"add" doc:"replace: for callers with a valid token, backends get these headers instead of Authorization, unless the route sets forwardAuthorization"`
+	Signed          *SignedIdentity       `json:"signed,omitzero" access:"exact" owner:"none" doc:"add the header X-Gw-Identity, with which backends can verify who the caller is"`
 }
 
 // SignedIdentity defines the header X-Gw-Identity. It is a JSON Web Token, signed with HS256.
 type SignedIdentity struct {
-	Key      TLSRef   `json:"key" required:"true" doc:"key of at least 32 bytes, as secret:NAME; backends need the same key"`
-	Claims   []string `json:"claims,omitzero" doc:"claims of the caller to include"`
-	Lifetime Duration `json:"lifetime,omitzero" range:"1s..10m" default:"1m" doc:"how long backends accept a header"`
+	Key      TLSRef   `json:"key" owner:"refers:secret" required:"true" doc:"key of at least 32 bytes, as secret:NAME; backends need the same key"`
+	Claims   []string `json:"claims,omitzero" owner:"none" doc:"claims of the caller to include"`
+	Lifetime Duration `json:"lifetime,omitzero" owner:"none" range:"1s..10m" default:"1m" doc:"how long backends accept a header"`
 }
 
 // DefaultSignedLifetime is the default of SignedIdentity.Lifetime.

@@ -27,33 +27,33 @@ const maxCertificateHosts = 1000
 // gateway/config/ for this address. Its key is gateway/listeners/{name}.
 type Listener struct {
 	Meta
-	Address ListenerURL `json:"address,omitzero" access:"exact" bare:"true" doc:"http://host:port, https://host:port or, in files, unix:///path; can be written in place of all fields; a node's flag or file has precedence over the store; absent: the value only has settings for the nodes that define the address"`
+	Address ListenerURL `json:"address,omitzero" access:"exact" owner:"claims:port" bare:"true" doc:"http://host:port, https://host:port or, in files, unix:///path; can be written in place of all fields; a node's flag or file has precedence over the store; absent: the value only has settings for the nodes that define the address"`
 
-	MinVersion         string                 `json:"minVersion,omitzero" access:"exact" enum:"1.2|1.3" doc:"minimum TLS version; default: that of gateway/config/https"`
-	ClientCertificates *ListenerCertificates  `json:"clientCertificates,omitzero" access:"fields" doc:"replaces clientCertificates of gateway/config/https; can be written as off"`
-	Hosts              map[Host]*ListenerHost `json:"hosts,omitzero" access:"fields" doc:"settings for single hosts, or for *.example.com; their requests need a TLS connection that was opened for the same host (SNI)"`
-	Redirect           *HTTPSRedirect         `json:"redirect,omitzero" access:"exact" doc:"like redirect of gateway/config/https, which applies only to the default listeners; can be written as on or off"`
+	MinVersion         string                 `json:"minVersion,omitzero" access:"exact" owner:"none" enum:"1.2|1.3" doc:"minimum TLS version; default: that of gateway/config/https"`
+	ClientCertificates *ListenerCertificates  `json:"clientCertificates,omitzero" access:"fields" owner:"none" doc:"replaces clientCertificates of gateway/config/https; can be written as off"`
+	Hosts              map[Host]*ListenerHost `json:"hosts,omitzero" access:"fields" owner:"claims:host" doc:"settings for single hosts, or for *.example.com; their requests need a TLS connection that was opened for the same host (SNI)"`
+	Redirect           *HTTPSRedirect         `json:"redirect,omitzero" access:"exact" owner:"none" doc:"like redirect of gateway/config/https, which applies only to the default listeners; can be written as on or off"`
 
-	TrustedProxies  []TrustedProxy `json:"trustedProxies,omitzero" access:"exact" doc:"replaces trustedProxies and trustAllProxies of gateway/config/headers; [] trusts no proxy"`
-	TrustAllProxies bool           `json:"trustAllProxies,omitzero" access:"grant" doc:"trust the X-Forwarded-* headers of every client, such as a proxy on a unix socket"`
-	ProxyProtocol   []TrustedProxy `json:"proxyProtocol,omitzero" access:"exact" doc:"replaces proxyProtocol of gateway/config/headers; [] accepts it from nobody"`
+	TrustedProxies  []TrustedProxy `json:"trustedProxies,omitzero" access:"exact" owner:"none" doc:"replaces trustedProxies and trustAllProxies of gateway/config/headers; [] trusts no proxy"`
+	TrustAllProxies bool           `json:"trustAllProxies,omitzero" access:"grant" owner:"none" doc:"trust the X-Forwarded-* headers of every client, such as a proxy on a unix socket"`
+	ProxyProtocol   []TrustedProxy `json:"proxyProtocol,omitzero" access:"exact" owner:"none" doc:"replaces proxyProtocol of gateway/config/headers; [] accepts it from nobody"`
 
-	ClientAddressHeader HeaderName `json:"clientAddressHeader,omitzero" access:"exact" since:"3" doc:"replaces clientAddressHeader of gateway/config/headers"`
+	ClientAddressHeader HeaderName `json:"clientAddressHeader,omitzero" access:"exact" owner:"none" since:"3" doc:"replaces clientAddressHeader of gateway/config/headers"`
 
-	Edge   *Edge       `json:"edge,omitzero" access:"none" doc:"replaces gateway/config/edge, and counts separately; can be written as off"`
-	Probes *ProbePaths `json:"probes,omitzero" access:"none" doc:"replaces paths of gateway/config/ready; a list that is absent stays as it is there, and [] leaves its paths to the routes"`
+	Edge   *Edge       `json:"edge,omitzero" access:"none" owner:"none" doc:"replaces gateway/config/edge, and counts separately; can be written as off"`
+	Probes *ProbePaths `json:"probes,omitzero" access:"none" owner:"none" doc:"replaces paths of gateway/config/ready; a list that is absent stays as it is there, and [] leaves its paths to the routes"`
 }
 
 // ListenerHost has the settings of a listener for one host.
 type ListenerHost struct {
-	ClientCertificates *ListenerCertificates `json:"clientCertificates" access:"fields" required:"true" doc:"replaces the listener's clientCertificates; can be written as off"`
+	ClientCertificates *ListenerCertificates `json:"clientCertificates" access:"fields" owner:"none" required:"true" doc:"replaces the listener's clientCertificates; can be written as off"`
 }
 
 // ListenerCertificates defines which certificates the clients of a listener or a host need.
 type ListenerCertificates struct {
-	Mode   string     `json:"mode,omitzero" access:"rank:off|optional|required" enum:"required|optional|off" default:"required" bare:"true" doc:"required: clients without a certificate are rejected; optional: they are accepted; off: no certificate is requested"`
-	CA     TLSRef     `json:"ca,omitzero" access:"exact" doc:"authorities that issue the clients' certificates: secret:NAME or certs:NAME"`
-	Header HeaderName `json:"header,omitzero" access:"exact" doc:"request header in which backends receive the subject of the certificate; clients can't send it on any listener"`
+	Mode   string     `json:"mode,omitzero" access:"rank:off|optional|required" owner:"none" enum:"required|optional|off" default:"required" bare:"true" doc:"required: clients without a certificate are rejected; optional: they are accepted; off: no certificate is requested"`
+	CA     TLSRef     `json:"ca,omitzero" access:"exact" owner:"refers:secret" doc:"authorities that issue the clients' certificates: secret:NAME or certs:NAME"`
+	Header HeaderName `json:"header,omitzero" access:"exact" owner:"none" doc:"request header in which backends receive the subject of the certificate; clients can't send it on any listener"`
 }
 
 func (l *ListenerCertificates) check(c *checks) {

@@ -18,6 +18,7 @@ type plan struct {
 	fields      []*field
 	sorted      []*field            // sorted by name, as in the canonical form
 	byName      map[string]spelling // by the name that fold returns
+	withNames   []*field            // those that have nameKinds
 	bare        *field              // the field that is set by a single value instead of fields; nil if there is none
 	annotations []int               // index of the field for annotations (x-*); nil if there is none
 }
@@ -35,7 +36,9 @@ type field struct {
 	bounds     bounds
 	since      since
 	access     accessTag
-	credential string // see credential_tag.go
+	owner      NameKind
+	nameKinds  []NameKind // of the field itself, and of all fields below it
+	credential string     // see credential_tag.go
 }
 
 // spelling is a name of a field. For an integer alias such as timeoutMs, unit is the unit of the integer. It is
@@ -86,6 +89,7 @@ func addPlans(all planSet, t reflect.Type) {
 		all[t] = p
 		for _, f := range p.fields {
 			addPlans(all, f.typ)
+			p.indexNames(f, all)
 		}
 	}
 }
@@ -139,6 +143,7 @@ func newField(sf reflect.StructField) *field {
 		bounds:     parseBounds(sf.Tag.Get("range")),
 		since:      parseSince(sf.Tag.Get("since")),
 		access:     parseAccess(sf.Tag.Get("access")),
+		owner:      parseOwner(sf.Tag.Get("owner")),
 		credential: sf.Tag.Get("credential"),
 	}
 	if enum := sf.Tag.Get("enum"); enum != "" {

@@ -12,20 +12,20 @@ import (
 // Policy is a rate limit that routes refer to by name. Its key is gateway/policies/{name}.
 type Policy struct {
 	Meta
-	Limit  int      `json:"limit,omitzero" access:"none" range:"1..1000000000" doc:"maximum number of requests of a caller in each window; required without quota"`
-	Window Duration `json:"window,omitzero" access:"none" range:"1s..24h" default:"1m" doc:"length of the window"`
-	Burst  int      `json:"burst,omitzero" access:"none" range:"0..1000000000" doc:"if set, requests are admitted evenly over the window (token bucket), and this many at once after a pause; absent: all requests of a window can come at once"`
-	By     RateBy   `json:"by,omitzero" access:"none" default:"client" doc:"what requests have in common that are counted together: client (its address), route, caller (the consumer, or the user of a provider or an authentication service, each counted separately; otherwise the client's address), tenant, header:NAME (the client's address if the header is absent), or all (all requests together)"`
-	Scope  string   `json:"scope,omitzero" access:"none" enum:"node|cluster" default:"node" doc:"node: each node admits this many requests; cluster: all nodes together do; with burst, that needs by=route, by=tenant or by=all"`
+	Limit  int      `json:"limit,omitzero" access:"none" owner:"none" range:"1..1000000000" doc:"maximum number of requests of a caller in each window; required without quota"`
+	Window Duration `json:"window,omitzero" access:"none" owner:"none" range:"1s..24h" default:"1m" doc:"length of the window"`
+	Burst  int      `json:"burst,omitzero" access:"none" owner:"none" range:"0..1000000000" doc:"if set, requests are admitted evenly over the window (token bucket), and this many at once after a pause; absent: all requests of a window can come at once"`
+	By     RateBy   `json:"by,omitzero" access:"none" owner:"none" default:"client" doc:"what requests have in common that are counted together: client (its address), route, caller (the consumer, or the user of a provider or an authentication service, each counted separately; otherwise the client's address), tenant, header:NAME (the client's address if the header is absent), or all (all requests together)"`
+	Scope  string   `json:"scope,omitzero" access:"none" owner:"none" enum:"node|cluster" default:"node" doc:"node: each node admits this many requests; cluster: all nodes together do; with burst, that needs by=route, by=tenant or by=all"`
 
-	Quota   *Quota `json:"quota,omitzero" access:"none" since:"3" doc:"maximum number of requests in a month or a day, always on all nodes together; needs by=caller, tenant, route or all"`
-	Headers bool   `json:"headers,omitzero" access:"none" since:"3" doc:"send RateLimit and RateLimit-Policy with every response, not only with a 429"`
+	Quota   *Quota `json:"quota,omitzero" access:"none" owner:"none" since:"3" doc:"maximum number of requests in a month or a day, always on all nodes together; needs by=caller, tenant, route or all"`
+	Headers bool   `json:"headers,omitzero" access:"none" owner:"none" since:"3" doc:"send RateLimit and RateLimit-Policy with every response, not only with a 429"`
 }
 
 // Quota limits the admitted requests in a period of the calendar.
 type Quota struct {
-	Limit  int    `json:"limit" required:"true" range:"1..1000000000" doc:"maximum number of requests in each period"`
-	Period string `json:"period,omitzero" enum:"month|day" default:"month" doc:"month or day, by the calendar in UTC"`
+	Limit  int    `json:"limit" owner:"none" required:"true" range:"1..1000000000" doc:"maximum number of requests in each period"`
+	Period string `json:"period,omitzero" owner:"none" enum:"month|day" default:"month" doc:"month or day, by the calendar in UTC"`
 }
 
 // DefaultRateWindow is the default of Policy.Window.
@@ -77,21 +77,21 @@ func (RateBy) pattern() string { return `^(client|route|caller|tenant|all|header
 // Edge is gateway/config/edge: limits in front of all routes.
 type Edge struct {
 	Meta
-	Enabled                *bool    `json:"enabled,omitzero" access:"none" default:"true" bare:"true" doc:"false disables the section; off can be written in place of all fields"`
-	Profile                string   `json:"profile,omitzero" access:"none" enum:"gateway|ui" doc:"defaults for the other fields; gateway: 120 requests per client in 1m, and 200 at the same time; ui: 300 per client in 1m, and 200 at the same time, exemptExtensions, and /hubs in bypassPathPrefixes; both: 10,000 long-lived connections on paths that are not exempt"`
-	PermitLimit            int      `json:"permitLimit,omitzero" access:"none" range:"1..1000000000" doc:"maximum number of requests of a client in a window"`
-	Window                 Duration `json:"window,omitzero" access:"none" range:"1s..24h" default:"1m" doc:"length of the window"`
-	GlobalConcurrencyLimit int      `json:"globalConcurrencyLimit,omitzero" access:"none" range:"1..10000000" doc:"maximum number of concurrent requests on a node, without established long-lived connections"`
-	BypassPathPrefixes     []Prefix `json:"bypassPathPrefixes,omitzero" access:"none" doc:"paths that are not limited, with all paths below them; probes and /.well-known never are"`
-	ExemptExtensions       *bool    `json:"exemptExtensions,omitzero" access:"none" doc:"do not limit paths that end in a file extension"`
-	Rate                   Name     `json:"rate,omitzero" access:"none" doc:"a further limit under gateway/policies/, for example one for all requests of all nodes (by=all,scope=cluster)"`
-	Scope                  string   `json:"scope,omitzero" access:"none" enum:"node|cluster" default:"node" doc:"node: each node admits permitLimit requests of a client; cluster: all nodes together do. The other limits always apply to each node"`
-	MaxMemoryPercent       int      `json:"maxMemoryPercent,omitzero" access:"none" range:"0..100" since:"1" doc:"refuse requests while the node uses more than this percentage of its memory limit, such as 90; 0: never"`
-	MaxConnections         int      `json:"maxConnections,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of client connections on a node; if there are more, the node closes those that have been idle longest, or the new one if none is idle; 0: unlimited"`
-	MaxLongLived           int      `json:"maxLongLived,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections (WebSockets, and requests that accept text/event-stream) on a node; 0: as in the profile, or unlimited without one"`
-	MaxLongLivedPerClient  int      `json:"maxLongLivedPerClient,omitzero" access:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections of a client address on a node; 0: unlimited"`
-	MaxBodyBytes           Size     `json:"maxBodyBytes,omitzero" access:"none" since:"2" doc:"maximum size of a request body, for all routes and paths; a route or a tenant can only have a lower limit"`
-	MaxInflightBytes       Size     `json:"maxInflightBytes,omitzero" access:"none" range:"4MiB..1024GiB" since:"2" doc:"budget for the bodies that a node holds in memory; from three quarters on, it stops mirroring bodies and compressing, and when it is full, it rejects new requests"`
+	Enabled                *bool    `json:"enabled,omitzero" access:"none" owner:"none" default:"true" bare:"true" doc:"false disables the section; off can be written in place of all fields"`
+	Profile                string   `json:"profile,omitzero" access:"none" owner:"none" enum:"gateway|ui" doc:"defaults for the other fields; gateway: 120 requests per client in 1m, and 200 at the same time; ui: 300 per client in 1m, and 200 at the same time, exemptExtensions, and /hubs in bypassPathPrefixes; both: 10,000 long-lived connections on paths that are not exempt"`
+	PermitLimit            int      `json:"permitLimit,omitzero" access:"none" owner:"none" range:"1..1000000000" doc:"maximum number of requests of a client in a window"`
+	Window                 Duration `json:"window,omitzero" access:"none" owner:"none" range:"1s..24h" default:"1m" doc:"length of the window"`
+	GlobalConcurrencyLimit int      `json:"globalConcurrencyLimit,omitzero" access:"none" owner:"none" range:"1..10000000" doc:"maximum number of concurrent requests on a node, without established long-lived connections"`
+	BypassPathPrefixes     []Prefix `json:"bypassPathPrefixes,omitzero" access:"none" owner:"none" doc:"paths that are not limited, with all paths below them; probes and /.well-known never are"`
+	ExemptExtensions       *bool    `json:"exemptExtensions,omitzero" access:"none" owner:"none" doc:"do not limit paths that end in a file extension"`
+	Rate                   Name     `json:"rate,omitzero" access:"none" owner:"refers:policy" doc:"a further limit under gateway/policies/, for example one for all requests of all nodes (by=all,scope=cluster)"`
+	Scope                  string   `json:"scope,omitzero" access:"none" owner:"none" enum:"node|cluster" default:"node" doc:"node: each node admits permitLimit requests of a client; cluster: all nodes together do. The other limits always apply to each node"`
+	MaxMemoryPercent       int      `json:"maxMemoryPercent,omitzero" access:"none" owner:"none" range:"0..100" since:"1" doc:"refuse requests while the node uses more than this percentage of its memory limit, such as 90; 0: never"`
+	MaxConnections         int      `json:"maxConnections,omitzero" access:"none" owner:"none" range:"0..10000000" since:"1" doc:"maximum number of client connections on a node; if there are more, the node closes those that have been idle longest, or the new one if none is idle; 0: unlimited"`
+	MaxLongLived           int      `json:"maxLongLived,omitzero" access:"none" owner:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections (WebSockets, and requests that accept text/event-stream) on a node; 0: as in the profile, or unlimited without one"`
+	MaxLongLivedPerClient  int      `json:"maxLongLivedPerClient,omitzero" access:"none" owner:"none" range:"0..10000000" since:"1" doc:"maximum number of concurrent long-lived connections of a client address on a node; 0: unlimited"`
+	MaxBodyBytes           Size     `json:"maxBodyBytes,omitzero" access:"none" owner:"none" since:"2" doc:"maximum size of a request body, for all routes and paths; a route or a tenant can only have a lower limit"`
+	MaxInflightBytes       Size     `json:"maxInflightBytes,omitzero" access:"none" owner:"none" range:"4MiB..1024GiB" since:"2" doc:"budget for the bodies that a node holds in memory; from three quarters on, it stops mirroring bodies and compressing, and when it is full, it rejects new requests"`
 }
 
 // profileLongLived is MaxLongLived in all profiles. Idle connections cost little, so it is far above the limit of requests.

@@ -8,10 +8,10 @@ import (
 
 // RedirectRule redirects the requests that match a regular expression.
 type RedirectRule struct {
-	PathRegex Regex  `json:"pathRegex,omitzero" doc:"regular expression for the whole path, like the pathRegex of a route with exactPath"`
-	URLRegex  Regex  `json:"urlRegex,omitzero" doc:"instead of pathRegex: regular expression to search for in the URL, with its scheme, host, port and query; every match is replaced, and a URL that doesn't change is not redirected"`
-	To        string `json:"to" required:"true" verbatim:"true" doc:"$1 is the first group, ${name} a named one, $$ a $; for pathRegex, a path or an http(s) URL whose host has no group and may be {host}; the request's query is added unless it ends with ?"`
-	Status    int    `json:"status,omitzero" range:"300..399" default:"308" doc:"301, 302, 303, 307 or 308"`
+	PathRegex Regex  `json:"pathRegex,omitzero" owner:"none" doc:"regular expression for the whole path, like the pathRegex of a route with exactPath"`
+	URLRegex  Regex  `json:"urlRegex,omitzero" owner:"none" doc:"instead of pathRegex: regular expression to search for in the URL, with its scheme, host, port and query; every match is replaced, and a URL that doesn't change is not redirected"`
+	To        string `json:"to" owner:"none" required:"true" verbatim:"true" doc:"$1 is the first group, ${name} a named one, $$ a $; for pathRegex, a path or an http(s) URL whose host has no group and may be {host}; the request's query is added unless it ends with ?"`
+	Status    int    `json:"status,omitzero" owner:"none" range:"300..399" default:"308" doc:"301, 302, 303, 307 or 308"`
 }
 
 const maxRedirectRules = 64

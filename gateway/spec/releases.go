@@ -12,14 +12,14 @@ import (
 // and gateway/maintenance/{clusterId} for one cluster. It can also be written as just on, off, true or false.
 type Maintenance struct {
 	Meta
-	Enabled        bool      `json:"enabled" access:"none" required:"true" bare:"true" doc:"whether maintenance is on"`
-	Reason         string    `json:"reason,omitzero" access:"none" doc:"reason for the client"`
-	RetryAfter     Duration  `json:"retryAfter,omitzero" access:"none" range:"1s..168h" default:"30s" doc:"when the client should try again"`
-	Grace          *Duration `json:"grace,omitzero" access:"none" range:"0s..24h" default:"30s" doc:"how long requests and connections in flight may continue"`
-	DrainPerSecond int       `json:"drainPerSecond,omitzero" access:"none" range:"1..1000000" since:"1" doc:"how many WebSockets and event streams each node ends in a second after the grace period, so that not all clients return at the same time; absent: all at once"`
-	Until          Time      `json:"until,omitzero" access:"none" doc:"when it ends automatically"`
-	Allow          []CIDR    `json:"allow,omitzero" access:"none" doc:"client addresses that are not affected"`
-	Body           string    `json:"body,omitzero" access:"none" doc:"body of the response, instead of the default one"`
+	Enabled        bool      `json:"enabled" access:"none" owner:"none" required:"true" bare:"true" doc:"whether maintenance is on"`
+	Reason         string    `json:"reason,omitzero" access:"none" owner:"none" doc:"reason for the client"`
+	RetryAfter     Duration  `json:"retryAfter,omitzero" access:"none" owner:"none" range:"1s..168h" default:"30s" doc:"when the client should try again"`
+	Grace          *Duration `json:"grace,omitzero" access:"none" owner:"none" range:"0s..24h" default:"30s" doc:"how long requests and connections in flight may continue"`
+	DrainPerSecond int       `json:"drainPerSecond,omitzero" access:"none" owner:"none" range:"1..1000000" since:"1" doc:"how many WebSockets and event streams each node ends in a second after the grace period, so that not all clients return at the same time; absent: all at once"`
+	Until          Time      `json:"until,omitzero" access:"none" owner:"none" doc:"when it ends automatically"`
+	Allow          []CIDR    `json:"allow,omitzero" access:"none" owner:"none" doc:"client addresses that are not affected"`
+	Body           string    `json:"body,omitzero" access:"none" owner:"none" doc:"body of the response, instead of the default one"`
 }
 
 // check accepts an until in the past, because a stored value must remain valid. It adds a notice that no
@@ -38,9 +38,9 @@ func (m *Maintenance) check(c *checks) {
 
 // Versions lets a request choose among the versions of a cluster's destinations.
 type Versions struct {
-	Enabled *bool      `json:"enabled,omitzero" default:"true" bare:"true" doc:"false: the header is ignored; on and off can be written in place of all fields"`
-	Header  HeaderName `json:"header,omitzero" default:"X-Api-Version" doc:"request header with the version, which must be equal to that of a destination"`
-	Default string     `json:"default,omitzero" doc:"version for requests without the header; absent: they go to all versions"`
+	Enabled *bool      `json:"enabled,omitzero" owner:"none" default:"true" bare:"true" doc:"false: the header is ignored; on and off can be written in place of all fields"`
+	Header  HeaderName `json:"header,omitzero" owner:"none" default:"X-Api-Version" doc:"request header with the version, which must be equal to that of a destination"`
+	Default string     `json:"default,omitzero" owner:"none" doc:"version for requests without the header; absent: they go to all versions"`
 }
 
 // DefaultVersionHeader is the default of Versions.Header.
@@ -56,11 +56,11 @@ func (v *Versions) HeaderName() string {
 
 // Mirror sends copies of requests to another cluster, whose responses are ignored.
 type Mirror struct {
-	Cluster      ClusterID      `json:"cluster" required:"true" doc:"cluster under gateway/clusters/ that gets the copies"`
-	Percent      float64        `json:"percent" required:"true" range:"0..100" doc:"percentage of requests to copy, such as 0.5"`
-	MaxBodyBytes Size           `json:"maxBodyBytes,omitzero" since:"1" default:"64KiB" doc:"requests with a larger body are not copied, because the gateway keeps the body in memory"`
-	Timeout      Duration       `json:"timeout,omitzero" range:"1ms..5m" since:"1" default:"10s" doc:"maximum time for each part of a copy: the request's body, the head of the response, and its body"`
-	Headers      *HeaderChanges `json:"headers,omitzero" since:"1" doc:"changes to the headers of copies, for example to remove Authorization and Cookie; set may contain the Host; secret:NAME in a value is replaced by that secret"`
+	Cluster      ClusterID      `json:"cluster" owner:"refers:cluster" required:"true" doc:"cluster under gateway/clusters/ that gets the copies"`
+	Percent      float64        `json:"percent" owner:"none" required:"true" range:"0..100" doc:"percentage of requests to copy, such as 0.5"`
+	MaxBodyBytes Size           `json:"maxBodyBytes,omitzero" owner:"none" since:"1" default:"64KiB" doc:"requests with a larger body are not copied, because the gateway keeps the body in memory"`
+	Timeout      Duration       `json:"timeout,omitzero" owner:"none" range:"1ms..5m" since:"1" default:"10s" doc:"maximum time for each part of a copy: the request's body, the head of the response, and its body"`
+	Headers      *HeaderChanges `json:"headers,omitzero" owner:"none" since:"1" doc:"changes to the headers of copies, for example to remove Authorization and Cookie; set may contain the Host; secret:NAME in a value is replaced by that secret"`
 }
 
 // Defaults for fields of Mirror.
@@ -71,10 +71,10 @@ const (
 
 // Injection makes some requests of a route slow, or fail, for a limited time.
 type Injection struct {
-	Delay   Duration `json:"delay,omitzero" range:"1ms..5m" doc:"how long the requests wait before they continue, or receive status"`
-	Status  int      `json:"status,omitzero" range:"400..599" doc:"status with which the requests fail, with the code fault_injected"`
-	Percent float64  `json:"percent" required:"true" range:"0..100" doc:"percentage of the requests, chosen at random, such as 0.5"`
-	Until   Time     `json:"until" required:"true" doc:"when it ends, by the cluster's time"`
+	Delay   Duration `json:"delay,omitzero" owner:"none" range:"1ms..5m" doc:"how long the requests wait before they continue, or receive status"`
+	Status  int      `json:"status,omitzero" owner:"none" range:"400..599" doc:"status with which the requests fail, with the code fault_injected"`
+	Percent float64  `json:"percent" owner:"none" required:"true" range:"0..100" doc:"percentage of the requests, chosen at random, such as 0.5"`
+	Until   Time     `json:"until" owner:"none" required:"true" doc:"when it ends, by the cluster's time"`
 }
 
 // check accepts an until in the past, because a stored value must remain valid.

@@ -101,8 +101,8 @@ func (t RequestText) secrets() (refs []SecretRef) {
 
 // Replacement replaces the beginning of a URL.
 type Replacement struct {
-	From RequestText `json:"from" required:"true" doc:"the beginning, such as http://10.0.0.5:3000/; it may have the placeholders of fromRequest"`
-	To   RequestText `json:"to" required:"true" doc:"what replaces it, such as /shop/ or https://{host}/"`
+	From RequestText `json:"from" owner:"none" required:"true" doc:"the beginning, such as http://10.0.0.5:3000/; it may have the placeholders of fromRequest"`
+	To   RequestText `json:"to" owner:"none" required:"true" doc:"what replaces it, such as /shop/ or https://{host}/"`
 }
 
 // checkRequestTexts checks the headers of one field.

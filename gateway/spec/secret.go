@@ -3,10 +3,8 @@ package spec
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 
 	"grapevine/gateway/internal/syntax"
@@ -19,12 +17,12 @@ type Sealed string
 // Certificate is a TLS certificate with its private key. Its key is gateway/certs/{name}.
 type Certificate struct {
 	Meta
-	Cert    string `json:"cert" access:"none" required:"true" doc:"the certificate in PEM, followed by its intermediate certificates; the private key may be in the same text"`
-	Key     Sealed `json:"key,omitzero" access:"none" credential:"certs" doc:"private key in PEM; it is stored encrypted, and shown as set/ID; absent: cert is a certificate authority that clusters can trust"`
-	Default bool   `json:"default,omitzero" access:"none" doc:"use this certificate if none matches the requested host, or if the client requests no host"`
+	Cert    string `json:"cert" access:"none" owner:"none" required:"true" doc:"the certificate in PEM, followed by its intermediate certificates; the private key may be in the same text"`
+	Key     Sealed `json:"key,omitzero" access:"none" owner:"none" credential:"certs" doc:"private key in PEM; it is stored encrypted, and shown as set/ID; absent: cert is a certificate authority that clusters can trust"`
+	Default bool   `json:"default,omitzero" access:"none" owner:"claims:handshakes" doc:"use this certificate if none matches the requested host, or if the client requests no host"`
 
-	Hosts     []Host         `json:"hosts,omitzero" access:"exact" since:"2" doc:"offer the certificate only to clients that request one of these hosts (SNI), whatever its own names are; *.example.com means all names below example.com"`
-	Listeners []ListenerName `json:"listeners,omitzero" access:"exact" since:"2" doc:"offer the certificate only on these listeners, for any host unless hosts is set; a named listener with such a certificate offers no others; default with hosts: https"`
+	Hosts     []Host         `json:"hosts,omitzero" access:"exact" owner:"claims:serverName" since:"2" doc:"offer the certificate only to clients that request one of these hosts (SNI), whatever its own names are; *.example.com means all names below example.com"`
+	Listeners []ListenerName `json:"listeners,omitzero" access:"exact" owner:"claims:handshakes" since:"2" doc:"offer the certificate only on these listeners, for any host unless hosts is set; a named listener with such a certificate offers no others; default with hosts: https"`
 }
 
 func (cert *Certificate) check(c *checks) {
@@ -44,7 +42,7 @@ func (cert *Certificate) check(c *checks) {
 // Secret is a text that other values refer to as secret:NAME. Its key is gateway/secrets/{name}.
 type Secret struct {
 	Meta
-	Value Sealed `json:"value" access:"none" credential:"secrets" required:"true" bare:"true" doc:"the secret; it is stored encrypted, and shown as set/ID"`
+	Value Sealed `json:"value" access:"none" owner:"none" credential:"secrets" required:"true" bare:"true" doc:"the secret; it is stored encrypted, and shown as set/ID"`
 }
 
 // Confidential is implemented by values that contain secrets.
@@ -178,42 +176,10 @@ func (t TLSRef) Key() string {
 	return root + "/secrets/" + strings.ToLower(name)
 }
 
-// SecretUses returns the references in a decoded value, sorted by field. It finds them by their types, so it includes
-// new fields.
-func SecretUses(value any) []SecretUse {
-	found := secretUses(reflect.ValueOf(value), "")
-	for _, h := range secretHeadersOf(value) {
-		for _, ref := range h.Secrets {
-			found = append(found, SecretUse{h.Field, TLSRef(ref).Key()})
-		}
-	}
-	slices.SortFunc(found, func(a, b SecretUse) int { return strings.Compare(a.Field, b.Field) })
-	return found
-}
-
-func secretUses(v reflect.Value, path string) (found []SecretUse) {
-	switch v.Kind() {
-	case reflect.Pointer:
-		return secretUses(v.Elem(), path)
-	case reflect.String:
-		if r, ok := v.Interface().(referrer); ok && r.reference() != "" {
-			return []SecretUse{{path, r.reference().Key()}}
-		}
-	case reflect.Slice:
-		for i := 0; i < v.Len() && v.Type().Elem().Kind() != reflect.Uint8; i++ {
-			found = append(found, secretUses(v.Index(i), fmt.Sprintf("%s[%d]", path, i))...)
-		}
-	case reflect.Map:
-		for name, item := range v.Seq2() {
-			found = append(found, secretUses(item, join(path, name.String()))...)
-		}
-	case reflect.Struct:
-		if isText(v.Type()) {
-			return nil
-		}
-		for _, f := range plans[v.Type()].fields {
-			found = append(found, secretUses(v.FieldByIndex(f.index), join(path, f.name))...)
-		}
+// SecretUses returns the references in a decoded value, sorted by field.
+func SecretUses(value any) (found []SecretUse) {
+	for _, use := range NameUses(value, RefersToSecret) {
+		found = append(found, SecretUse{use.Field, use.Name})
 	}
 	return found
 }

@@ -11,8 +11,8 @@ import (
 // SecurityHeaders adds response headers that make browsers protect their users.
 type SecurityHeaders struct {
 	Meta
-	Enabled *bool                      `json:"enabled,omitzero" access:"none" bare:"true" default:"true" doc:"false: add none; on and off can be written in place of all fields"`
-	Headers map[HeaderName]HeaderValue `json:"headers,omitzero" access:"none" default:"X-Content-Type-Options: nosniff, X-Frame-Options: SAMEORIGIN, Referrer-Policy: strict-origin-when-cross-origin" doc:"further headers, and other values for the defaults; an empty value leaves a default out"`
+	Enabled *bool                      `json:"enabled,omitzero" access:"none" owner:"none" bare:"true" default:"true" doc:"false: add none; on and off can be written in place of all fields"`
+	Headers map[HeaderName]HeaderValue `json:"headers,omitzero" access:"none" owner:"none" default:"X-Content-Type-Options: nosniff, X-Frame-Options: SAMEORIGIN, Referrer-Policy: strict-origin-when-cross-origin" doc:"further headers, and other values for the defaults; an empty value leaves a default out"`
 }
 
 // IsEnabled reports whether headers are added, which is the default. It returns false if s is nil.

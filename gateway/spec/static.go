@@ -9,17 +9,17 @@ import (
 
 // Static responds with the files below a directory, or always with the same file.
 type Static struct {
-	Directory string `json:"directory,omitzero" bare:"true" doc:"directory that contains the files; in a configuration file, a relative path is below the directory of that file; the last segment of path names the file, as in /docs/{**file}"`
-	File      string `json:"file,omitzero" doc:"instead of directory: the only file, for all requests of the route"`
+	Directory string `json:"directory,omitzero" owner:"refers:file" bare:"true" doc:"directory that contains the files; in a configuration file, a relative path is below the directory of that file; the last segment of path names the file, as in /docs/{**file}"`
+	File      string `json:"file,omitzero" owner:"refers:file" doc:"instead of directory: the only file, for all requests of the route"`
 
-	Index         string      `json:"index,omitzero" default:"index.html" doc:"file for requests of a directory"`
-	Fallback      string      `json:"fallback,omitzero" doc:"file below directory for page views if no other file matches, for applications with their own routes in the browser, as index.html"`
-	APIPrefixes   []Prefix    `json:"apiPrefixes,omitzero" default:"/api, /v1" doc:"paths that never get the fallback, with all paths below them"`
-	CacheControl  HeaderValue `json:"cacheControl,omitzero" default:"no-cache" doc:"Cache-Control of the files, as max-age=31536000, immutable for files whose names change with their content; index and fallback always have no-cache"`
-	Precompressed *bool       `json:"precompressed,omitzero" default:"true" doc:"respond with the compressed copy beside a file, such as app.js.br, app.js.zst or app.js.gz, if the client accepts it"`
+	Index         string      `json:"index,omitzero" owner:"none" default:"index.html" doc:"file for requests of a directory"`
+	Fallback      string      `json:"fallback,omitzero" owner:"none" doc:"file below directory for page views if no other file matches, for applications with their own routes in the browser, as index.html"`
+	APIPrefixes   []Prefix    `json:"apiPrefixes,omitzero" owner:"none" default:"/api, /v1" doc:"paths that never get the fallback, with all paths below them"`
+	CacheControl  HeaderValue `json:"cacheControl,omitzero" owner:"none" default:"no-cache" doc:"Cache-Control of the files, as max-age=31536000, immutable for files whose names change with their content; index and fallback always have no-cache"`
+	Precompressed *bool       `json:"precompressed,omitzero" owner:"none" default:"true" doc:"respond with the compressed copy beside a file, such as app.js.br, app.js.zst or app.js.gz, if the client accepts it"`
 
-	RemovePrefix Prefix                     `json:"removePrefix,omitzero" since:"3" doc:"the first segments of the route's paths, which are not a part of the files' names, as /static for the pathRegex /static/.*; / for none; default: pathRemovePrefix, or else the segments of path before the last one"`
-	Headers      map[HeaderName]HeaderValue `json:"headers,omitzero" since:"3" doc:"further headers of the files, which errors and the responses of backends don't get"`
+	RemovePrefix Prefix                     `json:"removePrefix,omitzero" owner:"none" since:"3" doc:"the first segments of the route's paths, which are not a part of the files' names, as /static for the pathRegex /static/.*; / for none; default: pathRemovePrefix, or else the segments of path before the last one"`
+	Headers      map[HeaderName]HeaderValue `json:"headers,omitzero" owner:"none" since:"3" doc:"further headers of the files, which errors and the responses of backends don't get"`
 }
 
 // ofFiles are the headers that Static.Headers can't contain.
@@ -83,8 +83,8 @@ func (s *Static) check(c *checks) {
 
 // SendFile lets a backend respond with the name of a file, which the gateway then sends.
 type SendFile struct {
-	Header      HeaderName        `json:"header,omitzero" default:"X-Accel-Redirect" doc:"header of the response that has the escaped path; clients never receive it"`
-	Directories map[Prefix]string `json:"directories" required:"true" doc:"the directory for each beginning of such a path, as in /protected: /srv/files; the rules of static.directory apply, and any other path results in 404"`
+	Header      HeaderName        `json:"header,omitzero" owner:"none" default:"X-Accel-Redirect" doc:"header of the response that has the escaped path; clients never receive it"`
+	Directories map[Prefix]string `json:"directories" owner:"refers:file" required:"true" doc:"the directory for each beginning of such a path, as in /protected: /srv/files; the rules of static.directory apply, and any other path results in 404"`
 }
 
 // HeaderName returns the header with the path, or "" if s is nil.

@@ -12,8 +12,8 @@ import (
 
 // Step selects a custom step of the node's program. This package doesn't know which steps exist.
 type Step struct {
-	Name   Name            `json:"name" access:"exact" required:"true" doc:"name of a step that the program of every gateway has"`
-	Config json.RawMessage `json:"config,omitzero" access:"exact" doc:"settings of the step, which the step defines and validates; they are not secret"`
+	Name   Name            `json:"name" access:"exact" owner:"none" required:"true" doc:"name of a step that the program of every gateway has"`
+	Config json.RawMessage `json:"config,omitzero" access:"exact" owner:"none" doc:"settings of the step, which the step defines and validates; they are not secret"`
 }
 
 const maxSteps = 16

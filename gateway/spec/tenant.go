@@ -10,11 +10,11 @@ import (
 // Tenant defines a tenant's own clusters, hosts and limits. Its key is gateway/tenants/{tenantId}.
 type Tenant struct {
 	Meta
-	Enabled  *bool                   `json:"enabled,omitzero" access:"grant" default:"true" doc:"false refuses the tenant's requests"`
-	Clusters map[ClusterID]ClusterID `json:"clusters,omitzero" access:"require" doc:"clusters that replace others for this tenant: booking=acme-pool sends its requests to acme-pool wherever a route has chosen booking; a route with backends has a cluster with the route's id"`
-	Aliases  []TenantID              `json:"aliases,omitzero" access:"exact" doc:"further names of the tenant, such as its id at the issuer of tokens"`
-	Hosts    []Host                  `json:"hosts,omitzero" access:"exact" doc:"hosts that belong to this tenant, or *.example.com for all names below example.com"`
-	Limits   *Limits                 `json:"limits,omitzero" access:"none" doc:"limits for all requests of this tenant together, on each node"`
+	Enabled  *bool                   `json:"enabled,omitzero" access:"grant" owner:"none" default:"true" doc:"false refuses the tenant's requests"`
+	Clusters map[ClusterID]ClusterID `json:"clusters,omitzero" access:"require" owner:"refers:cluster" doc:"clusters that replace others for this tenant: booking=acme-pool sends its requests to acme-pool wherever a route has chosen booking; a route with backends has a cluster with the route's id"`
+	Aliases  []TenantID              `json:"aliases,omitzero" access:"exact" owner:"claims:tenant" doc:"further names of the tenant, such as its id at the issuer of tokens"`
+	Hosts    []Host                  `json:"hosts,omitzero" access:"exact" owner:"claims:host" doc:"hosts that belong to this tenant, or *.example.com for all names below example.com"`
+	Limits   *Limits                 `json:"limits,omitzero" access:"none" owner:"none" doc:"limits for all requests of this tenant together, on each node"`
 }
 
 // IsEnabled reports whether the tenant is enabled, which is the default.
@@ -43,23 +43,23 @@ const (
 // Tenancy is gateway/config/tenancy: how the tenant of a request is determined.
 type Tenancy struct {
 	Meta
-	Enabled   *bool    `json:"enabled,omitzero" access:"require" default:"true" bare:"true" doc:"false disables the section; on and off can be written in place of all fields"`
-	Resolvers []string `json:"resolvers,omitzero" access:"exact" enum:"claim|host|subdomain|path|header" doc:"sources of the tenant's name; the first that has one wins: claim of the caller's token or session, host (the tenants' own hosts), subdomain of domain, path after pathPrefix, header; default: this order, with subdomain only if domain is set, and path only if pathPrefix is set"`
-	Required  bool     `json:"required,omitzero" access:"require" doc:"refuse requests without a tenant, except on routes with requireTenant: false"`
+	Enabled   *bool    `json:"enabled,omitzero" access:"require" owner:"none" default:"true" bare:"true" doc:"false disables the section; on and off can be written in place of all fields"`
+	Resolvers []string `json:"resolvers,omitzero" access:"exact" owner:"none" enum:"claim|host|subdomain|path|header" doc:"sources of the tenant's name; the first that has one wins: claim of the caller's token or session, host (the tenants' own hosts), subdomain of domain, path after pathPrefix, header; default: this order, with subdomain only if domain is set, and path only if pathPrefix is set"`
+	Required  bool     `json:"required,omitzero" access:"require" owner:"none" doc:"refuse requests without a tenant, except on routes with requireTenant: false"`
 
-	Claim              string     `json:"claim,omitzero" access:"exact" default:"tenant_id" doc:"claim with the tenant's name"`
-	Domain             Host       `json:"domain,omitzero" access:"exact" doc:"domain whose subdomains are tenants"`
-	ExcludedSubdomains []Name     `json:"excludedSubdomains,omitzero" access:"exact" doc:"subdomains of domain that are not tenants, such as www"`
-	PathPrefix         Prefix     `json:"pathPrefix,omitzero" access:"exact" default:"/t" doc:"path before the tenant's name: with /t, requests for /t/acme/shop are of the tenant acme"`
-	KeepPath           bool       `json:"keepPath,omitzero" access:"exact" doc:"choose routes by the whole path, and forward it; by default, the prefix and the tenant's name are removed before a route is chosen"`
-	Header             HeaderName `json:"header,omitzero" access:"exact" default:"X-Tenant-Id" doc:"header with the tenant's name for the backend; a client's own is removed"`
-	TrustHeader        bool       `json:"trustHeader,omitzero" access:"grant" doc:"accept the header from the trustedProxies of the listener, or else of gateway/config/headers; from a service for forward authentication, it is always accepted if it is among its responseHeaders"`
+	Claim              string     `json:"claim,omitzero" access:"exact" owner:"none" default:"tenant_id" doc:"claim with the tenant's name"`
+	Domain             Host       `json:"domain,omitzero" access:"exact" owner:"claims:host" doc:"domain whose subdomains are tenants"`
+	ExcludedSubdomains []Name     `json:"excludedSubdomains,omitzero" access:"exact" owner:"none" doc:"subdomains of domain that are not tenants, such as www"`
+	PathPrefix         Prefix     `json:"pathPrefix,omitzero" access:"exact" owner:"claims:path" default:"/t" doc:"path before the tenant's name: with /t, requests for /t/acme/shop are of the tenant acme"`
+	KeepPath           bool       `json:"keepPath,omitzero" access:"exact" owner:"none" doc:"choose routes by the whole path, and forward it; by default, the prefix and the tenant's name are removed before a route is chosen"`
+	Header             HeaderName `json:"header,omitzero" access:"exact" owner:"none" default:"X-Tenant-Id" doc:"header with the tenant's name for the backend; a client's own is removed"`
+	TrustHeader        bool       `json:"trustHeader,omitzero" access:"grant" owner:"none" doc:"accept the header from the trustedProxies of the listener, or else of gateway/config/headers; from a service for forward authentication, it is always accepted if it is among its responseHeaders"`
 
-	AcceptUnknown bool `json:"acceptUnknown,omitzero" access:"grant" doc:"accept tenants without a key under gateway/tenants/"`
+	AcceptUnknown bool `json:"acceptUnknown,omitzero" access:"grant" owner:"none" doc:"accept tenants without a key under gateway/tenants/"`
 
-	AdminClaim   *Claim `json:"adminClaim,omitzero" access:"grant" doc:"callers with this claim may select any tenant with the header"`
-	Override     string `json:"override,omitzero" access:"exact" enum:"off|allowlist" default:"off" doc:"what happens if a caller with a token or a session asks for a tenant other than that of its claim by host, subdomain, path or header; off: the order of resolvers decides, and a client's header is ignored; allowlist: the caller gets the other tenant if allowedClaim contains it, else 403"`
-	AllowedClaim string `json:"allowedClaim,omitzero" access:"exact" default:"allowed_tenants" doc:"claim with the tenants that the caller may select with override: allowlist"`
+	AdminClaim   *Claim `json:"adminClaim,omitzero" access:"grant" owner:"none" doc:"callers with this claim may select any tenant with the header"`
+	Override     string `json:"override,omitzero" access:"exact" owner:"none" enum:"off|allowlist" default:"off" doc:"what happens if a caller with a token or a session asks for a tenant other than that of its claim by host, subdomain, path or header; off: the order of resolvers decides, and a client's header is ignored; allowlist: the caller gets the other tenant if allowedClaim contains it, else 403"`
+	AllowedClaim string `json:"allowedClaim,omitzero" access:"exact" owner:"none" default:"allowed_tenants" doc:"claim with the tenants that the caller may select with override: allowlist"`
 }
 
 // IsEnabled reports whether the section is enabled, which is the default.

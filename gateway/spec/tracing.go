@@ -9,13 +9,13 @@ import (
 // collector.
 type Tracing struct {
 	Meta
-	Enabled      *bool                    `json:"enabled,omitzero" access:"none" default:"true" bare:"true" doc:"false disables tracing without deleting the other fields; off can be written in place of all fields"`
-	Endpoint     URL                      `json:"endpoint,omitzero" access:"none" doc:"URL of the collector for OTLP over HTTP, such as http://127.0.0.1:4318; the spans are sent to its path /v1/traces, which is added if it is missing"`
-	Headers      map[HeaderName]SecretRef `json:"headers,omitzero" access:"none" doc:"headers for the collector, each with the secret that has its value, such as Authorization: secret:collector"`
-	CA           TLSRef                   `json:"ca,omitzero" access:"none" doc:"certificate authorities to trust when connecting to the collector: secret:NAME or certs:NAME; default: the system's"`
-	ServiceName  string                   `json:"serviceName,omitzero" access:"none" default:"grapevine" doc:"name of the gateway in traces (service.name)"`
-	Sample       *float64                 `json:"sample,omitzero" access:"none" range:"0..100" default:"100" doc:"percentage of new traces that are recorded; if a trusted client has sent a trace, its own decision counts"`
-	TrustClients bool                     `json:"trustClients,omitzero" access:"none" doc:"continue the traces of all clients, not only those of trustedProxies in gateway/config/headers; any client can then decide that its requests are recorded"`
+	Enabled      *bool                    `json:"enabled,omitzero" access:"none" owner:"none" default:"true" bare:"true" doc:"false disables tracing without deleting the other fields; off can be written in place of all fields"`
+	Endpoint     URL                      `json:"endpoint,omitzero" access:"none" owner:"refers:address" doc:"URL of the collector for OTLP over HTTP, such as http://127.0.0.1:4318; the spans are sent to its path /v1/traces, which is added if it is missing"`
+	Headers      map[HeaderName]SecretRef `json:"headers,omitzero" access:"none" owner:"refers:secret" doc:"headers for the collector, each with the secret that has its value, such as Authorization: secret:collector"`
+	CA           TLSRef                   `json:"ca,omitzero" access:"none" owner:"refers:secret" doc:"certificate authorities to trust when connecting to the collector: secret:NAME or certs:NAME; default: the system's"`
+	ServiceName  string                   `json:"serviceName,omitzero" access:"none" owner:"none" default:"grapevine" doc:"name of the gateway in traces (service.name)"`
+	Sample       *float64                 `json:"sample,omitzero" access:"none" owner:"none" range:"0..100" default:"100" doc:"percentage of new traces that are recorded; if a trusted client has sent a trace, its own decision counts"`
+	TrustClients bool                     `json:"trustClients,omitzero" access:"none" owner:"none" doc:"continue the traces of all clients, not only those of trustedProxies in gateway/config/headers; any client can then decide that its requests are recorded"`
 }
 
 // DefaultServiceName is the default of Tracing.ServiceName.
