@@ -39,7 +39,8 @@ var layers = map[string]layer{
 	"internal/peer":  base,
 	"announce/":      base,
 
-	"kv/": store,
+	"kv/":               store,
+	"internal/keyscope": store,
 
 	"gateway/spec":            schema,
 	"gateway/internal/syntax": schema,

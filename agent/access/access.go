@@ -2,6 +2,7 @@
 package access
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -9,10 +10,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
+	"grapevine/internal/keyscope"
 	"grapevine/kv"
 )
 
@@ -47,10 +48,47 @@ type Token struct {
 	Name     string    `json:"name"`
 	Role     Role      `json:"role"`
 	Prefixes []string  `json:"prefixes,omitempty"` // keys that it may use; none: all
+	Hosts    []string  `json:"hosts,omitempty"`    // hosts that its values may claim, as in a grant
+	Paths    []string  `json:"paths,omitempty"`    // paths that its values may claim, as in a grant
 	Created  time.Time `json:"created"`
 	Expires  time.Time `json:"expires,omitzero"` // zero: never
 	By       string    `json:"by,omitempty"`     // who created it
 	Hash     string    `json:"hash"`             // SHA-256 of the whole text, in hexadecimal digits
+}
+
+// storedToken is the JSON form of a Token. Releases below keyscope.Level ignore unknown fields, so a token with limits
+// that they don't know has its hash in ScopedHash. They then reject its secret, but can still list and revoke it.
+type storedToken struct {
+	tokenFields
+	ScopedHash string `json:"scopedHash,omitempty"`
+}
+
+// tokenFields is a Token without its methods.
+type tokenFields Token
+
+// MarshalJSON returns the form in the store.
+func (t Token) MarshalJSON() ([]byte, error) {
+	stored := storedToken{tokenFields: tokenFields(t)}
+	if t.scope().NewerField() != "" {
+		stored.ScopedHash = t.Hash
+		stored.Hash = ""
+	}
+	return json.Marshal(stored)
+}
+
+// UnmarshalJSON reads the form in the store.
+func (t *Token) UnmarshalJSON(data []byte) error {
+	var stored storedToken
+	if err := json.Unmarshal(data, &stored); err != nil {
+		return err
+	}
+	*t = Token(stored.tokenFields)
+	t.Hash = cmp.Or(stored.ScopedHash, stored.Hash)
+	return nil
+}
+
+func (t Token) scope() keyscope.Scope {
+	return keyscope.Scope{Prefixes: t.Prefixes, Hosts: t.Hosts, Paths: t.Paths}
 }
 
 // New completes t with the hash of a new secret text. The text is not stored anywhere.
@@ -138,6 +176,4 @@ func (t Token) Allows(role Role) bool {
 }
 
 // Covers reports whether the token may use a key, or all keys under a prefix.
-func (t Token) Covers(key string) bool {
-	return len(t.Prefixes) == 0 || key != "" && slices.ContainsFunc(t.Prefixes, func(prefix string) bool { return kv.Under(prefix, kv.Key(key)) })
-}
+func (t Token) Covers(key string) bool { return t.scope().Covers(key) }

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/keyscope"
 	"grapevine/kv"
 )
 
@@ -34,7 +35,7 @@ func withTwoNodes(t *testing.T, f func(t *testing.T, c *rollouts)) {
 // start begins a rollout of an author with prefixes. A canary is manual, and runs on the second node.
 func (c *rollouts) start(kind rollout.Kind, scope []string, ops ...kv.Op) {
 	c.t.Helper()
-	r := rollout.Record{Timeout: time.Minute, Scope: scope}
+	r := rollout.Record{Timeout: time.Minute, Scope: keyscope.Scope{Prefixes: scope}}
 	if kind == rollout.Canary {
 		r.Manual, r.Nodes = true, []rollout.Node{{ID: c.Nodes[1].ID, Name: c.Nodes[1].Name}}
 	}

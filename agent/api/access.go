@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -22,8 +23,7 @@ import (
 // that the client notices the mistake.
 func (a *API) authenticate(c *operation.Call, op operation.Operation) error {
 	if c.Listener == Peers {
-		c.Token = forwardedToken(c)
-		return nil
+		return authenticateForwarded(c)
 	}
 	text := bearer(c.R)
 	if c.Listener == Remote && text == "" && op.Role != operation.Anonymous {
@@ -148,7 +148,9 @@ func coversAll(c *operation.Call, t kv.Txn) error {
 type AccessRequest struct {
 	Name     string   `json:"name" doc:"name of the token, which is recorded as the author of changes"`
 	Role     string   `json:"role" doc:"read, write (includes read), announce, or admin (includes all)"`
-	Prefixes []string `json:"prefixes,omitempty" doc:"prefixes of the keys that it may use; none: all keys"`
+	Prefixes []string `json:"prefixes,omitempty" doc:"prefixes of the keys that it may use; a final * matches any rest, as in gateway/routes/shop-*, and needs feature level 4; none: all keys"`
+	Hosts    []string `json:"hosts,omitempty" doc:"hosts that its routes may claim, as in a grant; needs prefixes and feature level 4"`
+	Paths    []string `json:"paths,omitempty" doc:"paths that its routes may claim, as in a grant; needs prefixes and feature level 4"`
 	TTL      string   `json:"ttl,omitempty" doc:"how long it is valid, such as 720h; absent: until it is revoked"`
 }
 
@@ -164,6 +166,8 @@ type Access struct {
 	Name     string    `json:"name" doc:"its name"`
 	Role     string    `json:"role" doc:"read, write, announce or admin"`
 	Prefixes []string  `json:"prefixes" doc:"prefixes of the keys that it may use; none: all keys"`
+	Hosts    []string  `json:"hosts,omitempty" doc:"hosts that its routes may claim"`
+	Paths    []string  `json:"paths,omitempty" doc:"paths that its routes may claim"`
 	Created  time.Time `json:"created" doc:"when it was created"`
 	By       string    `json:"by" doc:"who created it"`
 	Expires  time.Time `json:"expires,omitzero" doc:"when it expires; absent: it is valid until it is revoked"`
@@ -175,7 +179,10 @@ type AccessList struct {
 }
 
 func accessOf(t access.Token) Access {
-	return Access{Name: t.Name, Role: string(t.Role), Prefixes: append([]string{}, t.Prefixes...), Created: t.Created, By: t.By, Expires: t.Expires}
+	return Access{
+		Name: t.Name, Role: string(t.Role), Prefixes: append([]string{}, t.Prefixes...), Hosts: t.Hosts, Paths: t.Paths,
+		Created: t.Created, By: t.By, Expires: t.Expires,
+	}
 }
 
 func accessOperations(a *API) []operation.Operation {
@@ -219,7 +226,7 @@ func (a *API) createAccess(c *operation.Call) error {
 	}
 	var notices []spec.Fault
 	for _, prefix := range wanted.Prefixes {
-		notice, err := spec.CheckPrefix(prefix)
+		notice, err := checkTokenPrefix(prefix)
 		if err != nil {
 			return operation.CodeBadRequest.Errorf("prefix %v", err)
 		}
@@ -244,7 +251,8 @@ func (a *API) createAccess(c *operation.Call) error {
 		}
 		if err == nil {
 			c.Audited = true
-			a.Logger.Info("audit: token created", "by", c.Author(), "token", token.Name, "role", token.Role, "prefixes", token.Prefixes)
+			a.Logger.Info("audit: token created", "by", c.Author(), "token", token.Name, "role", token.Role, "prefixes", token.Prefixes,
+				"hosts", token.Hosts, "paths", token.Paths)
 		}
 		return NewAccess{Secret: secret, Notices: notices, Access: accessOf(token)}, err
 	})
@@ -252,7 +260,7 @@ func (a *API) createAccess(c *operation.Call) error {
 
 // token validates the request and returns the token to create, still without its secret.
 func (r AccessRequest) token(now time.Time) (t access.Token, err error) {
-	t = access.Token{Name: r.Name, Role: access.Role(r.Role), Prefixes: r.Prefixes, Created: now.UTC().Truncate(time.Second)}
+	t = access.Token{Name: r.Name, Role: access.Role(r.Role), Prefixes: r.Prefixes, Hosts: r.Hosts, Paths: r.Paths, Created: now.UTC().Truncate(time.Second)}
 	if _, err := kv.ParseKey(access.Prefix + r.Name); err != nil || r.Name == "" || strings.Contains(r.Name, "/") || len(r.Name) > 63 {
 		return t, operation.CodeBadRequest.Errorf("name %.80q: must be 1 to 63 letters, digits, dots, hyphens and underscores", r.Name)
 	}
@@ -260,12 +268,20 @@ func (r AccessRequest) token(now time.Time) (t access.Token, err error) {
 		return t, operation.CodeBadRequest.Errorf("role %.80q: must be read, write, announce or admin", r.Role)
 	}
 	for _, prefix := range r.Prefixes {
-		if err := checkPrefix(prefix); err != nil || prefix == "" {
-			return t, operation.CodeBadRequest.Errorf("prefix %.80q: must be the start of a key, such as gateway/routes/", prefix)
+		start := strings.TrimSuffix(prefix, "*")
+		if err := checkPrefix(start); err != nil || start == "" {
+			return t, operation.CodeBadRequest.Errorf("prefix %.80q: must be the start of a key, such as gateway/routes/ or gateway/routes/shop-*", prefix)
 		}
 	}
 	if len(r.Prefixes) > 0 && (t.Role == access.RoleAdmin || t.Role == access.RoleAnnounce) {
 		return t, operation.CodeBadRequest.Errorf("prefixes: can be set only for the roles read and write, not for %s", t.Role)
+	}
+	scope := operation.ScopeOf(&t)
+	if scope.IsTeam() && !scope.Limited() {
+		return t, operation.CodeBadRequest.Errorf("hosts and paths: need prefixes, which say which routes are the token's own; add --prefix")
+	}
+	if err := review.WriterOf(scope).Validate(); err != nil {
+		return t, operation.CodeBadRequest.Errorf("%v", err)
 	}
 	if r.TTL != "" {
 		ttl, err := time.ParseDuration(r.TTL)
@@ -275,6 +291,27 @@ func (r AccessRequest) token(now time.Time) (t access.Token, err error) {
 		t.Expires = t.Created.Add(ttl)
 	}
 	return t, nil
+}
+
+// checkTokenPrefix is spec.CheckPrefix for the prefix of a token, which may end with *.
+func checkTokenPrefix(prefix string) (notice *spec.Fault, err error) {
+	start, open := strings.CutSuffix(prefix, "*")
+	notice, err = spec.CheckPrefix(start)
+	if notice != nil || err != nil {
+		return notice, err
+	}
+	segments := strings.Split(start, "/")
+	if operation.IsFreeKey(start) || len(segments) != 3 {
+		return nil, nil
+	}
+	lower := strings.ToLower(prefix)
+	switch {
+	case open && lower != prefix:
+		return nil, spec.Fault{Key: prefix, Problem: fmt.Sprintf("ids are in lower case (did you mean %s?)", lower)}
+	case !open && strings.TrimRight(prefix, "-_.") != prefix:
+		return &spec.Fault{Key: prefix, Problem: fmt.Sprintf("covers no key, because a prefix consists of whole ids (did you mean '%s*'?)", lower)}, nil
+	}
+	return nil, nil
 }
 
 func (a *API) listAccess(c *operation.Call) error {

@@ -2,12 +2,24 @@ package api
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"strings"
 
+	"grapevine/agent/access"
+	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
+)
+
+// These names are only used in requests from other nodes (Peers).
+const (
+	// prefixesHeader contains the prefixes of the client's token, separated by spaces.
+	prefixesHeader = "Grapevine-Prefixes"
+	// scopeParam contains a scope that nodes below keyscope.Level don't understand. It is a query parameter, because all
+	// releases refuse unknown ones, but ignore unknown headers.
+	scopeParam = "tokenScope"
 )
 
 // remoteNode returns a handler that forwards the request if it names another node, and nil otherwise.
@@ -44,6 +56,13 @@ func (a *API) forward(c *operation.Call, op operation.Operation, other http.Hand
 	r := c.R.Clone(ctx)
 	query := r.URL.Query()
 	query.Del("node")
+	if scope := c.Scope(); scope.NewerField() != "" {
+		encoded, err := json.Marshal(scope)
+		if err != nil {
+			return err
+		}
+		query.Set(scopeParam, string(encoded))
+	}
 	r.URL.RawQuery = query.Encode()
 	r.Header.Del("Connection") // it could remove the following headers on the way
 	r.Header.Set(AuthorHeader, c.By())
@@ -63,6 +82,25 @@ func (a *API) forward(c *operation.Call, op operation.Operation, other http.Hand
 	c.W.Header().Del(correlationHeader)
 	c.W.Header().Del(sniffHeader)
 	other.ServeHTTP(c.W, r)
+	return nil
+}
+
+// authenticateForwarded stores the token of a request that another node has forwarded in c, if it has prefixes. The first
+// node can't check what a write results in, because it doesn't execute it.
+func authenticateForwarded(c *operation.Call) error {
+	scope := keyscope.Scope{Prefixes: strings.Fields(c.R.Header.Get(prefixesHeader))}
+	if query := c.R.URL.Query(); query.Has(scopeParam) {
+		if err := json.Unmarshal([]byte(query.Get(scopeParam)), &scope); err != nil {
+			return operation.CodeDenied.Errorf("this node doesn't understand the limits of the token: %v; upgrade it", err)
+		}
+		query.Del(scopeParam)
+		c.R = c.R.Clone(c.R.Context())
+		c.R.URL.RawQuery = query.Encode()
+	}
+	if scope.Limited() {
+		name := strings.TrimPrefix(c.Author(), "token:")
+		c.Token = &access.Token{Name: name, Role: c.Role(), Prefixes: scope.Prefixes, Hosts: scope.Hosts, Paths: scope.Paths}
+	}
 	return nil
 }
 

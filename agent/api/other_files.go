@@ -18,10 +18,10 @@ func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (report
 	if a.OtherFiles == nil || coversAll(c, t) != nil { // propose refuses it
 		return nil, nil
 	}
-	reports = a.OtherFiles.Review(c.R.Context(), view, t.Then, c.Prefixes())
+	reports = a.OtherFiles.Review(c.R.Context(), view, t.Then, c.Scope())
 	same := func(a, b kv.Op) bool { return a.Key == b.Key && a.Prefix == b.Prefix && bytes.Equal(a.Value, b.Value) }
 	if !slices.EqualFunc(t.Then, t.Else, same) {
-		reports = append(reports, a.OtherFiles.Review(c.R.Context(), view, t.Else, c.Prefixes())...)
+		reports = append(reports, a.OtherFiles.Review(c.R.Context(), view, t.Else, c.Scope())...)
 	}
 	if len(c.Prefixes()) == 0 {
 		return reports, nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
@@ -61,7 +62,7 @@ func (v writeReview) pendingNotices(c *operation.Call) (notices []spec.Fault) {
 		s.Pending = []*rollout.Rollout{&left}
 		overlay := left.Overlay()
 		isPending := func(key string) bool { return overlay.Has(kv.Key(key)) }
-		found := slices.Concat(v.Opened(v.after, s.After(v.after), left.Keys()), v.PendingIntrusions(r.Kind, v.before, v.after, isPending))
+		found := slices.Concat(v.Opened(v.after, s.After(v.after), left.Keys()), v.PendingIntrusions(r.Kind, v.before, v.after, plan.Writer{Owns: isPending}))
 		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return c.Covers(f.Key) != nil })
 		notices = append(notices, withCondition(found, r.Kind)...)
 	}

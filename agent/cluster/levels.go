@@ -3,14 +3,18 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"grapevine/agent/access"
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/keyscope"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -207,7 +211,7 @@ func addedParts(key kv.Key, value []byte, current kv.View) []spec.Newer {
 	if spec.Ephemeral(string(key)) {
 		return nil
 	}
-	parts := spec.NewerParts(string(key), value)
+	parts := newerParts(key, value)
 	if len(parts) == 0 {
 		return nil
 	}
@@ -215,8 +219,23 @@ func addedParts(key kv.Key, value []byte, current kv.View) []spec.Newer {
 	if !existed {
 		return parts
 	}
-	had := spec.NewerParts(string(key), before.Value)
+	had := newerParts(key, before.Value)
 	return slices.DeleteFunc(parts, func(p spec.Newer) bool { return slices.Contains(had, p) })
+}
+
+// newerParts is spec.NewerParts, also for the tokens of the API.
+func newerParts(key kv.Key, value []byte) []spec.Newer {
+	if !kv.Under(access.Prefix, key) {
+		return spec.NewerParts(string(key), value)
+	}
+	var token access.Token
+	if json.Unmarshal(value, &token) != nil {
+		return nil // no release accepts it
+	}
+	if field := operation.ScopeOf(&token).NewerField(); field != "" {
+		return []spec.Newer{{Field: field, Level: keyscope.Level}}
+	}
+	return nil
 }
 
 // namedAtMost is the maximum number of nodes that an error names.

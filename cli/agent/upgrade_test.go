@@ -64,12 +64,14 @@ func TestUpgradeFromEachRelease(t *testing.T) {
 func testUpgrade(t *testing.T, release released.Release) {
 	old, issuer := release.Agent(t), newIssuer(t)
 	// The release can't read this value.
-	newerKey, newer := "/v1/kv/gateway/config/timeouts", `{"keepAlive":"5m"}`
+	method, newerKey, newer := "PUT", "/v1/kv/gateway/config/timeouts", `{"keepAlive":"5m"}`
 	switch release.Level {
 	case 1:
 		newerKey, newer = "/v1/kv/gateway/config/auth", providerOf(issuer, `,"issuers":["https://other.test"]`)
 	case 2:
 		newerKey, newer = "/v1/kv/gateway/config/events", fmt.Sprintf(`{"webhooks":{"ops":{"url":%q,"kinds":["node.behind"]}}}`, issuer.URL)
+	case 3:
+		method, newerKey, newer = "POST", "/v1/access", teamToken
 	}
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	defer backend.Close()
@@ -97,12 +99,15 @@ func testUpgrade(t *testing.T, release released.Release) {
 	writeEverywhere(t, all, "old-leads")
 	lead(t, voters, second)
 	writeEverywhere(t, all, "new-leads")
-	readsAll := release.Level == 3 // no field needs level 4
-	code, body, err := edges[1].api("PUT", newerKey, newer)
+	writer := edges[1]
+	if method == "POST" { // only voters create tokens
+		writer = second
+	}
+	code, body, err := writer.api(method, newerKey, newer)
 	has := fmt.Sprintf("(%s) has %d", release.Commit, release.Level)
 	named := fmt.Sprintf("needs feature level %d; nodes old-1 %s, old-3 %[2]s, old-edge %[2]s", release.Level+1, has)
 	refused := code == http.StatusConflict && strings.Contains(body, `"needs_upgrade"`) && strings.Contains(body, named)
-	if err != nil || refused == readsAll {
+	if err != nil || !refused {
 		t.Errorf("write of a newer value beside old nodes: %d %s %v", code, body, err)
 	}
 
@@ -123,7 +128,11 @@ func testUpgrade(t *testing.T, release released.Release) {
 	}
 	writeEverywhere(t, all, "all-new")
 	testutil.Eventually(t, "a newer value is accepted", func() bool {
-		code, body, err = edges[0].api("PUT", newerKey+"?wait=all", newer)
+		if method == "POST" {
+			code, body, err = first.api(method, newerKey, newer)
+		} else {
+			code, body, err = edges[0].api(method, newerKey+"?wait=all", newer)
+		}
 		return done(code)
 	})
 	for _, n := range all {
@@ -143,15 +152,61 @@ func testUpgrade(t *testing.T, release released.Release) {
 	all = append(all, late)
 	first.await("all nodes", func(s clusterStatus) bool { return s.Alive == 6 })
 	writeEverywhere(t, all, "late")
-	first.must("PUT", newerKey, `{"description":"changed",`+newer[1:]) // accepted, because the stored value has the newer field already
-	if readsAll {
-		return
+	stored := newerKey
+	if method == "POST" {
+		stored += "/search"
+		checkTeamTokenIsRejected(t, first, late, secretIn(t, body))
+	} else {
+		first.must("PUT", newerKey, `{"description":"changed",`+newer[1:]) // accepted, because the stored value has the newer field already
 	}
 	testutil.Eventually(t, "the late node's feature level is known", func() bool {
-		first.must("DELETE", newerKey, "")
-		code, body, err = first.api("PUT", newerKey, newer)
+		first.must("DELETE", stored, "")
+		code, body, err = first.api(method, newerKey, newer)
 		return err == nil && code == http.StatusConflict && strings.Contains(body, "node late "+has+": upgrade it first")
 	})
+}
+
+// teamToken is a request for a token whose prefix all releases understand, but not its host.
+const teamToken = `{"name":"search","role":"write","prefixes":["gateway/routes/search"],"hosts":["search.example.com"]}`
+
+func secretIn(t *testing.T, response string) string {
+	t.Helper()
+	var token struct{ Token string }
+	if err := json.Unmarshal([]byte(response), &token); err != nil {
+		t.Fatal(err)
+	}
+	return token.Token
+}
+
+// writeAsTeam writes the route of teamToken with its secret, and returns the status.
+func (n *clusterNode) writeAsTeam(secret, query string) int {
+	n.t.Helper()
+	route := strings.NewReader(`{"hosts":["search.example.com"],"path":"/","respond":{}}`)
+	request, err := http.NewRequest("PUT", "http://agent/v1/kv/gateway/routes/search"+query, route)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	request.Header.Set("Authorization", "Bearer "+secret)
+	response, err := n.client.Do(request)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	response.Body.Close()
+	return response.StatusCode
+}
+
+// checkTeamTokenIsRejected checks that an old node executes no write of a team, whether from the client or from another node.
+func checkTeamTokenIsRejected(t *testing.T, current, old *clusterNode, secret string) {
+	t.Helper()
+	if status := old.writeAsTeam(secret, ""); status != http.StatusUnauthorized {
+		t.Errorf("write of a team on the old node: %d, want 401", status)
+	}
+	if status := current.writeAsTeam(secret, "?node="+old.name); status != http.StatusBadRequest {
+		t.Errorf("write of a team that is forwarded to the old node: %d, want 400", status)
+	}
+	if status := current.writeAsTeam(secret, ""); !done(status) {
+		t.Errorf("write of a team on a current node: %d", status)
+	}
 }
 
 // providerOf returns the section auth with one provider. fields is empty or begins with a comma.
@@ -196,6 +251,7 @@ func testDowngrade(t *testing.T, release released.Release) {
 		downgraded = served
 	}
 	n.must("PUT", "/v1/kv/gateway/routes/newer", fmt.Sprintf(`{"path":"/newer","backends":[%q],%s}`, backend.URL, field))
+	secret := secretIn(t, n.must("POST", "/v1/access", teamToken))
 	w := &clusterWriter{acknowledged: map[string]string{}}
 	write := func() {
 		t.Helper()
@@ -230,6 +286,11 @@ func testDowngrade(t *testing.T, release released.Release) {
 		n = startNodeOf(t, next.program, n.name, dir, "--gossip", n.gossip)
 		if plain, newer := get("/plain"), get("/newer"); plain != 200 || newer != next.newer {
 			t.Errorf("%s returned %d and %d, want 200 and %d", next.program, plain, newer, next.newer)
+		}
+		if release.Level > 0 { // the first release has no tokens
+			if status := n.writeAsTeam(secret, ""); done(status) == (next.program == old) {
+				t.Errorf("%s returned %d for the write of a team", next.program, status)
+			}
 		}
 		w.check(t, n)
 		write()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/access"
+	"grapevine/internal/keyscope"
 	"grapevine/kv"
 )
 
@@ -111,11 +112,17 @@ func (c *Call) Role() access.Role {
 const RoleHeader = "Grapevine-Role"
 
 // Prefixes returns the prefixes to which the request is limited; none: it may use all keys.
-func (c *Call) Prefixes() []string {
-	if c.Token == nil {
-		return nil
+func (c *Call) Prefixes() []string { return c.Scope().Prefixes }
+
+// Scope returns the limits of the request's token.
+func (c *Call) Scope() keyscope.Scope { return ScopeOf(c.Token) }
+
+// ScopeOf returns the limits of a token, which may be nil.
+func ScopeOf(t *access.Token) keyscope.Scope {
+	if t == nil {
+		return keyscope.Scope{}
 	}
-	return c.Token.Prefixes
+	return keyscope.Scope{Prefixes: t.Prefixes, Hosts: t.Hosts, Paths: t.Paths}
 }
 
 // Covers returns an error unless the request's token may use a key, or all keys under a prefix.

@@ -2,11 +2,9 @@
 package accesscmd
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
 	urfave "github.com/urfave/cli/v2"
@@ -105,7 +103,7 @@ func TokenTable(tokens []ListedToken, now time.Time) command.Table {
 	for _, token := range tokens {
 		used, expires, prefixes := "-", "never", "-" // "-": not counted, or not for keys
 		if token.Kind == "api" && token.Role != "announce" {
-			prefixes = cmp.Or(strings.Join(token.Prefixes, ", "), "all keys")
+			prefixes = scopeText(token.Prefixes, token.Hosts, token.Paths)
 		}
 		if !token.Expires.IsZero() {
 			expires = token.Expires.Format(time.RFC3339)

@@ -22,7 +22,9 @@ func tokenCreate(p *command.Program) *urfave.Command {
 			"Authorization: Bearer TOKEN, and agent commands read it from --api-token-file. NAME is recorded as the author of changes.",
 		Flags: []urfave.Flag{
 			&urfave.StringFlag{Name: "role", Value: "read", Usage: "`ROLE`: read, write (includes read), announce, or admin (includes all)"},
-			&urfave.StringSliceFlag{Name: "prefix", Usage: "only for keys under `PREFIX`, such as gateway/routes/; may be repeated"},
+			&urfave.StringSliceFlag{Name: "prefix", Usage: "only for keys under `PREFIX`, such as gateway/routes/ or 'gateway/routes/shop-*'; may be repeated"},
+			&urfave.StringSliceFlag{Name: "host", Usage: "with --prefix: its routes may claim only `HOST`, such as shop.example.com or '*.example.com'; may be repeated"},
+			&urfave.StringSliceFlag{Name: "path", Usage: "with --prefix: its routes may claim only `PATH`, such as '/shop/**'; may be repeated"},
 			&urfave.StringFlag{Name: "ttl", Usage: "valid for `DURATION` (default: until it is revoked)"},
 		},
 		Category: command.ChangeCategory,
@@ -31,18 +33,33 @@ func tokenCreate(p *command.Program) *urfave.Command {
 }
 
 func runTokenCreate(s *command.Session, c *urfave.Context) error {
-	wanted := api.AccessRequest{Name: c.Args().First(), Role: c.String("role"), Prefixes: c.StringSlice("prefix"), TTL: c.String("ttl")}
+	wanted := api.AccessRequest{
+		Name: c.Args().First(), Role: c.String("role"), TTL: c.String("ttl"),
+		Prefixes: c.StringSlice("prefix"), Hosts: c.StringSlice("host"), Paths: c.StringSlice("path"),
+	}
 	var made api.NewAccess
 	r := command.Request{Endpoint: endpoint.CreateAccess, Check: tokensCheck, Next: "agent token create --help"}
 	if err := s.Change(c.Context, r, wanted, &made); err != nil {
 		return err
 	}
 	s.SayFaults("notice", made.Notices)
-	s.Say("token %s has the role %s for %s, %s", made.Name, made.Role, cmp.Or(strings.Join(made.Prefixes, ", "), "all keys"), validUntil(made.Expires))
+	s.Say("token %s has the role %s for %s, %s", made.Name, made.Role, scopeText(made.Prefixes, made.Hosts, made.Paths), validUntil(made.Expires))
 	return command.PrintOne(s.Out, made, made.Secret, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, made.Secret)
 		return err
 	})
+}
+
+// scopeText describes the keys that a token may use, and what their values may claim.
+func scopeText(prefixes, hosts, paths []string) string {
+	text := cmp.Or(strings.Join(prefixes, ", "), "all keys")
+	if len(hosts) > 0 {
+		text += " (hosts: " + strings.Join(hosts, ", ") + ")"
+	}
+	if len(paths) > 0 {
+		text += " (paths: " + strings.Join(paths, ", ") + ")"
+	}
+	return text
 }
 
 func validUntil(expires time.Time) string {
@@ -59,6 +76,8 @@ type ListedToken struct {
 	// Expires replaces the field of Token, which is never absent.
 	Expires  time.Time `json:"expires,omitzero"`
 	Prefixes []string  `json:"prefixes,omitempty"`
+	Hosts    []string  `json:"hosts,omitempty"`
+	Paths    []string  `json:"paths,omitempty"`
 	By       string    `json:"by,omitempty"`
 }
 
@@ -78,7 +97,8 @@ func accessTokens(s *command.Session, c *urfave.Context, now time.Time) (rows []
 			state = "expired"
 		}
 		rows = append(rows, ListedToken{
-			Kind: "api", Token: api.Token{ID: t.Name, Role: t.Role, Created: t.Created, State: state}, Expires: t.Expires, Prefixes: t.Prefixes, By: t.By,
+			Kind: "api", Token: api.Token{ID: t.Name, Role: t.Role, Created: t.Created, State: state}, Expires: t.Expires, By: t.By,
+			Prefixes: t.Prefixes, Hosts: t.Hosts, Paths: t.Paths,
 		})
 	}
 	return rows, nil

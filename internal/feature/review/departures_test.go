@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/keyscope"
 	"grapevine/kv"
 )
 
@@ -31,7 +32,7 @@ func TestFilesCountForAWhileAfterTheirKeyHasEnded(t *testing.T) {
 			t.Fatal(err)
 		}
 		review := func() []Report {
-			return o.Review(t.Context(), store.View(), []kv.Op{kv.Delete("gateway/routes/r")}, nil)
+			return o.Review(t.Context(), store.View(), []kv.Op{kv.Delete("gateway/routes/r")}, keyscope.Scope{})
 		}
 		time.Sleep(keepDeparted - time.Second)
 		if reports := review(); len(reports) != 1 || reports[0].Nodes != "edge-1" || !errors.Is(reports[0].Err, errStopped) {

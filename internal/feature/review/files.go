@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/keyscope"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 )
@@ -44,8 +45,8 @@ func Digest(file *spec.File) string {
 
 // Question asks a node about a write. It and Answer are formats on the wire.
 type Question struct {
-	Ops   []Op  `json:"ops"`
-	Scope Scope `json:"scope,omitempty"` // none: the author may write all keys
+	Ops   []Op           `json:"ops"`
+	Scope keyscope.Scope `json:"scope,omitzero"` // absent: the author may write all keys
 }
 
 // Op deletes a prefix, or else deletes a key if it has no value, or else puts it.
@@ -88,7 +89,7 @@ func (n Node) Answer(current kv.View, q Question) (a Answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	if len(q.Scope) > 0 {
+	if q.Scope.Limited() {
 		a.Intrusions, err = n.Intrusions(current, candidate, q.Scope)
 	}
 	if err == nil {
@@ -129,8 +130,8 @@ type Report struct {
 
 // Review asks one node for each set of files about a write. It calls none if all nodes have the same files, or if files don't
 // matter: an operator only changes values other than routes and clusters that the store has already.
-func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope Scope) []Report {
-	q, filesMatter := Question{Scope: scope}, len(scope) > 0
+func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope keyscope.Scope) []Report {
+	q, filesMatter := Question{Scope: scope}, scope.Limited()
 	for _, op := range ops {
 		if key := op.Key + kv.Key(op.Prefix); kv.Under("gateway", key) && !spec.Managed(string(key)) && !plan.IsMaterial(string(key)) {
 			_, stored := view.Get(op.Key)

@@ -9,31 +9,29 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/keyscope"
 	"grapevine/kv"
 )
 
 // Node reviews writes with one node's files.
 type Node struct {
 	Table *gateway.Table // nil on a node without a gateway
-	// Find is gateway.Gateway.Intrusions.
-	Find func(current, candidate kv.View, owns func(key string) bool) (spec.Faults, error)
+	// Find is gateway.Gateway.IntrusionsOf.
+	Find func(current, candidate kv.View, w plan.Writer) (spec.Faults, error)
 }
 
 // Of returns the Node with the live table of a gateway, which may be nil.
 func Of(g *gateway.Gateway) Node {
-	n := Node{Find: g.Intrusions}
+	n := Node{Find: g.IntrusionsOf}
 	if g != nil {
 		n.Table = g.Table()
 	}
 	return n
 }
 
-// Scope is the prefixes of a token.
-type Scope []string
-
-// Covers reports whether a key is below one of the prefixes.
-func (s Scope) Covers(key string) bool {
-	return slices.ContainsFunc(s, func(prefix string) bool { return kv.Under(prefix, kv.Key(key)) })
+// WriterOf returns the author of a token's writes, as package plan describes it.
+func WriterOf(s keyscope.Scope) plan.Writer {
+	return plan.Writer{Owns: s.Covers, Hosts: s.Hosts, Paths: s.Paths}
 }
 
 // After returns the view that results from ops.
@@ -46,9 +44,9 @@ func After(view kv.View, ops []kv.Op) (kv.View, error) {
 }
 
 // Intrusions returns the faults of a token's write in the first state that has any. See plan.Intrusions.
-func (n Node) Intrusions(current, candidate kv.View, scope Scope) (spec.Faults, error) {
+func (n Node) Intrusions(current, candidate kv.View, scope keyscope.Scope) (spec.Faults, error) {
 	for _, s := range rollout.States(current) {
-		faults, err := n.Find(s.View(), s.After(candidate), scope.Covers)
+		faults, err := n.Find(s.View(), s.After(candidate), WriterOf(scope))
 		if err == nil && len(faults) == 0 {
 			continue
 		}
@@ -70,24 +68,25 @@ func When(kind rollout.Kind) string {
 	return "if the unconfirmed change is reverted"
 }
 
-// PendingIntrusions returns the pending values of a rollout that a later write turns into intrusions of the party that owns
-// some keys.
-func (n Node) PendingIntrusions(kind rollout.Kind, current, candidate kv.View, owns func(key string) bool) (found spec.Faults) {
+// PendingIntrusions returns the pending values of a rollout that a later write turns into intrusions of their author.
+func (n Node) PendingIntrusions(kind rollout.Kind, current, candidate kv.View, author plan.Writer) (found spec.Faults) {
 	// A fault names only one route, so an old one could hide that the value also takes requests from a new route.
-	oldRoutesToo := func(key string) bool {
-		return owns(key) || kv.Under(plan.RoutePrefix, kv.Key(key)) && !plan.Written(kv.Key(key), current, candidate)
+	withOldRoutes := author
+	withOldRoutes.Owns = func(key string) bool {
+		isOldRoute := kv.Under(plan.RoutePrefix, kv.Key(key)) && !plan.Written(kv.Key(key), current, candidate)
+		return author.Owns(key) || isOldRoute
 	}
 	for _, s := range rollout.States(current) {
 		without := s.Without(kind)
 		if len(without.Pending) == len(s.Pending) {
 			continue
 		}
-		for _, ignored := range []func(string) bool{owns, oldRoutesToo} {
+		for _, w := range []plan.Writer{author, withOldRoutes} {
 			// The patterns of both versions have passed the check that could fail here.
-			faults, _ := n.Find(without.After(candidate), s.After(candidate), ignored)
+			faults, _ := n.Find(without.After(candidate), s.After(candidate), w)
 			if len(faults) > 0 {
-				known, _ := n.Find(without.View(), s.View(), ignored)
-				found = append(found, slices.DeleteFunc(faults, func(f spec.Fault) bool { return slices.Contains(known, f) || !owns(f.Key) })...)
+				known, _ := n.Find(without.View(), s.View(), w)
+				found = append(found, slices.DeleteFunc(faults, func(f spec.Fault) bool { return slices.Contains(known, f) || !author.Owns(f.Key) })...)
 			}
 		}
 	}

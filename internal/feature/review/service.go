@@ -23,7 +23,8 @@ func NewOthers(n *service.Node) *Others {
 	}
 	ask := func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error) {
 		answer, err := call.Ask(ctx, n.Peers, string(node), q)
-		if errors.Is(err, peer.ErrUnknownCall) { // it has been downgraded, and so counts as having no files
+		// A node that has been downgraded counts as having no files, unless the token is newer than that rule.
+		if errors.Is(err, peer.ErrUnknownCall) && q.Scope.NewerField() == "" {
 			return Answer{}, nil
 		}
 		return answer, err

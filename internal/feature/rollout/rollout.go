@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/internal/keyscope"
 	"grapevine/kv"
 )
 
@@ -42,9 +43,9 @@ type Record struct {
 	Timeout  time.Duration `json:"timeout"`
 	Deadline time.Time     `json:"deadline"`
 
-	// Scope is the prefixes of the author's token. It is empty if the author may write all keys, and nil if a node below
-	// feature level 3 has written the record.
-	Scope []string `json:"scope,omitzero"`
+	// Scope is that of the author's token. Its prefixes are empty if the author may write all keys, and nil if a node below
+	// feature level 3 has written the record. A node that doesn't understand it can't decode the record, and ends the rollout.
+	Scope keyscope.Scope `json:"scope,omitzero"`
 
 	// Publishes is set if an unconfirmed change has hidden an announced route, so that its undo may serve one again. It is of
 	// feature level 3.

@@ -6,34 +6,36 @@ import (
 	"grapevine/agent/access"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/keyscope"
+	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // intrusiveKeys returns the sorted keys of a rollout whose pending values its author could not write after this write.
 func (w *write) intrusiveKeys(r *rollout.Rollout) (keys []kv.Key) {
 	scope := scopeOf(r, w.current)
-	if len(scope) == 0 {
+	if !scope.Limited() {
 		return nil
 	}
-	for _, f := range w.o.Review().PendingIntrusions(r.Kind, w.current, w.candidate, scope.Covers) {
+	for _, f := range w.o.Review().PendingIntrusions(r.Kind, w.current, w.candidate, review.WriterOf(scope)) {
 		keys = append(keys, kv.Key(f.Key))
 	}
 	return keys
 }
 
-// scopeOf returns the prefixes of a rollout's author; none: it may write all keys. If the record doesn't have them, they
-// are those that the token has now, or the rollout's keys if it is revoked.
-func scopeOf(r *rollout.Rollout, view kv.View) (scope review.Scope) {
+// scopeOf returns the scope of a rollout's author. If the record doesn't have it, it is the one
+// that the token has now, or the rollout's keys if it is revoked.
+func scopeOf(r *rollout.Rollout, view kv.View) (scope keyscope.Scope) {
 	author, _ := kv.AuthorOf(r.Start.By)
 	name, isToken := strings.CutPrefix(author, "token:")
-	if r.Scope != nil || !isToken {
+	if !r.Scope.IsZero() || !isToken {
 		return r.Scope
 	}
 	if token, there := access.Read(view, name); there {
-		return token.Prefixes
+		return operation.ScopeOf(&token)
 	}
 	for _, key := range r.Keys() {
-		scope = append(scope, string(key))
+		scope.Prefixes = append(scope.Prefixes, string(key))
 	}
 	return scope
 }

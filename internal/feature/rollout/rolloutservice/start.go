@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
+	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -178,7 +179,11 @@ func (s *Start) Propose(c *operation.Call, d *Decider, t kv.Txn, dryRun bool) (k
 		return kv.Result{}, operation.CodeTooLarge.Errorf("a change that can be undone has at most %d keys; divide it", MaxKeys)
 	}
 	if c.Node.Readable != nil {
-		if err := c.Node.Readable(string(s.kind.Key()), spec.Newer{Level: rollout.Level}); err != nil {
+		parts := []spec.Newer{{Level: rollout.Level}}
+		if field := c.Scope().NewerField(); field != "" {
+			parts = append(parts, spec.Newer{Field: "scope." + field, Level: keyscope.Level})
+		}
+		if err := c.Node.Readable(string(s.kind.Key()), parts...); err != nil {
 			return kv.Result{}, err
 		}
 	}
@@ -195,7 +200,8 @@ func (s *Start) Propose(c *operation.Call, d *Decider, t kv.Txn, dryRun bool) (k
 			return kv.Result{}, err
 		}
 	}
-	s.record.Scope = append([]string{}, c.Prefixes()...)
+	s.record.Scope = c.Scope()
+	s.record.Scope.Prefixes = append([]string{}, c.Prefixes()...)
 	value, err := json.Marshal(s.record)
 	if err != nil {
 		return kv.Result{}, err

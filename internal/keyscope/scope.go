@@ -1,0 +1,83 @@
+// Package keyscope defines what a token with prefixes owns.
+package keyscope
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"grapevine/kv"
+)
+
+// Level is the first feature level that knows hosts, paths, and prefixes that end with *.
+const Level = 4
+
+// Scope limits a token. Without prefixes it covers all keys. It is immutable.
+type Scope struct {
+	Prefixes []string `json:"prefixes"`
+	// Hosts and Paths are what the token's values may claim, as in a grant.
+	Hosts []string `json:"hosts,omitempty"`
+	Paths []string `json:"paths,omitempty"`
+}
+
+// Limited reports whether the scope has prefixes.
+func (s Scope) Limited() bool { return len(s.Prefixes) > 0 }
+
+// IsTeam reports whether the scope has hosts or paths.
+func (s Scope) IsTeam() bool { return len(s.Hosts)+len(s.Paths) > 0 }
+
+// Covers reports whether the scope includes a key, or all keys under a prefix.
+func (s Scope) Covers(key string) bool {
+	if !s.Limited() {
+		return true
+	}
+	return key != "" && slices.ContainsFunc(s.Prefixes, func(prefix string) bool { return covers(prefix, key) })
+}
+
+// covers is kv.Under, except that a prefix with a final * may end within a segment. No key contains a *.
+func covers(prefix, key string) bool {
+	if start, open := strings.CutSuffix(prefix, "*"); open {
+		return strings.HasPrefix(key, start)
+	}
+	return kv.Under(prefix, kv.Key(key))
+}
+
+// NewerField returns the name of a field that nodes below Level would ignore or misread, or "".
+func (s Scope) NewerField() string {
+	switch {
+	case len(s.Hosts) > 0:
+		return "hosts"
+	case len(s.Paths) > 0:
+		return "paths"
+	case slices.ContainsFunc(s.Prefixes, func(prefix string) bool { return strings.HasSuffix(prefix, "*") }):
+		return "prefixes"
+	}
+	return ""
+}
+
+// IsZero distinguishes a scope that is absent from one with an empty list of prefixes.
+func (s Scope) IsZero() bool { return s.Prefixes == nil }
+
+// object is a Scope without its methods.
+type object Scope
+
+// MarshalJSON returns the list of prefixes, as nodes below Level expect it. A scope that they don't understand is an
+// object, so that they fail to decode it.
+func (s Scope) MarshalJSON() ([]byte, error) {
+	if s.NewerField() == "" {
+		return json.Marshal(s.Prefixes)
+	}
+	return json.Marshal(object(s))
+}
+
+// UnmarshalJSON reads both forms of MarshalJSON. Unknown fields are errors, because they may be further limits.
+func (s *Scope) UnmarshalJSON(data []byte) error {
+	*s = Scope{}
+	if !bytes.HasPrefix(data, []byte("{")) {
+		return json.Unmarshal(data, &s.Prefixes)
+	}
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.DisallowUnknownFields()
+	return decoder.Decode((*object)(s))
+}
