@@ -117,6 +117,8 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 		why = "it names a file to send"
 	case action.IsEventStream(fields):
 		why = "it is an event stream"
+	case e.audience < who && who == identified && p.ownCredential:
+		why = "the request has an identity, or a cookie beside the route's own credential, and the response has neither public nor s-maxage in Cache-Control"
 	case e.audience < who && who == identified:
 		why = "the request has an identity, and the response has neither public nor s-maxage in Cache-Control"
 	case e.audience < who && who == withCookie:

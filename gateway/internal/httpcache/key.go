@@ -192,6 +192,8 @@ func (l *lookup) readCookies(line []byte) {
 		switch {
 		case l.policy.keysCookie(name):
 		case len(name) > 0 && string(name) == l.cluster.AffinityCookie() && bytes.Count(cookie, []byte("=")) <= 1:
+		case l.policy.ownCredential:
+			l.who = max(l.who, identified)
 		default:
 			l.who = max(l.who, withCookie)
 		}

@@ -55,6 +55,9 @@ type Policy struct {
 	maxBody int64
 	// keysToken is set if the token in the query is a part of the key, like other parameters.
 	keysToken bool
+	// ownCredential is set if one of OwnFields is an identity header. The backend can then take any cookie for the user
+	// on whose behalf the gateway asks, and rely on that header to keep the response out of shared caches (RFC 9111 §3.5).
+	ownCredential bool
 }
 
 // NewPolicy returns the policy of a route. It takes over the entries of same, which may be nil, unless a secret has changed.
@@ -69,6 +72,7 @@ func (c *Cache) NewPolicy(s *spec.Cache, r Route, same *Policy) *Policy {
 		p.scope.filter = filterOf(*p.scope)
 	}
 	p.keysToken = r.TokenQuery != "" && p.scope.keys(exchange.Parameter{Name: []byte(url.QueryEscape(r.TokenQuery))})
+	p.ownCredential = slices.ContainsFunc(r.OwnFields, func(name string) bool { return r.IdentityHeaders.Has([]byte(name)) })
 	return p
 }
 

@@ -108,3 +108,26 @@ func TestHitNeedsTheClaimsOfATenantsEndpoint(t *testing.T) {
 		t.Errorf("a client without a token: got %d, want 401", a.StatusCode)
 	}
 }
+
+func TestCookieBesideTheCredentialOfARoute(t *testing.T) {
+	const ann, bob = "Cookie: sid=ann", "Cookie: sid=bob"
+	for _, own := range []string{`"set":{"X-API-Key":"k"}`, `"append":{"authorization":"k"}`, `"set":{"X-User-Id":"service"}`} {
+		s := startCached(t, `"cache":{"cookies":["theme"]},"transforms":{"request":{`+own+`}}`)
+		s.want("1", "fwd=miss", "/me", ann, fresh)
+		s.want("2", "fwd=miss", "/me", bob, fresh)
+		s.wantExplained("a cookie beside the route's own credential", "/me", bob)
+
+		s.want("3", "stored", "/me", fresh)
+		s.want("3", "hit", "/me")
+		s.want("4", "fwd=miss", "/me", ann, fresh)
+
+		s.want("5", "stored", "/listed", "Cookie: theme=dark", fresh)
+		s.want("5", "hit", "/listed", "Cookie: theme=dark")
+
+		s.want("6", "stored", "/public", ann, public)
+		s.want("6", "hit", "/public", bob)
+	}
+	s := startCached(t, `"cache":{},"transforms":{"request":{"set":{"X-Site":"shop"}}}`)
+	s.want("1", "stored", "/", ann, fresh)
+	s.want("1", "hit", "/", bob)
+}
