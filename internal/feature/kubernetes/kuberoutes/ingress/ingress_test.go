@@ -167,6 +167,27 @@ func TestInvalidPathStaysClosed(t *testing.T) {
 	testutil.Contains(t, f.expect("h/admin/secret 503  h/shop a/one  g/c 503").events, "RE2", `below "/admin/" also for other Ingresses`)
 }
 
+func TestPlainPathBesideExpressions(t *testing.T) {
+	for written, requested := range map[string]string{"/c++/docs": "/c++/docs", "/a(b": "/a(b", "/b)": "/b)", "/**": "/**", "/x[1": "/x[1"} {
+		for _, annotations := range []string{"", "whitelist-source-range=10.0.0.0/8"} {
+			for _, pathType := range []string{"Prefix", "Exact", "ImplementationSpecific"} {
+				f := newFixture(t)
+				f.ingress("a/api", "rewrite-target=/$2", "h ImplementationSpecific /api(/|$)(.*) one")
+				f.ingress("a/site", "", "h Prefix / two")
+				f.ingress("a/docs", annotations, "h "+pathType+" "+written+" three")
+				canonical, err := routing.Canonical([]byte(requested))
+				if err != nil {
+					t.Fatal(err)
+				}
+				r := f.expect("h/api/x a/one  h/ a/two  h/about a/two  h" + string(canonical.Canonical) + " a/three")
+				if pathType != "Exact" {
+					testutil.Contains(t, r.events, "is taken literally")
+				}
+			}
+		}
+	}
+}
+
 func TestAnnotations(t *testing.T) {
 	for annotations, want := range map[string]string{
 		"proxy-body-size=8m":                                             `"maxBodyBytes":"8MiB"`,

@@ -98,19 +98,36 @@ func (i *item) newPath(pathType, text string, to *backend) *path {
 // applyRegex makes all paths of the host expressions if one Ingress asks for that, as ingress-nginx does. There, even
 // Exact is then a prefix. Here it is only if the Ingress restricts access.
 func (h *host) applyRegex() {
-	h.usesRegex = slices.ContainsFunc(h.paths, func(p *path) bool {
-		s := &p.item.settings
-		return s.canary == nil && p.kind != fallback && (s.regex || s.rewrite != "" && s.rewrite != p.written)
-	})
+	asking := map[*item]bool{}
+	for _, p := range h.paths {
+		if p.asksForRegex() {
+			asking[p.item] = true
+		}
+	}
+	h.usesRegex = len(asking) > 0
 	for _, p := range h.paths {
 		switch {
 		case !h.usesRegex || p.kind == fallback:
 		case p.kind == exact && !p.item.settings.restricts() && p.item.closed == "":
 			p.kind = anchored
+		case !asking[p.item] && !compiles(p.written):
+			p.kind, p.text = characters, p.written
+			p.item.warn(reasonIgnored, "%s of host %q is taken literally: another Ingress makes it a regular expression, but it is none in RE2 syntax", p, h.name)
 		case p.written != "/" || p.kind == exact:
 			p.kind, p.text = expression, p.written
 		}
 	}
+}
+
+func (p *path) asksForRegex() bool {
+	s := &p.item.settings
+	rewrites := s.rewrite != "" && s.rewrite != p.written
+	return s.canary == nil && p.kind != fallback && (s.regex || rewrites)
+}
+
+func compiles(text string) bool {
+	_, err := regexp.Compile(text)
+	return err == nil
 }
 
 func (p *path) String() string {
