@@ -17,8 +17,8 @@ func (g *Gateway) filesFeature() feature {
 				locate := c.locate(r.planned.Layer)
 				r.files, r.firstFiles, r.namedFiles = files.New(s, locate), files.NewFirst(s, locate), files.NewNamed(s.SendFile, locate)
 			}
-			if r.planned.Layer == plan.LayerAnnounced && r.cluster.HasSubsets() {
-				r.endpointPath = action.NewTarget(r.planned.Spec)
+			if r.planned.Layer == plan.LayerAnnounced && r.cluster != nil {
+				c.noteEndpoints(r)
 			}
 		},
 		count: func(c *compiler, r *route, n int) {
@@ -55,11 +55,31 @@ func lintFiles(_ *Table, r *route) (found []spec.Fault) {
 	return found
 }
 
+// noteEndpoints prepares an announced route for Table.filesInstead.
+func (c *compiler) noteEndpoints(r *route) {
+	if len(r.planned.Cluster.Destinations) == 0 {
+		r.formerEndpoints = c.plan.Verdicts.Get(plan.InstancePrefix + r.id).GetFleet().FormerEndpoints()
+	}
+	if r.formerEndpoints != nil || r.cluster.HasSubsets() {
+		r.endpointPath = action.NewTarget(r.planned.Spec)
+	}
+}
+
+// lacksEndpoint reports whether the service of an announced route has no endpoint for a request, or had none before its last
+// instance left.
+func (r *route) lacksEndpoint(matched *exchange.Request, forwarded []byte) bool {
+	if r.formerEndpoints == nil {
+		return r.cluster.HasSubsets() && r.cluster.LacksEndpoint(matched, forwarded)
+	}
+	e, _, err := r.formerEndpoints.Match(matched.Method, forwarded)
+	return e == nil && err == nil
+}
+
 // filesInstead returns the route with files that takes a request from the route r, or nil. That is the case if services
 // announce r but no endpoint for the request, the files would receive it without announcements, and they have a file or
 // a page for it. matched is the request by which r was chosen.
 func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r *route, path requestPath, query []byte) *route {
-	if r.endpointPath == nil || t.static.Len() == 0 || !r.cluster.HasSubsets() || matched.Method != "GET" && matched.Method != "HEAD" {
+	if r.endpointPath == nil || t.static.Len() == 0 || (matched.Method != "GET" && matched.Method != "HEAD") {
 		return nil
 	}
 	sent := path.raw
@@ -67,7 +87,7 @@ func (t *Table) filesInstead(x *exchange.Exchange, matched *exchange.Request, r 
 		sent = path.Canonical
 	}
 	forwarded, err := r.endpointPath.Apply(sent, nil)
-	if err != nil || !r.cluster.LacksEndpoint(matched, forwarded) {
+	if err != nil || !r.lacksEndpoint(matched, forwarded) {
 		return nil
 	}
 	found, err := t.matchAs(matchOptions{method: matched.Method, withoutAnnounced: true}, matched, path, query)

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/compression"
 	"grapevine/gateway/cors"
 	"grapevine/gateway/credentials"
+	"grapevine/gateway/endpoints"
 	"grapevine/gateway/errorpages"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/files"
@@ -140,6 +141,8 @@ type routeState struct {
 	cache      *httpcache.Policy
 	// endpointPath returns the path that the endpoints of an announced route have, see Table.filesInstead.
 	endpointPath *action.Target
+	// formerEndpoints is set while an announced route lingers, see plan.Fleet.FormerEndpoints.
+	formerEndpoints *endpoints.Table
 	// guard is set in the copy of a route that serves the requests which it takes from this restricted route.
 	guard *route
 }

@@ -56,6 +56,7 @@ func (p *planner) linger(key string, f *Fleet) {
 	}
 	if p.now.Before(until) {
 		f.route, f.Until = before.route, until
+		f.formerEndpoints = before.lastEndpoints()
 		f.sum = digestOf("lingering %s", spec.Encode(f.route))
 	}
 }

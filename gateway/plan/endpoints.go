@@ -44,6 +44,32 @@ func (f *Fleet) EndpointsOf(i *Instance) *endpoints.List {
 	return f.lists[i.Spec.EndpointsDigest]
 }
 
+// FormerEndpoints returns the endpoints that the last instances of a lingering fleet had. It returns nil if they
+// accepted all requests, or if the fleet doesn't linger. f may be nil.
+func (f *Fleet) FormerEndpoints() *endpoints.Table {
+	if f == nil {
+		return nil
+	}
+	return f.formerEndpoints
+}
+
+// lastEndpoints returns the result of FormerEndpoints for the fleet that lingers after f.
+func (f *Fleet) lastEndpoints() *endpoints.Table {
+	if !f.serves() {
+		return f.formerEndpoints
+	}
+	var lists []*endpoints.List
+	for _, d := range f.destinations {
+		if d.Endpoints == nil {
+			return nil
+		}
+		if !slices.Contains(lists, d.Endpoints) {
+			lists = append(lists, d.Endpoints)
+		}
+	}
+	return endpoints.NewTable(lists)
+}
+
 // OverridesEndpoints reports whether the operator has decided that the route ignores requireAuth and claims of
 // endpoints.
 func (r *Route) OverridesEndpoints() bool {

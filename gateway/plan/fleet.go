@@ -26,6 +26,8 @@ type Fleet struct {
 	sum          digest        // of the route and its destinations
 	// lists contains the endpoints of the members, by digest.
 	lists map[string]*endpoints.List
+	// formerEndpoints are those of the last destinations while the fleet lingers. It is nil if one of them had no list.
+	formerEndpoints *endpoints.Table
 	// Until is when a route without instances expires. It is zero if there are instances.
 	Until time.Time
 }

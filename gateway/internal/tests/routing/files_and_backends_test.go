@@ -101,6 +101,7 @@ func TestSendFileHidesItsHeaderInHintsAndTrailers(t *testing.T) {
 func TestFilesSurviveAnnouncedEndpoints(t *testing.T) {
 	f, dir := filesForBackends(t)
 	f.Put("gateway/routes/app", `{"path":"/{**file}","static":{"directory":"`+dir+`","fallback":"index.html"}}`)
+	f.Put("gateway/config/announce", `{"linger":"50m"}`)
 	a := gatewaytest.AnnounceTo(t, f)
 	to := gatewaytest.Serve(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "service") })
 	a.AnnounceShop("1", to, "endpointsDigest", a.Listed(`[{"method":"GET","path":"/{id}/items"},{"method":"POST","path":"/new"}]`))
@@ -118,6 +119,20 @@ func TestFilesSurviveAnnouncedEndpoints(t *testing.T) {
 		"GET /shop/app.js": "shop/app.js", "GET /shop/7/edit" + page: "index.html", "GET /shop/new" + page: "index.html", "GET /shop/7/items" + page: "service",
 		"GET /shop/none.js": "no_endpoint", "GET /shop/7/edit": "no_endpoint", "POST /shop/app.js": "no_endpoint",
 	})
+
+	a.Do(a.Own.Withdraw(gatewaytest.InstanceKey("shop/1")))
+	whileGone := map[string]string{
+		"GET /shop/app.js": "shop/app.js", "GET /shop/7/edit" + page: "index.html",
+		"GET /shop/7/items" + page: "503", "GET /shop/none.js": "503", "POST /shop/app.js": "503",
+	}
+	check(whileGone)
+	f.Put("gateway/config/announce", `{"linger":"1h"}`) // all routes are built again
+	check(whileGone)
+	a.AnnounceShop("1", to)
+	a.Do(a.Own.Withdraw(gatewaytest.InstanceKey("shop/1")))
+	check(map[string]string{"GET /shop/app.js": "503"}) // without a list, the service had all its paths
+
+	a.AnnounceShop("1", to, "endpointsDigest", a.Listed(`[{"method":"GET","path":"/{id}/items"}]`))
 	f.Put("gateway/config/tenancy", `{"header":"X-Tenant"}`)
 	f.Put("gateway/routes/app", `{"path":"/{**file}","requireTenant":true,"static":{"directory":"`+dir+`"}}`)
 	check(map[string]string{"GET /shop/app.js": "tenant"})
