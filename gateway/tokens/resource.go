@@ -104,7 +104,7 @@ const (
 func NameResource(x *exchange.Exchange) {
 	fields, named := &x.Response.Fields, false
 	for i := range *fields {
-		if f := &(*fields)[i]; exchange.EqualName(f.Name, challengeHeader) && hasScheme(f.Value) {
+		if f := &(*fields)[i]; exchange.EqualName(f.Name, challengeHeader) && hasScheme(f.Value, scheme) {
 			if named = true; !bytes.Contains(f.Value, []byte(metadataParameter)) {
 				f.Value = challengeWith(x, bytes.TrimSpace(f.Value[len(scheme):]))
 			}

@@ -65,6 +65,10 @@ var (
 // a later step may identify the caller in another way.
 func (c *check) identify(x *exchange.Exchange) bool {
 	token, err := tokenOf(x)
+	isDPoP := token == nil && err == nil && c.issuer.allowsUncheckedBinding()
+	if isDPoP {
+		token, _ = tokenWithScheme(x.Request.Fields, schemeDPoP) // tokenOf has refused several headers
+	}
 	if token == nil && err == nil {
 		c.count(x, absent)
 		return true
@@ -81,7 +85,9 @@ func (c *check) identify(x *exchange.Exchange) bool {
 	}
 	if err != nil {
 		c.count(x, invalid)
-		return c.Mode == spec.ModeObserve || refuse(x, c.refusal(err))
+		// Where no token is required, one with the scheme DPoP may be meant for the backend alone.
+		passes := c.Mode == spec.ModeObserve || (isDPoP && c.Mode == spec.ModeOptional)
+		return passes || refuse(x, c.refusal(err))
 	}
 	c.count(x, valid)
 	if c.Mode == spec.ModeObserve {
@@ -108,11 +114,14 @@ func (c *check) count(x *exchange.Exchange, result int) {
 	}
 }
 
-const scheme = "Bearer"
+const (
+	scheme     = "Bearer"
+	schemeDPoP = "DPoP" // RFC 9449 §7.1
+)
 
 // tokenOf returns the token in the header or the query of a request, or nil if it has none.
 func tokenOf(x *exchange.Exchange) ([]byte, error) {
-	token, err := bearer(x.Request.Fields)
+	token, err := tokenWithScheme(x.Request.Fields, scheme)
 	switch {
 	case err != nil || x.QueryToken == nil:
 		return token, err
@@ -122,15 +131,15 @@ func tokenOf(x *exchange.Exchange) ([]byte, error) {
 	return x.QueryToken, nil
 }
 
-// bearer returns the bearer token of a request, or nil if it has none.
-func bearer(fields exchange.Fields) (token []byte, err error) {
+// tokenWithScheme returns the token in the header Authorization, or nil if the request has none with this scheme.
+func tokenWithScheme(fields exchange.Fields, scheme string) (token []byte, err error) {
 	found := false
 	for value := range fields.Values("Authorization") {
 		if found {
 			return nil, errAmbiguous
 		}
 		found = true
-		if hasScheme(value) {
+		if hasScheme(value, scheme) {
 			if token = bytes.TrimSpace(value[len(scheme):]); token == nil {
 				token = value[:0] // there is a token, which is invalid
 			}
@@ -139,8 +148,8 @@ func bearer(fields exchange.Fields) (token []byte, err error) {
 	return token, nil
 }
 
-// hasScheme reports whether a value of Authorization or WWW-Authenticate begins with the scheme Bearer.
-func hasScheme(value []byte) bool {
+// hasScheme reports whether a value of Authorization or WWW-Authenticate begins with a scheme.
+func hasScheme(value []byte, scheme string) bool {
 	return len(value) >= len(scheme) && exchange.EqualName(value[:len(scheme)], scheme) && (len(value) == len(scheme) || value[len(scheme)] == ' ')
 }
 

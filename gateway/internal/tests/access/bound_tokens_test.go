@@ -53,6 +53,33 @@ func TestBoundTokens(t *testing.T) {
 	f.WantAnswer(200, "GET", "/r", bound(others[0]))
 }
 
+func TestSchemeDPoP(t *testing.T) {
+	f, issuer := gatewaytest.StartIssuer(t, "")
+	backend := gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "%s %.5s %s", r.Header.Get("X-User-Id"), r.Header.Get("Authorization"), r.Header.Get("DPoP"))
+	})
+	f.Put("gateway/config/auth", gatewaytest.Provider(""))
+	f.Put("gateway/routes/required", gatewaytest.Forwarding(`"path":"/required","requireAuth":true`, backend))
+	f.Put("gateway/routes/optional", gatewaytest.Forwarding(`"path":"/optional","auth":{"mode":"optional"}`, backend))
+	bearer := gatewaytest.Bearer(issuer, map[string]any{"sub": "ann", "cnf": map[string]any{"jkt": "x"}})
+	valid := strings.Replace(bearer, "Bearer", "DPoP", 1)
+	const invalid, proof = "Authorization: DPoP other", "DPoP: a.b.c"
+	f.Get("/required", valid, proof).WantProblem(t, 401, "token_missing")
+
+	f.Put("gateway/config/auth", gatewaytest.Provider(`,"allowUncheckedBinding":true`))
+	f.Get("/required", invalid, proof).WantProblem(t, 401, "token_invalid")
+	f.Get("/required", valid, bearer).WantProblem(t, 400, "authorization_ambiguous")
+	for _, tt := range []struct{ path, field, want string }{
+		{"/required", valid, "ann DPoP  a.b.c"},
+		{"/optional", valid, "ann DPoP  a.b.c"},
+		{"/optional", invalid, " DPoP  a.b.c"},
+	} {
+		if got := f.Get(tt.path, tt.field, proof).Body; got != tt.want {
+			t.Errorf("%s with %.30s: got %q, want %q", tt.path, tt.field, got, tt.want)
+		}
+	}
+}
+
 func TestFileAllowsUncheckedBindingsOfAStoredProvider(t *testing.T) {
 	for authority, want := range map[string]int{"https://issuer.test": 200, "https://other.test": 401} {
 		f, issuer := gatewaytest.StartIssuer(t, `config: {auth: {providers: {main: {authority: "`+authority+`", allowUncheckedBinding: true}}}}`)
