@@ -16,6 +16,7 @@ type move struct {
 	from, to string
 	convert  func(r *fileReader, root *syntax.Tree, section string, e syntax.Entry)
 	needs    []string // the field is only converted if it has one of these; otherwise it is for the .NET program alone
+	late     bool     // it is converted when all files have been read, see convertLate
 }
 
 var moves = slices.Concat([]move{
@@ -46,8 +47,12 @@ func conversions(above string) []move {
 
 // appSettings converts the fields of the appsettings.json format. Values keep their positions for messages.
 func (r *fileReader) appSettings(t *syntax.Tree, settings bool) {
-	for _, m := range moves {
-		r.move(t, m)
+	for i, m := range moves {
+		if m.late {
+			r.postpone(t, i, settings)
+		} else {
+			r.move(t, m)
+		}
 	}
 	t.Entries = slices.DeleteFunc(t.Entries, func(e syntax.Entry) bool { return r.leftOver(e, "", settings) })
 }
@@ -67,9 +72,14 @@ func isSettingsName(file string) bool {
 }
 
 func (r *fileReader) move(t *syntax.Tree, m move) {
-	e, ok := takeOut(t, strings.Split(m.from, "."))
+	if e, ok := takeOut(t, strings.Split(m.from, ".")); ok {
+		r.apply(m, t, e)
+	}
+}
+
+// apply puts the entry that m has taken out of a file into t.
+func (r *fileReader) apply(m move, t *syntax.Tree, e syntax.Entry) {
 	switch {
-	case !ok:
 	case m.needs != nil && !slices.ContainsFunc(e.Value.Entries, func(e syntax.Entry) bool { return containsFolded(m.needs, e.Name) }):
 		r.others = append(r.others, m.from)
 	case m.convert != nil && e.Value.Kind == syntax.Null:
@@ -196,6 +206,30 @@ func (r *fileReader) edgeOptions(root *syntax.Tree, section string, from syntax.
 	if !o.has("profile") {
 		o.set("profile", from, textAt(profile, from.At))
 	}
+	if !isDisabled(from.Value) {
+		r.clientLimit = syntax.Entry{Name: section, At: from.At}
+	}
+}
+
+// noticeProxies adds a notice if a converted section limits each client, and the files trust no proxy. A .NET host that
+// is set up for an ingress reads X-Forwarded-For from every peer.
+func (r *fileReader) noticeProxies() {
+	if r.clientLimit.Name == "" || r.file.Config["headers"].trustsProxies() {
+		return
+	}
+	for _, l := range r.file.NamedListeners {
+		if l.TrustedProxies != nil || l.TrustAllProxies {
+			return
+		}
+	}
+	r.notice(r.clientLimit.At, root+"/config/headers", r.clientLimit.Name+" limits each client address, so all visitors behind an ingress or "+
+		"a load balancer share one limit: list its addresses in trustedProxies of config.headers, or write [] there if there is none")
+}
+
+// trustsProxies reports whether the value is Headers, and says which proxies are trusted.
+func (d Decoded) trustsProxies() bool {
+	h, ok := d.Value.(*Headers)
+	return ok && (h.TrustedProxies != nil || h.TrustAllProxies)
 }
 
 // whyUnused returns the notice for an unknown section of a .NET program's settings that was probably meant for the

@@ -99,10 +99,12 @@ func parseFiles(variables func(string) (string, bool), inputs []Input) (*File, e
 		r.usage.patterns.size += len(input.Data)
 		r.input(syntax.Source{File: input.Name, Number: i}, input.Data)
 	}
+	r.convertLate()
 	for _, name := range fileSections {
 		r.section(name)
 	}
 	r.preferClusters()
+	r.noticeProxies()
 	if faults := inOrder(r.faults); faults != nil {
 		return nil, faults
 	}

@@ -25,6 +25,9 @@ type fileReader struct {
 	listed   map[string]bool // ids of routes that are written as a list, as in appsettings.json
 	values   int             // of the files so far, see CountValues
 	usage    usage
+
+	postponed   []postponed
+	clientLimit syntax.Entry // the name and the place of a converted section that limits each client
 }
 
 func (r *fileReader) input(s syntax.Source, data []byte) {

@@ -59,3 +59,53 @@ func TestSectionsOfAppSettings(t *testing.T) {
 		}
 	}
 }
+
+// Release 1518b88f ignored the sections for Blazor, so it started with any of these files.
+func TestBlazorSectionsNeverRefuseFiles(t *testing.T) {
+	const ui, circuits = `"UiRateLimiting": {"PermitLimit": 7}`, `"BlazorCircuitLimits": {"MaxActiveCircuits": 3}`
+	for _, tt := range []struct{ first, second, edge, notice string }{
+		{ui, `"config": {"edge": {"maxBodyBytes": "1MB"}}`, `{"maxBodyBytes":"1MB"}`, "UiRateLimiting: is ignored"},
+		{`"config": {"edge": "off"}`, circuits, `{"enabled":false}`, "BlazorCircuitLimits: is ignored"},
+		{ui, `"GatewayRateLimiting": {}`, `{"profile":"gateway"}`, "UiRateLimiting: is ignored"},
+		{ui, `"UiRateLimiting": {"PermitLimit": 9}`, `{"permitLimit":7,"profile":"ui"}`, "1.json:1:2: UiRateLimiting: is ignored"},
+		{circuits, ui, `{"maxLongLived":3,"permitLimit":7,"profile":"ui"}`, ""},
+		{circuits, `"GatewayRateLimiting": {}`, `{"maxLongLived":3,"profile":"gateway"}`, ""},
+		{`"UiRateLimiting": {"QueueLimit": 0}`, circuits, `{"maxLongLived":3}`, `"QueueLimit"`},
+		{`"UiRateLimiting": {"PermitLimit": 0}`, ``, ``, "so it limits nothing"},
+		{`"UiRateLimiting": true`, `"BlazorCircuitLimits": {"MaxActiveCircuits": 0}`, ``, "so it limits nothing"},
+	} {
+		var inputs []spec.Input
+		for i, sections := range []string{tt.first, tt.second} {
+			inputs = append(inputs, spec.Input{Name: fmt.Sprintf("appsettings.%d.json", i), Data: []byte("{" + sections + "}")})
+		}
+		file, err := spec.ParseFiles(inputs...)
+		if err != nil {
+			t.Errorf("%s and %s: %v", tt.first, tt.second, err)
+			continue
+		}
+		edge, notices := string(file.Config["edge"].JSON), fmt.Sprint(file.Notices)
+		if edge != tt.edge || !strings.Contains(notices, tt.notice) {
+			t.Errorf("%s and %s: got %s with %s, want %s with %q", tt.first, tt.second, edge, notices, tt.edge, tt.notice)
+		}
+	}
+}
+
+func TestConvertedLimitsNameTrustedProxies(t *testing.T) {
+	for sections, want := range map[string]bool{
+		`"UiRateLimiting": {}`:                      true,
+		`"GatewayRateLimiting": {}`:                 true,
+		`"GatewayRateLimiting": {"Enabled": false}`: false,
+		`"BlazorCircuitLimits": {}`:                 false,
+		`"UiRateLimiting": {}, "config": {"headers": {"trustedProxies": ["private"]}}`:  false,
+		`"UiRateLimiting": {}, "config": {"headers": {"trustedProxies": []}}`:           false,
+		`"UiRateLimiting": {}, "listeners": {"http": {"trustedProxies": ["loopback"]}}`: false,
+	} {
+		file, err := spec.ParseFiles(spec.Input{Name: "appsettings.json", Data: []byte("{" + sections + "}")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Contains(fmt.Sprint(file.Notices), "share one limit"); got != want {
+			t.Errorf("%s: got the notices %v", sections, file.Notices)
+		}
+	}
+}
