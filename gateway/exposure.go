@@ -5,6 +5,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/upgrade"
 )
 
 // Exposure lists where the live configuration may allow too much: open routes, routes without limits, and consumers
@@ -15,12 +16,14 @@ type Exposure struct {
 	Unbound   []string     `json:"unbound" doc:"names of the consumers that may use every route that accepts their API key or password"`
 	Trusting  []string     `json:"trusting,omitempty" doc:"names of the listeners whose own trustedProxies may send identity headers, such as X-User-Id"`
 	Notices   []spec.Fault `json:"notices" doc:"remarks on the values in keys and files, for example on a setting that trusts every client"`
+	Upgrade   []spec.Fault `json:"upgrade" doc:"the rows of the upgrade page that apply to the configuration; absent below feature level 4"`
 }
 
 // Exposure checks every route and value, so call it only on request.
 func (t *Table) Exposure() Exposure {
 	e := Exposure{Open: []string{}, Unlimited: []string{}, Unbound: []string{}, Notices: []spec.Fault{}}
 	e.Trusting = t.trustingListeners()
+	e.Upgrade = t.upgradeNotices()
 	access := t.plan.Settings.Access
 	everyone := access != nil && includesAll(access.IPAllowList)
 	for key, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
@@ -49,6 +52,15 @@ func (t *Table) Exposure() Exposure {
 		e.Notices = append(e.Notices, version.Notices...)
 	}
 	return e
+}
+
+// upgradeNotices never returns nil, so that clients can tell the response from that of an older node.
+func (t *Table) upgradeNotices() []spec.Fault {
+	stored := upgrade.Values{}
+	for entry := range t.plan.View.Under("gateway/") {
+		stored[string(entry.Key)] = entry.Value
+	}
+	return append([]spec.Fault{}, upgrade.Notices(upgrade.OfFiles(t.plan.Static).With(stored))...)
 }
 
 // isOpen reports whether a route accepts requests without credentials, a token or a client certificate, from any address.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
@@ -13,6 +14,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/upgrade"
 )
 
 func Validate(p *command.Program) *urfave.Command {
@@ -77,6 +79,7 @@ func validate(s *command.Session, inputs []spec.Input) (report func() error) {
 		v.Notices = append(v.Notices, file.Notices...)
 		v.Notices = append(v.Notices, located(file, table.Notices())...)
 		v.Notices = append(v.Notices, table.Lint()...)
+		v.Notices = slices.Concat(located(file, upgrade.Notices(upgrade.OfFiles(file))), v.Notices) // first, because only 20 are printed
 	}
 	return func() error { return v.report(s, names(inputs)) }
 }

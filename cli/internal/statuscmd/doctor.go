@@ -25,7 +25,7 @@ func Doctor(p *command.Program) *urfave.Command {
 		Name: "doctor", Usage: "list problems of the node and its configuration, and how to fix them",
 		Description: "Reads the state of the node and the configuration, and changes nothing. The node also tries each provider of tokens:\n" +
 			"its metadata, its keys, and the client secrets for login and introspection. Fix problems now, and follow the advice before\n" +
-			"production use. Exits with 1 if there are problems.",
+			"production use. It also names the rows of the upgrade page that apply. Exits with 1 if there are problems.",
 		Action: p.InSession(runDoctor),
 	}
 }
@@ -64,7 +64,7 @@ func runDoctor(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkKubernetes, e.checkMemory, e.checkExposure, e.checkListeners} {
+	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkKubernetes, e.checkMemory, e.checkExposure, e.checkListeners, e.checkUpgrade} {
 		check()
 	}
 	if s.Agent.Place.Network == "unix" {
@@ -118,6 +118,11 @@ func examine(s *command.Session, c *urfave.Context) (*examination, error) {
 	}
 	if e.status.MemoryBytes > 0 { // older agents report neither
 		if err := get(command.Request{Endpoint: endpoint.ListLimits}, &e.limits)(); err != nil {
+			return nil, err
+		}
+	}
+	if e.exposure.Upgrade == nil {
+		if err := findUpgradeRows(c.Context, s, e); err != nil {
 			return nil, err
 		}
 	}

@@ -1,0 +1,128 @@
+package upgrade
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/identity"
+	"grapevine/gateway/spec"
+)
+
+const (
+	fourth = "ea05ba83"
+	third  = "1518b88f"
+
+	routes      = "gateway/routes/"
+	identityKey = "gateway/config/identity"
+	authKey     = "gateway/config/auth"
+)
+
+// Rows returns the rows of the last release that a configuration can show, and those of earlier ones that admit more.
+func Rows() []Row {
+	return []Row{
+		{
+			From: fourth, IfYou: "cache a route that adds", keys: cachedWithOwnCredential,
+			Then: "requests with cookies stop sharing cached responses that lack public and s-maxage, because the route adds a credential; " +
+				"list harmless cookies in cache.cookies or cache.ignoreCookies",
+		},
+		{
+			From: fourth, IfYou: "have an Ingress whose path is no valid expression", keys: closedForExpressions,
+			Then: "a path that is no valid expression is taken literally and served, unless its own Ingress has use-regex or rewrite-target; " +
+				"if it is meant as an expression, write it in RE2 syntax",
+		},
+		{
+			From: fourth, IfYou: "serve files below the path of a service", keys: filesBesideEndpoints,
+			Then: "the route's files below the path of a service with endpoints are also served after its last instance has left, in place of 503",
+		},
+		{
+			From: fourth, IfYou: "have a provider with `allowUncheckedBinding`", keys: uncheckedBindings,
+			Then: "a provider with allowUncheckedBinding also accepts its tokens with the scheme DPoP; make sure that backends check the proof",
+		},
+		{
+			From: third, IfYou: "cache a route that sends its own", keys: cachedWithOwnCredential,
+			Then: "anonymous requests begin to share cached responses although the route adds a credential; " +
+				"let the backend send private for those that must not be stored",
+		},
+		{
+			From: third, IfYou: "have `trustHeaders`, and a listener with its own `trustedProxies`", keys: trustingListeners,
+			Then: "the listener's trustedProxies can send identity headers such as X-User-Id, because of trustHeaders; " +
+				"make sure that these proxies set or remove them",
+		},
+	}
+}
+
+// object is a JSON object whose values don't matter.
+type object = map[string]json.RawMessage
+
+type identitySection struct {
+	TrustHeaders    bool
+	Headers         object
+	ReservedHeaders []string
+}
+
+func cachedWithOwnCredential(v Values) []string {
+	section := decode[identitySection](v, identityKey)
+	names := slices.Concat([]string{"Authorization", "X-API-Key"}, new(spec.Identity).Reserved(), section.ReservedHeaders)
+	for name := range section.Headers {
+		names = append(names, name)
+	}
+	credentials := identity.NewNames(names...)
+	hasCredential := func(fields object) bool {
+		for name := range fields {
+			if credentials.Has([]byte(name)) {
+				return true
+			}
+		}
+		return false
+	}
+	type route struct {
+		Cache      *struct{ Enabled *bool }
+		Transforms struct {
+			Request struct{ Set, Append object }
+		}
+	}
+	return matching(v, routes, func(r route) bool {
+		cached := r.Cache != nil && (r.Cache.Enabled == nil || *r.Cache.Enabled)
+		return cached && (hasCredential(r.Transforms.Request.Set) || hasCredential(r.Transforms.Request.Append))
+	})
+}
+
+func trustingListeners(v Values) []string {
+	if !decode[identitySection](v, identityKey).TrustHeaders {
+		return nil
+	}
+	type listener struct{ TrustedProxies []string }
+	return matching(v, "gateway/listeners/", func(l listener) bool { return len(l.TrustedProxies) > 0 })
+}
+
+// closedForExpressions reads the reason that the controller has recorded in a closed route.
+func closedForExpressions(v Values) []string {
+	type route struct{ ManagedBy, Description string }
+	return matching(v, routes, func(r route) bool {
+		return r.ManagedBy != "" && strings.HasPrefix(r.Description, "it must be a regular expression")
+	})
+}
+
+func filesBesideEndpoints(v Values) []string {
+	type instance struct{ EndpointsDigest string }
+	if matching(v, "gateway/instances/", func(i instance) bool { return i.EndpointsDigest != "" }) == nil {
+		return nil
+	}
+	type route struct{ Static json.RawMessage }
+	return matching(v, routes, func(r route) bool { return r.Static != nil })
+}
+
+func uncheckedBindings(v Values) []string {
+	type auth struct {
+		Providers map[string]struct{ AllowUncheckedBinding bool }
+	}
+	return matching(v, authKey, func(a auth) bool {
+		for _, provider := range a.Providers {
+			if provider.AllowUncheckedBinding {
+				return true
+			}
+		}
+		return false
+	})
+}
