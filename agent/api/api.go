@@ -23,6 +23,7 @@ import (
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -126,6 +127,9 @@ type Options struct {
 	// Readable returns an *UpgradeError if a node is too old for one of the parts of a key's value. Nil: there are no other
 	// nodes.
 	Readable func(key string, parts ...spec.Newer) error
+	// Followers records the embedded gateways that follow this node, and OtherFollowers returns those of other nodes. Both may be nil.
+	Followers      *followers.Registry
+	OtherFollowers func() []followers.Follower
 	// OtherFiles asks the nodes with other files about writes. Nil: there are no other nodes.
 	OtherFiles *review.Others
 	// ListenerRanges are the addresses at which the node opens listeners of the store.

@@ -3,11 +3,14 @@ package api_test
 import (
 	"bytes"
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/follow"
+	"grapevine/internal/followers"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -99,4 +102,75 @@ func difference(want, got kv.View) string {
 		return "the follower has other keys"
 	}
 	return ""
+}
+
+func TestFollowerWithoutLevelGetsFoldedWeights(t *testing.T) {
+	n := startNode(t)
+	own, err := n.store.Own(nodeID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const stored = `{"address":"http://127.0.0.1:9000","operatorWeight":0,"path":"/shop","weight":3}`
+	const folded = `{"address":"http://127.0.0.1:9000","path":"/shop","weight":0}`
+	put := func(id string) {
+		t.Helper()
+		if err := own.Put(kv.Key("gateway/instances/shop/"+id), []byte(stored)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put("one")
+	streams := map[string]*stream{
+		folded: n.tcp.watch("prefix=gateway&state=1"),
+		stored: n.tcp.watch("prefix=gateway&state=1", followers.LevelHeader+": 4"),
+	}
+	put("two")
+	for want, s := range streams {
+		for puts := 0; puts < 2; {
+			if e := s.next(); e.name == "put" {
+				testutil.Contains(t, e.data, want)
+				puts++
+			}
+		}
+	}
+}
+
+func TestWriteNamesFollowersThatAreTooOld(t *testing.T) {
+	var registry followers.Registry
+	var others []followers.Follower
+	n := startNode(t, func(s *setup) {
+		s.Followers = &registry
+		s.OtherFollowers = func() []followers.Follower { return others }
+	})
+	notices := func(id, fields string) string {
+		t.Helper()
+		r := n.socket.do("PUT", "/v1/kv/gateway/routes/"+id, `{"path":"/`+id+`","backends":["http://127.0.0.1:9000"]`+fields+`}`)
+		if r.status/100 != 2 {
+			t.Fatalf("got %d %s", r.status, r.body)
+		}
+		return r.body
+	}
+	wantNone := func(id, fields string) {
+		t.Helper()
+		if got := notices(id, fields); strings.Contains(got, "embedded") {
+			t.Errorf("%s: got %s", id, got)
+		}
+	}
+	const cached = `,"cache":{}`
+	source, err := follow.New(follow.Options{Agent: n.tcp.base})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.background(func(ctx context.Context) { source.Run(ctx) })
+	wantNone("first", "")
+	awaitSame(t, n.store, source)
+	wantNone("current", cached)
+
+	others = []followers.Follower{{Client: "ann", Node: "far", Level: 1}}
+	testutil.Contains(t, notices("far", cached), "needs feature level 2", "ann on node far (level 1)")
+	others = nil
+
+	n.tcp.watch("prefix=gateway&state=1").next()
+	testutil.Contains(t, notices("near", cached), "tcp:127.0.0.1 on node test (level unknown)")
+	wantNone("near", cached+`,"timeout":"5s"`)
+	wantNone("plain", "")
 }

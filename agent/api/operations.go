@@ -14,6 +14,7 @@ import (
 	"grapevine/internal/feature/revocation/revocationservice"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/feature/tail/tailservice"
+	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 )
@@ -113,6 +114,7 @@ func keyOperations(a *API) []operation.Operation {
 				{Name: "since", Text: "the revision to begin after; the current one by default"},
 				{Name: "Last-Event-ID", Header: true, Text: "the revision to begin after; takes precedence over since"},
 				{Name: "state", Text: "1: begin with all existing keys, and ignore since", Values: operation.SwitchValues()},
+				{Name: followers.LevelHeader, Header: true, Text: "with prefix=gateway and state=1, the client's feature level; without one, an instance's operatorWeight is sent as its weight"},
 			},
 			Responses: []operation.Response{
 				{Status: 200, Text: "the stream", Media: "text/event-stream"},

@@ -74,6 +74,8 @@ func (a *API) watch(c *operation.Call) error {
 	defer cancel(nil)
 	s := stream{EventStream: operation.EventStream{W: c.W}, api: a, prefix: prefix, visible: func(e kv.Entry) kv.Entry { return visible(c, e) }}
 	if whole {
+		remove := a.follow(c, &s)
+		defer remove()
 		err = s.beginWhole()
 	} else {
 		err = s.begin(since)

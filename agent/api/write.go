@@ -120,7 +120,7 @@ func (a *API) write(c *operation.Call, t kv.Txn) (keyWrite, error) {
 	committed := !w.DryRun && len(w.Result.Changed) > 0
 	opened := a.opened(c, reviewer, before, t, w.Result)
 	w.started = rolloutservice.Note(c, &w.WriteResult, start, t, before)
-	w.Notices = slices.Concat(w.Notices, a.unenforced(before, t, w.Result), opened)
+	w.Notices = slices.Concat(w.Notices, a.unenforced(before, t, w.Result), opened, a.unreadByFollowers(before, operation.BranchOf(t, w.Result)))
 	if committed {
 		a.Logger.Info("audit: changed", "by", c.Author(), "keys", keyNames(w.Result.Changed[:min(len(w.Result.Changed), auditedKeys)]), "count", len(w.Result.Changed),
 			"rev", w.Result.Rev.String(), "reason", t.Message)

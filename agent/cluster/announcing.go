@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/identity"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/followers"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
@@ -240,6 +241,8 @@ type NodeFacts struct {
 	ClockSkew int64 `json:"clockSkew,omitempty"`
 	// AllowAnnounce is set on a read-only edge that may announce instances. It is of feature level 3.
 	AllowAnnounce bool `json:"allowAnnounce,omitempty"`
+	// Followers are the oldest embedded gateways that follow the node. It is of feature level 4.
+	Followers []followers.Follower `json:"followers,omitempty"`
 }
 
 // nodePrefix is the prefix of the keys with NodeFacts.
@@ -252,7 +255,7 @@ func (m *member) tellFacts() {
 		Name: o.Name, Version: o.Version, Build: o.Build, Region: o.Region, Role: m.role().String(),
 		Address: m.n.advertise.Address.String(), Addresses: m.addresses(),
 		Level: FeatureLevel, MaxStoreSize: o.MaxStoreSize, DiskFull: m.capacity.full(), Steps: o.Steps, ClockSkew: m.time.skew.Load(),
-		AllowAnnounce: m.id.Role() == identity.AnnouncingEdge,
+		AllowAnnounce: m.id.Role() == identity.AnnouncingEdge, Followers: o.Followers.Oldest(),
 	})
 	if err == nil {
 		err = m.own.Put(kv.Key(nodePrefix+o.ID), value)

@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/followers"
 	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -21,7 +22,7 @@ import (
 // FeatureLevel is the version of the data that this program can read, both from the store and from other
 // nodes. It is incremented by each release that stores or sends something which the previous release can't
 // read. Nodes of the first release report no level, which counts as 0.
-const FeatureLevel = 4
+const FeatureLevel = spec.FeatureLevel
 
 // lowestLevel returns the lowest feature level of all nodes: those in levels, all live nodes, and all raft
 // servers. Dead servers count because they will read the log entries that they missed. A node that has not
@@ -205,29 +206,20 @@ func changedKeys(current, candidate kv.View) []kv.Key {
 	return keys
 }
 
-// addedParts returns the parts of a key's new value that need a newer feature level and are not in its present
-// value.
+// addedParts is spec.AddedParts for the present value of a key, also for the tokens of the API.
 func addedParts(key kv.Key, value []byte, current kv.View) []spec.Newer {
-	if spec.Ephemeral(string(key)) {
+	before, _ := current.Get(key)
+	if !kv.Under(access.Prefix, key) {
+		return spec.AddedParts(string(key), before.Value, value)
+	}
+	parts := newerPartsOfToken(value)
+	if slices.Equal(parts, newerPartsOfToken(before.Value)) {
 		return nil
 	}
-	parts := newerParts(key, value)
-	if len(parts) == 0 {
-		return nil
-	}
-	before, existed := current.Get(key)
-	if !existed {
-		return parts
-	}
-	had := newerParts(key, before.Value)
-	return slices.DeleteFunc(parts, func(p spec.Newer) bool { return slices.Contains(had, p) })
+	return parts
 }
 
-// newerParts is spec.NewerParts, also for the tokens of the API.
-func newerParts(key kv.Key, value []byte) []spec.Newer {
-	if !kv.Under(access.Prefix, key) {
-		return spec.NewerParts(string(key), value)
-	}
+func newerPartsOfToken(value []byte) []spec.Newer {
 	var token access.Token
 	if json.Unmarshal(value, &token) != nil {
 		return nil // no release accepts it
@@ -236,6 +228,26 @@ func newerParts(key kv.Key, value []byte) []spec.Newer {
 		return []spec.Newer{{Field: field, Level: keyscope.Level}}
 	}
 	return nil
+}
+
+// Followers returns the oldest embedded gateways of the other live nodes.
+func (n *Node) Followers() (all []followers.Follower) {
+	m := n.member.Load()
+	if m == nil {
+		return nil
+	}
+	facts := n.facts().of
+	for _, other := range m.members() {
+		id := string(other.ID)
+		if !alive(other) || id == n.o.ID {
+			continue
+		}
+		for _, f := range facts[id].Followers {
+			f.Node = facts[id].Name
+			all = append(all, f)
+		}
+	}
+	return all
 }
 
 // namedAtMost is the maximum number of nodes that an error names.

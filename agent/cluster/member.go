@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"grapevine/agent/mux"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/bootstrap"
+	"grapevine/internal/followers"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -310,11 +312,16 @@ func (m *member) startTasks() {
 // roleEvery is how often the node checks whether its part in raft has changed.
 const roleEvery = time.Second
 
-// keepRole notifies other nodes when the node's part in raft or its listeners change.
+// keepRole notifies other nodes when the node's part in raft, its listeners or its followers change.
 func (m *member) keepRole(ctx context.Context) {
 	told := m.meta().Role
 	var addresses map[string]string
+	var following []followers.Follower
 	for sleep.For(ctx, roleEvery) {
+		if now := m.n.o.Followers.Oldest(); !slices.Equal(now, following) {
+			following = now
+			m.tellFacts()
+		}
 		if now := m.addresses(); !maps.Equal(now, addresses) {
 			addresses = now
 			m.tellFacts()

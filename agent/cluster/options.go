@@ -16,6 +16,7 @@ import (
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
 	"grapevine/internal/base/clock"
+	"grapevine/internal/followers"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
@@ -32,6 +33,8 @@ type Options struct {
 	Addresses map[string]string
 	// CurrentAddresses replaces Addresses if listeners can change. It may be nil.
 	CurrentAddresses func() map[string]string
+	// Followers has the embedded gateways that follow the node. It may be nil.
+	Followers *followers.Registry
 
 	Store *kv.Store
 	// Answers reports within two seconds whether the address of an ephemeral key responds. It is called for keys

@@ -9,11 +9,14 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
 	"grapevine/announce/reach"
+	"grapevine/gateway/spec"
 	"grapevine/internal/base/sse"
+	"grapevine/internal/followers"
 	"grapevine/kv"
 )
 
@@ -186,6 +189,7 @@ func (s *Source) open(ctx context.Context, p reach.Place) (io.ReadCloser, error)
 	if err != nil {
 		return nil, err
 	}
+	request.Header.Set(followers.LevelHeader, strconv.Itoa(spec.FeatureLevel))
 	client := &http.Client{ // connects only to the agent, and ignores proxies configured in the environment
 		Transport: &http.Transport{
 			DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return s.dial(ctx, p) },

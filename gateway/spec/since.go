@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// FeatureLevel is the feature level of this program: the highest one whose values it can read.
+const FeatureLevel = 4
+
 // Newer is a part of a value that nodes below a certain feature level can't read.
 type Newer struct {
 	Field string // as in Fault
@@ -37,6 +40,20 @@ func NewerParts(key string, value []byte) []Newer {
 		return Newer{Level: level}.with(inner)
 	}
 	return inner
+}
+
+// AddedParts returns the NewerParts of the value that is written to a key, without those that its value before already has.
+// before is nil for a new key. Ephemeral keys have none.
+func AddedParts(key string, before, value []byte) []Newer {
+	if Ephemeral(key) {
+		return nil
+	}
+	parts := NewerParts(key, value)
+	if len(parts) == 0 || before == nil {
+		return parts
+	}
+	had := NewerParts(key, before)
+	return slices.DeleteFunc(parts, func(p Newer) bool { return slices.Contains(had, p) })
 }
 
 // callersTogetherSince is the first feature level whose nodes exchange the counts of callers. Earlier nodes know the

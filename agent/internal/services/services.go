@@ -40,6 +40,7 @@ import (
 	"grapevine/internal/feature/tail"
 	"grapevine/internal/feature/tail/tailservice"
 	"grapevine/internal/feature/usage/usageservice"
+	"grapevine/internal/followers"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
 	"grapevine/kv"
@@ -111,6 +112,7 @@ type Set struct {
 	OtherFiles *review.Others
 
 	env         Environment
+	followers   followers.Registry
 	cluster     *cluster.Node // nil if the node is in none
 	acme        *acme.Manager
 	hostEvents  hostEvents
@@ -162,7 +164,7 @@ func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
 func (s *Set) ClusterOptions() cluster.Options {
 	o := cluster.Options{
 		ID: s.ID, Name: s.Name, Version: s.Version, Store: s.Store, Secrets: s.Secrets, Logger: s.Logger, Relay: s.Tunnels.Relay,
-		Clock: s.Clock,
+		Clock: s.Clock, Followers: &s.followers,
 	}
 	if s.Gateway != nil {
 		o.Check, o.Amend, o.Gateway, o.OnKeys = s.Gateway.Check, s.Rollouts.Amend, s.Gateway, s.reopenSecrets
@@ -197,6 +199,10 @@ func (s *Set) Start(env Environment) {
 func (s *Set) AddTo(o *api.Options) {
 	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
 	o.ACME = s.acme
+	o.Followers = &s.followers
+	if s.cluster != nil {
+		o.OtherFollowers = s.cluster.Followers
+	}
 	o.ResetQuotas = s.ResetQuotas
 }
 

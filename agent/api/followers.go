@@ -1,0 +1,47 @@
+package api
+
+import (
+	"grapevine/gateway/spec"
+	"grapevine/internal/followers"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+// follow records the client of a watch of the whole state as a follower, if it watches the gateway's keys, and adapts the
+// stream to its level. Call remove when the stream has ended.
+func (a *API) follow(c *operation.Call, s *stream) (remove func()) {
+	if s.prefix != "gateway" { // package follow has always used this prefix
+		return func() {}
+	}
+	level := followers.ParseLevel(c.R.Header.Get(followers.LevelHeader))
+	if level == 0 {
+		visible := s.visible
+		s.visible = func(e kv.Entry) kv.Entry { return followers.FoldWeight(visible(e)) }
+	}
+	return a.Followers.Add(followers.Follower{Client: c.Author(), Level: level, Node: a.Node().Name})
+}
+
+// unreadByFollowers returns a notice for each key of a write that a connected follower may be unable to read.
+func (a *API) unreadByFollowers(before kv.View, ops []kv.Op) (notices []spec.Fault) {
+	connected := a.Followers.Oldest()
+	if a.OtherFollowers != nil {
+		connected = append(connected, a.OtherFollowers()...)
+	}
+	if len(connected) == 0 {
+		return nil
+	}
+	for _, op := range ops {
+		if op.Kind != kv.OpPut || spec.Managed(string(op.Key)) {
+			continue
+		}
+		old, _ := before.Get(op.Key)
+		added := spec.AddedParts(string(op.Key), old.Value, op.Value)
+		if notice, needed := followers.Notice(op.Key, added, connected); needed {
+			notices = append(notices, notice)
+		}
+		if len(notices) == operation.MaxFindings {
+			break
+		}
+	}
+	return notices
+}

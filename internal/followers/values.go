@@ -1,0 +1,65 @@
+package followers
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
+	"grapevine/kv"
+)
+
+// FoldWeight returns an instance with the operator's weight in the field weight, for a follower that states no level. Below
+// level 3, it would stop using an instance with the field operatorWeight. Other entries are returned as they are.
+func FoldWeight(e kv.Entry) kv.Entry {
+	const field = "operatorWeight"
+	if !kv.Under("gateway/instances", e.Key) || !bytes.Contains(e.Value, []byte(field)) {
+		return e
+	}
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(e.Value, &fields) != nil || fields[field] == nil {
+		return e
+	}
+	fields["weight"] = fields[field]
+	delete(fields, field)
+	e.Value = spec.Encode(fields)
+	return e
+}
+
+// maxName limits the names in a notice, in bytes. Other nodes have supplied them.
+const maxName = 100
+
+// Notice returns a notice if one of the followers may be unable to read the parts that a write adds to a key.
+func Notice(key kv.Key, added []spec.Newer, connected []Follower) (notice spec.Fault, needed bool) {
+	var newest spec.Newer
+	for _, part := range added {
+		if part.Level > newest.Level {
+			newest = part
+		}
+	}
+	var names []string
+	for _, f := range slices.SortedFunc(slices.Values(connected), byLevel) {
+		if f.Level < newest.Level {
+			names = append(names, f.describe())
+		}
+	}
+	if len(names) == 0 {
+		return spec.Fault{}, false
+	}
+	if len(names) > maxListed {
+		names = append(names[:maxListed], "and more")
+	}
+	problem := fmt.Sprintf("needs feature level %d, so these embedded gateways may not apply it: %s; rebuild them", newest.Level, strings.Join(names, ", "))
+	return spec.Fault{Key: string(key), Field: newest.Field, Problem: problem}, true
+}
+
+func (f Follower) describe() string {
+	name := escape.Cut(escape.Line(f.Client+" on node "+f.Node), maxName)
+	if f.Level == 0 {
+		return name + " (level unknown)"
+	}
+	return fmt.Sprintf("%s (level %d)", name, f.Level)
+}
