@@ -32,6 +32,11 @@ func Rows() []Row {
 				"if it is meant as an expression, write it in RE2 syntax",
 		},
 		{
+			From: fourth, IfYou: "have an Ingress that restricts access, on a host", keys: restrictedAmongExpressions,
+			Then: "open Ingresses without use-regex or rewrite-target stop taking this route's requests with paths that are read as expressions; " +
+				"add use-regex where an expression is meant",
+		},
+		{
 			From: fourth, IfYou: "serve files below the path of a service", keys: filesBesideEndpoints,
 			Then: "the route's files below the path of a service with endpoints are also served after its last instance has left, in place of 503",
 		},
@@ -92,8 +97,8 @@ func trustingListeners(v Values) []string {
 	if !decode[identitySection](v, identityKey).TrustHeaders {
 		return nil
 	}
-	type listener struct{ TrustedProxies []string }
-	return matching(v, "gateway/listeners/", func(l listener) bool { return len(l.TrustedProxies) > 0 })
+	type listener struct{ TrustedProxies json.RawMessage } // a debug bundle has a text in place of the list
+	return matching(v, "gateway/listeners/", func(l listener) bool { return len(l.TrustedProxies) > len("[]") })
 }
 
 // closedForExpressions reads the reason that the controller has recorded in a closed route.
@@ -101,6 +106,19 @@ func closedForExpressions(v Values) []string {
 	type route struct{ ManagedBy, Description string }
 	return matching(v, routes, func(r route) bool {
 		return r.ManagedBy != "" && strings.HasPrefix(r.Description, "it must be a regular expression")
+	})
+}
+
+// restrictedAmongExpressions relies on the controller, which ignores case only on hosts with expressions.
+func restrictedAmongExpressions(v Values) []string {
+	type route struct {
+		ManagedBy                                         string
+		CaseInsensitive                                   bool
+		IPAllowList, IPDenyList, Credentials, ForwardAuth json.RawMessage
+	}
+	return matching(v, routes, func(r route) bool {
+		restricts := r.IPAllowList != nil || r.IPDenyList != nil || r.Credentials != nil || r.ForwardAuth != nil
+		return strings.HasPrefix(r.ManagedBy, "Ingress ") && r.CaseInsensitive && restricts
 	})
 }
 

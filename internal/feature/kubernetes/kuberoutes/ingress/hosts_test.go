@@ -23,6 +23,18 @@ func TestRegexAppliesToTheWholeHost(t *testing.T) {
 		g/aab a/two  g/ADMIN/x a/two  g/c a/one`)
 }
 
+func TestAnotherIngressOpensNoRestrictedPath(t *testing.T) {
+	const staff = "allowlist-source-range=203.0.113.0/24"
+	f := newFixture(t)
+	f.ingress("a/rewrites", "rewrite-target=/$1", "h ImplementationSpecific /old/(.*) one", "g ImplementationSpecific /old/(.*) one")
+	f.ingress("a/staff", staff, "h Prefix /admin two", "h Prefix /a+b two", "g Prefix /admin two")
+	f.ingress("a/open", "", "h Prefix / one", "h ImplementationSpecific /admin/* three", "h Prefix /admin/pub three", "h ImplementationSpecific /.*.css three",
+		"g ImplementationSpecific /shop/v[0-9]+ three", "g Prefix /help three")
+	r := f.expect(`h/admin/users a/two  h/admin/x.css a/two  h/admin/pub/x a/three  h/admin/public-keys a/two  h/a+b a/two  h/aab a/two  h/x a/one
+		g/shop/v2 a/three  g/helpdesk a/three`)
+	testutil.Contains(t, r.events, `path "/admin/*" of host "h" is taken literally`)
+}
+
 func (f *fixture) putPair(name string) {
 	pair := certstest.NewAuthority(f.t, "ca").Issue(f.t, "*.w")
 	f.put(kuberoutes.Secrets, name, "", object{"data": object{"tls.crt": pair.CertPEM(), "tls.key": pair.KeyPEM(), "ca.crt": pair.CertPEM()}})

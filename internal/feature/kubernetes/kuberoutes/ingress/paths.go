@@ -32,6 +32,7 @@ type path struct {
 	item       *item
 	kind, text string
 	written    string   // as in the rule
+	pattern    string   // replaces the text of an expression, unless it is ""
 	tie        int      // the number of paths of its length that are tried before it
 	isExact    bool     // by its pathType
 	backend    *backend // nil: respond with 404
@@ -93,41 +94,6 @@ func (i *item) newPath(pathType, text string, to *backend) *path {
 		p.kind, p.text = segments, strings.TrimRight(text, "/")
 	}
 	return p
-}
-
-// applyRegex makes all paths of the host expressions if one Ingress asks for that, as ingress-nginx does. There, even
-// Exact is then a prefix. Here it is only if the Ingress restricts access.
-func (h *host) applyRegex() {
-	asking := map[*item]bool{}
-	for _, p := range h.paths {
-		if p.asksForRegex() {
-			asking[p.item] = true
-		}
-	}
-	h.usesRegex = len(asking) > 0
-	for _, p := range h.paths {
-		switch {
-		case !h.usesRegex || p.kind == fallback:
-		case p.kind == exact && !p.item.settings.restricts() && p.item.closed == "":
-			p.kind = anchored
-		case !asking[p.item] && !compiles(p.written):
-			p.kind, p.text = characters, p.written
-			p.item.warn(reasonIgnored, "%s of host %q is taken literally: another Ingress makes it a regular expression, but it is none in RE2 syntax", p, h.name)
-		case p.written != "/" || p.kind == exact:
-			p.kind, p.text = expression, p.written
-		}
-	}
-}
-
-func (p *path) asksForRegex() bool {
-	s := &p.item.settings
-	rewrites := s.rewrite != "" && s.rewrite != p.written
-	return s.canary == nil && p.kind != fallback && (s.regex || rewrites)
-}
-
-func compiles(text string) bool {
-	_, err := regexp.Compile(text)
-	return err == nil
 }
 
 func (p *path) String() string {
@@ -270,7 +236,7 @@ func (m matcher) match(p *path) (*spec.Route, error) {
 func (m matcher) regex(p *path) (string, error) {
 	text := regexp.QuoteMeta(p.text)
 	if p.kind == expression {
-		text = p.text
+		text = cmp.Or(p.pattern, p.text)
 	} else if p.kind == segments && p.text != "" && !m.folds {
 		text += "(?:/|$)"
 	}
