@@ -57,6 +57,9 @@ type Release struct {
 // Agent returns the path of the release's agent binary.
 func (r Release) Agent(t testing.TB) string { return program(t, r.Commit, "agent") }
 
+// Gateway returns the path of the release's examples/gateway, which follows an agent.
+func (r Release) Gateway(t testing.TB) string { return program(t, r.Commit, "gateway") }
+
 // Decode is like the function Decode, for this release.
 func (r Release) Decode(t testing.TB) string { return program(t, r.Commit, "decode") }
 
@@ -101,7 +104,7 @@ func programs(commit string) (dir string, err error) {
 		return "", fmt.Errorf("%w (%w)", errNoHistory, err)
 	}
 	tools := filepath.Join(strings.TrimSpace(root), ".tools")
-	dir = filepath.Join(tools, "released-"+commit)
+	dir = filepath.Join(tools, "programs-"+commit)
 	if err := os.MkdirAll(tools, 0o755); err != nil {
 		return "", err
 	}
@@ -141,7 +144,7 @@ func build(root, commit, dir string) error {
 	}
 	// The source is in another directory each time: without -trimpath, go would compile it again for each clone.
 	// Without optimization, it compiles much faster.
-	if _, err := run(source, "go", "build", "-trimpath", "-gcflags=grapevine/...=-N -l -dwarf=false", "-ldflags", "-s -w -X grapevine/cli.version="+commit, "-o", built+"/", "./cli/agent", "./decode"); err != nil {
+	if _, err := run(source, "go", "build", "-trimpath", "-gcflags=grapevine/...=-N -l -dwarf=false", "-ldflags", "-s -w -X grapevine/cli.version="+commit, "-o", built+"/", "./cli/agent", "./examples/gateway", "./decode"); err != nil {
 		return err
 	}
 	return os.Rename(built, dir)

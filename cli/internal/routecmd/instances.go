@@ -60,15 +60,22 @@ func runInstancesList(s *command.Session, c *urfave.Context) error {
 	if route := c.String("route"); route != "" {
 		r.Query = url.Values{"route": {route}}
 	}
-	var list api.InstanceList
+	var list struct{ Instances []listedInstance }
 	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
 		return err
 	}
-	name := func(i api.Instance) string { return i.Route + "/" + i.Instance }
+	name := func(i listedInstance) string { return i.Route + "/" + i.Instance.Instance }
 	return command.PrintTable(s, list.Instances, name, instanceTable(list.Instances, time.Now()), "no instances are announced")
 }
 
-func instanceTable(instances []api.Instance, now time.Time) command.Table {
+// listedInstance leaves out the fields that an older node doesn't send. A weight of 0 would mean that the instance gets no requests.
+type listedInstance struct {
+	api.Instance
+	Use    string `json:"use,omitempty"`
+	Weight *int   `json:"weight,omitempty"`
+}
+
+func instanceTable(instances []listedInstance, now time.Time) command.Table {
 	t := command.Table{
 		Head: []string{"ROUTE", "INSTANCE", "ADDRESS", "STATE", "OWNER", "SINCE", "VERSION", "USED"},
 		Bad:  []string{"unhealthy", "orphaned"}, Faint: []string{"draining", "degraded"},
@@ -85,25 +92,28 @@ func instanceTable(instances []api.Instance, now time.Time) command.Table {
 		if i.Why != "" {
 			used += ": " + i.Why
 		}
-		t.Rows = append(t.Rows, []string{i.Route, i.Instance, cmp.Or(i.Address, "-"), i.State, cmp.Or(i.Owner, "-"), since, cmp.Or(i.Version, "-"), used})
+		t.Rows = append(t.Rows, []string{i.Route, i.Instance.Instance, cmp.Or(i.Address, "-"), i.State, cmp.Or(i.Owner, "-"), since, cmp.Or(i.Version, "-"), used})
 	}
-	addColumn := func(name string, cell func(api.Instance) string) {
+	addColumn := func(name string, cell func(listedInstance) string) {
 		at := len(t.Head) - 1 // before USED, which can be long
 		t.Head = slices.Insert(t.Head, at, name)
 		for n, i := range instances {
 			t.Rows[n] = slices.Insert(t.Rows[n], at, cell(i))
 		}
 	}
-	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.Source != "" }) {
-		addColumn("SOURCE", func(i api.Instance) string { return cmp.Or(i.Source, "announced") })
+	if slices.ContainsFunc(instances, func(i listedInstance) bool { return i.Source != "" }) {
+		addColumn("SOURCE", func(i listedInstance) string { return cmp.Or(i.Source, "announced") })
 	}
-	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.WeightByOperator }) {
-		addColumn("WEIGHT", func(i api.Instance) string {
-			return strconv.Itoa(i.Weight) + command.When(i.WeightByOperator, " (operator)")
+	if slices.ContainsFunc(instances, func(i listedInstance) bool { return i.WeightByOperator }) {
+		addColumn("WEIGHT", func(i listedInstance) string {
+			if i.Weight == nil {
+				return "-"
+			}
+			return strconv.Itoa(*i.Weight) + command.When(i.WeightByOperator, " (operator)")
 		})
 	}
-	if slices.ContainsFunc(instances, func(i api.Instance) bool { return i.Tunnel != nil }) {
-		addColumn("TUNNEL", func(i api.Instance) string { return describeTunnel(i.Tunnel, now) })
+	if slices.ContainsFunc(instances, func(i listedInstance) bool { return i.Tunnel != nil }) {
+		addColumn("TUNNEL", func(i listedInstance) string { return describeTunnel(i.Tunnel, now) })
 	}
 	return t
 }

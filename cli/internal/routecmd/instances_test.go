@@ -18,7 +18,7 @@ func TestInstancesUsed(t *testing.T) {
 		"no":   {Serves: true, Draining: true},
 		"no: ": {Why: ""},
 	} {
-		rows := instanceTable([]api.Instance{i}, time.Now()).Rows
+		rows := instanceTable([]listedInstance{{Instance: i, Use: i.Use}}, time.Now()).Rows
 		if got := rows[0][len(rows[0])-1]; got != strings.TrimRight(want, ": ") {
 			t.Errorf("%+v: %q, want %q", i, got, want)
 		}

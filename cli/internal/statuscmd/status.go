@@ -31,15 +31,28 @@ func Status(p *command.Program) *urfave.Command {
 	}
 }
 
+// sentStatus leaves out the field that nodes of d12cb4c don't send. A 0 would mean that the quorum is lost.
+type sentStatus struct {
+	api.Status
+	Cluster *struct {
+		api.ClusterStatus
+		Reachable *int `json:"reachableVoters,omitempty"`
+	} `json:"cluster,omitempty"`
+}
+
 func runStatus(s *command.Session, c *urfave.Context) error {
 	if c.Bool("effective") {
 		return listLimits(s, c)
 	}
-	var st api.Status
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.Status}, &st); err != nil {
+	var sent sentStatus
+	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.Status}, &sent); err != nil {
 		return err
 	}
-	err := command.PrintOne(s.Out, st, st.Name, func(w io.Writer) error { return writeStatus(w, st, time.Now()) })
+	st := sent.Status
+	if sent.Cluster != nil {
+		st.Cluster = &sent.Cluster.ClusterStatus
+	}
+	err := command.PrintOne(s.Out, sent, st.Name, func(w io.Writer) error { return writeStatus(w, st, time.Now()) })
 	if err == nil && c.Bool("ready") && !st.Ready {
 		return &command.Failure{Code: command.ExitFailure, Problem: st.Name + " is not ready: " + st.Waiting}
 	}
