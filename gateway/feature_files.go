@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"fmt"
+
 	"grapevine/gateway/action"
 	"grapevine/gateway/errorpages"
 	"grapevine/gateway/exchange"
@@ -37,8 +39,40 @@ func (g *Gateway) filesFeature() feature {
 	}
 }
 
+func (r *route) namedFileStep() exchange.Step {
+	if r.namedFiles == nil {
+		return exchange.Step{}
+	}
+	return r.namedFiles.StepIf(func(x *exchange.Exchange) bool {
+		c := r.target(x)
+		return c != nil && c.Planned.MayNameFiles(r.planned.Spec.SendFile, x.OwnCluster != nil)
+	})
+}
+
+// lintSenders finds the clusters of a route that may not name the files of its sendFile.
+func (t *Table) lintSenders(r *plan.Route) (found []spec.Fault) {
+	s := r.Spec.SendFile
+	if s == nil || r.Blocked {
+		return nil
+	}
+	add := func(word, who string) {
+		problem := fmt.Sprintf("downloads from %s get 404; if it may read all these files, add %s", who, word)
+		found = append(found, spec.Fault{Key: r.Key, Field: "sendFile.allowFrom", Problem: problem})
+	}
+	for _, c := range r.Forwards() {
+		if !c.MayNameFiles(s, false) {
+			add(spec.FromAnnounced, "an instance that is announced for cluster "+c.ID)
+		}
+		if !c.MayNameFiles(s, true) && t.plan.TenantsReplace(c.ID) {
+			add(spec.FromTenants, "a tenant's own copy of cluster "+c.ID)
+		}
+	}
+	return found
+}
+
 // lintFiles finds the directories and files of a route that can't be opened.
-func lintFiles(_ *Table, r *route) (found []spec.Fault) {
+func lintFiles(t *Table, r *route) (found []spec.Fault) {
+	found = t.lintSenders(r.planned)
 	check := func(f *files.Files, above, consequence string) {
 		if f == nil {
 			return

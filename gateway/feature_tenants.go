@@ -18,6 +18,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tenancy"
+	"grapevine/kv"
 )
 
 type tenantTable struct {
@@ -29,8 +30,9 @@ type tenantTable struct {
 func (g *Gateway) tenantsFeature() feature {
 	shed := prometheus.NewCounter(prometheus.CounterOpts{Name: "grapevine_tenant_shed_total", Help: "Requests refused with 503 because their tenant had reached limits.maxConcurrent or limits.maxLongLived. The access log has the tenants."})
 	return feature{
-		begin: func(c *compiler) { c.useTenancy(shed.Inc) },
-		lint:  (*Table).lintTenants,
+		begin:     func(c *compiler) { c.useTenancy(shed.Inc) },
+		lint:      (*Table).lintTenants,
+		lintRoute: func(t *Table, r *route) []spec.Fault { return t.plan.PartlyShared(r.planned) },
 		lintValue: func(t *Table, key string, value any) []spec.Fault {
 			switch v := value.(type) {
 			case *spec.Tenant:
@@ -193,4 +195,18 @@ func (t *Table) lintTenant(key string, tenant *spec.Tenant) (found []spec.Fault)
 		}
 	}
 	return found
+}
+
+// NewlyShared returns a notice for each route on which a change moves a tenant from its own cluster to a shared one. t is
+// nil on a node without a gateway, and the result is then empty.
+func (t *Table) NewlyShared(before, after kv.View) spec.Faults {
+	if t == nil || t.tenancy == nil {
+		return nil
+	}
+	g := t.gateway
+	g.mu.Lock()
+	old := plan.New(t.plan, t.plan.Static, before, g.environment())
+	now := plan.New(old, t.plan.Static, after, g.environment())
+	g.mu.Unlock()
+	return plan.NewlyShared(old, now)
 }

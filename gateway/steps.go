@@ -112,7 +112,7 @@ func (c *compiler) steps(r *route) *program {
 		// The steps from here on only change responses.
 
 		// First, because it replaces the response.
-		r.namedFiles.Step(),
+		r.namedFileStep(),
 		// Before the others, so that they see the paths and cookies that clients get.
 		headers.NewLocations(s),
 		action.NewRestore(s, r.affinityCookies()),

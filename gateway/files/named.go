@@ -72,10 +72,15 @@ func (b *withoutTrailer) Read(p []byte) (int, error) {
 
 // Step returns the step that replaces a response with the file that it names, or the zero Step if n is nil.
 func (n *Named) Step() exchange.Step {
+	return n.StepIf(func(*exchange.Exchange) bool { return true })
+}
+
+// StepIf is like Step, but responds with 404 unless the backend that has named the file is trusted.
+func (n *Named) StepIf(trusted func(*exchange.Exchange) bool) exchange.Step {
 	if n == nil {
 		return exchange.Step{}
 	}
-	return exchange.Step{Name: "named file", Response: n.replace}
+	return exchange.Step{Name: "named file", Response: func(x *exchange.Exchange) { n.replace(x, trusted) }}
 }
 
 // ofTheBody are the fields of the backend's response that don't apply to the file.
@@ -83,7 +88,7 @@ var ofTheBody = []string{
 	"Accept-Ranges", "Content-Digest", "Content-Encoding", "Content-MD5", "Content-Range", "Content-Type", "Digest", "ETag", "Last-Modified", "Repr-Digest",
 }
 
-func (n *Named) replace(x *exchange.Exchange) {
+func (n *Named) replace(x *exchange.Exchange, trusted func(*exchange.Exchange) bool) {
 	r := &x.Response
 	target := bytes.Clone(r.Fields.Get(n.header))
 	r.Fields.Del(n.header)
@@ -92,6 +97,10 @@ func (n *Named) replace(x *exchange.Exchange) {
 		r.Body = &withoutTrailer{r.Body, r, n.header}
 	}
 	if len(target) == 0 || x.Reason != "" || r.Tunnel != nil {
+		return
+	}
+	if !trusted(x) {
+		fail(x, errNotTrusted)
 		return
 	}
 	var kept exchange.Fields
@@ -137,7 +146,10 @@ func (n *Named) find(target []byte) (_ *Files, found content, err error) {
 	return f, found, err
 }
 
-var errNotNamed = errors.New("the backend names a path that is not below one of sendFile.directories")
+var (
+	errNotNamed   = errors.New("the backend names a path that is not below one of sendFile.directories")
+	errNotTrusted = errors.New("a tenant's cluster or an announced instance names a file, which sendFile.allowFrom doesn't allow")
+)
 
 // Lint returns a fault for each directory that can't be opened on this node. n may be nil.
 func (n *Named) Lint() (faults []spec.Fault) {

@@ -66,17 +66,20 @@ func (c *Cluster) ClosedToTenantOf(r *Route) string {
 	if why := c.ClosedTo(r); why != "" {
 		return why
 	}
-	return c.unlistedSecret(r, true, "is a tenant's own")
+	return c.unlistedSecret(r, true, c.chooser(true))
 }
 
-// unlistedSecret returns why the cluster must not receive the route's secrets, or "". It is for clusters whose
-// destinations the route's author has not chosen. copies includes the secrets for the mirror.
-func (c *Cluster) unlistedSecret(r *Route, copies bool, because string) string {
+// unlistedSecret returns why the cluster must not receive the route's secrets, or "". copies includes the secrets
+// for the mirror.
+func (c *Cluster) unlistedSecret(r *Route, copies bool, by chooser) string {
+	if by == byOperator {
+		return ""
+	}
 	for _, h := range r.parts().secrets {
 		for _, ref := range h.Secrets {
 			lists := func(listed spec.SecretRef) bool { return strings.EqualFold(string(listed), string(ref)) }
 			if (copies || !h.Mirror) && !slices.ContainsFunc(c.Policy.AllowSecrets, lists) {
-				return fmt.Sprintf("%s, and receives %s only if allowSecrets in %s%s lists it", because, ref, ClusterPrefix, c.ID)
+				return fmt.Sprintf("%s, and receives %s only if allowSecrets in %s%s lists it", chooserTexts[by], ref, ClusterPrefix, c.ID)
 			}
 		}
 	}

@@ -193,12 +193,8 @@ func (c *Cluster) ClosedTo(r *Route) string {
 		return "has no good version"
 	case c.guarded && !r.meets(c):
 		return "has instances that require a token (requireAuth or claims), but the route does not"
-	case c.Layer == LayerAnnounced && len(c.Destinations) > 0:
-		return c.unlistedSecret(r, r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == c.ID, "has announced instances")
-	case c.Discovery != nil:
-		return c.unlistedSecret(r, r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == c.ID, "discovers its instances")
 	default:
-		return ""
+		return c.unlistedSecret(r, r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == c.ID, c.chooser(false))
 	}
 }
 

@@ -85,7 +85,14 @@ func (s *Static) check(c *checks) {
 type SendFile struct {
 	Header      HeaderName        `json:"header,omitzero" owner:"none" default:"X-Accel-Redirect" doc:"header of the response that has the escaped path; clients never receive it"`
 	Directories map[Prefix]string `json:"directories" owner:"refers:file" required:"true" doc:"the directory for each beginning of such a path, as in /protected: /srv/files; the rules of static.directory apply, and any other path results in 404"`
+	AllowFrom   []string          `json:"allowFrom,omitzero" access:"grant" owner:"none" since:"4" enum:"tenants|announced" doc:"who else may name any of these files: tenants for tenants' own clusters, and announced for instances that replace the destinations in a file; otherwise their downloads get 404"`
 }
+
+// Values of SendFile.AllowFrom.
+const (
+	FromTenants   = "tenants"
+	FromAnnounced = "announced"
+)
 
 // HeaderName returns the header with the path, or "" if s is nil.
 func (s *SendFile) HeaderName() string {
@@ -99,6 +106,7 @@ const maxSentDirectories = 64
 
 func (s *SendFile) check(c *checks) {
 	checkHeader(c, "header", s.Header)
+	unique(c, "allowFrom", s.AllowFrom)
 	if n := len(s.Directories); (n == 0 || n > maxSentDirectories) && !c.failed("directories") {
 		c.fault("directories", "must have 1 to %d entries, such as /protected: /srv/files", maxSentDirectories)
 	}

@@ -44,7 +44,7 @@ func (c *Cluster) sendOrHold(x *exchange.Exchange, w *Policy) breaker.Outcome {
 		}
 		x.DropResponse()
 		x.Reason = ""
-		outcome = c.state.monitor.newest(c).send(x, w)
+		outcome = c.newestFor(w).send(x, w)
 	}
 	return outcome
 }

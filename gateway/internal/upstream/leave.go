@@ -25,11 +25,20 @@ func nothingSent(err error) bool { return err == errFull || err == errShut || is
 // sendWithNewestTable sends a request to the current destinations of the cluster. It is used if the destinations
 // in the request's older table are shut.
 func (c *Cluster) sendWithNewestTable(x *exchange.Exchange, w *Policy) breaker.Outcome {
-	if now := c.state.monitor.newest(c); now != c {
+	if now := c.newestFor(w); now != c {
 		return now.send(x, w)
 	}
 	failNoDestination(x, c.ID, c.lineup.Load())
 	return breaker.Void
+}
+
+// newestFor returns the cluster that has replaced c, if a request with this policy may move to it, and otherwise c.
+func (c *Cluster) newestFor(w *Policy) *Cluster {
+	now := c.state.monitor.newest(c)
+	if now != c && !now.Planned.Succeeds(c.Planned, w.route) {
+		return c
+	}
+	return now
 }
 
 // newest returns the cluster that has replaced c, or c itself.

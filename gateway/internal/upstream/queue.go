@@ -63,7 +63,7 @@ func (c *Cluster) ticket(x *exchange.Exchange) *queue.Ticket {
 func (c *Cluster) sendInTurn(x *exchange.Exchange, w *Policy) {
 	now, preferred := c, queue.Destination(0)
 	err := wait(x, c.ticket(x), func() queue.Need {
-		now = c.state.monitor.newest(c)
+		now = c.newestFor(w)
 		if now.queue != c.queue || now.breaker != nil && now.breaker.Wait() > 0 {
 			return queue.Need{}
 		}

@@ -45,6 +45,11 @@ func Rows() []Row {
 			Then: "a provider with allowUncheckedBinding also accepts its tokens with the scheme DPoP; make sure that backends check the proof",
 		},
 		{
+			From: fourth, IfYou: "have `sendFile` on a route", keys: filesNamedByOthers,
+			Then: "downloads get 404 if a tenant's own cluster names the file, or an instance that replaces the destinations in a file; " +
+				"if it may read all these files, set sendFile.allowFrom",
+		},
+		{
 			From: third, IfYou: "cache a route that sends its own", keys: cachedWithOwnCredential,
 			Then: "anonymous requests begin to share cached responses although the route adds a credential; " +
 				"let the backend send private for those that must not be stored",
@@ -129,6 +134,32 @@ func filesBesideEndpoints(v Values) []string {
 	}
 	type route struct{ Static json.RawMessage }
 	return matching(v, routes, func(r route) bool { return r.Static != nil })
+}
+
+func filesNamedByOthers(v Values) []string {
+	replaced := map[string]bool{}
+	for key := range v {
+		if instance, ok := strings.CutPrefix(key, "gateway/instances/"); ok {
+			id, _, _ := strings.Cut(instance, "/")
+			hasDestinations := len(decode[struct{ Destinations object }](v, "gateway/clusters/"+id).Destinations) > 0
+			replaced[id] = replaced[id] || hasDestinations
+		}
+		if strings.HasPrefix(key, "gateway/tenants/") {
+			for id := range decode[struct{ Clusters object }](v, key).Clusters {
+				replaced[id] = true
+			}
+		}
+	}
+	type share struct{ Cluster string }
+	type route struct {
+		SendFile *struct{ AllowFrom []string }
+		Cluster  string
+		Split    []share
+	}
+	return matching(v, routes, func(r route) bool {
+		isReplaced := replaced[r.Cluster] || slices.ContainsFunc(r.Split, func(s share) bool { return replaced[s.Cluster] })
+		return r.SendFile != nil && r.SendFile.AllowFrom == nil && isReplaced
+	})
 }
 
 func uncheckedBindings(v Values) []string {

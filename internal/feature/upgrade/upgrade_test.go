@@ -34,6 +34,7 @@ func TestNotices(t *testing.T) {
 		listener  = "listeners: {public: {address: 'http://127.0.0.1:1', trustedProxies: [private]}}\n"
 		provider  = "config: {auth: {providers: {main: {authority: 'https://id.test', allowUncheckedBinding: %t}}}}"
 		static    = "routes: {r: {path: '/{**file}', static: /srv}}"
+		downloads = "routes: {r: {path: /, cluster: shop, sendFile: {directories: {/in: /srv}}}}\n"
 		announced = `{"endpointsDigest":"0123"}`
 	)
 	for _, tt := range []struct{ file, instance, want string }{
@@ -51,6 +52,9 @@ func TestNotices(t *testing.T) {
 		{file: fmt.Sprintf(provider, false)},
 		{file: static, instance: announced, want: "gateway/routes/r ea05ba83"},
 		{file: static, instance: "{}"},
+		{file: downloads + "tenants: {acme: {clusters: {shop: own}}}", want: "gateway/routes/r ea05ba83"},
+		{file: downloads + "clusters: {shop: {destinations: {a: 'http://127.0.0.1:1'}}}", want: "gateway/routes/r ea05ba83"},
+		{file: downloads},
 	} {
 		file, err := spec.ParseFiles(spec.Input{Name: "gateway.yaml", Data: []byte(tt.file)})
 		if err != nil {
