@@ -1,0 +1,103 @@
+//go:build unix
+
+// Package upgrade tests that an upgrade changes nothing that its operator didn't ask for. It gives the last release
+// and today's program the same generated configuration and the same requests. Each difference must match an entry of
+// acceptedChanges.
+//
+//	GRAPEVINE_SEED=17    runs only this seed
+//	GRAPEVINE_SEEDS=500  runs this many seeds
+//	GRAPEVINE_OLD        the commit or the absolute path of the old program; default: the last release
+//	GRAPEVINE_NEW        the same for the new program; default: today's
+package upgrade
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"grapevine/cli/programs"
+	"grapevine/cli/released"
+	"grapevine/internal/testing/testutil"
+)
+
+const defaultSeeds = 20
+
+func TestMain(m *testing.M) {
+	defer programs.Remove()
+	m.Run()
+}
+
+func TestUpgradeKeepsBehaviour(t *testing.T) {
+	testutil.Slow(t)
+	before, level := oldProgram(t)
+	after := newProgram(t)
+	for _, seed := range seeds(t) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			s := newScenario(t, seed, level)
+			before.prune(t, s)
+			s.addRequests()
+			report(t, seed, s, unacceptedDifferences(t, s, before, after))
+		})
+	}
+}
+
+func lastRelease() released.Release {
+	all := released.All()
+	return all[len(all)-1]
+}
+
+// oldProgram also returns the feature level: that of the release whose commit is in GRAPEVINE_OLD, or else of the last.
+func oldProgram(t *testing.T) (p program, level int) {
+	name := os.Getenv("GRAPEVINE_OLD")
+	if name == "" {
+		name = lastRelease().Commit
+	}
+	level = lastRelease().Level
+	for _, r := range released.All() {
+		if strings.Contains(name, r.Commit) {
+			level = r.Level
+		}
+	}
+	return namedProgram(t, name), level
+}
+
+func newProgram(t *testing.T) program {
+	name := os.Getenv("GRAPEVINE_NEW")
+	if name == "" {
+		return program(programs.Path(t, "agent"))
+	}
+	return namedProgram(t, name)
+}
+
+func namedProgram(t *testing.T, name string) program {
+	if filepath.IsAbs(name) {
+		return program(name)
+	}
+	return program(released.Release{Commit: name}.Agent(t))
+}
+
+func seeds(t *testing.T) (all []uint64) {
+	if os.Getenv("GRAPEVINE_SEED") != "" {
+		return []uint64{numberIn(t, "GRAPEVINE_SEED")}
+	}
+	count := uint64(defaultSeeds)
+	if os.Getenv("GRAPEVINE_SEEDS") != "" {
+		count = numberIn(t, "GRAPEVINE_SEEDS")
+	}
+	for seed := range count {
+		all = append(all, seed+1)
+	}
+	return all
+}
+
+func numberIn(t *testing.T, variable string) uint64 {
+	number, err := strconv.ParseUint(os.Getenv(variable), 10, 64)
+	if err != nil {
+		t.Fatalf("%s: %v", variable, err)
+	}
+	return number
+}
