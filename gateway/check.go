@@ -51,13 +51,30 @@ func (g *Gateway) IntrusionsOf(current, candidate kv.View, w plan.Writer) (spec.
 	if err := spec.CheckPatterns(written(current, candidate)); err != nil {
 		return nil, err
 	}
-	if g != nil {
-		before, after := g.plans(current, candidate)
-		return w.Intrusions(before, after), nil
+	if g == nil {
+		return w.Intrusions(plansOfStore(current, candidate)), nil
 	}
+	return w.Intrusions(g.plans(current, candidate)), nil
+}
+
+// Takeovers returns the notices of plan.Writer.Takeovers for an accepted write. If t is nil, only the keys in the store
+// are known.
+func (t *Table) Takeovers(before, after kv.View, w plan.Writer) spec.Faults {
+	if t == nil {
+		return w.Takeovers(plansOfStore(before, after))
+	}
+	g := t.gateway
+	g.mu.Lock()
+	old := plan.New(t.plan, t.plan.Static, before, g.environment())
+	now := plan.New(old, t.plan.Static, after, g.environment())
+	g.mu.Unlock()
+	return w.Takeovers(old, now)
+}
+
+func plansOfStore(current, candidate kv.View) (before, after *plan.Plan) {
 	none, e := new(spec.File), plan.Environment{LastGood: func(kv.Key) *plan.Version { return nil }}
-	before := plan.New(nil, none, current, e)
-	return w.Intrusions(before, plan.New(before, none, candidate, e)), nil
+	before = plan.New(nil, none, current, e)
+	return before, plan.New(before, none, candidate, e)
 }
 
 // written returns the routes that a write adds or changes, with their values.

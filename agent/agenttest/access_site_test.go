@@ -45,6 +45,7 @@ type site struct {
 	kubernetes       *apiServer
 	stolen           *identity.Identity // of the read-only edge
 	teamToken        string             // may write gateway/routes/team and gateway/clusters/team
+	hostToken        string             // may write gateway/routes/site-* for the host site.test
 }
 
 func startSite(t *testing.T) *site {
@@ -91,12 +92,16 @@ func startSite(t *testing.T) *site {
 	var made struct{ Token string }
 	s.nodes[0].MustCall("POST", "/v1/access", object{"name": "team", "role": "write", "prefixes": []string{"gateway/routes/team", "gateway/clusters/team"}}, &made)
 	s.teamToken = made.Token
+	for _, n := range s.nodes { // the token needs their feature level
+		n.Await("all members", func() bool { return n.Alive() == len(s.nodes) })
+	}
+	s.nodes[0].MustCall("POST", "/v1/access", object{"name": "site", "role": "write", "prefixes": []string{"gateway/routes/site-*"}, "hosts": []string{"site.test"}}, &made)
+	s.hostToken = made.Token
 	s.kubernetes.put("ingresses", "first", ingress("", "Prefix", "/ingress")) // its cluster stays, so that later ones are ready at once
 	s.nodes[1].Await("an Ingress is served", func() bool { return s.clients[0].admitted(s.nodes[1], request{path: "/ingress"}) })
 	// This also shows that each client can be admitted at all.
 	valid := request{path: "/first", header: "Authorization", value: "Bearer " + s.issuer.Token(map[string]any{"aud": "api"})}
 	for _, n := range s.nodes {
-		n.Await("all members", func() bool { return n.Alive() == len(s.nodes) })
 		for _, client := range s.clients {
 			n.Await("a token is accepted over "+client.protocol, func() bool { return client.admitted(n, valid) })
 		}

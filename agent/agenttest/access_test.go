@@ -29,6 +29,8 @@ import (
 // the first node rejects. Then it disturbs the cluster, and repeats these requests on random nodes, listeners and
 // protocols, with other spellings of their paths. After that, it plays some of the stories in access_stories_test.go, in
 // which the order of writes matters. GRAPEVINE_SEED repeats a run.
+//
+// TestOthersRequestsAreUnaffected in gateway/internal/tests/access tries far more writes of tokens, on one gateway.
 func TestRejectedRequestsStayRejected(t *testing.T) {
 	first, count := uint64(1), uint64(30)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
@@ -169,6 +171,7 @@ func (s *scenario) disturb() {
 		{"an announcement for the host", s.announceHost},
 		{"an announcement with the id of the authentication service", s.announceDecider},
 		{"a write of a token with prefixes", s.shadow},
+		{"a write of a team's token", s.shadowAsTeam},
 		{"a call with the certificate of a read-only edge", s.callAsStolenEdge},
 		{"an Ingress of a namespace", s.createIngress},
 		{"a merge into a section of the files", s.merge},
@@ -366,6 +369,13 @@ func (s *scenario) announce(id, path string, hosts ...string) {
 // shadow tries to take the requests of a route with a token for other keys. The write may be refused.
 func (s *scenario) shadow(r guardedRoute) {
 	s.try(pick(s, s.nodes...), "PUT", "gateway/routes/team", s.shadowOf(r), s.teamToken)
+}
+
+// shadowAsTeam is like shadow, with a token that has the host of the requests.
+func (s *scenario) shadowAsTeam(r guardedRoute) {
+	value := s.shadowOf(r)
+	value["hosts"] = []string{"site.test"}
+	s.try(pick(s, s.nodes...), "PUT", "gateway/routes/site-"+s.name, value, s.hostToken)
 }
 
 // callAsStolenEdge asks another node for a write that would open a route.

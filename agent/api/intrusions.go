@@ -1,21 +1,18 @@
 package api
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 
-	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
-// coversReferences returns an error if a value that ops write refers to a secret or a certificate outside the token's
-// prefixes. That includes references that the value had before: its other fields decide who receives the secret. A
-// named listener as a backend is an error too, even if it is not open yet, and so is the field discover.
-func (a *API) coversReferences(c *operation.Call, candidate kv.View, ops []kv.Op) error {
+// checkListenerBackends returns an error if a value that ops write has a named listener as a backend, even if it is not open yet.
+// Unlike the rules of checkIntrusions, this depends on the nodes' flags.
+func (a *API) checkListenerBackends(c *operation.Call, candidate kv.View, ops []kv.Op) error {
 	listeners := sync.OnceValue(a.possibleListeners)
 	for _, op := range ops {
 		entry, there := candidate.Get(op.Key)
@@ -27,32 +24,33 @@ func (a *API) coversReferences(c *operation.Call, candidate kv.View, ops []kv.Op
 			return err
 		}
 		if faults := listeners().reachedBy(&decoded); faults != nil {
-			return c.Limited("it can't write %s, whose field %s %s", op.Key, faults[0].Field, faults[0].Problem).About(string(op.Key))
-		}
-		if cluster, ok := decoded.Value.(*spec.Cluster); ok && cluster.Discover != nil {
-			return c.Limited("it can't write %s, whose field discover uses the credentials of the nodes", op.Key).About(string(op.Key))
-		}
-		for _, r := range spec.SecretUses(decoded.Value) {
-			if !c.Token.Covers(r.Key) {
-				return c.Limited("it can't write %s, whose field %s refers to %s", op.Key, r.Field, r.Key).About(string(op.Key))
-			}
+			return refusal(c, faults[0], "")
 		}
 	}
 	return nil
 }
 
-// checkIntrusions returns an error if a route or tenant that ops write takes requests from one outside the token's
-// prefixes, or if a cluster receives a secret outside them, now or with pending values. See gateway.Gateway.Intrusions.
+// checkIntrusions returns an error if ops affect a key outside the token's prefixes, now or with pending values. See
+// plan.Writer.Intrusions.
 func (a *API) checkIntrusions(c *operation.Call, current, candidate kv.View, ops []kv.Op) error {
-	if !slices.ContainsFunc(ops, func(op kv.Op) bool {
-		key := cmp.Or(op.Key, kv.Key(op.Prefix))
-		return kv.Under(plan.RoutePrefix, key) || kv.Under(plan.TenantPrefix, key) || kv.Under(plan.ClusterPrefix, key)
-	}) {
+	if !slices.ContainsFunc(ops, isForGateways) {
 		return nil
 	}
 	faults, err := a.reviewer().Intrusions(current, candidate, c.Scope())
 	if len(faults) == 0 {
 		return err
 	}
-	return c.Limited("it can't write %s, because that %s", faults[0].Key, faults[0].Problem).About(faults[0].Key)
+	return refusal(c, faults[0], "")
+}
+
+// refusal returns the error for a fault of a token's write. nodes names those that have found it, or is "" for this one.
+func refusal(c *operation.Call, f spec.Fault, nodes string) error {
+	where := ""
+	if nodes != "" {
+		where = "on " + nodes + " "
+	}
+	if f.Field != "" {
+		return c.Limited("it can't write %s, whose field %s %s%s", f.Key, f.Field, where, f.Problem).About(f.Key)
+	}
+	return c.Limited("it can't write %s, because %sthat %s", f.Key, where, f.Problem).About(f.Key)
 }

@@ -29,8 +29,7 @@ func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (report
 	for _, r := range reports {
 		switch {
 		case len(r.Intrusions) > 0:
-			f := r.Intrusions[0]
-			return nil, c.Limited("it can't write %s, because on %s that %s", f.Key, r.Nodes, f.Problem).About(f.Key)
+			return nil, refusal(c, r.Intrusions[0], r.Nodes)
 		case r.Err != nil && !errors.Is(r.Err, review.ErrTooManyFiles): // that would refuse all its writes for good
 			return nil, operation.CodeRefused.Errorf("the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
 		}

@@ -26,7 +26,7 @@ func (a *API) checkScope(c *operation.Call, t kv.Txn) error {
 		if err != nil {
 			return err
 		}
-		if err := a.coversReferences(c, candidate, ops); err != nil {
+		if err := a.checkListenerBackends(c, candidate, ops); err != nil {
 			return err
 		}
 		if err := a.checkIntrusions(c, current, candidate, ops); err != nil {

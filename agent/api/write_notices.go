@@ -22,7 +22,7 @@ func (a *API) opened(c *operation.Call, n review.Node, before kv.View, t kv.Txn,
 		return nil
 	}
 	v.after, _ = review.After(before, v.ops) // the leader has accepted these operations
-	return slices.Concat(v.published(c), v.pendingNotices(c), v.backendsOfNewListeners(c), v.newlyShared(c))
+	return slices.Concat(v.takeovers(c), v.published(c), v.pendingNotices(c), v.backendsOfNewListeners(c), v.newlyShared(c))
 }
 
 func isForGateways(op kv.Op) bool { return kv.Under("gateway", op.Key+kv.Key(op.Prefix)) }
@@ -48,6 +48,15 @@ type writeReview struct {
 	before, after kv.View
 	ops           []kv.Op
 	changed       []kv.Key // all keys of the revision, sorted
+}
+
+// takeovers returns a notice for each route from which a token with prefixes takes requests.
+func (v writeReview) takeovers(c *operation.Call) []spec.Fault {
+	if !c.Scope().Limited() {
+		return nil
+	}
+	notices := v.Table.Takeovers(v.before, v.after, review.WriterOf(c.Scope()))
+	return notices[:min(len(notices), operation.MaxFindings)]
 }
 
 // pendingNotices returns what the canary and the undo that outlast the write admit beyond its result.

@@ -193,6 +193,23 @@ func (c *Certificate) PEM() (chain, key []byte, err error) {
 // can have a wildcard, such as *.example.com.
 func (c *Certificate) Hosts() []string { return hostsOf(c.TLS.Leaf) }
 
+// HostsIn returns the hosts of all certificates in a file. It is for callers that lack the key, and so can't tell which
+// certificate is the leaf. It returns nil if the file is unreadable.
+func HostsIn(data []byte) (hosts []string) {
+	var m material
+	if m.read(data) != nil {
+		return nil
+	}
+	for _, c := range m.certs {
+		name := c.Subject.CommonName
+		looksLikeHost := strings.Contains(name, ".") && !strings.Contains(name, " ")
+		if len(c.DNSNames)+len(c.IPAddresses) > 0 || looksLikeHost {
+			hosts = append(hosts, hostsOf(c)...)
+		}
+	}
+	return hosts
+}
+
 func hostsOf(leaf *x509.Certificate) []string {
 	hosts := make([]string, 0, len(leaf.DNSNames)+len(leaf.IPAddresses))
 	for _, name := range leaf.DNSNames {

@@ -25,7 +25,7 @@ func (p *planner) headerSecretFaults(key string, r *spec.Route) (faults spec.Fau
 			}
 		}
 	}
-	if headers != nil && r.Mirror != nil { // for divertedSecret, even if the route is blocked
+	if headers != nil && r.Mirror != nil { // for possibleUsers, even if the route is blocked
 		p.depends(string(r.Mirror.Cluster))
 	}
 	return faults
@@ -86,23 +86,6 @@ func (c *Cluster) unlistedSecret(r *Route, copies bool, by chooser) string {
 	return ""
 }
 
-// divertedSecret describes a change of a cluster that receives a secret which is not the writer's, or returns "".
-// Otherwise, the writer could direct that secret to any address.
-func divertedSecret(before, after *Plan, key string, owns func(key string) bool) string {
-	id, isCluster := strings.CutPrefix(key, ClusterPrefix)
-	if !isCluster || revisionOf(before, key) == revisionOf(after, key) {
-		return ""
-	}
-	for routeID, r := range after.possibleUsers(id) {
-		for _, ref := range secretsFor(r, routeID, spec.ClusterID(id)) {
-			if secret := spec.TLSRef(ref).Key(); !owns(secret) {
-				return fmt.Sprintf("receives %s from %s%s", secret, RoutePrefix, routeID)
-			}
-		}
-	}
-	return ""
-}
-
 // possibleUsers yields, by id, the versions of routes that may use a cluster now or later. That includes all routes of
 // the files, because a route that hides one of them can be deleted.
 func (p *Plan) possibleUsers(cluster string) iter.Seq2[string, *spec.Route] {
@@ -120,14 +103,6 @@ func (p *Plan) possibleUsers(cluster string) iter.Seq2[string, *spec.Route] {
 		}
 		maps.All(p.Static.Routes)(yield)
 	}
-}
-
-// revisionOf returns the revision of an operator's key as a text, or "" if there is no such key.
-func revisionOf(p *Plan, key string) string {
-	if v := p.Versions.Get(key); v != nil {
-		return v.Rev.String()
-	}
-	return ""
 }
 
 // secretsFor returns the secrets that the route with the given id sends to a cluster.

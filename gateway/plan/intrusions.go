@@ -1,15 +1,13 @@
 package plan
 
 import (
-	"cmp"
+	"bytes"
 	"fmt"
-	"reflect"
+	"iter"
 	"slices"
 	"strings"
 
-	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/gateway/tokens"
 )
 
 // Intrusions is Writer.Intrusions for a writer without hosts and paths.
@@ -17,192 +15,200 @@ func Intrusions(before, after *Plan, owns func(key string) bool) spec.Faults {
 	return Writer{Owns: owns}.Intrusions(before, after)
 }
 
-// Intrusions returns a fault for each route or tenant that w writes, and that takes requests from a restricted
-// route or a tenant of someone else. A route that already takes such
-// requests can still be changed, unless it then selects other requests or admits more. A cluster that receives a
-// secret of someone else is a fault too.
+// Intrusions returns faults for the keys with which a write of w affects another owner, or exceeds the hosts and paths of
+// a team. Each problem is a predicate of the fault's field, or of its key if it has no field. See
+// docs/design/security.md#owners.
 func (w Writer) Intrusions(before, after *Plan) (faults spec.Faults) {
-	owns := w.Owns
-	var others []*routing.Rule
-	for c := range after.Since(before) {
-		if !owns(c.Key) {
-			continue
+	grant, err := w.asGrant()
+	c := &writeCheck{Writer: w, grant: grant, before: before, after: after}
+	for k := range c.written() {
+		if err != nil {
+			return spec.Faults{{Key: k.key, Problem: "needs a token with valid hosts and paths: " + err.Error()}}
 		}
-		if problem := cmp.Or(after.foreignHost(c), divertedSecret(before, after, c.Key, owns), divertedAuth(before, after, c.Key, owns)); problem != "" {
-			faults = append(faults, spec.Fault{Key: c.Key, Problem: problem})
+		if f, found := c.nameFault(k); found {
+			faults = append(faults, f)
 		}
-		r, old := after.storedRoute(c.Key), before.storedRoute(c.Key)
-		if r == nil || old != nil && spec.SameRequests(r.Spec, old.Spec) && spec.AsStrict(r.Spec, old.Spec) && r.requires(old.Tokens) {
-			continue
-		}
-		if others == nil {
-			others = after.rulesWithout(owns)
-		}
-		if guard := after.intruded(r, others); guard != nil {
-			problem := fmt.Sprintf("would take requests from %s, which restricts access; choose other paths or hosts, or let an administrator write it first", guard.Key)
-			faults = append(faults, spec.Fault{Key: c.Key, Problem: problem})
+		for _, problem := range []string{c.keyProblem(k), c.routeProblem(k.key)} {
+			if problem != "" {
+				faults = append(faults, spec.Fault{Key: k.key, Problem: problem})
+			}
 		}
 	}
 	return faults
 }
 
-// storedRoute returns the valid and enabled route that the store has for a key, or nil. Other nodes may serve it even
-// if this one can't. It then has no Tokens.
-func (p *Plan) storedRoute(key string) *Route {
-	v := p.Versions.Get(key)
-	if v == nil || len(v.Faults) > 0 {
-		return nil
-	}
-	stored, ok := v.Value.(*spec.Route)
-	if !ok || !stored.IsEnabled() {
-		return nil
-	}
-	if served := p.Verdicts.Get(key).GetRoute(); served != nil && served.Spec == stored {
-		return served
-	}
-	return &Route{ID: IDOf(key), Key: key, Layer: LayerOperator, Spec: stored}
+// writeCheck compares a write with the keys of other owners. It reads them only when it needs them, and only once.
+type writeCheck struct {
+	Writer
+	grant         spec.Grant
+	before, after *Plan
+
+	names map[spec.NameKind]map[string][]string // see foreignNames
+	rules []foreignRule                         // see foreignRules
 }
 
-// rulesWithout returns the rules of all routes, except those whose keys are left out.
-func (p *Plan) rulesWithout(leftOut func(key string) bool) []*routing.Rule {
-	rules := []*routing.Rule{}
-	for key, v := range p.Verdicts.Under(RoutePrefix) {
-		for _, r := range []*Route{v.Route, v.Replaced} {
-			if r != nil && !leftOut(key) {
-				rules = append(rules, r.Rules(r)...)
+// writtenKey is a key of the writer that a write sets or deletes.
+type writtenKey struct {
+	key      string
+	old, now any // the readable parts of the stored values, or nil; old can be that of the file
+	// existed and exists also count the file and announcements.
+	existed, exists bool
+}
+
+func (k writtenKey) isCreated() bool { return k.old == nil && k.now != nil }
+
+func (k writtenKey) isUnder(prefix string) bool { return strings.HasPrefix(k.key, prefix) }
+
+func (c *writeCheck) written() iter.Seq[writtenKey] {
+	return func(yield func(writtenKey) bool) {
+		for change := range c.after.Since(c.before) {
+			old, now := c.before.Versions.Get(change.Key), c.after.Versions.Get(change.Key)
+			if !c.Owns(change.Key) || sameVersion(old, now) {
+				continue
+			}
+			k := writtenKey{key: change.Key, old: c.before.staticValue(change.Key), existed: change.Old != nil, exists: change.Now != nil}
+			if old != nil {
+				k.old = old.Value
+			}
+			if now != nil {
+				k.now = now.Value
+			}
+			if !yield(k) {
+				return
 			}
 		}
 	}
-	return rules
 }
 
-// lastOrder is above the maximum of spec.Route's order.
-const lastOrder = -firstOrder + 1
+func sameVersion(a, b *Version) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.Rev == b.Rev && bytes.Equal(a.value, b.value)
+}
 
-// intruded returns a route whose restrictions r would bypass, or nil.
-func (p *Plan) intruded(r *Route, others []*routing.Rule) *Route {
-	rule := routing.NewRule(r.ID, r.Spec, nil)
-	for _, guard := range others {
-		route := guard.Value.(*Route)
-		if len(route.Spec.Clients)+len(route.Spec.Listeners) > 0 && rule.Path.Literals() >= guard.Path.Literals() { // other clients get a later route
-			last := *guard
-			last.Order, guard = lastOrder, &last
+// nameFault returns a fault for the first name that a value must not claim or refer to.
+func (c *writeCheck) nameFault(k writtenKey) (_ spec.Fault, found bool) {
+	had := c.keptNames(k)
+	for _, use := range usesOf(k.key, k.now, spec.NameKinds()...) {
+		problem := c.scopeProblem(k, use)
+		if problem == "" && !had[spec.NameUse{Kind: use.Kind, Name: use.Name}] && !appliesToAllRoutes(k.key) {
+			problem = c.conflict(k, use)
 		}
-		if !p.bypasses(r, route) || !rule.Opens(guard) {
-			continue
-		}
-		// Requests for which an open route comes first never reach the guard.
-		if !slices.ContainsFunc(others, func(open *routing.Rule) bool {
-			return !open.Announced && !open.Managed && open.Shields(rule, guard) && !p.bypasses(r, open.Value.(*Route))
-		}) {
-			return route
+		if problem != "" {
+			return spec.Fault{Key: k.key, Field: use.Field, Problem: problem}, true
 		}
 	}
-	// The built-in route yields to every route that names its paths.
-	if own := p.Settings.OpenAPIRoute; own != nil && (rule.Regex != nil || rule.Path.Literals() > 0) && !r.requires(own.Tokens) {
-		for _, path := range []spec.Path{"/openapi.json", "/openapi.yaml"} {
-			if rule.Opens(routing.NewRule(own.ID, &spec.Route{Path: path, Hosts: own.Spec.Hosts, Order: lastOrder}, nil)) {
-				return own
+	return spec.Fault{}, false
+}
+
+// keptNames returns the names that a key may keep because its old value had them, without their fields.
+func (c *writeCheck) keptNames(k writtenKey) map[spec.NameUse]bool {
+	kinds := spec.NameKinds()
+	if old, isRoute := k.old.(*spec.Route); isRoute {
+		kinds = nil
+		if old.IsEnabled() && old.OnDefaultListener() {
+			kinds = append(kinds, spec.ClaimsHost)
+		}
+		// The other fields decide who can use up the counts, and whose probes the route answers.
+		if r := c.after.storedRoute(k.key); r != nil && keepsAccess(r, c.before.storedRoute(k.key)) {
+			kinds = spec.NameKinds()
+		}
+	}
+	had := map[spec.NameUse]bool{}
+	for _, use := range usesOf(k.key, k.old, kinds...) {
+		had[spec.NameUse{Kind: use.Kind, Name: use.Name}] = true
+	}
+	return had
+}
+
+// appliesToAllRoutes reports whether a key is for everyone's requests. A token that has it is trusted with them.
+func appliesToAllRoutes(key string) bool {
+	listener, isListener := strings.CutPrefix(key, ListenerPrefix)
+	return strings.HasPrefix(key, configPrefix) || key == MaintenanceKey || (isListener && spec.ListenerName(listener).IsDefault())
+}
+
+const askAdministrator = "; let an administrator write it first"
+
+// keyProblem describes how a key affects other owners through its id, whatever its fields are, or returns "".
+func (c *writeCheck) keyProblem(k writtenKey) string {
+	switch {
+	case appliesToAllRoutes(k.key) && c.IsTeam():
+		return "applies to all hosts and paths; use a token without --host and --path"
+	case appliesToAllRoutes(k.key):
+		return ""
+	case isMaintenance(k.key) && c.IsTeam() && !c.ownsRequestsOf(MaintainedCluster(k.key)):
+		return "applies to a cluster or route outside the token's prefixes"
+	case k.isUnder(ClusterPrefix):
+		if problem := c.clusterProblem(k); problem != "" {
+			return problem
+		}
+	}
+	// An operator who refers to an existing key has entrusted it to its owner. A missing key may be meant for someone else.
+	if k.existed == k.exists || (k.existed && !c.IsTeam()) {
+		return ""
+	}
+	user := c.foreignUserOf(k.key)
+	switch {
+	case user == "":
+		return ""
+	case k.exists:
+		return "is a name that " + describe(user) + " already refers to" + askAdministrator
+	default:
+		return "is still used by " + describe(user)
+	}
+}
+
+// clusterProblem describes what a cluster would get from another owner's route, or returns "".
+func (c *writeCheck) clusterProblem(k writtenKey) string {
+	id := IDOf(k.key)
+	for routeID, r := range c.after.possibleUsers(id) {
+		for _, ref := range secretsFor(r, routeID, spec.ClusterID(id)) {
+			if secret := spec.TLSRef(ref).Key(); !c.Owns(secret) {
+				return fmt.Sprintf("receives %s from %s%s", secret, RoutePrefix, routeID)
 			}
+		}
+		if r.ForwardAuth != nil && string(r.ForwardAuth.Cluster) == id && !c.Owns(RoutePrefix+routeID) {
+			return "is the authentication service of " + RoutePrefix + routeID + "; let an administrator write it"
+		}
+	}
+	r := c.routeWithClusterID(k.key)
+	switch {
+	case r == nil:
+		return ""
+	case c.IsTeam():
+		return "would apply to the backends of " + r.Key + ", which has the same id; choose another id"
+	case k.isCreated() && c.before.MoreOpen(nil, r):
+		return "would apply to the backends of " + r.Key + ", which has the same id and restricts access" + askAdministrator
+	}
+	return ""
+}
+
+// routeWithClusterID returns another owner's route whose backends or instances are the cluster with this key, or nil.
+func (c *writeCheck) routeWithClusterID(key string) *Route {
+	id, isCluster := strings.CutPrefix(key, ClusterPrefix)
+	v := c.before.Verdicts.Get(RoutePrefix + id)
+	if !isCluster || v == nil || c.Owns(RoutePrefix+id) {
+		return nil
+	}
+	for _, r := range slices.Concat([]*Route{v.Replaced, v.Route}, v.Hidden) {
+		if r != nil && (r.Layer == LayerAnnounced || len(r.Spec.Backends) > 0) {
+			return r
 		}
 	}
 	return nil
 }
 
-// bypasses reports whether r must not get requests of another route.
-func (p *Plan) bypasses(r, other *Route) bool {
-	if p.asksLess(r, other) {
-		return true
+// ownsRequestsOf reports whether a cluster is the writer's, or consists of the backends of its route.
+func (c *writeCheck) ownsRequestsOf(cluster string) bool {
+	key := ClusterPrefix + cluster
+	if c.Owns(key) {
+		return c.routeWithClusterID(key) == nil
 	}
-	if !other.Restricted {
-		return false
-	}
-	// A route for all requests only sets the restrictions that more specific routes need.
-	wanted := *other.Spec
-	if other.Blocked || len(wanted.Hosts) > 0 || wanted.PathRegex != "" || wanted.Path.Template().Literals() > 0 {
-		return true
-	}
-	return !checksAsMuch(r.Spec, wanted)
+	return c.Owns(RoutePrefix+cluster) && !c.after.isConfigured(key)
 }
 
-// MoreOpen reports whether r may admit a request that another route rejects, if the conditions of both hold. If r is
-// nil, it stands for a route without restrictions.
-func (p *Plan) MoreOpen(r, other *Route) bool {
-	if r == nil {
-		r = &Route{Spec: &spec.Route{}}
-	}
-	if p.asksLess(r, other) || other.Restricted && other.Blocked || other.Spec.RejectsAll() && !r.Spec.RejectsAll() {
-		return true
-	}
-	wanted := *other.Spec
-	wanted.Clients, wanted.Listeners = r.Spec.Clients, r.Spec.Listeners
-	return other.Restricted && !checksAsMuch(r.Spec, wanted)
-}
-
-// asksLess reports whether r does without a token or a tenant that another route needs. Sections can require both.
-func (p *Plan) asksLess(r, other *Route) bool {
-	return !r.requires(other.Tokens) || p.needsTenant(other.Spec) && !p.needsTenant(r.Spec)
-}
-
-// checksAsMuch is like spec.AsStrict, but ignores which requests the routes select.
-func checksAsMuch(s *spec.Route, wanted spec.Route) bool {
-	wanted.ActiveFrom, wanted.ActiveUntil, wanted.ExactPath = s.ActiveFrom, s.ActiveUntil, s.ExactPath
-	wanted.Path, wanted.PathRegex, wanted.Order, wanted.CaseInsensitive, wanted.CORS = s.Path, s.PathRegex, s.Order, s.CaseInsensitive, s.CORS
-	wanted.Hosts, wanted.Methods, wanted.Headers, wanted.Query = s.Hosts, s.Methods, s.Headers, s.Query
-	return spec.AsStrict(s, &wanted)
-}
-
-// requires reports whether the route rejects all callers without the token that a rule requires. rule may be nil.
-func (r *Route) requires(rule *tokens.Rule) bool {
-	if rule == nil || rule.Mode != spec.ModeRequired {
-		return true
-	}
-	return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired && r.Tokens.Provider == rule.Provider && hasClaims(r.Tokens, rule.Claims)
-}
-
-func hasClaims(rule *tokens.Rule, claims []spec.Claim) bool {
-	return !slices.ContainsFunc(claims, func(needed spec.Claim) bool {
-		return !slices.ContainsFunc(rule.Claims, func(claim spec.Claim) bool { return reflect.DeepEqual(claim, needed) })
-	})
-}
-
-func (p *Plan) needsTenant(r *spec.Route) bool {
-	if r.RequireTenant != nil {
-		return *r.RequireTenant
-	}
-	return p.Settings.Tenancy != nil && p.Settings.Tenancy.Required
-}
-
-// foreignHost describes a new host of a tenant that takes requests from other tenants, or returns "".
-func (p *Plan) foreignHost(c Change) string {
-	if c.Now == nil || c.Now.Tenant == nil {
-		return ""
-	}
-	t := c.Now.Tenant
-	for _, host := range t.Hosts {
-		if c.Old != nil && slices.Contains(c.Old.Tenant.Hosts, host) {
-			continue
-		}
-		if tenancy := p.Settings.Tenancy; tenancy != nil && tenancy.Domain != "" && string(host) != t.ID+"."+string(tenancy.Domain) {
-			if subdomains := "*." + tenancy.Domain; within(host, subdomains) || within(subdomains, host) {
-				return fmt.Sprintf("would take requests for %s from the tenants that the subdomains of %s name", host, tenancy.Domain)
-			}
-		}
-		for _, domain, more := strings.Cut(string(host), "."); more; _, domain, more = strings.Cut(domain, ".") {
-			wildcard := "*." + domain
-			for entry := range p.names.Under(wildcard + " ") {
-				key := strings.TrimPrefix(entry, wildcard+" ")
-				if key != c.Key && slices.Contains(p.Verdicts.Get(key).Tenant.Hosts, spec.Host(wildcard)) {
-					return fmt.Sprintf("would take requests for %s from %s", host, key)
-				}
-			}
-		}
-	}
-	return ""
-}
-
-// within reports whether pattern is a wildcard that matches all names of host.
-func within(host, pattern spec.Host) bool {
-	domain, wildcard := pattern.Wildcard()
-	return wildcard && strings.HasSuffix(string(host), "."+domain)
+// isConfigured reports whether the store or the file has a key.
+func (p *Plan) isConfigured(key string) bool {
+	return p.Versions.Get(key) != nil || p.staticValue(key) != nil
 }

@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"strings"
-
 	"grapevine/gateway/spec"
 )
 
@@ -58,20 +56,6 @@ func (p *planner) authClusterFaults(key string, f *spec.ForwardAuth) spec.Faults
 			" with destinations, or without them to accept the announced instances"
 	}
 	return spec.Faults{{Key: key, Field: "forwardAuth.cluster", Value: id, Problem: problem}}
-}
-
-// divertedAuth describes a change of the authentication service of a route that is not the writer's, or returns "".
-func divertedAuth(before, after *Plan, key string, owns func(key string) bool) string {
-	id, isCluster := strings.CutPrefix(key, ClusterPrefix)
-	if !isCluster || revisionOf(before, key) == revisionOf(after, key) {
-		return ""
-	}
-	for route, r := range after.possibleUsers(id) {
-		if r.ForwardAuth != nil && string(r.ForwardAuth.Cluster) == id && !owns(RoutePrefix+route) {
-			return "is the authentication service of " + RoutePrefix + route + "; let an administrator write it"
-		}
-	}
-	return ""
 }
 
 // OwnMirror returns the cluster that exists only for the route's mirror, or nil if the copies go to the named cluster.

@@ -24,12 +24,12 @@ func (w Writer) IsTeam() bool { return len(w.Hosts)+len(w.Paths) > 0 }
 
 // Validate returns an error for each host and path that is invalid in a grant, or that could match nothing.
 func (w Writer) Validate() error {
-	_, err := w.grant()
+	_, err := w.asGrant()
 	return err
 }
 
-// grant returns the hosts and paths as a grant. It must not be used if there is an error.
-func (w Writer) grant() (spec.Grant, error) {
+// asGrant returns the hosts and paths as a grant. It must not be used if there is an error.
+func (w Writer) asGrant() (spec.Grant, error) {
 	if len(w.Hosts) > maxWriterPatterns || len(w.Paths) > maxWriterPatterns {
 		return spec.Grant{}, fmt.Errorf("at most %d hosts and %[1]d paths are allowed: use *.example.com or /path/** for many", maxWriterPatterns)
 	}

@@ -1,0 +1,294 @@
+package access_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"grapevine/gateway"
+	"grapevine/gateway/certs/certstest"
+	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/plan"
+	"grapevine/kv"
+)
+
+// ownsOwn is for a token that has the keys of all kinds whose ids begin with own, and some that apply to all routes.
+func ownsOwn(key string) bool {
+	return strings.Contains(key, "/own") || key == "gateway/config/cors" || key == plan.MaintenanceKey || key == "gateway/maintenance/shop"
+}
+
+var (
+	withPrefixes = plan.Writer{Owns: ownsOwn}
+	withHost     = plan.Writer{Owns: ownsOwn, Hosts: []string{"Own.test", "*.own.test", "127.0.0.1"}}
+	withPath     = plan.Writer{Owns: ownsOwn, Paths: []string{"/own/**"}}
+	withBoth     = plan.Writer{Owns: ownsOwn, Hosts: []string{"www.test"}, Paths: []string{"/own/**"}}
+)
+
+const ownersFile = `
+config: {tenancy: {domain: t.test}, acme: {hosts: [ordered.test]}}
+policies: {shared: {limit: 9, by: all}, unused: {limit: 9, by: all}, each: {limit: 9, by: route}, caller: {limit: 9, by: caller}}
+clusters: {shop: {destinations: {a: "http://127.0.0.1:9000"}}, globex: {destinations: {a: "http://10.0.0.2"}}}
+tenants: {globex: {aliases: [gx], hosts: [globex.test], clusters: {shop: globex}}}
+consumers: {ann: {username: ann@a.test, limits: {rate: own-plan}}}
+listeners: {internal: {address: "http://127.0.0.1:9001"}}
+routes:
+  www: {hosts: [www.test], path: "/{**r}", cluster: shop, limits: {rate: shared}, mirror: {cluster: own-copies, percent: 1}}
+  status: {hosts: [own.test], path: /status, cluster: shop}
+  admin: {hosts: [admin.test, "*.in.test", console.t.test], path: "/admin/{**r}", cluster: shop, ipAllowList: [10.0.0.0/8]}
+  office: {hosts: [www.test], path: "/office/{**r}", cluster: shop, clients: [10.0.0.0/8]}
+  payroll: {hosts: [payroll.test], path: /payroll, cluster: shop, listeners: [internal]}`
+
+func startOwners(t *testing.T) *gatewaytest.Fixture {
+	return gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{Static: gatewaytest.Parse(t, ownersFile), Secrets: gatewaytest.PlainSecrets{}})
+}
+
+// viewAfter returns the store's view with a write applied. changed is false if the write has no effect.
+func viewAfter(f *gatewaytest.Fixture, ops ...kv.Op) (_ kv.View, changed bool) {
+	f.T.Helper()
+	view := f.Store.View()
+	commit, _, err := view.Resolve(kv.Txn{Then: ops})
+	gatewaytest.MustSucceed(f.T, err)
+	if commit.Rev.IsZero() {
+		return view, false
+	}
+	view, err = view.Apply(commit)
+	gatewaytest.MustSucceed(f.T, err)
+	return view, true
+}
+
+// wantRefusal checks a write, or a deletion if value is "". want is a part of the faults, or "" if there must be none.
+func wantRefusal(f *gatewaytest.Fixture, w plan.Writer, key, value, want string) {
+	f.T.Helper()
+	op := kv.Put(kv.Key("gateway/"+key), []byte(value))
+	if value == "" {
+		op = kv.Delete(op.Key)
+	}
+	candidate, _ := viewAfter(f, op)
+	got, err := f.Gateway.IntrusionsOf(f.Store.View(), candidate, w)
+	if err != nil || (len(got) == 0) != (want == "") || !strings.Contains(got.Error(), want) {
+		f.T.Errorf("hosts %v, paths %v: %s %.200s: got %q, %v; want %q", w.Hosts, w.Paths, key, value, got, err, want)
+	}
+}
+
+func TestClaimsAndReferencesOfRoutes(t *testing.T) {
+	t.Parallel()
+	f := startOwners(t)
+	const ownHost = `"hosts":["own.test"],"path":"/x",`
+	for _, c := range []struct {
+		writer       plan.Writer
+		fields, want string
+	}{
+		{withPrefixes, `"hosts":["www.test"],"path":"/x","cluster":"globex"`, ""},
+		{withPrefixes, `"hosts":["www.test"],"path":"/office/x","cluster":"shop"`, "routes/office"},
+		{withPrefixes, `"hosts":["payroll.test"],"path":"/x","cluster":"shop"`, "would publish the host"},
+		{withPrefixes, ownHost + `"cluster":"shop","limits":{"secondRate":"Shared"}`, "would use up the counts"},
+		{withPrefixes, ownHost + `"cluster":"shop","limits":{"rate":"unused"}`, ""},
+		{withPrefixes, ownHost + `"cluster":"shop","serveProbePaths":true`, "probes"},
+		{withPrefixes, ownHost + `"static":{"directory":"/srv"}`, ""},
+		{withPrefixes, ownHost + `"cluster":"shop",` + gatewaytest.WithSecret, "refers to gateway/secrets/api"},
+
+		{withHost, `"hosts":["own.test","a.own.test"],"pathRegex":"/.*","respond":{},"serveProbePaths":true,"listeners":["https"]`, ""},
+		{withHost, `"enabled":false`, ""},
+		{withHost, `"path":"/x","respond":{}`, "hosts: is missing"},
+		{withHost, `"hosts":["own.test","*.test"],"path":"/x","respond":{}`, "outside the token's hosts"},
+		{withHost, `"hosts":["own.test"],"path":"/{**r}","order":-1,"respond":{}`, "routes/status"},
+		{withHost, `"hosts":["127.0.0.1"],"path":"/{**r}","respond":{},"serveProbePaths":true`, "probes"},
+		{withHost, ownHost + `"cluster":"shop"`, "gateway/clusters/shop"},
+		{withHost, ownHost + `"split":[{"cluster":"own","weight":1},{"cluster":"shop","weight":0}]`, "gateway/clusters/shop"},
+		{withHost, ownHost + `"cluster":"own","mirror":{"cluster":"shop"}`, "gateway/clusters/shop"},
+		{withHost, ownHost + `"respond":{},"forwardAuth":{"cluster":"shop"}`, "gateway/clusters/shop"},
+		{withHost, ownHost + `"respond":{},"forwardAuth":{"url":"http://a.test","responseHeaders":["x-tenant-id"]}`, "any tenant"},
+		{withHost, ownHost + `"respond":{},"forwardAuth":{"url":"http://a.test"},"limits":{"rate":"caller"}`, "counts of others"},
+		{withHost, ownHost + `"respond":{},"auth":{"provider":"main"},"limits":{"rate":"caller","secondRate":"each"}`, ""},
+		{withHost, ownHost + `"respond":{},"limits":{"rate":"unused"}`, "counts of others"},
+		{withHost, ownHost + `"respond":{},"listeners":["internal"]`, "gateway/listeners/internal"},
+		{withHost, ownHost + `"static":{"directory":"/srv"}`, "static.directory"},
+		{withHost, ownHost + `"respond":{},"errorPages":{"pages":{"404":{"file":"/srv/a"}}}`, "errorPages.pages.404.file"},
+
+		{withBoth, `"hosts":["www.test"],"path":"/own/{**r}","respond":{}`, ""},
+		{withBoth, `"hosts":["www.test"],"path":"/{first}/x","respond":{}`, "outside the token's paths"},
+		{withBoth, `"hosts":["www.test"],"path":"/own/x","caseInsensitive":true,"respond":{}`, "outside the token's paths"},
+		{withBoth, `"hosts":["www.test"],"pathRegex":"/own/x|/y","respond":{}`, "outside the token's paths"},
+		{withPath, `"path":"/own/x","respond":{}`, ""},
+		{withPath, `"path":"/own/x","order":-1,"respond":{}`, "routes/www"},
+		{withPath, `"hosts":["www.test"],"path":"/own/x","respond":{}`, "the token has no hosts"},
+		{plan.Writer{Owns: ownsOwn, Paths: []string{"own"}}, `"path":"/own","respond":{}`, "must begin with /"},
+	} {
+		wantRefusal(f, c.writer, "routes/own", "{"+c.fields+"}", c.want)
+	}
+}
+
+func TestClaimsAndReferencesOfOtherKeys(t *testing.T) {
+	t.Parallel()
+	f := startOwners(t)
+	const destination = `{"destinations":{"a":"http://10.0.0.3"}}`
+	for _, c := range []struct {
+		writer           plan.Writer
+		key, value, want string
+	}{
+		{withPrefixes, "tenants/own", `{"hosts":["own.t.test","new.test"],"aliases":["new"],"clusters":{"a":"shop"}}`, ""},
+		{withPrefixes, "tenants/own", `{"hosts":["www.test"]}`, "www.test from gateway/routes/"},
+		{withPrefixes, "tenants/own", `{"hosts":["a.in.test"]}`, "routes/admin"},
+		{withPrefixes, "tenants/own", `{"hosts":["payroll.test"]}`, "routes/payroll"},
+		{withPrefixes, "tenants/own", `{"hosts":["10.0.0.1"]}`, "address of the nodes"},
+		{withPrefixes, "tenants/own", `{"aliases":["GX"]}`, "another tenant has"},
+		{withPrefixes, "tenants/own", `{"aliases":["console"]}`, "routes/admin"},
+		{withPrefixes, "tenants/own", `{"clusters":{"shop":"globex"}}`, "another tenant's own cluster"},
+		{withHost, "tenants/own", `{"hosts":["a.own.test"],"aliases":["own-2"]}`, ""},
+		{withHost, "tenants/own", `{"aliases":["new"]}`, "gateway/tenants/new"},
+		{withBoth, "tenants/own", `{"hosts":["www.test"]}`, "outside the token's paths"},
+
+		{withPrefixes, "consumers/own", `{"username":"bob@a.test"}`, ""},
+		{withPrefixes, "consumers/own", `{"username":"Ann@a.test"}`, "a consumer outside"},
+		{withHost, "consumers/own", `{"routes":["own-*"],"limits":{"rate":"caller"}}`, ""},
+		{withHost, "consumers/own", `{"routes":["o*"]}`, "gateway/routes/o*"},
+		{withHost, "consumers/own", `{}`, "gateway/routes/*"},
+
+		{withPrefixes, "clusters/own", destination, ""},
+		{withPrefixes, "clusters/own", `{"discover":{"dns":{"srv":"_a._tcp.a.test"}}}`, "credentials of the nodes"},
+		{withPrefixes, "clusters/own-copies", destination, "routes/www already refers to"},
+		{withPrefixes, "policies/own-plan", `{"limit":1,"by":"caller"}`, "a consumer outside the token's prefixes already refers to"},
+
+		{withPrefixes, "listeners/own", `{"address":"http://127.0.0.1:9002"}`, ""},
+		{withPrefixes, "listeners/own", `{"address":"http://:9001"}`, "port of gateway/listeners/internal"},
+		{withPrefixes, "listeners/own", `{"address":"http://:9000"}`, "backend of gateway/clusters/shop"},
+		{withPrefixes, "listeners/own", `{"address":"http://:9002","edge":{"rate":"shared"}}`, "counts of others"},
+
+		{withPrefixes, "config/cors", `{"origins":["https://a.test"]}`, ""},
+		{withHost, "config/cors", `{"origins":["https://a.test"]}`, "applies to all hosts"},
+		{withHost, "maintenance", `{"enabled":true}`, "applies to all hosts"},
+		{withPrefixes, "maintenance/shop", `{"enabled":true}`, ""},
+		{withHost, "maintenance/shop", `{"enabled":true}`, "outside the token's prefixes"},
+		{withHost, "maintenance/own", `{"enabled":true}`, ""},
+	} {
+		wantRefusal(f, c.writer, c.key, c.value, c.want)
+	}
+}
+
+func TestClaimsOfCertificates(t *testing.T) {
+	t.Parallel()
+	f, authority := startOwners(t), certstest.NewAuthority(t, "Test CA")
+	value := func(host, fields string) string {
+		pair := authority.Issue(t, host)
+		return fmt.Sprintf(`{"cert":%q,"key":%q%s}`, append(pair.CertPEM(), authority.Chain()...), pair.KeyPEM(), fields)
+	}
+	f.Put("gateway/certs/wide", value("*.wide.test", ""))
+	f.Put("gateway/certs/own-placed", value("www.test", ""))
+	f.Put("gateway/tenants/own", `{"hosts":["own.wide.test"]}`)
+	withAll := plan.Writer{Owns: func(key string) bool { return strings.HasPrefix(key, plan.CertificatePrefix) }}
+	for _, c := range []struct {
+		writer                 plan.Writer
+		id, host, fields, want string
+	}{
+		{withPrefixes, "own", "new.test", "", ""},
+		{withPrefixes, "own", "own.wide.test", "", ""},
+		{withPrefixes, "own-placed", "www.test", "", ""},
+		{withPrefixes, "own", "www.test", "", "www.test from gateway/routes/"},
+		{withPrefixes, "own", "a.wide.test", "", "certs/wide"},
+		{withPrefixes, "own", "ordered.test", "", "config/acme"},
+		{withPrefixes, "own", "new.test", `,"hosts":["globex.test"]`, "tenants/globex"},
+		{withPrefixes, "own", "www.test", `,"hosts":["new.test"],"listeners":["https"]`, ""},
+		{withPrefixes, "own", "new.test", `,"listeners":["https"]`, "hosts of others"},
+		{withPrefixes, "own", "new.test", `,"hosts":["new.test"],"listeners":["internal"]`, "hosts of others"},
+		{withPrefixes, "own", "new.test", `,"default":true`, "hosts of others"},
+		{withAll, "own", "www.test", `,"default":true`, ""},
+		{withHost, "own", "a.own.test", "", ""},
+		{withHost, "own", "new.test", "", "outside the token's hosts"},
+	} {
+		wantRefusal(f, c.writer, "certs/"+c.id, value(c.host, c.fields), c.want)
+	}
+}
+
+func TestWhatAnAdministratorHasWrittenForAToken(t *testing.T) {
+	t.Parallel()
+	f := startOwners(t)
+	const limited = `"hosts":["own.test"],"path":"/x","respond":{},"limits":{"rate":"shared"}`
+	f.Put("gateway/routes/own", `{`+limited+`,"ipAllowList":["10.0.0.0/8"]}`)
+	wantRefusal(f, withPrefixes, "routes/own", `{`+limited+`,"ipAllowList":["10.1.0.0/16"]}`, "")
+	wantRefusal(f, withPrefixes, "routes/own", `{`+limited+`}`, "would use up the counts")
+	wantRefusal(f, withHost, "routes/own", `{`+limited+`,"ipAllowList":["10.1.0.0/16"]}`, "counts of others")
+
+	f.Put("gateway/clusters/own-copies", `{"destinations":{"a":"http://10.0.0.3"}}`)
+	wantRefusal(f, withHost, "clusters/own-copies", `{"destinations":{"a":"http://10.0.0.4"}}`, "")
+	wantRefusal(f, withHost, "clusters/own-copies", "", "still used by gateway/routes/www")
+}
+
+func TestRoutesAndClustersWithTheSameID(t *testing.T) {
+	t.Parallel()
+	f := gatewaytest.Start(t, `
+clusters: {x-policy: {maxConcurrent: 1}}
+routes:
+  x-open: {path: /open, backends: ["http://10.0.0.1"]}
+  x-closed: {path: /closed, backends: ["http://10.0.0.1"], ipAllowList: [10.0.0.0/8]}`)
+	under := func(prefix string, hosts ...string) plan.Writer {
+		return plan.Writer{Owns: func(key string) bool { return strings.HasPrefix(key, prefix) }, Hosts: hosts}
+	}
+	const cluster, route = `{"destinations":{"a":"http://10.0.0.2"}}`, `{"hosts":["x.test"],"path":"/x","backends":["http://10.0.0.2"]}`
+	wantRefusal(f, under("gateway/clusters/x-"), "clusters/x-open", cluster, "")
+	wantRefusal(f, under("gateway/clusters/x-"), "clusters/x-closed", cluster, "routes/x-closed")
+	wantRefusal(f, under("gateway/clusters/x-", "x.test"), "clusters/x-open", cluster, "routes/x-open")
+	wantRefusal(f, under("gateway/routes/x-"), "routes/x-policy", route, "")
+	wantRefusal(f, under("gateway/routes/x-", "x.test"), "routes/x-policy", route, "clusters/x-policy")
+}
+
+func TestIntrusionsIntoAnnouncedAndGeneratedRoutes(t *testing.T) {
+	t.Parallel()
+	f := gatewaytest.Start(t, `routes:
+  moved: {hosts: [a.test], path: /old, respond: {}, ipAllowList: [10.0.0.0/8]}
+  pay: {hosts: [a.test], path: "/pay/{**r}", respond: {}, ipAllowList: [10.0.0.0/8]}`)
+	announcer := gatewaytest.AnnounceTo(t, f)
+	announcer.Announce("moved/1", "/new/{**r}", "http://127.0.0.1:1")
+	announcer.Announce("cards/1", "/pay/cards", "http://127.0.0.1:1", "hosts", `["a.test"]`)
+	f.Put("gateway/routes/generated", `{"managedBy":"ingress/a/b","hosts":["*.k.test"],"path":"/app","respond":{},"ipAllowList":["10.0.0.0/8"]}`)
+	for fields, want := range map[string]string{
+		`"path":"/new/x"`: "routes/moved",
+		`"path":"/pay/{**r}","order":1,"listeners":["internal"]`: "routes/pay",
+		`"path":"/app","order":1`:                                "",
+		`"path":"/app","order":1,"ipDenyList":["10.0.0.1"]`:      "routes/generated",
+		`"path":"/other","hosts":["x.k.test"]`:                   "routes/generated",
+	} {
+		wantRefusal(f, withPrefixes, "routes/own", `{"respond":{},`+fields+`}`, want)
+	}
+}
+
+func TestTakeovers(t *testing.T) {
+	t.Parallel()
+	f := startOwners(t)
+	f.Put("gateway/routes/own-placed", `{"hosts":["www.test"],"path":"/placed","respond":{}}`)
+	for _, c := range []struct{ id, fields, want string }{
+		{"own", `"hosts":["www.test"],"path":"/x"`, "gateway/routes/own: takes requests from gateway/routes/www, which is outside the token's prefixes"},
+		{"own", `"hosts":["own.test"],"path":"/x"`, ""},
+		{"own", `"path":"/x"`, ""},
+		{"own-placed", `"hosts":["www.test"],"path":"/placed","description":"new"`, ""},
+	} {
+		after, _ := viewAfter(f, kv.Put(kv.Key(plan.RoutePrefix+c.id), []byte(`{"respond":{},`+c.fields+`}`)))
+		if got := f.Gateway.Table().Takeovers(f.Store.View(), after, withPrefixes).Error(); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.fields, got, c.want)
+		}
+	}
+}
+
+func BenchmarkIntrusions(b *testing.B) {
+	store := gatewaytest.Filled(b, 100_000)
+	g := gateway.New(gateway.Options{Source: store, Keeper: store})
+	gatewaytest.MustSucceed(b, g.Load())
+	defer g.Close()
+	for _, routes := range []int{1, 100} {
+		ops := []kv.Op{kv.Put("gateway/clusters/own", []byte(`{"destinations":{"a":"http://10.0.0.1"}}`))}
+		for i := range routes {
+			value := fmt.Appendf(nil, `{"hosts":["own.test"],"path":"/own%d/{**r}","cluster":"own"}`, i)
+			ops = append(ops, kv.Put(kv.Key(fmt.Sprint("gateway/routes/own", i)), value))
+		}
+		commit, _, err := store.View().Resolve(kv.Txn{Then: ops})
+		gatewaytest.MustSucceed(b, err)
+		candidate, err := store.View().Apply(commit)
+		gatewaytest.MustSucceed(b, err)
+		b.Run(fmt.Sprint(routes, " routes"), func(b *testing.B) {
+			for b.Loop() {
+				if faults, err := g.IntrusionsOf(store.View(), candidate, withHost); err != nil || faults != nil {
+					b.Fatal(faults, err)
+				}
+			}
+		})
+	}
+}
