@@ -57,6 +57,12 @@ func credentialsOf(key string) []credential {
 	return credentialFields[reflect.TypeOf(shape)]
 }
 
+// isCredentialField reports whether the path of a fault ends with a tagged field of a key's value, or with an element of it.
+func isCredentialField(key, path string) bool {
+	name, _, _ := strings.Cut(path[strings.LastIndexByte(path, '.')+1:], "[")
+	return slices.ContainsFunc(credentialsOf(key), func(c credential) bool { return c.path[len(c.path)-1].name == name })
+}
+
 // CredentialKind returns the kind of credentials that the value of a key can contain, or "". whole is false if they are
 // only a part of it, see KeepCredentials.
 func CredentialKind(key string) (kind string, whole bool) {

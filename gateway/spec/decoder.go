@@ -65,6 +65,9 @@ func inOrder(all []found) Faults {
 func (d *decoder) note(at syntax.Place, path, value, problem string) found {
 	f := faultAt(at, "%s", problem)
 	f.Key, f.Field, f.Value = d.key, path, value
+	if (d.stored || d.inFile) && isCredentialField(d.key, path) { // readers and logs get these findings
+		f.Value = ""
+	}
 	if d.confidential {
 		f.Value = ""
 		f.Field, _, _ = strings.Cut(path, ".") // the rest can be a label's name, which the user chose
