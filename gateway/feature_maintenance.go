@@ -106,6 +106,14 @@ func (t *Table) FindCluster(id string) (there bool, hint string) {
 	return false, spec.DidYouMean(id, t.clusterIDs())
 }
 
+// KeyOfCluster returns the key that defines a cluster, or would define it: that of a route for the route's own backends.
+func (t *Table) KeyOfCluster(id string) string {
+	if t.plan.Verdicts.Get(plan.ClusterPrefix+id) == nil && t.hasCluster(id) {
+		return plan.RoutePrefix + id
+	}
+	return plan.ClusterPrefix + id
+}
+
 func (t *Table) hasCluster(id string) bool {
 	if t.plan.Verdicts.Get(plan.ClusterPrefix+id) != nil {
 		return true

@@ -92,7 +92,15 @@ func allows(c *operation.Call, op operation.Operation) error {
 	case operation.KeyInPath:
 		return c.Covers(c.Rest)
 	case operation.PrefixInQuery:
+		if c.SeesSome(c.Query["prefix"]) {
+			return nil
+		}
 		return c.Covers(c.Query["prefix"])
+	case operation.TeamsOwn:
+		if c.Scope().IsTeam() {
+			return nil
+		}
+		return c.Limited("this request (%s) needs a token without --prefix, or one with --host or --path", op.Purpose())
 	case operation.NoKeys, operation.KeysInBody:
 		return nil
 	}

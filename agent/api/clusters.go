@@ -53,11 +53,15 @@ func clusterOperations(a *API) []operation.Operation {
 
 func (a *API) clusters(c *operation.Call) error {
 	table := a.Gateway.Table()
-	c.Answer(http.StatusOK, ClusterList{Rev: table.Rev().String(), Clusters: table.Clusters()})
+	own := operation.Only(table.Clusters(), func(cluster gateway.LiveCluster) bool { return c.OwnsCluster(cluster.ID) })
+	c.Answer(http.StatusOK, ClusterList{Rev: table.Rev().String(), Clusters: own})
 	return nil
 }
 
 func (a *API) cluster(c *operation.Call) error {
+	if err := c.CoversCluster(c.Rest); err != nil {
+		return err
+	}
 	status, found := a.Gateway.Table().Cluster(c.Rest)
 	if !found {
 		return noCluster(c.Rest)

@@ -70,6 +70,10 @@ func decisions(op operation.Operation) string {
 				also.WriteByte("ckpo"[i])
 			}
 		}
+		team := &operation.Call{Token: &access.Token{Role: role, Prefixes: []string{"a/"}, Hosts: []string{"a.test"}}, Rest: "b/k", Query: operation.Query{"prefix": "b/"}}
+		if new(API).authorize(team, op) == nil && !allows(0, "b/k", "b/", "a/") {
+			also.WriteByte('t')
+		}
 		if allows(0, "", "") || also.Len() > 0 {
 			allowed = append(allowed, strings.TrimSuffix(fmt.Sprintf("%s+%s", role, &also), "+"))
 		}

@@ -20,7 +20,8 @@ type Lint struct {
 // lint returns notices about valid but probably unintended configuration in the live table.
 func (a *API) lint(c *operation.Call) error {
 	table := a.Gateway.Table()
-	c.Answer(http.StatusOK, Lint{Rev: table.Rev().String(), Notices: operation.JoinFaults(table.Lint(), a.ReachedListeners())})
+	notices := operation.JoinFaults(table.Lint(), a.ReachedListeners())
+	c.Answer(http.StatusOK, Lint{Rev: table.Rev().String(), Notices: ownFaults(c, notices)})
 	return nil
 }
 
@@ -32,6 +33,11 @@ func (a *API) explain(c *operation.Call) error {
 	explanation, err := a.Gateway.Table().Explain(q)
 	if err != nil {
 		return operation.CodeBadRequest.Errorf("%v", err)
+	}
+	if c.Scope().Limited() {
+		if err := a.limitExplanation(c, &explanation); err != nil {
+			return err
+		}
 	}
 	if v := c.HiddenVariables(); v != nil && explanation.Forward != nil {
 		v.HideInRequest(explanation.Forward)

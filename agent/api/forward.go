@@ -17,7 +17,7 @@ import (
 const (
 	// prefixesHeader contains the prefixes of the client's token, separated by spaces.
 	prefixesHeader = "Grapevine-Prefixes"
-	// scopeParam contains a scope that nodes below keyscope.Level don't understand. It is a query parameter, because all
+	// scopeParam contains a scope that nodes below keyscope.Level wouldn't apply. It is a query parameter, because all
 	// releases refuse unknown ones, but ignore unknown headers.
 	scopeParam = "tokenScope"
 )
@@ -56,7 +56,9 @@ func (a *API) forward(c *operation.Call, op operation.Operation, other http.Hand
 	r := c.R.Clone(ctx)
 	query := r.URL.Query()
 	query.Del("node")
-	if scope := c.Scope(); scope.NewerField() != "" {
+	scope := c.Scope()
+	leavesOutKeys := op.Scope == operation.PrefixInQuery && !scope.Covers(c.Query["prefix"])
+	if scope.NewerField() != "" || leavesOutKeys {
 		encoded, err := json.Marshal(scope)
 		if err != nil {
 			return err

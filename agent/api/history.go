@@ -109,10 +109,14 @@ func (a *API) history(c *operation.Call) error {
 		if !before.IsZero() && commit.Rev.Compare(before) >= 0 {
 			continue
 		}
+		revision := revisionOf(c, commit, prefix)
+		if revision.Keys == 0 && c.Scope().Limited() {
+			continue
+		}
 		if h.More = limit > 0 && len(h.Revisions) == limit; h.More {
 			break
 		}
-		h.Revisions = append(h.Revisions, revisionOf(commit, prefix))
+		h.Revisions = append(h.Revisions, revision)
 	}
 	c.Answer(http.StatusOK, h)
 	return nil
@@ -129,8 +133,8 @@ func (a *API) oldest() kv.Rev {
 
 func previous(rev kv.Rev) kv.Rev { return kv.Rev{Epoch: rev.Epoch, Rev: max(rev.Rev, 1) - 1} }
 
-// revisionOf describes a commit. It omits the keys outside prefix, because the client may have no access to them.
-func revisionOf(commit kv.Commit, prefix string) Revision {
+// revisionOf describes a commit. It omits the keys outside prefix, and those that the client may not see.
+func revisionOf(c *operation.Call, commit kv.Commit, prefix string) Revision {
 	r := Revision{Rev: commit.Rev.String(), At: commit.At, Reason: commit.Message}
 	r.By, r.Node = kv.AuthorOf(commit.By)
 	var own, staged, rest []kv.Effect // lists show only the first key, which should say what a rollout is about
@@ -145,7 +149,7 @@ func revisionOf(commit kv.Commit, prefix string) Revision {
 		}
 	}
 	for _, effect := range slices.Concat(own, staged, rest) {
-		if !kv.Under(prefix, effect.Entry.Key) {
+		if !kv.Under(prefix, effect.Entry.Key) || !c.Sees(effect.Entry.Key) {
 			continue
 		}
 		if r.Keys++; r.Keys <= listedChanges {
@@ -178,7 +182,7 @@ func (a *API) diff(c *operation.Call) error {
 	if err != nil {
 		return err
 	}
-	changes := restore.Diff(from.Under(prefix), to.Under(prefix))
+	changes := restore.Diff(c.Seen(from.Under(prefix)), c.Seen(to.Under(prefix)))
 	c.Answer(http.StatusOK, Diff{From: from.Rev().String(), To: to.Rev().String(), Changes: keyChanges(c, changes, true)})
 	return nil
 }
@@ -186,7 +190,7 @@ func (a *API) diff(c *operation.Call) error {
 // keyChanges describes changes, without the secrets and hashes that the client may not see. The result is never nil.
 func keyChanges(c *operation.Call, changes []restore.Change, withValues bool) []KeyChange {
 	shown := func(e *kv.Entry) *Envelope {
-		if e == nil || !withValues {
+		if e == nil || !withValues || !c.Sees(e.Key) {
 			return nil
 		}
 		return new(envelope(visible(c, *e)))

@@ -167,10 +167,13 @@ func TestHistoryWithATokenForSomeKeys(t *testing.T) {
 	n := startNode(t)
 	team := n.token(`{"name":"team","role":"write","prefixes":["app/0/"]}`)
 	n.fill("app/%d/x", "1", 2)
-	for path, method := range map[string]string{"/v1/history?since=1": "GET", "/v1/diff?from=1&to=2": "GET", "/v1/rollback?to=1": "POST"} {
-		problem(t, n.tcp.do(method, path, "{}", team), 403, "denied")
-		if r := n.tcp.do(method, path+"&prefix=app/0/", "{}", team); !strings.Contains(r.body, "app/0/x") || strings.Contains(r.body, "app/1") {
-			t.Errorf("%s: %d %s", path, r.status, r.body)
+	for path, method := range map[string]string{"/v1/history?since=1": "GET", "/v1/diff?from=1&to=2": "GET", "/v1/rollback?to=1&dryRun=1": "POST"} {
+		problem(t, n.tcp.do(method, path+"&prefix=app/1/", "{}", team), 403, "denied")
+		for _, prefix := range []string{"", "app/", "app/0/"} {
+			r := n.tcp.do(method, path+"&prefix="+prefix, "{}", team)
+			if !strings.Contains(r.body, "app/0/x") || strings.Contains(r.body, "app/1") {
+				t.Errorf("%s, prefix %q: %d %s", path, prefix, r.status, r.body)
+			}
 		}
 	}
 }

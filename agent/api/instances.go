@@ -127,6 +127,7 @@ func (a *API) instances(c *operation.Call) error {
 			return cmp.Or(cmp.Compare(a.Route, b.Route), cmp.Compare(a.Instance, b.Instance))
 		})
 	}
+	list.Instances = operation.Only(list.Instances, func(i Instance) bool { return c.OwnsCluster(i.Route) })
 	c.Answer(http.StatusOK, list)
 	return nil
 }

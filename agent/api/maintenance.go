@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
@@ -76,13 +78,13 @@ func ends(a *API, e operation.Endpoint, summary string) operation.Operation {
 
 func (a *API) maintenance(c *operation.Call) error {
 	table := a.Gateway.Table()
-	c.Answer(http.StatusOK, MaintenanceList{Rev: table.Rev().String(), Maintenance: table.Maintenance()})
+	c.Answer(http.StatusOK, MaintenanceList{Rev: table.Rev().String(), Maintenance: ownMaintenance(c, table.Maintenance())})
 	return nil
 }
 
-// maintainedKey returns the key for a request, and the cluster in it.
+// maintainedKey returns the key for a request, and the cluster in it. It returns an error if the client doesn't own the key.
 func maintainedKey(c *operation.Call) (kv.Key, string, error) {
-	name := "gateway/maintenance"
+	name := keyscope.MaintenanceKey
 	if c.Rest != "" {
 		name += "/" + c.Rest
 	}
@@ -90,7 +92,7 @@ func maintainedKey(c *operation.Call) (kv.Key, string, error) {
 	if err != nil || c.Rest == "" {
 		return key, "", err
 	}
-	return key, string(key[len("gateway/maintenance/"):]), nil
+	return key, strings.TrimPrefix(string(key), keyscope.MaintenanceKey+"/"), c.Covers(string(key))
 }
 
 func (a *API) beginMaintenance(c *operation.Call) error {
@@ -99,6 +101,9 @@ func (a *API) beginMaintenance(c *operation.Call) error {
 		return err
 	}
 	if there, hint := a.Gateway.Table().FindCluster(cluster); cluster != "" && !there {
+		if c.Scope().Limited() {
+			hint = "" // it may name another owner's cluster
+		}
 		return operation.CodeNotFound.Errorf("cluster %q: does not exist%s", cluster, hint).About(string(key))
 	}
 	value, notices, err := a.maintenanceOf(c, key)

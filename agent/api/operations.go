@@ -113,7 +113,7 @@ func keyOperations(a *API) []operation.Operation {
 				operation.PrefixParam,
 				{Name: "since", Text: "the revision to begin after; the current one by default"},
 				{Name: "Last-Event-ID", Header: true, Text: "the revision to begin after; takes precedence over since"},
-				{Name: "state", Text: "1: begin with all existing keys, and ignore since", Values: operation.SwitchValues()},
+				{Name: "state", Text: "1: begin with all existing keys, and ignore since; a token must cover the whole prefix", Values: operation.SwitchValues()},
 				{Name: followers.LevelHeader, Header: true, Text: "with prefix=gateway and state=1, the client's feature level; without one, an instance's operatorWeight is sent as its weight"},
 			},
 			Responses: []operation.Response{

@@ -79,6 +79,9 @@ func (a *API) getFromFile(c *operation.Call, key kv.Key, view kv.View) error {
 		return a.missing(key, view)
 	}
 	entry := visible(c, kv.Entry{Key: key, Value: spec.Encode(consumer)})
+	if err := c.CheckCopy(string(key), entry.Value); err != nil {
+		return err
+	}
 	if c.Query.On("detail") {
 		c.Answer(http.StatusOK, envelope(entry))
 		return nil
@@ -141,11 +144,15 @@ func writeListing(c *operation.Call, w io.Writer, view kv.View, prefix string) e
 	if keysOnly {
 		field = "keys"
 	}
-	if _, err := io.WriteString(w, `{"rev":"`+view.Rev().String()+`","`+field+`":[`); err != nil {
+	head := `{"rev":"` + view.Rev().String() + `",`
+	if !c.Owns(prefix) {
+		head += `"prefixes":["` + strings.Join(c.Prefixes(), `","`) + `"],` // they have no characters that JSON escapes
+	}
+	if _, err := io.WriteString(w, head+`"`+field+`":[`); err != nil {
 		return err
 	}
 	first := true
-	for entry := range view.Under(prefix) {
+	for entry := range c.Seen(view.Under(prefix)) {
 		if !first {
 			if _, err := io.WriteString(w, ","); err != nil {
 				return err

@@ -62,7 +62,7 @@ func (a *API) rollback(c *operation.Call) error {
 	if err != nil {
 		return err
 	}
-	if err := r.plan(earlier.Under(r.prefix), a.Secrets); err != nil {
+	if err := r.plan(r.entries(earlier), a.Secrets); err != nil {
 		return err
 	}
 	if len(r.txns) > 1 {
@@ -107,6 +107,16 @@ func (a *API) newRestoration(c *operation.Call) (r *restoration, err error) {
 	return r, r.checkBase()
 }
 
+// covers reports whether the request is about a key: it is under the prefix, and the client owns it.
+func (r *restoration) covers(key kv.Key) bool {
+	return kv.Under(r.prefix, key) && r.c.Owns(string(key))
+}
+
+// entries returns those of a view that the request is about. The pending values that a team sees are never restored.
+func (r *restoration) entries(view kv.View) iter.Seq[kv.Entry] {
+	return r.c.Seen(view.Under(r.prefix))
+}
+
 // checkBase refuses the request if its changes would differ from those of its preview.
 func (r *restoration) checkBase() error {
 	if r.c.Query["base"] == "" {
@@ -116,7 +126,7 @@ func (r *restoration) checkBase() error {
 	if err != nil {
 		return err
 	}
-	if since, _ := restore.Select(restore.Diff(base.Under(r.prefix), r.current.Under(r.prefix)), r.include); len(since) > 0 {
+	if since, _ := restore.Select(restore.Diff(r.entries(base), r.entries(r.current)), r.include); len(since) > 0 {
 		return operation.CodeConflict.Errorf("key %q: was changed after the difference was read, at revision %s", since[0].Key, base.Rev()).About(string(since[0].Key))
 	}
 	return nil
@@ -124,9 +134,9 @@ func (r *restoration) checkBase() error {
 
 // plan computes the transactions that lead to the wanted entries. box decrypts the secrets in them.
 func (r *restoration) plan(wanted iter.Seq[kv.Entry], box *secrets.Box) error {
-	r.changes, r.skipped = restore.Select(restore.Diff(r.current.Under(r.prefix), wanted), r.include)
+	r.changes, r.skipped = restore.Select(restore.Diff(r.entries(r.current), wanted), r.include)
 	// This is no error, because a request that has deleted all keys under its prefix can be repeated.
-	if r.prefix != "" && isEmpty(wanted) && isEmpty(r.current.Under(r.prefix)) {
+	if r.prefix != "" && isEmpty(wanted) && isEmpty(r.entries(r.current)) {
 		r.notices = []spec.Fault{{Key: r.prefix, Problem: "no key has this prefix, now or in the earlier state; check its spelling"}}
 	}
 	var errs batch
@@ -145,9 +155,9 @@ func (r *restoration) plan(wanted iter.Seq[kv.Entry], box *secrets.Box) error {
 // replace those of the earlier state a moment later.
 func (r *restoration) abortCanary() {
 	canary := rollout.Canary.Read(r.current)
-	if canary != nil && slices.ContainsFunc(canary.Keys(), func(key kv.Key) bool { return kv.Under(r.prefix, key) }) {
+	if canary != nil && slices.ContainsFunc(canary.Keys(), r.covers) {
 		r.changes = append(r.changes, restore.Change{Key: canary.Start.Key, Before: &canary.Start})
-		r.notices = append(r.notices, spec.Fault{Problem: "this aborts the running canary of " + rollout.List(canary.Keys())})
+		r.notices = append(r.notices, spec.Fault{Problem: "this aborts the running canary of " + rollout.List(operation.Only(canary.Keys(), r.c.Sees))})
 	}
 }
 
@@ -292,10 +302,10 @@ func (r *restoration) cancelUndo() {
 		restored[c.Key] = true
 	}
 	left := slices.DeleteFunc(change.Keys(), func(key kv.Key) bool { return restored[key] })
-	inside := slices.DeleteFunc(slices.Clone(left), func(key kv.Key) bool { return !kv.Under(r.prefix, key) })
+	inside := operation.Only(left, r.covers)
 	switch rev := change.Start.ModRev.Rev; {
 	case len(inside) == 0:
-	case slices.ContainsFunc(change.Keys(), func(key kv.Key) bool { return !kv.Under(r.prefix, key) }):
+	case slices.ContainsFunc(change.Keys(), func(key kv.Key) bool { return !r.covers(key) }):
 		r.notices = append(r.notices, spec.Fault{Problem: fmt.Sprintf("revision %d is not confirmed, and its undo still changes %s, unless you run agent config confirm", rev, rollout.List(inside))})
 	default:
 		r.changes = append(r.changes, restore.Change{Key: change.Start.Key, Before: &change.Start})

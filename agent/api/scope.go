@@ -44,7 +44,7 @@ func (a *API) checkUndo(ctx context.Context, c *operation.Call, t kv.Txn) error 
 	}
 	result, err := a.Log.Trial(ctx, t)
 	for _, key := range result.Changed {
-		if changed, _ := rollout.Owns(key); kv.Under(string(r.Kind), key) && changed != "" && !c.Token.Covers(string(changed)) {
+		if changed, _ := rollout.Owns(key); kv.Under(string(r.Kind), key) && changed != "" && !c.Owns(string(changed)) {
 			return c.Limited("this write would admit too much if the unconfirmed revision %d is reverted; repeat it when that has ended", r.Start.ModRev.Rev)
 		}
 	}

@@ -61,6 +61,11 @@ func (a *API) stats(c *operation.Call) (err error) {
 			return operation.CodeBadRequest.Errorf("routes %q: must be a number of routes, such as 20", text)
 		}
 	}
+	query := stats.Query{Routes: limit > 0, Health: c.Query.On("health"), Cluster: c.Query["cluster"], ShowVariables: c.SeesVariables()}
+	if c.Scope().Limited() {
+		query.Only = c.Scope().Routes()
+		query.Routes = true // for limitReport, which adds them up
+	}
 	members := byAddress(a.Cluster.Members())
 	var others []string
 	for _, m := range members {
@@ -68,7 +73,10 @@ func (a *API) stats(c *operation.Call) (err error) {
 			others = append(others, m.ID)
 		}
 	}
-	report := a.Stats.Collect(stats.Query{Routes: limit > 0, Health: c.Query.On("health"), Cluster: c.Query["cluster"], ShowVariables: c.SeesVariables()}, others)
+	report := a.Stats.Collect(query, others)
+	if c.Scope().Limited() {
+		report = a.limitReport(c, report)
+	}
 	s := Stats{
 		At: time.Now(), Rev: a.Store.View().Rev().String(), Traffic: report.Total.Traffic(), Nodes: nodeStats(members, report),
 		Routes: report.Busiest()[:min(limit, len(report.Routes))], Health: append([]stats.HealthState{}, report.Health...), Truncated: report.Truncated,
@@ -79,7 +87,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 	}
 	s.Canary, s.Unconfirmed = a.running(c, rollout.Canary), a.running(c, rollout.Unconfirmed)
 	if a.Gateway != nil {
-		s.Maintenance = a.Gateway.Table().Maintenance()
+		s.Maintenance = ownMaintenance(c, a.Gateway.Table().Maintenance())
 	}
 	c.Answer(http.StatusOK, s)
 	return nil

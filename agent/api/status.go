@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/revision"
 	"grapevine/internal/feature/kubernetes/controller"
@@ -21,8 +22,8 @@ import (
 func (a *API) status(c *operation.Call) error {
 	s := a.currentStatus()
 	s.Unconfirmed = a.running(c, rollout.Unconfirmed)
-	if len(c.Prefixes()) > 0 {
-		s.Table.Canary = "" // it names keys
+	if c.Scope().Limited() {
+		a.limitStatus(c, &s)
 	} else if a.Gateway != nil {
 		s.Closed, s.MoreClosed = a.Gateway.Table().Closed()
 	}
@@ -91,8 +92,8 @@ func (a *API) routes(c *operation.Call) error {
 	table := a.Gateway.Table()
 	c.Answer(http.StatusOK, RouteList{
 		Rev:      table.Rev().String(),
-		Routes:   append([]gateway.RouteStatus{}, table.Routes()...),
-		Policies: table.Policies(),
+		Routes:   append([]gateway.RouteStatus{}, ownRoutes(c, table)...),
+		Policies: operation.Only(table.Policies(), func(p gateway.PolicyStatus) bool { return c.Owns(plan.PolicyPrefix + p.Name) }),
 	})
 	return nil
 }

@@ -63,6 +63,9 @@ func (a *API) watch(c *operation.Call) error {
 		return err
 	}
 	whole := c.Query.On("state")
+	if err := c.Covers(prefix); whole && err != nil { // a follower would serve a part of the configuration, without its restrictions
+		return err
+	}
 	if why := a.waitingReason(); whole && why != "" {
 		return operation.CodeNotReady.Errorf("state: this node may not know the current state: %s", why)
 	}
@@ -72,7 +75,7 @@ func (a *API) watch(c *operation.Call) error {
 	}
 	ctx, cancel := a.host.UntilClosed(c.R.Context())
 	defer cancel(nil)
-	s := stream{EventStream: operation.EventStream{W: c.W}, api: a, prefix: prefix, visible: func(e kv.Entry) kv.Entry { return visible(c, e) }}
+	s := stream{EventStream: operation.EventStream{W: c.W}, api: a, prefix: prefix, sees: c.Sees, visible: func(e kv.Entry) kv.Entry { return visible(c, e) }}
 	if whole {
 		remove := a.follow(c, &s)
 		defer remove()
@@ -121,6 +124,7 @@ type stream struct {
 	api     *API
 	prefix  string
 	visible func(kv.Entry) kv.Entry // as the client may see it
+	sees    func(kv.Key) bool
 	watcher *kv.Watcher
 	// replayed is the last revision that existed when the stream began. synced means that it has been sent.
 	replayed kv.Rev
@@ -201,6 +205,10 @@ func (s *stream) next(ctx context.Context) (kv.Batch, error) {
 // send writes the changes of one revision. Only the last event has the id: a client that loses the connection in
 // between gets the whole revision again.
 func (s *stream) send(batch kv.Batch) error {
+	batch.Events = operation.Only(batch.Events, func(e kv.Event) bool { return s.sees(e.Entry.Key) })
+	if len(batch.Events) == 0 {
+		return s.sync()
+	}
 	for i, e := range batch.Events {
 		id := ""
 		if i == len(batch.Events)-1 {

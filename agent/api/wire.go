@@ -75,6 +75,8 @@ type Listing struct {
 	Rev     string     `json:"rev" doc:"the revision that was read; a watch continues from it"`
 	Entries []Envelope `json:"entries,omitempty" doc:"the entries, by key"`
 	Keys    []string   `json:"keys,omitempty" doc:"only the keys (?keys=1)"`
+
+	Prefixes []string `json:"prefixes,omitempty" doc:"the prefixes of the token, if the listing leaves out the keys outside them"`
 }
 
 // Txn is the body of POST /v1/txn. If all compares are true, Then is executed, else Else, all or nothing.
@@ -150,6 +152,7 @@ type Status struct {
 	Closed      []gateway.ClosedResource `json:"closed,omitempty" doc:"at most 20 Kubernetes resources with routes that respond with an error, and why; absent for a token that is limited to prefixes"`
 	MoreClosed  int                      `json:"moreClosed,omitempty" doc:"number of further closed resources"`
 	Relaxations []string                 `json:"relaxations,omitempty" doc:"protections of generated routes that the administrator of the Kubernetes cluster has switched off"`
+	Team        bool                     `json:"team,omitempty" doc:"the token has hosts or paths, so that responses show only what it owns"`
 	// Cluster is nil for a node without a cluster.
 	Cluster *ClusterStatus `json:"cluster,omitempty" doc:"the cluster, as the node sees it; absent if the node is in no cluster"`
 }

@@ -142,7 +142,7 @@ func (a *API) lintWrite(c *operation.Call, ops []kv.Op, changed []kv.Key, rev kv
 	}
 	found := table.LintWrite(slices.Compact(keys), ops)
 	if len(c.Prefixes()) > 0 {
-		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return !c.Token.Covers(f.Key) })
+		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return !c.Owns(f.Key) })
 	}
 	if more := len(found) - operation.MaxFindings; more > 0 {
 		found = append(found[:operation.MaxFindings], spec.Fault{Problem: fmt.Sprintf("%d or more further findings; after the write, agent routes lint lists all", more)})

@@ -142,11 +142,10 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 		if err != nil {
 			return failed(c.o.ID, describe(err))
 		}
-		for _, rates := range measured.routes {
-			r.Total = r.Total.plus(rates)
-		}
+		selected := Report{Routes: measured.routes, Cache: measured.cache}.OfRoutes(q.Only.Has)
+		r.Total = selected.Total
 		if q.Routes {
-			r.Routes, r.Cache = measured.routes, measured.cache
+			r.Routes, r.Cache = selected.Routes, selected.Cache
 		}
 		if q.Health || q.Cluster != "" {
 			r.Health = healthOf(c.o.Name, c.o.Table().Clusters(), c.o.Failures(), q)

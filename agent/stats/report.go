@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"grapevine/internal/keyscope"
 )
 
 // These limits keep a report below the maximum size of a response between nodes.
@@ -27,6 +29,8 @@ type Query struct {
 	Cluster string `json:"cluster,omitempty"`
 	// ShowVariables keeps nodes from hiding the values of their files' variables, as they do from feature level 3 on.
 	ShowVariables bool `json:"showVariables,omitempty"`
+	// Only limits all rates to some routes. Nodes below feature level 4 ignore it.
+	Only keyscope.Routes `json:"only,omitempty"`
 }
 
 // Report contains the statistics of one or more nodes. It must not be changed, because callers share it.
@@ -70,6 +74,22 @@ func (r Report) Busiest() []RouteTraffic {
 		return cmp.Or(cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond), cmp.Compare(a.ID, b.ID))
 	})
 	return routes
+}
+
+// OfRoutes returns a report with only the rates of the routes that keep accepts, and with their sum as its total.
+func (r Report) OfRoutes(keep func(id string) bool) Report {
+	part := Report{Routes: map[string]Rates{}, Cache: map[string]CacheTraffic{}, Truncated: r.Truncated}
+	for id, rates := range r.Routes {
+		if !keep(id) {
+			continue
+		}
+		part.Routes[id] = rates
+		part.Total = part.Total.plus(rates)
+		if cache, used := r.Cache[id]; used {
+			part.Cache[id] = cache
+		}
+	}
+	return part
 }
 
 // shorten limits the number and the length of alarms, after it has applied hide to them.

@@ -63,10 +63,11 @@ func TestTokenWithPrefix(t *testing.T) {
 	limited := `token "ci" is limited to keys under gateway/routes/: `
 	for _, row := range []struct{ command, says string }{
 		{"config list gateway/routes/", ""},
-		{"config list", limited + "it can't be used for all keys\ntry: agent config list gateway/routes/\n"},
-		{"config list gateway/routes", limited + "it can't be used for \"gateway/routes\"\ntry: agent config list gateway/routes/\n"},
-		{"config watch gateway/", limited + "it can't be used for \"gateway/\"\ntry: agent config watch gateway/routes/\n"},
-		{"routes list", limited + "this request (the routes of the live table) needs a token without --prefix\n"},
+		{"config list gateway/clusters", limited + "it can't be used for \"gateway/clusters\"\ntry: agent config list gateway/routes/\n"},
+		{"config watch gateway/config/", limited + "it can't be used for \"gateway/config/\"\ntry: agent config watch gateway/routes/\n"},
+		{"config list", ""},
+		{"config export", "needs all keys, but this token is limited to keys under gateway/routes/"},
+		{"routes list", limited + "this request (the routes of the live table) needs a token without --prefix, or one with --host or --path\n"},
 		{"maintenance on --yes", limited + "this request (put the whole gateway under maintenance) needs a token without --prefix"},
 		{"token list", `has the role write, but this request (the join tokens) needs the role admin`},
 	} {

@@ -13,6 +13,11 @@ import (
 // Level is the first feature level that knows hosts, paths, and prefixes that end with *.
 const Level = 4
 
+// MaintenanceKey has the maintenance of the whole gateway. Those of clusters are below it.
+const MaintenanceKey = "gateway/maintenance"
+
+const routePrefix, clusterPrefix = "gateway/routes/", "gateway/clusters/"
+
 // Scope limits a token. Without prefixes it covers all keys. It is immutable.
 type Scope struct {
 	Prefixes []string `json:"prefixes"`
@@ -41,6 +46,43 @@ func covers(prefix, key string) bool {
 		return strings.HasPrefix(key, start)
 	}
 	return kv.Under(prefix, kv.Key(key))
+}
+
+// Overlaps reports whether the scope includes some keys under a prefix.
+func (s Scope) Overlaps(prefix string) bool {
+	isBelow := func(own string) bool { return kv.Under(prefix, kv.Key(own)) }
+	return s.Covers(prefix) || slices.ContainsFunc(s.Prefixes, isBelow) || (s.IsTeam() && isBelow(MaintenanceKey+"/"))
+}
+
+// Maintains reports whether a key is the maintenance of a cluster that a team may own, and returns the cluster's id. Only
+// the configuration tells whether a route or a cluster with this id defines it.
+func (s Scope) Maintains(key string) (cluster string, ok bool) {
+	cluster, ok = strings.CutPrefix(key, MaintenanceKey+"/")
+	if !ok || cluster == "" || !s.IsTeam() {
+		return "", false
+	}
+	return cluster, s.Covers(clusterPrefix+cluster) || s.Covers(routePrefix+cluster)
+}
+
+// Routes selects the routes of a scope, on all nodes. It is a text, so that the values that contain it are comparable:
+// the prefixes, separated by spaces. The empty text selects all requests, also those without a route.
+type Routes string
+
+// Routes returns the routes that the scope covers.
+func (s Scope) Routes() Routes { return Routes(strings.Join(s.Prefixes, " ")) }
+
+// Has reports whether the route with an id is selected.
+func (r Routes) Has(id string) bool {
+	if r == "" {
+		return true
+	}
+	key := routePrefix + id
+	for prefix := range strings.FieldsSeq(string(r)) {
+		if id != "" && covers(prefix, key) {
+			return true
+		}
+	}
+	return false
 }
 
 // NewerField returns the name of a field that nodes below Level would ignore or misread, or "".

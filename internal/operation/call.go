@@ -75,14 +75,14 @@ func (r *Recorder) Write(p []byte) (int, error) {
 // Unwrap gives http.ResponseController access to the connection.
 func (r *Recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-// Answer responds with a JSON document, without the values of variables that the client must not see.
+// Answer responds with a JSON document, without the texts that the client must not see.
 func (c *Call) Answer(status int, document any) {
 	h := c.W.Header()
 	if h.Get("Content-Type") == "" {
 		h.Set("Content-Type", "application/json")
 	}
-	if v := c.HiddenVariables(); v != nil && document != nil {
-		document = v.hide(reflect.ValueOf(document)).Interface()
+	if hide := c.hider(); hide != nil && document != nil {
+		document = hide.apply(reflect.ValueOf(document)).Interface()
 	}
 	c.W.WriteHeader(status)
 	// An error means that the connection is broken, so it can't be reported.
@@ -127,7 +127,7 @@ func ScopeOf(t *access.Token) keyscope.Scope {
 
 // Covers returns an error unless the request's token may use a key, or all keys under a prefix.
 func (c *Call) Covers(key string) error {
-	if c.Token == nil || c.Token.Covers(key) {
+	if c.Owns(key) {
 		return nil
 	}
 	if key == "" {
@@ -143,11 +143,11 @@ func (c *Call) Limited(format string, args ...any) *Failure {
 	return f
 }
 
-// CoversKeys is Covers for several keys.
+// CoversKeys is Covers for the keys of a pending change. The error names none, because the client hasn't sent them.
 func (c *Call) CoversKeys(keys []kv.Key) error {
 	for _, key := range keys {
-		if err := c.Covers(string(key)); err != nil {
-			return err
+		if !c.Owns(string(key)) {
+			return c.Limited("the pending change has other keys")
 		}
 	}
 	return nil

@@ -72,8 +72,9 @@ const (
 	AllKeys       keyScope = iota + 1 // tokens with prefixes are refused
 	NoKeys                            // the operation reveals and changes no keys
 	KeyInPath                         // the key that matches {key...}
-	PrefixInQuery                     // the parameter prefix
+	PrefixInQuery                     // some keys under the parameter prefix; the handler leaves out the others
 	KeysInBody                        // the handler checks them, which only the node that received the token can do
+	TeamsOwn                          // only tokens with hosts or paths; the handler leaves out or refuses what they don't own
 )
 
 // KeySuffix ends a path whose rest is a key.

@@ -12,7 +12,7 @@ var (
 	DetailParam      = Param{Name: "detail", Text: "1: an envelope with everything known about the entry", Values: SwitchValues()}
 	AtParam          = Param{Name: "at", Text: "an earlier revision, such as 1.1842 or 1842"}
 	FileParam        = Param{Name: "file", Text: "1: if a consumer (gateway/consumers/{name}) has no key, the one that the configuration files of this node define, with version 0", Values: SwitchValues()}
-	PrefixParam      = Param{Name: "prefix", Text: "the prefix; every key by default"}
+	PrefixParam      = Param{Name: "prefix", Text: "the prefix; every key by default. A token with prefixes gets only its own keys under it"}
 	RecurseParam     = Param{Name: "recurse", Text: "1: the key is a prefix", Values: SwitchValues()}
 	NodeParam        = Param{Name: "node", Text: "the name or id of the node that should answer; 404 if it does not exist, 502 if it can't be reached"}
 	TimeoutParam     = Param{Name: "timeout", Text: "how long the request may take, and after a write how long to wait for the nodes to serve it; 10s by default, at most 10m"}

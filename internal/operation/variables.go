@@ -1,9 +1,7 @@
 package operation
 
 import (
-	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 
 	"grapevine/agent/access"
@@ -39,57 +37,15 @@ func (c *Call) HiddenVariables() *variables {
 	return v
 }
 
-// identifiers are the fields that clients compare, or use in further requests. They stay as they are, even if the value
-// of a variable, such as production, happens to occur in them.
-var identifiers = []string{
-	"id", "key", "keys", "changed", "prefixes", "route", "cluster", "tenant", "instance", "node", "name", "region", "version", "listeners",
-	"rev", "hash", "kind", "state", "status", "health", "source", "code", "type",
-}
-
-// hide returns a copy of a part of a response, with the names of variables in place of their values. Stored values are
-// bytes, and so stay as they are.
-func (v *variables) hide(part reflect.Value) reflect.Value {
-	hidden := reflect.New(part.Type()).Elem()
-	hidden.Set(part)
-	if part.IsZero() {
-		return hidden
+// CheckCopy returns an error if a value from the node's files has variables that the client must not see. It can't be
+// shown with their names either, because clients write it back to the store.
+func (c *Call) CheckCopy(key string, value []byte) error {
+	v := c.HiddenVariables()
+	if v == nil || !v.file.UsesVariables(key) || v.Replacer.Replace(string(value)) == string(value) {
+		return nil
 	}
-	switch part.Kind() {
-	case reflect.String:
-		hidden.SetString(v.Replacer.Replace(part.String()))
-	case reflect.Interface:
-		hidden.Set(v.hide(part.Elem()))
-	case reflect.Pointer:
-		hidden.Set(v.hide(part.Elem()).Addr())
-	case reflect.Slice:
-		if part.Type().Elem().Kind() != reflect.Uint8 {
-			hidden.Set(reflect.MakeSlice(part.Type(), part.Len(), part.Len()))
-			for i := range part.Len() {
-				hidden.Index(i).Set(v.hide(part.Index(i)))
-			}
-		}
-	case reflect.Map:
-		hidden.Set(reflect.MakeMap(part.Type()))
-		for key, item := range part.Seq2() {
-			hidden.SetMapIndex(key, v.hide(item))
-		}
-	case reflect.Struct:
-		for f, field := range part.Fields() {
-			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-			if f.IsExported() && !(isText(f.Type) && slices.Contains(identifiers, name)) {
-				hidden.FieldByIndex(f.Index).Set(v.hide(field))
-			}
-		}
-	}
-	return hidden
-}
-
-// isText reports whether a type is a string, or a list or a map of strings.
-func isText(t reflect.Type) bool {
-	if t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
-		t = t.Elem()
-	}
-	return t.Kind() == reflect.String
+	return CodeDenied.Errorf("key %q: is defined in a file with variables, whose values only the role admin may see or copy to the store; "+
+		"change it in the file, or write the whole value", key).About(key)
 }
 
 // HideInRequest hides values of any length in a forwarded request, where a short one can be a secret too. It replaces

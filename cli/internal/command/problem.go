@@ -85,12 +85,11 @@ func allowedCommand(r Request, prefixes []string) string {
 	if command == "" {
 		return ""
 	}
-	for _, prefix := range prefixes {
-		if kv.Under(r.Key, kv.Key(strings.TrimSuffix(prefix, "/"))) {
-			return command + prefix
-		}
+	prefix := prefixes[0]
+	if strings.HasSuffix(prefix, "*") { // only a token's prefix can end within an id
+		prefix = prefix[:strings.LastIndex(prefix, "/")+1]
 	}
-	return command + prefixes[0]
+	return strings.TrimSpace(command + prefix)
 }
 
 // isMissing reports whether the key of a request does not exist. A conflict has the revision of a key that does.

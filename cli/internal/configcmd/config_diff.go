@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/keyscope"
 )
 
 func Diff(p *command.Program) *urfave.Command {
@@ -162,6 +164,9 @@ func diffFile(s *command.Session, c *urfave.Context, file *spec.File) ([]differe
 		if err := s.Agent.Fetch(c.Context, command.ListRequest("gateway/"+section+"/", false), &listing); err != nil {
 			return nil, err
 		}
+		if err := checkOwned(values, "gateway/"+section+"/", listing.Prefixes); err != nil {
+			return nil, err
+		}
 		stored = append(stored, listing.Entries...)
 	}
 	stored = slices.DeleteFunc(stored, func(e api.Envelope) bool {
@@ -174,6 +179,22 @@ func diffFile(s *command.Session, c *urfave.Context, file *spec.File) ([]differe
 		}
 	}
 	return differences(stored, values), nil
+}
+
+// checkOwned returns an error if a listing has left out a key of the files, because it is outside the token's prefixes.
+// The key would look new, whether it exists or not.
+func checkOwned(values map[string]wanted, section string, prefixes []string) error {
+	scope := keyscope.Scope{Prefixes: prefixes}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if strings.HasPrefix(key, section) && !scope.Covers(key) {
+			return &command.Failure{
+				Code:    command.ExitDenied,
+				Problem: fmt.Sprintf("%s: %s: can't be compared, because this token is limited to keys under %s", values[key].origin, key, strings.Join(prefixes, ", ")),
+				Next:    "another id in the file, or a token for this key",
+			}
+		}
+	}
+	return nil
 }
 
 // hasHiddenHashes reports whether the agent has hidden hashes in a value, because the client may only read.

@@ -49,6 +49,13 @@ func runConfigExport(s *command.Session, c *urfave.Context) error {
 	if err := s.Agent.Fetch(c.Context, r, &listing); err != nil {
 		return err
 	}
+	if listing.Prefixes != nil { // applied with --prune and another token, the file would delete the keys of others
+		return &command.Failure{
+			Code:    command.ExitDenied,
+			Problem: "config export: needs all keys, but this token is limited to keys under " + strings.Join(listing.Prefixes, ", "),
+			Next:    "agent config list --values",
+		}
+	}
 	sections := map[string]any{}
 	for _, name := range exported {
 		sections[name] = map[string]any{}

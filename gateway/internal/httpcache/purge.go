@@ -55,6 +55,8 @@ type selector struct {
 
 func (s *selector) selects(r *resource) bool {
 	switch {
+	case !s.Only.Has(r.route):
+		return false
 	case s.Route != "":
 		return strings.EqualFold(s.Route, r.route)
 	case s.Tag != "":
@@ -104,6 +106,7 @@ func (c *Cache) purge(s *selector) {
 // purge keeps the response from being stored and from further clients, if s selects it. The caller holds Cache.mu.
 func (f *fetch) purge(s *selector) {
 	switch {
+	case !s.Only.Has(f.resource.route):
 	case s.Tag != "" && !f.tagged && len(f.purgedTags) < maxTags:
 		f.purgedTags = append(f.purgedTags, s.Tag)
 	case s.Tag != "" && !f.tagged, s.selects(&f.resource):

@@ -142,8 +142,14 @@ func revokeConsumer(c *operation.Call) error {
 		return err
 	}
 	consumer.Keys, consumer.Password = nil, ""
+	value := spec.Encode(&consumer)
+	if unchanged.Target == kv.TargetAbsent {
+		if err := c.CheckCopy(key, value); err != nil {
+			return err
+		}
+	}
 	w, err := c.Node.Write(c, kv.Txn{
-		Compare: []kv.Compare{unchanged}, Then: []kv.Op{kv.Put(kv.Key(key), spec.Encode(&consumer))},
+		Compare: []kv.Compare{unchanged}, Then: []kv.Op{kv.Put(kv.Key(key), value)},
 		Message: cmp.Or(c.Query["message"], "consumer "+name+" revoked"),
 	})
 	if err != nil {

@@ -70,7 +70,7 @@ func listUsage(c *operation.Call) error {
 // name. Each such consumer whose name begins with prefix has at least one row, and one for the quota of its plan.
 func usageOf(c *operation.Call, wanted func(usage.Caller) bool, prefix string) []CallerUsage {
 	table, now := c.Node.Table(), c.Node.Now()
-	b := rowBuilder{rules: table.Quotas().Rules(), periods: map[bool][2]string{}}
+	b := rowBuilder{rules: table.Quotas().Rules(), periods: map[bool][2]string{}, hide: c.Hide}
 	consumers, others := map[string][]CallerUsage{}, map[string][]CallerUsage{} // by name
 	for _, monthly := range []bool{true, false} {
 		current := usage.PeriodAt(now, monthly)
@@ -131,12 +131,13 @@ func appendSorted(all, rows []CallerUsage, state string) []CallerUsage {
 
 type rowBuilder struct {
 	rules   map[string]usage.Rule
-	periods map[bool][2]string // the current and the previous one, by whether they are months
+	periods map[bool][2]string  // the current and the previous one, by whether they are months
+	hide    func(string) string // the address of an authentication service can come from a variable
 }
 
 // add returns rows with one for a caller, which it appends unless it exists.
 func (b *rowBuilder) add(rows []CallerUsage, c usage.Caller, monthly bool) ([]CallerUsage, *CallerUsage) {
-	row := CallerUsage{Name: c.Name, Kind: c.Kind.String(), Source: c.Source(), Policy: c.Policy, Period: b.periods[monthly][0], PreviousPeriod: b.periods[monthly][1]}
+	row := CallerUsage{Name: c.Name, Kind: c.Kind.String(), Source: b.hide(c.Source()), Policy: c.Policy, Period: b.periods[monthly][0], PreviousPeriod: b.periods[monthly][1]}
 	if rule := b.rules[c.Policy]; rule.Monthly == monthly {
 		row.Limit = rule.Limit
 	}

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"grapevine/internal/keyscope"
 )
 
 const (
@@ -41,7 +43,18 @@ type Record struct {
 	Origin string `json:"origin"`
 	Seq    uint64 `json:"seq"`
 	Purge
+	// Routes carries Purge.Only, from feature level 4.
+	Routes keyscope.Routes `json:"routes,omitempty"`
 }
+
+// purge returns the purge with its routes.
+func (r Record) purge() Purge {
+	p := r.Purge
+	p.Only = r.Routes
+	return p
+}
+
+func (r Record) size() int { return r.Purge.size() + len(r.Routes) }
 
 // Log has the purges that a node has applied. It is safe for concurrent use.
 type Log struct {
@@ -66,13 +79,13 @@ func NewLog(apply func(Purge)) *Log {
 func (l *Log) add(p Purge) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.record(Record{l.origin, l.made.Load() + 1, p}, time.Now())
+	l.record(Record{Origin: l.origin, Seq: l.made.Load() + 1, Purge: p, Routes: p.Only}, time.Now())
 	l.forget()
 	return l.made.Add(1)
 }
 
 func (l *Log) record(r Record, at time.Time) {
-	l.apply(r.Purge)
+	l.apply(r.purge())
 	l.heads[r.Origin] = Head{r.Seq, at}
 	l.records, l.bytes = append(l.records, r), l.bytes+r.size()+recordOverhead
 	for l.bytes > maxRecordBytes {
@@ -103,7 +116,7 @@ func (l *Log) merge(m Message) {
 	maps.DeleteFunc(m.Heads, func(origin string, _ Head) bool { return len(origin) > maxOriginBytes })
 	for _, r := range m.Records {
 		head := m.Heads[r.Origin]
-		if r.Seq == l.heads[r.Origin].Seq+1 && r.Seq <= head.Seq && head.At.After(horizon) && r.Check() == nil {
+		if r.Seq == l.heads[r.Origin].Seq+1 && r.Seq <= head.Seq && head.At.After(horizon) && r.purge().Check() == nil {
 			l.record(r, head.At)
 		}
 	}

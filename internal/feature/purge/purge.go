@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/routing"
+	"grapevine/internal/keyscope"
 )
 
 // MaxBytes is the maximum length of a URL, a prefix or a tag.
@@ -22,6 +23,9 @@ type Purge struct {
 	Prefix string `json:"prefix,omitempty" doc:"all URLs that begin with this URL or path, which has no query; / selects everything"`
 	Route  string `json:"route,omitempty" doc:"all responses of the route with this id"`
 	Tag    string `json:"tag,omitempty" doc:"all responses with this tag in Cache-Tag or Surrogate-Key"`
+
+	// Only limits the purge of a team to its routes. It is no part of the API's documents.
+	Only keyscope.Routes `json:"-"`
 }
 
 // Check returns an error unless exactly one field is set, and is valid.
@@ -32,6 +36,8 @@ func (p Purge) Check() error {
 		return errors.New("a purge needs exactly one of url, prefix, route and tag")
 	case len(value) > MaxBytes:
 		return fmt.Errorf("%s: has %d bytes, want at most %d", name, len(value), MaxBytes)
+	case len(p.Only) > MaxBytes:
+		return fmt.Errorf("the prefixes of the token have more than %d bytes, so it can only purge a route", MaxBytes)
 	case strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return fmt.Errorf("%s %.80q: must be ASCII without spaces; in a URL, write other characters as escapes such as %%20", name, value)
 	case strings.Contains(p.Tag, ","):

@@ -31,7 +31,11 @@ func Of(g *gateway.Gateway) Node {
 
 // WriterOf returns the author of a token's writes, as package plan describes it.
 func WriterOf(s keyscope.Scope) plan.Writer {
-	return plan.Writer{Owns: s.Covers, Hosts: s.Hosts, Paths: s.Paths}
+	owns := func(key string) bool {
+		_, maintains := s.Maintains(key)
+		return maintains || s.Covers(key)
+	}
+	return plan.Writer{Owns: owns, Hosts: s.Hosts, Paths: s.Paths}
 }
 
 // After returns the view that results from ops.

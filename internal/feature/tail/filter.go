@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"grapevine/internal/keyscope"
 )
 
 // Filter selects the requests that match all of its fields that are not empty.
@@ -16,6 +18,8 @@ type Filter struct {
 	Client string `json:"client,omitempty"`
 	// ID is a correlation id.
 	ID string `json:"id,omitempty"`
+	// Only has the routes of a team. Nodes below feature level 4 ignore it.
+	Only keyscope.Routes `json:"only,omitempty"`
 	// ShowVariables selects nothing. Without it, nodes from feature level 3 on hide the values of their files' variables.
 	ShowVariables bool `json:"showVariables,omitempty"`
 }
@@ -31,12 +35,13 @@ func (f Filter) Check() error {
 
 type matcher struct {
 	route, id   string
+	only        keyscope.Routes
 	least, most int          // statuses
 	clients     netip.Prefix // invalid: all
 }
 
 func (f Filter) compile() (matcher, error) {
-	m := matcher{route: f.Route, id: f.ID, most: 999}
+	m := matcher{route: f.Route, id: f.ID, only: f.Only, most: 999}
 	if len(f.Route) > maxRoute {
 		return m, fmt.Errorf("route %.40q: is longer than %d bytes", f.Route, maxRoute)
 	}
@@ -71,6 +76,9 @@ func (f Filter) compile() (matcher, error) {
 }
 
 func (m *matcher) matches(route, id string, status int, client netip.Addr) bool {
+	if !m.only.Has(route) {
+		return false
+	}
 	return (m.route == "" || m.route == route) && (m.id == "" || m.id == id) && m.least <= status && status <= m.most &&
 		(!m.clients.IsValid() || m.clients.Contains(client.Unmap().WithZone("")))
 }

@@ -21,11 +21,11 @@ var (
 	Validate               = operation.Post("validate", "/v1/validate", access.RoleRead, operation.KeysInBody).FromEdges()
 	Status                 = operation.Get("status", "/v1/status", access.RoleRead, operation.NoKeys)
 	Reload                 = operation.Post("reload", "/v1/reload", access.RoleAdmin, operation.AllKeys).OnReadOnlyEdges()
-	ListRoutes             = operation.Get("listRoutes", "/v1/routes", access.RoleRead, operation.AllKeys)
+	ListRoutes             = operation.Get("listRoutes", "/v1/routes", access.RoleRead, operation.TeamsOwn)
 	ListClientCertificates = operation.Get("listClientCertificates", "/v1/certs", access.RoleRead, operation.AllKeys)
 	GetCertificateHost     = operation.Get("getCertificateHost", "/v1/certs/hosts/{host}", access.RoleRead, operation.AllKeys)
-	ExplainRoutes          = operation.Get("explainRoutes", "/v1/routes/explain", access.RoleRead, operation.AllKeys)
-	LintRoutes             = operation.Get("lintRoutes", "/v1/routes/lint", access.RoleRead, operation.AllKeys)
+	ExplainRoutes          = operation.Get("explainRoutes", "/v1/routes/explain", access.RoleRead, operation.TeamsOwn)
+	LintRoutes             = operation.Get("lintRoutes", "/v1/routes/lint", access.RoleRead, operation.TeamsOwn)
 	ListLimits             = operation.Get("listLimits", "/v1/limits", access.RoleRead, operation.AllKeys)
 	ShowExposure           = operation.Get("showExposure", "/v1/exposure", access.RoleRead, operation.AllKeys)
 	CheckProviders         = operation.Post("checkProviders", "/v1/providers/check", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
@@ -44,19 +44,19 @@ var (
 
 // Backends.
 var (
-	ListClusters            = operation.Get("listClusters", "/v1/clusters", access.RoleRead, operation.AllKeys)
-	GetCluster              = operation.Get("getCluster", "/v1/clusters/{cluster}", access.RoleRead, operation.AllKeys)
+	ListClusters            = operation.Get("listClusters", "/v1/clusters", access.RoleRead, operation.TeamsOwn)
+	GetCluster              = operation.Get("getCluster", "/v1/clusters/{cluster}", access.RoleRead, operation.TeamsOwn)
 	ResetBreaker            = operation.Post("resetBreaker", "/v1/clusters/reset-breaker", access.RoleWrite, operation.AllKeys)
-	ListInstances           = operation.Get("listInstances", "/v1/instances", access.RoleRead, operation.AllKeys)
+	ListInstances           = operation.Get("listInstances", "/v1/instances", access.RoleRead, operation.TeamsOwn)
 	DrainInstance           = operation.Post("drainInstance", "/v1/instances/{route}/{instance}/drain", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
 	UndrainInstance         = operation.Delete("undrainInstance", "/v1/instances/{route}/{instance}/drain", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
 	SetInstanceWeight       = operation.Put("setInstanceWeight", "/v1/instances/{route}/{instance}/weight", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
 	ResetInstanceWeight     = operation.Delete("resetInstanceWeight", "/v1/instances/{route}/{instance}/weight", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
-	ListMaintenance         = operation.Get("listMaintenance", "/v1/maintenance", access.RoleRead, operation.AllKeys)
+	ListMaintenance         = operation.Get("listMaintenance", "/v1/maintenance", access.RoleRead, operation.TeamsOwn)
 	BeginMaintenance        = operation.Put("beginMaintenance", "/v1/maintenance", access.RoleWrite, operation.AllKeys)
 	EndMaintenance          = operation.Delete("endMaintenance", "/v1/maintenance", access.RoleWrite, operation.AllKeys)
-	BeginClusterMaintenance = operation.Put("beginClusterMaintenance", "/v1/maintenance/{cluster}", access.RoleWrite, operation.AllKeys)
-	EndClusterMaintenance   = operation.Delete("endClusterMaintenance", "/v1/maintenance/{cluster}", access.RoleWrite, operation.AllKeys)
+	BeginClusterMaintenance = operation.Put("beginClusterMaintenance", "/v1/maintenance/{cluster}", access.RoleWrite, operation.TeamsOwn)
+	EndClusterMaintenance   = operation.Delete("endClusterMaintenance", "/v1/maintenance/{cluster}", access.RoleWrite, operation.TeamsOwn)
 )
 
 // Leases of announced instances. A lease is a connection to its own agent.
@@ -71,7 +71,7 @@ var (
 
 // The cluster.
 var (
-	ListMembers        = operation.Get("listMembers", "/v1/members", access.RoleRead, operation.AllKeys)
+	ListMembers        = operation.Get("listMembers", "/v1/members", access.RoleRead, operation.TeamsOwn)
 	JoinMembers        = operation.Post("joinMembers", "/v1/members/join", access.RoleAdmin, operation.AllKeys).OnReadOnlyEdges()
 	Leave              = operation.Post("leave", "/v1/leave", access.RoleAdmin, operation.AllKeys).OnReadOnlyEdges()
 	RemoveMember       = operation.Delete("removeMember", "/v1/members/{node}", access.RoleAdmin, operation.AllKeys)
@@ -98,7 +98,7 @@ var (
 
 // Observation.
 var (
-	Stats       = operation.Get("stats", "/v1/stats", access.RoleRead, operation.AllKeys)
+	Stats       = operation.Get("stats", "/v1/stats", access.RoleRead, operation.TeamsOwn)
 	ListEvents  = operation.Get("listEvents", "/v1/events", access.RoleRead, operation.AllKeys)
 	TestWebhook = operation.Post("testWebhook", "/v1/events/test", access.RoleWrite, operation.AllKeys).OnReadOnlyEdges()
 	DebugBundle = operation.Get("debugBundle", "/v1/debug/bundle", access.RoleAdmin, operation.AllKeys)

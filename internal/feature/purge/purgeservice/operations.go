@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/purge"
+	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
 )
 
@@ -21,16 +22,17 @@ type Purged struct {
 }
 
 // PurgeCache is the endpoint of this feature.
-var PurgeCache = operation.Post("purgeCache", "/v1/cache/purge", access.RoleWrite, operation.AllKeys)
+var PurgeCache = operation.Post("purgeCache", "/v1/cache/purge", access.RoleWrite, operation.TeamsOwn)
 
 // Operations returns the operations of the API. Without a spreader, they are refused.
 func Operations(spreader *purge.Spreader) []operation.Operation {
 	return []operation.Operation{{
 		Endpoint: PurgeCache, Serve: func(c *operation.Call) error { return purgeCache(c, spreader) },
 		Summary: "Remove responses from the cache of all nodes",
-		Text:    "The body has exactly one field. A purge is no change of the store: it needs no leader, and has no revision. Nodes that are cut off apply it when they reconnect.",
-		Params:  slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" || p.Name == "message" }),
-		Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: purge.Purge{}, Limit: operation.MaxSmallBody},
+		Text: "The body has exactly one field. A purge is no change of the store: it needs no leader, and has no revision. Nodes that are cut off apply it when they reconnect. " +
+			"A token with hosts or paths removes only the responses of its own routes.",
+		Params: slices.DeleteFunc(operation.WriteParams(), func(p operation.Param) bool { return p.Name == "dryRun" || p.Name == "message" }),
+		Body:   &operation.Body{Types: []string{operation.TypeJSON}, Document: purge.Purge{}, Limit: operation.MaxSmallBody},
 		Responses: []operation.Response{
 			{Status: 200, Text: "the requested nodes have applied it", Document: Purged{}},
 			{Status: 202, Text: "not all requested nodes have applied it yet", Document: Purged{}},
@@ -48,13 +50,16 @@ func purgeCache(c *operation.Call, spreader *purge.Spreader) error {
 	if err != nil {
 		return err
 	}
+	if err := limitToOwnRoutes(c, &p); err != nil {
+		return err
+	}
 	if err := p.Check(); err != nil {
 		return operation.CodeBadRequest.Errorf("%v", err)
 	}
 	if spreader == nil {
 		return operation.CodeBadRequest.Errorf("this node can't purge the cache")
 	}
-	if err := checkPurgedRoute(c.Node.Table(), strings.ToLower(p.Route)); err != nil {
+	if err := checkPurgedRoute(c, strings.ToLower(p.Route)); err != nil {
 		return err
 	}
 	c.Audited = true
@@ -75,12 +80,26 @@ func purgeCache(c *operation.Call, spreader *purge.Spreader) error {
 	return nil
 }
 
+// limitToOwnRoutes keeps the purge of a team from removing the responses of other routes, which can have the same URLs
+// and tags.
+func limitToOwnRoutes(c *operation.Call, p *purge.Purge) error {
+	if p.Route != "" {
+		return c.CoversRoute(p.Route)
+	}
+	p.Only = c.Scope().Routes()
+	if p.Only == "" || c.Node.Readable == nil {
+		return nil
+	}
+	return c.Node.Readable("a team's purge by URL, prefix or tag", spec.Newer{Level: keyscope.Level})
+}
+
 // checkPurgedRoute refuses an unknown route, because the purge would silently have no effect.
-func checkPurgedRoute(table *gateway.Table, id string) error {
+func checkPurgedRoute(c *operation.Call, id string) error {
+	table := c.Node.Table()
 	if id == "" || table == nil {
 		return nil
 	}
-	routes := table.Routes()
+	routes := operation.Only(table.Routes(), func(r gateway.RouteStatus) bool { return c.OwnsRoute(r.ID) })
 	if slices.ContainsFunc(routes, func(r gateway.RouteStatus) bool { return r.ID == id }) {
 		return nil
 	}

@@ -12,8 +12,8 @@ import (
 
 // The endpoints of this feature.
 var (
-	Tail     = operation.Get("tail", "/v1/tail", access.RoleRead, operation.AllKeys)
-	Failures = operation.Get("failures", "/v1/failures", access.RoleRead, operation.AllKeys)
+	Tail     = operation.Get("tail", "/v1/tail", access.RoleRead, operation.TeamsOwn)
+	Failures = operation.Get("failures", "/v1/failures", access.RoleRead, operation.TeamsOwn)
 )
 
 // Operations returns the operations of the API. Without a collector, they are refused.
@@ -50,8 +50,14 @@ func Operations(collector *tail.Collector) []operation.Operation {
 func tailFilter(c *operation.Call, collector *tail.Collector) (tail.Filter, error) {
 	f := tail.Filter{Route: c.Query["route"], Status: c.Query["status"], Client: c.Query["client"], ID: c.Query["id"]}
 	f.ShowVariables = c.SeesVariables()
+	f.Only = c.Scope().Routes()
 	if err := f.Check(); err != nil {
 		return f, operation.CodeBadRequest.Errorf("%v", err)
+	}
+	if f.Route != "" {
+		if err := c.CoversRoute(f.Route); err != nil {
+			return f, err
+		}
 	}
 	if collector == nil {
 		return f, operation.CodeRefused.Errorf("node %q collects no requests", c.Node.Name())
@@ -70,7 +76,7 @@ func failures(c *operation.Call, collector *tail.Collector) error {
 			return operation.CodeBadRequest.Errorf("limit %.40q: must be a number from 1 to %d", text, tail.MaxLimit)
 		}
 	}
-	c.Answer(http.StatusOK, collector.Recent(c.R.Context(), tailNodes(c), filter, limit))
+	c.Answer(http.StatusOK, ownRequests(c, collector.Recent(c.R.Context(), tailNodes(c), filter, limit)))
 	return nil
 }
 
@@ -91,18 +97,45 @@ func followTail(c *operation.Call, collector *tail.Collector) error {
 			s.Connect()
 			connected = true
 		}
-		if v := c.HiddenVariables(); v != nil { // for older nodes, which hide nothing but often have the same variables
-			for _, record := range r.Requests {
-				record.Hide(v.Replacer.Replace)
-			}
+		for _, record := range r.Requests {
+			record.Hide(c.Hide) // also for older nodes, which hide nothing but often have the same variables
 		}
-		s.Event("report", "", r)
+		s.Event("report", "", ownRequests(c, r))
 		return s.Flush()
 	})
 	if errors.Is(err, tail.ErrFollowers) {
 		return operation.CodeRefused.Errorf("%v", err)
 	}
 	return err
+}
+
+// ownRequests applies OwnRecord to a report. Older nodes send the requests of all routes.
+func ownRequests(c *operation.Call, r tail.Report) tail.Report {
+	own := []*tail.Record{}
+	for _, record := range r.Requests {
+		if shown := OwnRecord(c, record); shown != nil {
+			own = append(own, shown)
+		}
+	}
+	r.Requests = own
+	return r
+}
+
+// OwnRecord returns what the client may see of a request: nothing if it doesn't own the route, and nothing about another
+// owner's cluster.
+func OwnRecord(c *operation.Call, r *tail.Record) *tail.Record {
+	if !c.OwnsRoute(r.Route) {
+		return nil
+	}
+	if r.Cluster == "" || c.OwnsCluster(r.Cluster) {
+		return r
+	}
+	limited := *r
+	limited.Cluster = ""
+	limited.Destination = ""
+	limited.Cause = ""
+	limited.Setting = ""
+	return &limited
 }
 
 func tailNodes(c *operation.Call) (nodes []tail.Node) {

@@ -1,0 +1,139 @@
+package api
+
+import (
+	"fmt"
+	"maps"
+
+	"grapevine/agent/stats"
+	"grapevine/gateway"
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/tail/tailservice"
+	"grapevine/internal/keyscope"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+// This file removes what a token with prefixes doesn't own from the documents that describe the live state.
+
+// notReady replaces the reason why a node is not ready, which can name any cluster.
+const notReady = "the node is not ready; a token without --prefix shows why"
+
+func ownFaults(c *operation.Call, faults []spec.Fault) []spec.Fault {
+	return operation.Only(faults, func(f spec.Fault) bool { return c.Owns(f.Key) })
+}
+
+// ownMaintenance keeps that of the whole gateway, because it affects every route, but without its admitted clients.
+func ownMaintenance(c *operation.Call, all []gateway.MaintenanceStatus) []gateway.MaintenanceStatus {
+	own := operation.Only(all, func(m gateway.MaintenanceStatus) bool {
+		return m.Cluster == "" || c.OwnsCluster(m.Cluster) || c.Owns(keyscope.MaintenanceKey+"/"+m.Cluster)
+	})
+	for i, m := range own {
+		if m.Cluster == "" && !c.Owns(keyscope.MaintenanceKey) {
+			own[i].Allow = nil
+		}
+	}
+	return own
+}
+
+func ownRoutes(c *operation.Call, table *gateway.Table) []gateway.RouteStatus {
+	return operation.Only(table.Routes(), func(r gateway.RouteStatus) bool { return c.OwnsRoute(r.ID) })
+}
+
+func (a *API) limitStatus(c *operation.Call, s *Status) {
+	s.Team = c.Scope().IsTeam()
+	s.Table.Faults = ownFaults(c, s.Table.Faults)
+	s.Table.Notices = ownFaults(c, s.Table.Notices)
+	s.Maintenance = ownMaintenance(c, s.Maintenance)
+	if s.Team && a.Gateway != nil {
+		s.Table.Routes = len(ownRoutes(c, a.Gateway.Table()))
+	}
+	if a.running(c, rollout.Canary) == nil {
+		s.Table.Canary = ""
+	}
+	if s.Waiting != "" {
+		s.Waiting = notReady
+	}
+	if s.Cluster != nil {
+		s.Cluster.Alarms = []string{}
+	}
+	// The node's alarms and the errors of its files are texts that can name any key.
+	n := s.Node
+	s.Node = Node{
+		ID: n.ID, Name: n.Name, Region: n.Region, Version: n.Version, Build: n.Build, PID: n.PID, StartedAt: n.StartedAt,
+		MemoryBytes: n.MemoryBytes, DataDir: n.DataDir,
+		Listeners: a.ownListenersIn(c, n.Listeners), ClosedListeners: a.ownListenersIn(c, n.ClosedListeners),
+	}
+}
+
+// ownListenersIn removes the named listeners of the store that have another owner.
+func (a *API) ownListenersIn(c *operation.Call, byName map[string]string) map[string]string {
+	view, own := a.Store.View(), maps.Clone(byName)
+	maps.DeleteFunc(own, func(name, _ string) bool {
+		key := plan.ListenerPrefix + name
+		_, stored := view.Get(kv.Key(key))
+		return stored && !spec.ListenerName(name).IsDefault() && !c.Owns(key)
+	})
+	return own
+}
+
+// limitReport returns a copy of a report with the team's routes and clusters.
+func (a *API) limitReport(c *operation.Call, r stats.Report) stats.Report {
+	own := r.OfRoutes(c.OwnsRoute)
+	own.Health = operation.Only(r.Health, func(s stats.HealthState) bool { return c.OwnsCluster(s.Cluster) })
+	own.Queues = operation.Only(r.Queues, func(q stats.QueueState) bool { return c.OwnsCluster(q.Cluster) })
+	hasOlderNodes := a.LowestLevel != nil && a.LowestLevel() < keyscope.Level
+	own.Nodes = map[string]stats.NodeReport{}
+	for id, n := range r.Nodes {
+		limited := stats.NodeReport{Problem: n.Problem, Connections: n.Connections}
+		if !hasOlderNodes { // they count the requests of all routes
+			limited.Traffic = n.Traffic
+		}
+		if n.Waiting != "" {
+			limited.Waiting = notReady
+		}
+		own.Nodes[id] = limited
+	}
+	return own
+}
+
+// limitExplanation returns an error if another owner's route receives the request.
+func (a *API) limitExplanation(c *operation.Call, e *gateway.Explanation) error {
+	if e.Route != "" && !c.OwnsRoute(e.Route) {
+		return c.Limited("a route of another owner receives this request")
+	}
+	candidates := operation.Only(e.Candidates, func(r gateway.Candidate) bool { return c.OwnsRoute(r.ID) })
+	if e.Route == "" && len(candidates) < len(e.Candidates) {
+		e.Setting = "" // it names the route that has caused the error
+	}
+	e.Candidates = candidates
+	e.Near = operation.Only(e.Near, func(r gateway.NearRoute) bool { return c.OwnsRoute(r.Route) })
+	if a.running(c, rollout.Canary) == nil {
+		e.Canary = ""
+	}
+	if e.Recent != nil {
+		e.Recent = tailservice.OwnRecord(c, e.Recent)
+	}
+	e.Maintenance = ownMaintenance(c, e.Maintenance)
+	split := operation.Only(e.Split, func(p gateway.SplitPart) bool { return c.OwnsCluster(p.Cluster) })
+	otherCluster := len(split) < len(e.Split) || (e.Forward != nil && !c.OwnsCluster(e.Forward.Cluster))
+	otherRules := e.RestrictedBy != "" && !c.OwnsRoute(e.RestrictedBy)
+	e.Split = split
+	if otherCluster || otherRules {
+		hideDetails(e)
+	}
+	return nil
+}
+
+// hideDetails keeps only the outcome of a request that passes another owner's cluster or restrictions.
+func hideDetails(e *gateway.Explanation) {
+	e.Detail = fmt.Sprintf("Route %s receives the request. The rest depends on a cluster or a route of another owner.", e.Route)
+	e.Forward = nil
+	e.RestrictedBy = ""
+	e.Setting = ""
+	for i, step := range e.Steps {
+		e.Steps[i] = exchange.StepReport{Name: step.Name, Custom: step.Custom, Refuses: step.Refuses}
+	}
+}
