@@ -32,6 +32,9 @@ let loadedVersion = ''
 
 export const activeMaintenances = (): Maintenance[] => live.status?.maintenance?.filter((m) => m.state === 'on') ?? []
 
+/** Reports whether the token has hosts or paths. The API then shows only what the team owns. */
+export const isTeam = (): boolean => Boolean(live.status?.team)
+
 /** Reads from the live table of a gateway. */
 export const getLive = <T>(path: string[], signal?: AbortSignal) => get<T>(path, { node: live.gatewayNode }, signal)
 

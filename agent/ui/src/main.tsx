@@ -7,7 +7,7 @@ import { dialogView, resultView, showResult } from './dialogs/dialog'
 import { maintenanceBanner } from './dialogs/maintenance'
 import { h, render, type Child } from './lib/dom'
 import { names, revision } from './lib/format'
-import { activeMaintenances, live, needsToken, pollError, refresh, showPage, stopPolling, type Page } from './live'
+import { activeMaintenances, isTeam, live, needsToken, pollError, refresh, showPage, stopPolling, type Page } from './live'
 import { certificatesPage } from './pages/certificates'
 import { clusterPage } from './pages/cluster'
 import { clustersPage } from './pages/clusters'
@@ -21,6 +21,8 @@ interface Section {
   path: string
   title: string
   open(id: string): Page
+  /** The page needs keys or operations that a team doesn't have. */
+  notForTeams?: boolean
 }
 
 const overview: Section = { path: '', title: 'Overview', open: overviewPage }
@@ -28,8 +30,8 @@ const sections: Section[] = [
   overview,
   { path: 'routes', title: 'Routes', open: (id) => (id ? routePage(id) : routesPage()) },
   { path: 'clusters', title: 'Clusters', open: (id) => (id ? clusterPage(id) : clustersPage()) },
-  { path: 'consumers', title: 'Consumers', open: consumersPage },
-  { path: 'certificates', title: 'Certificates', open: certificatesPage },
+  { path: 'consumers', title: 'Consumers', open: consumersPage, notForTeams: true },
+  { path: 'certificates', title: 'Certificates', open: certificatesPage, notForTeams: true },
   { path: 'history', title: 'History', open: (prefix) => new HistoryPage(prefix) },
 ]
 
@@ -51,6 +53,7 @@ function navigate(): void {
 
 function topBar(): Child {
   const status = !needsToken() && live.status
+  const shown: Section[] = sections.filter((s) => !(s.notForTeams && isTeam()))
   return (
     <header class="top">
       <span class="brand">
@@ -58,7 +61,7 @@ function topBar(): Child {
         Grapevine
       </span>
       <nav aria-label="Pages">
-        {sections.map((s) => (
+        {shown.map((s) => (
           <a href={`#/${s.path}`} aria-current={s === section && 'page'}>
             {s.title}
           </a>

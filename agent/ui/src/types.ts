@@ -67,6 +67,7 @@ export interface Status {
   listeners: Record<string, string>
   closedListeners?: Record<string, string>
   unconfirmed?: Rollout
+  team?: boolean
   maintenance: Maintenance[] | null
   cluster?: { alive: number; members: number; tolerance: string }
 }

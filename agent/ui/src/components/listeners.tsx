@@ -1,7 +1,7 @@
 // This file lists the listeners and the policies below the routes.
 import { h, type Child } from '../lib/dom'
 import { count } from '../lib/format'
-import { live } from '../live'
+import { isTeam, live } from '../live'
 import type { Policy, Route } from '../types'
 import { Badge, Card } from './basics'
 import { Table } from './table'
@@ -73,10 +73,11 @@ export class ListenersAndPolicies {
   }
 
   view(): Child {
+    const showsPolicies: boolean = !isTeam() || Boolean(this.policies?.length)
     return (
       <div class="columns">
         <Card title="Listeners">{this.listenerTable.view(this.policies && listeners())}</Card>
-        <Card title="Policies">{this.policyTable.view(this.policies)}</Card>
+        {showsPolicies && <Card title="Policies">{this.policyTable.view(this.policies)}</Card>}
       </div>
     )
   }

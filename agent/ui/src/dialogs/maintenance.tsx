@@ -1,7 +1,7 @@
 import { call } from '../api'
 import { Time } from '../components/basics'
 import { h, type Child, type Fields } from '../lib/dom'
-import { activeMaintenances, live } from '../live'
+import { activeMaintenances, isTeam, live } from '../live'
 import type { Maintenance } from '../types'
 import { finish, openDialog, write } from './dialog'
 
@@ -11,8 +11,10 @@ const pathOf = (cluster: string) => (cluster ? ['maintenance', cluster] : ['main
 
 export const underMaintenance = (cluster: string): boolean => activeMaintenances().some((m) => m.cluster === cluster)
 
+const mayMaintain = (cluster: string): boolean => cluster !== '' || !isTeam()
+
 export function maintenanceButton(cluster: string): Child {
-  return !underMaintenance(cluster) && <button onclick={() => begin(cluster)}>Start maintenance</button>
+  return mayMaintain(cluster) && !underMaintenance(cluster) && <button onclick={() => begin(cluster)}>Start maintenance</button>
 }
 
 export function maintenanceBanner(m: Maintenance): Child {
@@ -28,7 +30,7 @@ export function maintenanceBanner(m: Maintenance): Child {
         {m.by && `Started by ${m.by}. `}
         {m.until ? ['It ends ', <Time at={m.until} />, '.'] : 'It has no end time.'}
       </p>
-      <button onclick={() => end(m)}>End maintenance</button>
+      {mayMaintain(m.cluster) && <button onclick={() => end(m)}>End maintenance</button>}
     </div>
   )
 }

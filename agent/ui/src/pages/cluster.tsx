@@ -6,7 +6,7 @@ import { entryActions } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
-import { getLive, live, type Page } from '../live'
+import { getLive, isTeam, live, type Page } from '../live'
 import type { Cluster, Destination, Entry, Instance } from '../types'
 
 export function clusterPage(id: string): Page {
@@ -20,7 +20,7 @@ export function clusterPage(id: string): Page {
     title: `Cluster ${id}`,
     statsQuery: { cluster: id },
     async load(signal, changed) {
-      if (changed) entry = await getEntry(`gateway/clusters/${id}`, signal)
+      if (changed) entry = await getEntry(`gateway/clusters/${id}`, signal).catch(ignoreDenied)
       if (changed || cluster) cluster = await getLive<Cluster>(['clusters', id], signal).catch(ignoreNotFound)
       instances = (await get<{ instances: Instance[] }>(['instances'], { route: id }, signal)).instances
       loaded = true
@@ -60,6 +60,11 @@ export function clusterPage(id: string): Page {
       ),
     ],
   }
+}
+
+/** A team can own the backends of a route without owning any key of a cluster. */
+function ignoreDenied(error: unknown): undefined {
+  if (!(error instanceof ApiError && error.status === 403)) throw error
 }
 
 function ignoreNotFound(error: unknown): undefined {
@@ -125,7 +130,7 @@ function newInstanceTable(): Table<Instance> {
       { title: 'Version', cell: (i) => i.version ?? '–' },
       { title: 'Owner', cell: (i) => [i.owner || '–', i.source && <small>{i.source}</small>] },
       { title: 'Started', cell: (i) => (i.since ? <Time at={i.since} /> : '–') },
-      { title: 'Action', cell: (i) => (i.source ? 'Drain it in its source' : drainInstanceButton(i)) },
+      { title: 'Action', cell: (i) => (i.source ? 'Drain it in its source' : !isTeam() && drainInstanceButton(i)) },
     ],
     key: (i) => i.instance,
     empty: 'No instance is announced.',

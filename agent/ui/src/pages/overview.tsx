@@ -5,7 +5,7 @@ import { Pager, Table, trafficColumns } from '../components/table'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { compact, count, duration, names, percent, revision } from '../lib/format'
-import { live, totals, type Page } from '../live'
+import { isTeam, live, totals, type Page } from '../live'
 import { errorRatio } from '../series'
 import type { NodeStats, Stats, Status } from '../types'
 
@@ -162,6 +162,6 @@ function problemList({ nodes, health }: Stats, pager: Pager): Child {
   return items.length > 0 ? (
     [<ul class="problems">{pager.select(items)}</ul>, pager.buttons()]
   ) : (
-    <Empty>There are no alarms, and no destination is failing.</Empty>
+    <Empty>{isTeam() ? 'None of your destinations is failing.' : 'There are no alarms, and no destination is failing.'}</Empty>
   )
 }

@@ -1,7 +1,7 @@
 // These tests cover tokens, large tables and failing nodes.
 import assert from 'node:assert/strict'
 import { press, dialog, go, inspect, page, region, shows, test } from './browser.js'
-import { dashboard, first, startCanary, third } from './cluster.js'
+import { dashboard, first, healthy, startCanary, third } from './cluster.js'
 import { Agent } from './nodes.js'
 
 test(
@@ -45,6 +45,34 @@ test(
   },
   /status of 40[13]/,
 )
+
+test('a team sees and changes only what it owns', async () => {
+  const prefixes = ['gateway/routes/search-*', 'gateway/clusters/search-*']
+  const token = await first.createToken('access', { name: 'search', role: 'write', prefixes, hosts: ['search.test'] })
+  await first.set({
+    'clusters/search-web': { destinations: { a: healthy } },
+    'routes/search-web': { hosts: ['search.test'], path: '/{**rest}', cluster: 'search-web' },
+  })
+  await page.goto(dashboard)
+  await page.evaluate((value: string) => sessionStorage.setItem(`grapevine.token:${location.pathname}`, value), token)
+  await page.reload()
+  await shows(page.getByRole('main'), '1 route ·')
+  await shows(region('Needs attention'), 'None of your destinations is failing')
+  assert.equal(await page.getByRole('link', { name: 'Consumers' }).count(), 0)
+  assert.equal(await page.getByRole('button', { name: 'Start maintenance' }).count(), 0)
+  for (const section of ['Routes', 'History', 'Clusters']) {
+    await go(section)
+    await row('search-web').first().waitFor()
+    assert.doesNotMatch(await page.getByRole('main').innerText(), /catalog/)
+  }
+  await go('search-web')
+  await press('Start maintenance')
+  await dialog.getByRole('button', { name: 'Start maintenance' }).press('Enter')
+  await shows(page.getByRole('main'), 'Maintenance of cluster search-web')
+  await first.call('DELETE', '/v1/maintenance/search-web?timeout=3m')
+  await press('Sign out')
+  await page.getByRole('link', { name: 'Consumers' }).waitFor()
+})
 
 test('many routes are paged and filtered', async () => {
   const count = Number(process.env.ROUTES)
