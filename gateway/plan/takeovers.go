@@ -256,7 +256,11 @@ func (c contender) intruded(placed bool) *Route {
 		if len(route.Spec.Clients)+len(route.Spec.Listeners) > 0 && rule.Path.Literals() >= guard.Path.Literals() { // other clients get a later route
 			last := *guard
 			last.Order = lastOrder
-			if c.takes(&last, isOpen) {
+			// A route with listeners reserves its paths on the others, until a route there is as specific.
+			servesAlready := func(other *Route) bool {
+				return isOpen(other) && (len(route.Spec.Listeners) == 0 || other.Spec.Path.Template().Literals() >= guard.Path.Literals())
+			}
+			if c.takes(&last, servesAlready) {
 				return route
 			}
 		}

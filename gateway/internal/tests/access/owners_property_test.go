@@ -87,9 +87,12 @@ var parties = []party{
 	{name: "p-", paths: []string{"/p/**"}, keys: []string{"routes/p-1"}, preferred: map[string][]string{"Path": {"/p/{**r}", "/p/x"}}},
 	{name: "old-", keys: []string{"routes/old-1", "routes/old-1", "routes/old-2", "routes/old-2", "routes/old-2", "clusters/old-1", "policies/old-1", "consumers/old-1"}},
 	{name: "new-", keys: []string{"routes/new-1", "routes/new-2"}},
-	{name: "acme", keys: []string{"tenants/acme", "tenants/acme", "tenants/acme", "clusters/acme"}},
-	{name: "globex", keys: []string{"tenants/globex", "tenants/globex", "tenants/globex", "clusters/globex"}},
+	{name: "acme", keys: []string{"tenants/acme", "tenants/acme", "tenants/acme", "clusters/acme"}, preferred: ofTenants},
+	{name: "globex", keys: []string{"tenants/globex", "tenants/globex", "tenants/globex", "clusters/globex"}, preferred: ofTenants},
 }
+
+// ofTenants has the cluster of the operator's routes, and the tenants' own ones.
+var ofTenants = map[string][]string{"ClusterID": {"shop", "shop", "shop", "pool", "acme", "globex"}}
 
 // owns reports whether the party may write a key. A tenant has no routes, not even one with its name.
 func (p party) owns(key string) bool {
@@ -112,6 +115,9 @@ func requestsOf(g *generator, issuer *jwttest.Issuer) (all []request) {
 		gatewaytest.Bearer(issuer, object{"tenant_id": "initech"}),
 		"X-API-Key: of-ann",
 		"Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("ann@a.test:hunter2")),
+	}
+	for _, caller := range callers {
+		all = append(all, request{host: "login.example", path: "/login", header: caller})
 	}
 	hosts := []string{"a.test", "x.a.test", "shop.test", "admin.test", "x.in.test", "acme.t.test", "globex.t.test", "initech.t.test", "127.0.0.1"}
 	for _, host := range hosts {
@@ -198,6 +204,7 @@ func (w *world) operatorsFile() string {
 	}
 	w.file["gateway/routes/op-1"] = object{"path": oneOf(g, "/{**r}", "/pay/{**r}"), "cluster": "shop", "limits": object{"rate": oneOf(g, "all", "header", "route")}}
 	w.file["gateway/routes/op-2"] = object{"path": "/{**r}", "hosts": []string{oneOf(g, namePools["Host"]...)}, "cluster": "shop", "requireAuth": true}
+	w.file["gateway/routes/op-6"] = object{"path": "/login", "hosts": []string{"login.example"}, "cluster": "shop", "credentials": object{"apiKey": object{}, "basic": true}}
 	w.file["gateway/config/tenancy"] = object{"domain": "t.test", "acceptUnknown": g.chance(50)}
 	provider := object{"authority": "https://issuer.test", "audience": "shop", "mode": oneOf(g, "off", "off", "optional", "required")}
 	w.file["gateway/config/auth"] = object{"providers": object{"main": provider}}

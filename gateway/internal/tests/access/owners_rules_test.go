@@ -34,6 +34,10 @@ func (c change) violation(r request, before, after outcome) string {
 	if isSame {
 		return c.lostCounts(before, after)
 	}
+	// The old value has decided what an announced route inherits.
+	if before.Route == after.Route && c.isCandidate(before) && (!c.isCandidate(after) || after.Code == "no_route") {
+		return ""
+	}
 	if before.AnsweredBy != "" && !(c.party.isTeam() && c.inScope(r)) {
 		return "was answered by the gateway itself"
 	}
@@ -57,7 +61,7 @@ func (c change) owned(r request, before outcome) bool {
 	if before.Tenant == "" && strings.HasPrefix(before.Code, "tenant_") { // a refused tenant is not named
 		keys = append(keys, c.tenantsOf(r.host)...)
 	}
-	if slices.Contains(keys, c.key) {
+	if slices.Contains(keys, c.key) || (before.Code == "tenant_disabled" && strings.Contains(before.Detail, " "+plan.IDOf(c.key)+" ")) {
 		return true
 	}
 	id := plan.IDOf(c.key)
@@ -157,7 +161,7 @@ func (c change) lostCounts(before, after outcome) string {
 	for policy, left := range after.counts {
 		was, known := before.counts[policy]
 		mayUse := c.party.owns(plan.PolicyPrefix+policy) || (!c.party.isTeam() && mentions(c.old["limits"], policy))
-		if !known || (left < was && !mayUse) {
+		if (!known && after.Status == 0) || (left < was && !mayUse) {
 			return "has lost counts of the policy " + policy
 		}
 	}
@@ -201,9 +205,9 @@ func (c change) takenByTenant(r request, before outcome) string {
 	return ""
 }
 
-// wasCandidate reports whether the old value had the host and path of a request.
-func (c change) wasCandidate(before outcome) bool {
-	return slices.ContainsFunc(before.Candidates, func(candidate gateway.Candidate) bool { return plan.RoutePrefix+candidate.ID == c.key })
+// isCandidate reports whether the written route has the host and path of a request.
+func (c change) isCandidate(o outcome) bool {
+	return slices.ContainsFunc(o.Candidates, func(candidate gateway.Candidate) bool { return plan.RoutePrefix+candidate.ID == c.key })
 }
 
 func (c change) takenFromRoute(before, after outcome) string {
@@ -225,7 +229,7 @@ func (c change) takenFromRoute(before, after outcome) string {
 		return "was for a route with hosts, which the team doesn't have"
 	case c.party.isTeam() && (matched.Host != "" || len(c.party.hosts) == 0) && c.hasHost(matched.Host) && c.hasPath(matched.Path):
 		return "was for another owner's route within the team's hosts and paths"
-	case !c.party.isTeam() && len(c.notices) == 0 && !c.wasCandidate(before):
+	case !c.party.isTeam() && len(c.notices) == 0 && !c.isCandidate(before):
 		return "was taken without a notice"
 	}
 	return ""

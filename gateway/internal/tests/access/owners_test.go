@@ -36,6 +36,7 @@ routes:
   status: {hosts: [own.test], path: /status, cluster: shop}
   admin: {hosts: [admin.test, "*.in.test", console.t.test], path: "/admin/{**r}", cluster: shop, ipAllowList: [10.0.0.0/8]}
   office: {hosts: [www.test], path: "/office/{**r}", cluster: shop, clients: [10.0.0.0/8]}
+  reports: {hosts: [www.test], path: /reports, order: 1, cluster: shop, listeners: [internal]}
   payroll: {hosts: [payroll.test], path: /payroll, cluster: shop, listeners: [internal]}`
 
 func startOwners(t *testing.T) *gatewaytest.Fixture {
@@ -80,6 +81,7 @@ func TestClaimsAndReferencesOfRoutes(t *testing.T) {
 	}{
 		{withPrefixes, `"hosts":["www.test"],"path":"/x","cluster":"globex"`, ""},
 		{withPrefixes, `"hosts":["www.test"],"path":"/office/x","cluster":"shop"`, "routes/office"},
+		{withPrefixes, `"hosts":["www.test"],"path":"/reports","cluster":"shop"`, "routes/reports"},
 		{withPrefixes, `"hosts":["payroll.test"],"path":"/x","cluster":"shop"`, "would publish the host"},
 		{withPrefixes, ownHost + `"cluster":"shop","limits":{"secondRate":"Shared"}`, "would use up the counts"},
 		{withPrefixes, ownHost + `"cluster":"shop","limits":{"rate":"unused"}`, ""},
