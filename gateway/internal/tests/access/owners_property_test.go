@@ -310,6 +310,9 @@ func (w *world) tryWrite(p party) (accepted bool) {
 // useRoute sends a stranger's request to a route with limits, and reports whether it has found one. A request of a tenant
 // would also count for that tenant, on any route.
 func (w *world) useRoute(key string) bool {
+	if w.stored[key]["clients"] != nil { // the real client has another address, and would get another route
+		return false
+	}
 	for i, r := range w.requests {
 		o := w.outcomes[i]
 		if plan.RoutePrefix+o.Route == key && len(o.counts) > 0 && o.Tenant == "" && r.header == "" && r.listener == "" {

@@ -73,6 +73,12 @@ func (c change) owned(r request, before outcome) bool {
 			return true
 		}
 	}
+	for _, candidate := range before.Candidates { // the key has made a route of the party valid, which guards an announced one
+		route := plan.RoutePrefix + candidate.ID
+		if before.Candidates[0].Source == "announced" && c.party.owns(route) && mentions(c.valueOf(route), id) {
+			return true
+		}
+	}
 	existed := c.old != nil || kindOf(c.key) == "maintenance" || c.isAnnounced(id)
 	return slices.ContainsFunc(append(keys, "gateway/consumers/ann"), func(key string) bool {
 		return c.party.owns(key) || (existed && mentions(c.valueOf(key), id))
