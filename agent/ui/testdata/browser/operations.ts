@@ -62,11 +62,12 @@ test('a team sees and changes only what it owns', async () => {
   assert.equal(await page.getByRole('button', { name: 'Start maintenance' }).count(), 0)
   for (const section of ['Routes', 'History', 'Clusters']) {
     await go(section)
-    await row('search-web').first().waitFor()
+    await shows(page.getByRole('main'), 'search-web')
     assert.doesNotMatch(await page.getByRole('main').innerText(), /catalog/)
   }
   await go('search-web')
   await press('Start maintenance')
+  await dialog.getByLabel('Reason').fill('A new index')
   await dialog.getByRole('button', { name: 'Start maintenance' }).press('Enter')
   await shows(page.getByRole('main'), 'Maintenance of cluster search-web')
   await first.call('DELETE', '/v1/maintenance/search-web?timeout=3m')
