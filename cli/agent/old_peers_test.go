@@ -78,17 +78,23 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		return strings.Contains(answer, "on node edge (level unknown)")
 	})
 
-	for _, args := range readingCommands {
+	for _, args := range readingCommands(release) {
 		if out, err := edge.command(old, strings.Fields(args)...).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v: %s", args, err, out)
 		}
 	}
 }
 
-// readingCommands are commands that all releases have.
-var readingCommands = []string{
-	"status", "members", "reachability", "raft list-peers", "alarms list", "tls status", "token list", "certs list", "config list", "config history",
-	"routes list", "routes explain /shop/x", "clusters list", "clusters show shop", "instances list", "maintenance status",
+// readingCommands returns commands that a release has, and that change nothing.
+func readingCommands(release released.Release) []string {
+	commands := []string{
+		"status", "members", "reachability", "raft list-peers", "alarms list", "tls cert", "token list", "config list",
+		"routes list", "routes explain /shop/x", "clusters list", "clusters show shop", "instances list", "maintenance status",
+	}
+	if release.Level > 0 {
+		commands = append(commands, "certs list", "config history")
+	}
+	return commands
 }
 
 // Today's commands print only what a node of an earlier release has sent, and doctor finds its rows of the upgrade page.
@@ -110,7 +116,7 @@ func testCommandsWithOldNode(t *testing.T, release released.Release) {
 	n := startNodeOf(t, old, "old", t.TempDir(), flags...)
 	n.must("PUT", "/v1/kv/app/x", "1")
 	n.announceShop(old)
-	for _, args := range readingCommands {
+	for _, args := range readingCommands(release) {
 		words := append(strings.Fields(args), "-o", "json")
 		exit, today, said := n.cli(words...)
 		before, err := n.command(old, words...).Output()
