@@ -87,15 +87,15 @@ func readsPathLiterallyBesideRestriction(d difference) bool {
 		entry := ingressPath(ingress)
 		written := entry["path"].(string)
 		literal := regexp.QuoteMeta(written)
-		if entry["pathType"] == "Prefix" && !strings.HasSuffix(written, "/") {
-			literal += "(/|$)"
+		if entry["pathType"] == "Prefix" || strings.HasSuffix(written, "/") {
+			literal = strings.TrimRight(literal, "/") + "(/|$)"
 		}
-		return beginsWith(requested, written) != beginsWith(requested, literal)
+		return beginsWith(requested, "(?i)"+written) != beginsWith(requested, literal)
 	})
 }
 
 func beginsWith(path, expression string) bool {
-	matches, err := regexp.MatchString("(?i)^(?:"+expression+")", path)
+	matches, err := regexp.MatchString("^(?:"+expression+")", path)
 	return err == nil && matches
 }
 

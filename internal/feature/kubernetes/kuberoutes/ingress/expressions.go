@@ -21,13 +21,14 @@ func (h *host) applyRegex() {
 	}
 	h.usesRegex = len(asking) > 0
 	for _, p := range h.paths {
+		p.yields = h.usesRegex && !asking[p.item] && !p.restricts() && slices.ContainsFunc(restricted, p.mayTakeFrom)
 		switch {
 		case !h.usesRegex || p.kind == fallback:
 		case p.kind == exact && !p.restricts():
 			p.kind = anchored
 		case p.written != "/" || p.kind == exact:
 			if !asking[p.item] {
-				p.pattern = h.borrowedPattern(p, restricted)
+				p.pattern = h.borrowedPattern(p)
 			}
 			p.kind, p.text = expression, p.written
 		}
@@ -44,20 +45,16 @@ func (p *path) restricts() bool { return p.item.settings.restricts() || p.item.c
 
 // borrowedPattern returns the pattern of a path that is an expression only because of another Ingress, or "" for its text. That
 // Ingress must neither close the path, nor move requests from an Ingress that restricts access to one that doesn't.
-func (h *host) borrowedPattern(p *path, restricted []*path) string {
-	literal := regexp.QuoteMeta(p.written)
-	isPlain := literal == p.written
-	if p.kind == segments && !p.restricts() && !strings.HasSuffix(p.written, "/") {
-		literal += "(?:/|$)"
-	}
+func (h *host) borrowedPattern(p *path) string {
+	literal := p.literalPattern()
 	_, err := regexp.Compile(p.written)
 	switch {
 	case err != nil:
 		p.item.warn(reasonIgnored, "%s of host %q is taken literally: another Ingress makes it a regular expression, but it is none in RE2 syntax", p, h.name)
 		return literal
-	case p.restricts() && !isPlain:
+	case p.restricts() && literal != p.written:
 		return p.written + "|" + literal
-	case p.restricts() || !slices.ContainsFunc(restricted, p.mayTakeFrom):
+	case !p.yields:
 		return ""
 	}
 	if hasOperators(p.written) {
@@ -66,11 +63,23 @@ func (h *host) borrowedPattern(p *path, restricted []*path) string {
 	return literal
 }
 
+// literalPattern returns an expression for a path that is taken literally. A restricted path gets the wider of its two
+// meanings, and an open path the narrower.
+func (p *path) literalPattern() string {
+	if p.kind == segments && p.restricts() == strings.HasSuffix(p.written, "/") {
+		return regexp.QuoteMeta(p.text) + "(?:/|$)"
+	}
+	return regexp.QuoteMeta(p.written)
+}
+
 // hasOperators ignores dots, which are usually meant literally.
 func hasOperators(text string) bool { return strings.ContainsAny(text, `\+*?()|[]{}^$`) }
 
 // mayTakeFrom reports whether p, as an expression, is tried before another path and may match some of its requests.
 func (p *path) mayTakeFrom(other *path) bool {
+	if p.isExact { // it is tried first, and can only differ in case
+		return strings.HasPrefix(strings.ToLower(p.written), strings.TrimRight(fixedBeginning(other.written), "/"))
+	}
 	if len(other.written) > len(p.written) || other.written == p.written {
 		return false
 	}

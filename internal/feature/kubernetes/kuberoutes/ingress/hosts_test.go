@@ -2,6 +2,8 @@ package ingress
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -27,12 +29,47 @@ func TestAnotherIngressOpensNoRestrictedPath(t *testing.T) {
 	const staff = "allowlist-source-range=203.0.113.0/24"
 	f := newFixture(t)
 	f.ingress("a/rewrites", "rewrite-target=/$1", "h ImplementationSpecific /old/(.*) one", "g ImplementationSpecific /old/(.*) one")
-	f.ingress("a/staff", staff, "h Prefix /admin two", "h Prefix /a+b two", "g Prefix /admin two")
+	f.ingress("a/staff", staff, "h Prefix /admin two", "h Prefix /a+b two", "g Prefix /admin two", "g Prefix /ops/ two", "g Prefix /doc/ two")
 	f.ingress("a/open", "", "h Prefix / one", "h ImplementationSpecific /admin/* three", "h Prefix /admin/pub three", "h ImplementationSpecific /.*.css three",
-		"g ImplementationSpecific /shop/v[0-9]+ three", "g Prefix /help three")
+		"g ImplementationSpecific /shop/v[0-9]+ three", "g Prefix /help three", "g Exact /doc three")
 	r := f.expect(`h/admin/users a/two  h/admin/x.css a/two  h/admin/pub/x a/three  h/admin/public-keys a/two  h/a+b a/two  h/aab a/two  h/x a/one
-		g/shop/v2 a/three  g/helpdesk a/three`)
+		g/shop/v2 a/three  g/helpdesk a/three  g/ops a/two  g/doc a/three  g/doc/x a/two  h/admin/PUB a/two`)
 	testutil.Contains(t, r.events, `path "/admin/*" of host "h" is taken literally`)
+}
+
+// Whatever the paths of a host are, a further Ingress with use-regex moves no request from a restricted Ingress to an open one.
+func TestRegexOfAnotherIngressOpensNothing(t *testing.T) {
+	texts := []string{"/", "/a", "/A", "/ab", "/a/", "/A/", "/a/b", "/a/B", "/a/b/", "/a/*", "/a+", "/a.b", "/.*", "/a(", "/a/b?", "/b|/a"}
+	var urls []string
+	for _, text := range texts {
+		for _, rest := range []string{"", "x", "/", "/x"} {
+			urls = append(urls, "h"+(&url.URL{Path: text + rest}).EscapedPath())
+		}
+	}
+	for seed := range uint64(400) {
+		random, f := rand.New(rand.NewPCG(seed, 0)), newFixture(t)
+		var paths []string
+		seen := map[string]bool{}
+		for i := range 2 + random.IntN(4) {
+			text := texts[random.IntN(len(texts))]
+			kind := []string{exact, segments, "ImplementationSpecific"}[random.IntN(3)]
+			annotation := []string{"", "allowlist-source-range=203.0.113.0/24"}[random.IntN(2)]
+			if same := fmt.Sprint(kind == exact, strings.TrimRight(text, "/")); !seen[same] { // of equal paths, the older wins
+				seen[same] = true
+				f.ingress(fmt.Sprint("a/i", i), annotation, "h "+kind+" "+text+" one")
+				paths = append(paths, kind+" "+text+" "+annotation)
+			}
+		}
+		before := f.translate()
+		f.ingress("a/regex", "use-regex=true", "h ImplementationSpecific /z/.* two")
+		after := f.translate()
+		for _, request := range urls {
+			old, now := before.route(request), after.route(request)
+			if old != nil && old.RestrictsAccess() && now != nil && now.Respond == nil && !now.RestrictsAccess() {
+				t.Fatalf("%s is open with the paths %q", request, paths)
+			}
+		}
+	}
 }
 
 func (f *fixture) putPair(name string) {

@@ -33,6 +33,7 @@ type path struct {
 	kind, text string
 	written    string   // as in the rule
 	pattern    string   // replaces the text of an expression, unless it is ""
+	yields     bool     // it is taken literally and with its case, so that it takes no requests from a restricted path
 	tie        int      // the number of paths of its length that are tried before it
 	isExact    bool     // by its pathType
 	backend    *backend // nil: respond with 404
@@ -228,7 +229,7 @@ func (m matcher) match(p *path) (*spec.Route, error) {
 		return r, nil
 	}
 	regex, err := m.regex(p)
-	r.PathRegex, r.CaseInsensitive, r.ExactPath = spec.Regex(regex), m.folds, p.kind == anchored
+	r.PathRegex, r.CaseInsensitive, r.ExactPath = spec.Regex(regex), m.folds && !p.yields, p.kind == anchored
 	return r, err
 }
 
