@@ -217,13 +217,13 @@ func (r *fileReader) noticeProxies() {
 	if r.clientLimit.Name == "" || r.file.Config["headers"].trustsProxies() {
 		return
 	}
-	for _, l := range r.file.NamedListeners {
-		if l.TrustedProxies != nil || l.TrustAllProxies {
+	for _, name := range []string{"http", "https"} { // other listeners say nothing about these
+		if l := r.file.NamedListeners[name]; l != nil && (l.TrustedProxies != nil || l.TrustAllProxies) {
 			return
 		}
 	}
 	r.notice(r.clientLimit.At, root+"/config/headers", r.clientLimit.Name+" limits each client address, so all visitors behind an ingress or "+
-		"a load balancer share one limit: list its addresses in trustedProxies of config.headers, or write [] there if there is none")
+		"a load balancer share one limit, unless the store trusts it: list its addresses in trustedProxies of config.headers, or write [] there if there is none")
 }
 
 // trustsProxies reports whether the value is Headers, and says which proxies are trusted.

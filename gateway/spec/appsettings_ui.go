@@ -94,6 +94,8 @@ func isDisabled(section *syntax.Tree) bool {
 // uiRateOptions converts uiRateSection. Its defaults are those of the profile ui.
 func (r *fileReader) uiRateOptions(root *syntax.Tree, section string, from syntax.Entry) {
 	switch {
+	case isDisabled(from.Value) && strings.HasSuffix(r.clientLimit.Name, uiRateSection):
+		r.notice(from.At, section, "doesn't disable the limits that an earlier file has set: remove the section there")
 	case isDisabled(from.Value): // a disabled config.edge would also disable the limit of circuits
 	case edgeIn(root) != nil:
 		r.notice(from.At, section, "is ignored, because "+rateSection+", config.edge or an earlier file sets the same limits: remove one of them")

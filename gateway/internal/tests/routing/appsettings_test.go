@@ -68,6 +68,7 @@ func TestBlazorSectionsNeverRefuseFiles(t *testing.T) {
 		{`"config": {"edge": "off"}`, circuits, `{"enabled":false}`, "BlazorCircuitLimits: is ignored"},
 		{ui, `"GatewayRateLimiting": {}`, `{"profile":"gateway"}`, "UiRateLimiting: is ignored"},
 		{ui, `"UiRateLimiting": {"PermitLimit": 9}`, `{"permitLimit":7,"profile":"ui"}`, "1.json:1:2: UiRateLimiting: is ignored"},
+		{ui, `"UiRateLimiting": {"Enabled": false}`, `{"permitLimit":7,"profile":"ui"}`, "1.json:1:2: UiRateLimiting: doesn't disable"},
 		{circuits, ui, `{"maxLongLived":3,"permitLimit":7,"profile":"ui"}`, ""},
 		{circuits, `"GatewayRateLimiting": {}`, `{"maxLongLived":3,"profile":"gateway"}`, ""},
 		{`"UiRateLimiting": {"QueueLimit": 0}`, circuits, `{"maxLongLived":3}`, `"QueueLimit"`},
@@ -99,6 +100,8 @@ func TestConvertedLimitsNameTrustedProxies(t *testing.T) {
 		`"UiRateLimiting": {}, "config": {"headers": {"trustedProxies": ["private"]}}`:  false,
 		`"UiRateLimiting": {}, "config": {"headers": {"trustedProxies": []}}`:           false,
 		`"UiRateLimiting": {}, "listeners": {"http": {"trustedProxies": ["loopback"]}}`: false,
+
+		`"UiRateLimiting": {}, "listeners": {"other": {"address": "http://127.0.0.1:1", "trustedProxies": []}}`: true,
 	} {
 		file, err := spec.ParseFiles(spec.Input{Name: "appsettings.json", Data: []byte("{" + sections + "}")})
 		if err != nil {
