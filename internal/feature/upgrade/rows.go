@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"encoding/json"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -42,7 +43,8 @@ func Rows() []Row {
 		},
 		{
 			From: fourth, IfYou: "have a provider with `allowUncheckedBinding`", keys: uncheckedBindings,
-			Then: "a provider with allowUncheckedBinding also accepts its tokens with the scheme DPoP; make sure that backends check the proof",
+			Then: "a provider with allowUncheckedBinding also accepts its tokens with the scheme DPoP; " +
+				"make sure that backends receive and check the proof",
 		},
 		{
 			From: fourth, IfYou: "have `sendFile` on a route", keys: filesNamedByOthers,
@@ -120,20 +122,46 @@ func restrictedAmongExpressions(v Values) []string {
 		ManagedBy                                         string
 		CaseInsensitive                                   bool
 		IPAllowList, IPDenyList, Credentials, ForwardAuth json.RawMessage
+		Respond                                           struct{ Status int }
 	}
 	return matching(v, routes, func(r route) bool {
-		restricts := r.IPAllowList != nil || r.IPDenyList != nil || r.Credentials != nil || r.ForwardAuth != nil
+		restricts := r.IPAllowList != nil || r.IPDenyList != nil || r.Credentials != nil || r.ForwardAuth != nil || r.Respond.Status == http.StatusForbidden
 		return strings.HasPrefix(r.ManagedBy, "Ingress ") && r.CaseInsensitive && restricts
 	})
 }
 
 func filesBesideEndpoints(v Values) []string {
-	type instance struct{ EndpointsDigest string }
-	if matching(v, "gateway/instances/", func(i instance) bool { return i.EndpointsDigest != "" }) == nil {
-		return nil
+	type selection struct {
+		Path, EndpointsDigest string
+		Static                json.RawMessage
 	}
-	type route struct{ Static json.RawMessage }
-	return matching(v, routes, func(r route) bool { return r.Static != nil })
+	services := map[string]bool{}
+	for key := range v {
+		if !strings.HasPrefix(key, "gateway/instances/") {
+			continue
+		}
+		if instance := decode[selection](v, key); instance.EndpointsDigest != "" {
+			services[literalBeginning(instance.Path)] = true
+		}
+	}
+	return matching(v, routes, func(r selection) bool {
+		if r.Static == nil {
+			return false
+		}
+		files := literalBeginning(r.Path)
+		for service := range services {
+			if strings.HasPrefix(service, files) || strings.HasPrefix(files, service) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// literalBeginning returns a template up to its first parameter, in lower case.
+func literalBeginning(template string) string {
+	literal, _, _ := strings.Cut(template, "/{")
+	return strings.ToLower(literal)
 }
 
 func filesNamedByOthers(v Values) []string {

@@ -35,7 +35,7 @@ func TestNotices(t *testing.T) {
 		provider  = "config: {auth: {providers: {main: {authority: 'https://id.test', allowUncheckedBinding: %t}}}}"
 		static    = "routes: {r: {path: '/{**file}', static: /srv}}"
 		downloads = "routes: {r: {path: /, cluster: shop, sendFile: {directories: {/in: /srv}}}}\n"
-		announced = `{"endpointsDigest":"0123"}`
+		announced = `{"path":"/orders/{**rest}","endpointsDigest":"0123"}`
 	)
 	for _, tt := range []struct{ file, instance, want string }{
 		{file: route("cache: on, transforms: {request: {set: {x-api-key: k}}}"), want: cache},
@@ -52,6 +52,7 @@ func TestNotices(t *testing.T) {
 		{file: fmt.Sprintf(provider, false)},
 		{file: static, instance: announced, want: "gateway/routes/r ea05ba83"},
 		{file: static, instance: "{}"},
+		{file: "routes: {r: {path: '/docs/{**file}', static: /srv}}", instance: announced},
 		{file: downloads + "tenants: {acme: {clusters: {shop: own}}}", want: "gateway/routes/r ea05ba83"},
 		{file: downloads + "clusters: {shop: {destinations: {a: 'http://127.0.0.1:1'}}}", want: "gateway/routes/r ea05ba83"},
 		{file: downloads},
