@@ -78,38 +78,25 @@ func (p *Plan) PartlyShared(r *Route) spec.Faults {
 }
 
 // NewlyShared returns a notice for each route on which a change moves requests of a tenant from its own cluster to a
-// shared one. That can be a change of the route, of the tenant, or of the section tenancy.
+// shared one. That can be a change of the route, of one that had its requests, of the tenant, or of the section tenancy.
 func NewlyShared(before, after *Plan) (notices spec.Faults) {
-	var changedRoutes []string
-	for c := range after.Since(before) {
-		if c.Old.GetRoute() != nil && c.Now.GetRoute() != nil {
-			changedRoutes = append(changedRoutes, c.Key)
-		}
-	}
+	changes := newRouteMoves(before, after)
 	moved := map[string]*sharing{}
 	for old := range before.isolatedTenants {
 		now, served := after.tenantAfter(old)
 		if !served {
 			continue
 		}
-		routes := changedRoutes
-		if now == nil || !maps.Equal(now.Spec.Clusters, old.Spec.Clusters) {
-			routes = slices.Concat(routes, before.routesReplacedBy(old))
-		}
-		for _, key := range routes {
-			hadOwn, sharedBefore := old.clustersOn(before.Verdicts.Get(key).GetRoute())
-			if !hadOwn {
+		remapped := now == nil || !maps.Equal(now.Spec.Clusters, old.Spec.Clusters)
+		for _, m := range changes.forTenant(old, remapped) {
+			cluster := m.newlyShared(old, now)
+			if cluster == "" {
 				continue
 			}
-			_, shared := now.clustersOn(after.Verdicts.Get(key).GetRoute())
-			i := slices.IndexFunc(shared, func(id string) bool { return !slices.Contains(sharedBefore, id) })
-			if i < 0 {
-				continue
+			if moved[m.to.Key] == nil {
+				moved[m.to.Key] = new(sharing)
 			}
-			if moved[key] == nil {
-				moved[key] = new(sharing)
-			}
-			moved[key].add(old.ID, shared[i])
+			moved[m.to.Key].add(old.ID, cluster)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(moved)) {
@@ -132,12 +119,16 @@ func (p *Plan) tenantAfter(old *Tenant) (now *Tenant, served bool) {
 	return v.Tenant, !v.Tenant.Blocked && v.Tenant.Spec.IsEnabled()
 }
 
-// routesReplacedBy returns the keys of the routes that use a cluster which the tenant replaces.
-func (p *Plan) routesReplacedBy(t *Tenant) (keys []string) {
-	for id := range t.Spec.Clusters {
-		keys = slices.AppendSeq(keys, p.RoutesUsing(ClusterPrefix+string(id)))
+// newlyShared returns a shared cluster that gets requests which the tenant's own cluster has got, or "". now may be nil.
+func (m move) newlyShared(old, now *Tenant) string {
+	hadOwn, sharedBefore := old.clustersOn(m.from)
+	hasOwn, shared := now.clustersOn(m.to)
+	for _, id := range shared {
+		if hadOwn && (!hasOwn || !slices.Contains(sharedBefore, id)) {
+			return id
+		}
 	}
-	return keys
+	return ""
 }
 
 // sharing collects the tenants that reach a shared cluster on one route.

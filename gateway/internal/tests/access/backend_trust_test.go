@@ -112,6 +112,12 @@ func TestTenantMovesToSharedClusterWithNotice(t *testing.T) {
 		{[]kv.Op{put("routes/r", split)}, moved, moved},
 		{[]kv.Op{put("routes/r", `{"path":"/r","cluster":"next"}`)}, moved, ""},
 		{[]kv.Op{put("routes/r", `{"path":"/r","backends":["http://127.0.0.1:1"]}`)}, "the tenant acme to the shared cluster r", ""},
+		{[]kv.Op{kv.Delete("gateway/routes/r"), put("routes/renamed", `{"path":"/r","cluster":"next"}`)}, moved, ""},
+		{[]kv.Op{kv.Delete("gateway/routes/r"), put("routes/renamed", `{"path":"/r","cluster":"shop"}`)}, "", ""},
+		{[]kv.Op{put("routes/part", `{"path":"/all/part","cluster":"next"}`)}, moved, ""},
+		{[]kv.Op{put("routes/beside", `{"path":"/beside","cluster":"next"}`)}, "", ""},
+		{[]kv.Op{kv.Delete("gateway/routes/inner")}, moved, ""},
+		{[]kv.Op{kv.Delete("gateway/routes/all")}, "", ""},
 		{[]kv.Op{put("tenants/acme", `{}`)}, shared, ""},
 		{[]kv.Op{kv.Delete("gateway/tenants/acme")}, shared, ""},
 		{[]kv.Op{kv.Delete("gateway/config/tenancy")}, shared, ""},
@@ -125,6 +131,9 @@ func TestTenantMovesToSharedClusterWithNotice(t *testing.T) {
 			f.Put("gateway/clusters/"+id, `{"destinations":{"a":{"address":"http://127.0.0.1:1"}}}`)
 		}
 		f.Put("gateway/routes/r", `{"path":"/r","cluster":"shop"}`)
+		f.Put("gateway/routes/all", `{"path":"/all/{**rest}","cluster":"shop"}`)
+		f.Put("gateway/routes/outer", `{"path":"/outer/{**rest}","cluster":"next"}`)
+		f.Put("gateway/routes/inner", `{"path":"/outer/inner","cluster":"shop"}`)
 		f.Put("gateway/tenants/acme", `{"clusters":{"shop":"own"}}`)
 		f.Put("gateway/tenants/globex", `{}`)
 		table, before := f.Gateway.Table(), f.Store.View()
@@ -135,4 +144,14 @@ func TestTenantMovesToSharedClusterWithNotice(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestEndOfSplitNamesTheTenantThatLosesItsCluster(t *testing.T) {
+	f := gatewaytest.Start(t, `
+config: {tenancy: {pathPrefix: /t}}
+clusters: {shop: {}, next: {}, own: {}}
+tenants: {acme: {clusters: {shop: own}}}`)
+	f.Put("gateway/routes/r", `{"path":"/r","split":[{"cluster":"shop","weight":1},{"cluster":"next","weight":1}]}`)
+	after, _ := viewAfter(f, kv.Put("gateway/routes/r", []byte(`{"path":"/r","cluster":"next"}`)))
+	testutil.Contains(t, fmt.Sprint(f.Gateway.Table().NewlyShared(f.Store.View(), after)), "the tenant acme to the shared cluster next")
 }
