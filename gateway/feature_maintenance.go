@@ -106,12 +106,9 @@ func (t *Table) FindCluster(id string) (there bool, hint string) {
 	return false, spec.DidYouMean(id, t.clusterIDs())
 }
 
-// KeyOfCluster returns the key that defines a cluster, or would define it: that of a route for the route's own backends.
-func (t *Table) KeyOfCluster(id string) string {
-	if t.plan.Verdicts.Get(plan.ClusterPrefix+id) == nil && t.hasCluster(id) {
-		return plan.RoutePrefix + id
-	}
-	return plan.ClusterPrefix + id
+// OwnsCluster is plan.Plan.OwnsCluster for the table's configuration.
+func (t *Table) OwnsCluster(id string, owns func(key string) bool) bool {
+	return t.plan.OwnsCluster(id, owns)
 }
 
 func (t *Table) hasCluster(id string) bool {

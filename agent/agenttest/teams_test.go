@@ -124,4 +124,8 @@ func TestTeamShowsAndChangesOnlyWhatItOwns(t *testing.T) {
 	if len(restored.Changes) != 1 || restored.Changes[0].Key != "gateway/maintenance/search-web" {
 		t.Errorf("the rollback to a revision before the keys of others has changed %+v", restored.Changes)
 	}
+
+	team.ask("PUT /v1/maintenance/search-web?wait=all", `{"enabled":true}`, 200, nil)
+	team.ask("DELETE /v1/kv/gateway/routes/search-web?wait=all", "", 200, nil)
+	team.ask("DELETE /v1/maintenance/search-web", "", 200, nil)
 }

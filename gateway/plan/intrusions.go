@@ -187,8 +187,16 @@ func (c *writeCheck) clusterProblem(k writtenKey) string {
 // routeWithClusterID returns another owner's route whose backends or instances are the cluster with this key, or nil.
 func (c *writeCheck) routeWithClusterID(key string) *Route {
 	id, isCluster := strings.CutPrefix(key, ClusterPrefix)
-	v := c.before.Verdicts.Get(RoutePrefix + id)
-	if !isCluster || v == nil || c.Owns(RoutePrefix+id) {
+	if !isCluster || c.Owns(RoutePrefix+id) {
+		return nil
+	}
+	return c.before.routeAsCluster(id)
+}
+
+// routeAsCluster returns the route whose backends or instances are the cluster with this id, or nil.
+func (p *Plan) routeAsCluster(id string) *Route {
+	v := p.Verdicts.Get(RoutePrefix + id)
+	if v == nil {
 		return nil
 	}
 	for _, r := range slices.Concat([]*Route{v.Replaced, v.Route}, v.Hidden) {
@@ -199,13 +207,17 @@ func (c *writeCheck) routeWithClusterID(key string) *Route {
 	return nil
 }
 
-// ownsRequestsOf reports whether a cluster is the writer's, or consists of the backends of its route.
-func (c *writeCheck) ownsRequestsOf(cluster string) bool {
-	key := ClusterPrefix + cluster
-	if c.Owns(key) {
-		return c.routeWithClusterID(key) == nil
+// OwnsCluster reports whether the owner of some keys has all that define a cluster: its own key, and a route with the same id and
+// backends or instances. If neither exists, either key is enough.
+func (p *Plan) OwnsCluster(id string, owns func(key string) bool) bool {
+	if owns(ClusterPrefix + id) {
+		return owns(RoutePrefix+id) || p.routeAsCluster(id) == nil
 	}
-	return c.Owns(RoutePrefix+cluster) && !c.after.isConfigured(key)
+	return owns(RoutePrefix+id) && !p.isConfigured(ClusterPrefix+id)
+}
+
+func (c *writeCheck) ownsRequestsOf(cluster string) bool {
+	return c.before.OwnsCluster(cluster, c.Owns) && c.after.OwnsCluster(cluster, c.Owns)
 }
 
 // isConfigured reports whether the store or the file has a key.

@@ -112,12 +112,18 @@ func (c *writeCheck) sharesCounts(k writtenKey, name string) bool {
 	if policy == nil {
 		return true
 	}
-	separate := []spec.RateBy{"", "client"}
-	if r, isRoute := k.now.(*spec.Route); isRoute {
-		separate = append(separate, "route")
-		if r.ForwardAuth == nil || !c.IsTeam() { // principalHeader decides who the caller is
-			separate = append(separate, "caller")
-		}
+	r, isRoute := k.now.(*spec.Route)
+	switch {
+	case isRoute && policy.By == "route":
+		return false
+	case !isRoute || slices.ContainsFunc(r.Listeners, c.ownsListener): // its trusted proxies decide who the client is
+		return true
+	case policy.By == "caller":
+		return r.ForwardAuth != nil && c.IsTeam() // principalHeader decides who the caller is
 	}
-	return !slices.Contains(separate, policy.By)
+	return policy.By != "" && policy.By != "client"
+}
+
+func (c *writeCheck) ownsListener(name spec.ListenerName) bool {
+	return !name.IsDefault() && c.Owns(ListenerPrefix+strings.ToLower(string(name)))
 }

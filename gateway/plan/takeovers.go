@@ -169,6 +169,7 @@ func (v *Verdict) rules() []*routing.Rule {
 
 // contender is a written route with the rules of other owners that may match the same requests.
 type contender struct {
+	check     *writeCheck
 	plan      *Plan
 	route     *Route
 	restricts bool // the route restricts access
@@ -180,7 +181,7 @@ type contender struct {
 }
 
 func (c *writeCheck) contenderOf(r *Route) contender {
-	now := contender{plan: c.after, route: r, restricts: r.Spec.RestrictsAccess(), rule: routing.NewRule(r.ID, r.Spec, nil)}
+	now := contender{check: c, plan: c.after, route: r, restricts: r.Spec.RestrictsAccess(), rule: routing.NewRule(r.ID, r.Spec, nil)}
 	if now.restricts || r.Tokens != nil {
 		first := *now.rule
 		first.Order = firstOrder - 1
@@ -232,6 +233,22 @@ func (c contender) takes(other *routing.Rule, counts func(*Route) bool) bool {
 	})
 }
 
+// isWritersAlready reports whether a route of the writer has got all the contender's requests before a rival, and admits
+// at least as much.
+func (c contender) isWritersAlready(rival *routing.Rule) bool {
+	before := c.check.before
+	for key := range before.Verdicts.Under(RoutePrefix) {
+		if !c.check.Owns(key) {
+			continue
+		}
+		own := before.storedRoute(key)
+		if own != nil && routing.NewRule(own.ID, own.Spec, nil).Shields(c.rule, rival) && !c.plan.MoreOpen(c.route, own) {
+			return true
+		}
+	}
+	return false
+}
+
 // lastOrder is above the maximum of spec.Route's order.
 const lastOrder = -firstOrder + 1
 
@@ -250,7 +267,7 @@ func (c contender) intruded(placed bool) *Route {
 		if isOpen(route) || (placed && !hidesServices && !c.overrules(guard)) {
 			continue
 		}
-		if c.takes(guard, isOpen) || (hidesServices && route.Restricted && c.overruling.Opens(guard)) {
+		if (c.takes(guard, isOpen) && !c.isWritersAlready(guard)) || (hidesServices && route.Restricted && c.overruling.Opens(guard)) {
 			return route
 		}
 		if len(route.Spec.Clients)+len(route.Spec.Listeners) > 0 && rule.Path.Literals() >= guard.Path.Literals() { // other clients get a later route

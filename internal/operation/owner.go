@@ -28,22 +28,21 @@ func (c *Call) OwnsRoute(id string) bool {
 	return !c.Scope().Limited() || (id != "" && c.Owns(plan.RoutePrefix+id))
 }
 
-// OwnsCluster is Owns for the key that defines a cluster. That is a route's key for the backends of the route.
+// OwnsCluster is Owns for the keys that define a cluster. That is a route's key for the backends of the route.
 func (c *Call) OwnsCluster(id string) bool {
-	return !c.Scope().Limited() || (id != "" && c.Owns(c.keyOfCluster(id)))
-}
-
-func (c *Call) keyOfCluster(id string) string {
+	if !c.Scope().Limited() {
+		return true
+	}
+	if id == "" {
+		return false
+	}
 	if table := c.Node.Table(); table != nil {
-		return table.KeyOfCluster(id)
+		return table.OwnsCluster(id, c.Owns)
 	}
 	view := c.Node.View()
 	_, isNamed := view.Get(kv.Key(plan.ClusterPrefix + id))
 	_, isRoute := view.Get(kv.Key(plan.RoutePrefix + id))
-	if isRoute && !isNamed {
-		return plan.RoutePrefix + id
-	}
-	return plan.ClusterPrefix + id
+	return (c.Owns(plan.ClusterPrefix+id) && (isNamed || !isRoute)) || (c.Owns(plan.RoutePrefix+id) && !isNamed)
 }
 
 // Sees is Owns for reading. A team also sees the values that a canary or an undo has for its keys.

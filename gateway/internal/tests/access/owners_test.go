@@ -26,7 +26,7 @@ var (
 
 const ownersFile = `
 config: {tenancy: {domain: t.test}, acme: {hosts: [ordered.test]}}
-policies: {shared: {limit: 9, by: all}, unused: {limit: 9, by: all}, each: {limit: 9, by: route}, caller: {limit: 9, by: caller}}
+policies: {shared: {limit: 9, by: all}, unused: {limit: 9, by: all}, each: {limit: 9, by: route}, caller: {limit: 9, by: caller}, client: {limit: 9}}
 clusters: {shop: {destinations: {a: "http://127.0.0.1:9000"}}, globex: {destinations: {a: "http://10.0.0.2"}}}
 tenants: {globex: {aliases: [gx], hosts: [globex.test], clusters: {shop: globex}}}
 consumers: {ann: {username: ann@a.test, limits: {rate: own-plan}}}
@@ -103,6 +103,10 @@ func TestClaimsAndReferencesOfRoutes(t *testing.T) {
 		{withHost, ownHost + `"respond":{},"forwardAuth":{"url":"http://a.test"},"limits":{"rate":"caller"}`, "counts of others"},
 		{withHost, ownHost + `"respond":{},"auth":{"provider":"main"},"limits":{"rate":"caller","secondRate":"each"}`, ""},
 		{withHost, ownHost + `"respond":{},"limits":{"rate":"unused"}`, "counts of others"},
+		{withHost, ownHost + `"respond":{},"limits":{"rate":"client"},"listeners":["https"]`, ""},
+		{withHost, ownHost + `"respond":{},"limits":{"rate":"each"},"listeners":["own"]`, ""},
+		{withHost, ownHost + `"respond":{},"limits":{"rate":"client"},"listeners":["own"]`, "counts of others"},
+		{withHost, ownHost + `"respond":{},"limits":{"rate":"caller"},"listeners":["own"]`, "counts of others"},
 		{withHost, ownHost + `"respond":{},"listeners":["internal"]`, "gateway/listeners/internal"},
 		{withHost, ownHost + `"static":{"directory":"/srv"}`, "static.directory"},
 		{withHost, ownHost + `"respond":{},"errorPages":{"pages":{"404":{"file":"/srv/a"}}}`, "errorPages.pages.404.file"},
@@ -155,6 +159,7 @@ func TestClaimsAndReferencesOfOtherKeys(t *testing.T) {
 		{withPrefixes, "listeners/own", `{"address":"http://:9001"}`, "port of gateway/listeners/internal"},
 		{withPrefixes, "listeners/own", `{"address":"http://:9000"}`, "backend of gateway/clusters/shop"},
 		{withPrefixes, "listeners/own", `{"address":"http://:9002","edge":{"rate":"shared"}}`, "counts of others"},
+		{withHost, "listeners/own", `{"address":"http://:9002","edge":{"rate":"client"}}`, "counts of others"},
 
 		{withPrefixes, "config/cors", `{"origins":["https://a.test"]}`, ""},
 		{withHost, "config/cors", `{"origins":["https://a.test"]}`, "applies to all hosts"},
@@ -213,6 +218,22 @@ func TestWhatAnAdministratorHasWrittenForAToken(t *testing.T) {
 	f.Put("gateway/clusters/own-copies", `{"destinations":{"a":"http://10.0.0.3"}}`)
 	wantRefusal(f, withHost, "clusters/own-copies", `{"destinations":{"a":"http://10.0.0.4"}}`, "")
 	wantRefusal(f, withHost, "clusters/own-copies", "", "still used by gateway/routes/www")
+}
+
+func TestRouteWithinTheWritersOwn(t *testing.T) {
+	t.Parallel()
+	f := gatewaytest.Start(t, `routes: {site: {hosts: [www.test], path: "/{**r}", respond: {}, ipAllowList: [10.0.0.0/8]}}`)
+	route := func(path, fields string) string {
+		return `{"hosts":["www.test"],"path":"` + path + `","respond":{}` + fields + `}`
+	}
+	const staff = `,"ipAllowList":["10.1.0.0/16"]`
+	f.Put("gateway/routes/own-open", route("/own/open/{**r}", ""))
+	f.Put("gateway/routes/own-staff", route("/own/staff/{**r}", staff))
+	wantRefusal(f, withBoth, "routes/own", route("/own/open/new", ""), "")
+	wantRefusal(f, withBoth, "routes/own", route("/own/staff/new", staff), "")
+	wantRefusal(f, withBoth, "routes/own", route("/own/staff/new", ""), "routes/site")
+	wantRefusal(f, withBoth, "routes/own", route("/own/new", ""), "routes/site")
+	wantRefusal(f, withBoth, "routes/own-open", route("/own/{**r}", ""), "routes/site")
 }
 
 func TestRoutesAndClustersWithTheSameID(t *testing.T) {
