@@ -79,7 +79,7 @@ func validate(s *command.Session, inputs []spec.Input) (report func() error) {
 		v.Notices = append(v.Notices, file.Notices...)
 		v.Notices = append(v.Notices, located(file, table.Notices())...)
 		v.Notices = append(v.Notices, table.Lint()...)
-		v.Notices = slices.Concat(located(file, upgrade.Notices(upgrade.OfFiles(file))), v.Notices) // first, because only 20 are printed
+		v.Notices = slices.Insert(v.Notices, 0, located(file, upgrade.Notices(upgrade.OfFiles(file)))...) // first, because only 20 are printed
 	}
 	return func() error { return v.report(s, names(inputs)) }
 }
