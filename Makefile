@@ -85,10 +85,13 @@ SLOWEST = ./agent/agenttest ./cli/agent ./gateway/internal/tests/backends ./kv/g
 
 check: lint allocs long fuzz ## what make test, test-slow and race leave out: lint, allocations, the long tests, a short fuzz of each target
 
+# These generated tests of access rules take long, and don't depend on a front, a platform or the order of goroutines.
+RUN_ONCE = -skip '^(TestOthersRequestsAreUnaffected|TestHiddenValuesStayHidden)$$'
+
 race: programs ## make test with the race detector, which needs gcc; RACE_SKIP= lists packages to leave out
 	@command -v $${CC:-gcc} >/dev/null || { echo "the race detector needs a C compiler: apt-get install gcc, or dnf install gcc"; exit 1; }
-	CGO_ENABLED=1 $(GO) test -short -race -vet=off -timeout 20m -p $(PACKAGES_AT_ONCE) $(call except,$(FAKE_TIME) $(RACE_SKIP),$(SLOWEST) ./...)
-	CGO_ENABLED=1 $(GO) test -short -race -vet=off -timeout 20m -cpu 1 -p $(words $(FAKE_TIME)) $(FAKE_TIME)
+	CGO_ENABLED=1 $(GO) test -short -race -vet=off $(RUN_ONCE) -timeout 20m -p $(PACKAGES_AT_ONCE) $(call except,$(FAKE_TIME) $(RACE_SKIP),$(SLOWEST) ./...)
+	CGO_ENABLED=1 $(GO) test -short -race -vet=off $(RUN_ONCE) -timeout 20m -cpu 1 -p $(words $(FAKE_TIME)) $(FAKE_TIME)
 
 # These packages simulate clusters in fake time. The race detector runs only their short form, on one processor: in
 # Go 1.26, it can crash if two threads fire timers of one synctest bubble at the same time.
@@ -110,17 +113,17 @@ fronts: ## the tests of the gateway in event loops, and on net/http's server
 	@$(MAKE) -j2 -k front-loops front-nethttp
 
 front-loops:
-	GRAPEVINE_HTTP1_LOOPS=always $(GO) test -count=1 -vet=off -timeout 20m $(GATEWAY_TESTS)
+	GRAPEVINE_HTTP1_LOOPS=always $(GO) test -count=1 -vet=off -timeout 20m $(RUN_ONCE) $(GATEWAY_TESTS)
 
 front-nethttp:
-	GRAPEVINE_FRONT=nethttp $(GO) test -count=1 -vet=off -timeout 20m $(GATEWAY_TESTS)
+	GRAPEVINE_FRONT=nethttp $(GO) test -count=1 -vet=off -timeout 20m $(RUN_ONCE) $(GATEWAY_TESTS)
 
 GATEWAY_TESTS = ./gateway/internal/tests/... ./gateway
 
 # Other systems than Linux get the portable version of internal/base/socket.
 portable: vet-tool ## test the request path and a cluster without the features of Linux, and vet all code for macOS
 	GOOS=darwin GOARCH=arm64 .tools/vet ./...
-	$(RUN_TESTS) -tags portable -short $(REQUEST_PATH)
+	$(RUN_TESTS) -tags portable -short $(RUN_ONCE) $(REQUEST_PATH)
 	$(RUN_TESTS) -tags portable -short -run '^(TestChangeIsServedEverywhere|TestLeaderStops)$$' ./agent/agenttest
 
 REQUEST_PATH = $(GATEWAY_TESTS) ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/base/socket
