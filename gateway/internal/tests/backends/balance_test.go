@@ -431,7 +431,7 @@ func TestLoadsSurviveTableChange(t *testing.T) {
 	}
 	release()
 	idle(f, "/")
-	if got := count(f, 8, "/"); len(got) != 2 {
+	if got := count(f, 64, "/"); len(got) != 2 { // the choice between idle backends is random
 		t.Errorf("got %v when both were idle", got)
 	}
 }
