@@ -107,8 +107,7 @@ func buildCustomStep(t *testing.T) string {
 	shell := func(dir, script string) string {
 		t.Helper()
 		cmd := exec.Command("sh", "-ec", script)
-		// Go compiles the checkout again, because it is now a dependency. That is much faster without optimization.
-		flags := os.Getenv("GOFLAGS") + " -buildvcs=false -ldflags=-s '-gcflags=grapevine/...=-N -l -dwarf=false'"
+		flags := os.Getenv("GOFLAGS") + " -buildvcs=false -ldflags=-s"
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS="+flags, "CHECKOUT="+root)
 		var stderr strings.Builder
 		cmd.Stderr = &stderr
@@ -130,8 +129,22 @@ func buildCustomStep(t *testing.T) string {
 	dir := socketDir(t)
 	writeFile(t, filepath.Join(dir, "faulty.go"), panickingStep)
 	writeFile(t, filepath.Join(dir, "all", "all.go"), all)
-	shell(dir, strings.ReplaceAll(string(block[1]), "../grapevine", `"$CHECKOUT"`))
-	shell(dir, "go build ./all")
+	commands := strings.ReplaceAll(string(block[1]), "../grapevine", `"$CHECKOUT"`)
+	setUp, build, _ := strings.Cut(commands, "go build")
+	shell(dir, setUp)
+	build = "go build" + build + "go build ./all"
+	if os.Getenv("GRAPEVINE_LONG") != "" {
+		shell(dir, build)
+		return dir
+	}
+	// As a dependency, the checkout is compiled again, which takes minutes. In a workspace, the same files come from Go's cache.
+	const listFiles = `go list -deps -f '{{.Dir}} {{.GoFiles}}' . ./all`
+	const inWorkspace = `export GOWORK="$PWD/go.work"; `
+	asDependency := shell(dir, listFiles)
+	if got := shell(dir, inWorkspace+`go work init . "$CHECKOUT"; `+listFiles); got != asDependency {
+		t.Fatalf("the manual's commands select other files than a workspace:\n%s\nand:\n%s", asDependency, got)
+	}
+	shell(dir, inWorkspace+build)
 	return dir
 }
 

@@ -63,12 +63,16 @@ func (t *Table) Takeovers(before, after kv.View, w plan.Writer) spec.Faults {
 	if t == nil {
 		return w.Takeovers(plansOfStore(before, after))
 	}
+	return w.Takeovers(t.plansOf(before, after))
+}
+
+// plansOf returns the plans of two views with the table's files. It is fast unless the views are older than the table.
+func (t *Table) plansOf(before, after kv.View) (old, now *plan.Plan) {
 	g := t.gateway
 	g.mu.Lock()
-	old := plan.New(t.plan, t.plan.Static, before, g.environment())
-	now := plan.New(old, t.plan.Static, after, g.environment())
-	g.mu.Unlock()
-	return w.Takeovers(old, now)
+	defer g.mu.Unlock()
+	old = plan.New(t.plan, t.plan.Static, before, g.environment())
+	return old, plan.New(old, t.plan.Static, after, g.environment())
 }
 
 func plansOfStore(current, candidate kv.View) (before, after *plan.Plan) {

@@ -27,6 +27,8 @@ func DurationBound(bucket int) float64 { return durationBounds[min(bucket, len(d
 type RequestCounts struct {
 	ByDuration [len(durationBounds) + 1]uint64 // each request is in one element, see DurationBound
 	Errors     uint64                          // responses with a 5xx status
+	// These count the requests with another exchange.Outcome than served.
+	Refused, Abandoned, Failed uint64
 	// These count the requests that could use the cache. Those that got the response for another request are hits.
 	CacheHits, CacheStale, CacheMisses uint64
 }
@@ -58,8 +60,9 @@ type routeSeries struct {
 type routeCounters struct {
 	byClass    [len(classes)]atomic.Uint64
 	byDuration [len(durationBounds) + 1]atomic.Uint64
-	micros     atomic.Uint64               // nanoseconds would overflow within days on a route with many WebSockets
-	cached     atomic.Pointer[cacheCounts] // nil before the first request to a cache
+	unserved   [exchange.Outcomes - 1]atomic.Uint64 // by outcome; most requests are served, and need no counter
+	micros     atomic.Uint64                        // nanoseconds would overflow within days on a route with many WebSockets
+	cached     atomic.Pointer[cacheCounts]          // nil before the first request to a cache
 }
 
 // sum returns the counters of all shards together.
@@ -73,6 +76,7 @@ func (s *routeSeries) sum() *routeCounters {
 	for c := range s.shards.All {
 		add(sum.byClass[:], c.byClass[:])
 		add(sum.byDuration[:], c.byDuration[:])
+		add(sum.unserved[:], c.unserved[:])
 		sum.micros.Add(c.micros.Load())
 		if cached := c.cached.Load(); cached != nil {
 			add(sum.cacheCounts()[:], cached[:])
@@ -81,7 +85,7 @@ func (s *routeSeries) sum() *routeCounters {
 	return sum
 }
 
-func (s *routeSeries) observe(status int, took time.Duration, cache exchange.CacheResult) {
+func (s *routeSeries) observe(status int, outcome exchange.Outcome, took time.Duration, cache exchange.CacheResult) {
 	bucket, seconds := 0, took.Seconds()
 	for bucket < len(durationBounds) && seconds > durationBounds[bucket] {
 		bucket++
@@ -91,17 +95,25 @@ func (s *routeSeries) observe(status int, took time.Duration, cache exchange.Cac
 		c.byClass[status/100%len(classes)].Add(1)
 		c.byDuration[bucket].Add(1)
 		c.micros.Add(uint64(max(0, took+time.Microsecond/2) / time.Microsecond))
+		if outcome != exchange.OutcomeServed {
+			c.unservedWith(outcome).Add(1)
+		}
 		if cache != 0 {
 			c.cacheCounts()[cache].Add(1)
 		}
 	}
 }
 
+func (s *routeCounters) unservedWith(o exchange.Outcome) *atomic.Uint64 { return &s.unserved[o-1] }
+
 func (s *routeCounters) counts() (c RequestCounts) {
 	for i := range s.byDuration {
 		c.ByDuration[i] = s.byDuration[i].Load()
 	}
 	c.Errors = s.byClass[len(classes)-1].Load()
+	c.Refused = s.unservedWith(exchange.OutcomeRefused).Load()
+	c.Abandoned = s.unservedWith(exchange.OutcomeAbandoned).Load()
+	c.Failed = s.unservedWith(exchange.OutcomeFailed).Load()
 	c.CacheHits, c.CacheStale, c.CacheMisses = s.cached.Load().summary()
 	return c
 }
@@ -109,6 +121,8 @@ func (s *routeCounters) counts() (c RequestCounts) {
 var (
 	requestsDesc = prometheus.NewDesc("grapevine_requests_total",
 		"Requests, by route (empty: no route matched) and status class (499: the client left before the response).", []string{"route", "class"}, nil)
+	unservedDesc = prometheus.NewDesc("grapevine_requests_unserved_total",
+		"Requests that were not served, by route and outcome: refused by a rule or a limit, abandoned by the client before the answer, or failed.", []string{"route", "outcome"}, nil)
 	durationDesc = prometheus.NewDesc("grapevine_request_duration_seconds", "Time from a request's head to the end of its response.", []string{"route"}, nil)
 )
 
@@ -144,7 +158,17 @@ func (s *routeCounters) collect(ch chan<- prometheus.Metric, route string) {
 	for i, class := range classPairs {
 		ch <- metric.Count(requestsDesc, s.byClass[i].Load(), class, own)
 	}
+	for i, outcome := range unservedPairs {
+		ch <- metric.Count(unservedDesc, s.unserved[i].Load(), outcome, own)
+	}
 }
+
+var unservedPairs = func() (pairs [exchange.Outcomes - 1]metric.Pair) {
+	for i := range pairs {
+		pairs[i] = metric.NewPair("outcome", exchange.Outcome(i+1).String())
+	}
+	return pairs
+}()
 
 var classPairs = func() (pairs [len(classes)]metric.Pair) {
 	for i, class := range classes {

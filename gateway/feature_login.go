@@ -6,6 +6,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
 	"grapevine/internal/base/secrettext"
+	"slices"
 )
 
 // loginFeature must come after tokensFeature.
@@ -40,8 +41,12 @@ func (t *Table) logins() (list []login.Provider) {
 	providers := t.providers()
 	for name, s := range auth.Providers {
 		if s.Login != nil {
+			settings := s.Login.WithDefaults(name)
+			if s.Plans != nil && len(settings.Claims) > 0 { // otherwise sessions would lose their plan
+				settings.Claims = append(slices.Clip(settings.Claims), s.Plans.Claim)
+			}
 			list = append(list, login.Provider{
-				Name: string(name), Issuer: providers[string(name)], Login: s.Login.WithDefaults(name),
+				Name: string(name), Issuer: providers[string(name)], Login: settings,
 				Secret: secrettext.Of(t.plan.Material(spec.TLSRef(s.Login.ClientSecret))),
 			})
 		}

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/usage"
+	"grapevine/kv"
 )
 
 // planSteps says which steps routes need because of policies that they don't name. A change rebuilds all routes.
@@ -29,8 +30,9 @@ func (g *Gateway) plansFeature() feature {
 	return feature{
 		begin: (*compiler).usePolicies,
 		lint: func(t *Table) []spec.Fault {
-			return append(t.lintProviderPlans(authKey, t.plan.Settings.Auth), t.lintEdgeQuota(edgeKey, &t.plan.Settings.Edge)...)
+			return slices.Concat(t.lintProviderPlans(authKey, t.plan.Settings.Auth), t.lintEdgeQuota(edgeKey, &t.plan.Settings.Edge), t.plan.UnusedPlans())
 		},
+		lintRoute: func(t *Table, r *route) []spec.Fault { return t.plan.UncountedQuotas(r.planned) },
 		lintValue: func(t *Table, key string, value any) []spec.Fault {
 			return append(lintOf((*Table).lintProviderPlans)(t, key, value), lintOf((*Table).lintEdgeQuota)(t, key, value)...)
 		},
@@ -47,16 +49,13 @@ func (c *compiler) usePolicies() {
 	}
 }
 
-// inheritedQuotas returns those policies of an announced route's guard that have a quota. The route inherits the guard's
-// credentials, so without them an announcement would give all customers free requests.
-func (c *compiler) inheritedQuotas(r *route) (names []spec.Name) {
-	if r.guard == nil || r.guard.planned.Spec.Limits == nil {
+// inheritedQuotas returns the policies with a quota that an announced route inherits. Without them, an announcement would give
+// all customers free requests.
+func (c *compiler) inheritedQuotas(r *route) []spec.Name {
+	if r.metered == nil {
 		return nil
 	}
-	limits := r.guard.planned.Spec.Limits
-	return slices.DeleteFunc([]spec.Name{limits.Rate, limits.SecondRate}, func(name spec.Name) bool {
-		return c.quotaRates[strings.ToLower(string(name))].Request == nil
-	})
+	return c.plan.QuotasOf(r.metered.planned)
 }
 
 // rateStep returns the step of a policy. For one with a quota, requests may call it while another table is compiled.
@@ -103,6 +102,22 @@ func (t *Table) LostPlan(key string, before, after []byte) spec.Faults {
 		first += fmt.Sprintf(" and %d more", count-1)
 	}
 	return spec.Faults{{Key: key, Problem: "was the plan of consumer " + first + "; now only the policies of the routes limit them"}}
+}
+
+// QuotaNotices returns what a change does to quotas and plans without saying so: see plan.QuotaNotices. t is nil on a node
+// without a gateway, and the result is then empty.
+func (t *Table) QuotaNotices(before, after kv.View) spec.Faults {
+	if t == nil || (!t.plan.HasPolicies() && isEmpty(after, plan.PolicyPrefix)) {
+		return nil
+	}
+	return plan.QuotaNotices(t.plansOf(before, after))
+}
+
+func isEmpty(view kv.View, prefix string) bool {
+	for range view.Under(prefix) {
+		return false
+	}
+	return true
 }
 
 // IsPlan reports whether there is a valid policy with a name that can be a plan.

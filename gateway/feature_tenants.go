@@ -203,10 +203,5 @@ func (t *Table) NewlyShared(before, after kv.View) spec.Faults {
 	if t == nil || t.tenancy == nil {
 		return nil
 	}
-	g := t.gateway
-	g.mu.Lock()
-	old := plan.New(t.plan, t.plan.Static, before, g.environment())
-	now := plan.New(old, t.plan.Static, after, g.environment())
-	g.mu.Unlock()
-	return plan.NewlyShared(old, now)
+	return plan.NewlyShared(t.plansOf(before, after))
 }

@@ -68,7 +68,7 @@ func (g *Gateway) listCollectors() metric.List {
 	m := g.metrics
 	all := metric.List{
 		m.longLived, m.swaps, m.rejected, m.compile, m.revision, m.routes, m.faults, m.builtTime, g.upstreams.Collector(),
-		metric.Computed{Descs: []*prometheus.Desc{requestsDesc, durationDesc, cacheRequestsDesc}, Send: g.collectRequests},
+		metric.Computed{Descs: []*prometheus.Desc{requestsDesc, unservedDesc, durationDesc, cacheRequestsDesc}, Send: g.collectRequests},
 		metric.Computed{Descs: []*prometheus.Desc{tableInfoDesc, withoutLabelDesc}, Send: func(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(withoutLabelDesc, prometheus.GaugeValue, float64(m.labels.Without()), "routes")
 			ch <- prometheus.MustNewConstMetric(withoutLabelDesc, prometheus.GaugeValue, float64(g.upstreams.WithoutLabel()), "clusters")
@@ -112,12 +112,12 @@ func (m *metrics) of(r *route) *routeMetrics {
 }
 
 // Finished counts an exchange.
-func (r *routeMetrics) Finished(x *exchange.Exchange, _ error) {
+func (r *routeMetrics) Finished(x *exchange.Exchange, err error) {
 	if x.Reason == "" && x.Recalled() { // the log is written later, and would report that the client left
 		x.Reason = errcode.Maintenance.Name
 	}
 	if s := r.series.Get(r.bind); s != nil {
-		s.observe(x.Response.Status, time.Since(x.Started), x.CacheResult())
+		s.observe(x.Response.Status, x.Outcome(err), time.Since(x.Started), x.CacheResult())
 	}
 	r.countCompression(x)
 }

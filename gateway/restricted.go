@@ -30,12 +30,15 @@ type guards struct {
 
 type guardedRoute struct {
 	route, guard *route
-	elsewhere    bool // the guard is on other listeners than the request
+	metered      *route // the route with a quota that would get the request; it or guard may be nil
+	elsewhere    bool   // the guard is on other listeners than the request
 }
 
-// newGuards returns nil if no route restricts access or has a schedule, and none is generated.
+// newGuards returns nil if no route restricts access or has a schedule, none is generated, and there is no quota.
 func (c *compiler) newGuards() *guards {
-	if own := c.plan.Settings.OpenAPIRoute; c.plan.Counts.Restricted+c.plan.Counts.Scheduled+c.plan.Counts.Generated == 0 && (own == nil || !own.Restricted) {
+	counts, own := c.plan.Counts, c.plan.Settings.OpenAPIRoute
+	restricts := counts.Restricted > 0 || (own != nil && own.Restricted)
+	if !restricts && counts.Scheduled+counts.Generated == 0 && !c.planSteps.quotas {
 		return nil
 	}
 	return &guards{compiler: c.late}
@@ -73,7 +76,7 @@ func (g *guards) guarded(q *routing.Request, m routing.Match) (*route, error) {
 	}
 	if m.Rule.Announced && t.plan.Counts.WithListeners > 0 {
 		if guard := routeOf(t.trie.Reserved(q)); guard != nil {
-			return g.copyOf(guardedRoute{r, guard, true}), nil
+			return g.copyOf(guardedRoute{route: r, guard: guard, elsewhere: true}), nil
 		}
 	}
 	found := t.trie.Guard(q, m.Rule, t.replaced)
@@ -86,10 +89,28 @@ func (g *guards) guarded(q *routing.Request, m routing.Match) (*route, error) {
 	if guard == nil && r.replaced != nil && r.replaced.planned.Restricted { // they hold for the service under any path
 		guard = r.replaced
 	}
-	if guard == nil || found.Err != nil {
+	if found.Err != nil {
 		return r, found.Err
 	}
-	return g.copyOf(guardedRoute{r, guard, false}), nil
+	pair := guardedRoute{route: r, guard: guard}
+	if m.Rule.Announced && t.planSteps.quotas {
+		pair.metered = g.meteredRoute(q, m.Rule, guard)
+	}
+	if pair.guard == nil && pair.metered == nil {
+		return r, nil
+	}
+	return g.copyOf(pair), nil
+}
+
+// meteredRoute returns the route whose quotas apply to a request for an announced rule, or nil. guard may be nil.
+func (g *guards) meteredRoute(q *routing.Request, taken *routing.Rule, guard *route) *route {
+	t := g.compiler.Table
+	for _, r := range [...]*route{guard, routeOf(t.trie.Hidden(q, taken, t.replaced)), routeOf(taken).replaced} {
+		if r != nil && t.plan.HasQuota(r.planned) {
+			return r
+		}
+	}
+	return nil
 }
 
 func (g *guards) copyOf(pair guardedRoute) *route {
@@ -130,7 +151,7 @@ func (c *compiler) newGuardedRoute(pair guardedRoute) *route {
 		id: r.id, planned: r.planned, rules: r.rules, policy: r.policy,
 		cluster: r.cluster, lazy: r.lazy, split: r.split, replaced: r.replaced, routeState: new(*r.routeState),
 	}
-	guarded.guard = guard
+	guarded.guard, guarded.metered = guard, pair.metered
 	guarded.metrics.Store(c.gateway.metrics.of(r))
 	if pair.elsewhere {
 		guarded.program.Store(refusal(own.lastSteps(), exchange.Step{Name: "route of other listeners", Request: guarded.failElsewhere}))
@@ -141,10 +162,15 @@ func (c *compiler) newGuardedRoute(pair guardedRoute) *route {
 		guarded.program.Store(refusal(own.lastSteps(), exchange.Step{Name: "replaced route", Request: guarded.failReplaced}))
 		return guarded
 	}
-	guarded.planned = r.planned.WithRestrictionsOf(guard.planned)
+	if guard != nil {
+		guarded.planned = guarded.planned.WithRestrictionsOf(guard.planned)
+	}
+	if pair.metered != nil {
+		guarded.planned = guarded.planned.WithQuotasOf(pair.metered.planned)
+	}
 	if guarded.planned.Blocked {
 		guarded.cluster = nil
-	} else {
+	} else if guard != nil {
 		guarded.auth, guarded.policy = guard.auth, routing.NewPolicy(guarded.planned.Spec)
 	}
 	if own := guarded.planned.CORS(); own != nil {

@@ -125,7 +125,8 @@ func sellAcrossAMonth(t *testing.T, simulation *agenttest.Simulation, random *ra
 	s.AwaitAll("the end of the month", time.Minute, func(n *agenttest.Simulated) bool { return end.Sub(n.ClusterTime()) < time.Hour })
 	sell := func(d time.Duration) {
 		for over := time.Now().Add(d); time.Now().Before(over); time.Sleep(200 * time.Millisecond) {
-			nodes := s.running()
+			// Others date their requests later: see TestOldDateAtTheStartIsBilledRightly.
+			nodes := slices.DeleteFunc(s.running(), func(n *agenttest.Simulated) bool { return !n.Cluster.KnowsTime() })
 			s.send(nodes[random.IntN(len(nodes))], "greedy", 1)
 			if random.IntN(10) == 0 {
 				s.send(nodes[random.IntN(len(nodes))], "slow", 1)

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/internal/feature/usage/usageservice"
 )
 
 // AdminHandler returns the API of the node's last start, as an agent serves it on its socket.
@@ -15,7 +16,7 @@ func (n *Simulated) AdminHandler() http.Handler {
 		Store: n.Store, Secrets: n.Secrets, Gateway: n.Gateway, Logger: slog.New(slog.DiscardHandler), Level: cluster.FeatureLevel,
 		Node: func() api.Node { return api.Node{ID: n.ID, Name: n.Name} }, Reload: func() error { return nil },
 		Log: c, Cluster: c, CutOff: c.CutOff, Check: c.Check, StoreLimit: c.StoreLimit, LowestLevel: c.LowestLevel, Readable: c.Readable,
-		Events: s.Events, Purges: s.Purges, ResetQuotas: s.ResetQuotas, Rollouts: s.Rollouts, Now: s.Clock.Now, SyncClock: c.SyncClock, ClocksAhead: c.ClocksAhead,
+		Events: s.Events, Purges: s.Purges, ResetQuotas: s.ResetQuotas, Counts: usageservice.CountsOf(s.Node), Rollouts: s.Rollouts, Now: s.Clock.Now, SyncClock: c.SyncClock, ClocksAhead: c.ClocksAhead,
 	}).Handler(api.Socket)
 }
 

@@ -44,6 +44,7 @@ type unconfirmedChange struct {
 // configure writes the routes that the operations use.
 func (r *seedRun) configure() {
 	first := r.nodes[0]
+	r.openBill()
 	first.MustSet("gateway/config/auth", providers(r.origin.URL))
 	first.MustSet("gateway/routes/private", `{"path":"/private","respond":{"body":"in"},"requireAuth":true}`)
 	r.ledger.newest = first.MustSet("gateway/routes/cached", fmt.Sprintf(`{"path":"/cached/{**rest}","backends":[%q],"cache":{}}`, r.origin.URL))

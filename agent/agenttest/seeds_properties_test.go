@@ -25,6 +25,7 @@ const (
 	revocationsHold     = "a revocation ends present tokens"
 	timeToConfirmIsKept = "an unconfirmed change lasts as long as requested"
 	placesAreCounted    = "no place of a shared queue is lost or given twice"
+	billIsExact         = "each served request is billed once"
 	nodesKeepRunning    = "no node gives up"
 )
 
@@ -45,6 +46,8 @@ type nodeObservations struct {
 	cutOffSince, heardSince time.Time
 	// usedSince has the owners whose services it uses, and since when without interruption.
 	usedSince map[*seedNode]time.Time
+	// wasInFuture is set once it has had a date in the future.
+	wasInFuture bool
 }
 
 // noteChange updates what follows from the model and from the set of running nodes.
@@ -58,6 +61,7 @@ func (r *seedRun) noteChange() {
 			n.heardSince = time.Time{}
 		}
 		n.group = group
+		n.wasInFuture = n.wasInFuture || r.model.hosts[n].clock > maxSkew
 		n.heardSince = heldSince(n.heardSince, linkedToAll(n, group, r.model.hears) && !slices.ContainsFunc(group, r.model.wrongDate))
 		n.cutOffSince = heldSince(n.cutOffSince, n.Up() && len(running) > 1 && len(group) <= max(1, len(running)/4))
 	}
@@ -76,6 +80,7 @@ func heldSince(since time.Time, holds bool) time.Time {
 
 // observe checks the properties that must hold at every moment.
 func (r *seedRun) observe() {
+	r.sell()
 	r.checkQueue()
 	r.observeVoters()
 	for _, n := range r.running() {

@@ -97,6 +97,7 @@ type seedRun struct {
 	ledger  seedLedger
 	voters  voterHistory
 	queue   seedQueue
+	bill    seedBill
 
 	schedule  []string
 	violation string
@@ -168,6 +169,7 @@ func (r *seedRun) play(t *testing.T) {
 	}
 	r.healAll()
 	r.checkHealed()
+	r.checkBill()
 	r.checkPlacesReturned()
 }
 

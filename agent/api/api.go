@@ -23,6 +23,7 @@ import (
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/feature/tail"
+	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -142,6 +143,8 @@ type Options struct {
 	Purges *purge.Spreader
 	// ResetQuotas resets the quotas of a consumer on all nodes. Nil: that is refused.
 	ResetQuotas consumerservice.Reset
+	// Counts are those of quotas. Nil: snapshots have none, and no export is called incomplete.
+	Counts *usageservice.Counts
 	// Rollouts chooses the nodes of canaries. Log must use its Amend. Nil: canaries and unconfirmed changes are refused.
 	Rollouts *rolloutservice.Decider
 	// Metrics serves /metrics; nil: there is no such path.

@@ -27,6 +27,7 @@ type Restored struct {
 	Applied   Applied      `json:"applied" doc:"the nodes that serve it"`
 	DryRun    bool         `json:"dryRun" doc:"nothing was written"`
 	Notices   []spec.Fault `json:"notices" doc:"keys that were written, but that this node can't serve; or a prefix that has no keys"`
+	Counts    bool         `json:"counts,omitempty" doc:"the snapshot has counts of quotas that the cluster lacks, which are merged"`
 }
 
 func restoreParams() []operation.Param {
@@ -48,6 +49,8 @@ type restoration struct {
 	changes, skipped []restore.Change
 	txns             []kv.Txn
 	notices          []spec.Fault
+
+	counts [][]byte // of quotas, from a snapshot; nil unless the cluster lacks some
 }
 
 func (a *API) rollback(c *operation.Call) error {
@@ -203,10 +206,13 @@ func (r *restoration) execute(reason string) error {
 	if err != nil {
 		return err
 	}
+	if r.counts != nil && !w.DryRun {
+		r.restoreCounts()
+	}
 	c.Answer(w.Status(), Restored{
 		Base: r.current.Rev().String(), Rev: cmp.Or(w.Result.Rev, r.current.Rev()).String(), Revisions: len(r.txns),
 		Changes: keyChanges(c, r.changes, len(r.txns) == 1), Skipped: keyChanges(c, r.skipped, false),
-		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(r.notices, w.Notices),
+		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(r.notices, w.Notices), Counts: r.counts != nil,
 	})
 	return nil
 }

@@ -2,16 +2,22 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/agent/snapshot"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/bounded"
+	"grapevine/internal/feature/rollout"
+	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
@@ -26,7 +32,7 @@ func snapshotOperations(a *API) []operation.Operation {
 		{
 			Endpoint: endpoint.SaveSnapshot, Serve: a.saveSnapshot,
 			Summary:   "Save a backup of all keys",
-			Text:      "Contains one revision, with encrypted secrets and the hashes of tokens. Needs the role admin.",
+			Text:      "Contains one revision, with encrypted secrets and the hashes of tokens, and the counts of quotas. Needs the role admin.",
 			Params:    []operation.Param{key, operation.ConsistencyParam, operation.TimeoutParam},
 			Responses: []operation.Response{{Status: 200, Text: "the snapshot", Media: operation.TypeBytes}, operation.BadRequest, operation.Refused, operation.NoQuorum},
 		},
@@ -34,7 +40,7 @@ func snapshotOperations(a *API) []operation.Operation {
 			Endpoint: endpoint.RestoreSnapshot, Serve: a.restoreSnapshot,
 			Summary: "Restore a backup",
 			Text: "Makes the keys equal to those of the snapshot in the body. This takes one new revision, or several if the changes exceed the limits of " +
-				"a transaction. Needs the role admin.",
+				"a transaction. Without a prefix, it also merges the counts of quotas. Needs the role admin.",
 			Params:    append(restoreParams(), key),
 			Body:      &operation.Body{Types: []string{operation.TypeBytes}, Limit: snapshot.MaxBytes},
 			Responses: operation.WriteResponses(Restored{}, operation.TooOld, operation.Overtaken),
@@ -78,16 +84,23 @@ func (a *API) saveSnapshot(c *operation.Call) error {
 		}
 		entries = append(entries, e)
 	}
+	keys := len(entries)
+	counts, lacking := a.Counts.Save(c.R.Context())
+	entries = append(entries, counts...)
+	slices.SortFunc(entries, func(a, b kv.Entry) int { return cmp.Compare(a.Key, b.Key) })
 	node := a.Node()
 	h := snapshot.Header{Rev: view.Rev().String(), SavedAt: time.Now().UTC().Truncate(time.Second), Node: node.Name, Agent: node.Version, SecretsKey: key.ID()}
-	a.Logger.Info("audit: snapshot saved", "by", c.Author(), "rev", h.Rev, "count", len(entries), "secretsKey", h.SecretsKey)
+	if len(lacking) > 0 {
+		h.IncompleteCounts = rollout.List(lacking)
+	}
+	a.Logger.Info("audit: snapshot saved", "by", c.Author(), "rev", h.Rev, "count", keys, "secretsKey", h.SecretsKey)
 	c.W.Header().Set("Content-Type", operation.TypeBytes)
 	c.W.Header().Set("Cache-Control", "no-store")
 	return snapshot.Write(c.W, h, entries)
 }
 
 func (a *API) restoreSnapshot(c *operation.Call) error {
-	s, err := a.readSnapshot(c)
+	s, counts, err := a.readSnapshot(c)
 	if err != nil {
 		return err
 	}
@@ -102,29 +115,45 @@ func (a *API) restoreSnapshot(c *operation.Call) error {
 	if err := r.plan(slices.Values(s.Entries), box); err != nil {
 		return err
 	}
+	grows, err := a.Counts.WouldGrow(c.R.Context(), counts)
+	if err != nil {
+		return operation.CodeBadRequest.Errorf("body: %v; restore its keys with a prefix", err)
+	}
+	if grows {
+		r.counts = counts
+	}
 	if s.PutAside {
 		return r.execute("restore of the data that was put aside at revision " + s.Rev)
 	}
 	return r.execute(fmt.Sprintf("restore of the snapshot of %s", s.SavedAt.Format(time.RFC3339)))
 }
 
-// readSnapshot returns the snapshot in the body, with the entries that the request covers. It first reads the body without
-// keeping them, because a small body can expand to more than the store can hold.
-func (a *API) readSnapshot(c *operation.Call) (s snapshot.Snapshot, err error) {
+// readSnapshot returns the snapshot in the body, with the entries and the counts that the request covers. It first reads the
+// body without keeping them, because a small body can expand to more than the store can hold.
+func (a *API) readSnapshot(c *operation.Call) (s snapshot.Snapshot, counts [][]byte, err error) {
 	prefix, err := prefix(c)
 	if err != nil {
-		return s, err
+		return s, nil, err
 	}
 	covered := func(e kv.Entry) bool { return kv.Under(prefix, e.Key) && restore.Restorable(e.Key) }
+	isCounts := func(e kv.Entry) bool {
+		return prefix == "" && strings.HasPrefix(string(e.Key), usageservice.SnapshotPrefix)
+	}
 	full := &StoreFullError{Size: a.Store.View().Size()}
 	full.Limit, full.Node = a.StoreLimit()
 	var data bytes.Buffer
-	var size int64
+	var size, countsSize int64
 	err = c.Consume(snapshot.MaxBytes, func(body io.Reader) error {
 		_, err := snapshot.Scan(io.TeeReader(body, &data), func(e kv.Entry) error {
 			c.ExtendRead() // the time for scanning is not the client's fault
 			if covered(e) {
 				size += snapshot.Size(e)
+			}
+			if isCounts(e) {
+				countsSize += snapshot.Size(e)
+			}
+			if countsSize > usageservice.MaxSnapshotBytes {
+				return fmt.Errorf("has counts of quotas beyond the limit of %s", bounded.Size(usageservice.MaxSnapshotBytes))
 			}
 			if full.Limit > 0 && size > max(full.Limit, full.Size) {
 				return full
@@ -134,20 +163,34 @@ func (a *API) readSnapshot(c *operation.Call) (s snapshot.Snapshot, err error) {
 		return err
 	})
 	if errors.Is(err, full) || errors.As(err, new(*http.MaxBytesError)) {
-		return s, err
+		return s, nil, err
 	}
 	if err != nil {
-		return s, operation.CodeBadRequest.Errorf("body: %v", err)
+		return s, nil, operation.CodeBadRequest.Errorf("body: %v", err)
 	}
 	var entries []kv.Entry
 	s, err = snapshot.Scan(&data, func(e kv.Entry) error {
 		if covered(e) {
 			entries = append(entries, e)
+		} else if isCounts(e) {
+			counts = append(counts, e.Value)
 		}
 		return nil
 	})
 	s.Entries = entries
-	return s, err
+	return s, counts, err
+}
+
+// restoreCounts merges the counts of quotas on all gateways, and adds a notice about those that it misses.
+func (r *restoration) restoreCounts() {
+	reached, missed := r.Counts.Restore(r.c.R.Context(), r.counts)
+	r.Logger.Info("audit: counts of quotas restored", "by", r.c.Author(), "gateways", reached)
+	switch {
+	case reached == 0:
+		r.notices = append(r.notices, spec.Fault{Problem: "the counts of quotas were not restored, because no gateway was reached; restore again when one runs"})
+	case len(missed) > 0:
+		r.notices = append(r.notices, spec.Fault{Problem: "the counts of quotas have not reached " + rollout.List(missed) + " yet, which will fetch them from the others"})
+	}
 }
 
 // boxFor returns the box that decrypts the secrets of a snapshot. The request only needs a key if it includes secrets.

@@ -22,7 +22,7 @@ func (a *API) opened(c *operation.Call, n review.Node, before kv.View, t kv.Txn,
 		return nil
 	}
 	v.after, _ = review.After(before, v.ops) // the leader has accepted these operations
-	return slices.Concat(v.takeovers(c), v.published(c), v.pendingNotices(c), v.backendsOfNewListeners(c), v.newlyShared(c))
+	return slices.Concat(v.takeovers(c), v.published(c), v.pendingNotices(c), v.backendsOfNewListeners(c), v.sideEffects(c))
 }
 
 func isForGateways(op kv.Op) bool { return kv.Under("gateway", op.Key+kv.Key(op.Prefix)) }

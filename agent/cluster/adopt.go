@@ -150,6 +150,7 @@ func readResponse(conn net.Conn, request *http.Request) (*http.Response, error) 
 // replaceBy replaces this node's state, which is kept in a file, and makes the node rejoin raft with an empty log.
 func (n *Node) replaceBy(snapshot *kv.Snapshot) error {
 	n.o.Logger.Warn("the node's old data is replaced; a copy is kept next to the store as lkg-EPOCH-REV.snap, for agent snapshot inspect and agent snapshot restore", "rev", n.o.Store.View().Rev().String(), "takes", snapshot.Head().Rev.String())
+	n.o.Logger.Info("the counts of quotas on this node are kept, and are merged with those of the cluster")
 	if err := n.o.Store.Keep(); err != nil {
 		return err
 	}

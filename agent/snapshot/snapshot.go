@@ -41,6 +41,8 @@ type Header struct {
 	// PutAside is true for a file lkg-EPOCH-REV.snap. Its header has only Rev, and it also contains the keys that describe
 	// its cluster.
 	PutAside bool `json:"putAside,omitempty"`
+	// IncompleteCounts names the nodes whose counts of quotas may be missing.
+	IncompleteCounts string `json:"incompleteCounts,omitempty"`
 }
 
 // Snapshot is the content of a file.

@@ -69,6 +69,8 @@ type Exchange struct {
 	Uncompressed int64
 	// Attempts is the number of attempts at destinations.
 	Attempts int
+	// Reached is set once an attempt has begun to send the request to a destination, whatever became of it. See MarkReached.
+	Reached bool
 	// Dedicated is set if an attempt used a connection that may carry a login. The response may then depend on more than
 	// the request.
 	Dedicated bool
@@ -107,6 +109,8 @@ type Exchange struct {
 
 	// OnAttempt is called when an attempt at a destination begins, or is nil.
 	OnAttempt func(x *Exchange)
+	// OnReached is called once, when Reached is set, or is nil.
+	OnReached func(x *Exchange)
 	// OnRetry is called before each attempt after the first, or is nil.
 	OnRetry func(x *Exchange)
 
@@ -367,7 +371,7 @@ func (x *Exchange) FailureReason(err error) string {
 	case x.Reason != "" || err == nil:
 		return x.Reason
 	case x.Context().Err() != nil:
-		return "client_gone"
+		return reasonClientGone
 	default:
 		return ResponseBroken
 	}

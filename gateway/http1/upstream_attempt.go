@@ -96,7 +96,7 @@ func (a *attempt) run() error {
 		return err
 	}
 	whole, err := true, errUnusable
-	if a.repeatable() {
+	if a.repeatable() && a.x.OnReached == nil { // tryIdle learns only later whether its link was still open
 		err = a.tryIdle()
 	}
 	if err == errUnusable {
@@ -181,6 +181,9 @@ type watchable interface {
 
 // try sends the request on the link and waits for the response's head.
 func (a *attempt) try(whole bool) error {
+	if !a.link.rawIO.unchecked {
+		a.x.MarkReached()
+	}
 	if !whole {
 		a.beforeBlocking()
 	}

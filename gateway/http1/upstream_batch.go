@@ -25,6 +25,7 @@ func (a *attempt) tryIdle() error {
 		a.useLink(l)
 		err := a.try(true)
 		if err != errUnusable {
+			a.x.Reached = a.x.Reached || a.wrote
 			return err
 		}
 		if l.due.Load() < 0 {

@@ -95,6 +95,7 @@ func (r *outgoing) run() (exchange.Phase, error) {
 				return r.unsent(err)
 			}
 		}
+		r.x.MarkReached()
 		phase, err := k.run(r)
 		if err == nil {
 			return 0, nil

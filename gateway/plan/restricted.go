@@ -8,19 +8,23 @@ import (
 	"grapevine/gateway/tokens"
 )
 
-// validateReplacedRoute validates the file's route that an announced route replaces, because its restrictions still apply.
+// validateReplacedRoute validates the file's route that an announced route replaces, because its restrictions and quotas still apply.
 // static may be nil.
 func (p *planner) validateReplacedRoute(key string, static *spec.Route, v *Verdict) {
 	if static == nil {
 		return
 	}
 	v.Replaced = &Route{ID: IDOf(key), Key: key, Layer: LayerStatic, Spec: WithRestrictingSteps(p.Steps, static)}
-	if !v.Replaced.Spec.RestrictsAccess() {
+	restricts := v.Replaced.Spec.RestrictsAccess()
+	if !restricts && policiesOf(v.Replaced) == nil {
 		return
 	}
 	var own Verdict
 	p.validateStaticRoute(key, static, &own)
-	v.Replaced, own.Route.Restricted = own.Route, true
+	if own.Route == nil { // it is disabled
+		return
+	}
+	v.Replaced, own.Route.Restricted = own.Route, restricts
 	v.Sum = digestOf("replaced %x %x", v.Sum, own.Sum)
 }
 

@@ -23,7 +23,7 @@ type bill struct {
 type item struct {
 	policy *policy
 	left   int64
-	reset  time.Duration // only of a window
+	reset  time.Duration // of a window, or of a quota whose rest is reserved
 
 	// These are only set for a quota.
 	key         []byte
@@ -31,6 +31,8 @@ type item struct {
 	at          time.Time // by the cluster's clock
 	reservation usage.Reservation
 	refused     bool
+	// ifIdentified means that the quota doesn't apply, unless the caller is identified before it is charged.
+	ifIdentified bool
 }
 
 var (
@@ -91,7 +93,7 @@ func (b *bill) addHeader(x *exchange.Exchange, name string, appendItem func(*ite
 	value := append(x.Scratch(), x.Response.Fields.Joined(name)...)
 	for n := range b.items {
 		i := &b.items[n]
-		if !i.policy.spec.Headers && !i.refused {
+		if i.ifIdentified || (!i.policy.spec.Headers && !i.refused) {
 			continue
 		}
 		if len(value) > 0 {
@@ -99,12 +101,14 @@ func (b *bill) addHeader(x *exchange.Exchange, name string, appendItem func(*ite
 		}
 		value = appendItem(i, value)
 	}
-	x.Response.Fields.Set(name, x.Keep(value))
+	if len(value) > 0 {
+		x.Response.Fields.Set(name, x.Keep(value))
+	}
 }
 
 // seconds returns the time until the caller's requests are renewed.
 func (i *item) seconds() int64 {
-	if i.key == nil {
+	if i.key == nil || i.reset > 0 {
 		return wholeSeconds(i.reset)
 	}
 	return wholeSeconds(i.period.End().Sub(i.at))

@@ -71,7 +71,7 @@ func (e *Edge) Admit(x *exchange.Exchange) bool {
 		return false
 	}
 	if exempt(x.Request.Target) {
-		return true
+		return e.further.Request == nil || e.further.Request(x) // only its quota applies
 	}
 	if most := e.settings.MaxMemoryPercent; most > 0 && e.memory.exceeds(most, timeOf(x)) {
 		x.DryRun.GovernedBy("maxMemoryPercent" + inEdge)

@@ -155,15 +155,15 @@ func (p *Policies) newPolicy(name string, s *spec.Policy, before *policy) *polic
 
 func (p *policy) sameRule(s *spec.Policy) bool {
 	return p.spec == s || p.spec.Limit == s.Limit && p.spec.Window == s.Window && p.spec.Burst == s.Burst && p.spec.By == s.By && p.spec.Scope == s.Scope &&
-		p.spec.Headers == s.Headers && reflect.DeepEqual(p.spec.Quota, s.Quota)
+		p.spec.Headers == s.Headers && p.spec.KeepWithPlan == s.KeepWithPlan && reflect.DeepEqual(p.spec.Quota, s.Quota)
 }
 
 // AfterIdentity reports whether the step of a policy needs to know who the caller is.
 func AfterIdentity(s *spec.Policy) bool { return s.By == "caller" || s.By == "tenant" }
 
 func (p *policy) admit(x *exchange.Exchange) bool {
-	if exempt(x.Request.Target) { // a customer must not get free requests from a backend that ignores the path
-		return p.quota == nil || p.spec.By != "caller" || p.checkQuota(x)
+	if exempt(x.Request.Target) {
+		return p.admitExempt(x)
 	}
 	// The quota comes first, because its Retry-After is the later one.
 	return (p.quota == nil || p.checkQuota(x)) && (p.spec.Limit == 0 || p.admitInWindow(x))

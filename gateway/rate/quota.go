@@ -26,6 +26,16 @@ func newQuota(s *spec.Quota, counts *usage.Quotas) *quota {
 	return &quota{usage.Rule{Limit: int64(s.Limit), Monthly: s.Period != "day"}, counts}
 }
 
+var countedRoute exchange.Slot[*string]
+
+// CountAs returns a step after which quotas with by=route count a request for another route than the one that serves it.
+func CountAs(route string) exchange.Step {
+	return exchange.Step{Name: "inherited quota", Request: func(x *exchange.Exchange) bool {
+		countedRoute.Set(x, &route)
+		return true
+	}}
+}
+
 // accountOf returns what the policy's quota counts a request for. known is false if that is nobody.
 func (p *policy) accountOf(x *exchange.Exchange) (c usage.Caller, known bool) {
 	c.Policy = p.name
@@ -35,6 +45,9 @@ func (p *policy) accountOf(x *exchange.Exchange) (c usage.Caller, known bool) {
 		return c, true
 	case "route":
 		c.Kind, c.Name = usage.Route, x.Route
+		if other := countedRoute.Get(x); other != nil {
+			c.Name = *other
+		}
 	case "tenant":
 		c.Kind, c.Name = usage.Tenant, x.Tenant
 	default:
@@ -69,33 +82,60 @@ func kindOf(x *exchange.Exchange) usage.Kind {
 
 // checkQuota refuses a request whose quota is used up. Otherwise it notes the quota for Charge.
 func (p *policy) checkQuota(x *exchange.Exchange) bool {
-	caller, known := p.accountOf(x)
-	if !known {
-		if p.spec.Limit == 0 { // otherwise the window reports whether the caller is unknown
-			p.unattributed(x)
-		}
+	i := p.noteQuota(x)
+	if i == nil {
 		return true
 	}
-	bill := billOf(x)
-	if bill.hasQuota(p.name) { // for example, of both the edge and the route
-		return true
-	}
-	from := len(bill.keys)
-	bill.keys = caller.AppendKey(bill.keys)
-	now := p.quota.counts.Now()
-	bill.items = append(bill.items, item{})
-	i := &bill.items[len(bill.items)-1]
-	i.policy, i.key, i.period, i.at = p, bill.keys[from:], usage.PeriodAt(now, p.quota.Monthly), now
 	verdict, left := p.quota.counts.Peek(i.key, i.period, p.quota.Limit)
-	i.left, bill.hasHeaders = left, bill.hasHeaders || p.spec.Headers
+	i.left = left
 	if x.DryRun != nil {
 		x.DryRun.Note(fmt.Sprintf("%d more in %s; the quota %s is %s", left, i.period, p.name, i.describeQuota()))
 	}
 	return i.admits(x, verdict)
 }
 
+// admitExempt applies the policy to a request below /.well-known. There, only the quota applies, and only to identified callers: a
+// customer must not get free requests from a backend that ignores the path.
+func (p *policy) admitExempt(x *exchange.Exchange) bool {
+	switch {
+	case p.quota == nil:
+		return true
+	case p.spec.By == "caller" || isIdentified(x):
+		return p.checkQuota(x)
+	}
+	if i := p.noteQuota(x); i != nil { // a later step may identify the caller
+		i.ifIdentified = true
+	}
+	return true
+}
+
+func isIdentified(x *exchange.Exchange) bool { return x.Principal != "" || x.Identity != nil }
+
+// noteQuota adds the quota to the request's bill. It returns nil if it counts nobody, or is there already.
+func (p *policy) noteQuota(x *exchange.Exchange) *item {
+	caller, known := p.accountOf(x)
+	if !known {
+		if p.spec.Limit == 0 { // otherwise the window reports whether the caller is unknown
+			p.unattributed(x)
+		}
+		return nil
+	}
+	bill := billOf(x)
+	if bill.hasQuota(p.name) { // for example, of both the edge and the route
+		return nil
+	}
+	from := len(bill.keys)
+	bill.keys = caller.AppendKey(bill.keys)
+	now := p.quota.counts.Date()
+	bill.items = append(bill.items, item{})
+	i := &bill.items[len(bill.items)-1]
+	i.policy, i.key, i.period, i.at = p, bill.keys[from:], usage.PeriodAt(now, p.quota.Monthly), now
+	bill.hasHeaders = bill.hasHeaders || p.spec.Headers
+	return i
+}
+
 // Charge returns the step that reserves a request in the quotas that it has passed. It belongs after all limits. The request
-// counts once it is sent to a backend, or is answered without an error of the gateway.
+// counts as soon as it is exchange.Exchange.Billable.
 func Charge() exchange.Step { return exchange.Step{Name: "quota", Request: reserve, Response: settle} }
 
 func reserve(x *exchange.Exchange) bool {
@@ -105,7 +145,8 @@ func reserve(x *exchange.Exchange) bool {
 	}
 	for n := range bill.items {
 		i := &bill.items[n]
-		if i.key == nil {
+		i.ifIdentified = i.ifIdentified && !isIdentified(x)
+		if i.key == nil || i.ifIdentified {
 			continue
 		}
 		var verdict usage.Verdict
@@ -114,7 +155,7 @@ func reserve(x *exchange.Exchange) bool {
 			return false
 		}
 	}
-	x.OnAttempt = commit
+	x.OnReached = commit
 	return true
 }
 
@@ -129,7 +170,7 @@ func commit(x *exchange.Exchange) {
 func settle(x *exchange.Exchange) {
 	switch bill := bills.Get(x); {
 	case bill == nil:
-	case x.Reason == "" || x.Attempts > 0: // the cache makes its attempts with another exchange
+	case x.Billable():
 		commit(x)
 	default:
 		bill.cancel()
@@ -143,18 +184,32 @@ func (i *item) admits(x *exchange.Exchange, verdict usage.Verdict) bool {
 		return true
 	}
 	x.DryRun.GovernedBy("quota in gateway/policies/" + p.name)
-	if verdict == usage.TooManyCallers {
+	switch verdict {
+	case usage.TooManyCallers:
 		x.Fail(errcode.TooManyCallers.Problem("The gateway has reached its limit of callers with a quota."))
-	} else {
-		x.Fail(errcode.QuotaExceeded.Problem(
-			fmt.Sprintf("The quota of %s is used up. It is renewed at %s.", i.describeQuota(), i.period.End().Format(time.RFC3339)),
-			exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, i.seconds(), 10)}))
-		i.refused, bills.Get(x).hasHeaders = true, true
+	case usage.Reserved:
+		i.reset = reservedRetry
+		i.refuse(x, fmt.Sprintf("The rest of the quota of %s is reserved for requests in progress. Try again soon.", i.describeQuota()))
+	default:
+		i.refuse(x, fmt.Sprintf("The quota of %s is used up. It is renewed at %s.", i.describeQuota(), i.period.End().Format(time.RFC3339)), noRetry)
 	}
 	if x.DryRun == nil {
 		p.tally.count(Counter.Limited)
 	}
 	return false
+}
+
+// reservedRetry is when a caller may try again if its waiting requests, which may still be refused, hold the rest of its quota.
+const reservedRetry = 5 * time.Second
+
+// noRetry keeps the clients of model APIs from sleeping until the period ends.
+var noRetry = exchange.Field{Name: []byte("X-Should-Retry"), Value: []byte("false")}
+
+func (i *item) refuse(x *exchange.Exchange, detail string, fields ...exchange.Field) {
+	retryAfter := exchange.Field{Name: []byte("Retry-After"), Value: strconv.AppendInt(nil, i.seconds(), 10)}
+	x.Fail(errcode.QuotaExceeded.Problem(detail, append(fields, retryAfter)...))
+	i.refused = true
+	bills.Get(x).hasHeaders = true
 }
 
 func (i *item) describeQuota() string {

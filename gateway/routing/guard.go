@@ -23,14 +23,38 @@ func (t *Trie) Guard(r *Request, taken *Rule, replaced *Trie) Match {
 	if !taken.Announced {
 		return firstBefore(r, taken, *all)
 	}
-	// The rules before the announced one have failed, and would have failed without it.
+	t.collectBehind(r, taken, all)
+	return guardAmong(r, *all)
+}
+
+// collectBehind adds the configured rules that come after an announced one to all, and sorts it. The rules before it have
+// failed, and would have failed without it.
+func (t *Trie) collectBehind(r *Request, taken *Rule, all *[]*candidate) {
 	hidden := len(*all)
 	t.collect(r, all)
 	own := firstOfRule(taken, (*all)[hidden:])
 	later := slices.DeleteFunc((*all)[hidden:], func(c *candidate) bool { return c.rule.Announced || c.compare(own) < 0 })
 	*all = (*all)[:hidden+len(later)]
 	slices.SortFunc(*all, (*candidate).compare)
-	return guardAmong(r, *all)
+}
+
+// Hidden returns the configured rule that r would match without announcements, or nil. taken must be announced. The
+// arguments are those of Guard.
+func (t *Trie) Hidden(r *Request, taken *Rule, replaced *Trie) *Rule {
+	all := candidateLists.Get().(*[]*candidate)
+	defer func() {
+		clear(*all)
+		*all = (*all)[:0]
+		candidateLists.Put(all)
+	}()
+	replaced.collect(r, all)
+	t.collectBehind(r, taken, all)
+	for _, c := range *all {
+		if v := c.conditions.evaluate(r); v.failed == holds || v.err != nil {
+			return c.rule
+		}
+	}
+	return nil
 }
 
 // Claim returns the first configured rule with the host and path of r for which guards returns true, whatever its conditions.

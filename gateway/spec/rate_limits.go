@@ -20,6 +20,8 @@ type Policy struct {
 
 	Quota   *Quota `json:"quota,omitzero" access:"none" owner:"none" since:"3" doc:"maximum number of requests in a month or a day, always on all nodes together; needs by=caller, tenant, route or all"`
 	Headers bool   `json:"headers,omitzero" access:"none" owner:"none" since:"3" doc:"send RateLimit and RateLimit-Policy with every response, not only with a 429"`
+
+	KeepWithPlan bool `json:"keepWithPlan,omitzero" access:"none" owner:"none" since:"4" doc:"with by=caller: a caller's plan never replaces this policy on a route, but applies in addition"`
 }
 
 // Quota limits the admitted requests in a period of the calendar.
@@ -41,6 +43,9 @@ func (p *Policy) check(c *checks) {
 	}
 	if p.Quota != nil && !slices.Contains([]RateBy{"caller", "tenant", "route", "all"}, p.By) && !c.failed("by") {
 		c.fault("quota", "needs by=caller, by=tenant, by=route or by=all, because clients can choose their addresses and headers")
+	}
+	if p.KeepWithPlan && p.By != "caller" && !c.failed("by") {
+		c.notice("keepWithPlan", "has no effect: plans replace only policies with by=caller")
 	}
 	if p.Burst > p.Limit && p.Limit > 0 && p.ManagedBy == "" { // an Ingress always has such a burst
 		c.notice("burst", "is larger than the limit: a caller can exceed the limit after each pause")

@@ -178,6 +178,7 @@ func (a *attempt) trace(header http.Header, protocol Protocol) *httptrace.Client
 				nameTE(header, got.Conn)
 			}
 			a.connected.Store(true)
+			a.withExchange((*exchange.Exchange).MarkReached)
 			if hasBody {
 				a.timer.Reset(a.options.Idle)
 			} else {

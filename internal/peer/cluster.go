@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"iter"
+	"time"
 )
 
 // Cluster is what a feature needs to reach the other nodes. Package agent/cluster implements it.
@@ -43,6 +44,7 @@ type Member struct {
 type Facts struct {
 	Level     int
 	Addresses map[string]string // of its listeners, by name
+	ClockSkew time.Duration     // how far its clock is ahead of the cluster's time; 0 if that is small or unknown
 }
 
 // Problem describes a node that is behind, or else can't be reached.

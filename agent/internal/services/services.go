@@ -204,6 +204,7 @@ func (s *Set) AddTo(o *api.Options) {
 		o.OtherFollowers = s.cluster.Followers
 	}
 	o.ResetQuotas = s.ResetQuotas
+	o.Counts = usageservice.CountsOf(s.Node)
 }
 
 // ResetQuotas implements consumerservice.Reset.

@@ -55,12 +55,14 @@ func runConsumerKey(s *command.Session, c *urfave.Context) error {
 	key := rand.Text()
 	sum := sha256.Sum256([]byte(key))
 	var before, after string // the consumer's routes
+	ended := 0
 	w, err := changeConsumer(s, c, func(consumer *spec.Consumer) {
 		if len(consumer.Keys) > 0 || consumer.Password != "" {
 			before = routeNames(consumer.Routes)
 		}
 		if n := len(consumer.Keys); n > 1 {
 			consumer.Keys = consumer.Keys[n-1:]
+			ended = n - 1
 		}
 		consumer.Keys = append(consumer.Keys, spec.TokenHash(hex.EncodeToString(sum[:])))
 		if routes := c.StringSlice("route"); len(routes) > 0 {
@@ -76,6 +78,9 @@ func runConsumerKey(s *command.Session, c *urfave.Context) error {
 	}
 	s.SayFaults("notice", w.Notices)
 	s.Say("%s has a new key; the previous key, if any, stays valid", w.Key)
+	if ended > 0 {
+		s.Say("notice: this has ended %s, because a consumer keeps only its previous key beside the new one; clients with the oldest can no longer use it", command.Plural(ended, "older key"))
+	}
 	s.Say("it may use %s%s", after, command.When(before != "" && before != after, "; before, it could use "+before))
 	return command.PrintOne(s.Out, map[string]string{"key": key}, key, func(out io.Writer) error {
 		_, err := fmt.Fprintln(out, key)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -115,6 +116,11 @@ func runConsumerUsage(s *command.Session, c *urfave.Context) error {
 	r := command.Request{Endpoint: consumerservice.ListUsage, Query: searchQuery(c)}
 	if c.Bool("all") {
 		r.Query.Set("all", "1")
+	}
+	r.OnHeader = func(h http.Header) {
+		if nodes := h.Get(consumerservice.IncompleteHeader); nodes != "" {
+			s.Say("notice: this may be incomplete: the node may lack requests that were served by %s; try again when agent members shows them as alive", nodes)
+		}
 	}
 	if s.Out.Format == formatCSV {
 		r.Query.Set("format", formatCSV)

@@ -70,6 +70,8 @@ type Request struct {
 	Large    bool // it transfers or writes a whole store, and may take largeTimeout
 	// Restores means that the agent computes the write, which may be large although Body is not.
 	Restores bool
+	// OnHeader is called with the header of a successful response, or is nil.
+	OnHeader func(http.Header)
 }
 
 const largeTimeout = 30 * time.Minute
@@ -123,6 +125,9 @@ func (c *Client) Do(ctx context.Context, r Request) ([]byte, error) {
 	}
 	if r.writes() {
 		c.Changed.Store(true)
+	}
+	if r.OnHeader != nil {
+		r.OnHeader(response.Header)
 	}
 	return body, nil
 }

@@ -44,7 +44,9 @@ func runConfigSet(s *command.Session, c *urfave.Context) error {
 			f.Code, f.Problem = command.ExitInvalid, f.Problem+": change it there, or write the whole value"
 			return f
 		}
-		err = create(c.Context, s, r, &w)
+		if err = create(c.Context, s, r, &w); err == nil {
+			s.Say("notice: %s did not exist, so --merge creates it; if you meant to change a key, check its spelling", w.Key)
+		}
 	}
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ func runRestoration(s *command.Session, c *urfave.Context, r command.Request, ve
 	if err != nil {
 		return err
 	}
-	if len(result.Changes) == 0 {
+	if len(result.Changes) == 0 && !result.Counts {
 		s.SayFaults("notice", result.Notices)
 		saySkipped(s, result.Skipped)
 		s.Say("no differences: nothing to write")
@@ -58,6 +58,9 @@ func runRestoration(s *command.Session, c *urfave.Context, r command.Request, ve
 		if text := ends[change.Key]; text != "" {
 			s.Say("%s", text)
 		}
+	}
+	if result.Counts {
+		s.Say("the counts of quotas get the requests that only the snapshot has")
 	}
 	saySkipped(s, result.Skipped)
 	if result.Revisions > 1 {
@@ -115,7 +118,7 @@ func writeRestore(s *command.Session, c *urfave.Context, r command.Request, base
 		return err
 	}
 	s.SayFaults("notice", result.Notices)
-	if err := printRestored(s, result); err != nil {
+	if err := printRestored(s, result); err != nil || (result.Counts && result.Revisions == 0) {
 		return err
 	}
 	return s.Receipt(result.Rev, result.Applied, share)

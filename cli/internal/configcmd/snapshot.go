@@ -24,6 +24,7 @@ import (
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/fsync"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
@@ -108,6 +109,9 @@ func runSnapshotSave(s *command.Session, c *urfave.Context) error {
 	}
 	if summary.Secrets > 0 && summary.SecretsKey == "" {
 		s.Say("notice: %s can only be restored in this cluster, until its gossip key is rotated; use --secrets-key to avoid this", command.Plural(summary.Secrets, "secret"))
+	}
+	if summary.IncompleteCounts != "" {
+		s.Say("notice: the counts of quotas may lack requests that were served by %s", summary.IncompleteCounts)
 	}
 	if name == "-" {
 		return s.Out.Write(data, nil)
@@ -208,8 +212,9 @@ type snapshotSummary struct {
 	snapshot.Header
 	SHA256   string         `json:"sha256"`
 	Keys     int            `json:"keys"`
-	Secrets  int            `json:"secrets"`  // keys with encrypted values
-	Prefixes map[string]int `json:"prefixes"` // number of keys under each
+	Secrets  int            `json:"secrets"`          // keys with encrypted values
+	Prefixes map[string]int `json:"prefixes"`         // number of keys under each
+	Counts   bool           `json:"counts,omitempty"` // it has counts of quotas
 
 	keys []string
 }
@@ -217,7 +222,8 @@ type snapshotSummary struct {
 func summarizeSnapshot(r io.Reader) (snapshotSummary, error) {
 	summary := snapshotSummary{Prefixes: map[string]int{}}
 	content, err := snapshot.Scan(r, func(e kv.Entry) error {
-		if !restore.Restorable(e.Key) { // only in data that was put aside
+		summary.Counts = summary.Counts || strings.HasPrefix(string(e.Key), usageservice.SnapshotPrefix)
+		if !restore.Restorable(e.Key) {
 			return nil
 		}
 		summary.keys = append(summary.keys, string(e.Key))
@@ -249,6 +255,9 @@ func (s snapshotSummary) write(w io.Writer) error {
 	}}
 	for _, prefix := range slices.Sorted(maps.Keys(s.Prefixes)) {
 		facts.Rows = append(facts.Rows, []string{"  " + prefix, fmt.Sprint(s.Prefixes[prefix])})
+	}
+	if s.Counts {
+		facts.Rows = append(facts.Rows, []string{"quotas", "has their counts" + command.When(s.IncompleteCounts != "", ", perhaps without some of "+s.IncompleteCounts)})
 	}
 	return facts.Write(w, command.Style{})
 }

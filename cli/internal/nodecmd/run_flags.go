@@ -73,7 +73,7 @@ func (s *runSettings) flags() []runFlag {
 		textFlag("keep-edge-token", &s.KeepEdgeToken, "with --bootstrap-expect, keep a join token for edges in `PLACE`; it is valid for 24 hours, and replaced after 8"),
 		boolFlag("read-only-edges", &s.ReadOnlyEdges, "with --keep-edge-token, keep a token for edges that other nodes let change nothing; give it to all voters"),
 		textFlag("voter", &s.Voter, "whether the node votes; `WHEN` is auto (the cluster decides), yes or no"),
-		boolFlag("adopt", &s.Adopt, "discard this node's own cluster and its keys when joining another one"),
+		boolFlag("adopt", &s.Adopt, "discard this node's own cluster and its keys when joining another one; its counts of quotas are kept"),
 		boolFlag("leave-on-stop", &s.LeaveOnStop, "leave the cluster when stopping, so that this node does not count as failed; only for edges"),
 		boolFlag("insecure", &s.Insecure, "connect to other nodes without TLS; on loopback only"),
 		textFlag("metrics", &s.Metrics, "also serve metrics on `ADDRESS`"),

@@ -73,38 +73,57 @@ func (c *client) await(stale *entry) bool {
 	return true
 }
 
+// waitForHead returns false if the exchange ends first.
 func (c *client) waitForHead() bool {
 	f, x := c.fetch, c.lookup.x
-	arrived := c.wait(f.head)
 	if !c.leads {
-		return arrived
+		return c.wait(f.head)
 	}
-	f.interimMu.Lock()
-	f.interim = nil
-	f.interimMu.Unlock()
-	if arrived {
-		x.Attempts, x.Destination, x.Upstream, x.Queued = f.attempts, f.destination, f.upstream, f.queued
-		if x.Recording != nil {
-			x.Recording.Spans = append(x.Recording.Spans, f.spans...)
+	arrived := closesFirst(f.head, x)
+	f.leaderMu.Lock()
+	f.leader = nil
+	f.leaderMu.Unlock()
+	if !arrived {
+		c.abandon()
+		if f.ctx.Err() == nil { // it goes on for other clients
+			return false
 		}
+		<-f.head // the fetch ends at once, and may have reached the backend just before
+	}
+	x.SetForwarding(f.Forwarding)
+	if x.Recording != nil {
+		x.Recording.Spans = append(x.Recording.Spans, f.spans...)
 	}
 	return arrived
 }
 
 // wait returns false if the exchange ends first.
 func (c *client) wait(done <-chan struct{}) bool {
-	x := c.lookup.x
+	closed := closesFirst(done, c.lookup.x)
+	if !closed {
+		c.abandon()
+	}
+	return closed
+}
+
+// closesFirst reports whether done is closed before the exchange ends.
+func closesFirst(done <-chan struct{}, x *exchange.Exchange) bool {
 	select {
 	case <-done:
 		return true
 	case <-x.Context().Done():
+		return false
 	}
+}
+
+// abandon leaves the fetch because the exchange has ended.
+func (c *client) abandon() {
+	x := c.lookup.x
 	if !x.Recalled() {
 		x.Reason = errcode.ClientGone.Name
 	}
 	x.SetCacheResult(exchange.CacheMiss)
 	c.Finished(x, x.Context().Err())
-	return false
 }
 
 // takeResponse gives the leader a response that is not stored.
@@ -125,7 +144,7 @@ func (c *client) takeResponse() {
 // failureStatus returns the parameters of Cache-Status for a stored response that replaces the fetch's.
 func (c *client) failureStatus() string {
 	f, status := c.fetch, "fwd=stale"
-	if f.attempts == 0 { // a limit or the circuit breaker has refused it
+	if f.Attempts == 0 { // a limit or the circuit breaker has refused it
 		return "hit"
 	}
 	if f.answered {

@@ -33,6 +33,7 @@ const (
 type fetch struct {
 	request    // of the leader
 	x          *exchange.Exchange
+	ctx        context.Context // of x
 	cancel     context.CancelFunc
 	url        string // the key without a variant
 	affinity   string
@@ -53,7 +54,7 @@ type fetch struct {
 	personal exchange.Fields // for the leader, see entry.detach
 	// outdated means that there is no response: a 304 was for another one than stale.
 	outdated bool
-	outcome
+	result
 
 	// ended is closed when the entry has its body, or won't get it.
 	ended         chan struct{}
@@ -64,18 +65,17 @@ type fetch struct {
 	// released receives the result of the leader's exchange, when it no longer needs x.
 	released chan error
 
-	interimMu sync.Mutex // guards interim
-	interim   func(int, exchange.Fields)
+	leaderMu sync.Mutex         // guards leader, and is held while the fetch uses it
+	leader   *exchange.Exchange // nil unless the leader waits for the head
 }
 
-// outcome is what the leader's log and trace show of the attempts.
-type outcome struct {
-	status, attempts int
-	answered         bool // the status is the backend's
-	length           int64
-	destination      string
-	upstream, queued time.Duration
-	spans            []trace.Span
+// result is what the leader takes over from the attempts.
+type result struct {
+	exchange.Forwarding
+	status   int
+	answered bool // the status is the backend's
+	length   int64
+	spans    []trace.Span
 }
 
 // join returns a client of the fetch for the request, and starts one if there is none. stale is the result of find. It
@@ -95,7 +95,10 @@ func (l *lookup) join(stale *entry) *client {
 	own := &client{lookup: l, fetch: f, leads: f == nil}
 	if own.leads {
 		own.fetch = l.newFetch(stale)
-		own.fetch.interim = l.x.Interim
+		own.fetch.leader = l.x
+		if l.x.OnReached != nil {
+			own.fetch.x.OnReached = own.fetch.relayReached
+		}
 		if l.x.Recording != nil {
 			own.fetch.x.Recording = &trace.Recording{Spans: slices.Clone(l.x.Recording.Spans[:1])}
 		}
@@ -141,9 +144,8 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 	f.scope = l.policy.scope
 	f.at, _ = f.locate(from.AskedHost, from.Asked) // the request has been routed by them
 	f.aliases = forwardedHosts(from.Request.Fields, f.at.Host)
-	var ctx context.Context
-	ctx, f.cancel = context.WithCancel(l.policy.cache.ctx)
-	f.x = copyRequest(ctx, from)
+	f.ctx, f.cancel = context.WithCancel(l.policy.cache.ctx)
+	f.x = copyRequest(f.ctx, from)
 	f.x.Interim = f.relayInterim
 	if stale != nil {
 		stale.users.add(oneReader)
@@ -179,10 +181,19 @@ func copyRequest(ctx context.Context, from *exchange.Exchange) *exchange.Exchang
 }
 
 func (f *fetch) relayInterim(status int, fields exchange.Fields) {
-	f.interimMu.Lock()
-	defer f.interimMu.Unlock()
-	if f.interim != nil {
-		f.interim(status, fields)
+	f.leaderMu.Lock()
+	defer f.leaderMu.Unlock()
+	if f.leader != nil && f.leader.Interim != nil {
+		f.leader.Interim(status, fields)
+	}
+}
+
+// relayReached lets the leader's quotas count it as soon as those of a forwarded request would.
+func (f *fetch) relayReached(*exchange.Exchange) {
+	f.leaderMu.Lock()
+	defer f.leaderMu.Unlock()
+	if f.leader != nil {
+		f.leader.MarkReached()
 	}
 }
 
@@ -256,7 +267,7 @@ func (p *Policy) sendCopy(x *exchange.Exchange) {
 func (f *fetch) send() {
 	x := f.x
 	f.policy.sendCopy(x)
-	f.outcome = outcome{status: x.Response.Status, attempts: x.Attempts, length: x.Response.ContentLength, destination: x.Destination, upstream: x.Upstream, queued: x.Queued}
+	f.result = result{Forwarding: x.Forwarding(), status: x.Response.Status, length: x.Response.ContentLength}
 	f.answered = f.status != 0 && x.Reason == ""
 	if x.Recording != nil {
 		if f.spans = slices.Clone(x.Recording.Spans[1:]); len(f.spans) > 0 && f.spans[len(f.spans)-1].End.IsZero() {
@@ -273,11 +284,11 @@ func (f *fetch) decide() {
 	status, fields := r.Status, r.Fields
 	validated := status == http.StatusNotModified && f.validates
 	if validated {
-		status, fields, f.length = f.stale.status, f.stale.updated(fields, f.destination), int64(len(f.stale.body))
+		status, fields, f.length = f.stale.status, f.stale.updated(fields, f.Destination), int64(len(f.stale.body))
 	} else if r.Body == nil || status == http.StatusNoContent {
 		f.length = 0
 	}
-	e, why := p.newEntry(status, fields, f.upstream, f.who, f.affinity)
+	e, why := p.newEntry(status, fields, f.Upstream, f.who, f.affinity)
 	lifetime := noteLifetime
 	switch {
 	case f.x.Reason != "" || status == 0:
@@ -294,7 +305,7 @@ func (f *fetch) decide() {
 	}
 	if why == "" || validated {
 		f.entry, f.personal = e, e.detach()
-		e.phrase, e.from = bytes.Clone(r.Phrase()), f.destination
+		e.phrase, e.from = bytes.Clone(r.Phrase()), f.Destination
 		e.key, e.scope, e.at, e.aliases = string(f.appendCoding(f.appendVariant([]byte(f.url), e.vary), e)), f.scope, f.at, f.aliases
 	}
 	if validated {

@@ -25,7 +25,7 @@ var (
 type Reset func(ctx context.Context, consumer string) (forgiven int64, applied operation.Applied)
 
 // Operations returns the operations of the API. If reset is nil, resets are refused.
-func Operations(reset Reset) []operation.Operation {
+func Operations(reset Reset, lacking Lacking) []operation.Operation {
 	selection := []operation.Param{
 		{Name: "search", Text: "only those whose name contains this text, ignoring case"},
 		{Name: "limit", Text: "how many to list; default: all"},
@@ -61,9 +61,10 @@ func Operations(reset Reset) []operation.Operation {
 			unknown,
 		},
 	}, {
-		Endpoint: ListUsage, Serve: listUsage, NeedsGateway: true,
+		Endpoint: ListUsage, Serve: func(c *operation.Call) error { return listUsage(c, lacking) }, NeedsGateway: true,
 		Summary: "The requests of each consumer in the current and the previous period",
-		Text:    "Only quotas count requests. The counts are those of all nodes, as far as this node has received them.",
+		Text: "Only quotas count requests. The counts are those of all nodes, as far as this node has received them. If it may lack some, " +
+			"the header " + IncompleteHeader + " names their nodes, also for CSV.",
 		Params: slices.Concat(selection, []operation.Param{
 			{Name: "all", Text: "also list users, tenants, routes and quotas with by=all", Values: operation.SwitchValues()},
 			{Name: "order", Text: "name, which is the default, or used: the largest share of a quota first", Values: []string{"name", "used"}},

@@ -2,6 +2,8 @@ package consumerservice
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -16,7 +18,15 @@ import (
 type UsageList struct {
 	Usage []CallerUsage `json:"usage" doc:"the rows, up to limit"`
 	Total int           `json:"total" doc:"the number of rows that match search"`
+
+	Incomplete []string `json:"incomplete,omitempty" doc:"the nodes whose requests may be missing, because this node can't reach them or has not received all their counts"`
 }
+
+// IncompleteHeader names the first nodes of UsageList.Incomplete.
+const IncompleteHeader = "Grapevine-Incomplete"
+
+// Lacking returns UsageList.Incomplete.
+type Lacking func(context.Context) []string
 
 // CallerUsage has the requests that one quota has counted for a caller.
 type CallerUsage struct {
@@ -34,6 +44,14 @@ type CallerUsage struct {
 	PreviousForgiven int64  `json:"previousForgiven,omitempty" doc:"admitted requests in the previous period before its latest reset"`
 }
 
+func namesInHeader(names []string) string {
+	const most = 50
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
 func (u *CallerUsage) share() float64 {
 	if u.Limit == 0 {
 		return 0
@@ -41,7 +59,7 @@ func (u *CallerUsage) share() float64 {
 	return float64(u.Current) / float64(u.Limit)
 }
 
-func listUsage(c *operation.Call) error {
+func listUsage(c *operation.Call, lacking Lacking) error {
 	all, prefix := c.Query.On("all"), plan.ConsumerPrefix
 	if all {
 		prefix = ""
@@ -50,13 +68,17 @@ func listUsage(c *operation.Call) error {
 	if err != nil {
 		return err
 	}
+	incomplete := lacking(c.R.Context())
+	if len(incomplete) > 0 {
+		c.W.Header().Set(IncompleteHeader, namesInHeader(incomplete))
+	}
 	rows := usageOf(c, func(caller usage.Caller) bool {
 		return (all || caller.Kind == usage.Consumer) && selected.matches(caller.Name)
 	}, "")
 	if c.Query["order"] == "used" {
 		slices.SortStableFunc(rows, func(a, b CallerUsage) int { return cmp.Compare(b.share(), a.share()) })
 	}
-	list := UsageList{rows[:min(len(rows), selected.limit)], len(rows)}
+	list := UsageList{rows[:min(len(rows), selected.limit)], len(rows), incomplete}
 	if c.Query["format"] != "csv" {
 		c.Answer(http.StatusOK, list)
 		return nil
@@ -69,7 +91,8 @@ func listUsage(c *operation.Call) error {
 // usageOf returns the rows of the callers that wanted accepts: existing consumers, deleted ones, and then others, each by
 // name. Each such consumer whose name begins with prefix has at least one row, and one for the quota of its plan.
 func usageOf(c *operation.Call, wanted func(usage.Caller) bool, prefix string) []CallerUsage {
-	table, now := c.Node.Table(), c.Node.Now()
+	table := c.Node.Table()
+	now := table.Quotas().Date()
 	b := rowBuilder{rules: table.Quotas().Rules(), periods: map[bool][2]string{}, hide: c.Hide}
 	consumers, others := map[string][]CallerUsage{}, map[string][]CallerUsage{} // by name
 	for _, monthly := range []bool{true, false} {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
-	"syscall"
 	"time"
 
 	"grapevine/gateway/credentials"
@@ -55,11 +54,7 @@ type outcome struct {
 }
 
 func outcomeOf(x *exchange.Exchange, err error) outcome {
-	o := outcome{x, err, cmp.Or(x.Response.Status, statusClientGone), x.FailureReason(err)}
-	if o.code == exchange.ResponseBroken && x.BodyErr == nil && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
-		o.code = clientGone // a write can notice it before the context does
-	}
-	return o
+	return outcome{x, err, cmp.Or(x.Response.Status, statusClientGone), x.EndReason(err)}
 }
 
 // isOwnError reports whether the gateway has responded with an error, or has cut the response off.

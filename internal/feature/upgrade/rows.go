@@ -52,6 +52,11 @@ func Rows() []Row {
 				"if it may read all these files, set sendFile.allowFrom",
 		},
 		{
+			From: fourth, IfYou: "have [quotas]", keys: policiesWithQuota,
+			Then: "requests that reach no backend become free, and those that announced routes take, or that identified callers send below /.well-known, " +
+				"begin to count; check that the limit still fits",
+		},
+		{
 			From: third, IfYou: "cache a route that sends its own", keys: cachedWithOwnCredential,
 			Then: "anonymous requests begin to share cached responses although the route adds a credential; " +
 				"let the backend send private for those that must not be stored",
@@ -202,4 +207,9 @@ func uncheckedBindings(v Values) []string {
 		}
 		return false
 	})
+}
+
+func policiesWithQuota(v Values) []string {
+	type policy struct{ Quota object }
+	return matching(v, "gateway/policies/", func(p policy) bool { return p.Quota != nil })
 }

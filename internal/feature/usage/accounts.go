@@ -51,12 +51,12 @@ func (q *Quotas) Reset(consumer string) (forgiven int64, r Report) {
 
 // countsOf returns the accounts of a consumer in the current month and day, after change has been called for each.
 func (q *Quotas) countsOf(consumer string, change func(*ledger, *ledgerShard, *account)) (counts Counts) {
-	now := q.Now()
+	now := q.Date()
 	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
 		q.each(p, func(c Caller, l *ledger, s *ledgerShard, a *account) {
 			if c.Kind == Consumer && c.Name == consumer {
 				change(l, s, a)
-				counts.Data = append(appendAccount(q.beginBlock(counts.Data, l), a, a.others), 0)
+				counts.Data = append(appendAccount(q.beginBlock(counts.Data, l), a, a.own, a.others), 0)
 			}
 		})
 	}
@@ -86,7 +86,7 @@ const (
 // Crossings returns callers that have reached a threshold, and that no node has returned yet. If there are too many, later
 // calls return the others. A caller is returned again after a reset, and after its limit was raised.
 func (q *Quotas) Crossings() (batches []*Batch) {
-	now, rules := q.Now(), q.Rules()
+	now, rules := q.Date(), q.Rules()
 	for p := range *q.ledgers.Load() {
 		if now.Before(p.Start()) || now.After(p.End().Add(crossingGrace)) {
 			continue

@@ -85,7 +85,10 @@ type receiver struct {
 	size    int      // of unsent
 	sending bool     // a report is on its way
 	dropped bool     // the node may lack reports
+	failing bool     // the last report has not arrived
 	stale   bool     // this node may lack its reports
+	// fetching is set while they are fetched.
+	fetching bool
 }
 
 // Exchange shares the counts with the other nodes until ctx is done. Without tables, it sends nothing.
@@ -229,7 +232,7 @@ func (s *sharing) send(ctx context.Context, link Link, self string, p *receiver,
 		}
 		err := link.Report(ctx, p.id, r)
 		s.mu.Lock()
-		p.sending = false
+		p.sending, p.failing = false, err != nil
 		if err != nil {
 			p.add(r.Data)
 			p.dropped = p.dropped || dropped

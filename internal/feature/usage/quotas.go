@@ -21,8 +21,12 @@ type Quotas struct {
 	sharing
 	// Now returns the cluster's time. It must be set before any other use.
 	Now func() time.Time
+	// Node is the id of this node. It must be set before Load.
+	Node string
 
-	origin      uint32 // identifies this node's own counts
+	origin      uint32   // identifies this node's own counts
+	former      []uint32 // the origins of its earlier processes, the latest first; only Load sets it
+	dates       dates
 	seed        maphash.Seed
 	mostCallers int64
 	ledgers     atomic.Pointer[map[Period]*ledger] // immutable; mu guards changes
@@ -52,20 +56,23 @@ type ledger struct {
 	callers atomic.Int64
 	crowded atomic.Bool // an account has reached mostQuotaOrigins
 	hasDue  atomic.Bool
-	shards  [quotaShards]ledgerShard
+	// firstUndated and lastUndated are when the undated requests were counted, by the clock of sharing plus 1, or 0.
+	firstUndated, lastUndated atomic.Int64
+	shards                    [quotaShards]ledgerShard
 }
 
 type ledgerShard struct {
 	mu       sync.Mutex          // guards the other fields, and the accounts
 	accounts map[uint64]*account // by the hash of their key
 	due      []*account          // to be reported
+	undated  map[*account]uint32 // see dates
 }
 
 // account has the requests of a caller in a period. Its numbers only grow, so each is merged by its maximum.
 type account struct {
 	key       string
 	others    []count // of other nodes, and of this node before a crash
-	total     int64   // own, and the sum of others
+	total     int64   // own, the sum of others, and the undated requests
 	forgiven  int64   // total at the latest reset
 	announced int64   // the highest total that an event has reported as a threshold
 	own       uint32
@@ -103,10 +110,11 @@ func (q *Quotas) SetRules(rules map[string]Rule) {
 // Rules returns the argument of SetRules.
 func (q *Quotas) Rules() map[string]Rule { return *q.rules.Load() }
 
-func (q *Quotas) isOn() bool { return len(q.Rules()) > 0 || len(*q.ledgers.Load()) > 0 }
+// IsOn reports whether there is a quota, or a count.
+func (q *Quotas) IsOn() bool { return len(q.Rules()) > 0 || len(*q.ledgers.Load()) > 0 }
 
 func (q *Quotas) tableIDs() []uint64 {
-	if !q.isOn() {
+	if !q.IsOn() {
 		return nil
 	}
 	return []uint64{0}
@@ -114,7 +122,7 @@ func (q *Quotas) tableIDs() []uint64 {
 
 // pause waits until there are quotas, and then for a duration. It returns false if ctx is done.
 func (q *Quotas) pause(ctx context.Context, d time.Duration) bool {
-	return sleep.Until(ctx, q.changed.Next, q.isOn) == nil && sleep.For(ctx, d)
+	return sleep.Until(ctx, q.changed.Next, q.IsOn) == nil && sleep.For(ctx, d)
 }
 
 // ledgerOf returns the ledger of a period, and creates it if necessary.
@@ -195,7 +203,7 @@ func (q *Quotas) markUnsaved() {
 
 // Callers returns the number of callers in the current month or day, whichever has more.
 func (q *Quotas) Callers() (most int64) {
-	now := q.Now()
+	now := q.Date()
 	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
 		if l := (*q.ledgers.Load())[p]; l != nil {
 			most = max(most, l.callers.Load())
@@ -206,7 +214,7 @@ func (q *Quotas) Callers() (most int64) {
 
 // Alarms returns the problems that need an operator.
 func (q *Quotas) Alarms() (alarms []string) {
-	now := q.Now()
+	now := q.Date()
 	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
 		l := (*q.ledgers.Load())[p]
 		if l != nil && l.callers.Load() >= q.mostCallers {
@@ -217,6 +225,10 @@ func (q *Quotas) Alarms() (alarms []string) {
 			alarms = append(alarms, fmt.Sprintf("quotas miss requests in %s, because more than %d nodes have served one caller; "+
 				"let nodes keep their data directories when they are replaced", p, mostQuotaOrigins))
 		}
+	}
+	if q.dates.isBehind(q.Now()) {
+		alarms = append(alarms, fmt.Sprintf("the clock is before %s, when this node last saved the counts of quotas, so they use that date; set the clock",
+			q.dates.floor.Load().Format(time.DateOnly)))
 	}
 	if q.damaged != "" && exists(q.damaged) {
 		alarms = append(alarms, "the saved counts of quotas could not be read, so only those that other nodes know remain; "+

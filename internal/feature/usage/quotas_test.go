@@ -101,7 +101,7 @@ func (q *Quotas) used(consumer string) int64 {
 // all returns the counts of a node, as another one fetches them.
 func (q *Quotas) all() (c Counts) {
 	for shard := range quotaShards {
-		c.Data = q.appendShard(c.Data, shard, false)
+		c.Data = q.appendShard(c.Data, shard, allCounts)
 	}
 	return c
 }

@@ -23,12 +23,17 @@ import (
 const mostPeriods = 64
 
 func (q *Quotas) beginBlock(data []byte, l *ledger) []byte {
-	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(data, uint32(l.period)), q.origin)
+	return appendHead(data, l.period, q.origin)
 }
 
-func appendAccount(data []byte, a *account, others []count) []byte {
+func appendHead(data []byte, p Period, origin uint32) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(data, uint32(p)), origin)
+}
+
+// appendAccount appends an account with n, the count of the block's origin.
+func appendAccount(data []byte, a *account, n uint32, others []count) []byte {
 	data = append(binary.AppendUvarint(data, uint64(len(a.key))), a.key...)
-	for _, n := range [...]int64{int64(a.own), a.forgiven, a.announced, int64(len(others))} {
+	for _, n := range [...]int64{int64(n), a.forgiven, a.announced, int64(len(others))} {
 		data = binary.AppendUvarint(data, uint64(n))
 	}
 	for _, c := range others {
@@ -48,7 +53,7 @@ func (q *Quotas) takeDue(send func([]byte)) {
 			s := &l.shards[i]
 			s.mu.Lock()
 			for _, a := range s.due {
-				a.due, a.reported, data = false, a.own, appendAccount(data, a, nil)
+				a.due, a.reported, data = false, a.own, appendAccount(data, a, a.own, nil)
 			}
 			s.due = s.due[:0]
 			s.mu.Unlock()
@@ -60,18 +65,30 @@ func (q *Quotas) takeDue(send func([]byte)) {
 	}
 }
 
-// appendShard appends the accounts of a shard in all periods, with all their counts or only with this node's own.
-func (q *Quotas) appendShard(data []byte, shard int, onlyOwn bool) []byte {
+// extent says which counts appendShard appends.
+type extent int
+
+const (
+	ownCounts extent = iota
+	allCounts
+	withUndated // all counts, as if the undated requests were in the right period
+)
+
+// appendShard appends the accounts of a shard in all periods.
+func (q *Quotas) appendShard(data []byte, shard int, e extent) []byte {
 	for _, l := range *q.ledgers.Load() {
 		s := &l.shards[shard]
 		s.mu.Lock()
 		if len(s.accounts) > 0 {
 			data = q.beginBlock(data, l)
 			for _, a := range s.accounts {
-				if !onlyOwn {
-					data = appendAccount(data, a, a.others)
-				} else if a.own > 0 || a.forgiven > 0 {
-					data = appendAccount(data, a, nil)
+				switch {
+				case e == withUndated:
+					data = appendAccount(data, a, a.own+s.undated[a], a.others)
+				case e == allCounts:
+					data = appendAccount(data, a, a.own, a.others)
+				case a.own > 0 || a.forgiven > 0:
+					data = appendAccount(data, a, a.own, nil)
 				}
 			}
 			data = append(data, 0)
@@ -81,16 +98,49 @@ func (q *Quotas) appendShard(data []byte, shard int, onlyOwn bool) []byte {
 	return data
 }
 
+// appendFormer appends the counts of this node's earlier processes as its own. A receiver may ask for no others, and believes
+// no others from a read-only edge.
+func (q *Quotas) appendFormer(data []byte, shard int) []byte {
+	for _, l := range *q.ledgers.Load() {
+		s := &l.shards[shard]
+		s.mu.Lock()
+		for _, origin := range q.former {
+			from := len(data)
+			data = appendHead(data, l.period, origin)
+			empty := len(data)
+			for _, a := range s.accounts {
+				if i, known := a.indexOf(origin); known {
+					data = appendAccount(data, a, a.others[i].n, nil)
+				}
+			}
+			if len(data) == empty {
+				data = data[:from]
+			} else {
+				data = append(data, 0)
+			}
+		}
+		s.mu.Unlock()
+	}
+	return data
+}
+
 // Page responds to the query of another node.
 func (q *Quotas) Page(query Query) (p Page, err error) {
+	if query.Lacks != "" {
+		return Page{Withheld: q.hasUndated() || q.owes(query.Lacks)}, nil
+	}
 	if query.Consumer != "" {
 		return Page{Counts: q.countsOf(query.Consumer, func(*ledger, *ledgerShard, *account) {})}, nil
 	}
 	if query.From < 0 || query.From >= quotaShards {
 		return p, fmt.Errorf("the position %d is not between 0 and %d", query.From, quotaShards-1)
 	}
+	e := allCounts
+	if query.OnlyOwn {
+		e = ownCounts
+	}
 	for p.Next = query.From; p.Next < quotaShards && len(p.Data) < fullMessage; p.Next++ {
-		p.Data = q.appendShard(p.Data, p.Next, query.OnlyOwn)
+		p.Data = q.appendFormer(q.appendShard(p.Data, p.Next, e), p.Next)
 	}
 	p.Next %= quotaShards
 	return p, nil
@@ -99,26 +149,34 @@ func (q *Quotas) Page(query Query) (p Page, err error) {
 // merge believes a read-only edge only about its own requests, so that it can't reset a caller or suppress an event. After
 // an error, the accounts before it are merged.
 func (q *Quotas) merge(c Counts) error {
-	r, now := reader{data: c.Data}, q.Now()
-	var from account
-	for len(r.data) > 0 {
-		p, origin := Period(r.fixed(4)), uint32(r.fixed(4))
+	now := q.Date()
+	return readAccounts(c.Data, func(p Period, key []byte, from *account) {
 		ledgers := *q.ledgers.Load()
 		accepted := p.isNear(now) || ledgers[p] != nil || len(ledgers) < mostPeriods
 		if c.ReadOnly {
-			accepted = p.isNear(now) && origin != q.origin
+			*from = account{others: from.others[:1]}
+			accepted = p.isNear(now) && from.others[0].origin != q.origin
 		}
+		if accepted {
+			q.mergeAccount(q.ledgerOf(p), key, from)
+		}
+	})
+}
+
+// readAccounts calls do for each account in data. The first of its others is the count of the block's origin.
+func readAccounts(data []byte, do func(p Period, key []byte, a *account)) error {
+	r := reader{data: data}
+	var a account
+	for len(r.data) > 0 {
+		p, origin := Period(r.fixed(4)), uint32(r.fixed(4))
 		for key := r.text(maxKey); len(key) > 0; key = r.text(maxKey) {
-			from.others = append(from.others[:0], count{origin, uint32(r.number(math.MaxUint32))})
-			from.forgiven, from.announced = int64(r.number(math.MaxInt64/2)), int64(r.number(math.MaxInt64))
+			a.others = append(a.others[:0], count{origin, uint32(r.number(math.MaxUint32))})
+			a.forgiven, a.announced = int64(r.number(math.MaxInt64/2)), int64(r.number(math.MaxInt64))
 			for range r.number(mostQuotaOrigins) {
-				from.others = append(from.others, count{uint32(r.fixed(4)), uint32(r.number(math.MaxUint32))})
+				a.others = append(a.others, count{uint32(r.fixed(4)), uint32(r.number(math.MaxUint32))})
 			}
-			if c.ReadOnly {
-				from = account{others: from.others[:1]}
-			}
-			if accepted && !r.failed {
-				q.mergeAccount(q.ledgerOf(p), key, &from)
+			if !r.failed {
+				do(p, key, &a)
 			}
 		}
 	}
@@ -154,9 +212,13 @@ func (q *Quotas) mergeAccount(l *ledger, key []byte, from *account) {
 	}
 }
 
+func (a *account) indexOf(origin uint32) (i int, known bool) {
+	return slices.BinarySearchFunc(a.others, origin, func(c count, origin uint32) int { return cmp.Compare(c.origin, origin) })
+}
+
 // raise sets the count of another origin, unless it is higher already. It returns false if there are too many origins.
 func (a *account) raise(c count) bool {
-	i, known := slices.BinarySearchFunc(a.others, c.origin, func(c count, origin uint32) int { return cmp.Compare(c.origin, origin) })
+	i, known := a.indexOf(c.origin)
 	if !known {
 		if len(a.others) == mostQuotaOrigins {
 			return false

@@ -20,6 +20,8 @@ type Query struct {
 	OnlyOwn bool `json:"onlyOwn,omitempty"`
 	// Consumer asks Quotas only for the current counts of this consumer.
 	Consumer string `json:"consumer,omitempty"`
+	// Lacks asks Quotas only whether the node with this id lacks some of its counts. Nodes below feature level 4 ignore it.
+	Lacks string `json:"lacks,omitempty"`
 }
 
 // Page is the response to a Query.
@@ -27,6 +29,8 @@ type Page struct {
 	Counts
 	// Next is the position of the next page, or 0 if this is the last one.
 	Next int `json:"next,omitempty"`
+	// Withheld is the answer to Query.Lacks.
+	Withheld bool `json:"withheld,omitempty"`
 }
 
 // Page responds to the query of another node. An unknown table has no counts.
@@ -72,20 +76,22 @@ func (s *sharing) repair(ctx context.Context, link Link) {
 		for _, p := range peers {
 			s.mu.Lock()
 			stale := p.stale && s.peers.Of[p.id] == p
-			p.stale = false
+			p.stale, p.fetching = false, stale
 			s.mu.Unlock()
 			if !stale {
 				continue
 			}
-			switch readOnly, err := s.fetch(ctx, link, p.id, fetched >= completeFetches); {
+			readOnly, err := s.fetch(ctx, link, p.id, fetched >= completeFetches)
+			s.mu.Lock()
+			p.fetching = false
+			switch {
 			case err != nil:
 				failed = true
-				s.mu.Lock()
 				s.markStale(p)
-				s.mu.Unlock()
 			case !readOnly: // the counts of other nodes are not accepted from it
 				fetched++
 			}
+			s.mu.Unlock()
 		}
 		if failed && !sleep.For(ctx, retryPause) {
 			return
@@ -93,19 +99,24 @@ func (s *sharing) repair(ctx context.Context, link Link) {
 	}
 }
 
-func (s *sharing) fetch(ctx context.Context, link Link, node string, onlyOwn bool) (readOnly bool, _ error) {
+func (s *sharing) fetch(ctx context.Context, link Link, node string, onlyOwn bool) (readOnly bool, err error) {
 	for _, id := range s.counts.tableIDs() {
-		for q := (Query{Table: id, OnlyOwn: onlyOwn}); ; sleep.For(ctx, pagePause) {
-			page, err := link.Fetch(ctx, node, q)
-			if err = errors.Join(err, s.counts.merge(page.Counts)); err != nil {
-				return false, err
-			}
-			readOnly = page.ReadOnly
-			if page.Next <= q.From || page.Next >= max(shards, quotaShards) {
-				break
-			}
-			q.From = page.Next
+		if readOnly, err = s.fetchTable(ctx, link, node, Query{Table: id, OnlyOwn: onlyOwn}); err != nil {
+			return false, err
 		}
 	}
 	return readOnly, nil
+}
+
+func (s *sharing) fetchTable(ctx context.Context, link Link, node string, q Query) (readOnly bool, _ error) {
+	for ; ; sleep.For(ctx, pagePause) {
+		page, err := link.Fetch(ctx, node, q)
+		if err = errors.Join(err, s.counts.merge(page.Counts)); err != nil {
+			return false, err
+		}
+		if page.Next <= q.From || page.Next >= max(shards, quotaShards) {
+			return page.ReadOnly, nil
+		}
+		q.From = page.Next
+	}
 }

@@ -9,12 +9,22 @@ import (
 // Verdict says whether a quota admits a request.
 type Verdict int
 
-// These are the verdicts. With TooManyCallers, the caller is new, and its requests can't be counted.
+// These are the verdicts. With TooManyCallers, the caller is new, and its requests can't be counted. With Reserved, the quota is
+// not used up, but reservations that may still be canceled hold the rest.
 const (
 	Admitted Verdict = iota
 	Exhausted
 	TooManyCallers
+	Reserved
 )
+
+// refusal returns the verdict for an account that has nothing left.
+func (a *account) refusal(limit int64) Verdict {
+	if a.used() < limit && a.reserved > 0 {
+		return Reserved
+	}
+	return Exhausted
+}
 
 // Peek returns what Reserve would decide, and how many requests the caller has left now.
 func (q *Quotas) Peek(key []byte, p Period, limit int64) (v Verdict, left int64) {
@@ -31,7 +41,7 @@ func (q *Quotas) Peek(key []byte, p Period, limit int64) (v Verdict, left int64)
 	case a == nil:
 		return Admitted, limit
 	case a.left(limit) == 0:
-		return Exhausted, 0
+		return a.refusal(limit), 0
 	default:
 		return Admitted, a.left(limit)
 	}
@@ -45,6 +55,7 @@ type Reservation struct {
 	shard   *ledgerShard
 	account *account
 	limit   int64
+	undated bool
 }
 
 // Reserve admits a request, unless the caller has used up the limit. It returns how many requests the caller has left
@@ -59,16 +70,20 @@ func (q *Quotas) Reserve(key []byte, p Period, limit int64) (r Reservation, v Ve
 	case a == nil:
 		return r, TooManyCallers, limit
 	case a.left(limit) == 0:
-		return r, Exhausted, 0
+		return r, a.refusal(limit), 0
 	}
 	a.reserved++
-	return Reservation{q, l, s, a, limit}, Admitted, a.left(limit)
+	return Reservation{q, l, s, a, limit, q.dates.doubted.Load()}, Admitted, a.left(limit)
 }
 
 // Commit counts the request, which began at a time.
 func (r *Reservation) Commit(at time.Time) {
 	q, a := r.quotas, r.account
 	if a == nil {
+		return
+	}
+	if r.undated {
+		r.commitUndated()
 		return
 	}
 	now := uint32(q.clock(at))
@@ -80,6 +95,18 @@ func (r *Reservation) Commit(at time.Time) {
 		notify.Wake(q.urgent)
 	}
 	r.shard.mu.Unlock()
+	*r = Reservation{}
+}
+
+func (r *Reservation) commitUndated() {
+	q := r.quotas
+	r.shard.mu.Lock()
+	r.account.reserved--
+	q.countUndated(r.ledger, r.shard, r.account)
+	r.shard.mu.Unlock()
+	if !q.dates.doubted.Load() { // the doubt has ended since Reserve
+		q.date()
+	}
 	*r = Reservation{}
 }
 

@@ -324,3 +324,63 @@ func TestConsumerExpires(t *testing.T) {
 		s.Get("/api", field).WantProblem(t, 401, "credentials_wrong")
 	}
 }
+
+func TestPolicyThatNoPlanReplaces(t *testing.T) {
+	s := startShop(t)
+	s.Put("gateway/policies/paid", `{"by":"caller","limit":5,"window":"24h"}`)
+	s.Put("gateway/policies/costly", `{"by":"caller","limit":2,"window":"24h","keepWithPlan":true}`)
+	s.consumer("ann", `,"limits":{"rate":"paid"}`)
+	s.consumer("bob", `,"limits":{"rate":"costly"}`)
+	s.route("export", `,"limits":{"rate":"costly"}`)
+	s.route("api", "")
+	s.want(2, "/export", "ann")
+	s.want(3, "/api", "ann")
+	s.want(2, "/export", "bob") // its plan counts once
+}
+
+func TestOnlyAUsedUpQuotaSendsCallersAway(t *testing.T) {
+	s, held := startShop(t), gatewaytest.NewHeldBackend(t)
+	s.Put("gateway/policies/one", `{"by":"all","quota":{"limit":1}}`)
+	s.Put("gateway/clusters/c", `{"destinations":{"a":"`+held.URL+`"},"maxConnections":1,"queue":{"timeout":"5m"}}`)
+	s.Put("gateway/routes/free", `{"path":"/free","cluster":"c","timeout":"1h"}`)
+	s.Put("gateway/routes/sold", `{"path":"/sold","cluster":"c","limits":{"rate":"one"}}`)
+	done := s.Occupy(held, "/free")
+	waiting := s.Begin("/sold")
+	s.AwaitMetric(t, `grapevine_queue_waiting{cluster="c"}`, 1)
+	advice := func() string {
+		a := s.Get("/sold")
+		a.WantProblem(t, 429, "quota_exceeded")
+		return a.Header.Get("Retry-After") + " " + a.Header.Get("X-Should-Retry")
+	}
+	if got := advice(); got != "5 " {
+		t.Errorf("while the rest is reserved: %q", got)
+	}
+	close(held.Release)
+	<-done
+	waiting()
+	if got := advice(); got != "129600 false" {
+		t.Errorf("when it is used up: %q", got)
+	}
+}
+
+func TestAnonymousRequestsBelowWellKnownAreFree(t *testing.T) {
+	s := startShop(t)
+	s.Put("gateway/policies/one", `{"by":"route","quota":{"limit":1}}`)
+	s.Put("gateway/routes/all", `{"path":"/{**rest}","respond":{},"limits":{"rate":"one"}}`)
+	s.want(8, "/.well-known/security.txt", "ann")
+	s.want(1, "/page", "ann")
+	s.want(8, "/.well-known/security.txt", "ann")
+}
+
+func TestSessionKeepsItsPlan(t *testing.T) {
+	m := startMarket(t)
+	m.Put("gateway/policies/basic", `{"by":"caller","quota":{"limit":1}}`)
+	m.Put("gateway/config/auth", strings.Replace(m.auth(false), `"login":{`, `"plans":{"claim":"app.tier","policies":{"b":"basic"}},"login":{"claims":["email"],`, 1))
+	m.web.SetUser(map[string]any{"sub": "cat", "app": map[string]any{"tier": "b"}})
+	browser := gatewaytest.NewUser(t)
+	for _, want := range []int{200, 429} {
+		if got := browser.Open(m.Fixture, "/login").StatusCode; got != want {
+			t.Errorf("got %d, want %d", got, want)
+		}
+	}
+}

@@ -57,7 +57,7 @@ var routeExamples = map[string][]string{
 	"methods":         {`["GET","HEAD"]`},
 	"backends":        {`["BACKEND"]`},
 	"split":           {`[{"cluster":"shop","weight":1},{"cluster":"own","weight":0,"headers":[{"name":"X-Theme","value":"dark"}]}]`},
-	"mirror":          {`{"cluster":"sink"}`},
+	"mirror":          {`{"cluster":"sink","percent":100}`},
 	"rewrite":         {`{"regex":"^/app/(.*)$","to":"/v2/$1"}`},
 	"transforms": {
 		`{"restorePaths":true}`, `{"restorePaths":true,"forwardPrefix":true}`, `{"query":{"set":{"from":"gateway"}}}`,
@@ -137,9 +137,14 @@ func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choi
 func (p *twins) play(seed uint64) (hits int) {
 	r := twinRun{p, rand.New(rand.NewPCG(seed, 0)), []int{12, 12, 40, 40}[seed%4]}
 	route, cache := r.configure()
-	site := &twinSite{seed: seed, cache: cache}
+	site := &twinSite{seed: seed, cache: cache, sessions: oneOf(r.Rand, noSessions, noSessions, keptSessions, slidingSessions)}
 	p.site.Store(site)
 	callers := r.callersFor(route)
+	if site.sessions != noSessions {
+		for i := range callers[1:] {
+			callers[i].fields = append(slices.Clip(callers[i].fields), fmt.Sprint("Cookie: sid=", i%2))
+		}
+	}
 	var history []string
 	for i := range 24 {
 		if r.IntN(24) == 0 {
@@ -171,7 +176,9 @@ func (r twinRun) release(site *twinSite) {
 	for _, page := range []string{"a", "report"} {
 		if control, _, _ := site.page(page); !strings.Contains(control, "no-cache") {
 			for _, query := range []string{"?page=1", "?page=1&utm_source=mail"} {
-				r.cached.Gateway.PurgeCache(gateway.Purge{URL: fmt.Sprintf("/app/%d/%s%s", site.seed, page, query)})
+				for _, tenant := range []string{"", "/t/acme", "/t/globex", "/t/initech"} {
+					r.cached.Gateway.PurgeCache(gateway.Purge{URL: fmt.Sprintf("%s/app/%d/%s%s", tenant, site.seed, page, query)})
+				}
 			}
 		}
 	}
@@ -269,7 +276,16 @@ func (r twinRun) callersFor(route map[string]json.RawMessage) (callers []twinCal
 func (r twinRun) request(seed uint64, caller twinCaller) (target string, fields []string) {
 	rarely := func(text string) string { return oneOf(r.Rand, "", "", "", "", "", text) }
 	target = fmt.Sprintf("/app/%d/%s?page=1%s%s", seed, oneOf(r.Rand, "a", "report"), rarely("&utm_source=mail"), caller.query)
-	fields = append(slices.Clip(caller.fields), "Host: "+[]string{"gateway.test", "acme.tenants.test"}[seed%2], oneOf(r.Rand, "Accept: text/html", "Accept: */*"),
+	host := "gateway.test"
+	switch tenant := oneOf(r.Rand, "acme", "globex", "initech"); seed % 5 {
+	case 1:
+		host = "acme.tenants.test"
+	case 2:
+		host = tenant + ".tenants.test"
+	case 3:
+		target = "/t/" + tenant + target
+	}
+	fields = append(slices.Clip(caller.fields), "Host: "+host, oneOf(r.Rand, "Accept: text/html", "Accept: */*"),
 		rarely("X-Theme: dark"), rarely("Cookie: _ga=1"), rarely("Cookie: lang=de"), rarely("Origin: https://page.test"), rarely("Accept-Encoding: gzip"), rarely(`If-None-Match: "v1"`))
 	return target, slices.DeleteFunc(fields, func(field string) bool { return field == "" })
 }
@@ -280,6 +296,36 @@ type twinSite struct {
 	cache   *spec.Cache
 	version atomic.Int64
 	control string // if set, it replaces the Cache-Control of all pages
+	// sessions says how the backend uses its own cookie, sid.
+	sessions int
+}
+
+// With keptSessions, pages that are not public depend on the cookie, and set it if it is missing. With slidingSessions, each of
+// their responses sets it again.
+const (
+	noSessions = iota
+	keptSessions
+	slidingSessions
+)
+
+// useSession returns what a page shows of the backend's session, and sets the headers that RFC 9111 requires for that.
+func (s *twinSite) useSession(h http.Header, r *http.Request) string {
+	control := h.Get("Cache-Control")
+	if s.sessions == noSessions || strings.Contains(control, "public") || strings.Contains(control, "s-maxage") {
+		return ""
+	}
+	id := r.Header.Get("X-Correlation-Id")
+	cookie, err := r.Cookie("sid")
+	if err == nil {
+		id = cookie.Value
+	}
+	if err != nil || s.sessions == slidingSessions {
+		h.Set("Set-Cookie", "sid="+id)
+		h.Set("Cache-Control", "no-store")
+	} else if control == "max-age=3600" || control == "" {
+		h.Add("Vary", "Cookie")
+	}
+	return "session " + id
 }
 
 // page returns the Cache-Control, the Vary and the status of a page.
@@ -303,8 +349,9 @@ func (s *twinSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.Del("Content-Type")
 		status = http.StatusNotModified
 	}
+	session := s.useSession(h, r)
 	w.WriteHeader(status)
-	fmt.Fprintln(w, tag, r.Host, r.URL.Path, r.URL.Query()["page"], r.URL.Query()["from"], r.Header.Get("X-Forwarded-Prefix"), r.Header.Get("X-Tenant-Id"))
+	fmt.Fprintln(w, tag, session, r.Host, r.URL.Path, r.URL.Query()["page"], r.URL.Query()["from"], r.Header.Get("X-Forwarded-Prefix"), r.Header.Get("X-Tenant-Id"))
 	personal := !strings.Contains(control, "public") && !strings.Contains(control, "s-maxage")
 	for _, name := range append([]spec.HeaderName{spec.HeaderName(vary)}, s.cache.Headers...) {
 		if name == "Cookie" {

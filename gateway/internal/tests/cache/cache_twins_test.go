@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
@@ -18,11 +19,12 @@ import (
 	"grapevine/gateway/tokens/jwttest"
 )
 
-// twins are two gateways with the same backend, providers, consumers and tenant. Only one gets routes with a cache.
+// twins are two gateways with the same backend, providers, consumers and tenants. Only one gets routes with a cache.
 type twins struct {
 	t                *testing.T
 	plain, cached    *gatewaytest.Fixture
 	backend, decider string
+	began            time.Time // the time of both gateways, which stands still so that no session is renewed
 	site             atomic.Pointer[twinSite]
 	reached          atomic.Int64 // requests at the backend
 	// callers has each kind of credential, by a text in the routes that accept it.
@@ -36,7 +38,7 @@ type twinCaller struct {
 }
 
 func startTwins(t *testing.T) *twins {
-	p := &twins{t: t, decider: gatewaytest.StartAuthService(t).URL}
+	p := &twins{t: t, began: time.Now(), decider: gatewaytest.StartAuthService(t).URL}
 	p.backend = gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
 		p.reached.Add(1)
 		p.site.Load().ServeHTTP(w, r)
@@ -45,11 +47,13 @@ func startTwins(t *testing.T) *twins {
 	issuer.URL = gatewaytest.Serve(t, issuer.ServeHTTP)
 	var web *logintest.Provider
 	web = logintest.New(t, gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) { web.ServeHTTP(w, r) }))
+	web.SetLife(24 * time.Hour)
 	p.plain, p.cached = p.startTwin(issuer.URL, web.Issuer), p.startTwin(issuer.URL, web.Issuer)
 
-	tokens, sessions := map[string]string{}, map[string]string{}
+	tokens, tenantTokens, sessions := map[string]string{}, map[string]string{}, map[string]string{}
 	for name, role := range map[string]string{"ann": "admin", "bob": "guest"} {
 		tokens[name] = issuer.Token(map[string]any{"aud": "shop", "sub": name, "role": role})
+		tenantTokens[name] = issuer.Token(map[string]any{"aud": "shop", "sub": "ann", "role": role, "tenant_id": map[string]string{"ann": "globex", "bob": "initech"}[name]})
 		web.SetUser(map[string]any{"sub": name, "role": role})
 		browser := gatewaytest.NewUser(t)
 		browser.Open(p.plain, "/login")
@@ -72,6 +76,7 @@ func startTwins(t *testing.T) *twins {
 		`"login"`:       func(name string) twinCaller { return field("Cookie: %s", sessions[name]) },
 		`"forwardAuth"`: func(name string) twinCaller { return field("Cookie: user=%s", name) },
 		`"staff"`:       func(name string) twinCaller { return field("X-Staff: %s", name) },
+		`"auth":{"m`:    func(name string) twinCaller { return field("Authorization: Bearer %s", tenantTokens[name]) },
 		"certificate":   func(name string) twinCaller { return field("X-Certificate: %s", name) },
 	}
 	return p
@@ -79,12 +84,14 @@ func startTwins(t *testing.T) *twins {
 
 func (p *twins) startTwin(issuer, web string) *gatewaytest.Fixture {
 	t := p.t
-	f := gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{Static: gatewaytest.Parse(t, ""), Secrets: gatewaytest.PlainSecrets{}, Steps: []gateway.StepFactory{staffStep}}, certificateFromHeader)
+	f := gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{
+		Static: gatewaytest.Parse(t, ""), Secrets: gatewaytest.PlainSecrets{}, Steps: []gateway.StepFactory{staffStep}, Now: func() time.Time { return p.began },
+	}, certificateFromHeader)
 	f.Gateway.SetSessionKeys([][32]byte{{1}})
 	f.Put("gateway/secrets/web", fmt.Sprintf(`{"value":%q}`, logintest.ClientSecret))
 	f.Put("gateway/secrets/backend", `{"value":"for-the-backend"}`)
 	f.Put("gateway/config/auth", fmt.Sprintf(`{"providers":{"main":{"authority":%q,"audience":"shop","requireHttpsMetadata":false},
-		"web":{"authority":%q,"audience":"shop","requireHttpsMetadata":false,"login":{"clientId":"gateway","clientSecret":"secret:web"}}}}`, issuer, web))
+		"web":{"authority":%q,"audience":"shop","requireHttpsMetadata":false,"login":{"clientId":"gateway","clientSecret":"secret:web","idleTimeout":"48h","lifetime":"48h"}}}}`, issuer, web))
 	f.Put("gateway/routes/login", `{"path":"/login","respond":{},"auth":{"provider":"web","login":true}}`)
 	password := sha1.Sum([]byte("password"))
 	for _, name := range []string{"ann", "bob"} {
@@ -96,8 +103,10 @@ func (p *twins) startTwin(issuer, web string) *gatewaytest.Fixture {
 	a := gatewaytest.AnnounceTo(t, f)
 	a.Announce("own/1", "/own", p.backend, "endpointsDigest",
 		a.ListedFor("own", `[{"path":"/{**rest}"},{"path":"/app/{seed}/report","claims":[{"type":"role","value":"admin"}]}]`))
-	f.Put("gateway/config/tenancy", `{"domain":"tenants.test"}`)
+	f.Put("gateway/config/tenancy", `{"domain":"tenants.test","resolvers":["claim","subdomain","path"],"pathPrefix":"/t"}`)
 	f.Put("gateway/tenants/acme", `{"clusters":{"shop":"own"}}`)
+	f.Put("gateway/tenants/globex", `{}`)
+	f.Put("gateway/tenants/initech", `{}`)
 	return f
 }
 

@@ -34,6 +34,8 @@ const (
 // NewQuotas returns the service for quotas. If file is empty, the counts are only in memory.
 func NewQuotas(n *service.Node, file string) service.Service {
 	quotas, link := n.Gateway.Usage().Quotas, quotaLink{Link{n.ID, n.Peers}}
+	quotas.Node = n.ID
+	quotas.DoubtDate()
 	if file != "" {
 		if err := quotas.Load(file); err != nil {
 			n.Logger.Error("can't read the saved counts of quotas; only those that other nodes know remain", "err", err)
@@ -51,6 +53,7 @@ func NewQuotas(n *service.Node, file string) service.Service {
 			if file != "" {
 				workers.Go(func() { quotas.Keep(ctx, file, n.Logger) })
 			}
+			workers.Go(func() { quotas.AwaitDate(ctx, func() usage.Certainty { return certaintyOf(n) }) })
 			if n.Peers != nil {
 				workers.Go(func() { quotas.Exchange(ctx, link, n.Logger) })
 				workers.Go(func() { quotas.Reconcile(ctx, link) })
@@ -62,6 +65,7 @@ func NewQuotas(n *service.Node, file string) service.Service {
 		HandOver: func() {
 			ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 			defer cancel()
+			quotas.EndDoubt() // the node may never return
 			quotas.Flush(ctx)
 		},
 		Metrics: []prometheus.Collector{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -69,6 +73,27 @@ func NewQuotas(n *service.Node, file string) service.Service {
 			Help: "Callers that quotas have counted in the current month or day, whichever has more. From 500,000 on, new callers receive 503.",
 		}, func() float64 { return float64(quotas.Callers()) })},
 	}
+}
+
+func certaintyOf(n *service.Node) usage.Certainty {
+	if !n.KnowsTime() {
+		return usage.UnknownTime
+	}
+	if n.Peers == nil {
+		return usage.OwnTime
+	}
+	certainty := usage.UndisputedTime
+	for m := range n.Peers.Members() {
+		facts, _ := n.Peers.Facts(m.ID)
+		switch {
+		case m.Self || !m.Alive:
+		case m.Voter:
+			return usage.SharedTime
+		case facts.ClockSkew.Abs() > time.Hour:
+			certainty = usage.OwnTime
+		}
+	}
+	return certainty
 }
 
 // quotaLink implements usage.Link for quotas.

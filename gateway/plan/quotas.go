@@ -1,0 +1,176 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/gateway/tokens"
+)
+
+// HasPolicies reports whether the store or the files have a policy.
+func (p *Plan) HasPolicies() bool {
+	for range p.Verdicts.Under(PolicyPrefix) {
+		return true
+	}
+	return false
+}
+
+// policiesOf returns the names of a route's own policies, in lower case. r may be nil.
+func policiesOf(r *Route) (names []spec.Name) {
+	if r == nil || r.Blocked || r.Spec.Limits == nil {
+		return nil
+	}
+	for _, name := range []spec.Name{r.Spec.Limits.Rate, r.Spec.Limits.SecondRate} {
+		if name != "" {
+			names = append(names, lowerName(name))
+		}
+	}
+	return names
+}
+
+func lowerName(name spec.Name) spec.Name { return spec.Name(strings.ToLower(string(name))) }
+
+// QuotasOf returns those of a route's policies that have a quota. r may be nil.
+func (p *Plan) QuotasOf(r *Route) []spec.Name {
+	return slices.DeleteFunc(policiesOf(r), func(name spec.Name) bool { return !p.hasQuota(name) })
+}
+
+// HasQuota reports whether QuotasOf returns any. Requests call it.
+func (p *Plan) HasQuota(r *Route) bool {
+	limits := r.Spec.Limits
+	return !r.Blocked && limits != nil && (p.hasQuota(limits.Rate) || p.hasQuota(limits.SecondRate))
+}
+
+func (p *Plan) hasQuota(name spec.Name) bool {
+	if name == "" {
+		return false
+	}
+	policy := p.Policy(name)
+	return policy != nil && policy.Quota != nil
+}
+
+// WithQuotasOf returns an announced route as it serves the requests that it takes from a route with a quota. It identifies the
+// callers that the other route identifies by their tokens, but requires no token because of that.
+func (r *Route) WithQuotasOf(other *Route) *Route {
+	if r.Blocked {
+		return r
+	}
+	merged, s := *r, *r.Spec
+	s.UnlimitedClients = other.Spec.UnlimitedClients
+	merged.Spec = &s
+	if identifiesByToken(other) && !identifiesByToken(r) {
+		merged.Tokens = &tokens.Rule{Provider: other.Tokens.Provider, Mode: spec.ModeOptional}
+	}
+	return &merged
+}
+
+func identifiesByToken(r *Route) bool { return r.Tokens != nil && r.Tokens.Mode != spec.ModeObserve }
+
+// namesCallers reports whether a step of the route can name a caller.
+func namesCallers(r *Route) bool {
+	s := r.Spec
+	byService := s.ForwardAuth != nil && s.ForwardAuth.PrincipalHeader != ""
+	return s.Credentials != nil || identifiesByToken(r) || byService || len(s.Steps) > 0
+}
+
+// UncountedQuotas returns a notice for each quota of a route that can count nobody.
+func (p *Plan) UncountedQuotas(r *Route) (notices spec.Faults) {
+	for _, name := range p.QuotasOf(r) {
+		if p.Policy(name).By != "caller" || namesCallers(r) {
+			continue
+		}
+		remedy := "set credentials or requireAuth"
+		if r.Spec.ForwardAuth != nil {
+			remedy = "set forwardAuth.principalHeader"
+		}
+		problem := fmt.Sprintf("the quota of policy %s counts nobody, because the route identifies no caller: %s", name, remedy)
+		notices = append(notices, spec.Fault{Key: r.Key, Field: "limits", Problem: problem})
+	}
+	return notices
+}
+
+// routes yields the routes that are served.
+func (p *Plan) routes(yield func(*Route) bool) {
+	for _, v := range p.Verdicts.Under(RoutePrefix) {
+		if v.Route != nil && !v.Route.Blocked && !yield(v.Route) {
+			return
+		}
+	}
+}
+
+// planHolder is a consumer or a provider that has plans.
+type planHolder struct {
+	key, field string
+	plans      []spec.Name
+	// uses reports whether a route identifies its callers.
+	uses func(*Route) bool
+}
+
+// holdersAt returns the holders of plans that a key defines.
+func (p *Plan) holdersAt(key string) (holders []planHolder) {
+	if strings.HasPrefix(key, ConsumerPrefix) {
+		v := p.Verdicts.Get(key)
+		if v == nil {
+			return nil
+		}
+		c := p.ConsumerOf(key, v)
+		if c == nil || c.Plan() == "" {
+			return nil
+		}
+		uses := func(r *Route) bool { return r.Spec.Credentials != nil && c.MayUse(r.ID) }
+		return []planHolder{{key: key, field: "limits.rate", plans: []spec.Name{lowerName(c.Plan())}, uses: uses}}
+	}
+	if key != authKey || p.Settings.Auth == nil {
+		return nil
+	}
+	for name, provider := range p.Settings.Auth.Providers {
+		if provider.Plans == nil {
+			continue
+		}
+		h := planHolder{key: key, field: fmt.Sprintf("providers.%s.plans", name)}
+		h.uses = func(r *Route) bool { return identifiesByToken(r) && r.Tokens.Provider == string(name) }
+		for _, policy := range provider.Plans.Policies {
+			h.plans = append(h.plans, lowerName(policy))
+		}
+		slices.Sort(h.plans)
+		h.plans = slices.Compact(h.plans)
+		holders = append(holders, h)
+	}
+	slices.SortFunc(holders, func(a, b planHolder) int { return strings.Compare(a.field, b.field) })
+	return holders
+}
+
+// UnusedPlans returns a notice for the plans of providers and consumers that can count nobody, because no route identifies
+// such callers. It names only the first consumer.
+func (p *Plan) UnusedPlans() (notices spec.Faults) {
+	for _, h := range p.holdersAt(authKey) {
+		notices = append(notices, p.unusedPlan(h)...)
+	}
+	if p.hasRoute(func(r *Route) bool { return r.Spec.Credentials != nil }) {
+		return notices
+	}
+	for key := range p.Verdicts.Under(ConsumerPrefix) {
+		for _, h := range p.holdersAt(key) {
+			return append(notices, p.unusedPlan(h)...)
+		}
+	}
+	return notices
+}
+
+func (p *Plan) unusedPlan(h planHolder) spec.Faults {
+	if p.hasRoute(h.uses) {
+		return nil
+	}
+	return spec.Faults{{Key: h.key, Field: h.field, Problem: "the plan counts nobody, because no route checks the tokens or credentials of its callers"}}
+}
+
+func (p *Plan) hasRoute(matches func(*Route) bool) bool {
+	for r := range p.routes {
+		if matches(r) {
+			return true
+		}
+	}
+	return false
+}
