@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"grapevine/gateway/spec"
 )
@@ -25,8 +24,8 @@ func QuotaNotices(before, after *Plan) spec.Faults {
 			q.checkRoute(c.Key, c.Old.configuredRoute(), c.Now.configuredRoute())
 		case strings.HasPrefix(c.Key, PolicyPrefix):
 			q.checkPolicy(c.Key)
-		case strings.HasPrefix(c.Key, TenantPrefix) && c.Old != nil && c.Now != nil:
-			q.checkQuotas(c.Key, "limits.rate", policyOfTenant(c.Old.Tenant), policyOfTenant(c.Now.Tenant))
+		case strings.HasPrefix(c.Key, TenantPrefix):
+			q.checkQuotas(c.Key, "limits.rate", policyOfTenant(c.Old), policyOfTenant(c.Now))
 		case strings.HasPrefix(c.Key, ConsumerPrefix) && c.Now != nil:
 			q.checkHolders(c.Key)
 		}
@@ -47,11 +46,11 @@ func (v *Verdict) configuredRoute() *Route {
 	return cmp.Or(v.Replaced, v.Route)
 }
 
-func policyOfTenant(t *Tenant) []spec.Name {
-	if t == nil || t.Spec == nil || t.Spec.Limits == nil {
+func policyOfTenant(v *Verdict) []spec.Name {
+	if v == nil || v.Tenant == nil || v.Tenant.Spec == nil || v.Tenant.Spec.Limits == nil {
 		return nil
 	}
-	return []spec.Name{lowerName(t.Spec.Limits.Rate)}
+	return []spec.Name{lowerName(v.Tenant.Spec.Limits.Rate)}
 }
 
 type quotaChange struct {
@@ -79,9 +78,14 @@ func (q *quotaChange) checkQuotas(key, field string, old, now []spec.Name) {
 }
 
 func (q *quotaChange) checkRoute(key string, old, now *Route) {
-	if now == nil || now.Blocked {
+	if now == nil {
+		q.checkDeletedRoute(key, old)
 		return
 	}
+	if now.Blocked {
+		return
+	}
+	q.checkExemptions(key, old, now)
 	q.checkQuotas(key, "limits", policiesOf(old), policiesOf(now))
 	q.notices = append(q.notices, q.after.UncountedQuotas(now)...)
 	countsCallers := slices.ContainsFunc(q.after.QuotasOf(now), func(name spec.Name) bool { return q.after.Policy(name).By == "caller" })
@@ -90,6 +94,38 @@ func (q *quotaChange) checkRoute(key string, old, now *Route) {
 	}
 	if !slices.Equal(policiesOf(old), policiesOf(now)) {
 		q.checkLiftedOn(now)
+	}
+}
+
+// checkDeletedRoute takes a new route with the same policy for the old one under another name.
+func (q *quotaChange) checkDeletedRoute(key string, old *Route) {
+	for _, name := range q.before.QuotasOf(old) {
+		isRenamed := q.after.hasRoute(func(r *Route) bool {
+			return q.before.Verdicts.Get(r.Key) == nil && slices.Contains(q.after.QuotasOf(r), name)
+		})
+		if !isRenamed {
+			q.add(key, "", "the quota of policy %s no longer limits or counts its requests, even if another route takes them", name)
+		} else if q.after.Policy(name).By == "route" {
+			q.add(key, "", "the quota of policy %s counts by the route's name, so a renamed route begins at zero", name)
+		}
+	}
+}
+
+// checkExemptions finds requests of a route that its quotas leave out.
+func (q *quotaChange) checkExemptions(key string, old, now *Route) {
+	for _, name := range q.after.QuotasOf(now) {
+		if q.after.Policy(name).By == "tenant" && q.after.Settings.Tenancy == nil {
+			q.add(key, "limits", "the quota of policy %s counts nobody, because there are no tenants without %stenancy", name, configPrefix)
+		}
+		if old == nil {
+			continue
+		}
+		for _, client := range now.Spec.UnlimitedClients {
+			if !slices.Contains(old.Spec.UnlimitedClients, client) {
+				q.add(key, "unlimitedClients", "the quota of policy %s doesn't count the requests of these clients", name)
+				break
+			}
+		}
 	}
 }
 
@@ -112,7 +148,7 @@ func (q *quotaChange) checkPolicy(key string) {
 	switch {
 	case old == nil || old.Quota == nil:
 	case now == nil || now.Quota == nil:
-		q.add(key, "quota", "is gone, so requests are no longer limited or counted by it")
+		q.add(key, "quota", "is gone, so no request is limited or counted by it any more")
 	case old.By != now.By || (old.Quota.Period == "day") != (now.Quota.Period == "day"):
 		q.add(key, "quota", "its counts begin at zero, because by or the period has changed")
 	}
@@ -122,6 +158,7 @@ func (q *quotaChange) checkPolicy(key string) {
 			q.add(key, "", "was a plan in %s; now only the policies of the routes limit its users", h.field)
 		}
 	}
+	q.checkLiftedBy(key, name)
 	if !isPlan || now.Quota == nil || (wasPlan && old.Quota != nil) {
 		return
 	}
@@ -135,24 +172,42 @@ func (q *quotaChange) checkPolicy(key string) {
 
 // checkHolders compares the plans of a consumer, or those of the providers.
 func (q *quotaChange) checkHolders(key string) {
-	before := map[string][]spec.Name{}
+	before := map[string]planHolder{}
 	for _, h := range q.before.holdersAt(key) {
-		before[h.field] = h.plans
+		before[h.field] = h
 	}
 	for _, h := range q.after.holdersAt(key) {
-		old := before[h.field]
+		old, had := before[h.field]
 		delete(before, h.field)
-		if slices.Equal(old, h.plans) {
+		if had && old.claim != h.claim && slices.ContainsFunc(old.plans, q.before.hasQuota) {
+			q.add(key, h.field+".claim", "users whose tokens lack the new claim lose their plan and its quota")
+		}
+		if slices.Equal(old.plans, h.plans) {
 			continue
 		}
-		q.checkQuotas(key, h.field, old, h.plans)
+		if had {
+			q.checkQuotas(key, h.field, old.plans, h.plans)
+		} else if q.before.Verdicts.Get(key) != nil {
+			q.checkQuotas(key, h.field, q.quotasWithoutPlan(h), h.plans)
+		}
 		q.notices = append(q.notices, q.after.unusedPlan(h)...)
-		h.plans = slices.DeleteFunc(h.plans, func(name spec.Name) bool { return slices.Contains(old, name) })
-		q.checkLifted(key, h, q.routesLimitingCallers())
+		q.checkLifted(key, h, q.routesLimitingCallers(), func(plan, _ spec.Name) bool { return !slices.Contains(old.plans, plan) })
 	}
 	for field, old := range before {
-		q.checkQuotas(key, field, old, nil)
+		q.checkQuotas(key, field, old.plans, q.quotasWithoutPlan(old))
 	}
+}
+
+// quotasWithoutPlan returns the routes' quotas that a holder's plans replace.
+func (q *quotaChange) quotasWithoutPlan(h planHolder) (names []spec.Name) {
+	for _, r := range q.routesLimitingCallers() {
+		for _, name := range q.after.QuotasOf(r) {
+			if q.after.isReplaceable(name) && !slices.Contains(names, name) && h.uses(r) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }
 
 // checkProviders finds a provider whose users get other identities.
@@ -173,81 +228,4 @@ func (q *quotaChange) checkProviders() {
 		}
 		return
 	}
-}
-
-// routesLimitingCallers returns the routes with a policy that a plan would replace.
-func (q *quotaChange) routesLimitingCallers() []*Route {
-	if q.limited == nil {
-		q.limited = []*Route{}
-		for r := range q.after.routes {
-			if slices.ContainsFunc(policiesOf(r), q.after.isReplaceable) {
-				q.limited = append(q.limited, r)
-			}
-		}
-	}
-	return q.limited
-}
-
-func (p *Plan) isReplaceable(name spec.Name) bool {
-	policy := p.Policy(name)
-	return policy != nil && policy.By == "caller" && !policy.KeepWithPlan
-}
-
-// checkLiftedOn finds the first plan that lifts a limit of a route.
-func (q *quotaChange) checkLiftedOn(r *Route) {
-	if !slices.ContainsFunc(policiesOf(r), q.after.isReplaceable) {
-		return
-	}
-	for _, h := range q.after.holdersAt(authKey) {
-		if q.checkLifted(r.Key, h, []*Route{r}) {
-			return
-		}
-	}
-	for key := range q.after.Verdicts.Under(ConsumerPrefix) {
-		for _, h := range q.after.holdersAt(key) {
-			if q.checkLifted(r.Key, h, []*Route{r}) {
-				return
-			}
-		}
-	}
-}
-
-// checkLifted adds a notice about key for each stricter policy of the routes that the holder's plans replace. It reports whether
-// there is one.
-func (q *quotaChange) checkLifted(key string, h planHolder, routes []*Route) bool {
-	var named []spec.Name
-	for _, r := range routes {
-		for _, own := range policiesOf(r) {
-			if !q.after.isReplaceable(own) || slices.Contains(named, own) || !h.uses(r) {
-				continue
-			}
-			i := slices.IndexFunc(h.plans, func(plan spec.Name) bool { return lifts(q.after.Policy(plan), q.after.Policy(own)) })
-			if i >= 0 {
-				named = append(named, own)
-				q.add(key, "", "the plan %s replaces the stricter policy %s on route %s; to apply both, set keepWithPlan in %s%[2]s", h.plans[i], own, r.ID, PolicyPrefix)
-			}
-		}
-	}
-	return named != nil
-}
-
-// lifts reports whether a plan, which may be nil, admits more than a route's policy.
-func lifts(plan, own *spec.Policy) bool {
-	if plan == nil || plan.By != "caller" {
-		return false
-	}
-	moreInWindow := own.Limit > 0 && (plan.Limit == 0 || plan.Limit > own.Limit || perSecond(plan) > perSecond(own))
-	moreInPeriod := own.Quota != nil && (plan.Quota == nil || perMonth(plan.Quota) > perMonth(own.Quota))
-	return moreInWindow || moreInPeriod
-}
-
-func perSecond(p *spec.Policy) float64 {
-	return float64(p.Limit) / cmp.Or(time.Duration(p.Window), spec.DefaultRateWindow).Seconds()
-}
-
-func perMonth(q *spec.Quota) int64 {
-	if q.Period == "day" {
-		return 31 * int64(q.Limit)
-	}
-	return int64(q.Limit)
 }

@@ -104,6 +104,7 @@ func (p *Plan) routes(yield func(*Route) bool) {
 type planHolder struct {
 	key, field string
 	plans      []spec.Name
+	claim      string // that selects a provider's plan
 	// uses reports whether a route identifies its callers.
 	uses func(*Route) bool
 }
@@ -129,7 +130,7 @@ func (p *Plan) holdersAt(key string) (holders []planHolder) {
 		if provider.Plans == nil {
 			continue
 		}
-		h := planHolder{key: key, field: fmt.Sprintf("providers.%s.plans", name)}
+		h := planHolder{key: key, field: fmt.Sprintf("providers.%s.plans", name), claim: provider.Plans.Claim}
 		h.uses = func(r *Route) bool { return identifiesByToken(r) && r.Tokens.Provider == string(name) }
 		for _, policy := range provider.Plans.Policies {
 			h.plans = append(h.plans, lowerName(policy))

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"grapevine/internal/base/sleep"
 )
 
 // dates keeps a wrong clock from putting requests into a wrong period. Until the node knows the time, its requests are
@@ -68,7 +70,11 @@ func (q *Quotas) AwaitDate(ctx context.Context, certainty func() Certainty) {
 		if waited {
 			q.EndDoubt()
 		}
-		if !q.pause(ctx, datePause) {
+		pause := datePause
+		if !q.IsOn() {
+			pause = time.Second
+		}
+		if !sleep.For(ctx, pause) {
 			return
 		}
 	}

@@ -31,6 +31,8 @@ type Quotas struct {
 	mostCallers int64
 	ledgers     atomic.Pointer[map[Period]*ledger] // immutable; mu guards changes
 	rules       atomic.Pointer[map[string]Rule]    // by policy; immutable
+	file        string                             // the argument of Load, or ""
+	saving      sync.Mutex                         // is held during a save
 	damaged     string                             // where Load has moved an unreadable file, or ""
 	saveFailure atomic.Pointer[string]             // why the latest save has failed, or nil
 }

@@ -29,6 +29,7 @@ const (
 // Load reads the counts in a file, and must be called before any request is counted. A missing file has no counts. A damaged
 // one is renamed, so that it is not overwritten.
 func (q *Quotas) Load(path string) error {
+	q.file = path
 	mark, _ := bounded.ReadFile(path+completeSuffix, 1<<10) // without it, the node only begins a new count
 	complete := os.Remove(path+completeSuffix) == nil && fsync.Folder(filepath.Dir(path)) == nil
 	data, err := readFile(path, quotasMagic)
@@ -77,7 +78,16 @@ func (q *Quotas) Keep(ctx context.Context, path string, logger *slog.Logger) {
 	}
 }
 
+// SaveNow saves the counts to the file that they were loaded from, if there is one. A failure raises an alarm.
+func (q *Quotas) SaveNow() {
+	if q.file != "" {
+		_, _ = q.save(q.file)
+	}
+}
+
 func (q *Quotas) save(path string) (size int, err error) {
+	q.saving.Lock()
+	defer q.saving.Unlock()
 	data := binary.BigEndian.AppendUint32([]byte(quotasMagic), q.origin)
 	today := PeriodAt(q.Date(), false)
 	for _, origin := range append([]uint32{q.origin}, q.former...) {

@@ -31,6 +31,14 @@ func TestNoticesAboutQuotas(t *testing.T) {
 		{"consumers/ann", consumer(`,"limits":{"rate":"paid"}`), "the plan paid replaces the stricter policy free on route r"},
 		{"consumers/ann", consumer(`,"limits":{"rate":"free"}`), ""},
 		{"consumers/ann", consumer(`,"routes":["other"],"limits":{"rate":"paid"}`), "the plan counts nobody"},
+		{"consumers/ann", consumer(`,"limits":{"rate":"paid"}`), "what was used of free doesn't count there"},
+		{"consumers/bob", `{"keys":["` + gatewaytest.KeyHash("bob") + `"]}`, ""},
+		{"routes/r", "", "even if another route takes them"},
+		{"routes/r", fmt.Sprintf(keyed, limited+`,"unlimitedClients":["10.0.0.0/8"]`), "doesn't count the requests of these clients"},
+		{"routes/r", fmt.Sprintf(keyed, `,"limits":{"rate":"free","secondRate":"shared"}`), "there are no tenants"},
+		{"policies/same", `{"by":"caller","quota":{"limit":2}}`, "the plan same replaces the stricter policy free"},
+		{"config/auth", gatewaytest.Provider(`,"plans":{"claim":"level","policies":{"pro":"pro"}}`), "lack the new claim"},
+		{"tenants/acme", "", "the quota of policy shared no longer"},
 		{"tenants/acme", `{}`, "the quota of policy shared no longer"},
 		{"config/auth", gatewaytest.Provider(""), "the quota of policy pro no longer"},
 	} {
@@ -42,6 +50,9 @@ func TestNoticesAboutQuotas(t *testing.T) {
 		f.Put("gateway/config/auth", gatewaytest.Provider(`,"plans":{"claim":"tier","policies":{"pro":"pro"}}`))
 		f.Put("gateway/tenants/acme", `{"limits":{"rate":"shared"}}`)
 		f.Put("gateway/consumers/ann", consumer(""))
+		f.Put("gateway/policies/same", `{"by":"caller","quota":{"limit":1}}`)
+		f.Put("gateway/consumers/bob", `{"keys":["`+gatewaytest.KeyHash("bob")+`"],"limits":{"rate":"free"}}`)
+		f.Put("gateway/consumers/cat", `{"keys":["`+gatewaytest.KeyHash("cat")+`"],"limits":{"rate":"same"}}`)
 		f.Put("gateway/routes/r", fmt.Sprintf(keyed, limited))
 		f.Put("gateway/routes/a", fmt.Sprintf(asking, "1", naming))
 		before := f.Store.View()

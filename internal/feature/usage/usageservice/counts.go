@@ -130,6 +130,7 @@ func (c *Counts) Restore(ctx context.Context, parts [][]byte) (reached int, miss
 		return nil
 	}
 	if c.node.Gateway != nil && send(c.node.Gateway.Usage().Quotas.Receive) == nil {
+		c.node.Gateway.Usage().Quotas.SaveNow()
 		reached++
 	}
 	ids, names, missed := c.gateways()
