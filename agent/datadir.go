@@ -77,14 +77,11 @@ func (d *dataDir) take() error {
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return fmt.Errorf("data directory %q: in use by %s; stop it, or choose another with --data-dir", d.path, d.holder())
 	}
-	if err == nil {
-		err = d.lock.Truncate(0)
-	}
-	if err == nil {
-		_, err = fmt.Fprintf(d.lock, "%d\n", os.Getpid())
-	}
 	if err != nil {
 		return dataDirError(d.path, err)
+	}
+	if d.lock.Truncate(0) == nil {
+		_, _ = fmt.Fprintf(d.lock, "%d\n", os.Getpid()) // a node must also start with a full disk
 	}
 	return nil
 }

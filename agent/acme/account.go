@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3/acme"
@@ -33,11 +32,11 @@ func (t *term) openAccount(ctx context.Context, client *acme.Client, transport *
 			return account, nil
 		}
 	}
-	if t.refusal != nil && time.Now().Before(t.refusal.Until) { // the store may not have this pause yet
+	if t.refusal != nil && t.o.Now().Before(t.refusal.Until) { // the store may not have this pause yet
 		return acme.Account{}, t.refusal
 	}
 	if account, err = t.register(ctx, client, name); err != nil {
-		err = transport.explain(fmt.Errorf("registering an account: %w", err), true)
+		err = transport.explain(fmt.Errorf("registering an account: %w", err), true, t.o.Now())
 		t.refusal, _ = errors.AsType[*pause](err)
 	}
 	return account, err
@@ -81,7 +80,7 @@ func (t *term) register(ctx context.Context, client *acme.Client, name kv.Key) (
 	if err != nil {
 		return account, err
 	}
-	ops, err := t.seal(name, map[kv.Key][]byte{".json": data, ".key": keyPEM}, time.Now())
+	ops, err := t.seal(name, map[kv.Key][]byte{".json": data, ".key": keyPEM}, t.o.Now())
 	if err == nil {
 		_, err = t.write(t.running, "account", ops...)
 	}

@@ -62,7 +62,7 @@ func (m *Manager) isCovered(host string, origin spec.HostOrigin) bool {
 	}
 	return slices.ContainsFunc(m.o.Certificates.Valid(string(spec.ListenerHTTPS), host), func(c *certs.Certificate) bool {
 		leaf, own := c.TLS.Leaf, c.Source == source && c.Name == host
-		return !own && time.Until(leaf.NotAfter) > min(coverMargin, leaf.NotAfter.Sub(leaf.NotBefore)/10)
+		return !own && m.until(leaf.NotAfter) > min(coverMargin, leaf.NotAfter.Sub(leaf.NotBefore)/10)
 	})
 }
 
@@ -89,7 +89,7 @@ func (h *host) resume() time.Duration {
 		return 0
 	}
 	h.retry = r.Retry
-	return time.Until(r.Next)
+	return min(h.until(r.Next), r.Next.Sub(r.At))
 }
 
 // admit returns 0 if the host may be ordered, and otherwise the time until its next step.
@@ -131,7 +131,7 @@ func (h *host) verify(ctx context.Context) time.Duration {
 	if before.State != HostWaiting || before.Error != r.Error {
 		h.save(r)
 	}
-	return time.Until(nextCheck(r.At))
+	return min(h.until(nextCheck(r.At, h.o.Now())), lastCheck)
 }
 
 // The pause between checks doubles from firstCheck to lastCheck.
@@ -142,8 +142,8 @@ const (
 
 // nextCheck returns when a host that has waited since a time is checked next. Every node can compute this, so a check
 // with the same result as before needs no write.
-func nextCheck(since time.Time) time.Time {
-	next, now := since.Add(firstCheck), time.Now()
+func nextCheck(since, now time.Time) time.Time {
+	next := since.Add(firstCheck)
 	for pause := 2 * firstCheck; pause < lastCheck && !next.After(now); pause *= 2 {
 		next = next.Add(pause)
 	}
@@ -165,7 +165,7 @@ func (h *host) pay() time.Duration {
 		return poll
 	}
 	view := h.o.Store.View()
-	domain, account := h.config.budgets(h.name, h.retry > 0)
+	domain, account := h.config.budgets(h.name, h.retry > 0, h.o.Now())
 	domainWait, accountWait := domain.wait(view), account.wait(view)
 	h.queued = domainWait+accountWait > 0
 	before, there := readRecord(view, h.name)

@@ -35,6 +35,7 @@ type budget struct {
 	size     float64
 	period   time.Duration // in which it refills completely
 	reserved float64       // the part of size that this host may not use
+	now      time.Time
 }
 
 // usage is the value of a budget's key.
@@ -51,10 +52,10 @@ func registeredDomain(host string) string {
 
 // budgets returns the budgets that the first certificate of a host is charged to. repeated means that an order has
 // failed before. Such orders get only half of the account's budget, so that they can't keep new hosts waiting.
-func (c *Config) budgets(host string, repeated bool) (domain, account budget) {
+func (c *Config) budgets(host string, repeated bool, now time.Time) (domain, account budget) {
 	prefix := budgetsPrefix + "/" + authorityOf(c) + "/"
-	domain = budget{key: kv.Key(prefix + safe(registeredDomain(host))), size: float64(cmp.Or(c.WeeklyBudget, defaultWeeklyBudget)), period: week}
-	account = budget{key: kv.Key(prefix + allHosts), size: float64(c.ordersPerHour() * orderPeriodHours), period: orderPeriodHours * time.Hour}
+	domain = budget{key: kv.Key(prefix + safe(registeredDomain(host))), size: float64(cmp.Or(c.WeeklyBudget, defaultWeeklyBudget)), period: week, now: now}
+	account = budget{key: kv.Key(prefix + allHosts), size: float64(c.ordersPerHour() * orderPeriodHours), period: orderPeriodHours * time.Hour, now: now}
 	if repeated {
 		account.reserved = account.size / 2
 	}
@@ -66,7 +67,7 @@ func (b budget) used(view kv.View) float64 {
 	if entry, there := view.Get(b.key); !there || json.Unmarshal(entry.Value, &u) != nil {
 		return 0
 	}
-	refilled := b.size * max(time.Since(u.At), 0).Seconds() / b.period.Seconds() // an earlier leader's clock may be ahead
+	refilled := b.size * max(b.now.Sub(u.At), 0).Seconds() / b.period.Seconds() // an earlier leader's clock may be ahead
 	return max(u.Used-refilled, 0)
 }
 
@@ -78,5 +79,5 @@ func (b budget) wait(view kv.View) time.Duration {
 
 // charge returns the operation that uses n orders of the budget. n is negative for a refund.
 func (b budget) charge(view kv.View, n float64) kv.Op {
-	return putJSON(b.key, usage{Used: max(b.used(view)+n, 0), At: time.Now().UTC()})
+	return putJSON(b.key, usage{Used: max(b.used(view)+n, 0), At: b.now.UTC()})
 }

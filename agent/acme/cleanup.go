@@ -20,7 +20,7 @@ func (t *term) oldRecords(now *reading) (old []kv.Op) {
 		for entry := range view.Under(prefix) {
 			var r record
 			_ = json.Unmarshal(entry.Value, &r) // no host wants an unreadable record
-			needed := r.Retry > 0 && time.Now().Before(r.Next)
+			needed := r.Retry > 0 && t.o.Now().Before(r.Next)
 			if now.wants(r.Host) {
 				needed = !t.isCovered(r.Host, now.config.origin(r.Host))
 			}
@@ -41,13 +41,13 @@ func (t *term) expired(now *reading) (old []kv.Op) {
 	}
 	for entry := range view.Under(pausesPrefix) {
 		var p pause
-		if json.Unmarshal(entry.Value, &p) != nil || time.Since(p.Until) > expiredFor {
+		if json.Unmarshal(entry.Value, &p) != nil || -t.until(p.Until) > expiredFor {
 			old = append(old, kv.Delete(entry.Key))
 		}
 	}
 	for entry := range view.Under(budgetsPrefix) {
 		var u usage
-		if json.Unmarshal(entry.Value, &u) != nil || time.Since(u.At) > week {
+		if json.Unmarshal(entry.Value, &u) != nil || -t.until(u.At) > week {
 			old = append(old, kv.Delete(entry.Key))
 		}
 	}
@@ -56,7 +56,7 @@ func (t *term) expired(now *reading) (old []kv.Op) {
 		if !isCertificate || renewed[kv.Key(name)] {
 			continue
 		}
-		if p := t.readPair(view, kv.Key(name), known[kv.Key(name)]); p.Certificate != nil && time.Since(p.TLS.Leaf.NotAfter) > expiredFor {
+		if p := t.readPair(view, kv.Key(name), known[kv.Key(name)]); p.Certificate != nil && -t.until(p.TLS.Leaf.NotAfter) > expiredFor {
 			old = append(old, kv.DeleteRange(path.Dir(name)))
 		}
 	}

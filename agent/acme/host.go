@@ -67,7 +67,7 @@ func (h *host) markLatest(ctx context.Context, authorities []string) error {
 	chain, stored := h.load(view, h.key+".crt")
 	for _, other := range authorities {
 		if _, later := h.load(view, certificateKey(other, h.name)+".crt"); chain != nil && later.After(stored) {
-			ops, err := h.seal(h.key, map[kv.Key][]byte{".crt": chain}, time.Now())
+			ops, err := h.seal(h.key, map[kv.Key][]byte{".crt": chain}, h.o.Now())
 			if err == nil {
 				_, err = h.write(ctx, "return to the certificate for "+h.name, ops...)
 			}
@@ -106,9 +106,9 @@ func (h *host) step(ctx context.Context) time.Duration {
 	}
 	if p := h.pauseOf(h.name); p != nil { // it may have begun while pace waited
 		if !h.hasProblem(h.name) {
-			h.fail(p, time.Until(p.Until))
+			h.fail(p, h.until(p.Until))
 		}
-		return time.Until(p.Until)
+		return min(h.until(p.Until), h.o.RenewCheck) // see redate
 	}
 	return h.attempt(ctx)
 }
@@ -141,11 +141,11 @@ func (h *host) attempt(ctx context.Context) time.Duration {
 		if hadRecord {
 			h.report(HostStatus{State: HostServed, NotAfter: leaf.NotAfter})
 		}
-		return max(poll, min(h.o.RenewCheck, time.Until(leaf.NotAfter)/3)) // even if the server advises to renew it at once
+		return max(poll, min(h.o.RenewCheck, h.until(leaf.NotAfter)/3)) // even if the server advises to renew it at once
 	}
 	h.retry = min(max(2*h.retry, firstRetry), lastRetry)
 	if p, paused := errors.AsType[*pause](err); paused {
-		wait := max(time.Until(p.Until), h.retry)
+		wait := max(h.until(p.Until), h.retry)
 		h.fail(err, wait, p.put(h.authority, h.name))
 		return wait
 	}
@@ -169,13 +169,13 @@ func (h *host) untilDue(ctx context.Context) time.Duration {
 		h.readMetadata(view, leaf)
 	}
 	due := leaf.NotAfter.Add(-leaf.NotAfter.Sub(leaf.NotBefore) / 3)
-	if now := time.Now(); now.Before(due) && !now.Before(h.nextQuery) {
+	if now := h.o.Now(); now.Before(due) && !now.Before(h.nextQuery) {
 		h.query(ctx, leaf)
 	}
 	if advised := h.advice.SelectedTime; !advised.IsZero() && advised.Before(due) {
 		due = advised
 	}
-	return time.Until(due)
+	return h.until(due)
 }
 
 // readMetadata takes what the server has said when it issued leaf. If a node of feature level 1 was interrupted, the
@@ -190,7 +190,7 @@ func (h *host) readMetadata(view kv.View, leaf *x509.Certificate) {
 	}
 	h.account = issued.Account
 	if id, err := acme.ARIUniqueIdentifier(leaf); err == nil && issued.RenewalInfo != nil && issued.RenewalInfo.UniqueIdentifier == id {
-		h.advise(*issued.RenewalInfo, h.pair.stored)
+		h.advise(*issued.RenewalInfo, h.o.Now().Add(min(h.until(h.pair.stored), 0)))
 	}
 }
 
@@ -205,10 +205,10 @@ func (h *host) query(ctx context.Context, leaf *x509.Certificate) {
 	client, transport := h.client()
 	info, err := client.GetRenewalInfo(ctx, leaf)
 	if err == nil {
-		h.advise(info, time.Now())
+		h.advise(info, h.o.Now())
 		return
 	}
-	h.nextQuery = time.Now().Add(max(queryEvery, time.Until(transport.until)))
+	h.nextQuery = h.o.Now().Add(max(queryEvery, time.Until(transport.until)))
 	if ctx.Err() == nil && !errors.Is(err, acme.ErrUnsupported) {
 		h.o.Logger.Warn("the ACME server doesn't say when to renew a certificate", "host", h.name, "err", err)
 	}

@@ -54,6 +54,8 @@ type Options struct {
 	Logger     *slog.Logger
 	// RenewCheck is how often the leader looks for certificates to renew or to delete; 0: 10 minutes.
 	RenewCheck time.Duration
+	// Now returns the cluster's time, which the leader's decisions and all stored times use; nil: time.Now.
+	Now func() time.Time
 
 	// Deprecated: not used.
 	Node, Boot string
@@ -137,6 +139,9 @@ func (r *reading) wants(host string) bool {
 // New returns a Manager.
 func New(o Options) *Manager {
 	o.RenewCheck = cmp.Or(o.RenewCheck, 10*time.Minute)
+	if o.Now == nil {
+		o.Now = time.Now
+	}
 	if o.Certificates == nil {
 		o.Certificates = certs.NewStore()
 	}
@@ -145,6 +150,9 @@ func New(o Options) *Manager {
 	m.latest.Store(new(reading))
 	return m
 }
+
+// until is time.Until for the cluster's time.
+func (m *Manager) until(t time.Time) time.Duration { return t.Sub(m.o.Now()) }
 
 // poll is the interval at which a node checks whether it is the leader and whether the configuration has
 // changed.

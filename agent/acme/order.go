@@ -72,7 +72,7 @@ func (h *host) order(ctx context.Context) (*x509.Certificate, error) {
 			continue
 		}
 		if err != nil {
-			return nil, transport.explain(err, false)
+			return nil, transport.explain(err, false, h.o.Now())
 		}
 		return h.store(issued, keyPEM)
 	}
@@ -137,7 +137,7 @@ func (h *host) store(issued acme.Certificate, key []byte) (*x509.Certificate, er
 	if err != nil {
 		return nil, fmt.Errorf("the certificate from %s can't be used: %w", issued.URL, err)
 	}
-	if leaf := c.TLS.Leaf; time.Now().After(leaf.NotAfter) {
+	if leaf := c.TLS.Leaf; h.o.Now().After(leaf.NotAfter) {
 		return nil, fmt.Errorf("the certificate from %s has expired on %s: check the clocks", issued.URL, leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
 	resource := certmagic.CertificateResource{SANs: []string{h.name}}
@@ -148,7 +148,7 @@ func (h *host) store(issued acme.Certificate, key []byte) (*x509.Certificate, er
 	if err != nil {
 		return nil, err
 	}
-	ops, err := h.seal(h.key, map[kv.Key][]byte{".key": key, ".crt": issued.ChainPEM, ".json": metadata}, time.Now())
+	ops, err := h.seal(h.key, map[kv.Key][]byte{".key": key, ".crt": issued.ChainPEM, ".json": metadata}, h.o.Now())
 	if err != nil {
 		return nil, err
 	}

@@ -79,6 +79,7 @@ func (m *Manager) blockedRenewals(now *reading) (problems []Problem) {
 // pause is an error with which the ACME server has sent Retry-After. It has its own key, because it must outlast the
 // Problem, which is deleted when its host leaves the configuration.
 type pause struct {
+	At     time.Time `json:"at,omitzero"` // from feature level 4
 	Until  time.Time `json:"until"`
 	Reason string    `json:"reason"`
 
@@ -91,7 +92,7 @@ func (p *pause) Error() string {
 
 // pauseOf returns the longest pause that applies to a host now, or nil.
 func (t *term) pauseOf(host string) (longest *pause) {
-	view, until := t.o.Store.View(), time.Now()
+	view, until := t.o.Store.View(), t.o.Now()
 	for _, name := range []string{host, allHosts} {
 		entry, _ := view.Get(pauseKey(t.authority, name))
 		if p := new(pause); json.Unmarshal(entry.Value, p) == nil && p.Until.After(until) {

@@ -47,7 +47,7 @@ func (r *record) ops(host string) []kv.Op {
 }
 
 func (h *host) newRecord(state, reason string) *record {
-	r := &record{Problem: Problem{Host: h.name, Error: fmt.Sprintf("%.4000s", reason), At: time.Now().UTC()}, State: state}
+	r := &record{Problem: Problem{Host: h.name, Error: fmt.Sprintf("%.4000s", reason), At: h.o.Now().UTC()}, State: state}
 	if h.origin.IsForeign() {
 		r.Retry, r.Queued = h.retry, h.queued
 	}
@@ -70,7 +70,7 @@ func (h *host) save(r *record, more ...kv.Op) {
 	}
 	if h.paid {
 		defer h.lockBudgets()()
-		domain, _ := h.config.budgets(h.name, false)
+		domain, _ := h.config.budgets(h.name, false, h.o.Now())
 		more, h.paid = append(more, domain.charge(h.o.Store.View(), -1)), false
 	}
 	h.writeRecord(r, more...)

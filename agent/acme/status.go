@@ -72,7 +72,7 @@ func (m *Manager) status(now *reading, view kv.View, host string) HostStatus {
 	case !now.wants(host):
 		s.State, s.Reason = HostFailed, tooManyHosts
 	case recorded:
-		s.State, s.Reason, s.NextAttempt = cmp.Or(r.State, HostFailed), r.Error, r.nextAttempt(view, now.config)
+		s.State, s.Reason, s.NextAttempt = cmp.Or(r.State, HostFailed), r.Error, r.nextAttempt(view, now.config, m.o.Now())
 	case !s.NotAfter.IsZero():
 		s.State = HostServed
 	case now.config.checks(host, s.Origin) && !HasCertificate(view, now.config, host):
@@ -81,13 +81,13 @@ func (m *Manager) status(now *reading, view kv.View, host string) HostStatus {
 	return s
 }
 
-func (r record) nextAttempt(view kv.View, c *Config) time.Time {
+func (r record) nextAttempt(view kv.View, c *Config, now time.Time) time.Time {
 	next := r.Next
 	if r.State == HostWaiting {
-		next = nextCheck(r.At)
+		next = nextCheck(r.At, now)
 	} else if r.Queued {
-		domain, account := c.budgets(r.Host, r.Retry > 0)
-		next = time.Now().Add(max(domain.wait(view), account.wait(view)))
+		domain, account := c.budgets(r.Host, r.Retry > 0, now)
+		next = now.Add(max(domain.wait(view), account.wait(view)))
 	}
 	return next.UTC().Truncate(time.Second)
 }

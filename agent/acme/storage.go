@@ -102,7 +102,7 @@ func (m *Manager) write(ctx context.Context, what string, ops ...kv.Op) (kv.Rev,
 	defer cancel()
 	for began := time.Now(); ; {
 		attempt, cancel := context.WithTimeout(lasting, writeTimeout)
-		result, err := m.o.Propose(attempt, kv.Txn{Then: ops, By: "agent " + m.o.Name, At: time.Now(), Message: "acme: " + what})
+		result, err := m.o.Propose(attempt, kv.Txn{Then: ops, By: "agent " + m.o.Name, At: m.o.Now(), Message: "acme: " + what})
 		cancel()
 		if err == nil {
 			return result.Rev, nil

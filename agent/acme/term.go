@@ -51,7 +51,7 @@ func (m *Manager) lead(running, leading context.Context, config *Config) {
 	lasting, end := context.WithCancel(running)
 	defer end()
 	t := &term{
-		Manager: m, running: running, lasting: lasting, began: time.Now(), config: config, authority: authorityOf(config),
+		Manager: m, running: running, lasting: lasting, began: m.o.Now(), config: config, authority: authorityOf(config),
 		queries: make(chan struct{}, maxQueries), turns: map[string]chan struct{}{},
 		orders: &queue{free: parallelOrders}, checks: &queue{free: parallelChecks}, spending: make(chan struct{}, 1),
 	}
@@ -84,6 +84,7 @@ func (m *Manager) lead(running, leading context.Context, config *Config) {
 		}
 		if due {
 			t.remove(t.expired(now))
+			t.redate()
 			cleaned = time.Now()
 		}
 	}
@@ -105,8 +106,11 @@ func (t *term) begin() error {
 	for _, authority := range t.authorities(serversPrefix) {
 		ops = append(ops, kv.DeleteRange(serversPrefix+"/"+authority+strings.TrimSuffix(challengeFolder, "/")))
 	}
-	_, err := t.write(t.running, "end of interrupted orders", ops...)
-	return err
+	if _, err := t.write(t.running, "end of interrupted orders", ops...); err != nil {
+		return err
+	}
+	t.redate()
+	return nil
 }
 
 // authorities returns the authorities that have keys under a prefix.

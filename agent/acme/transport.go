@@ -51,9 +51,9 @@ func (p *retryAfterTransport) RoundTrip(r *http.Request) (*http.Response, error)
 
 // explain returns err as a *pause if the server has asked for one. all is true if the failed request didn't concern
 // a host.
-func (p *retryAfterTransport) explain(err error, all bool) error {
+func (p *retryAfterTransport) explain(err error, all bool, now time.Time) error {
 	if err == nil || !p.until.After(time.Now()) {
 		return err
 	}
-	return &pause{Until: p.until, Reason: fmt.Sprintf("%.2000s", err), all: all || p.status == http.StatusServiceUnavailable}
+	return &pause{At: now.UTC(), Until: now.Add(time.Until(p.until)), Reason: fmt.Sprintf("%.2000s", err), all: all || p.status == http.StatusServiceUnavailable}
 }

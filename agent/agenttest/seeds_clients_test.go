@@ -17,17 +17,22 @@ import (
 	"grapevine/kv"
 )
 
-// seedOrigin is the backend and the token issuer of all runs. Each of its responses has a higher number than the last, and
-// may be cached.
+// seedOrigin is the backend, the token issuer and the ACME server of all runs. Each response of the backend has a higher
+// number than the last, and may be cached.
 type seedOrigin struct {
 	*jwttest.Issuer
 	responses atomic.Int64
+	authority *seedAuthority
 }
 
 // startOrigin must be called outside a bubble, because time stands still while a server in it waits for connections.
 func startOrigin(t *testing.T) *seedOrigin {
-	o := &seedOrigin{Issuer: jwttest.New("")}
+	o := &seedOrigin{Issuer: jwttest.New(""), authority: newSeedAuthority(t)}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/acme/") {
+			o.authority.serve(w, r)
+			return
+		}
 		if !strings.HasPrefix(r.URL.Path, "/cached/") {
 			o.ServeHTTP(w, r)
 			return

@@ -19,6 +19,3 @@ func (n *Simulated) AdminHandler() http.Handler {
 		Events: s.Events, Purges: s.Purges, ResetQuotas: s.ResetQuotas, Counts: usageservice.CountsOf(s.Node), Rollouts: s.Rollouts, Now: s.Clock.Now, SyncClock: c.SyncClock, ClocksAhead: c.ClocksAhead,
 	}).Handler(api.Socket)
 }
-
-// VotersOf returns how many of n nodes that may vote become voters.
-func VotersOf(n int) int { return votersOf(n) }

@@ -1,6 +1,7 @@
 package agenttest_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -42,12 +43,20 @@ func (r *seedRun) healAll() {
 }
 
 func (r *seedRun) add() *seedNode {
-	n := &seedNode{Simulated: r.cluster.Add(), index: len(r.nodes)}
-	n.Change = func(o *cluster.Options) {
-		o.Answers = func(kv.Entry) bool { return true } // faults affect only the links between nodes
-	}
+	n := &seedNode{Simulated: r.cluster.Add(), index: len(r.nodes), role: "voter"}
+	n.Change = n.setOptions
 	r.nodes = append(r.nodes, n)
 	return n
+}
+
+func (n *seedNode) setOptions(o *cluster.Options) {
+	o.Answers = func(kv.Entry) bool { return true } // faults affect only the links between nodes
+	o.Disk = func(string) (size, free uint64, err error) {
+		if n.diskFull.Load() {
+			return 1 << 30, 1 << 20, nil
+		}
+		return 1 << 30, 1 << 29, nil
+	}
 }
 
 // start starts a node, which announces its service and sends requests to the shared queue.
@@ -191,6 +200,55 @@ func (r *seedRun) startWithWrongDate() {
 	r.start(n)
 }
 
+// leadWithWrongDate lets a voter lead for a while with a date at which the nodes' certificates are valid, and those of tenants
+// have expired.
+func (r *seedRun) leadWithWrongDate() {
+	r.calm()
+	n := anyOf(r, r.runningVoters())
+	r.halt(n, n.Stop)
+	r.injectAtHost(n, func(h *hostModel) { h.clock = 100 * 24 * time.Hour }, "%s starts with a date that is 100 days ahead", n)
+	r.start(n)
+	r.retry("the transfer to "+n.Name, func(ctx context.Context) error {
+		_, err := n.Cluster.TransferLeadership(ctx, n.Name)
+		return err
+	})
+	r.addHostThrough(n)
+	r.pause(r.between(5*time.Second, 15*time.Second))
+	r.healClocks()
+}
+
+func (r *seedRun) fillDisk() {
+	n := r.victim()
+	r.injectAtHost(n, func(h *hostModel) { h.diskFull = true }, "the disk of %s is full", n)
+}
+
+// cutEdgeFromVoters leaves an edge only its links to other edges.
+func (r *seedRun) cutEdgeFromVoters() {
+	edges := r.nodesWhere(func(n *seedNode) bool { return n.role == "edge" })
+	if r.skipUnless(len(edges) > 1) {
+		return
+	}
+	r.cut([]*seedNode{anyOf(r, edges)}, r.nodesWhere(func(n *seedNode) bool { return n.role == "voter" }), "those that may vote")
+}
+
+// crashEdgesInTurn lets more edges join and crash, one after another, than the cluster has nodes. Nobody removes them.
+func (r *seedRun) crashEdgesInTurn() {
+	if r.skipUnless(len(r.nodes) < largeCluster) {
+		return
+	}
+	r.calm()
+	token := r.nodes[0].Token("edge")
+	for range len(r.nodes) + 1 {
+		edge := r.cluster.Add().Joins(token).Start()
+		r.checkEventually(clusterRecovers, "doesn't know "+edge.Name, func(n *seedNode) bool { return n.Alive() == len(r.nodes)+1 })
+		r.note("%s has joined, and crashes", edge.Name)
+		edge.Crash()
+		r.noteChange()
+		r.checkEventually(clusterRecovers, "takes "+edge.Name+" for alive", func(n *seedNode) bool { return n.Alive() == len(r.nodes) })
+	}
+	r.checkWaitForAll()
+}
+
 func (r *seedRun) crash() { r.crashNode(r.victim()) }
 
 // crashNode cuts a node's power, or kills only its process. Its host then refuses connections, so others notice it sooner.
@@ -214,20 +272,25 @@ func (r *seedRun) stop() {
 	r.inject(n, nil, "%s is stopped", n)
 }
 
-// restartOthers restarts the nodes that have no fault, at once or one after the other.
-func (r *seedRun) restartOthers() {
-	nodes := r.nodesWhere(func(n *seedNode) bool {
+// withoutFault returns the running nodes that have no fault.
+func (r *seedRun) withoutFault() []*seedNode {
+	return r.nodesWhere(func(n *seedNode) bool {
 		return n.Up() && !slices.ContainsFunc(r.faults, func(f *seedFault) bool { return f.node == n })
 	})
-	if r.chance(0.5) {
-		r.note("rolling restart of %v", nodes)
-		for _, n := range nodes {
-			r.halt(n, n.Stop)
-			r.start(n)
-			r.pause(r.between(0, 2*time.Second))
-		}
-		return
+}
+
+func (r *seedRun) restartInTurn() {
+	nodes := r.withoutFault()
+	r.note("rolling restart of %v", nodes)
+	for _, n := range nodes {
+		r.halt(n, n.Stop)
+		r.start(n)
+		r.pause(r.between(0, 2*time.Second))
 	}
+}
+
+func (r *seedRun) cutPower() {
+	nodes := r.withoutFault()
 	r.note("power failure of %v", nodes)
 	for _, n := range nodes {
 		r.halt(n, n.Crash)
@@ -242,7 +305,7 @@ func (r *seedRun) restartOthers() {
 // each other.
 func (r *seedRun) move() {
 	n := r.nodes[r.seed%len(r.nodes)]
-	if !n.Up() {
+	if r.skipUnless(n.Up()) {
 		return
 	}
 	r.halt(n, anyOf(r, []func(){n.Stop, n.Crash}))
@@ -255,7 +318,7 @@ func (r *seedRun) move() {
 
 // crashDuringReplacement crashes a voter, and a second one soon after the voters have begun to change.
 func (r *seedRun) crashDuringReplacement() {
-	if len(r.runningVoters()) == 0 {
+	if r.skipUnless(len(r.runningVoters()) > 0) {
 		return
 	}
 	r.crashNode(anyOf(r, r.runningVoters()))

@@ -19,6 +19,7 @@ type hostModel struct {
 	bitsPerSecond int           // 0: no limit
 	delay         time.Duration // in each direction
 	firewalled    bool
+	diskFull      bool
 	clock         time.Duration // offset from the true time
 }
 
@@ -50,6 +51,7 @@ func (r *seedRun) configureNetwork(before networkModel) {
 			network.Host(a.IP).SetBandwidth(host.bitsPerSecond)
 			network.Host(a.IP).BlockTCP(host.firewalled)
 			a.SetClock(host.clock)
+			a.diskFull.Store(host.diskFull)
 		}
 		for _, b := range r.nodes {
 			if link := r.model.link(a, b); link != before.link(a, b) {
@@ -117,14 +119,14 @@ func (r *seedRun) reachable(n *seedNode, linked func(a, b *seedNode) bool) []*se
 	return found
 }
 
-// hasClique reports whether the links between size of the nodes all work.
+// hasClique reports whether the links between size of the nodes all work, and their disks have space.
 func (m networkModel) hasClique(nodes []*seedNode, size int) bool {
 	if size == 0 {
 		return true
 	}
 	for i, n := range nodes {
 		linked := slices.DeleteFunc(slices.Clone(nodes[i+1:]), func(other *seedNode) bool { return !m.works(n, other) })
-		if n.Up() && m.hasClique(linked, size-1) {
+		if n.Up() && !m.hosts[n].diskFull && m.hasClique(linked, size-1) {
 			return true
 		}
 	}

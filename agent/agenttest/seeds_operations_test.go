@@ -45,6 +45,7 @@ type unconfirmedChange struct {
 func (r *seedRun) configure() {
 	first := r.nodes[0]
 	r.openBill()
+	r.useAuthority()
 	first.MustSet("gateway/config/auth", providers(r.origin.URL))
 	first.MustSet("gateway/routes/private", `{"path":"/private","respond":{"body":"in"},"requireAuth":true}`)
 	r.ledger.newest = first.MustSet("gateway/routes/cached", fmt.Sprintf(`{"path":"/cached/{**rest}","backends":[%q],"cache":{}}`, r.origin.URL))
@@ -181,7 +182,7 @@ func (r *seedRun) purge() {
 
 // revoke revokes the subject of a token that was issued a moment ago.
 func (r *seedRun) revoke() {
-	if r.timeIsUnknown() {
+	if r.skipUnless(!r.timeIsUnknown()) {
 		return
 	}
 	subject := r.newName()

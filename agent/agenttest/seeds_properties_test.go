@@ -2,11 +2,13 @@ package agenttest_test
 
 import (
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/feature/purge"
 	"grapevine/kv"
 )
 
@@ -26,6 +28,8 @@ const (
 	timeToConfirmIsKept = "an unconfirmed change lasts as long as requested"
 	placesAreCounted    = "no place of a shared queue is lost or given twice"
 	billIsExact         = "each served request is billed once"
+	proceduresWork      = "the manual's procedures succeed"
+	clusterIsWhole      = "the cluster is whole after healing"
 	nodesKeepRunning    = "no node gives up"
 )
 
@@ -327,6 +331,49 @@ func (r *seedRun) checkHealed() {
 		if r.nodes[0].Get(key) != "" {
 			r.violated(rejectionsHold, "%s exists", key)
 		}
+	}
+}
+
+// checkVoters checks that a cluster without faults gets the voters of the manual's table, and that all nodes know each other.
+func (r *seedRun) checkVoters() {
+	isWhole := func(n *seedNode) bool {
+		s := n.Cluster.Standing()
+		return n.Alive() == len(r.nodes) && s.Leader != "" && s.Voters == r.voters.wanted && s.Reachable == s.Voters
+	}
+	if !r.await(2*recoveryTime, func() bool {
+		r.observeVoters()
+		return len(r.voters.current) == r.voters.wanted && r.voters.previous == nil && len(r.nodesWhere(isWhole)) == len(r.nodes)
+	}) {
+		r.violated(clusterIsWhole, "the voters are %v, of %d; %v agree", r.voters.current, r.voters.wanted, r.nodesWhere(isWhole))
+	}
+}
+
+// checkWaitForAll checks that no node of a cluster without faults takes itself for cut off.
+func (r *seedRun) checkWaitForAll() {
+	complete, sent := map[*seedNode]bool{}, map[*seedNode]time.Time{}
+	r.checkEventually(clusterIsWhole, "fails to wait for all nodes", func(n *seedNode) bool {
+		if time.Since(sent[n]) > 10*time.Second && !complete[n] {
+			sent[n] = time.Now()
+			r.call(n, http.MethodPost, "/v1/cache/purge?timeout=5s&wait=all", purge.Purge{Tag: "none"}, func(response adminResponse) {
+				complete[n] = complete[n] || response.complete()
+			})
+		}
+		return complete[n]
+	})
+	r.awaitCalls()
+}
+
+// checkWhole checks what an operator expects when all faults have ended.
+func (r *seedRun) checkWhole() {
+	r.checkVoters()
+	r.checkWaitForAll()
+	// The pause after a failed order doubles, so it can be as long as the faults were.
+	const longestPause = 30 * time.Minute
+	lacks := func(n *seedNode) bool {
+		return !r.hasAllCertificates(n) || len(n.Alarms())+len(n.Cluster.Standing().Alarms) > 0
+	}
+	if !r.await(longestPause, func() bool { return len(r.nodesWhere(lacks)) == 0 }) {
+		r.violated(clusterIsWhole, "%v have an alarm, or lack a certificate for one of %v", r.nodesWhere(lacks), r.hosts)
 	}
 }
 

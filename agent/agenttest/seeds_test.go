@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"grapevine/agent/agenttest"
+	"grapevine/kv/consensus"
 	"grapevine/kv/memnet"
 )
 
@@ -25,6 +26,8 @@ import (
 //
 // A seed determines the cluster and the random choices, but not the order of goroutines. A repetition may thus have
 // another leader, and a rare failure may need -count.
+//
+// The first seeds, which CI runs, are one for each profile. Each of them goes on until it has taken all steps of its profile.
 func TestSeeds(t *testing.T) {
 	if raceEnabled {
 		t.Skip("is too slow with the race detector; runs without it")
@@ -87,6 +90,10 @@ type seedRun struct {
 	cluster *agenttest.Simulation
 	nodes   []*seedNode
 
+	// dueFaults and dueOperations are the steps that the run still has to take. A step sets skipped if it doesn't apply now.
+	dueFaults, dueOperations []func(*seedRun)
+	skipped                  bool
+
 	faults  []*seedFault
 	moves   int
 	model   networkModel
@@ -98,6 +105,7 @@ type seedRun struct {
 	voters  voterHistory
 	queue   seedQueue
 	bill    seedBill
+	hosts   []string // of tenants, as far as their writes were acknowledged
 
 	schedule  []string
 	violation string
@@ -106,8 +114,10 @@ type seedRun struct {
 // seedNode is a node with what the run knows about it.
 type seedNode struct {
 	*agenttest.Simulated
-	index int          // in seedRun.nodes
-	admin *adminClient // of the current start
+	index    int          // in seedRun.nodes
+	admin    *adminClient // of the current start
+	role     string       // of its join token
+	diskFull atomic.Bool
 	nodeObservations
 }
 
@@ -124,22 +134,42 @@ func seedProfiles() []seedProfile {
 	type steps = []func(*seedRun)
 	return []seedProfile{
 		{"links", 3, steps{(*seedRun).cutLink, (*seedRun).cutLink, (*seedRun).partition}, steps{(*seedRun).write, (*seedRun).revoke}},
-		{"clocks", 3, steps{(*seedRun).skewClock}, steps{(*seedRun).revoke, (*seedRun).writeUnconfirmed, (*seedRun).transfer}},
+		{"clocks", 3, steps{(*seedRun).skewClock, (*seedRun).skewClock, (*seedRun).leadWithWrongDate}, steps{(*seedRun).addHost, (*seedRun).revoke, (*seedRun).writeUnconfirmed, (*seedRun).transfer}},
 		{"bandwidth", 3, steps{(*seedRun).slowDown}, steps{(*seedRun).writeLarge, (*seedRun).write}},
-		{"isolation", 3, steps{(*seedRun).isolate}, steps{(*seedRun).purge, (*seedRun).purge, (*seedRun).restartOthers}},
+		{"isolation", 3, steps{(*seedRun).isolate}, steps{(*seedRun).purge, (*seedRun).purge, (*seedRun).restartInTurn, (*seedRun).cutPower}},
 		{"voters", 4, steps{(*seedRun).crashDuringReplacement, (*seedRun).crashDuringReplacement, (*seedRun).crash}, steps{(*seedRun).write, (*seedRun).transfer}},
 		{"middleboxes", 3, steps{(*seedRun).loseLargePackets, (*seedRun).loseLargePackets, (*seedRun).blockTCP}, steps{(*seedRun).write}},
-		{"restarts", 3, steps{(*seedRun).startWithWrongDate, (*seedRun).move, (*seedRun).stop, (*seedRun).restartOthers}, steps{(*seedRun).write}},
+		{"restarts", 3, steps{(*seedRun).startWithWrongDate, (*seedRun).move, (*seedRun).stop, (*seedRun).restartInTurn}, steps{(*seedRun).write}},
+		{"disks", 3, steps{(*seedRun).fillDisk, (*seedRun).fillDisk, (*seedRun).loseRaftLog, (*seedRun).loseDisk}, steps{(*seedRun).write, (*seedRun).addHost}},
+		{"procedures", 3, steps{(*seedRun).recoverQuorum, (*seedRun).adopt, (*seedRun).replaceNode}, steps{(*seedRun).restoreSnapshot, (*seedRun).write}},
+		{"edges", 5, steps{(*seedRun).crashEdgesInTurn, (*seedRun).cutEdgeFromVoters}, steps{(*seedRun).write, (*seedRun).purge}},
 	}
 }
 
-// choose returns a step of the run's profile, or sometimes of any profile.
-func (r *seedRun) choose(steps func(seedProfile) []func(*seedRun)) func(*seedRun) {
-	if r.chance(0.75) {
-		return anyOf(r, steps(r.profile))
+// step takes a step that is due. If there is none, it takes one of the run's profile, or sometimes of any profile.
+func (r *seedRun) step(due *[]func(*seedRun), steps func(seedProfile) []func(*seedRun)) {
+	r.skipped = false
+	switch {
+	case len(*due) > 0:
+		step := (*due)[0]
+		*due = (*due)[1:]
+		if step(r); r.skipped {
+			*due = append(*due, step)
+		}
+	case r.chance(0.75):
+		anyOf(r, steps(r.profile))(r)
+	default:
+		anyOf(r, steps(anyOf(r, seedProfiles())))(r)
 	}
-	return anyOf(r, steps(anyOf(r, seedProfiles())))
 }
+
+// skipUnless returns true, and keeps the current step due, unless it applies.
+func (r *seedRun) skipUnless(applies bool) bool {
+	r.skipped = !applies
+	return r.skipped
+}
+
+func (r *seedRun) takesAllSteps() bool { return r.seed <= len(seedProfiles()) }
 
 func anyOf[T any](r *seedRun, list []T) T { return list[r.random.IntN(len(list))] }
 
@@ -164,11 +194,18 @@ func (r *seedRun) play(t *testing.T) {
 		r.isolate() // failure detection is slowest in large clusters
 		r.pause(150 * time.Second)
 	}
-	for range rounds {
+	if r.takesAllSteps() {
+		r.dueFaults, r.dueOperations = r.profile.faults, r.profile.operations
+	}
+	for done := 0; done < rounds || len(r.dueFaults)+len(r.dueOperations) > 0; done++ {
+		if done == 50 {
+			t.Fatalf("a step of the profile %s never applies", r.profile.name)
+		}
 		r.round()
 	}
 	r.healAll()
 	r.checkHealed()
+	r.checkWhole()
 	r.checkBill()
 	r.checkPlacesReturned()
 }
@@ -176,6 +213,7 @@ func (r *seedRun) play(t *testing.T) {
 // size returns the number of nodes. Most clusters are small, because the cost grows faster than the size.
 func (r *seedRun) size() int {
 	switch {
+	case r.takesAllSteps():
 	case r.seed%200 == 100:
 		return 36 + r.random.IntN(15)
 	case r.seed%100 == 20:
@@ -192,12 +230,15 @@ func (r *seedRun) size() int {
 func (r *seedRun) form() {
 	size := r.size()
 	capable := 3 + r.random.IntN(min(size, 9)-2)
-	if r.profile.name == "voters" {
+	switch {
+	case r.profile.name == "voters":
 		capable = min(size, 9)
-	} else if r.chance(0.15) || r.profile.name == "middleboxes" && r.chance(0.4) {
+	case !r.takesAllSteps() && r.chance(0.15), r.profile.name == "middleboxes" && r.chance(0.4):
 		capable = 1 + r.random.IntN(2)
+	case r.profile.name == "edges":
+		capable = min(capable, size-2)
 	}
-	r.voters.wanted = agenttest.VotersOf(capable)
+	r.voters.wanted = consensus.WantedVoters(capable)
 	r.note("%d nodes, of which %d may vote; profile %s", size, capable, r.profile.name)
 
 	network := memnet.New(uint64(r.seed))
@@ -213,8 +254,10 @@ func (r *seedRun) form() {
 	voter, edge := r.nodes[0].Token("voter"), r.nodes[0].Token("edge")
 	for i := 1; i < size; i++ {
 		n := r.add()
-		if n.Joins(edge); i < capable {
-			n.Joins(voter)
+		n.Joins(voter)
+		if i >= capable {
+			n.role = "edge"
+			n.Joins(edge)
 		}
 		r.start(n)
 	}
@@ -226,10 +269,10 @@ func (r *seedRun) form() {
 func (r *seedRun) round() {
 	for range 1 + r.random.IntN(2) {
 		r.observeVoters()
-		r.choose(func(p seedProfile) []func(*seedRun) { return p.faults })(r)
+		r.step(&r.dueFaults, func(p seedProfile) []func(*seedRun) { return p.faults })
 		r.pause(anyOf(r, []time.Duration{r.between(0, 2*time.Second), r.between(2*time.Second, 12*time.Second), r.between(12*time.Second, 35*time.Second)}))
 		for range 1 + r.random.IntN(3) {
-			r.choose(func(p seedProfile) []func(*seedRun) { return p.operations })(r)
+			r.step(&r.dueOperations, func(p seedProfile) []func(*seedRun) { return p.operations })
 			r.pause(r.between(0, 3*time.Second))
 		}
 	}
@@ -285,7 +328,7 @@ func (r *seedRun) violated(property, format string, args ...any) {
 	r.note("VIOLATED: %s", r.violation)
 	for _, n := range r.running() {
 		s := n.Cluster.Standing()
-		r.note("    %s: %s at %s, leader %q, %d alive, stale %t, alarms %q", n.Name, n.Role(), n.served(), s.Leader, n.Alive(), s.Stale, s.Alarms)
+		r.note("    %s: %s at %s, leader %q, %d alive, stale %t, alarms %q", n.Name, n.Role(), n.served(), s.Leader, n.Alive(), s.Stale, append(s.Alarms, n.Alarms()...))
 	}
 	r.t.FailNow()
 }

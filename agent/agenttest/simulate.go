@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/identity"
+	"grapevine/kv/consensus"
 	"grapevine/kv/memnet"
 )
 
@@ -38,23 +39,12 @@ func Simulate(t testing.TB, network *memnet.Network, n int) *Simulation {
 	t.Helper()
 	s := NewSimulation(t, network, "10.0.0")
 	s.Grow(n, "voter")
-	s.AwaitVoters(votersOf(n))
+	s.AwaitVoters(consensus.WantedVoters(n))
 	s.AwaitAll("the roles in gossip", time.Minute, func(node *Simulated) bool { // they follow raft within a second
 		voters := slices.DeleteFunc(node.Cluster.Members(), func(m api.Member) bool { return m.Role != "voter" })
-		return len(voters) == votersOf(n)
+		return len(voters) == consensus.WantedVoters(n)
 	})
 	return s
-}
-
-// votersOf returns how many of n nodes that may vote become voters, see consensus.Decide.
-func votersOf(n int) int {
-	switch {
-	case n < 3:
-		return min(n, 1)
-	case n < 7:
-		return 3
-	}
-	return 5
 }
 
 // NewSimulation returns a cluster without nodes. Their addresses will begin with subnet, such as "10.0.0".

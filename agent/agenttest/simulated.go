@@ -72,7 +72,7 @@ func (n *Simulated) File(name string) string { return filepath.Join(n.dir, name)
 func (n *Simulated) Wipe(token identity.Token) *Simulated {
 	n.s.t.Helper()
 	n.wiped++
-	n.ID = fmt.Sprintf("%s%02d", n.ID[:len(n.ID)-2], 30+n.wiped)
+	n.ID = fmt.Sprintf("%s%05d%s", n.ID[:len(n.ID)-11], n.wiped, n.ID[len(n.ID)-6:])
 	if err := errors.Join(os.RemoveAll(n.dir), os.MkdirAll(n.dir, 0o700)); err != nil {
 		n.s.t.Fatal(err)
 	}

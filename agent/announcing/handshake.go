@@ -11,6 +11,7 @@ import (
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/peer"
 	"grapevine/kv"
 )
 
@@ -59,27 +60,25 @@ func (h *handshake) run(ctx context.Context, l *Leases, key kv.Key) (whole bool)
 	defer group.Wait()
 	defer cancel()
 	request := func(ctx context.Context, node string) error { return l.o.Gateways.Drained(ctx, node, key, mark) }
-	for {
-		nodes, unreachable, others := l.awaited()
-		answered := h.update(nodes, unreachable, func(a *gatewayCall) {
-			var one context.Context
-			one, a.cancel = context.WithCancel(ctx)
-			group.Go(func() { h.call(one, a, request) })
-		})
-		select {
-		case <-others: // a node that has just returned may be in neither list
-		default:
-			if h.finish() {
-				return true
-			}
-		}
-		select {
-		case <-others:
-		case <-answered:
-		case <-ctx.Done():
-			return false
-		}
+	begin := func(a *gatewayCall) {
+		var one context.Context
+		one, a.cancel = context.WithCancel(ctx)
+		group.Go(func() { h.call(one, a, request) })
 	}
+	var answered <-chan struct{}
+	peer.Wait{ // the handshake keeps its own receipt, which has the reason of each straggler
+		Gateways: func() (map[string]string, <-chan struct{}) {
+			nodes, unreachable, changed := l.awaited()
+			answered = h.update(nodes, unreachable, begin)
+			return nil, changed
+		},
+		Progress: func(map[string]string) (peer.Confirmed, <-chan struct{}) { return nil, answered },
+		Enough: func(peer.Receipt) bool {
+			whole = h.finish()
+			return whole
+		},
+	}.Run(ctx)
+	return whole
 }
 
 // spreadMark waits until this node has an incarnation, and returns its mark. Before that, other nodes may have a

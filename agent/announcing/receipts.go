@@ -139,12 +139,9 @@ func (l *Leases) awaited() (nodes []Node, unreachable []string, changed <-chan s
 	if !knows {
 		return nodes, nil, changed
 	}
-	absent, cutOff := cluster.AbsentGateways()
-	if cutOff {
-		return append(nodes, absent...), nil, changed
-	}
-	for _, node := range absent {
+	included, named := peer.SplitAbsent(cluster.AbsentGateways())
+	for _, node := range named {
 		unreachable = append(unreachable, node.Name)
 	}
-	return nodes, unreachable, changed
+	return append(nodes, included...), unreachable, changed
 }

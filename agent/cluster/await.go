@@ -1,8 +1,8 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"grapevine/agent/api"
@@ -63,15 +63,16 @@ func (m *member) askReceipt(ctx context.Context, q awaitRequest) (api.Receipt, e
 // absentLevel is the first feature level whose receipts include the absent gateways.
 const absentLevel = 3
 
-// addAbsent adds the gateways that don't count as alive to a receipt.
+// addAbsent adds the gateways that don't count as alive to the receipt of an older leader.
 func (m *member) addAbsent(r *api.Receipt) {
+	counted := peer.Receipt{Of: r.Of, Missing: r.Missing}
+	counted.AddAbsent(m.absentNames())
+	r.Of, r.Missing, r.Unreachable = counted.Of, counted.Missing, counted.Unreachable
+}
+
+func (m *member) absentNames() (names []string, cutOff bool) {
 	absent, cutOff := m.absentGateways()
-	if !cutOff {
-		r.Unreachable = nodeNames(absent)
-		return
-	}
-	r.Of, r.Missing = r.Of+len(absent), append(r.Missing, nodeNames(absent)...)
-	slices.Sort(r.Missing)
+	return nodeNames(absent), cutOff
 }
 
 // awaitHere waits for the reports that reach this node.
@@ -83,49 +84,22 @@ func (m *member) awaitHere(ctx context.Context, q awaitRequest) (api.Receipt, er
 	}
 	began := time.Now()
 	rev := kv.Rev{Epoch: q.Epoch, Rev: q.Rev}
-	seen := map[gossip.NodeID]bool{}
-	var receipt api.Receipt
-	enough := func() bool { return receipt.Nodes >= q.Share.Of(receipt.Of) }
-	for {
-		members, applied := m.gossip.Changed(), m.gossip.AppliedChanged()
-		m.count(&receipt, rev, seen, began)
-		if enough() || ctx.Err() != nil {
-			m.addAbsent(&receipt)
-		}
-		if enough() && members == m.gossip.Changed() || ctx.Err() != nil { // a node that has just returned is not counted yet
-			if !enough() {
-				receipt.Took = time.Since(began)
-			}
-			slices.Sort(receipt.Missing)
-			return receipt, nil
-		}
-		m.gossip.Pace(ctx)
-		select {
-		case <-members:
-		case <-applied:
-		case <-ctx.Done():
-		}
-	}
-}
-
-// count updates a receipt. seen contains the nodes counted before.
-func (m *member) count(r *api.Receipt, rev kv.Rev, seen map[gossip.NodeID]bool, began time.Time) {
-	applied := m.gossip.Applied()
-	r.Nodes, r.Of, r.Missing, r.Unreachable = 0, 0, nil, nil
-	var latest time.Time // of the reports that are counted for the first time
-	for member := range m.gossip.EachMember() {
-		if !serves(member) {
-			continue
-		}
-		r.Of++
-		if at := applied[member.ID].Rev; at.Compare(rev) < 0 {
-			r.Missing = append(r.Missing, member.Name)
-			continue
-		}
-		r.Nodes++
-		if since := applied[member.ID].Since; !seen[member.ID] && !since.Before(latest) {
-			latest, r.Slowest, r.Took = since, member.Name, time.Since(began)
-		}
-		seen[member.ID] = true
-	}
+	reached := map[string]time.Time{} // later reports of a node must not make it the slowest
+	r := peer.Wait{
+		Gateways: peerLink{m.n}.Gateways, Absent: m.absentNames, Pace: m.gossip.Pace,
+		Enough: func(r peer.Receipt) bool { return r.Nodes >= q.Share.Of(r.Of) },
+		Progress: func(map[string]string) (peer.Confirmed, <-chan struct{}) {
+			changed := m.gossip.AppliedChanged()
+			applied := m.gossip.Applied()
+			return func(id string) (time.Time, bool) {
+				report := applied[gossip.NodeID(id)]
+				serves := report.Rev.Compare(rev) >= 0
+				if serves && reached[id].IsZero() {
+					reached[id] = cmp.Or(report.Since, began)
+				}
+				return reached[id], serves
+			}, changed
+		},
+	}.Run(ctx)
+	return api.Receipt{Nodes: r.Nodes, Of: r.Of, Took: time.Since(began), Slowest: r.Slowest, Missing: r.Missing, Unreachable: r.Unreachable}, nil
 }

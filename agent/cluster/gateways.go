@@ -153,22 +153,7 @@ func (m *member) absentGateways() (absent []announcing.Node, cutOff bool) {
 		}
 	}
 	slices.SortFunc(absent, func(a, b announcing.Node) int { return cmp.Compare(a.Name, b.Name) })
-	return absent, m.outnumbered(living, missing)
-}
-
-// outnumbered reports whether more members have disappeared without notice than are alive. Of two halves, the one
-// without a quorum is outnumbered. It needs no probes, because a wait for all nodes ends only if the living respond.
-func (m *member) outnumbered(living int, missing []kv.OwnerID) bool {
-	if len(missing) < living {
-		return false
-	}
-	stopped := m.owners.stopped()
-	missing = slices.DeleteFunc(missing, func(owner kv.OwnerID) bool { return stopped[owner] })
-	if len(missing) != living {
-		return len(missing) > living
-	}
-	voters, unreachable := m.voters()
-	return 2*len(unreachable) >= len(voters)
+	return absent, m.outnumbered(living)
 }
 
 // AbsentGateways: see announcing.Gateways.

@@ -1,32 +1,29 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
-	"math/rand/v2"
 	"slices"
 	"time"
 
-	"grapevine/agent/identity"
-	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/notify"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )
 
-// This file detects that a node is cut off: it reaches at most half of the members that were recently alive.
+// This file keeps the list of the members that were recently alive. deaths.go decides which of them are gone.
 
 const (
-	// probeEvery is how often a node with orphaned keys probes probeSample members, each for up to probeTime.
-	probeEvery  = 10 * time.Second
-	probeSample = 16
-	probeTime   = 5 * time.Second
 	// recentTime is how long a missing member counts as recently alive, unless its keys are hidden earlier. It limits
 	// how long the keys are kept after most members have really died.
 	recentTime = 24 * time.Hour
 	// maxGoneAsked is the maximum number of owners in a call of callGone.
 	maxGoneAsked = 4096
-	// localRecent, followed by the id of a member that was recently alive, is the name of an empty local value.
+	// localRecent, followed by the id of a member that was recently alive, is the name of a local value. From feature level
+	// 4, that is settledMark if its death is settled, and otherwise empty.
 	localRecent = "cluster/recent/"
+	settledMark = "settled"
 )
 
 // callGone returns those of the owners whose keys a node has hidden or dropped. It exists from feature level 3.
@@ -43,7 +40,10 @@ type recentMember struct {
 func (o *owners) loadRecent(now time.Time) {
 	_, listed := o.store.Local(localRecent + string(o.self))
 	for _, status := range o.store.Owners() {
-		_, stored := o.store.Local(localRecent + string(status.Owner))
+		mark, stored := o.store.Local(localRecent + string(status.Owner))
+		if string(mark) == settledMark {
+			o.settled[status.Owner] = now
+		}
 		switch {
 		case status.Owner == o.self, status.Purged, status.State != kv.OwnerOrphaned:
 		case stored, !listed && !status.Held:
@@ -60,13 +60,16 @@ func (o *owners) saveRecent() error {
 	o.mu.Lock()
 	for owner := range o.recent {
 		changes[localRecent+string(owner)] = []byte{}
+		if o.isSettled(owner) {
+			changes[localRecent+string(owner)] = []byte(settledMark)
+		}
 	}
 	o.mu.Unlock()
-	for name := range o.store.LocalUnder(localRecent) {
-		if _, stays := changes[name]; stays {
-			delete(changes, name)
-		} else {
+	for name, stored := range o.store.LocalUnder(localRecent) {
+		if wanted, stays := changes[name]; !stays {
 			changes[name] = nil
+		} else if bytes.Equal(wanted, stored) {
+			delete(changes, name)
 		}
 	}
 	if len(changes) == 0 {
@@ -81,9 +84,11 @@ func (o *owners) noteRecent(owner kv.OwnerID, seen presence, now time.Time) {
 	switch {
 	case seen == presentNow:
 		o.recent[owner] = recentMember{met: true}
+		delete(o.settled, owner)
 	case !recent:
 	case r.lost.IsZero() && seen != departed:
 		o.recent[owner] = recentMember{met: true, lost: now}
+		notify.Wake(o.died)
 	case o.lives[owner].state == kv.OwnerHidden, now.Sub(r.lost) >= recentTime:
 		delete(o.recent, owner)
 	}
@@ -116,46 +121,6 @@ func (o *owners) stopped() map[kv.OwnerID]bool {
 	return stopped
 }
 
-// watchIsolation checks whether the node is cut off, while there are orphaned keys, until ctx is done.
-func (o *owners) watchIsolation(ctx context.Context) {
-	for sleep.For(ctx, probeEvery) {
-		if o.now().Orphaned == 0 {
-			continue
-		}
-		reached, recent := o.probe(ctx)
-		o.mu.Lock()
-		if ctx.Err() == nil {
-			o.freeze(2*reached <= recent && o.counts.Orphaned > 0, "reached", reached, "members", recent)
-		}
-		o.mu.Unlock()
-	}
-}
-
-// probe estimates how many of the recent members this node reaches. Both numbers include itself. Gossip alone can't
-// tell, because a node that is cut off needs minutes to find all others dead.
-func (o *owners) probe(ctx context.Context) (reached, recent int) {
-	living := o.roster.others()
-	rand.Shuffle(len(living), func(i, j int) { living[i], living[j] = living[j], living[i] })
-	sample := living[:min(len(living), probeSample)]
-	responds := peer.Map(sample, probeSample, func(m gossip.Member) bool { return o.responds(ctx, string(m.ID)) })
-	for i, other := range sample {
-		if responds[i] && !other.ReadOnly {
-			o.forgetGone(ctx, string(other.ID))
-			break
-		}
-	}
-	if slices.Contains(responds, true) {
-		responded := len(slices.DeleteFunc(responds, func(ok bool) bool { return !ok }))
-		reached = len(living) * responded / len(sample)
-	}
-	missing, unmet := o.missing()
-	stopped := o.stopped()
-	for _, owner := range unmet {
-		delete(stopped, owner) // it may have started again while this node was off
-	}
-	return 1 + reached, 1 + countRecent(living, missing, stopped)
-}
-
 // countRecent returns the number of members that are living, or missing without having stopped. A member that was
 // found dead during the probe is in both lists, and counts once.
 func countRecent(living []gossip.Member, missing []kv.OwnerID, stopped map[kv.OwnerID]bool) int {
@@ -169,18 +134,6 @@ func countRecent(living []gossip.Member, missing []kv.OwnerID, stopped map[kv.Ow
 		}
 	}
 	return len(counted)
-}
-
-// responds reports whether a node completes a handshake, which works with all releases and proves its id.
-func (o *owners) responds(ctx context.Context, node string) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
-	defer cancel()
-	conn, err := o.dial(ctx, identity.ProtocolPeer, node)
-	if err != nil {
-		return false
-	}
-	_ = conn.Close() // the handshake is the whole check
-	return true
 }
 
 // forgetGone asks another node which of the recent members have gone while this node was off.

@@ -55,6 +55,7 @@ type member struct {
 	servers  []*http.Server
 	left     atomic.Bool // the other nodes are to forget this one when it stops
 	lostFile atomic.Pointer[string]
+	shortage atomic.Pointer[shortage] // nil if there is none
 	// notAdmitted is the result of the last attempt to replace an expired certificate.
 	notAdmitted atomic.Pointer[error]
 	renaming    sync.Mutex // held while the node gets another server id

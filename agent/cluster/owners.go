@@ -35,7 +35,7 @@ type Owners struct {
 	Active, Orphaned, Hidden int
 	// Keys is the number of shown ephemeral keys.
 	Keys int
-	// Frozen means that this node reaches at most half of the members, and so may be cut off: orphaned keys are
+	// Frozen means that this node reaches at most half of the unsettled members, and so may be cut off: orphaned keys are
 	// kept until that is over. Freezes counts how often that happened.
 	Frozen  bool
 	Freezes uint64
@@ -60,14 +60,17 @@ type owners struct {
 	dial    func(ctx context.Context, protocol, node string) (net.Conn, error)
 
 	markReadOnly func(gossip.NodeID)
+	died         chan struct{} // wakes watchIsolation
 
 	mu     sync.Mutex // guards the fields below
 	lives  map[kv.OwnerID]life
 	shown  map[kv.OwnerID]kv.OwnerMark // see showOnly
 	recent map[kv.OwnerID]recentMember
-	looked time.Time
-	silent map[claimed]time.Time // since when an address has not responded
-	counts Owners
+	// settled has the time at which each death was settled, and removed that at which an operator has removed the member.
+	settled, removed map[kv.OwnerID]time.Time
+	looked           time.Time
+	silent           map[claimed]time.Time // since when an address has not responded
+	counts           Owners
 }
 
 // claimed identifies an owner's claim of a key.
@@ -82,9 +85,11 @@ func (m *member) newOwners() *owners {
 		store: o.Store, self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, log: o.Logger,
 		started: time.Now(), roster: m.roster, client: m.client, dial: m.dialNode, markReadOnly: g.MarkReadOnly,
 		looked: time.Now(), lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
+		settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{}, died: make(chan struct{}, 1),
 	}
 	all.loadRecent(all.looked)
 	callGone.Serve(m.n.router, all.gone)
+	callSettled.Serve(m.n.router, all.tellSettled)
 	return all
 }
 
@@ -138,6 +143,7 @@ func (o *owners) look(now time.Time) (calm bool) {
 	}
 	for owner, s := range seen {
 		if owner != o.self {
+			o.noteRemoval(owner, s)
 			o.decide(owner, s, held[owner], passed)
 			o.noteRecent(owner, s, now)
 		}
@@ -179,7 +185,7 @@ func (o *owners) decide(owner kv.OwnerID, seen presence, status kv.OwnerStatus, 
 	if seen != presentNow && before.state == kv.OwnerActive && !before.lost {
 		passed = 0
 	}
-	now := before.next(seen, status.Held, o.counts.Frozen, passed)
+	now := before.next(seen, status.Held, o.counts.Frozen && !o.isSettled(owner), passed)
 	if _, shown := o.shown[owner]; o.shown != nil && !shown && seen == noMember && before.state == kv.OwnerUnlisted && now.state == kv.OwnerOrphaned {
 		now.state = kv.OwnerHidden
 	}

@@ -18,7 +18,9 @@ type candidates struct {
 	raft   *consensus.Raft
 	client *peer.Client
 	self   func() selfResponse // of this node
-	seen   map[string]sighting
+	// seen is from one term: nodes may die, return and get other server ids while this one doesn't lead.
+	seen map[string]sighting
+	term leaderResponse
 	// goal is this node's revision at the previous check. A node that has reached it keeps up.
 	goal kv.Rev
 }
@@ -38,8 +40,15 @@ type sighting struct {
 
 // reconcile maintains the voters that the cluster should have, while this node leads.
 func (m *member) reconcile(ctx context.Context) {
-	c := &candidates{roster: m.roster, store: m.n.o.Store, raft: m.raft, client: m.client, self: m.self, seen: map[string]sighting{}}
-	_ = m.raft.Reconcile(ctx, func() []consensus.Member { return m.withoutDiverged(c.list(ctx)) }) // it only returns ctx's error
+	c := &candidates{roster: m.roster, store: m.n.o.Store, raft: m.raft, client: m.client, self: m.self}
+	_ = m.raft.Reconcile(ctx, func() []consensus.Member { // it only returns ctx's error
+		if term := m.lead.response(); term != c.term || c.seen == nil {
+			c.seen, c.term, c.goal = map[string]sighting{}, term, c.store.View().Rev()
+		}
+		members := m.withoutDiverged(c.list(ctx))
+		m.noteShortage(c.term, members)
+		return members
+	})
 	m.gossip.Refresh()
 }
 

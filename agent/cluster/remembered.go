@@ -3,6 +3,8 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -38,29 +40,68 @@ func (m *member) remembered() (list []api.Member) {
 	return list
 }
 
-// forgetEverywhere makes the nodes forget a dead member. Gossip spreads that only among the nodes that list it, so the
-// servers are told directly, and all nodes if this one doesn't list it either. A node that misses the call learns it from
+// forgetEverywhere makes the nodes forget a dead member, and returns the names of those that it has not reached. Gossip spreads
+// that only among the nodes that list it, and doesn't say that an operator did it. A node that misses the call also learns it from
 // callGone.
-func (m *member) forgetEverywhere(ctx context.Context, node string) {
-	others := m.others()
-	if _, listed := m.find(node); listed {
-		others = slices.DeleteFunc(others, func(other gossip.Member) bool { return !takesPart(other) })
-	}
+func (m *member) forgetEverywhere(ctx context.Context, node string) (unreached []string) {
 	_, _ = m.forget(ctx, kv.OwnerID(node)) // never fails
-	peer.Each(others, peer.AllNodes, func(_ int, other gossip.Member) {
-		_, _ = askAny(ctx, m.roster, callForget.Within(probeTimeout), other.ID, kv.OwnerID(node))
+	others := m.others()
+	errs := peer.Map(others, peer.AllNodes, func(other gossip.Member) error {
+		_, err := askAny(ctx, m.roster, callForget.Within(probeTimeout), other.ID, kv.OwnerID(node))
+		return err
 	})
+	for i, err := range errs {
+		if err != nil && !errors.Is(err, peer.ErrUnknownCall) {
+			unreached = append(unreached, others[i].Name)
+		}
+	}
+	slices.Sort(unreached)
+	return unreached
+}
+
+// noteRemoval finds a removal in gossip: only an operator makes a member leave after it has been found dead. The caller holds mu.
+func (o *owners) noteRemoval(owner kv.OwnerID, seen presence) {
+	before := o.lives[owner]
+	switch {
+	case seen == presentNow:
+		delete(o.removed, owner)
+	case seen == departed && !before.purge && (before.lost || before.state == kv.OwnerOrphaned || before.state == kv.OwnerHidden):
+		o.markRemoved(owner)
+	}
+}
+
+// markRemoved is for callers that hold mu.
+func (o *owners) markRemoved(owner kv.OwnerID) {
+	maps.DeleteFunc(o.removed, func(_ kv.OwnerID, at time.Time) bool { return time.Since(at) > hiddenTime })
+	o.removed[owner] = time.Now()
+}
+
+// Removed implements peer.Cluster.
+func (l peerLink) Removed(id string) bool {
+	m := l.member.Load()
+	if m == nil {
+		return false
+	}
+	m.owners.mu.Lock()
+	defer m.owners.mu.Unlock()
+	return !m.owners.removed[kv.OwnerID(id)].IsZero()
 }
 
 // forget responds to callForget. It ignores members that are alive or unknown.
 func (m *member) forget(_ context.Context, node kv.OwnerID) (peer.None, error) {
-	if _, listed := m.find(string(node)); listed {
+	member, listed := m.find(string(node))
+	if listed {
 		_ = m.gossip.ForceLeave(gossip.NodeID(node)) // fails only for such members
-		return peer.None{}, nil
 	}
 	o := m.owners
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if _, known := o.lives[node]; known && !(listed && alive(member)) {
+		o.markRemoved(node)
+	}
+	if listed {
+		return peer.None{}, nil
+	}
 	for _, status := range o.store.Owners() {
 		if _, recent := o.recent[node]; recent && status.Owner == node {
 			o.decide(node, departed, status, 0)

@@ -45,7 +45,7 @@ func (m *member) alarms() []string {
 	if waits := m.keyring.alarm(); waits != "" {
 		alarms = append(alarms, waits)
 	}
-	for _, alarm := range []string{m.lostFileAlarm(), m.lackingAlarm(), driftAlarm(m.list())} {
+	for _, alarm := range []string{m.lostFileAlarm(), m.lackingAlarm(), m.shortageAlarm(), driftAlarm(m.list())} {
 		if alarm != "" {
 			alarms = append(alarms, alarm)
 		}

@@ -18,6 +18,8 @@ type Cluster interface {
 	// Absent returns the names of the gateways that don't count as alive. cutOff means that they are probably alive, so that a
 	// wait for all nodes has to include them.
 	Absent() (names []string, cutOff bool)
+	// Removed reports whether an operator has removed a member with force-leave, within the last hour.
+	Removed(id string) bool
 	// Leader returns the id of the leader, or "" if it is unknown.
 	Leader() string
 	// Facts returns what a node has published about itself.

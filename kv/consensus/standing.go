@@ -176,6 +176,12 @@ func (s *Standing) capable() int {
 	return n
 }
 
+// WantedVoters returns how many of the nodes that may vote become voters.
+func WantedVoters(capable int) int {
+	voters, _ := sizes(capable)
+	return voters
+}
+
 // sizes returns the number of voters, and of additional learners, for a number of capable nodes. Two voters are
 // worse than one, because losing either stops writes.
 func sizes(capable int) (voters, spares int) {

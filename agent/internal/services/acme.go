@@ -23,7 +23,8 @@ import (
 func (s *Set) acmeService() service.Service {
 	o := acme.Options{
 		Name: s.Name, Store: s.Store, Propose: s.Propose, Secrets: s.Secrets,
-		Spread: func(context.Context, kv.Rev) {}, Leads: s.Leads,
+		Spread: func(context.Context, kv.Rev) {}, Now: s.Clock.Now,
+		Leads:        func() bool { return s.Leads() && s.KnowsTime() },
 		Config:       perTable(s.Gateway.Table, s.acmeConfig),
 		Certificates: s.Gateway.Certificates(), OnState: s.recordHostState,
 		OnCertificates: func(list []*certs.Certificate) { s.Gateway.Certificates().Set(certs.ACME, list) },

@@ -57,13 +57,7 @@ type progress struct {
 }
 
 // Receipt says which nodes have applied a purge.
-type Receipt struct {
-	Nodes, Of int
-	Slowest   string
-	Missing   []string
-	// Unreachable are the gateways that are not counted, because they seem to be dead.
-	Unreachable []string
-}
+type Receipt = peer.Receipt
 
 // NewSpreader returns the Spreader of the node with the id self. It sends nothing until Run.
 func NewSpreader(log *Log, self string, link Link) *Spreader {
@@ -76,58 +70,22 @@ func (s *Spreader) Purge(ctx context.Context, p Purge, enough func(Receipt) bool
 	seq := s.log.add(p)
 	s.added.Notify()
 	s.log.save()
-	for {
-		confirmed := s.confirmed.Next()
-		nodes, changed := s.link.Gateways()
-		r := s.receipt(nodes, seq)
-		if link, knows := s.link.(AbsentLink); knows && (enough(r) || ctx.Err() != nil) {
-			r.addAbsent(link.Absent())
-		}
-		if enough(r) && !isClosed(changed) || ctx.Err() != nil { // a node that has just returned is in neither list
-			return r
-		}
-		select {
-		case <-confirmed:
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
-}
-
-func (r *Receipt) addAbsent(names []string, cutOff bool) {
-	if !cutOff {
-		r.Unreachable = names
-		return
-	}
-	r.Of, r.Missing = r.Of+len(names), append(r.Missing, names...)
-	slices.Sort(r.Missing)
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
-func (s *Spreader) receipt(nodes map[string]string, seq uint64) Receipt {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r, last := Receipt{Of: len(nodes)}, time.Time{}
-	for id, name := range nodes {
+	hasPurge := func(id string) (time.Time, bool) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
 		if p := s.peers.Of[id]; p != nil && p.has >= seq {
-			if p.at.After(last) {
-				r.Slowest, last = name, p.at
-			}
-		} else if id != s.self {
-			r.Missing = append(r.Missing, name)
+			return p.at, true
 		}
+		return time.Time{}, id == s.self
 	}
-	r.Nodes = r.Of - len(r.Missing)
-	slices.Sort(r.Missing)
-	return r
+	wait := peer.Wait{
+		Gateways: s.link.Gateways, Enough: enough,
+		Progress: func(map[string]string) (peer.Confirmed, <-chan struct{}) { return hasPurge, s.confirmed.Next() },
+	}
+	if link, knows := s.link.(AbsentLink); knows {
+		wait.Absent = link.Absent
+	}
+	return wait.Run(ctx)
 }
 
 // Run sends this node's purges to each node until it has confirmed them. It returns when ctx is done.

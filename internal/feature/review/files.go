@@ -119,6 +119,8 @@ type Others struct {
 	Gateways func() map[kv.OwnerID]string
 	Ask      func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error)
 	Departed *Departures
+	// Removed reports whether an operator has said that a node won't return. It may be nil.
+	Removed func(id string) bool
 }
 
 // Report is the answer of the nodes that have the same files.
@@ -222,6 +224,9 @@ func (o *Others) groups(view kv.View) map[string][]member {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(departed)) {
+		if o.Removed != nil && o.Removed(string(id)) {
+			continue
+		}
 		// A node that runs without the key is starting or stopping, or no longer has files. It can answer for itself.
 		if f := departed[id]; id != o.ID && f.digest != own && covered[f.group()] == nil {
 			_, runs := running[id]

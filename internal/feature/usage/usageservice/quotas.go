@@ -2,8 +2,6 @@ package usageservice
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -115,12 +113,7 @@ func (l quotaLink) Fetch(ctx context.Context, node string, q usage.Query) (usage
 func Reset(ctx context.Context, n *service.Node, consumer string) (forgiven int64, applied operation.Applied) {
 	began := time.Now()
 	quotas, link := n.Gateway.Usage().Quotas, quotaLink{Link{n.ID, n.Peers}}
-	var names map[string]string
-	if n.Peers != nil {
-		names, _ = n.Peers.Gateways()
-		applied.Unreachable, _ = n.Peers.Absent()
-	}
-	others := slices.DeleteFunc(slices.Sorted(maps.Keys(names)), func(id string) bool { return id == n.ID })
+	others, _, _ := CountsOf(n).gateways()
 	gathering, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
 	peer.Each(others, peer.AllNodes, func(_ int, id string) { // requests that are not reported yet must be forgiven too
@@ -129,14 +122,19 @@ func Reset(ctx context.Context, n *service.Node, consumer string) (forgiven int6
 		}
 	})
 	forgiven, report := quotas.Reset(consumer)
-	applied.Nodes = 1
+	reached := map[string]bool{n.ID: true}
 	for i, err := range peer.Map(others, peer.AllNodes, func(id string) error { return link.Report(ctx, id, report) }) {
-		if err == nil {
-			applied.Nodes++
-		} else {
-			applied.Missing = append(applied.Missing, names[others[i]])
-		}
+		reached[others[i]] = err == nil
 	}
-	applied.Of, applied.Ms = 1+len(others), time.Since(began).Milliseconds()
-	return forgiven, applied
+	r := peer.Receipt{Nodes: 1, Of: 1}
+	if n.Peers != nil {
+		r = peer.Wait{
+			Gateways: n.Peers.Gateways, Absent: n.Peers.Absent,
+			Progress: func(map[string]string) (peer.Confirmed, <-chan struct{}) {
+				return func(id string) (time.Time, bool) { return time.Time{}, reached[id] }, nil
+			},
+			Enough: func(peer.Receipt) bool { return true }, // the others learn of it with later reports
+		}.Run(ctx)
+	}
+	return forgiven, operation.Applied{Nodes: r.Nodes, Of: r.Of, Missing: r.Missing, Unreachable: r.Unreachable, Ms: time.Since(began).Milliseconds()}
 }

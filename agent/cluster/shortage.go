@@ -1,0 +1,45 @@
+package cluster
+
+import (
+	"fmt"
+	"time"
+
+	"grapevine/kv/consensus"
+)
+
+// shortagePatience is how long a cluster may have too few voters before an alarm is raised. A new voter must first catch up.
+const shortagePatience = 2 * time.Minute
+
+// shortage is a lack of voters, as the leader of a term has seen it. It is immutable.
+type shortage struct {
+	term            leaderResponse
+	since           time.Time
+	capable, wanted int
+}
+
+// noteShortage compares the number of voters with that of the live nodes that may vote.
+func (m *member) noteShortage(term leaderResponse, members []consensus.Member) {
+	s := &shortage{term: term, since: time.Now()}
+	for _, other := range members {
+		if other.Alive && other.Votes && !other.Demoted {
+			s.capable++
+		}
+	}
+	s.wanted = consensus.WantedVoters(s.capable)
+	if before := m.shortage.Load(); before != nil && before.term == term {
+		s.since = before.since
+	}
+	if m.voterCount() >= s.wanted {
+		s = nil
+	}
+	m.shortage.Store(s)
+}
+
+func (m *member) shortageAlarm() string {
+	s := m.shortage.Load()
+	if s == nil || !m.lead.leads() || s.term != m.lead.response() || time.Since(s.since) < shortagePatience {
+		return ""
+	}
+	return fmt.Sprintf("the cluster has too few voters: it has %d and needs %d, because %d live nodes may vote; "+
+		"agent raft promote NODE says why a node can't become one", m.voterCount(), s.wanted, s.capable)
+}
