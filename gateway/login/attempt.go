@@ -207,7 +207,7 @@ func (s *Sessions) exchange(x *exchange.Exchange, p *provider, document *keyset.
 	registered := origin(&x.Request)
 	begun.Origin = registered
 	p.origin.Store(&registered)
-	p.setTokens(begun, token, identity)
+	p.setTokens(begun, token, identity, s.now())
 	if err := s.setClaims(ctx, p, document, begun, token, identity); err != nil {
 		s.fail(x, p, "userinfo", err)
 		return false

@@ -22,7 +22,7 @@ func (s *Sessions) current(x *exchange.Exchange, p *provider, had cookies, acces
 		return found
 	}
 	next := found
-	if found.Refresh != "" && found.due(access) {
+	if found.Refresh != "" && p.due(found, access, now) {
 		old := *found
 		old.Origin = cmp.Or(old.Origin, origin(&x.Request)) // the cookies of earlier releases have none
 		renewed := s.renew(x.Context(), p, &old, access)
@@ -31,7 +31,7 @@ func (s *Sessions) current(x *exchange.Exchange, p *provider, had cookies, acces
 			return nil
 		}
 	}
-	if access && next.Refresh == "" && !next.hasAccess() { // only a new login gets one
+	if access && next.Refresh == "" && !next.hasAccess(now) { // only a new login gets one
 		p.deleteParts(x, 0, had)
 		return nil
 	}
@@ -55,11 +55,11 @@ func (s *Sessions) write(x *exchange.Exchange, p *provider, session *session, ha
 
 // forwardAccess puts the session's access token into the request. It refuses the request if the token has expired
 // because the provider is down.
-func forwardAccess(x *exchange.Exchange, s *session) bool {
+func forwardAccess(x *exchange.Exchange, s *session, now time.Time) bool {
 	switch {
 	case x.DryRun != nil:
 		x.DryRun.Note("the backend gets the session's access token")
-	case !s.hasAccess():
+	case !s.hasAccess(now):
 		return unavailable(x, "The provider can't renew the access token at the moment.")
 	default:
 		x.Request.Fields.Set("Authorization", x.Keep(append(append(x.Scratch(), "Bearer "...), s.Access...)))

@@ -95,7 +95,7 @@ func (s *Sessions) SetKeys(keys [][32]byte) {
 // UseRevocations makes revoked sessions invalid. Call it before the first request.
 func (s *Sessions) UseRevocations(list *revocation.List) { s.revoked = list }
 
-// UseClock replaces time.Now for the beginning and the end of logins and sessions, on which all nodes must agree. Call it
+// UseClock replaces time.Now for the times of logins, sessions and renewals, on which all nodes must agree. Call it
 // before the first request.
 func (s *Sessions) UseClock(now func() time.Time) { s.now = now }
 
@@ -176,7 +176,7 @@ func (s *Sessions) step(provider string, optional, access bool) exchange.Step {
 		switch {
 		case found != nil:
 			x.Identity, x.Principal, x.Realm = found.identity, found.identity.Subject, found.identity.Realm(p.Issuer.Authority)
-			return !access || forwardAccess(x, found)
+			return !access || forwardAccess(x, found, s.now())
 		case optional:
 			return true
 		case x.DryRun != nil:

@@ -27,14 +27,14 @@ const (
 func (s *Sessions) renew(ctx context.Context, p *provider, old *session, access bool) outcome {
 	key := p.key(old)
 	known := s.renewals.newest(key, old)
-	if known.ended || !known.session.due(access) {
+	if known.ended || !p.due(known.session, access, s.now()) {
 		return known
 	}
 	exchange.WillBlock(ctx)
 	o, alone := s.renewInCluster(ctx, p, known.session, access)
 	if !o.ended || alone() {
 		s.renewals.learn(key, o)
-	} else if now := time.Now(); now.Unix() < old.Confirmed && now.Before(time.Unix(old.Renew, 0).Add(doubtTime)) {
+	} else if now := s.now(); now.Unix() < old.Confirmed && now.Before(time.Unix(old.Renew, 0).Add(doubtTime)) {
 		s.renewals.forget(key)
 		return outcome{session: old} // the browser may be getting a new cookie from the other node
 	}
@@ -43,7 +43,7 @@ func (s *Sessions) renew(ctx context.Context, p *provider, old *session, access 
 
 // renewHere renews a session on this node, once for all requests.
 func (s *Sessions) renewHere(ctx context.Context, p *provider, old *session, access bool) outcome {
-	known, running := s.renewals.start(p.key(old), old, func(each *session) bool { return each.due(access) }, func(newest *session) outcome {
+	known, running := s.renewals.start(p.key(old), old, func(each *session) bool { return p.due(each, access, s.now()) }, func(newest *session) outcome {
 		return s.refresh(p, newest, access)
 	})
 	if running == nil {
@@ -71,8 +71,8 @@ func (s *Sessions) refresh(p *provider, old *session, access bool) outcome {
 	next.KeepsAccess = old.KeepsAccess || access
 	err := s.update(ctx, p, &next)
 	p.hung.Store(time.Since(began) >= requestTimeout)
-	now := time.Now()
-	if next.Failing == 0 {
+	now := s.now()
+	if next.Failing == 0 || next.Failing > now.Unix() {
 		next.Failing = now.Unix()
 	}
 	failing := now.Sub(time.Unix(next.Failing, 0))
@@ -118,7 +118,7 @@ func (s *Sessions) update(ctx context.Context, p *provider, next *session) error
 	}
 	identity, err := s.identify(ctx, p, token)
 	next.Round++
-	p.setTokens(next, token, identity) // also after an error, so that the new refresh token is not lost
+	p.setTokens(next, token, identity, s.now()) // also after an error, so that the new refresh token is not lost
 	if err != nil {
 		return invalidIDToken{err}
 	}

@@ -369,3 +369,33 @@ func TestCookieOfAnEarlierRelease(t *testing.T) {
 		}
 	})
 }
+
+func TestRenewalsUseTheClustersTime(t *testing.T) {
+	for _, skew := range []time.Duration{-100 * 24 * time.Hour, 100 * 24 * time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			s := start(t, nil)
+			s.provider.SetLife(5 * time.Minute)
+			for _, node := range s.nodes {
+				node.UseClock(func() time.Time { return time.Now().Add(skew) })
+			}
+			b := s.browser()
+			b.page(shop + "/")
+			for want, wait := range []time.Duration{time.Minute, 4 * time.Minute} {
+				time.Sleep(wait)
+				if b.script(); s.provider.Grants("refresh_token") != want {
+					t.Errorf("skew %s: got %d renewals, want %d", skew, s.provider.Grants("refresh_token"), want)
+				}
+			}
+		})
+	}
+}
+
+func TestRenewalWithWrongDateIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := start(t, nil)
+		cookie := s.nodes[0].Session(map[string]any{"sub": "ann"}, "unknown", 100*24*time.Hour)
+		if got := s.browser().step(shop+"/", "Accept", "*/*", "Cookie", cookie).StatusCode; got != http.StatusUnauthorized {
+			t.Errorf("got status %d, want 401 because the provider rejects the refresh token", got)
+		}
+	})
+}

@@ -68,15 +68,15 @@ func newSession(began time.Time, keepsAccess bool) *session {
 }
 
 // setTokens gives a session the provider's tokens, and schedules the next renewal. identity is from the ID token, or nil.
-func (p *provider) setTokens(s *session, token *oauth2.Token, identity *exchange.Identity) {
-	now, expires := time.Now(), token.Expiry
-	if expires.IsZero() && identity != nil && identity.Expires.After(now) { // expires_in is optional
+func (p *provider) setTokens(s *session, token *oauth2.Token, identity *exchange.Identity, now time.Time) {
+	expires := token.Expiry                                                        // by this node's own clock, whereas now is the cluster's time
+	if expires.IsZero() && identity != nil && identity.Expires.After(time.Now()) { // expires_in is optional
 		expires = identity.Expires
 	}
 	renew := time.Duration(p.IdleTimeout) / 2
 	s.Refresh, s.Confirmed = token.RefreshToken, 0
-	if life := expires.Sub(now); !expires.IsZero() {
-		s.Confirmed = expires.Unix()
+	if life := time.Until(expires); !expires.IsZero() {
+		s.Confirmed = now.Add(life).Unix()
 		if s.Refresh != "" {
 			renew = min(renew, life-min(renewAhead, life/4))
 		}
@@ -98,13 +98,15 @@ func (p *provider) key(s *session) sessionKey { return sessionKey{p.purpose, s.I
 func (s *session) began() time.Time { return time.UnixMilli(s.Started*1000 + s.Millis) }
 
 // due reports whether the provider must be asked. access is true if the request needs the access token.
-func (s *session) due(access bool) bool {
-	return time.Now().Unix() >= s.Renew || access && !s.KeepsAccess
+func (p *provider) due(s *session, access bool, now time.Time) bool {
+	// No renewal is scheduled this far ahead, unless a node with a wrong date has written the cookie.
+	misdated := s.Renew > now.Add(time.Duration(p.IdleTimeout)+maxRetry).Unix()
+	return now.Unix() >= s.Renew || misdated || access && !s.KeepsAccess
 }
 
 // hasAccess reports whether the session has an access token that has not expired.
-func (s *session) hasAccess() bool {
-	return s.Access != "" && (s.Confirmed == 0 || time.Now().Unix() <= s.Confirmed)
+func (s *session) hasAccess(now time.Time) bool {
+	return s.Access != "" && (s.Confirmed == 0 || now.Unix() <= s.Confirmed)
 }
 
 // seen returns a copy of a session that was last used at now.
