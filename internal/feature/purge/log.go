@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/internal/base/clock"
 	"grapevine/internal/keyscope"
 )
 
@@ -62,12 +63,14 @@ type Log struct {
 	apply  func(Purge)
 	made   atomic.Uint64 // purges of this process
 	stored *storedHeads  // nil: the heads are only in memory
+	clock  *clock.Clock  // nil: this node's own
 
 	// mu guards the fields below. It is held during apply, so that a purge is in effect when heads shows it.
 	mu      sync.Mutex
 	heads   map[string]Head
-	records []Record // the latest ones, oldest first
-	bytes   int      // of records
+	records []Record  // the latest ones, oldest first
+	bytes   int       // of records
+	madeAt  time.Time // of the latest purge of this process, with a monotonic reading
 }
 
 // NewLog returns an empty log. It calls apply once for each purge, and with the zero Purge if some are lost.
@@ -75,11 +78,15 @@ func NewLog(apply func(Purge)) *Log {
 	return &Log{origin: rand.Text(), apply: apply, heads: map[string]Head{}}
 }
 
+// UseClock makes the log date purges by the cluster's time. Call it before the log is used.
+func (l *Log) UseClock(c *clock.Clock) { l.clock = c }
+
 // add applies a purge of this process, and returns its number.
 func (l *Log) add(p Purge) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.record(Record{Origin: l.origin, Seq: l.made.Load() + 1, Purge: p, Routes: p.Only}, time.Now())
+	l.madeAt = time.Now()
+	l.record(Record{Origin: l.origin, Seq: l.made.Load() + 1, Purge: p, Routes: p.Only}, l.clock.Now())
 	l.forget()
 	return l.made.Add(1)
 }
@@ -134,7 +141,13 @@ func (l *Log) merge(m Message) {
 
 // forget removes the heads that are too old or too many. Others with a time up to horizon would be removed at once.
 func (l *Log) forget() (horizon time.Time) {
-	horizon = time.Now().Add(-retention)
+	now := l.clock.Now()
+	// Other nodes ignore a purge whose date is far behind, so the date follows a correction of the clock.
+	if own, there := l.heads[l.origin]; there {
+		own.At = now.Add(-time.Since(l.madeAt))
+		l.heads[l.origin] = own
+	}
+	horizon = now.Add(-retention)
 	maps.DeleteFunc(l.heads, func(_ string, h Head) bool { return !h.At.After(horizon) })
 	for len(l.heads) >= maxOrigins {
 		oldest := ""

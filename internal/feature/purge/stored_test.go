@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/base/clock"
 	"grapevine/internal/feature/purge"
 	"grapevine/kv"
 )
@@ -80,5 +81,20 @@ func TestInvalidHeadsAreNotStored(t *testing.T) {
 	}
 	if !slices.Equal(names, []string{"purges/valid"}) {
 		t.Errorf("stored %.40q, want only the valid head", names)
+	}
+}
+
+func TestPurgeWithWrongDateSpreadsAfterTheCorrection(t *testing.T) {
+	origin, other, c := newStoredNode(t), newStoredNode(t), clock.New(nil)
+	origin.log.UseClock(c)
+	c.Set(time.Now().Add(-100 * 24 * time.Hour))
+	origin.purge("first")
+	if other.fetch(origin); other.applied != nil {
+		t.Fatalf("applied %q, want none while the purge seems to be 100 days old", other.applied)
+	}
+	c.Reset()
+	origin.fetch(other)
+	if other.fetch(origin); !slices.Equal(other.applied, []string{"first"}) {
+		t.Errorf("applied %q, want the purge", other.applied)
 	}
 }

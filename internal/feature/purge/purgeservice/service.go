@@ -31,6 +31,7 @@ func New(n *service.Node) (*purge.Spreader, service.Service) {
 		apply, used = n.Gateway.PurgeCache, n.Gateway.CacheUsed()
 	}
 	log, hasHeads := purge.NewLog(apply), false
+	log.UseClock(n.Clock)
 	if n.Peers != nil {
 		link, hasHeads = Link{n.Peers}, log.Keep(n.Store, n.Logger)
 	}
