@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 )
 
 const (
@@ -69,6 +70,21 @@ func (j journal) trim() journal {
 		}
 	}
 	return trimmed
+}
+
+// trimmedUntil returns the time up to which events may have been removed. After one entry with a date in the future, Trimmed
+// stays ahead until that date. The oldest of the recent entries then tells the time.
+func (j journal) trimmedUntil(now time.Time) time.Time {
+	latest := now.Add(maxSkew)
+	if trimmed := time.Unix(0, j.Trimmed); trimmed.Before(latest) {
+		return trimmed
+	}
+	for _, e := range j.Entries[max(0, len(j.Entries)-maxEvents):] {
+		if e.Time.Before(latest) {
+			return e.Time
+		}
+	}
+	return time.Time{}
 }
 
 // merge returns the entries of both journals, except those that one of them has removed. The order of the two

@@ -18,6 +18,8 @@ const (
 	quorumLostAfter = 15 * time.Second
 	// finishTimeout is how long a stopping node waits for the responses of webhooks.
 	finishTimeout = 2 * time.Second
+	// maxSkew is how far a time may be ahead before it counts as a wrong date.
+	maxSkew = time.Minute
 )
 
 // reporter records and sends events while this node has that role. Only the goroutine of run uses its fields.
@@ -30,9 +32,13 @@ type reporter struct {
 	doubts  []Problem          // the open problems for whose end the reporter needs Evidence
 	senders map[string]*sender // by the name of the webhook
 	sending sync.WaitGroup
+	// misdated maps the ids of events with a date in the future to when this reporter first noticed that.
+	misdated map[string]time.Time
 }
 
-func newReporter(r *Recorder) *reporter { return &reporter{Recorder: r, senders: map[string]*sender{}} }
+func newReporter(r *Recorder) *reporter {
+	return &reporter{Recorder: r, senders: map[string]*sender{}, misdated: map[string]time.Time{}}
+}
 
 func (r *reporter) run(ctx, abort context.Context) {
 	requests, cancel := context.WithCancel(abort)
@@ -58,6 +64,7 @@ func (r *reporter) run(ctx, abort context.Context) {
 func (r *reporter) round(ctx, requests context.Context) {
 	if !r.hasRole() {
 		r.peers, r.differs, r.doubts = nil, nil, nil
+		clear(r.misdated)
 		return
 	}
 	r.updatePeers()
@@ -122,8 +129,18 @@ func (r *reporter) record(entries []entry, config Config) {
 	r.update(func(j journal) journal { return j.add(entries) })
 }
 
-// age returns the time since an event, which another node may have recorded.
-func (r *Recorder) age(e Event) time.Duration { return r.o.Clock.Now().Sub(e.Time) }
+// age returns the time since an event, which another node may have recorded. An event with a date in the future ages from
+// the first call, so that a wrong date prolongs no wait.
+func (r *reporter) age(e Event) time.Duration {
+	age := r.o.Clock.Now().Sub(e.Time)
+	if noticed, is := r.misdated[e.ID]; is {
+		return max(age, time.Since(noticed))
+	}
+	if age < -maxSkew {
+		r.misdated[e.ID] = time.Now()
+	}
+	return max(age, 0)
+}
 
 // stamp sets the time and the reporter of a new event, and its id unless it has one.
 func (r *Recorder) stamp(e *Event) {

@@ -20,9 +20,11 @@ func (r *reporter) verdicts() (entries []entry) {
 	if !is {
 		return nil
 	}
-	j := r.current().journal
+	j, now := r.current().journal, r.o.Clock.Now()
+	trimmed := j.trimmedUntil(now)
 	for _, e := range slices.Backward(historian.Verdicts()) {
-		if r.age(e) > verdictLifetime || e.Time.UnixNano() <= j.Trimmed || slices.ContainsFunc(j.Entries, func(known entry) bool { return known.ID == e.ID }) {
+		isRecent := now.Sub(e.Time).Abs() <= verdictLifetime && e.Time.After(trimmed)
+		if !isRecent || slices.ContainsFunc(j.Entries, func(known entry) bool { return known.ID == e.ID }) {
 			continue
 		}
 		// Nodes of all feature levels regard an event without Resolves as an open problem.
