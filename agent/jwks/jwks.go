@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"grapevine/gateway/keyset"
+	"grapevine/internal/base/clock"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
@@ -25,7 +26,9 @@ type Options struct {
 	Propose func(ctx context.Context, t kv.Txn) (kv.Result, error)
 	// Cluster is nil if this node is in no cluster.
 	Cluster Cluster
-	Logger  *slog.Logger
+	// Clock shows the cluster's time; nil: this node's own.
+	Clock  *clock.Clock
+	Logger *slog.Logger
 }
 
 // Gateway is the part of this node's gateway that a Manager needs.

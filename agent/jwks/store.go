@@ -42,7 +42,7 @@ func (m *Manager) store(ctx context.Context, provider string, d *keyset.Document
 func (m *Manager) propose(ctx context.Context, message string, ops ...kv.Op) (kv.Result, bool) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	result, err := m.o.Propose(ctx, kv.Txn{Then: ops, By: "agent " + m.o.Name, At: time.Now(), Message: "jwks: " + message})
+	result, err := m.o.Propose(ctx, kv.Txn{Then: ops, By: "agent " + m.o.Name, At: m.o.Clock.Now(), Message: "jwks: " + message})
 	if err != nil {
 		m.o.Logger.Debug("the keys of token issuers can't be written to the store", "what", message, "err", err)
 	}
@@ -72,15 +72,18 @@ func (m *Manager) record(ctx context.Context, provider string, err error) {
 	}
 	key := kv.Key(problemPrefix + provider)
 	entry, there := m.o.Store.View().Get(key)
-	switch before := problemIn(entry); {
+	before, now := problemIn(entry), m.o.Clock.Now()
+	misdated := before.Since.Sub(now) > rewriteEvery
+	reworded := err != nil && err.Error() != before.Error && now.Sub(entry.At).Abs() > rewriteEvery
+	switch {
 	case err == nil && there:
 		m.propose(ctx, provider+" can be reached", kv.Delete(key))
-	case err != nil && (!there || err.Error() != before.Error && time.Since(entry.At) > rewriteEvery):
-		now := keyset.Problem{Provider: provider, Error: err.Error(), Since: before.Since}
-		if !there {
-			now.Since = time.Now().UTC()
+	case err != nil && (!there || misdated || reworded):
+		problem := keyset.Problem{Provider: provider, Error: err.Error(), Since: before.Since}
+		if !there || misdated {
+			problem.Since = now.UTC()
 		}
-		value, _ := json.Marshal(now) // strings and times always marshal
+		value, _ := json.Marshal(problem) // strings and times always marshal
 		m.propose(ctx, provider+" can't be reached", kv.Put(key, value))
 	}
 }

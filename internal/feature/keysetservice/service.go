@@ -21,7 +21,7 @@ var Call = peer.Post[jwks.Question, jwks.Answer]("/node/keyset").OfLeader().From
 
 // New returns the service that keeps the public keys of token issuers up to date, and its manager.
 func New(n *service.Node) (*jwks.Manager, service.Service) {
-	o := jwks.Options{Name: n.Name, Store: n.Store, Gateway: n.Gateway, Propose: n.Propose, Logger: n.Logger}
+	o := jwks.Options{Name: n.Name, Store: n.Store, Gateway: n.Gateway, Propose: n.Propose, Clock: n.Clock, Logger: n.Logger}
 	if n.Cluster != nil {
 		o.Cluster = cluster{n.Cluster, n.Peers}
 	}
