@@ -18,6 +18,7 @@ import (
 	"grapevine/agent/secrets"
 	"grapevine/announce/reach"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/clock"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/kubernetes/kube"
@@ -55,6 +56,7 @@ type Options struct {
 	Name    string
 	Store   *kv.Store
 	Secrets *secrets.Box
+	Clock   *clock.Clock
 	// Connect returns a client, which the controller closes.
 	Connect func() (*kube.Client, error)
 	Kinds   []*kuberoutes.Kind
@@ -93,8 +95,8 @@ func states(view kv.View) func(func(kv.OwnerID, state) bool) {
 }
 
 // Problem returns why changes of resources or their statuses are not written, or "". It works on every node. lasting means
-// that it is more than a takeover or a reconnect.
-func Problem(view kv.View) (problem string, lasting bool) {
+// that it is more than a takeover or a reconnect. now is the cluster's time.
+func Problem(view kv.View, now time.Time) (problem string, lasting bool) {
 	var first state
 	for _, s := range states(view) {
 		if s.Working {
@@ -105,7 +107,8 @@ func Problem(view kv.View) (problem string, lasting bool) {
 			first = s
 		}
 	}
-	return escape.Line(first.Problem), first.Problem != "" && time.Since(first.Since) >= reportAfter
+	// A date in the future must not hide the problem until then.
+	return escape.Line(first.Problem), first.Problem != "" && now.Sub(first.Since).Abs() >= reportAfter
 }
 
 // Controller is one node's part. Its methods are safe for concurrent use.
@@ -239,7 +242,7 @@ func (c *Controller) report(working bool, problem error) {
 	}
 	now := state{Working: working, Concludes: true}
 	if problem != nil {
-		now.Problem, now.Since = shorten("node "+c.o.Name+": "+problem.Error(), maxProblem), cmp.Or(c.state.Since, time.Now())
+		now.Problem, now.Since = shorten("node "+c.o.Name+": "+problem.Error(), maxProblem), cmp.Or(c.state.Since, c.o.Clock.Now())
 	}
 	if _, stored := c.o.Store.View().Get(c.key()); stored && now == c.state && now.Working {
 		return

@@ -304,6 +304,6 @@ func (f *fixture) awaitStatus(name, want string) {
 }
 
 func (f *fixture) problem() string {
-	problem, _ := Problem(f.o.Store.View())
+	problem, _ := Problem(f.o.Store.View(), time.Now())
 	return problem
 }

@@ -28,13 +28,13 @@ const neededLevel = 3
 func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort) bool) service.Service {
 	var c *Controller
 	alarms := func() []string {
-		if problem, _ := Problem(n.Store.View()); problem != "" {
+		if problem, _ := Problem(n.Store.View(), n.Clock.Now()); problem != "" {
 			return []string{"the Kubernetes controller fails, and the generated keys stay in use: " + problem}
 		}
 		return nil
 	}
 	problems := func() []events.Problem {
-		if problem, lasting := Problem(n.Store.View()); lasting {
+		if problem, lasting := Problem(n.Store.View(), n.Clock.Now()); lasting {
 			return []events.Problem{{Kind: events.ControllerFailed, Reason: problem}}
 		}
 		return nil
@@ -60,7 +60,7 @@ func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort
 		return one
 	}
 	c = New(Options{
-		Settings: *settings, Node: kv.OwnerID(n.ID), Name: n.Name, Store: n.Store, Secrets: n.Secrets, Logger: n.Logger,
+		Settings: *settings, Node: kv.OwnerID(n.ID), Name: n.Name, Store: n.Store, Secrets: n.Secrets, Clock: n.Clock, Logger: n.Logger,
 		Connect: func() (*kube.Client, error) { return kube.Load("") }, Kinds: all.Kinds,
 		NewTranslator: func() func(kuberoutes.Input) kuberoutes.Output { return newTranslator(n.Gateway) },
 		Prepare:       func(ctx context.Context) error { return prepare(ctx, n) }, Propose: n.Propose, Check: n.Gateway.Check, Refuses: refuses,
