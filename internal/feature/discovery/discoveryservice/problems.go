@@ -31,6 +31,20 @@ var setups = map[string]string{
 	spec.SourceConsul:     ": set CONSUL_HTTP_ADDR",
 }
 
+// age returns Problem.Age for the served list.
+func (t *target) age(now time.Time) time.Duration {
+	age := now.Sub(t.served.Time())
+	switch {
+	case age < 0 && t.unknown.IsZero():
+		return 0
+	case age < 0: // after one list with a date in the future, all stamps stay ahead until that date
+		return now.Sub(t.unknown)
+	case t.wasKnown:
+		return min(age, now.Sub(t.unknown))
+	}
+	return age
+}
+
 // Problems returns the current problems, by cluster.
 func (w *Watcher) Problems() (problems []Problem) {
 	w.mu.Lock()
@@ -43,10 +57,7 @@ func (w *Watcher) Problems() (problems []Problem) {
 		}
 		p, served := Problem{Source: t.source.name, Lasting: now.Sub(t.unknown) >= reportAfter}, "there is no list yet, so requests get 503"
 		if t.served != nil {
-			p.Age = max(now.Sub(t.served.Time()), 0)
-			if t.wasKnown {
-				p.Age = min(p.Age, now.Sub(t.unknown))
-			}
+			p.Age = t.age(now)
 			served = fmt.Sprintf("the last list is served, which is %s old", p.Age.Round(time.Second))
 		}
 		p.Reason = fmt.Sprintf("%s: %s; %s", t.spec, served, cause)
