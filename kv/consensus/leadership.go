@@ -52,6 +52,7 @@ func (r *Raft) watchLeadership(i *instance) {
 	tell := func(now bool) {
 		if leads != now {
 			leads = now
+			r.transport.peers.forgetTerm()
 			r.o.OnLeadership(now)
 		}
 	}

@@ -102,6 +102,18 @@ func (p *peers) silence(id raft.ServerID) time.Duration {
 	return max(time.Since(known.silent), 1)
 }
 
+// forgetTerm removes the failures that this node has found as the leader. Only a leader notices when they end, so in a later
+// term they would seem to have lasted ever since.
+func (p *peers) forgetTerm() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, known := range p.byID {
+		known.silent = time.Time{}
+		known.unsent = nil
+		p.byID[id] = known
+	}
+}
+
 func (p *peers) get(id raft.ServerID) peerState {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -321,6 +321,7 @@ func (r *Raft) Reconcile(ctx context.Context, members func() []Member) error {
 		}
 		servers, index, leads := r.committed()
 		if !leads {
+			ended = 0 // in a later term, a learner that has only reached this index is behind
 			continue
 		}
 		known := members()
