@@ -184,6 +184,7 @@ func runConsumerReset(s *command.Session, c *urfave.Context) error {
 		return err
 	}
 	a := done.Applied
+	defer s.SayUnreachable(a.Unreachable)
 	if a.Nodes < a.Of {
 		return &command.Failure{
 			Code: command.ExitWait, Outcome: command.Written, Next: "agent members",
@@ -191,6 +192,5 @@ func runConsumerReset(s *command.Session, c *urfave.Context) error {
 		}
 	}
 	s.Say("the quotas of %s are reset on %d/%d nodes, which forgives %s", done.Name, a.Nodes, a.Of, command.Plural(int(done.Forgiven), "request"))
-	s.SayUnreachable(a.Unreachable)
 	return nil
 }

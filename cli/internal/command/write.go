@@ -85,6 +85,7 @@ func Compare(h http.Header, cas string) error {
 
 // Receipt prints the revision of a write, and where it is live.
 func (s *Session) Receipt(rev string, applied api.Applied, share api.Share) error {
+	defer s.SayUnreachable(applied.Unreachable)
 	number, nodes := ShortRev(rev), fmt.Sprintf("%d/%d nodes", applied.Nodes, applied.Of)
 	switch {
 	case share == api.Nobody:
@@ -107,7 +108,6 @@ func (s *Session) Receipt(rev string, applied api.Applied, share api.Share) erro
 	default:
 		s.Say("revision %s, applied by %s in %s (slowest: %s)", number, nodes, FormatMillis(applied.Ms), cmp.Or(applied.Slowest, "unknown"))
 	}
-	s.SayUnreachable(applied.Unreachable)
 	return nil
 }
 

@@ -56,6 +56,7 @@ func runCachePurge(s *command.Session, c *urfave.Context) error {
 		return err
 	}
 	a, took := done.Applied, command.FormatMillis(done.Applied.Ms)
+	defer s.SayUnreachable(a.Unreachable)
 	switch {
 	case a.Nodes < share.Of(a.Of):
 		return &command.Failure{
@@ -69,6 +70,5 @@ func runCachePurge(s *command.Session, c *urfave.Context) error {
 	default:
 		s.Say("%s purged on %d/%d nodes in %s (slowest: %s)", wanted, a.Nodes, a.Of, took, cmp.Or(a.Slowest, "unknown"))
 	}
-	s.SayUnreachable(a.Unreachable)
 	return nil
 }

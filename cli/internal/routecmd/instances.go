@@ -155,9 +155,9 @@ func runInstancesDrain(s *command.Session, c *urfave.Context) error {
 	if err := command.PrintOne(s.Out, handshake, c.Args().First(), command.PrintNothing); err != nil {
 		return err
 	}
+	defer s.SayUnreachable(handshake.Unreachable)
 	if handshake.Confirmed == handshake.Of {
 		s.Say("%s no longer gets requests: %d of %d gateways confirmed in %s", c.Args().First(), handshake.Confirmed, handshake.Of, handshake.Took)
-		s.SayUnreachable(handshake.Unreachable)
 		return nil
 	}
 	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent instances drain " + c.Args().First()}
