@@ -59,7 +59,7 @@ func TestClusters(t *testing.T) {
 	s.check(t, "clusters reset-breaker booking --node edge-1", 0, ""+
 		"NODE    CLUSTER  BEFORE  NOW\n"+
 		"edge-1  booking  open    closed\n", "", `POST /v1/clusters/reset-breaker?node=edge-1 {"cluster":"booking"}`)
-	s.check(t, "clusters reset-breaker booking -o name", 0, "edge-1\nedge-1\n", "",
+	s.check(t, "clusters reset-breaker booking -o name", 0, "edge-1\nedge-1\n", "not confirmed by nodes that can't be reached: edge-2\n",
 		"GET /v1/members", `POST /v1/clusters/reset-breaker?node=edge-1 {"cluster":"booking"}`, `POST /v1/clusters/reset-breaker?node=edge-3 {"cluster":"booking"}`)
 }
 

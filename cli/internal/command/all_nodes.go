@@ -38,7 +38,7 @@ func AskEach[T any](s *Session, c *urfave.Context, ask func(node string) T) ([]T
 	if c.IsSet("node") {
 		return nil, UsageError("--all and --node can't be used together")
 	}
-	names, err := s.LiveNodes(c)
+	names, _, err := s.Gateways(c)
 	if err != nil {
 		return nil, err
 	}
@@ -75,15 +75,20 @@ func Unanswered[T interface{ base() NodeAnswer }](s *Session, answers []T) error
 	return &Failure{Code: ExitFailure, Problem: fmt.Sprintf("%d of %d nodes did not answer", silent, len(answers))}
 }
 
-func (s *Session) LiveNodes(c *urfave.Context) (names []string, err error) {
+// Gateways returns the names of the nodes that run a gateway.
+func (s *Session) Gateways(c *urfave.Context) (live, dead []string, err error) {
 	var list api.MemberList
 	if err := s.Agent.Fetch(c.Context, Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, m := range list.Members {
-		if (m.Status == api.StatusAlive || m.Status == api.StatusSuspect) && !m.NoGateway {
-			names = append(names, m.Node)
+		switch {
+		case m.NoGateway:
+		case m.Status == api.StatusAlive, m.Status == api.StatusSuspect:
+			live = append(live, m.Node)
+		case m.Status == api.StatusDead:
+			dead = append(dead, m.Node)
 		}
 	}
-	return names, nil
+	return live, dead, nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"strings"
 	"time"
 
 	urfave "github.com/urfave/cli/v2"
@@ -204,10 +205,12 @@ func whyOf(d gateway.ForwardDestination) string {
 func runResetBreaker(s *command.Session, c *urfave.Context) error {
 	nodes, id := []string{""}, c.Args().First()
 	if !c.IsSet("node") {
-		var err error
-		if nodes, err = s.LiveNodes(c); err != nil {
+		live, dead, err := s.Gateways(c)
+		if err != nil {
 			return err
 		}
+		nodes = live
+		defer s.SayUnreachable(dead)
 	}
 	var reset []api.BreakerState
 	for _, node := range nodes {
@@ -218,6 +221,9 @@ func runResetBreaker(s *command.Session, c *urfave.Context) error {
 		var state api.BreakerState
 		if err := s.Change(c.Context, r, api.BreakerReset{Cluster: id}, &state); err != nil {
 			s.Say("closed on %d of %d nodes", len(reset), len(nodes))
+			if node != "" {
+				s.Say("not closed on: %s", strings.Join(nodes[len(reset):], ", "))
+			}
 			return err
 		}
 		reset = append(reset, state)
