@@ -27,3 +27,17 @@ func TestFailedWaitsNameUnreachableNodes(t *testing.T) {
 	}
 	wantUnreachable(t, "instances drain shop/a", "POST /v1/instances/shop/a/drain", applied, command.ExitWait)
 }
+
+func TestChangesNameUnreachableNodes(t *testing.T) {
+	for line, request := range map[string]string{
+		"force-leave edge-3 --yes":    "DELETE /v1/members/edge-3",
+		"leave":                       "POST /v1/leave",
+		"keyring rotate":              "POST /v1/keyring/rotate",
+		"token create ci --role read": "POST /v1/access",
+		"token revoke ci":             "DELETE /v1/access/ci",
+		"instances undrain shop/a":    "DELETE /v1/instances/shop/a/drain",
+		"instances weight shop/a 5":   "PUT /v1/instances/shop/a/weight",
+	} {
+		wantUnreachable(t, line, request, map[string]any{"phase": "done", "unreachable": []string{"edge-9"}}, 0)
+	}
+}

@@ -167,6 +167,13 @@ type NewAccess struct {
 	Secret  string       `json:"token" doc:"the secret for the header Authorization: Bearer TOKEN; it is not stored anywhere"`
 	Notices []spec.Fault `json:"notices,omitempty" doc:"remarks on the prefixes, for example that keys of the gateway were probably meant"`
 	Access
+	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; they learn of the change when they return"`
+}
+
+// RevokedAccess is the response to DELETE /v1/access/{name}.
+type RevokedAccess struct {
+	Revoked
+	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; if they are only cut off, they accept the token until they return"`
 }
 
 // Access describes a token for the API.
@@ -214,7 +221,7 @@ func accessOperations(a *API) []operation.Operation {
 			Summary:   "Revoke a token for the API",
 			Text:      "Each node refuses the token as soon as it has received the change.",
 			Params:    []operation.Param{operation.TimeoutParam},
-			Responses: operation.ChangeResponses(Revoked{}, "the token is no longer valid", noSuchToken),
+			Responses: operation.ChangeResponses(RevokedAccess{}, "the token is no longer valid", noSuchToken),
 		},
 	}
 }
@@ -262,7 +269,7 @@ func (a *API) createAccess(c *operation.Call) error {
 			a.Logger.Info("audit: token created", "by", c.Author(), "token", token.Name, "role", token.Role, "prefixes", token.Prefixes,
 				"hosts", token.Hosts, "paths", token.Paths)
 		}
-		return NewAccess{Secret: secret, Notices: notices, Access: accessOf(token)}, err
+		return NewAccess{Secret: secret, Notices: notices, Access: accessOf(token), Unreachable: a.deadNodes("")}, err
 	})
 }
 
@@ -343,6 +350,6 @@ func (a *API) revokeAccess(c *operation.Call) error {
 			c.Audited = true
 			a.Logger.Info("audit: token revoked", "by", c.Author(), "token", c.Rest)
 		}
-		return Revoked{ID: c.Rest}, err
+		return RevokedAccess{Revoked{ID: c.Rest}, a.deadNodes("")}, err
 	})
 }

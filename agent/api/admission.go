@@ -88,11 +88,12 @@ func (a *API) revokeToken(c *operation.Call) error {
 
 // Keyring is the response to GET /v1/keyring and POST /v1/keyring/rotate. It contains no keys.
 type Keyring struct {
-	Generation uint64        `json:"generation" doc:"the number of rotations, including the current one"`
-	Phase      string        `json:"phase" doc:"add: nodes receive the next key; use: they encrypt with it, and still accept the previous one; done: only one key is left"`
-	Again      bool          `json:"again" doc:"another rotation follows, because it was requested while this one was under way"`
-	Keys       []string      `json:"keys" doc:"the ids of the keys; the first is the one to encrypt with"`
-	Nodes      []KeyringNode `json:"nodes" doc:"the live nodes, by name"`
+	Generation  uint64        `json:"generation" doc:"the number of rotations, including the current one"`
+	Phase       string        `json:"phase" doc:"add: nodes receive the next key; use: they encrypt with it, and still accept the previous one; done: only one key is left"`
+	Again       bool          `json:"again" doc:"another rotation follows, because it was requested while this one was under way"`
+	Keys        []string      `json:"keys" doc:"the ids of the keys; the first is the one to encrypt with"`
+	Nodes       []KeyringNode `json:"nodes" doc:"the live nodes, by name"`
+	Unreachable []string      `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; they receive the key when they return"`
 }
 
 // KeyringNode describes the gossip keys of a node.
@@ -121,6 +122,7 @@ func (a *API) rotateKeys(c *operation.Call) error {
 func (a *API) answerKeyring(c *operation.Call, ask func(context.Context) (Keyring, error)) error {
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		keyring, err := ask(ctx)
+		keyring.Unreachable = a.deadNodes("")
 		keyring.Keys, keyring.Nodes = append([]string{}, keyring.Keys...), append([]KeyringNode{}, keyring.Nodes...)
 		for i := range keyring.Nodes {
 			keyring.Nodes[i].Has = append([]string{}, keyring.Nodes[i].Has...)

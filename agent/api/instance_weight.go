@@ -9,9 +9,15 @@ import (
 	"grapevine/kv"
 )
 
-// InstanceWeight is the body and the response of PUT /v1/instances/{route}/{instance}/weight.
+// InstanceWeight is the body of PUT /v1/instances/{route}/{instance}/weight.
 type InstanceWeight struct {
 	Weight *int `json:"weight,omitempty" doc:"the instance's share of the requests relative to the others, from 0 to 1000000; required in a request; absent in a response: the announced weight applies"`
+}
+
+// WeightResult is the response to it.
+type WeightResult struct {
+	InstanceWeight
+	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; they learn of the change when they return"`
 }
 
 var weightBody = &operation.Body{Types: []string{operation.TypeJSON}, Document: InstanceWeight{}, Limit: operation.MaxSmallBody}
@@ -25,7 +31,7 @@ func weightOperations(a *API) []operation.Operation {
 				"the announced one until this is undone or the instance is gone, even if the agent restarts. It needs feature level 3.",
 			Params: []operation.Param{operation.TimeoutParam}, Body: weightBody,
 			Responses: []operation.Response{
-				{Status: 200, Text: "the weight is set", Document: InstanceWeight{}}, operation.BadRequest, noSuchInstance, operation.TooOld, operation.Unreachable,
+				{Status: 200, Text: "the weight is set", Document: WeightResult{}}, operation.BadRequest, noSuchInstance, operation.TooOld, operation.Unreachable,
 			},
 		},
 		{
@@ -33,7 +39,7 @@ func weightOperations(a *API) []operation.Operation {
 			Summary: "Return to the weight that an instance announces",
 			Params:  []operation.Param{operation.TimeoutParam},
 			Responses: []operation.Response{
-				{Status: 200, Text: "the announced weight applies", Document: InstanceWeight{}}, operation.BadRequest, noSuchInstance, operation.Unreachable,
+				{Status: 200, Text: "the announced weight applies", Document: WeightResult{}}, operation.BadRequest, noSuchInstance, operation.Unreachable,
 			},
 		},
 	}
@@ -64,7 +70,7 @@ func (a *API) resetWeight(c *operation.Call) error {
 func (a *API) answerWeight(c *operation.Call, key kv.Key, w InstanceWeight) error {
 	err := a.Leases.SetWeight(key, w.Weight)
 	if err == nil {
-		c.Answer(http.StatusOK, w)
+		c.Answer(http.StatusOK, WeightResult{w, a.deadNodes("")})
 	}
 	return err
 }

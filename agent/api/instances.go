@@ -61,6 +61,12 @@ type Undrained struct {
 	Instance string `json:"instance" doc:"the instance, which gets requests again"`
 }
 
+// UndrainResult adds the nodes that were not reached.
+type UndrainResult struct {
+	Undrained
+	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the nodes that seem to be dead; they learn of the change when they return"`
+}
+
 var noSuchInstance = operation.Response{Status: 404, Text: "not_found: no such instance is announced", Document: Problem{}}
 
 func instanceOperations(a *API) []operation.Operation {
@@ -85,7 +91,7 @@ func instanceOperations(a *API) []operation.Operation {
 			Endpoint: endpoint.UndrainInstance, Serve: a.undrainInstance,
 			Summary:   "Send requests to a drained instance again",
 			Params:    []operation.Param{operation.TimeoutParam},
-			Responses: []operation.Response{{Status: 200, Text: "the instance gets requests again", Document: Undrained{}}, operation.BadRequest, noSuchInstance, operation.Refused, operation.Unreachable},
+			Responses: []operation.Response{{Status: 200, Text: "the instance gets requests again", Document: UndrainResult{}}, operation.BadRequest, noSuchInstance, operation.Refused, operation.Unreachable},
 		},
 	}, weightOperations(a)...)
 }
@@ -212,7 +218,7 @@ func (a *API) undrainInstance(c *operation.Call) error {
 	return a.atOwner(c, nil, func(key kv.Key) error {
 		err := a.Leases.Undrain(key)
 		if err == nil {
-			c.Answer(http.StatusOK, Undrained{Route: c.Named[0], Instance: c.Named[1]})
+			c.Answer(http.StatusOK, UndrainResult{Undrained{Route: c.Named[0], Instance: c.Named[1]}, a.deadNodes("")})
 		}
 		return err
 	})

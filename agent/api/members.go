@@ -37,7 +37,8 @@ type Gone struct {
 	Node    string `json:"node" doc:"the name of the node that is no longer a member"`
 	Revoked bool   `json:"revoked" doc:"its certificate is refused from now on"`
 	// Exposed is empty unless the node was revoked.
-	Exposed []string `json:"exposed,omitempty" doc:"secrets and certificates that the revoked node could read: their keys, or a description of those from ACME; replace them if someone else may have the node's data"`
+	Exposed     []string `json:"exposed,omitempty" doc:"secrets and certificates that the revoked node could read: their keys, or a description of those from ACME; replace them if someone else may have the node's data"`
+	Unreachable []string `json:"unreachable,omitempty" doc:"the names of the other nodes that seem to be dead, or could not be told"`
 }
 
 // Reachability is the response to GET /v1/reachability.
@@ -49,6 +50,17 @@ type Reachability struct {
 func (a *API) live() int {
 	gateways := slices.DeleteFunc(onlyLive(a.Cluster.Members()), func(m Member) bool { return m.NoGateway })
 	return max(1, len(gateways))
+}
+
+// deadNodes returns the sorted names of the nodes that a change can't reach at present. It omits the node with the id except.
+func (a *API) deadNodes(except string) (names []string) {
+	for _, m := range byAddress(a.Cluster.Members()) {
+		if m.Status == StatusDead && m.ID != except {
+			names = append(names, m.Node)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func (a *API) members(c *operation.Call) error {
@@ -100,7 +112,9 @@ func (a *API) leave(c *operation.Call) error {
 	if err := c.Optional(&Nothing{}); err != nil {
 		return err
 	}
-	return a.ask(c, func(ctx context.Context) (any, error) { return Gone{Node: a.Node().Name}, a.Cluster.Leave(ctx) })
+	return a.ask(c, func(ctx context.Context) (any, error) {
+		return Gone{Node: a.Node().Name, Unreachable: a.deadNodes("")}, a.Cluster.Leave(ctx)
+	})
 }
 
 // forceLeave removes another node. A live node would come back, unless it is revoked.
@@ -115,12 +129,27 @@ func (a *API) forceLeave(c *operation.Call) error {
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		gone := Gone{Node: m.Node, Revoked: revoke}
-		err := a.Cluster.ForceLeave(ctx, m.ID, revoke)
+		unreached, err := a.removeMember(ctx, m.ID, revoke)
+		unreached = append(unreached, a.deadNodes(m.ID)...)
+		slices.Sort(unreached)
+		gone.Unreachable = slices.Compact(unreached)
 		if revoke {
 			gone.Exposed = secrets.Exposed(a.Store.View())
 		}
 		return gone, err
 	})
+}
+
+// memberRemover is a Cluster that also reports which live nodes it could not tell of a removal.
+type memberRemover interface {
+	RemoveMember(ctx context.Context, node string, revoke bool) (unreached []string, err error)
+}
+
+func (a *API) removeMember(ctx context.Context, node string, revoke bool) (unreached []string, err error) {
+	if remover, is := a.Cluster.(memberRemover); is {
+		return remover.RemoveMember(ctx, node, revoke)
+	}
+	return nil, a.Cluster.ForceLeave(ctx, node, revoke)
 }
 
 func (a *API) reachability(c *operation.Call) error {

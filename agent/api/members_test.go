@@ -30,11 +30,11 @@ func TestClusterChanges(t *testing.T) {
 		did                string
 	}{
 		{"POST", "/v1/members/join", `{"addresses":["10.0.0.3:7946","[::1]:7946"]}`, `{"alive":2,"members":3}`, "join [10.0.0.3:7946 [::1]:7946]"},
-		{"POST", "/v1/leave", `{}`, `{"node":"edge-1","revoked":false}`, "leave"},
+		{"POST", "/v1/leave", `{}`, `{"node":"edge-1","revoked":false,"unreachable":["edge-3"]}`, "leave"},
 		{"DELETE", "/v1/members/edge-3", "", `{"node":"edge-3","revoked":false}`, "force-leave 01c false"},
 		{"DELETE", "/v1/members/01c?revoke=1", "", `{"node":"edge-3","revoked":true}`, "force-leave 01c true"},
-		{"DELETE", "/v1/members/01b?revoke", "", `{"node":"edge-2","revoked":true}`, "force-leave 01b true"},
-		{"DELETE", "/v1/members/forgotten", "", `{"node":"forgotten","revoked":false}`, "force-leave forgotten false"},
+		{"DELETE", "/v1/members/01b?revoke", "", `{"node":"edge-2","revoked":true,"unreachable":["edge-3"]}`, "force-leave 01b true"},
+		{"DELETE", "/v1/members/forgotten", "", `{"node":"forgotten","revoked":false,"unreachable":["edge-3"]}`, "force-leave forgotten false"},
 		{"POST", "/v1/raft/transfer-leadership", `{}`, `{"leader":"edge-1"}`, `transfer ""`},
 		{"POST", "/v1/raft/transfer-leadership", `{"node":"edge-1"}`, `{"leader":"edge-1"}`, `transfer "edge-1"`},
 		{"POST", "/v1/raft/promote", `{"node":"edge-3"}`, `{"node":"edge-3","role":"voter"}`, "promote edge-3"},

@@ -71,29 +71,35 @@ func (n *Node) Leave(ctx context.Context) error {
 
 // ForceLeave: see api.Cluster.
 func (n *Node) ForceLeave(ctx context.Context, node string, revoke bool) error {
+	_, err := n.RemoveMember(ctx, node, revoke)
+	return err
+}
+
+// RemoveMember is like ForceLeave, and also returns the names of the live nodes that could not be told.
+func (n *Node) RemoveMember(ctx context.Context, node string, revoke bool) (unreached []string, err error) {
 	m, err := n.in()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	if err := m.mayGovern(); err != nil {
-		return err
+		return nil, err
 	}
 	member, err := m.findGone(ctx, node, revoke)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if revoke {
 		if err := m.revoke(ctx, member.ID); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if _, err := onLeader(ctx, m, callVoters, voterChange{verbRemove, member.ID}, m.changeVoters); err != nil {
-		return err
+		return nil, err
 	}
 	m.forgetEverywhere(ctx, member.ID)
-	return nil
+	return nil, nil
 }
 
 // findGone finds a node to remove. A node that gossip has forgotten may still be known to raft, and for a

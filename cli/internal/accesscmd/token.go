@@ -120,7 +120,8 @@ func TokenTable(tokens []ListedToken, now time.Time) command.Table {
 
 func runTokenRevoke(s *command.Session, c *urfave.Context) error {
 	id := c.Args().First()
-	done, err := revokeAccess(s, c, id)
+	result := api.RevokedAccess{Revoked: api.Revoked{ID: id}}
+	done, err := revokeAccess(s, c, id, &result)
 	if err == nil && !done { // then it admits nodes
 		r := command.Request{Endpoint: endpoint.RevokeToken.For(id), Check: tokensCheck, Next: tokensCheck}
 		err = s.Change(c.Context, r, nil, &api.Revoked{})
@@ -129,5 +130,6 @@ func runTokenRevoke(s *command.Session, c *urfave.Context) error {
 		return err
 	}
 	s.Say("token %s was revoked", id)
-	return command.PrintOne(s.Out, api.Revoked{ID: id}, id, command.PrintNothing)
+	s.SayUnreachable(result.Unreachable)
+	return command.PrintOne(s.Out, result, id, command.PrintNothing)
 }

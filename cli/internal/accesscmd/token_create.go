@@ -44,6 +44,7 @@ func runTokenCreate(s *command.Session, c *urfave.Context) error {
 	}
 	s.SayFaults("notice", made.Notices)
 	s.Say("token %s has the role %s for %s, %s", made.Name, made.Role, scopeText(made.Prefixes, made.Hosts, made.Paths), validUntil(made.Expires))
+	s.SayUnreachable(made.Unreachable)
 	return command.PrintOne(s.Out, made, made.Secret, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, made.Secret)
 		return err
@@ -105,9 +106,9 @@ func accessTokens(s *command.Session, c *urfave.Context, now time.Time) (rows []
 }
 
 // revokeAccess revokes the token for the API with a name. revoked is false if there is none.
-func revokeAccess(s *command.Session, c *urfave.Context, name string) (revoked bool, err error) {
+func revokeAccess(s *command.Session, c *urfave.Context, name string, result *api.RevokedAccess) (revoked bool, err error) {
 	r := command.Request{Endpoint: endpoint.RevokeAccess.For(name), Check: tokensCheck, Next: tokensCheck}
-	err = s.Change(c.Context, r, nil, &api.Revoked{})
+	err = s.Change(c.Context, r, nil, result)
 	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound {
 		return false, nil
 	}

@@ -51,6 +51,7 @@ func runKeyringRotate(s *command.Session, c *urfave.Context) error {
 	if err := printKeyring(s, k); err != nil {
 		return err
 	}
+	defer s.SayUnreachable(k.Unreachable)
 	if k.Phase != api.KeyringDone {
 		return &command.Failure{Code: command.ExitWait, Problem: rotationState(k), Outcome: command.Written, Next: keyringCheck}
 	}

@@ -181,6 +181,7 @@ func runLeave(s *command.Session, c *urfave.Context) error {
 		return err
 	}
 	s.Say("%s has left the cluster; its agent stops", gone.Node)
+	s.SayUnreachable(gone.Unreachable)
 	return command.PrintOne(s.Out, gone, gone.Node, command.PrintNothing)
 }
 
@@ -227,5 +228,6 @@ func runForceLeave(s *command.Session, c *urfave.Context) error {
 			s.Say("  %s", key)
 		}
 	}
+	s.SayUnreachable(gone.Unreachable)
 	return command.PrintOne(s.Out, gone, gone.Node, command.PrintNothing)
 }

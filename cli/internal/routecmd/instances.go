@@ -173,11 +173,12 @@ func runInstancesUndrain(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	var undrained api.Undrained
+	var undrained api.UndrainResult
 	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &undrained); err != nil {
 		return err
 	}
 	s.Say("%s gets requests again", c.Args().First())
+	s.SayUnreachable(undrained.Unreachable)
 	return command.PrintOne(s.Out, undrained, c.Args().First(), command.PrintNothing)
 }
 
@@ -196,10 +197,11 @@ func runInstancesWeight(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	var result api.InstanceWeight
+	var result api.WeightResult
 	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, body, &result); err != nil {
 		return err
 	}
 	s.Say("%s has %s", instance, done)
+	s.SayUnreachable(result.Unreachable)
 	return command.PrintOne(s.Out, result, instance, command.PrintNothing)
 }
