@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
+	"grapevine/agent/cluster"
 )
 
 // wantAll sends a request that waits for all nodes. Either the other nodes are missing, or they are only named.
@@ -132,5 +133,98 @@ func TestDeadMajorityCanBeRemovedAfterARestart(t *testing.T) {
 				t.Errorf("%s lists %v", n.Name, members)
 			}
 		}
+	})
+}
+
+func TestEdgesThatCrashInTurnAreSettled(t *testing.T) {
+	simulate(t, 3, 4, func(t *testing.T, s *agenttest.Simulation) {
+		voters, edges := s.Nodes[:3], s.Nodes[3:]
+		names := []string{"node-4", "node-5", "node-6", "node-7"}
+		<-time.After(5 * time.Second)
+		s.Partition(voters[2]) // it sees all edges vanish at once
+		for i, n := range edges[:3] {
+			awaitAlive(voters[0], 6-i)
+			<-time.After(5 * time.Second)
+			n.Crash()
+		}
+		awaitAlive(voters[0], 3)
+		<-time.After(5 * time.Second)
+		edges[3].Crash()
+		awaitAlive(voters[0], 2)
+		<-time.After(5 * time.Second)
+		wantPurge(t, voters[0], true, append([]string{"node-3"}, names...)...)
+		s.Network.Heal()
+		s.AwaitMembers(3)
+		<-time.After(15 * time.Second)
+		for _, n := range voters {
+			wantPurge(t, n, true, names...)
+			if n.Cluster.Owners().Frozen {
+				t.Errorf("%s keeps the keys of the edges", n.Name)
+			}
+		}
+
+		s.Partition(voters[0])
+		awaitAlive(voters[0], 1)
+		<-time.After(30 * time.Second)
+		wantPurge(t, voters[0], false, append([]string{"node-2", "node-3"}, names...)...)
+	})
+}
+
+func TestResetOnACutOffNodeIsIncomplete(t *testing.T) {
+	simulate(t, 1, 2, func(t *testing.T, s *agenttest.Simulation) {
+		openMarket(t, s, 10, "ann")
+		edge := s.Nodes[2]
+		s.Partition(edge)
+		awaitAlive(edge, 1)
+		w := httptest.NewRecorder()
+		edge.AdminHandler().ServeHTTP(w, httptest.NewRequest("POST", "/v1/consumers/ann/reset", nil))
+		if w.Code != http.StatusAccepted || !strings.Contains(w.Body.String(), `"missing":["node-1","node-2"]`) {
+			t.Errorf("got %d %s", w.Code, w.Body)
+		}
+	})
+}
+
+func TestOnlyForceLeaveCountsAsARemoval(t *testing.T) {
+	simulate(t, 1, 3, func(t *testing.T, s *agenttest.Simulation) {
+		voter, removed, leaving := s.Nodes[0], s.Nodes[2], s.Nodes[3]
+		leaving.Stop()
+		leaving.Change = func(o *cluster.Options) { o.LeaveOnStop = true }
+		leaving.Start()
+		s.AwaitMembers(4)
+		<-time.After(5 * time.Second)
+		leaving.Stop()
+		removed.Stop()
+		s.AwaitMembers(2)
+		ctx, cancel := within(10 * time.Second)
+		defer cancel()
+		if err := voter.Cluster.ForceLeave(ctx, removed.Name, false); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range s.Nodes[:2] {
+			if link := n.Cluster.Link(); !link.Removed(removed.ID) || link.Removed(leaving.ID) {
+				t.Errorf("%s: the removed node: %t; the one that may return: %t", n.Name, link.Removed(removed.ID), link.Removed(leaving.ID))
+			}
+		}
+	})
+}
+
+func TestTooFewVotersRaiseAnAlarm(t *testing.T) {
+	simulate(t, 2, 0, func(t *testing.T, s *agenttest.Simulation) {
+		leader := s.Nodes[0]
+		hasAlarm := func() bool {
+			return strings.Contains(strings.Join(leader.Cluster.Standing().Alarms, "\n"), "too few voters: it has 1 and needs 3")
+		}
+		<-time.After(3 * time.Minute)
+		if hasAlarm() {
+			t.Error("two nodes are said to need three voters")
+		}
+		broken := s.Nodes[1]
+		remove(t, broken, "raft")
+		s.Grow(1, "voter")
+		leader.Await("the alarm", 5*time.Minute, hasAlarm, func() any { return leader.Cluster.Standing() })
+		broken.Stop()
+		broken.Start()
+		s.AwaitVoters(3)
+		leader.Await("the end of the alarm", time.Minute, func() bool { return len(leader.Cluster.Standing().Alarms) == 0 })
 	})
 }

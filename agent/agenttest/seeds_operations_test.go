@@ -39,6 +39,8 @@ type unconfirmedChange struct {
 	sent      time.Time
 	within    time.Duration
 	confirmed bool // or perhaps confirmed
+	// overtaken means that the only voter has had a date in the future, with which the manual says that it reverts the change.
+	overtaken bool
 }
 
 // configure writes the routes that the operations use.

@@ -54,7 +54,9 @@ func (r *seedRun) dispensable() *seedNode {
 
 // operator returns a running node that may vote and lists n. One that has joined since n died doesn't.
 func (r *seedRun) operator(n *seedNode) *seedNode {
-	return anyOf(r, r.nodesWhere(func(other *seedNode) bool { return other.Up() && other.role == "voter" && status(other.Simulated, n.Simulated) != "" }))
+	return anyOf(r, r.nodesWhere(func(other *seedNode) bool {
+		return other.Up() && other.role == "voter" && status(other.Simulated, n.Simulated) != ""
+	}))
 }
 
 // joinAnew starts a halted node with an empty disk under its old name, and removes its old id before or after that.

@@ -118,7 +118,8 @@ func (r *seedRun) checkServices(n *seedNode) {
 func (r *seedRun) checkTimeToConfirm(n *seedNode) {
 	const tolerance = 5 * time.Second
 	for _, c := range r.ledger.unconfirmed {
-		if c.rev != (kv.Rev{}) && time.Since(c.sent) < c.within-tolerance && n.has(c.rev) && n.Get(c.key) == "" {
+		c.overtaken = c.overtaken || len(r.voters.current) == 1 && r.model.hosts[r.voters.current[0]].clock > maxSkew
+		if !c.overtaken && c.rev != (kv.Rev{}) && time.Since(c.sent) < c.within-tolerance && n.has(c.rev) && n.Get(c.key) == "" {
 			r.violated(timeToConfirmIsKept, "%s was reverted after %v of %v", c.key, time.Since(c.sent), c.within)
 		}
 	}

@@ -98,8 +98,7 @@ func (n *Node) RemoveMember(ctx context.Context, node string, revoke bool) (unre
 	if _, err := onLeader(ctx, m, callVoters, voterChange{verbRemove, member.ID}, m.changeVoters); err != nil {
 		return nil, err
 	}
-	m.forgetEverywhere(ctx, member.ID)
-	return nil, nil
+	return m.forgetEverywhere(ctx, member.ID), nil
 }
 
 // findGone finds a node to remove. A node that gossip has forgotten may still be known to raft, and for a

@@ -38,6 +38,11 @@ func TestFilesCountForAWhileAfterTheirKeyHasEnded(t *testing.T) {
 		if reports := review(); len(reports) != 1 || reports[0].Nodes != "edge-1" || !errors.Is(reports[0].Err, errStopped) {
 			t.Errorf("shortly after the stop: %+v", reports)
 		}
+		o.Removed = func(id string) bool { return id == "edge" }
+		if reports := review(); len(reports) != 0 {
+			t.Errorf("after force-leave: %+v", reports)
+		}
+		o.Removed = nil
 		time.Sleep(2 * time.Second)
 		if reports := review(); len(reports) != 0 {
 			t.Errorf("later: %+v", reports)
