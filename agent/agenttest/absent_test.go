@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
+	"grapevine/internal/testing/testutil"
 )
 
 // wantAll sends a request that waits for all nodes. Either the other nodes are missing, or they are only named.
@@ -137,6 +138,7 @@ func TestDeadMajorityCanBeRemovedAfterARestart(t *testing.T) {
 }
 
 func TestEdgesThatCrashInTurnAreSettled(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 3, 4, func(t *testing.T, s *agenttest.Simulation) {
 		voters, edges := s.Nodes[:3], s.Nodes[3:]
 		names := []string{"node-4", "node-5", "node-6", "node-7"}
@@ -209,6 +211,7 @@ func TestOnlyForceLeaveCountsAsARemoval(t *testing.T) {
 }
 
 func TestTooFewVotersRaiseAnAlarm(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 2, 0, func(t *testing.T, s *agenttest.Simulation) {
 		leader := s.Nodes[0]
 		hasAlarm := func() bool {

@@ -16,6 +16,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/snapshot"
 	"grapevine/internal/feature/consumerservice"
+	"grapevine/internal/testing/testutil"
 )
 
 func (s *market) saveSnapshot(n *agenttest.Simulated) []byte {
@@ -83,6 +84,7 @@ func TestSnapshotsHaveTheCounts(t *testing.T) {
 }
 
 func TestCopiedCountsHideNoRequest(t *testing.T) {
+	testutil.Slow(t)
 	for name, files := range map[string][]string{"counts": {"quotas"}, "with the mark": {"quotas", "quotas.complete"}} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 1, 1, func(t *testing.T, simulation *agenttest.Simulation) {
@@ -175,6 +177,7 @@ func TestReadOnlyEdgeBillsWhatItHasSaved(t *testing.T) {
 }
 
 func TestOldDateAtTheStartIsBilledRightly(t *testing.T) {
+	testutil.Slow(t)
 	const day = 24 * time.Hour
 	for name, row := range map[string]struct {
 		node            int
