@@ -6,13 +6,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"grapevine/gateway/exchange"
 )
 
 func TestDurationsAreCountedLikePrometheus(t *testing.T) {
 	var s routeSeries
 	reference := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "n", Buckets: durationBounds[:]})
 	for _, took := range []time.Duration{0, time.Millisecond, time.Millisecond + time.Microsecond, 2500 * time.Millisecond, 30 * time.Second, time.Hour} {
-		s.observe(200, took, 0)
+		s.observe(200, exchange.OutcomeServed, took, 0)
 		reference.Observe(took.Seconds())
 	}
 	collected := make(chan prometheus.Metric, 1+len(classes))

@@ -1,12 +1,13 @@
 package gateway
 
 import (
+	"slices"
+
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/login"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
 	"grapevine/internal/base/secrettext"
-	"slices"
 )
 
 // loginFeature must come after tokensFeature.

@@ -384,3 +384,15 @@ func TestSessionKeepsItsPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestUnservedRequestsAreCountedByOutcome(t *testing.T) {
+	s := startShop(t)
+	s.route("keyed", "")
+	s.Put("gateway/routes/down", gatewaytest.Route("/down", testutil.RefusingURL()))
+	s.want(8, "/keyed", "ann")
+	s.want(0, "/keyed", "stranger")
+	s.Get("/down")
+	s.AwaitMetric(t, `grapevine_requests_unserved_total{outcome="refused",route="keyed"}`, 8)
+	s.AwaitMetric(t, `grapevine_requests_unserved_total{outcome="failed",route="down"}`, 1)
+	s.WantMetric(`grapevine_requests_unserved_total{outcome="failed",route="keyed"}`, 0)
+}
