@@ -17,7 +17,7 @@ func TestDurationsAreCountedLikePrometheus(t *testing.T) {
 		s.observe(200, exchange.OutcomeServed, took, 0)
 		reference.Observe(took.Seconds())
 	}
-	collected := make(chan prometheus.Metric, 1+len(classes))
+	collected := make(chan prometheus.Metric, len(classes)+exchange.Outcomes)
 	s.sum().collect(collected, "r")
 	var got, want dto.Metric
 	if err := (<-collected).Write(&got); err != nil || reference.Write(&want) != nil {
