@@ -197,14 +197,20 @@ func TestOnlyForceLeaveCountsAsARemoval(t *testing.T) {
 		leaving.Stop()
 		removed.Stop()
 		s.AwaitMembers(2)
+		s.Partition(s.Nodes[1]) // it misses the removal
 		ctx, cancel := within(10 * time.Second)
 		defer cancel()
 		if err := voter.Cluster.ForceLeave(ctx, removed.Name, false); err != nil {
 			t.Fatal(err)
 		}
+		<-time.After(30 * time.Second)
+		s.Network.Heal()
+		s.AwaitMembers(2)
+		s.AwaitLeader(time.Minute)
 		for _, n := range s.Nodes[:2] {
-			if link := n.Cluster.Link(); !link.Removed(removed.ID) || link.Removed(leaving.ID) {
-				t.Errorf("%s: the removed node: %t; the one that may return: %t", n.Name, link.Removed(removed.ID), link.Removed(leaving.ID))
+			link := n.Cluster.Link()
+			if gone, away := link.Removed(t.Context(), removed.ID), link.Removed(t.Context(), leaving.ID); !gone || away {
+				t.Errorf("%s: the removed node: %t; the one that may return: %t", n.Name, gone, away)
 			}
 		}
 	})
@@ -229,5 +235,16 @@ func TestTooFewVotersRaiseAnAlarm(t *testing.T) {
 		broken.Start()
 		s.AwaitVoters(3)
 		leader.Await("the end of the alarm", time.Minute, func() bool { return len(leader.Cluster.Standing().Alarms) == 0 })
+	})
+}
+
+func TestReplacedNodeIsNotCalledUnreachable(t *testing.T) {
+	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
+		edge := s.Nodes[3]
+		edge.Crash()
+		s.AwaitMembers(3)
+		edge.Wipe(s.Nodes[0].Token("edge")).Start()
+		s.AwaitMembers(4)
+		wantPurge(t, s.Nodes[0], true)
 	})
 }

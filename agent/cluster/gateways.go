@@ -138,10 +138,11 @@ func (m *member) askedGateway(ctx context.Context, call ownedCall, q ownedReques
 // absentGateways returns the gateways that this node knows but that don't count as alive, sorted by name. cutOff means
 // that they are probably alive, so that a wait for all nodes has to include them.
 func (m *member) absentGateways() (absent []announcing.Node, cutOff bool) {
-	living := 0
+	living, names := 0, map[string]bool{}
 	for member := range m.gossip.EachMember() {
 		if alive(member) {
 			living++
+			names[member.Name] = true
 		} else if member.Status == gossip.Dead && !member.NoGateway {
 			absent = append(absent, announcing.Node{ID: string(member.ID), Name: member.Name})
 		}
@@ -153,7 +154,10 @@ func (m *member) absentGateways() (absent []announcing.Node, cutOff bool) {
 		}
 	}
 	slices.SortFunc(absent, func(a, b announcing.Node) int { return cmp.Compare(a.Name, b.Name) })
-	return absent, m.outnumbered(living)
+	if m.outnumbered(living) {
+		return absent, true
+	}
+	return slices.DeleteFunc(absent, func(node announcing.Node) bool { return names[node.Name] }), false // they have been replaced
 }
 
 // AbsentGateways: see announcing.Gateways.

@@ -60,6 +60,7 @@ type owners struct {
 	dial    func(ctx context.Context, protocol, node string) (net.Conn, error)
 
 	markReadOnly func(gossip.NodeID)
+	facts        func() allFacts
 	died         chan struct{} // wakes watchIsolation
 
 	mu     sync.Mutex // guards the fields below
@@ -85,10 +86,11 @@ func (m *member) newOwners() *owners {
 		store: o.Store, self: kv.OwnerID(o.ID), members: g.Members, changed: g.Changed, pace: g.Pace, answers: o.Answers, log: o.Logger,
 		started: time.Now(), roster: m.roster, client: m.client, dial: m.dialNode, markReadOnly: g.MarkReadOnly,
 		looked: time.Now(), lives: map[kv.OwnerID]life{}, recent: map[kv.OwnerID]recentMember{}, silent: map[claimed]time.Time{},
-		settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{}, died: make(chan struct{}, 1),
+		settled: map[kv.OwnerID]time.Time{}, removed: map[kv.OwnerID]time.Time{}, died: make(chan struct{}, 1), facts: m.n.facts,
 	}
 	all.loadRecent(all.looked)
 	callGone.Serve(m.n.router, all.gone)
+	callRemoved.Serve(m.n.router, all.isRemoved)
 	callSettled.Serve(m.n.router, all.tellSettled)
 	return all
 }

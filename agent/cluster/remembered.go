@@ -41,8 +41,8 @@ func (m *member) remembered() (list []api.Member) {
 }
 
 // forgetEverywhere makes the nodes forget a dead member, and returns the names of those that it has not reached. Gossip spreads
-// that only among the nodes that list it, and doesn't say that an operator did it. A node that misses the call also learns it from
-// callGone.
+// that only among the nodes that list it, and doesn't say that an operator did it. A node that misses the call asks when it
+// matters, with callGone or callRemoved.
 func (m *member) forgetEverywhere(ctx context.Context, node string) (unreached []string) {
 	_, _ = m.forget(ctx, kv.OwnerID(node)) // never fails
 	others := m.others()
@@ -76,31 +76,55 @@ func (o *owners) markRemoved(owner kv.OwnerID) {
 	o.removed[owner] = time.Now()
 }
 
-// Removed implements peer.Cluster.
-func (l peerLink) Removed(id string) bool {
-	m := l.member.Load()
+// callRemoved asks whether an operator has removed a member. It exists from feature level 4.
+var callRemoved = peer.Post[kv.OwnerID, bool]("/node/removed").Within(time.Second)
+
+// isRemoved responds to callRemoved.
+func (o *owners) isRemoved(_ context.Context, owner kv.OwnerID) (bool, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.removed[owner].IsZero(), nil
+}
+
+// Removed implements peer.Cluster. It also asks the voters, because this node may have been away during the removal.
+func (l peerLink) Removed(ctx context.Context, id string) bool {
+	m, owner := l.member.Load(), kv.OwnerID(id)
 	if m == nil {
 		return false
 	}
-	m.owners.mu.Lock()
-	defer m.owners.mu.Unlock()
-	return !m.owners.removed[kv.OwnerID(id)].IsZero()
+	if removed, _ := m.owners.isRemoved(ctx, owner); removed {
+		return true
+	}
+	answers := peer.Map(m.otherVoters(), peer.AllNodes, func(voter gossip.Member) bool {
+		removed, err := callRemoved.Do(ctx, m.client, byID(voter.ID), owner)
+		return err == nil && removed
+	})
+	if !slices.Contains(answers, true) {
+		return false
+	}
+	_, _ = m.forget(ctx, owner) // never fails
+	return true
 }
 
 // forget responds to callForget. It ignores members that are alive or unknown.
 func (m *member) forget(_ context.Context, node kv.OwnerID) (peer.None, error) {
 	member, listed := m.find(string(node))
+	if listed && alive(member) {
+		return peer.None{}, nil
+	}
 	if listed {
 		_ = m.gossip.ForceLeave(gossip.NodeID(node)) // fails only for such members
 	}
-	o := m.owners
+	m.owners.remove(node)
+	_ = m.owners.saveRecent() // keep reports a failing disk
+	return peer.None{}, nil
+}
+
+func (o *owners) remove(node kv.OwnerID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if _, known := o.lives[node]; known && !(listed && alive(member)) {
+	if _, known := o.lives[node]; known {
 		o.markRemoved(node)
-	}
-	if listed {
-		return peer.None{}, nil
 	}
 	for _, status := range o.store.Owners() {
 		if _, recent := o.recent[node]; recent && status.Owner == node {
@@ -108,5 +132,4 @@ func (m *member) forget(_ context.Context, node kv.OwnerID) (peer.None, error) {
 		}
 	}
 	delete(o.recent, node)
-	return peer.None{}, nil
 }

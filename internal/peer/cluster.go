@@ -19,7 +19,7 @@ type Cluster interface {
 	// wait for all nodes has to include them.
 	Absent() (names []string, cutOff bool)
 	// Removed reports whether an operator has removed a member with force-leave, within the last hour.
-	Removed(id string) bool
+	Removed(ctx context.Context, id string) bool
 	// Leader returns the id of the leader, or "" if it is unknown.
 	Leader() string
 	// Facts returns what a node has published about itself.

@@ -42,6 +42,9 @@ func runRecover(s *command.Session, c *urfave.Context) error {
 		return err
 	}
 	s.Say("%s is the leader, in epoch %d, from revision %s on", plan.Node, plan.Epoch, plan.Rev)
+	if len(plan.Unreachable) > 0 {
+		s.Say("remove the voters that won't return with agent force-leave, or --wait all may wait for them: %s", strings.Join(plan.Unreachable, ", "))
+	}
 	return command.PrintOne(s.Out, plan, plan.Node, command.PrintNothing)
 }
 

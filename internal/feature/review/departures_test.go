@@ -1,6 +1,7 @@
 package review
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -38,7 +39,7 @@ func TestFilesCountForAWhileAfterTheirKeyHasEnded(t *testing.T) {
 		if reports := review(); len(reports) != 1 || reports[0].Nodes != "edge-1" || !errors.Is(reports[0].Err, errStopped) {
 			t.Errorf("shortly after the stop: %+v", reports)
 		}
-		o.Removed = func(id string) bool { return id == "edge" }
+		o.Removed = func(_ context.Context, id string) bool { return id == "edge" }
 		if reports := review(); len(reports) != 0 {
 			t.Errorf("after force-leave: %+v", reports)
 		}

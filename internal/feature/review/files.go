@@ -120,7 +120,7 @@ type Others struct {
 	Ask      func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error)
 	Departed *Departures
 	// Removed reports whether an operator has said that a node won't return. It may be nil.
-	Removed func(id string) bool
+	Removed func(ctx context.Context, id string) bool
 }
 
 // Report is the answer of the nodes that have the same files.
@@ -144,7 +144,7 @@ func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope ke
 	if q.Ops == nil || !filesMatter {
 		return nil
 	}
-	groups := o.groups(view)
+	groups := o.groups(ctx, view)
 	digests := slices.Sorted(maps.Keys(groups))
 	reports := make([]Report, min(len(digests), maxGroups+1))
 	peer.Each(reports, peer.AllNodes, func(i int, _ Report) {
@@ -206,7 +206,7 @@ type member struct {
 
 // groups returns the gateways whose files differ from those of this node. A gateway that has stopped recently is included
 // unless a running one has the same files.
-func (o *Others) groups(view kv.View) map[string][]member {
+func (o *Others) groups(ctx context.Context, view kv.View) map[string][]member {
 	current, departed := filesOfNodes(view), o.Departed.record(view)
 	if len(current)+len(departed) == 0 {
 		return nil
@@ -224,12 +224,12 @@ func (o *Others) groups(view kv.View) map[string][]member {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(departed)) {
-		if o.Removed != nil && o.Removed(string(id)) {
-			continue
-		}
 		// A node that runs without the key is starting or stopping, or no longer has files. It can answer for itself.
 		if f := departed[id]; id != o.ID && f.digest != own && covered[f.group()] == nil {
 			_, runs := running[id]
+			if !runs && o.Removed != nil && o.Removed(ctx, string(id)) {
+				continue
+			}
 			groups[f.group()] = append(groups[f.group()], member{id, cmp.Or(f.name, string(id)), !runs})
 		}
 	}
