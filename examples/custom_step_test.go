@@ -106,9 +106,8 @@ func buildCustomStep(t *testing.T) string {
 	}
 	shell := func(dir, script string) string {
 		t.Helper()
-		cmd := exec.Command("sh", "-ec", script)
-		flags := os.Getenv("GOFLAGS") + " -buildvcs=false -ldflags=-s"
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS="+flags, "CHECKOUT="+root)
+		cmd := exec.Command("sh", "-ec", `export GOFLAGS="$(go env GOFLAGS) -buildvcs=false -ldflags=-s"; `+script)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "CHECKOUT="+root)
 		var stderr strings.Builder
 		cmd.Stderr = &stderr
 		out, err := cmd.Output()

@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -17,6 +18,14 @@ var acceptedChanges = []change{
 	{"have a provider with `allowUncheckedBinding`", correctedResult, checksTokensWithSchemeDPoP},
 	{"have an Ingress that restricts access", closedHole, readsPathLiterallyBesideRestriction},
 	{"have `sendFile` on a route whose cluster", closedHole, refusesFileOfReplacedBackend},
+	{"have [quotas]", correctedResult, advisesAgainstRetries},
+}
+
+func advisesAgainstRetries(d difference) bool {
+	const header = "header X-Should-Retry"
+	others := maps.Clone(d.after)
+	delete(others, header)
+	return d.after["status"] == "429" && d.after[header] != "" && maps.Equal(others, d.before)
 }
 
 func stopsSharingWithCookies(d difference) bool {
