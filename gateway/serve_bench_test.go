@@ -85,6 +85,7 @@ func tracedRequests(percent int) []kv.Op {
 func BenchmarkProxy(b *testing.B) {
 	for name, more := range map[string][]kv.Op{
 		"plain": nil, "guarded": guardedRoute(b), "limited": limitedRoute(b), "tenants": manyTenants(b), "forward authentication": authenticatedRoute(b),
+		"quota":                         {kv.Put("gateway/policies/q", []byte(`{"by":"all","quota":{"limit":1000000000}}`)), kv.Put("gateway/config/edge", []byte(`{"rate":"q"}`))},
 		"cached forward authentication": authenticatedRoute(b, "Cache-Control: max-age=3600\r\n"),
 		"mirrored":                      mirroredRoute(b, 100), "not mirrored": mirroredRoute(b, 0),
 		"cache hit": {gatewaytest.CachedRoute(b, "")}, "traced": tracedRequests(100), "tracing without samples": tracedRequests(0),
