@@ -228,9 +228,9 @@ func (q *Quotas) Alarms() (alarms []string) {
 				"let nodes keep their data directories when they are replaced", p, mostQuotaOrigins))
 		}
 	}
-	if q.dates.isBehind(q.Now()) {
+	if floor := q.dates.floor.Load(); floor != nil && q.Now().Before(*floor) {
 		alarms = append(alarms, fmt.Sprintf("the clock is before %s, when this node last saved the counts of quotas, so they use that date; set the clock",
-			q.dates.floor.Load().Format(time.DateOnly)))
+			floor.Format(time.DateOnly)))
 	}
 	if q.damaged != "" && exists(q.damaged) {
 		alarms = append(alarms, "the saved counts of quotas could not be read, so only those that other nodes know remain; "+
