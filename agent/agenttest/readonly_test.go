@@ -61,13 +61,13 @@ func mustPut(t *testing.T, n *agenttest.Simulated, key, value string) {
 var readOnlyCalls = map[string]bool{
 	"GET /node/leader": true, "GET /node/head": true, "GET /node/peers": true, "GET /node/ring": true, "GET /node/keys": true,
 	"GET /node/clock": true, "GET /node/state": true, "GET /node/canary/progress": true,
-	"POST /node/await": true, "POST /node/owner": true, "POST /node/gone": true, "POST /node/applied": true, "POST /node/drained": true,
+	"POST /node/await": true, "POST /node/owner": true, "POST /node/gone": true, "POST /node/settled": true, "POST /node/applied": true, "POST /node/drained": true,
 	"POST /node/probe": true, "POST /node/stats": true, "POST /node/usage": true, "POST /node/usage/page": true, "POST /node/purges": true,
 	"POST /node/quotas": true, "POST /node/quotas/page": true, "GET /node/queues": true,
 	"POST /node/events": true, "POST /node/keyset": true, "POST /node/session": true, "POST /node/logout": true,
 	"POST /peer/v1/read": true, "POST /cluster/renew": true,
 
-	"GET /node/self": false, "POST /node/voters": false, "POST /node/settle": false, "POST /node/yield": false, "POST /node/forget": false,
+	"GET /node/self": false, "POST /node/voters": false, "POST /node/settle": false, "POST /node/yield": false, "POST /node/forget": false, "POST /node/removed": false,
 	"POST /node/tail": false, "POST /node/canary": false, "POST /node/review": false, "POST /node/invalidations": false,
 	"POST /peer/v1/propose": false, "POST /peer/v1/trial": false, "POST /peer/v1/later": false,
 	"POST /cluster/join": false, "POST /cluster/voters": false, "POST /cluster/later": false,

@@ -23,7 +23,7 @@ const apiPrefix = "/v1/"
 var fromReadOnly = setOf(
 	// These only read.
 	callLeader.Path(), callHead.Path(), callPeers.Path(), callKeyring.Path(), callKeys.Path(), callClock.Path(), callAwait.Path(),
-	callOwner.Path(), callGone.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState, "/peer/v1/read",
+	callOwner.Path(), callGone.Path(), callSettled.Path(), callApplied.Path(), callDrained.Path(), callProbe.Path(), pathState, "/peer/v1/read",
 	identity.RenewPath, // the role stays the same
 )
 

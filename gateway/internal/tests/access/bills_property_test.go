@@ -179,6 +179,9 @@ func (r *billRun) crowd() {
 	for i := range 3 {
 		p := r.newPurchase("hold")
 		p.host, p.path = strings.TrimPrefix(p.host, "v2."), fmt.Sprint("/hold/crowd", i)
+		if os.Getenv("GRAPEVINE_FRONT") == "nethttp" { // net/http notices that a client has left only after the body
+			p.method = "GET"
+		}
 		r.begin(p)
 		if i == 1 {
 			r.awaitQueued(p, r.name)
