@@ -93,15 +93,15 @@ race: programs ## make test with the race detector, which needs gcc; RACE_SKIP= 
 	CGO_ENABLED=1 $(GO) test -short -race -vet=off $(RUN_ONCE) -timeout 20m -p $(PACKAGES_AT_ONCE) $(call except,$(FAKE_TIME) $(RACE_SKIP),$(SLOWEST) ./...)
 	CGO_ENABLED=1 $(GO) test -short -race -vet=off $(RUN_ONCE) -timeout 20m -cpu 1 -p $(words $(FAKE_TIME)) $(FAKE_TIME)
 
-# These packages simulate clusters in fake time. The race detector runs only their short form, on one processor: in
+# These packages spend long in fake time. The race detector runs only their short form, on one processor: in
 # Go 1.26, it can crash if two threads fire timers of one synctest bubble at the same time.
-FAKE_TIME = ./kv/consensus ./kv/gossip ./agent/agenttest
+FAKE_TIME = ./kv/consensus ./kv/gossip ./agent/agenttest ./agent/acme
 
 # The others have no longer form, and are in make race as a whole.
 HAS_LONG = grep -rl GRAPEVINE_LONG --include='*_test.go' . | xargs -n1 dirname | sort -u
 
 long: programs ## the tests in their full length
-	CGO_ENABLED=1 GRAPEVINE_LONG=1 $(GO) test -race -count=1 -timeout 40m $$($(HAS_LONG) | grep -vE '/(kv/consensus|kv/gossip|agent/agenttest)$$')
+	CGO_ENABLED=1 GRAPEVINE_LONG=1 $(GO) test -race -count=1 -timeout 40m $$($(HAS_LONG) | grep -vE '/(kv/consensus|kv/gossip|agent/agenttest|agent/acme)$$')
 	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m $(FAKE_TIME)
 
 # go test adds the parts of a duration such as 30m10m.

@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -18,9 +19,6 @@ func TestTimesInTheFutureLastOnlyTheirLength(t *testing.T) {
 		"pause": {func(c *Config, future time.Time) kv.Op {
 			return putJSON(pauseKey(authorityOf(c), allHosts), pause{At: future, Until: future.Add(time.Hour)})
 		}, time.Hour},
-		"pause of an earlier release": {func(c *Config, future time.Time) kv.Op {
-			return putJSON(pauseKey(authorityOf(c), allHosts), pause{Until: future})
-		}, longestPause},
 		"budget": {func(c *Config, future time.Time) kv.Op {
 			domain, _ := c.budgets(shop, false, future)
 			return putJSON(domain.key, usage{Used: domain.size, At: future})
@@ -39,4 +37,21 @@ func TestTimesInTheFutureLastOnlyTheirLength(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The pauses of earlier releases don't say when they began.
+func TestPauseWithoutAStartIsCapped(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		c := a.withTenants(shop)
+		key := pauseKey(authorityOf(c), allHosts)
+		if _, err := l.log.Propose(t.Context(), kv.Txn{Then: []kv.Op{putJSON(key, pause{Until: time.Now().Add(100 * day)})}}); err != nil {
+			t.Fatal(err)
+		}
+		l.start(c)
+		var p pause
+		entry, _ := l.store.View().Get(key)
+		if err := json.Unmarshal(entry.Value, &p); err != nil || (longestPause-time.Until(p.Until)).Abs() > time.Minute {
+			t.Errorf("got %s, %v", entry.Value, err)
+		}
+	})
 }
