@@ -55,9 +55,9 @@ func (q *Quotas) DoubtDate() { q.dates.doubted.Store(true) }
 
 // AwaitDate waits until the date can be trusted, and then moves the undated requests to their periods.
 func (q *Quotas) AwaitDate(ctx context.Context, certainty func() Certainty) {
-	alone := time.Now() // when this node last had no other gateway
+	alone := time.Now() // when this node last had reached no other gateway
 	for {
-		if q.nodes.Load() <= 1 {
+		if !q.hasFetched() {
 			alone = time.Now()
 		}
 		c, waited := certainty(), time.Since(alone) > withholdFor
@@ -78,6 +78,19 @@ func (q *Quotas) AwaitDate(ctx context.Context, certainty func() Certainty) {
 			return
 		}
 	}
+}
+
+// hasFetched reports whether this node has the counts of a living gateway. Gossip is no proof of a link, because it also works
+// between nodes whose dates make their handshakes fail.
+func (q *Quotas) hasFetched() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, p := range q.peers.Of {
+		if !p.stale && !p.fetching {
+			return true
+		}
+	}
+	return false
 }
 
 // EndDoubt dates the undated requests by Date, and has later ones reported at once.
