@@ -174,7 +174,8 @@ func (r *seedRun) restoreSnapshot() {
 			w, request := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, method, "/v1/snapshot", bytes.NewReader(body))
 			request.Header.Set("Content-Type", "application/octet-stream")
 			n.admin.handler.ServeHTTP(w, request)
-			if response = w.Body.Bytes(); w.Code != http.StatusOK {
+			response = w.Body.Bytes()
+			if w.Code != http.StatusOK {
 				return errors.New(w.Body.String())
 			}
 			return nil

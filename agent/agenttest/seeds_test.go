@@ -153,7 +153,8 @@ func (r *seedRun) step(due *[]func(*seedRun), steps func(seedProfile) []func(*se
 	case len(*due) > 0:
 		step := (*due)[0]
 		*due = (*due)[1:]
-		if step(r); r.skipped {
+		step(r)
+		if r.skipped {
 			*due = append(*due, step)
 		}
 	case r.chance(0.75):

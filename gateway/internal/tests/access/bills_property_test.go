@@ -104,7 +104,8 @@ func (r *billRun) configure() {
 		"key": `,"credentials":{"apiKey":{}}`, "token": `,"requireAuth":true`, "session": `,"auth":{"provider":"web","login":true}`,
 		"service": fmt.Sprintf(`,"forwardAuth":{"url":%q,"principalHeader":"Remote-User"}`, r.decider),
 	}[r.identity]
-	if r.backendless = r.IntN(10) == 0; r.backendless {
+	r.backendless = r.IntN(10) == 0
+	if r.backendless {
 		route += `,"respond":{"body":"own"}`
 		r.queued, r.down = false, false
 	} else {
@@ -137,11 +138,13 @@ func (r *billRun) configure() {
 func (r *billRun) configureCluster() {
 	protocol := r.choose("http", "http", "h2c")
 	destinations := fmt.Sprintf(`"a":%q`, r.backends[protocol])
-	if r.down = r.IntN(6) == 0; r.down {
+	r.down = r.IntN(6) == 0
+	if r.down {
 		destinations = fmt.Sprintf(`"a":%q`, testutil.RefusingURL())
 	}
 	cluster := map[string]string{"h2c": `"http2":"on",`}[protocol]
-	if r.queued = r.IntN(3) == 0; r.queued {
+	r.queued = r.IntN(3) == 0
+	if r.queued {
 		cluster += `"maxConnections":1,"queue":{"size":1,"timeout":"5m"},`
 	} else {
 		destinations += r.sometimes(fmt.Sprintf(`,"b":%q`, testutil.RefusingURL()))
