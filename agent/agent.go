@@ -43,6 +43,8 @@ type Agent struct {
 	logger *slog.Logger
 	// logLines buffers log lines until the output accepts them. If it is nil, lines are written directly, which may block.
 	logLines *lines.Queue
+	// keepSubscriptions is how long subscriptions stay open after the grace period, unless systemd keeps the sockets.
+	keepSubscriptions time.Duration
 
 	settings settings
 	id       string
@@ -99,6 +101,7 @@ func New(config Config, w io.Writer) *Agent {
 	config.Drain = cmp.Or(config.Drain, DefaultDrain)
 	logs := newLogs(w, config)
 	a := &Agent{config: config, logs: logs, logger: slog.New(logs), force: make(chan struct{}), left: make(chan struct{}), reloaded: make(chan struct{}, 1)}
+	a.keepSubscriptions = DefaultDrain
 	if config.AccessLog != nil {
 		a.access = accesslog.New(config.AccessLog)
 	}

@@ -20,7 +20,7 @@ const (
 	VoterAuto = "auto"
 	VoterYes  = "yes"
 	VoterNo   = "no"
-	// DefaultDrain is the maximum wait for requests in progress when the agent stops.
+	// DefaultDrain is the default of the maximum wait for requests in progress when the agent stops.
 	DefaultDrain = 30 * time.Second
 	// ManagedGrace is the default of Grace under a service manager. It is long enough for a load balancer that probes every
 	// one or two seconds and reacts to the second failed probe.
@@ -153,7 +153,8 @@ type Config struct {
 
 	// Grace is how long the agent keeps accepting requests after it starts to report that it is not ready, so that load
 	// balancers notice. If it is zero, the static file decides; the default is ManagedGrace if Managed is set, else no
-	// grace. A negative value means no grace. Drain limits how long the agent then waits for requests in progress.
+	// grace. A negative value means no grace. Drain limits how long the agent then waits for requests in progress;
+	// the default is DefaultDrain.
 	Grace, Drain time.Duration
 	// Managed is set if a service manager runs the agent. Then no person waits at a terminal for the agent to stop.
 	Managed bool

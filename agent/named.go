@@ -133,7 +133,7 @@ func (a *Agent) newNamed(taken map[uint16]string) {
 			return listenFront(address)
 		},
 		Drain: func(server *http1.Server) {
-			if a.drain(fronts{tcp: server}, a.config.Drain) != nil {
+			if a.drain(fronts{tcp: server}, a.config.Drain, 0) != nil {
 				a.logger.Warn(aborted("removed").Error(), "err", server.Close())
 			}
 		},

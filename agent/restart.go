@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"grapevine/agent/internal/named"
-	"grapevine/gateway"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/socket"
 )
@@ -19,8 +18,10 @@ const (
 	// relayedAfter is the same while other nodes finish their requests through this node's tunnels. It is longer than
 	// the time that services have to move to another node, because the stand-in can't reach them until then.
 	relayedAfter = 6 * time.Second
-	// standInDrain limits the wait for the stand-in's requests, during which new connections wait again. The server adds
-	// two seconds.
+	// nextStandInAfter is the same for the end of a stand-in. It is longer than a busy listener needs to close.
+	nextStandInAfter = 2 * time.Second
+	// standInDrain limits the wait for the last stand-in's requests, during which new connections wait again. The server
+	// adds two seconds.
 	standInDrain = 3 * time.Second
 )
 
@@ -32,26 +33,34 @@ func (a *Agent) handOver(front fronts) error {
 	kept := copies{a.copySocket(a.listeners.http), a.copySocket(a.listeners.https), a.named.Copy()}
 	defer kept.close()
 	var err error
-	late := a.withStandIn(kept, standInAfter, func() { err = a.drain(front, a.config.Drain) })
+	over := time.Now().Add(a.config.Drain)
+	late := a.withStandIn(kept, standInAfter, over, func() { err = a.drain(front, a.config.Drain, 0) })
 	var closeErr error
 	if err != nil { // after the stand-in has stopped, so that clients repeat these requests at the next process
 		closeErr = front.Close()
 	}
-	if errors.Join(err, late, a.withStandIn(kept, relayedAfter, a.closeLeases)) == nil {
+	if errors.Join(err, late, a.withStandIn(kept, relayedAfter, over, a.closeLeases)) == nil {
 		return nil
 	}
+	if a.isForced() {
+		return errors.Join(aborted("http"), closeErr)
+	}
+	a.logger.Warn(aborted("http").Error())
+	return closeErr
+}
+
+func (a *Agent) isForced() bool {
 	select {
 	case <-a.force:
-		return errors.Join(aborted("http"), closeErr)
+		return true
 	default:
-		a.logger.Warn(aborted("http").Error())
-		return closeErr
+		return false
 	}
 }
 
-// withStandIn calls wait. If that takes longer than after, a stand-in serves the sockets until wait returns. The error
-// means that requests of the stand-in were aborted.
-func (a *Agent) withStandIn(kept copies, after time.Duration, wait func()) error {
+// withStandIn calls wait. If that takes longer than after, a stand-in serves the sockets until wait returns. Its own
+// requests may take until over, while another stand-in replaces it. The error means that requests of a stand-in were aborted.
+func (a *Agent) withStandIn(kept copies, after time.Duration, over time.Time, wait func()) error {
 	standIn := fronts{tcp: a.newFront(), named: kept.named.Copy()}
 	defer standIn.named.Close()
 	standIn.named.CloseAfterResponses()
@@ -77,25 +86,20 @@ func (a *Agent) withStandIn(kept copies, after time.Duration, wait func()) error
 			serve(a.gateway.Certificates().Listen(l))
 		}
 	})
+	began := time.Now()
 	wait()
 	waited()
-	if err := a.drain(standIn, standInDrain); err != nil {
+	var err, late error
+	left := time.Until(over)
+	if time.Since(began) >= after && left > standInDrain && !a.isForced() {
+		late = a.withStandIn(kept, nextStandInAfter, over, func() { err = a.drain(standIn, left, 0) })
+	} else {
+		err = a.drain(standIn, standInDrain, 0)
+	}
+	if err != nil {
 		return errors.Join(err, standIn.Close())
 	}
-	return nil
-}
-
-// drain stops a server, and waits up to bound for its requests. It ends WebSockets and event streams at once, because
-// their clients connect again. It returns an error if requests remain.
-func (a *Agent) drain(front fronts, bound time.Duration) error {
-	var ending sync.WaitGroup
-	defer ending.Wait()
-	streams, stop := context.WithCancel(context.Background())
-	defer stop()
-	ending.Go(func() { gateway.EndStreams(streams, front) })
-	ctx, cancel := a.untilForced(bound)
-	defer cancel()
-	return front.Shutdown(ctx)
+	return late
 }
 
 // copies are second listeners for the proxy's TCP sockets. They stay open when the proxy stops.

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/gateway"
+	"grapevine/internal/base/sleep"
 )
 
 // serversTimeout limits the wait for API requests, for all listeners together. Watches have ended by then. A write without a
@@ -84,10 +87,36 @@ func (a *Agent) stopServing() (err error) {
 		return a.handOver(front)
 	}
 	if a.front != nil {
-		err = a.stop("http", front, a.config.Drain)
+		err = a.drain(front, a.config.Drain, min(a.config.Drain, a.keepSubscriptions))
+	}
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+		err = errors.Join(aborted("http"), front.Close())
 	}
 	a.closeLeases()
 	return err
+}
+
+// spreadSubscriptions is the time over which the ends of subscriptions are spread, so that their clients don't all return
+// at once.
+const spreadSubscriptions = 5 * time.Second
+
+// drain stops a server, and waits up to bound for its requests. Its subscriptions have ended after keep, which may be 0. It
+// returns an error if requests remain.
+func (a *Agent) drain(front fronts, bound, keep time.Duration) error {
+	var ending sync.WaitGroup
+	defer ending.Wait()
+	running, stop := context.WithCancel(context.Background())
+	defer stop()
+	ctx, cancel := a.untilForced(bound)
+	defer cancel()
+	ending.Go(func() {
+		spread := min(keep, spreadSubscriptions)
+		if sleep.For(ctx, keep-spread) {
+			gateway.EndSubscriptions(ctx, front, spread)
+		}
+		gateway.EndSubscriptions(running, front, 0)
+	})
+	return front.Shutdown(ctx)
 }
 
 // closeLeases ends the leases, and waits for the requests that other nodes have sent through their tunnels.

@@ -61,7 +61,7 @@ type routeCounters struct {
 	byClass    [len(classes)]atomic.Uint64
 	byDuration [len(durationBounds) + 1]atomic.Uint64
 	unserved   [exchange.Outcomes - 1]atomic.Uint64 // by outcome; most requests are served, and need no counter
-	micros     atomic.Uint64                        // nanoseconds would overflow within days on a route with many WebSockets
+	micros     atomic.Uint64                        // nanoseconds would overflow within days on a route with many long requests
 	cached     atomic.Pointer[cacheCounts]          // nil before the first request to a cache
 }
 
@@ -123,7 +123,7 @@ var (
 		"Requests, by route (empty: no route matched) and status class (499: the client left before the response).", []string{"route", "class"}, nil)
 	unservedDesc = prometheus.NewDesc("grapevine_requests_unserved_total",
 		"Requests that were not served, by route and outcome: refused by a rule or a limit, abandoned by the client before the answer, or failed.", []string{"route", "outcome"}, nil)
-	durationDesc = prometheus.NewDesc("grapevine_request_duration_seconds", "Time from a request's head to the end of its response.", []string{"route"}, nil)
+	durationDesc = prometheus.NewDesc("grapevine_request_duration_seconds", "Time from a request's head to the end of its response; for a WebSocket, or an event stream in answer to a GET, to the head of its response.", []string{"route"}, nil)
 )
 
 func (g *Gateway) collectRequests(ch chan<- prometheus.Metric) {

@@ -7,6 +7,7 @@ import (
 	"grapevine/gateway/errorpages"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/files"
+	"grapevine/gateway/internal/httpcache"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 )
@@ -43,10 +44,19 @@ func (r *route) namedFileStep() exchange.Step {
 	if r.namedFiles == nil {
 		return exchange.Step{}
 	}
-	return r.namedFiles.StepIf(func(x *exchange.Exchange) bool {
+	step := r.namedFiles.StepIf(func(x *exchange.Exchange) bool {
 		c := r.target(x)
 		return c != nil && c.Planned.MayNameFiles(r.planned.Spec.SendFile, x.OwnCluster != nil)
 	})
+	replace, header := step.Response, r.planned.Spec.SendFile.HeaderName()
+	step.Response = func(x *exchange.Exchange) {
+		isNamed := len(x.Response.Fields.Get(header)) > 0 && x.Reason == "" && x.Response.Tunnel == nil
+		replace(x)
+		if c := r.target(x); isNamed && c != nil { // the backend is idle during the download
+			x.FinishHooks(func(h exchange.Hook) bool { return c.HoldsPlace(h) || httpcache.HoldsFetch(h) })
+		}
+	}
+	return step
 }
 
 // lintSenders finds the clusters of a route that may not name the files of its sendFile.

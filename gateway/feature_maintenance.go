@@ -15,13 +15,19 @@ import (
 
 func (g *Gateway) maintenanceFeature() feature {
 	g.maintenance = maintenance.New(g.options.Keeper, g.options.Now)
+	g.upstreams.Maintenance = g.maintenance
 	return feature{
 		read: func(kv.View) {
 			if g.live == nil {
 				g.maintenance.ReadLocal(g.logger)
 			}
 		},
-		install: func(t *Table) { t.windows = g.maintenance.Use(t.plan, t.builtAt) },
+		install: func(t *Table) {
+			t.windows = g.maintenance.Use(t.plan, t.builtAt)
+			if t.windows != nil {
+				g.upstreams.Queues.Changed()
+			}
+		},
 		lint:    (*Table).lintMaintenance,
 		metrics: metric.List{g.maintenance.Collector()},
 	}

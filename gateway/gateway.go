@@ -340,6 +340,7 @@ func (g *Gateway) Ready() (bool, string) { return g.readiness(g.Table()) }
 
 // Close closes all idle connections to destinations. Call it when no more requests are served.
 func (g *Gateway) Close() {
+	g.upstreams.Abort()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, f := range g.features {

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -113,11 +112,11 @@ func (m *metrics) of(r *route) *routeMetrics {
 
 // Finished counts an exchange.
 func (r *routeMetrics) Finished(x *exchange.Exchange, err error) {
-	if x.Reason == "" && x.Recalled() { // the log is written later, and would report that the client left
+	if x.Reason == "" && x.Recalled() && !x.Unsubscribed() { // the log is written later, and would report that the client left
 		x.Reason = errcode.Maintenance.Name
 	}
 	if s := r.series.Get(r.bind); s != nil {
-		s.observe(x.Response.Status, x.Outcome(err), time.Since(x.Started), x.CacheResult())
+		s.observe(x.Response.Status, x.Outcome(err), x.Latency(), x.CacheResult())
 	}
 	r.countCompression(x)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -21,7 +22,7 @@ import (
 // noteStream counts an exchange as a long-lived connection of the route if the response starts a WebSocket or an
 // event stream. The check is fast for most other responses, because their length is known.
 func (r *route) noteStream(x *exchange.Exchange, c *upstream.Cluster) {
-	if x.Response.Tunnel == nil && (x.Response.ContentLength >= 0 || !action.IsEventStream(x.Response.Fields)) {
+	if !x.Response.IsStream() {
 		return
 	}
 	action.SendComments(x, time.Duration(r.planned.Spec.KeepAliveComments))
@@ -32,8 +33,30 @@ func (r *route) noteStream(x *exchange.Exchange, c *upstream.Cluster) {
 	x.OnFinish((*openStream)(counts))
 }
 
-// EndStreams ends all WebSockets and event streams of a server. Until ctx is done, it also ends the WebSockets
-// and event streams that begin later.
+// endEvery is the time between two rounds of EndSubscriptions.
+const endEvery = 200 * time.Millisecond
+
+// EndSubscriptions ends the subscriptions of a server cleanly, see exchange.Subscription. It spreads their ends evenly over
+// a time, which may be 0. Until ctx is done, it also ends those that begin later. It makes at least one round.
+func EndSubscriptions(ctx context.Context, front Recaller, over time.Duration) {
+	for end := time.Now().Add(over); ; {
+		rounds := max(1, int(time.Until(end)/endEvery))
+		front.Recall(func(by any, _ netip.Addr) bool {
+			s, is := by.(*exchange.Subscription)
+			if !is || rand.N(rounds) > 0 {
+				return false
+			}
+			s.End()
+			return true
+		})
+		if !sleep.For(ctx, endEvery) {
+			return
+		}
+	}
+}
+
+// EndStreams cuts off all upgraded connections and event streams of a server, including answers to POST requests. Until
+// ctx is done, it also ends those that begin later. For a stop, use EndSubscriptions.
 func EndStreams(ctx context.Context, front Recaller) {
 	isStream := func(by any, _ netip.Addr) bool {
 		_, is := upstream.Holder(by)

@@ -88,9 +88,9 @@ func (r *seedRun) sendToQueue(n *seedNode) {
 
 // request waits for a place and holds it. It returns false if no more requests are wanted.
 func (s *seedQueue) request(ctx context.Context, q *queue.Queue, node string, hold time.Duration) bool {
-	ticket := q.Enter()
-	defer ticket.Close()
-	err := ticket.Wait(ctx, func() queue.Need { return seedNeed })
+	request := q.Enter()
+	defer request.Close()
+	err := request.Wait(ctx, func() queue.Need { return seedNeed })
 	if err != nil {
 		if ctx.Err() == nil {
 			s.change(func() { s.problem = fmt.Sprintf("a request of %s has failed: %v", node, err) })
@@ -149,10 +149,10 @@ func (r *seedRun) checkPlacesReturned() {
 	r.pause(2 * queueingNodes * longestHold)
 	q := r.nodes[len(r.nodes)-1].queue()
 	for i := range seedPlaces + 1 {
-		ticket := q.Enter()
-		defer ticket.Close()
+		request := q.Enter()
+		defer request.Close()
 		ctx, cancel := context.WithTimeout(r.t.Context(), 10*time.Second)
-		err := ticket.Wait(ctx, func() queue.Need { return seedNeed })
+		err := request.Wait(ctx, func() queue.Need { return seedNeed })
 		cancel()
 		if (err == nil) != (i < seedPlaces) {
 			r.violated(placesAreCounted, "request %d for %d places ends with %v; the queue is %+v", i+1, seedPlaces, err, q.Status())

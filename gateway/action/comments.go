@@ -40,10 +40,7 @@ func SendComments(x *exchange.Exchange, every time.Duration) {
 }
 
 // IsEventStream reports whether a response consists of server-sent events.
-func IsEventStream(fields exchange.Fields) bool {
-	kind, _, _ := bytes.Cut(fields.Get("Content-Type"), []byte(";"))
-	return exchange.EqualName(bytes.TrimSpace(kind), "text/event-stream")
-}
+func IsEventStream(fields exchange.Fields) bool { return fields.IsEventStream() }
 
 // commented is a response body that adds comments to the event stream of a backend.
 type commented struct {

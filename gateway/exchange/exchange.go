@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"grapevine/gateway/trace"
@@ -111,8 +112,12 @@ type Exchange struct {
 	OnAttempt func(x *Exchange)
 	// OnReached is called once, when Reached is set, or is nil.
 	OnReached func(x *Exchange)
-	// OnRetry is called before each attempt after the first, or is nil.
+	// OnRetry is called before each attempt after the first, and after each wait, or is nil.
 	OnRetry func(x *Exchange)
+	// WaitLimit may be nil, see BeginWait.
+	WaitLimit WaitLimit
+	// TimeLimit is how long the request may take from Started on, or 0. Only the gateway's own requests have one. See TimeLeft.
+	TimeLimit time.Duration
 
 	// Interim relays an informational response (1xx) to the client. It is nil if the front doesn't support that.
 	// Another goroutine may call it while a handler waits for the head, but not after the handler has returned.
@@ -124,6 +129,8 @@ type Exchange struct {
 	slots    []slotValue
 	memory   *Memory // nil without Use
 	finished bool
+
+	subscription *Subscription // nil for a request
 }
 
 // Granted contains the headers that a forward authentication service adds to the backend's request and to the client's
@@ -325,6 +332,9 @@ func (x *Exchange) Context() context.Context {
 	return x.ctx
 }
 
+// SetContext replaces the context. The caller must restore it before the handler returns.
+func (x *Exchange) SetContext(ctx context.Context) { x.ctx = ctx }
+
 // RelayInterim relays an informational response of a destination, without its hop-by-hop fields.
 func (x *Exchange) RelayInterim(status int, fields Fields) {
 	if x.Interim == nil {
@@ -340,6 +350,20 @@ func (x *Exchange) OnFinish(h Hook) { x.hooks = append(x.hooks, h) }
 // Hooks returns the hooks that were added. The caller may replace them with hooks that call them.
 func (x *Exchange) Hooks() []Hook { return x.hooks }
 
+// FinishHooks runs the hooks that match now, instead of when the exchange finishes.
+func (x *Exchange) FinishHooks(match func(Hook) bool) {
+	for i, hook := range slices.Backward(x.hooks) {
+		if match(hook) {
+			x.hooks[i] = finishedHook{}
+			hook.Finished(x, nil)
+		}
+	}
+}
+
+type finishedHook struct{}
+
+func (finishedHook) Finished(*Exchange, error) {}
+
 // Finish closes the response's body and tunnel, and runs the hooks. Only the front calls it, after its last use
 // of the response. Further calls do nothing.
 func (x *Exchange) Finish(err error) {
@@ -347,6 +371,9 @@ func (x *Exchange) Finish(err error) {
 		return
 	}
 	x.finished = true
+	if x.Unsubscribed() {
+		err = nil
+	}
 	if x.Response.Body != nil {
 		x.Response.Body.Close()
 	}
@@ -358,7 +385,7 @@ func (x *Exchange) Finish(err error) {
 	}
 	clear(x.hooks)
 	clear(x.slots)
-	x.Table, x.OwnCluster, x.Recording = nil, nil, nil // so that an idle connection doesn't keep these values in memory
+	x.Table, x.OwnCluster, x.Recording, x.subscription = nil, nil, nil, nil // so that an idle connection doesn't keep these values in memory
 }
 
 // ResponseBroken is the FailureReason of a response that was cut off while the client waited for it.

@@ -71,10 +71,13 @@ func parseGRPCTimeout(value []byte) (timeout time.Duration, ok bool) {
 	return min(timeout, math.MaxInt64/unit) * unit, true
 }
 
-// TimeLeft returns the time until the deadline of a gRPC call, which is negative after it. ok is false if the request
-// has no deadline.
+// TimeLeft returns the time until the deadline of a gRPC call or of TimeLimit, which is negative after it. ok is false if
+// the request has no deadline.
 func (x *Exchange) TimeLeft() (left time.Duration, ok bool) {
 	timeout, ok := x.Request.GRPCTimeout()
+	if x.TimeLimit > 0 && (!ok || x.TimeLimit < timeout) {
+		timeout, ok = x.TimeLimit, true
+	}
 	if !ok || x.Started.IsZero() {
 		return 0, false
 	}
@@ -84,7 +87,7 @@ func (x *Exchange) TimeLeft() (left time.Duration, ok bool) {
 // deadlineSlack allows for services whose timers expire a little early, because they count whole ticks.
 const deadlineSlack = 10 * time.Millisecond
 
-// PastDeadline reports whether the request is a gRPC call whose deadline has come. A failure at that time says nothing
+// PastDeadline reports whether the request's deadline has come. A failure at that time says nothing
 // about the destination, which is expected to abort the call.
 func (x *Exchange) PastDeadline() bool {
 	left, ok := x.TimeLeft()

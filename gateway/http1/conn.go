@@ -45,9 +45,13 @@ type conn struct {
 	lastWaits    uint32 // value of waits in the sweeper's previous round
 	checkedWaits uint32 // value of waits when the sweeper last checked whether this idle connection's client has left
 	acceptedAt   int64  // coarse time when the connection was accepted
-	used         bool   // the connection has received a request
-	exchangeCtx  atomic.Pointer[requestContext]
-	relay        atomic.Pointer[relay] // nil unless a tunnel is open
+	// The sweeper's last call of checkSilence, and whether sent data was unacknowledged then.
+	silenceCheckedAt int64
+	wasAwaiting      bool
+
+	used        bool // the connection has received a request
+	exchangeCtx atomic.Pointer[requestContext]
+	relay       atomic.Pointer[relay] // nil unless a tunnel is open
 
 	// parkMu guards parkedIn, and all changes of state to and from parking and parked.
 	parkMu   sync.Mutex

@@ -2,6 +2,7 @@ package http1
 
 import (
 	"net/netip"
+	"slices"
 	"sync"
 )
 
@@ -20,7 +21,22 @@ func (s *Server) Recall(match func(by any, client netip.Addr) bool) (recalled in
 		}
 	}
 	ended.Wait()
+	if recalled > 0 && s.lastResponses.Load() {
+		s.recalledAtStop.Store(true)
+	}
 	return recalled
+}
+
+// onlyRecalledRemain reports whether a stopping server has recalled exchanges, and has no others.
+func (s *Server) onlyRecalledRemain() bool {
+	counter, counts := s.HTTP2.(interface{ InProgress() int })
+	if !s.recalledAtStop.Load() || (counts && counter.InProgress() > 0) {
+		return false
+	}
+	return !slices.ContainsFunc(s.all(), func(c *conn) bool {
+		ctx := c.exchangeCtx.Load()
+		return ctx.exchange.Load() != nil && !ctx.Recalled()
+	})
 }
 
 func (c *conn) recall(match func(by any, client netip.Addr) bool, ended *sync.WaitGroup) bool {

@@ -141,7 +141,10 @@ func (r *relay) goAway() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_ = r.c.conn.SetWriteDeadline(time.Now().Add(closeFrameTimeout)) // again: a write may have replaced the deadline
-	if !r.websocket || r.leaving || !r.frames.Between() || r.c.writeOnce(wsrelay.GoingAway) != nil || !r.c.closeWrite() {
+	if r.leaving {
+		return
+	}
+	if !r.websocket || !r.frames.Between() || r.c.writeOnce(wsrelay.GoingAway) != nil || !r.c.closeWrite() {
 		r.close()
 		return
 	}

@@ -222,6 +222,9 @@ func (t *requestState) readBody(p []byte) (int, error) {
 	t.c.beginWait()
 	n, err := t.x.Response.Body.Read(p)
 	t.c.endWait()
+	if err != nil && t.x.Unsubscribed() {
+		return n, io.EOF
+	}
 	if err != nil && err != io.EOF {
 		t.x.BodyErr = err
 	}

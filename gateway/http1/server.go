@@ -104,6 +104,8 @@ type Server struct {
 	accepting         sync.WaitGroup // counts the running calls of Serve
 	// lastResponses is true if connections are closed after their next response.
 	lastResponses atomic.Bool
+	// recalledAtStop is true if Recall has ended an exchange since then.
+	recalledAtStop atomic.Bool
 
 	loops loops
 
@@ -292,8 +294,11 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	case <-ended:
 		return nil
 	case <-time.After(2 * closeFrameTimeout): // for lingering connections and unresponsive clients
-		return ctx.Err()
 	}
+	if s.onlyRecalledRemain() { // their clients don't read, but no request is lost
+		return s.Close()
+	}
+	return ctx.Err()
 }
 
 // Connections returns the number of open connections.

@@ -52,6 +52,7 @@ func (s *Server) sweepAll(stop, before <-chan struct{}, ended chan<- struct{}) {
 		for _, c := range all {
 			c.sweep(now)
 			requests += c.watch()
+			c.checkSilence(now)
 			parker.sweep(c)
 			if draining && now-c.acceptedAt > int64(freshFor) {
 				c.closeIfFresh()
@@ -97,4 +98,26 @@ func (c *conn) watch() (waits int) {
 	}
 	c.lastWaits = wait
 	return waits
+}
+
+const (
+	// maxSilence is how long a client's host may acknowledge nothing that was sent to it. TCP's keep-alive only covers idle
+	// connections, and its retransmissions last 15 minutes. TCP_USER_TIMEOUT would also end a client that pauses in reading.
+	maxSilence = time.Minute
+	// checkSilenceEvery is the time between two checks of a connection.
+	checkSilenceEvery = 10 * time.Second
+)
+
+// checkSilence ends a connection in use whose client has vanished, also with HTTP/2 or a tunnel. That takes two checks,
+// because the first may be right after a packet that follows a long pause.
+func (c *conn) checkSilence(now int64) {
+	if now-max(c.acceptedAt, c.silenceCheckedAt) < int64(checkSilenceEvery) || c.state.Load() != busy {
+		return
+	}
+	c.silenceCheckedAt = now
+	stats := socket.StatsOfConn(c.conn)
+	if stats.Awaits && c.wasAwaiting && stats.Silence >= maxSilence {
+		c.cut()
+	}
+	c.wasAwaiting = stats.Awaits
 }

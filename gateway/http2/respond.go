@@ -220,7 +220,7 @@ func (s *stream) readPart(p []byte, left int64) (n int, last bool, err error) {
 		err = errLonger
 	case err == io.EOF && int64(n) < left:
 		err = io.ErrUnexpectedEOF
-	case err == io.EOF:
+	case err == io.EOF, err != nil && s.x.Unsubscribed():
 		return n, true, nil
 	}
 	if err != nil {

@@ -225,6 +225,20 @@ func (s *Server) Recall(match func(by any, client netip.Addr) bool) (recalled in
 	return recalled
 }
 
+// InProgress returns the number of exchanges that have neither ended nor been recalled.
+func (s *Server) InProgress() (n int) {
+	for _, c := range s.all() {
+		c.mu.Lock()
+		c.streams.each(func(each *stream) {
+			if !each.ctx.Recalled() {
+				n++
+			}
+		})
+		c.mu.Unlock()
+	}
+	return n
+}
+
 // sweepEvery is the time between two rounds of the sweeper. After every trimEvery rounds, the sweeper ends the
 // workers that were not needed during these rounds.
 const (

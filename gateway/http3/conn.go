@@ -23,24 +23,31 @@ import (
 // conn is a client's connection. Each conn has its own http3.Server. New connections therefore use the current
 // limits, and each connection can be shut down separately.
 type conn struct {
-	s       *Server
-	front   stdhttp.Front
-	server  http3.Server
-	windows *windows
-	stats   func() quic.ConnectionStats
-	busy    atomic.Int64 // requests in progress
-	ended   atomic.Int64 // when the last request ended, after epoch; 0 if none has
+	s        *Server
+	front    stdhttp.Front
+	server   http3.Server
+	windows  *windows
+	stats    func() quic.ConnectionStats
+	busy     atomic.Int64 // requests in progress
+	ended    atomic.Int64 // when the last request ended, after epoch; 0 if none has
+	answered atomic.Int64 // the same for requests that the handler has answered, except subscriptions
 }
 
 func newConn(s *Server) *conn {
 	c := &conn{s: s}
-	c.front = stdhttp.Front{Handler: exchange.HandlerFunc(s.check), Refuse: s.Refuse, Exchanges: &s.exchanges}
+	c.front = stdhttp.Front{Handler: c, Refuse: s.Refuse, Exchanges: &s.exchanges}
 	limits := s.limits()
 	c.server.Handler = c
 	c.server.MaxHeaderBytes = limits.MaxHead
 	c.server.ReadHeaderTimeout = limits.HeadTimeout
 	c.server.IdleTimeout = s.idleTimeout()
 	return c
+}
+
+// Serve implements exchange.Handler.
+func (c *conn) Serve(x *exchange.Exchange) {
+	x.OnFinish(c)
+	c.s.check(x)
 }
 
 // ServeHTTP handles one request. Each read of the request's body and each write of the response's body has a

@@ -4,14 +4,22 @@ import (
 	"context"
 	"time"
 
+	"grapevine/gateway/exchange"
 	"grapevine/internal/base/sleep"
 )
 
+// Closing a QUIC connection discards the data that is not acknowledged, and also the data that the client's program has
+// not read yet. Neither is known to the server. So it leaves the closing to the client, within these limits.
 const (
+	// keepForReading is how long a connection is kept after a response.
+	keepForReading = 30 * time.Second
+	// keepForEnd is the same after a subscription or a refusal, where nothing is lost if the client misses the end.
+	keepForEnd = 2 * time.Second
+	// goneAfter is how long a client may answer no packets before it counts as gone.
+	goneAfter = 10 * time.Second
+
 	// checkEvery is the interval at which a connection that is shutting down is checked.
 	checkEvery = 500 * time.Millisecond
-	// maxDelivery is how long after the last request a connection is kept for responses that are still on their way.
-	maxDelivery = 10 * time.Second
 	// probePackets is how many packets quic-go sends when an acknowledgement is overdue (RFC 9002 §6.2.4). A single packet
 	// without an answer can be an acknowledgement itself.
 	probePackets = 2
@@ -24,8 +32,20 @@ func (c *conn) endRequest() {
 	c.busy.Add(-1)
 }
 
-// leave tells the client to send no more requests. It closes the connection when all responses have arrived, or when ctx
-// ends. Clients may close it earlier.
+// Finished implements exchange.Hook.
+func (c *conn) Finished(x *exchange.Exchange, _ error) {
+	if !x.IsSubscription() {
+		c.answered.Store(int64(time.Since(epoch)))
+	}
+}
+
+// isWithin reports whether less than d has passed since a time after epoch, which is 0 for never.
+func isWithin(d time.Duration, at int64) bool {
+	return at != 0 && time.Since(epoch)-time.Duration(at) < d
+}
+
+// leave tells the client to send no more requests. It closes the connection when the client has had time to read all
+// responses, or when ctx ends. Most clients close it earlier.
 func (c *conn) leave(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -36,22 +56,24 @@ func (c *conn) leave(ctx context.Context) {
 	_ = c.server.Shutdown(ctx) // the only possible error is ctx.Err()
 }
 
-// awaitDelivery returns after two consecutive checks that find no request in progress and no response on its way. Closing
-// a QUIC connection discards the data that is not acknowledged, and quic-go doesn't report whether there is any. So the
-// counts of packets must show it: either packets flow, or the server's probes get no answer.
+// awaitDelivery returns after two consecutive checks that find no reason to keep the connection.
 func (c *conn) awaitDelivery(ctx context.Context) {
-	before, unanswered := c.stats(), uint64(0)
+	before := c.stats()
+	var unanswered uint64
+	heard := time.Now()
 	for quiet := 0; quiet < 2 && sleep.For(ctx, checkEvery); {
 		now := c.stats()
-		sent := now.PacketsSent - before.PacketsSent
-		unanswered += sent
+		unanswered += now.PacketsSent - before.PacketsSent
 		if now.PacketsReceived > before.PacketsReceived {
 			unanswered = 0
 		}
+		if unanswered == 0 {
+			heard = time.Now()
+		}
 		before = now
-		busy, ended := c.busy.Load() > 0, time.Duration(c.ended.Load())
-		recent := ended != 0 && time.Since(epoch)-ended < maxDelivery
-		if busy || recent && (sent > 0 || unanswered >= probePackets) {
+		gone := unanswered >= probePackets && time.Since(heard) >= goneAfter
+		reads := isWithin(keepForReading, c.answered.Load()) || isWithin(keepForEnd, c.ended.Load())
+		if c.busy.Load() > 0 || (reads && !gone) {
 			quiet = 0
 		} else {
 			quiet++

@@ -83,8 +83,30 @@ func TestShutdownResendsALostResponse(t *testing.T) {
 	}
 }
 
+// The response has arrived, but closing the connection would discard it.
+func TestShutdownWaitsForASlowReader(t *testing.T) {
+	for _, size := range []int{10, 200_000} {
+		synctest.Test(t, func(t *testing.T) {
+			body := strings.Repeat("a", size)
+			s := &http3.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) { text(x, body) })}
+			_, client, url := simulate(t, s)
+			response, err := client.Get(url)
+			ended := make(chan error, 1)
+			go func() { ended <- s.Shutdown(t.Context()) }()
+			time.Sleep(25 * time.Second)
+			if got := receive(t, response, err); got != body {
+				t.Errorf("got %d of %d bytes", len(got), size)
+			}
+			read := time.Now()
+			if err := <-ended; err != nil || time.Since(read) > time.Second {
+				t.Errorf("the server stopped %v after its client: %v", time.Since(read), err)
+			}
+		})
+	}
+}
+
 func TestShutdownDoesNotWaitLongForAClientThatIsGone(t *testing.T) {
-	for idleFor, want := range map[time.Duration]time.Duration{0: 10 * time.Second, 15 * time.Second: time.Second} {
+	for idleFor, want := range map[time.Duration]time.Duration{0: 10 * time.Second, 15 * time.Second: 10 * time.Second, 35 * time.Second: time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &http3.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) { text(x, "a") })}
 			router, client, url := simulate(t, s)

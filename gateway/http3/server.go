@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -21,6 +22,7 @@ import (
 	"grapevine/gateway/http1"
 	"grapevine/gateway/internal/inflight"
 	"grapevine/gateway/stdhttp"
+	"grapevine/internal/base/sleep"
 )
 
 const (
@@ -170,14 +172,28 @@ func (s *Server) Recall(match func(by any, client netip.Addr) bool) (recalled in
 }
 
 // Shutdown stops accepting connections, and tells the clients to send no more requests. It waits until the requests in
-// progress have ended. If ctx ends first, it closes all connections and returns ctx's error.
+// progress have ended, and the clients have had time to read the responses. Two seconds after ctx has ended, it closes
+// all connections. It returns ctx's error if that has aborted a request.
 func (s *Server) Shutdown(ctx context.Context) error {
+	open, closeAll := context.WithCancel(context.Background())
+	defer closeAll()
+	var aborted atomic.Bool
+	stop := context.AfterFunc(ctx, func() {
+		if sleep.For(open, keepForEnd) {
+			aborted.Store(s.exchanges.InProgress() > 0)
+			closeAll()
+		}
+	})
+	defer stop()
 	var leaving sync.WaitGroup
 	for _, c := range s.stop() {
-		leaving.Go(func() { c.leave(ctx) })
+		leaving.Go(func() { c.leave(open) })
 	}
 	leaving.Wait()
-	return ctx.Err()
+	if aborted.Load() {
+		return ctx.Err()
+	}
+	return nil
 }
 
 // Close ends all connections.

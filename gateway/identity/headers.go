@@ -91,7 +91,8 @@ func (r *rule) apply(x *exchange.Exchange) bool {
 	return true
 }
 
-// renew replaces the signed identity before another attempt, since a backend accepts each only once.
+// renew replaces the signed identity before another attempt, since a backend accepts each only once, and after a
+// wait, in which it may have expired.
 func (r *rule) renew(x *exchange.Exchange) {
 	if x.Request.Fields.Has(spec.IdentityHeader) { // else a transform of the route has removed it
 		x.Request.Fields.Set(spec.IdentityHeader, r.signer.sign(x, r.route))

@@ -31,6 +31,9 @@ type Gates struct {
 	LongLived Gate // long-lived connections, while their number is limited
 }
 
+// Reenter adds one to the count, even beyond the limit.
+func (g *Gate) Reenter() { g.n.Add(1) }
+
 // Leave subtracts one from the count.
 func (g *Gate) Leave() { g.n.Add(-1) }
 

@@ -48,6 +48,10 @@ func (m *mirror) duplicate(x *exchange.Exchange, to Target) *duplicate {
 	copied.Started, copied.Route, copied.CorrelationID, copied.TraceID = x.Started, x.Route, strings.Clone(x.CorrelationID), x.TraceID
 	inflight.Of(x).Attach(copied)
 	copied.Identity = x.Identity // for the claims of endpoints
+	if x.OnRetry != nil {        // it signs the identity again after a wait
+		copied.OnRetry = x.OnRetry
+		copied.Principal, copied.Tenant = strings.Clone(x.Principal), strings.Clone(x.Tenant)
+	}
 	from, r := &x.Request, &copied.Request
 	r.Method, r.Protocol, r.Scheme, r.Peer, r.Client = from.Method, from.Protocol, from.Scheme, from.Peer, from.Client
 	kept := make(memory, 0, len(from.Target)+len(from.Authority)+sizeOf(from.Fields))

@@ -21,6 +21,7 @@ type Edge struct {
 	together *together // nil: no limit for each client on all nodes
 	refusal  refusal
 	inside   *limit.Gate
+	waiting  *limit.Gate   // requests that have left inside for a wait
 	further  exchange.Step // step for the rate limit in the section's field rate; the zero Step if there is none
 	open     *Connections
 	memory   *memory
@@ -37,13 +38,13 @@ const inEdge = " in gateway/config/edge"
 // replace, or nil. The new Edge continues its counts. It counts only the requests of this node: for scope=cluster, use
 // Policies.NewEdge.
 func NewEdge(s *spec.Edge, further exchange.Step, open *Connections, before *Edge, c Counter) *Edge {
-	e := &Edge{settings: s.WithProfile(), written: new(*s), further: further, open: open, counter: c, inside: new(limit.Gate), memory: new(memory)}
+	e := &Edge{settings: s.WithProfile(), written: new(*s), further: further, open: open, counter: c, inside: new(limit.Gate), waiting: new(limit.Gate), memory: new(memory)}
 	limits := e.settings.PermitLimit + e.settings.GlobalConcurrencyLimit + e.settings.MaxLongLived + e.settings.MaxLongLivedPerClient + e.settings.MaxMemoryPercent
 	if s.Enabled != nil && !*s.Enabled || limits == 0 && s.MaxBodyBytes == 0 && further.Request == nil {
 		return nil
 	}
 	if before != nil {
-		e.inside, e.memory = before.inside, before.memory
+		e.inside, e.waiting, e.memory = before.inside, before.waiting, before.memory
 	}
 	if e.settings.PermitLimit > 0 {
 		rule := e.rule()
@@ -113,8 +114,29 @@ func (e *Edge) admitRequest(x *exchange.Exchange) bool {
 			return false
 		}
 		e.inside.HoldRequest(x)
+		x.WaitLimit = (*waitLimit)(e)
 	}
 	return true
+}
+
+// maxWaiting is how many requests may wait beside those within globalConcurrencyLimit, unless that limit is higher.
+const maxWaiting = 10_000
+
+// waitLimit keeps waiting requests out of globalConcurrencyLimit, so that one stuck cluster doesn't use it up.
+type waitLimit Edge
+
+func (w *waitLimit) BeginWait() bool {
+	if !w.waiting.Enter(int64(max(maxWaiting, w.settings.GlobalConcurrencyLimit))) {
+		return false
+	}
+	w.inside.Leave()
+	return true
+}
+
+// EndWait refuses no request: it has waited for its place already.
+func (w *waitLimit) EndWait() {
+	w.inside.Reenter()
+	w.waiting.Leave()
 }
 
 // take counts a request for its client, or only returns the client's state in a dry run.

@@ -32,3 +32,30 @@ func TestProfilesLimitNoConnectionsOnExemptPaths(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitingRequestsHaveABoundOfTheirOwn(t *testing.T) {
+	edge := rate.NewEdge(&spec.Edge{GlobalConcurrencyLimit: 1}, exchange.Step{}, new(rate.Connections), nil, noCounter{})
+	admit := func() (*exchange.Exchange, bool) {
+		x := new(exchange.Exchange)
+		x.Reset(context.Background())
+		x.Request.Target = []byte("/")
+		return x, edge.Admit(x)
+	}
+	var last *exchange.Exchange
+	for i := range 10_000 {
+		x, admitted := admit()
+		if !admitted || !x.BeginWait() {
+			t.Fatalf("request %d can't wait", i)
+		}
+		last = x
+	}
+	x, admitted := admit()
+	if !admitted || x.BeginWait() {
+		t.Fatalf("a further request is admitted: %t; it must not wait", admitted)
+	}
+	x.Finish(nil)
+	last.EndWait()
+	if _, admitted := admit(); admitted {
+		t.Error("a request doesn't count after its wait")
+	}
+}

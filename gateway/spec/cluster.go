@@ -35,6 +35,7 @@ type Cluster struct {
 
 	AdaptiveConcurrency *AdaptiveConcurrency `json:"adaptiveConcurrency,omitzero" access:"none" owner:"none" since:"2" doc:"reject requests while the cluster is overloaded, with a limit that follows its latency; absent: off"`
 	Queue               *Queue               `json:"queue,omitzero" access:"none" owner:"none" since:"3" doc:"let requests beyond maxConnections or maxConcurrent wait for a place; absent: they get 503"`
+	FinishAbandoned     bool                 `json:"finishAbandoned,omitzero" access:"none" owner:"none" since:"4" doc:"if a client leaves, still wait for the head of the backend's response, within the route's timeout, so that the request keeps its place within maxConnections and maxConcurrent"`
 	RefuseLocal         bool                 `json:"refuseLocal,omitzero" access:"none" owner:"none" since:"3" doc:"never connect to a loopback or link-local address, whatever the names of the destinations resolve to"`
 }
 
@@ -43,6 +44,8 @@ type Queue struct {
 	Timeout Duration `json:"timeout,omitzero" owner:"none" range:"1ms..1h" default:"30s" doc:"how long a request waits at most; it then gets 503"`
 	Size    int      `json:"size,omitzero" owner:"none" range:"1..100000" default:"1000" doc:"maximum number of requests that wait; further ones get 503"`
 	Scope   string   `json:"scope,omitzero" owner:"none" enum:"node|cluster" default:"node" doc:"node: each node has its own limits and queue; cluster: maxConnections, maxConcurrent, size and the order hold for all nodes together, for which a request may wait a round trip to another node"`
+
+	OwnerRegion string `json:"ownerRegion,omitzero" owner:"none" since:"4" doc:"with scope cluster, choose the node that counts the places among the nodes of this region, if it has any; absent: among all nodes"`
 }
 
 // AdaptiveConcurrency limits the requests that wait for a cluster, so that its latency stays near that without load.
@@ -170,7 +173,22 @@ func (cl *Cluster) check(c *checks) {
 	if cl.Queue != nil && cl.MaxConnections == 0 && cl.MaxConcurrent == 0 && !c.failed("maxConnections") && !c.failed("maxConcurrent") {
 		c.fault("queue", "needs a limit to wait for: set maxConnections or maxConcurrent")
 	}
+	if cl.Queue != nil && cl.MaxConnections > 0 && cl.LoadBalancing == "hash" {
+		c.notice("queue", "a request whose destination is full takes any other, so loadBalancing hash doesn't keep clients on their destinations: use affinity for that")
+	}
 	noticeMetadata(c, cl)
+}
+
+// maxRegion limits the bytes of queue.ownerRegion.
+const maxRegion = 128
+
+func (q *Queue) check(c *checks) {
+	switch {
+	case len(q.OwnerRegion) > maxRegion:
+		c.fault("ownerRegion", "must have at most %d bytes", maxRegion)
+	case q.OwnerRegion != "" && q.Scope != "cluster" && !c.failed("scope"):
+		c.fault("ownerRegion", "needs scope cluster, because only a shared queue has an owner")
+	}
 }
 
 func (a *Affinity) check(c *checks) {

@@ -86,7 +86,7 @@ type Edge struct {
 	Profile                string   `json:"profile,omitzero" access:"none" owner:"none" enum:"gateway|ui" doc:"defaults for the other fields; gateway: 120 requests per client in 1m, and 200 at the same time; ui: 300 per client in 1m, and 200 at the same time, exemptExtensions, and /hubs in bypassPathPrefixes; both: 10,000 long-lived connections on paths that are not exempt"`
 	PermitLimit            int      `json:"permitLimit,omitzero" access:"none" owner:"none" range:"1..1000000000" doc:"maximum number of requests of a client in a window"`
 	Window                 Duration `json:"window,omitzero" access:"none" owner:"none" range:"1s..24h" default:"1m" doc:"length of the window"`
-	GlobalConcurrencyLimit int      `json:"globalConcurrencyLimit,omitzero" access:"none" owner:"none" range:"1..10000000" doc:"maximum number of concurrent requests on a node, without established long-lived connections"`
+	GlobalConcurrencyLimit int      `json:"globalConcurrencyLimit,omitzero" access:"none" owner:"none" range:"1..10000000" doc:"maximum number of concurrent requests on a node, without established long-lived connections and those that wait in a queue or for hold"`
 	BypassPathPrefixes     []Prefix `json:"bypassPathPrefixes,omitzero" access:"none" owner:"none" doc:"paths that are not limited, with all paths below them; probes and /.well-known never are"`
 	ExemptExtensions       *bool    `json:"exemptExtensions,omitzero" access:"none" owner:"none" doc:"do not limit paths that end in a file extension"`
 	Rate                   Name     `json:"rate,omitzero" access:"none" owner:"refers:policy" doc:"a further limit under gateway/policies/, for example one for all requests of all nodes (by=all,scope=cluster)"`

@@ -34,6 +34,20 @@ func (e *Exchanges) Recall(match func(by any, client netip.Addr) bool) (recalled
 	return recalled
 }
 
+// InProgress returns the number of exchanges that have neither ended nor been recalled.
+func (e *Exchanges) InProgress() (n int) {
+	for s := range e.shards.All {
+		s.mu.Lock()
+		for l := range s.all {
+			if !l.Recalled() {
+				n++
+			}
+		}
+		s.mu.Unlock()
+	}
+	return n
+}
+
 // begin adds an exchange until end is called. Its context ends with parent, or by Recall.
 func (e *Exchanges) begin(parent context.Context) (ctx context.Context, l exchange.Leash, end func()) {
 	if e == nil {

@@ -416,7 +416,7 @@ func copyBody(w http.ResponseWriter, r *http.Request, x *exchange.Exchange) erro
 		case readErr == io.EOF && left > 0 && resp.ContentLength > 0:
 			x.BodyErr = io.ErrUnexpectedEOF
 			return x.BodyErr
-		case readErr == io.EOF:
+		case readErr == io.EOF, readErr != nil && x.Unsubscribed():
 			return nil
 		case readErr != nil:
 			x.BodyErr = readErr

@@ -2,8 +2,10 @@
 image: registry.example.com/grapevine:latest
 imagePullSecrets: [] # such as [{name: registry}]
 
-# How long a stopping node still accepts requests, so that the load balancer notices first. Its pod gets 55 more seconds.
+# How long a stopping node still accepts requests, so that the load balancer notices first.
 graceSeconds: 5
+# How long its requests may then take to finish. Its pod gets 25 seconds more than both together.
+stopTimeoutSeconds: 30
 
 voters:
   replicas: 3 # from 7 on, five of them vote

@@ -82,6 +82,7 @@ func (s *runSettings) flags() []runFlag {
 		boolFlag("dev", &s.Dev, "keep everything in memory"),
 		boolFlag("no-gateway", &s.NoGateway, "run without a proxy, for hosts of announced services; joins as an edge"),
 		parsedFlag("grace", &s.Grace, parseGrace, "when stopping, fail /ready but accept requests for `DURATION` (default 5s under a service manager, else 0s)"),
+		parsedFlag("stop-timeout", &s.Drain, parseStopTimeout, "after the grace period, wait up to `DURATION` for requests in progress (default 30s)"),
 		parsedFlag("max-store-size", &s.MaxStoreSize, parseStoreSize, "maximum `SIZE` of all keys and values of the cluster, for example 200MB (default: a quarter of this node's memory)"),
 	}
 }
@@ -221,6 +222,14 @@ func parseGrace(text string) (time.Duration, error) {
 		return 0, errors.New("not a duration from 0s to 24h, like 5s")
 	}
 	return cmp.Or(grace, -1), nil
+}
+
+func parseStopTimeout(text string) (time.Duration, error) {
+	timeout, err := time.ParseDuration(text)
+	if err != nil || timeout < time.Second || timeout > 24*time.Hour {
+		return 0, errors.New("not a duration from 1s to 24h, like 5m")
+	}
+	return timeout, nil
 }
 
 // commaWords splits words at commas, and drops empty parts.

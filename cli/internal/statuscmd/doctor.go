@@ -64,7 +64,7 @@ func runDoctor(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkKubernetes, e.checkMemory, e.checkExposure, e.checkListeners, e.checkUpgrade} {
+	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkQueues, e.checkKubernetes, e.checkMemory, e.checkExposure, e.checkListeners, e.checkUpgrade} {
 		check()
 	}
 	if s.Agent.Place.Network == "unix" {

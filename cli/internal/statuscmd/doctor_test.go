@@ -1,9 +1,11 @@
 package statuscmd
 
 import (
+	"strings"
 	"testing"
 
 	"grapevine/agent/api"
+	"grapevine/gateway"
 )
 
 // A majority of the voters must be alive.
@@ -20,6 +22,27 @@ func TestDoctorCountsVoters(t *testing.T) {
 		}
 		if level != row.level {
 			t.Errorf("%d of %d: %q, want %q", row.reachable, row.voters, level, row.level)
+		}
+	}
+}
+
+func TestDoctorFindsADistantOwner(t *testing.T) {
+	for q, want := range map[gateway.QueueStatus]string{
+		{RoundTripMs: 300, HeldMs: 100}:                     "unused for 75%",
+		{RoundTripMs: 300, HeldMs: 100, OwnerRegion: "far"}: "unused for 75%",
+		{RoundTripMs: 300, HeldMs: 5000}:                    "",
+		{RoundTripMs: 1, HeldMs: 1}:                         "",
+		{OwnerRegion: "naer"}:                               `no node in region "naer"`,
+	} {
+		q.Owner = "e"
+		e := examination{members: []api.Member{{Node: "e", Region: "far"}}}
+		e.checkOwner("c", &q)
+		got := ""
+		for _, f := range e.findings {
+			got += f.What
+		}
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%+v: got %q, want %q", q, got, want)
 		}
 	}
 }

@@ -158,13 +158,23 @@ func (c *counter) Finished(x *exchange.Exchange, _ error) {
 	}
 }
 
+// Subscribed counts a subscription when it begins, so that it isn't taken for a request that hangs.
+func (c *counter) Subscribed(x *exchange.Exchange) { c.Finished(x, nil) }
+
 // onlyRoute is the hook of a request that another hook counts for the node.
 type onlyRoute counter
 
 func (c *onlyRoute) Finished(x *exchange.Exchange, _ error) { (*counter)(c).add(x) }
 
+func (c *onlyRoute) Subscribed(x *exchange.Exchange) { c.Finished(x, nil) }
+
 func (c *counter) add(x *exchange.Exchange) {
 	switch status, cached := x.Response.Status, x.CacheResult(); {
+	case x.IsSubscription(): // its beginning is counted already, and a break counts like another request
+		if failure.BrokenByDestination(x) {
+			c.started.Add(1)
+			c.serverErrors.Add(1)
+		}
 	case status >= 500 || failure.BrokenByDestination(x):
 		c.serverErrors.Add(1)
 	case status >= 400:
@@ -172,6 +182,6 @@ func (c *counter) add(x *exchange.Exchange) {
 	case cached == exchange.CacheHit || cached == exchange.CacheStale || cached == exchange.CacheCollapsed:
 		c.cached.Add(1)
 	default:
-		c.byDuration[rollout.BucketOf(time.Since(x.Started))].Add(1)
+		c.byDuration[rollout.BucketOf(x.Latency())].Add(1)
 	}
 }

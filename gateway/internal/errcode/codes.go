@@ -53,7 +53,7 @@ var (
 	BadResponse               = served(502, "bad_response", "the scheme of the destination, and http2"+InCluster, "the backend closed the connection or reset the stream, or its response is not valid")
 	CircuitOpen               = served(503, "circuit_open", "resilience.circuitBreaker"+InCluster+"; agent clusters reset-breaker closes it", "the cluster's [circuit breaker](../guides/backends.md#circuit-breaker) is open, or a [limit](../guides/backends.md#concurrency-and-size-limits) is reached")
 	Overloaded                = served(503, "overloaded", "limits.maxConcurrent"+InRoute+", maxConcurrent or adaptiveConcurrency"+InCluster+", or gateway/config/edge", likePrevious)
-	QueueFull                 = served(503, "queue_full", "queue.size"+InCluster, "the cluster is busy, and its [queue](../guides/backends.md#queue) is full, or the request has waited in it for too long")
+	QueueFull                 = served(503, "queue_full", "queue.size"+InCluster, "the cluster is busy, and its [queue](../guides/queues.md) is full, or the request has waited in it for too long")
 	QueueTimeout              = served(503, "queue_timeout", "queue.timeout"+InCluster, likePrevious)
 	TooManyConnections        = served(503, NameOfTooManyConnections, "limits.maxLongLived"+InRoute+", maxLongLived"+InCluster+", or gateway/config/edge", "a limit for [long-lived connections](../guides/rate-limits.md#long-lived-connections) is reached")
 	ForwardAuthFailed         = served(503, "forward_auth_failed", "forwardAuth"+InRoute, "the service for [forward authentication](../guides/forward-auth.md) made no decision")

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/failure"
 )
 
 // client is a request that waits for a fetch. It is also the body of a response that is still arriving.
@@ -73,13 +74,22 @@ func (c *client) await(stale *entry) bool {
 	return true
 }
 
-// waitForHead returns false if the exchange ends first.
+// HoldsFetch reports whether a hook keeps a request to the backend open.
+func HoldsFetch(h exchange.Hook) bool {
+	_, is := h.(*client)
+	return is
+}
+
+// waitForHead returns false if the exchange ends first, or may not wait.
 func (c *client) waitForHead() bool {
 	f, x := c.fetch, c.lookup.x
+	arrived := f.stage.follow(x, f.head)
 	if !c.leads {
-		return c.wait(f.head)
+		if !arrived {
+			c.abandon()
+		}
+		return arrived
 	}
-	arrived := closesFirst(f.head, x)
 	f.leaderMu.Lock()
 	f.leader = nil
 	f.leaderMu.Unlock()
@@ -116,10 +126,13 @@ func closesFirst(done <-chan struct{}, x *exchange.Exchange) bool {
 	}
 }
 
-// abandon leaves the fetch because the exchange has ended.
+// abandon leaves the fetch because the exchange has ended, or may not wait.
 func (c *client) abandon() {
 	x := c.lookup.x
-	if !x.Recalled() {
+	switch {
+	case x.Context().Err() == nil:
+		failure.Unavailable(x, errcode.QueueFull, "Too many requests wait at the gateway.")
+	case !x.Recalled():
 		x.Reason = errcode.ClientGone.Name
 	}
 	x.SetCacheResult(exchange.CacheMiss)

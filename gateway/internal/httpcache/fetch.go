@@ -39,6 +39,7 @@ type fetch struct {
 	affinity   string
 	validates  bool // the request has the validators of stale
 	background bool // it has no leader
+	stage      waitStage
 
 	// Cache.mu guards these.
 	resource
@@ -147,6 +148,7 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 	f.ctx, f.cancel = context.WithCancel(l.policy.cache.ctx)
 	f.x = copyRequest(f.ctx, from)
 	f.x.Interim = f.relayInterim
+	f.x.WaitLimit = &f.stage
 	if stale != nil {
 		stale.users.add(oneReader)
 	}

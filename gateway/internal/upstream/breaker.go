@@ -93,7 +93,7 @@ func (g *clusterBreaker) outcome(x *exchange.Exchange) breaker.Outcome {
 // responses to requests that began before the breaker's window. The reason is that replacing a backend ends all its
 // streams at once. This is not a failure of the new backend.
 func (g *clusterBreaker) Finished(x *exchange.Exchange, _ error) {
-	if failure.BrokenByDestination(x) && time.Since(x.Started) < g.Policy().Window {
+	if failure.BrokenByDestination(x) && time.Since(x.Started)-x.Queued < g.Policy().Window {
 		g.Fail()
 	}
 }

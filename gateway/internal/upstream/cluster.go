@@ -21,6 +21,7 @@ type Cluster struct {
 	ID      string
 	Planned *plan.Cluster
 
+	registry     *Registry
 	region       string   // of this node
 	neighbors    []string // regions next to this node's
 	subsets      *subsets // nil: every destination can get every request
@@ -61,7 +62,7 @@ func (c *Cluster) AffinityCookie() string {
 }
 
 func (r *Registry) newCluster(planned *plan.Cluster) *Cluster {
-	return &Cluster{ID: planned.ID, Planned: planned, region: r.o.Region, neighbors: r.o.NeighborRegions}
+	return &Cluster{ID: planned.ID, Planned: planned, registry: r, region: r.o.Region, neighbors: r.o.NeighborRegions}
 }
 
 // equip gives a cluster its state and its destinations. before is the replaced cluster, or nil. The caller holds r.mu.

@@ -37,6 +37,8 @@ type Policy struct {
 	hold time.Duration
 	// route is the route of the client's request. It is nil for the gateway's own requests.
 	route *plan.Route
+	// includesWait is set if total includes the time in a queue, as for the gateway's own requests.
+	includesWait bool
 }
 
 // Forward sends x to a destination of the cluster, unless a limit or the circuit breaker refuses it.
@@ -130,7 +132,7 @@ func (c *Cluster) sendTo(l *lineup, x *exchange.Exchange, w *Policy) breaker.Out
 }
 
 func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker.Outcome {
-	next, err := c.firstWithPlace(l, x)
+	next, err := c.firstWithPlace(l, x, w)
 	if err != nil {
 		c.failInQueue(x, err)
 		return breaker.Void
@@ -189,7 +191,12 @@ func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 		to = own
 	}
 	start := time.Since(epoch)
-	err := to.RoundTrip(x, *b)
+	var err error
+	if c.Planned.Policy.FinishAbandoned {
+		err = c.roundTripToEnd(to, x, *b)
+	} else {
+		err = to.RoundTrip(x, *b)
+	}
 	took := time.Since(epoch) - start
 	x.Upstream += took
 	if err != nil {
@@ -232,6 +239,15 @@ func (c *Cluster) accept(x *exchange.Exchange, at int) breaker.Outcome {
 	return c.breaker.outcome(x)
 }
 
+// HoldsPlace reports whether a hook keeps a place at a destination, or within the cluster's maxConcurrent.
+func (c *Cluster) HoldsPlace(h exchange.Hook) bool {
+	switch h.(type) {
+	case *Destination, *queuedHook:
+		return true
+	}
+	return !c.isDelayed() && h == exchange.Hook(&c.state.inside.Requests)
+}
+
 func (c *Cluster) discard(x *exchange.Exchange, d *Destination) {
 	if x.Recording != nil {
 		spans.EndAttempt(x)
@@ -254,6 +270,7 @@ func NewPolicy(s *plan.Settings, route *plan.Route, to *plan.Cluster) Policy {
 func NewSidePolicy(s *plan.Settings, client *plan.Route, to *plan.Cluster, timeout time.Duration, retries *spec.Retry) Policy {
 	w := newPolicy(s, client, &spec.Route{Timeout: spec.Duration(timeout), IdleTimeout: spec.Duration(timeout), Retry: retries}, to, newRetry(retries))
 	w.bounds.Connect = min(w.bounds.Connect, timeout)
+	w.includesWait = true
 	return w
 }
 

@@ -37,12 +37,20 @@ func (c *Cluster) sendOrHold(x *exchange.Exchange, w *Policy) breaker.Outcome {
 		if left, ok := x.TimeLeft(); ok {
 			wait = min(wait, left)
 		}
-		if !sleep.For(x.Context(), wait) {
-			x.DropResponse()
+		if !x.BeginWait() {
+			return outcome
+		}
+		slept := sleep.For(x.Context(), wait)
+		endWait(x)
+		x.DropResponse()
+		if !slept {
 			failAttempt(x, &exchange.AttemptError{Phase: x.Ended(), Err: x.Context().Err()})
 			return breaker.Void
 		}
-		x.DropResponse()
+		if c.isUnderMaintenance(x, w) {
+			c.failInQueue(x, errMaintenance)
+			return breaker.Void
+		}
 		x.Reason = ""
 		outcome = c.newestFor(w).send(x, w)
 	}

@@ -27,7 +27,7 @@ func (r *Registry) queueFor(c *Cluster) *queue.Queue {
 	}
 	q := r.Queues.Open(c.ID, c.state.metrics.name())
 	q.Configure(queue.Settings{
-		MaxConnections: p.MaxConnections, MaxConcurrent: p.MaxConcurrent, Shared: p.Queue.Scope == "cluster",
+		MaxConnections: p.MaxConnections, MaxConcurrent: p.MaxConcurrent, Shared: p.Queue.Scope == "cluster", OwnerRegion: p.Queue.OwnerRegion,
 		Size: cmp.Or(p.Queue.Size, defaultQueueSize), Timeout: plan.FirstSet(defaultQueueTimeout, p.Queue.Timeout),
 	})
 	c.state.monitor.queue.Store(q)
@@ -39,37 +39,37 @@ const (
 	defaultQueueTimeout = 30 * time.Second
 )
 
-// tickets has the ticket of an exchange in the queue of the last cluster that it was sent to.
-var tickets exchange.Slot[*queue.Ticket]
+// queued has the request of an exchange in the queue of the last cluster that it was sent to.
+var queued exchange.Slot[*queue.Request]
 
-// ticketHook closes a ticket.
-type ticketHook queue.Ticket
+// queuedHook closes a request in a queue.
+type queuedHook queue.Request
 
-func (t *ticketHook) Finished(*exchange.Exchange, error) { (*queue.Ticket)(t).Close() }
+func (r *queuedHook) Finished(*exchange.Exchange, error) { (*queue.Request)(r).Close() }
 
-// ticket returns the ticket of an exchange in the cluster's queue, and takes one if it has none.
-func (c *Cluster) ticket(x *exchange.Exchange) *queue.Ticket {
-	t := tickets.Get(x)
-	if t == nil || t.Queue() != c.queue {
-		t = c.queue.Enter()
-		tickets.Set(x, t)
-		x.OnFinish((*ticketHook)(t))
+// inQueue returns the request of an exchange in the cluster's queue, and adds one if it has none.
+func (c *Cluster) inQueue(x *exchange.Exchange) *queue.Request {
+	r := queued.Get(x)
+	if r == nil || r.Queue() != c.queue {
+		r = c.queue.Enter()
+		queued.Set(x, r)
+		x.OnFinish((*queuedHook)(r))
 	}
-	return t
+	return r
 }
 
 // sendInTurn waits for a place, and sends x to the cluster that is the newest by then. So a destination that appears or
 // recovers receives the requests that wait.
 func (c *Cluster) sendInTurn(x *exchange.Exchange, w *Policy) {
 	now, preferred := c, queue.Destination(0)
-	err := wait(x, c.ticket(x), func() queue.Need {
+	err := c.wait(x, w, func() queue.Need {
 		now = c.newestFor(w)
 		if now.queue != c.queue || now.breaker != nil && now.breaker.Wait() > 0 {
 			return queue.Need{}
 		}
 		need := queue.Need{Slot: true}
 		if l := now.lineupFor(&x.Request, w.route); l != nil && now.Planned.Policy.MaxConnections > 0 {
-			need.Destinations = now.choices(l, &x.Request, now.indexOf(l, preferred))
+			need.Destinations = now.choices(l, &x.Request, preferred)
 		}
 		if len(need.Destinations) > 0 {
 			preferred = need.Destinations[0]
@@ -86,17 +86,39 @@ func (c *Cluster) sendInTurn(x *exchange.Exchange, w *Policy) {
 	}
 }
 
-// wait is Ticket.Wait for an exchange. Its error is one of package queue, or that of an attempt.
-func wait(x *exchange.Exchange, t *queue.Ticket, need func() queue.Need) error {
-	ctx, before := x.Context(), t.Waited
+// wait is Request.Wait for an exchange. Its error is one for isQueueError, or that of an attempt.
+func (c *Cluster) wait(x *exchange.Exchange, w *Policy, need func() queue.Need) error {
+	if w.includesWait {
+		x.TimeLimit = time.Since(x.Started) + w.total - x.Queued - x.Upstream
+	}
+	ctx := x.Context()
 	if left, ok := x.TimeLeft(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, left)
 		defer cancel()
 	}
-	err := t.Wait(ctx, need)
-	x.Queued += max(t.Waited-before, 1)
+	r := c.inQueue(x)
+	before, waited := r.Waited, false
+	r.MayWait = func() bool {
+		waited = x.BeginWait()
+		return waited
+	}
+	err := r.Wait(ctx, func() queue.Need {
+		if c.isUnderMaintenance(x, w) {
+			return queue.Need{}
+		}
+		return need()
+	})
+	x.Queued += max(r.Waited-before, 1)
+	if waited {
+		endWait(x)
+	}
+	if x.Queued < w.total/10 { // the destination has nearly all of its time, so a timeout is its failure
+		x.TimeLimit = 0
+	}
 	switch {
+	case err == nil && c.isUnderMaintenance(x, w):
+		return errMaintenance
 	case err == nil || isQueueError(err):
 		return err
 	case x.Context().Err() == nil:
@@ -105,7 +127,9 @@ func wait(x *exchange.Exchange, t *queue.Ticket, need func() queue.Need) error {
 	return &exchange.AttemptError{Phase: x.Ended(), Err: err}
 }
 
-func isQueueError(err error) bool { return err == queue.ErrFull || err == queue.ErrTimeout }
+func isQueueError(err error) bool {
+	return err == queue.ErrFull || err == queue.ErrTimeout || err == errMaintenance
+}
 
 func (c *Cluster) failInQueue(x *exchange.Exchange, err error) {
 	switch err {
@@ -113,41 +137,49 @@ func (c *Cluster) failInQueue(x *exchange.Exchange, err error) {
 		failure.Unavailable(x, errcode.QueueFull, fmt.Sprintf("Cluster %s is busy, and its queue is full.", c.ID))
 	case queue.ErrTimeout:
 		failure.Unavailable(x, errcode.QueueTimeout, fmt.Sprintf("Cluster %s had no free place for the request in time.", c.ID))
+	case errMaintenance:
+		c.registry.Maintenance.TurnAway(x, c.ID)
 	default:
 		failAttempt(x, err)
 	}
 }
 
-// choices returns the destinations at which a request's first attempt may take a place. preferred is the index of the
-// one to begin with, or -1 for the balancer's choice. A request that belongs to a destination waits for that one.
-func (c *Cluster) choices(l *lineup, x *exchange.Request, preferred int) []queue.Destination {
+// choices returns the destinations at which a request's first attempt may take a place. They begin with preferred, which
+// may be 0, if the balancer still uses that. A request that belongs to a destination waits for that one.
+func (c *Cluster) choices(l *lineup, x *exchange.Request, preferred queue.Destination) []queue.Destination {
 	if own := c.own(l, x); own >= 0 {
 		return []queue.Destination{c.idOf(own)}
 	}
-	if preferred < 0 {
-		preferred = c.first(l, x)
+	first := c.indexOf(l, preferred)
+	if first < 0 || slices.Contains(l.rest, first) {
+		first = c.first(l, x)
 	}
-	return c.choicesAfter(l, preferred, nil)
+	return c.choicesAfter(l, first, nil)
 }
 
-// choicesAfter returns first, and then the other usable destinations except those in tried, the balancer's before the
-// rest. It returns nil if first is -1.
+// choicesAfter returns first, and then the destinations that are as good, except those in tried. Worse ones are for
+// requests that can reach no better one, and a full destination can be reached. It returns nil if first is -1.
 func (c *Cluster) choicesAfter(l *lineup, first int, tried []int) []queue.Destination {
 	if first < 0 {
 		return nil
 	}
 	choices := []queue.Destination{c.idOf(first)}
-	var later []queue.Destination
+	rank := c.rank(l, first)
 	for step := 1; step < len(c.destinations); step++ {
-		switch i := (first + step) % len(c.destinations); {
-		case !l.keepsClients[i] || slices.Contains(tried, i):
-		case l.use(i, c.destinations[i]) == UseYes:
+		i := (first + step) % len(c.destinations)
+		if l.keepsClients[i] && !slices.Contains(tried, i) && c.rank(l, i) <= rank {
 			choices = append(choices, c.idOf(i))
-		default:
-			later = append(later, c.idOf(i))
 		}
 	}
-	return append(choices, later...)
+	return choices
+}
+
+// rank returns the grade of a destination, or -1 if the balancer uses it.
+func (c *Cluster) rank(l *lineup, i int) int {
+	if l.use(i, c.destinations[i]) == UseYes {
+		return -1
+	}
+	return c.grade(c.destinations[i])
 }
 
 func (c *Cluster) idOf(i int) queue.Destination {
@@ -178,27 +210,26 @@ func (c *Cluster) maxConnections() int64 {
 }
 
 // firstWithPlace is like first, with a place from the queue if one is needed. Usually, sendInTurn has it already.
-func (c *Cluster) firstWithPlace(l *lineup, x *exchange.Exchange) (int, error) {
+func (c *Cluster) firstWithPlace(l *lineup, x *exchange.Exchange, w *Policy) (int, error) {
 	if !c.queuesForDestinations() {
 		return c.first(l, &x.Request), nil
 	}
-	if held := c.indexOf(l, c.ticket(x).Destination()); held >= 0 {
+	if held := c.indexOf(l, c.inQueue(x).Destination()); held >= 0 {
 		return held, nil
 	}
 	first := c.first(l, &x.Request)
 	if own := c.own(l, &x.Request); own >= 0 {
-		return c.reserve(l, x, own, []queue.Destination{c.idOf(own)})
+		return c.reserve(l, x, w, own, []queue.Destination{c.idOf(own)})
 	}
-	return c.reserve(l, x, first, c.choicesAfter(l, first, nil))
+	return c.reserve(l, x, w, first, c.choicesAfter(l, first, nil))
 }
 
 // reserve waits for a place at one of the choices, and returns its index. first is the index of the first choice.
-func (c *Cluster) reserve(l *lineup, x *exchange.Exchange, first int, choices []queue.Destination) (int, error) {
-	t := c.ticket(x)
-	if err := wait(x, t, func() queue.Need { return queue.Need{Destinations: choices} }); err != nil {
+func (c *Cluster) reserve(l *lineup, x *exchange.Exchange, w *Policy, first int, choices []queue.Destination) (int, error) {
+	if err := c.wait(x, w, func() queue.Need { return queue.Need{Destinations: choices} }); err != nil {
 		return first, err
 	}
-	if held := c.indexOf(l, t.Destination()); held >= 0 {
+	if held := c.indexOf(l, c.inQueue(x).Destination()); held >= 0 {
 		return held, nil
 	}
 	return first, nil
@@ -207,6 +238,6 @@ func (c *Cluster) reserve(l *lineup, x *exchange.Exchange, first int, choices []
 // vacate gives up the place of an attempt that has ended without a response for the client.
 func (c *Cluster) vacate(x *exchange.Exchange) {
 	if c.queue != nil {
-		c.ticket(x).LeaveDestination()
+		c.inQueue(x).LeaveDestination()
 	}
 }

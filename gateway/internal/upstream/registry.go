@@ -6,6 +6,7 @@
 package upstream
 
 import (
+	"context"
 	"log/slog"
 	"net"
 	"sync"
@@ -47,10 +48,15 @@ type Registry struct {
 	Health *health.Monitor
 	// Queues has the queues of all clusters.
 	Queues *queue.Set
+	// Maintenance must be set before the first request. If it is nil, there is never one.
+	Maintenance Maintenance
 	// Sockets connects to unix sockets.
 	Sockets *unixsock.Dialer
 
-	o         Options
+	o Options
+	// stopping ends the attempts that no client waits for, see Abort.
+	stopping  context.Context
+	abort     context.CancelFunc
 	metrics   *metrics
 	protected protected
 	plain     *net.Dialer // refuses the protected address
@@ -88,6 +94,7 @@ func NewRegistry(o Options) *Registry {
 		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source, o.HideVariables)), o: o, metrics: newMetrics(o.Labels),
 		Queues: queue.NewSet(o.Logger), pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
 	}
+	r.stopping, r.abort = context.WithCancel(context.Background())
 	r.plain, r.Sockets = r.protected.dialer(), unixsock.NewDialer(o.SocketRoots)
 	r.unchecked = r.Health.NewGroup("", func() {}).Member("", nil)
 	return r

@@ -130,11 +130,14 @@ func (c *Cluster) retry(x *exchange.Exchange, w *Policy, l *lineup, at int, err 
 		}
 		if c.queuesForDestinations() {
 			before := x.Queued
-			next, err = c.reserve(l, x, next, c.choicesAfter(l, next, t.tried))
+			next, err = c.reserve(l, x, w, next, c.choicesAfter(l, next, t.tried))
 			if err != nil {
 				return at, err
 			}
 			t.deadline = t.deadline.Add(x.Queued - before)
+			if left, ok := x.TimeLeft(); ok && left < time.Until(t.deadline) {
+				t.deadline = time.Now().Add(left)
+			}
 		}
 		at, err = next, t.attempt(next)
 	}
@@ -158,6 +161,9 @@ func (t *retrying) attempt(next int) error {
 // next returns the index of the destination for the next attempt, or -1.
 func (t *retrying) next(err error) int {
 	if time.Until(t.deadline) <= 0 || errors.Is(err, errDeadline) {
+		return -1
+	}
+	if t.c.Planned.Policy.FinishAbandoned && t.x.Context().Err() != nil {
 		return -1
 	}
 	if noDestinationReached(err) {

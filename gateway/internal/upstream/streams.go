@@ -12,10 +12,10 @@ type stream Cluster
 // HoldStream marks an exchange as a WebSocket or an event stream, and counts it until it ends.
 func (c *Cluster) HoldStream(x *exchange.Exchange) {
 	c.start()
-	x.Hold((*stream)(c))
+	x.HoldStream((*stream)(c))
 	c.state.streams.Add(1)
-	if t := tickets.Get(x); t != nil && limit.IsLongLived(&x.Request) { // as in limit.BeginStream
-		t.LeaveSlot()
+	if r := queued.Get(x); r != nil && limit.IsLongLived(&x.Request) { // as in limit.BeginStream
+		r.LeaveSlot()
 	}
 	x.OnFinish((*streamOfCluster)(c.state))
 }
@@ -27,6 +27,8 @@ func Holder(by any) (id string, isStream bool) {
 		return c.ID, false
 	case *stream:
 		return c.ID, true
+	case *exchange.Subscription:
+		return Holder(c.Owner)
 	}
 	return "", false
 }

@@ -17,7 +17,7 @@ import (
 // redial is the pause between two attempts to open a stream.
 const redial = 200 * time.Millisecond
 
-// link tells one owner about this node's tickets in all of its queues, over one stream at a time. Its methods for tickets
+// link tells one owner about this node's requests in all of its queues, over one stream at a time. Its methods for requests
 // do nothing for a nil link.
 type link struct {
 	set     *Set
@@ -26,51 +26,51 @@ type link struct {
 	wake    chan struct{}
 
 	// mu guards the fields below.
-	mu      sync.Mutex
-	tickets map[uint64]*Ticket
-	used    time.Time // when it last had a ticket
-	heard   time.Time // the last reply, or the time from which one is expected
-	end     func()    // ends the current stream; nil while there is none
-	changed []*Ticket // since the last write on that stream
-	beatDue bool
+	mu       sync.Mutex
+	requests map[uint64]*Request
+	used     time.Time  // when it last had a request
+	heard    time.Time  // the last reply, or the time from which one is expected
+	end      func()     // ends the current stream; nil while there is none
+	changed  []*Request // since the last write on that stream
+	beatDue  bool
 }
 
 func newLink(s *Set, node string) *link {
-	return &link{set: s, node: node, session: rand.Text(), wake: make(chan struct{}, 1), tickets: map[uint64]*Ticket{}}
+	return &link{set: s, node: node, session: rand.Text(), wake: make(chan struct{}, 1), requests: map[uint64]*Request{}}
 }
 
-func (l *link) add(t *Ticket) {
+func (l *link) add(r *Request) {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.tickets) == 0 {
+	if len(l.requests) == 0 {
 		l.heard = time.Now()
 	}
-	l.tickets[t.id] = t
+	l.requests[r.id] = r
 }
 
-func (l *link) remove(t *Ticket) {
+func (l *link) remove(r *Request) {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
-	delete(l.tickets, t.id)
+	delete(l.requests, r.id)
 	l.used = time.Now()
 	l.mu.Unlock()
-	l.send(t)
+	l.send(r)
 }
 
-// send makes sure that the owner learns the ticket's current claim.
-func (l *link) send(t *Ticket) {
+// send makes sure that the owner learns the request's current state.
+func (l *link) send(r *Request) {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.end != nil { // a new stream begins with all tickets
-		l.changed = append(l.changed, t)
+	if l.end != nil { // a new stream begins with all requests
+		l.changed = append(l.changed, r)
 	}
 	notify.Wake(l.wake)
 }
@@ -84,17 +84,17 @@ func (l *link) touch() {
 func (l *link) isIdle() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.tickets) == 0 && time.Since(l.used) > idleAfter
+	return len(l.requests) == 0 && time.Since(l.used) > idleAfter
 }
 
-// run keeps a stream open while there are tickets, until ctx is done or the link has been idle for long.
+// run keeps a stream open while there are requests, until ctx is done or the link has been idle for long.
 func (l *link) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	var streams sync.WaitGroup
 	defer streams.Wait()
 	defer cancel()
 	streams.Go(func() {
-		for l.awaitTicket(ctx) {
+		for l.awaitRequest(ctx) {
 			l.talk(ctx)
 			sleep.For(ctx, redial)
 		}
@@ -106,13 +106,13 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-// tick sends a sign of life, and ends a stream whose owner sends none. It returns the queues with tickets.
+// tick sends a sign of life, and ends a stream whose owner sends none. It returns the queues with requests.
 func (l *link) tick() map[*Queue]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	queues := map[*Queue]bool{}
-	for _, t := range l.tickets {
-		queues[t.queue] = true
+	for _, r := range l.requests {
+		queues[r.queue] = true
 	}
 	if len(queues) > 0 && l.end != nil {
 		l.beatDue = true
@@ -124,10 +124,10 @@ func (l *link) tick() map[*Queue]bool {
 	return queues
 }
 
-func (l *link) awaitTicket(ctx context.Context) bool {
+func (l *link) awaitRequest(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		l.mu.Lock()
-		busy := len(l.tickets) > 0
+		busy := len(l.requests) > 0
 		l.mu.Unlock()
 		if busy {
 			return true
@@ -151,7 +151,7 @@ func (l *link) talk(ctx context.Context) {
 		return // the queues notice that their owner is silent
 	}
 	l.mu.Lock()
-	l.end, l.heard, l.beatDue, l.changed = cancel, time.Now(), true, slices.Collect(maps.Values(l.tickets))
+	l.end, l.heard, l.beatDue, l.changed = cancel, time.Now(), true, slices.Collect(maps.Values(l.requests))
 	l.mu.Unlock()
 	var halves sync.WaitGroup
 	halves.Go(func() {
@@ -170,13 +170,13 @@ func (l *link) talk(ctx context.Context) {
 	l.end, l.changed = nil, nil
 }
 
-func (l *link) receive(r reply) bool {
+func (l *link) receive(answer reply) bool {
 	l.mu.Lock()
-	t := l.tickets[r.ID]
+	r := l.requests[answer.ID]
 	l.heard = time.Now()
 	l.mu.Unlock()
-	if t != nil {
-		t.queue.receive(l, r)
+	if r != nil {
+		r.queue.receive(l, answer)
 	}
 	return true
 }
@@ -193,7 +193,7 @@ func (l *link) write(ctx context.Context, stream io.Writer) {
 	}
 }
 
-// takeUpdates returns what the owner doesn't know yet. Claims that wait come last, in their order of arrival, so that none
+// takeUpdates returns what the owner doesn't know yet. Requests that wait come last, in their order of arrival, so that none
 // receives a place that another one has.
 func (l *link) takeUpdates() (updates []update) {
 	l.mu.Lock()
@@ -202,8 +202,8 @@ func (l *link) takeUpdates() (updates []update) {
 	l.mu.Unlock()
 	slices.SortFunc(changed, byArrival)
 	var waiting []update
-	for _, t := range slices.Compact(changed) {
-		if u := t.updateFor(l); u.waits() {
+	for _, r := range slices.Compact(changed) {
+		if u := r.updateFor(l); u.waits() {
 			waiting = append(waiting, u)
 		} else {
 			updates = append(updates, u)
@@ -216,18 +216,18 @@ func (l *link) takeUpdates() (updates []update) {
 	return updates
 }
 
-func (t *Ticket) updateFor(l *link) update {
-	q := t.queue
+func (r *Request) updateFor(l *link) update {
+	q := r.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.link != l || q.tickets[t.id] == nil {
-		return update{ID: t.id}
+	if q.link != l || q.requests[r.id] == nil {
+		return update{ID: r.id}
 	}
-	u := update{ID: t.id, Version: t.version, Queue: q.name, claim: t.claim}
-	if t.waits() {
-		u.Age = time.Since(t.since)
+	u := update{ID: r.id, Version: r.version, Queue: q.name, Region: q.settings.OwnerRegion, state: r.state}
+	if r.waits() {
+		u.Age = time.Since(r.since)
 	}
-	if t.waits() && !t.admitted {
+	if r.waits() && !r.admitted {
 		u.Size = q.settings.Size
 	}
 	return u

@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// owner has the ledgers of the queues whose tickets other nodes send to this one. It keeps nothing for a queue without
-// tickets.
+// owner has the schedulers of the queues whose requests other nodes send to this one. It keeps nothing for a queue without
+// requests.
 type owner struct {
 	sent *atomic.Uint64
 
-	// mu guards the fields below, and all fields of books, accounts and loans.
+	// mu guards the fields below, and all fields of queues, sessions and requests.
 	mu       sync.Mutex
 	views    []pastView // the current view is last; earlier ones are kept for settle
-	books    map[string]*book
-	accounts map[string]*account // by session
+	queues   map[string]*ownedQueue
+	sessions map[string]*session // by id
 }
 
 type pastView struct {
@@ -23,16 +23,17 @@ type pastView struct {
 	until time.Time
 }
 
-// book is the ledger of one queue.
-type book struct {
-	ledger
-	name  string
-	loans int
-	timer *time.Timer // ends the pause of a new owner; may be nil
+// ownedQueue is the scheduler of one queue.
+type ownedQueue struct {
+	scheduler
+	name     string
+	region   string // in which its owner is chosen, as of the latest update
+	requests int
+	timer    *time.Timer // ends the pause of a new owner; may be nil
 }
 
 func (o *owner) init(sent *atomic.Uint64) {
-	o.sent, o.views, o.books, o.accounts = sent, []pastView{{}}, map[string]*book{}, map[string]*account{}
+	o.sent, o.views, o.queues, o.sessions = sent, []pastView{{}}, map[string]*ownedQueue{}, map[string]*session{}
 }
 
 func (o *owner) setView(v *View) {
@@ -43,68 +44,68 @@ func (o *owner) setView(v *View) {
 		o.views = o.views[1:]
 	}
 	o.views = append(o.views, pastView{view: v})
-	for _, b := range o.books {
-		o.review(b)
+	for _, q := range o.queues {
+		o.review(q)
 	}
 }
 
-// review pauses a book unless this node has been its owner for settle. o.mu is held.
-func (o *owner) review(b *book) {
-	b.stopTimer()
-	b.paused = false
-	for i := len(o.views) - 1; i >= 0 && !b.paused; i-- {
+// review pauses a queue unless this node has been its owner for settle. o.mu is held.
+func (o *owner) review(q *ownedQueue) {
+	q.stopTimer()
+	q.paused = false
+	for i := len(o.views) - 1; i >= 0 && !q.paused; i-- {
 		past := o.views[i]
 		left := settle - time.Since(past.until)
 		switch {
-		case past.view != nil && past.view.ownerOf(b.name).ID == past.view.Self:
+		case past.view != nil && past.view.ownerOf(q.name, q.region).ID == past.view.Self:
 		case past.until.IsZero():
-			b.paused = true
+			q.paused = true
 		case left > 0:
-			b.paused = true
-			b.timer = time.AfterFunc(left, func() {
+			q.paused = true
+			q.timer = time.AfterFunc(left, func() {
 				o.mu.Lock()
 				defer o.mu.Unlock()
-				if o.books[b.name] == b {
-					o.review(b)
+				if o.queues[q.name] == q {
+					o.review(q)
 				}
 			})
 		}
 	}
-	b.dispatch()
+	q.dispatch()
 }
 
-func (b *book) stopTimer() {
-	if b.timer != nil {
-		b.timer.Stop()
-		b.timer = nil
+func (q *ownedQueue) stopTimer() {
+	if q.timer != nil {
+		q.timer.Stop()
+		q.timer = nil
 	}
 }
 
-// takeBook returns the book of a queue for one more loan, and putBook takes it back. o.mu is held.
-func (o *owner) takeBook(name string) *book {
-	b := o.books[name]
-	if b == nil {
-		b = &book{name: name}
-		o.books[name] = b
-		o.review(b)
+// takeQueue returns a queue for one more request, and putQueue releases it. o.mu is held.
+func (o *owner) takeQueue(name, region string) *ownedQueue {
+	q := o.queues[name]
+	if q == nil {
+		q = &ownedQueue{name: name, region: region}
+		o.queues[name] = q
+		o.review(q)
 	}
-	b.loans++
-	return b
+	q.requests++
+	return q
 }
 
-func (o *owner) putBook(b *book) {
-	b.loans--
-	if b.loans == 0 {
-		b.stopTimer()
-		delete(o.books, b.name)
+func (o *owner) putQueue(q *ownedQueue) {
+	q.requests--
+	if q.requests == 0 {
+		q.stopTimer()
+		delete(o.queues, q.name)
 	}
 }
 
-// close forgets all accounts, and stops their timers.
+// close forgets all sessions, and stops their timers.
 func (o *owner) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, a := range o.accounts {
-		a.drop()
+	for _, s := range o.sessions {
+		s.drop()
 	}
 }

@@ -18,6 +18,8 @@ type Settings struct {
 	Timeout                       time.Duration
 	// Shared makes the limits and the order hold for all nodes together.
 	Shared bool
+	// OwnerRegion is the region whose nodes own a shared queue, or "".
+	OwnerRegion string
 }
 
 // Queue is the queue of one cluster on one node. It is safe for concurrent use.
@@ -26,29 +28,35 @@ type Queue struct {
 	name    string
 	changes atomic.Uint64 // calls of Changed
 
-	// mu guards the fields below, and most fields of the tickets. It is taken before the locks of the set and of links.
+	// mu guards the fields below, and most fields of the requests. It is taken before the locks of the set and of links.
 	mu        sync.Mutex
 	settings  Settings
 	metrics   series
-	ledger    ledger
-	tickets   map[uint64]*Ticket
-	outdated  []*Ticket // those that have waited since before the last change, the oldest first
-	used      time.Time // when the last request arrived
-	view      *View     // in which owner was chosen; nil if the queue is not shared
-	owner     Node      // the zero Node if there is none
-	link      *link     // nil without an owner, and while there are no tickets
-	heard     time.Time // when the owner last showed that it serves the queue
-	elsewhere int       // requests of other nodes that waited then
-	// probe is a ticket without a request, which exists while the node is alone: it has an owner, but decides itself.
-	// The owner reports on every queue with tickets, so the node notices when it is served again.
-	probe *Ticket
+	scheduler scheduler
+	requests  map[uint64]*Request
+	outdated  []*Request // those that have waited since before the last change, the oldest first
+	used      time.Time  // when the last request arrived
+	view      *View      // in which owner was chosen; nil if the queue is not shared
+	owner     Node       // the zero Node if there is none
+	link      *link      // nil without an owner, and while there are no requests
+	heard     time.Time  // when the owner last showed that it serves the queue
+	elsewhere int        // requests of other nodes that waited then
+	// roundTrip is how long the owner takes to answer, and held how long a request keeps its place.
+	roundTrip, held average
+	// probe is a request that wants nothing. It exists while the node is alone: it has an owner, but decides itself.
+	// The owner reports on every queue with requests, so the node notices when it is served again.
+	probe *Request
 }
 
 // Configure sets or replaces the settings. Requests that wait use them after the next call of Changed.
 func (q *Queue) Configure(s Settings) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	moved := s.OwnerRegion != q.settings.OwnerRegion
 	q.settings = s
+	if moved {
+		q.owner = q.view.ownerOf(q.name, s.OwnerRegion)
+	}
 	q.route()
 }
 
@@ -58,47 +66,47 @@ func (q *Queue) Changed() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.changes.Add(1)
-	q.outdated = slices.DeleteFunc(slices.Collect(maps.Values(q.tickets)), func(t *Ticket) bool { return !t.waits() })
+	q.outdated = slices.DeleteFunc(slices.Collect(maps.Values(q.requests)), func(r *Request) bool { return !r.waits() })
 	slices.SortFunc(q.outdated, byArrival)
 	q.wakeOutdated()
 }
 
-func byArrival(a, b *Ticket) int { return cmp.Compare(a.id, b.id) }
+func byArrival(a, b *Request) int { return cmp.Compare(a.id, b.id) }
 
 // wakeOutdated wakes the oldest request that has not noticed the last change. q.mu is held.
 func (q *Queue) wakeOutdated() {
 	for ; len(q.outdated) > 0; q.outdated = q.outdated[1:] {
-		if t := q.outdated[0]; t.waits() && t.changes != q.changes.Load() {
-			notify.Wake(t.wake)
+		if r := q.outdated[0]; r.waits() && r.changes != q.changes.Load() {
+			notify.Wake(r.wake)
 			return
 		}
 	}
 	q.outdated = nil
 }
 
-// add returns a new ticket. q.mu is held.
-func (q *Queue) add() *Ticket {
-	t := &Ticket{queue: q, id: q.set.lastID.Add(1), wake: make(chan struct{}, 1)}
-	t.since, t.onGrant = time.Now(), t.grantedHere
-	q.tickets[t.id] = t
-	if len(q.tickets) == 1 {
+// add returns a new request. q.mu is held.
+func (q *Queue) add() *Request {
+	r := &Request{queue: q, id: q.set.lastID.Add(1), wake: make(chan struct{}, 1)}
+	r.since, r.onGrant = time.Now(), r.grantedHere
+	q.requests[r.id] = r
+	if len(q.requests) == 1 {
 		q.route()
 	} else {
-		q.link.add(t)
+		q.link.add(r)
 	}
-	return t
+	return r
 }
 
-func (q *Queue) remove(t *Ticket) {
-	delete(q.tickets, t.id)
-	q.link.remove(t)
-	q.ledger.set(&t.entry, claim{})
-	if len(q.tickets) == 0 {
+func (q *Queue) remove(r *Request) {
+	delete(q.requests, r.id)
+	q.link.remove(r)
+	q.scheduler.set(&r.scheduled, state{})
+	if len(q.requests) == 0 {
 		q.link = nil
 	}
 }
 
-// route chooses the owner, and moves the tickets to it. q.mu is held.
+// route chooses the owner, and moves the requests to it. q.mu is held.
 func (q *Queue) route() {
 	view := q.set.view.Load()
 	if !q.settings.Shared {
@@ -106,21 +114,21 @@ func (q *Queue) route() {
 	}
 	wasWithout := q.view != nil && q.owner.ID == "" && !q.view.isLone()
 	if view != q.view {
-		q.view, q.owner = view, view.ownerOf(q.name)
+		q.view, q.owner = view, view.ownerOf(q.name, q.settings.OwnerRegion)
 	}
 	var to *link
-	if len(q.tickets) > 0 && q.owner.ID != "" {
+	if len(q.requests) > 0 && q.owner.ID != "" {
 		to = q.set.linkTo(q.owner.ID)
 	}
 	asked := false
 	if from := q.link; to != from {
 		q.link, q.heard, q.elsewhere = to, time.Now(), 0
-		for _, t := range q.tickets {
-			from.remove(t)
-			to.add(t)
-			if t.version > 0 {
+		for _, r := range q.requests {
+			from.remove(r)
+			to.add(r)
+			if r.version > 0 {
 				asked = true
-				t.report()
+				r.report()
 			}
 		}
 	}
@@ -133,10 +141,10 @@ func (q *Queue) route() {
 	q.decide()
 }
 
-// decide lets the node's own ledger grant places unless an owner does. q.mu is held.
+// decide lets the node's own scheduler grant places unless an owner does. q.mu is held.
 func (q *Queue) decide() {
-	q.ledger.paused, q.ledger.divisor = q.link != nil && q.probe == nil, q.view.gateways()
-	q.ledger.dispatch()
+	q.scheduler.paused, q.scheduler.divisor = q.link != nil && q.probe == nil, q.view.gateways()
+	q.scheduler.dispatch()
 }
 
 // goAlone makes the node use its share of the limits until the owner serves the queue again. q.mu is held.
@@ -157,77 +165,49 @@ func (q *Queue) endProbe() {
 	}
 }
 
-// check is called regularly while the queue has tickets on a link.
+// check is called regularly while the queue has requests on a link.
 func (q *Queue) check(l *link) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
 	case q.link != l:
-	case q.probe != nil && len(q.tickets) == 1 && time.Since(q.used) > idleAfter:
+	case q.probe != nil && len(q.requests) == 1 && time.Since(q.used) > idleAfter:
 		q.endProbe()
 	case time.Since(q.heard) >= patience:
 		q.goAlone()
 	}
 }
 
-// receive handles what the owner at the end of a link says about a ticket, or about the queue.
-func (q *Queue) receive(l *link, r reply) {
+// receive handles what the owner at the end of a link says about a request, or about the queue.
+func (q *Queue) receive(l *link, answer reply) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.link != l {
 		return
 	}
-	if r.Paused {
-		if r.Waiting > q.settings.Size {
+	if answer.Paused {
+		if answer.Waiting > q.settings.Size {
 			q.goAlone()
 		}
 		return
 	}
-	if t := q.tickets[r.ID]; t != nil && t.version == r.Version && t.waits() { // otherwise a newer claim is on its way
-		switch r.Result {
-		case resultGranted:
-			q.ledger.replace(&t.entry, t.granted(r.At))
-		case resultFull:
-			t.refused = true
-		}
-		notify.Wake(t.wake)
+	r := q.requests[answer.ID]
+	if r != nil && r.waits() && !r.answered {
+		r.answered = true
+		q.roundTrip.add(time.Since(r.asked))
 	}
-	q.heard, q.elsewhere = time.Now(), max(0, r.Waiting-q.ledger.waiting.Len())
+	if r != nil && r.version == answer.Version && r.waits() { // otherwise a newer state is on its way
+		switch answer.Result {
+		case resultGranted:
+			q.scheduler.replace(&r.scheduled, r.granted(answer.At))
+		case resultFull:
+			r.refused = true
+		}
+		notify.Wake(r.wake)
+	}
+	q.heard, q.elsewhere = time.Now(), max(0, answer.Waiting-q.scheduler.waiting.Len())
 	if q.probe != nil {
 		q.set.logger.Info("the owner of a queue serves it again", "cluster", q.name, "owner", q.owner.Name)
 		q.endProbe()
 	}
-}
-
-// Status describes the queue of a cluster on one node.
-type Status struct {
-	Waiting   int     `json:"waiting" doc:"this node's requests that wait for a place"`
-	WaitMs    float64 `json:"waitMs" doc:"how long the oldest of them has waited, in milliseconds"`
-	Size      int     `json:"size" doc:"maximum number of requests that wait"`
-	Scope     string  `json:"scope" doc:"node, or cluster if the limits and the order hold for all nodes together"`
-	Elsewhere int     `json:"elsewhere,omitempty" doc:"requests that wait on other nodes; only known while this node has requests for the cluster"`
-	Owner     string  `json:"owner,omitempty" doc:"the node that counts the places of all nodes; absent if there is none"`
-	Alone     bool    `json:"alone,omitempty" doc:"no owner serves this node, so it uses its share of the limits"`
-}
-
-// Status returns the current state. It returns nil for a nil Queue.
-func (q *Queue) Status() *Status {
-	if q == nil {
-		return nil
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.route() // an idle queue has not noticed changes of the nodes
-	s := &Status{Waiting: q.ledger.waiting.Len(), Size: q.settings.Size, Scope: "node", Owner: q.owner.Name}
-	s.Alone = q.probe != nil || q.owner.ID == "" && q.view.gateways() > 1
-	if q.settings.Shared {
-		s.Scope = "cluster"
-	}
-	if q.link != nil && !s.Alone {
-		s.Elsewhere = q.elsewhere
-	}
-	if oldest := q.ledger.waiting.Front(); oldest != nil {
-		s.WaitMs = float64(time.Since(oldest.Value.(*entry).since).Microseconds()) / 1000
-	}
-	return s
 }

@@ -19,7 +19,7 @@ type Set struct {
 	logger  *slog.Logger
 	metrics *metrics
 	owner   owner
-	lastID  atomic.Uint64        // of tickets
+	lastID  atomic.Uint64        // of requests
 	view    atomic.Pointer[View] // nil while the node is in no cluster
 	sent    atomic.Uint64        // messages to other nodes and to this one
 
@@ -47,12 +47,12 @@ func (s *Set) Open(cluster, label string) *Queue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.queues[cluster] == nil {
-		s.queues[cluster] = &Queue{set: s, name: cluster, tickets: map[uint64]*Ticket{}, metrics: series{all: s.metrics, label: label}}
+		s.queues[cluster] = &Queue{set: s, name: cluster, requests: map[uint64]*Request{}, metrics: series{all: s.metrics, label: label}}
 	}
 	return s.queues[cluster]
 }
 
-// Drop forgets a queue, which may be nil. Its tickets remain valid.
+// Drop forgets a queue, which may be nil. Its requests remain valid.
 func (s *Set) Drop(q *Queue) {
 	if q == nil {
 		return
@@ -69,6 +69,13 @@ func (s *Set) all() []*Queue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.queues))
+}
+
+// Changed calls Queue.Changed for all queues.
+func (s *Set) Changed() {
+	for _, q := range s.all() {
+		q.Changed()
+	}
 }
 
 // Statuses returns the state of each queue, by the id of its cluster.
@@ -100,14 +107,14 @@ func (s *Set) SetView(v View) {
 func (s *Set) reroute() {
 	for _, q := range s.all() {
 		q.mu.Lock()
-		if len(q.tickets) > 0 {
+		if len(q.requests) > 0 {
 			q.route()
 		}
 		q.mu.Unlock()
 	}
 }
 
-// Serve lends places to the node at the other end of a stream, until that ends or the set is closed. It closes the stream.
+// Serve grants places to the node at the other end of a stream, until that ends or the set is closed. It closes the stream.
 func (s *Set) Serve(stream io.ReadWriteCloser) { s.owner.serve(s.ctx, stream) }
 
 // Close ends all streams, and waits for the goroutines of the set. Each queue then uses its share of the limits.

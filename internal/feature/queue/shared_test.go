@@ -73,7 +73,7 @@ func (n *network) agree(dead *Set) {
 	var owners []Node
 	for i, s := range n.sets {
 		if s != dead {
-			owners = append(owners, Node{ID: fmt.Sprint(i), Name: fmt.Sprint(i)})
+			owners = append(owners, Node{ID: fmt.Sprint(i), Name: fmt.Sprint(i), Region: fmt.Sprint("r", i)})
 		}
 	}
 	for i, s := range n.sets {
@@ -96,9 +96,9 @@ func (n *network) open(name string, limit, size int) (queues []*Queue) {
 	return queues
 }
 
-// request is a ticket that waits in the background.
+// request is a request that waits in the background.
 type request struct {
-	*Ticket
+	*Request
 	cancel func()
 	done   chan error
 	state  string
@@ -107,7 +107,7 @@ type request struct {
 func (n *network) send(q *Queue) *request {
 	time.Sleep(time.Millisecond)
 	ctx, cancel := context.WithCancel(n.t.Context())
-	r := &request{Ticket: q.Enter(), cancel: cancel, done: make(chan error, 1), state: "waits"}
+	r := &request{Request: q.Enter(), cancel: cancel, done: make(chan error, 1), state: "waits"}
 	go func() { r.done <- r.Wait(ctx, func() Need { return Need{Destinations: []Destination{1}} }) }()
 	synctest.Wait()
 	return r
@@ -173,6 +173,27 @@ func TestNewOwnerRebuildsTheCount(t *testing.T) {
 		n.want("waits waits", c, d)
 		time.Sleep(2 * beat)
 		n.want("holds waits", c, d)
+	})
+}
+
+// A region without a live node is like none.
+func TestOwnerIsInItsRegion(t *testing.T) {
+	onNetwork(t, 3, func(t *testing.T, n *network) {
+		queues := n.open("q", 1, 10)
+		byHash := queues[0].Status().Owner
+		for region, owner := range map[string]string{"r0": "0", "r1": "1", "r2": "2", "nowhere": byHash, "": byHash} {
+			for _, q := range queues {
+				q.Configure(Settings{MaxConnections: 1, Size: 10, Timeout: time.Minute, Shared: true, OwnerRegion: region})
+			}
+			first, second := n.send(queues[1]), n.send(queues[2])
+			n.want("holds waits", first, second)
+			first.Close()
+			n.want("holds", second)
+			second.Close()
+			if s := queues[2].Status(); s.Owner != owner || s.Alone {
+				t.Errorf("with region %q, the queue is %+v, want the owner %s", region, s, owner)
+			}
+		}
 	})
 }
 

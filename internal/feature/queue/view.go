@@ -1,7 +1,9 @@
 package queue
 
+import "slices"
+
 // Node is a node that may own queues.
-type Node struct{ ID, Name string }
+type Node struct{ ID, Name, Region string }
 
 // View is what a node knows about its cluster. It is immutable.
 type View struct {
@@ -27,15 +29,20 @@ func (v *View) gateways() int {
 }
 
 // ownerOf returns the zero Node if a queue has no owner. v may be nil. With rendezvous hashing, only the queues of a node
-// that comes or goes change their owner.
-func (v *View) ownerOf(queue string) (owner Node) {
+// that comes or goes change their owner. If a node is in region, which may be empty, nodes elsewhere are left out.
+func (v *View) ownerOf(queue, region string) (owner Node) {
 	if v == nil || v.isLone() {
 		return owner
 	}
 	var best uint64
 	name := uint64(DestinationAt(queue))
+	restricted := region != "" && slices.ContainsFunc(v.Owners, func(n Node) bool { return n.Region == region })
 	for _, n := range v.Owners {
-		if score := mix(name ^ mix(uint64(DestinationAt(n.ID)))); score >= best {
+		if restricted && n.Region != region {
+			continue
+		}
+		score := mix(name ^ mix(uint64(DestinationAt(n.ID))))
+		if score >= best {
 			owner, best = n, score
 		}
 	}

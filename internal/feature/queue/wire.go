@@ -9,42 +9,44 @@ import (
 )
 
 // A stream has one JSON object on each line: updates to the owner, and replies from it. The format is of feature level 3.
-// An update has the whole claim of a ticket and replaces the previous one. So a lost grant, or one that crosses an update,
-// needs no repair, and a new stream or a new owner only needs the latest update of each ticket.
+// An update has the whole state of a request and replaces the previous one. So a lost grant, or one that crosses an update,
+// needs no repair, and a new stream or a new owner only needs the latest update of each request.
 
 const (
-	// beat is the time between two signs of life, in both directions, while a stream has tickets.
+	// beat is the time between two signs of life, in both directions, while a stream has requests.
 	beat = 500 * time.Millisecond
 	// patience is how long a node waits for its owner before it uses its share, and how long an owner keeps the places of
 	// a node that is silent.
 	patience = 3 * time.Second
-	// settle is how long a new owner only collects claims. In that time, the other nodes learn of the change.
+	// settle is how long a new owner only collects requests. In that time, the other nodes learn of the change.
 	settle = 2 * time.Second
-	// idleAfter is how long a stream without tickets stays open.
+	// idleAfter is how long a stream without requests stays open.
 	idleAfter = time.Minute
 
-	// maxDestinations limits the destinations of one claim, and maxLine a line with that many.
+	// maxDestinations limits the destinations of one request, and maxLine a line with that many.
 	maxDestinations = 10_000
 	maxLine         = 256 << 10
 )
 
 // update is a message to the owner. The first one has only Session. One without an ID is a sign of life, and the first
-// of these follows the tickets that existed when the stream was opened.
+// of these follows the requests that existed when the stream was opened.
 type update struct {
 	// Session is a random text that identifies a link across its streams.
 	Session string `json:"session,omitempty"`
 	ID      uint64 `json:"id,omitempty"`
 	Version uint64 `json:"version,omitempty"`
-	// Queue is empty if the ticket was closed, or has another owner now.
+	// Queue is empty if the request was closed, or has another owner now.
 	Queue string `json:"queue,omitempty"`
-	claim
+	// Region is Settings.OwnerRegion. It is of feature level 4.
+	Region string `json:"region,omitempty"`
+	state
 	// Age is how long the request has been in the queue. It is no time of day, because clocks may differ.
 	Age time.Duration `json:"age,omitempty"`
 	// Size is the number of waiting requests from which this one is refused. 0: it is never refused.
 	Size int `json:"size,omitempty"`
 }
 
-// reply is a message from the owner, about a ticket's queue, and with a Result also about that version of the ticket.
+// reply is a message from the owner, about a request's queue, and with a Result also about that version of the request.
 type reply struct {
 	ID      uint64      `json:"id"`
 	Version uint64      `json:"version,omitempty"`

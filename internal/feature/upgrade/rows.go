@@ -57,6 +57,11 @@ func Rows() []Row {
 				"begin to count; check that the limit still fits",
 		},
 		{
+			From: fourth, IfYou: "have a cluster with a `queue`", keys: clustersWithQueue,
+			Then: "requests wait for a busy destination, in place of using a degraded one or one in another region; " +
+				"set preferRegion to false if other regions should share the load",
+		},
+		{
 			From: third, IfYou: "cache a route that sends its own", keys: cachedWithOwnCredential,
 			Then: "anonymous requests begin to share cached responses although the route adds a credential; " +
 				"let the backend send private for those that must not be stored",
@@ -207,6 +212,11 @@ func uncheckedBindings(v Values) []string {
 		}
 		return false
 	})
+}
+
+func clustersWithQueue(v Values) []string {
+	type cluster struct{ Queue object }
+	return matching(v, "gateway/clusters/", func(c cluster) bool { return c.Queue != nil })
 }
 
 func policiesWithQuota(v Values) []string {

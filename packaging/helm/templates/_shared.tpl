@@ -14,8 +14,8 @@ annotations: {{ toJson . }}
 {{- end }}
 
 {{- define "grapevine.podSpec" -}}
-# A node stops at most 50 seconds after its grace period.
-terminationGracePeriodSeconds: {{ add .Values.graceSeconds 55 }}
+# A node stops at most 20 seconds after its grace period and its stop timeout.
+terminationGracePeriodSeconds: {{ add .Values.graceSeconds (.Values.stopTimeoutSeconds | default 30) 25 }}
 {{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
 {{- with get $.role $field }}
 {{ $field }}: {{ toJson . }}
@@ -46,7 +46,13 @@ terminationGracePeriodSeconds: {{ add .Values.graceSeconds 55 }}
 {{- if ne (int .Values.graceSeconds) 5 }}
 - {name: AGENT_GRACE, value: {{ int .Values.graceSeconds }}s}
 {{- end }}
+{{- if ne (int (.Values.stopTimeoutSeconds | default 30)) 30 }}
+- {name: AGENT_STOP_TIMEOUT, value: {{ int .Values.stopTimeoutSeconds }}s}
+{{- end }}
 {{- range .role.env }}
+{{- if eq .name "AGENT_STOP_TIMEOUT" }}
+{{- fail "stopTimeoutSeconds sets AGENT_STOP_TIMEOUT and the pod's time to stop: remove the variable from env" }}
+{{- end }}
 {{- if and (eq .name "AGENT_GRACE") (ne (int $.Values.graceSeconds) 5) }}
 {{- fail "graceSeconds sets AGENT_GRACE: remove it from env" }}
 {{- end }}

@@ -234,3 +234,21 @@ func TestEjectionsEndWithTheCanary(t *testing.T) {
 	f.Txn(endCanary)
 	testutil.Eventually(t, "the destination returns", func() bool { return len(f.Gateway.FailedDestinations()) == 0 })
 }
+
+// An open subscription is no request that hangs, and its end is not counted again.
+func TestCanaryCountsASubscriptionWhenItBegins(t *testing.T) {
+	f := startCanaryNode(t, "me", "")
+	address, _ := gatewaytest.StreamBackend(t)
+	startCanary(f, "a", canaryRoute, gatewaytest.Route("/{**rest}", address))
+	want := func(when string) {
+		counts := f.Gateway.CanaryReport(t.Context(), rollout.Question{Canary: "a"}).Counts[canaryRoute]
+		if counts.Successes() != 1 || counts.Requests() != 1 || counts.Unfinished() != 0 {
+			t.Errorf("%s its end: %+v", when, counts)
+		}
+	}
+	stream, _ := f.OpenStream("Accept: text/event-stream")
+	want("before")
+	stream.Close()
+	f.AwaitMetric(t, `grapevine_requests_total{class="2xx",route="shop"}`, 1)
+	want("after")
+}

@@ -13,10 +13,13 @@ import (
 	"grapevine/internal/service"
 )
 
-// Nodes serve this stream from feature level 3. Read-only edges borrow places, but own none.
+// Read-only edges take places, but own no queue.
 var stream = peer.NewStream("/node/queues").FromReadOnly()
 
-// recheck is the time between two looks at the nodes while some are absent. Whether they are the majority can change
+// ownerLevel is the feature level from which nodes serve the stream.
+const ownerLevel = 3
+
+// recheck is the time between two looks at the nodes while some are absent, or their level is unknown. Both can change
 // without a signal.
 const recheck = time.Second
 
@@ -33,12 +36,12 @@ func New(n *service.Node) service.Service {
 		return stream.Open(ctx, n.Peers, node)
 	})
 	stream.Serve(n.Router, queues.Serve)
-	changed, absent := look(n, queues)
+	changed, unsettled := look(n, queues)
 	return service.Service{Run: func(ctx context.Context) error {
 		defer queues.Close()
 		for ctx.Err() == nil {
 			var again <-chan time.Time
-			if absent {
+			if unsettled {
 				again = time.After(recheck)
 			}
 			select {
@@ -46,23 +49,30 @@ func New(n *service.Node) service.Service {
 			case <-again:
 			case <-ctx.Done():
 			}
-			changed, absent = look(n, queues)
+			changed, unsettled = look(n, queues)
 		}
 		return nil
 	}}
 }
 
 // look tells the queues about the nodes. changed is closed when they may have changed.
-func look(n *service.Node, queues *queue.Set) (changed <-chan struct{}, someAbsent bool) {
+func look(n *service.Node, queues *queue.Set) (changed <-chan struct{}, unsettled bool) {
 	gateways, changed := n.Peers.Gateways()
 	absent, cutOff := n.Peers.Absent()
+	unsettled = len(absent) > 0 || cutOff
 	v := queue.View{Self: n.ID, Gateways: len(gateways) + len(absent)}
 	for m := range n.Peers.Members() {
-		if m.Alive && !m.ReadOnly && !cutOff {
-			v.Owners = append(v.Owners, queue.Node{ID: m.ID, Name: m.Name})
+		if !m.Alive || m.ReadOnly || cutOff {
+			continue
+		}
+		facts, known := n.Peers.Facts(m.ID)
+		tooOld := known && facts.Level < ownerLevel
+		unsettled = unsettled || !known || tooOld
+		if !tooOld {
+			v.Owners = append(v.Owners, queue.Node{ID: m.ID, Name: m.Name, Region: m.Region})
 		}
 	}
 	slices.SortFunc(v.Owners, func(a, b queue.Node) int { return cmp.Compare(a.ID, b.ID) })
 	queues.SetView(v)
-	return changed, len(absent) > 0 || cutOff
+	return changed, unsettled
 }

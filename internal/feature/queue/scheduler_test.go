@@ -7,14 +7,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// After any sequence of changes, the ledger is within its limits, no entry waits for a free place, and no entry was
+// After any sequence of changes, the scheduler is within its limits, no request waits for a free place, and no request was
 // overtaken by a younger one that took a place which it could have used.
-func TestLedger(t *testing.T) {
+func TestScheduler(t *testing.T) {
 	const maxSlots, maxAt = 3, 2
 	rapid.Check(t, func(t *rapid.T) {
-		var l ledger
-		entries, hadSlot := make([]*entry, 8), map[*entry]bool{}
-		fits := func(c claim) bool {
+		var l scheduler
+		entries, hadSlot := make([]*scheduled, 8), map[*scheduled]bool{}
+		fits := func(c state) bool {
 			free := len(c.Wants) == 0
 			for _, d := range c.Wants {
 				free = free || l.at[d] < maxAt
@@ -22,31 +22,31 @@ func TestLedger(t *testing.T) {
 			return free && (!c.WantsSlot || l.slots < maxSlots)
 		}
 		for i := range entries {
-			e := &entry{since: time.Unix(int64(i), 0)}
+			e := &scheduled{since: time.Unix(int64(i), 0)}
 			entries[i] = e
 			e.onGrant = func() {
-				taken := claim{Slot: !hadSlot[e], At: e.At}
+				taken := state{Slot: !hadSlot[e], At: e.At}
 				l.count(taken, -1)
 				defer l.count(taken, 1)
 				for j, older := range entries[:i] {
-					if older.waits() && fits(older.claim) {
-						t.Fatalf("entry %d has overtaken entry %d", i, j)
+					if older.waits() && fits(older.state) {
+						t.Fatalf("scheduled %d has overtaken scheduled %d", i, j)
 					}
 				}
 			}
 		}
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
-			e, c := rapid.SampledFrom(entries).Draw(t, "entry"), claim{}
+			e, c := rapid.SampledFrom(entries).Draw(t, "scheduled"), state{}
 			if rapid.Bool().Draw(t, "asks") {
-				c = claim{Slot: e.Slot, WantsSlot: !e.Slot, MaxSlots: maxSlots, MaxAt: maxAt}
+				c = state{Slot: e.Slot, WantsSlot: !e.Slot, MaxSlots: maxSlots, MaxAt: maxAt}
 				c.Wants = rapid.SliceOfN(rapid.SampledFrom([]Destination{1, 3}), 0, 2).Draw(t, "wants")
 			}
 			hadSlot[e] = c.Slot
 			l.set(e, c)
 			slots, at := 0, map[Destination]int{}
 			for i, e := range entries {
-				if e.waits() && fits(e.claim) {
-					t.Fatalf("entry %d waits for a free place", i)
+				if e.waits() && fits(e.state) {
+					t.Fatalf("scheduled %d waits for a free place", i)
 				}
 				if e.Slot {
 					slots++
@@ -54,7 +54,7 @@ func TestLedger(t *testing.T) {
 				at[e.At]++
 			}
 			if slots != l.slots || slots > maxSlots || at[1] != l.at[1] || at[3] != l.at[3] || max(at[1], at[3]) > maxAt {
-				t.Fatalf("the entries hold %d slots and %v, and the ledger counts %d and %v", slots, at, l.slots, l.at)
+				t.Fatalf("the entries hold %d slots and %v, and the scheduler counts %d and %v", slots, at, l.slots, l.at)
 			}
 		}
 	})

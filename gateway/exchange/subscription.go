@@ -1,0 +1,65 @@
+package exchange
+
+import (
+	"bytes"
+	"sync/atomic"
+	"time"
+)
+
+// Subscription is a WebSocket, or an event stream in answer to a GET. Its client can reconnect, so a stop may end it.
+// Every other exchange is a request, however it is answered. See docs/design/layout.md#subscriptions.
+type Subscription struct {
+	// Owner is the argument of HoldStream. The Subscription itself is the owner for the Leash.
+	Owner any
+
+	head  time.Duration // from Exchange.Started to the response's head
+	ended atomic.Bool
+}
+
+// IsEventStream reports whether the fields are those of a response with server-sent events.
+func (f Fields) IsEventStream() bool {
+	kind, _, _ := bytes.Cut(f.Get("Content-Type"), []byte(";"))
+	return EqualName(bytes.TrimSpace(kind), "text/event-stream")
+}
+
+// IsStream reports whether the response has switched protocols, or is an event stream without a length.
+func (r *Response) IsStream() bool {
+	return r.Tunnel != nil || (r.ContentLength < 0 && r.Fields.IsEventStream())
+}
+
+// HoldStream is like Hold for an exchange whose response is a stream. It also decides whether that is a Subscription.
+// Hooks with a method Subscribed(*Exchange) are then called, before IsSubscription begins to return true.
+func (x *Exchange) HoldStream(owner any) {
+	subscribes := x.Request.Method == "GET"
+	if x.Response.Tunnel != nil {
+		subscribes = x.Request.Upgrade == "websocket"
+	}
+	if !subscribes {
+		x.Hold(owner)
+		return
+	}
+	for _, hook := range x.hooks {
+		if h, ok := hook.(interface{ Subscribed(*Exchange) }); ok {
+			h.Subscribed(x)
+		}
+	}
+	x.subscription = &Subscription{Owner: owner, head: time.Since(x.Started)}
+	x.Hold(x.subscription)
+}
+
+// IsSubscription reports whether the response has begun a Subscription.
+func (x *Exchange) IsSubscription() bool { return x.subscription != nil }
+
+// End marks the subscription as complete, so that the recall that must follow is no failure.
+func (s *Subscription) End() { s.ended.Store(true) }
+
+// Unsubscribed reports whether Subscription.End was called. The front then treats an error of the response's body as its end.
+func (x *Exchange) Unsubscribed() bool { return x.subscription != nil && x.subscription.ended.Load() }
+
+// Latency returns the time from Started until now, or until the response's head for a subscription.
+func (x *Exchange) Latency() time.Duration {
+	if x.subscription != nil {
+		return x.subscription.head
+	}
+	return time.Since(x.Started)
+}

@@ -1,0 +1,46 @@
+package upstream
+
+import (
+	"context"
+
+	"grapevine/gateway/exchange"
+)
+
+// A synchronous worker doesn't notice that a connection was closed, and goes on with its job. With finishAbandoned, the
+// attempt goes on too, so that the worker's place doesn't seem free.
+
+// roundTripToEnd is like to.RoundTrip, but a client that leaves ends the attempt only once the response has begun.
+func (c *Cluster) roundTripToEnd(to transport, x *exchange.Exchange, b bounds) error {
+	client, leash := x.Context(), x.Leash
+	if client.Err() != nil {
+		return &exchange.AttemptError{Phase: x.Ended(), Destination: x.Destination, Err: client.Err()}
+	}
+	ctx, cancel := context.WithCancel(c.registry.stopping)
+	returned := make(chan struct{})
+	context.AfterFunc(client, func() { // at the latest when the exchange has finished
+		select {
+		case <-returned:
+		default:
+			if leash == nil || !leash.Recalled() {
+				<-returned
+			}
+		}
+		cancel()
+	})
+	x.SetContext(ctx)
+	defer x.SetContext(client)
+	defer close(returned)
+	err := to.RoundTrip(x, b)
+	if client.Err() == nil || (err != nil && isDestinationFailure(err)) {
+		return err
+	}
+	if x.Response.Tunnel != nil {
+		x.Response.Tunnel.Close()
+		x.Response.Tunnel = nil
+	}
+	x.DropResponse()
+	return &exchange.AttemptError{Phase: x.Ended(), Destination: x.Destination, Err: client.Err()}
+}
+
+// Abort ends the attempts of clusters with finishAbandoned, so that nothing waits for them when the gateway closes.
+func (r *Registry) Abort() { r.abort() }
