@@ -68,7 +68,7 @@ func (d *disk) saveChanges(changes ...fileChange) error {
 				return err
 			}
 		}
-		return nil
+		return saveArchive(tx, changes[0].old.view.head, last)
 	})
 	if !errors.Is(err, ErrDiskFull) {
 		return err
@@ -80,15 +80,14 @@ func (d *disk) saveChanges(changes ...fileChange) error {
 	return d.updateIfFits(func(tx *bolt.Tx, l *ledger) error { return saveWithoutHistory(tx, l, changes) })
 }
 
-// dropHistory deletes the history in the file. It reports whether there was any. kept must be the requests at
-// the file's head.
+// dropHistory deletes the history and the archive in the file. It reports whether there was any. kept must be the
+// requests at the file's head.
 func (d *disk) dropHistory(kept requests) (dropped bool, err error) {
-	if d.failed != nil || d.ledger.base == d.ledger.head {
+	if d.failed != nil || (d.ledger.base == d.ledger.head && !d.hasArchive()) {
 		return false, d.failed
 	}
 	return true, d.updateIfFits(func(tx *bolt.Tx, l *ledger) error {
-		l.base = l.head
-		_, err := emptied(tx, bucketHistory)
+		err := dropPast(tx, l)
 		return errors.Join(err, replaceRequests(tx, l, kept))
 	})
 }
@@ -114,8 +113,8 @@ func saveWithoutHistory(tx *bolt.Tx, l *ledger, changes []fileChange) error {
 		}
 	}
 	before, old, next := l.base.Rev, changes[0].old, changes[len(changes)-1].next
-	l.head, l.base = next.view.head, next.view.head
-	_, err := emptied(tx, bucketHistory)
+	l.head = next.view.head
+	err := dropPast(tx, l)
 	return errors.Join(err, saveRequests(tx, l, before, old.requests, next.requests))
 }
 

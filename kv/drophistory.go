@@ -1,7 +1,7 @@
 package kv
 
-// DropFileHistory deletes the history in the store's file, so that GiveBack can free its disk space. In memory
-// the history stays. dropped reports whether the file had a history. Errors are those of Merge.
+// DropFileHistory deletes the history and the archive in the store's file, so that GiveBack can free their disk space.
+// In memory they stay. dropped reports whether the file had either. Errors are those of Merge.
 func (s *Store) DropFileHistory() (dropped bool, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()

@@ -102,8 +102,9 @@ func (h history) before(steps []*step) Hash { return h.headAt(len(h.steps) - len
 
 // rewind returns v, which must be at the head, with the steps after rev undone.
 func (h history) rewind(v View, rev Rev) (View, error) {
-	if rev.Compare(v.Rev()) > 0 {
-		return View{}, fmt.Errorf("revision %s: %w, the newest is %s", rev, ErrFuture, v.Rev())
+	err := v.checkReached(rev)
+	if err != nil {
+		return View{}, err
 	}
 	undo, err := h.after(rev)
 	if err != nil {
@@ -111,15 +112,28 @@ func (h history) rewind(v View, rev Rev) (View, error) {
 	}
 	keys := v.keys.edit()
 	for _, s := range slices.Backward(undo) {
-		for i, effect := range s.commit.Effects {
-			if s.before[i] == nil {
-				keys.delete(effect.Entry.Key)
-				continue
-			}
-			keys.set(s.before[i])
-		}
+		s.undo(keys)
 	}
 	return View{head: h.headAt(len(h.steps) - len(undo)), keys: keys.done()}, nil
+}
+
+// checkReached returns ErrFuture for a revision after that of v.
+func (v View) checkReached(rev Rev) error {
+	if rev.Compare(v.Rev()) > 0 {
+		return fmt.Errorf("revision %s: %w, the newest is %s", rev, ErrFuture, v.Rev())
+	}
+	return nil
+}
+
+// undo puts back the entries that a step has replaced.
+func (s *step) undo(keys *treeEdit) {
+	for i, effect := range s.commit.Effects {
+		if s.before[i] == nil {
+			keys.delete(effect.Entry.Key)
+			continue
+		}
+		keys.set(s.before[i])
+	}
 }
 
 // newStep returns a step for applying c to v. It shares no slice with the caller.

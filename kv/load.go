@@ -28,6 +28,10 @@ func (d *disk) loadInto(found *contents) func(*bolt.Tx) error {
 		if found.history, err = loadHistory(tx, d.ledger, found.view, d.mapped); err != nil {
 			return err
 		}
+		found.archive, err = loadArchive(tx, found.archive, found.history, d.mapped)
+		if err != nil {
+			return err
+		}
 		if found.requests, err = loadRequests(tx, d.ledger, found.history); err != nil {
 			return err
 		}

@@ -70,7 +70,7 @@ func saveDifferences(tx *bolt.Tx, l *ledger, old, next *state) error {
 			return err
 		}
 	}
-	l.head, l.base = next.view.head, next.view.head
-	_, err := emptied(tx, bucketHistory)
+	l.head = next.view.head
+	err := dropPast(tx, l)
 	return errors.Join(err, replaceRequests(tx, l, next.requests))
 }

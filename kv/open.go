@@ -35,7 +35,7 @@ func corrupt(problem, what string, args ...any) error {
 }
 
 // openDisk opens the store at path, or creates it, and reads its whole content.
-func openDisk(path string) (*disk, contents, error) {
+func openDisk(path string, archived func(Entry) bool) (*disk, contents, error) {
 	d, err := openFile(path)
 	if err == nil {
 		err = removeDraft(path)
@@ -49,7 +49,7 @@ func openDisk(path string) (*disk, contents, error) {
 	if err != nil {
 		return nil, contents{}, explain(err, path)
 	}
-	var found contents
+	found := contents{archive: archive{selects: archived}}
 	if err := catchFaults(func() error { return d.db.View(d.loadInto(&found)) }); err != nil {
 		return nil, contents{}, errors.Join(explain(err, path), d.abandon(err))
 	}

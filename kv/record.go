@@ -19,6 +19,7 @@ const (
 	ledgerVersion  = 2
 	requestVersion = 1
 	localVersion   = 1
+	archiveVersion = 1
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

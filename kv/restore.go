@@ -26,6 +26,7 @@ var ErrMoved = errors.New("the store has changed in the meantime")
 // RestoreOver is like Restore, for callers that are not the only writer of the store. It
 // replaces the state only if the store is still at the head over, which the caller has
 // compared with the snapshot's. On a full disk it succeeds too if the epoch stays the same, see MergeAhead.
+// The Archive is kept if the snapshot continues the store's history.
 // Errors: ErrMoved, and those of Restore.
 func (s *Store) RestoreOver(over Head, snapshot *Snapshot) error { return s.restore(snapshot, &over) }
 
@@ -40,6 +41,10 @@ func (s *Store) restore(snapshot *Snapshot, over *Head) error {
 		return fmt.Errorf("%w: from revision %s to %s", ErrMoved, over.Rev, have.Rev)
 	}
 	next := snapshot.state()
+	next.archive = now.archive.restart(next.view.Rev())
+	if over != nil {
+		next.archive = now.archive.skip(now.view, next.view)
+	}
 	if s.disk != nil {
 		err := s.saveNow(func() error { return s.disk.replace(now, next, s.local.Load()) })
 		if errors.Is(err, ErrDiskFull) && over != nil && next.view.head.EpochID == now.view.head.EpochID {
@@ -78,7 +83,7 @@ func (s *Store) NewEpoch(epochID [16]byte, sign func(signingBytes []byte) [64]by
 	next := &state{
 		// No key changes, so ChangedSince returns none.
 		view:    View{head: head, keys: now.view.keys, trail: now.view.trail.extend(before.Hash, nil)},
-		history: history{base: head}, requests: now.requests, changed: make(chan struct{}),
+		history: history{base: head}, archive: now.archive.restart(head.Rev), requests: now.requests, changed: make(chan struct{}),
 	}
 	if s.disk != nil {
 		if err := s.saveNow(func() error { return s.disk.saveEpoch(now, next) }); err != nil {
@@ -142,9 +147,10 @@ func (d *disk) saveEpoch(old, next *state) error {
 }
 
 func beginHistory(tx *bolt.Tx, l *ledger, next *state) error {
+	from := l.head
 	l.head, l.base = next.view.head, next.history.base
 	_, err := emptied(tx, bucketHistory)
-	return err
+	return errors.Join(err, saveArchive(tx, from, next))
 }
 
 // emptied replaces a bucket with an empty bucket, and returns the new one.

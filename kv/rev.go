@@ -34,6 +34,9 @@ func (r Rev) IsZero() bool { return r == Rev{} }
 // Next returns the only revision that may follow r in its epoch.
 func (r Rev) Next() Rev { return Rev{Epoch: r.Epoch, Rev: r.Rev + 1} }
 
+// Previous returns the revision before r in its epoch, or r if that is revision 0.
+func (r Rev) Previous() Rev { return Rev{Epoch: r.Epoch, Rev: max(r.Rev, 1) - 1} }
+
 // ParseRev reads "1.1842", or "1842" as that revision of the given epoch.
 func ParseRev(s string, epoch uint32) (Rev, error) {
 	number := s

@@ -115,7 +115,10 @@ func (w *fileWriter) write(next *state, local *locals) error {
 		return put(bucketMeta, ledgerName, encodeLedger(l))
 	})
 	w.disk.ledger = l
-	return err
+	if err != nil || next.archive.selects == nil {
+		return err
+	}
+	return w.disk.transact(func(tx *bolt.Tx, _ *ledger) error { return saveArchive(tx, Head{}, next) }, &l)
 }
 
 // each runs fill, and commits the records that fill puts.

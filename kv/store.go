@@ -22,6 +22,9 @@ type Options struct {
 	// 0 means DefaultHistoryRevs or DefaultHistoryBytes.
 	HistoryRevs  int
 	HistoryBytes int64
+	// Archived selects the entries whose changes the Archive keeps. It must be the same each time that a file is opened.
+	// If it is nil, the store has no archive.
+	Archived func(Entry) bool
 
 	// compactFrom replaces the constant of that name, unless it is 0. Only tests set it.
 	compactFrom int64
@@ -56,6 +59,7 @@ type Store struct {
 type state struct {
 	view     View
 	history  history // ends at view
+	archive  archive // ends at view
 	requests requests
 	changed  chan struct{}
 }
@@ -74,13 +78,14 @@ func Open(o Options) (*Store, error) {
 		closed:   make(chan struct{}),
 	}
 	found := newContents()
+	found.archive = archive{selects: o.Archived, base: found.view.Rev()}
 	if o.Path != "" {
 		var err error
-		if s.disk, found, err = openDisk(o.Path); err != nil {
+		if s.disk, found, err = openDisk(o.Path, o.Archived); err != nil {
 			return nil, err
 		}
 	}
-	s.now.Store(&state{view: found.view, history: found.history, requests: found.requests, changed: make(chan struct{})})
+	s.now.Store(&state{view: found.view, history: found.history, archive: found.archive, requests: found.requests, changed: make(chan struct{})})
 	s.local.Store(found.local)
 	if s.disk != nil {
 		s.disk.compact(s.now.Load(), found.local, cmp.Or(o.compactFrom, compactFrom))
@@ -95,6 +100,7 @@ func Open(o Options) (*Store, error) {
 type contents struct {
 	view     View
 	history  history
+	archive  archive
 	requests requests
 	local    *locals
 }
@@ -182,7 +188,7 @@ func (s *Store) prepare(commits []Commit) (next *state, change fileChange, err e
 	}
 	added := history.steps[len(now.history.steps):]
 	history, dropped := history.trim(s.revs, s.bytes)
-	next = &state{view: view, history: history, requests: now.requests.extend(added), changed: make(chan struct{})}
+	next = &state{view: view, history: history, archive: now.archive.extend(added), requests: now.requests.extend(added), changed: make(chan struct{})}
 	return next, fileChange{added: added, dropped: dropped, old: now, next: next}, nil
 }
 
@@ -252,14 +258,18 @@ func (s *Store) At(rev Rev) (View, error) {
 // It returns at most limit commits, or all if limit is 0. The zero Rev means the oldest kept revision. Errors
 // are those of At.
 func (s *Store) History(prefix string, since Rev, limit int) ([]Commit, error) {
-	now := s.now.Load()
+	return s.now.Load().commits(prefix, since, limit)
+}
+
+func (s *state) commits(prefix string, since Rev, limit int) ([]Commit, error) {
 	if since.IsZero() {
-		since = now.history.base.Rev
+		since = s.history.base.Rev
 	}
-	if since.Compare(now.view.Rev()) > 0 {
-		return nil, fmt.Errorf("revision %s: %w, the newest is %s", since, ErrFuture, now.view.Rev())
+	err := s.view.checkReached(since)
+	if err != nil {
+		return nil, err
 	}
-	steps, err := now.history.after(since)
+	steps, err := s.history.after(since)
 	if err != nil {
 		return nil, err
 	}
