@@ -21,6 +21,7 @@ import (
 	"grapevine/agent/cluster"
 	"grapevine/agent/internal/named"
 	"grapevine/agent/internal/services"
+	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/agent/ui"
 	"grapevine/gateway"
@@ -206,7 +207,7 @@ func (a *Agent) openStore() (err error) {
 	path := a.settings.dataDir
 	if path == "" {
 		a.id = newNodeID(a.started)
-		a.store, err = kv.Open(kv.Options{})
+		a.store, err = kv.Open(kv.Options{Archived: restore.Archived})
 		return err
 	}
 	if a.dir, err = openDataDir(path); err != nil {
@@ -223,7 +224,7 @@ func (a *Agent) openStore() (err error) {
 // openStoreFile opens the store in the data directory. A member of a cluster moves a damaged store aside,
 // because the data can be restored from raft's log or from other nodes.
 func (a *Agent) openStoreFile() (*kv.Store, error) {
-	options := kv.Options{Path: a.dir.file("kv.db")}
+	options := kv.Options{Path: a.dir.file("kv.db"), Archived: restore.Archived}
 	store, err := kv.Open(options)
 	damage, damaged := errors.AsType[*kv.CorruptError](err)
 	if !damaged || !a.isMember() {
@@ -315,6 +316,7 @@ func (a *Agent) build() {
 	scrape := a.metrics.handler(a.logger)
 	options := api.Options{
 		Store: a.store, Node: a.node, Logger: a.logger, Secrets: a.secrets, Reload: a.Reload, Metrics: scrape, Observe: a.metrics.observe, Leases: a.leases, Waiting: a.waiting, Level: cluster.FeatureLevel,
+		Archive:    a.store.Archive,
 		Tunnels:    a.services.Tunnels,
 		Debug:      a.addToBundle,
 		Now:        a.services.Clock.Now,

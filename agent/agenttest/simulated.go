@@ -18,6 +18,7 @@ import (
 	"grapevine/agent/identity"
 	"grapevine/agent/internal/services"
 	"grapevine/agent/jwks"
+	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
 	"grapevine/gateway"
@@ -115,7 +116,7 @@ func (n *Simulated) TryStart() (err error) {
 	if n.s.Quiet {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	if n.Store, err = kv.Open(kv.Options{Path: filepath.Join(n.dir, "kv.db"), HistoryBytes: n.s.History}); err != nil {
+	if n.Store, err = kv.Open(kv.Options{Path: filepath.Join(n.dir, "kv.db"), HistoryBytes: n.s.History, Archived: restore.Archived}); err != nil {
 		return err
 	}
 	keys, err := identity.StoredGossipKeys(n.File("identity"))

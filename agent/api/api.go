@@ -85,6 +85,8 @@ type Options struct {
 
 	// Gateway is nil on a node without one. Operations that need it are refused there.
 	Gateway Gateway
+	// Archive returns the archive of a Store that was opened with restore.Archived. If it is nil, only the history is used.
+	Archive func() kv.Archive
 	// Check validates the result of a restore that needs several transactions, before the first one is written. If it is
 	// nil, each transaction is only validated when it is written.
 	Check func(current, candidate kv.View) error

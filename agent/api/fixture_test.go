@@ -115,6 +115,9 @@ func (n *node) open(s *setup) {
 	if s.Store == nil {
 		s.Store = n.store
 	}
+	if s.kv.Archived != nil {
+		s.Archive = n.store.Archive
+	}
 	if s.Log == nil {
 		s.Log = consensus.NewSingle(n.store, n.gateway.Check)
 	}

@@ -16,10 +16,11 @@ import (
 
 // History is the response to GET /v1/history.
 type History struct {
-	Rev       string     `json:"rev" doc:"the current revision"`
-	Oldest    string     `json:"oldest" doc:"the oldest revision that this node can read, compare and roll back to"`
-	Revisions []Revision `json:"revisions" doc:"the revisions, newest first"`
-	More      bool       `json:"more" doc:"there are older ones: repeat the request with the last rev as the parameter before"`
+	Rev            string     `json:"rev" doc:"the current revision"`
+	Oldest         string     `json:"oldest" doc:"the oldest revision that this node can read, compare and roll back to"`
+	OldestArchived string     `json:"oldestArchived,omitempty" doc:"the oldest revision to which the operators' keys below gateway/ can be compared and rolled back, if it is before oldest; revisions up to oldest list only these keys"`
+	Revisions      []Revision `json:"revisions" doc:"the revisions, newest first"`
+	More           bool       `json:"more" doc:"there are older ones: repeat the request with the last rev as the parameter before"`
 }
 
 // Revision describes one write.
@@ -46,6 +47,7 @@ type Diff struct {
 	From    string      `json:"from" doc:"the first revision"`
 	To      string      `json:"to" doc:"the second revision"`
 	Changes []KeyChange `json:"changes" doc:"the keys whose values differ, sorted"`
+	Partial bool        `json:"partial,omitempty" doc:"only the operators' keys below gateway/ were compared, because a revision is no longer kept for other keys"`
 }
 
 const (
@@ -58,9 +60,10 @@ func historyOperations(a *API) []operation.Operation {
 		{
 			Endpoint: endpoint.History, Serve: a.history,
 			Summary: "Who changed which keys, when and why",
-			Text:    "A node keeps the last 10,000 revisions, up to 64 MiB.",
+			Text:    "A node keeps the last 10,000 revisions, up to 64 MiB. It also keeps the last 5,000 changes to the operators' keys below gateway/, up to 32 MiB.",
 			Params: []operation.Param{
 				operation.PrefixParam,
+				{Name: "exclude", Text: "leave out the keys under this prefix, such as cluster/"},
 				{Name: "since", Text: "only revisions after this one"},
 				{Name: "before", Text: "only revisions before this one"},
 				{Name: "limit", Text: "the maximum number of revisions; 100 by default, 0 for all"},
@@ -93,24 +96,29 @@ func (a *API) history(c *operation.Call) error {
 	prefix, prefixErr := prefix(c)
 	since, sinceErr := a.revisionIn(c, "since", kv.Rev{})
 	before, beforeErr := a.revisionIn(c, "before", kv.Rev{})
-	if err := cmp.Or(prefixErr, sinceErr, beforeErr); err != nil {
+	exclude := c.Query["exclude"]
+	if err := cmp.Or(prefixErr, sinceErr, beforeErr, checkPrefix(exclude)); err != nil {
 		return err
 	}
 	limit, err := strconv.Atoi(cmp.Or(c.Query["limit"], strconv.Itoa(defaultRevisions)))
 	if err != nil || limit < 0 {
 		return operation.CodeBadRequest.Errorf("limit %.80q: must be a number of revisions, or 0 for all", c.Query["limit"])
 	}
-	commits, err := a.Store.History(prefix, since, 0)
+	commits, err := a.commits(prefix, since)
 	if err != nil {
 		return err
 	}
-	h := History{Rev: a.Store.View().Rev().String(), Oldest: a.oldest().String(), Revisions: []Revision{}}
+	oldest := a.oldest()
+	h := History{Rev: a.Store.View().Rev().String(), Oldest: oldest.String(), Revisions: []Revision{}}
+	if a.archives(prefix) && a.Archive().Oldest().Compare(oldest) < 0 {
+		h.OldestArchived = a.Archive().Oldest().String()
+	}
 	for _, commit := range slices.Backward(commits) {
 		if !before.IsZero() && commit.Rev.Compare(before) >= 0 {
 			continue
 		}
-		revision := revisionOf(c, commit, prefix)
-		if revision.Keys == 0 && c.Scope().Limited() {
+		revision := revisionOf(c, commit, prefix, exclude)
+		if revision.Keys == 0 {
 			continue
 		}
 		if h.More = limit > 0 && len(h.Revisions) == limit; h.More {
@@ -126,15 +134,14 @@ func (a *API) history(c *operation.Call) error {
 func (a *API) oldest() kv.Rev {
 	now := a.Store.View().Rev()
 	if first, err := a.Store.History("", kv.Rev{}, 1); err == nil && len(first) > 0 {
-		return previous(first[0].Rev)
+		return first[0].Rev.Previous()
 	}
 	return now
 }
 
-func previous(rev kv.Rev) kv.Rev { return kv.Rev{Epoch: rev.Epoch, Rev: max(rev.Rev, 1) - 1} }
-
-// revisionOf describes a commit. It omits the keys outside prefix, and those that the client may not see.
-func revisionOf(c *operation.Call, commit kv.Commit, prefix string) Revision {
+// revisionOf describes a commit. It omits the keys outside prefix, those under exclude unless it is empty, and those
+// that the client may not see.
+func revisionOf(c *operation.Call, commit kv.Commit, prefix, exclude string) Revision {
 	r := Revision{Rev: commit.Rev.String(), At: commit.At, Reason: commit.Message}
 	r.By, r.Node = kv.AuthorOf(commit.By)
 	var own, staged, rest []kv.Effect // lists show only the first key, which should say what a rollout is about
@@ -149,7 +156,8 @@ func revisionOf(c *operation.Call, commit kv.Commit, prefix string) Revision {
 		}
 	}
 	for _, effect := range slices.Concat(own, staged, rest) {
-		if !kv.Under(prefix, effect.Entry.Key) || !c.Sees(effect.Entry.Key) {
+		excluded := exclude != "" && kv.Under(exclude, effect.Entry.Key)
+		if excluded || !kv.Under(prefix, effect.Entry.Key) || !c.Sees(effect.Entry.Key) {
 			continue
 		}
 		if r.Keys++; r.Keys <= listedChanges {
@@ -174,16 +182,20 @@ func (a *API) diff(c *operation.Call) error {
 	if err != nil {
 		return err
 	}
-	to, err := a.viewIn(c, "to", a.Store.View().Rev())
+	to, err := a.revisionIn(c, "to", a.Store.View().Rev())
 	if err != nil {
 		return err
 	}
-	from, err := a.viewIn(c, "from", previous(to.Rev()))
+	from, err := a.revisionIn(c, "from", a.previous(to))
 	if err != nil {
 		return err
 	}
-	changes := restore.Diff(c.Seen(from.Under(prefix)), c.Seen(to.Under(prefix)))
-	c.Answer(http.StatusOK, Diff{From: from.Rev().String(), To: to.Rev().String(), Changes: keyChanges(c, changes, true)})
+	before, after, partial, err := a.statesAt(prefix, from, to)
+	if err != nil {
+		return err
+	}
+	changes := restore.Diff(c.Seen(before), c.Seen(after))
+	c.Answer(http.StatusOK, Diff{From: from.String(), To: to.String(), Changes: keyChanges(c, changes, true), Partial: partial})
 	return nil
 }
 

@@ -61,7 +61,11 @@ func (a *API) rollback(c *operation.Call) error {
 	if err != nil {
 		return err
 	}
-	earlier, err := a.viewIn(c, "to", kv.Rev{})
+	rev, err := a.revisionIn(c, "to", kv.Rev{})
+	if err != nil {
+		return err
+	}
+	earlier, err := r.earlier(rev)
 	if err != nil {
 		return err
 	}
@@ -139,7 +143,7 @@ func (r *restoration) checkBase() error {
 func (r *restoration) plan(wanted iter.Seq[kv.Entry], box *secrets.Box) error {
 	r.changes, r.skipped = restore.Select(restore.Diff(r.entries(r.current), wanted), r.include)
 	// This is no error, because a request that has deleted all keys under its prefix can be repeated.
-	if r.prefix != "" && isEmpty(wanted) && isEmpty(r.entries(r.current)) {
+	if r.c.Query["prefix"] != "" && isEmpty(wanted) && isEmpty(r.entries(r.current)) {
 		r.notices = []spec.Fault{{Key: r.prefix, Problem: "no key has this prefix, now or in the earlier state; check its spelling"}}
 	}
 	var errs batch

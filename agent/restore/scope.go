@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
 
@@ -73,6 +74,20 @@ func KindIn(key kv.Key) Kind {
 // gossip key, its join tokens, its revocations, and the data that nodes fetch or announce.
 func Restorable(key kv.Key) bool {
 	return KindOf(key) != "" || !kv.Under("cluster", key) && !spec.Ephemeral(string(key)) && !spec.Managed(string(key))
+}
+
+// ArchivedPrefix is the prefix of all entries that Archived selects.
+const ArchivedPrefix = "gateway"
+
+// Archived reports whether an entry is the operators' configuration, or the record of its rollout. Their changes outlast
+// the history, see kv.Archive. All other entries belong to machines: nodes, the Kubernetes controller and applications.
+// The author doesn't matter, because a rollback must also undo what a node did for an operator, such as promoting a canary.
+func Archived(e kv.Entry) bool {
+	if !kv.Under(ArchivedPrefix, e.Key) {
+		return false
+	}
+	_, isRollout := rollout.Owns(e.Key)
+	return isRollout || (Restorable(e.Key) && !isGenerated(&e))
 }
 
 // Select divides changes into those to write, and those to credentials whose kind is not in include. It drops the changes
