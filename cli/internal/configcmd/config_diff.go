@@ -21,7 +21,8 @@ func Diff(p *command.Program) *urfave.Command {
 		Name: "diff", Usage: "compare the cluster with configuration files, or two revisions",
 		Description: "Prints what agent config apply would change, as a unified difference. Exits with 0 if nothing would change, with 1 if\n" +
 			"there are differences, and with 2 or more after an error. Values of variables such as ${PASSWORD} are not printed.\n" +
-			"With --from or --to, it compares two revisions instead, and reads no files.",
+			"With --from or --to, it compares two revisions instead, and reads no files. The text then leaves out keys below\n" +
+			"cluster/, unless --prefix names them.",
 		Flags: append(filesFlags(),
 			&urfave.StringFlag{Name: "from", Usage: "the first revision, `REV`; by default the one before --to"},
 			&urfave.StringFlag{Name: "to", Usage: "the second revision, `REV`; by default the current one"},
@@ -56,12 +57,18 @@ func runConfigDiff(s *command.Session, c *urfave.Context) error {
 	if !c.IsSet("to") {
 		s.SayFaults("notice", pendingNotices(c.Context, s, nil))
 	}
+	shown := shownOf(s, c.String("prefix"), found)
 	name := func(d difference) string { return d.Key }
-	err = command.PrintList(s.Out, found, name, func(w io.Writer) error { return writeDifferences(w, found, s.Out.Style) })
+	err = command.PrintList(s.Out, shown, name, func(w io.Writer) error { return writeDifferences(w, shown, s.Out.Style) })
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	s.Say("%s", summary(found))
+	if len(shown) > 0 {
+		s.Say("%s", summary(shown))
+	}
+	if len(shown) < len(found) {
+		s.Say("notice: left out %s below %s; add --prefix %[2]s to see the difference", command.Plural(len(found)-len(shown), "key"), clusterPrefix)
+	}
 	return command.SilentExit(command.ExitFailure)
 }
 
@@ -77,7 +84,11 @@ func requestedDifferences(s *command.Session, c *urfave.Context) ([]difference, 
 	case revisions && c.IsSet("listeners"):
 		return nil, command.UsageError("config diff: --listeners needs -f; revisions are always compared with their listeners")
 	case revisions:
-		return diffRevisions(c.Context, s, c.String("prefix"), c.String("from"), c.String("to"))
+		found, partial, err := diffRevisions(c.Context, s, c.String("prefix"), c.String("from"), c.String("to"))
+		if partial {
+			s.Say("notice: only the operators' keys below gateway/ were compared, because a revision is no longer kept for other keys")
+		}
+		return found, err
 	case c.IsSet("prefix"):
 		return nil, command.UsageError("config diff: --prefix needs --from or --to")
 	}

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	urfave "github.com/urfave/cli/v2"
@@ -20,7 +22,8 @@ func History(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "history", Usage: "show who changed which keys, when and why", ArgsUsage: "[PREFIX]",
 		Description: "Lists the revisions that changed a key or the keys below it, newest first. A node keeps the last 10,000 revisions,\n" +
-			"up to 64 MiB. agent config diff --to REV shows the values of one revision.",
+			"up to 64 MiB, and the last 5,000 changes to the operators' keys below gateway/, up to 32 MiB. The text leaves out keys\n" +
+			"below cluster/, unless PREFIX names them. agent config diff --to REV shows the values of one revision.",
 		Flags: []urfave.Flag{
 			&urfave.IntFlag{Name: "limit", Aliases: []string{"n"}, Value: 20, Usage: "show at most `NUMBER` revisions; 0: all"},
 			&urfave.StringFlag{Name: "since", Usage: "show only the revisions after `REV`"},
@@ -39,8 +42,11 @@ func runConfigHistory(s *command.Session, c *urfave.Context) error {
 	}
 	prefix := c.Args().First()
 	query := url.Values{"prefix": {prefix}, "since": {c.String("since")}, "limit": {strconv.Itoa(c.Int("limit"))}}
-	var h api.History
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.History, Query: query}, &h); err != nil {
+	if hidesCluster(s, prefix) {
+		query.Set("exclude", clusterPrefix)
+	}
+	h, err := fetchHistory(c.Context, s, query)
+	if err != nil {
 		return err
 	}
 	if h.More && !c.IsSet("limit") {
@@ -51,6 +57,33 @@ func runConfigHistory(s *command.Session, c *urfave.Context) error {
 	}
 	none := "no changes" + command.When(prefix != "", " under "+prefix) + " in the history"
 	return command.PrintTable(s, h.Revisions, func(r api.Revision) string { return r.Rev }, historyTable(h.Revisions, time.Now()), none)
+}
+
+// clusterPrefix has the keys that nodes keep about themselves, their tokens and their certificates.
+const clusterPrefix = "cluster/"
+
+// hidesCluster reports whether the output leaves out the keys under clusterPrefix. Formats for programs have all keys.
+func hidesCluster(s *command.Session, prefix string) bool {
+	return prefix == "" && s.Out.Format == command.FormatTable
+}
+
+// shownOf returns the differences under prefix that the output has.
+func shownOf(s *command.Session, prefix string, found []difference) []difference {
+	if !hidesCluster(s, prefix) {
+		return found
+	}
+	return slices.DeleteFunc(slices.Clone(found), func(d difference) bool { return strings.HasPrefix(d.Key, clusterPrefix) })
+}
+
+// fetchHistory requests revisions. An agent of an earlier release can't exclude keys, and lists them all.
+func fetchHistory(ctx context.Context, s *command.Session, query url.Values) (h api.History, err error) {
+	r := command.Request{Endpoint: endpoint.History, Query: query}
+	err = s.Agent.Fetch(ctx, r, &h)
+	if err != nil && strings.Contains(err.Error(), `query parameter "exclude": is unknown`) {
+		query.Del("exclude")
+		err = s.Agent.Fetch(ctx, r, &h)
+	}
+	return h, err
 }
 
 func historyTable(revisions []api.Revision, now time.Time) command.Table {
@@ -68,27 +101,27 @@ func historyTable(revisions []api.Revision, now time.Time) command.Table {
 // writeRevisions prints each revision with its differences, like git log -p.
 func writeRevisions(ctx context.Context, s *command.Session, w io.Writer, prefix string, revisions []api.Revision) error {
 	for i, r := range revisions {
-		found, err := diffRevisions(ctx, s, prefix, "", r.Rev)
+		found, _, err := diffRevisions(ctx, s, prefix, "", r.Rev)
 		if err != nil {
 			return err
 		}
 		title := fmt.Sprintf("revision %s by %s at %s%s", command.ShortRev(r.Rev), r.By, command.Clock(r.At), command.When(r.Reason != "", ": "+r.Reason))
 		fmt.Fprintln(w, command.When(i > 0, "\n")+command.Printable(title))
-		if err := writeDifferences(w, found, s.Out.Style); err != nil {
+		if err := writeDifferences(w, shownOf(s, prefix, found), s.Out.Style); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// diffRevisions compares two revisions. Empty arguments have the defaults of GET /v1/diff.
-func diffRevisions(ctx context.Context, s *command.Session, prefix, from, to string) ([]difference, error) {
+// diffRevisions compares two revisions. Empty arguments have the defaults of GET /v1/diff. partial is api.Diff.Partial.
+func diffRevisions(ctx context.Context, s *command.Session, prefix, from, to string) (found []difference, partial bool, err error) {
 	r := command.Request{Endpoint: endpoint.Diff, Query: url.Values{"prefix": {prefix}, "from": {from}, "to": {to}}, Next: "agent config history"}
 	var d api.Diff
 	if err := s.Agent.Fetch(ctx, r, &d); err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	return differencesOf(d.Changes, "revision "+command.ShortRev(d.To)), nil
+	return differencesOf(d.Changes, "revision "+command.ShortRev(d.To)), d.Partial, nil
 }
 
 // checkRevisions refuses flags that are set to anything but a revision. An empty value must not select the default,

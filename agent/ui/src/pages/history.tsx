@@ -27,7 +27,7 @@ export class HistoryPage implements Page {
     if (!changed) return
     this.history = await get<History>(
       ['history'],
-      { prefix: this.prefix, limit: 25, before: this.cursors.at(-1) },
+      { prefix: this.prefix, exclude: this.prefix ? undefined : 'cluster/', limit: 25, before: this.cursors.at(-1) },
       signal,
     )
     const [newest] = this.history.revisions
