@@ -17,9 +17,11 @@ func (a *API) archives(prefix string) bool {
 	return a.Archive != nil && (prefix == "" || kv.Under(restore.ArchivedPrefix, kv.Key(prefix)))
 }
 
-// commits returns the commits after since that changed a key under prefix, from the archive and the history.
-func (a *API) commits(prefix string, since kv.Rev) ([]kv.Commit, error) {
-	if a.archives(prefix) {
+// commits returns the commits after since that changed a key under prefix, from the archive and the history. A
+// client that follows all keys from a revision on must learn that it has missed some, so it gets none from the archive.
+func (a *API) commits(prefix, exclude string, since kv.Rev) ([]kv.Commit, error) {
+	followsAll := prefix == "" && exclude == "" && !since.IsZero()
+	if a.archives(prefix) && !followsAll {
 		return a.Archive().History(prefix, since)
 	}
 	return a.Store.History(prefix, since, 0)

@@ -80,7 +80,7 @@ func TestArchiveHasOnlyTheGateway(t *testing.T) {
 	n.put("gateway/routes/shop", `{"path":"/shop","respond":{}}`)
 	n.put("app/x", "1")
 	n.merge(3, writeOfACME)
-	for _, path := range []string{"history?since=1&prefix=app", "diff?from=1&prefix=cluster/", "kv/gateway/routes/shop?at=1"} {
+	for _, path := range []string{"history?since=1", "history?since=1&prefix=app", "diff?from=1&prefix=cluster/", "kv/gateway/routes/shop?at=1"} {
 		want[api.Problem](t, n.socket.do("GET", "/v1/"+path, ""), 410)
 	}
 	for _, query := range []string{"prefix=app", "include=tokens", "include=all"} {

@@ -104,7 +104,7 @@ func (a *API) history(c *operation.Call) error {
 	if err != nil || limit < 0 {
 		return operation.CodeBadRequest.Errorf("limit %.80q: must be a number of revisions, or 0 for all", c.Query["limit"])
 	}
-	commits, err := a.commits(prefix, since)
+	commits, err := a.commits(prefix, exclude, since)
 	if err != nil {
 		return err
 	}
