@@ -29,17 +29,16 @@ const (
 // wait for the next process. A long poll or a gRPC watch can't be told from a slow request, and may take the whole time
 // of Drain. So a second server, the stand-in, serves new connections meanwhile. Requests that never end are normal, and
 // aborting them is no failure unless Force was called.
-func (a *Agent) handOver(front fronts) error {
+func (a *Agent) handOver(front fronts, over time.Time) error {
 	kept := copies{a.copySocket(a.listeners.http), a.copySocket(a.listeners.https), a.named.Copy()}
 	defer kept.close()
 	var err error
-	over := time.Now().Add(a.config.Drain)
 	late := a.withStandIn(kept, standInAfter, over, func() { err = a.drain(front, a.config.Drain, 0) })
 	var closeErr error
 	if err != nil { // after the stand-in has stopped, so that clients repeat these requests at the next process
 		closeErr = front.Close()
 	}
-	if errors.Join(err, late, a.withStandIn(kept, relayedAfter, over, a.closeLeases)) == nil {
+	if errors.Join(err, late, a.withStandIn(kept, relayedAfter, over, func() { a.closeLeases(over) })) == nil {
 		return nil
 	}
 	if a.isForced() {

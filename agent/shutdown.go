@@ -83,8 +83,9 @@ func (a *Agent) shutdown(g *group, grace time.Duration, stopCompiling, stopLoggi
 // stopServing stops the proxy, if the node has one, and then ends the leases.
 func (a *Agent) stopServing() (err error) {
 	front := a.fronts()
+	over := time.Now().Add(a.config.Drain)
 	if a.front != nil && a.config.Manager != nil {
-		return a.handOver(front)
+		return a.handOver(front, over)
 	}
 	if a.front != nil {
 		err = a.drain(front, a.config.Drain, min(a.config.Drain, a.keepSubscriptions))
@@ -92,7 +93,7 @@ func (a *Agent) stopServing() (err error) {
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		err = errors.Join(aborted("http"), front.Close())
 	}
-	a.closeLeases()
+	a.closeLeases(over)
 	return err
 }
 
@@ -119,9 +120,13 @@ func (a *Agent) drain(front fronts, bound, keep time.Duration) error {
 	return front.Shutdown(ctx)
 }
 
-// closeLeases ends the leases, and waits for the requests that other nodes have sent through their tunnels.
-func (a *Agent) closeLeases() {
-	ctx, cancel := a.untilForced(a.config.Drain)
+// minRelayed is the least time for the requests that other nodes have sent through this node's tunnels. They arrive until
+// the proxy has stopped.
+const minRelayed = 5 * time.Second
+
+// closeLeases ends the leases, and waits until over for the requests that other nodes have sent through their tunnels.
+func (a *Agent) closeLeases(over time.Time) {
+	ctx, cancel := a.untilForced(max(time.Until(over), min(minRelayed, a.config.Drain)))
 	defer cancel()
 	leaving := false
 	select {

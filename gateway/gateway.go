@@ -299,6 +299,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.front.Se
 // Drain makes the node permanently unready. The node continues to serve requests, and leaves shared health
 // checks to other nodes.
 func (g *Gateway) Drain() {
+	g.upstreams.EndAbandoned()
 	g.draining.Store(true)
 	g.upstreams.Health.Rest()
 }
@@ -340,7 +341,7 @@ func (g *Gateway) Ready() (bool, string) { return g.readiness(g.Table()) }
 
 // Close closes all idle connections to destinations. Call it when no more requests are served.
 func (g *Gateway) Close() {
-	g.upstreams.Abort()
+	g.upstreams.EndAbandoned()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, f := range g.features {

@@ -15,17 +15,17 @@ func (c *Cluster) roundTripToEnd(to transport, x *exchange.Exchange, b bounds) e
 	if client.Err() != nil {
 		return &exchange.AttemptError{Phase: x.Ended(), Destination: x.Destination, Err: client.Err()}
 	}
-	ctx, cancel := context.WithCancel(c.registry.stopping)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(client))
 	returned := make(chan struct{})
 	context.AfterFunc(client, func() { // at the latest when the exchange has finished
+		defer cancel()
+		if leash != nil && leash.Recalled() {
+			return
+		}
 		select {
 		case <-returned:
-		default:
-			if leash == nil || !leash.Recalled() {
-				<-returned
-			}
+		case <-c.registry.stopping.Done():
 		}
-		cancel()
 	})
 	x.SetContext(ctx)
 	defer x.SetContext(client)
@@ -42,5 +42,5 @@ func (c *Cluster) roundTripToEnd(to transport, x *exchange.Exchange, b bounds) e
 	return &exchange.AttemptError{Phase: x.Ended(), Destination: x.Destination, Err: client.Err()}
 }
 
-// Abort ends the attempts of clusters with finishAbandoned, so that nothing waits for them when the gateway closes.
-func (r *Registry) Abort() { r.abort() }
+// EndAbandoned ends the attempts whose clients have left, now and later, so that a stop doesn't wait for them.
+func (r *Registry) EndAbandoned() { r.stop() }

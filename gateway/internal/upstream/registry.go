@@ -54,9 +54,9 @@ type Registry struct {
 	Sockets *unixsock.Dialer
 
 	o Options
-	// stopping ends the attempts that no client waits for, see Abort.
+	// stopping ends the attempts that no client waits for, see EndAbandoned.
 	stopping  context.Context
-	abort     context.CancelFunc
+	stop      context.CancelFunc
 	metrics   *metrics
 	protected protected
 	plain     *net.Dialer // refuses the protected address
@@ -94,7 +94,7 @@ func NewRegistry(o Options) *Registry {
 		Health: health.NewMonitor(o.Logger, newPeerHealth(o.Peers, o.Source, o.HideVariables)), o: o, metrics: newMetrics(o.Labels),
 		Queues: queue.NewSet(o.Logger), pools: map[poolKey]*pool{}, states: map[string]*clusterState{},
 	}
-	r.stopping, r.abort = context.WithCancel(context.Background())
+	r.stopping, r.stop = context.WithCancel(context.Background())
 	r.plain, r.Sockets = r.protected.dialer(), unixsock.NewDialer(o.SocketRoots)
 	r.unchecked = r.Health.NewGroup("", func() {}).Member("", nil)
 	return r

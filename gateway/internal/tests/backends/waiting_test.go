@@ -240,6 +240,19 @@ func TestAbandonedRequestKeepsItsPlace(t *testing.T) {
 	}
 }
 
+func TestStopDoesNotWaitForAnAbandonedRequest(t *testing.T) {
+	t.Parallel()
+	s := newSlowBackends(t)
+	f := startQueue(t, oneAtATime(s.start("a"), `,"finishAbandoned":true`), `,"timeout":"1h"`)
+	conn, err := net.Dial("tcp", f.Address)
+	gatewaytest.MustSucceed(t, err)
+	fmt.Fprint(conn, "GET /1 HTTP/1.1\r\nHost: x\r\n\r\n")
+	s.next("a/1")
+	conn.Close()
+	f.Gateway.Drain()
+	f.AwaitMetric(t, `grapevine_requests_unserved_total{outcome="abandoned",route="r"}`, 1)
+}
+
 func TestQueueWithHashHasANotice(t *testing.T) {
 	t.Parallel()
 	for more, want := range map[string]int{"": 0, `,"loadBalancing":"hash"`: 1} {
