@@ -91,6 +91,9 @@ func (g *Gateway) DialContext(ctx context.Context, network, address string) (net
 // Queues returns the queues of the clusters, so that an agent can share them with other nodes.
 func (g *Gateway) Queues() *queue.Set { return g.upstreams.Queues }
 
+// FlappingDestinations returns the destinations that have recently recovered and failed again on this node.
+func (g *Gateway) FlappingDestinations() []health.Failure { return g.upstreams.Health.Flapping() }
+
 // Works reports whether this node has seen a destination of a cluster work. If address is empty, it reports whether any
 // destination has served its last request successfully.
 func (g *Gateway) Works(cluster, address string) bool {

@@ -1,6 +1,9 @@
 package gateway
 
 import (
+	"strconv"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +32,14 @@ type RequestCounts struct {
 	Errors     uint64                          // responses with a 5xx status
 	// These count the requests with another exchange.Outcome than served.
 	Refused, Abandoned, Failed uint64
+	// RefusedFor and FailedWith are the reasons of most recent requests with these outcomes: an error code or a status.
+	RefusedFor, FailedWith string
+	// ByLatency is like ByDuration, but finer, see LatencyOf. Its counters wrap around.
+	ByLatency [LatencyBuckets]uint32
+	// Slow counts the requests with Exchange.Slow.
+	Slow uint64
+	// Since is when the route had its first request.
+	Since time.Time
 	// These count the requests that could use the cache. Those that got the response for another request are hits.
 	CacheHits, CacheStale, CacheMisses uint64
 }
@@ -39,7 +50,9 @@ func (t *Table) RequestCounts() map[string]RequestCounts {
 	counts := map[string]RequestCounts{}
 	add := func(m *routeMetrics) {
 		if s := m.series.Bound(); s != nil {
-			counts[m.id] = s.sum().counts()
+			c := s.sum().counts()
+			c.RefusedFor, c.FailedWith, c.Since = s.refusals.get(), s.failures.get(), s.since
+			counts[m.id] = c
 		}
 	}
 	add(t.unmatched)
@@ -55,6 +68,55 @@ func (t *Table) RequestCounts() map[string]RequestCounts {
 type routeSeries struct {
 	shards percpu.Shards[routeCounters]
 	merged *routeSeries // if set, it counts the requests too, and is reported instead
+	since  time.Time
+
+	refusals, failures commonReason
+}
+
+// commonReason finds the reason that most recent requests have in common, by a majority vote that forgets.
+type commonReason struct {
+	mu     sync.Mutex // guards the fields below
+	reason string
+	lead   int
+}
+
+const maxLead, maxReason = 8, 64
+
+func (c *commonReason) add(reason string) {
+	reason = reason[:min(len(reason), maxReason)]
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case reason == c.reason:
+		c.lead = min(c.lead+1, maxLead)
+	case c.lead > 0:
+		c.lead--
+	default:
+		c.reason = strings.Clone(reason)
+	}
+}
+
+func (c *commonReason) get() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.reason
+}
+
+// count counts a finished exchange.
+func (s *routeSeries) count(x *exchange.Exchange, err error) {
+	outcome := x.Outcome(err)
+	s.observe(x.Response.Status, outcome, x.Latency(), x.CacheResult())
+	if x.Slow {
+		s.shards.Local().slow.Add(1)
+	}
+	switch {
+	case outcome == exchange.OutcomeRefused:
+		s.refusals.add(x.Reason)
+	case outcome == exchange.OutcomeFailed && x.EndReason(err) == "":
+		s.failures.add("status " + strconv.Itoa(x.Response.Status))
+	case outcome == exchange.OutcomeFailed:
+		s.failures.add(x.EndReason(err))
+	}
 }
 
 type routeCounters struct {
@@ -63,6 +125,8 @@ type routeCounters struct {
 	unserved   [exchange.Outcomes - 1]atomic.Uint64 // by outcome; most requests are served, and need no counter
 	micros     atomic.Uint64                        // nanoseconds would overflow within days on a route with many long requests
 	cached     atomic.Pointer[cacheCounts]          // nil before the first request to a cache
+	slow       atomic.Uint64
+	byLatency  [LatencyBuckets]atomic.Uint32
 }
 
 // sum returns the counters of all shards together.
@@ -78,6 +142,12 @@ func (s *routeSeries) sum() *routeCounters {
 		add(sum.byDuration[:], c.byDuration[:])
 		add(sum.unserved[:], c.unserved[:])
 		sum.micros.Add(c.micros.Load())
+		sum.slow.Add(c.slow.Load())
+		for i := range c.byLatency {
+			if n := c.byLatency[i].Load(); n > 0 {
+				sum.byLatency[i].Add(n)
+			}
+		}
 		if cached := c.cached.Load(); cached != nil {
 			add(sum.cacheCounts()[:], cached[:])
 		}
@@ -94,6 +164,7 @@ func (s *routeSeries) observe(status int, outcome exchange.Outcome, took time.Du
 		c := s.shards.Local()
 		c.byClass[status/100%len(classes)].Add(1)
 		c.byDuration[bucket].Add(1)
+		c.byLatency[latencyBucket(took)].Add(1)
 		c.micros.Add(uint64(max(0, took+time.Microsecond/2) / time.Microsecond))
 		if outcome != exchange.OutcomeServed {
 			c.unservedWith(outcome).Add(1)
@@ -110,6 +181,10 @@ func (s *routeCounters) counts() (c RequestCounts) {
 	for i := range s.byDuration {
 		c.ByDuration[i] = s.byDuration[i].Load()
 	}
+	for i := range s.byLatency {
+		c.ByLatency[i] = s.byLatency[i].Load()
+	}
+	c.Slow = s.slow.Load()
 	c.Errors = s.byClass[len(classes)-1].Load()
 	c.Refused = s.unservedWith(exchange.OutcomeRefused).Load()
 	c.Abandoned = s.unservedWith(exchange.OutcomeAbandoned).Load()

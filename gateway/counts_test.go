@@ -33,3 +33,25 @@ func TestDurationsAreCountedLikePrometheus(t *testing.T) {
 		}
 	}
 }
+
+func TestLatenciesAreNearTheTruth(t *testing.T) {
+	for d := 100 * time.Microsecond; d < 12*time.Minute; d += d / 100 {
+		if got := LatencyOf(latencyBucket(d)); got < d*87/100 || got > d*113/100 {
+			t.Fatalf("%v counts as %v", d, got)
+		}
+	}
+}
+
+func TestCommonReasonFollowsTheMajority(t *testing.T) {
+	var c commonReason
+	for _, common := range []string{"a", "b"} {
+		for range 100 {
+			c.add(common)
+			c.add(common)
+			c.add("rare")
+		}
+		if c.get() != common {
+			t.Errorf("got %q, want %q", c.get(), common)
+		}
+	}
+}

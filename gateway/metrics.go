@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -116,7 +117,7 @@ func (r *routeMetrics) Finished(x *exchange.Exchange, err error) {
 		x.Reason = errcode.Maintenance.Name
 	}
 	if s := r.series.Get(r.bind); s != nil {
-		s.observe(x.Response.Status, x.Outcome(err), x.Latency(), x.CacheResult())
+		s.count(x, err)
 	}
 	r.countCompression(x)
 }
@@ -139,9 +140,9 @@ func (r *routeMetrics) bind() *routeSeries {
 	case "":
 		return &r.metrics.unmatched
 	case metric.Other:
-		return &routeSeries{merged: &r.metrics.other}
+		return &routeSeries{merged: &r.metrics.other, since: time.Now()}
 	}
-	return new(routeSeries)
+	return &routeSeries{since: time.Now()}
 }
 
 func (r *routeMetrics) drop() {

@@ -83,6 +83,7 @@ func (a *API) ownListenersIn(c *operation.Call, byName map[string]string) map[st
 func (a *API) limitReport(c *operation.Call, r stats.Report) stats.Report {
 	own := r.OfRoutes(c.OwnsRoute)
 	own.Health = operation.Only(r.Health, func(s stats.HealthState) bool { return c.OwnsCluster(s.Cluster) })
+	own.Flapping = operation.Only(r.Flapping, func(s stats.HealthState) bool { return c.OwnsCluster(s.Cluster) })
 	own.Queues = operation.Only(r.Queues, func(q stats.QueueState) bool { return c.OwnsCluster(q.Cluster) })
 	hasOlderNodes := a.LowestLevel != nil && a.LowestLevel() < keyscope.Level
 	own.Nodes = map[string]stats.NodeReport{}

@@ -27,6 +27,16 @@ type Stats struct {
 
 	Canary      *Rollout `json:"canary,omitempty" doc:"the running canary, without its figures"`
 	Unconfirmed *Rollout `json:"unconfirmed,omitempty" doc:"the change that is reverted unless it is confirmed"`
+
+	Attention []Attention    `json:"attention,omitempty" doc:"the 200 most serious problems, the worst first; only with the parameter attention"`
+	History   []TrafficPoint `json:"history,omitempty" doc:"the totals of up to an hour in steps of ten seconds, the newest last; only with the parameter history, and not for a team"`
+}
+
+// TrafficPoint is the traffic of all nodes at an earlier time.
+type TrafficPoint struct {
+	AgoMs int64 `json:"agoMs" doc:"about how long ago, in milliseconds"`
+	stats.Traffic
+	Connections int `json:"connections" doc:"open connections of clients"`
 }
 
 // NodeStats is a member with its statistics.
@@ -39,13 +49,15 @@ func statsOperations(a *API) []operation.Operation {
 	return []operation.Operation{{
 		Endpoint: endpoint.Stats, Serve: a.stats,
 		Summary: "Live statistics of all nodes",
-		Text: "Collects request rates, errors, latency and alarms from all nodes. Nodes measure only while they are asked: the first request " +
-			"measures for half a second, and repeated requests average over up to ten seconds. Results are reused for a second. " +
+		Text: "Collects request rates, errors, latency and alarms from all nodes. They are averages over up to ten seconds. " +
+			"Results are reused for a second. " +
 			"The response comes within six seconds. A node that does not answer is listed with a problem.",
 		Params: []operation.Param{
 			{Name: "routes", Text: "how many of the busiest routes to list; 0 by default"},
 			{Name: "health", Text: "1: list the failing destinations, and the circuit breakers that are not closed", Values: operation.SwitchValues()},
 			{Name: "cluster", Text: "list the states of all destinations of this cluster, and of its circuit breaker"},
+			{Name: "attention", Text: "1: list the problems of nodes, routes and destinations; it includes health", Values: operation.SwitchValues()},
+			{Name: "history", Text: "1: add the totals of the last hour", Values: operation.SwitchValues()},
 		},
 		Responses: []operation.Response{{Status: 200, Text: "the statistics", Document: Stats{}}, operation.BadRequest},
 	}}
@@ -62,6 +74,10 @@ func (a *API) stats(c *operation.Call) (err error) {
 		}
 	}
 	query := stats.Query{Routes: limit > 0, Health: c.Query.On("health"), Cluster: c.Query["cluster"], ShowVariables: c.SeesVariables()}
+	attention := c.Query.On("attention")
+	query.Routes = query.Routes || attention
+	query.Health = query.Health || attention
+	query.History = c.Query.On("history") && !c.Scope().Limited()
 	if c.Scope().Limited() {
 		query.Only = c.Scope().Routes()
 		query.Routes = true // for limitReport, which adds them up
@@ -77,13 +93,21 @@ func (a *API) stats(c *operation.Call) (err error) {
 	if c.Scope().Limited() {
 		report = a.limitReport(c, report)
 	}
+	routes := report.Busiest()
 	s := Stats{
-		At: time.Now(), Rev: a.Store.View().Rev().String(), Traffic: report.Total.Traffic(), Nodes: nodeStats(members, report),
-		Routes: report.Busiest()[:min(limit, len(report.Routes))], Health: append([]stats.HealthState{}, report.Health...), Truncated: report.Truncated,
+		At: time.Now(), Rev: a.Store.View().Rev().String(), Traffic: report.Traffic(), Nodes: nodeStats(members, report),
+		Routes: routes[:min(limit, len(routes))], Health: append([]stats.HealthState{}, report.Health...), Truncated: report.Truncated,
 		Queues: report.Queues,
 	}
 	for _, n := range s.Nodes {
 		s.Connections += n.Connections
+	}
+	if attention {
+		s.Attention = attentionOf(a.clusterStatus(), s.Nodes, routes, report)
+	}
+	for i, p := range report.History {
+		ago := time.Duration(len(report.History)-i) * stats.HistoryStep
+		s.History = append(s.History, TrafficPoint{ago.Milliseconds(), p.Traffic(), p.Connections})
 	}
 	s.Canary, s.Unconfirmed = a.running(c, rollout.Canary), a.running(c, rollout.Unconfirmed)
 	if a.Gateway != nil {

@@ -15,6 +15,7 @@ type Kind string
 // Kinds of the events with which a problem begins.
 const (
 	DestinationFailed    Kind = "destination.failed"
+	RouteFailed          Kind = "route.failed"
 	BreakerOpened        Kind = "breaker.opened"
 	NodeFailed           Kind = "node.failed"
 	NodeBehind           Kind = "node.behind"
@@ -59,6 +60,7 @@ type problemType struct {
 
 var problemTypes = map[Kind]problemType{
 	DestinationFailed:    {"destination.recovered", "%s fails", "%s no longer fails", true},
+	RouteFailed:          {"route.recovered", "%s answers nobody", "%s no longer fails", true},
 	BreakerOpened:        {"breaker.closed", "the circuit breaker of %s is open", "the circuit breaker of %s is no longer open", true},
 	NodeFailed:           {"node.recovered", "%s is down", "%s is no longer down", true},
 	NodeBehind:           {"node.current", "%s serves an outdated configuration", "%s is no longer behind", true},
@@ -102,6 +104,7 @@ type Subject struct {
 	NodeID      string `json:"nodeId,omitempty" doc:"id of the node, in the events whose kind begins with node"`
 	Change      string `json:"change,omitempty" doc:"the first keys of a canary or a reverted change"`
 	Policy      string `json:"policy,omitempty" doc:"name of the policy with the quota"`
+	Route       string `json:"route,omitempty" since:"4" doc:"id of the route"`
 }
 
 func (s Subject) String() string {
@@ -109,6 +112,8 @@ func (s Subject) String() string {
 	switch {
 	case s.NodeID != "":
 		return "node " + s.Node
+	case s.Route != "":
+		text = "route " + s.Route
 	case s.Policy != "":
 		text = "quota " + s.Policy
 	case s.Change != "":

@@ -3,6 +3,7 @@ package stats
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -41,6 +42,9 @@ type Options struct {
 	Table func() Table
 	// Failures returns the destinations that fail on this node. It is required if Table is set.
 	Failures func() []health.Failure
+	// Flapping returns the destinations that flap on this node, and Works whether one has been seen to work. Both may be nil.
+	Flapping func() []health.Failure
+	Works    func(cluster, address string) bool
 	// Queues returns the state of each queue by the id of its cluster. It may be nil.
 	Queues func() map[string]*gateway.QueueStatus
 	// HideVariables replaces the values of the variables in this node's files. It is nil on a node without a gateway.
@@ -54,8 +58,10 @@ type Collector struct {
 	o     Options
 	meter meter
 
-	mu     sync.Mutex            // guards recent
-	recent map[Query]*collection // collections that are running, or have ended within maxAge
+	mu      sync.Mutex            // guards the fields below
+	points  []Point               // the newest last
+	streaks map[string]streak     // by route id
+	recent  map[Query]*collection // collections that are running, or have ended within maxAge
 }
 
 type collection struct {
@@ -65,7 +71,7 @@ type collection struct {
 
 // New returns a Collector. It does no work until it is called.
 func New(o Options) *Collector {
-	c := &Collector{o: o, recent: map[Query]*collection{}}
+	c := &Collector{o: o, recent: map[Query]*collection{}, streaks: map[string]streak{}}
 	c.meter.read = func() map[string]gateway.RequestCounts { return o.Table().RequestCounts() }
 	return c
 }
@@ -142,23 +148,44 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 		if err != nil {
 			return failed(c.o.ID, describe(err))
 		}
-		selected := Report{Routes: measured.routes, Cache: measured.cache}.OfRoutes(q.Only.Has)
-		r.Total = selected.Total
+		all := Report{Routes: measured.routes, Cache: measured.cache, Outcomes: measured.outcomes, Unanswered: c.Unanswered()}
+		selected := all.OfRoutes(q.Only.Has)
+		r.Total, r.TotalOutcomes = selected.Total, selected.TotalOutcomes
 		if q.Routes {
-			r.Routes, r.Cache = selected.Routes, selected.Cache
+			r = selected
 		}
 		if q.Health || q.Cluster != "" {
-			r.Health = healthOf(c.o.Name, c.o.Table().Clusters(), c.o.Failures(), q)
-			for i, s := range r.Health {
-				r.Health[i].Address, r.Health[i].Why = hide(s.Address), hide(s.Why)
-			}
+			r.Health, r.Flapping = c.health(q, hide)
+		}
+		if q.History && q.Only == "" {
+			r.History = c.history()
 		}
 	}
 	if c.o.Queues != nil {
 		r.Queues = queuesOf(c.o.Queues())
 	}
 	state := c.o.State()
-	state.Traffic, state.Waiting, state.Alarms = r.Total.Traffic(), hide(state.Waiting), shorten(state.Alarms, hide)
+	state.Traffic, state.Waiting, state.Alarms = r.Traffic(), hide(state.Waiting), shorten(state.Alarms, hide)
 	r.Nodes = map[string]NodeReport{c.o.ID: state}
 	return r
+}
+
+// health returns the states that q selects, and the destinations that flap.
+func (c *Collector) health(q Query, hide func(string) string) (states, flapping []HealthState) {
+	states = healthOf(c.o.Name, c.o.Table().Clusters(), c.o.Failures(), q)
+	for i := range states {
+		s := &states[i]
+		if s.State == "unknown" && c.o.Works != nil && c.o.Works(s.Cluster, s.Address) {
+			s.Answering = 1
+		}
+		s.Address, s.Why = hide(s.Address), hide(s.Why)
+	}
+	if c.o.Flapping == nil {
+		return states, nil
+	}
+	for _, f := range c.o.Flapping() {
+		why := fmt.Sprintf("%.200s", hide(f.Reason))
+		flapping = append(flapping, HealthState{Cluster: f.Cluster, Address: hide(f.Address), Why: why, Count: 1, Nodes: []string{c.o.Name}})
+	}
+	return states, flapping
 }

@@ -17,6 +17,8 @@ type HealthState struct {
 	Why     string   `json:"why,omitempty" doc:"why the destination fails, according to one of the nodes"`
 	Count   int      `json:"count" doc:"how many nodes see this state"`
 	Nodes   []string `json:"nodes" doc:"the names of the first 12 of them"`
+
+	Answering int `json:"answering,omitempty" doc:"for the state unknown, which means that there are no health checks: how many of the nodes have seen the destination work"`
 }
 
 // healthOf returns the states that q selects from the clusters of one node.
@@ -31,7 +33,7 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 				why = ""
 			}
 			if c.ID == q.Cluster || q.Health && failing {
-				states = append(states, HealthState{c.ID, address, state, fmt.Sprintf("%.200s", why), 1, []string{node}})
+				states = append(states, HealthState{Cluster: c.ID, Address: address, State: state, Why: fmt.Sprintf("%.200s", why), Count: 1, Nodes: []string{node}})
 			}
 		}
 		if c.Breaker != nil {
@@ -74,6 +76,7 @@ func mergeHealth(states []HealthState) (merged []HealthState) {
 		last := &merged[len(merged)-1]
 		names := slices.Concat(last.Nodes, s.Nodes)
 		slices.Sort(names)
+		last.Answering += s.Answering
 		last.Count, last.Nodes = last.Count+s.Count, names[:min(len(names), maxNames)]
 	}
 	return merged

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// minWindow and maxWindow limit the period that rates are averaged over. The first query waits for minWindow. The
-	// period then grows while queries keep coming.
+	// minWindow and maxWindow limit the period that rates are averaged over. Without Collector.Run, the first query
+	// waits for minWindow, and the period then grows while queries keep coming.
 	minWindow = 500 * time.Millisecond
 	maxWindow = 10 * time.Second
 	// maxAge is how long a result is reused, so that more viewers don't cause more work.
@@ -23,15 +23,17 @@ const (
 type meter struct {
 	read func() map[string]gateway.RequestCounts
 
-	mu      sync.Mutex  // guards the fields below
-	samples []sample    // oldest first
-	latest  measurement // at the time of the last sample
+	mu         sync.Mutex // guards the fields below
+	samples    []sample   // oldest first
+	latest     measurement
+	measuredAt time.Time
 }
 
 // measurement has the rates of the routes with recent requests. Its maps must not be changed.
 type measurement struct {
-	routes map[string]Rates
-	cache  map[string]CacheTraffic
+	routes   map[string]Rates
+	cache    map[string]CacheTraffic
+	outcomes map[string]Outcomes
 }
 
 type sample struct {
@@ -58,24 +60,37 @@ func (m *meter) measure() (rates measurement, wait time.Duration) {
 	if len(m.samples) == 0 {
 		m.addSample()
 	}
-	first, last := m.samples[0], m.samples[len(m.samples)-1]
-	if len(m.samples) > 1 && time.Since(last.at) < maxAge {
+	first := m.samples[0]
+	if time.Since(m.measuredAt) < maxAge {
 		return m.latest, 0
 	}
 	if wait := minWindow - time.Since(first.at); wait > 0 {
 		return rates, wait
 	}
-	last = m.addSample()
-	m.latest = measurement{map[string]Rates{}, map[string]CacheTraffic{}}
+	m.latest, m.measuredAt = measureBetween(first, m.addSample()), time.Now()
+	return m.latest, 0
+}
+
+func measureBetween(first, last sample) measurement {
+	m := measurement{map[string]Rates{}, map[string]CacheTraffic{}, map[string]Outcomes{}}
+	seconds := last.at.Sub(first.at).Seconds()
 	for id, counts := range last.counts {
-		if r := ratesBetween(first.counts[id], counts, last.at.Sub(first.at).Seconds()); r != nil {
-			m.latest.routes[id] = r
+		before := first.counts[id]
+		if r := ratesBetween(before, counts, seconds); r != nil {
+			m.routes[id] = r
+			m.outcomes[id] = outcomesBetween(before, counts, seconds)
 		}
-		if c := cacheBetween(first.counts[id], counts, last.at.Sub(first.at).Seconds()); c != (CacheTraffic{}) {
-			m.latest.cache[id] = c
+		if c := cacheBetween(before, counts, seconds); c != (CacheTraffic{}) {
+			m.cache[id] = c
 		}
 	}
-	return m.latest, 0
+	return m
+}
+
+func (m *meter) takeSample() sample {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.addSample()
 }
 
 // addSample reads the counters, and keeps them for maxWindow. The caller holds m.mu.
@@ -89,7 +104,8 @@ func (m *meter) addSample() sample {
 func (m *meter) dropOldest() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.samples = slices.Delete(m.samples, 0, 1); len(m.samples) == 0 {
+	m.samples = slices.Delete(m.samples, 0, 1)
+	if time.Since(m.measuredAt) >= maxAge {
 		m.latest = measurement{}
 	}
 }

@@ -11,8 +11,12 @@ import (
 type Traffic struct {
 	RequestsPerSecond float64 `json:"requestsPerSecond" doc:"finished requests per second"`
 	ErrorsPerSecond   float64 `json:"errorsPerSecond" doc:"responses with a 5xx status per second"`
-	P50Ms             float64 `json:"p50Ms" doc:"median duration in milliseconds, estimated from a histogram whose first bucket ends at 1 ms; 0 without requests"`
+	P50Ms             float64 `json:"p50Ms" doc:"median duration in milliseconds, estimated from a histogram; 0 without requests"`
 	P99Ms             float64 `json:"p99Ms" doc:"99th percentile of the duration in milliseconds, estimated in the same way"`
+
+	RefusedShare   float64 `json:"refusedShare,omitempty" doc:"share of the requests, from 0 to 1, that a rule or a limit has refused"`
+	AbandonedShare float64 `json:"abandonedShare,omitempty" doc:"share of the requests whose client left before the answer"`
+	FailedShare    float64 `json:"failedShare,omitempty" doc:"share of the requests that reached no backend, or whose answer was a server error, was late or broke off"`
 }
 
 // CacheTraffic describes the recent requests that could use the response cache.
@@ -46,7 +50,7 @@ const rateUnit = 1000
 
 // ratesBetween returns the rates between two readings of a route's counters, or nil if there were no requests.
 func ratesBetween(before, now gateway.RequestCounts, seconds float64) Rates {
-	if before == now {
+	if before.ByDuration == now.ByDuration && before.Errors == now.Errors {
 		return nil
 	}
 	if wasReset(before, now) {
@@ -70,7 +74,7 @@ func wasReset(before, now gateway.RequestCounts) bool {
 			return true
 		}
 	}
-	return now.Errors < before.Errors
+	return now.Errors < before.Errors || (!before.Since.IsZero() && !before.Since.Equal(now.Since))
 }
 
 func (r Rates) plus(other Rates) Rates {

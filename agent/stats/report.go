@@ -7,16 +7,18 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/gateway"
 	"grapevine/internal/keyscope"
 )
 
 // These limits keep a report below the maximum size of a response between nodes.
 const (
-	maxRoutes = 10_000
-	maxHealth = 1_000
-	maxQueues = 1_000
-	maxNames  = 12 // in a HealthState
-	maxAlarms = 10 // of a node
+	maxRoutes    = 10_000
+	maxHealth    = 1_000
+	maxQueues    = 1_000
+	maxLatencies = 150_000 // numbers in Outcomes.Latency of all routes
+	maxNames     = 12      // in a HealthState
+	maxAlarms    = 10      // of a node
 )
 
 // Query selects the optional parts of a report.
@@ -31,6 +33,8 @@ type Query struct {
 	ShowVariables bool `json:"showVariables,omitempty"`
 	// Only limits all rates to some routes. Nodes below feature level 4 ignore it.
 	Only keyscope.Routes `json:"only,omitempty"`
+	// History adds the totals of the last hour, unless Only is set. Nodes below feature level 4 have none.
+	History bool `json:"history,omitempty"`
 }
 
 // Report contains the statistics of one or more nodes. It must not be changed, because callers share it.
@@ -43,6 +47,12 @@ type Report struct {
 	Cache map[string]CacheTraffic `json:"cache,omitempty"`
 	// Queues has the queues in which requests wait, or that lack an owner. Nodes below feature level 3 drop it.
 	Queues []QueueState `json:"queues,omitempty"`
+	// Nodes below feature level 4 drop the next five fields. Outcomes belong to Routes, and TotalOutcomes to Total.
+	Outcomes      map[string]Outcomes `json:"outcomes,omitempty"`
+	TotalOutcomes Outcomes            `json:"totalOutcomes,omitzero"`
+	Unanswered    map[string]string   `json:"unanswered,omitempty"` // see Collector.Unanswered
+	Flapping      []HealthState       `json:"flapping,omitempty"`   // comes with Health
+	History       []Point             `json:"history,omitempty"`    // the newest last
 	// Truncated means that Routes or Health had too many entries, and some were dropped.
 	Truncated bool `json:"truncated,omitempty"`
 }
@@ -62,13 +72,36 @@ type RouteTraffic struct {
 	ID string `json:"id" doc:"id of the route; empty for requests without a route"`
 	Traffic
 	Cache CacheTraffic `json:"cache,omitzero" doc:"absent if no recent request could use the response cache"`
+
+	Condition string `json:"condition,omitempty" doc:"failing: at least half of the requests get no answer; degraded: 5% fail, or 30% are abandoned; refusing: 30% are refused, or 5% by a quota or an overload; slow: 30% wait unusually long for the backend; healthy; absent if only older nodes have reported"`
+	Why       string `json:"why,omitempty" doc:"why it is not healthy"`
+}
+
+// Traffic returns the summary of all requests.
+func (r Report) Traffic() Traffic { return r.TotalOutcomes.Refine(r.Total.Traffic()) }
+
+func (r Report) route(id string) RouteTraffic {
+	o, judged := r.Outcomes[id]
+	t := RouteTraffic{ID: id, Traffic: o.Refine(r.Routes[id].Traffic()), Cache: r.Cache[id]}
+	if judged {
+		t.Condition, t.Why = o.condition()
+	}
+	if why := r.Unanswered[id]; why != "" && !o.servesAny() && t.Condition != Failing { // its requests are rare
+		t.Condition, t.Why = Failing, why
+	}
+	return t
 }
 
 // Busiest returns the routes with the highest request rate first.
 func (r Report) Busiest() []RouteTraffic {
 	routes := make([]RouteTraffic, 0, len(r.Routes))
-	for id, rates := range r.Routes {
-		routes = append(routes, RouteTraffic{id, rates.Traffic(), r.Cache[id]})
+	for id := range r.Routes {
+		routes = append(routes, r.route(id))
+	}
+	for id := range r.Unanswered {
+		if r.Routes[id] == nil {
+			routes = append(routes, r.route(id))
+		}
 	}
 	slices.SortFunc(routes, func(a, b RouteTraffic) int {
 		return cmp.Or(cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond), cmp.Compare(a.ID, b.ID))
@@ -78,7 +111,13 @@ func (r Report) Busiest() []RouteTraffic {
 
 // OfRoutes returns a report with only the rates of the routes that keep accepts, and with their sum as its total.
 func (r Report) OfRoutes(keep func(id string) bool) Report {
-	part := Report{Routes: map[string]Rates{}, Cache: map[string]CacheTraffic{}, Truncated: r.Truncated}
+	part := emptyReport()
+	part.Truncated = r.Truncated
+	for id, why := range r.Unanswered {
+		if keep(id) {
+			part.Unanswered[id] = why
+		}
+	}
 	for id, rates := range r.Routes {
 		if !keep(id) {
 			continue
@@ -88,8 +127,16 @@ func (r Report) OfRoutes(keep func(id string) bool) Report {
 		if cache, used := r.Cache[id]; used {
 			part.Cache[id] = cache
 		}
+		if o, judged := r.Outcomes[id]; judged {
+			part.Outcomes[id] = o
+			part.TotalOutcomes = part.TotalOutcomes.plus(o)
+		}
 	}
 	return part
+}
+
+func emptyReport() Report {
+	return Report{Routes: map[string]Rates{}, Cache: map[string]CacheTraffic{}, Outcomes: map[string]Outcomes{}, Unanswered: map[string]string{}}
 }
 
 // shorten limits the number and the length of alarms, after it has applied hide to them.
@@ -107,7 +154,8 @@ func failed(node, problem string) Report {
 
 // merge adds up the reports of different nodes.
 func merge(reports ...Report) Report {
-	sum := Report{Nodes: map[string]NodeReport{}, Routes: map[string]Rates{}, Cache: map[string]CacheTraffic{}}
+	sum := emptyReport()
+	sum.Nodes = map[string]NodeReport{}
 	for _, r := range reports {
 		maps.Copy(sum.Nodes, r.Nodes)
 		sum.Total = sum.Total.plus(r.Total)
@@ -117,6 +165,17 @@ func merge(reports ...Report) Report {
 		for id, rates := range r.Cache {
 			sum.Cache[id] = sum.Cache[id].plus(rates)
 		}
+		for id, o := range r.Outcomes {
+			sum.Outcomes[id] = sum.Outcomes[id].plus(o)
+		}
+		for id, why := range r.Unanswered {
+			if len(sum.Unanswered) < maxUnanswered {
+				sum.Unanswered[id] = why
+			}
+		}
+		sum.TotalOutcomes = sum.TotalOutcomes.plus(r.TotalOutcomes)
+		sum.History = addPoints(sum.History, r.History)
+		sum.Flapping = append(sum.Flapping, r.Flapping...)
 		sum.Health = append(sum.Health, r.Health...)
 		sum.Queues = append(sum.Queues, r.Queues...)
 		sum.Truncated = sum.Truncated || r.Truncated
@@ -125,12 +184,29 @@ func merge(reports ...Report) Report {
 	if sum.Health = mergeHealth(sum.Health); len(sum.Health) > maxHealth {
 		sum.Health, sum.Truncated = sum.Health[:maxHealth], true
 	}
-	if keep := maxRoutes + 1; len(sum.Routes) > keep { // one more entry is for requests without a route
-		for _, route := range sum.Busiest()[keep:] {
-			delete(sum.Routes, route.ID)
-			delete(sum.Cache, route.ID)
-		}
-		sum.Truncated = true
+	sum.Flapping = mergeHealth(sum.Flapping)
+	sum.Flapping = sum.Flapping[:min(len(sum.Flapping), maxHealth)]
+	if len(sum.Routes) > maxLatencies/gateway.LatencyBuckets {
+		sum.trimRoutes()
 	}
 	return sum
+}
+
+// trimRoutes keeps the busiest routes, and the exact latencies of as many as fit.
+func (r *Report) trimRoutes() {
+	latencies := 0
+	for i, route := range r.Busiest() {
+		o, judged := r.Outcomes[route.ID]
+		latencies += len(o.Latency)
+		switch {
+		case i > maxRoutes && r.Routes[route.ID] != nil: // one more entry is for requests without a route
+			delete(r.Routes, route.ID)
+			delete(r.Cache, route.ID)
+			delete(r.Outcomes, route.ID)
+			r.Truncated = true
+		case judged && latencies > maxLatencies:
+			o.First, o.Latency = 0, nil
+			r.Outcomes[route.ID] = o
+		}
+	}
 }

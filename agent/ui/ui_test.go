@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/npm"
+	"grapevine/internal/testing/testutil"
 )
 
 var browserTests = os.DirFS("testdata/browser")
@@ -66,23 +68,34 @@ func TestTypes(t *testing.T) {
 	npm.RunTSC(t, npm.Install(t, "dashboard", browserTests), dir)
 }
 
-// TestDashboard runs the tests in testdata/browser. They start a cluster, and use its dashboard in Chromium.
-func TestDashboard(t *testing.T) {
+// runInBrowser runs a file of testdata/browser. These start a cluster, and use its dashboard in Chromium.
+func runInBrowser(t *testing.T, file string, env ...string) {
 	chromium := npm.Chromium(t)
 	dir := npm.Compile(t, "dashboard", browserTests)
 	pair := certstest.NewAuthority(t, "dashboard").Issue(t, "localhost")
 	if err := os.WriteFile(filepath.Join(dir, "admin.pem"), append(pair.CertPEM(), pair.KeyPEM()...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	routes := "500"
-	if os.Getenv("GRAPEVINE_LONG") != "" {
-		routes = "10000"
-	}
-	node := exec.CommandContext(t.Context(), "node", "--test-reporter=spec", "built/all.js")
+	node := exec.CommandContext(t.Context(), "node", "--test-reporter=spec", "built/"+file)
 	node.Dir = dir
-	node.Env = append(os.Environ(), "CHROMIUM="+chromium, "PROGRAM="+programs.Path(t, "agent"), "ROUTES="+routes)
+	node.Env = slices.Concat(os.Environ(), env, []string{"CHROMIUM=" + chromium, "PROGRAM=" + programs.Path(t, "agent")})
 	node.Stdout, node.Stderr = t.Output(), t.Output()
 	if err := node.Run(); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestDashboard(t *testing.T) {
+	t.Parallel()
+	routes := "500"
+	if os.Getenv("GRAPEVINE_LONG") != "" {
+		routes = "10000"
+	}
+	runInBrowser(t, "all.js", "ROUTES="+routes)
+}
+
+// TestBadSituations saves its screenshots in the directory GRAPEVINE_SITUATIONS, if that is set.
+func TestBadSituations(t *testing.T) {
+	t.Parallel()
+	runInBrowser(t, "situations.js", "SMALL_DISK="+testutil.SmallDisk(t, "size=64m,mode=700"))
 }

@@ -75,6 +75,8 @@ type Exchange struct {
 	// Dedicated is set if an attempt used a connection that may carry a login. The response may then depend on more than
 	// the request.
 	Dedicated bool
+	// Slow is set if the last attempt has waited for more than a second, and for more than a fifteenth of its timeout.
+	Slow bool
 	// Upstream is the total time that the attempts waited for a response's head.
 	Upstream time.Duration
 	// Queued is how long the request has waited in the queue of a cluster. It is 0 only if it has passed no queue.

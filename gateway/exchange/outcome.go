@@ -90,14 +90,14 @@ func (x *Exchange) MarkReached() {
 // Forwarding is what the attempts of an exchange have resulted in, apart from the response. Its fields are those of Exchange.
 type Forwarding struct {
 	Attempts         int
-	Reached          bool
+	Reached, Slow    bool
 	Destination      string
 	Upstream, Queued time.Duration
 }
 
 // Forwarding returns the results of the attempts so far.
 func (x *Exchange) Forwarding() Forwarding {
-	return Forwarding{x.Attempts, x.Reached, x.Destination, x.Upstream, x.Queued}
+	return Forwarding{x.Attempts, x.Reached, x.Slow, x.Destination, x.Upstream, x.Queued}
 }
 
 // SetForwarding takes the results of another exchange, which was forwarded on behalf of x. Reached stays set.
@@ -106,6 +106,7 @@ func (x *Exchange) SetForwarding(f Forwarding) {
 	x.Destination = f.Destination
 	x.Upstream = f.Upstream
 	x.Queued = f.Queued
+	x.Slow = f.Slow
 	if f.Reached {
 		x.MarkReached()
 	}

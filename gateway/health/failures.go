@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Failure describes a destination that is unhealthy, is ejected, refuses connections, or keeps failing.
@@ -39,15 +40,49 @@ func (g *Group) Works(address string) bool {
 	return m.served.Load() || m.reconnected || m.State() == Healthy
 }
 
-// setFailure records why a member fails. An empty reason means that it does not fail.
+// setFailure records why a member fails. An empty reason means that it does not fail. The caller holds the group's mu.
 func (m *Monitor) setFailure(member *Member, reason string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	before, failed := m.failing[member]
+	last := m.recoveries[member]
+	switch {
+	case member.users == 0:
+		delete(m.recoveries, member)
+	case failed && reason == "":
+		last.at, last.reason = time.Now(), before
+		m.recoveries[member] = last
+	case !failed && reason != "" && time.Since(last.at) < flapWithin:
+		last.relapsed = time.Now()
+		m.recoveries[member] = last
+	}
 	if reason == "" {
 		delete(m.failing, member)
 	} else {
 		m.failing[member] = reason
 	}
+}
+
+// flapWithin is how soon after its recovery a destination must fail again to flap, and how long it then counts as flapping.
+const flapWithin = 2 * time.Minute
+
+// recovery is the last end of a member's failure.
+type recovery struct {
+	at       time.Time
+	reason   string    // of that failure
+	relapsed time.Time // when it last failed again soon after a recovery
+}
+
+// Flapping returns the destinations that have recently recovered and failed again, even if they work at present.
+func (m *Monitor) Flapping() (flapping []Failure) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for member, last := range m.recoveries {
+		if time.Since(last.relapsed) < flapWithin {
+			flapping = append(flapping, Failure{Cluster: member.group.cluster, Address: member.address, Reason: last.reason})
+		}
+	}
+	return flapping
 }
 
 // updateFailure passes the member's state to Monitor.Failures. The caller holds the group's mu.

@@ -29,7 +29,8 @@ type Monitor struct {
 	// shown contains the members that Each yields.
 	shown map[*Member]struct{}
 	// failing contains the members that Failures returns, with the reasons.
-	failing map[*Member]string
+	failing    map[*Member]string
+	recoveries map[*Member]recovery
 	// shared contains the members with shared checks. gone contains the subjects of removed members whose
 	// results are still shared.
 	shared map[*Member]struct{}
@@ -47,7 +48,7 @@ type turn struct {
 // itself. Otherwise the caller must run Follow.
 func NewMonitor(logger *slog.Logger, peers Peers) *Monitor {
 	m := &Monitor{
-		logger: logger, peers: peers, wakeFollow: make(chan struct{}, 1), failing: map[*Member]string{},
+		logger: logger, peers: peers, wakeFollow: make(chan struct{}, 1), failing: map[*Member]string{}, recoveries: map[*Member]recovery{},
 		probes: map[Check]*probe{}, turns: map[string]*turn{}, shown: map[*Member]struct{}{}, shared: map[*Member]struct{}{},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())

@@ -87,6 +87,24 @@ groups:
         annotations:
           summary: More than 5% of the requests of route {{ $labels.route }} fail.
 
+      - alert: GrapevineRouteUnanswered
+        expr: |-
+          sum by (job, route) (rate(grapevine_requests_unserved_total{outcome=~"abandoned|failed"}[2m]))
+          > clamp_min(0.5 * sum by (job, route) (rate(grapevine_requests_total[2m])), 0.05)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Most requests of route {{ $labels.route }} fail, or their clients give up.
+
+      - alert: GrapevineRequestsRefused
+        expr: |-
+          sum by (job, route) (rate(grapevine_requests_unserved_total{outcome="refused"}[5m]))
+          > clamp_min(0.3 * sum by (job, route) (rate(grapevine_requests_total[5m])), 0.1)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Rules or limits refuse more than 30% of the requests of route {{ $labels.route }}.
+
       - alert: GrapevineMaintenanceForgotten
         expr: |-
           time() - min by (job, cluster, scope) (

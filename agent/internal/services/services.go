@@ -61,7 +61,8 @@ func (s *Set) list() (list []service.Service) {
 	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), s.ticketService(), s.maintenanceService(), s.tracingService(),
 		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
 		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
-		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node))
+		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node),
+		statsservice.History(s.Node, s.Stats))
 }
 
 // Options describe the node.

@@ -57,7 +57,8 @@ async function loadPage(signal: AbortSignal): Promise<void> {
 
 async function loadStats(signal: AbortSignal): Promise<void> {
   if (!live.page?.statsQuery) return
-  live.stats = await get<Stats>(['stats'], live.page.statsQuery, signal)
+  live.stats = await get<Stats>(['stats'], { ...live.page.statsQuery, history: Number(totals.hasGap) }, signal)
+  if (live.stats.history) totals.setHistory(live.stats.history)
   totals.add(live.stats, live.stats.connections)
   live.page.onStats?.(live.stats)
 }

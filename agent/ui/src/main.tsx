@@ -12,6 +12,7 @@ import { certificatesPage } from './pages/certificates'
 import { clusterPage } from './pages/cluster'
 import { clustersPage } from './pages/clusters'
 import { consumersPage } from './pages/consumers'
+import { eventsPage } from './pages/events'
 import { HistoryPage } from './pages/history'
 import { overviewPage } from './pages/overview'
 import { routePage, routesPage } from './pages/routes'
@@ -32,6 +33,7 @@ const sections: Section[] = [
   { path: 'clusters', title: 'Clusters', open: (id) => (id ? clusterPage(id) : clustersPage()) },
   { path: 'consumers', title: 'Consumers', open: consumersPage, notForTeams: true },
   { path: 'certificates', title: 'Certificates', open: certificatesPage, notForTeams: true },
+  { path: 'events', title: 'Events', open: eventsPage, notForTeams: true },
   { path: 'history', title: 'History', open: (prefix) => new HistoryPage(prefix) },
 ]
 

@@ -1,11 +1,17 @@
-// The nodes keep no history, so the charts show what the browser has received.
+// The nodes keep only the history of their totals. The other charts show what the browser has received.
 import type { Stats, Traffic } from './types'
 
 const retentionMs = 5 * 60_000
+const historyMs = 60 * 60_000
+const historyStepMs = 10_000
 
 export const noTraffic: Traffic = { requestsPerSecond: 0, errorsPerSecond: 0, p50Ms: 0, p99Ms: 0 }
 
 export const errorRatio = (t: Traffic): number => (t.requestsPerSecond ? t.errorsPerSecond / t.requestsPerSecond : 0)
+
+/** Nodes of earlier releases report only errors. */
+export const unservedRatio = (t: Traffic): number =>
+  Math.max(errorRatio(t), (t.refusedShare ?? 0) + (t.abandonedShare ?? 0) + (t.failedShare ?? 0))
 
 export interface Point {
   at: number
@@ -21,10 +27,23 @@ export interface Sample extends Traffic {
 export class Series {
   samples: Sample[] = []
 
-  add({ requestsPerSecond, errorsPerSecond, p50Ms, p99Ms }: Traffic, connections = 0): void {
+  /** Keeps one sample for each step of the history, unless there are only a few. The newest is always the last. */
+  add(traffic: Traffic, connections = 0): void {
     const at = Date.now()
-    this.samples = this.samples.filter((sample) => at - sample.at < retentionMs)
-    this.samples.push({ at, requestsPerSecond, errorsPerSecond, p50Ms, p99Ms, connections })
+    const { requestsPerSecond, errorsPerSecond, p50Ms, p99Ms, refusedShare, abandonedShare, failedShare } = traffic
+    this.samples = this.samples.filter((sample) => at - sample.at < historyMs)
+    if (this.samples.length > 60 && at - (this.samples.at(-2)?.at ?? 0) < historyStepMs) this.samples.pop()
+    const figures = { requestsPerSecond, errorsPerSecond, p50Ms, p99Ms, refusedShare, abandonedShare, failedShare }
+    this.samples.push({ at, connections, ...figures })
+  }
+
+  /** Reports whether samples are missing, because the page is new or was not shown. */
+  get hasGap(): boolean {
+    return Date.now() - (this.samples.at(-1)?.at ?? 0) > historyStepMs
+  }
+
+  setHistory(history: NonNullable<Stats['history']>): void {
+    this.samples = history.map((point) => ({ ...point, at: Date.now() - point.agoMs }))
   }
 }
 

@@ -5,6 +5,9 @@ export interface Traffic {
   errorsPerSecond: number
   p50Ms: number
   p99Ms: number
+  refusedShare?: number
+  abandonedShare?: number
+  failedShare?: number
   /** Only routes with a response cache have it. */
   cache?: { hitsPerSecond: number; stalePerSecond: number; missesPerSecond: number }
 }
@@ -40,12 +43,39 @@ export interface HealthState {
   why?: string
   count: number
   nodes: string[]
+  answering?: number
+}
+
+export interface RouteTraffic extends Traffic {
+  id: string
+  condition?: string
+  why?: string
+}
+
+export interface Attention {
+  severity: 'critical' | 'warning'
+  title: string
+  cause?: string
+  command: string
+  route?: string
+  cluster?: string
+}
+
+export interface ClusterEvent {
+  id: string
+  time: string
+  kind: string
+  text: string
+  resolves?: string
+  subject: { route?: string; cluster?: string }
 }
 
 export interface Stats extends Traffic {
   connections: number
   nodes: NodeStats[]
-  routes: (Traffic & { id: string })[]
+  routes: RouteTraffic[]
+  attention?: Attention[]
+  history?: (Traffic & { agoMs: number; connections: number })[]
   health: HealthState[]
   queues?: { cluster: string; waiting: number; waitMs: number; alone?: number }[]
   truncated?: boolean
@@ -236,6 +266,7 @@ export interface Restored extends Receipt {
 export interface Failure {
   at: string
   node: string
+  client?: string
   method?: string
   host?: string
   path?: string

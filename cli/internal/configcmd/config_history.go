@@ -79,7 +79,7 @@ func shownOf(s *command.Session, prefix string, found []difference) []difference
 func fetchHistory(ctx context.Context, s *command.Session, query url.Values) (h api.History, err error) {
 	r := command.Request{Endpoint: endpoint.History, Query: query}
 	err = s.Agent.Fetch(ctx, r, &h)
-	if err != nil && strings.Contains(err.Error(), `query parameter "exclude": is unknown`) {
+	if command.IsUnknownParameter(err, "exclude") {
 		query.Del("exclude")
 		err = s.Agent.Fetch(ctx, r, &h)
 	}

@@ -30,7 +30,8 @@ var topOrders = []string{"requests", "errors", "p99"}
 func Top(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "top", Usage: "show the live traffic and the problems of all nodes",
-		Description: "The figures are averages of up to ten seconds. ERRORS is the share of responses with a 5xx status.\n" +
+		Description: "The figures are averages of up to ten seconds. ERRORS is the share of responses with a 5xx status, and\n" +
+			"UNSERVED that of all requests that were refused, were abandoned by their clients, or failed.\n" +
 			"A running canary or an unconfirmed change is shown below the totals.\n" +
 			"On a terminal, the view is updated until you press q. The key s changes the order, and the arrow keys scroll.\n" +
 			"Without a terminal, or with --output, the command prints the figures once.",
@@ -81,8 +82,13 @@ func (v *topView) print(s *command.Session, c *urfave.Context) error {
 		routes = math.MaxInt32 // the agent selects routes only by their requests
 	}
 	var st api.Stats
-	r := command.Request{Endpoint: endpoint.Stats, Query: url.Values{"routes": {strconv.Itoa(routes)}, "health": {"1"}}}
-	if err := s.Agent.Fetch(c.Context, r, &st); err != nil {
+	r := command.Request{Endpoint: endpoint.Stats, Query: url.Values{"routes": {strconv.Itoa(routes)}, "health": {"1"}, "attention": {"1"}}}
+	err := s.Agent.Fetch(c.Context, r, &st)
+	if command.IsUnknownParameter(err, "attention") {
+		r.Query.Del("attention")
+		err = s.Agent.Fetch(c.Context, r, &st)
+	}
+	if err != nil {
 		return err
 	}
 	slices.SortStableFunc(st.Routes, func(a, b stats.RouteTraffic) int {
@@ -94,7 +100,7 @@ func (v *topView) print(s *command.Session, c *urfave.Context) error {
 		for _, line := range topChanges(st) {
 			fmt.Fprintln(w, command.Printable(line))
 		}
-		for _, t := range []command.Table{topNodes(st.Nodes), topProblems(st), topQueues(st.Queues), topRoutes(st.Routes, order)} {
+		for _, t := range []command.Table{topProblems(st), topNodes(st.Nodes), topQueues(st.Queues), topRoutes(st.Routes, order)} {
 			if err := v.writeSection(w, t, s.Out.Style); err != nil {
 				return err
 			}
@@ -120,7 +126,7 @@ func sortValue(t stats.Traffic, order string) float64 {
 	case order == "p99":
 		return t.P99Ms
 	case order == "errors" && t.RequestsPerSecond > 0:
-		return t.ErrorsPerSecond / t.RequestsPerSecond
+		return max(t.ErrorsPerSecond/t.RequestsPerSecond, unservedShare(t))
 	}
 	return t.RequestsPerSecond
 }
@@ -137,7 +143,10 @@ func topSummary(st api.Stats) string {
 	}
 	traffic := "no requests"
 	if cells := trafficCells(st.Traffic); st.RequestsPerSecond > 0 {
-		traffic = fmt.Sprintf("%s requests/s, %s errors, p50 %s, p99 %s", cells[0], cells[1], cells[2], cells[3])
+		traffic = fmt.Sprintf("%s requests/s, %s errors, p50 %s, p99 %s", cells[0], cells[1], cells[3], cells[4])
+	}
+	if unservedShare(st.Traffic) > 0 {
+		traffic += fmt.Sprintf(", %s%% refused, %s%% abandoned, %s%% failed", rounded(100*st.RefusedShare), rounded(100*st.AbandonedShare), rounded(100*st.FailedShare))
 	}
 	return fmt.Sprintf("%d of %s reporting, revision %s, %s\n%s, %s",
 		reporting, command.Plural(len(st.Nodes), "node"), command.ShortRev(st.Rev), led(leader), traffic, command.Plural(st.Connections, "connection"))
@@ -160,14 +169,17 @@ func topChanges(st api.Stats) (lines []string) {
 }
 
 // trafficHead contains the column names for trafficCells.
-var trafficHead = []string{"REQ/S", "ERRORS", "P50", "P99"}
+var trafficHead = []string{"REQ/S", "ERRORS", "UNSERVED", "P50", "P99"}
 
 func trafficCells(t stats.Traffic) []string {
 	if t.RequestsPerSecond == 0 {
-		return []string{"0", "-", "-", "-"}
+		return []string{"0", "-", "-", "-", "-"}
 	}
-	return []string{rounded(t.RequestsPerSecond), rounded(100*t.ErrorsPerSecond/t.RequestsPerSecond) + "%", rounded(t.P50Ms) + "ms", rounded(t.P99Ms) + "ms"}
+	errors, unserved := rounded(100*t.ErrorsPerSecond/t.RequestsPerSecond), rounded(100*unservedShare(t))
+	return []string{rounded(t.RequestsPerSecond), errors + "%", unserved + "%", rounded(t.P50Ms) + "ms", rounded(t.P99Ms) + "ms"}
 }
+
+func unservedShare(t stats.Traffic) float64 { return t.RefusedShare + t.AbandonedShare + t.FailedShare }
 
 // rounded formats a number with one decimal place if it is small. Only zero is shown as 0.
 func rounded(n float64) string {
@@ -219,11 +231,17 @@ func nodeProblems(n api.NodeStats) (rows [][]string) {
 }
 
 func topProblems(st api.Stats) command.Table {
-	t := command.Table{Head: []string{"PROBLEM", "DETAILS"}, Bad: append([]string{"alarm", "not ready", "no figures"}, routecmd.BrokenStates...), Faint: routecmd.HalfOpen}
+	t := command.Table{Head: []string{"PROBLEM", "DETAILS"}, Bad: append([]string{"critical", "alarm", "not ready", "no figures"}, routecmd.BrokenStates...), Faint: routecmd.HalfOpen}
 	if st.Truncated {
 		t.Rows = append(t.Rows, []string{"incomplete", "there are too many routes or problems to collect all; the totals are complete"})
 	}
+	for _, a := range st.Attention {
+		t.Rows = append(t.Rows, []string{a.Severity, fmt.Sprintf("%s: %s; see %s", a.Title, a.Cause, a.Command)})
+	}
 	t.Rows = append(t.Rows, routecmd.MaintenanceRows(st.Maintenance, st.At)...)
+	if len(st.Attention) > 0 { // it has all of the rest, but an agent of an earlier release sends none
+		return t
+	}
 	for _, h := range st.Health {
 		details := fmt.Sprintf("%s of %s, on %s", cmp.Or(h.Address, "circuit breaker"), h.Cluster, command.Plural(h.Count, "node"))
 		if h.Why != "" {

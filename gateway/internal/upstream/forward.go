@@ -199,6 +199,7 @@ func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 	}
 	took := time.Since(epoch) - start
 	x.Upstream += took
+	x.Slow = took > time.Second && took > b.Timeout/15
 	if err != nil {
 		err = atDeadline(x, err)
 	}

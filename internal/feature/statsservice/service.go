@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"grapevine/agent/events"
 	"grapevine/agent/stats"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
@@ -14,12 +15,13 @@ import (
 // Call asks a node for its statistics.
 var Call = peer.Post[stats.Request, stats.Report]("/node/stats").ToReadOnly().FromReadOnly()
 
-// New returns the collector of a node. It does nothing until somebody asks. state is stats.Options.State.
+// New returns the collector of a node. state is stats.Options.State.
 func New(n *service.Node, state func() stats.NodeReport) *stats.Collector {
 	o := stats.Options{ID: n.ID, Name: n.Name, State: state}
 	if n.Gateway != nil {
 		o.Table = func() stats.Table { return n.Gateway.Table() }
 		o.Failures, o.HideVariables, o.Queues = n.Gateway.FailedDestinations, n.Gateway.HideVariables, n.Gateway.Queues().Statuses
+		o.Flapping, o.Works = n.Gateway.FlappingDestinations, n.Gateway.Works
 	}
 	if n.Peers != nil {
 		o.Ask = func(ctx context.Context, node string, r stats.Request) (stats.Report, error) {
@@ -29,6 +31,28 @@ func New(n *service.Node, state func() stats.NodeReport) *stats.Collector {
 	collector := stats.New(o)
 	Call.Serve(n.Router, func(ctx context.Context, r stats.Request) (stats.Report, error) { return collector.Answer(ctx, r), nil })
 	return collector
+}
+
+// routeEventsLevel is the feature level from which nodes keep the route of an event.
+const routeEventsLevel = 4
+
+// History returns the service that runs the collector of a node with a gateway.
+func History(n *service.Node, collector *stats.Collector) service.Service {
+	return service.Service{
+		Run: func(ctx context.Context) error {
+			collector.Run(ctx)
+			return nil
+		},
+		Problems: func() (problems []events.Problem) {
+			if n.Peers != nil && n.Peers.LowestLevel() < routeEventsLevel {
+				return nil
+			}
+			for id, why := range collector.Unanswered() {
+				problems = append(problems, events.Problem{Kind: events.RouteFailed, Subject: events.Subject{Route: id}, Reason: why})
+			}
+			return problems
+		},
+	}
 }
 
 // Ask is stats.Options.Ask for the node with the name self.

@@ -49,7 +49,7 @@ func NewRecorder(logger *slog.Logger) *Recorder {
 // Finished implements exchange.Hook. While nobody watches, a request that succeeds takes no lock and allocates nothing.
 func (r *Recorder) Finished(x *exchange.Exchange, err error) {
 	o := outcomeOf(x, err)
-	if o.isOwnError() || o.status >= 500 {
+	if o.isOwnError() || o.status >= 500 || x.Response.Status == 0 {
 		r.addFailure(o.record(), o.isOwnError())
 	}
 	if all := r.watchers.Load(); all != nil {

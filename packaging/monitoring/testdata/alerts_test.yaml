@@ -165,3 +165,23 @@ tests:
         exp_alerts:
           - exp_labels: {job: bad, severity: warning, name: shop, source: file}
             exp_annotations: {summary: Certificate shop expires within 14 days.}
+
+  - interval: 1m
+    input_series:
+      - {series: 'grapevine_requests_total{job="good",instance="a",route="shop",class="2xx"}', values: 0+600x20}
+      - {series: 'grapevine_requests_total{job="bad",instance="a",route="shop",class="499"}', values: 0+100x20}
+      - {series: 'grapevine_requests_unserved_total{job="good",instance="a",route="shop",outcome="abandoned"}', values: 0+60x20}
+      - {series: 'grapevine_requests_unserved_total{job="bad",instance="a",route="shop",outcome="abandoned"}', values: 0+60x20}
+      - {series: 'grapevine_requests_unserved_total{job="good",instance="a",route="shop",outcome="refused"}', values: 0+40x20}
+      - {series: 'grapevine_requests_unserved_total{job="bad",instance="a",route="shop",outcome="refused"}', values: 0+40x20}
+    alert_rule_test:
+      - alertname: GrapevineRouteUnanswered
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: critical, route: shop}
+            exp_annotations: {summary: "Most requests of route shop fail, or their clients give up."}
+      - alertname: GrapevineRequestsRefused
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: warning, route: shop}
+            exp_annotations: {summary: Rules or limits refuse more than 30% of the requests of route shop.}

@@ -6,9 +6,9 @@ import type { Fault } from '../types'
 export type Tone = 'good' | 'warn' | 'bad' | 'plain' | 'accent'
 
 const statesByTone: [Tone, string[]][] = [
-  ['good', ['live', 'healthy', 'closed', 'taken', 'create', 'ok', 'promoted', 'confirmed']],
-  ['warn', ['shadowed', 'maintenance', 'draining', 'degraded', 'orphaned', 'half-open', 'inconclusive']],
-  ['bad', ['invalid', 'unhealthy', 'ejected', 'open', 'failed', 'delete', 'worse', 'aborted', 'reverted']],
+  ['good', ['live', 'healthy', 'answering', 'closed', 'taken', 'create', 'ok', 'promoted', 'confirmed']],
+  ['warn', ['shadowed', 'maintenance', 'draining', 'degraded', 'orphaned', 'half-open', 'inconclusive', 'refusing', 'slow', 'warning']],
+  ['bad', ['invalid', 'unhealthy', 'ejected', 'open', 'failed', 'delete', 'worse', 'aborted', 'reverted', 'failing', 'critical']],
 ]
 
 export const toneOf = (state: string): Tone => statesByTone.find(([, states]) => states.includes(state))?.[0] ?? 'plain'
@@ -28,6 +28,11 @@ export const Time = ({ at }: { at: string }) => (
   <time datetime={at} title={new Date(at).toLocaleString()}>
     {relative(at)}
   </time>
+)
+
+/** Shows names such as hosts, with line breaks only after their dots and between them. */
+export const Hosts = ({ text }: { text: string }) => (
+  <span>{text.split(/(?<=[. ])/).map((part) => [<span class="unbroken">{part}</span>, <wbr />])}</span>
 )
 
 export const Empty = (p: { children: Child }) => <p class="empty">{p.children}</p>

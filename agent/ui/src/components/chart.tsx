@@ -1,9 +1,9 @@
 import { h } from '../lib/dom'
-import { clock, compact, duration, percent } from '../lib/format'
-import { errorRatio, type Point, type Sample, type Series } from '../series'
+import { clock, compact, duration, outcomes, percent } from '../lib/format'
+import { unservedRatio, type Point, type Sample, type Series } from '../series'
 
 /** A longer pause between two points interrupts the line. That happens while the tab is hidden. */
-const maxGapMs = 15_000
+const maxGapMs = 25_000
 
 function segments(points: Point[]): Point[][] {
   const all: Point[][] = []
@@ -51,11 +51,11 @@ interface Metric {
 export const trafficMetrics: Metric[] = [
   { title: 'Requests/s', color: 'violet', value: (s) => s.requestsPerSecond, format: compact },
   {
-    title: 'Errors (5xx)',
+    title: 'Not served',
     color: 'red',
-    value: errorRatio,
+    value: unservedRatio,
     format: percent,
-    detail: (s) => `${compact(s.errorsPerSecond)}/s`,
+    detail: outcomes,
   },
   {
     title: 'Latency p99',

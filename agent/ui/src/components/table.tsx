@@ -1,6 +1,6 @@
 import { h, redraw, type Child } from '../lib/dom'
-import { compact, duration, percent } from '../lib/format'
-import { errorRatio } from '../series'
+import { compact, duration, outcomes, percent } from '../lib/format'
+import { unservedRatio } from '../series'
 import type { Traffic } from '../types'
 import { Empty, Loading } from './basics'
 
@@ -141,20 +141,34 @@ export class Table<T> {
 
 /** Returns the columns for rates and latency. trafficOf returns undefined for a row without recent requests. */
 export function trafficColumns<T>(trafficOf: (row: T) => Traffic | undefined): Column<T>[] {
-  const column = (title: string, pick: (t: Traffic) => number, show: (value: number) => Child): Column<T> => {
+  const column = (title: string, pick: (t: Traffic) => number, show: (value: number, t: Traffic) => Child): Column<T> => {
     const value = (row: T) => {
       const traffic = trafficOf(row)
       return traffic ? pick(traffic) : -1
     }
-    return { title, value, cell: (row) => (trafficOf(row) ? show(value(row)) : <span class="muted">–</span>) }
+    const cell = (row: T) => {
+      const traffic = trafficOf(row)
+      return traffic ? show(pick(traffic), traffic) : <span class="muted">–</span>
+    }
+    return { title, value, cell }
   }
   return [
     column('Req/s', (t) => t.requestsPerSecond, compact),
     column('p50', (t) => t.p50Ms, duration),
     column('p99', (t) => t.p99Ms, duration),
-    column('Errors', errorRatio, (ratio) => <span class={ratio > 0 ? 'bad' : 'muted'}>{percent(ratio)}</span>),
+    column('Not served', unservedRatio, (_, traffic) => unserved(traffic)),
     { title: 'Cache', optional: true, cell: (row) => cacheShares(trafficOf(row)) },
   ]
+}
+
+/** Returns the share of the requests that were not served. It stands out if some have failed, or if it is large. */
+export function unserved(traffic: Traffic): Child {
+  const ratio = unservedRatio(traffic)
+  return (
+    <span class={ratio >= 0.3 || traffic.errorsPerSecond > 0 ? 'bad' : 'muted'} title={outcomes(traffic)}>
+      {percent(ratio)}
+    </span>
+  )
 }
 
 /** Returns the shares of hits, stale responses and misses, or nothing for a route without a cache. */

@@ -1,3 +1,5 @@
+import type { Traffic } from '../types'
+
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
 const relativeTime = new Intl.RelativeTimeFormat('en')
 
@@ -7,7 +9,15 @@ export const count = (n: number, noun: string): string => `${n.toLocaleString('e
 
 export const percent = (ratio: number): string => (ratio > 0 && ratio < 0.0001 ? '<0.01%' : `${compact(ratio * 100)}%`)
 
-/** The first bucket of the histogram ends at 1 ms, so shorter durations are not known exactly. */
+/** Lists why requests were not served, such as "3% failed, 40% refused". */
+export function outcomes(t: Traffic): string {
+  const shares = { failed: t.failedShare, abandoned: t.abandonedShare, refused: t.refusedShare }
+  return Object.entries(shares)
+    .flatMap(([outcome, share]) => (share ? `${percent(share)} ${outcome}` : []))
+    .join(', ')
+}
+
+/** Nodes of earlier releases don't know durations below 1 ms exactly. */
 export function duration(ms: number): string {
   if (ms === 0) return '–'
   if (ms < 1) return '<1 ms'

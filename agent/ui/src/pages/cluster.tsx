@@ -7,7 +7,7 @@ import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names } from '../lib/format'
 import { getLive, isTeam, live, type Page } from '../live'
-import type { Cluster, Destination, Entry, Instance } from '../types'
+import type { Cluster, Destination, Entry, HealthState, Instance } from '../types'
 
 export function clusterPage(id: string): Page {
   let cluster: Cluster | undefined
@@ -97,10 +97,16 @@ function statesByNode(address: string | undefined): Child {
     .filter((s) => s.address === address)
     .map((s) => (
       <div class="node-state">
-        <State state={s.state} /> {names(s.nodes, s.count, s.nodes.length)}
+        <State state={stateName(s)} /> {names(s.nodes, s.count, s.nodes.length)}
         {s.why && <small>{s.why}</small>}
       </div>
     ))
+}
+
+/** Without health checks, only requests show whether a destination works. */
+function stateName(s: HealthState): string {
+  if (s.state !== 'unknown') return s.state
+  return s.answering ? 'answering' : 'no answer yet'
 }
 
 function newDestinationTable(action: (d: Destination) => Child): Table<Destination> {

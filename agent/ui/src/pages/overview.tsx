@@ -1,15 +1,13 @@
-import { Badge, Card, Empty, Heading, Link, Loading, State, Time, type Tone } from '../components/basics'
+import { attentionCard } from '../components/attention'
+import { Badge, Card, Empty, Heading, Link, Loading, Time, type Tone } from '../components/basics'
 import { connectionsMetric, Metrics, trafficMetrics } from '../components/chart'
 import { Rollouts } from '../components/rollouts'
-import { Pager, Table, trafficColumns } from '../components/table'
+import { Pager, Table, trafficColumns, unserved } from '../components/table'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
-import { compact, count, duration, names, percent, revision } from '../lib/format'
-import { isTeam, live, totals, type Page } from '../live'
-import { errorRatio } from '../series'
-import type { NodeStats, Stats, Status } from '../types'
-
-type RouteTraffic = Stats['routes'][number]
+import { compact, count, duration, revision } from '../lib/format'
+import { live, totals, type Page } from '../live'
+import type { NodeStats, RouteTraffic, Status } from '../types'
 
 export function overviewPage(): Page {
   const rollouts = new Rollouts()
@@ -28,21 +26,19 @@ export function overviewPage(): Page {
   })
   return {
     title: 'Overview',
-    statsQuery: { routes: 5, health: 1 },
+    statsQuery: { routes: 5, attention: 1 },
     load: (signal, changed) => rollouts.load(signal, changed),
     view: () => [
       <Heading title="Overview" detail={live.status && summary(live.status)}>
         {maintenanceButton('')}
       </Heading>,
+      attentionCard(live.stats && (live.stats.attention ?? []), problems),
       rollouts.view(),
       <Metrics series={totals} metrics={[...trafficMetrics, connectionsMetric]} />,
       <Card title="Nodes" actions={nodes.input('Filter nodes')}>
         {live.stats ? tiles(live.stats.nodes, nodes) : <Loading />}
       </Card>,
-      <div class="columns">
-        <Card title="Busiest routes">{busiest.view(live.stats?.routes)}</Card>
-        <Card title="Needs attention">{live.stats ? problemList(live.stats, problems) : <Loading />}</Card>
-      </div>,
+      <Card title="Busiest routes">{busiest.view(live.stats?.routes)}</Card>,
     ],
   }
 }
@@ -89,7 +85,7 @@ function tile(n: NodeStats): Child {
   const { tone, text } = condition(n)
   const figures = {
     'Req/s': compact(n.requestsPerSecond),
-    Errors: <span class={n.errorsPerSecond > 0 && 'bad'}>{percent(errorRatio(n))}</span>,
+    'Not served': unserved(n),
     p99: duration(n.p99Ms),
     Connections: compact(n.connections),
   }
@@ -122,46 +118,5 @@ function tile(n: NodeStats): Child {
         )}
       </small>
     </article>
-  )
-}
-
-/** An alarm that several nodes raise is listed once. */
-function problemList({ nodes, health }: Stats, pager: Pager): Child {
-  const alarms = nodes.flatMap((n) =>
-    [n.problem, n.waiting, ...(n.alarms ?? [])].filter(Boolean).map((text) => ({ text, node: n.node })),
-  )
-  const items = [
-    ...Array.from(
-      Map.groupBy(alarms, (alarm) => alarm.text),
-      ([text, group]) => (
-        <li>
-          <Badge tone="warn">alarm</Badge>
-          <div>
-            {text}
-            <small>{names(group.map((alarm) => alarm.node))}</small>
-          </div>
-        </li>
-      ),
-    ),
-    ...health.map((s) => (
-      <li>
-        <State state={s.state} />
-        <div>
-          <div class="row">
-            <Link section="clusters" id={s.cluster} />
-            {s.address ? <code>{s.address}</code> : 'circuit breaker'}
-          </div>
-          <small>
-            {s.why && `${s.why} · `}
-            {names(s.nodes, s.count)}
-          </small>
-        </div>
-      </li>
-    )),
-  ]
-  return items.length > 0 ? (
-    [<ul class="problems">{pager.select(items)}</ul>, pager.buttons()]
-  ) : (
-    <Empty>{isTeam() ? 'None of your destinations is failing.' : 'There are no alarms, and no destination is failing.'}</Empty>
   )
 }

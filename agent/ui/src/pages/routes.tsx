@@ -1,5 +1,5 @@
 import { getEntry } from '../api'
-import { Card, Heading, Link, State } from '../components/basics'
+import { Card, Empty, Heading, Hosts, Link, State } from '../components/basics'
 import { Chart, Metrics, trafficMetrics } from '../components/chart'
 import { explainView } from '../components/explain'
 import { RecentFailures } from '../components/failures'
@@ -7,27 +7,61 @@ import { ListenersAndPolicies } from '../components/listeners'
 import { cacheShares, Table, trafficColumns, type Column } from '../components/table'
 import { create, entryActions } from '../dialogs/edit'
 import { purgeButton } from '../dialogs/purge'
-import { h, type Child } from '../lib/dom'
+import { h, redraw, type Child } from '../lib/dom'
 import { count, names, valueText } from '../lib/format'
-import { getLive, type Page } from '../live'
+import { getLive, live, type Page } from '../live'
 import { noTraffic, RouteRates, Series } from '../series'
-import type { Entry, Policy, Route, Stats, Traffic } from '../types'
+import type { Entry, Policy, Route, RouteTraffic, Stats } from '../types'
 
 /** This is more than the API ever returns. */
 const statsQuery = { routes: 20_000 }
 
 // The charts and the filter are kept while the user visits other pages.
 const rates = new RouteRates()
-let traffic = new Map<string, Traffic>()
+let traffic = new Map<string, RouteTraffic>()
+let wantedState = ''
 
-const stateOf = (r: Route) => (r.maintenance && r.state === 'live' ? 'maintenance' : r.state)
+const states = ['failing', 'degraded', 'refusing', 'slow', 'healthy', 'idle', 'maintenance', 'invalid', 'shadowed']
+
+/** A live route has the condition of its recent requests, if the nodes report one. */
+function stateOf(r: Route): string {
+  if (r.state !== 'live') return r.state
+  if (r.maintenance) return 'maintenance'
+  if (!live.stats) return 'loading'
+  const recent = traffic.get(r.id)
+  if (recent) return recent.condition ?? 'live'
+  return live.stats.truncated ? 'live' : 'idle'
+}
+
+const isWanted = (r: Route): boolean => !wantedState || stateOf(r) === wantedState
+
+function stateCell(r: Route): Child {
+  const why = r.problem ?? (r.state === 'live' && traffic.get(r.id)?.why)
+  return [<State state={stateOf(r)} />, why && <small>{why}</small>, featureList(r)]
+}
+
+function stateFilter(): Child {
+  const onchange = (event: Event) => {
+    wantedState = (event.target as HTMLSelectElement).value
+    redraw()
+  }
+  return (
+    <select aria-label="Health" onchange={onchange}>
+      <option value="">any health</option>
+      {states.map((state) => (
+        <option selected={state === wantedState}>{state}</option>
+      ))}
+    </select>
+  )
+}
+
 const key = (r: Route) => `${r.id} ${r.source}`
 
 const columns: Column<Route>[] = [
   { title: 'Route', cell: (r) => [<Link section="routes" id={r.id} />, <small>{r.managedBy ?? r.source}</small>] },
-  { title: 'Path and host', cell: (r) => [<code>{r.path}</code>, <small>{names(r.hosts) || 'any host'}{r.listeners && `, on ${names(r.listeners)}`}</small>] },
+  { title: 'Path and host', cell: (r) => [<code>{r.path}</code>, <small><Hosts text={names(r.hosts) || 'any host'} />{r.listeners && `, on ${names(r.listeners)}`}</small>] },
   { title: 'Target', cell: target },
-  { title: 'State', cell: (r) => [<State state={stateOf(r)} />, r.problem && <small>{r.problem}</small>, featureList(r)] },
+  { title: 'State', cell: stateCell },
 ]
 
 const table = new Table<Route>({
@@ -60,7 +94,7 @@ function target(r: Route): Child {
   const [kind, id] = r.target.split(' ')
   if (kind === 'cluster' && id) return [<Link section="clusters" id={id} />, <small>cluster</small>]
   if (kind?.includes('://') && !r.hidden)
-    return [<Link section="clusters" id={r.id} />, <small>{names(kind.split(','))}</small>]
+    return [<Link section="clusters" id={r.id} />, <small><Hosts text={names(kind.split(','))} /></small>]
   return r.target
 }
 
@@ -94,8 +128,8 @@ export function routesPage(): Page {
         </button>
       </Heading>,
       explain(),
-      <Card title="All routes" actions={table.pager.input('Filter routes')}>
-        {table.view(routes)}
+      <Card title="All routes" actions={[stateFilter(), table.pager.input('Filter routes')]}>
+        {wantedState && routes && !routes.some(isWanted) ? <Empty>No route is {wantedState}.</Empty> : table.view(routes?.filter(isWanted))}
       </Card>,
       shared.view(),
     ],
@@ -136,8 +170,8 @@ export function routePage(id: string): Page {
         {routes?.some((route) => route.cache) && purgeButton(id)}
         {entry && !generated() && entryActions(entry)}
       </Heading>,
-      <Metrics series={series} metrics={trafficMetrics} />,
       <Card title="Live state">{sources.view(routes)}</Card>,
+      <Metrics series={series} metrics={trafficMetrics} />,
       failures.view(),
       entry && (
         <Card title="Configuration">

@@ -3,12 +3,11 @@ import axe from 'axe-core'
 import assert from 'node:assert/strict'
 import { test as nodeTest } from 'node:test'
 import { chromium, type Locator } from 'playwright-core'
-import { dashboard } from './cluster.js'
 import { atEnd, eventually, patience } from './nodes.js'
 
 const screenshots = process.env.GRAPEVINE_SCREENSHOTS
-const desktop = { width: 1280, height: 720 }
-const phone = { width: 390, height: 844 }
+export const desktop = { width: 1280, height: 720 }
+export const phone = { width: 390, height: 844 }
 
 const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM,
@@ -30,7 +29,6 @@ page.on(
   'console',
   (message) => message.type() === 'error' && errors.push(`${message.text()} ${message.location().url}`),
 )
-await page.goto(dashboard)
 
 let failed = false
 

@@ -57,7 +57,7 @@ test('a team sees and changes only what it owns', async () => {
   await page.evaluate((value: string) => sessionStorage.setItem(`grapevine.token:${location.pathname}`, value), token)
   await page.reload()
   await shows(page.getByRole('main'), '1 route ·')
-  await shows(region('Needs attention'), 'None of your destinations is failing')
+  await shows(region('Needs attention'), 'Your routes and destinations have no problems')
   assert.equal(await page.getByRole('link', { name: 'Consumers' }).count(), 0)
   assert.equal(await page.getByRole('button', { name: 'Start maintenance' }).count(), 0)
   for (const section of ['Routes', 'History', 'Clusters']) {

@@ -1,14 +1,16 @@
 // These tests visit each page, and change nothing.
 import assert from 'node:assert/strict'
 import { dialog, press, go, inspect, page, region, result, row, screenshot, shows, test } from './browser.js'
-import { broken, first, nodes } from './cluster.js'
+import { broken, dashboard, first, nodes } from './cluster.js'
+
+await page.goto(dashboard)
 
 test('the overview shows all nodes, and failures that only another node sees', async () => {
   for (const { name } of nodes)
     await shows(page.getByRole('article', { name }), /Req\/s[0.]*[1-9].*Certificate expires in/)
-  for (const name of ['Requests/s', 'Errors (5xx)', 'Latency p99', 'Open connections'])
+  for (const name of ['Requests/s', 'Not served', 'Latency p99', 'Open connections'])
     await shows(region(name).locator('strong'), /[1-9]/)
-  await shows(region('Needs attention').locator('li'), /^openreviewscircuit breakernode-2$/)
+  await shows(region('Needs attention').locator('li'), /circuit breaker of reviews is open.*on node-2/)
   await screenshot('overview', 'light')
   await inspect('overview')
 })
@@ -23,9 +25,12 @@ test('the routes have their state and traffic, and a URL is explained', async ()
   await shows(region('Explain a URL'), 'Cluster catalog gets GET /catalog/42')
   await screenshot('routes', 'dark')
   await inspect('routes')
-  await press('Errors')
+  await press('Not served')
   await shows(row('').first(), 'reviews')
-  await press('Errors')
+  await press('Not served')
+  await page.getByLabel('Health').selectOption('failing')
+  await shows(row('').first(), /^reviews.*failing100% of the requests fail with circuit_open/)
+  await page.getByLabel('Health').selectOption('')
 })
 
 test('the routes show their features, listeners and policies', async () => {
@@ -70,8 +75,14 @@ test('the keyboard filters and opens a route, and an update keeps the focus', as
 test('a route shows its recent failures on all nodes', async () => {
   await go('Routes')
   await row('/reviews/').getByRole('link').first().press('Enter')
-  await shows(region('Recent failures'), /node-2GET \/reviews\/1.*503 circuit_open/)
+  await shows(region('Recent failures'), /node-2GET \/reviews\/1.*503 circuit_open.*127.0.0.1/)
   await inspect('failures')
+})
+
+test('the events have a page', async () => {
+  await go('Events')
+  await shows(row('breaker.opened'), /open.*the circuit breaker of cluster reviews is open/)
+  await inspect('events')
 })
 
 test('the clusters show the view of each node', async () => {
@@ -81,6 +92,8 @@ test('the clusters show the view of each node', async () => {
   await inspect('clusters')
   await go('reviews')
   await shows(region('Circuit breaker'), 'closed node-1, node-3open node-2')
+  await go('Clusters', 'search')
+  await shows(region('Destinations'), 'answering node-1, node-2, node-3')
   await go('Clusters', 'catalog')
   await shows(row(broken), /(unhealthy|ejected) node-/)
   await shows(row(broken), `${broken}c`) // its name

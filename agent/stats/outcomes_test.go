@@ -1,0 +1,136 @@
+package stats
+
+import (
+	"context"
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/gateway"
+)
+
+func TestConditionOfARoute(t *testing.T) {
+	for _, test := range []struct {
+		Outcomes
+		want string
+	}{
+		{Outcomes{Count: 100, Abandoned: 20, Refused: 20, RefusedFor: "credentials_wrong", Failed: 4}, Healthy},
+		{Outcomes{Count: 2, Abandoned: 100}, Healthy},
+		{Outcomes{Count: 3, Abandoned: 100}, Failing},
+		{Outcomes{Count: 100, Abandoned: 25, Failed: 25}, Failing},
+		{Outcomes{Count: 100, Abandoned: 30}, Degraded},
+		{Outcomes{Count: 100, Failed: 5}, Degraded},
+		{Outcomes{Count: 100, Refused: 100, RefusedFor: "credentials_wrong"}, Refusing},
+		{Outcomes{Count: 100, Refused: 100, RefusedFor: "queue_full"}, Failing},
+		{Outcomes{Count: 100, Refused: 5, RefusedFor: "queue_full"}, Refusing},
+		{Outcomes{Count: 100, Refused: 5, RefusedFor: "quota_exceeded"}, Refusing},
+		{Outcomes{Count: 100, Refused: 100, RefusedFor: "maintenance"}, Healthy},
+		{Outcomes{Count: 100, Refused: 100, RefusedFor: "client_blocked"}, Healthy},
+		{Outcomes{Count: 100, Slow: 30}, Slow},
+	} {
+		test.Requests = 100
+		if got, why := test.condition(); got != test.want || (why == "") != (got == Healthy) {
+			t.Errorf("%+v: got %s (%s), want %s", test.Outcomes, got, why, test.want)
+		}
+	}
+}
+
+// scriptedTable has one route, whose counts a test sets.
+type scriptedTable struct{ counts chan gateway.RequestCounts }
+
+func (s scriptedTable) add(change func(*gateway.RequestCounts)) {
+	c := <-s.counts
+	change(&c)
+	s.counts <- c
+}
+
+func (s scriptedTable) RequestCounts() (all map[string]gateway.RequestCounts) {
+	s.add(func(c *gateway.RequestCounts) { all = map[string]gateway.RequestCounts{"r": *c} })
+	return all
+}
+
+func (scriptedTable) Clusters() []gateway.LiveCluster { return nil }
+
+// runScripted runs a collector in fake time. each adds a request in the middle of each of n steps.
+func runScripted(t *testing.T, test func(c *Collector, each func(n int, change func(*gateway.RequestCounts)))) {
+	synctest.Test(t, func(t *testing.T) {
+		table := scriptedTable{make(chan gateway.RequestCounts, 1)}
+		table.counts <- gateway.RequestCounts{Since: time.Now()}
+		c := New(Options{ID: "n", State: func() NodeReport { return NodeReport{Connections: 7} }, Table: func() Table { return table }})
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go c.Run(ctx)
+		time.Sleep(time.Second)
+		test(c, func(n int, change func(*gateway.RequestCounts)) {
+			for range n {
+				table.add(func(c *gateway.RequestCounts) { c.ByDuration[0]++ })
+				table.add(change)
+				time.Sleep(HistoryStep)
+			}
+		})
+	})
+}
+
+func TestHistoryHasTheLastHour(t *testing.T) {
+	runScripted(t, func(c *Collector, each func(int, func(*gateway.RequestCounts))) {
+		each(400, func(c *gateway.RequestCounts) { c.ByLatency[40]++ })
+		each(10, func(c *gateway.RequestCounts) { c.Refused++ })
+		own := c.Collect(Query{History: true}, nil)
+		points := merge(own, Report{History: own.History[:1]}).History
+		first, last := points[0].Traffic(), points[len(points)-1].Traffic()
+		if len(points) != 360 || first.RequestsPerSecond != 0.1 || first.RefusedShare != 0 || points[0].Connections != 7 {
+			t.Errorf("got %d points, the first is %+v", len(points), first)
+		}
+		if want := gateway.LatencyOf(40).Seconds() * 1000; math.Abs(first.P99Ms-want) > 0.01 {
+			t.Errorf("p99 is %v ms, want %v", first.P99Ms, want)
+		}
+		if last.RequestsPerSecond != 0.2 || last.RefusedShare != 0.5 {
+			t.Errorf("with another node, the last point is %+v", last)
+		}
+	})
+}
+
+func TestRouteWithRareRequestsAnswersNobody(t *testing.T) {
+	runScripted(t, func(c *Collector, each func(int, func(*gateway.RequestCounts))) {
+		want := func(when string, failing bool) {
+			t.Helper()
+			routes := c.Collect(Query{Routes: true}, nil).Busiest()
+			shown := len(routes) > 0 && routes[0].Condition == Failing
+			if got := len(c.Unanswered()) > 0; got != failing || shown != failing {
+				t.Errorf("%s: unanswered %v, routes %+v", when, c.Unanswered(), routes)
+			}
+		}
+		abandon := func(c *gateway.RequestCounts) { c.Abandoned++ }
+		each(10, func(c *gateway.RequestCounts) { c.Refused++ })
+		want("after refusals", false)
+		each(4, abandon)
+		want("after four clients have left", false)
+		each(1, abandon)
+		want("after five", true)
+		each(1, func(*gateway.RequestCounts) {})
+		want("after an answer", false)
+		each(5, abandon)
+		time.Sleep(forgetAfter + 2*HistoryStep)
+		want("without requests", false)
+	})
+}
+
+func TestRouteThatIsAlwaysSlowIsHealthy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, test := range []struct {
+			age        time.Duration
+			slowBefore uint64
+			want       string
+		}{{time.Minute, 100, Slow}, {time.Hour, 100, Healthy}, {time.Hour, 0, Slow}} {
+			before := gateway.RequestCounts{Since: time.Now().Add(-test.age), Slow: test.slowBefore}
+			before.ByDuration[0] = 100
+			now := before
+			now.ByDuration[0] += 10
+			now.Slow += 10
+			if got, _ := outcomesBetween(before, now, 10).condition(); got != test.want {
+				t.Errorf("%+v: got %s", test, got)
+			}
+		}
+	})
+}

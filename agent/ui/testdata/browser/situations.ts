@@ -1,0 +1,144 @@
+// These tests stage bad situations on three nodes. The first screen must name each, and none while all is well.
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { rm, statfs, symlink, writeFile } from 'node:fs/promises'
+import { createServer, type RequestListener } from 'node:http'
+import { after } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
+import { desktop, page, phone, region, shows, test } from './browser.js'
+import { cleanUp, eventually, listen } from './nodes.js'
+import { cutConnections, startRelayed } from './relay.js'
+
+after(cleanUp)
+
+await symlink(process.env.SMALL_DISK ?? '', 'gw-3')
+const voter = await startRelayed('gw-1')
+const join = await voter.createToken('tokens', { role: 'edge' })
+const [viewed, third] = await Promise.all([startRelayed('gw-2', '--join', join), startRelayed('gw-3', '--join', join)])
+const backend = (serve: RequestListener): Promise<string> => listen(createServer(serve))
+const working = await backend(({ url }, response) => {
+  if (url !== '/shop/endless') response.writeHead(url === '/shop/missing' ? 404 : 200).end()
+})
+const hanging = await backend(() => {})
+
+/** Sends requests to all nodes until the returned function is called. patience returns when a client gives up. */
+function sendRequests(path: (n: number) => string, patience: (n: number) => number, key = 'right'): () => void {
+  let n = 0
+  const timer = setInterval(() => {
+    const node = [voter, viewed, third][++n % 3]
+    const options = { headers: { 'X-API-Key': key }, signal: AbortSignal.timeout(patience(n)) }
+    fetch(`http://${node?.listeners.http}${path(n)}`, options)
+      .then((response) => response.text())
+      .catch(() => {})
+  }, 100)
+  return () => clearInterval(timer.unref())
+}
+
+const patient = (): number => 600_000
+
+async function firstScreenNames(name: string, problem: RegExp): Promise<void> {
+  const item = region('Needs attention').locator('li', { hasText: problem }).first()
+  for (const viewport of [phone, desktop]) {
+    await page.setViewportSize(viewport)
+    await eventually(async () => {
+      const box = await item.boundingBox()
+      assert.ok(box && box.y + box.height <= viewport.height, `${name} needs scrolling at ${viewport.width} px`)
+    })
+    if (process.env.GRAPEVINE_SITUATIONS)
+      await page.screenshot({ path: `${process.env.GRAPEVINE_SITUATIONS}/${name}-${viewport.width}.png` })
+  }
+}
+
+const namesNothing = (): Promise<void> => shows(region('Needs attention'), 'have no problems')
+
+async function remove(keys: string[]): Promise<void> {
+  await voter.call('POST', '/v1/txn?wait=all&timeout=3m', { then: keys.map((key) => ({ delete: { key: `gateway/${key}` } })) })
+}
+
+/** Adds a test in which the route with a name gets requests. Each begins and ends with its own keys. */
+function routeTest(name: string, route: object, keys: Record<string, object>, problem: RegExp, patience = patient, key?: string): void {
+  test(name, async () => {
+    const values = { ...keys, [`routes/${name}`]: { path: `/${name}`, ...route } }
+    await voter.set(values)
+    const stop = sendRequests(() => `/${name}`, patience, key)
+    await firstScreenNames(name, problem).finally(stop)
+    await remove(Object.keys(values))
+  })
+}
+
+await voter.set({
+  'routes/shop': { path: '/shop/{page}', backends: [working], timeout: '10m' },
+  'consumers/ann': { keys: [`sha256:${createHash('sha256').update('right').digest('hex')}`] },
+})
+const pageOf = (n: number): string => ['endless', 'missing', 'missing'][n % 20] ?? 'cart'
+const stopShop = sendRequests(
+  (n) => (n % 20 === 5 ? '/no/route' : `/shop/${pageOf(n)}`),
+  (n) => (pageOf(n) === 'endless' ? 300 : patient()),
+)
+after(stopShop)
+
+test('healthy traffic is no problem, and the charts begin before the page was opened', async () => {
+  await eventually(async () => assert.ok((await viewed.call<{ history?: [] }>('GET', '/v1/stats?history=1')).history?.length))
+  await page.goto(`http://${viewed.listeners.admin}/ui/`)
+  await shows(region('Not served'), /abandoned/)
+  await namesNothing()
+  const since = await region('Requests/s').locator('.cursor title').first().textContent()
+  const opened = await page.evaluate(() => new Date(performance.timeOrigin).toTimeString().slice(0, 8))
+  assert.notEqual(since?.slice(0, 8), opened)
+})
+
+const keyed = { backends: [working], credentials: { apiKey: {} } }
+let flips = 0
+const flapping = await backend((request, response) => response.writeHead(request.url === '/health' && flips++ % 6 < 3 ? 503 : 200).end())
+const slow = await backend((_, response) => void setTimeout(1500).then(() => response.end()))
+
+routeTest('hanging', { backends: [hanging] }, {}, /critical.*Route hanging is failing.*abandoned/, () => 300)
+routeTest('refusing', { backends: ['http://127.0.0.1:1'] }, {}, /critical.*Route refusing is failing.*no_healthy_destination/)
+routeTest('slow', { backends: [slow], timeout: '20s' }, {}, /Route slow is slow.*the median is/)
+routeTest(
+  'flapping',
+  { cluster: 'flapping' },
+  { 'clusters/flapping': { destinations: { a: working, b: flapping }, health: { active: { path: '/health', interval: '1s', unhealthyAfter: 1, healthyAfter: 1 } } } },
+  /of flapping keeps failing and recovering/,
+)
+routeTest('keys', keyed, {}, /Route keys is refusing.*credentials_wrong/, patient, 'wrong')
+routeTest('quota', { ...keyed, limits: { rate: 'one' } }, { 'policies/one': { by: 'caller', quota: { limit: 1 } } }, /Route quota is refusing.*quota_exceeded/)
+routeTest(
+  'queue',
+  { cluster: 'queue' },
+  { 'clusters/queue': { destinations: { a: hanging }, maxConnections: 1, queue: { size: 1 } } },
+  /critical.*Route queue is failing.*queue_full/,
+)
+
+test('a certificate that can’t be renewed', async () => {
+  await namesNothing()
+  await voter.set({ 'config/acme': { hosts: ['shop.example.com'], directory: working } })
+  await firstScreenNames('certificate', /Certificate problem.*shop.example.com/)
+  await remove(['config/acme'])
+})
+
+test('a full disk', async () => {
+  const { bavail, bsize } = await statfs('gw-3')
+  await writeFile('gw-3/filler', Buffer.alloc(bavail * bsize - (4 << 20)))
+  await firstScreenNames('disk', /critical.*Disk full: gw-3/)
+  await rm('gw-3/filler')
+})
+
+test('a node that is behind', async () => {
+  cutConnections(true)
+  const body = createHash('shake256', { outputLength: 8000 }).digest('hex') // too large for a packet
+  await voter.call('PUT', '/v1/kv/gateway/routes/large?timeout=3m', { path: '/large', respond: { body } })
+  await firstScreenNames('behind', /Node behind: .*gw-3/)
+  cutConnections(false)
+})
+
+test('a dead node', async () => {
+  await third.kill()
+  await firstScreenNames('dead', /critical.*Node down: gw-3/)
+})
+
+test('a lost quorum', async () => {
+  await voter.kill()
+  await firstScreenNames('quorum', /^criticalWrites have stopped/)
+  await shows(region('Needs attention').locator('li').first(), 'Writes have stopped')
+})
