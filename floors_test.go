@@ -99,7 +99,6 @@ var importers = map[string][]string{
 	"github.com/letsencrypt/pebble/v2":      {"agent/acme/acmetest"},
 	"github.com/miekg/dns":                  {"agent/acme/acmetest", "internal/feature/discovery/dnssrv", "agent/internal/dnsprovider", "internal/testing/knottest"},
 	"github.com/libdns":                     {"agent/internal/dnsprovider"},
-	"github.com/caddyserver/certmagic":      {"agent/acme"},
 	"github.com/mholt/acmez/v3":             {"agent/acme"},
 	"github.com/maypok86/otter/v2":          {"gateway/internal/httpcache"},
 	"github.com/sony/gobreaker/v2":          {"gateway/breaker"},

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3/acme"
 
 	"grapevine/kv"
@@ -28,7 +27,8 @@ func (t *term) openAccount(ctx context.Context, client *acme.Client, transport *
 	data, _ := t.load(view, name+".json")
 	key, _ := t.load(view, name+".key")
 	if json.Unmarshal(data, &account) == nil && account.Location != unknown {
-		if account.PrivateKey, err = certmagic.PEMDecodePrivateKey(key); err == nil {
+		account.PrivateKey = decodeKey(key)
+		if account.PrivateKey != nil {
 			return account, nil
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net/http"
 	"os"
@@ -16,8 +15,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/caddyserver/certmagic"
 
 	"grapevine/agent/secrets"
 	"grapevine/gateway/certs"
@@ -359,41 +356,6 @@ func TestOneValueForADNSRecord(t *testing.T) {
 		l.wantIssuer("in the end", "*.example.com", a)
 		if calls, _ := os.ReadFile(l.command + ".log"); string(calls) != strings.Repeat("present\ncleanup\n", 3) {
 			t.Errorf("the calls are %q", calls)
-		}
-	})
-}
-
-// files lets certmagic read the store, as on a node of feature level 1.
-type files struct {
-	certmagic.Storage
-	l *leader
-}
-
-func (f files) Load(_ context.Context, name string) ([]byte, error) {
-	if data, _ := f.l.load(f.l.store.View(), kv.Key(Prefix+name)); data != nil {
-		return data, nil
-	}
-	return nil, fs.ErrNotExist
-}
-
-func TestCertmagicReadsTheFiles(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
-		c := a.config("*.example.com")
-		l.start(c)
-		var magic *certmagic.Config
-		cache := certmagic.NewCache(certmagic.CacheOptions{GetConfigForCert: func(certmagic.Certificate) (*certmagic.Config, error) { return magic, nil }})
-		defer cache.Stop()
-		magic = certmagic.New(cache, certmagic.Config{Storage: files{l: l}, OCSP: certmagic.OCSPConfig{DisableStapling: true}})
-		issuer := certmagic.NewACMEIssuer(magic, certmagic.ACMEIssuer{CA: c.Directory, Email: c.Email})
-		magic.Issuers = []certmagic.Issuer{issuer}
-		if got, err := magic.CacheManagedCertificate(t.Context(), "*.example.com"); err != nil || got.NeedsRenewal(magic) {
-			t.Errorf("the certificate is due, or can't be read: %v", err)
-		}
-		for _, ending := range []kv.Key{".json", ".key"} {
-			key := kv.Key(Prefix+"acme/"+a.name+"-dir/users/ops_plus_x@example.com/ops_plus_x") + ending
-			if _, there := l.store.View().Get(key); !there {
-				t.Errorf("%s is missing", key)
-			}
 		}
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3/acme"
 
 	"grapevine/gateway/spec"
@@ -182,7 +181,7 @@ func (h *host) untilDue(ctx context.Context) time.Duration {
 // file may be missing or describe the previous certificate.
 func (h *host) readMetadata(view kv.View, leaf *x509.Certificate) {
 	h.account, h.advice, h.nextQuery = "", acme.RenewalInfo{}, time.Time{}
-	var resource certmagic.CertificateResource
+	var resource metadata
 	var issued acme.Certificate
 	data, _ := h.load(view, h.key+".json")
 	if json.Unmarshal(data, &resource) != nil || json.Unmarshal(resource.IssuerData, &issued) != nil {

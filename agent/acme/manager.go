@@ -12,8 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/caddyserver/certmagic"
-
 	"grapevine/agent/internal/dnsprovider"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/certs"
@@ -100,15 +98,9 @@ func (c *Config) checks(host string, origin spec.HostOrigin) bool {
 	return origin.IsForeign() && c.Check.IsEnabled() && !c.usesDNS(host, origin)
 }
 
-func (c *Config) directory() string { return cmp.Or(c.Directory, certmagic.LetsEncryptProductionCA) }
+const letsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
 
-// Obtainable returns the hosts for which an ACME server can issue certificates. If directory is empty, the
-// server is a public one, which issues no certificates for internal names.
-func Obtainable(hosts []string, directory string) []string {
-	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
-		return !certmagic.SubjectQualifiesForCert(host) || certmagic.SubjectIsIP(host) || directory == "" && !certmagic.SubjectQualifiesForPublicCert(host)
-	})
-}
+func (c *Config) directory() string { return cmp.Or(c.Directory, letsEncrypt) }
 
 // Manager obtains certificates if this node is the leader, and passes the certificates in the store to
 // OnCertificates.

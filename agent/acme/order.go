@@ -3,8 +3,6 @@ package acme
 import (
 	"context"
 	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
@@ -15,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 
@@ -84,11 +81,11 @@ func (h *host) check() error {
 	switch {
 	case err != nil:
 		return err
-	case directory.Scheme != "https" && !certmagic.SubjectIsInternal(directory.Host):
+	case directory.Scheme != "https" && !isInternal(directory.Host):
 		return fmt.Errorf("directory %s: a public server must be used with https", directory)
 	case h.origin.IsForeign() && strings.Contains(h.name, "_"):
 		return errors.New("a certificate can't have a name with an underscore")
-	case h.config.isLetsEncrypt() && !certmagic.SubjectQualifiesForPublicCert(h.name):
+	case h.config.isLetsEncrypt() && !isPublic(h.name):
 		return errors.New("the name is not public: remove it from hosts, or set the directory of your own authority")
 	}
 	return nil
@@ -97,15 +94,6 @@ func (h *host) check() error {
 func (c *Config) isLetsEncrypt() bool {
 	directory, err := url.Parse(c.directory())
 	return err == nil && strings.HasSuffix(directory.Hostname(), ".api.letsencrypt.org")
-}
-
-func newKey() (*ecdsa.PrivateKey, []byte, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, nil, err
-	}
-	encoded, err := certmagic.PEMEncodePrivateKey(key)
-	return key, encoded, err
 }
 
 func (h *host) obtain(ctx context.Context, client *acmez.Client, account acme.Account, key *ecdsa.PrivateKey) (issued acme.Certificate, err error) {
@@ -140,15 +128,15 @@ func (h *host) store(issued acme.Certificate, key []byte) (*x509.Certificate, er
 	if leaf := c.TLS.Leaf; h.o.Now().After(leaf.NotAfter) {
 		return nil, fmt.Errorf("the certificate from %s has expired on %s: check the clocks", issued.URL, leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
-	resource := certmagic.CertificateResource{SANs: []string{h.name}}
+	resource := metadata{SANs: []string{h.name}}
 	if resource.IssuerData, err = json.Marshal(issued); err != nil {
 		return nil, err
 	}
-	metadata, err := json.Marshal(resource)
+	described, err := json.Marshal(resource)
 	if err != nil {
 		return nil, err
 	}
-	ops, err := h.seal(h.key, map[kv.Key][]byte{".key": key, ".crt": issued.ChainPEM, ".json": metadata}, h.o.Now())
+	ops, err := h.seal(h.key, map[kv.Key][]byte{".key": key, ".crt": issued.ChainPEM, ".json": described}, h.o.Now())
 	if err != nil {
 		return nil, err
 	}

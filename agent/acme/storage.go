@@ -5,10 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/url"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
-
-	"github.com/caddyserver/certmagic"
 
 	"grapevine/agent/secrets"
 	"grapevine/internal/base/sleep"
@@ -26,15 +27,32 @@ const (
 	locksPrefix        = "cluster/acme-locks" // only nodes of feature level 1 write these keys
 )
 
+var (
+	spelledOut = strings.NewReplacer(" ", "_", "+", "_plus_", "*", "wildcard_", ":", "-", "..", "")
+	notInKeys  = regexp.MustCompile(`[^\w@.-]`)
+	separators = strings.NewReplacer("/", "-", `\`, "-")
+)
+
 // safe returns a name as a segment of a key.
-func safe(name string) string { return certmagic.StorageKeys.Safe(name) }
+func safe(name string) string {
+	name = spelledOut.Replace(strings.ToLower(strings.TrimSpace(name)))
+	return notInKeys.ReplaceAllLiteralString(name, "")
+}
 
 // authorityOf returns the segment that identifies the configured ACME server in keys, or "" if c is nil.
 func authorityOf(c *Config) string {
 	if c == nil {
 		return ""
 	}
-	return safe((&certmagic.ACMEIssuer{CA: c.directory()}).IssuerKey())
+	directory, err := url.Parse(c.directory())
+	if err != nil {
+		return safe(c.directory())
+	}
+	path := strings.Trim(separators.Replace(directory.Path), "-")
+	if path == "" {
+		return safe(directory.Host)
+	}
+	return safe(directory.Host + "-" + path)
 }
 
 // certificateKey returns the key of a certificate's files without their endings .crt, .key and .json.
@@ -44,6 +62,12 @@ func certificateKey(authority, host string) kv.Key {
 
 func challengeKey(authority, host string) kv.Key {
 	return kv.Key(serversPrefix + "/" + authority + challengeFolder + safe(host) + ".json")
+}
+
+// metadata is the content of a certificate's file with the ending .json.
+type metadata struct {
+	SANs       []string        `json:"sans,omitempty"`
+	IssuerData json.RawMessage `json:"issuer_data,omitempty"` // an acme.Certificate
 }
 
 // file is the value of a key below Prefix.
