@@ -315,7 +315,7 @@ func (a *Agent) build() {
 	}, func() float64 { return float64(a.logLines.Dropped()) }))
 	scrape := a.metrics.handler(a.logger)
 	options := api.Options{
-		Store: a.store, Node: a.node, Logger: a.logger, Secrets: a.secrets, Reload: a.Reload, Metrics: scrape, Observe: a.metrics.observe, Leases: a.leases, Waiting: a.waiting, Level: cluster.FeatureLevel,
+		Store: a.store, Node: a.node, BareNode: a.bareNode, Logger: a.logger, Secrets: a.secrets, Reload: a.Reload, Metrics: scrape, Observe: a.metrics.observe, Leases: a.leases, Waiting: a.waiting, Level: cluster.FeatureLevel,
 		Archive:    a.store.Archive,
 		Tunnels:    a.services.Tunnels,
 		Debug:      a.addToBundle,
@@ -406,14 +406,21 @@ func (a *Agent) Addresses() map[string]string {
 
 // node returns the part of /v1/status about the node itself.
 func (a *Agent) node() api.Node {
+	n := a.bareNode()
+	n.CertificateAlarms = append(a.certificateAlarms(), a.services.Alarms(services.ACME)...)
+	n.ProviderAlarms = a.services.Alarms(services.KeySets)
+	n.DiscoveryAlarms = a.services.Alarms(services.Discovery)
+	n.ControllerAlarms = a.services.Alarms(services.Controller)
+	n.QuotaAlarms = a.services.Alarms(services.Quotas)
+	return n
+}
+
+func (a *Agent) bareNode() api.Node {
 	closed, _ := a.named.Closed()
 	return api.Node{
 		ID: a.id, Name: a.settings.node, Region: a.settings.region,
 		Version: a.config.Version, Build: a.config.Build,
 		PID: os.Getpid(), MemoryBytes: startMemory(), StartedAt: a.started, DataDir: absolute(a.settings.dataDir),
 		Listeners: a.Addresses(), ClosedListeners: closed, Reload: a.reload.Load(), LastGood: a.lastGood.Load(),
-		CertificateAlarms: append(a.certificateAlarms(), a.services.Alarms(services.ACME)...), ProviderAlarms: a.services.Alarms(services.KeySets),
-		DiscoveryAlarms: a.services.Alarms(services.Discovery), ControllerAlarms: a.services.Alarms(services.Controller),
-		QuotaAlarms: a.services.Alarms(services.Quotas),
 	}
 }

@@ -75,10 +75,12 @@ type Gateway interface {
 
 // Options configure an API. The fields of the first group are required.
 type Options struct {
-	Store  Store
-	Log    Log
-	Node   func() Node
-	Logger *slog.Logger
+	Store Store
+	Log   Log
+	Node  func() Node
+	// BareNode is Node without its alarms, which take too long for each write with thousands of hosts; nil: Node.
+	BareNode func() Node
+	Logger   *slog.Logger
 	// Reload reads the static files again. If they are invalid, it returns an error, and the previous configuration
 	// stays in use.
 	Reload func() error
@@ -178,6 +180,9 @@ func New(o Options) *API {
 	o.WaitBound = cmp.Or(o.WaitBound, DefaultWaitBound)
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.BareNode == nil {
+		o.BareNode = o.Node
 	}
 	if o.Reclaiming == nil {
 		o.Reclaiming = func() time.Duration { return 0 }

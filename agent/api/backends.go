@@ -18,7 +18,7 @@ import (
 // checkBackends only adds a notice.
 func (a *API) checkBackends(d *spec.Decoded) error {
 	var faults spec.Faults
-	listeners := a.Node().Listeners
+	listeners := a.BareNode().Listeners
 	for field, address := range spec.Backends(d.Value) {
 		fault := spec.Fault{Key: d.Key, Field: field, Value: string(address)}
 		switch {
@@ -47,7 +47,7 @@ func (a *API) backendsOnListeners(d *spec.Decoded) spec.Faults { return a.ownLis
 
 func (a *API) ownListeners() listenerSet {
 	set := listenerSet{names: map[string]string{}}
-	for name, address := range a.Node().Listeners {
+	for name, address := range a.BareNode().Listeners {
 		set.add(name, address, "")
 	}
 	return set

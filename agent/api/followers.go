@@ -18,7 +18,7 @@ func (a *API) follow(c *operation.Call, s *stream) (remove func()) {
 		visible := s.visible
 		s.visible = func(e kv.Entry) kv.Entry { return followers.FoldWeight(visible(e)) }
 	}
-	return a.Followers.Add(followers.Follower{Client: c.Author(), Level: level, Node: a.Node().Name})
+	return a.Followers.Add(followers.Follower{Client: c.Author(), Level: level, Node: a.BareNode().Name})
 }
 
 // unreadByFollowers returns a notice for each key of a write that a connected follower may be unable to read.

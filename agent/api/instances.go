@@ -241,10 +241,10 @@ func (a *API) atOwner(c *operation.Call, body *operation.Body, here func(kv.Key)
 	}
 	owner := string(entry.Own.Owner)
 	switch {
-	case owner == a.Node().ID && a.Leases != nil:
+	case owner == a.BareNode().ID && a.Leases != nil:
 		return here(key)
 	case c.Listener == Peers:
-		return operation.CodeLoop.Errorf("instance %s/%s: another node forwarded the request to node %q, which does not have the instance", c.Named[0], c.Named[1], a.Node().Name)
+		return operation.CodeLoop.Errorf("instance %s/%s: another node forwarded the request to node %q, which does not have the instance", c.Named[0], c.Named[1], a.BareNode().Name)
 	}
 	other, err := a.Cluster.Ask(owner)
 	if err != nil {
