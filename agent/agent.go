@@ -358,6 +358,7 @@ func (a *Agent) build() {
 // startServices must be called after the servers of the proxy are created, because statistics read them.
 func (a *Agent) startServices(log api.Log) {
 	env := services.Environment{Propose: log.Propose, Report: a.nodeReport, CertificateProblems: a.certificateProblems, DNSCommand: a.config.ACMEDNSCommand}
+	env.ACMESpeedup = a.config.ACMESpeedup
 	env.OpenSource, env.IsNamedListener, env.Check = a.openSource, a.isNamedListener, a.check
 	if env.Controller = a.settings.controller; env.Controller != nil {
 		env.Controller.TakenPorts, env.Controller.Listening = a.listeners.takenPorts(), a.clusterHasListener

@@ -116,6 +116,8 @@ type Config struct {
 	// ACMEDNSCommand is a program that sets and removes DNS records if gateway/config/acme has the challenge
 	// dns. Its arguments are present or cleanup, the name of a TXT record, and the record's value.
 	ACMEDNSCommand string
+	// ACMESpeedup divides the periods of the limits for ACME, so that a benchmark can run days of them. 0 means 1.
+	ACMESpeedup int
 
 	// DiscoveryDNS are the DNS servers for clusters that discover SRV records: IP addresses, each with an optional port.
 	// Without any, the node uses those of /etc/resolv.conf. With the single value "off", it leaves DNS to other nodes.

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 
@@ -46,6 +47,53 @@ func (t *Table) ACMEHosts() map[string]spec.HostOrigin {
 		add(spec.OriginAnnounced, t.announcedHosts(section))
 	}
 	return origins
+}
+
+// ACMEHostsFromFiles returns those of a result of ACMEHosts that this node wouldn't have without its files. The value is
+// what the files contribute: the host, or its origin if they have only the section that selects it.
+func (t *Table) ACMEHostsFromFiles(origins map[string]spec.HostOrigin) map[string]string {
+	isStored := func(key string) bool { return t.plan.Versions.Get(key) != nil }
+	stored := map[spec.Host]bool{}
+	add := func(hosts iter.Seq[spec.Host]) {
+		for host := range hosts {
+			stored[host] = true
+		}
+	}
+	for _, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
+		if r := v.Route; r != nil && r.Layer == plan.LayerOperator && !r.Blocked {
+			add(slices.Values(r.Spec.Hosts))
+		}
+	}
+	for key, v := range t.plan.Verdicts.Under(plan.TenantPrefix) {
+		if isStored(key) {
+			add(slices.Values(v.Tenant.Hosts))
+		}
+	}
+	for name, l := range t.plan.Settings.Listeners {
+		if l.Spec != nil && isStored(plan.ListenerPrefix+string(name)) {
+			add(maps.Keys(l.Spec.Hosts))
+		}
+	}
+	sources, sectionIsStored := map[string]string{}, isStored("gateway/config/acme")
+	for host, origin := range origins {
+		switch {
+		case origin == spec.OriginListed && sectionIsStored:
+		case origin == spec.OriginListed, origin != spec.OriginAnnounced && !stored[spec.Host(host)]:
+			sources[host] = host
+		case !sectionIsStored:
+			sources[host] = "@" + string(origin)
+		}
+	}
+	return sources
+}
+
+// HostsInUse returns the hosts of enabled tenants, and of the live routes of operators and files.
+func (t *Table) HostsInUse() map[string]bool {
+	used := map[string]bool{}
+	for _, host := range slices.Concat(t.operatorsHosts(func(*spec.Route) bool { return true }), t.tenantsHosts()) {
+		used[string(host)] = true
+	}
+	return used
 }
 
 // operatorsHosts returns the hosts of the selected live routes of operators and files.

@@ -81,6 +81,9 @@ func (g *Gateway) collectCertificates(ch chan<- prometheus.Metric) {
 	type labels struct{ name, source string }
 	expiry := map[labels]int64{}
 	for _, c := range g.certs.List() {
+		if c.Retired {
+			continue
+		}
 		l := labels{c.Name, c.Source}
 		expiry[l] = max(expiry[l], c.NotAfter.Unix())
 	}

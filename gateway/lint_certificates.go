@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/gateway/certs"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 )
@@ -45,6 +46,30 @@ func (t *Table) lintCertificates() (found []spec.Fault) {
 		}
 	}
 	return found
+}
+
+// lintCovered finds the hosts of routes that get a certificate by ACME although they have another one.
+func (t *Table) lintCovered() []spec.Fault {
+	if section := t.ACME(); section == nil || section.SkipCovered != nil {
+		return nil
+	}
+	origins := t.ACMEHosts()
+	var covered []string
+	for host, origin := range origins {
+		if origin != spec.OriginRoute {
+			continue
+		}
+		_, parent, _ := strings.Cut(host, ".")
+		isOther := func(c *certs.Certificate) bool { return c.Source != certs.ACME.String() || c.Name != host }
+		if origins["*."+parent] != "" || slices.ContainsFunc(t.gateway.certs.Valid(string(spec.ListenerHTTPS), host), isOther) {
+			covered = append(covered, host)
+		}
+	}
+	if covered == nil {
+		return nil
+	}
+	problem := fmt.Sprintf("orders certificates for hosts that another certificate covers (%d, such as %s): set skipCovered to true, or to false to keep this", len(covered), slices.Min(covered))
+	return []spec.Fault{{Key: "gateway/config/acme", Field: "hosts", Value: string(spec.HostsOfRoutes), Problem: problem}}
 }
 
 func (t *Table) lacksCertificate(listener spec.ListenerName, host spec.Host) bool {

@@ -15,7 +15,7 @@ import (
 
 // openAccount returns the stored account. It registers one if there is none, if its files are incomplete, or if its URL
 // is unknown, which the server has said not to know.
-func (t *term) openAccount(ctx context.Context, client *acme.Client, transport *retryAfterTransport, unknown string) (acme.Account, error) {
+func (t *term) openAccount(ctx context.Context, client *acme.Client, transport *meter, unknown string) (acme.Account, error) {
 	done, err := t.turn(ctx, allHosts)
 	if err != nil {
 		return acme.Account{}, err

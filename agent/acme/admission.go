@@ -24,19 +24,24 @@ func HasCertificate(view kv.View, c *Config, host string) bool {
 	return there
 }
 
-// withinLimit returns the hosts of c without those beyond maxForeignHosts. New hosts displace none that has a
-// certificate, and announced hosts none of a tenant.
-func withinLimit(view kv.View, c *Config) []string {
+// withinLimit returns the hosts of c that get certificates, and those beyond maxForeignHosts, both sorted. New hosts
+// displace none that has a certificate, and announced hosts none of a tenant. If there are too many, neither list has
+// the hosts of tenants and announcements that need no certificate.
+func (m *Manager) withinLimit(c *Config) (hosts, excess []string) {
 	if len(c.Hosts) <= maxForeignHosts {
-		return c.Hosts
+		return c.Hosts, nil
 	}
+	view := m.o.Store.View()
 	var own, issued, ofTenants, announced []string
 	for _, host := range c.Hosts {
+		_, hasWildcard := slices.BinarySearch(c.Hosts, wildcardOf(host))
 		switch origin := c.origin(host); {
 		case !origin.IsForeign():
 			own = append(own, host)
+		case m.isCovered(c, host, origin):
 		case HasCertificate(view, c, host):
 			issued = append(issued, host)
+		case hasWildcard && !m.hasProblem(wildcardOf(host)): // it is about to be covered
 		case origin == spec.OriginTenant:
 			ofTenants = append(ofTenants, host)
 		default:
@@ -44,7 +49,13 @@ func withinLimit(view kv.View, c *Config) []string {
 		}
 	}
 	foreign := slices.Concat(issued, ofTenants, announced)
-	return slices.Sorted(slices.Values(append(own, foreign[:min(len(foreign), maxForeignHosts)]...)))
+	n := min(len(foreign), maxForeignHosts)
+	return slices.Sorted(slices.Values(append(own, foreign[:n]...))), slices.Sorted(slices.Values(foreign[n:]))
+}
+
+func wildcardOf(host string) string {
+	_, parent, _ := strings.Cut(host, ".")
+	return "*." + parent
 }
 
 const (
@@ -55,9 +66,17 @@ const (
 	coverMargin = 24 * time.Hour
 )
 
-// isCovered reports whether a host needs no certificate of its own. Listed hosts and those of routes always do.
-func (m *Manager) isCovered(host string, origin spec.HostOrigin) bool {
-	if !origin.IsForeign() && origin != spec.OriginListener {
+// skipsCovered reports whether another certificate is enough for the hosts of an origin.
+func (c *Config) skipsCovered(origin spec.HostOrigin) bool {
+	if origin == spec.OriginRoute {
+		return c.SkipCovered
+	}
+	return origin != spec.OriginListed
+}
+
+// isCovered reports whether a host needs no certificate of its own.
+func (m *Manager) isCovered(config *Config, host string, origin spec.HostOrigin) bool {
+	if !config.skipsCovered(origin) {
 		return false
 	}
 	return slices.ContainsFunc(m.o.Certificates.Valid(string(spec.ListenerHTTPS), host), func(c *certs.Certificate) bool {
@@ -69,12 +88,15 @@ func (m *Manager) isCovered(host string, origin spec.HostOrigin) bool {
 // awaitsWildcard reports whether a listed wildcard, whose order has not failed in this term, is about to cover the host. A
 // corrected setting begins a new term.
 func (h *host) awaitsWildcard() bool {
-	_, parent, _ := strings.Cut(h.name, ".")
-	if !h.origin.IsForeign() && h.origin != spec.OriginListener || !h.latest.Load().wants("*."+parent) {
+	wildcard := wildcardOf(h.name)
+	if !h.config.skipsCovered(h.origin) || !h.latest.Load().wants(wildcard) {
 		return false
 	}
-	r, recorded := readRecord(h.o.Store.View(), "*."+parent)
-	return !recorded || r.At.Before(h.began) && h.pauseOf("*."+parent) == nil
+	r, recorded := readRecord(h.o.Store.View(), wildcard)
+	if !recorded || r.State != "" {
+		return true
+	}
+	return r.At.Before(h.began) && h.pauseOf(wildcard, allHosts) == nil
 }
 
 // resume continues with the stored record, and returns the time until the first step. Within a term, the pause after a
@@ -86,6 +108,7 @@ func (h *host) resume() time.Duration {
 	}
 	h.queued, h.paid = r.Queued, r.Paid
 	if r.Next.IsZero() || r.At.Before(h.began) {
+		h.retry = min(r.Retry, h.config.scaled(firstRetry)/2) // the pauses begin anew, but the budgets still see a retry
 		return 0
 	}
 	h.retry = r.Retry
@@ -94,15 +117,21 @@ func (h *host) resume() time.Duration {
 
 // admit returns 0 if the host may be ordered, and otherwise the time until its next step.
 func (h *host) admit(ctx context.Context) time.Duration {
+	if wait := h.untilValidation(); wait > 0 {
+		return min(wait, h.o.RenewCheck) // see redate
+	}
 	if h.queued { // thousands may wait, so only the one that gets the budget is checked again
-		if wait := h.pay(); wait > 0 {
+		if p := h.pause(); p != nil {
+			return min(h.until(p.Until), h.o.RenewCheck)
+		}
+		if wait := h.reserve(); wait > 0 {
 			return wait
 		}
 	}
-	if wait := h.verify(ctx); wait > 0 || h.pauseOf(h.name) != nil {
+	if wait := h.verify(ctx); wait > 0 || h.pause() != nil {
 		return wait
 	}
-	return h.pay()
+	return h.reserve()
 }
 
 // verify checks that the host leads to the cluster. If it doesn't, verify returns the time until the next check.
@@ -151,49 +180,4 @@ func nextCheck(since, now time.Time) time.Time {
 		next = next.Add(now.Sub(next).Truncate(lastCheck) + lastCheck)
 	}
 	return next
-}
-
-// pay charges the first certificate of a tenant's or an announced host to the budgets. If one of them is used up, pay
-// returns the time until the next step.
-func (h *host) pay() time.Duration {
-	if h.paid || !h.origin.IsForeign() || h.isRenewal() {
-		h.queued = false
-		return 0
-	}
-	defer h.lockBudgets()()
-	if h.lasting.Err() != nil {
-		return poll
-	}
-	view := h.o.Store.View()
-	domain, account := h.config.budgets(h.name, h.retry > 0, h.o.Now())
-	domainWait, accountWait := domain.wait(view), account.wait(view)
-	h.queued = domainWait+accountWait > 0
-	before, there := readRecord(view, h.name)
-	r := h.newRecord(HostOrdered, "")
-	switch {
-	case there && before.State == "" && h.retry > 0: // a failure lasts until an order succeeds
-		r.Problem, r.State = before.Problem, ""
-	case domainWait > 0:
-		r.State, r.Error = "", fmt.Sprintf("the weekly budget for %s is used up", registeredDomain(h.name))
-	case accountWait > 0:
-		r.Error = "it waits for the limit of orders in an hour"
-	}
-	if !h.queued {
-		r.Paid = true
-		h.paid = h.writeRecord(r, domain.charge(view, 1), account.charge(view, 1))
-		if !h.paid {
-			return poll
-		}
-		return 0
-	}
-	if !before.Queued || r.State == "" && before.State != "" { // the two budgets may take turns, which is not worth a write
-		h.writeRecord(r)
-	}
-	return min(max(domainWait, accountWait), h.o.RenewCheck) // a failed order of another host is refunded
-}
-
-// lockBudgets keeps other hosts from changing a budget until unlock is called.
-func (t *term) lockBudgets() (unlock func()) {
-	t.spending <- struct{}{}
-	return func() { <-t.spending }
 }

@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/x509"
@@ -16,16 +17,23 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"testing"
 	"time"
+
+	"grapevine/internal/testing/letsencrypttest"
 )
 
 const day = 24 * time.Hour
 
-// authority is an ACME server without a network, for tests in fake time. It validates nothing.
+// authority is an ACME server without a network, for tests in fake time. Its validations succeed, unless fails is set.
 type authority struct {
 	name     string // its host, and the issuer of its certificates
 	validity time.Duration
 	key      *ecdsa.PrivateKey
+	limits   *letsencrypttest.Limits // nil: it has none
+	// fails reports whether a validation with a type of challenge fails. It may be nil.
+	fails  func(host, challenge string) bool
+	offers []string // the types of challenges
 
 	mu       sync.Mutex // guards the fields below
 	requests []string   // the step of each, and its host if it has one
@@ -41,18 +49,24 @@ type authority struct {
 type refusal struct {
 	status     int
 	retryAfter string
+	detail     string
+	kind       string // of the problem; empty: rateLimited
+	times      int    // 0: always
 }
 
 type fakeOrder struct {
 	host, replaces string
-	valid          bool
+	valid, failed  bool
 	chain          []byte
 }
 
 func newAuthority(validity time.Duration) *authority {
 	key, _, _ := newKey()
 	// The name is unique, because acmez remembers directories.
-	return &authority{name: strings.ToLower(rand.Text()) + ".test", validity: validity, key: key, refusals: map[string]refusal{}, solved: map[string]string{}, stuck: map[string]bool{}}
+	return &authority{
+		name: strings.ToLower(rand.Text()) + ".test", validity: validity, key: key, offers: []string{"http-01", "tls-alpn-01", "dns-01"},
+		refusals: map[string]refusal{}, solved: map[string]string{}, stuck: map[string]bool{},
+	}
 }
 
 func (a *authority) config(hosts ...string) *Config {
@@ -126,17 +140,34 @@ func (a *authority) answer(w http.ResponseWriter, r *http.Request) object {
 	}
 	if refused, is := a.refusals[request]; is {
 		w.Header().Set("Retry-After", refused.retryAfter)
-		return fail(refused.status, "rateLimited")
+		refused.times--
+		a.refusals[request] = refused
+		if refused.times == 0 {
+			delete(a.refusals, request)
+		}
+		problem := fail(refused.status, cmp.Or(refused.kind, "rateLimited"))
+		problem["detail"] = refused.detail
+		return problem
+	}
+	if a.limits != nil && !a.withinLimits(w, step, o.host) {
+		return nil
 	}
 	if n, err := strconv.Atoi(strings.TrimPrefix(header.KID, base+"user/")); err == nil && n <= a.forgot {
 		return fail(400, "accountDoesNotExist")
 	}
 	if step == "challenge" {
-		o.valid, a.solved[o.host] = !a.stuck[o.host], r.URL.RawQuery
+		a.validate(o, r.URL.RawQuery)
 	}
 	status := map[bool]string{false: "pending", true: "valid"}[o.valid]
+	if o.failed {
+		status = "invalid"
+	}
 	challenge := func(kind string) object {
-		return object{"type": kind, "url": base + "challenge/" + id + "?" + kind, "token": "token" + id, "status": status}
+		c := object{"type": kind, "url": base + "challenge/" + id + "?" + kind, "token": "token" + id, "status": status}
+		if o.failed {
+			c["error"] = object{"type": "urn:ietf:params:acme:error:connection", "detail": "the validation has failed"}
+		}
+		return c
 	}
 	switch step {
 	case "dir":
@@ -158,7 +189,11 @@ func (a *authority) answer(w http.ResponseWriter, r *http.Request) object {
 		return challenge("http-01")
 	case "authz":
 		identifier := object{"type": "dns", "value": strings.TrimPrefix(o.host, "*.")}
-		return object{"status": status, "identifier": identifier, "challenges": []object{challenge("http-01"), challenge("tls-alpn-01"), challenge("dns-01")}}
+		var challenges []object
+		for _, kind := range a.offers {
+			challenges = append(challenges, challenge(kind))
+		}
+		return object{"status": status, "identifier": identifier, "challenges": challenges}
 	case "cert":
 		w.Header().Set("Content-Type", "application/pem-certificate-chain")
 		w.Write(o.chain)
@@ -175,4 +210,39 @@ func (a *authority) answer(w http.ResponseWriter, r *http.Request) object {
 		"status": status, "identifiers": []object{{"type": "dns", "value": o.host}},
 		"authorizations": []string{base + "authz/" + id}, "finalize": base + "finalize/" + id, "certificate": base + "cert/" + id,
 	}
+}
+
+// actAsLetsEncrypt gives the authority the limits of Let's Encrypt, and a name that the Manager takes for it.
+func (a *authority) actAsLetsEncrypt(t *testing.T) {
+	a.name += ".api.letsencrypt.org"
+	a.limits = new(letsencrypttest.Limits)
+	t.Cleanup(func() {
+		if exceeded := a.limits.Exceeded(); exceeded != nil {
+			t.Errorf("%d requests have exceeded a limit, the first: %s", len(exceeded), exceeded[0])
+		}
+	})
+}
+
+func (a *authority) withinLimits(w http.ResponseWriter, step, host string) bool {
+	if !a.limits.AllowRequest(w, step == "nonce") {
+		return false
+	}
+	if step == "finalize" {
+		a.limits.Issued(host)
+	}
+	return step != "new" || a.limits.AllowOrder(w, host)
+}
+
+func (a *authority) validate(o *fakeOrder, challenge string) {
+	a.solved[o.host] = challenge
+	o.failed = a.fails != nil && a.fails(o.host, challenge)
+	o.valid = !o.failed && !a.stuck[o.host]
+	if o.failed && a.limits != nil {
+		a.limits.Failed(o.host)
+	}
+}
+
+func (a *authority) countOrders() (n int) {
+	a.change(func() { n = len(a.orders) })
+	return n
 }

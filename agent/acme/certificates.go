@@ -18,6 +18,7 @@ const source = "acme"
 type pair struct {
 	*certs.Certificate                    // nil if a file is missing or unreadable, or if the two don't match
 	foreign            *certs.Certificate // the same, but never the default
+	retired            *certs.Certificate // the same as foreign, but Retired
 	authority          string
 	stored             time.Time
 	revs               [2]kv.Rev // of the two files
@@ -37,6 +38,8 @@ func (m *Manager) readPair(view kv.View, name kv.Key, before pair) pair {
 		c.Source = source
 		p.foreign = new(*c)
 		p.foreign.NeverDefault = true
+		p.retired = new(*p.foreign)
+		p.retired.Retired = true
 		p.Certificate, p.authority, p.stored = c, path.Base(path.Dir(path.Dir(string(name)))), stored
 	}
 	return p
@@ -64,7 +67,7 @@ func (m *Manager) readPairs(view kv.View, before map[kv.Key]pair) map[kv.Key]pai
 
 // toServe returns one certificate for each host, sorted by name. Beside hosts of tenants or announcements, only those of
 // the operator can become the default. config may be nil.
-func toServe(all map[kv.Key]pair, config *Config) (list []*certs.Certificate) {
+func (m *Manager) toServe(all map[kv.Key]pair, config *Config) (list []*certs.Certificate) {
 	authority, now, best := authorityOf(config), time.Now(), map[string]pair{}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		p := all[name]
@@ -74,13 +77,28 @@ func toServe(all map[kv.Key]pair, config *Config) (list []*certs.Certificate) {
 	}
 	own := ownNames(config)
 	for _, name := range slices.Sorted(maps.Keys(best)) {
-		if own == nil || own[name] {
-			list = append(list, best[name].Certificate)
-		} else {
-			list = append(list, best[name].foreign)
+		switch p := best[name]; {
+		case m.isRetired(config, name):
+			list = append(list, p.retired)
+		case own == nil || own[name]:
+			list = append(list, p.Certificate)
+		default:
+			list = append(list, p.foreign)
 		}
 	}
 	return list
+}
+
+// isRetired reports whether the certificate with a name may expire without harm: another one covers its host, or its
+// customer has left. config may be nil.
+func (m *Manager) isRetired(config *Config, name string) bool {
+	if config == nil || strings.HasPrefix(name, "wildcard_") {
+		return false
+	}
+	if _, requested := slices.BinarySearch(config.Hosts, name); requested {
+		return m.isCovered(config, name, config.origin(name))
+	}
+	return config.InUse != nil && !config.InUse[name]
 }
 
 // ownNames returns the names of the certificates for the operator's hosts, or nil if there are no other hosts.

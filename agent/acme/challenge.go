@@ -18,7 +18,7 @@ import (
 const spreadTimeout = 10 * time.Second
 
 // storeSolver publishes http-01 and tls-alpn-01 challenges in the store, so that every node can answer them.
-type storeSolver struct{ *term }
+type storeSolver struct{ *host }
 
 // Present implements acmez.Solver.
 func (s storeSolver) Present(ctx context.Context, c acme.Challenge) error {
@@ -26,11 +26,11 @@ func (s storeSolver) Present(ctx context.Context, c acme.Challenge) error {
 	if err != nil {
 		return err
 	}
-	ops, err := s.seal(challengeKey(s.authority, c.Identifier.Value), map[kv.Key][]byte{"": data}, s.o.Now())
+	ops, err := s.seal(challengeKey(s.authority, s.name), map[kv.Key][]byte{"": data}, s.o.Now())
 	if err != nil {
 		return err
 	}
-	rev, err := s.write(ctx, "challenge for "+c.Identifier.Value, ops...)
+	rev, err := s.beginChallenge(ctx, c, ops...)
 	if err != nil {
 		return err
 	}
@@ -40,11 +40,9 @@ func (s storeSolver) Present(ctx context.Context, c acme.Challenge) error {
 	return nil
 }
 
-// CleanUp implements acmez.Solver. If it fails, the next term deletes the challenge.
-func (s storeSolver) CleanUp(ctx context.Context, c acme.Challenge) error {
-	_, err := s.write(ctx, "end of the challenge for "+c.Identifier.Value, kv.Delete(challengeKey(s.authority, c.Identifier.Value)))
-	return err
-}
+// CleanUp implements acmez.Solver. The challenge is deleted with the result of the attempt, which saves a revision. If
+// that fails, the next term deletes it.
+func (storeSolver) CleanUp(context.Context, acme.Challenge) error { return nil }
 
 // challenge returns the current challenge of a type for a host. It is written to the store before the ACME
 // server validates the host, so that every node can answer.

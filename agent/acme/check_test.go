@@ -140,8 +140,8 @@ func TestChallengeOfForeignHosts(t *testing.T) {
 		{"shop.example.com", spec.OriginAnnounced, "dns-01"},
 	} {
 		h := &host{term: &term{Manager: New(Options{}), config: &c}, name: test.host, origin: test.origin}
-		if got := h.solvers(); len(got) != 1 || got[test.want] == nil || c.checks(test.host, test.origin) != (test.want == "http-01") {
-			t.Errorf("%s of the origin %s has the solvers %v and is checked: %t, want %s", test.host, test.origin, got, c.checks(test.host, test.origin), test.want)
+		if got := h.challenges(); len(got) != 1 || got[0] != test.want || c.checks(test.host, test.origin) != (test.want == "http-01") {
+			t.Errorf("%s of the origin %s has the challenges %v and is checked: %t, want %s", test.host, test.origin, got, c.checks(test.host, test.origin), test.want)
 		}
 	}
 }

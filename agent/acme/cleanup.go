@@ -22,7 +22,7 @@ func (t *term) oldRecords(now *reading) (old []kv.Op) {
 			_ = json.Unmarshal(entry.Value, &r) // no host wants an unreadable record
 			needed := r.Retry > 0 && t.o.Now().Before(r.Next)
 			if now.wants(r.Host) {
-				needed = !t.isCovered(r.Host, now.config.origin(r.Host))
+				needed = !t.isCovered(now.config, r.Host, now.config.origin(r.Host))
 			}
 			if !needed {
 				old = append(old, kv.Delete(entry.Key))
@@ -37,7 +37,7 @@ func (t *term) oldRecords(now *reading) (old []kv.Op) {
 func (t *term) expired(now *reading) (old []kv.Op) {
 	view, known, renewed := t.o.Store.View(), *t.pairs.Load(), map[kv.Key]bool{}
 	for _, name := range now.hosts {
-		renewed[certificateKey(t.authority, name)] = !t.isCovered(name, now.config.origin(name))
+		renewed[certificateKey(t.authority, name)] = !t.isCovered(now.config, name, now.config.origin(name))
 	}
 	for entry := range view.Under(pausesPrefix) {
 		var p pause

@@ -14,7 +14,7 @@ const longestSkew = time.Hour
 // redate moves the budgets, pauses and records that were stored with a date in the future to the present, so that each lasts
 // at most as long as it was meant to. An earlier release has used the leader's own clock, and a sole voter's is the cluster's.
 func (t *term) redate() {
-	defer t.lockBudgets()()
+	defer t.lockBudgets(ofRenewals)()
 	view, now := t.o.Store.View(), t.o.Now().UTC()
 	isAhead := func(at time.Time) bool { return at.Sub(now) > longestSkew }
 	var ops []kv.Op

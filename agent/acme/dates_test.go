@@ -20,7 +20,7 @@ func TestTimesInTheFutureLastOnlyTheirLength(t *testing.T) {
 			return putJSON(pauseKey(authorityOf(c), allHosts), pause{At: future, Until: future.Add(time.Hour)})
 		}, time.Hour},
 		"budget": {func(c *Config, future time.Time) kv.Op {
-			domain, _ := c.budgets(shop, false, future)
+			domain := c.domainBudget(shop, future)
 			return putJSON(domain.key, usage{Used: domain.size, At: future})
 		}, week / defaultWeeklyBudget},
 	} {

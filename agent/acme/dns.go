@@ -2,7 +2,6 @@ package acme
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 
 	"grapevine/agent/internal/dnsprovider"
 	"grapevine/internal/base/sleep"
+	"grapevine/kv"
 )
 
 // dnsTimeout is the time limit for adding or removing a record.
@@ -25,74 +25,131 @@ const dnsTimeout = 2 * time.Minute
 //	COMMAND present _acme-challenge.example.com. VALUE
 //	COMMAND cleanup _acme-challenge.example.com. VALUE
 type dnsSolver struct {
-	*term
-	byCommand bool   // the command has been asked to add the record
-	record    string // the name that the provider has been asked to add; empty: none
-	added     bool   // the provider has confirmed it
+	*host
+	record *txtRecord // nil: nobody has been asked to add one
+	added  bool       // the provider or the command has confirmed it
 }
 
 // Present adds the TXT record.
 func (s *dnsSolver) Present(ctx context.Context, challenge acme.Challenge) error {
-	*s = dnsSolver{term: s.term}
-	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
-	defer cancel()
+	*s = dnsSolver{host: s.host}
+	defer s.leaveChanges()
+	r, err := s.place(ctx, challenge)
+	if err != nil {
+		return err
+	}
+	if _, err := s.beginChallenge(ctx, challenge, putJSON(r.key(), r)); err != nil {
+		return err
+	}
+	s.record = &r
+	err = s.addTXT(ctx, r)
+	s.added = err == nil
+	return err
+}
+
+// place decides who creates the record of a challenge, and at which name.
+func (s *dnsSolver) place(ctx context.Context, challenge acme.Challenge) (txtRecord, error) {
+	r := txtRecord{Host: s.name, Name: challenge.DNS01TXTRecordName(), Value: challenge.DNS01KeyAuthorization(), Term: s.began, At: s.o.Now()}
 	if s.config.DNSProvider != nil {
-		err := s.add(ctx, challenge)
+		ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
+		defer cancel()
+		name, err := s.locate(s.config.DNSProvider, ctx, strings.ToLower(r.Name))
 		if !errors.Is(err, dnsprovider.ErrOutsideZone) || s.o.DNSCommand == "" {
-			return err
+			r.Name = name
+			return r, err
 		}
 	}
 	if s.o.DNSCommand == "" {
-		return errors.New("dns-01 needs a way to change DNS records: set dnsProvider in gateway/config/acme, or start the agents with --acme-dns-command")
+		return r, errors.New("dns-01 needs a way to change DNS records: set dnsProvider in gateway/config/acme, or start the agents with --acme-dns-command")
 	}
-	s.byCommand = true
-	return s.run(ctx, "present", challenge)
+	r.ByCommand = true
+	return r, nil
 }
 
-func (s *dnsSolver) add(ctx context.Context, challenge acme.Challenge) (err error) {
-	provider := s.config.DNSProvider
-	if s.record, err = provider.Locate(ctx, strings.ToLower(challenge.DNS01TXTRecordName())); err != nil {
-		return err
-	}
-	if err := provider.Service.Add(ctx, provider.Zone, s.record, challenge.DNS01KeyAuthorization()); err != nil {
-		return fmt.Errorf("can't add the TXT record %s: %w", s.record, err)
-	}
-	s.added = true
-	return nil
-}
-
-// Wait waits until the authoritative servers have the record.
+// Wait waits until the authoritative servers have the record, and no resolver has an answer without it.
 func (s *dnsSolver) Wait(ctx context.Context, _ acme.Challenge) error {
-	if !sleep.For(ctx, s.config.DNSWait) {
+	if !sleep.For(ctx, s.untilVisible(*s.record)) {
 		return ctx.Err()
 	}
 	return nil
 }
 
-// CleanUp removes the TXT record, also if the order was canceled.
-func (s *dnsSolver) CleanUp(_ context.Context, challenge acme.Challenge) (err error) {
+// CleanUp removes the TXT record, also if the order was canceled, or if a failure may have come after the change.
+func (s *dnsSolver) CleanUp(context.Context, acme.Challenge) error {
+	if s.record == nil {
+		return nil
+	}
 	ctx, cancel := outlast(s.running)
 	defer cancel()
-	ctx, stop := context.WithTimeout(ctx, dnsTimeout)
-	defer stop()
-	switch provider := s.config.DNSProvider; {
-	case s.byCommand:
-		err = s.run(ctx, "cleanup", challenge)
-	case s.record != "": // also after a failure, which may have come after the change
-		err = provider.Service.Remove(ctx, provider.Zone, s.record, challenge.DNS01KeyAuthorization())
-	}
-	if err != nil && (s.byCommand || s.added) {
-		s.o.Logger.Warn("can't remove the DNS record of a challenge; remove it yourself", "record", cmp.Or(s.record, challenge.DNS01TXTRecordName()), "err", err)
+	r := *s.record
+	err := s.removeTXT(ctx, r)
+	interrupted := ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)
+	switch {
+	case err != nil && (s.added || interrupted):
+		s.o.Logger.Warn("can't remove the DNS record of a challenge; the leader will try again", "record", r.Name, "err", err)
+		s.validation.ending = s.afterRemoval(r, err)
+	case s.validation.requested:
+		s.validation.ending = s.afterRemoval(r, nil)
+	default: // no resolver has seen it
+		s.validation.ending = []kv.Op{kv.Delete(r.key())}
 	}
 	return err
 }
 
-func (s *dnsSolver) run(ctx context.Context, verb string, challenge acme.Challenge) error {
-	command := exec.CommandContext(ctx, s.o.DNSCommand, verb, challenge.DNS01TXTRecordName()+".", challenge.DNS01KeyAuthorization())
+func (t *term) addTXT(ctx context.Context, r txtRecord) error {
+	if r.ByCommand {
+		return t.run(ctx, "present", r)
+	}
+	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
+	defer cancel()
+	provider := t.config.DNSProvider
+	if err := provider.Service.Add(ctx, provider.Zone, r.Name, r.Value); err != nil {
+		return fmt.Errorf("can't add the TXT record %s: %w", r.Name, err)
+	}
+	return nil
+}
+
+// removeTXT returns an error if the removal is worth another attempt. A command that has failed is not run again.
+func (t *term) removeTXT(ctx context.Context, r txtRecord) error {
+	switch {
+	case r.ByCommand && t.o.DNSCommand != "":
+		err := t.run(ctx, "cleanup", r)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		t.abandon(r, err)
+	case !r.ByCommand && t.config != nil && t.config.DNSProvider.InZone(r.Name):
+		ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
+		defer cancel()
+		provider := t.config.DNSProvider
+		if err := provider.Service.Remove(ctx, provider.Zone, r.Name, r.Value); err != nil {
+			return errors.Join(err, ctx.Err())
+		}
+	default:
+		t.abandon(r, errors.New("its provider or command is no longer configured"))
+	}
+	return nil
+}
+
+func (t *term) abandon(r txtRecord, err error) {
+	t.o.Logger.Warn("can't remove the DNS record of a challenge; remove it yourself", "record", r.Name, "err", err)
+}
+
+// run runs the command. Like lego, it runs one at a time, because many rewrite a whole zone.
+func (m *Manager) run(ctx context.Context, verb string, r txtRecord) error {
+	select {
+	case m.command <- struct{}{}:
+		defer func() { <-m.command }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
+	defer cancel()
+	command := exec.CommandContext(ctx, m.o.DNSCommand, verb, r.Name+".", r.Value)
 	command.WaitDelay = time.Second // a child process may keep the output open
 	output, err := command.CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("%s %s: %w: %.500s", s.o.DNSCommand, verb, err, bytes.TrimSpace(output))
+		return fmt.Errorf("%s %s: %w: %.500s", m.o.DNSCommand, verb, err, bytes.TrimSpace(output))
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func TestCloudflareBesideTheCommand(t *testing.T) {
 	server := acmetest.Start(t, acmetest.Options{Lookup: api.TXT})
 	provider := &dnsprovider.Provider{
 		Zone: cloudflaretest.Zone, Resolvers: []string{resolver.Address},
-		Service: dnsprovider.Cloudflare{Token: cloudflaretest.Token, Client: api.Client},
+		Service: dnsprovider.Cloudflare{Token: cloudflaretest.Token, Client: api.Client, Limiter: new(dnsprovider.Limiter)},
 	}
 	config := acme.Config{Hosts: []string{"*.example.com", "*.example.org"}, Directory: server.Directory, Roots: server.CA, DNS: true, DNSProvider: provider}
 	m, _ := n.manage(config, func(o *acme.Options) { o.DNSCommand = command })

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/agent/internal/dnsprovider"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/certs"
 	"grapevine/kv"
@@ -33,6 +35,9 @@ type leader struct {
 	box         *secrets.Box
 	authorities []*authority
 	command     string
+	https       net.Addr
+	locate      func(p *dnsprovider.Provider, ctx context.Context, name string) (string, error)
+	quiet       bool // the log is discarded
 	stop        func()
 	internet    *internet
 	certs       *certs.Store
@@ -53,7 +58,7 @@ func inFakeTime(t *testing.T, test func(t *testing.T, l *leader, a *authority)) 
 		}
 		defer store.Close()
 		l := &leader{t: t, store: store, log: consensus.NewSingle(store, nil), authorities: []*authority{newAuthority(90 * day)}, stop: func() {}}
-		l.internet, l.states = &internet{}, make(chan HostStatus, 1000)
+		l.internet, l.states = &internet{}, make(chan HostStatus, 10_000)
 		l.box, _ = secrets.NewBox(bytes.Repeat([]byte("k"), 32))
 		defer func() { l.stop() }()
 		test(t, l, l.authorities[0])
@@ -66,8 +71,12 @@ func (l *leader) start(c *Config) {
 	l.config.Store(c)
 	l.served.Store(new([]*certs.Certificate))
 	l.certs = certs.NewStore()
+	logger := slog.New(slog.NewTextHandler(l.t.Output(), nil))
+	if l.quiet {
+		logger = slog.New(slog.DiscardHandler)
+	}
 	l.Manager = New(Options{
-		Name: "test", Store: l.store, Secrets: l.box, Spread: func(context.Context, kv.Rev) {}, DNSCommand: l.command,
+		Name: "test", Store: l.store, Secrets: l.box, Spread: func(context.Context, kv.Rev) {}, DNSCommand: l.command, HTTPS: l.https,
 		Propose: func(ctx context.Context, txn kv.Txn) (kv.Result, error) {
 			if before := l.before.Load(); before != nil {
 				(*before)(txn)
@@ -81,9 +90,10 @@ func (l *leader) start(c *Config) {
 		Config:         func() (*Config, error) { return l.config.Load(), nil },
 		OnCertificates: func(list []*certs.Certificate) { l.served.Store(&list); l.certs.Set(certs.ACME, list) },
 		Certificates:   l.certs, OnState: func(s HostStatus) { l.states <- s },
-		Logger: slog.New(slog.NewTextHandler(l.t.Output(), nil)),
+		Logger: logger,
 	})
 	l.internet.connect(l.Manager)
+	l.Manager.locate = l.locate
 	l.transport = func(c *Config) http.RoundTripper {
 		for _, a := range l.authorities {
 			if c.Directory == a.config().Directory {
@@ -211,7 +221,7 @@ func TestForgottenAccountIsReplaced(t *testing.T) {
 }
 
 func TestQuorumIsLostDuringAnOrder(t *testing.T) {
-	for write, orders := range map[string]int{"account": 1, "challenge": 2, "end of the challenge": 2, "certificate": 1} {
+	for write, orders := range map[string]int{"account": 1, "challenge": 2, "certificate": 1} {
 		t.Run(write, func(t *testing.T) {
 			inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
 				l.before.Store(new(func(txn kv.Txn) {
@@ -260,12 +270,15 @@ func TestRetryAfterIsKept(t *testing.T) {
 		refusal
 		all bool
 	}{
-		{"new " + shop, refusal{429, "3600"}, false},
-		{"new " + shop, refusal{429, "Sat, 01 Jan 2000 01:00:00 GMT"}, false},
-		{"finalize " + shop, refusal{429, "3600"}, false},
-		{"new " + shop, refusal{503, "3600"}, true},
-		{"account", refusal{429, "3600"}, true},
-		{"dir", refusal{503, "3600"}, true},
+		{"new " + shop, refusal{status: 429, retryAfter: "3600"}, false},
+		{"new " + shop, refusal{status: 429, retryAfter: "Sat, 01 Jan 2000 01:00:00 GMT"}, false},
+		{"finalize " + shop, refusal{status: 429, retryAfter: "3600"}, false},
+		{"new " + shop, refusal{status: 429, retryAfter: "3600", detail: "too many new orders (300) from this account in the last 3h0m0s"}, true},
+		{"new " + shop, refusal{status: 429, retryAfter: "3600", detail: `too many certificates (50) already issued for "example.com" in the last 168h0m0s`}, false},
+		{"new " + shop, refusal{status: 429, retryAfter: "3600", detail: "too many failed authorizations (5): see #authorization-failures-per-hostname-per-account"}, false},
+		{"new " + shop, refusal{status: 503, retryAfter: "3600"}, true},
+		{"account", refusal{status: 429, retryAfter: "3600"}, true},
+		{"dir", refusal{status: 503, retryAfter: "3600"}, true},
 	} {
 		t.Run(fmt.Sprint(test), func(t *testing.T) {
 			inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
@@ -351,7 +364,7 @@ func TestOneValueForADNSRecord(t *testing.T) {
 		c.DNS, c.DNSWait = true, 30*time.Second
 		l.start(c)
 		l.start(c) // interrupts the first order
-		pass(time.Minute)
+		pass(2 * time.Minute)
 		l.wantIssuer("in the end", "example.com", a)
 		l.wantIssuer("in the end", "*.example.com", a)
 		if calls, _ := os.ReadFile(l.command + ".log"); string(calls) != strings.Repeat("present\ncleanup\n", 3) {

@@ -273,3 +273,21 @@ func TestLimitOfHosts(t *testing.T) {
 		}
 	})
 }
+
+func TestHostsThatOnlyAFollowersFilesHave(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		a.stuck["own-shared.test"] = true
+		c := a.withTenants("own-shared.test")
+		c.FromFiles = map[string]string{"own-shared.test": "own-shared.test"}
+		l.start(c)
+		l.stop()
+		l.noQuorum.Store(true)
+		c = a.withTenants("own-shared.test", "own-stored.test", "own-local.test", "local.test")
+		c.FromFiles = map[string]string{"own-shared.test": "own-shared.test", "own-local.test": "own-local.test", "local.test": "local.test"}
+		l.start(c)
+		l.wantCounts("on a follower", map[string]int{HostOrdered: 2, HostFailed: 2})
+		for _, host := range []string{"own-local.test", "local.test"} {
+			l.wantState("on a follower", host, HostFailed, "only the files of this node")
+		}
+	})
+}

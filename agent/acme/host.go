@@ -40,10 +40,15 @@ type host struct {
 	advice    acme.RenewalInfo
 	nextQuery time.Time
 
+	queued       bool     // it waits for a budget
+	reserved     []kv.Key // the budgets in which it has reserved its next order
+	failedBy     string   // the type of its last challenge, if that has failed
+	validation   validation
+	leaveChanges func() // leaves the queue changes
+
 	// These are only for the hosts of tenants and announcements.
 	reachedBy string // the type of challenge whose port has passed the last check
-	queued    bool   // it waits for a budget
-	paid      bool   // the budgets have been charged for its next order
+	paid      bool   // its domain has been charged for its next certificate
 }
 
 // keep obtains and renews the certificate until ctx is done. authorities are those that have certificates in the store.
@@ -78,7 +83,7 @@ func (h *host) markLatest(ctx context.Context, authorities []string) error {
 
 // step orders the certificate if it is due, and returns the time until the next step.
 func (h *host) step(ctx context.Context) time.Duration {
-	if h.isCovered(h.name, h.origin) || h.awaitsWildcard() {
+	if h.isCovered(h.config, h.name, h.origin) || h.awaitsWildcard() {
 		h.save(nil)
 		return coverCheck
 	}
@@ -92,10 +97,15 @@ func (h *host) step(ctx context.Context) time.Duration {
 		return 0
 	}
 	defer done()
+	defer h.release()
 	if wait := h.admit(ctx); wait > 0 {
 		return wait
 	}
-	if h.pauseOf(h.name) == nil {
+	if h.config.usesDNS(h.name, h.origin) {
+		h.leaveChanges, _ = h.changes.enter(ctx, h.priority(h.retry > 0))
+		defer h.leaveChanges()
+	}
+	if h.pause() == nil {
 		leave, ok := h.orders.enter(ctx, h.priority(h.retry > 0))
 		defer leave()
 		if !ok || !h.pace(ctx) {
@@ -103,7 +113,7 @@ func (h *host) step(ctx context.Context) time.Duration {
 		}
 		defer time.AfterFunc(slowOrder, leave).Stop()
 	}
-	if p := h.pauseOf(h.name); p != nil { // it may have begun while pace waited
+	if p := h.pause(); p != nil { // it may have begun while pace waited
 		if !h.hasProblem(h.name) {
 			h.fail(p, h.until(p.Until))
 		}
@@ -132,7 +142,13 @@ func (h *host) attempt(ctx context.Context) time.Duration {
 	if h.origin.IsForeign() {
 		ctx = h.lasting // a service that restarts during its order must not need another one
 	}
+	done, err := h.turnAtRecord(ctx, h.name)
+	if err != nil {
+		return 0
+	}
+	defer done()
 	_, hadRecord := readRecord(h.o.Store.View(), h.name)
+	h.validation = validation{}
 	leaf, err := h.order(ctx)
 	if err == nil {
 		h.retry, h.paid = 0, false
@@ -142,16 +158,31 @@ func (h *host) attempt(ctx context.Context) time.Duration {
 		}
 		return max(poll, min(h.o.RenewCheck, h.until(leaf.NotAfter)/3)) // even if the server advises to renew it at once
 	}
-	h.retry = min(max(2*h.retry, firstRetry), lastRetry)
-	if p, paused := errors.AsType[*pause](err); paused {
-		wait := max(h.until(p.Until), h.retry)
-		h.fail(err, wait, p.put(h.authority, h.name))
+	return h.afterFailure(ctx, err)
+}
+
+// afterFailure records a failed attempt, and returns the time until the next step.
+func (h *host) afterFailure(ctx context.Context, failure error) time.Duration {
+	h.retry = min(max(2*h.retry, h.config.scaled(firstRetry)), h.config.scaled(lastRetry))
+	wait, ops := h.retry, h.endChallenge(false)
+	p, paused := errors.AsType[*pause](failure)
+	if paused {
+		wait = max(wait, h.until(p.Until))
+		ops = append(ops, p.put(h.authority, h.name))
+	} else if ctx.Err() != nil {
+		if h.validation.url != "" {
+			_, _ = h.write(ctx, "end of the challenge for "+h.name, ops...) // otherwise, the next term cleans up
+		}
 		return wait
 	}
-	if ctx.Err() == nil {
-		h.fail(err, h.retry)
+	if h.reserved != nil && h.origin.IsForeign() {
+		_ = h.chargeOrder(ctx) // it has made no order, but an outage of the server must not fail all waiting hosts at once
 	}
-	return h.retry
+	if h.validation.requested {
+		wait = max(wait, h.untilValidation())
+	}
+	h.fail(failure, wait, ops...)
+	return wait
 }
 
 // untilDue returns the time until a third of the certificate's lifetime is left, or until the server advises to renew

@@ -82,6 +82,16 @@ type Config struct {
 	// These apply to the hosts of tenants and announcements, see spec.ACME. Their zero values are the defaults.
 	Check                       spec.HostCheck
 	WeeklyBudget, OrdersPerHour int
+
+	// SkipCovered leaves out the hosts of routes that another certificate covers.
+	SkipCovered bool
+	// FromFiles is the result of gateway.Table.ACMEHostsFromFiles.
+	FromFiles map[string]string
+	// InUse has the hosts of routes and tenants if hosts can be those of tenants or announcements, and is otherwise nil.
+	// Then a certificate whose host is neither here nor in Hosts counts as that of a customer who has left.
+	InUse map[string]bool
+	// Speedup divides the periods of the budgets, and the pauses between orders. It is for benchmarks; 0: 1.
+	Speedup int
 }
 
 func (c *Config) origin(host string) spec.HostOrigin {
@@ -106,10 +116,12 @@ func (c *Config) directory() string { return cmp.Or(c.Directory, letsEncrypt) }
 // OnCertificates.
 type Manager struct {
 	o         Options
-	transport func(*Config) http.RoundTripper                                        // tests replace it
-	dial      func(ctx context.Context, network, address string) (net.Conn, error)   // of the check; tests replace it
-	lookup    func(ctx context.Context, resolver, host string) ([]netip.Addr, error) // likewise
-	pairs     atomic.Pointer[map[kv.Key]pair]                                        // the last result of readPairs
+	transport func(*Config) http.RoundTripper                                                 // tests replace it
+	dial      func(ctx context.Context, network, address string) (net.Conn, error)            // of the check; tests replace it
+	lookup    func(ctx context.Context, resolver, host string) ([]netip.Addr, error)          // likewise
+	locate    func(p *dnsprovider.Provider, ctx context.Context, name string) (string, error) // likewise
+	pairs     atomic.Pointer[map[kv.Key]pair]                                                 // the last result of readPairs
+	command   chan struct{}                                                                   // has an element while DNSCommand runs
 
 	reads  sync.Mutex // is held while Options.Config is called and its result is stored in latest
 	latest atomic.Pointer[reading]
@@ -117,10 +129,17 @@ type Manager struct {
 
 // reading is a result of Options.Config.
 type reading struct {
-	config *Config
-	err    error
-	hosts  []string // those of config that are within maxForeignHosts, sorted
-	checks bool     // one of the hosts is checked
+	config        *Config
+	err           error
+	hosts, excess []string  // see withinLimit
+	at            time.Time // of that call
+	checks        bool      // one of the hosts is checked
+}
+
+// isCurrent reports whether the hosts are still right for the same configuration. Above the limit, they also depend on the
+// certificates.
+func (r *reading) isCurrent() bool {
+	return len(r.config.Hosts) <= maxForeignHosts || time.Since(r.at) < coverCheck
 }
 
 func (r *reading) wants(host string) bool {
@@ -137,7 +156,8 @@ func New(o Options) *Manager {
 	if o.Certificates == nil {
 		o.Certificates = certs.NewStore()
 	}
-	m := &Manager{o: o, transport: newTransport, dial: new(net.Dialer).DialContext, lookup: lookup}
+	m := &Manager{o: o, transport: newTransport, dial: new(net.Dialer).DialContext, lookup: lookup, locate: (*dnsprovider.Provider).Locate}
+	m.command = make(chan struct{}, 1)
 	m.pairs.Store(new(map[kv.Key]pair))
 	m.latest.Store(new(reading))
 	return m
@@ -171,10 +191,13 @@ func (m *Manager) readConfig() *reading {
 	now.config, now.err = m.o.Config()
 	switch {
 	case now.config == nil:
-	case now.config == before.config:
-		now.hosts, now.checks = before.hosts, before.checks
+	case now.config == before.config && before.isCurrent():
+		now.hosts, now.excess = before.hosts, before.excess
+		now.at = before.at
+		now.checks = before.checks
 	default:
-		now.hosts = withinLimit(m.o.Store.View(), now.config)
+		now.hosts, now.excess = m.withinLimit(now.config)
+		now.at = time.Now()
 		now.checks = slices.ContainsFunc(now.hosts, func(host string) bool { return now.config.checks(host, now.config.origin(host)) })
 	}
 	m.latest.Store(now)
@@ -205,7 +228,7 @@ func (m *Manager) pass(ctx context.Context) {
 		if view := m.o.Store.View(); view.Rev() != seen {
 			seen, seenAt, known = view.Rev(), time.Now(), m.readPairs(view, known)
 			m.pairs.Store(new(known))
-			if list := toServe(known, m.latest.Load().config); !slices.Equal(list, served) {
+			if list := m.toServe(known, m.latest.Load().config); !slices.Equal(list, served) {
 				served = list
 				m.o.OnCertificates(list)
 			}

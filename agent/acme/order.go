@@ -23,30 +23,62 @@ import (
 // orderTimeout limits an order, in addition to the wait for DNS records.
 const orderTimeout = 15 * time.Minute
 
-// solvers returns the solvers of the challenges that can succeed for the host.
-func (h *host) solvers() map[string]acmez.Solver {
-	store := storeSolver{h.term}
+// challenges returns the types of challenges that can succeed for the host, the most promising first.
+func (h *host) challenges() []string {
+	const plain, secure = acme.ChallengeTypeHTTP01, acme.ChallengeTypeTLSALPN01
 	switch {
 	case h.config.usesDNS(h.name, h.origin):
-		return map[string]acmez.Solver{acme.ChallengeTypeDNS01: &dnsSolver{term: h.term}}
+		return []string{acme.ChallengeTypeDNS01}
 	case h.reachedBy != "":
-		return map[string]acmez.Solver{h.reachedBy: store}
-	case h.o.HTTPS != nil:
-		return map[string]acmez.Solver{acme.ChallengeTypeHTTP01: store, acme.ChallengeTypeTLSALPN01: store}
+		return []string{h.reachedBy}
+	case h.o.HTTPS == nil:
+		return []string{plain}
 	}
-	return map[string]acmez.Solver{acme.ChallengeTypeHTTP01: store}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	secureFirst := h.lastFailed == plain
+	if h.failedBy != "" {
+		secureFirst = h.failedBy == plain
+	} else if h.lastSolved != "" {
+		secureFirst = h.lastSolved == secure
+	}
+	if secureFirst {
+		return []string{secure, plain}
+	}
+	return []string{plain, secure}
 }
 
-// client returns a client for one order or query, and its transport.
-func (h *host) client() (*acmez.Client, *retryAfterTransport) {
-	transport := &retryAfterTransport{next: h.http}
-	return &acmez.Client{ChallengeSolvers: h.solvers(), Client: &acme.Client{
+// learn notes the result of a type of challenge, so that a closed port doesn't cost each host an order.
+func (h *host) learn(challenge string, solved bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if solved {
+		h.failedBy = ""
+		h.lastSolved = challenge
+	} else {
+		h.failedBy = challenge
+		h.lastFailed = challenge
+	}
+}
+
+func (h *host) solver(challenge string) acmez.Solver {
+	if challenge == acme.ChallengeTypeDNS01 {
+		return &dnsSolver{host: h}
+	}
+	return storeSolver{h}
+}
+
+// client returns a client for one attempt or query, and its transport.
+func (h *host) client() (*acmez.Client, *meter) {
+	transport := &meter{h: h}
+	return &acmez.Client{Client: &acme.Client{
 		Directory: h.config.directory(), UserAgent: "grapevine", Logger: slog.New(slog.DiscardHandler),
 		HTTPClient: &http.Client{Transport: transport, Timeout: requestTimeout},
 	}}, transport
 }
 
-// order obtains a certificate and stores it. The error is a *pause if the server has asked for one.
+// order obtains a certificate and stores it. Each type of challenge needs an order of its own, so a second type is tried
+// only if the budgets allow it. The error is a *pause if the server has asked for one.
 func (h *host) order(ctx context.Context) (*x509.Certificate, error) {
 	if err := h.check(); err != nil {
 		return nil, err
@@ -58,20 +90,53 @@ func (h *host) order(ctx context.Context) (*x509.Certificate, error) {
 		return nil, err
 	}
 	client, transport := h.client()
+	var failure error
+	for _, challenge := range h.challenges() {
+		client.ChallengeSolvers = map[string]acmez.Solver{challenge: h.solver(challenge)}
+		issued, err := h.request(ctx, client, transport, key)
+		if err == nil {
+			h.learn(challenge, true)
+			return h.store(issued, keyPEM)
+		}
+		notOffered := strings.Contains(err.Error(), "no solvers available") // acmez has no type for this error
+		notTried := notOffered || errors.Is(err, errNoBudget)
+		if failure == nil || !notTried {
+			failure = err
+		}
+		problem, _ := errors.AsType[acme.Problem](err)
+		if _, invalid := problem.Resource.(acme.Authorization); !invalid && !notOffered {
+			break
+		}
+		h.learn(challenge, false)
+		if h.untilValidation() > 0 {
+			break
+		}
+	}
+	return nil, failure
+}
+
+// request makes an order with the stored account, or with a new one if the server doesn't know that.
+func (h *host) request(ctx context.Context, client *acmez.Client, transport *meter, key *ecdsa.PrivateKey) (acme.Certificate, error) {
 	for unknown := ""; ; {
 		account, err := h.openAccount(ctx, client.Client, transport, unknown)
 		if err != nil {
-			return nil, err
+			return acme.Certificate{}, err
 		}
+		directory, err := client.GetDirectory(ctx)
+		if err != nil {
+			return acme.Certificate{}, transport.explain(err, false, h.o.Now())
+		}
+		newOrder, err := url.Parse(directory.NewOrder)
+		if err != nil {
+			return acme.Certificate{}, fmt.Errorf("newOrder in the server's directory: %w", err)
+		}
+		transport.newOrder = newOrder.String()
 		issued, err := h.obtain(ctx, client, account, key)
 		if problem, _ := errors.AsType[acme.Problem](err); problem.Type == acme.ProblemTypeAccountDoesNotExist && unknown == "" && account.Location != "" {
 			unknown = account.Location
 			continue
 		}
-		if err != nil {
-			return nil, transport.explain(err, false, h.o.Now())
-		}
-		return h.store(issued, keyPEM)
+		return issued, transport.explain(err, false, h.o.Now())
 	}
 }
 
@@ -141,6 +206,7 @@ func (h *host) store(issued acme.Certificate, key []byte) (*x509.Certificate, er
 		return nil, err
 	}
 	ops = append(ops, kv.Delete(problemKey(h.name)), kv.Delete(progressKey(h.name)), kv.Delete(pauseKey(h.authority, h.name)))
+	ops = append(ops, h.endChallenge(true)...)
 	_, err = h.write(h.running, "certificate for "+h.name, ops...)
 	return c.TLS.Leaf, err
 }

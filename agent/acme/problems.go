@@ -1,11 +1,14 @@
 package acme
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path"
 	"time"
 
+	"grapevine/agent/internal/dnsprovider"
 	"grapevine/kv"
 )
 
@@ -14,6 +17,8 @@ const (
 	pausesPrefix   = "cluster/acme-pauses"
 	// allHosts replaces the host in the key of a pause that applies to all hosts. No host contains an @.
 	allHosts = "@all"
+	// providersHosts does so for a pause of the DNS provider.
+	providersHosts = "@dns"
 )
 
 func problemKey(host string) kv.Key { return kv.Key(problemsPrefix + "/" + safe(host)) }
@@ -47,8 +52,8 @@ func (m *Manager) Problems() (problems []Problem) {
 	if now.err != nil {
 		problems = append(problems, Problem{Error: now.err.Error()})
 	}
-	if now.config != nil && len(now.hosts) < len(now.config.Hosts) {
-		problems = append(problems, Problem{Error: fmt.Sprintf("%d hosts get no certificate: %s", len(now.config.Hosts)-len(now.hosts), tooManyHosts)})
+	if len(now.excess) > 0 {
+		problems = append(problems, Problem{Error: fmt.Sprintf("%d hosts get no certificate: %s", len(now.excess), tooManyHosts)})
 	}
 	for entry := range m.o.Store.View().Under(problemsPrefix) {
 		var r record
@@ -62,10 +67,11 @@ func (m *Manager) Problems() (problems []Problem) {
 // blockedRenewals returns the hosts that have a certificate, but no longer pass the check. A new host that waits for DNS is
 // no problem, but these will lose their certificates.
 func (m *Manager) blockedRenewals(now *reading) (problems []Problem) {
-	view := m.o.Store.View()
+	view, authority := m.o.Store.View(), authorityOf(now.config)
 	for entry := range view.Under(progressPrefix) {
 		host := path.Base(string(entry.Key))
-		if !now.wants(host) || !HasCertificate(view, now.config, host) {
+		_, issued := view.Get(certificateKey(authority, host) + ".crt")
+		if !issued || !now.wants(host) {
 			continue
 		}
 		if r, there := readRecord(view, host); there && r.State == HostWaiting {
@@ -76,24 +82,41 @@ func (m *Manager) blockedRenewals(now *reading) (problems []Problem) {
 	return problems
 }
 
-// pause is an error with which the ACME server has sent Retry-After. It has its own key, because it must outlast the
+// pause is an error with which the ACME server or the DNS provider has sent Retry-After. It has its own key, because it must outlast the
 // Problem, which is deleted when its host leaves the configuration.
 type pause struct {
 	At     time.Time `json:"at,omitzero"` // from feature level 4
 	Until  time.Time `json:"until"`
 	Reason string    `json:"reason"`
 
-	all bool // it applies to all hosts
+	scope string // allHosts or providersHosts; empty: it applies to one host
 }
 
 func (p *pause) Error() string {
 	return fmt.Sprintf("%s; the server asks to wait until %s", p.Reason, p.Until.UTC().Format(time.RFC3339))
 }
 
-// pauseOf returns the longest pause that applies to a host now, or nil.
-func (t *term) pauseOf(host string) (longest *pause) {
+// providersPause returns the pause that the DNS provider has asked for with an error, or nil.
+func providersPause(err error, now time.Time) *pause {
+	limit, limited := errors.AsType[*dnsprovider.LimitError](err)
+	if !limited {
+		return nil
+	}
+	return &pause{At: now.UTC(), Until: now.Add(time.Until(limit.Until)), Reason: limit.Error(), scope: providersHosts}
+}
+
+// pause returns the longest pause that applies to the host now, or nil.
+func (h *host) pause() *pause {
+	if h.config.usesDNS(h.name, h.origin) && h.config.DNSProvider != nil {
+		return h.pauseOf(h.name, allHosts, providersHosts)
+	}
+	return h.pauseOf(h.name, allHosts)
+}
+
+// pauseOf returns the longest current pause of some hosts and scopes, or nil.
+func (t *term) pauseOf(names ...string) (longest *pause) {
 	view, until := t.o.Store.View(), t.o.Now()
-	for _, name := range []string{host, allHosts} {
+	for _, name := range names {
 		entry, _ := view.Get(pauseKey(t.authority, name))
 		if p := new(pause); json.Unmarshal(entry.Value, p) == nil && p.Until.After(until) {
 			longest, until = p, p.Until
@@ -104,10 +127,7 @@ func (t *term) pauseOf(host string) (longest *pause) {
 
 // put returns the operation that stores the pause, so that the next leader keeps it.
 func (p *pause) put(authority, host string) kv.Op {
-	if p.all {
-		host = allHosts
-	}
-	return putJSON(pauseKey(authority, host), p)
+	return putJSON(pauseKey(authority, cmp.Or(p.scope, host)), p)
 }
 
 func (m *Manager) hasProblem(host string) bool {

@@ -9,6 +9,9 @@ import (
 const (
 	parallelOrders = 32
 	parallelChecks = 64
+	// parallelChanges limits the orders that have yet to add their DNS record. So others wait for a slow provider or command
+	// before their orders begin, and by priority.
+	parallelChanges = 10
 	// After these times, an order or a check continues without its place in the queue, so that hosts which don't
 	// respond can't occupy all places.
 	slowOrder = 5 * time.Second
@@ -19,7 +22,8 @@ const (
 type priority int
 
 const (
-	ofRenewals priority = iota
+	ofRequests priority = iota // of orders that have begun
+	ofRenewals
 	ofOperators
 	ofNewHosts
 	ofRetries

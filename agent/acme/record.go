@@ -20,7 +20,7 @@ type record struct {
 	Problem
 	State string    `json:"state,omitempty"` // empty: HostFailed
 	Next  time.Time `json:"next,omitzero"`   // the attempt after a failed order
-	// Retry, Queued and Paid are those of the host, if it is a tenant's or an announced one.
+	// These are those of the host. Retry and Paid are set only for a tenant's or an announced one.
 	Retry  time.Duration `json:"retry,omitempty"`
 	Queued bool          `json:"queued,omitempty"`
 	Paid   bool          `json:"paid,omitempty"`
@@ -47,9 +47,9 @@ func (r *record) ops(host string) []kv.Op {
 }
 
 func (h *host) newRecord(state, reason string) *record {
-	r := &record{Problem: Problem{Host: h.name, Error: fmt.Sprintf("%.4000s", reason), At: h.o.Now().UTC()}, State: state}
+	r := &record{Problem: Problem{Host: h.name, Error: fmt.Sprintf("%.4000s", reason), At: h.o.Now().UTC()}, State: state, Queued: h.queued}
 	if h.origin.IsForeign() {
-		r.Retry, r.Queued = h.retry, h.queued
+		r.Retry = h.retry
 	}
 	return r
 }
@@ -69,8 +69,8 @@ func (h *host) save(r *record, more ...kv.Op) {
 		return
 	}
 	if h.paid {
-		defer h.lockBudgets()()
-		domain, _ := h.config.budgets(h.name, false, h.o.Now())
+		defer h.lockBudgets(ofRequests)()
+		domain := h.config.domainBudget(h.name, h.o.Now())
 		more, h.paid = append(more, domain.charge(h.o.Store.View(), -1)), false
 	}
 	h.writeRecord(r, more...)

@@ -33,8 +33,9 @@ func (m *Manager) Hosts() (all []HostStatus) {
 		return nil
 	}
 	if now, view := m.readConfig(), m.o.Store.View(); now.config != nil {
+		leaderLacks := m.leaderLacks(view, now.config)
 		for _, host := range now.config.Hosts {
-			all = append(all, m.status(now, view, host))
+			all = append(all, m.status(now, view, host, leaderLacks(host)))
 		}
 	}
 	return all
@@ -55,10 +56,11 @@ func (m *Manager) Host(host string) (status HostStatus, found bool) {
 	if _, found := slices.BinarySearch(now.config.Hosts, host); !found {
 		return HostStatus{}, false
 	}
-	return m.status(now, m.o.Store.View(), host), true
+	view := m.o.Store.View()
+	return m.status(now, view, host, m.leaderLacks(view, now.config)(host)), true
 }
 
-func (m *Manager) status(now *reading, view kv.View, host string) HostStatus {
+func (m *Manager) status(now *reading, view kv.View, host string, leaderLacks bool) HostStatus {
 	s := HostStatus{Host: host, Origin: now.config.origin(host), State: HostOrdered}
 	for _, c := range m.o.Certificates.Valid(string(spec.ListenerHTTPS), host) {
 		if end := c.TLS.Leaf.NotAfter; end.After(s.NotAfter) {
@@ -66,28 +68,38 @@ func (m *Manager) status(now *reading, view kv.View, host string) HostStatus {
 		}
 	}
 	r, recorded := readRecord(view, host)
+	_, isExcess := slices.BinarySearch(now.excess, host)
 	switch {
-	case m.isCovered(host, s.Origin):
+	case m.isCovered(now.config, host, s.Origin):
 		s.State = HostServed
-	case !now.wants(host):
+	case isExcess:
 		s.State, s.Reason = HostFailed, tooManyHosts
 	case recorded:
-		s.State, s.Reason, s.NextAttempt = cmp.Or(r.State, HostFailed), r.Error, r.nextAttempt(view, now.config, m.o.Now())
+		s.State, s.Reason, s.NextAttempt = cmp.Or(r.State, HostFailed), r.Error, r.nextAttempt(view, now.config, s.Origin, m.o.Now())
 	case !s.NotAfter.IsZero():
 		s.State = HostServed
+	case leaderLacks:
+		s.State, s.Reason = HostFailed, unknownToLeader
 	case now.config.checks(host, s.Origin) && !HasCertificate(view, now.config, host):
 		s.State, s.Reason = HostWaiting, "it has not been checked yet"
 	}
 	return s
 }
 
-func (r record) nextAttempt(view kv.View, c *Config, now time.Time) time.Time {
+func (r record) nextAttempt(view kv.View, c *Config, origin spec.HostOrigin, now time.Time) time.Time {
 	next := r.Next
 	if r.State == HostWaiting {
 		next = nextCheck(r.At, now)
 	} else if r.Queued {
-		domain, account := c.budgets(r.Host, r.Retry > 0, now)
-		next = now.Add(max(domain.wait(view), account.wait(view)))
+		budgets := c.orderBudgets(origin, r.Retry > 0, now)
+		if origin.IsForeign() && !r.Paid {
+			budgets = append(budgets, c.domainBudget(r.Host, now))
+		}
+		var wait time.Duration
+		for _, b := range budgets {
+			wait = max(wait, b.wait(view))
+		}
+		next = now.Add(wait)
 	}
 	return next.UTC().Truncate(time.Second)
 }

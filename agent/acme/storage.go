@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -29,14 +28,19 @@ const (
 
 var (
 	spelledOut = strings.NewReplacer(" ", "_", "+", "_plus_", "*", "wildcard_", ":", "-", "..", "")
-	notInKeys  = regexp.MustCompile(`[^\w@.-]`)
 	separators = strings.NewReplacer("/", "-", `\`, "-")
 )
 
 // safe returns a name as a segment of a key.
 func safe(name string) string {
 	name = spelledOut.Replace(strings.ToLower(strings.TrimSpace(name)))
-	return notInKeys.ReplaceAllLiteralString(name, "")
+	return strings.Map(func(r rune) rune {
+		switch {
+		case 'a' <= r && r <= 'z', '0' <= r && r <= '9', strings.ContainsRune("_@.-", r):
+			return r
+		}
+		return -1
+	}, name)
 }
 
 // authorityOf returns the segment that identifies the configured ACME server in keys, or "" if c is nil.

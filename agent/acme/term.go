@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/pace"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
@@ -20,20 +21,24 @@ type term struct {
 	*Manager
 	// running is done when Run must end. It is for work that must be completed after the term, such as storing a
 	// certificate that has been issued.
-	running        context.Context
-	lasting        context.Context // done when the term ends
-	began          time.Time
-	config         *Config // nil: there is none. Its Hosts and Origins are not current
-	authority      string
-	http           http.RoundTripper
-	queries        chan struct{} // has an element for each query of renewal information in progress
-	refusal        *pause        // of the last registration of an account; guarded by the turn for allHosts
-	orders, checks *queue
-	spending       chan struct{} // has an element while a budget is read and written
+	running                  context.Context
+	lasting                  context.Context // done when the term ends
+	began                    time.Time
+	config                   *Config // nil: there is none. The fields that withoutHosts clears are not current
+	authority                string
+	http                     http.RoundTripper
+	queries                  chan struct{} // has an element for each query of renewal information in progress
+	refusal                  *pause        // of the last registration of an account; guarded by the turn for allHosts
+	orders, checks           *queue
+	changes                  *queue // see parallelChanges
+	starts, nonces, requests pace.Pacer
 
-	mu        sync.Mutex               // guards the fields below
-	turns     map[string]chan struct{} // see turn
-	nextOrder time.Time                // see pace
+	spending     *queue         // has one place, see lockBudgets, which guards reservations
+	reservations map[kv.Key]int // the orders that hosts have reserved, by budget
+
+	mu                     sync.Mutex               // guards the fields below
+	turns                  map[string]chan struct{} // see turn
+	lastSolved, lastFailed string                   // types of challenges
 }
 
 // job is the goroutine that keeps the certificate of a host.
@@ -53,7 +58,8 @@ func (m *Manager) lead(running, leading context.Context, config *Config) {
 	t := &term{
 		Manager: m, running: running, lasting: lasting, began: m.o.Now(), config: config, authority: authorityOf(config),
 		queries: make(chan struct{}, maxQueries), turns: map[string]chan struct{}{},
-		orders: &queue{free: parallelOrders}, checks: &queue{free: parallelChecks}, spending: make(chan struct{}, 1),
+		orders: &queue{free: parallelOrders}, checks: &queue{free: parallelChecks}, changes: &queue{free: parallelChanges},
+		spending: &queue{free: 1}, reservations: map[kv.Key]int{},
 	}
 	if config != nil {
 		t.http = m.transport(config)
@@ -64,6 +70,9 @@ func (m *Manager) lead(running, leading context.Context, config *Config) {
 		}
 		m.o.Logger.Info("obtaining and renewing certificates", "hosts", config.Hosts[:min(len(config.Hosts), loggedHosts)], "count", len(config.Hosts), "directory", config.directory())
 	}
+	var sweeping sync.WaitGroup
+	defer sweeping.Wait()
+	sweeping.Go(t.sweep)
 	jobs := map[string]job{}
 	defer func() {
 		end()
@@ -78,6 +87,9 @@ func (m *Manager) lead(running, leading context.Context, config *Config) {
 			return
 		}
 		ended, due := t.assign(jobs, now), time.Since(cleaned) >= m.o.RenewCheck
+		if due || now.config != before {
+			t.publishFiles(now.config)
+		}
 		if ended || due || now.config != before {
 			t.remove(t.oldRecords(now))
 			before = now.config
@@ -94,9 +106,12 @@ func sameSettings(a, b *Config) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	first, second := *a, *b
-	first.Hosts, second.Hosts, first.Origins, second.Origins = nil, nil, nil, nil
-	return reflect.DeepEqual(first, second)
+	return reflect.DeepEqual(a.withoutHosts(), b.withoutHosts())
+}
+
+func (c Config) withoutHosts() Config {
+	c.Hosts, c.Origins, c.FromFiles, c.InUse = nil, nil, nil, nil
+	return c
 }
 
 // begin deletes the challenges and locks of interrupted orders. It proposes this even if there are none, which makes no
@@ -182,8 +197,7 @@ func (t *term) turn(ctx context.Context, name string) (done func(), err error) {
 	}
 }
 
-// A term begins orderBurst orders at once, and then one in each orderEvery, unless OrdersPerHour allows more. Let's
-// Encrypt accepts a burst of 10 requests for nonces, and each order needs one.
+// A term begins orderBurst orders at once, and then one in each orderEvery, unless OrdersPerHour allows more.
 const (
 	orderBurst = 10
 	orderEvery = time.Second
@@ -192,9 +206,5 @@ const (
 // pace waits until another order may begin. It returns false if ctx is done first.
 func (t *term) pace(ctx context.Context) bool {
 	every := min(orderEvery, time.Hour/time.Duration(t.config.ordersPerHour()))
-	t.mu.Lock()
-	wait := max(time.Until(t.nextOrder), -(orderBurst-1)*every)
-	t.nextOrder = time.Now().Add(wait + every)
-	t.mu.Unlock()
-	return sleep.For(ctx, wait)
+	return t.starts.Wait(ctx, orderBurst, t.config.scaled(every))
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -120,6 +121,27 @@ func TestEventsOfHosts(t *testing.T) {
 			"certificate.waiting: certificate missing.example.com waits for DNS: the name has no address",
 		})
 	})
+}
+
+func TestCustomerWhoHasLeftCausesNoAlert(t *testing.T) {
+	n := startHTTPS(t, 1)[0]
+	useAuthority(t, n, object{"hosts": []string{"tenants"}})
+	hasMetric := func() bool {
+		response, err := http.Get("http://" + n.Addresses()["admin"] + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		body, _ := io.ReadAll(response.Body)
+		return strings.Contains(string(body), `grapevine_certificate_expiry_timestamp_seconds{name="a.example"`)
+	}
+	n.Set("gateway/tenants/a", `{"hosts":["a.example"]}`, "all")
+	n.Await("the metric", hasMetric)
+	n.MustCall("DELETE", "/v1/kv/gateway/tenants/a?wait=all", nil, nil)
+	n.Await("the end of the metric", func() bool { return !hasMetric() })
+	if certificateFor(n, "a.example") == "" {
+		t.Error("the certificate is gone")
+	}
 }
 
 // Before feature level 3, the word tenants was a host like any other.

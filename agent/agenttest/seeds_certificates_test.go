@@ -17,18 +17,19 @@ import (
 	"grapevine/agent/api"
 )
 
-// seedAuthority is an ACME server that validates nothing. Its certificates last 90 days from the start of fake time.
+// seedAuthority is an ACME server that validates nothing. Its certificates last 90 days from start.
 type seedAuthority struct {
 	key    ed25519.PrivateKey
+	start  time.Time
 	chains sync.Map // by the name of their order
 }
 
-func newSeedAuthority(t *testing.T) *seedAuthority {
+func newSeedAuthority(t testing.TB) *seedAuthority {
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &seedAuthority{key: key}
+	return &seedAuthority{key: key, start: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)} // as fake time does
 }
 
 func (a *seedAuthority) serve(w http.ResponseWriter, r *http.Request) {
@@ -76,8 +77,7 @@ func (a *seedAuthority) issue(order string, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	start := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
-	leaf := &x509.Certificate{DNSNames: request.DNSNames, NotBefore: start.Add(-time.Hour), NotAfter: start.AddDate(0, 0, 90)}
+	leaf := &x509.Certificate{DNSNames: request.DNSNames, NotBefore: a.start.Add(-time.Hour), NotAfter: a.start.AddDate(0, 0, 90)}
 	der, err = x509.CreateCertificate(rand.Reader, leaf, &x509.Certificate{SubjectKeyId: []byte{1}}, request.PublicKey, a.key)
 	a.chains.Store(order, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	return err

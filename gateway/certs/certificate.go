@@ -26,6 +26,8 @@ type Certificate struct {
 	Scope *Scope
 	// NeverDefault keeps the certificate from clients that ask for other hosts, because its name is a customer's.
 	NeverDefault bool
+	// Retired means that nobody needs a successor, so that its expiry is no problem.
+	Retired bool
 }
 
 // Read finds the certificate that the private key in files belongs to, and returns it with the key and the
@@ -226,7 +228,7 @@ func hostsOf(leaf *x509.Certificate) []string {
 
 // equal reports whether both have the same names and the same chain, and thus the same key.
 func (c *Certificate) equal(d *Certificate) bool {
-	return c.Name == d.Name && c.Source == d.Source && c.Default == d.Default && c.NeverDefault == d.NeverDefault && slices.EqualFunc(c.TLS.Certificate, d.TLS.Certificate, bytes.Equal)
+	return c.Name == d.Name && c.Source == d.Source && c.Default == d.Default && c.NeverDefault == d.NeverDefault && c.Retired == d.Retired && slices.EqualFunc(c.TLS.Certificate, d.TLS.Certificate, bytes.Equal)
 }
 
 // Fingerprint returns the SHA-256 of the certificate without its chain, in hexadecimal digits.

@@ -65,6 +65,7 @@ type Status struct {
 	NotAfter    time.Time
 	Fingerprint string // see Certificate.Fingerprint
 	Default     bool   // used if no certificate matches the requested host
+	Retired     bool   // see Certificate.Retired
 }
 
 // NewStore returns a Store without certificates. It refuses all connections.
@@ -128,7 +129,7 @@ func (s *Store) SetTicketKeys(keys [][32]byte) {
 // List returns the certificates of all layers, in their order.
 func (s *Store) List() []Status { return slices.Clone(s.table.Load().status()) }
 
-// FirstExpiry returns when the first of the certificates expires, or the zero time if there are none.
+// FirstExpiry returns when the first of the certificates expires, or the zero time if there are none. Retired ones don't count.
 func (s *Store) FirstExpiry() time.Time { return s.table.Load().firstExpiry() }
 
 // ExpiryWarning is the remaining lifetime at which Expiring begins to include a certificate. Certificates are
@@ -220,6 +221,9 @@ func (s *Store) build() {
 	})
 	t.firstExpiry = sync.OnceValue(func() (first time.Time) {
 		for _, c := range t.all {
+			if c.Retired {
+				continue
+			}
 			if end := c.TLS.Leaf.NotAfter; first.IsZero() || end.Before(first) {
 				first = end
 			}
@@ -259,7 +263,7 @@ func (s *Store) defaultCertificate() *Certificate {
 func status(layer Layer, c *Certificate, standard bool) Status {
 	leaf := c.TLS.Leaf
 	return Status{
-		Layer: layer, Name: c.Name, Source: c.Source, Hosts: c.Hosts(), Default: standard,
+		Layer: layer, Name: c.Name, Source: c.Source, Hosts: c.Hosts(), Default: standard, Retired: c.Retired,
 		Issuer:    title(leaf.Issuer),
 		NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter, Fingerprint: c.Fingerprint(),
 	}

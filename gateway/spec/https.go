@@ -130,6 +130,8 @@ type ACME struct {
 	CheckHosts    *HostCheck     `json:"checkHosts,omitzero" access:"none" owner:"none" since:"3" doc:"before an order for a tenant or an announcement, verify that the host leads to this cluster; can be written as true or false"`
 	WeeklyBudget  int            `json:"weeklyBudget,omitzero" access:"none" owner:"none" since:"3" range:"1..1000000" default:"40" doc:"new certificates in a week for the hosts of tenants and announcements in one registered domain"`
 	OrdersPerHour int            `json:"ordersPerHour,omitzero" access:"none" owner:"none" since:"3" range:"1..360000" default:"80 for Let's Encrypt, else 3600" doc:"orders in an hour for new hosts of tenants and announcements; those of three hours may be used at once"`
+
+	SkipCovered *bool `json:"skipCovered,omitzero" access:"none" owner:"none" since:"4" default:"false" doc:"with the word routes: order no certificate for a host that another certificate covers, such as a wildcard"`
 }
 
 // HostsOfRoutes is the element of ACME.Hosts that means the exact hosts of all enabled routes.

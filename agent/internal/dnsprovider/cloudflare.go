@@ -23,6 +23,8 @@ type Cloudflare struct {
 	Token string
 	// Client sends the requests to the API; nil: the default for outbound requests.
 	Client *http.Client
+	// Limiter is required. All values for one user must share it.
+	Limiter *Limiter
 }
 
 // Add implements Service.
@@ -43,11 +45,11 @@ func (c Cloudflare) Remove(ctx context.Context, zone, name, value string) error 
 }
 
 func relativeRecord(zone, name, value string) []libdns.Record {
-	return []libdns.Record{libdns.TXT{Name: libdns.RelativeName(name, zone), TTL: ttl, Text: value}}
+	return []libdns.Record{libdns.TXT{Name: libdns.RelativeName(name, zone), TTL: TTL, Text: value}}
 }
 
 func (c Cloudflare) open() (*cloudflare.Provider, *apiCalls) {
-	calls := &apiCalls{client: c.Client}
+	calls := &apiCalls{client: c.Client, limiter: c.Limiter}
 	if c.Client == nil {
 		calls.client, _ = outbound.NewClient(outbound.Options{SingleUse: true}) // only Roots can be invalid
 	}
@@ -62,6 +64,9 @@ func (c Cloudflare) explain(err error, zone string) error {
 	text := err.Error()
 	if c.Token != "" {
 		text = strings.ReplaceAll(text, c.Token, "TOKEN")
+	}
+	if block, blocked := errors.AsType[*LimitError](err); blocked {
+		return &LimitError{Until: block.Until, text: fmt.Sprintf("API of Cloudflare: %.500s", text)}
 	}
 	if errors.Is(err, errRefused) || strings.HasPrefix(text, "expected 1 zone") {
 		return fmt.Errorf("API of Cloudflare: %.500s: check that dnsProvider.cloudflare.token is an API token with Zone:Read and DNS:Edit for the zone %s", text, zone)
@@ -84,15 +89,37 @@ func (e apiError) isDuplicate() bool { return e.Code == 81057 || e.Code == 81058
 // returns only a text or nothing.
 type apiCalls struct {
 	client  *http.Client
+	limiter *Limiter
 	failure error
 	errors  []apiError
 }
 
+// maxTries limits how often a call is sent if the API asks for short pauses.
+const maxTries = 3
+
 // Do implements cloudflare.HTTPClient.
-func (a *apiCalls) Do(request *http.Request) (*http.Response, error) {
-	response, err := a.client.Do(request)
+func (a *apiCalls) Do(request *http.Request) (response *http.Response, err error) {
+	for range maxTries {
+		response, err = a.send(request)
+		if _, blocked := errors.AsType[*LimitError](err); !blocked {
+			break
+		}
+		if request.GetBody != nil {
+			request.Body, _ = request.GetBody() // it is in memory
+		}
+	}
 	if err != nil {
 		a.failure = err
+	}
+	return response, err
+}
+
+func (a *apiCalls) send(request *http.Request) (*http.Response, error) {
+	if err := a.limiter.wait(request.Context()); err != nil {
+		return nil, err
+	}
+	response, err := a.client.Do(request)
+	if err != nil {
 		return nil, err
 	}
 	response.Body = http.MaxBytesReader(nil, response.Body, maxResponse)
@@ -109,9 +136,11 @@ func (a *apiCalls) Do(request *http.Request) (*http.Response, error) {
 	for _, e := range body.Errors {
 		text += fmt.Sprintf(", %s (code %d)", e.Message, e.Code)
 	}
-	a.failure = errors.New(text)
-	if slices.Contains([]int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden}, response.StatusCode) {
-		a.failure = fmt.Errorf("%w with %s", errRefused, text)
+	if block := a.limiter.observe(response, text); block != nil {
+		return nil, block
 	}
-	return nil, a.failure
+	if slices.Contains([]int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden}, response.StatusCode) {
+		return nil, fmt.Errorf("%w with %s", errRefused, text)
+	}
+	return nil, errors.New(text)
 }

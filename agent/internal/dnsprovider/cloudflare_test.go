@@ -2,11 +2,14 @@ package dnsprovider_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"grapevine/agent/internal/dnsprovider"
 	"grapevine/internal/testing/cloudflaretest"
@@ -42,8 +45,10 @@ func checkChanges(t *testing.T, s dnsprovider.Service, values func(name string) 
 }
 
 func TestCloudflareChangesRecords(t *testing.T) {
-	api := cloudflaretest.Start(t)
-	checkChanges(t, dnsprovider.Cloudflare{Token: cloudflaretest.Token, Client: api.Client}, api.TXT)
+	synctest.Test(t, func(t *testing.T) {
+		api := cloudflaretest.Start(t)
+		checkChanges(t, dnsprovider.Cloudflare{Token: cloudflaretest.Token, Client: api.Client, Limiter: new(dnsprovider.Limiter)}, api.TXT)
+	})
 }
 
 func TestCloudflareFailures(t *testing.T) {
@@ -68,7 +73,7 @@ func TestCloudflareFailures(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			api := cloudflaretest.Start(t)
 			api.Replace("POST", c.create)
-			err := dnsprovider.Cloudflare{Token: c.token, Client: api.Client}.Add(t.Context(), c.zone, "_acme-challenge."+c.zone, "a")
+			err := dnsprovider.Cloudflare{Token: c.token, Client: api.Client, Limiter: new(dnsprovider.Limiter)}.Add(t.Context(), c.zone, "_acme-challenge."+c.zone, "a")
 			testutil.ErrorContains(t, err, c.want)
 			if first, _, _ := strings.Cut(c.token, "\n"); strings.Contains(err.Error(), first) {
 				t.Errorf("the error has the token: %v", err)
@@ -80,6 +85,25 @@ func TestCloudflareFailures(t *testing.T) {
 func TestCloudflareReportsAFailedSearch(t *testing.T) {
 	api := cloudflaretest.Start(t)
 	api.Replace("GET", func(w http.ResponseWriter, _ *http.Request) { cloudflaretest.Fail(w, 429, 971, "Please wait") })
-	err := dnsprovider.Cloudflare{Token: cloudflaretest.Token, Client: api.Client}.Remove(t.Context(), zone, record, "a")
+	err := dnsprovider.Cloudflare{Token: cloudflaretest.Token, Client: api.Client, Limiter: new(dnsprovider.Limiter)}.Remove(t.Context(), zone, record, "a")
 	testutil.ErrorContains(t, err, "status 429")
+}
+
+func TestCloudflareRepeatsACallAfterAShortPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api, calls := cloudflaretest.Start(t), 0
+		api.Replace("POST", func(w http.ResponseWriter, r *http.Request) {
+			calls++
+			body, _ := io.ReadAll(r.Body)
+			testutil.Contains(t, string(body), "_acme-challenge")
+			w.Header().Set("Retry-After", "7")
+			cloudflaretest.Fail(w, 429, 971, "Please wait")
+		})
+		began := time.Now()
+		err := dnsprovider.Cloudflare{Token: cloudflaretest.Token, Client: api.Client, Limiter: new(dnsprovider.Limiter)}.Add(t.Context(), zone, record, "a")
+		limit, _ := errors.AsType[*dnsprovider.LimitError](err)
+		if calls != 3 || limit == nil || limit.Until.Sub(began) != 21*time.Second {
+			t.Errorf("got %#v after %d calls, want a limit until 21s after 3", err, calls)
+		}
+	})
 }

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// ttl is that of new records. It is the least that Cloudflare accepts.
-const ttl = time.Minute
+// TTL is that of new records. It is the least that Cloudflare accepts.
+const TTL = time.Minute
 
-// Provider is a zone and the service that has it. It contains only settings, so that reflect.DeepEqual tells whether
+// Provider is a zone and the service that has it. It contains only settings and the node's Limiter, so that reflect.DeepEqual tells whether
 // they have changed. It is safe for concurrent use.
 type Provider struct {
 	Zone    string
@@ -21,7 +21,7 @@ type Provider struct {
 }
 
 // Service changes the TXT records of a name in a zone. It leaves the name's other values alone, because other orders
-// may need them. Errors contain no credentials.
+// may need them. Errors contain no credentials. They are a *LimitError if the service has asked for a pause.
 type Service interface {
 	// Add also succeeds if the record exists.
 	Add(ctx context.Context, zone, name, value string) error

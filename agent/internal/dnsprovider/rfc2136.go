@@ -40,7 +40,7 @@ func (s RFC2136) Remove(ctx context.Context, zone, name, value string) error {
 }
 
 func textRecord(name, value string) []dns.RR {
-	header := dns.RR_Header{Name: name + ".", Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: uint32(ttl.Seconds())}
+	header := dns.RR_Header{Name: name + ".", Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: uint32(TTL.Seconds())}
 	return []dns.RR{&dns.TXT{Hdr: header, Txt: []string{value}}}
 }
 

@@ -92,7 +92,11 @@ func (s *Set) acmeConfig(table *gateway.Table) (*acme.Config, error) {
 		Email: section.Email, Directory: string(section.Directory), Profile: section.Profile, DNS: section.Challenge == "dns",
 		DNSWait: cmp.Or(time.Duration(section.DNSWait), defaultDNSWait), KeyID: section.KeyID,
 		Check: *cmp.Or(section.CheckHosts, new(spec.HostCheck)), WeeklyBudget: section.WeeklyBudget, OrdersPerHour: section.OrdersPerHour,
-		Origins: table.ACMEHosts(),
+		Origins: table.ACMEHosts(), SkipCovered: section.SkipCovered != nil && *section.SkipCovered, Speedup: s.env.ACMESpeedup,
+	}
+	c.FromFiles = table.ACMEHostsFromFiles(c.Origins)
+	if slices.Contains(section.Hosts, spec.HostsOfTenants) || slices.Contains(section.Hosts, spec.HostsOfAnnouncements) {
+		c.InUse = table.HostsInUse()
 	}
 	// Before feature level 3, these words were hosts. A certificate that a private authority has issued for one is kept.
 	for _, word := range []spec.Host{spec.HostsOfTenants, spec.HostsOfAnnouncements} {
@@ -127,7 +131,7 @@ func (s *Set) acmeConfig(table *gateway.Table) (*acme.Config, error) {
 		}
 		ref.set(content)
 	}
-	provider, err := dnsProvider(table)
+	provider, err := dnsProvider(table, &s.dnsLimiter)
 	if err != nil {
 		return nil, err
 	}

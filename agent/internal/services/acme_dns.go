@@ -11,7 +11,7 @@ import (
 )
 
 // dnsProvider returns the provider of a table's section for ACME, or nil if it has none.
-func dnsProvider(table *gateway.Table) (*dnsprovider.Provider, error) {
+func dnsProvider(table *gateway.Table, limiter *dnsprovider.Limiter) (*dnsprovider.Provider, error) {
 	section := table.ACME().DNSProvider
 	if section == nil {
 		return nil, nil
@@ -21,12 +21,12 @@ func dnsProvider(table *gateway.Table) (*dnsprovider.Provider, error) {
 	if secret == "" {
 		return nil, fmt.Errorf("gateway/config/acme: dnsProvider.%s %q: the key does not exist or has no valid value", field, ref)
 	}
-	return &dnsprovider.Provider{Zone: string(section.Zone), Service: dnsService(section, secret), Resolvers: section.Resolvers}, nil
+	return &dnsprovider.Provider{Zone: string(section.Zone), Service: dnsService(section, secret, limiter), Resolvers: section.Resolvers}, nil
 }
 
-func dnsService(section *spec.DNSProvider, secret string) dnsprovider.Service {
+func dnsService(section *spec.DNSProvider, secret string, limiter *dnsprovider.Limiter) dnsprovider.Service {
 	if u := section.RFC2136; u != nil {
 		return dnsprovider.RFC2136{Server: u.Server, KeyName: string(u.KeyName), Key: secret, Algorithm: cmp.Or(u.Algorithm, "hmac-sha256")}
 	}
-	return dnsprovider.Cloudflare{Token: secret}
+	return dnsprovider.Cloudflare{Token: secret, Limiter: limiter}
 }

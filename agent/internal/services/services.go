@@ -17,6 +17,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/events"
+	"grapevine/agent/internal/dnsprovider"
 	"grapevine/agent/jwks"
 	"grapevine/agent/secrets"
 	"grapevine/agent/stats"
@@ -88,6 +89,8 @@ type Environment struct {
 	HTTPS      net.Addr
 	DNSCommand string
 	EventsFile string
+	// ACMESpeedup: see Speedup in acme.Config.
+	ACMESpeedup int
 	// UsageFile and QuotasFile keep the counts of rate limits and quotas across restarts; "": they are only in memory.
 	UsageFile, QuotasFile string
 	// OpenSource and IsNamedListener: see Open and Refuses in discoveryservice.Options.
@@ -117,6 +120,7 @@ type Set struct {
 	cluster     *cluster.Node // nil if the node is in none
 	acme        *acme.Manager
 	hostEvents  hostEvents
+	dnsLimiter  dnsprovider.Limiter
 	tracing     *tracing.Exporter
 	quotaEvents usageservice.Announcer
 	services    []service.Service

@@ -3,17 +3,17 @@
 package cloudflaretest
 
 import (
-	"context"
-	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"net"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // Token may read and change Zone.
@@ -30,13 +30,19 @@ const (
 
 // Server is a running stand-in.
 type Server struct {
-	// Client connects to the stand-in, whatever the host of a request is.
+	// Client sends all requests to the stand-in.
 	Client *http.Client
+
+	t   testing.TB
+	mux *http.ServeMux
 
 	mu      sync.Mutex // guards the fields below
 	records []record
 	lastID  int
 	replace map[string]http.HandlerFunc // by pattern
+	calls   []time.Time
+	blocked time.Time // until then
+	refused int
 }
 
 type record struct {
@@ -47,24 +53,55 @@ type record struct {
 	TTL     int    `json:"ttl"`
 }
 
-// Start starts a stand-in that is closed at the end of the test.
+// Start returns a stand-in. It uses no network, so it also works in fake time. The test fails if it exceeds the API's limit.
 func Start(t testing.TB) *Server {
-	s, mux := &Server{}, http.NewServeMux()
+	s := &Server{t: t, mux: http.NewServeMux()}
 	for pattern, handler := range map[string]http.HandlerFunc{
 		"GET " + zones: listZones, "GET " + records: s.list, "POST " + records: s.create, "DELETE " + records + "/{id}": s.delete,
 	} {
-		mux.HandleFunc(pattern, s.guard(handler))
+		s.mux.HandleFunc(pattern, s.guard(handler))
 	}
-	server := httptest.NewTLSServer(mux)
-	t.Cleanup(server.Close)
-	s.Client = &http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true,
-		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
-		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
-		},
-	}}
+	s.Client = &http.Client{Transport: s}
 	return s
+}
+
+// RoundTrip implements http.RoundTripper.
+func (s *Server) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	if strings.Contains(r.Header.Get("Authorization"), "\n") {
+		return nil, errors.New("invalid header field value") // as http.Transport does
+	}
+	w := httptest.NewRecorder()
+	s.mux.ServeHTTP(w, r.Clone(r.Context()))
+	return w.Result(), nil
+}
+
+// Block refuses all calls for a time, as after another program of the user has exceeded the limit.
+func (s *Server) Block(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.blocked = time.Now().Add(d)
+}
+
+// Refused returns the number of calls that have arrived while the API was blocked.
+func (s *Server) Refused() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.refused
+}
+
+// count enforces the limit of https://developers.cloudflare.com/fundamentals/api/reference/limits/.
+func (s *Server) count() (allowed bool) {
+	const most, period = 1200, 5 * time.Minute
+	s.calls = slices.DeleteFunc(s.calls, func(at time.Time) bool { return time.Since(at) >= period })
+	s.calls = append(s.calls, time.Now())
+	if len(s.calls) > most && !time.Now().Before(s.blocked) {
+		s.t.Errorf("more than %d calls to Cloudflare in %v", most, period)
+		s.blocked = time.Now().Add(period)
+	}
+	return !time.Now().Before(s.blocked)
 }
 
 // Replace lets a handler answer the further requests with a method to the list of records.
@@ -91,6 +128,10 @@ func (s *Server) guard(handler http.HandlerFunc) http.HandlerFunc {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch {
+		case !s.count():
+			s.refused++
+			w.Header().Set("Retry-After", fmt.Sprint(math.Ceil(time.Until(s.blocked).Seconds())))
+			Fail(w, http.StatusTooManyRequests, 971, "Please wait and consider throttling your request speed")
 		case r.Header.Get("Authorization") != "Bearer "+Token:
 			Fail(w, http.StatusForbidden, 9109, "Invalid access token")
 		case s.replace[r.Pattern] != nil:
@@ -150,6 +191,6 @@ func succeed(w http.ResponseWriter, result any) {
 // Fail responds with an error in the form of the API.
 func Fail(w http.ResponseWriter, status, code int, message string) {
 	w.WriteHeader(status)
-	errors := []map[string]any{{"code": code, "message": message}}
-	_ = json.NewEncoder(w).Encode(map[string]any{"success": false, "errors": errors, "messages": []any{}, "result": nil})
+	list := []map[string]any{{"code": code, "message": message}}
+	_ = json.NewEncoder(w).Encode(map[string]any{"success": false, "errors": list, "messages": []any{}, "result": nil})
 }

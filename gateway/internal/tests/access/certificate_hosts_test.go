@@ -77,6 +77,51 @@ config:
 	}
 }
 
+func TestHostsForACMEFromFiles(t *testing.T) {
+	f := gatewaytest.Start(t, `
+routes:
+  file: {hosts: [route.test, both.test], path: /a, respond: {}}
+tenants:
+  file: {hosts: [tenant.test]}
+config:
+  acme: {hosts: [listed.test, routes, tenants]}
+`)
+	f.Put("gateway/routes/stored", `{"hosts":["both.test"],"path":"/b","respond":{}}`)
+	f.Put("gateway/tenants/stored", `{"hosts":["stored.test"]}`)
+	check := func(want string) {
+		t.Helper()
+		table := f.Gateway.Table()
+		if got := fmt.Sprint(table.ACMEHostsFromFiles(table.ACMEHosts())); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	check("map[both.test:@route listed.test:listed.test route.test:route.test stored.test:@tenant tenant.test:tenant.test]")
+	f.Put("gateway/config/acme", `{"hosts":["listed.test","routes","tenants"]}`)
+	check("map[route.test:route.test tenant.test:tenant.test]")
+}
+
+func TestLintSuggestsSkipCovered(t *testing.T) {
+	f := gatewaytest.Start(t, `routes: {r: {hosts: [a.bought.test, a.listed.test, own.test], path: /, respond: {}}}`)
+	authority := certstest.NewAuthority(t, "own")
+	own := gatewaytest.ReadCertificate(t, "own.test", authority.Issue(t, "own.test"))
+	own.Source = "acme"
+	f.Gateway.Certificates().Set(certs.ACME, []*certs.Certificate{own})
+	f.Gateway.Certificates().Set(certs.Files, []*certs.Certificate{gatewaytest.ReadCertificate(t, "bought", authority.Issue(t, "*.bought.test"))})
+	for section, want := range map[string]string{
+		`{"hosts":["routes"]}`: "(1, such as a.bought.test): set skipCovered",
+		`{"hosts":["routes","*.listed.test"],"challenge":"dns"}`: "(2, such as a.bought.test): set skipCovered",
+		`{"hosts":["routes"],"skipCovered":true}`:                "",
+		`{"hosts":["routes"],"skipCovered":false}`:               "",
+		`{"hosts":["a.bought.test"]}`:                            "",
+	} {
+		f.Put("gateway/config/acme", section)
+		got := strings.Join(f.Lint(), "\n")
+		if !strings.Contains(got, want) || strings.Contains(got, "skipCovered") != (want != "") {
+			t.Errorf("%s: got %q, want %q", section, got, want)
+		}
+	}
+}
+
 // The handshake for a challenge has none of the listener's settings, such as its minimum version.
 func TestConnectionForAChallengeServesNoRequest(t *testing.T) {
 	f := gatewaytest.Start(t, `routes: {r: {path: /, respond: {}}}`)
