@@ -8,7 +8,7 @@ var help = command.Help{
 		{Title: "start", Commands: []string{"run", "proxy", "init", "version", "completion"}},
 		{Title: "route requests", Commands: []string{"config", "canary", "reload", "routes", "clusters", "announce", "instances", "maintenance", "cache"}},
 		{Title: "find problems", Commands: []string{"status", "doctor", "top", "tail", "events", "debug"}},
-		{Title: "control access", Commands: []string{"certs", "consumers", "sessions", "token"}},
+		{Title: "control access", Commands: []string{"certs", "consumers", "sessions", "block", "token"}},
 		{Title: "manage nodes", Commands: []string{"members", "join", "leave", "force-leave", "reachability", "raft", "snapshot", "alarms", "keyring", "tls"}},
 	},
 	Examples: map[string][]string{
@@ -123,6 +123,9 @@ var help = command.Help{
 		"consumers revoke":   {"agent consumers revoke partner --wait all"},
 		"consumers reset":    {"agent consumers reset partner"},
 		"consumers password": {"agent consumers password alice --password-file password.txt"},
+		"block add":          {"agent block add 203.0.113.7 198.51.100.0/24 --for 1h --reason scraping"},
+		"block list":         {"agent block list"},
+		"block remove":       {"agent block remove 203.0.113.7"},
 		"sessions revoke":    {"agent sessions revoke --subject alice", "agent sessions revoke --token-id 7f3a --provider main --ttl 1h"},
 		"sessions revoked":   {"agent sessions revoked"},
 		"cache purge":        {"agent cache purge https://shop.example.com/prices --wait all", "agent cache purge --prefix /images/", "agent cache purge --tag article-17"},

@@ -56,6 +56,7 @@ func tree(p *command.Program) *urfave.Command {
 			accesscmd.Certs(p),
 			accesscmd.Consumers(p),
 			accesscmd.Sessions(p),
+			accesscmd.Block(p),
 			routecmd.Cache(p),
 			clustercmd.TLS(p),
 			versionCommand(p),

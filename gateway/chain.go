@@ -70,6 +70,12 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 	if t.answerChallenge(x) {
 		return
 	}
+	// Before all other answers, and before the limits, so that a blocked client uses up none of them.
+	if t.gateway.blockOf(&x.Request) != nil {
+		x.OnFinish(t.unmatched)
+		refuseBlocked(x)
+		return
+	}
 	// Before the middleware and the route, because requests to them may contain secrets.
 	if t.https.Redirects(&x.Request) {
 		x.OnFinish(t.unmatched)

@@ -52,7 +52,7 @@ type Explanation struct {
 	ManagedBy    string `json:"managedBy,omitempty" doc:"the resource from which the matching route is generated, if any"`
 	Closed       string `json:"closed,omitempty" doc:"why the matching route responds with an error instead of serving its resource; absent otherwise"`
 	RestrictedBy string `json:"restrictedBy,omitempty" doc:"id of the route that would get the request without announcements, if it restricts access; its restrictions apply"`
-	AnsweredBy   string `json:"answeredBy,omitempty" doc:"part of the gateway that responds before a route is chosen: http, health probe, https, limits, login or resource metadata; absent otherwise"`
+	AnsweredBy   string `json:"answeredBy,omitempty" doc:"part of the gateway that responds before a route is chosen: http, health probe, block, https, limits, login or resource metadata; absent otherwise"`
 	Tenant       string `json:"tenant,omitempty" doc:"id of the tenant to which the request belongs, if there is one"`
 	Status       int    `json:"status,omitempty" doc:"status that a client would receive from the gateway itself; absent if a backend is expected to respond, or the request belongs to a login"`
 	Code         string `json:"code,omitempty" doc:"error code, if the gateway refuses the request"`
@@ -88,6 +88,7 @@ type Candidate struct {
 const (
 	byHTTP     = "http"
 	byProbe    = "health probe"
+	byBlock    = "block"
 	byHTTPS    = "https"
 	byLimits   = "limits"
 	byLogin    = "login"
@@ -153,6 +154,9 @@ func (t *Table) explain(q Question) (Explanation, error) {
 	}
 	kind := t.probeOf(&matched)
 	isProbe := kind != noProbe
+	if !isProbe && t.explainBlock(&e, &x.Request) {
+		return e, nil
+	}
 	if !strings.HasPrefix(q.URL, "/") && !isProbe && t.explainHTTPS(&e, x, &matched) {
 		return e, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"net/netip"
+	"sync"
 
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/metric"
@@ -63,14 +64,18 @@ type Recaller interface {
 // 1001, and responses in progress are cut off. drainPerSecond limits how many WebSockets and event streams are
 // ended each second. EndOverdue runs until ctx is done. The program that serves the gateway must run it, because
 // otherwise exchanges are not ended early. front is the server whose exchanges are ended. It may be nil: requests
-// served by ServeHTTP are ended in any case.
+// served by ServeHTTP are ended in any case. The exchanges of blocked clients are ended likewise, without a grace period.
 func (g *Gateway) EndOverdue(ctx context.Context, front Recaller) error {
-	g.maintenance.EndOverdue(ctx, func(match func(by any, client netip.Addr) bool) {
+	recall := func(match func(by any, client netip.Addr) bool) {
 		g.exchanges.Recall(match)
 		if front != nil {
 			front.Recall(match)
 		}
-	}, upstream.Holder)
+	}
+	var blocks sync.WaitGroup
+	blocks.Go(func() { g.blocks.EndExchanges(ctx, recall) })
+	g.maintenance.EndOverdue(ctx, recall, upstream.Holder)
+	blocks.Wait()
 	return nil
 }
 

@@ -31,6 +31,7 @@ import (
 	"grapevine/gateway/rate"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/block"
 	"grapevine/internal/feature/tail"
 	"grapevine/kv"
 )
@@ -50,6 +51,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.certificatesFeature(),
 		g.clientCertificateFeature(),
 		g.maintenanceFeature(),
+		g.blocksFeature(),
 		g.limitsFeature(),
 		g.plansFeature(),
 		g.inflightFeature(),
@@ -89,6 +91,7 @@ type gatewayState struct {
 	challenges  atomic.Pointer[func(host, token string) string] // see SetChallenges
 	budget      inflight.Budget
 	maintenance *maintenance.State
+	blocks      block.List
 	credentials *credentials.Checker
 	logins      *login.Sessions
 	decisions   forwardauth.Cache // of all forward authentication services

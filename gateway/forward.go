@@ -68,10 +68,13 @@ func (r *route) send(x *exchange.Exchange) *upstream.Cluster {
 }
 
 func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintenance.State) {
-	if x.Response.Status == 0 && x.Recalled() { // a maintenance ended the request, and the client still waits
-		m.AnswerRecalled(x, c.ID)
-	} else {
+	switch {
+	case x.Response.Status != 0 || !x.Recalled():
 		r.noteStream(x, c)
+	case x.RecalledByBlock():
+		refuseBlocked(x)
+	default: // a maintenance ended the request, and the client still waits
+		m.AnswerRecalled(x, c.ID)
 	}
 }
 

@@ -10,10 +10,13 @@ import (
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/replay"
+	"grapevine/internal/feature/block"
 )
 
 // metrics are those of tables and routes. The metrics of a route exist while a table contains it.
 type metrics struct {
+	blocks *block.List // tells why an exchange was recalled
+
 	labels    *metric.Labels
 	unmatched routeSeries // of requests without a route
 	other     routeSeries // of the routes without a label of their own
@@ -115,6 +118,9 @@ func (m *metrics) of(r *route) *routeMetrics {
 func (r *routeMetrics) Finished(x *exchange.Exchange, err error) {
 	if x.Reason == "" && x.Recalled() && !x.Unsubscribed() { // the log is written later, and would report that the client left
 		x.Reason = errcode.Maintenance.Name
+		if x.RecalledByBlock() {
+			x.Reason = errcode.ClientBlocked.Name
+		}
 	}
 	if s := r.series.Get(r.bind); s != nil {
 		s.count(x, err)

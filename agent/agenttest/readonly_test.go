@@ -461,6 +461,7 @@ func TestCommandsOfAReadOnlyEdge(t *testing.T) {
 	for call, body := range map[string]string{
 		"PUT /v1/kv/app/a": "1", "DELETE /v1/kv/gateway/routes/shop": "", "PUT /v1/maintenance": "{}", "POST /v1/canary/abort": "{}",
 		"POST /v1/revocations": `{"subject":"ann"}`, "POST /v1/cache/purge": `{"prefix":"/"}`, "POST /v1/clusters/reset-breaker": `{"cluster":"a"}`,
+		"POST /v1/blocks": `{"clients":["192.0.2.1"]}`, "POST /v1/blocks/remove": `{"clients":["192.0.2.1"]}`,
 		"POST /v1/tokens": "{}", "POST /v1/keyring/rotate": "{}", "GET /v1/status?node=node-1": "",
 		"POST /v1/announce": `{"routeId":"a","instanceId":"b","path":"/a","address":"http://10.9.0.1"}`,
 	} {

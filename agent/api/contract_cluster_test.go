@@ -122,9 +122,18 @@ func clusterContracts() map[string]contract {
 	all["revokeConsumer 200"], all["revokeConsumer 202"], all["revokeConsumer 404"] = revokeKeys.on(ann), revokeKeys.on(ann).with(slow), revokeKeys
 	all["revokeConsumer 400"] = request("POST", "/v1/consumers/ann/revoke", `{"key":1}`)
 	all["listRevocations 200"] = request("GET", "/v1/revocations", "").on(func(n *node) { end.send(n) })
+	block, unblock := request("POST", "/v1/blocks", `{"clients":["192.0.2.1"]}`), request("POST", "/v1/blocks/remove", `{"clients":["192.0.2.1"]}`)
+	blocked := func(n *node) { block.send(n) }
+	all["addBlocks 200"], all["addBlocks 202"], all["addBlocks 400"] = block, block.with(slow), request("POST", "/v1/blocks", `{}`)
+	all["addBlocks 412"] = request("POST", "/v1/blocks", `{"clients":["::/0"]}`)
+	all["removeBlocks 200"], all["removeBlocks 202"], all["removeBlocks 404"] = unblock.on(blocked), unblock.on(blocked).with(slow), unblock
+	all["removeBlocks 400"] = request("POST", "/v1/blocks/remove", `{}`)
+	all["listBlocks 200"], all["listBlocks 400"] = request("GET", "/v1/blocks", "").on(blocked), request("GET", "/v1/blocks?limit=x", "")
 	for status, err := range map[string]error{
 		" 409": &api.RefusedError{Reason: "it must not be"}, " 503": quorumLost, " 504": &api.UnknownOutcomeError{Err: kv.ErrClosed},
 	} {
+		all["addBlocks"+status] = block.with(failing(err))
+		all["removeBlocks"+status] = unblock.with(func(s *setup) { s.Log, s.Store = refusing{err}, storeWith("gateway/blocks/192.0.2.1") })
 		all["revokeSessions"+status] = end.with(failing(err))
 		all["revokeConsumer"+status] = revokeKeys.with(func(s *setup) { inStore(s); failing(err)(s) })
 		all["createAccess"+status] = create.with(failing(err))

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/block"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -63,6 +64,9 @@ func deletable(prefix string) error {
 	}
 	if _, owned := rollout.Owns(kv.Key(prefix + "/")); owned && !kv.Under(ownPrefix, kv.Key(prefix)) {
 		return operation.CodeBadKey.Errorf("%q: belongs to a canary or an unconfirmed change; end it with agent canary abort or agent config confirm", prefix).About(prefix)
+	}
+	if strings.HasPrefix(prefix+"/", block.Prefix) {
+		return operation.CodeBadKey.Errorf("%q: contains blocks; end them with agent block remove", prefix).About(prefix)
 	}
 	if spec.Managed(prefix + "/") {
 		return operation.CodeBadKey.Errorf("%q: contains revocations, which can't be undone; they expire by themselves", prefix).About(prefix)

@@ -117,6 +117,10 @@ func (a *API) limitExplanation(c *operation.Call, e *gateway.Explanation) error 
 	if e.Recent != nil {
 		e.Recent = tailservice.OwnRecord(c, e.Recent)
 	}
+	if e.Code == "client_blocked" { // such tokens can't list blocks either
+		e.Detail = "The client's address is blocked."
+		e.Setting = ""
+	}
 	e.Maintenance = ownMaintenance(c, e.Maintenance)
 	split := operation.Only(e.Split, func(p gateway.SplitPart) bool { return c.OwnsCluster(p.Cluster) })
 	otherCluster := len(split) < len(e.Split) || (e.Forward != nil && !c.OwnsCluster(e.Forward.Cluster))

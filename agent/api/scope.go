@@ -5,6 +5,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/block"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation"
@@ -26,6 +27,9 @@ func (a *API) checkScope(c *operation.Call, t kv.Txn) error {
 		if err != nil {
 			return err
 		}
+		if hasBlocks(current) && !hasBlocks(candidate) { // only a delete of the prefix gateway can do that
+			return c.Limited("it can't delete the blocks below %s", block.Prefix)
+		}
 		if err := a.checkListenerBackends(c, candidate, ops); err != nil {
 			return err
 		}
@@ -34,6 +38,13 @@ func (a *API) checkScope(c *operation.Call, t kv.Txn) error {
 		}
 	}
 	return nil
+}
+
+func hasBlocks(view kv.View) bool {
+	for range view.Under(block.Prefix) {
+		return true
+	}
+	return false
 }
 
 // checkUndo returns an error if the write of a token with prefixes would exempt other keys from an undo.

@@ -110,6 +110,8 @@ func (x *Exchange) CutOffTrailers() Fields {
 	}
 	status, message := "14", cmp.Or(x.Reason, ResponseBroken)+": The response was cut off."
 	switch reset, _ := errors.AsType[*ResetError](x.BodyErr); {
+	case x.RecalledByBlock():
+		status, message = "7", "client_blocked: Clients with this address are blocked."
 	case x.Recalled():
 		message = "maintenance: The service is under maintenance."
 	case x.PastDeadline():

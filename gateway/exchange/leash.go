@@ -24,6 +24,17 @@ func (x *Exchange) Hold(owner any) {
 // Recalled reports whether the gateway has ended the exchange while its client was still connected.
 func (x *Exchange) Recalled() bool { return x.Leash != nil && x.Leash.Recalled() }
 
+// RecalledByBlock reports whether the gateway has ended the exchange because its client is blocked. A hook with a method
+// RecalledByBlock(*Exchange) bool decides that.
+func (x *Exchange) RecalledByBlock() bool {
+	for _, hook := range x.hooks {
+		if h, ok := hook.(interface{ RecalledByBlock(*Exchange) bool }); ok {
+			return x.Recalled() && h.RecalledByBlock(x)
+		}
+	}
+	return false
+}
+
 // Ended returns the phase of an attempt that failed because x.Context has ended.
 func (x *Exchange) Ended() Phase {
 	if x.Recalled() {

@@ -60,7 +60,7 @@ func (x *Exchange) EndReason(err error) string {
 // result for each code with a status from 500 on.
 func isRefusal(code string, status int) bool {
 	switch code {
-	case "maintenance", "overloaded", "queue_full", "queue_timeout", "too_many_connections", "too_many_callers", "body_too_large",
+	case "maintenance", "client_blocked", "overloaded", "queue_full", "queue_timeout", "too_many_connections", "too_many_callers", "body_too_large",
 		"method_not_supported", "coding_not_supported", "method_too_long", "version_not_supported", ReasonHTTP1Required:
 		return true
 	case "no_route", "no_endpoint", "file_not_found", "precondition_failed", "range_not_satisfiable", reasonClientGone, ResponseBroken:

@@ -51,6 +51,7 @@ var kinds = []keyKind{
 	{name: "acme", refusal: laterVersion},
 	{name: "jwks", refusal: fetchedKeys, since: 1},
 	{name: "revocations", refusal: "is written by agent sessions revoke, and by the logouts of providers", since: 2},
+	{name: "blocks", refusal: "is written by agent block add and agent block remove", since: 4},
 	{name: "controller", refusal: "is written by the controller with each change of generated keys", since: 2},
 	{name: "canary", refusal: "is written by --canary: the change that only some nodes serve", since: 2},
 	{name: "unconfirmed", refusal: "is written by --confirm-within: the values that a rollback would write", since: 2},
@@ -119,9 +120,9 @@ func Ephemeral(key string) bool {
 func Fetched(key string) bool { return strings.HasPrefix(key, root+"/jwks/") }
 
 // Managed reports whether a key is in the operators' part of the store, but only nodes write it: the public keys of a
-// provider, a revocation, ControllerKey, or the state of a canary or an unconfirmed change. Everyone may read it.
+// provider, a revocation, a block, ControllerKey, or the state of a canary or an unconfirmed change. Everyone may read it.
 func Managed(key string) bool {
-	return Fetched(key) || strings.HasPrefix(key, root+"/revocations/") || key == ControllerKey ||
+	return Fetched(key) || strings.HasPrefix(key, root+"/revocations/") || strings.HasPrefix(key, root+"/blocks/") || key == ControllerKey ||
 		strings.HasPrefix(key, root+"/canary/") || strings.HasPrefix(key, root+"/unconfirmed/")
 }
 

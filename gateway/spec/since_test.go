@@ -80,6 +80,7 @@ func TestNewerPartsInsideNewerParts(t *testing.T) {
 			{Level: 1}, {Field: "checkHosts", Level: 3}, {Field: "hosts[1]", Value: "tenants", Level: 3}, {Field: "hosts[2]", Value: "announced", Level: 3},
 		}},
 		{"config/acme", `{"hosts":[],"listeners":["partners"]}`, []Newer{{Level: 1}, {Field: "listeners", Level: 3}}},
+		{"blocks/198.51.100.0/24", `{}`, []Newer{{Level: 4}}},
 		{"revocations/a", `{"subject":"ann"}`, []Newer{{Level: 2}}},
 	} {
 		if diff := cmp.Diff(tt.want, NewerParts("gateway/"+tt.key, []byte(tt.value))); diff != "" {

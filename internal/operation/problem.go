@@ -62,6 +62,8 @@ var (
 	CodeTooMany         = Code{"too_many_instances", http.StatusTooManyRequests}
 	CodeNeedsUpgrade    = Code{"needs_upgrade", http.StatusConflict}
 	CodeClockSkew       = Code{"clock_skew", http.StatusConflict}
+
+	CodeNeedsConfirmation = Code{"needs_confirmation", http.StatusPreconditionFailed}
 )
 
 // Failure is an error that the client gets as a Problem. The text of other errors is only logged.

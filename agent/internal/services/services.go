@@ -28,6 +28,7 @@ import (
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/replay"
 	"grapevine/internal/base/clock"
+	"grapevine/internal/feature/block/blockservice"
 	"grapevine/internal/feature/discovery/discoveryservice"
 	"grapevine/internal/feature/keysetservice"
 	"grapevine/internal/feature/kubernetes/controller"
@@ -53,7 +54,7 @@ func (s *Set) list() (list []service.Service) {
 	s.Stats, s.Tail = statsservice.New(s.Node, s.env.Report), tailservice.New(s.Node)
 	s.Purges, purges = purgeservice.New(s.Node)
 	s.OtherFiles = review.NewOthers(s.Node)
-	list = append(list, s.revisionService(), s.tunnelService(), s.eventService(), purges, s.OtherFiles.Service(s.Node), queueservice.New(s.Node))
+	list = append(list, s.revisionService(), s.tunnelService(), s.eventService(), purges, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
 	if s.Gateway == nil {
 		return list
 	}

@@ -47,8 +47,7 @@ func (h Help) overview(b *strings.Builder, root *urfave.Command) {
 			fmt.Fprintf(b, "  %-*s  %s\n", width, name, root.Command(name).Usage)
 		}
 	}
-	fmt.Fprintf(b, "\n\"%s help COMMAND\" describes a command, with examples.\n", ProgramName)
-	fmt.Fprintf(b, "\"%s help TOPIC\" explains a topic: %s.\n", ProgramName, strings.Join(topicNames(), ", "))
+	fmt.Fprintf(b, "\n\"%s help COMMAND\" describes a command. Other topics: %s.\n", ProgramName, strings.Join(topicNames(), ", "))
 }
 
 // groupExamples is the number of subcommands of which the help of a group shows an example.

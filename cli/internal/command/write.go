@@ -34,9 +34,14 @@ func MessageFlag() urfave.Flag {
 	return &urfave.StringFlag{Name: "message", Aliases: []string{"m"}, Usage: "reason of the change, a `TEXT` for the history"}
 }
 
-func WaitFlag() urfave.Flag {
+func WaitFlag() urfave.Flag { return waitFlag("local") }
+
+// WaitForAllFlag is WaitFlag for commands that wait for all nodes by default.
+func WaitForAllFlag() urfave.Flag { return waitFlag("all") }
+
+func waitFlag(byDefault string) urfave.Flag {
 	return &urfave.StringFlag{
-		Name: "wait", Value: "local",
+		Name: "wait", Value: byDefault,
 		Usage: "wait until `WHERE` serves the change: none, local (this node), 50% or all of the live nodes",
 	}
 }

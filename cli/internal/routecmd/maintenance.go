@@ -70,10 +70,7 @@ func maintenanceOff(p *command.Program) *urfave.Command {
 func maintenanceFlags() []urfave.Flag {
 	return []urfave.Flag{
 		&urfave.BoolFlag{Name: "dry-run", Usage: "validate only, write nothing"},
-		&urfave.StringFlag{
-			Name: "wait", Value: "all",
-			Usage: "wait until `WHERE` serves the change: none, local (this node), 50% or all of the live nodes",
-		},
+		command.WaitForAllFlag(),
 		&urfave.BoolFlag{Name: "local", Usage: "change only one node, for example while the cluster accepts no writes; survives a restart"},
 	}
 }

@@ -32,6 +32,7 @@ var (
 	TenantDisabled            = served(403, "tenant_disabled", "enabled"+InTenant, "the tenant is disabled, or the caller may not use it")
 	TenantOverrideForbidden   = served(403, "tenant_override_forbidden", "override, adminClaim and allowedClaim in gateway/config/tenancy", likePrevious)
 	ClientNotAllowed          = served(403, "client_not_allowed", "ipAllowList and ipDenyList"+InRoute+" and in gateway/config/access; behind a proxy, trustedProxies in gateway/config/headers", "the client's [address](../guides/authentication.md#client-addresses) is not allowed")
+	ClientBlocked             = served(403, "client_blocked", "gateway/blocks/; agent block list shows them", "the client's address is [blocked](../guides/authentication.md#block-a-client) for a time")
 	ClientCertificateRequired = served(403, "client_certificate_required", "clientCertificates.allowPlainHttp"+inHTTPS, "[client certificates](../guides/https.md#client-certificates) are required, and the request came on the plain HTTP port")
 	OriginNotAllowed          = served(403, "origin_not_allowed", "cors.origins"+InRoute+", or origins in gateway/config/cors", "a browser asks for a page whose origin is not in `cors.origins`, with a preflight or for a WebSocket")
 	NoRoute                   = served(404, "no_route", "hosts, path and the conditions in gateway/routes/", "no route matches the host and path")

@@ -57,7 +57,7 @@ func New(s *spec.HTTPS) (h Policy) {
 // challenges of a backend's own ACME client, unless the plain port is closed.
 func (h *Policy) Redirects(r *exchange.Request) bool {
 	return h.Redirect != nil && r.Scheme == "http" && r.Upgrade == "" && r.Method != http.MethodConnect &&
-		bytes.HasPrefix(r.Target, []byte("/")) && (h.Closed || !isChallenge(r.Target))
+		bytes.HasPrefix(r.Target, []byte("/")) && (h.Closed || !IsChallenge(r.Target))
 }
 
 // Respond redirects a request to https. port is the port of the https listener, or 0 if there is none.
@@ -112,9 +112,9 @@ func (h *Policy) OfferHTTP3(x *exchange.Exchange, own []byte) {
 // (RFC 8555 §8.3).
 var ChallengePath = []byte("/.well-known/acme-challenge/")
 
-// isChallenge reports whether a target is below ChallengePath, however a route or a backend reads it. Tokens have only
+// IsChallenge reports whether a target is below ChallengePath, however a route or a backend reads it. Tokens have only
 // the characters of base64url. ACME clients also test the path with names that contain a dot.
-func isChallenge(target []byte) bool {
+func IsChallenge(target []byte) bool {
 	path, _, _ := bytes.Cut(target, []byte("?"))
 	return bytes.HasPrefix(path, ChallengePath) && !bytes.Contains(path, []byte("..")) && len(bytes.Trim(path, challengeBytes)) == 0
 }

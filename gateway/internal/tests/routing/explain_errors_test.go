@@ -107,6 +107,7 @@ func predictedErrors() []predictedError {
 			code: "tenant_override_forbidden", route: tokens, keys: append([]string{"config/tenancy", `{"domain":"example.com","override":"allowlist"}`, "tenants/a", `{}`}, auth...),
 			request: "GET /x\nHost: a.example.com\nTOKEN", setting: "override, adminClaim",
 		},
+		{code: "client_blocked", keys: []string{"blocks/127.0.0.0/8", `{"until":"2999-01-01T00:00:00Z"}`}, setting: "agent block remove 127.0.0.0/8"},
 		{code: "client_not_allowed", route: `"cluster":"c","ipAllowList":["10.0.0.0/8"]`, setting: "ipAllowList and ipDenyList in gateway/routes/r"},
 		{code: "client_certificate_required", keys: []string{"secrets/ca", "CA", "config/https", `{"clientCertificates":{"ca":"secret:ca"}}`}, setting: "clientCertificates.allowPlainHttp"},
 		{code: "origin_not_allowed", route: `"cluster":"c","cors":{"origins":["https://a.test"]}`, request: "OPTIONS /x\nOrigin: https://b.test\nAccess-Control-Request-Method: GET", setting: "cors.origins in gateway/routes/r"},
