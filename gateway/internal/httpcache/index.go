@@ -3,7 +3,9 @@ package httpcache
 import (
 	"fmt"
 	"hash/maphash"
+	"iter"
 	"slices"
+	"strings"
 	"sync"
 
 	"grapevine/internal/feature/purge"
@@ -16,6 +18,37 @@ type index struct {
 	seed    maphash.Seed
 	first   map[uint64]*link   // by the hash of a label
 	filters map[string]*filter // by scope.filter
+	// below counts the entries by the hashes of their directories. Without it, each MOVE of a file would visit all entries.
+	below *[1 << 16]int32
+}
+
+// directories yields a hash for each beginning of a path that ends with a slash.
+func (ix *index) directories(path string) iter.Seq[uint16] {
+	return func(yield func(uint16) bool) {
+		var h maphash.Hash
+		h.SetSeed(ix.seed)
+		for segment := range strings.SplitAfterSeq(path, "/") {
+			h.WriteString(segment)
+			if !strings.HasSuffix(segment, "/") || !yield(uint16(h.Sum64())) {
+				return
+			}
+		}
+	}
+}
+
+// mayHaveBelow returns false if it is certain that no entry's path begins with prefix.
+func (ix *index) mayHaveBelow(prefix string) bool {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if ix.below == nil {
+		return false
+	}
+	for directory := range ix.directories(prefix) {
+		if ix.below[directory] == 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // filter is a way to remove parameters from queries. A URL has a label for each one that entries use.
@@ -43,6 +76,10 @@ func (ix *index) add(e *entry) {
 	defer ix.mu.Unlock()
 	if ix.first == nil {
 		ix.seed, ix.first, ix.filters = maphash.MakeSeed(), map[uint64]*link{}, map[string]*filter{}
+		ix.below = new([1 << 16]int32)
+	}
+	for directory := range ix.directories(e.at.Path) {
+		ix.below[directory]++
 	}
 	if ix.filters[e.filter] == nil {
 		ix.filters[e.filter] = &filter{scope: e.scope}
@@ -64,6 +101,9 @@ func (ix *index) remove(e *entry) {
 	defer ix.mu.Unlock()
 	if e.links == nil {
 		return
+	}
+	for directory := range ix.directories(e.at.Path) {
+		ix.below[directory]--
 	}
 	f := ix.filters[e.filter]
 	if f.entries--; f.entries == 0 {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 
 	"grapevine/gateway/exchange"
 	"grapevine/internal/feature/purge"
@@ -24,27 +26,91 @@ func (p *Policy) Invalidate(x *exchange.Exchange) {
 	}
 	p.invalidate(own)
 	for _, name := range [...]string{"Location", "Content-Location"} {
-		value := x.Response.Fields.Get(name)
-		if value == nil {
-			continue
+		if at, ok := p.resolve(x, own, x.Response.Fields.Get(name)); ok && at != own {
+			p.invalidate(at)
 		}
-		base, err := url.ParseRequestURI(string(x.Asked))
-		if err != nil {
-			return
+	}
+	if x.Request.Method == "MOVE" || x.Request.Method == "COPY" {
+		p.invalidateTransfer(x, own)
+	}
+}
+
+// resolve returns the location of a URL in a header. ok is false for another host than that of own, because one site
+// must not empty the cache of another.
+func (p *Policy) resolve(x *exchange.Exchange, own purge.Location, reference []byte) (at purge.Location, ok bool) {
+	if reference == nil {
+		return at, false
+	}
+	base, err := url.ParseRequestURI(string(x.Asked))
+	if err != nil {
+		return at, false
+	}
+	other, err := base.Parse(string(reference))
+	if err != nil {
+		return at, false
+	}
+	at, err = p.scope.locate([]byte(cmp.Or(other.Host, string(x.AskedHost))), []byte(other.RequestURI()))
+	return at, err == nil && at.Host == own.Host
+}
+
+// invalidateTransfer removes what a MOVE or COPY of WebDAV has changed besides its own URL (RFC 4918 §9.8, §9.9).
+func (p *Policy) invalidateTransfer(x *exchange.Exchange, own purge.Location) {
+	var changed []purge.Location
+	if destination, ok := p.resolve(x, own, x.Request.Fields.Get("Destination")); ok {
+		changed = append(changed, destination)
+		// The header is forwarded as it is, so the backend may take it for one of its own paths.
+		if forwarded, err := purge.LocationOf(nil, x.Request.Target); err == nil {
+			destination.Path = publicPath(destination.Path, own.Path, forwarded.Path)
+			changed = slices.Compact(append(changed, destination))
 		}
-		if other, err := base.Parse(string(value)); err == nil {
-			at, err := p.scope.locate([]byte(cmp.Or(other.Host, string(x.AskedHost))), []byte(other.RequestURI()))
-			if err == nil && at.Host == own.Host && at != own { // one site must not empty the cache of another
-				p.invalidate(at)
-			}
+	}
+	for _, at := range changed {
+		p.invalidate(at)
+	}
+	// Many backends answer any method with 200. Their clients must not be able to empty the cache.
+	if status := x.Response.Status; status != http.StatusCreated && status != http.StatusNoContent && status != http.StatusMultiStatus {
+		return
+	}
+	if x.Request.Method == "MOVE" {
+		changed = append(changed, own)
+	}
+	// Any of them may be a collection, because clients often omit the slash at its end.
+	for _, at := range changed {
+		if path := strings.TrimSuffix(at.Path, "/"); path != "" {
+			collection := purge.Location{Host: at.Host, Path: path}.URL() + collectionSuffix
+			exchange.WillBlock(x.Context())
+			p.cache.Purge(purge.Purge{URL: collection})
+			p.share(collection)
 		}
 	}
 }
 
+// publicPath returns the path with which clients request a path of the backend. It reverses the change that has turned
+// asked into forwarded, so it needs no knowledge of prefixes, tenants and rewrites.
+func publicPath(path, asked, forwarded string) string {
+	asked, forwarded = strings.TrimSuffix(asked, "/"), strings.TrimSuffix(forwarded, "/")
+	for forwarded != "" {
+		last := forwarded[max(strings.LastIndexByte(forwarded, '/'), 0):]
+		if !strings.HasSuffix(asked, last) {
+			break
+		}
+		asked, forwarded = strings.TrimSuffix(asked, last), strings.TrimSuffix(forwarded, last)
+	}
+	if !strings.HasPrefix(path+"/", forwarded+"/") {
+		return path
+	}
+	return cmp.Or(asked+path[len(forwarded):], "/")
+}
+
 func (p *Policy) invalidate(at purge.Location) {
 	p.cache.purge(&selector{purge.Purge{URL: at.Path}, at})
+	url, _, _ := strings.Cut(at.URL(), "#") // a client must not add collectionSuffix
+	p.share(url)
+}
+
+func (p *Policy) share(url string) {
 	if share := p.cache.share.Load(); share != nil && p.spec.InvalidateAllNodes {
-		(*share)(at.URL())
+		(*share)(url)
 	}
 }
 

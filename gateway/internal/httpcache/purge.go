@@ -69,10 +69,18 @@ func (s *selector) selects(r *resource) bool {
 	return s.at.Path == r.at.Path && r.label(s.at) == r.label(r.at)
 }
 
+// collectionSuffix turns the URL of an invalidation into that of a collection with all its members. Earlier releases
+// ignore the fragment, and no valid purge of an operator ends with it.
+const collectionSuffix = "/#*"
+
 // Purge removes responses, and keeps those that are being fetched from being stored. An invalid purge removes all.
 func (c *Cache) Purge(p purge.Purge) {
 	if !isClosed(c.used) {
 		return
+	}
+	if collection, is := strings.CutSuffix(p.URL, collectionSuffix); is {
+		c.Purge(purge.Purge{URL: collection, Only: p.Only})
+		p = purge.Purge{Prefix: collection + "/", Only: p.Only}
 	}
 	s := &selector{Purge: p}
 	if text := cmp.Or(p.URL, p.Prefix); text != "" {
@@ -95,6 +103,8 @@ func (c *Cache) purge(s *selector) {
 		candidates = slices.Values(c.index.find(s.Tag))
 	} else if s.URL != "" {
 		candidates = slices.Values(c.index.findURL(s.at))
+	} else if s.Prefix != "" && !c.index.mayHaveBelow(s.at.Path) {
+		return
 	}
 	for e := range candidates {
 		if s.selects(&e.resource) {
