@@ -65,19 +65,17 @@ func (t *Table) lintSenders(r *plan.Route) (found []spec.Fault) {
 	if s == nil || r.Blocked {
 		return nil
 	}
-	add := func(word, who string) {
-		problem := fmt.Sprintf("downloads from %s get 404; if it may read all these files, add %s", who, word)
-		found = append(found, spec.Fault{Key: r.Key, Field: "sendFile.allowFrom", Problem: problem})
-	}
 	for _, c := range r.Forwards() {
 		if !c.MayNameFiles(s, false) {
-			add(spec.FromAnnounced, "an instance that is announced for cluster "+c.ID)
-		}
-		if !c.MayNameFiles(s, true) && t.plan.TenantsReplace(c.ID) {
-			add(spec.FromTenants, "a tenant's own copy of cluster "+c.ID)
+			problem := withoutDownloads("an instance that is announced for cluster "+c.ID, spec.FromAnnounced)
+			found = append(found, spec.Fault{Key: r.Key, Field: "sendFile.allowFrom", Problem: problem})
 		}
 	}
 	return found
+}
+
+func withoutDownloads(who, word string) string {
+	return fmt.Sprintf("downloads from %s get 404; if it may read all these files, add %s", who, word)
 }
 
 // lintFiles finds the directories and files of a route that can't be opened.

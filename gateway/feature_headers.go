@@ -38,12 +38,19 @@ func (g *Gateway) headersFeature() feature {
 		},
 		lint: func(t *Table) []spec.Fault {
 			_, removed := t.plan.PassedHeaders()
-			return append(removed, t.lintTrust(plan.IdentityKey, "trustHeaders", t.plan.Settings.Identity.TrustHeaders)...)
+			return slices.Concat(removed, t.lintTrust(plan.IdentityKey, "trustHeaders", t.plan.Settings.Identity.TrustHeaders),
+				t.lintAddressHeader(headersKey, &t.plan.Settings.Headers))
 		},
 		lintRoute: (*Table).lintConditions,
-		lintValue: lintOf(func(t *Table, key string, v *spec.Identity) []spec.Fault {
-			return t.lintTrust(key, "trustHeaders", v.TrustHeaders)
-		}),
+		lintValue: func(t *Table, key string, value any) []spec.Fault {
+			switch v := value.(type) {
+			case *spec.Identity:
+				return t.lintTrust(key, "trustHeaders", v.TrustHeaders)
+			case *spec.Headers:
+				return t.lintAddressHeader(key, v)
+			}
+			return nil
+		},
 	}
 }
 
@@ -64,7 +71,11 @@ func listedProxies(x *exchange.Exchange) func(netip.Addr) bool {
 
 // listsProxies reports whether a listener has listed proxies. It reads the plan, so it also works for the result of with.
 func (t *Table) listsProxies(name spec.ListenerName) bool {
-	return headers.NewTrust(&t.plan.Settings.Headers, t.plan.Settings.Listeners[name].Spec).Listed.Any()
+	return t.trustOn(name).Listed.Any()
+}
+
+func (t *Table) trustOn(name spec.ListenerName) headers.Trust {
+	return headers.NewTrust(&t.plan.Settings.Headers, t.plan.Settings.Listeners[name].Spec)
 }
 
 // trustingListeners returns the listeners whose own proxies may send identity headers.
@@ -101,6 +112,18 @@ func (t *Table) lintTrust(key, field string, trusts bool) []spec.Fault {
 		return nil
 	}
 	return []spec.Fault{{Key: key, Field: field, Problem: "has no effect: trustedProxies in gateway/config/headers lists no proxy"}}
+}
+
+// lintAddressHeader finds a clientAddressHeader that no peer may send.
+func (t *Table) lintAddressHeader(key string, h *spec.Headers) []spec.Fault {
+	trusts := headers.NewTrust(h, nil).Forwarding.Any()
+	for _, l := range t.plan.Settings.Listeners {
+		trusts = trusts || headers.NewTrust(h, l.Spec).Forwarding.Any()
+	}
+	if h.ClientAddressHeader == "" || trusts {
+		return nil
+	}
+	return []spec.Fault{{Key: key, Field: "clientAddressHeader", Problem: "has no effect: list the proxies that send it in trustedProxies"}}
 }
 
 // lintConditions finds conditions on headers that clients can't send.

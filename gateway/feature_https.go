@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"grapevine/gateway/internal/https"
+	"grapevine/gateway/spec"
 )
 
 type httpsState struct {
@@ -16,7 +17,24 @@ type httpsState struct {
 }
 
 func (g *Gateway) httpsFeature() feature {
-	return feature{begin: func(c *compiler) { c.https = https.New(&c.plan.Settings.HTTPS) }}
+	return feature{
+		begin:     func(c *compiler) { c.https = https.New(&c.plan.Settings.HTTPS) },
+		lint:      func(t *Table) []spec.Fault { return t.lintPlainPort(httpsKey, &t.plan.Settings.HTTPS) },
+		lintValue: lintOf((*Table).lintPlainPort),
+	}
+}
+
+// lintPlainPort finds client certificates that leave the listener http with nothing to serve.
+func (t *Table) lintPlainPort(key string, s *spec.HTTPS) []spec.Fault {
+	policy := https.New(s)
+	if own := t.plan.Settings.Listeners[spec.ListenerHTTP].Spec; own != nil {
+		policy.ReplaceWith(own, nil)
+	}
+	if s.ClientCertificates == nil || !policy.Closed || policy.Redirect != nil {
+		return nil
+	}
+	return []spec.Fault{{Key: key, Field: "clientCertificates", Problem: "requests over plain HTTP receive 403, even from a trusted proxy: " +
+		"set redirect=on, or clientCertificates.allowPlainHttp=true to serve them without a certificate"}}
 }
 
 // SetHTTPSPort sets the port of the https listener. Redirects to https use this port unless gateway/config/https

@@ -52,9 +52,8 @@ func (g *Gateway) limitsFeature() feature {
 			for name, policy := range t.plan.TenantPolicies() {
 				found = append(found, t.lintPolicy(plan.PolicyPrefix+name, policy)...)
 			}
-			return append(found, t.lintExemptions("gateway/config/edge", &t.plan.Settings.Edge)...)
+			return append(found, t.lintExemptions(edgeKey, &t.plan.Settings.Edge)...)
 		},
-		lintRoute:    (*Table).lintBodyLimit,
 		lintValue:    lintOf((*Table).lintPolicy),
 		metrics:      metric.List{m.edgeShed, m.limited, m.unattributed},
 		routeMetrics: []*prometheus.CounterVec{m.routeShed},
@@ -159,21 +158,6 @@ func (t *Table) lintPolicy(key string, p *spec.Policy) []spec.Fault {
 		return nil
 	}
 	return []spec.Fault{{Key: key, Field: "by", Value: "tenant", Problem: "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined"}}
-}
-
-// lintBodyLimit returns a fault if a route allows larger bodies than reach it.
-func (t *Table) lintBodyLimit(r *route) []spec.Fault {
-	edge, own := &t.plan.Settings.Edge, r.planned.Spec.Limits
-	if len(r.planned.Spec.Listeners) > 0 { // they may have their own limits
-		return nil
-	}
-	if own == nil || edge.MaxBodyBytes == 0 || own.MaxBodyBytes <= edge.MaxBodyBytes || edge.Enabled != nil && !*edge.Enabled {
-		return nil
-	}
-	return []spec.Fault{{
-		Key: r.planned.Key, Field: "limits.maxBodyBytes", Value: own.MaxBodyBytes.String(),
-		Problem: "has no effect: raise maxBodyBytes of gateway/config/edge, which limits all routes to " + edge.MaxBodyBytes.String(),
-	}}
 }
 
 // Limited counts a request that a rate limit refused.

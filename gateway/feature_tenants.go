@@ -189,6 +189,9 @@ func (t *Table) lintTenant(key string, tenant *spec.Tenant) (found []spec.Fault)
 	if t.tenancy == nil {
 		return []spec.Fault{{Key: key, Problem: "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined"}}
 	}
+	if t.exceedsEdge(tenant.Limits, maps.Keys(t.plan.Settings.Listeners)) {
+		found = append(found, spec.Fault{Key: key, Field: "limits.maxBodyBytes", Problem: "has no effect: raise maxBodyBytes of " + edgeKey + ", which is lower"})
+	}
 	for _, from := range slices.Sorted(maps.Keys(tenant.Clusters)) {
 		if !t.forwardsTo(string(from)) {
 			found = append(found, spec.Fault{Key: key, Field: "clusters." + string(from), Value: string(tenant.Clusters[from]), Problem: "has no effect: no route forwards to a cluster of this name"})

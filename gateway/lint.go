@@ -23,7 +23,7 @@ func (t *Table) Lint() []spec.Fault {
 		used, named := t.usesOf(v.Cluster.ID)
 		found = append(found, upstream.Lint(key, v.Cluster, used, named)...)
 	}
-	found = slices.Concat(found, t.lintBypasses(nil), t.lintCertificates(), t.lintCovered(), t.lintRequired(func(string) bool { return true }))
+	found = slices.Concat(found, t.lintBypasses(nil), t.lintTraps(), t.lintCertificates(), t.lintCovered(), t.lintRequired(func(string) bool { return true }))
 	return t.located(append(found, t.lintFeatures()...))
 }
 

@@ -132,11 +132,15 @@ func entranceOf(s *spec.Route) entrance {
 }
 
 // typicalPath returns a path that matches a template, without a slash at its end.
-func typicalPath(template spec.Path) (path string) {
+func typicalPath(template spec.Path) string {
 	if template == "" {
 		return ""
 	}
-	for _, s := range template.Template().Segments {
+	return typicalPathOf(template.Template())
+}
+
+func typicalPathOf(template spec.Template) (path string) {
+	for _, s := range template.Segments {
 		if s.Kind != spec.Literal {
 			s.Text = anySegment
 		}

@@ -45,6 +45,7 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
 		}
 	}
 	found = append(found, after.lintBypasses(after.routesOf(keys))...)
+	found = append(found, after.lintWrittenTraps(keys, written)...)
 	found = append(found, after.lintRequired(func(id string) bool {
 		return written[readyKey] || written[plan.ClusterPrefix+id] || written[plan.RoutePrefix+id]
 	})...)
@@ -84,7 +85,7 @@ func (t *Table) routesOf(keys []kv.Key) map[*route]bool {
 	return routes
 }
 
-// maxHidden is the maximum number of hidden routes that LintWrite looks for, because one route can hide all others.
+// maxHidden is the maximum number of hidden or trapped routes that LintWrite looks for, because one key can affect all routes.
 const maxHidden = 1000
 
 const readyKey = "gateway/config/ready"

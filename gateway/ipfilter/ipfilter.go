@@ -62,6 +62,23 @@ func (f *Filter) accepts(client netip.Addr) bool {
 	return !f.deny.contain(client)
 }
 
+// RefusesAll reports whether each range of a list is within a denied range, or outside an allow list.
+func (f *Filter) RefusesAll(list []spec.CIDR) bool {
+	for _, c := range list {
+		clients := c.Prefix()
+		denied, overlaps := f.deny.overlapping(clients)
+		refused := overlaps && denied.Bits() <= clients.Bits()
+		for _, allowed := range f.allow {
+			_, overlaps := allowed.overlapping(clients)
+			refused = refused || !overlaps
+		}
+		if !refused {
+			return false
+		}
+	}
+	return true
+}
+
 // ranges are sorted ranges of addresses that don't overlap.
 type ranges []netip.Prefix
 
@@ -82,4 +99,15 @@ func newRanges(list []spec.CIDR, more ...netip.Prefix) (r ranges) {
 func (r ranges) contain(a netip.Addr) bool {
 	i, found := slices.BinarySearchFunc(r, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
 	return found || i > 0 && r[i-1].Contains(a)
+}
+
+// overlapping returns the first range that has an address of p.
+func (r ranges) overlapping(p netip.Prefix) (netip.Prefix, bool) {
+	i, _ := slices.BinarySearchFunc(r, p.Addr(), func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
+	for _, near := range r[max(i-1, 0):min(i+1, len(r))] {
+		if near.Overlaps(p) {
+			return near, true
+		}
+	}
+	return netip.Prefix{}, false
 }

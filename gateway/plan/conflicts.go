@@ -117,7 +117,7 @@ func (c *writeCheck) foreignWildcardOf(kind spec.NameKind, host string) string {
 				return key
 			}
 			v := c.after.Verdicts.Get(key)
-			if r := cmp.Or(v.Replaced, v.Route); r != nil && c.after.MoreOpen(nil, r) && !c.after.needsTenant(r.Spec) {
+			if r := cmp.Or(v.Replaced, v.Route); r != nil && c.after.MoreOpen(nil, r) && !c.after.NeedsTenant(r.Spec) {
 				return key
 			}
 		}

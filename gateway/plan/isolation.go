@@ -34,16 +34,6 @@ func (p *Plan) isolatedTenants(yield func(*Tenant) bool) {
 	}
 }
 
-// TenantsReplace reports whether a tenant has its own cluster in place of this one.
-func (p *Plan) TenantsReplace(cluster string) bool {
-	for t := range p.isolatedTenants {
-		if t.Spec.Clusters[spec.ClusterID(cluster)] != "" {
-			return true
-		}
-	}
-	return false
-}
-
 // clustersOn returns whether the tenant has an own cluster on a route, and the route's clusters that it shares with
 // others. t may be nil.
 func (t *Tenant) clustersOn(r *Route) (hasOwn bool, shared []string) {

@@ -40,7 +40,7 @@ func (p *Plan) MoreOpen(r, other *Route) bool {
 
 // asksLess reports whether r does without a token or a tenant that another route needs. Sections can require both.
 func (p *Plan) asksLess(r, other *Route) bool {
-	return !r.requires(other.Tokens) || p.needsTenant(other.Spec) && !p.needsTenant(r.Spec)
+	return !r.requires(other.Tokens) || p.NeedsTenant(other.Spec) && !p.NeedsTenant(r.Spec)
 }
 
 // checksAsMuch is like spec.AsStrict, but ignores which requests the routes select.
@@ -65,7 +65,8 @@ func hasClaims(rule *tokens.Rule, claims []spec.Claim) bool {
 	})
 }
 
-func (p *Plan) needsTenant(r *spec.Route) bool {
+// NeedsTenant reports whether a route refuses requests without a tenant.
+func (p *Plan) NeedsTenant(r *spec.Route) bool {
 	if r.RequireTenant != nil {
 		return *r.RequireTenant
 	}

@@ -1,0 +1,142 @@
+package gateway
+
+import (
+	"slices"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+)
+
+// These traps close a route because of tenants. lint_traps.go lists them.
+
+func (s *trapSearch) closedWithoutTenant(r *route) finding {
+	tenancy := s.plan.Settings.Tenancy
+	if tenancy == nil || !s.plan.NeedsTenant(r.planned.Spec) {
+		return finding{}
+	}
+	if slices.ContainsFunc(tenancy.Sources(), func(source string) bool { return s.canNameTenant(source, r.planned) }) {
+		return finding{}
+	}
+	return finding{problem: "responds with 400: it requires a tenant, and no source in " + plan.TenancyKey +
+		" can name one for its requests; set requireTenant: false, or give tenants a host, a domain or a token for this route"}
+}
+
+// canNameTenant reports whether a source may have a tenant's name for some request of a route.
+func (s *trapSearch) canNameTenant(source string, r *plan.Route) bool {
+	tenancy, hosts := s.plan.Settings.Tenancy, r.Spec.Hosts
+	switch source {
+	case spec.TenantByClaim:
+		return r.Tokens != nil || len(r.Steps) > 0 || slices.ContainsFunc(r.Forwards(), hasEndpoints)
+	case spec.TenantByHost:
+		if len(hosts) > 0 {
+			return slices.ContainsFunc(hosts, s.tenantHosts().overlap)
+		}
+		acme := s.plan.Settings.ACME // with certificates for tenants, the first one is only yet to come
+		return len(s.tenantHosts().own) > 0 || (acme != nil && slices.Contains(acme.Hosts, spec.HostsOfTenants))
+	case spec.TenantBySubdomain:
+		below := "*." + tenancy.Domain
+		return len(hosts) == 0 || slices.ContainsFunc(hosts, func(host spec.Host) bool {
+			name, isBelow := strings.CutSuffix(string(host), string(below[1:]))
+			excluded := slices.ContainsFunc(tenancy.ExcludedSubdomains, func(n spec.Name) bool { return strings.EqualFold(string(n), name) })
+			return (isBelow && !excluded) || slices.Contains(covering(below), host)
+		})
+	case spec.TenantByHeader:
+		isHeader := func(name spec.HeaderName) bool { return strings.EqualFold(string(name), tenancy.HeaderName()) }
+		granted := r.Spec.ForwardAuth != nil && slices.ContainsFunc(r.Spec.ForwardAuth.ResponseHeaders, isHeader)
+		return granted || (tenancy.TrustHeader && slices.ContainsFunc(r.Spec.ServedOn(), s.listsProxies))
+	}
+	return true
+}
+
+// hasEndpoints reports whether a cluster may make its routes verify tokens.
+func hasEndpoints(c *plan.Cluster) bool {
+	return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return d.Endpoints != nil })
+}
+
+// tenantHosts has the hosts of all tenants, and the wildcards that include one of them.
+type tenantHosts struct{ own, covering map[spec.Host]bool }
+
+func (t *Table) hostsOfTenants() tenantHosts {
+	all := tenantHosts{own: map[spec.Host]bool{}, covering: map[spec.Host]bool{}}
+	for _, tenant := range t.liveTenants {
+		for _, host := range tenant.Hosts {
+			all.own[host] = true
+			for _, wider := range covering(host) {
+				all.covering[wider] = true
+			}
+		}
+	}
+	return all
+}
+
+func (h tenantHosts) overlap(host spec.Host) bool {
+	return h.covering[host] || slices.ContainsFunc(covering(host), func(wider spec.Host) bool { return h.own[wider] })
+}
+
+// ownCluster is a cluster that replaces another one for a tenant.
+type ownCluster struct{ tenantKey, key string }
+
+// clustersOfTenants returns the tenants' own clusters, by the ids of those that they replace.
+func (t *Table) clustersOfTenants() map[string][]ownCluster {
+	all := map[string][]ownCluster{}
+	if !hasTenancy(t.plan) {
+		return all
+	}
+	for key, tenant := range t.liveTenants {
+		for from, to := range tenant.Clusters {
+			all[string(from)] = append(all[string(from)], ownCluster{key, plan.ClusterPrefix + string(to)})
+		}
+	}
+	return all
+}
+
+// maxTenantComparisons limits a search, because the routes and the tenants can both be many.
+const maxTenantComparisons = 200_000
+
+// ownClustersOn returns the clusters that replace c, or nil once the search has reached its limit.
+func (s *trapSearch) ownClustersOn(c *plan.Cluster) []ownCluster {
+	if s.compared > maxTenantComparisons {
+		return nil
+	}
+	own := s.ownClusters()[c.ID]
+	s.compared += len(own)
+	return own
+}
+
+func (s *trapSearch) closedToTenant(r *route) finding {
+	if len(r.planned.SecretHeaders()) == 0 {
+		return finding{}
+	}
+	var causes []string
+	for _, c := range r.planned.Forwards() {
+		for _, own := range s.ownClustersOn(c) {
+			v := s.plan.Verdicts.Get(own.key)
+			if v != nil && v.Cluster != nil && v.Cluster.ClosedTo(r.planned) != v.Cluster.ClosedToTenantOf(r.planned) {
+				causes = append(causes, own.tenantKey, own.key)
+			}
+		}
+	}
+	if causes == nil {
+		return finding{}
+	}
+	return finding{causes: causes, problem: "a tenant with its own cluster receives 503, because the route sends a secret: list it in allowSecrets of that cluster"}
+}
+
+func (s *trapSearch) filesClosedToTenant(r *route) (f finding) {
+	sendFile := r.planned.Spec.SendFile
+	if sendFile == nil {
+		return f
+	}
+	for _, c := range r.planned.Forwards() {
+		if c.MayNameFiles(sendFile, true) {
+			continue
+		}
+		for _, own := range s.ownClustersOn(c) {
+			f.field = "sendFile.allowFrom"
+			f.problem = withoutDownloads("a tenant's own copy of cluster "+c.ID, spec.FromTenants)
+			f.causes = append(f.causes, own.tenantKey)
+		}
+	}
+	return f
+}
