@@ -90,6 +90,7 @@ func TestTraps(t *testing.T) {
 		{to + `"keepAliveComments":"1m"`, "", "", ""},
 	} {
 		t.Run(tt.route+tt.other, func(t *testing.T) {
+			t.Parallel()
 			want := func(what string, found []spec.Fault) {
 				t.Helper()
 				found = slices.DeleteFunc(found, func(f spec.Fault) bool {
