@@ -1,16 +1,18 @@
 import { attentionCard } from '../components/attention'
 import { Badge, Card, Empty, Heading, Link, Loading, Time, type Tone } from '../components/basics'
+import { Blocks } from '../components/blocks'
 import { connectionsMetric, Metrics, trafficMetrics } from '../components/chart'
 import { Rollouts } from '../components/rollouts'
 import { Pager, Table, trafficColumns, unserved } from '../components/table'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { compact, count, duration, revision } from '../lib/format'
-import { live, totals, type Page } from '../live'
+import { isTeam, live, totals, type Page } from '../live'
 import type { NodeStats, RouteTraffic, Status } from '../types'
 
 export function overviewPage(): Page {
   const rollouts = new Rollouts()
+  const blocks = new Blocks()
   const nodes = new Pager(24)
   const problems = new Pager(5)
   const busiest = new Table<RouteTraffic>({
@@ -27,7 +29,9 @@ export function overviewPage(): Page {
   return {
     title: 'Overview',
     statsQuery: { routes: 5, attention: 1 },
-    load: (signal, changed) => rollouts.load(signal, changed),
+    load: async (signal, changed) => {
+      await Promise.all([rollouts.load(signal, changed), isTeam() || blocks.load(signal, changed)])
+    },
     view: () => [
       <Heading title="Overview" detail={live.status && summary(live.status)}>
         {maintenanceButton('')}
@@ -38,6 +42,7 @@ export function overviewPage(): Page {
       <Card title="Nodes" actions={nodes.input('Filter nodes')}>
         {live.stats ? tiles(live.stats.nodes, nodes) : <Loading />}
       </Card>,
+      blocks.view(),
       <Card title="Busiest routes">{busiest.view(live.stats?.routes)}</Card>,
     ],
   }
