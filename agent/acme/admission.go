@@ -150,14 +150,16 @@ func (h *host) verify(ctx context.Context) time.Duration {
 	if h.reachedBy, err = h.probe(ctx, h.name); err == nil {
 		return 0
 	}
+	r := h.newRecord(HostWaiting, err.Error())
+	hadCertificate := h.isRenewal() || before.Left || len(h.o.Certificates.Valid(string(spec.ListenerHTTPS), h.name)) > 0
+	r.Left = h.origin == spec.OriginTenant && hadCertificate && h.reachesTenants(ctx)
 	if ctx.Err() != nil {
 		return poll
 	}
-	r := h.newRecord(HostWaiting, err.Error())
 	if before.State == HostWaiting {
 		r.At = before.At
 	}
-	if before.State != HostWaiting || before.Error != r.Error {
+	if before.State != HostWaiting || before.Error != r.Error || before.Left != r.Left {
 		h.save(r)
 	}
 	return min(h.until(nextCheck(r.At, h.o.Now())), lastCheck)

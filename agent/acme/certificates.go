@@ -96,7 +96,8 @@ func (m *Manager) isRetired(config *Config, name string) bool {
 		return false
 	}
 	if _, requested := slices.BinarySearch(config.Hosts, name); requested {
-		return m.isCovered(config, name, config.origin(name))
+		r, _ := readRecord(m.o.Store.View(), name)
+		return r.Left || m.isCovered(config, name, config.origin(name))
 	}
 	return config.InUse != nil && !config.InUse[name]
 }

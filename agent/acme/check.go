@@ -22,6 +22,8 @@ import (
 
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
+
+	"grapevine/gateway/spec"
 )
 
 // The check does what the authority will do: it connects to a host at the port of a challenge. A node proves that it
@@ -33,6 +35,9 @@ const (
 	checkToken       = "check."
 	maxCheckResponse = 16 << 10
 	maxAddresses     = 8 // further addresses of a host are not checked
+	// reachesTenants checks up to sampleSize hosts, and keeps its result for sampleEvery.
+	sampleSize  = 10
+	sampleEvery = 10 * time.Second
 )
 
 // The errors of a check are shown to customers. They quote nothing from a response, and name no address.
@@ -61,6 +66,32 @@ func (t *term) probe(ctx context.Context, host string) (challenge string, err er
 		return acme.ChallengeTypeTLSALPN01, nil
 	}
 	return "", fmt.Errorf("port %d %w, and port %d %w", httpPort, plain, tlsPort, secure)
+}
+
+// reachesTenants reports whether one in a sample of the tenants' hosts that have a certificate passes the check. If so, the
+// ports, the load balancer and the resolver work.
+func (t *term) reachesTenants(ctx context.Context) bool {
+	done, err := t.turn(ctx, "@sample")
+	if err != nil {
+		return false
+	}
+	defer done()
+	if time.Since(t.sampled) < sampleEvery {
+		return t.reached
+	}
+	now, view := t.latest.Load(), t.o.Store.View()
+	hosts := slices.DeleteFunc(slices.Clone(now.hosts), func(host string) bool {
+		r, _ := readRecord(view, host)
+		isChecked := now.config.origin(host) == spec.OriginTenant && now.config.checks(host, spec.OriginTenant)
+		return !isChecked || r.State == HostWaiting || !HasCertificate(view, now.config, host)
+	})
+	t.reached = false
+	for i := 0; i < len(hosts) && !t.reached; i += 1 + (len(hosts)-1)/sampleSize {
+		_, err := t.probe(t.lasting, hosts[i]) // other hosts use the result, so it must not end with the caller
+		t.reached = err == nil
+	}
+	t.sampled = time.Now()
+	return t.reached
 }
 
 // resolve returns the addresses of a host that the check may connect to.

@@ -102,9 +102,47 @@ func TestWaitsForDNS(t *testing.T) {
 		served, _ := l.Host(shop)
 		pass(time.Until(served.NotAfter) * 9 / 10)
 		if p := l.Problems(); len(p) != 1 || !strings.Contains(p[0].String(), "its renewal waits for DNS") {
-			t.Errorf("after the customer has removed the name, the problems are %v", p)
+			t.Errorf("after the only host has lost its address, the problems are %v", p)
 		}
 	})
+}
+
+func TestCustomerWhoHasLeftIsNoOutage(t *testing.T) {
+	for how, addresses := range map[string][]string{"no address": nil, "no response": {silent}} {
+		t.Run(how, func(t *testing.T) {
+			inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+				want := func(when string, problems int, retired string) {
+					t.Helper()
+					var names []string
+					for _, s := range l.certs.List() {
+						if s.Retired {
+							names = append(names, s.Name)
+						}
+					}
+					if p := l.Problems(); len(p) != problems || strings.Join(names, " ") != retired {
+						t.Errorf("%s: the problems are %v and the retired certificates %q, want %d and %q", when, p, names, problems, retired)
+					}
+				}
+				a.validity = 3 * time.Hour
+				l.start(a.withTenants("left.test", "stays.test"))
+				l.internet.point("left.test", addresses...)
+				pass(190 * time.Minute)
+				want("after one has left", 0, "left.test")
+				l.wantCounts("after one has left", map[string]int{HostWaiting: 1, HostServed: 1})
+				l.internet.point("stays.test", addresses...)
+				pass(30 * time.Minute)
+				want("in an outage, before the other is due", 1, "")
+				pass(70 * time.Minute)
+				want("in an outage", 2, "")
+				l.internet.point("stays.test", ours)
+				pass(3 * lastCheck)
+				want("after the outage", 0, "left.test")
+				l.internet.point("left.test", ours)
+				pass(2 * lastCheck)
+				want("after its return", 0, "")
+			})
+		})
+	}
 }
 
 func TestCheckIsOnlyAnsweredForItsHost(t *testing.T) {

@@ -65,7 +65,7 @@ func (m *Manager) Problems() (problems []Problem) {
 }
 
 // blockedRenewals returns the hosts that have a certificate, but no longer pass the check. A new host that waits for DNS is
-// no problem, but these will lose their certificates.
+// no problem, nor is a customer who has left, but these will lose their certificates.
 func (m *Manager) blockedRenewals(now *reading) (problems []Problem) {
 	view, authority := m.o.Store.View(), authorityOf(now.config)
 	for entry := range view.Under(progressPrefix) {
@@ -74,7 +74,7 @@ func (m *Manager) blockedRenewals(now *reading) (problems []Problem) {
 		if !issued || !now.wants(host) {
 			continue
 		}
-		if r, there := readRecord(view, host); there && r.State == HostWaiting {
+		if r, there := readRecord(view, host); there && r.State == HostWaiting && !r.Left {
 			r.Error = "its renewal waits for DNS: " + r.Error
 			problems = append(problems, r.Problem)
 		}

@@ -20,6 +20,8 @@ type record struct {
 	Problem
 	State string    `json:"state,omitempty"` // empty: HostFailed
 	Next  time.Time `json:"next,omitzero"`   // the attempt after a failed order
+	// Left means that a tenant's host has had a certificate, and fails the check while those of other tenants pass it.
+	Left bool `json:"left,omitempty"`
 	// These are those of the host. Retry and Paid are set only for a tenant's or an announced one.
 	Retry  time.Duration `json:"retry,omitempty"`
 	Queued bool          `json:"queued,omitempty"`

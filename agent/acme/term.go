@@ -33,6 +33,10 @@ type term struct {
 	changes                  *queue // see parallelChanges
 	starts, nonces, requests pace.Pacer
 
+	// The last result of reachesTenants, and its time. They are guarded by its turn.
+	reached bool
+	sampled time.Time
+
 	spending     *queue         // has one place, see lockBudgets, which guards reservations
 	reservations map[kv.Key]int // the orders that hosts have reserved, by budget
 
