@@ -49,6 +49,7 @@ var layers = map[string]layer{
 	"internal/feature/":  parts,
 	"internal/pathregex": parts,
 	"internal/nginxconf": parts,
+	"internal/oldproxy":  parts,
 	"internal/followers": parts,
 
 	"gateway":                      proxy,
