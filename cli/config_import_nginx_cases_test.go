@@ -32,6 +32,13 @@ func importedSite(t *testing.T, text string, files map[string]string) (result *i
 	return result, dir
 }
 
+func denials(count int) (text string) {
+	for i := range count {
+		text += fmt.Sprintf("deny 10.%d.%d.0/24;", i/256, i%256)
+	}
+	return text
+}
+
 const passToA = " proxy_pass http://a.invalid; "
 
 // Each case has requests as for importCase, and texts that the converted file must contain, or after ! must lack.
@@ -80,6 +87,33 @@ func TestImportOfNginxSites(t *testing.T) {
 			site: "limit_req_zone $server_name zone=z:1m rate=1r/m; limit_req zone=z;" +
 				"server { server_name a.test; location / {" + passToA + "} } server { server_name b.test; location / {" + passToA + "} }",
 			requests: []string{"GET http://a.test/ => 200 a /", "GET http://a.test/ => 429", "GET http://b.test/ => 200 a /"},
+		},
+		"two rate limits apply, also to files": {
+			site: "limit_req_zone $binary_remote_addr zone=one:1m rate=1r/m; limit_req_zone $server_name zone=all:1m rate=1r/m;" +
+				"server { server_name a.test; root DIR; location / { limit_req zone=one burst=5 nodelay; limit_req zone=all burst=1 nodelay; } }",
+			requests: []string{"GET http://a.test/x => 404", "GET http://a.test/x => 404", "GET http://a.test/x => 429"},
+		},
+		"a header for an identity has a notice, and is not passed": {
+			site:  "server { server_name a.test; location / { proxy_set_header X-Tenant-Id $http_x_tenant_id;" + passToA + "} }",
+			texts: []string{"removes the client's X-Tenant-Id", "!passHeaders"},
+		},
+		"the backend receives the user of a password": {
+			site:     "server { auth_basic site; auth_basic_user_file DIR/all; location / { proxy_set_header X-A $remote_user;" + passToA + "} }",
+			requests: []string{"GET http://any/" + ann + " => 200 a / | Got-X-A: ann"},
+		},
+		"an alias of a file that is missing": {
+			site:  "server { location /favicon.ico { alias DIR/icon.ico; } location /static { alias DIR/example.com; } }",
+			texts: []string{"/icon.ico\n", "file: ", "directory: "},
+		},
+		"a long list that all sites deny is stored once": {
+			site: denials(1100) + "server { server_name a.test; location / {" + passToA + "} location /in/ { allow 192.0.2.1; deny all;" + passToA + "} }" +
+				"server { server_name b.test; location / {" + passToA + "} }",
+			texts: []string{"config:\n  access:\n    ipDenyList:", "the 1100 ranges that all sites deny"},
+		},
+		"a long list stays in the routes if a site admits a denied address": {
+			site: denials(1100) + "server { server_name a.test; location / {" + passToA + "} } server { server_name b.test; location / {" + passToA + "} }" +
+				"server { server_name c.test; allow all; location / {" + passToA + "} }",
+			texts: []string{"!  access:", "ipDenyList"},
 		},
 		"limits that differ have notices": {
 			site: "limit_req_zone $http_x_key zone=z:1m rate=1r/m; limit_conn_zone $binary_remote_addr zone=c:1m; limit_conn_zone $server_name zone=s:1m;" +

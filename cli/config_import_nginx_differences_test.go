@@ -125,13 +125,9 @@ var knownDifferences = []struct {
 			}
 		}
 	}},
-	{"also applies to errors", func(c *comparison) {
-		if c.got.status >= 400 {
-			for _, name := range []string{"X-C", "X-D", "X-E", "X-Backend", "Cache-Control"} {
-				if strings.HasPrefix(c.got.header.Get(name), c.want.header.Get(name)) || len(c.passed) > 1 && c.want.backend == nil {
-					c.ignore(name)
-				}
-			}
+	{"not those of its page's location", func(c *comparison) {
+		if c.got.status >= 400 && c.hasPassed("= /error.html") {
+			c.ignore("X-C", "X-D", "X-E", "X-Backend", "Cache-Control")
 		}
 	}},
 	{"`Server`", func(c *comparison) {
@@ -142,7 +138,7 @@ var knownDifferences = []struct {
 	{"`X-Correlation-Id`", func(c *comparison) { c.ignore("X-Correlation-Id", "Cache-Status", "Age", "Vary") }},
 	{"own `ETag`", func(c *comparison) {
 		control := c.got.header.Get("Cache-Control")
-		if c.isFile() && control == "no-cache" && (c.want.header.Get("Cache-Control") == "" || strings.HasSuffix(c.url().Path, "/") || strings.Contains(c.got.body, "index.html")) {
+		if c.isFile() && control == "no-cache" && c.want.header.Get("Cache-Control") == "" {
 			c.ignore("Cache-Control")
 		}
 		if strings.HasPrefix(c.got.header.Get("Location"), "http://"+c.url().Host+c.url().Path+"/") && c.got.header.Get("Cache-Control") == "" {
@@ -161,7 +157,7 @@ var knownDifferences = []struct {
 			}
 		}
 	}},
-	{"compression also applies", func(c *comparison) {
+	{"Compression also applies", func(c *comparison) {
 		if c.method() == "HEAD" || c.got.status >= 300 {
 			c.ignore("Content-Encoding")
 		}

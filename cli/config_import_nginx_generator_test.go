@@ -32,7 +32,7 @@ func (g *nginxGenerator) config() string {
 	g.line("upstream pool { server a.invalid; server b.invalid backup; }")
 	g.line("map $http_upgrade $connection_upgrade { default upgrade; '' close; }")
 	g.line("proxy_cache_path DIR/cache keys_zone=pages:1m; limit_conn_zone $binary_remote_addr zone=each:1m;")
-	g.line("limit_req_zone $binary_remote_addr zone=fast:1m rate=1000r/s;")
+	g.line("limit_req_zone $binary_remote_addr zone=fast:1m rate=1000r/s; limit_req_zone $server_name zone=site:1m rate=1000r/s;")
 	g.line("types { text/html html; text/plain txt; text/css css; } SHOW")
 	if g.IntN(3) == 0 {
 		g.realIP = g.one("X-Real-IP", "X-Forwarded-For", "CF-Connecting-IP")
@@ -67,7 +67,7 @@ func (g *nginxGenerator) server(listen, name string) {
 		`proxy_set_header Content-Length ""; proxy_set_header X-Original-URI $request_uri; }`)
 	g.line("location = /error.html { TRACE allow all; auth_basic off; auth_request off; }")
 	paths := []string{
-		"/", "/", "/a", "/a/", "/a/b/", "/s/", "/s", "/old/", "= /", "= /a", "= /a/", "= /a/f.txt", "= /health", "^~ /a/b", "^~ /s/x/",
+		"/", "/", "/a", "/a/", "/a/b/", "/s/", "/s", "/old/", "/f.txt", "= /", "= /a", "= /a/", "= /a/f.txt", "= /health", "^~ /a/b", "^~ /s/x/",
 		`~ \.css$`, `~* \.(TXT|css)$`, `~ ^/a/(.*)$`, `~ ^/s/`, `~ ^/(a|s)/f`, `~ /\.(?!well-known)`,
 	}
 	used := map[string]bool{}
@@ -97,6 +97,8 @@ func (g *nginxGenerator) location(written string) {
 			"rewrite ^/a/(.*)$ /s/$1 break;", "if (!-f $request_filename) { proxy_pass http://a.invalid; }")
 		if slash := map[bool]string{true: "/"}[strings.HasSuffix(path, "/")]; isPrefix && g.IntN(3) == 0 {
 			content = "alias DIR/other/a" + slash + ";"
+		} else if written == "/f.txt" && g.IntN(2) == 0 {
+			content = "alias DIR/other/a/f.txt;"
 		} else if written == `~ ^/a/(.*)$` && g.IntN(2) == 0 {
 			content = "alias DIR/other/$1;"
 		}
@@ -127,7 +129,7 @@ func (g *nginxGenerator) proxy(isRegex, endsWithSlash bool) string {
 		g.maybe(4, "proxy_hide_header X-Hidden;", "proxy_pass_header Server;", "client_max_body_size 8;", "proxy_read_timeout 90s;") +
 		g.maybe(6, "proxy_cache pages; proxy_cache_valid 1m; proxy_cache_key $host$server_port$request_uri$http_x_a;",
 			"proxy_cache pages; proxy_cache_key $host$server_port$request_uri; proxy_no_cache $http_x_key; proxy_cache_bypass $http_x_key;") +
-		g.maybe(8, "limit_conn each 10;", "limit_req zone=fast burst=1000 nodelay;")
+		g.maybe(8, "limit_conn each 10;", "limit_req zone=fast burst=1000 nodelay;", "limit_req zone=fast burst=1000 nodelay; limit_req zone=site burst=1000 nodelay;")
 }
 
 func (g *nginxGenerator) requestHeaders(n int) string {
@@ -137,13 +139,13 @@ func (g *nginxGenerator) requestHeaders(n int) string {
 	return g.maybe(2, "proxy_set_header Host $host;", "proxy_set_header Host $http_host;", "proxy_set_header Host fixed.test;", "proxy_set_header Host in.$host;") +
 		g.maybe(2, "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;", "proxy_set_header X-Forwarded-For $remote_addr;", `proxy_set_header X-Forwarded-For "";`) +
 		g.maybe(2, "proxy_set_header X-Real-IP $remote_addr; proxy_set_header X-Forwarded-Proto $scheme;", "proxy_set_header X-Forwarded-Host $server_name;") +
-		g.maybe(2, `proxy_set_header X-A "";`, `proxy_set_header X-A "{fixed}";`, "proxy_set_header X-B $http_x_a;", `proxy_set_header X-B "$request_method $scheme://$host$request_uri";`) +
+		g.maybe(2, `proxy_set_header X-A "";`, `proxy_set_header X-A "{fixed}";`, "proxy_set_header X-B $http_x_a;", "proxy_set_header X-Tenant-Id $http_x_tenant_id;", `proxy_set_header X-B "$request_method $scheme://$host$request_uri";`) +
 		g.maybe(3, "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $connection_upgrade;")
 }
 
 func (g *nginxGenerator) settings(n int) string {
 	text := g.maybe(n, "add_header X-C one; SHOW", "add_header X-C one always; add_header X-D two; SHOW", "add_header X-Backend added; SHOW",
-		"add_header X-C $http_x_a; SHOW", "add_header Cache-Control public; SHOW") +
+		"add_header X-C $http_x_a; SHOW", "add_header Cache-Control public; SHOW", "add_header Cache-Control no-store; SHOW") +
 		g.maybe(2*n, "expires 1d;", "expires max;", "expires -1;") + g.maybe(2*n, "gzip on;", "gzip on; gzip_types text/plain application/json; gzip_min_length 100;", "gzip off;")
 	if more := g.maybe(2*n, `more_set_headers "X-E: more" "X-Backend: replaced";`, "more_clear_headers X-Hidden;"); g.moreHeaders {
 		text += more
@@ -164,8 +166,8 @@ func (g *nginxGenerator) request(id int) string {
 	// The number keeps the responses of the cache apart.
 	query := g.one("", "", "x=1&y=%2F&", "do=redirect&", "do=send&", "do=fail&") + fmt.Sprint("n=", id)
 	from := g.one("127.0.0.1", "127.0.0.1", "127.0.0.5", "127.0.0.9")
-	text := fmt.Sprintf("%s http://%s%s?%s | From: %s | Accept: text/html", g.one("GET", "GET", "GET", "GET", "GET", "HEAD", "POST", "OPTIONS", "DELETE"),
-		g.one("a.test", "a.test", "b.test", "www.b.test", "x.w.test", "y.w.test", "other.test"), path, query, from)
+	text := fmt.Sprintf("%s http://%s%s?%s | From: %s | Accept: %s", g.one("GET", "GET", "GET", "GET", "GET", "HEAD", "POST", "OPTIONS", "DELETE"),
+		g.one("a.test", "a.test", "b.test", "www.b.test", "x.w.test", "y.w.test", "other.test"), path, query, from, g.one("text/html", "*/*"))
 	for _, header := range []string{
 		g.maybe(3, "X-A: one", "X-A: only {client} secret:key", "X-A: 0"), g.maybe(2, "Accept-Encoding: gzip"), g.maybe(2, "X-Key: 1"),
 		g.maybe(2, "Authorization: Basic YW5uOnB3", "Authorization: Basic Ym9iOnB3"),

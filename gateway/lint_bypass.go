@@ -172,8 +172,20 @@ func (t *Table) bypass(guard *route, e entrance, backend string) (open *route, r
 	taken := entranceOf(o)
 	sameRequest := o.Rewrite == nil && taken.removed == e.removed && taken.added == e.added && slices.Contains(slices.Collect(backendsOf(open.planned)), backend)
 	onlyMethods := len(o.Methods) > 0 && o.Path == s.Path // such as public reads beside restricted writes
-	if !sameRequest || onlyMethods || admitsAnyone(guard.planned) && !t.plan.MoreOpen(open.planned, guard.planned) {
+	if !sameRequest || onlyMethods || isOnAnotherPort(guard.planned, o) || admitsAnyone(guard.planned) && !t.plan.MoreOpen(open.planned, guard.planned) {
 		return nil, ""
 	}
 	return open, string(e.host) + strings.ReplaceAll(path, anySegment, "*")
+}
+
+// isOnAnotherPort reports whether guard is the same route as open for other listeners, and restricts nothing else.
+func isOnAnotherPort(guard *plan.Route, open *spec.Route) bool {
+	s := guard.Spec
+	if s.Listeners == nil || s.Path != open.Path || !slices.Equal(s.Hosts, open.Hosts) || s.HTTPSOnly || s.IPDenyList != nil {
+		return false
+	}
+	anywhere := *guard
+	anywhere.Spec = new(*s)
+	anywhere.Spec.Listeners = nil
+	return isOpen(&anywhere)
 }

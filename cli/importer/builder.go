@@ -88,6 +88,7 @@ func (b *Builder) Add(section, id string, value any, from *source.Node) bool {
 func (b *Builder) AddRoutes(routes []*Route, compare func(a, b *Route) int) {
 	const step = 10 // leaves room for routes that are added later
 	slices.SortStableFunc(routes, compare)
+	b.shareDenied(routes)
 	order := 0
 	for i, r := range routes {
 		if i > 0 && compare(routes[i-1], r) != 0 {

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/oldproxy"
 )
 
 // HeaderChange is one change of a header. An empty Value removes the header.
@@ -15,6 +16,8 @@ type HeaderChange struct {
 	Append      bool
 	// FromRequest means that Value is a spec.RequestText, which replaces the header.
 	FromRequest bool
+	// OnlySuccess means that errors don't get the value. See spec.HeaderChanges.OnlySuccess.
+	OnlySuccess bool
 }
 
 // ChangeRequest adds a change that takes effect after the earlier ones. If the gateway doesn't allow the change, it is
@@ -32,8 +35,12 @@ func (r *Route) ChangeRequest(from *source.Node, c HeaderChange) {
 
 // ChangeResponse is like ChangeRequest, for the response.
 func (r *Route) ChangeResponse(from *source.Node, c HeaderChange) {
-	if r.allows(from, &spec.Transforms{Response: c.addTo(new(spec.HeaderChanges))}) {
-		c.addTo(Ensure(&Ensure(&r.Changes).Response))
+	if !r.allows(from, &spec.Transforms{Response: c.addTo(new(spec.HeaderChanges))}) {
+		return
+	}
+	exact := oldproxy.HeaderChange(c).AddTo(Ensure(&Ensure(&r.Changes).Response))
+	if !exact {
+		r.builder.Note(from, "errors get all values of %s, because it also has a change for all responses", c.Name)
 	}
 }
 
@@ -58,26 +65,7 @@ func (c HeaderChange) name() spec.HeaderName {
 
 // addTo merges c into h, whose changes take effect in the order remove, set, append. It returns h.
 func (c HeaderChange) addTo(h *spec.HeaderChanges) *spec.HeaderChanges {
-	name, value := c.name(), spec.HeaderValue(c.Value)
-	if c.Append {
-		if earlier, ok := h.Append[name]; ok {
-			value = earlier + ", " + value
-		}
-		Put(&h.Append, name, value)
-		return h
-	}
-	delete(h.Set, name)
-	delete(h.Append, name)
-	delete(h.FromRequest, name)
-	h.Remove = slices.DeleteFunc(h.Remove, func(other spec.HeaderName) bool { return other == name })
-	switch {
-	case value == "":
-		h.Remove = append(h.Remove, name)
-	case c.FromRequest:
-		Put(&h.FromRequest, name, spec.RequestText(value))
-	default:
-		Put(&h.Set, name, value)
-	}
+	oldproxy.HeaderChange(c).AddTo(h)
 	return h
 }
 
@@ -85,7 +73,7 @@ func (c HeaderChange) addTo(h *spec.HeaderChanges) *spec.HeaderChanges {
 func (b *Builder) noteRemoved(from *source.Node, header string) {
 	is := func(name string) bool { return strings.EqualFold(name, strings.ReplaceAll(header, "_", "-")) }
 	switch {
-	case slices.ContainsFunc(new(spec.Identity).Reserved(), is):
+	case oldproxy.IsIdentity(header):
 		b.Note(from, "the gateway removes the client's header %s before it chooses a route; see passHeaders and trustHeaders in gateway/config/identity", header)
 	case slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix", "X-Real-IP"}, is):
 		b.Note(from, "the gateway removes or replaces the client's header %s; see trustedProxies in gateway/config/headers", header)

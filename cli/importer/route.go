@@ -90,7 +90,7 @@ func (r *Route) complete() {
 		r.PathPolicy.Keep = nil
 	}
 	if r.Limits != nil {
-		r.Limits = &spec.Limits{Rate: r.Limits.Rate, MaxConcurrentPerClient: r.Limits.MaxConcurrentPerClient}
+		r.Limits = &spec.Limits{Rate: r.Limits.Rate, SecondRate: r.Limits.SecondRate, MaxConcurrentPerClient: r.Limits.MaxConcurrentPerClient}
 	}
 	if r.Changes != nil {
 		r.Changes.Request, r.Changes.Query, r.Changes.ForwardPrefix = nil, nil, false

@@ -80,6 +80,15 @@ func (h *Headers) withoutCaching() *Headers {
 	return &Headers{remove: h.remove, set: slices.DeleteFunc(slices.Clone(h.set), letsCache), add: slices.DeleteFunc(slices.Clone(h.add), letsCache)}
 }
 
+// without returns h without the values of some headers.
+func (h *Headers) without(names []spec.HeaderName) *Headers {
+	if len(names) == 0 {
+		return h
+	}
+	isListed := func(f exchange.Field) bool { return slices.Contains(names, spec.HeaderName(f.Name)) }
+	return &Headers{remove: h.remove, set: slices.DeleteFunc(slices.Clone(h.set), isListed), add: slices.DeleteFunc(slices.Clone(h.add), isListed)}
+}
+
 func letsCache(f exchange.Field) bool {
 	name, value := strings.ToLower(string(f.Name)), strings.ToLower(string(f.Value))
 	// Some caches have their own variant of Cache-Control, such as CDN-Cache-Control (RFC 9213).

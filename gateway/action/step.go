@@ -77,12 +77,16 @@ func NewResponse(r *spec.Route) exchange.Step {
 		return exchange.Step{}
 	}
 	fields := NewHeaders(r.Changes.Response)
-	forErrors := fields.withoutCaching()
+	forOthers := fields.without(r.Changes.Response.OnlySuccess)
+	forErrors := forOthers.withoutCaching()
 	return exchange.Step{Name: "response headers", Response: func(x *exchange.Exchange) {
-		if x.Reason != "" && x.Response.Status >= 400 {
+		switch {
+		case x.Reason != "" && x.Response.Status >= 400:
 			forErrors.Apply(&x.Response.Fields)
-		} else {
+		case spec.IsSuccess(x.Response.Status):
 			fields.Apply(&x.Response.Fields)
+		default:
+			forOthers.Apply(&x.Response.Fields)
 		}
 	}}
 }

@@ -22,6 +22,7 @@ import (
 type Pages struct {
 	pages    map[spec.StatusClass]*page
 	backends bool
+	forAll   bool
 	logger   *slog.Logger
 }
 
@@ -37,7 +38,7 @@ func New(s *spec.ErrorPages, locate func(path string) files.Location, logger *sl
 	if !s.IsEnabled() {
 		return nil
 	}
-	p := &Pages{pages: map[spec.StatusClass]*page{}, backends: s.Backends, logger: logger}
+	p := &Pages{pages: map[spec.StatusClass]*page{}, backends: s.Backends, forAll: s.ForAll, logger: logger}
 	for status, source := range s.Pages {
 		p.pages[status] = &page{html: source.HTML}
 		if source.HTML == "" {
@@ -63,7 +64,7 @@ func (p *Pages) respond(x *exchange.Exchange) {
 	if page == nil || !p.replaces(x) || x.DryRun != nil { // in a dry run, the method Explain describes the page
 		return
 	}
-	if !prefersHTML(&x.Request) {
+	if !p.isFor(&x.Request) {
 		x.Response.Fields.AddVary("Accept")
 		return
 	}
@@ -89,7 +90,7 @@ func (p *Pages) pageFor(code int) (page *page, status string) {
 // Explain returns a description of the page that replaces an error of the gateway, for a dry run. It returns "" if no
 // page replaces the error.
 func (p *Pages) Explain(x *exchange.Exchange, status int) string {
-	if p == nil || status < 400 || !prefersHTML(&x.Request) {
+	if p == nil || status < 400 || !p.isFor(&x.Request) {
 		return ""
 	}
 	page, _ := p.pageFor(status)
@@ -113,6 +114,14 @@ func (p *Pages) replaces(x *exchange.Exchange) bool {
 		return string(x.Response.Fields.Get("Content-Type")) == exchange.ProblemType
 	}
 	return p.backends && (x.Attempts > 0 || x.Response.StoredFrom != "")
+}
+
+// isFor reports whether the client of a request gets pages. Clients of gRPC can't read them.
+func (p *Pages) isFor(r *exchange.Request) bool {
+	if p.forAll {
+		return !bytes.HasPrefix(r.Fields.Get("Content-Type"), []byte("application/grpc"))
+	}
+	return prefersHTML(r)
 }
 
 // prefersHTML reports whether the client is a browser that shows a page. Scripts and other programs accept any type, or

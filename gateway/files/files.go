@@ -27,7 +27,9 @@ type Files struct {
 
 	index, fallback string
 	apiPrefixes     []spec.Prefix
+	fallbackForAll  bool
 	cacheControl    []byte
+	pageControl     []byte // Cache-Control of the index and the fallback
 	precompressed   bool
 	headers         *action.Headers
 }
@@ -49,6 +51,7 @@ func newFiles(r *spec.Route, s *spec.Static, locate func(path string) Location) 
 		at: locate(cmp.Or(s.Directory, s.File)), single: s.File != "",
 		index: cmp.Or(s.Index, spec.DefaultIndex), fallback: s.Fallback, apiPrefixes: s.APIPrefixes,
 		cacheControl: []byte(cmp.Or(s.CacheControl, noCache)), precompressed: s.Precompressed == nil || *s.Precompressed,
+		pageControl: []byte(cmp.Or(s.PageCacheControl, noCache)), fallbackForAll: s.FallbackForAll,
 	}
 	if len(s.Headers) > 0 {
 		f.headers = action.NewHeaders(&spec.HeaderChanges{Append: s.Headers})
@@ -113,14 +116,11 @@ func (f *Files) serveBelow(x *exchange.Exchange, target []byte) {
 	defer root.Close()
 	found, isIndex, err := f.find(root, target)
 	if err != nil && !isTrouble(err) && f.fallback != "" {
-		defer func() {
-			x.Response.Fields.AddVary("Accept")
-			if path.Ext(string(target)) != "" {
-				x.Response.Fields.AddVary("Sec-Fetch-Mode")
-			}
-		}()
-		if f.isPageView(x, target) {
-			found = content{name: f.fallback, cacheControl: []byte(noCache)}
+		if !f.fallbackForAll {
+			defer varyByPageView(x, target)
+		}
+		if f.getsFallback(x, target) {
+			found = content{name: f.fallback, cacheControl: f.pageControl}
 			found.file, err = openBelow(root, f.fallback)
 		}
 	}
@@ -152,7 +152,7 @@ func (f *Files) find(root *os.Root, target []byte) (found content, isIndex bool,
 	if err != errDirectory || f.index == "" {
 		return found, false, err
 	}
-	found = content{name: path.Join(name, f.index), cacheControl: []byte(noCache)}
+	found = content{name: path.Join(name, f.index), cacheControl: f.pageControl}
 	found.file, err = openBelow(root, found.name)
 	return found, err == nil, err
 }
@@ -163,10 +163,21 @@ func hasSlash(target []byte) bool {
 	return bytes.HasSuffix(path, []byte("/"))
 }
 
+func (f *Files) getsFallback(x *exchange.Exchange, target []byte) bool {
+	return !f.isAPI(target) && (f.fallbackForAll || isPageView(x, target))
+}
+
+func varyByPageView(x *exchange.Exchange, target []byte) {
+	x.Response.Fields.AddVary("Accept")
+	if path.Ext(string(target)) != "" {
+		x.Response.Fields.AddVary("Sec-Fetch-Mode")
+	}
+}
+
 // isPageView reports whether a browser requests a page, and not a part of a page such as a script. If there is no file
 // for the page, the response is the fallback page of a single-page application. Its scripts then handle the path.
-func (f *Files) isPageView(x *exchange.Exchange, target []byte) bool {
-	if x.Request.Fields.Preference("Accept", "text/html") <= 0 || f.isAPI(target) {
+func isPageView(x *exchange.Exchange, target []byte) bool {
+	if x.Request.Fields.Preference("Accept", "text/html") <= 0 {
 		return false
 	}
 	name := string(target[bytes.LastIndexByte(target, '/')+1:])

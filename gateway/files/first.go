@@ -44,7 +44,7 @@ func (f *Files) Has(x *exchange.Exchange, target []byte) bool {
 	if err == nil {
 		opened.Close()
 	}
-	return err == nil || isTrouble(err) || f.fallback != "" && f.isPageView(x, target)
+	return err == nil || isTrouble(err) || (f.fallback != "" && f.getsFallback(x, target))
 }
 
 // open opens the file or the index for the path of a request.

@@ -14,6 +14,7 @@ type ErrorPages struct {
 	Enabled  *bool                     `json:"enabled,omitzero" access:"none" owner:"none" default:"true" bare:"true" doc:"false: browsers get the problem documents of the gateway too; off can be written in place of all fields"`
 	Pages    map[StatusClass]ErrorPage `json:"pages,omitzero" access:"none" owner:"none" doc:"pages by status, such as 404, or by class, such as 5xx"`
 	Backends bool                      `json:"backends,omitzero" access:"none" owner:"none" doc:"also replace the error responses of backends; by default, only those of the gateway itself"`
+	ForAll   bool                      `json:"forAll,omitzero" access:"none" owner:"none" since:"4" doc:"all clients get the pages, not only browsers"`
 }
 
 // ErrorPage is an HTML page. The placeholders {status} and {correlationId} are replaced with the values of the

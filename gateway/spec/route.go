@@ -159,6 +159,7 @@ type HeaderChanges struct {
 	Remove []HeaderName               `json:"remove,omitzero" owner:"none" doc:"remove a header, also if it is spelled with _ instead of -"`
 
 	FromRequest map[HeaderName]RequestText `json:"fromRequest,omitzero" owner:"none" since:"3" doc:"like set, with the placeholders {client}, {scheme}, {host}, {port}, {method}, {uri}, {path}, {query}, {correlationId}, {caller}, {param:NAME} and {header:NAME}; an empty result removes the header; not for a mirror"`
+	OnlySuccess []HeaderName               `json:"onlySuccess,omitzero" owner:"none" since:"4" doc:"headers of set, append and fromRequest that are only for the statuses 200, 201, 204, 206, 301 to 304, 307 and 308, as with add_header of nginx; only in transforms.response"`
 }
 
 // QueryChanges are applied in the order remove, set.

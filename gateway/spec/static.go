@@ -15,11 +15,14 @@ type Static struct {
 	Index         string      `json:"index,omitzero" owner:"none" default:"index.html" doc:"file for requests of a directory"`
 	Fallback      string      `json:"fallback,omitzero" owner:"none" doc:"file below directory for page views if no other file matches, for applications with their own routes in the browser, as index.html"`
 	APIPrefixes   []Prefix    `json:"apiPrefixes,omitzero" owner:"none" default:"/api, /v1" doc:"paths that never get the fallback, with all paths below them"`
-	CacheControl  HeaderValue `json:"cacheControl,omitzero" owner:"none" default:"no-cache" doc:"Cache-Control of the files, as max-age=31536000, immutable for files whose names change with their content; index and fallback always have no-cache"`
+	CacheControl  HeaderValue `json:"cacheControl,omitzero" owner:"none" default:"no-cache" doc:"Cache-Control of the files, as max-age=31536000, immutable for files whose names change with their content; not for index and fallback"`
 	Precompressed *bool       `json:"precompressed,omitzero" owner:"none" default:"true" doc:"respond with the compressed copy beside a file, such as app.js.br, app.js.zst or app.js.gz, if the client accepts it"`
 
 	RemovePrefix Prefix                     `json:"removePrefix,omitzero" owner:"none" since:"3" doc:"the first segments of the route's paths, which are not a part of the files' names, as /static for the pathRegex /static/.*; / for none; default: pathRemovePrefix, or else the segments of path before the last one"`
 	Headers      map[HeaderName]HeaderValue `json:"headers,omitzero" owner:"none" since:"3" doc:"further headers of the files, which errors and the responses of backends don't get"`
+
+	PageCacheControl HeaderValue `json:"pageCacheControl,omitzero" owner:"none" since:"4" default:"no-cache" doc:"Cache-Control of index and fallback"`
+	FallbackForAll   bool        `json:"fallbackForAll,omitzero" owner:"none" since:"4" doc:"every request for a missing file outside apiPrefixes gets the fallback, not only page views of browsers"`
 }
 
 // ofFiles are the headers that Static.Headers can't contain.
@@ -41,6 +44,7 @@ func (s *Static) check(c *checks) {
 		{"apiPrefixes", s.APIPrefixes != nil},
 		{"precompressed", s.Precompressed != nil},
 		{"removePrefix", s.RemovePrefix != ""},
+		{"pageCacheControl", s.PageCacheControl != ""},
 	} {
 		if s.File != "" && f.given {
 			c.fault(f.name, "needs directory, and can't be combined with file")
@@ -53,6 +57,12 @@ func (s *Static) check(c *checks) {
 	}
 	if problem := cacheControlProblem(string(s.CacheControl)); problem != "" {
 		c.fault("cacheControl", "%s", problem)
+	}
+	if problem := cacheControlProblem(string(s.PageCacheControl)); problem != "" {
+		c.fault("pageCacheControl", "%s", problem)
+	}
+	if s.FallbackForAll && s.Fallback == "" {
+		c.fault("fallbackForAll", "needs fallback")
 	}
 	if strings.Contains(s.Index, "/") {
 		c.faultSince1("index", "must be the name of a file, without a path")

@@ -19,6 +19,24 @@ func (h *HeaderChanges) check(c *checks) {
 	}
 	h.checkDuplicates(c)
 	h.checkFromRequest(c)
+	unique(c, "onlySuccess", h.OnlySuccess)
+	for i, name := range h.OnlySuccess {
+		_, isSet := h.Set[name]
+		_, isAppended := h.Append[name]
+		_, isFromRequest := h.FromRequest[name]
+		if !isSet && !isAppended && !isFromRequest {
+			c.fault(fmt.Sprintf("onlySuccess[%d]", i), "must be a name in set, append or fromRequest, with the same spelling")
+		}
+	}
+}
+
+// IsSuccess reports whether a response with the status gets the headers in HeaderChanges.OnlySuccess.
+func IsSuccess(status int) bool {
+	switch status {
+	case 200, 201, 204, 206, 301, 302, 303, 304, 307, 308:
+		return true
+	}
+	return false
 }
 
 func checkHeader(c *checks, field string, name HeaderName) {
@@ -93,6 +111,9 @@ func (s *Share) check(c *checks) {
 	if s.Response != nil && s.Response.FromRequest != nil {
 		c.fault("response.fromRequest", "is not for a split: use transforms.response")
 	}
+	if s.Response != nil && s.Response.OnlySuccess != nil {
+		c.fault("response.onlySuccess", "is not for a split: use transforms.response")
+	}
 }
 
 func (m *Mirror) check(c *checks) {
@@ -111,6 +132,9 @@ func checkRequestChanges(c *checks, where string, h *HeaderChanges) {
 		checkAuthority(c, where+".set."+string(name), name, value)
 	}
 	h.checkSecrets(c, where)
+	if h.OnlySuccess != nil {
+		c.fault(where+".onlySuccess", "is only for transforms.response")
+	}
 	refuse(c.fault, where, isHost, nil, h.Append, h.Remove, "the host can only be set")
 	refuse(c.fault, where, isVia, h.Set, h.Append, h.Remove, "the gateway uses it to detect loops")
 }

@@ -1,6 +1,7 @@
 package nginxconf
 
 import (
+	"maps"
 	"net/textproto"
 	"regexp"
 	"slices"
@@ -72,4 +73,25 @@ func OnlyVariable(expanded string) string {
 // IsOfConnection reports whether a header describes a connection or the framing of a body. The gateway sets those itself.
 func IsOfConnection(header string) bool {
 	return slices.Contains([]string{"upgrade", "connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "content-length", "expect"}, strings.ToLower(header))
+}
+
+// WithUser returns the placeholders of more, and the one for $remote_user if the route asks for a password. Without a
+// password, nginx takes a name that nobody has checked.
+func WithUser(more map[string]string, credentials *spec.Credentials) map[string]string {
+	if credentials == nil {
+		return more
+	}
+	all := map[string]string{"remote_user": "{caller}"}
+	maps.Copy(all, more)
+	return all
+}
+
+// HeadersIn returns the headers of the request that the variables of a text stand for.
+func HeadersIn(text string) (headers []string) {
+	for _, written := range Variable.FindAllString(text, -1) {
+		if header := HeaderOf(strings.ToLower(strings.Trim(written, "${}"))); header != "" {
+			headers = append(headers, header)
+		}
+	}
+	return headers
 }

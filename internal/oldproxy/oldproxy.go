@@ -47,6 +47,19 @@ func (d Defaults) Apply(r *spec.Route) {
 	}
 }
 
+// AddRate adds a rate limit. It returns false if there are two others already.
+func AddRate(l *spec.Limits, policy spec.Name) bool {
+	switch {
+	case l.Rate == "" || l.Rate == policy:
+		l.Rate = policy
+	case l.SecondRate == "":
+		l.SecondRate = policy
+	default:
+		return l.SecondRate == policy
+	}
+	return true
+}
+
 // ProbePathsOf returns the default paths of probes that the path of a route may match.
 func ProbePathsOf(r *spec.Route) (paths []spec.Prefix) {
 	probes := spec.DefaultProbePaths()

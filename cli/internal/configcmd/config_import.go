@@ -49,30 +49,52 @@ func runConfigImport(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
+	return untilInterrupted(c.Context, func() func() error {
+		converted, err := importFiles(convert, inputs)
+		if err != nil {
+			return func() error { return err }
+		}
+		return func() error { return converted.print(s) }
+	})
+}
+
+// imported is a converted and checked configuration.
+type imported struct {
+	*importer.Result
+	text     []byte
+	file     *spec.File
+	findings []spec.Fault
+}
+
+func importFiles(convert func([]spec.Input) (*importer.Result, error), inputs []spec.Input) (*imported, error) {
 	result, err := convert(inputs)
 	if err != nil {
-		return command.Faulty(names(inputs), err)
+		return nil, command.Faulty(names(inputs), err)
 	}
 	text, err := ImportedFile(result)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	file, err := CheckImported(text)
 	if err != nil {
-		return command.Faulty("converted file", err)
-	}
-	if _, err := s.Stdout.Write(text); err != nil {
-		return err
-	}
-	for _, notice := range result.Notices {
-		s.Say("notice: %s", notice)
+		return nil, command.Faulty("converted file", err)
 	}
 	findings := gateway.LintFile(file)
 	for i := range findings {
 		findings[i].File = "" // the user has no file with these positions yet
 	}
-	s.SayFaults("notice", findings)
-	s.Say("converted: %s, %s", command.Plural(len(file.Routes), "route"), command.Plural(len(file.Clusters), "cluster"))
+	return &imported{result, text, file, findings}, nil
+}
+
+func (result *imported) print(s *command.Session) error {
+	if _, err := s.Stdout.Write(result.text); err != nil {
+		return err
+	}
+	for _, notice := range result.Notices {
+		s.Say("notice: %s", notice)
+	}
+	s.SayFaults("notice", result.findings)
+	s.Say("converted: %s, %s", command.Plural(len(result.file.Routes), "route"), command.Plural(len(result.file.Clusters), "cluster"))
 	if len(result.Closed) > 0 {
 		s.Say("closed with 403 until you complete them: %s", strings.Join(result.Closed, ", "))
 	}

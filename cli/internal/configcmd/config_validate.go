@@ -47,13 +47,19 @@ func runConfigValidate(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
+	return untilInterrupted(c.Context, func() func() error { return validate(s, inputs) })
+}
+
+// untilInterrupted runs a computation that has no context, and then the function with which it prints its result. After
+// a signal, the computation ends with the process.
+func untilInterrupted(ctx context.Context, compute func() (report func() error)) error {
 	done := make(chan func() error, 1) // buffered, because nothing receives the result after a signal
-	go func() { done <- validate(s, inputs) }()
+	go func() { done <- compute() }()
 	select {
 	case report := <-done:
 		return report()
-	case <-c.Context.Done():
-		return context.Cause(c.Context)
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 

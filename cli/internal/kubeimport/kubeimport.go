@@ -141,7 +141,7 @@ func (r *reader) shareClassSettings() {
 	for name, annotations := range r.classes {
 		for _, class := range kuberoutes.ByAge[*ingress.Class](r.objects, ingress.Classes) {
 			if own := class.Meta(); own.Name == name || own.Name == "" && annotations[ingress.DefaultClass] == "true" {
-				for _, key := range []string{ingress.Allow, ingress.AllowNamespaces, ingress.DefaultCertificate} {
+				for _, key := range []string{ingress.Allow, ingress.AllowNamespaces, ingress.DefaultCertificate, ingress.Defaults} {
 					own.Annotations[key] = annotations[key]
 				}
 			}

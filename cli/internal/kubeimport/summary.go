@@ -25,14 +25,15 @@ func summary(objects kuberoutes.Objects, out kuberoutes.Output) []string {
 	if total == 0 {
 		return nil
 	}
+	events := slices.Concat(out.Events, out.Differences)
 	isClosed := map[kuberoutes.Object]bool{}
-	for _, e := range out.Events {
+	for _, e := range events {
 		if e.Kind == ingress.Ingresses {
 			isClosed[e.Object] = isClosed[e.Object] || e.Reason == ingress.ReasonClosed
 		}
 	}
 	var closed, differing group
-	for _, e := range out.Events {
+	for _, e := range events {
 		switch {
 		case e.Kind != ingress.Ingresses:
 		case e.Reason == ingress.ReasonClosed:
@@ -42,7 +43,11 @@ func summary(objects kuberoutes.Objects, out kuberoutes.Output) []string {
 		}
 	}
 	counts := fmt.Sprintf("Ingresses: %d work, %d differ, %d are closed in whole or in part", total-len(isClosed), len(differing.members), len(closed.members))
-	return slices.Concat([]string{counts}, closed.lines("closed"), differing.lines("differs"))
+	lines := slices.Concat([]string{counts}, closed.lines("closed"), differing.lines("differs"))
+	if out.Differences != nil {
+		lines = append(lines, ingress.DefaultsAdvice)
+	}
+	return lines
 }
 
 // group has the Ingresses in one state.

@@ -87,7 +87,7 @@ func (c *converter) errorPages(r *route) {
 			c.Note(r.at.all("error_page")[0].Node, "routes with a fixed response of status %d don't send %s", r.Respond.Status, page.File)
 		}
 	case len(pages) > 0:
-		r.ErrorPages = &spec.ErrorPages{Pages: pages, Backends: r.forwards() && r.at.isOn(strings.TrimSuffix(r.at.pass().Name, "pass")+"intercept_errors")}
+		r.ErrorPages = &spec.ErrorPages{Pages: pages, ForAll: true, Backends: r.forwards() && r.at.isOn(strings.TrimSuffix(r.at.pass().Name, "pass")+"intercept_errors")}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
 	"grapevine/internal/nginxconf"
+	"grapevine/internal/oldproxy"
 )
 
 var (
@@ -41,7 +42,7 @@ func (c *converter) requestHeaders(r *route, p pass) {
 	granted, seen := r.grantedHeaders(), map[string]bool{}
 	for _, d := range all {
 		name, value := strings.ToLower(d.args[0]), r.expandFor(p, d.args[1])
-		text, missing := r.requestText(value, granted)
+		text, missing := r.requestText(value, nginxconf.WithUser(granted, r.Credentials))
 		passes := strings.EqualFold(string(text), "{header:"+name+"}")
 		c.noteForwarding(r.flow, d, value)
 		switch {
@@ -74,10 +75,13 @@ func (f flow) expandFor(p pass, text string) string {
 	return strings.NewReplacer("${proxy_host}", p.authority(), "${proxy_port}", cmp.Or(port, map[string]string{"http": "80", "https": "443"}[p.scheme])).Replace(f.expand(text))
 }
 
-// noteForwarding adds a notice if a text has a header that the gateway accepts only from trusted proxies.
+// noteForwarding adds a notice if a text has a header that the gateway doesn't accept from clients.
 func (c *converter) noteForwarding(f flow, d *directive, expanded string) {
-	for _, written := range nginxconf.Variable.FindAllString(expanded, -1) {
-		if header := nginxconf.HeaderOf(strings.Trim(written, "${}")); forwarding[strings.ToLower(header)] && f.site.listeners[0].trusted == nil {
+	for _, header := range nginxconf.HeadersIn(expanded) {
+		switch {
+		case oldproxy.IsIdentity(header):
+			c.Note(d.Node, oldproxy.IdentityRemoved, header)
+		case forwarding[strings.ToLower(header)] && f.site.listeners[0].trusted == nil:
 			c.Note(d.Node, "the gateway replaces the client's %s; if a proxy is in front, list it in trustedProxies of gateway/config/headers", header)
 		}
 	}
@@ -106,20 +110,30 @@ func (c *converter) responseHeaders(r *route) {
 	case isError || caching == "":
 	case r.Static != nil && r.setCacheControl(caching):
 	default:
-		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Cache-Control", Value: caching, Append: !r.at.isOn("expires")})
+		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Cache-Control", Value: caching, Append: !r.at.isOn("expires"), OnlySuccess: !r.cachesAlways()})
 		if r.at.isOn("expires") && r.forwards() {
 			r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Expires"})
 		}
-		if r.forwards() && !strings.Contains(caching, "no-") {
+		if r.forwards() && r.cachesAlways() && r.at.isOn("expires") {
 			c.Note(r.at.Node, "the backend's errors also get Cache-Control: %s", caching)
 		}
 	}
 	for _, d := range r.at.all("add_header") {
-		if isAlways := len(d.args) == 3; isError && isAlways || !isError && !r.isCacheControl(d) {
+		if (isError && !d.isOnlySuccess()) || (!isError && !r.isCacheControl(d)) {
 			c.addHeader(r, d, d.args[0], d.args[1], true)
 		}
 	}
 	c.compress(r)
+}
+
+// cachesAlways reports whether errors get a Cache-Control too.
+func (f flow) cachesAlways() bool {
+	return slices.ContainsFunc(f.at.all("add_header"), func(d *directive) bool { return f.isCacheControl(d) && !d.isOnlySuccess() })
+}
+
+// isOnlySuccess reports whether a directive leaves the headers of errors unchanged.
+func (d *directive) isOnlySuccess() bool {
+	return oldproxy.Nginx.AddsOnlyToSuccesses && d.Name == "add_header" && len(d.args) < 3
 }
 
 // setCacheControl sets the Cache-Control of a route's files, if the field accepts the value.
@@ -167,7 +181,7 @@ func (c *converter) cacheControl(f flow) string {
 
 func (c *converter) addHeader(r *route, d *directive, name, value string, appends bool) {
 	value = strings.TrimSpace(r.expand(value))
-	text, missing := r.requestText(value, nil)
+	text, missing := r.requestText(value, nginxconf.WithUser(nil, r.Credentials))
 	switch lower := strings.ToLower(name); {
 	case value == "" && appends, nginxconf.IsOfConnection(lower):
 	case lower == "set-cookie" && r.ForwardAuth != nil && r.grantedHeaders()[nginxconf.OnlyVariable(value)] == "{header:Set-Cookie}":
@@ -177,7 +191,7 @@ func (c *converter) addHeader(r *route, d *directive, name, value string, append
 	case missing != "":
 		c.Omit(d.Node, "a header can't contain "+missing)
 	case nginxconf.HasVariable(value):
-		r.ChangeResponse(d.Node, importer.HeaderChange{Name: name, Value: string(text), FromRequest: true})
+		r.ChangeResponse(d.Node, importer.HeaderChange{Name: name, Value: string(text), FromRequest: true, OnlySuccess: d.isOnlySuccess()})
 	case r.Respond != nil && lower == "content-type":
 		if err := r.Respond.ContentType.UnmarshalText([]byte(value)); err != nil {
 			c.Omit(d.Node, "the value "+err.Error())
@@ -185,7 +199,7 @@ func (c *converter) addHeader(r *route, d *directive, name, value string, append
 	case lower == "set-cookie" && r.Changes != nil && r.Changes.Response != nil && r.Changes.Response.Append["Set-Cookie"] != "":
 		c.Omit(d.Node, "a route can add only one cookie")
 	default:
-		r.ChangeResponse(d.Node, importer.HeaderChange{Name: name, Value: value, Append: appends && lower != "content-type"})
+		r.ChangeResponse(d.Node, importer.HeaderChange{Name: name, Value: value, Append: appends && lower != "content-type", OnlySuccess: d.isOnlySuccess()})
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
 	"grapevine/internal/nginxconf"
+	"grapevine/internal/oldproxy"
 )
 
 // limit converts limit_req and limit_conn. nginx applies them once, in the first location that has any.
@@ -28,12 +29,15 @@ func (c *converter) limit(r *route) {
 
 var rateSyntax = regexp.MustCompile(`^([1-9]\d{0,8})r/([sm])$`)
 
-// limitRate converts limit_req. Routes with the same zone, key and burst share a policy.
+// limitRate converts the directives limit_req of a location.
 func (c *converter) limitRate(r *route, limits []*directive) {
-	if len(limits) > 1 {
-		r.Close(limits[1].Node, "a route has only one rate limit")
+	for _, d := range limits {
+		c.addRate(r, d)
 	}
-	d := limits[0]
+}
+
+// addRate converts one limit_req. Routes with the same zone, key and burst share a policy.
+func (c *converter) addRate(r *route, d *directive) {
 	name, burst := d.parameter("zone"), cmp.Or(d.parameter("burst"), "0")
 	zone := c.zone("limit_req_zone", name)
 	if zone == nil {
@@ -71,7 +75,9 @@ func (c *converter) limitRate(r *route, limits []*directive) {
 	if extra > 0 && !slices.Contains(d.args, "nodelay") {
 		c.Note(d.Node, "a burst is forwarded immediately, as with nodelay")
 	}
-	importer.Ensure(&r.Limits).Rate = c.policies[key]
+	if !oldproxy.AddRate(importer.Ensure(&r.Limits), c.policies[key]) {
+		r.Close(d.Node, "a route has at most two rate limits")
+	}
 }
 
 // keyOf converts the key of a zone, or returns "". constant is the part that is the same for all requests of the flow.

@@ -203,7 +203,7 @@ func (c *converter) convertRealIP(l *listener) {
 	case strings.EqualFold(header, "X-Forwarded-For"):
 		l.settings.TrustedProxies = importer.Unique(proxies)
 		if first.all("real_ip_recursive") == nil { // if it is off, it has its own notice
-			c.Note(first.one("real_ip_header").Node, "%s, as with real_ip_recursive on", advice["real_ip_recursive"])
+			c.Note(first.one("real_ip_header").Node, "%s, as with real_ip_recursive on", nginxconf.Advice("real_ip_recursive", nil))
 		}
 	default:
 		l.settings.TrustedProxies, l.settings.ClientAddressHeader = importer.Unique(proxies), spec.HeaderName(header)
@@ -220,6 +220,7 @@ var realIP = []string{"set_real_ip_from", "real_ip_header"}
 
 func (c *converter) addListeners(all []*listener) {
 	c.shareTrust(all)
+	c.shareProbes(all)
 	for _, l := range all {
 		if reflect.ValueOf(l.settings).IsZero() {
 			continue
@@ -227,7 +228,7 @@ func (c *converter) addListeners(all []*listener) {
 		if !c.Add("listeners", string(l.name), &l.settings, l.Node) {
 			l.Fail("can't be converted to a valid listener")
 		}
-		c.Note(l.Node, "agent config apply leaves out listeners.%s, which the routes rely on: give the file to agent run --config, or write gateway/listeners/%[1]s", l.name)
+		c.Note(l.Node, "the routes rely on listeners.%s: give the file to agent run --config, or to agent config apply --listeners", l.name)
 	}
 }
 
@@ -245,6 +246,19 @@ func (c *converter) shareTrust(all []*listener) {
 	}
 	for _, l := range all {
 		l.settings.TrustedProxies, l.settings.ProxyProtocol, l.settings.ClientAddressHeader = nil, nil, ""
+	}
+}
+
+// shareProbes moves the paths of probes to gateway/config/ready if all listeners have the same.
+func (c *converter) shareProbes(all []*listener) {
+	differs := func(l *listener) bool {
+		return l.settings.Probes == nil || !reflect.DeepEqual(l.settings.Probes, all[0].settings.Probes)
+	}
+	if len(all) == 0 || slices.ContainsFunc(all, differs) || !c.Add("config", "ready", &spec.Ready{Paths: all[0].settings.Probes}, all[0].Node) {
+		return
+	}
+	for _, l := range all {
+		l.settings.Probes = nil
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/nginxconf"
 )
 
 type converter struct {
@@ -106,7 +107,7 @@ func (c *converter) httpContent(file []*directive) (content []*directive) {
 			c.Omit(d.Node, d.missing)
 		case "user", "pid", "events", "daemon", "master_process", "load_module", "pcre_jit", "env":
 		default:
-			if !isHarmless(d.Name) {
+			if !nginxconf.IsHarmless(d.Name) {
 				c.Omit(d.Node, "only the block http is converted")
 			}
 		}

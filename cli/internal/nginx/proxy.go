@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
 	"grapevine/internal/nginxconf"
+	"grapevine/internal/oldproxy"
 )
 
 // pass is a parsed proxy_pass or grpc_pass.
@@ -69,15 +69,21 @@ func (c *converter) proxy(r *route) {
 	c.replaceLocation(r, p)
 	c.retry(r, p, b.size)
 	c.sendFiles(r)
-	// The defaults are those of nginx.
-	timeout := r.at.one(p.module + "_read_timeout")
-	r.Timeout = spec.Duration(quantity(timeout, timeUnits, int64(time.Minute)))
-	if timeout != nil {
+	if timeout := r.at.one(p.module + "_read_timeout"); timeout != nil {
+		r.Timeout = spec.Duration(quantity(timeout, timeUnits, 0))
 		r.IdleTimeout = r.Timeout
 	}
+	defaults := oldproxy.Nginx
+	defaults.KeepsSlashes = p.module == "proxy" && r.keepsTarget(p)
+	defaults.Apply(&r.Route.Route)
 	if r.maxBody > 0 {
 		importer.Ensure(&r.Limits).MaxBodyBytes = spec.Size(r.maxBody)
 	}
+}
+
+// keepsTarget reports whether nginx forwards the target as it is. Repeated slashes matter in the keys of S3, for example.
+func (f flow) keepsTarget(p pass) bool {
+	return (p.uri == "${request_uri}" && p.isComputed) || (p.uri == "" && f.rewrite == nil)
 }
 
 // forwardedPath converts the path of a proxy_pass, and an earlier rewrite.
@@ -85,10 +91,7 @@ func (c *converter) forwardedPath(r *route, p pass) {
 	w, replaced := r.rewrite, r.at.written
 	uri, err := url.PathUnescape(p.uri)
 	switch {
-	case p.uri == "${request_uri}" && p.isComputed, p.uri == "" && w == nil:
-		if p.module == "proxy" { // nginx forwards the target as it is, and // matters in the keys of S3, for example
-			r.PathPolicy = &spec.PathPolicy{Keep: []string{"emptySegment"}}
-		}
+	case r.keepsTarget(p):
 	case p.isComputed && p.uri != "":
 		if w != nil && (!strings.HasPrefix(p.uri, "${uri}") || nginxconf.Numbered.MatchString(p.uri)) {
 			r.Close(p.Node, "a path with variables is not converted together with a rewrite")

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"grapevine/internal/nginxconf"
 )
 
 // scope is a block of directives, which inherits settings from the blocks around it.
@@ -21,10 +23,9 @@ func (c *converter) newScope(block *directive, parent *scope) *scope {
 		group := cmp.Or(groups[d.Name], d.Name)
 		switch {
 		case converted[d.Name], convertedIn[block.Name][d.Name]:
-		case tuning.MatchString(d.Name):
-		case advice[d.Name] != "":
-			if !slices.Contains(likeTheGateway[d.Name], strings.Join(d.args, " ")) {
-				c.Omit(d.Node, advice[d.Name])
+		case nginxconf.IsHarmless(d.Name):
+			if advice := nginxconf.Advice(d.Name, d.args); advice != "" {
+				c.Omit(d.Node, advice)
 			}
 		default:
 			c.Omit(d.Node, cmp.Or(d.missing, "it has no counterpart in this block"))

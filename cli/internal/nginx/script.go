@@ -54,8 +54,8 @@ func (c *converter) branch(f flow, d *directive, rest []*directive, next func(fl
 	if test.when != nil {
 		c.noteForwarding(f, d, f.expand(conditionOf(d)[0]))
 	}
-	onlySets := !slices.ContainsFunc(d.block, func(inner *directive) bool { return inner.Name != "set" && !isHarmless(inner.Name) })
-	onlyDecorates := !slices.ContainsFunc(d.block, func(inner *directive) bool { return !decorating[inner.Name] && !isHarmless(inner.Name) })
+	onlySets := !slices.ContainsFunc(d.block, func(inner *directive) bool { return inner.Name != "set" && !nginxconf.IsHarmless(inner.Name) })
+	onlyDecorates := !slices.ContainsFunc(d.block, func(inner *directive) bool { return !decorating[inner.Name] && !nginxconf.IsHarmless(inner.Name) })
 	ends := slices.ContainsFunc(script, func(inner *directive) bool { return inner.Name == "return" })
 	taken := func(f flow) {
 		if f.at.Name != "server" {

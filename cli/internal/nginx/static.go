@@ -2,6 +2,7 @@ package nginx
 
 import (
 	"cmp"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -26,6 +27,16 @@ type move struct{ from, to string }
 type disk struct{ prefix, directory string }
 
 func (d disk) file(name string) string { return d.directory + strings.TrimPrefix(name, d.prefix) }
+
+// isFile reports whether the directory is one file. If it doesn't exist, the extensions of both names decide.
+func (d disk) isFile() bool {
+	info, err := os.Stat(d.directory)
+	if err == nil {
+		return !info.IsDir()
+	}
+	isHidden := strings.HasPrefix(path.Base(d.prefix), ".")
+	return !isHidden && path.Ext(d.prefix) != "" && path.Ext(d.directory) != ""
+}
 
 // before returns the mapping for the paths as they were before a move. ok is false if it leaves the mapped paths.
 func (d disk) before(m move) (_ disk, ok bool) {
@@ -111,9 +122,12 @@ func (c *converter) static(f flow, tried files) {
 	}
 	if d, single, _ := f.diskOf(tried.moved); single == "" && d.prefix != "" && f.paths.kind == prefix && f.paths.text == d.prefix && !strings.HasSuffix(d.prefix, "/") {
 		// For the location /a, nginx maps /ab to a sibling of the directory.
-		below := f
-		below.paths.kind = segments
-		c.static(below, tried)
+		part := f
+		part.paths.kind = segments
+		if d.isFile() {
+			part.paths.kind = exact
+		}
+		c.static(part, tried)
 		c.protect(f, notFound)
 		return
 	}
@@ -144,6 +158,7 @@ func (c *converter) place(r *route, f flow, tried files) *spec.Static {
 		below, isBelow := strings.CutPrefix(page, strings.TrimSuffix(s.Directory, "/")+"/")
 		if isBelow {
 			s.Fallback, s.APIPrefixes = below, []spec.Prefix{}
+			s.FallbackForAll = true
 		} else if page != "" {
 			r.Close(tried.from.Node, "the fallback must be below the directory of the files; set static")
 		}
@@ -157,12 +172,39 @@ func (c *converter) place(r *route, f flow, tried files) *spec.Static {
 	if s.Directory != "" && (index != spec.DefaultIndex || r.files != nil) && (tried.directories || r.files == nil) {
 		s.Index = index
 	}
+	if s.Directory != "" && (r.files == nil || s.Index != "") {
+		c.cachePages(s, f, tried, index)
+	}
 	for _, name := range []string{"default_type", "types"} {
 		if d := f.at.own[name]; d != nil && f.at.Name != "server" && !strings.Contains(f.at.written, "acme-challenge") {
 			c.Omit(d[0].Node, "the type of a file follows from its extension; set Content-Type in transforms.response.set of the route")
 		}
 	}
 	return s
+}
+
+// cachePages sets the Cache-Control of the fallback and of indexes. nginx chooses a location for these files again,
+// unless try_files has found them.
+func (c *converter) cachePages(s *spec.Static, f flow, tried files, index string) {
+	page := f
+	if tried.index == "" && strings.HasPrefix(f.current().text, "/") {
+		page.at = f.site.find(strings.TrimSuffix(f.current().text, "/") + "/" + index)
+	}
+	caching := c.cacheControl(page)
+	if tried.fallback != "" {
+		ofIndex := caching
+		caching = c.cacheControl(f.fallbackPage(tried))
+		if tried.directories && ofIndex != "" && ofIndex != caching {
+			c.Note(tried.from.Node, "indexes have the Cache-Control of the fallback, not %s", ofIndex)
+		}
+	}
+	switch {
+	case caching == "" || caching == "no-cache":
+	case isValidStatic(spec.Static{CacheControl: spec.HeaderValue(caching)}):
+		s.PageCacheControl = spec.HeaderValue(caching)
+	case page.at.scope != f.at.scope: // otherwise the route's transforms have it
+		c.Note(page.at.Node, "not converted for an index or a fallback: Cache-Control: %s", caching)
+	}
 }
 
 // index returns the name of the file for a directory.
@@ -193,7 +235,7 @@ func (c *converter) checkIndex(f flow) flow {
 		if f.servesDifferently(other) {
 			return f.closed(from, problem, own+name, other.Line)
 		}
-		c.noteHeaders(f, other, own+name)
+		c.noteHeaders(f, other, own+name, true)
 	}
 	for _, l := range f.site.locations {
 		// The text of an expression stands for the directories below it too.
@@ -210,7 +252,7 @@ func (c *converter) checkIndex(f flow) flow {
 		switch {
 		case f.site.find(directory).scope != f.at.locationScope():
 		case !f.servesDifferently(other):
-			c.noteHeaders(f, other, directory+name)
+			c.noteHeaders(f, other, directory+name, directory == own)
 		case f.rewrite != nil || !f.paths.covers(from, part.paths):
 			return f.closed(from, problem, directory+name, other.Line)
 		default:
@@ -220,10 +262,18 @@ func (c *converter) checkIndex(f flow) flow {
 	return f
 }
 
-// noteHeaders adds a notice if nginx serves an index or a fallback with the headers of another location.
-func (c *converter) noteHeaders(f flow, other location, file string) {
-	if other.differsIn(f.at.scope, "add_header", "expires", "more_set_headers", "gzip") {
-		c.Note(f.at.Node, "unless %s is requested by its name, it has the headers of this location, not those of line %d", file, other.Line)
+// noteHeaders adds a notice if nginx serves an index or a fallback with the headers of another location. isMain is set for
+// the route's first index and its fallback, whose Cache-Control is converted.
+func (c *converter) noteHeaders(f flow, other location, file string, isMain bool) {
+	differs := other.differsIn(f.at.scope, "add_header", "expires")
+	if isMain && c.cacheControl(f) == "" {
+		others := func(s *scope) []*directive {
+			return slices.DeleteFunc(slices.Clone(s.all("add_header")), f.isCacheControl)
+		}
+		differs = !sameDirectives(others(other.scope), others(f.at.scope))
+	}
+	if differs || other.differsIn(f.at.scope, "more_set_headers", "gzip") {
+		c.Note(f.at.Node, "unless %s is requested by its name, it may have the headers of this location, not those of line %d", file, other.Line)
 	}
 }
 
@@ -233,23 +283,27 @@ func (f flow) servesDifferently(other location) bool {
 		(other.pass() != nil || other.restrictsMoreThan(f.at.scope) || other.script() != nil || other.differsIn(f.at.scope, "root"))
 }
 
+// fallbackPage returns the flow in the location that serves the fallback.
+func (f flow) fallbackPage(tried files) flow {
+	if !slices.Contains(tried.from.args[:len(tried.from.args)-1], tried.fallback) { // nginx then chooses a location for it
+		f.at, f.rewrite = f.site.find(tried.fallback), nil
+	}
+	return f
+}
+
 // fallback returns the file for the last path of try_files, or "" if the route is closed.
 func (c *converter) fallback(r *route, f flow, tried files) string {
-	page := f
-	if !slices.Contains(tried.from.args[:len(tried.from.args)-1], tried.fallback) { // nginx then chooses a location for it
-		page.at, page.rewrite = f.site.find(tried.fallback), nil
-	}
+	page := f.fallbackPage(tried)
 	if page.at.scope != f.at.scope && (page.at.restrictsMoreThan(f.at.scope) || page.at.script() != nil || page.at.all("root") == nil) {
 		r.Close(tried.from.Node, "nginx serves %s from the location in line %d, which has other rules", tried.fallback, page.at.Line)
 		return ""
 	}
-	c.noteHeaders(f, page.at, tried.fallback)
+	c.noteHeaders(f, page.at, tried.fallback, true)
 	page.rewrite = nil
 	d, single, problem := page.diskOf(move{})
 	if problem != "" {
 		r.Close(tried.from.Node, "%s", problem)
 		return ""
 	}
-	c.Note(tried.from.Node, "only page views of browsers receive the fallback; see docs/guides/web.md#static-files")
 	return path.Clean(cmp.Or(single, d.file(tried.fallback)))
 }

@@ -146,7 +146,7 @@ func (c *converter) upstream(cl *importer.Cluster, block *directive, scheme stri
 			cl.LoadBalancing = "hash"
 		case d.Name == "hash" && hashOn(d.args[0]) != "":
 			cl.LoadBalancing, cl.HashOn = "hash", hashOn(d.args[0])
-		case !tuning.MatchString(d.Name):
+		case !nginxconf.IsTuning(d.Name):
 			c.Omit(d.Node, cmp.Or(d.missing, "see the fields of a cluster"))
 		}
 	}

@@ -110,9 +110,13 @@ func NewResponseTexts(r *spec.Route) exchange.Step {
 		return exchange.Step{}
 	}
 	f := NewFromRequest(r.Changes.Response.FromRequest, r.Path, nil)
+	onlySuccess := r.Changes.Response.OnlySuccess
 	return exchange.Step{Name: "headers from the request", Response: func(x *exchange.Exchange) {
 		s := asked(x)
 		for _, field := range f {
+			if !spec.IsSuccess(x.Response.Status) && slices.Contains(onlySuccess, spec.HeaderName(field.name)) {
+				continue
+			}
 			value, _ := field.text.render(s, false) // one that is too long is left out
 			replace(&x.Response.Fields, field.name, value)
 		}

@@ -44,8 +44,11 @@ kind: IngressClass
 metadata:
   name: {{ quote .Values.controller.className }}
   labels: {app.kubernetes.io/name: grapevine}
-  {{- if or .Values.controller.allow .Values.controller.defaultCertificate }}
+  {{- if or .Values.controller.allow .Values.controller.defaultCertificate .Values.controller.defaults }}
   annotations:
+    {{- with .Values.controller.defaults }}
+    grapevine.example/defaults: {{ quote . }}
+    {{- end }}
     {{- with .Values.controller.allow }}
     grapevine.example/allow: {{ join "," . | quote }}
     {{- end }}

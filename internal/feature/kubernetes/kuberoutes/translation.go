@@ -87,6 +87,8 @@ type Output struct {
 	GatewayHosts map[string]string
 	// Relaxations describe the protections that an administrator has switched off, each in one short sentence.
 	Relaxations []string
+	// Differences say where an Ingress lacks a default of ingress-nginx. Only the preview shows them.
+	Differences []Event
 }
 
 // Key is a key that the store must have.

@@ -39,7 +39,7 @@ func (t *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
 	return kuberoutes.Output{
 		Keys:     slices.Concat(a.Keys, gatewayapi.ProtectIngresses(b.Keys, a.GatewayHosts)),
 		Statuses: slices.Concat(a.Statuses, b.Statuses), Events: slices.Concat(a.Events, b.Events),
-		GatewayHosts: a.GatewayHosts, Relaxations: slices.Concat(a.Relaxations, b.Relaxations),
+		GatewayHosts: a.GatewayHosts, Relaxations: slices.Concat(a.Relaxations, b.Relaxations), Differences: b.Differences,
 	}
 }
 

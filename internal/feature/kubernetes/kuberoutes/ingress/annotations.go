@@ -135,10 +135,19 @@ func (a *annotations) ranges(name, former string) (ranges []spec.CIDR) {
 	_, presentBefore := a.rest[prefix+former]
 	for _, word := range list[string](cmp.Or(a.take(name), a.take(former))) {
 		var r spec.CIDR
-		if err := r.UnmarshalText([]byte(word)); err != nil {
+		err := r.UnmarshalText([]byte(word))
+		network, hasHostBits := nginxconf.PrefixOf(word)
+		switch {
+		case err == nil:
+		case hasHostBits:
+			r = spec.CIDR(network.String())
+			a.warn(reasonIgnored, "%s: the last bits of %.60q have no effect, so it means %s", name, word, r)
+		default:
 			a.close("%s: %.60q %v", name, word, err)
 		}
-		ranges = append(ranges, r)
+		if !slices.Contains(ranges, r) {
+			ranges = append(ranges, r)
+		}
 	}
 	if ranges == nil && (present || presentBefore) {
 		a.close("%s is empty", name)

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/internal/base/escape"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/internal/oldproxy"
 )
 
 // Annotations of an IngressClass, which only the cluster's administrator can write.
@@ -16,6 +17,8 @@ const (
 	Allow = "grapevine.example/allow"
 	// DefaultCertificate names a Secret, as NAMESPACE/NAME, for the hosts that have no certificate.
 	DefaultCertificate = "grapevine.example/default-certificate"
+	// Defaults names the controller whose defaults the Ingresses get. It permits nothing.
+	Defaults = "grapevine.example/defaults"
 )
 
 // The words of Allow.
@@ -34,6 +37,31 @@ var relaxations = map[string]string{
 func (c *Class) allows(word string) bool {
 	return slices.Contains(words(c.Metadata.Annotations[Allow]), word)
 }
+
+const ingressNginx = "ingress-nginx" // the value of Defaults
+
+func (c *Class) defaults() oldproxy.Defaults {
+	if c.Metadata.Annotations[Defaults] == ingressNginx {
+		return oldproxy.IngressNginx
+	}
+	return oldproxy.Defaults{}
+}
+
+// differs records that a path would behave differently with the defaults of ingress-nginx, if the Ingress is meant for that
+// controller.
+func (i *item) differs(text string) {
+	isForNginx := i.ClassName() == "" || strings.Contains(i.ClassName(), "nginx")
+	for name := range i.Metadata.Annotations {
+		isForNginx = isForNginx || strings.HasPrefix(name, prefix)
+	}
+	if isForNginx && i.class.defaults() != oldproxy.IngressNginx && !slices.Contains(i.differences, text) {
+		i.differences = append(i.differences, text)
+		i.t.out.Differences = append(i.t.out.Differences, kuberoutes.Event{Kind: Ingresses, Object: i.Ingress, Message: text})
+	}
+}
+
+// DefaultsAdvice says how to remove the differences in the output of a translation.
+const DefaultsAdvice = "for the defaults of ingress-nginx, give the IngressClass the annotation " + Defaults + ": " + ingressNginx
 
 // needs returns the end of a message about something that an administrator can allow.
 func needs(word string) string {
@@ -56,6 +84,9 @@ func (t *translation) readClasses() {
 			} else {
 				warn("%s: %.60q is not one of %s, %s and %s", Allow, word, externalName, foreignAuth, unverifiedTLS)
 			}
+		}
+		if value := c.Metadata.Annotations[Defaults]; value != "" && value != ingressNginx {
+			warn("%s: %.60q is not %s", Defaults, value, ingressNginx)
 		}
 		reference := c.Metadata.Annotations[DefaultCertificate]
 		if reference == "" || t.hasDefaultCertificate {

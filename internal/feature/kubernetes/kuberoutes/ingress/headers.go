@@ -9,12 +9,14 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/nginxconf"
+	"grapevine/internal/oldproxy"
 )
 
 // headerChange sets a header. An empty value removes it, unless it is appended.
 type headerChange struct {
 	from, name, value string // from is the annotation
 	appends           bool
+	onlySuccess       bool // in ingress-nginx
 }
 
 func (c headerChange) header() spec.HeaderName {
@@ -25,11 +27,12 @@ func (c headerChange) isOfConnection() bool { return nginxconf.IsOfConnection(c.
 
 // valueOf returns the value of a header for the requests of a path.
 func (b *builder) valueOf(c headerChange) (spec.RequestText, error) {
-	var more map[string]string
-	if b.path.item.settings.route.Credentials != nil { // otherwise nginx takes a name that nobody has checked
-		more = map[string]string{"remote_user": "{caller}"}
+	for _, header := range nginxconf.HeadersIn(c.value) {
+		if oldproxy.IsIdentity(header) {
+			b.path.item.warn(reasonIgnored, "%s: "+oldproxy.IdentityRemoved, c.from, header)
+		}
 	}
-	text, missing := nginxconf.RequestText(b.expand(c.value), more)
+	text, missing := nginxconf.RequestText(b.expand(c.value), nginxconf.WithUser(nil, b.path.item.settings.route.Credentials))
 	switch {
 	case refersToSecret(string(text)):
 		return "", fmt.Errorf("%s: the header %.100s %w", c.from, c.name, errSecret)
@@ -59,7 +62,7 @@ func (b *builder) changeHeaders(s *settings, forwards bool) (err error) {
 	if t.Request, err = b.headerChanges(slices.Concat(overwritten, server.request, own.request)); err != nil {
 		return err
 	}
-	if t.Response, err = b.headerChanges(slices.Concat(hidden, server.response, own.response, added)); err != nil {
+	if t.Response, err = b.headerChanges(slices.Concat(hidden, b.hsts(), server.response, own.response, added)); err != nil {
 		return err
 	}
 	if !forwards {
@@ -77,46 +80,43 @@ func (b *builder) headerChanges(all []headerChange) (*spec.HeaderChanges, error)
 	if len(all) == 0 {
 		return nil, nil
 	}
-	h := &spec.HeaderChanges{Set: map[spec.HeaderName]spec.HeaderValue{}, Append: map[spec.HeaderName]spec.HeaderValue{}, FromRequest: map[spec.HeaderName]spec.RequestText{}}
+	h, i := new(spec.HeaderChanges), b.path.item
 	for _, c := range all {
 		text, err := b.valueOf(c)
 		if err != nil {
 			return nil, err
 		}
-		name, value := c.header(), spec.HeaderValue(strings.TrimSpace(b.expand(c.value)))
-		isConstant := !nginxconf.HasVariable(string(value))
-		if c.appends && value == "" {
+		change := oldproxy.HeaderChange{Name: c.name, Value: strings.TrimSpace(b.expand(c.value))}
+		if c.appends && change.Value == "" {
 			continue
 		}
-		if c.appends && isConstant && name != "Content-Type" {
-			before := h.Append[name]
-			if before != "" && name == "Set-Cookie" {
-				return nil, fmt.Errorf("%s: add_header can add only one cookie", c.from)
-			}
-			h.Append[name] = spec.HeaderValue(strings.TrimPrefix(string(before+", "+value), ", "))
-			continue
+		if nginxconf.HasVariable(change.Value) {
+			change.Value, change.FromRequest = string(text), true
 		}
-		delete(h.Set, name)
-		delete(h.Append, name)
-		delete(h.FromRequest, name)
-		h.Remove = slices.DeleteFunc(h.Remove, func(other spec.HeaderName) bool { return other == name })
-		switch {
-		case value == "":
-			h.Remove = append(h.Remove, name)
-		case isConstant:
-			h.Set[name] = value
-		default:
-			h.FromRequest[name] = text
+		change.Append = c.appends && !change.FromRequest && c.header() != "Content-Type"
+		if change.Append && c.header() == "Set-Cookie" && h.Append["Set-Cookie"] != "" {
+			return nil, fmt.Errorf("%s: add_header can add only one cookie", c.from)
 		}
-	}
-	if len(h.Set) == 0 {
-		h.Set = nil
-	}
-	if len(h.Append) == 0 {
-		h.Append = nil
-	}
-	if len(h.FromRequest) == 0 {
-		h.FromRequest = nil
+		if c.onlySuccess {
+			i.differs("errors also get the headers of add_header")
+			change.OnlySuccess = i.class.defaults().AddsOnlyToSuccesses
+		}
+		if !change.AddTo(h) {
+			i.warn(reasonIgnored, "%s: errors get all values of %.100s, because it also has a change for all responses", c.from, c.name)
+		}
 	}
 	return h, nil
+}
+
+// hsts returns the default header of a host with a certificate. Browsers ignore it over plain HTTP (RFC 6797 §8.1).
+func (b *builder) hsts() []headerChange {
+	if !b.secure {
+		return nil
+	}
+	i := b.path.item
+	i.differs("responses have no Strict-Transport-Security (HSTS), unless gateway/config/https has hsts")
+	if value := i.class.defaults().HSTS; value != "" {
+		return []headerChange{{name: "Strict-Transport-Security", value: value}}
+	}
+	return nil
 }

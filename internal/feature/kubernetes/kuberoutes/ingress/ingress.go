@@ -58,6 +58,8 @@ type item struct {
 	closed   string // the first reason why all its paths respond with 503, or ""
 	said     []string
 	derived  []string // the hosts of server-alias and from-to-www-redirect that it has got
+
+	differences []string // see differs
 }
 
 // Translate depends only on in.

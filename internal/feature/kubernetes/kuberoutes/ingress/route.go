@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/internal/oldproxy"
 )
 
 // challenges is the prefix of ACME's paths, which must work before a host has a certificate.
@@ -71,6 +72,7 @@ func (b *builder) serve() error {
 			return err
 		}
 		b.split()
+		b.applyDefaults()
 	}
 	if *r.Limits == (spec.Limits{}) {
 		r.Limits, r.UnlimitedClients = nil, nil
@@ -78,14 +80,29 @@ func (b *builder) serve() error {
 	return b.changeHeaders(s, !answered && p.backend != nil)
 }
 
+// applyDefaults completes a route that forwards requests.
+func (b *builder) applyDefaults() {
+	i, other := b.path.item, *b.route
+	oldproxy.IngressNginx.Apply(&other)
+	if other.Timeout != b.route.Timeout {
+		i.differs("the timeout for a response is that of gateway/config/timeouts, by default 30s in place of 60s")
+	}
+	if other.PathPolicy != b.route.PathPolicy {
+		i.differs("repeated slashes in paths are merged")
+	}
+	defaults := i.class.defaults()
+	defaults.ForwardsProbes = false // match has decided it, also for the routes that only respond
+	defaults.Apply(b.route)
+}
+
 // protect adds the checks and limits.
 func (b *builder) protect(s *settings) error {
 	p, r := b.path, b.route
 	r.IPAllowList, r.IPDenyList, r.CORS = s.route.IPAllowList, s.route.IPDenyList, s.route.CORS
 	r.Limits, r.UnlimitedClients = &spec.Limits{MaxConcurrentPerClient: s.route.Limits.MaxConcurrentPerClient}, s.route.UnlimitedClients
-	for n, policy := range s.rates { // the paths of an Ingress count together
+	for _, policy := range s.rates { // the paths of an Ingress count together
 		id := kuberoutes.ID("ing", p.item.ref.Namespace, p.item.ref.Name, policy.Window.String())
-		*[]*spec.Name{&r.Limits.Rate, &r.Limits.SecondRate}[n] = spec.Name(id)
+		oldproxy.AddRate(r.Limits, spec.Name(id)) // there are at most two
 		if err := b.add(p.item, "gateway/policies/"+id, policy); err != nil {
 			return err
 		}

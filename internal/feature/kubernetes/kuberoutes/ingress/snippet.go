@@ -77,6 +77,12 @@ func (a *annotations) parseSnippet(annotation string) *snippet {
 		return nil
 	}
 	for _, d := range directives[:min(len(directives), maxDirectives)] {
+		if isHarmless(d) {
+			if !nginxconf.IsTuning(d.Name) && (nginxconf.Advice(d.Name, d.Args) != "" || onlyImported.MatchString(d.Name)) {
+				a.warn(reasonIgnored, "%s: line %d: %s is not supported, and has no effect", annotation, d.Line, d.Name)
+			}
+			continue
+		}
 		if err := s.add(annotation, d, &work); err != nil {
 			a.close("%s: line %d: %.60s %v", annotation, d.Line, d.Name, err)
 			return nil
@@ -87,6 +93,16 @@ func (a *annotations) parseSnippet(annotation string) *snippet {
 		return nil
 	}
 	return s
+}
+
+// onlyImported matches the directives that can't restrict access, and that only the import of nginx's files converts.
+var onlyImported = regexp.MustCompile(`^(gzip\w*|default_type|proxy_redirect|(proxy|grpc)_(read_timeout|next_upstream(_tries)?))$`)
+
+// isHarmless reports whether a snippet can be served without a directive. If a ; is missing, the arguments could contain
+// another directive.
+func isHarmless(d *nginxconf.Directive) bool {
+	isDirective := func(word string) bool { return arities[word] != [2]int{} }
+	return (nginxconf.IsHarmless(d.Name) || onlyImported.MatchString(d.Name)) && !d.IsBlock && !slices.ContainsFunc(d.Args, isDirective)
 }
 
 // arities has the directives that are translated, with their least and greatest number of arguments.
@@ -102,7 +118,7 @@ func (s *snippet) add(annotation string, d *nginxconf.Directive, work *budget) e
 	arity, known := arities[d.Name]
 	switch {
 	case !known || d.IsBlock || annotation == "auth-snippet" && d.Name != "proxy_set_header":
-		return errors.New("is not supported; a snippet may only set or remove headers, and have return, rewrite, allow and deny")
+		return errors.New("is not supported; a snippet may only tune nginx, set or remove headers, and have return, rewrite, allow and deny")
 	case len(d.Args) < arity[0] || len(d.Args) > arity[1]:
 		return errors.New("has too few or too many arguments: is a ; missing?")
 	case slices.ContainsFunc(d.Args, refersToSecret):
@@ -120,6 +136,7 @@ func (s *snippet) add(annotation string, d *nginxconf.Directive, work *budget) e
 		s.passed = append(s.passed, change.header())
 	case "add_header":
 		change.appends = true
+		change.onlySuccess = len(d.Args) < 3
 		s.added = append(s.added, change)
 	case "allow", "deny":
 		s.rules = append(s.rules, addressRule{d.Name == "allow", d.Args[0]})
