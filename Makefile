@@ -23,7 +23,7 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp protocols seeds vulnerabilities vet-tool
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool
 
 HELP  = Everyday: help build run demo test lint fmt generate clean;
 HELP += Further tests: test-slow race fronts portable allocs fuzz seeds long chaos check vulnerabilities servers;
@@ -73,7 +73,19 @@ test: programs ## all packages in their short form, in a few minutes: what to wa
 	cd tools && $(GO) test -count=1 ./... # not cached, because it reads files outside its module
 
 test-slow: programs ## the packages with tests that make test skips: real browsers, large clusters and the earlier releases
-	GRAPEVINE_RELEASES=1 $(RUN_TESTS) $(filter $(SLOW),$(SLOWEST)) $(SLOW)
+	@GRAPEVINE_RELEASES=1 $(MAKE) -j3 -k slow-first-half slow-second-half slow-others
+
+# On one processor, the tests of whole clusters would take longer than all others together.
+slow-first-half:
+	$(RUN_TESTS) -run '$(FIRST_HALF)' ./agent/agenttest
+
+slow-second-half:
+	$(RUN_TESTS) -skip '$(FIRST_HALF)' ./agent/agenttest
+
+slow-others:
+	$(RUN_TESTS) -p 2 $(filter-out ./agent/agenttest,$(filter $(SLOW),$(SLOWEST)) $(SLOW))
+
+FIRST_HALF = ^Test[A-L]
 
 SLOW = $(shell grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|without -short' --include='*_test.go' . | xargs -n1 dirname | sort -u)
 
