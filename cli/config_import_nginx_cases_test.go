@@ -93,6 +93,15 @@ func TestImportOfNginxSites(t *testing.T) {
 				"server { server_name a.test; root DIR; location / { limit_req zone=one burst=5 nodelay; limit_req zone=all burst=1 nodelay; } }",
 			requests: []string{"GET http://a.test/x => 404", "GET http://a.test/x => 404", "GET http://a.test/x => 429"},
 		},
+		"requests above the limit of one client don't use up the limit of all": {
+			site: "limit_req_zone $http_x_a zone=one:1m rate=1r/m; limit_req_zone $binary_remote_addr zone=own:1m rate=9r/s;" +
+				"server { location / { limit_req zone=one; limit_req zone=own;" + passToA + "} }",
+			texts: []string{"rate: own\n", "secondRate: one\n"},
+		},
+		"an index has the Cache-Control of its location": {
+			site:  "server { root DIR; location / { try_files $uri $uri/ /index.html; } location = /index.html { add_header Cache-Control no-store; } }",
+			texts: []string{"pageCacheControl: no-store", "fallbackForAll: true", "!requested by its name", "!all indexes"},
+		},
 		"a header for an identity has a notice, and is not passed": {
 			site:  "server { server_name a.test; location / { proxy_set_header X-Tenant-Id $http_x_tenant_id;" + passToA + "} }",
 			texts: []string{"removes the client's X-Tenant-Id", "!passHeaders"},

@@ -74,9 +74,6 @@ var knownDifferences = []struct {
 		isSites := c.want.backend != nil && strings.Contains(c.site, "server_name "+c.url().Host+";") && !c.isSecondPort
 		c.accept(c.url().Path == "/health" && !isOwn && !isSites && (strings.Contains(c.got.body, "alive") || c.method() != "GET"))
 	}},
-	{"also if `try_files` lacks `$uri/`", func(c *comparison) {
-		c.accept(c.hasPassed("try_files $uri =404") && c.want.status == 404 && (c.got.status == 301 || strings.HasSuffix(c.url().Path, "/") && c.isFile()))
-	}},
 	{"without applying `rewrite` again", func(c *comparison) {
 		c.accept(strings.HasSuffix(c.url().Path, "/") && c.isFile() && len(c.passed) > 1 && c.passed[0] == c.passed[1] && strings.Contains(c.passed[0], "rewrite"))
 	}},

@@ -92,7 +92,7 @@ func (g *nginxGenerator) location(written string) {
 			content = g.one("return 301 /s/$1;", "return 302 https://c.test/$1/x$is_args$args;")
 		}
 	case 1, 2:
-		content = g.one("", "root DIR/other;", "try_files $uri =404;", "try_files $uri $uri/ =404;", "try_files $uri $uri/ /index.html;", "index f.txt;",
+		content = g.one("", "root DIR/other;", "try_files $uri =404;", "try_files $uri $uri/ =404;", "try_files $uri $uri/ /index.html;", "try_files $uri /index.html;", "index f.txt;",
 			"try_files $uri @app;", "try_files $uri $uri/ @app;", "try_files /dev/null @app;", "try_files /a$uri @app;", "error_page 404 = @app;",
 			"rewrite ^/a/(.*)$ /s/$1 break;", "if (!-f $request_filename) { proxy_pass http://a.invalid; }")
 		if slash := map[bool]string{true: "/"}[strings.HasSuffix(path, "/")]; isPrefix && g.IntN(3) == 0 {

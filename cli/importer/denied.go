@@ -41,7 +41,13 @@ func (b *Builder) shareDenied(routes []*Route) {
 		}
 	}
 	from := listing[0].From
-	if len(shared)*len(listing) <= maxCopiedRanges || !b.Add("config", "access", &spec.Access{IPDenyList: shared}, from) {
+	if len(shared)*len(listing) <= maxCopiedRanges {
+		if len(listing[0].denied)*len(listing) > maxCopiedRanges {
+			b.Note(from, "each route has its own list of denied addresses, because some location admits them; one list in config.access would be much smaller")
+		}
+		return
+	}
+	if !b.Add("config", "access", &spec.Access{IPDenyList: shared}, from) {
 		return
 	}
 	b.Note(from, "the %d ranges that all sites deny are in config.access, which also applies to redirects, fixed responses and your other routes", len(shared))

@@ -53,6 +53,9 @@ func newFiles(r *spec.Route, s *spec.Static, locate func(path string) Location) 
 		cacheControl: []byte(cmp.Or(s.CacheControl, noCache)), precompressed: s.Precompressed == nil || *s.Precompressed,
 		pageControl: []byte(cmp.Or(s.PageCacheControl, noCache)), fallbackForAll: s.FallbackForAll,
 	}
+	if s.NoIndex {
+		f.index = ""
+	}
 	if len(s.Headers) > 0 {
 		f.headers = action.NewHeaders(&spec.HeaderChanges{Append: s.Headers})
 	}

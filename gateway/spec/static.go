@@ -22,6 +22,7 @@ type Static struct {
 	Headers      map[HeaderName]HeaderValue `json:"headers,omitzero" owner:"none" since:"3" doc:"further headers of the files, which errors and the responses of backends don't get"`
 
 	PageCacheControl HeaderValue `json:"pageCacheControl,omitzero" owner:"none" since:"4" default:"no-cache" doc:"Cache-Control of index and fallback"`
+	NoIndex          bool        `json:"noIndex,omitzero" owner:"none" since:"4" doc:"a directory counts as a missing file, in place of being served by its index"`
 	FallbackForAll   bool        `json:"fallbackForAll,omitzero" owner:"none" since:"4" doc:"every request for a missing file outside apiPrefixes gets the fallback, not only page views of browsers"`
 }
 
@@ -44,6 +45,7 @@ func (s *Static) check(c *checks) {
 		{"apiPrefixes", s.APIPrefixes != nil},
 		{"precompressed", s.Precompressed != nil},
 		{"removePrefix", s.RemovePrefix != ""},
+		{"noIndex", s.NoIndex},
 		{"pageCacheControl", s.PageCacheControl != ""},
 	} {
 		if s.File != "" && f.given {
@@ -61,6 +63,7 @@ func (s *Static) check(c *checks) {
 	if problem := cacheControlProblem(string(s.PageCacheControl)); problem != "" {
 		c.fault("pageCacheControl", "%s", problem)
 	}
+	c.exclusive(choice{"index", s.Index != ""}, choice{"noIndex", s.NoIndex})
 	if s.FallbackForAll && s.Fallback == "" {
 		c.fault("fallbackForAll", "needs fallback")
 	}

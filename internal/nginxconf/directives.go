@@ -46,7 +46,7 @@ var (
 		"ssl_protocols": {"TLSv1.2 TLSv1.3", "TLSv1.3 TLSv1.2", "TLSv1.2"}, "limit_req_status": {"429"}, "limit_conn_status": {"503"}, "real_ip_recursive": {"on"},
 		"proxy_cookie_path": {"off"}, "proxy_cookie_domain": {"off"}, "proxy_cookie_flags": {"off"}, "proxy_cache_min_uses": {"1"}, "merge_slashes": {"on"},
 		"absolute_redirect": {"off"}, "port_in_redirect": {"off"}, "server_name_in_redirect": {"off"}, "underscores_in_headers": {"on"},
-		"proxy_force_ranges": {"off"}, "proxy_ignore_client_abort": {"off"},
+		"proxy_send_timeout": {"60", "60s", "1m"}, "send_timeout": {"60", "60s", "1m"}, "proxy_force_ranges": {"off"}, "proxy_ignore_client_abort": {"off"},
 	}
 )
 

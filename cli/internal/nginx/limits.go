@@ -29,9 +29,24 @@ func (c *converter) limit(r *route) {
 
 var rateSyntax = regexp.MustCompile(`^([1-9]\d{0,8})r/([sm])$`)
 
-// limitRate converts the directives limit_req of a location.
+// limitRate converts the directives limit_req of a location. A request that the second limit rejects has counted for the
+// first, so a limit that clients share comes last, and otherwise the higher rate.
 func (c *converter) limitRate(r *route, limits []*directive) {
-	for _, d := range limits {
+	rank := func(d *directive) (rank int64) {
+		zone := c.zone("limit_req_zone", d.parameter("zone"))
+		if zone == nil {
+			return 0
+		}
+		if rate := rateSyntax.FindStringSubmatch(zone.parameter("rate")); rate != nil {
+			rank, _ = strconv.ParseInt(rate[1], 10, 64)
+			rank *= map[string]int64{"s": 60, "m": 1}[rate[2]]
+		}
+		if by, _ := r.keyOf(zone); by != "client" {
+			rank += 1 << 40
+		}
+		return rank
+	}
+	for _, d := range slices.SortedStableFunc(slices.Values(limits), func(a, b *directive) int { return cmp.Compare(rank(a), rank(b)) }) {
 		c.addRate(r, d)
 	}
 }

@@ -254,7 +254,12 @@ func (c *converter) shareProbes(all []*listener) {
 	differs := func(l *listener) bool {
 		return l.settings.Probes == nil || !reflect.DeepEqual(l.settings.Probes, all[0].settings.Probes)
 	}
-	if len(all) == 0 || slices.ContainsFunc(all, differs) || !c.Add("config", "ready", &spec.Ready{Paths: all[0].settings.Probes}, all[0].Node) {
+	if len(all) == 0 || slices.ContainsFunc(all, differs) {
+		return
+	}
+	ready := &spec.Ready{Paths: all[0].settings.Probes}
+	ready.Description = "The site receives the other paths of probes, such as /health. Probe the gateway at these."
+	if !c.Add("config", "ready", ready, all[0].Node) {
 		return
 	}
 	for _, l := range all {

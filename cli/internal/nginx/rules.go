@@ -237,7 +237,6 @@ func (c *converter) serveProbePaths(s *site, built map[*rule]*route) {
 	}
 	for _, l := range s.listeners {
 		l.settings.Probes = &probes
-		c.Note(s.Node, "on the listener %s, the gateway answers only these probes itself: %v", l.name, slices.Concat(probes.Live, probes.Ready, probes.Startup))
 	}
 }
 

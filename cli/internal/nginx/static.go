@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -28,14 +29,16 @@ type disk struct{ prefix, directory string }
 
 func (d disk) file(name string) string { return d.directory + strings.TrimPrefix(name, d.prefix) }
 
+var fileExtension = regexp.MustCompile(`.\.[a-zA-Z]\w*$`)
+
 // isFile reports whether the directory is one file. If it doesn't exist, the extensions of both names decide.
 func (d disk) isFile() bool {
 	info, err := os.Stat(d.directory)
 	if err == nil {
 		return !info.IsDir()
 	}
-	isHidden := strings.HasPrefix(path.Base(d.prefix), ".")
-	return !isHidden && path.Ext(d.prefix) != "" && path.Ext(d.directory) != ""
+	extension := path.Ext(d.prefix)
+	return fileExtension.MatchString(path.Base(d.prefix)) && path.Ext(d.directory) == extension
 }
 
 // before returns the mapping for the paths as they were before a move. ok is false if it leaves the mapped paths.
@@ -149,7 +152,8 @@ func (c *converter) place(r *route, f flow, tried files) *spec.Static {
 		return &spec.Static{File: single}
 	}
 	index := cmp.Or(tried.index, c.index(r, f))
-	s, ok := r.paths.place(d, index, false)
+	lacksDirectories := r.files == nil && tried.from != nil && !tried.directories
+	s, ok := r.paths.place(d, index, lacksDirectories && r.paths.kind == exact && strings.HasSuffix(r.paths.text, "/"))
 	if tried.fallback != "" {
 		page := c.fallback(r, f, tried)
 		if s.Directory == "" || !strings.HasPrefix(page, s.Directory+"/") {
@@ -172,8 +176,12 @@ func (c *converter) place(r *route, f flow, tried files) *spec.Static {
 	if s.Directory != "" && (index != spec.DefaultIndex || r.files != nil) && (tried.directories || r.files == nil) {
 		s.Index = index
 	}
-	if s.Directory != "" && (r.files == nil || s.Index != "") {
-		c.cachePages(s, f, tried, index)
+	s.NoIndex = s.Directory != "" && lacksDirectories
+	if s.Directory != "" && (tried.directories || s.Fallback != "") {
+		c.cachePages(r, s, f, tried, index)
+	}
+	if extension := path.Ext(r.paths.text); s.File != "" && extension != "" && extension != path.Ext(s.File) {
+		c.Note(root.Node, "the type follows from the file's extension, not the URL's; set Content-Type in transforms.response.set of the route")
 	}
 	for _, name := range []string{"default_type", "types"} {
 		if d := f.at.own[name]; d != nil && f.at.Name != "server" && !strings.Contains(f.at.written, "acme-challenge") {
@@ -185,18 +193,18 @@ func (c *converter) place(r *route, f flow, tried files) *spec.Static {
 
 // cachePages sets the Cache-Control of the fallback and of indexes. nginx chooses a location for these files again,
 // unless try_files has found them.
-func (c *converter) cachePages(s *spec.Static, f flow, tried files, index string) {
+func (c *converter) cachePages(r *route, s *spec.Static, f flow, tried files, index string) {
 	page := f
-	if tried.index == "" && strings.HasPrefix(f.current().text, "/") {
+	switch {
+	case tried.fallback != "":
+		page = f.fallbackPage(tried)
+	case tried.index == "" && strings.HasPrefix(f.current().text, "/"):
 		page.at = f.site.find(strings.TrimSuffix(f.current().text, "/") + "/" + index)
 	}
-	caching := c.cacheControl(page)
-	if tried.fallback != "" {
-		ofIndex := caching
-		caching = c.cacheControl(f.fallbackPage(tried))
-		if tried.directories && ofIndex != "" && ofIndex != caching {
-			c.Note(tried.from.Node, "indexes have the Cache-Control of the fallback, not %s", ofIndex)
-		}
+	own, caching := c.cacheControl(f), c.cacheControl(page)
+	mayCache := caching != "" && !strings.Contains(caching, "no-")
+	if tried.directories && r.paths.kind != exact && own != caching && (own != "" || mayCache) {
+		c.Note(f.at.Node, "all indexes have the Cache-Control of the location in line %d: %s", page.at.Line, cmp.Or(caching, "no-cache"))
 	}
 	switch {
 	case caching == "" || caching == "no-cache":
@@ -266,7 +274,7 @@ func (c *converter) checkIndex(f flow) flow {
 // the route's first index and its fallback, whose Cache-Control is converted.
 func (c *converter) noteHeaders(f flow, other location, file string, isMain bool) {
 	differs := other.differsIn(f.at.scope, "add_header", "expires")
-	if isMain && c.cacheControl(f) == "" {
+	if isMain {
 		others := func(s *scope) []*directive {
 			return slices.DeleteFunc(slices.Clone(s.all("add_header")), f.isCacheControl)
 		}

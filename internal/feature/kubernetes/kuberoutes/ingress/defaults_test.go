@@ -75,6 +75,10 @@ func translateWithDefaults(t *testing.T, selected bool, annotations string) (rou
 func TestAnnotationsPrecedeTheDefaults(t *testing.T) {
 	route, _ := translateWithDefaults(t, true, "proxy-read-timeout=5\nrewrite-target=/x\nconfiguration-snippet=more_set_headers 'Strict-Transport-Security: max-age=1';")
 	testutil.Contains(t, route, `"timeout":"5s"`, `"Strict-Transport-Security":"max-age=1"`)
+	added, _ := translateWithDefaults(t, true, "configuration-snippet=add_header Strict-Transport-Security max-age=1;")
+	if strings.Contains(added, "31536000") {
+		t.Errorf("browsers would use the default, which comes first: %s", added)
+	}
 	if strings.Contains(route, "emptySegment") {
 		t.Errorf("nginx merges the slashes of a path that it rewrites, but got %s", route)
 	}

@@ -62,7 +62,7 @@ func (b *builder) changeHeaders(s *settings, forwards bool) (err error) {
 	if t.Request, err = b.headerChanges(slices.Concat(overwritten, server.request, own.request)); err != nil {
 		return err
 	}
-	if t.Response, err = b.headerChanges(slices.Concat(hidden, b.hsts(), server.response, own.response, added)); err != nil {
+	if t.Response, err = b.headerChanges(slices.Concat(hidden, b.hsts(added), server.response, own.response, added)); err != nil {
 		return err
 	}
 	if !forwards {
@@ -109,14 +109,15 @@ func (b *builder) headerChanges(all []headerChange) (*spec.HeaderChanges, error)
 }
 
 // hsts returns the default header of a host with a certificate. Browsers ignore it over plain HTTP (RFC 6797 §8.1).
-func (b *builder) hsts() []headerChange {
-	if !b.secure {
+func (b *builder) hsts(added []headerChange) []headerChange {
+	const name = "Strict-Transport-Security"
+	if !b.secure || slices.ContainsFunc(added, func(c headerChange) bool { return c.header() == name }) {
 		return nil
 	}
 	i := b.path.item
 	i.differs("responses have no Strict-Transport-Security (HSTS), unless gateway/config/https has hsts")
 	if value := i.class.defaults().HSTS; value != "" {
-		return []headerChange{{name: "Strict-Transport-Security", value: value}}
+		return []headerChange{{name: name, value: value}}
 	}
 	return nil
 }

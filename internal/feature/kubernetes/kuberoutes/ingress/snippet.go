@@ -98,11 +98,20 @@ func (a *annotations) parseSnippet(annotation string) *snippet {
 // onlyImported matches the directives that can't restrict access, and that only the import of nginx's files converts.
 var onlyImported = regexp.MustCompile(`^(gzip\w*|default_type|proxy_redirect|(proxy|grpc)_(read_timeout|next_upstream(_tries)?))$`)
 
+var (
+	// directiveName matches the arguments that may be the name of a directive, and knownValue the exceptions.
+	directiveName = regexp.MustCompile(`^([a-z]+(_[a-z0-9]+)+|allow|deny|return|rewrite|internal|satisfy|include|set|root|alias|break)$`)
+	knownValue    = regexp.MustCompile(`^(http_\d+|invalid_header|non_idempotent|no_last_modified|no_etag)$`)
+)
+
 // isHarmless reports whether a snippet can be served without a directive. If a ; is missing, the arguments could contain
 // another directive.
 func isHarmless(d *nginxconf.Directive) bool {
-	isDirective := func(word string) bool { return arities[word] != [2]int{} }
-	return (nginxconf.IsHarmless(d.Name) || onlyImported.MatchString(d.Name)) && !d.IsBlock && !slices.ContainsFunc(d.Args, isDirective)
+	isDirective := func(word string) bool { return directiveName.MatchString(word) && !knownValue.MatchString(word) }
+	if d.IsBlock || strings.Contains(d.Name, "_lua") || slices.ContainsFunc(d.Args, isDirective) {
+		return false
+	}
+	return nginxconf.IsHarmless(d.Name) || onlyImported.MatchString(d.Name)
 }
 
 // arities has the directives that are translated, with their least and greatest number of arguments.

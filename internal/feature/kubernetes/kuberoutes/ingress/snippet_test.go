@@ -36,7 +36,8 @@ func TestSnippetThatIsNotTranslatedCloses(t *testing.T) {
 		"content_by_lua_block { }": "content_by_lua_block", "add_header A secret:key;": "secret", `add_header A "Bearer secret:$namespace";`: "secret",
 		"add_header A $ssl_client_cert;": "$ssl_client_cert", "add_header A $remote_user;": "$remote_user", "return 200 $host;": "$host",
 		"rewrite ^/p(.*) /admin$1 last;": "rewrite", "return 302 https://$arg_to;": "arg_to", "more_set_headers -s 404 'A: b';": "more_set_headers",
-		"proxy_buffering off deny all;": "proxy_buffering", "deny all": "add ;", "deny nobody;": "nobody", "add_header A b deny all;": "too many", "} server { deny all;": "unexpected }",
+		"proxy_buffering off deny all;": "proxy_buffering", "gzip on auth_basic x;": "gzip", "gzip on internal;": "gzip", "log_by_lua_file a;": "log_by_lua_file",
+		"deny all": "add ;", "deny nobody;": "nobody", "add_header A b deny all;": "too many", "} server { deny all;": "unexpected }",
 		strings.Repeat("deny all;", maxDirectives+1): "more than 200", strings.Repeat("#", maxSnippet+1): "64 KiB",
 	} {
 		for annotation, others := range map[string]string{"configuration-snippet": "a/one", "server-snippet": "503"} {
