@@ -115,7 +115,9 @@ func TestShutdownDoesNotWaitLongForAClientThatIsGone(t *testing.T) {
 			time.Sleep(idleFor)
 			router.down.Store(true)
 			began := time.Now()
-			if err := s.Shutdown(t.Context()); err != nil || time.Since(began).Truncate(time.Second) != want {
+			err = s.Shutdown(t.Context())
+			// The wait begins with the first packet that the client misses, whose time varies.
+			if took := time.Since(began); err != nil || took < want || took > want+2*time.Second {
 				t.Errorf("idle for %v: took %v, want %v: %v", idleFor, time.Since(began), want, err)
 			}
 		})

@@ -282,6 +282,10 @@ func settle(t *rapid.T, value any) {
 		if v.MaxConnections == 0 && v.MaxConcurrent == 0 {
 			v.Queue = nil
 		}
+	case *Queue:
+		if v.OwnerRegion != "" {
+			v.Scope = "cluster"
+		}
 	case *Discover:
 		one := []Discover{{Kubernetes: &KubernetesService{"shop", "web", "80"}}, {DNS: &DNSService{"_a._tcp.b"}}, {Consul: &ConsulService{Service: "web"}}}
 		scheme := v.Scheme
@@ -444,6 +448,7 @@ func settleHeaders(h *HeaderChanges) {
 	})
 	h.Remove = slices.DeleteFunc(h.Remove, func(name HeaderName) bool { return set[cgiName(name)] })
 	h.FromRequest = oneText(h.FromRequest)
+	h.OnlySuccess = nil
 }
 
 // oneText keeps one of the texts, under a name that no other change has.
@@ -549,7 +554,7 @@ func settleTarget(t *rapid.T, r *Route) {
 	case 5:
 		r.Static = &Static{File: "/srv/a"}
 		if segments := r.Path.Template().Segments; r.PathRegex != "" || len(segments) > 0 && segments[len(segments)-1].Kind != Literal {
-			r.Static = &Static{Directory: "/srv", Fallback: "index.html", APIPrefixes: []Prefix{"/api"}}
+			r.Static = &Static{Directory: "/srv", Fallback: "index.html", APIPrefixes: []Prefix{"/api"}, FallbackForAll: true, NoIndex: true, PageCacheControl: "no-store"}
 		}
 	default:
 		if !hides {
