@@ -41,6 +41,12 @@ func (d disk) isFile() bool {
 	return fileExtension.MatchString(path.Base(d.prefix)) && path.Ext(d.directory) == extension
 }
 
+// isDirectory reports whether the name or the disk shows that the directory is no file.
+func (d disk) isDirectory() bool {
+	info, err := os.Stat(d.directory)
+	return strings.HasSuffix(d.directory, "/") || (err == nil && info.IsDir())
+}
+
 // before returns the mapping for the paths as they were before a move. ok is false if it leaves the mapped paths.
 func (d disk) before(m move) (_ disk, ok bool) {
 	if m == (move{}) {
@@ -98,7 +104,7 @@ func (p paths) place(d disk, index string, wide bool) (s *spec.Static, ok bool) 
 	case wide:
 	case p.kind == exact && strings.HasSuffix(p.text, "/"):
 		return &spec.Static{File: path.Join(d.file(p.text), index)}, true
-	case p.kind == exact && (path.Ext(d.file(p.text)) != "" || p.text == d.prefix && !strings.HasSuffix(d.directory, "/")):
+	case p.kind == exact && (path.Ext(d.file(p.text)) != "" || (p.text == d.prefix && !d.isDirectory())):
 		return &spec.Static{File: d.file(p.text)}, true
 	case p.kind != exact && hasTemplate:
 		return &spec.Static{Directory: path.Clean(d.file(p.text))}, p.kind == segments || strings.HasSuffix(d.file(p.text), "/")
@@ -243,7 +249,7 @@ func (c *converter) checkIndex(f flow) flow {
 		if f.servesDifferently(other) {
 			return f.closed(from, problem, own+name, other.Line)
 		}
-		c.noteHeaders(f, other, own+name, true)
+		c.noteHeaders(f, other, own+name, f.paths.kind != exact)
 	}
 	for _, l := range f.site.locations {
 		// The text of an expression stands for the directories below it too.
@@ -260,7 +266,7 @@ func (c *converter) checkIndex(f flow) flow {
 		switch {
 		case f.site.find(directory).scope != f.at.locationScope():
 		case !f.servesDifferently(other):
-			c.noteHeaders(f, other, directory+name, directory == own)
+			c.noteHeaders(f, other, directory+name, directory == own && f.paths.kind != exact)
 		case f.rewrite != nil || !f.paths.covers(from, part.paths):
 			return f.closed(from, problem, directory+name, other.Line)
 		default:
