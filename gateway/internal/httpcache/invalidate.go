@@ -33,6 +33,10 @@ func (p *Policy) Invalidate(x *exchange.Exchange) {
 	if x.Request.Method == "MOVE" || x.Request.Method == "COPY" {
 		p.invalidateTransfer(x, own)
 	}
+	// Only WebDAV's ways to name a collection count, because other APIs delete often, and removing members is slow.
+	if x.Request.Method == http.MethodDelete && (strings.HasSuffix(own.Path, "/") || x.Request.Fields.Has("Depth")) {
+		p.invalidateMembers(x, own)
+	}
 }
 
 // resolve returns the location of a URL in a header. ok is false for another host than that of own, because one site
@@ -67,15 +71,20 @@ func (p *Policy) invalidateTransfer(x *exchange.Exchange, own purge.Location) {
 	for _, at := range changed {
 		p.invalidate(at)
 	}
-	// Many backends answer any method with 200. Their clients must not be able to empty the cache.
-	if status := x.Response.Status; status != http.StatusCreated && status != http.StatusNoContent && status != http.StatusMultiStatus {
-		return
-	}
 	if x.Request.Method == "MOVE" {
 		changed = append(changed, own)
 	}
 	// Any of them may be a collection, because clients often omit the slash at its end.
-	for _, at := range changed {
+	p.invalidateMembers(x, changed...)
+}
+
+// invalidateMembers removes all URLs below some collections.
+func (p *Policy) invalidateMembers(x *exchange.Exchange, collections ...purge.Location) {
+	// Many backends answer any method with 200. Their clients must not be able to empty the cache.
+	if status := x.Response.Status; status != http.StatusCreated && status != http.StatusNoContent && status != http.StatusMultiStatus {
+		return
+	}
+	for _, at := range collections {
 		if path := strings.TrimSuffix(at.Path, "/"); path != "" {
 			collection := purge.Location{Host: at.Host, Path: path}.URL() + collectionSuffix
 			exchange.WillBlock(x.Context())
