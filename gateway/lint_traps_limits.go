@@ -17,10 +17,11 @@ func (s *trapSearch) unusedLifetime(r *route) finding {
 	}
 	const problem = "has no effect, because every request has an identity: let the backend send public or s-maxage"
 	hasCredential := own.Credentials != nil || (rule != nil && rule.Mode == spec.ModeRequired)
+	knowsCallers := own.Credentials != nil || rule != nil || own.ClientCertificate != nil // perCaller needs one of these
 	switch {
 	case hasCredential && !own.Cache.PerCaller:
 		return finding{field: "cache.lifetime", problem: problem + ", or set cache.perCaller"}
-	case own.ForwardAuth != nil && !own.Cache.PerCaller:
+	case own.ForwardAuth != nil && (!own.Cache.PerCaller || !knowsCallers):
 		return finding{field: "cache.lifetime", causes: []string{r.planned.Key}, problem: problem}
 	}
 	return finding{}

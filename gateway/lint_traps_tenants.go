@@ -6,25 +6,89 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/kv"
 )
 
 // These traps close a route because of tenants. lint_traps.go lists them.
 
 func (s *trapSearch) closedWithoutTenant(r *route) finding {
 	tenancy := s.plan.Settings.Tenancy
-	if tenancy == nil || !s.plan.NeedsTenant(r.planned.Spec) {
+	if tenancy == nil {
 		return finding{}
 	}
-	if slices.ContainsFunc(tenancy.Sources(), func(source string) bool { return s.canNameTenant(source, r.planned) }) {
-		return finding{}
+	hosts := r.planned.Spec.Hosts
+	if len(hosts) == 0 {
+		return s.closedAt(nil, r.planned)
 	}
-	return finding{problem: "responds with 400: it requires a tenant, and no source in " + plan.TenancyKey +
-		" can name one for its requests; set requireTenant: false, or give tenants a host, a domain or a token for this route"}
+	for i, host := range hosts {
+		if f := s.closedAt(hosts[i:i+1], r.planned); f.problem != "" {
+			f.field, f.value = "hosts", string(host)
+			return f
+		}
+	}
+	return finding{}
 }
 
-// canNameTenant reports whether a source may have a tenant's name for some request of a route.
-func (s *trapSearch) canNameTenant(source string, r *plan.Route) bool {
-	tenancy, hosts := s.plan.Settings.Tenancy, r.Spec.Hosts
+// closedAt checks the requests for one host of a route, or for any host if hosts is empty. The first source with a name
+// decides, even if no tenant has that name.
+func (s *trapSearch) closedAt(hosts []spec.Host, r *plan.Route) finding {
+	sources := s.plan.Settings.Tenancy.Sources()
+	first := slices.IndexFunc(sources, func(source string) bool { return s.canNameTenant(source, hosts, r) })
+	switch {
+	case first < 0 && s.plan.NeedsTenant(r.Spec):
+		return finding{problem: "responds with 400: it requires a tenant, and no source in " + plan.TenancyKey +
+			" can name one for its requests; set requireTenant: false, or give tenants a host, a domain or a token for this route"}
+	case first >= 0 && sources[first] == spec.TenantBySubdomain && slices.ContainsFunc(hosts, s.namesUnknownTenant):
+		return finding{problem: "responds with 404: by domain in " + plan.TenancyKey +
+			", the host names a missing tenant; add that tenant, or list the name in excludedSubdomains"}
+	}
+	return finding{}
+}
+
+// namesUnknownTenant reports whether all requests for a host below the domain of the tenants are refused.
+func (s *trapSearch) namesUnknownTenant(host spec.Host) bool {
+	tenancy := s.plan.Settings.Tenancy
+	_, wildcard := host.Wildcard()
+	return !wildcard && !tenancy.AcceptUnknown && !s.tenantHosts().names[strings.TrimSuffix(string(host), "."+string(tenancy.Domain))]
+}
+
+// NewlyClosed returns a notice for each route that a change closes by taking a host or a name from a tenant. t is nil on
+// a node without a gateway, and the result is then empty.
+func (t *Table) NewlyClosed(before, after kv.View) (notices spec.Faults) {
+	if t == nil || t.tenancy == nil {
+		return nil
+	}
+	old, now := t.plansOf(before, after)
+	if !slices.ContainsFunc(slices.Collect(now.Since(old)), losesName) {
+		return nil
+	}
+	was, is := (&Table{plan: old}).searchTraps(), (&Table{plan: now}).searchTraps()
+	for key, v := range now.Verdicts.Under(plan.RoutePrefix) {
+		if v.Route == nil || v.Route.Blocked || plan.Written(kv.Key(key), before, after) { // LintWrite checks written routes
+			continue
+		}
+		r := &route{planned: v.Route}
+		if f := is.closedWithoutTenant(r); f.problem != "" && f.about(r) != was.closedWithoutTenant(r).about(r) {
+			notices = append(notices, f.about(r))
+		}
+	}
+	return notices
+}
+
+// losesName reports whether a change may take a host or a name from a tenant.
+func losesName(c plan.Change) bool {
+	if c.Old == nil || c.Old.Tenant == nil {
+		return false
+	}
+	if c.Now == nil || c.Now.Tenant == nil {
+		return true
+	}
+	return !slices.Equal(c.Old.Tenant.Hosts, c.Now.Tenant.Hosts) || !slices.Equal(c.Old.Tenant.Aliases, c.Now.Tenant.Aliases)
+}
+
+// canNameTenant reports whether a source may have a name for some request of a route to these hosts.
+func (s *trapSearch) canNameTenant(source string, hosts []spec.Host, r *plan.Route) bool {
+	tenancy := s.plan.Settings.Tenancy
 	switch source {
 	case spec.TenantByClaim:
 		return r.Tokens != nil || len(r.Steps) > 0 || slices.ContainsFunc(r.Forwards(), hasEndpoints)
@@ -54,12 +118,19 @@ func hasEndpoints(c *plan.Cluster) bool {
 	return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return d.Endpoints != nil })
 }
 
-// tenantHosts has the hosts of all tenants, and the wildcards that include one of them.
-type tenantHosts struct{ own, covering map[spec.Host]bool }
+// tenantHosts has the hosts of all tenants, the wildcards that include one of them, and their ids and aliases.
+type tenantHosts struct {
+	own, covering map[spec.Host]bool
+	names         map[string]bool
+}
 
 func (t *Table) hostsOfTenants() tenantHosts {
-	all := tenantHosts{own: map[spec.Host]bool{}, covering: map[spec.Host]bool{}}
-	for _, tenant := range t.liveTenants {
+	all := tenantHosts{own: map[spec.Host]bool{}, covering: map[spec.Host]bool{}, names: map[string]bool{}}
+	for key, tenant := range t.liveTenants {
+		all.names[plan.IDOf(key)] = true
+		for _, alias := range tenant.Aliases {
+			all.names[string(alias)] = true
+		}
 		for _, host := range tenant.Hosts {
 			all.own[host] = true
 			for _, wider := range covering(host) {

@@ -48,7 +48,14 @@ func TestTraps(t *testing.T) {
 		{to + `"order":0`, required + `}`, `config/acme {"hosts":["tenants"]}`, ""},
 		{api + `,"requireTenant":false`, required + `}`, "", ""},
 		{api, `config/tenancy {}`, "", ""},
-		{api, required + `,"domain":"example.com"}`, "", ""},
+		{api, required + `,"domain":"example.com"}`, "", "names a missing tenant"},
+		{api, `config/tenancy {"domain":"example.com","pathPrefix":"/t"}`, "", "names a missing tenant"},
+		{api, required + `,"domain":"example.com"}`, `tenants/api {}`, ""},
+		{api, required + `,"domain":"example.com"}`, `tenants/t {"aliases":["api"]}`, ""},
+		{api, required + `,"domain":"example.com"}`, `tenants/t {"hosts":["api.example.com"]}`, ""},
+		{api, required + `,"domain":"example.com","acceptUnknown":true}`, "", ""},
+		{to + `"hosts":["*.example.com"]`, required + `,"domain":"example.com"}`, "", ""},
+		{to + `"hosts":["t.example.com","api.example.com"]`, required + `}`, `tenants/t {"hosts":["t.example.com"]}`, noTenant},
 		{api, required + `,"domain":"example.com","excludedSubdomains":["api"]}`, "", noTenant},
 		{api, required + `,"domain":"example.org"}`, "", noTenant},
 		{api, required + `,"pathPrefix":"/t"}`, "", ""},
@@ -78,6 +85,8 @@ func TestTraps(t *testing.T) {
 		{to + `"cache":{"lifetime":"1m"}`, provider + `"mode":"required"}}}`, "", "cache.lifetime: has no effect"},
 		{to + `"cache":{"lifetime":"1m"}`, provider + `"mode":"optional"}}}`, "", ""},
 		{to + `"cache":{"lifetime":"1m","perCaller":true}`, provider + `"mode":"required"}}}`, "", ""},
+		{to + `"cache":{"lifetime":"1m","perCaller":true},"forwardAuth":{"url":"http://127.0.0.1:1"}`, "", "", "cache.lifetime: has no effect"},
+		{users + `,"cache":{"lifetime":"1m","perCaller":true},"forwardAuth":{"url":"http://127.0.0.1:1"}`, "", "", ""},
 		{to + `"limits":{"maxBodyBytes":"2MB"}`, `config/edge {"maxBodyBytes":"1MB"}`, "", "raise maxBodyBytes"},
 		{to + `"limits":{"maxBodyBytes":"2MB"}`, `config/edge {"maxBodyBytes":"1MB"}`, `listeners/https {"edge":"off"}`, ""},
 		{to + `"timeout":"5m"`, `config/timeouts {"cap":"1m"}`, "", "raise cap"},
@@ -164,6 +173,29 @@ func TestTrapsOfSectionsAndTenants(t *testing.T) {
 			if len(found) != min(len(tt.want), 1) || !strings.Contains(found.Error(), tt.want) {
 				t.Errorf("%s: got %q, want %q", tt.value, found, tt.want)
 			}
+		}
+	}
+}
+
+func TestChangeOfATenantClosesARoute(t *testing.T) {
+	for _, tt := range []struct {
+		change kv.Op
+		want   string
+	}{
+		{putOf(`tenants/a {"hosts":["b.test"],"aliases":["api"]}`), `"a.test": responds with 400`},
+		{putOf(`tenants/a {"hosts":["a.test"]}`), `"api.t.test": responds with 404`},
+		{kv.Delete("gateway/tenants/a"), "responds with 400"},
+		{putOf(`tenants/a {"hosts":["a.test","b.test"],"aliases":["api"]}`), ""},
+		{putOf(`tenants/b {}`), ""},
+	} {
+		f := gatewaytest.Start(t, "")
+		f.Txn(putOf(`config/tenancy {"required":true,"domain":"t.test"}`), putOf(`tenants/a {"hosts":["a.test"],"aliases":["api"]}`),
+			putOf(`routes/r {"path":"/","hosts":["a.test","api.t.test"],"respond":{}}`), putOf(`routes/closed {"path":"/","hosts":["c.test"],"respond":{}}`))
+		before := f.Store.View()
+		f.Txn(tt.change)
+		found := f.Gateway.Table().NewlyClosed(before, f.Store.View())
+		if len(found) != min(len(tt.want), 1) || !strings.Contains(found.Error(), tt.want) {
+			t.Errorf("%s %s: got %q, want %q", tt.change.Key, tt.change.Value, found, tt.want)
 		}
 	}
 }

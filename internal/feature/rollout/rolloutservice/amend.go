@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/feature/block"
 	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -135,6 +136,8 @@ func CheckKey(kind rollout.Kind, key kv.Key) error {
 	switch {
 	case kind == rollout.Canary && !slices.ContainsFunc([]string{plan.RoutePrefix, plan.ClusterPrefix, plan.TenantPrefix}, under):
 		return spec.Fault{Key: string(key), Problem: "can't be in a canary, which is only for routes, clusters and tenants; write it separately"}
+	case under(block.Prefix):
+		return spec.Fault{Key: string(key), Problem: "is a block, which is never reverted automatically; end it with agent block remove first, or omit --confirm-within"}
 	case restore.KindOf(key) != "" || !restore.Restorable(key):
 		return spec.Fault{Key: string(key), Problem: "is never reverted automatically, because a revoked credential must not come back; write it separately, without --confirm-within"}
 	}
