@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -21,13 +22,23 @@ func (g *Gateway) blocksFeature() feature {
 	return feature{read: g.blocks.Read}
 }
 
-// blockOf returns the block that rejects a request, or nil. A backend may answer ACME challenges too, so all of them pass.
+// blockOf returns the block that rejects a request, or nil. A backend may answer ACME challenges too, so they pass.
 func (g *Gateway) blockOf(r *exchange.Request) *block.Block {
 	b := g.blocks.Find(r.Client)
-	if b == nil || (r.Method == "GET" && https.IsChallenge(r.Target)) {
+	if b == nil || isPlainChallenge(r) {
 		return nil
 	}
 	return b
+}
+
+// isPlainChallenge reports whether a request asks for one token, and has no query, body or upgrade.
+func isPlainChallenge(r *exchange.Request) bool {
+	reads := r.Method == "GET" || r.Method == "HEAD"
+	if !reads || r.Body != nil || r.Upgrade != "" || r.OtherUpgrade != nil || !https.IsChallenge(r.Target) {
+		return false
+	}
+	token := r.Target[len(https.ChallengePath):]
+	return len(token) > 0 && !bytes.ContainsAny(token, "/.?")
 }
 
 // refuseBlocked responds to a blocked client, which learns neither the reason nor the end.

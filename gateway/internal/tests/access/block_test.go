@@ -39,6 +39,18 @@ func TestBlockedClient(t *testing.T) {
 	f.WantAnswer(200, "GET", "/.well-known/acme-challenge/token", blocked)
 	f.WantAnswer(403, "POST", "/.well-known/acme-challenge/token", blocked)
 	f.WantAnswer(403, "GET", "/.well-known/acme-challenge/../../a", blocked)
+	for _, rest := range []string{"", "token?query=all", "a/b", "index.php"} {
+		f.WantAnswer(403, "GET", "/.well-known/acme-challenge/"+rest, blocked)
+	}
+	const challenge = " /.well-known/acme-challenge/token HTTP/1.1\nHost: a\n" + blocked + "\n"
+	for _, more := range []string{"Content-Length: 1\n\na", "Connection: upgrade\nUpgrade: websocket\n\n", "Connection: upgrade\nUpgrade: other\n\n"} {
+		if got := f.Raw("GET" + challenge + more).StatusCode; got != 403 {
+			t.Errorf("a challenge with %q: got %d, want 403", more, got)
+		}
+	}
+	if got := f.Head("/.well-known/acme-challenge/token", blocked).StatusCode; got != 200 {
+		t.Errorf("HEAD of a challenge: got %d, want 200", got)
+	}
 	ahead.Store(int64(time.Hour))
 	f.WantAnswer(200, "GET", "/", blocked)
 
