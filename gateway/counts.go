@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"cmp"
+	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
@@ -26,14 +28,21 @@ var durationBounds = [...]float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5
 // no upper bound, so DurationBound returns its lower bound.
 func DurationBound(bucket int) float64 { return durationBounds[min(bucket, len(durationBounds)-1)] }
 
-// RequestCounts contains the numbers of finished requests of a route.
+// RequestCounts contains the numbers of requests of a route. All but Waiting and Answered count finished ones.
 type RequestCounts struct {
 	ByDuration [len(durationBounds) + 1]uint64 // each request is in one element, see DurationBound
 	Errors     uint64                          // responses with a 5xx status
 	// These count the requests with another exchange.Outcome than served.
 	Refused, Abandoned, Failed uint64
-	// RefusedFor and FailedWith are the reasons of most recent requests with these outcomes: an error code or a status.
-	RefusedFor, FailedWith string
+	// Reasons divides Refused and Failed. It is nil if both are 0.
+	Reasons *ReasonCounts
+	// Waiting is the number of requests that now wait for the head of a backend's response, and Answered counts those
+	// that have got one. Neither includes uploads.
+	Waiting, Answered uint64
+	// Version is a comparable value that changes with the route's configuration.
+	Version any
+	// Maintenance is set while the gateway or the route's cluster is under maintenance.
+	Maintenance bool
 	// ByLatency is like ByDuration, but finer, see LatencyOf. Its counters wrap around.
 	ByLatency [LatencyBuckets]uint32
 	// Slow counts the requests with Exchange.Slow.
@@ -44,24 +53,68 @@ type RequestCounts struct {
 	CacheHits, CacheStale, CacheMisses uint64
 }
 
+// ReasonCounts contains numbers of requests by error code, or by a text such as "status 500".
+type ReasonCounts struct{ Refused, Failed map[string]uint64 }
+
+// FixedResponse is the reason of the requests that a route has refused with its own respond.
+const FixedResponse = "a fixed response"
+
 // RequestCounts returns the counts of the routes that have had requests, by route id. The id "" is for requests
 // without a route. The counts of a route begin at zero when the route is added.
 func (t *Table) RequestCounts() map[string]RequestCounts {
 	counts := map[string]RequestCounts{}
-	add := func(m *routeMetrics) {
-		if s := m.series.Bound(); s != nil {
-			c := s.sum().counts()
-			c.RefusedFor, c.FailedWith, c.Since = s.refusals.get(), s.failures.get(), s.since
-			counts[m.id] = c
-		}
+	if s := t.unmatched.series.Bound(); s != nil {
+		counts[""] = s.counts()
 	}
-	add(t.unmatched)
+	maintained := func(cluster string) bool { return t.gateway.maintenance.Refuses(cluster, netip.Addr{}) }
 	for _, r := range t.routes.Under("") {
-		if m := r.metrics.Load(); m != nil {
-			add(m)
+		m := r.metrics.Load()
+		if m == nil {
+			continue
 		}
+		var c RequestCounts
+		waiting, answered := m.countHeads()
+		if s := m.series.Bound(); s != nil {
+			c = s.counts()
+		} else if waiting == 0 {
+			continue
+		}
+		c.Waiting, c.Answered = waiting, answered
+		c.Maintenance = maintained("") || maintained(r.clusterID())
+		c.Version = r.planned.Serving
+		if r.planned.Serving.IsZero() {
+			c.Version = t.plan.Static
+		}
+		counts[m.id] = c
 	}
 	return counts
+}
+
+// headCounters count the requests that a route forwards. A request that is only in sent waits for its response's head.
+type headCounters struct{ sent, answered, unanswered atomic.Uint64 }
+
+// maxPromptBody is the size above which a request is an upload, whose response may wait for the client.
+const maxPromptBody = 1 << 20
+
+func isUpload(r *exchange.Request) bool {
+	return r.Body != nil && (r.ContentLength < 0 || r.ContentLength > maxPromptBody)
+}
+
+func (c *headCounters) end(x *exchange.Exchange) {
+	if x.Response.Status != 0 && x.Reason == "" {
+		c.answered.Add(1)
+	} else {
+		c.unanswered.Add(1)
+	}
+}
+
+func (r *routeMetrics) countHeads() (waiting, answered uint64) {
+	for c := range r.heads.All {
+		heads, others := c.answered.Load(), c.unanswered.Load() // before sent, which is then never smaller
+		waiting += c.sent.Load() - heads - others
+		answered += heads
+	}
+	return waiting, answered
 }
 
 // routeSeries counts the requests of a route. Prometheus's own counters and histogram would take twenty times the memory.
@@ -70,36 +123,55 @@ type routeSeries struct {
 	merged *routeSeries // if set, it counts the requests too, and is reported instead
 	since  time.Time
 
-	refusals, failures commonReason
+	refusals, failures reasonCounter
 }
 
-// commonReason finds the reason that most recent requests have in common, by a majority vote that forgets.
-type commonReason struct {
-	mu     sync.Mutex // guards the fields below
+func (s *routeSeries) counts() RequestCounts {
+	c := s.sum().counts()
+	c.Since = s.since
+	if c.Refused+c.Failed > 0 {
+		c.Reasons = &ReasonCounts{s.refusals.counts(), s.failures.counts()}
+	}
+	return c
+}
+
+// reasonCounter counts requests by their reasons. Only the first request with a reason allocates memory.
+type reasonCounter struct {
+	mu      sync.Mutex // guards reasons
+	reasons []reasonCount
+}
+
+type reasonCount struct {
 	reason string
-	lead   int
+	n      uint64
 }
 
-const maxLead, maxReason = 8, 64
+// Custom steps can make up reasons. maxReasons is more than the gateway has.
+const maxReasons, maxReasonBytes = 128, 64
 
-func (c *commonReason) add(reason string) {
-	reason = reason[:min(len(reason), maxReason)]
+func (c *reasonCounter) add(reason string) {
+	reason = reason[:min(len(reason), maxReasonBytes)]
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch {
-	case reason == c.reason:
-		c.lead = min(c.lead+1, maxLead)
-	case c.lead > 0:
-		c.lead--
-	default:
-		c.reason = strings.Clone(reason)
+	for i := range c.reasons {
+		if c.reasons[i].reason == reason {
+			c.reasons[i].n++
+			return
+		}
+	}
+	if len(c.reasons) < maxReasons {
+		c.reasons = append(c.reasons, reasonCount{strings.Clone(reason), 1})
 	}
 }
 
-func (c *commonReason) get() string {
+func (c *reasonCounter) counts() map[string]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.reason
+	counts := make(map[string]uint64, len(c.reasons))
+	for _, r := range c.reasons {
+		counts[r.reason] = r.n
+	}
+	return counts
 }
 
 // count counts a finished exchange.
@@ -111,7 +183,7 @@ func (s *routeSeries) count(x *exchange.Exchange, err error) {
 	}
 	switch {
 	case outcome == exchange.OutcomeRefused:
-		s.refusals.add(x.Reason)
+		s.refusals.add(cmp.Or(x.Reason, FixedResponse))
 	case outcome == exchange.OutcomeFailed && x.EndReason(err) == "":
 		s.failures.add("status " + strconv.Itoa(x.Response.Status))
 	case outcome == exchange.OutcomeFailed:

@@ -42,16 +42,16 @@ func TestLatenciesAreNearTheTruth(t *testing.T) {
 	}
 }
 
-func TestCommonReasonFollowsTheMajority(t *testing.T) {
-	var c commonReason
-	for _, common := range []string{"a", "b"} {
-		for range 100 {
-			c.add(common)
-			c.add(common)
-			c.add("rare")
-		}
-		if c.get() != common {
-			t.Errorf("got %q, want %q", c.get(), common)
-		}
+func TestReasonsAreCountedApart(t *testing.T) {
+	var s routeSeries
+	for _, reason := range []string{"queue_full", "client_blocked", "client_blocked"} {
+		s.count(&exchange.Exchange{Reason: reason, Response: exchange.Response{Status: 503}}, nil)
+	}
+	if got := s.counts().Reasons.Refused; got["queue_full"] != 1 || got["client_blocked"] != 2 {
+		t.Errorf("got %v", got)
+	}
+	x := &exchange.Exchange{Reason: "queue_full", Response: exchange.Response{Status: 503}}
+	if got := testing.AllocsPerRun(10, func() { s.count(x, nil) }); got > 0 {
+		t.Errorf("a known reason needs %v allocations", got)
 	}
 }

@@ -55,6 +55,11 @@ func (r *route) forward(x *exchange.Exchange, m *maintenance.State) bool {
 
 // send sends the request, and returns the cluster that got it.
 func (r *route) send(x *exchange.Exchange) *upstream.Cluster {
+	if !isUpload(&x.Request) {
+		heads := r.metrics.Load().heads.Local()
+		heads.sent.Add(1)
+		defer heads.end(x)
+	}
 	c, policy := r.chosen(x)
 	if own, replaces := x.OwnCluster.(*upstream.Cluster); replaces {
 		c = own

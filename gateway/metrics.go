@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/replay"
+	"grapevine/internal/base/percpu"
 	"grapevine/internal/feature/block"
 )
 
@@ -95,6 +96,7 @@ type routeMetrics struct {
 	metrics    *metrics
 	label      metric.Label
 	series     metric.Series[routeSeries]
+	heads      percpu.Shards[headCounters]
 	compressed metric.Series[compressionSeries]
 	events     metric.Events
 	open       atomic.Int64 // WebSockets and event streams

@@ -47,7 +47,7 @@ const (
 
 // attentionOf returns the problems, the worst first. cluster may be nil.
 func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.RouteTraffic, report stats.Report) []Attention {
-	all := slices.Concat(writeAttention(cluster), nodeAttention(nodes), routeAttention(routes), backendAttention(report))
+	all := slices.Concat(writeAttention(cluster), nodeAttention(nodes), edgeAttention(report), routeAttention(routes), backendAttention(report))
 	slices.SortStableFunc(all, func(a, b Attention) int { return cmp.Compare(a.rank, b.rank) })
 	all = all[:min(len(all), maxAttention)]
 	for i := range all {
@@ -66,7 +66,7 @@ func writeAttention(c *ClusterStatus) []Attention {
 		cause := strings.TrimSuffix(c.Tolerance, ": writes have stopped") + "; requests are still served"
 		return []Attention{{rank: rankWrites, Title: "Writes have stopped", Cause: cause, Command: "agent members"}}
 	case c.Stale:
-		return []Attention{{rank: rankWrites, Title: "Writes have stopped", Cause: "there is no leader", Command: "agent reachability"}}
+		return []Attention{{rank: rankWrites, Title: "Writes have stopped", Cause: "this node reaches no leader", Command: "agent reachability"}}
 	}
 	return nil
 }
@@ -128,8 +128,19 @@ func listOf(names []string, total int) string {
 	return strings.Join(names, ", ")
 }
 
+func edgeAttention(report stats.Report) []Attention {
+	if !report.Overloaded() {
+		return nil
+	}
+	const cause = "it refuses requests because of a limit in gateway/config/edge"
+	return []Attention{{rank: rankFailingRoute, Title: "The gateway is overloaded", Cause: cause, Command: "agent status --effective"}}
+}
+
 func routeAttention(routes []stats.RouteTraffic) (all []Attention) {
 	for _, r := range routes {
+		if r.ID == "" {
+			continue
+		}
 		a := Attention{rank: rankOtherRoute, Title: "Route " + r.ID + " is " + r.Condition, Cause: r.Why, Route: r.ID, Command: "agent tail --recent --route " + r.ID}
 		switch r.Condition {
 		case stats.Healthy, "":
@@ -141,15 +152,10 @@ func routeAttention(routes []stats.RouteTraffic) (all []Attention) {
 		case stats.Refusing:
 			a.Title += " requests"
 		case stats.Slow:
-			a.Cause += fmt.Sprintf("; the median is %s", (time.Duration(r.P50Ms) * time.Millisecond).Round(100*time.Millisecond))
-			a.Command = "agent tail --route " + r.ID
-		}
-		if r.ID == "" { // gateway/config/edge refuses requests before their route is known
-			if !strings.Contains(r.Why, "overloaded") && !strings.Contains(r.Why, "too_many_connections") {
-				continue
+			if median := time.Duration(r.P50Ms) * time.Millisecond; median >= time.Second {
+				a.Cause += fmt.Sprintf("; the median is %s", median.Round(100*time.Millisecond))
 			}
-			a.Title, a.Command = "The gateway is overloaded", "agent status --effective"
-			a.Cause = "it refuses requests because of a limit in gateway/config/edge"
+			a.Command = "agent tail --route " + r.ID
 		}
 		all = append(all, a)
 	}

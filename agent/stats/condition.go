@@ -2,7 +2,10 @@ package stats
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+
+	"grapevine/gateway"
 )
 
 // Values of RouteTraffic.Condition, the worst first. They are only for people: any client can leave, or send a wrong key.
@@ -24,28 +27,26 @@ const (
 	minRequests = 3
 )
 
-// isOverload reports whether requests are refused because of a backend or the gateway, and not because of their callers.
-func isOverload(code string) bool {
-	return code == "overloaded" || code == "queue_full" || code == "queue_timeout" || code == "too_many_connections"
-}
+// The reasons of refusals for lack of capacity, and of those that an operator wants. All others are the client's doing.
+var (
+	overloads = []string{"overloaded", "queue_full", "queue_timeout", "too_many_connections"}
+	intended  = []string{"maintenance", "client_blocked", gateway.FixedResponse}
+)
 
-// refusalShare returns the share from which refusals with a code are a problem.
-func refusalShare(code string) float64 {
-	switch {
-	case code == "maintenance" || code == "client_blocked": // an operator wants them
-		return 2
-	case code == "quota_exceeded" || isOverload(code):
-		return someRequests
-	}
-	return commonRequests
-}
+func (o Outcomes) overloaded() uint64 { return o.RefusedFor.sum(overloads) }
 
 // unanswered returns the rate of the requests that a working backend would have answered.
-func (o Outcomes) unanswered() uint64 {
-	if isOverload(o.RefusedFor) {
-		return o.Abandoned + o.Failed + o.Refused
-	}
-	return o.Abandoned + o.Failed
+func (o Outcomes) unanswered() uint64 { return o.Abandoned + o.Failed + o.overloaded() }
+
+// allowed returns the rate of the requests that no rule has refused. The others tell nothing about the backend.
+func (o Outcomes) allowed() uint64 {
+	byRules := o.Refused - min(o.Refused, o.overloaded())
+	return o.Requests - min(o.Requests, byRules)
+}
+
+// reaches reports whether a rate is at least a share of another one, and stands for enough requests.
+func (o Outcomes) reaches(rate uint64, share float64, of uint64) bool {
+	return float64(rate) >= share*float64(of) && o.share(rate)*float64(o.Count) > minRequests-0.5
 }
 
 // servesAny reports whether at least one request was served.
@@ -55,32 +56,57 @@ func (o Outcomes) servesAny() bool {
 
 // condition judges the requests of a route. why is empty if it is healthy.
 func (o Outcomes) condition() (condition, why string) {
-	reaches := func(rate uint64, share float64) bool {
-		return o.share(rate) >= share && o.share(rate)*float64(o.Count) > minRequests-0.5
-	}
+	allowed, overQuota := o.allowed(), o.RefusedFor["quota_exceeded"]
+	ofClients := o.Requests - allowed - min(o.Requests-allowed, o.RefusedFor.sum(intended))
 	switch {
-	case reaches(o.unanswered(), mostRequests):
-		return Failing, o.describe()
-	case reaches(o.Failed, someRequests), reaches(o.Abandoned, commonRequests):
-		return Degraded, o.describe()
-	case reaches(o.Refused, refusalShare(o.RefusedFor)):
-		return Refusing, o.describe()
-	case reaches(o.Slow, commonRequests):
-		return Slow, fmt.Sprintf("%.0f%% of the requests wait long for the backend", 100*o.share(o.Slow))
+	case o.reaches(o.unanswered(), mostRequests, allowed):
+		return Failing, o.describeUnanswered()
+	case o.reaches(o.Failed, someRequests, allowed), o.reaches(o.Abandoned, commonRequests, allowed):
+		return Degraded, o.describeUnanswered()
+	case o.reaches(o.overloaded(), someRequests, allowed):
+		return Refusing, o.describeUnanswered()
+	case o.Stalled >= minRequests:
+		return Slow, fmt.Sprintf("%d requests wait for the backend, which has answered none for more than %s", o.Stalled, minStall)
+	case o.reaches(o.Slow, commonRequests, allowed):
+		return Slow, o.describe(Reasons{"wait long for the backend": o.Slow}, allowed)
+	case o.reaches(overQuota, someRequests, allowed+overQuota), o.reaches(ofClients, commonRequests, o.Requests):
+		return Refusing, o.describe(o.refusals(func(code string) bool { return !slices.Contains(intended, code) }), o.Requests)
 	}
 	return Healthy, ""
 }
 
-// describe lists the shares of the requests that were not served.
-func (o Outcomes) describe() string {
-	var parts []string
-	add := func(rate uint64, what string) {
-		if o.share(rate) >= 0.01 {
-			parts = append(parts, fmt.Sprintf("%.0f%% %s", 100*o.share(rate), what))
+// refusals returns the phrases for the codes that keep accepts.
+func (o Outcomes) refusals(keep func(code string) bool) Reasons {
+	phrases := Reasons{}
+	for code, rate := range o.RefusedFor {
+		if keep(code) {
+			phrases["are refused with "+code] = rate
 		}
 	}
-	add(o.Failed, "fail with "+o.FailedWith)
-	add(o.Abandoned, "are abandoned by clients before an answer")
-	add(o.Refused, "are refused with "+o.RefusedFor)
-	return strings.Replace(strings.Join(parts, ", "), "%", "% of the requests", 1)
+	return phrases
+}
+
+func (o Outcomes) describeUnanswered() string {
+	phrases := o.refusals(func(code string) bool { return slices.Contains(overloads, code) })
+	phrases["are abandoned by clients before an answer"] = o.Abandoned
+	for reason, rate := range o.FailedWith {
+		phrases["fail with "+reason] = rate
+	}
+	return o.describe(phrases, o.allowed())
+}
+
+// describe lists the most common phrases with their shares of a rate, which is that of all or of the allowed requests.
+func (o Outcomes) describe(phrases Reasons, of uint64) string {
+	var parts []string
+	for _, phrase := range phrases.commonest(3) {
+		percent := min(100, 100*float64(phrases[phrase])/float64(max(1, of)))
+		if percent >= 1 || parts == nil {
+			parts = append(parts, fmt.Sprintf("%.0f%% %s", percent, phrase))
+		}
+	}
+	whole := "% of the requests"
+	if o.share(of) < 0.99 {
+		whole = "% of the allowed requests"
+	}
+	return strings.Replace(strings.Join(parts, ", "), "%", whole, 1)
 }

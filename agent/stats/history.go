@@ -15,7 +15,7 @@ const (
 	maxPoints   = int(time.Hour / HistoryStep)
 
 	// A route answers nobody if that many requests in a row, over more than one step, were not answered. It no longer
-	// counts as such after forgetAfter without another one.
+	// counts as such after forgetAfter without another one, or when it is removed, changed or under maintenance.
 	minUnanswered = 5
 	forgetAfter   = 5 * time.Minute
 	maxUnanswered = 1000 // routes
@@ -52,6 +52,7 @@ type streak struct {
 	Outcomes
 	unanswered  float64
 	first, last time.Time
+	version     any // of the route
 }
 
 // Run keeps the totals of the last hour, and finds the routes that answer nobody, until ctx is done. It reads the counters
@@ -61,22 +62,27 @@ func (c *Collector) Run(ctx context.Context) {
 	for half := 1; sleep.For(ctx, HistoryStep/2); half++ {
 		now := c.meter.takeSample()
 		if half%2 == 0 {
-			c.record(measureBetween(before, now))
+			c.record(before, now)
 			before = now
 		}
 	}
 }
 
-func (c *Collector) record(m measurement) {
+func (c *Collector) record(before, now sample) {
+	m := measureBetween(before, now)
 	p := Point{Connections: c.o.State().Connections}
 	for id, rates := range m.routes {
 		p.Rates = p.Rates.plus(rates)
 		p.Outcomes = p.Outcomes.plus(m.outcomes[id])
 	}
+	p.Outcomes.RefusedFor, p.Outcomes.FailedWith = nil, nil
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.points = append(c.points[max(0, len(c.points)+1-maxPoints):], p) // readers keep their own part
-	maps.DeleteFunc(c.streaks, func(_ string, s streak) bool { return time.Since(s.last) > forgetAfter })
+	maps.DeleteFunc(c.streaks, func(id string, s streak) bool {
+		route, exists := now.counts[id]
+		return !exists || route.Version != s.version || route.Maintenance || time.Since(s.last) > forgetAfter
+	})
 	for id, o := range m.outcomes {
 		s, known := c.streaks[id]
 		switch {
@@ -84,6 +90,7 @@ func (c *Collector) record(m measurement) {
 			delete(c.streaks, id)
 		case id != "" && o.unanswered() > 0 && (known || len(c.streaks) < maxUnanswered):
 			s.Outcomes = o
+			s.version = now.counts[id].Version
 			s.unanswered += o.share(o.unanswered()) * float64(o.Count)
 			s.last = time.Now()
 			if !known {
@@ -101,7 +108,7 @@ func (c *Collector) Unanswered() map[string]string {
 	routes := map[string]string{}
 	for id, s := range c.streaks {
 		if s.unanswered > minUnanswered-0.5 && s.last.After(s.first) {
-			routes[id] = s.describe()
+			routes[id] = s.describeUnanswered()
 		}
 	}
 	return routes

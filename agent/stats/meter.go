@@ -27,6 +27,7 @@ type meter struct {
 	samples    []sample   // oldest first
 	latest     measurement
 	measuredAt time.Time
+	stalls     stalls
 }
 
 // measurement has the rates of the routes with recent requests. Its maps must not be changed.
@@ -39,6 +40,7 @@ type measurement struct {
 type sample struct {
 	at     time.Time
 	counts map[string]gateway.RequestCounts
+	stalls stalls
 }
 
 func (m *meter) rates(ctx context.Context) (measurement, error) {
@@ -76,9 +78,12 @@ func measureBetween(first, last sample) measurement {
 	seconds := last.at.Sub(first.at).Seconds()
 	for id, counts := range last.counts {
 		before := first.counts[id]
-		if r := ratesBetween(before, counts, seconds); r != nil {
+		r, stalled := ratesBetween(before, counts, seconds), last.stalled(id)
+		if r != nil || stalled > 0 {
+			o := outcomesBetween(before, counts, seconds)
+			o.Stalled = stalled
 			m.routes[id] = r
-			m.outcomes[id] = outcomesBetween(before, counts, seconds)
+			m.outcomes[id] = o
 		}
 		if c := cacheBetween(before, counts, seconds); c != (CacheTraffic{}) {
 			m.cache[id] = c
@@ -95,7 +100,9 @@ func (m *meter) takeSample() sample {
 
 // addSample reads the counters, and keeps them for maxWindow. The caller holds m.mu.
 func (m *meter) addSample() sample {
-	s := sample{time.Now(), m.read()}
+	s := sample{at: time.Now(), counts: m.read()}
+	m.stalls = m.stalls.next(s)
+	s.stalls = m.stalls
 	m.samples = append(m.samples, s)
 	time.AfterFunc(maxWindow, m.dropOldest)
 	return s

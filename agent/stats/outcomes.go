@@ -1,6 +1,7 @@
 package stats
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -9,18 +10,20 @@ import (
 )
 
 // Outcomes adds to the Rates of the same requests how they have ended, and a finer histogram. It is of feature level 4, and
-// immutable. Older nodes drop it, so it may describe fewer requests than the Rates.
+// immutable. Older nodes drop it, see outcomesOf.
 type Outcomes struct {
-	// Count is the number of requests that were measured. All other numbers are per 1,000 seconds.
+	// Count is the number of requests that were measured. The other numbers, except Stalled, are per 1,000 seconds.
 	Count     uint64 `json:"count"`
 	Requests  uint64 `json:"requests"`
 	Refused   uint64 `json:"refused,omitempty"`
 	Abandoned uint64 `json:"abandoned,omitempty"`
 	Failed    uint64 `json:"failed,omitempty"`
 	Slow      uint64 `json:"slow,omitempty"`
-	// The reasons are those of the node with the most such requests.
-	RefusedFor string `json:"refusedFor,omitempty"`
-	FailedWith string `json:"failedWith,omitempty"`
+	// RefusedFor and FailedWith divide Refused and Failed. Rare reasons may be dropped to save space.
+	RefusedFor Reasons `json:"refusedFor,omitempty"`
+	FailedWith Reasons `json:"failedWith,omitempty"`
+	// Stalled is the number of requests that wait for a backend which has been silent for unusually long.
+	Stalled uint64 `json:"stalled,omitempty"`
 	// Latency has the elements of gateway.RequestCounts.ByLatency from the index First on. It may be dropped to save space.
 	First   int      `json:"first,omitempty"`
 	Latency []uint64 `json:"latency,omitempty"`
@@ -47,11 +50,10 @@ func outcomesBetween(before, now gateway.RequestCounts, seconds float64) Outcome
 	if now.Slow*2 < total(now) || time.Since(now.Since) < usualAfter {
 		o.Slow = rate(before.Slow, now.Slow)
 	}
-	if o.Refused > 0 {
-		o.RefusedFor = now.RefusedFor
-	}
-	if o.Failed > 0 {
-		o.FailedWith = now.FailedWith
+	if now.Reasons != nil {
+		earlier := cmp.Or(before.Reasons, new(gateway.ReasonCounts))
+		o.RefusedFor = reasonsBetween(earlier.Refused, now.Reasons.Refused, rate)
+		o.FailedWith = reasonsBetween(earlier.Failed, now.Reasons.Failed, rate)
 	}
 	for i, n := range now.ByLatency {
 		if n == before.ByLatency[i] {
@@ -66,6 +68,19 @@ func outcomesBetween(before, now gateway.RequestCounts, seconds float64) Outcome
 	return o
 }
 
+// outcomesOf returns o, unless a node below feature level 4 has dropped it. The errors in r then count as failed.
+func outcomesOf(r Rates, o Outcomes) Outcomes {
+	if o.Requests > 0 || r.requests() == 0 {
+		return o
+	}
+	o = Outcomes{Requests: r.requests(), Failed: r[0]}
+	o.Count = o.Requests * uint64(maxWindow/time.Second) / rateUnit
+	if o.Failed > 0 {
+		o.FailedWith = Reasons{"a 5xx status": o.Failed}
+	}
+	return o
+}
+
 func total(c gateway.RequestCounts) (sum uint64) {
 	for _, n := range c.ByDuration {
 		sum += n
@@ -74,12 +89,9 @@ func total(c gateway.RequestCounts) (sum uint64) {
 }
 
 func (o Outcomes) plus(other Outcomes) Outcomes {
-	if other.Refused > o.Refused {
-		o.RefusedFor = other.RefusedFor
-	}
-	if other.Failed > o.Failed {
-		o.FailedWith = other.FailedWith
-	}
+	o.RefusedFor = o.RefusedFor.plus(other.RefusedFor)
+	o.FailedWith = o.FailedWith.plus(other.FailedWith)
+	o.Stalled += other.Stalled
 	o.Count += other.Count
 	o.Requests += other.Requests
 	o.Refused += other.Refused

@@ -15,24 +15,57 @@ func TestConditionOfARoute(t *testing.T) {
 		Outcomes
 		want string
 	}{
-		{Outcomes{Count: 100, Abandoned: 20, Refused: 20, RefusedFor: "credentials_wrong", Failed: 4}, Healthy},
+		{Outcomes{Count: 100, Abandoned: 20, Refused: 20, RefusedFor: Reasons{"credentials_wrong": 20}, Failed: 3}, Healthy},
 		{Outcomes{Count: 2, Abandoned: 100}, Healthy},
 		{Outcomes{Count: 3, Abandoned: 100}, Failing},
 		{Outcomes{Count: 100, Abandoned: 25, Failed: 25}, Failing},
 		{Outcomes{Count: 100, Abandoned: 30}, Degraded},
-		{Outcomes{Count: 100, Failed: 5}, Degraded},
-		{Outcomes{Count: 100, Refused: 100, RefusedFor: "credentials_wrong"}, Refusing},
-		{Outcomes{Count: 100, Refused: 100, RefusedFor: "queue_full"}, Failing},
-		{Outcomes{Count: 100, Refused: 5, RefusedFor: "queue_full"}, Refusing},
-		{Outcomes{Count: 100, Refused: 5, RefusedFor: "quota_exceeded"}, Refusing},
-		{Outcomes{Count: 100, Refused: 100, RefusedFor: "maintenance"}, Healthy},
-		{Outcomes{Count: 100, Refused: 100, RefusedFor: "client_blocked"}, Healthy},
+		{Outcomes{Count: 100, Failed: 5, FailedWith: Reasons{"status 500": 5}}, Degraded},
+		{Outcomes{Count: 100, Refused: 100, RefusedFor: Reasons{"credentials_wrong": 100}}, Refusing},
+		{Outcomes{Count: 100, Refused: 100, RefusedFor: Reasons{"queue_full": 100}}, Failing},
+		{Outcomes{Count: 100, Refused: 5, RefusedFor: Reasons{"queue_full": 5}}, Refusing},
+		{Outcomes{Count: 100, Refused: 5, RefusedFor: Reasons{"quota_exceeded": 5}}, Refusing},
+		{Outcomes{Count: 100, Refused: 100, RefusedFor: Reasons{"maintenance": 100}}, Healthy},
+		{Outcomes{Count: 100, Refused: 100, RefusedFor: Reasons{"client_blocked": 100}}, Healthy},
+		{Outcomes{Count: 100, Refused: 100, RefusedFor: Reasons{gateway.FixedResponse: 100}}, Healthy},
 		{Outcomes{Count: 100, Slow: 30}, Slow},
 	} {
 		test.Requests = 100
 		if got, why := test.condition(); got != test.want || (why == "") != (got == Healthy) {
 			t.Errorf("%+v: got %s (%s), want %s", test.Outcomes, got, why, test.want)
 		}
+	}
+}
+
+func TestRefusalsOfClientsHideNothing(t *testing.T) {
+	for want, o := range map[string]Outcomes{
+		"failing: 80% of the allowed requests are refused with queue_full":         {Refused: 930, RefusedFor: Reasons{"client_not_allowed": 650, "queue_full": 280}},
+		"failing: 60% of the allowed requests fail with timeout":                   {Refused: 990, RefusedFor: Reasons{"client_not_allowed": 990}, Failed: 6, FailedWith: Reasons{"timeout": 6}},
+		"degraded: 6% of the requests fail with a, 4% fail with b":                 {Failed: 100, FailedWith: Reasons{"a": 60, "b": 40}},
+		"slow: 50% of the allowed requests wait long for the backend":              {Refused: 900, RefusedFor: Reasons{"client_not_allowed": 900}, Slow: 50},
+		"refusing: 2% of the requests are refused with quota_exceeded":             {Refused: 920, RefusedFor: Reasons{"maintenance": 900, "quota_exceeded": 20}},
+		"refusing: 30% of the requests are refused with a, 20% are refused with b": {Refused: 500, RefusedFor: Reasons{"a": 300, "b": 200}},
+	} {
+		o.Count, o.Requests = 1000, 1000
+		if condition, why := o.condition(); condition+": "+why != want {
+			t.Errorf("got %s: %s, want %s", condition, why, want)
+		}
+	}
+	noise := Outcomes{Count: 1000, Requests: 1000, Refused: 505, RefusedFor: Reasons{"client_blocked": 500, "overloaded": 5}}
+	if !(Report{Outcomes: map[string]Outcomes{"": noise}}).Overloaded() || (Report{}).Overloaded() {
+		t.Error("blocked clients and unknown paths hide the overload of the gateway")
+	}
+}
+
+func TestOlderNodesAreJudgedByTheirErrors(t *testing.T) {
+	failing, working := Rates{9000, 9000}, Rates{0, 1000}
+	older := Report{Total: failing, Routes: map[string]Rates{"r": failing}, Nodes: map[string]NodeReport{"old": {Traffic: failing.Traffic()}}}
+	served := Outcomes{Count: 10, Requests: 1000}
+	newer := Report{Total: working, TotalOutcomes: served, Routes: map[string]Rates{"r": working}, Outcomes: map[string]Outcomes{"r": served}}
+	sum := merge(merge(older), newer)
+	route := sum.Busiest()[0]
+	if route.Condition != Failing || route.FailedShare != 0.9 || sum.Traffic().FailedShare != 0.9 || sum.Nodes["old"].FailedShare != 1 {
+		t.Errorf("got %+v, the total %+v, and the nodes %+v", route, sum.Traffic(), sum.Nodes)
 	}
 }
 
@@ -46,7 +79,11 @@ func (s scriptedTable) add(change func(*gateway.RequestCounts)) {
 }
 
 func (s scriptedTable) RequestCounts() (all map[string]gateway.RequestCounts) {
-	s.add(func(c *gateway.RequestCounts) { all = map[string]gateway.RequestCounts{"r": *c} })
+	s.add(func(c *gateway.RequestCounts) {
+		if !c.Since.IsZero() { // otherwise the route is removed
+			all = map[string]gateway.RequestCounts{"r": *c}
+		}
+	})
 	return all
 }
 
@@ -113,6 +150,43 @@ func TestRouteWithRareRequestsAnswersNobody(t *testing.T) {
 		each(5, abandon)
 		time.Sleep(forgetAfter + 2*HistoryStep)
 		want("without requests", false)
+		for what, change := range map[string]func(*gateway.RequestCounts){
+			"a change":      func(c *gateway.RequestCounts) { c.Version = 2 },
+			"a maintenance": func(c *gateway.RequestCounts) { c.Maintenance = true },
+			"the removal":   func(c *gateway.RequestCounts) { c.Since = time.Time{} },
+		} {
+			table := c.o.Table().(scriptedTable)
+			table.add(func(c *gateway.RequestCounts) { *c = gateway.RequestCounts{Since: time.Now()} })
+			each(6, abandon)
+			want("before "+what, true)
+			table.add(change)
+			time.Sleep(2 * HistoryStep)
+			want("after "+what, false)
+		}
+	})
+}
+
+func TestBackendThatHangsWhileClientsWait(t *testing.T) {
+	runScripted(t, func(c *Collector, _ func(int, func(*gateway.RequestCounts))) {
+		want := func(when string, wait time.Duration, slow bool, change func(*gateway.RequestCounts)) {
+			t.Helper()
+			c.o.Table().(scriptedTable).add(change)
+			time.Sleep(wait)
+			routes := c.Collect(Query{Routes: true}, nil).Busiest()
+			if got := len(routes) == 1 && routes[0].Condition == Slow; got != slow {
+				t.Errorf("%s: got %+v", when, routes)
+			}
+		}
+		nothing := func(*gateway.RequestCounts) {}
+		want("after 20 seconds", 20*time.Second, false, func(c *gateway.RequestCounts) { c.Waiting = 20 })
+		want("after 40 seconds", 20*time.Second, true, nothing)
+		want("after an answer", 20*time.Second, false, func(c *gateway.RequestCounts) { c.Answered++ })
+		want("during a long poll", time.Minute, false, func(c *gateway.RequestCounts) {
+			c.ByDuration[len(c.ByDuration)-1]++
+			c.ByLatency[79]++ // a minute
+		})
+		want("long after its usual end", time.Minute, true, nothing)
+		want("without waiting clients", 2*time.Second, false, func(c *gateway.RequestCounts) { c.Waiting = 0 })
 	})
 }
 

@@ -3,7 +3,6 @@ package stats
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -17,6 +16,7 @@ const (
 	maxHealth    = 1_000
 	maxQueues    = 1_000
 	maxLatencies = 150_000 // numbers in Outcomes.Latency of all routes
+	reasonSize   = 5       // an entry of Reasons counts as that many numbers
 	maxNames     = 12      // in a HealthState
 	maxAlarms    = 10      // of a node
 )
@@ -73,7 +73,7 @@ type RouteTraffic struct {
 	Traffic
 	Cache CacheTraffic `json:"cache,omitzero" doc:"absent if no recent request could use the response cache"`
 
-	Condition string `json:"condition,omitempty" doc:"failing: at least half of the requests get no answer; degraded: 5% fail, or 30% are abandoned; refusing: 30% are refused, or 5% by a quota or an overload; slow: 30% wait unusually long for the backend; healthy; absent if only older nodes have reported"`
+	Condition string `json:"condition,omitempty" doc:"failing: at least half of the requests that the rules allow get no answer; degraded: 5% of them fail, or 30% are abandoned; refusing: 30% of all are refused, or 5% by a quota or an overload; slow: 30% wait unusually long for the backend, or it has stopped answering; healthy"`
 	Why       string `json:"why,omitempty" doc:"why it is not healthy"`
 }
 
@@ -92,6 +92,13 @@ func (r Report) route(id string) RouteTraffic {
 	return t
 }
 
+// Overloaded reports whether gateway/config/edge refuses requests. It does so before their route is known, so their
+// share of the requests without a route means nothing.
+func (r Report) Overloaded() bool {
+	o := r.Outcomes[""]
+	return o.reaches(o.overloaded(), 0, 0)
+}
+
 // Busiest returns the routes with the highest request rate first.
 func (r Report) Busiest() []RouteTraffic {
 	routes := make([]RouteTraffic, 0, len(r.Routes))
@@ -99,7 +106,7 @@ func (r Report) Busiest() []RouteTraffic {
 		routes = append(routes, r.route(id))
 	}
 	for id := range r.Unanswered {
-		if r.Routes[id] == nil {
+		if _, listed := r.Routes[id]; !listed {
 			routes = append(routes, r.route(id))
 		}
 	}
@@ -157,23 +164,26 @@ func merge(reports ...Report) Report {
 	sum := emptyReport()
 	sum.Nodes = map[string]NodeReport{}
 	for _, r := range reports {
-		maps.Copy(sum.Nodes, r.Nodes)
+		for id, n := range r.Nodes {
+			if n.RefusedShare+n.FailedShare == 0 && n.ErrorsPerSecond > 0 { // an older node, see outcomesOf
+				n.FailedShare = n.ErrorsPerSecond / max(n.RequestsPerSecond, n.ErrorsPerSecond)
+			}
+			sum.Nodes[id] = n
+		}
 		sum.Total = sum.Total.plus(r.Total)
 		for id, rates := range r.Routes {
 			sum.Routes[id] = sum.Routes[id].plus(rates)
+			sum.Outcomes[id] = sum.Outcomes[id].plus(outcomesOf(rates, r.Outcomes[id]))
 		}
 		for id, rates := range r.Cache {
 			sum.Cache[id] = sum.Cache[id].plus(rates)
-		}
-		for id, o := range r.Outcomes {
-			sum.Outcomes[id] = sum.Outcomes[id].plus(o)
 		}
 		for id, why := range r.Unanswered {
 			if len(sum.Unanswered) < maxUnanswered {
 				sum.Unanswered[id] = why
 			}
 		}
-		sum.TotalOutcomes = sum.TotalOutcomes.plus(r.TotalOutcomes)
+		sum.TotalOutcomes = sum.TotalOutcomes.plus(outcomesOf(r.Total, r.TotalOutcomes))
 		sum.History = addPoints(sum.History, r.History)
 		sum.Flapping = append(sum.Flapping, r.Flapping...)
 		sum.Health = append(sum.Health, r.Health...)
@@ -192,20 +202,21 @@ func merge(reports ...Report) Report {
 	return sum
 }
 
-// trimRoutes keeps the busiest routes, and the exact latencies of as many as fit.
+// trimRoutes keeps the busiest routes, and the exact latencies and all reasons of as many as fit.
 func (r *Report) trimRoutes() {
 	latencies := 0
 	for i, route := range r.Busiest() {
 		o, judged := r.Outcomes[route.ID]
-		latencies += len(o.Latency)
+		latencies += len(o.Latency) + reasonSize*(len(o.RefusedFor)+len(o.FailedWith))
 		switch {
-		case i > maxRoutes && r.Routes[route.ID] != nil: // one more entry is for requests without a route
+		case i > maxRoutes && judged: // one more entry is for requests without a route
 			delete(r.Routes, route.ID)
 			delete(r.Cache, route.ID)
 			delete(r.Outcomes, route.ID)
 			r.Truncated = true
 		case judged && latencies > maxLatencies:
 			o.First, o.Latency = 0, nil
+			o.RefusedFor, o.FailedWith = o.RefusedFor.trimmed(), o.FailedWith.trimmed()
 			r.Outcomes[route.ID] = o
 		}
 	}

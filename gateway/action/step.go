@@ -21,11 +21,16 @@ func NewAnswer(r *spec.Route) exchange.Step {
 	default:
 		return exchange.Step{}
 	}
+	fixed := r.Labels[closedLabel] == ""
 	return exchange.Step{Name: "answer", Request: func(x *exchange.Exchange) bool {
+		x.Fixed = fixed
 		answer.Serve(x)
 		return false
 	}}
 }
+
+// closedLabel is kuberoutes.Closed. The error of such a route is no operator's choice.
+const closedLabel = "closed"
 
 // request holds a route's changes to its requests.
 type request struct {

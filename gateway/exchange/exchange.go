@@ -77,6 +77,8 @@ type Exchange struct {
 	Dedicated bool
 	// Slow is set if the last attempt has waited for more than a second, and for more than a fifteenth of its timeout.
 	Slow bool
+	// Fixed is set if the route has responded with what an operator has written into its configuration.
+	Fixed bool
 	// Upstream is the total time that the attempts waited for a response's head.
 	Upstream time.Duration
 	// Queued is how long the request has waited in the queue of a cluster. It is 0 only if it has passed no queue.

@@ -33,7 +33,7 @@ func (o Outcome) String() string { return outcomeNames[o] }
 func (x *Exchange) Outcome(err error) Outcome {
 	status := x.Response.Status
 	switch {
-	case x.Reason != "" && isRefusal(x.Reason, status):
+	case x.Reason != "" && isRefusal(x.Reason, status), x.Fixed && x.Reason == "" && status >= 500:
 		return OutcomeRefused
 	case status == 0:
 		return OutcomeAbandoned

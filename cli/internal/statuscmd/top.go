@@ -175,7 +175,8 @@ func trafficCells(t stats.Traffic) []string {
 	if t.RequestsPerSecond == 0 {
 		return []string{"0", "-", "-", "-", "-"}
 	}
-	errors, unserved := rounded(100*t.ErrorsPerSecond/t.RequestsPerSecond), rounded(100*unservedShare(t))
+	errorShare := t.ErrorsPerSecond / t.RequestsPerSecond
+	errors, unserved := rounded(100*errorShare), rounded(100*max(errorShare, unservedShare(t))) // older agents report only errors
 	return []string{rounded(t.RequestsPerSecond), errors + "%", unserved + "%", rounded(t.P50Ms) + "ms", rounded(t.P99Ms) + "ms"}
 }
 

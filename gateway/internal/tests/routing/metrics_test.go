@@ -56,3 +56,43 @@ func TestMetricsMergeRoutesAndClustersPastTheLimit(t *testing.T) {
 	await(`grapevine_requests_total{class="2xx",route="e"}`, 1)
 	await(`grapevine_upstream_attempts_total{cluster="e"}`, 1)
 }
+
+func TestCountsOfWaitingRequests(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	held := gatewaytest.NewHeldBackend(t)
+	streams, _ := gatewaytest.StreamBackend(t)
+	f.Put("gateway/routes/held", gatewaytest.Route("/held", held.URL))
+	f.Put("gateway/routes/s", gatewaytest.Route("/s", streams))
+	counts := func(id string) gateway.RequestCounts { return f.Gateway.Table().RequestCounts()[id] }
+	f.OpenStream("Accept: text/event-stream")
+	status := f.Occupy(held, "/held")
+	first := counts("held")
+	if first.Waiting != 1 || first.Answered != 0 || counts("s").Waiting != 0 {
+		t.Errorf("got %d waiting requests, %d answered ones, and %d waiting streams", first.Waiting, first.Answered, counts("s").Waiting)
+	}
+	close(held.Release)
+	<-status
+	testutil.Eventually(t, "the answer is counted", func() bool { return counts("held").Answered == 1 })
+
+	f.Maintain("held", `{"enabled":true}`)
+	if c := counts("held"); c.Waiting != 0 || !c.Maintenance || c.Version != first.Version {
+		t.Errorf("under maintenance: got %+v", c)
+	}
+	f.Put("gateway/routes/held", gatewaytest.Route("/held", streams))
+	if counts("held").Version == first.Version {
+		t.Error("a changed route has the same version")
+	}
+}
+
+func TestFixedErrorIsARefusal(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	f.Put("gateway/routes/retired", `{"path":"/retired","respond":{"status":501}}`)
+	f.Put("gateway/routes/closed", `{"path":"/closed","respond":{"status":503},"labels":{"closed":"true"}}`)
+	f.Get("/retired")
+	f.Get("/closed")
+	f.AwaitMetric(t, `grapevine_requests_unserved_total{outcome="failed",route="closed"}`, 1)
+	testutil.Eventually(t, "the refusal is counted", func() bool {
+		c := f.Gateway.Table().RequestCounts()["retired"]
+		return c.Reasons != nil && c.Reasons.Refused[gateway.FixedResponse] == 1 && c.Errors == 1
+	})
+}
