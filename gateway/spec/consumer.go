@@ -120,8 +120,12 @@ const maxUsers = 1000
 func (u *Users) UnmarshalText(text []byte) error {
 	count := 0
 	for name, hash := range Users(text).All {
-		if count++; name == "" || !isUsername(name) || new(PasswordHash).UnmarshalText([]byte(hash)) != nil {
+		count++
+		if name == "" || !isUsername(name) || !passwordSyntax.MatchString(string(hash)) {
 			return fmt.Errorf("line %d must have a name, a colon, and a hash as for a consumer", count)
+		}
+		if err := new(PasswordHash).UnmarshalText([]byte(hash)); err != nil {
+			return fmt.Errorf("the bcrypt hash in line %d %w: create one with htpasswd -nB -C 10", count, err)
 		}
 	}
 	if count == 0 || count > maxUsers {
