@@ -1,6 +1,9 @@
 package traefik
 
 import (
+	"cmp"
+	"time"
+
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
@@ -32,7 +35,7 @@ func (c *converter) basicAuth(r *route, n *source.Node) {
 		r.Close(n, "a route can check only one password")
 	}
 	r.Credentials = &spec.Credentials{Basic: true, Forward: !n.Get("removeHeader").Bool(false)}
-	r.SetRealm(n, n.Get("realm").Text())
+	r.SetRealm(n, cmp.Or(n.Get("realm").Text(), "traefik"))
 	users := 0
 	for _, user := range n.Get("users").List() {
 		users += r.AddUsers(user, user.Text())
@@ -44,6 +47,9 @@ func (c *converter) basicAuth(r *route, n *source.Node) {
 		r.Close(n, "none of the users is converted")
 	}
 }
+
+// forwardAuthTimeout is fixed in Traefik.
+const forwardAuthTimeout = spec.Duration(30 * time.Second)
 
 func (c *converter) forwardAuth(r *route, n *source.Node) {
 	if r.ForwardAuth != nil {
@@ -59,7 +65,9 @@ func (c *converter) forwardAuth(r *route, n *source.Node) {
 		c.Omit(n.Get(name), "the client gets the cookies and the Location of the service unchanged")
 	}
 	c.Omit(n.Get("maxResponseBodySize"), "this limit can't be changed")
+	c.NoteRemovedHeaders(n.Get("authRequestHeaders"))
 	r.ForwardAuth = &spec.ForwardAuth{
+		Timeout:         forwardAuthTimeout,
 		URL:             spec.ServiceURL(n.Get("address").Text()),
 		RequestHeaders:  importer.Unique(source.Texts[spec.HeaderName](n.Get("authRequestHeaders"))),
 		ResponseHeaders: importer.Unique(source.Texts[spec.HeaderName](n.Get("authResponseHeaders"))),

@@ -76,8 +76,9 @@ func (c *converter) closeIfIncomplete(r *route, definition *source.Node) {
 }
 
 var (
-	staticSetting = regexp.MustCompile(`(?i)^(entrypoints|core|providers\.(docker|swarm))\.`)
-	traefikImage  = regexp.MustCompile(`(^|/)traefik(:|@|$)`)
+	staticSetting   = regexp.MustCompile(`(?i)^(entrypoints|core|serverstransport|providers\.(docker|swarm))\.`)
+	resolverSetting = regexp.MustCompile(`(?i)^certificatesresolvers\.`)
+	traefikImage    = regexp.MustCompile(`(^|/)traefik(:|@|$)`)
 )
 
 func (c *converter) staticSettings(static *source.Node, s *compose.Service, loader *compose.Loader) {
@@ -86,6 +87,8 @@ func (c *converter) staticSettings(static *source.Node, s *compose.Service, load
 		if staticSetting.MatchString(key) {
 			static.Set(at, compose.Known(at, key), compose.Known(at, value))
 			isTraefik = true
+		} else if resolverSetting.MatchString(key) { // routes don't depend on its variables
+			static.Set(at, compose.Written(key), compose.Written(value))
 		}
 	}
 	for _, v := range slices.Concat(s.Values["entrypoint"], s.Values["command"]) {

@@ -20,6 +20,9 @@ type listener struct {
 	tls         []*source.Node    // TLS settings of the router or of the entry points; an item can be nil
 }
 
+// usualSchemes has the scheme that the name of an entry point suggests.
+var usualSchemes = map[string]string{"web": "http", "http": "http", "websecure": "https", "https": "https"}
+
 // listeners returns nil if the router has no converted entry point. Selected entry points with the same scheme become
 // one listener, which has the middlewares of all of them.
 func (c *converter) listeners(router *source.Node) (all []listener) {
@@ -40,8 +43,11 @@ func (c *converter) listeners(router *source.Node) (all []listener) {
 			continue
 		}
 		tls, scheme := cmp.Or(own, tlsOf(entry.Get("http"))), "http"
-		if tls != nil || entry == nil && (name == "websecure" || name == "https") {
+		if tls != nil || (entry == nil && usualSchemes[name] == "https") {
 			scheme = "https"
+		}
+		if usual := usualSchemes[name]; usual != "" && usual != scheme && len(router.Get("entryPoints").List()) == 1 {
+			c.Note(router.Get("entryPoints"), "the listener for %s serves this router, not the one that replaces %s", scheme, name)
 		}
 		named := c.named[name]
 		if named == nil {
@@ -115,8 +121,13 @@ func (c *converter) defaultEntryPoints() []string {
 }
 
 func tlsOf(n *source.Node) *source.Node {
-	if tls := n.Get("tls"); len(tls.Peek()) > 0 || !tls.Is("false") {
-		return tls
+	return section(n, "tls")
+}
+
+// section returns a section whose presence turns something on, or nil if it is absent or false.
+func section(n *source.Node, name string) *source.Node {
+	if s := n.Get(name); len(s.Peek()) > 0 || !s.Is("false") {
+		return s
 	}
 	return nil
 }
@@ -131,8 +142,6 @@ func (c *converter) checkTLS(r *route) {
 		settings = []*source.Node{nil} // the default options apply
 	}
 	for _, tls := range settings {
-		c.Omit(tls.Get("certResolver"), "to obtain certificates, set gateway/config/acme")
-		c.Omit(tls.Get("domains"), "list the domains in hosts of gateway/config/acme")
 		name := cmp.Or(tls.Get("options").Text(), "default")
 		provider := c.provider(r.From)
 		if name == "default" { // it applies to all providers, and labels can't define it
@@ -141,6 +150,9 @@ func (c *converter) checkTLS(r *route) {
 		options := c.tlsOptions.find(name, provider)
 		if options == nil && name != "default" {
 			r.Close(tls.Get("options"), "the options %q are not in the files, and may require client certificates", name)
+		}
+		if version := options.Get("minVersion"); !version.Is("VersionTLS12") {
+			c.Omit(version, "set minVersion in gateway/config/https")
 		}
 		if auth := options.Get("clientAuth"); auth != nil && !auth.Get("clientAuthType").Is("NoClientCert") {
 			auth.Skip()

@@ -54,10 +54,17 @@ func (c *converter) headers(r *route, n *source.Node) {
 	}
 }
 
-func (r *route) responseHeaders(n *source.Node) (changes []responseChange) {
-	for _, header := range n.Get("customResponseHeaders").All() {
-		changes = append(changes, responseChange{header, header.Name, header.Text()})
+// changeResponses applies the collected changes of response headers.
+func (c *converter) changeResponses(r *route) {
+	for _, change := range r.responseChanges {
+		if r.CORS != nil && strings.HasPrefix(strings.ToLower(change.header), "access-control-") {
+			c.Note(change.from, "the cors of route %s overrules this header", r.ID)
+		}
+		r.ChangeResponse(change.from, importer.HeaderChange{Name: change.header, Value: change.value})
 	}
+}
+
+func (r *route) responseHeaders(n *source.Node) (changes []responseChange) {
 	for _, h := range securityHeaders {
 		if option := n.Get(h.option); option.Text() != "" && (h.value == "" || option.Bool(false)) {
 			changes = append(changes, responseChange{option, h.header, cmp.Or(h.value, option.Text())})
@@ -74,12 +81,16 @@ func (r *route) responseHeaders(n *source.Node) (changes []responseChange) {
 	if applies := n.Get("forceSTSHeader").Bool(false) || r.scheme != "http"; !n.Get("isDevelopment").Bool(false) && applies && seconds.Int(0) > 0 {
 		changes = append(changes, responseChange{seconds, "Strict-Transport-Security", hsts})
 	}
+	for _, header := range n.Get("customResponseHeaders").All() {
+		changes = append(changes, responseChange{header, header.Name, header.Text()})
+	}
 	return changes
 }
 
 func (c *converter) cors(r *route, n *source.Node) {
 	n.Get("addVaryHeader") // the gateway adds Vary whenever it is needed
 	c.Omit(n.Get("accessControlAllowOriginListRegex"), "add origins such as https://*.example.com to cors.origins")
+	c.NoteRemovedHeaders(n.Get("accessControlAllowHeaders"))
 	cors := &spec.CORS{
 		Origins:       source.Texts[spec.Origin](cmp.Or(n.Get("accessControlAllowOriginList"), n.Get("accessControlAllowOrigin"))),
 		Methods:       source.Texts[spec.Method](n.Get("accessControlAllowMethods")),
@@ -93,6 +104,10 @@ func (c *converter) cors(r *route, n *source.Node) {
 			c.Note(n, "accessControl* is only converted for a router's first middleware with accessControlAllowOriginList")
 		}
 		return
+	}
+	if cors.Credentials && slices.Contains(cors.Origins, "*") {
+		cors.Credentials = false
+		c.Omit(n.Get("accessControlAllowCredentials"), "browsers refuse credentials with the origin *")
 	}
 	if cors.Headers == nil {
 		cors.Headers = []spec.HeaderName{"Accept"} // without a list, the gateway would allow all headers

@@ -1,6 +1,7 @@
 package traefik
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -31,10 +32,7 @@ func (c *converter) loadBalancer(service *source.Node) *importer.Cluster {
 		c.Omit(strategy, "the cluster uses round robin")
 	}
 	if cookie := n.Get("sticky", "cookie"); cookie != nil {
-		cl.Affinity = &spec.Affinity{Cookie: spec.HeaderName(cookie.Get("name").Text()), TTL: duration(cookie.Get("maxAge"), 0)}
-		if cl.Affinity.Cookie == "" {
-			cl.Affinity.Cookie = spec.HeaderName("sticky-" + cl.ID)
-		}
+		cl.Affinity = c.affinity(cookie, "sticky-"+cl.ID)
 	}
 	if check := n.Get("healthCheck"); check != nil {
 		c.healthCheck(cl, check)
@@ -42,6 +40,21 @@ func (c *converter) loadBalancer(service *source.Node) *importer.Cluster {
 	c.transport(cl, n.Get("serversTransport"))
 	cl.Finish()
 	return cl
+}
+
+func (c *converter) affinity(cookie *source.Node, defaultName string) *spec.Affinity {
+	a := &spec.Affinity{
+		Cookie: spec.HeaderName(cmp.Or(cookie.Get("name").Text(), defaultName)), TTL: duration(cookie.Get("maxAge"), 0),
+		Path: spec.Prefix(cookie.Get("path").Text()), Secure: cookie.Get("secure").Bool(false),
+		SameSite: map[string]string{"none": "None", "strict": "Strict"}[strings.ToLower(cookie.Get("sameSite").Text())],
+	}
+	if option := cookie.Get("httpOnly"); !option.Bool(true) {
+		c.Omit(option, "the cookie is always HttpOnly")
+	}
+	if option := cookie.Get("secure"); !option.Bool(true) {
+		c.Omit(option, "over HTTPS, the cookie is always Secure")
+	}
+	return a
 }
 
 func addServer(cl *importer.Cluster, name string, n *source.Node) {
@@ -80,7 +93,9 @@ func (c *converter) healthCheck(cl *importer.Cluster, n *source.Node) {
 
 func (c *converter) transport(cl *importer.Cluster, name *source.Node) {
 	n := c.transports.find(name.Text(), c.provider(name))
-	if n == nil {
+	if name.Text() == "" || name.Is("default@internal") {
+		n = c.defaultTransport
+	} else if n == nil {
 		c.Omit(name, "this transport is not in the files")
 		return
 	}
@@ -95,7 +110,9 @@ func (c *converter) transport(cl *importer.Cluster, name *source.Node) {
 	if n.Get("disableHTTP2").Bool(false) {
 		cl.HTTP2 = "off"
 	}
-	if timeout := duration(n.Get("forwardingTimeouts", "responseHeaderTimeout"), 0); timeout > 0 {
-		cl.Resilience = &spec.Resilience{Timeout: timeout}
+	timeouts := n.Get("forwardingTimeouts")
+	limits := spec.Resilience{Timeout: duration(timeouts.Get("responseHeaderTimeout"), 0), ConnectTimeout: duration(timeouts.Get("dialTimeout"), 0)}
+	if limits != (spec.Resilience{}) {
+		cl.Resilience = &limits
 	}
 }

@@ -15,10 +15,12 @@ import (
 func (r *route) matchHosts(m matcher) (err error) {
 	var hosts []spec.Host
 	for _, arg := range m.args {
-		// A wildcard in Host matches one label, but that of a route matches several.
-		names, exact := []string{arg}, !strings.HasPrefix(arg, "*.")
+		names, exact := []string{arg}, true
 		switch {
 		case m.name != "hostregexp":
+			if strings.HasPrefix(arg, "*.") {
+				r.oneLabel = append(r.oneLabel, hostOf(arg))
+			}
 		case r.syntax == "v2", r.syntax == "" && variable.MatchString(arg):
 			names, exact = hostsOf("^" + templateRegex(arg, "[^.]+", regexp.QuoteMeta) + "$")
 		default:
@@ -28,13 +30,40 @@ func (r *route) matchHosts(m matcher) (err error) {
 			err = fmt.Errorf("the hosts `%s` are neither a list of names nor all names below a domain", arg)
 		}
 		for _, name := range names {
-			hosts = append(hosts, spec.Host(strings.ToLower(strings.TrimSuffix(name, "."))))
+			hosts = append(hosts, hostOf(name))
 		}
 	}
 	if !slices.Contains(hosts, "*") {
 		r.Hosts = importer.Intersect(r.Hosts, hosts, importer.CoversHost)
 	}
 	return err
+}
+
+func hostOf(name string) spec.Host { return spec.Host(strings.ToLower(strings.TrimSuffix(name, "."))) }
+
+func isInvalid(host spec.Host) bool { return new(spec.Host).UnmarshalText([]byte(host)) != nil }
+
+// isTooDeep reports whether a wildcard covers host in a route, but not in Traefik's Host or in a certificate.
+func isTooDeep(wildcard, host spec.Host) bool {
+	return importer.CoversHost(wildcard, host) && strings.Count(string(host), ".") > strings.Count(string(wildcard), ".")
+}
+
+// checkWildcards reports the names that only the route's wildcards match. It closes the route if it would take such a
+// name from a protected router.
+func (c *converter) checkWildcards(r *route) {
+	for _, wildcard := range r.oneLabel {
+		rule := r.From.Get("rule")
+		c.Note(rule, "%s also matches names with further labels, such as a.b%s", wildcard, wildcard[1:])
+		isTaken := func(host spec.Host) bool { return isTooDeep(wildcard, host) }
+		for _, other := range c.routes {
+			if !rule.Spend(1 + len(other.Hosts)) {
+				return
+			}
+			if other.From != r.From && other.priority <= r.priority && other.IsProtected() && slices.ContainsFunc(other.Hosts, isTaken) {
+				r.Close(rule, "%s would take requests of the protected router %s; give that router a higher priority", wildcard, other.From.Name)
+			}
+		}
+	}
 }
 
 // hostsOf returns hosts that include all names that an expression matches. * stands for any host. exact is true if

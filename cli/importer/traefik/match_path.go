@@ -60,12 +60,9 @@ func (r *route) matchLiterals(wanted literalPath, excluded []literalPath) (possi
 		}
 		if wanted.covers(p) {
 			rests = append(rests, literalPath{p.text[len(wanted.text):], p.prefix})
-			if p.text != "/" && strings.HasSuffix(p.text, "/") {
-				r.extraPaths = append(r.extraPaths, regexp.QuoteMeta(p.text))
-			}
 		}
 	}
-	r.start, r.excludesPaths = wanted.text, rests != nil
+	r.start = wanted.text
 	switch quoted := pathregex.QuotePath(wanted.text); {
 	case wanted == anyPath && rests == nil:
 		r.Path = importer.AllPaths
@@ -73,9 +70,8 @@ func (r *route) matchLiterals(wanted literalPath, excluded []literalPath) (possi
 		r.PathRegex = spec.Regex(quoted + allExcept(rests))
 	case strings.HasSuffix(wanted.text, "/") || strings.Contains(wanted.text, ";") || r.Path.UnmarshalText([]byte(wanted.text)) != nil:
 		r.PathRegex = spec.Regex(quoted)
-	default:
-		r.extraPaths = []string{quoted + "/"}
 	}
+	r.ExactPath = r.Path != importer.AllPaths && (!wanted.prefix || rests != nil || strings.HasSuffix(wanted.text, "/"))
 	return true
 }
 
@@ -131,16 +127,9 @@ func (r *route) matchPattern(rule *source.Node, m matcher) {
 		r.Close(rule, "this expression can't be applied to paths with escapes; the route matches more requests than the router")
 		return
 	}
-	r.PathRegex = spec.Regex(translated.Regex)
+	r.PathRegex, r.ExactPath = spec.Regex(translated.Regex), true
 	if begins && len(parts) > 0 && parts[0].Op == syntax.OpLiteral && parts[0].Flags&syntax.FoldCase == 0 {
 		r.start = importer.EscapePath(strings.ReplaceAll(string(parts[0].Rune), "%", "%25"))
-	}
-	if ends && len(parts) > 0 && !canMatchSlash(parts[len(parts)-1]) {
-		extra, ok := r.translate(".*(?:" + strings.TrimSuffix(regex, "$") + ")/")
-		if !ok {
-			extra.Regex = "(?:" + translated.Regex + ")"
-		}
-		r.extraPaths = []string{extra.Regex}
 	}
 }
 
@@ -149,21 +138,4 @@ func (r *route) translate(regex string) (pathregex.Translation, bool) {
 	t, ok := pathregex.Translate(regex, pathregex.Runes)
 	r.needsUTF8 = r.needsUTF8 || ok && t.NeedsUTF8
 	return t, ok
-}
-
-// canMatchSlash reports whether a match of the expression can end with a slash, or be empty.
-func canMatchSlash(re *syntax.Regexp) bool {
-	switch re.Op {
-	case syntax.OpLiteral:
-		return re.Rune[len(re.Rune)-1] == '/'
-	case syntax.OpCharClass:
-		return regexp.MustCompile(re.String()).MatchString("/")
-	case syntax.OpConcat, syntax.OpCapture, syntax.OpPlus:
-		return canMatchSlash(re.Sub[len(re.Sub)-1])
-	case syntax.OpRepeat:
-		return re.Min == 0 || canMatchSlash(re.Sub[0])
-	case syntax.OpAlternate:
-		return slices.ContainsFunc(re.Sub, canMatchSlash)
-	}
-	return true
 }

@@ -51,7 +51,7 @@ func (c *converter) useMiddleware(r *route, n *source.Node) {
 		lower(&importer.Ensure(&r.Limits).MaxConcurrent, n.Get("amount").Int(0))
 	case "buffering":
 		lower(&importer.Ensure(&r.Limits).MaxBodyBytes, spec.Size(n.Get("maxRequestBodyBytes").Int(0)))
-		c.Note(n, "bodies are forwarded as they arrive, without buffering")
+		c.Note(n, "bodies are forwarded as they arrive, without buffering, and only forwarded bodies are limited")
 	case "retry":
 		r.Retry = &spec.Retry{Attempts: n.Get("attempts").Int(1) - 1}
 	case "compress":

@@ -20,7 +20,11 @@ type pathChange struct {
 	// stripper is the middleware that strips, or nil. stripped is the prefix if it is the same for all requests.
 	stripper *source.Node
 	stripped string
+	// keepsSlash means that a slash follows prefix even if nothing else is left of the path.
+	keepsSlash bool
 }
+
+func (p *pathChange) changes() bool { return p.strip != nil || p.prefix != "" || p.rewrite != nil }
 
 // wholePath is the expression of a rewrite that replaces every path.
 const wholePath = "^.*$"
@@ -30,7 +34,7 @@ var beginsWithAnyText = regexp.MustCompile(`^\(?\.[*+][^|]*$`)
 
 func (c *converter) changePath(r *route, n *source.Node, kind string) {
 	p := &r.path
-	ok := p.strip == nil && p.prefix == "" && p.rewrite == nil
+	ok := !p.changes()
 	r.requestChanged = true
 	switch kind {
 	case "addprefix":
@@ -125,5 +129,8 @@ func (p *pathChange) applyTo(r *importer.Route) {
 		// One slash follows the new prefix, even if the old one ends within a segment. No slash follows if nothing is left.
 		rest := strings.ReplaceAll("|"+strip, "|/", "|")[1:]
 		r.Rewrite = &spec.Rewrite{Regex: spec.Regex("^(?:(?:" + strip + ")$|(?P<slash>/)(?:(?:" + rest + ")/?)?)"), To: prefix + "${slash}"}
+		if p.keepsSlash {
+			r.Rewrite.To = prefix + "/"
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package traefik
 
 import (
-	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
 )
@@ -25,16 +24,20 @@ func (c *converter) redirectScheme(r *route, n *source.Node, scheme, port string
 		r.Close(n, "only redirects to https are converted")
 		return
 	case r.scheme == "https":
+		if port != "" && port != "443" {
+			c.Note(n, "route %s serves HTTPS requests at any port, and doesn't redirect them to %s", r.ID, port)
+		}
 		return
 	}
-	if r.Path != importer.AllPaths {
-		c.Note(n, "route %s redirects all paths of its hosts, because a redirect can only keep a path that a template matches", r.ID)
+	if r.path.changes() {
+		c.Note(n, "route %s redirects to the client's path, without the changes of earlier middlewares", r.ID)
 	}
-	r.scheme, r.Path, r.PathRegex = "http", importer.AllPaths, ""
+	r.scheme = "http"
 	r.redirectsScheme = true
 	host := "{host}"
 	if port != "" && port != "443" {
 		host += ":" + port
 	}
-	r.redirect("https://"+host+"/{rest}", permanent)
+	r.redirect("https://"+host, permanent)
+	r.Redirect.AppendPath = true
 }

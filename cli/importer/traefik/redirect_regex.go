@@ -36,7 +36,7 @@ func (c *converter) redirectRegex(r *route, n *source.Node) {
 	case err != nil:
 		r.Close(n, "this is not a regular expression of Go")
 		return
-	case r.Rewrite != nil || r.PathRemovePrefix != "" || r.PathPrefix != "":
+	case r.path.changes():
 		r.Close(n, "an earlier middleware changes the path, but redirects of a route see the client's")
 		return
 	case r.Hosts == nil || r.Redirects != nil || r.Credentials != nil:
@@ -86,12 +86,17 @@ func (p redirectPart) equalButScheme(other redirectPart) bool {
 	return p == other
 }
 
-// partRoute returns the route for a part of the requests of r. It has the protection that r has so far.
+// partRoute returns the route for a part of the requests of r. It has the protection and the headers that r has so far.
 func (c *converter) partRoute(r *route, n *source.Node, p redirectPart, permanent bool) *route {
 	part := &route{Route: c.NewRoute(r.ID+"-redirect", r.From), listener: r.listener, priority: r.priority, precedes: r.applied}
 	part.Route.Route = r.conditions()
 	part.Hosts, part.Headers, part.IPAllowList, part.ForwardAuth = []spec.Host{p.host}, slices.Clone(r.Headers), r.IPAllowList, r.ForwardAuth
-	part.Path = p.path
+	part.Path, part.CORS = p.path, r.CORS
+	part.responseChanges = r.responseChanges
+	c.changeResponses(part)
+	if p.start != "/" {
+		c.Note(n, "route %s also redirects %s, without the trailing slash", part.ID, strings.TrimSuffix(p.start, "/"))
+	}
 	part.redirect(p.target, permanent)
 	if r.IsClosed() {
 		part.Close(n, "it needs the same protection as route %s", r.ID)
@@ -118,10 +123,8 @@ func partOf(re *regexp.Regexp, replacement, scheme string, host spec.Host) (p re
 	base, full := re.ReplaceAllString(root, replacement), re.ReplaceAllString(root+sample, replacement)
 	below := strings.HasSuffix(p.start, "/") && endsWithAnyText.MatchString(re.String())
 	switch {
-	case base == root, strings.Contains(base, "*"), !exact && !below:
+	case base == root, strings.Contains(base, "*"), exact, !below: // a template for an exact URL would also match it with a query
 		return p, true
-	case exact:
-		p.path = spec.Path(p.start)
 	case full == base+sample && strings.HasSuffix(base, "/"):
 		p.path, p.target = spec.Path(p.start+"{**rest}"), base+"{rest}"
 		return p, true

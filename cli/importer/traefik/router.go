@@ -2,7 +2,6 @@ package traefik
 
 import (
 	"cmp"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,21 +16,20 @@ import (
 type route struct {
 	*importer.Route
 	listener
-	syntax   string // of the rule: v2, v3, or "" if the rule's form decides
-	priority int
-	start    string // all paths of the route begin with this text
-	// extraPaths are expressions for paths that only the route matches, because routes ignore a trailing slash.
-	extraPaths    []string
-	excludesPaths bool // the rule has a negated path
-	needsUTF8     bool // see pathregex.Translation
-	isGuard       bool // the route refuses the extraPaths of another route
-	precedes      int  // if the route takes a part of another route's requests: the position of the middleware that does so
+	syntax    string // of the rule: v2, v3, or "" if the rule's form decides
+	priority  int
+	start     string      // all paths of the route begin with this text
+	oneLabel  []spec.Host // wildcards of Host, which match only one label in Traefik
+	needsUTF8 bool        // see pathregex.Translation
+	isGuard   bool        // the route refuses paths that another route would misread
+	precedes  int         // if the route takes a part of another route's requests: the position of the middleware that does so
 
 	path            pathChange
 	redirectsScheme bool
 	requestChanged  bool
 	responseChanges []responseChange
-	applied         int // number of middlewares
+	hasTimeout      bool // a cluster of the route has a timeout
+	applied         int  // number of middlewares
 }
 
 func (c *converter) convertRouters() {
@@ -50,10 +48,11 @@ func (c *converter) convertRouters() {
 		c.Note(c.routes[0].From, "if entry points add middlewares or TLS to routers, import Traefik's static file too")
 	}
 	for _, r := range c.routes {
-		c.guardExtraPaths(r)
+		c.checkWildcards(r)
 		c.guardInvalidUTF8(r)
 	}
 	c.redirectEntryPoints()
+	c.applyDefaults()
 	var routes []*importer.Route
 	ranks := map[*importer.Route][]int{}
 	for _, r := range c.routes {
@@ -96,6 +95,9 @@ func (c *converter) router(n *source.Node, listeners []listener) {
 	c.Omit(n.Get("observability"), "logs and traces are configured for all routes together")
 	c.checked = append(c.checked, n)
 	for _, l := range listeners {
+		for _, tls := range l.tls {
+			c.orderFor(tls, alternatives)
+		}
 		for _, matchers := range alternatives {
 			if !n.Spend(routeWork) {
 				return
@@ -138,9 +140,7 @@ func (c *converter) alternative(n *source.Node, l listener, matchers []matcher) 
 func (c *converter) convertRoute(r *route) {
 	c.checkTLS(r)
 	c.useMiddlewares(r, r.From, slices.Concat(r.middlewares, r.From.Get("middlewares").List()))
-	for _, change := range r.responseChanges {
-		r.ChangeResponse(change.from, importer.HeaderChange{Name: change.header, Value: change.value})
-	}
+	c.changeResponses(r)
 	c.useService(r, r.From.Get("service"))
 	r.path.applyTo(r.Route)
 	c.forwardPrefix(r)
@@ -163,27 +163,6 @@ func (c *converter) matchScheme(r *route) {
 	}
 }
 
-// guardExtraPaths adds a route that responds with 404 to the extra paths of r, if the rule excludes them, or if
-// Traefik may send them to a protected router.
-func (c *converter) guardExtraPaths(r *route) {
-	if r.extraPaths == nil || r.IsClosed() || r.Redirect != nil || slices.ContainsFunc(c.routes, r.hasSlashForm) {
-		return
-	}
-	takesOver := func(other *route) bool {
-		return other.IsProtected() && other.From != r.From && other.priority <= r.priority &&
-			(strings.HasPrefix(r.start, other.start) || strings.HasPrefix(other.start, r.start)) &&
-			!isNone(importer.Intersect(r.Hosts, other.Hosts, importer.CoversHost))
-	}
-	if !r.excludesPaths && !slices.ContainsFunc(c.routes, takesOver) {
-		return
-	}
-	guard := &route{Route: c.NewRoute(r.ID+"-slash", r.From), priority: r.priority, isGuard: true}
-	guard.Route.Route = r.conditions()
-	guard.PathRegex, guard.Respond = spec.Regex(strings.Join(r.extraPaths, "|")), &spec.Respond{Status: 404}
-	c.Note(r.From.Get("rule"), "routes ignore a trailing slash, so route %s responds with 404 to %s", guard.ID, guard.PathRegex)
-	c.routes = append(c.routes, guard)
-}
-
 // guardInvalidUTF8 adds a route that rejects the paths whose characters the expressions of r can't count.
 func (c *converter) guardInvalidUTF8(r *route) {
 	if !r.needsUTF8 {
@@ -195,13 +174,6 @@ func (c *converter) guardInvalidUTF8(r *route) {
 	guard.PathRegex, guard.Respond = spec.Regex(regexp.QuoteMeta(directory)+pathregex.InvalidUTF8), &spec.Respond{Status: 400}
 	c.Note(r.From, "an expression counts characters, so route %s responds with 400 to paths that are not UTF-8", guard.ID)
 	c.routes = append(c.routes, guard)
-}
-
-// hasSlashForm reports whether other is the alternative of the same rule for the path of r with a trailing slash, as in
-// Path(`/a`) || PathPrefix(`/a/`).
-func (r *route) hasSlashForm(other *route) bool {
-	return other.From == r.From && !other.isGuard && r.Path != "" &&
-		strings.TrimSuffix(string(other.PathRegex), ".*") == regexp.QuoteMeta(r.start+"/") && reflect.DeepEqual(r.conditions(), other.conditions())
 }
 
 // conditions returns a route with the conditions of r, except for the path.

@@ -8,6 +8,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/oldproxy"
 )
 
 // backend is a converted service.
@@ -16,6 +17,7 @@ type backend struct {
 	cluster *importer.Cluster
 	split   []spec.Share
 	mirror  *spec.Mirror
+	parts   []*importer.Cluster // of a split
 }
 
 func (c *converter) useService(r *route, name *source.Node) {
@@ -31,10 +33,28 @@ func (c *converter) useService(r *route, name *source.Node) {
 	default:
 		r.Cluster, r.Split, r.Mirror = spec.ClusterID(b.cluster.ID), b.split, b.mirror
 		r.SetCommonHost(b.cluster)
+		r.hasTimeout = b.keepTimeouts()
+		r.path.keepsSlash = r.path.prefix == "" // unlike addPrefix, the path of a server is joined with a slash
 		if !r.path.addPrefix(r.CommonPrefix(b.cluster)) {
 			r.Close(name, "the path of the servers can't be combined with the middlewares; write one rewrite for both")
 		}
 	}
+}
+
+// keepTimeouts reports whether a cluster has a timeout, which one of the route would replace. The other clusters of a
+// split then get Traefik's default.
+func (b *backend) keepTimeouts() bool {
+	hasTimeout := func(cl *importer.Cluster) bool { return cl.Resilience != nil && cl.Resilience.Timeout > 0 }
+	if !slices.ContainsFunc(b.parts, hasTimeout) {
+		return hasTimeout(b.cluster)
+	}
+	for _, part := range b.parts {
+		if !hasTimeout(part) {
+			importer.Ensure(&part.Resilience).Timeout = spec.Duration(oldproxy.Traefik.Timeout)
+			part.Finish()
+		}
+	}
+	return true
 }
 
 // service returns the definition that name refers to, or nil.
@@ -84,6 +104,7 @@ func (c *converter) weighted(n *source.Node) *backend {
 			return nil
 		}
 		b.split = append(b.split, spec.Share{Cluster: spec.ClusterID(part.ID), Weight: service.Get("weight").Int(1)})
+		b.parts = append(b.parts, part)
 		b.cluster.Hosts, b.cluster.Prefixes = append(b.cluster.Hosts, part.Hosts...), append(b.cluster.Prefixes, part.Prefixes...)
 	}
 	if b.split == nil {

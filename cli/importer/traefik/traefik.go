@@ -33,17 +33,19 @@ type converter struct {
 	Options
 	reader source.Reader
 
-	routers, services, middlewares, transports, tlsOptions, entryPoints definitions
+	routers, services, middlewares, transports, tlsOptions, entryPoints, resolvers definitions
 
-	defaultSyntax string
-	usesTLS       bool
-	routes        []*route
-	named         map[string]*namedEntryPoint    // by Traefik's name
-	backends      map[*source.Node]*backend      // by service
-	policies      map[[2]*source.Node]spec.Name  // by router and middleware
-	fromLabels    map[*source.Node]bool          // values of the provider docker
-	gaps          map[*source.Node]compose.Value // why a router or a middleware may be incomplete; for nil, why all may be
-	checked       []*source.Node                 // values whose unread fields have closed routes
+	defaultSyntax    string
+	defaultTransport *source.Node
+	orders           []order
+	usesTLS          bool
+	routes           []*route
+	named            map[string]*namedEntryPoint    // by Traefik's name
+	backends         map[*source.Node]*backend      // by service
+	policies         map[[2]*source.Node]spec.Name  // by router and middleware
+	fromLabels       map[*source.Node]bool          // values of the provider docker
+	gaps             map[*source.Node]compose.Value // why a router or a middleware may be incomplete; for nil, why all may be
+	checked          []*source.Node                 // values whose unread fields have closed routes
 }
 
 // Convert converts files that may refer to each other. One of them may be the static configuration, whose entry points
@@ -81,6 +83,8 @@ func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 		c.addListeners()
 	}
 	c.convertRouters()
+	certificates := c.certificates(roots)
+	c.convertResolvers(certificates)
 	for _, n := range c.checked {
 		n.Skip()
 	}
@@ -89,7 +93,9 @@ func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 			c.Omit(n, "no converted router uses it")
 		}
 	}
-	return c.Finish(roots...), c.reader.Err()
+	result := c.Finish(roots...)
+	result.Certificates = certificates
+	return result, c.reader.Err()
 }
 
 func (c *converter) collect(root *source.Node, provider string) {
@@ -99,10 +105,15 @@ func (c *converter) collect(root *source.Node, provider string) {
 	c.transports.add(root.Get("http", "serversTransports"), provider)
 	c.tlsOptions.add(root.Get("tls", "options"), provider)
 	c.entryPoints.add(root.Get("entryPoints"), noProvider)
+	c.resolvers.add(root.Get("certificatesResolvers"), noProvider)
+	c.defaultTransport = cmp.Or(root.Get("serversTransport"), c.defaultTransport)
 	c.defaultSyntax = cmp.Or(root.Get("core", "defaultRuleSyntax").Text(), c.defaultSyntax)
 	c.Omit(root.Get("tcp"), "the gateway forwards only HTTP")
 	c.Omit(root.Get("udp"), "the gateway forwards only HTTP")
-	c.Omit(root.Get("tls", "certificates"), "add certificates with agent certs set")
+	// These settings concern only Traefik's own process, and where it finds the files and the labels.
+	root.Get("global").Skip()
+	root.Get("providers", "providersThrottleDuration").Skip()
+	root.Get("providers", "file").Skip()
 }
 
 var envAction = regexp.MustCompile("\\{\\{\\s*env\\s+[\"`](\\w+)[\"`]\\s*(?:\\|\\s*default\\s+[\"`]([^\"`]*)[\"`]\\s*)?\\}\\}")

@@ -43,8 +43,13 @@ func Known(n *source.Node, text string) string {
 		name, _, _ := strings.Cut(rest, unknown)
 		n.Fail("has a variable without a value, $%s: set it in the environment or in .env, or write $$ for $", name)
 	}
-	return text
+	return Written(text)
 }
+
+var unknownVariable = regexp.MustCompile(unknown + "([^" + unknown + "]*)" + unknown)
+
+// Written returns text with ${NAME} for each variable without a value.
+func Written(text string) string { return unknownVariable.ReplaceAllString(text, "$${$1}") }
 
 // IsUnknown reports whether text begins with a variable without a value.
 func IsUnknown(text string) bool { return strings.HasPrefix(text, unknown) }

@@ -1,0 +1,127 @@
+package cli
+
+import (
+	"encoding/pem"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"grapevine/gateway/spec"
+)
+
+func TestImportOfTraefikListsOnlyTheHostsOfAResolver(t *testing.T) {
+	const (
+		resolver = "certificatesResolvers: {le: {acme: {email: a@b.test, caServer: 'https://127.0.0.1:1/dir', storage: x, tlsChallenge: {}}}}"
+		viaDNS   = "certificatesResolvers: {le: {acme: {caServer: 'https://127.0.0.1:1/dir', dnsChallenge: {provider: x}}}}"
+		shop     = "shop: {rule: Host(`shop.test`) || Host(`routes`), tls: {certResolver: le}}"
+		private  = "private: {rule: Host(`private.test`), tls: {}}"
+		wildcard = "all: {rule: Host(`x.test`), tls: {certResolver: le, domains: [{main: a.test, sans: ['*.a.test']}]}}"
+		onlyShop = `{"directory":"https://127.0.0.1:1/dir","email":"a@b.test","hosts":["shop.test"]}`
+	)
+	for name, c := range map[string]struct{ static, routers, want, notice string }{
+		"router": {resolver, shop + ", " + private, onlyShop, "agrees to this authority's terms"},
+		"entry point": {
+			resolver + "\nentryPoints: {websecure: {http: {tls: {certResolver: le}}}}", "shop: {rule: Host(`shop.test`)}, " + private, onlyShop, "",
+		},
+		"arguments": {
+			"services: {traefik: {command: [--certificatesresolvers.le.acme.email=a@b.test, '--certificatesresolvers.le.acme.caserver=https://127.0.0.1:1/dir']}}", shop, onlyShop, "",
+		},
+		"covered host": {
+			viaDNS, wildcard + ", b: {rule: Host(`b.a.test`), tls: {certResolver: le}}",
+			`{"challenge":"dns","directory":"https://127.0.0.1:1/dir","hosts":["a.test","*.a.test"]}`, "set dnsProvider",
+		},
+		"wildcard without DNS": {resolver, wildcard, strings.Replace(onlyShop, "shop", "a", 1), "a wildcard needs dnsChallenge"},
+		"second authority": {
+			strings.TrimSuffix(resolver, "}") + ", own: {acme: {caServer: 'https://127.0.0.1:2/dir'}}}",
+			shop + ", z: {rule: Host(`z.test`), tls: {certResolver: own}}", onlyShop, "only one authority",
+		},
+		"unused resolver":   {resolver, private, "", "no converted router uses it"},
+		"unknown resolver":  {"log: {}", shop, "", "its authority is unknown"},
+		"invalid directory": {"certificatesResolvers: {le: {acme: {caServer: nowhere}}}", shop, "", "caServer is not a valid directory"},
+		"external account":  {"certificatesResolvers: {le: {acme: {eab: {kid: a}}}}", shop, "", "an external account"},
+		"missing variable":  {"services: {traefik: {command: ['--certificatesresolvers.le.acme.caserver=${CA}']}}", shop, "", "a variable without a value"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			result, err := convertAs("traefik",
+				spec.Input{Name: "a.yaml", Data: []byte(c.static)}, spec.Input{Name: "b.yaml", Data: []byte("http: {routers: {" + c.routers + "}}")})
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, text := validImport(t, result)
+			if got := string(result.Values["gateway/config/acme"]); got != c.want || !strings.Contains(text, c.notice) {
+				t.Errorf("got %s, want %s and the notice %q in:\n%s", got, c.want, c.notice, text)
+			}
+		})
+	}
+}
+
+func TestImportOfTraefikConvertsCertificateFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	server := httptest.NewTLSServer(nil) // its certificate is for example.com
+	server.Close()
+	for _, name := range []string{"a.pem", "b.pem", "key"} {
+		if err := os.WriteFile(name, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	result, err := convertAs("traefik", spec.Input{Name: "a.yaml", Data: []byte(`
+certificatesResolvers: {le: {acme: {caServer: "https://127.0.0.1:1/dir"}}}
+http: {routers: {a: {rule: 'Host("example.com") || Host("shop.test")', tls: {certResolver: le}}}}
+tls:
+  certificates: [{certFile: a.pem, keyFile: key}, {certFile: b.pem, keyFile: key}, {certFile: a.pem, keyFile: "-----BEGIN SECRET"}]
+  stores: {default: {defaultCertificate: {certFile: b.pem, keyFile: key}}}
+`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if files := result.Certificates; len(files) != 2 || filepath.Base(files[0].Cert) != "b.pem" || !filepath.IsAbs(files[0].Key) {
+		t.Errorf("got %v, want b.pem and a.pem with absolute paths", files)
+	}
+	if notices := fmt.Sprint(result.Notices); !strings.Contains(notices, "a.yaml:5: tls.certificates[2]: not converted") || strings.Contains(notices, "SECRET") {
+		t.Errorf("got the notices %s", notices)
+	}
+	if got := string(result.Values["gateway/config/acme"]); !strings.Contains(got, `"hosts":["shop.test"]`) {
+		t.Errorf("got %s, want only the host that no file covers", got)
+	}
+}
+
+func TestImportOfTraefikKeepsTimeouts(t *testing.T) {
+	result, err := convertAs("traefik", spec.Input{Name: "a.yaml", Data: []byte(`
+http:
+  routers:
+    patient: {rule: 'Host("a")', service: patient}
+    hasty: {rule: 'Host("b")', service: hasty}
+    both: {rule: 'Host("c")', service: both}
+  serversTransports: {short: {forwardingTimeouts: {responseHeaderTimeout: 7s}}}
+  services:
+    patient: {loadBalancer: {servers: [{url: "http://a.invalid"}]}}
+    hasty: {loadBalancer: {serversTransport: short, servers: [{url: "http://a.invalid"}]}}
+    both: {weighted: {services: [{name: patient}, {name: hasty}]}}
+`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for key, want := range map[string]string{"routes/patient": "24h", "routes/hasty": "", "routes/both": "", "clusters/hasty": "7s", "clusters/patient": "24h"} {
+		_, rest, _ := strings.Cut(string(result.Values["gateway/"+key]), `"timeout":"`)
+		if got, _, _ := strings.Cut(rest, `"`); got != want {
+			t.Errorf("%s: got the timeout %q, want %q", key, got, want)
+		}
+	}
+}
+
+func TestImportNamesOnlyTheMissingVariable(t *testing.T) {
+	_, err := importCompose(t, "a", composeFiles{"a": "services: {a: {expose: [80], labels: ['traefik.http.routers.a.rule=Host(`${SHOP}`)']}}"}, nil)
+	if text := fmt.Sprint(err); !strings.Contains(text, "without a value, $SHOP") || strings.Contains(text, "NUL") {
+		t.Errorf("got %s", text)
+	}
+}
+
+func TestUsersWithACostlyHashAreToldTheLimit(t *testing.T) {
+	err := new(spec.Users).UnmarshalText([]byte("ann:$2a$14$" + strings.Repeat(".", 53)))
+	if want := "line 1 must have a cost of 4 to 12"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}
