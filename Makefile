@@ -60,7 +60,7 @@ programs:
 SERVERS = $(CURDIR)/.tools/servers
 test test-slow race long conformance-kubernetes try-packages chart: export PATH := $(SERVERS)/bin:$(PATH)
 
-servers: ## install a Kubernetes API server, Consul, dnsmasq, Knot DNS and the tools for manifests; tests skip without them
+servers: ## install a Kubernetes API server, Consul, Traefik, dnsmasq, Knot DNS and the tools for manifests; tests skip without them
 	@.ci/servers $(SERVERS)
 
 # Many tests wait, so three packages run at a time for every two processors. Each uses one: with more, fake time takes
