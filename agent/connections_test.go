@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go/http3"
-	"golang.org/x/net/http2"
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
@@ -83,7 +82,9 @@ func (k connectionKind) open(t *testing.T, protocol rune, address string) (rest 
 	var transport http.RoundTripper = &http.Transport{DisableKeepAlives: k.upgrade == ""}
 	switch protocol {
 	case '2':
-		transport = &http2.Transport{AllowHTTP: true, DialTLSContext: func(ctx context.Context, network, address string, _ *tls.Config) (net.Conn, error) {
+		protocols := new(http.Protocols)
+		protocols.SetUnencryptedHTTP2(true)
+		transport = &http.Transport{Protocols: protocols, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err == nil {
 				t.Cleanup(func() { conn.Close() })

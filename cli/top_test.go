@@ -21,18 +21,18 @@ func TestTop(t *testing.T) {
 	const want = `2 of 3 nodes reporting, revision 7, led by a
 1203 requests/s, <0.1% errors, p50 0.5ms, p99 48ms, 12 connections
 
-NODE    STATUS  LAG  REQ/S  ERRORS  P50    P99   CONNS  CERT EXPIRES
-c       dead    0    -      -       -      -     -      -
-a       alive   0    1203   <0.1%   0.5ms  48ms  12     2030-01-02
-1 more
-
 PROBLEM     DETAILS
 open        circuit breaker of pay, on 2 nodes
 no figures  c: the node is dead
 
-ROUTE (by errors)  REQ/S  ERRORS  P50    P99
-pay                1.0    100%    20ms   50ms
-shop               1200   0%      0.5ms  9.0ms
+NODE    STATUS  LAG  REQ/S  ERRORS  UNSERVED  P50    P99   CONNS  CERT EXPIRES
+c       dead    0    -      -       -         -      -     -      -
+a       alive   0    1203   <0.1%   <0.1%     0.5ms  48ms  12     2030-01-02
+1 more
+
+ROUTE (by errors)  REQ/S  ERRORS  UNSERVED  P50    P99
+pay                1.0    100%    100%      20ms   50ms
+shop               1200   0%      0%        0.5ms  9.0ms
 `
 	if r := call("", "top", "--rows", "2", "--sort", "errors", "--addr", inTurn(t, someStats)); r.exit != 0 || r.stdout != want {
 		t.Errorf("exit %d\n%s%swant\n%s", r.exit, r.stdout, r.stderr, want)
