@@ -124,6 +124,11 @@ test('a full disk', async () => {
   await rm('gw-3/filler')
 })
 
+test('a blocked client is listed with its reason as text', async () => {
+  await voter.call('POST', '/v1/blocks', { clients: ['203.0.113.7'], reason: '<b>scraping</b>' })
+  await shows(region('Blocked clients'), /203\.0\.113\.7.*<b>scraping<\/b>/)
+})
+
 test('a node that is behind', async () => {
   cutConnections(true)
   const body = createHash('shake256', { outputLength: 8000 }).digest('hex') // too large for a packet
