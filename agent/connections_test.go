@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go/http3"
+	"golang.org/x/net/http2"
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
@@ -82,9 +83,8 @@ func (k connectionKind) open(t *testing.T, protocol rune, address string) (rest 
 	var transport http.RoundTripper = &http.Transport{DisableKeepAlives: k.upgrade == ""}
 	switch protocol {
 	case '2':
-		protocols := new(http.Protocols)
-		protocols.SetUnencryptedHTTP2(true)
-		transport = &http.Transport{Protocols: protocols, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+		//lint:ignore SA1019 net/http can't send the extended CONNECT of a WebSocket
+		transport = &http2.Transport{AllowHTTP: true, DialTLSContext: func(ctx context.Context, network, address string, _ *tls.Config) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err == nil {
 				t.Cleanup(func() { conn.Close() })

@@ -35,9 +35,9 @@ func TestWritesPrintFindings(t *testing.T) {
 			[]string{"clusters/spare: no route uses this cluster", "routes/r" + probe},
 		},
 		{
-			"http: {routers: {r: {rule: 'Path(`/health`)', service: s}}, services: {s: {loadBalancer: {servers: [{url: 'http://127.0.0.1:1'}]}}}}",
+			"http: {routers: {r: {rule: 'Path(`/a`)', service: s}}, services: {s: &s {loadBalancer: {servers: [{url: 'http://127.0.0.1:1'}]}}, spare: *s}}",
 			"config import --from traefik -",
-			[]string{"static file too", "routes/r" + probe},
+			[]string{"static file too", "clusters/spare: no route uses this cluster"},
 		},
 	} {
 		r := n.callWith(row.stdin, row.line)
