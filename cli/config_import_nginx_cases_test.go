@@ -67,6 +67,10 @@ func TestImportOfNginxSites(t *testing.T) {
 			requests: []string{"GET http://shop.test/health => 200 a /health", "GET http://other.test/a => 404"},
 			texts:    []string{"address: http://:7654", "  shop.test:\n", "- http-7654", "the routes are only for these hosts"},
 		},
+		"a redirect to HTTPS includes the paths of probes": {
+			site:     "server { server_name a.test; return 301 https://$host$request_uri; }",
+			requests: []string{"GET http://a.test/health => 301 | Location: https://a.test/health"},
+		},
 		"a site without a name keeps two probes for the gateway": {
 			site:     "server { location / {" + passToA + "} }",
 			requests: []string{"GET http://any/health => 200 a /health", "GET http://any/health/live => 200 {\"status\":\"alive\"}\n"},

@@ -92,7 +92,7 @@ func restricts(r *plan.Route) bool {
 // admitsAnyone is like isOpen, but also for a route that only requires HTTPS. Such a route also restricts.
 func admitsAnyone(r *plan.Route) bool {
 	if !restricts(r) {
-		return true
+		return !r.Spec.RejectsAll()
 	}
 	plain := *r
 	plain.Spec = new(*r.Spec)

@@ -23,6 +23,17 @@ type listener struct {
 // usualSchemes has the scheme that the name of an entry point suggests.
 var usualSchemes = map[string]string{"web": "http", "http": "http", "websecure": "https", "https": "https"}
 
+// noteAddresses names the flags for the addresses of the entry points that the default listeners replace.
+func (c *converter) noteAddresses() {
+	for _, entry := range c.entryPoints.all {
+		if scheme := usualSchemes[entry.Name]; scheme != "" && slices.Contains(c.EntryPoints, entry.Name) {
+			if address := entry.Get("address"); address != nil {
+				c.Note(address, "start the agent with --%s %s", scheme, strings.TrimSuffix(address.Text(), "/tcp"))
+			}
+		}
+	}
+}
+
 // listeners returns nil if the router has no converted entry point. Selected entry points with the same scheme become
 // one listener, which has the middlewares of all of them.
 func (c *converter) listeners(router *source.Node) (all []listener) {

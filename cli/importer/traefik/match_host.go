@@ -48,18 +48,25 @@ func isTooDeep(wildcard, host spec.Host) bool {
 	return importer.CoversHost(wildcard, host) && strings.Count(string(host), ".") > strings.Count(string(wildcard), ".")
 }
 
+// matchesDeeper reports whether Traefik gives the router some name that is too deep for a wildcard.
+func (r *route) matchesDeeper(wildcard spec.Host) bool {
+	return r.Hosts == nil || slices.ContainsFunc(r.Hosts, func(host spec.Host) bool {
+		return isTooDeep(wildcard, host) || (importer.CoversHost(host, wildcard) && !slices.Contains(r.oneLabel, host))
+	})
+}
+
 // checkWildcards reports the names that only the route's wildcards match. It closes the route if it would take such a
 // name from a protected router.
 func (c *converter) checkWildcards(r *route) {
 	for _, wildcard := range r.oneLabel {
 		rule := r.From.Get("rule")
 		c.Note(rule, "%s also matches names with further labels, such as a.b%s", wildcard, wildcard[1:])
-		isTaken := func(host spec.Host) bool { return isTooDeep(wildcard, host) }
 		for _, other := range c.routes {
 			if !rule.Spend(1 + len(other.Hosts)) {
 				return
 			}
-			if other.From != r.From && other.priority <= r.priority && other.IsProtected() && slices.ContainsFunc(other.Hosts, isTaken) {
+			sharesPaths := strings.HasPrefix(r.start, other.start) || strings.HasPrefix(other.start, r.start)
+			if other.From != r.From && other.priority <= r.priority && other.IsProtected() && sharesPaths && other.matchesDeeper(wildcard) {
 				r.Close(rule, "%s would take requests of the protected router %s; give that router a higher priority", wildcard, other.From.Name)
 			}
 		}

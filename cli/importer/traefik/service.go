@@ -26,6 +26,8 @@ func (c *converter) useService(r *route, name *source.Node) {
 	case r.Redirect != nil:
 	case name.Is("noop@internal"):
 		r.Respond = &spec.Respond{Status: 418}
+	case name.Is("api@internal"), name.Is("dashboard@internal"):
+		r.Close(name, "this is Traefik's dashboard; the gateway's is at /ui/ of the address in --admin")
 	case n == nil:
 		r.Close(cmp.Or(name, r.From), "the service %s", c.services.absence(name.Text()))
 	case b == nil:

@@ -82,6 +82,7 @@ func Convert(inputs []spec.Input, o Options) (*importer.Result, error) {
 	if len(o.EntryPoints) == 0 {
 		c.addListeners()
 	}
+	c.noteAddresses()
 	c.convertRouters()
 	certificates := c.certificates(roots)
 	c.convertResolvers(certificates)

@@ -222,6 +222,9 @@ func (c *converter) serveProbePaths(s *site, built map[*rule]*route) {
 		for _, i := range append(s.matching(string(path)), s.matching(string(path)+"/")...) {
 			r := built[s.rules[i]]
 			isOwn := strings.Trim(r.paths.text, "/") != ""
+			if r.Hosts != nil && (r.Redirect != nil || r.Redirects != nil) { // a monitor follows it to the backend
+				r.ServeProbePaths = true
+			}
 			if r.forwards() || isOwn {
 				r.ServeProbePaths = r.Hosts != nil
 				isSpare := !strings.HasPrefix(string(path), "/health/") || !s.listeners[0].name.IsDefault()
