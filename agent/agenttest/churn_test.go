@@ -154,6 +154,7 @@ func TestChurnLeavesNothing(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s := agenttest.NewSimulation(t, memnet.New(1), "10.0.0")
 		s.History, s.Quiet = 16<<10, true
+		s.NoArchive = true // it keeps deleted values on purpose, and these rounds would not reach its limit
 		s.Grow(2, "edge")
 		s.Grow(1, "edge")
 		s.Nodes[0].MustSet("gateway/config/tenancy", `{"resolvers":["host"]}`)

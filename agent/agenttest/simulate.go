@@ -25,6 +25,8 @@ type Simulation struct {
 	// History is the number of bytes of history that a store keeps, for nodes that start after it is set. 0: the default
 	// of an agent.
 	History int64
+	// NoArchive leaves out the archive of operators' changes, for nodes that start after it is set.
+	NoArchive bool
 	// Quiet discards the logs of nodes that start after it is set.
 	Quiet bool
 

@@ -116,7 +116,11 @@ func (n *Simulated) TryStart() (err error) {
 	if n.s.Quiet {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	if n.Store, err = kv.Open(kv.Options{Path: filepath.Join(n.dir, "kv.db"), HistoryBytes: n.s.History, Archived: restore.Archived}); err != nil {
+	options := kv.Options{Path: filepath.Join(n.dir, "kv.db"), HistoryBytes: n.s.History}
+	if !n.s.NoArchive {
+		options.Archived = restore.Archived
+	}
+	if n.Store, err = kv.Open(options); err != nil {
 		return err
 	}
 	keys, err := identity.StoredGossipKeys(n.File("identity"))

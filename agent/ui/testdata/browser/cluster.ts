@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { createServer, request } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
+import { page } from './browser.js'
 import { Agent, atEnd, eventually, listen } from './nodes.js'
 
 const start = (name: string, ...flags: string[]) =>
@@ -129,3 +130,6 @@ async function behindProxy(node: Agent): Promise<string> {
 }
 
 export const dashboard = await behindProxy(first)
+
+// A file of tests can't wait for this itself, because the tests of later files would then run first.
+await page.goto(dashboard)

@@ -1,9 +1,7 @@
 // These tests visit each page, and change nothing.
 import assert from 'node:assert/strict'
 import { dialog, press, go, inspect, page, region, result, row, screenshot, shows, test } from './browser.js'
-import { broken, dashboard, first, nodes } from './cluster.js'
-
-await page.goto(dashboard)
+import { broken, first, nodes } from './cluster.js'
 
 test('the overview shows all nodes, and failures that only another node sees', async () => {
   for (const { name } of nodes)

@@ -19,6 +19,14 @@ var acceptedChanges = []change{
 	{"have an Ingress that restricts access", closedHole, readsPathLiterallyBesideRestriction},
 	{"have `sendFile` on a route whose cluster", closedHole, refusesFileOfReplacedBackend},
 	{"have [quotas]", correctedResult, advisesAgainstRetries},
+	{"have [quotas]", correctedResult, countsRequestOfAnnouncedRoute},
+}
+
+func countsRequestOfAnnouncedRoute(d difference) bool {
+	const header = "header Ratelimit-Policy"
+	isAnnounced := d.mayReach(func(route object) bool { return route["instanceId"] != nil })
+	hasQuota := strings.Contains(d.after[header], "/month") || strings.Contains(d.after[header], "/day")
+	return isAnnounced && hasQuota && d.before[header] == "" && d.after["status"] == "429"
 }
 
 func advisesAgainstRetries(d difference) bool {
