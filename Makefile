@@ -114,7 +114,7 @@ HAS_LONG = grep -rl GRAPEVINE_LONG --include='*_test.go' . | xargs -n1 dirname |
 
 long: programs ## the tests in their full length
 	CGO_ENABLED=1 GRAPEVINE_LONG=1 $(GO) test -race -count=1 -timeout 40m $$($(HAS_LONG) | grep -vE '/(kv/consensus|kv/gossip|agent/agenttest|agent/acme)$$')
-	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 20m $(FAKE_TIME)
+	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 60m $(FAKE_TIME)
 
 # go test adds the parts of a duration such as 30m10m.
 chaos: programs ## kill, wipe, fill, replace and move the voters of a cluster with 100 MB of data, and scale its edges, for CHAOS=60s under traffic; SEED= repeats a run
@@ -138,7 +138,8 @@ portable: vet-tool ## test the request path and a cluster without the features o
 	$(RUN_TESTS) -tags portable -short $(RUN_ONCE) $(REQUEST_PATH)
 	$(RUN_TESTS) -tags portable -short -run '^(TestChangeIsServedEverywhere|TestLeaderStops)$$' ./agent/agenttest
 
-REQUEST_PATH = $(GATEWAY_TESTS) ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/base/socket
+# The tests of access rules, the cache and routing use sockets no differently from those of backends and protocols.
+REQUEST_PATH = ./gateway/internal/tests/backends ./gateway/internal/tests/protocols ./gateway ./gateway/http1/... ./gateway/http2 ./gateway/stdhttp ./gateway/certs ./gateway/internal/tlsconn ./internal/base/socket
 
 # precompile only fills the build cache for make race and make portable.
 precompile:

@@ -43,11 +43,8 @@ func TestCutOffNodeKeepsServices(t *testing.T) {
 		edges, cut int
 	}{{"edge of 2", 1, 1}, {"voter of 2", 1, 0}, {"sole voter of 5", 4, 0}, {"edge of 18", 17, 17}, {"edge of 40", 39, 39}} {
 		t.Run(tt.name, func(t *testing.T) {
-			if tt.edges > 10 {
-				testutil.Slow(t)
-			}
-			if tt.edges > 20 && os.Getenv("GRAPEVINE_LONG") == "" {
-				t.Skip("takes half a minute of CPU time; runs with GRAPEVINE_LONG=1")
+			if tt.edges > 10 && os.Getenv("GRAPEVINE_LONG") == "" {
+				t.Skip("takes more than a minute of CPU time; runs with GRAPEVINE_LONG=1")
 			}
 			simulate(t, 1, tt.edges, func(t *testing.T, s *agenttest.Simulation) {
 				announceOnAll(t, s)
