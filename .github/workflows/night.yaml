@@ -15,4 +15,5 @@ jobs:
       namespaces: true
       commands: >-
         [".ci/run slow", ".ci/run fuzz fronts portable protocols", ".ci/run chaos apps packages",
-        ".ci/tools tests && make conformance-kubernetes", "make seeds", "make vulnerabilities"]
+        ".ci/tools tests && make conformance-kubernetes", "make seeds", "make vulnerabilities",
+        "GRAPEVINE_LONG=1 go test -run TestCutOffNodeKeepsServices ./agent/agenttest"]
