@@ -118,7 +118,7 @@ func (n *Simulated) TryStart() (err error) {
 	}
 	options := kv.Options{Path: filepath.Join(n.dir, "kv.db"), HistoryBytes: n.s.History}
 	if !n.s.NoArchive {
-		options.Archived = restore.Archived
+		options.Archived = kv.SelectorFunc(restore.Archived)
 	}
 	if n.Store, err = kv.Open(options); err != nil {
 		return err

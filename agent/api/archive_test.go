@@ -12,7 +12,7 @@ import (
 	"grapevine/kv"
 )
 
-func archiving(s *setup) { s.kv.Archived = restore.Archived }
+func archiving(s *setup) { s.kv.Archived = kv.SelectorFunc(restore.Archived) }
 
 func briefHistory(s *setup) { s.kv.HistoryRevs = 2 }
 
