@@ -41,14 +41,17 @@ func TestManyHostsAtCloudflare(t *testing.T) {
 	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
 		api, hosts := cloudflaretest.Start(t), numbered("h%d.example.com", 300)
 		l.quiet = true
+		none := l.withCloudflare(a, api, nil)
 		for range 2 {
-			l.start(l.withCloudflare(a, api, nil, hosts...))
+			config := l.withCloudflare(a, api, nil, hosts...)
+			none.DNSProvider = config.DNSProvider // a node has one Limiter for all its configurations
+			l.start(config)
 			pass(140 * time.Second)
 		}
 		if served, p := len(*l.served.Load()), l.Problems(); served < 30 || p != nil {
 			t.Errorf("%d hosts are served after five minutes, want 30 or more; problems: %v", served, p)
 		}
-		l.configure(l.withCloudflare(a, api, nil))
+		l.configure(none)
 		pass(3 * sweepEvery)
 		wantNoRecords(t, api, hosts...)
 	})
