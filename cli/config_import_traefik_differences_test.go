@@ -222,11 +222,11 @@ var traefikDifferences = []traefikDifference{
 			}
 		}
 	}},
-	{"answers its probe paths where no router matches", func(c *traefikComparison) {
+	{"answers its probe paths if no router matches", func(c *traefikComparison) {
 		isUnrouted := c.settings == "" && c.want.Status == 404
 		c.accept(isUnrouted && c.isProbe())
 	}},
-	{"and for a rule without a host that forwards nothing", func(c *traefikComparison) { c.accept(!c.isWritten("Host") && c.want.Backend == nil && c.isProbe()) }},
+	{"has neither a host nor a backend", func(c *traefikComparison) { c.accept(!c.isWritten("Host") && c.want.Backend == nil && c.isProbe()) }},
 	{"CORS follows [the gateway's rules]", func(c *traefikComparison) {
 		if !c.isWritten("accessControlAllowOriginList") {
 			return
