@@ -23,10 +23,10 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines
 
 HELP  = Everyday: help build run demo test lint fmt generate clean;
-HELP += Further tests: test-slow race fronts portable allocs fuzz seeds long chaos check vulnerabilities servers;
+HELP += Further tests: test-slow race fronts portable allocs fuzz mutate seeds long chaos check vulnerabilities servers;
 HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages screenshots;
 HELP += Benchmarks: bench bench-peers bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
@@ -219,8 +219,19 @@ generate: ## build the dashboard, and write the generated reference pages anew
 screenshots: programs ## run the dashboard's browser tests, and save their screenshots in docs/images
 	GRAPEVINE_SCREENSHOTS=$(CURDIR)/docs/images $(GO) test -count=1 -timeout 20m -v -run '^TestDashboard$$' ./agent/ui
 
-fuzz: ## fuzz each target for FUZZTIME (10s)
-	@GO='$(GO)' FUZZTIME=$(FUZZTIME) .ci/fuzz
+fuzz: ## fuzz each target for FUZZTIME (10s); PACKAGES= names folders, FUZZCORPUS= keeps the corpus in another folder than Go's cache
+	@GO='$(GO)' FUZZTIME=$(FUZZTIME) .ci/fuzz $(PACKAGES)
+
+# These packages decide access, caching, billing, queues, certificates, voters and replication.
+DECIDING  = ./agent/access ./gateway/credentials ./gateway/tokens ./gateway/tenancy ./gateway/internal/httpcache
+DECIDING += ./internal/feature/usage ./internal/feature/queue ./agent/acme ./gateway/certs ./agent/cluster ./kv/consensus ./kv
+DECIDING_TESTS = ./gateway ./gateway/internal/tests/... ./agent ./agent/api ./agent/agenttest
+
+# A changed loop can allocate without end, so each process gets 4 GiB.
+mutate: ## see whether the tests notice CHANGES (13) broken lines in each of PACKAGES; SEED= picks them, TESTS= has further packages with tests
+	$(GO) -C tools build -o $(CURDIR)/.tools/mutate ./mutate
+	ulimit -d 4194304; .tools/mutate -seed $(or $(SEED),1) -changes $(or $(CHANGES),13) -unreached .tools/unreached.txt \
+		-tests '$(or $(TESTS),$(DECIDING_TESTS))' $(or $(PACKAGES),$(DECIDING))
 
 bench: ## run the Go benchmarks and compare them with bench/base.txt if it is there
 	@GO='$(GO)' .ci/bench

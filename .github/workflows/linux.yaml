@@ -12,6 +12,10 @@ on:
         description: let tests mount file systems and create network namespaces; they are skipped otherwise
         type: boolean
         default: false
+      corpus:
+        description: keep the fuzzer's corpus for the next run of the same command, and upload inputs that fail
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -30,6 +34,7 @@ jobs:
       options: --init ${{ inputs.namespaces && '--privileged' || '' }}
     env:
       COMMAND: ${{ matrix.command }}
+      FUZZCORPUS: .tools/corpus
       # The clone belongs to another user than that of the container.
       GIT_CONFIG_COUNT: "1"
       GIT_CONFIG_KEY_0: safe.directory
@@ -42,4 +47,22 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      # A cache can't be overwritten, so each run saves a new one, and begins with the newest.
+      - if: inputs.corpus
+        id: corpus
+        uses: actions/cache/restore@v4
+        with:
+          path: ${{ env.FUZZCORPUS }}
+          key: corpus-${{ strategy.job-index }}-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: corpus-${{ strategy.job-index }}-
       - run: bash -c "$COMMAND"
+      - if: inputs.corpus && !cancelled()
+        uses: actions/cache/save@v4
+        with:
+          path: ${{ env.FUZZCORPUS }}
+          key: ${{ steps.corpus.outputs.cache-primary-key }}
+      - if: inputs.corpus && failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: failing-inputs-${{ strategy.job-index }}
+          path: "**/testdata/fuzz"

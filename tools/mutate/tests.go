@@ -1,0 +1,117 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// A test is one test function. Its last three fields are set by trace.
+type test struct {
+	pkg, dir, program, name string
+
+	took    time.Duration
+	reaches map[int]bool   // the changes that would make a difference in it
+	inFile  map[string]int // how many of them each file has
+}
+
+func (t *test) String() string { return t.pkg + "." + t.name }
+
+// run runs the test's short form in its own process, and removes the files and processes that it leaves.
+func (t *test) run(ctx context.Context, limit time.Duration, variable string) error {
+	temporary, err := os.MkdirTemp("", "")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(temporary)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	command := exec.CommandContext(ctx, t.program, "-test.short", "-test.failfast", "-test.cpu=1", "-test.run=^"+t.name+"$")
+	command.Dir = t.dir
+	// By default, rapid shrinks a failure for long, and writes a file that would fail the runs of other changes.
+	command.Env = append(os.Environ(), variable, "TMPDIR="+temporary, "RAPID_SEED=1", "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms")
+	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := command.Start(); err != nil {
+		return err
+	}
+	defer syscall.Kill(-command.Process.Pid, syscall.SIGKILL)
+	return command.Wait()
+}
+
+// trace runs the test without a change. A test that fails then reaches nothing.
+func (t *test) trace(ctx context.Context, limit time.Duration, changes []change) error {
+	file, err := os.CreateTemp("", "")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(file.Name())
+	defer file.Close()
+	began := time.Now()
+	if err := t.run(ctx, limit, "MUTANT_TRACE="+file.Name()); err != nil {
+		return err
+	}
+	t.took = time.Since(began)
+	text, err := os.ReadFile(file.Name())
+	if err != nil {
+		return err
+	}
+	t.reaches = map[int]bool{}
+	t.inFile = map[string]int{}
+	for line := range strings.FieldsSeq(string(text)) {
+		number, err := strconv.Atoi(line)
+		if err != nil {
+			return err
+		}
+		t.reaches[number] = true
+		t.inFile[changes[number-1].file]++
+	}
+	return nil
+}
+
+// notices reports whether the test fails or hangs with the change. It must do so twice, lest a busy machine be taken for it.
+func (t *test) notices(ctx context.Context, c change) bool {
+	for range 2 {
+		err := t.run(ctx, 3*t.took+5*time.Second, fmt.Sprint("MUTANT=", c.number))
+		if err == nil || ctx.Err() != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// reaching returns the tests that reach the change. Those come first that are quick and reach much of its file.
+func reaching(tests []*test, c change) []*test {
+	tests = slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return !t.reaches[c.number] })
+	cost := func(t *test) float64 {
+		reached := float64(t.inFile[c.file])
+		return t.took.Seconds() / (reached * reached)
+	}
+	slices.SortStableFunc(tests, func(a, b *test) int { return cmp.Compare(cost(a), cost(b)) })
+	return tests
+}
+
+// judge runs the tests that reach the change for at most limit.
+func judge(ctx context.Context, limit time.Duration, tests []*test, c change) (noticed bool, verdict string) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	tests = reaching(tests, c)
+	if len(tests) == 0 {
+		return false, "SURVIVED, no test reaches it"
+	}
+	for i, t := range tests {
+		if t.notices(ctx, c) {
+			return true, "noticed by " + t.String()
+		}
+		if ctx.Err() != nil {
+			return false, fmt.Sprintf("SURVIVED %d of %d tests", i, len(tests))
+		}
+	}
+	return false, fmt.Sprintf("SURVIVED all %d tests", len(tests))
+}
