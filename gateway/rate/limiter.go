@@ -48,7 +48,8 @@ type shard struct {
 	mu      sync.Mutex        // guards the other fields
 	callers map[uint64]uint64 // state by caller; its format depends on the algorithm
 	swept   time.Duration     // when callers without recent requests were last removed
-	_       [40]byte          // keeps the locks of two shards on different cache lines
+	latest  time.Duration     // of the admitted requests; no state is from a later time
+	_       [32]byte          // keeps the locks of two shards on different cache lines
 }
 
 // effective contains the values that the limiter computes from a Rule, so that they are not computed for each
@@ -59,6 +60,9 @@ type effective struct {
 	interval  time.Duration // between two requests of a token bucket
 	tolerance time.Duration // how much earlier a request may arrive than at even intervals
 }
+
+// mostAhead limits the time that a burst may use in advance, so that the states don't overflow.
+const mostAhead = 100 * 365 * 24 * time.Hour
 
 // New returns a Limiter that remembers up to callers callers at a time. If there are more, it forgets some of
 // them, which can then use the whole limit again.
@@ -76,7 +80,7 @@ func (l *Limiter) SetRule(r Rule) {
 	next := &effective{limit: uint64(r.Limit), window: r.Window}
 	if r.Burst > 0 {
 		interval := max(r.Window/time.Duration(r.Limit), 1)
-		next = &effective{interval: interval, tolerance: interval * time.Duration(r.Burst-1)}
+		next = &effective{interval: interval, tolerance: interval * min(time.Duration(r.Burst-1), mostAhead/interval)}
 	}
 	before := l.now.Swap(next)
 	if before == nil || before.interval == next.interval || before.interval == 0 || next.interval == 0 {
@@ -94,7 +98,7 @@ func (s *shard) rescale(now time.Duration, scale float64) {
 	defer s.mu.Unlock()
 	for caller, due := range s.callers {
 		if ahead := time.Duration(due) - now; ahead > 0 {
-			s.callers[caller] = uint64(now + time.Duration(float64(ahead)*scale))
+			s.callers[caller] = uint64(now + time.Duration(min(float64(ahead)*scale, float64(mostAhead))))
 		}
 	}
 }
@@ -106,10 +110,11 @@ func (l *Limiter) Take(caller uint64, at time.Time) Result { return l.take(calle
 func (l *Limiter) Peek(caller uint64, at time.Time) Result { return l.take(caller, at, false) }
 
 func (l *Limiter) take(caller uint64, at time.Time, count bool) Result {
-	now, rule := max(at.Sub(l.start), 0), l.now.Load()
+	rule := l.now.Load()
 	s := &l.shards[caller%shards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	now := max(at.Sub(l.start), s.latest) // requests overtake each other
 	before, known := s.callers[caller]
 	after, result := rule.take(before, known, now)
 	if !result.OK || !count {
@@ -119,6 +124,7 @@ func (l *Limiter) take(caller uint64, at time.Time, count bool) Result {
 		s.evict(l.most, now, rule)
 	}
 	s.callers[caller] = after
+	s.latest = now
 	return result
 }
 

@@ -57,6 +57,28 @@ func TestTokenBucket(t *testing.T) {
 	}
 }
 
+func TestOvertakenRequestKeepsTheCounts(t *testing.T) {
+	for name, rule := range map[string]rate.Rule{
+		"fixed": {Limit: 2, Window: time.Minute}, "bucket": {Limit: 600, Window: time.Minute, Burst: 2},
+	} {
+		l := rate.New(rule, rate.DefaultCallers)
+		for i, want := range []bool{true, true, false, false} {
+			if got := l.Take(1, after(-time.Duration(i)*time.Second)).OK; got != want {
+				t.Errorf("%s: request %d is admitted: %v, want %v", name, i, got, want)
+			}
+		}
+	}
+}
+
+func TestLargeBurstOfASlowRate(t *testing.T) {
+	for burst := 10; burst <= 1e9; burst *= 10 {
+		l := rate.New(rate.Rule{Limit: 1, Window: 24 * time.Hour, Burst: burst}, rate.DefaultCallers)
+		if got := l.Take(1, after(0)); !got.OK || got.Remaining < min(burst-1, 36_500) {
+			t.Errorf("burst %d: got %+v", burst, got)
+		}
+	}
+}
+
 // In any period of time, both algorithms admit as many requests as their rule allows, and not more.
 func TestAdmitted(t *testing.T) {
 	for name, rule := range map[string]rate.Rule{
