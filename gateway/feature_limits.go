@@ -109,7 +109,6 @@ func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps e
 		names = append(names, s.Limits.Rate, s.Limits.SecondRate)
 	}
 	var replaceable, besidePlan exchange.Steps
-	var kept []spec.Name
 	hasPlans := identified && c.mayHavePlan(r, s)
 	for _, name := range names {
 		switch policy := c.plan.Policy(name); {
@@ -117,7 +116,6 @@ func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps e
 		case hasPlans && policy.By == "caller" && !policy.KeepWithPlan:
 			replaceable = append(replaceable, c.rateStep(name, policy))
 		case hasPlans && policy.By == "caller":
-			kept = append(kept, name)
 			besidePlan = append(besidePlan, exceptFor(s.UnlimitedClients, c.rateStep(name, policy)))
 		default:
 			steps = append(steps, exceptFor(s.UnlimitedClients, c.rateStep(name, policy)))
@@ -125,9 +123,6 @@ func (c *compiler) rateLimits(r *route, s *spec.Route, identified bool) (steps e
 	}
 	if hasPlans { // in this order, a caller beyond one limit uses up no wider one, such as that of its tenant
 		plans := c.gateway.rates.ForCallers(replaceable)
-		if kept != nil {
-			plans = c.gateway.rates.ForCallersBeside(replaceable, kept)
-		}
 		steps = slices.Concat(besidePlan, exchange.Steps{exceptFor(s.UnlimitedClients, plans)}, steps)
 	}
 	if r.metered != nil && !identified && len(names) > 0 {

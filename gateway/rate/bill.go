@@ -12,8 +12,8 @@ import (
 	"grapevine/internal/feature/usage"
 )
 
-// bill lists the limits of a request that matter after their own step: quotas, which are charged later, and windows
-// whose state the response shows.
+// bill lists the limits of a request that matter after their own step: quotas, which are charged later, and windows,
+// which count it only once, and whose state the response may show.
 type bill struct {
 	items []item
 	keys  []byte // memory of the items' keys
@@ -26,6 +26,8 @@ type item struct {
 	policy *policy
 	left   int64
 	reset  time.Duration // of a window, or of a quota whose rest is reserved
+
+	subject uint64 // of a window, see policy.subjectOf
 
 	// These are only set for a quota.
 	key         []byte
@@ -70,15 +72,16 @@ func (b *bill) cancel() {
 	}
 }
 
-func (b *bill) hasQuota(policy string) bool {
-	return slices.ContainsFunc(b.items, func(i item) bool { return i.key != nil && i.policy.name == policy })
+// hasWindow reports whether the window of a policy has counted the request for a subject. b may be nil.
+func (b *bill) hasWindow(policy string, subject uint64) bool {
+	return b != nil && slices.ContainsFunc(b.items, func(i item) bool { return i.key == nil && i.policy.name == policy && i.subject == subject })
 }
 
 // noteWindow records the state of a window that has admitted the request.
-func (b *bill) noteWindow(p *policy, r Result) {
+func (b *bill) noteWindow(p *policy, subject uint64, r Result) {
 	b.items = slices.DeleteFunc(b.items, func(i item) bool { return i.key == nil && i.policy.name == p.name })
-	b.items = append(b.items, item{policy: p, left: int64(r.Remaining), reset: r.Reset})
-	b.hasHeaders = true
+	b.items = append(b.items, item{policy: p, subject: subject, left: int64(r.Remaining), reset: r.Reset})
+	b.hasHeaders = b.hasHeaders || p.spec.Headers
 }
 
 // AddHeaders adds RateLimit and RateLimit-Policy to a response, for the policies with headers that its request has passed,

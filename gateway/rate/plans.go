@@ -1,8 +1,6 @@
 package rate
 
 import (
-	"strings"
-
 	"grapevine/gateway/credentials"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
@@ -38,19 +36,15 @@ func (p *Policies) Use(all map[string]*spec.Policy, auth *spec.Auth) {
 
 // ForCallers returns the step for the plan of a request's caller. own are the steps for the route's policies with by=caller,
 // which apply to callers without a plan.
-func (p *Policies) ForCallers(own exchange.Steps) exchange.Step { return p.ForCallersBeside(own, nil) }
-
-// ForCallersBeside is like ForCallers for a route whose other steps apply the policies in kept to all callers. If one of them is
-// the caller's plan, the request is counted only there.
-func (p *Policies) ForCallersBeside(own exchange.Steps, kept []spec.Name) exchange.Step {
+func (p *Policies) ForCallers(own exchange.Steps) exchange.Step {
 	return exchange.Step{Name: stepName, Request: func(x *exchange.Exchange) bool {
 		plans := p.plans.Load()
 		consumer, name := credentials.ConsumerOf(x)
 		if plan := plans.named(name); plan != nil {
-			return plan.isAmong(kept) || plan.admitConsumer(x, consumer)
+			return plan.admitConsumer(x, consumer)
 		}
 		if plan := plans.ofUser(x); plan != nil {
-			return plan.isAmong(kept) || plan.admit(x)
+			return plan.admit(x)
 		}
 		for _, step := range own {
 			if !step.Request(x) {
@@ -59,15 +53,6 @@ func (p *Policies) ForCallersBeside(own exchange.Steps, kept []spec.Name) exchan
 		}
 		return true
 	}}
-}
-
-func (p *policy) isAmong(names []spec.Name) bool {
-	for _, name := range names {
-		if strings.EqualFold(string(name), p.name) {
-			return true
-		}
-	}
-	return false
 }
 
 // named returns a plan, or nil. The case of the name doesn't matter.

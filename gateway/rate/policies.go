@@ -176,6 +176,10 @@ func (p *policy) unattributed(x *exchange.Exchange) {
 }
 
 func (p *policy) admitInWindow(x *exchange.Exchange) bool {
+	subject := p.subjectOf(x)
+	if bills.Get(x).hasWindow(p.name, subject) { // for example, of both the tenant and the route
+		return true
+	}
 	take, known := p.take(x)
 	if !known {
 		p.unattributed(x)
@@ -185,9 +189,7 @@ func (p *policy) admitInWindow(x *exchange.Exchange) bool {
 		x.DryRun.GovernedBy("limit, window and burst in gateway/policies/" + p.name)
 	}
 	if p.refusal.admits(x, take) {
-		if p.spec.Headers {
-			billOf(x).noteWindow(p, take)
-		}
+		billOf(x).noteWindow(p, subject, take)
 		return true
 	}
 	if x.DryRun == nil {
@@ -196,12 +198,27 @@ func (p *policy) admitInWindow(x *exchange.Exchange) bool {
 	return false
 }
 
+// subjectOf tells apart the counts of a policy that one request can reach: the edge knows neither its caller nor its route, and
+// a plan counts the consumer in place of the user.
+func (p *policy) subjectOf(x *exchange.Exchange) uint64 {
+	switch p.spec.By {
+	case "caller":
+		return principal(x)
+	case "route":
+		return Text([]byte(x.Route))
+	}
+	return 0
+}
+
 // take counts a request, or only returns the state of its caller in a dry run.
 func (p *policy) take(x *exchange.Exchange) (r Result, known bool) {
 	if p.together != nil {
 		return p.together.take(x)
 	}
 	at := timeOf(x)
+	if AfterIdentity(p.spec) { // authentication may have taken seconds
+		at = time.Now()
+	}
 	if p.shared == nil {
 		caller, known := p.caller(x)
 		if !known {

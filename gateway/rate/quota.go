@@ -1,8 +1,10 @@
 package rate
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -111,7 +113,8 @@ func (p *policy) admitExempt(x *exchange.Exchange) bool {
 
 func isIdentified(x *exchange.Exchange) bool { return x.Principal != "" || x.Identity != nil }
 
-// noteQuota adds the quota to the request's bill. It returns nil if it counts nobody, or is there already.
+// noteQuota adds the quota to the request's bill. It returns nil if it counts nobody, or is there already. A policy bills one
+// account for a request, so the consumer of a plan replaces the user that the same policy has noted on the route.
 func (p *policy) noteQuota(x *exchange.Exchange) *item {
 	caller, known := p.accountOf(x)
 	if !known {
@@ -121,14 +124,18 @@ func (p *policy) noteQuota(x *exchange.Exchange) *item {
 		return nil
 	}
 	bill := billOf(x)
-	if bill.hasQuota(p.name) { // for example, of both the edge and the route
-		return nil
-	}
 	from := len(bill.keys)
 	bill.keys = caller.AppendKey(bill.keys)
+	at := slices.IndexFunc(bill.items, func(i item) bool { return i.key != nil && i.policy.name == p.name })
+	if at < 0 {
+		at = len(bill.items)
+		bill.items = append(bill.items, item{})
+	}
+	i := &bill.items[at]
+	if bytes.Equal(i.key, bill.keys[from:]) { // for example, of both the edge and the route
+		return nil
+	}
 	now := p.quota.counts.Date()
-	bill.items = append(bill.items, item{})
-	i := &bill.items[len(bill.items)-1]
 	i.policy, i.key, i.period, i.at = p, bill.keys[from:], usage.PeriodAt(now, p.quota.Monthly), now
 	bill.hasHeaders = bill.hasHeaders || p.spec.Headers
 	return i
@@ -154,8 +161,8 @@ func reserve(x *exchange.Exchange) bool {
 		if !i.admits(x, verdict) { // another request has taken the rest since checkQuota
 			return false
 		}
+		x.OnReached = commit
 	}
-	x.OnReached = commit
 	return true
 }
 

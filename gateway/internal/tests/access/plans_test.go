@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strconv"
 	"strings"
@@ -336,6 +337,46 @@ func TestPolicyThatNoPlanReplaces(t *testing.T) {
 	s.want(2, "/export", "ann")
 	s.want(3, "/api", "ann")
 	s.want(2, "/export", "bob") // its plan counts once
+}
+
+func TestPolicyCountsARequestOnce(t *testing.T) {
+	for _, by := range []string{"client", "all", "header:X-A", "route", "caller"} {
+		for _, scope := range []string{"node", "cluster"} {
+			t.Run(by+" "+scope, func(t *testing.T) {
+				s := startShop(t)
+				s.Put("gateway/policies/p", `{"by":"`+by+`","scope":"`+scope+`","limit":4,"window":"24h"}`)
+				s.Put("gateway/config/edge", `{"rate":"p"}`)
+				s.route("api", `,"limits":{"rate":"p","secondRate":"p"}`)
+				s.want(4, "/api", "ann")
+			})
+		}
+	}
+}
+
+func TestPolicyAtTheEdgeStillCountsTheCaller(t *testing.T) {
+	s := startShop(t)
+	s.Put("gateway/policies/p", `{"by":"caller","limit":4,"window":"24h"}`)
+	s.Put("gateway/config/edge", `{"rate":"p","bypassPathPrefixes":["/other"]}`)
+	s.route("api", `,"limits":{"rate":"p"}`)
+	s.route("other", `,"limits":{"rate":"p"}`)
+	s.want(4, "/api", "ann")
+	s.want(0, "/other", "ann")
+}
+
+func TestKeptPlanCountsTheUsersOfAConsumerTogether(t *testing.T) {
+	for _, limit := range []string{`"limit":2,"window":"24h"`, `"quota":{"limit":2}`} {
+		s := startShop(t)
+		service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("X-User", r.Header.Get("Authorization"))
+		}))
+		t.Cleanup(service.Close)
+		s.Put("gateway/policies/p", `{"by":"caller","keepWithPlan":true,`+limit+`}`)
+		s.consumer("ann", `,"limits":{"rate":"p"}`)
+		s.route("api", `,"limits":{"rate":"p"},"forwardAuth":{"url":"`+service.URL+`","responseHeaders":["X-User"],"principalHeader":"X-User"}`)
+		for i, want := range []int{200, 200, 429} {
+			s.WantAnswer(want, "GET", "/api", "X-API-Key: ann", fmt.Sprint("Authorization: user", i))
+		}
+	}
 }
 
 func TestOnlyAUsedUpQuotaSendsCallersAway(t *testing.T) {
