@@ -72,7 +72,7 @@ func TestImportOfTraefikHasOnlyNoticesThatApply(t *testing.T) {
 		"template in Traefik 3": {"a", composeFiles{"a": proxy + ", image: 'traefik:v3.1'}, " + template}, []string{"the image is Traefik 3"}, ""},
 		"template in Traefik 2": {"a", composeFiles{"a": proxy + ", image: 'traefik:v2.3'}, " + template}, nil, ""},
 		"no file provider":      {"a", composeFiles{"a": docker + "]}, " + fromFile}, []string{"has no file provider"}, "b"},
-		"file provider":         {"a", composeFiles{"a": docker + ", --providers.file.directory=/d]}, " + fromFile}, []string{"to do: give the file"}, "b"},
+		"file provider":         {"a", composeFiles{"a": docker + ", --providers.file.directory=/d]}, " + fromFile}, []string{"to do: give the file", "to do: give the files that Traefik has at /d"}, "b"},
 		"variable in the static file": {
 			"a",
 			composeFiles{"a": static + "certificatesResolvers: {le: {acme: {email: '${EMAIL}'}}}\n" +
@@ -87,7 +87,7 @@ func TestImportOfTraefikHasOnlyNoticesThatApply(t *testing.T) {
 				"x/a":     strings.Replace(mounts, "[APP]", "[APP, traefik.http.routers.b.rule=Host(`b.test`), traefik.http.routers.b.tls.certresolver=le]", 1),
 				"x/s.yml": "certificatesResolvers: {le: {acme: {caServer: 'https://127.0.0.1:1/'}}}", "x/d/b": "http: {}",
 			},
-			[]string{"info: the gateway orders new certificates"},
+			[]string{"to do: if entry points add", "info: ignored, as in Traefik", "info: the gateway orders new certificates"},
 			"",
 		},
 	} {

@@ -198,6 +198,7 @@ var traefikDifferences = []traefikDifference{
 	{"Backends receive the [gateway's headers]", func(c *traefikComparison) {
 		c.ignoreUnwritten("Via", "X-Correlation-Id", "X-Forwarded-Server", "X-Tenant-Id")
 	}},
+	{"no `X-Traefik-Router`", func(c *traefikComparison) { c.ignoreForwarded("X-Traefik-Router") }},
 	{"Responses have `X-Correlation-Id`", func(c *traefikComparison) { c.ignore("X-Correlation-Id", "Vary") }},
 	{"have other bodies", func(c *traefikComparison) {
 		if c.want.Backend == nil && c.got.Backend == nil && c.want.Status >= 300 {

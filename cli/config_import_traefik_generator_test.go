@@ -12,6 +12,7 @@ import (
 type mapping = map[string]any
 
 const (
+	traefikProject     = "my_shop"
 	traefikTag         = "traefik.constraint-label"
 	traefikConstraints = "(Label(`" + traefikTag + "`, `public`) || LabelRegex(`" + traefikTag + "`, `^edge-`)) && !LabelRegex(`" + traefikTag + "`, `old`)"
 )
@@ -28,6 +29,8 @@ type traefikSite struct {
 func (s traefikSite) labels(container string) map[string]string {
 	labels := labelsOf("traefik.http", s.containers[container])
 	labels[traefikTag] = s.tags[container]
+	labels["com.docker.compose.project"] = traefikProject
+	labels["com.docker.compose.service"] = container
 	return labels
 }
 
@@ -35,10 +38,11 @@ func (s traefikSite) labels(container string) map[string]string {
 type traefikGenerator struct {
 	*rand.Rand
 	traefikSite
-	backends   []string // as host:port
-	isV2       bool
-	priorities map[int]bool
-	names      int
+	backends    []string // as host:port
+	isV2        bool
+	priorities  map[int]bool
+	defaultHost string // of the router that has no rule
+	names       int
 
 	// These belong to the current router.
 	router string
@@ -128,6 +132,11 @@ func (g *traefikGenerator) addRouter(name string, entryHasTLS bool) {
 	service := g.service(inLabels)
 	if !inLabels || g.oneIn(2) {
 		router["service"] = service
+	}
+	if inLabels && g.defaultHost == "" {
+		g.defaultHost = "app-" + name + "-my-shop"
+		router["priority"] = priority
+		delete(router, "rule")
 	}
 	g.http["routers"].(mapping)[name] = router
 }
@@ -251,7 +260,11 @@ func (g *traefikGenerator) service(inLabels bool) string {
 // request returns a request of the form METHOD URL | HEADER... The header From is the client's address.
 func (g *traefikGenerator) request() string {
 	method := oneOf(g, "GET", "GET", "GET", "GET", "POST", "PUT", "HEAD", "OPTIONS")
-	text := method + " " + oneOf(g, "http://", "https://", "https://") + oneOf(g, "", "", "", "", "", "", "www.", "www.", "a.b.") + g.domain() +
+	host := oneOf(g, "", "", "", "", "", "", "www.", "www.", "a.b.") + g.domain()
+	if g.oneIn(30) {
+		host = g.defaultHost
+	}
+	text := method + " " + oneOf(g, "http://", "https://", "https://") + host +
 		oneOf(g, "/", "/", "/a", "/a", "/a/", "/ab", "/a/b", "/a/b/", "/a/b/c.css", "/a/12", "/a/12/", "/A/b", "/b", "/b/", "/a//b", "/a/x%20y", "/b/../a/b",
 			"/health", "/health/live", "/ready") + oneOf(g, "", "", "", "?q=1", "?q", "?do=fail", "?do=redirect")
 	for _, header := range []string{"X-Key: 1", "Authorization: Basic YW5uOnBhc3N3b3Jk"} {

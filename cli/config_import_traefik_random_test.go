@@ -67,7 +67,7 @@ func compareWithTraefik(t *testing.T, seed uint64, tally *traefikTally) {
 	result, err := convertAs("traefik",
 		spec.Input{Name: "traefik.yaml", Data: indented(site.static)},
 		spec.Input{Name: "dynamic.yaml", Data: indented(mapping{"http": site.file})},
-		spec.Input{Name: filepath.Join(t.TempDir(), "app.yaml"), Data: []byte("services: " + strings.ReplaceAll(string(indented(services)), "$", "$$"))})
+		spec.Input{Name: filepath.Join(t.TempDir(), "app.yaml"), Data: []byte("name: " + traefikProject + "\nservices: " + strings.ReplaceAll(string(indented(services)), "$", "$$"))})
 	if err != nil {
 		t.Fatal(err)
 	}

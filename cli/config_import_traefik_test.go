@@ -3,9 +3,11 @@ package cli
 import (
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -123,5 +125,43 @@ func TestUsersWithACostlyHashAreToldTheLimit(t *testing.T) {
 	err := new(spec.Users).UnmarshalText([]byte("ann:$2a$14$" + strings.Repeat(".", 53)))
 	if want := "line 1 must have a cost of 4 to 12"; !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestImportReadsTraefiksContainer(t *testing.T) {
+	const (
+		app      = "app: {labels: [APP, traefik.http.routers.app.tls=true]}"
+		variable = "environment: {TRAEFIK_ENTRYPOINTS_HTTPS_ADDRESS: ':3'}"
+		flag     = "--entrypoints.https.address=:2"
+		redirect = "traefik.http.middlewares.s.redirectscheme.scheme=https, traefik.http.routers.all.rule=PathPrefix(`/`), traefik.http.routers.all.priority=1, " +
+			"traefik.http.routers.all.entrypoints=web, traefik.http.routers.all.middlewares=s"
+		noRule = "a_b: {expose: [80], labels: [traefik.http.routers.a.tls=true]}"
+	)
+	for name, c := range map[string]struct{ given, services, want, absent string }{
+		"variables":             {"p/a", "traefik: {" + variable + "}, " + app, "--https :3", "ignored"},
+		"arguments first":       {"p/a", "traefik: {command: ['" + flag + "'], " + variable + "}, " + app, "--https :2", "--https :3"},
+		"static file first":     {"p/a p/s.yml", "traefik: {command: ['" + flag + "'], volumes: ['./s.yml:/traefik.yml'], " + variable + "}, " + app, "--https :1", "not converted"},
+		"named static file":     {"p/a p/s.yml", "traefik: {command: [--configFile=/c/s.yml, '" + flag + "'], volumes: ['./:/c']}, " + app, "info: ignored", "--https :2"},
+		"own settings":          {"p/a", "traefik: {command: [--ping, --accesslog=false]}, " + app, "instead of /ping", "access log"},
+		"another program":       {"p/a", "other: {command: [--log.level=info]}, " + app, "", "its own log"},
+		"file provider":         {"p/a", "traefik: {command: [--providers.file.directory=/x, --providers.file.watch]}, " + app, "has at /x", "not converted"},
+		"default rule":          {"p/a", noRule, "Host(`a-b-p`)", "closed"},
+		"own default rule":      {"p/a", "traefik: {command: [--providers.docker.defaultRule=x]}, " + app, "defaultRule: not converted", "closed"},
+		"name of the project":   {"p/a", "a: {expose: [80], labels: ['traefik.http.routers.${COMPOSE_PROJECT_NAME}.tls=true']}", "http.routers.p:", "closed"},
+		"TLS elsewhere":         {"p/a", "app: {labels: [APP, traefik.http.routers.app.tls=true, traefik.http.routers.app.entrypoints=own, " + redirect + "]}", "", "closed"},
+		"redirect for the host": {"p/a", "app: {labels: [APP, GUARD=s, traefik.http.routers.app.entrypoints=web, " + redirect + "]}, b: {labels: [traefik.http.routers.b.rule=Host(`app`), traefik.http.routers.b.tls=true], expose: [80]}", "", "all-probes"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			result, err := importCompose(t, c.given, composeFiles{
+				"p/a": "services: {" + c.services + "}", "p/s.yml": "entryPoints: {https: {address: ':1', http: {tls: {certResolver: le}}}}",
+			}, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			text := fmt.Sprint(result.Notices, slices.Collect(maps.Keys(result.Values)))
+			if !strings.Contains(text, c.want) || strings.Contains(text, c.absent) {
+				t.Errorf("want %q without %q in %s", c.want, c.absent, text)
+			}
+		})
 	}
 }

@@ -36,10 +36,12 @@ func (c *converter) compose(roots []*source.Node) []*source.Node {
 	for _, root := range append(slices.Clip(roots), static) {
 		for _, provider := range containerProviders {
 			exposed = root.Get("providers", provider, "exposedByDefault").Bool(true) && exposed
+			c.defaultRule = cmp.Or(root.Get("providers", provider, "defaultRule"), c.defaultRule)
 			c.readConstraints(root.Get("providers", provider, "constraints"))
 		}
 	}
 	static.Get("providers").Skip()
+	c.Omit(c.defaultRule, "a container gets a route only from a label with a rule")
 	ignored := map[string]*compose.Service{}
 	containers = slices.DeleteFunc(containers, func(s *compose.Service) bool {
 		enabled := isEnabled(s, exposed) && c.meetsConstraints(s)
@@ -75,51 +77,6 @@ func (c *converter) closeIfIncomplete(r *route, definition *source.Node) {
 	}
 }
 
-var (
-	staticSetting   = regexp.MustCompile(`(?i)^(entrypoints|core|serverstransport|providers\.(docker|swarm))\.`)
-	resolverSetting = regexp.MustCompile(`(?i)^certificatesresolvers\.`)
-	// argument matches a word of a command. An expression of constraints has spaces, and ends with its last bracket.
-	argument     = regexp.MustCompile(`(?i)(?:\S*constraints=)?["']?(?:[!(][!( ]*)?Label(?:Regex)?\((?:[^-]|-[^-])*\)["']?|\S+`)
-	traefikImage = regexp.MustCompile(`(^|/)traefik(:|@|$)`)
-	imageOfV3    = regexp.MustCompile(`(^|/)traefik:v?3`)
-)
-
-func (c *converter) staticSettings(static *source.Node, s *compose.Service, loader *compose.Loader, given []*source.Node) {
-	isTraefik := s.Name == "traefik" || slices.ContainsFunc(s.Values["image"], func(v compose.Value) bool { return traefikImage.MatchString(v.Text) })
-	var keys strings.Builder
-	set := func(at *source.Node, key, value string) {
-		keys.WriteString(" " + strings.ToLower(key))
-		if staticSetting.MatchString(key) {
-			static.Set(at, compose.Known(at, key), compose.Known(at, value))
-			isTraefik = true
-		} else if resolverSetting.MatchString(key) { // routes don't depend on its variables
-			static.Set(at, compose.Written(key), compose.Written(value))
-		}
-	}
-	for _, v := range slices.Concat(s.Values["entrypoint"], s.Values["command"]) {
-		words := argument.FindAllString(v.Text, -1)
-		for i, word := range words {
-			key, value, hasValue := strings.Cut(strings.TrimPrefix(strings.Trim(word, `"'`), "--"), "=")
-			if !hasValue && i+1 < len(words) && !strings.HasPrefix(words[i+1], "--") {
-				value = words[i+1]
-			}
-			set(v.At, key, cmp.Or(strings.Trim(value, `"'`), "true"))
-		}
-	}
-	for _, v := range loader.Environment(s, isTraefik) {
-		if name, ok := strings.CutPrefix(v.Name, "TRAEFIK_"); ok {
-			set(v.At, strings.ToLower(strings.ReplaceAll(name, "_", ".")), v.Text)
-		}
-	}
-	if isTraefik {
-		c.isV3 = slices.ContainsFunc(s.Values["image"], func(v compose.Value) bool { return imageOfV3.MatchString(v.Text) })
-		mountsConfig := slices.ContainsFunc(s.Values["volumes"], func(v compose.Value) bool { return configTarget.MatchString(v.Name) })
-		c.readsNoFiles = !mountsConfig && strings.Contains(keys.String(), " providers.") && !strings.Contains(keys.String(), " providers.file")
-		c.noteMounts(s, given)
-		c.closeAll(s.Gaps) // its entry points can add middlewares to all routers
-	}
-}
-
 func allLabels(s *compose.Service) []compose.Value {
 	return slices.Concat(s.Values["labels"], s.Values["deploy.labels"])
 }
@@ -144,6 +101,7 @@ func isEnabled(s *compose.Service, exposed bool) bool {
 // isSelector matches the labels that only tell Traefik whether and where to reach a container.
 var isSelector = regexp.MustCompile(`^((?i)enable|(docker|swarm)\.network|constraint[^.]*)$`)
 
+var notInDefaultHost = regexp.MustCompile(`[^\pL\pN]+`)
 var labelOwner = regexp.MustCompile(`(?i)^http\.(routers|services|middlewares)\.([^.]+)\.`)
 
 // container adds the labels of a Compose service to dynamic. servers counts the servers of each of Traefik's services.
@@ -180,6 +138,9 @@ func (c *converter) container(dynamic *source.Node, s *compose.Service, servers 
 	isInternal := false
 	for _, name := range importer.Unique(routers) {
 		router := dynamic.Get("http", "routers", name)
+		if s.Values["deploy.labels"] == nil && c.defaultRule == nil { // in a swarm, the host has the name of the stack
+			importer.Put(&c.defaultHosts, router, notInDefaultHost.ReplaceAllString(s.Name+"-"+s.Project, "-"))
+		}
 		switch {
 		case router == nil: // Set has read the name as an item of a list, or as another router's name
 			n.Fail("can't convert the router name %q: use only ASCII letters, digits, - and _", name)

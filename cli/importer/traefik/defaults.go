@@ -36,6 +36,12 @@ func (c *converter) applyDefaults() {
 // redirectProbePaths repeats a redirect of all hosts for those whose backends receive the paths of probes. Otherwise,
 // a monitor that relies on the redirect would get the gateway's own response.
 func (c *converter) redirectProbePaths(r *route, hosts []spec.Host) {
+	for _, other := range c.routes {
+		takesAll := other.Path == importer.AllPaths && len(other.Headers) == 1 && other.Methods == nil && other.Query == nil && other.Clients == nil
+		if takesAll && c.usesTLS && other.scheme == r.scheme && other.name == "" && other.priority > r.priority && r.From.Spend(len(hosts)) {
+			hosts = slices.DeleteFunc(hosts, func(h spec.Host) bool { return slices.Contains(other.Hosts, h) }) // its one header is the scheme, so they never reach r
+		}
+	}
 	if len(hosts) == 0 || r.IsProtected() {
 		return
 	}

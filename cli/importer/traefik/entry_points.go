@@ -29,6 +29,9 @@ func (c *converter) noteAddresses() {
 		if slices.Contains(c.EntryPoints, entry.Name) || entry.Get("http") != nil { // it matters without routers too
 			c.entryPoints.find(entry.Name, noProvider)
 		}
+		tls := tlsOf(entry.Get("http"))
+		c.endsTLS = c.endsTLS || tls != nil
+		tls.Skip() // it applies only to routers without their own tls
 		if scheme := usualSchemes[entry.Name]; scheme != "" && slices.Contains(c.EntryPoints, entry.Name) {
 			if address := entry.Get("address"); address != nil {
 				c.Note(address, "to do: start the agent with --%s %s", scheme, strings.TrimSuffix(address.Text(), "/tcp"))
@@ -42,6 +45,7 @@ func (c *converter) noteAddresses() {
 func (c *converter) listeners(router *source.Node) (all []listener) {
 	names := source.Texts[string](router.Get("entryPoints"))
 	own := tlsOf(router)
+	c.endsTLS = c.endsTLS || own != nil
 	switch {
 	case names != nil:
 	case c.entryPoints.all != nil:
@@ -63,7 +67,6 @@ func (c *converter) listeners(router *source.Node) (all []listener) {
 		if usual := usualSchemes[name]; usual != "" && usual != scheme && len(router.Get("entryPoints").List()) == 1 {
 			c.Note(router.Get("entryPoints"), "the listener for %s serves this router, not the one that replaces %s", scheme, name)
 		}
-		c.endsTLS = c.endsTLS || scheme == "https"
 		named := c.named[name]
 		if named == nil {
 			named, c.usesTLS = &namedEntryPoint{}, c.usesTLS || scheme == "https"

@@ -80,11 +80,15 @@ const routeWork = 1 << 10
 
 func (c *converter) router(n *source.Node, listeners []listener) {
 	rule := n.Get("rule")
+	if host := c.defaultHosts[n]; rule == nil && host != "" && c.gaps[n].At == nil {
+		rule = n.Set(n, "rule", "Host(`"+host+"`)")
+		c.Note(n, "to do: has no rule, so it gets Traefik's default, %s; if the project runs under another name, set COMPOSE_PROJECT_NAME", rule.Text())
+	}
 	if rule.Text() == "" {
 		if gap := c.gaps[n]; gap.At != nil {
 			gap.At.Fail("%s", gap.Text)
 		}
-		n.Fail("has no rule")
+		n.Fail("has no rule: add one, such as Host(`example.com`)")
 		return
 	}
 	alternatives, err := parseRule(rule.Text())

@@ -37,6 +37,8 @@ type converter struct {
 
 	defaultSyntax    string
 	defaultTransport *source.Node
+	defaultRule      *source.Node            // of a provider for containers
+	defaultHosts     map[*source.Node]string // by router of a container: the host in Traefik's own default rule
 	orders           []order
 	usesTLS          bool                  // on the default listeners
 	endsTLS          bool                  // on any entry point

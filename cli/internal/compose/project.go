@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
@@ -58,6 +59,8 @@ func (l *Loader) Load(roots []*source.Node) (services []*Service, gaps []Value) 
 	}
 	for _, p := range projects {
 		l.addOverrides(p)
+		directory := notInName.ReplaceAllString(strings.ToLower(filepath.Base(absolute(p.dir))), "")
+		p.variables = p.or(map[string]string{"COMPOSE_PROJECT_NAME": cmp.Or(p.expand(p.files[0], p.name, 0), directory)})
 		l.load(p, nil)
 	}
 	for _, p := range projects {
@@ -73,6 +76,8 @@ func (l *Loader) Load(roots []*source.Node) (services []*Service, gaps []Value) 
 	}
 	return services, gaps
 }
+
+var notInName = regexp.MustCompile(`^[^a-z0-9]+|[^a-z0-9_-]`)
 
 // defaultFile matches the names that Compose finds without -f.
 var defaultFile = regexp.MustCompile(`^(docker-)?compose\.ya?ml$`)

@@ -24,6 +24,7 @@ type Service struct {
 	Values       map[string][]Value // by attribute
 	Gaps         []Value            // references to files that may add values, with the reason why they can't be read
 	Inactive     bool               // it runs only with a profile, and COMPOSE_PROFILES is not set
+	Project      string
 
 	variables variables
 }
@@ -214,6 +215,7 @@ func (l *Loader) finish(p *project, s *Service) bool {
 		l.Note(s.Node, "not converted: none of its profiles is in COMPOSE_PROFILES")
 		return false
 	}
+	s.Project, _ = p.variables("COMPOSE_PROJECT_NAME")
 	l.addFiles(s, "labels", "label_file")
 	l.addFiles(s, "deploy.labels", "")
 	return true
