@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,7 +33,9 @@ func (c *writeCheck) scopeProblem(k writtenKey, use spec.NameUse) string {
 	case spec.ClaimsTenant:
 		return c.unlessOwned(TenantPrefix + use.Name)
 	case spec.ClaimsHeader:
-		if tenancy := c.after.Settings.Tenancy; tenancy != nil && strings.EqualFold(use.Name, tenancy.HeaderName()) {
+		defaults := new(spec.Tenancy) // they may apply later
+		current := cmp.Or(c.after.Settings.Tenancy, defaults)
+		if strings.EqualFold(use.Name, current.HeaderName()) || strings.EqualFold(use.Name, defaults.HeaderName()) {
 			return "would let the team's service choose any tenant; remove this header"
 		}
 		return ""

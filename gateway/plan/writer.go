@@ -58,6 +58,9 @@ func checkPathPattern(pattern string) error {
 	if !strings.HasPrefix(pattern, "/") {
 		return errors.New("must begin with /")
 	}
+	if strings.HasSuffix(pattern, "/*") { // ParseTemplate would suggest {**rest}, which allows only that template
+		return errors.New("write /** for everything below")
+	}
 	start := strings.TrimSuffix(pattern, "/**")
 	if start == "" {
 		return nil

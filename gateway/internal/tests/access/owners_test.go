@@ -119,8 +119,19 @@ func TestClaimsAndReferencesOfRoutes(t *testing.T) {
 		{withPath, `"path":"/own/x","order":-1,"respond":{}`, "routes/www"},
 		{withPath, `"hosts":["www.test"],"path":"/own/x","respond":{}`, "the token has no hosts"},
 		{plan.Writer{Owns: ownsOwn, Paths: []string{"own"}}, `"path":"/own","respond":{}`, "must begin with /"},
+		{plan.Writer{Owns: ownsOwn, Paths: []string{"/own/*"}}, `"path":"/own","respond":{}`, "write /** for"},
 	} {
 		wantRefusal(f, c.writer, "routes/own", "{"+c.fields+"}", c.want)
+	}
+}
+
+func TestTeamCannotNameTenantsOfLaterTenancy(t *testing.T) {
+	t.Parallel()
+	const route = `{"hosts":["own.test"],"path":"/x","respond":{},"forwardAuth":{"url":"http://a.test","responseHeaders":["X-Tenant-Id"]}}`
+	f := startOwners(t)
+	for _, tenancy := range []string{`{"enabled":false}`, `{"header":"X-Org"}`} {
+		f.Put("gateway/config/tenancy", tenancy)
+		wantRefusal(f, withHost, "routes/own", route, "any tenant")
 	}
 }
 
