@@ -158,6 +158,9 @@ func (t *Table) matchAs(o matchOptions, req *exchange.Request, path requestPath,
 	if err != nil {
 		return match{}, err
 	}
+	if t.evadesByTenantName(&q.Request, taken) {
+		return match{}, &routing.PathError{Path: string(path.raw), Problem: "must name the tenant by its id, in lower case"}
+	}
 	found := match{route: taken, allow: result.Allow, other: routeOf(result.Other)}
 	if path.Marks == 0 && (found.route == nil || found.route.policy == routing.Policy{}) {
 		return found, nil
@@ -181,6 +184,9 @@ func (t *Table) checkPath(q *matchBuffer, path requestPath, r *route) error {
 	for seen := range policy.Lenient(path.Path) {
 		q.Path = seen
 		if other, err := t.guards.route(&q.Request, t.trie.Match(&q.Request)); err != nil || other != nil && other != r {
+			return routing.ErrAmbiguous(path.raw)
+		}
+		if t.evadesByTenantName(&q.Request, r) {
 			return routing.ErrAmbiguous(path.raw)
 		}
 	}

@@ -108,6 +108,25 @@ func (t *Table) takeTenant(x *exchange.Exchange, path *requestPath, query []byte
 	action.AppendPrefix(x, prefix)
 }
 
+// evadesByTenantName reports whether a request gets the route r instead of a stricter one only because its path has the
+// tenant's name in capitals, or an alias. A route that has this spelling in its own path is meant for it.
+func (t *Table) evadesByTenantName(q *routing.Request, r *route) bool {
+	if t.tenancy == nil || r == nil {
+		return false
+	}
+	sent := q.Path
+	defer func() { q.Path = sent }()
+	name, paths := t.tenancy.OtherSpellings(sent, t.tenants)
+	for _, path := range paths {
+		q.Path = path
+		other, err := t.guards.route(q, t.trie.Match(q))
+		if err != nil || (other != nil && other != r && t.plan.MoreOpen(r.planned, other.planned)) {
+			return !slices.Contains(strings.Split(string(r.planned.Spec.Path), "/"), string(name))
+		}
+	}
+	return false
+}
+
 var root = []byte("/")
 
 // cut removes whole segments from the beginning of a path. removed is their length in the canonical path.
@@ -198,12 +217,32 @@ func (t *Table) lintTenant(key string, tenant *spec.Tenant) (found []spec.Fault)
 	if t.exceedsEdge(tenant.Limits, maps.Keys(t.plan.Settings.Listeners)) {
 		found = append(found, spec.Fault{Key: key, Field: "limits.maxBodyBytes", Problem: "has no effect: raise maxBodyBytes of " + edgeKey + ", which is lower"})
 	}
+	for _, host := range tenant.Hosts {
+		if t.hidesSubdomain(key, host) {
+			found = append(found, spec.Fault{Key: key, Field: "hosts", Value: string(host), Problem: "takes requests from another tenant, whose subdomain it matches; see domain in " + plan.TenancyKey})
+		}
+	}
 	for _, from := range slices.Sorted(maps.Keys(tenant.Clusters)) {
 		if !t.forwardsTo(string(from)) {
 			found = append(found, spec.Fault{Key: key, Field: "clusters." + string(from), Value: string(tenant.Clusters[from]), Problem: "has no effect: no route forwards to a cluster of this name"})
 		}
 	}
 	return found
+}
+
+// hidesSubdomain reports whether a host of the tenant with this key has precedence over the subdomain of another tenant.
+func (t *Table) hidesSubdomain(key string, host spec.Host) bool {
+	s := t.plan.Settings.Tenancy
+	if s == nil {
+		return false
+	}
+	byHost, bySubdomain := slices.Index(s.Sources(), spec.TenantByHost), slices.Index(s.Sources(), spec.TenantBySubdomain)
+	if byHost < 0 || bySubdomain < byHost {
+		return false
+	}
+	name, isBelow := strings.CutSuffix(string(host), "."+string(s.Domain))
+	namesOther := isBelow && name != plan.IDOf(key) && t.plan.Verdicts.Get(plan.TenantPrefix+name) != nil
+	return namesOther || slices.Contains(covering("*."+s.Domain), host)
 }
 
 // NewlyShared returns a notice for each route on which a change moves a tenant from its own cluster to a shared one. t is

@@ -39,6 +39,7 @@ const (
 var traps = []trap{
 	{find: (*trapSearch).closedWhileInactive, others: []string{plan.RoutePrefix}, possible: hasRestricted},
 	{find: (*trapSearch).closedWithoutTenant, others: []string{plan.TenancyKey}}, // for writes of tenants, see NewlyClosed
+	{find: (*trapSearch).belowTenantPrefix, others: []string{plan.TenancyKey}},
 	{find: (*trapSearch).closedToTenant, others: []string{plan.TenantPrefix, plan.ClusterPrefix}, possible: hasTenancy},
 	{find: (*trapSearch).filesClosedToTenant, others: []string{plan.TenantPrefix}, possible: hasTenancy},
 	{find: (*trapSearch).closedToAllowedClients, others: []string{accessKey}},

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -50,6 +51,19 @@ func (s *trapSearch) namesUnknownTenant(host spec.Host) bool {
 	tenancy := s.plan.Settings.Tenancy
 	_, wildcard := host.Wildcard()
 	return !wildcard && !tenancy.AcceptUnknown && !s.tenantHosts().names[strings.TrimSuffix(string(host), "."+string(tenancy.Domain))]
+}
+
+func (s *trapSearch) belowTenantPrefix(r *route) finding {
+	tenancy := s.plan.Settings.Tenancy
+	if tenancy == nil || tenancy.KeepPath || !slices.Contains(tenancy.Sources(), spec.TenantByPath) {
+		return finding{}
+	}
+	prefix := strings.TrimSuffix(string(cmp.Or(tenancy.PathPrefix, "/t")), "/") + "/"
+	if prefix == "/" || !strings.HasPrefix(typicalPath(r.planned.Spec.Path), prefix) {
+		return finding{}
+	}
+	return finding{field: "path", problem: "doesn't get or restrict the requests for this path: " + prefix +
+		"NAME is removed before a route is chosen; leave it out, or set keepPath in " + plan.TenancyKey}
 }
 
 // NewlyClosed returns a notice for each route that a change closes by taking a host or a name from a tenant. t is nil on

@@ -29,6 +29,9 @@ func (t *Table) Unenforced(key string, before, after []byte) spec.Faults {
 		notices = t.authenticatedBy(key)
 	}
 	notices = append(notices, spec.Unenforced(was, is)...)
+	if key == plan.TenancyKey && len(notices) == 0 && !spec.AsStrict(is, was) { // a field has replaced its default
+		notices = spec.Faults{{Problem: "requests may now have another tenant or none, and so other routes, clusters and limits"}}
+	}
 	for i := range notices {
 		notices[i].Key = key
 		if (before == nil || after == nil) && t != nil && t.plan.Static.UsesVariables(key) { // their values may be secret

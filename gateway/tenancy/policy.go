@@ -143,6 +143,23 @@ func (p *Policy) InPath(path []byte) (name []byte, removed int) {
 	return name, removed
 }
 
+// OtherSpellings returns the tenant's name in a path that routes see whole, and the same path with that name in lower
+// case and with the tenant's id, where they differ from it.
+func (p *Policy) OtherSpellings(path []byte, tenants *Tenants) (name []byte, paths [][]byte) {
+	name, removed := p.InPath(path)
+	if name == nil || removed > 0 {
+		return nil, nil
+	}
+	var buffer [maxName]byte
+	lower := fold(buffer[:0], name)
+	for _, other := range [...][]byte{lower, tenants.canonical(lower)} {
+		if !bytes.Equal(other, name) && !bytes.Equal(other, invalid) {
+			paths = append(paths, slices.Concat(p.pathPrefix, other, path[len(p.pathPrefix)+len(name):]))
+		}
+	}
+	return name, paths
+}
+
 // apply determines the tenant of a request, and applies its settings.
 func (p *Policy) apply(x *exchange.Exchange, required bool) bool {
 	tenants := p.Tenants(x)

@@ -135,6 +135,44 @@ func TestTenantByPath(t *testing.T) {
 	}
 }
 
+func TestTenantSpellingEvadesNoRestriction(t *testing.T) {
+	f := gatewaytest.StartTenants(t, `{"pathPrefix":"/t","keepPath":true}`)
+	f.Put("gateway/tenants/acme", `{"aliases":["old","public"]}`)
+	f.Put("gateway/routes/all", `{"path":"/{**rest}","respond":{}}`)
+	f.Put("gateway/routes/closed", `{"path":"/t/acme/admin","respond":{"status":403}}`)
+	f.Put("gateway/routes/legacy", `{"path":"/t/old/legacy","respond":{"status":403}}`)
+	f.Put("gateway/routes/public", `{"path":"/t/public/admin","respond":{}}`)
+	for path, want := range map[string]int{
+		"/t/acme/admin": 403, "/t/ACME/admin": 400, "/t/ACME/admin;x": 400, "/t/old/admin": 400, "/t/Old/admin": 400, "/t/OLD/legacy": 400,
+		"/t/ACME/shop": 200, "/t/old/shop": 200, "/t/public/admin": 200, "/t/GLOBEX/admin": 200,
+	} {
+		if got := f.Get(path).StatusCode; got != want {
+			t.Errorf("%s: got %d, want %d", path, got, want)
+		}
+	}
+}
+
+func TestNoticesOfLostTenantNames(t *testing.T) {
+	const section = `{"domain":"example.com"}`
+	f := gatewaytest.StartTenants(t, section)
+	for field, want := range map[string]bool{
+		`"resolvers":["claim"]`: true, `"excludedSubdomains":["acme"]`: true, `"claim":"org"`: true, `"pathPrefix":"/t"`: true,
+		`"required":true`: false,
+	} {
+		got := f.Gateway.Table().Unenforced("gateway/config/tenancy", []byte(section), []byte(`{"domain":"example.com",`+field+`}`))
+		if (len(got) > 0) != want {
+			t.Errorf("%s: got %v, want a notice: %v", field, got, want)
+		}
+	}
+	for host, want := range map[string]bool{"*.example.com": true, "acme.example.com": true, "globex.example.com": false, "acme.test": false} {
+		f.Put("gateway/tenants/globex", fmt.Sprintf(`{"hosts":[%q]}`, host))
+		got := fmt.Sprint(f.Gateway.Table().Lint())
+		if strings.Contains(got, "whose subdomain it matches") != want {
+			t.Errorf("%s: got %s, want a notice: %v", host, got, want)
+		}
+	}
+}
+
 // A path is forwarded in the same form with and without a tenant before it.
 func TestTenantPathChangesNothingElse(t *testing.T) {
 	f := gatewaytest.StartTenants(t, `{"pathPrefix":"/t"}`)
