@@ -47,10 +47,15 @@ func restoreTags(x *exchange.Exchange) {
 				x.KnownTags = f.Value
 				f.Value = bytes.ReplaceAll(f.Value, ending, quote)
 			}
-		case exchange.EqualName(f.Name, "If-Match"):
+		case guardsChange(f.Name):
 			restoreAll(f)
 		}
 	}
+}
+
+// guardsChange reports whether a field has the tags that a change requires. If is WebDAV's (RFC 4918 §10.4).
+func guardsChange(name []byte) bool {
+	return exchange.EqualName(name, "If-Match") || exchange.EqualName(name, "If")
 }
 
 func restoreAll(f *exchange.Field) {
@@ -69,7 +74,7 @@ var withoutPolicy = exchange.Step{Name: "entity tags", Request: func(x *exchange
 		return true
 	}
 	for i := range x.Request.Fields {
-		if f := &x.Request.Fields[i]; exchange.EqualName(f.Name, "If-Match") {
+		if f := &x.Request.Fields[i]; guardsChange(f.Name) {
 			restoreAll(f)
 		}
 	}

@@ -148,6 +148,9 @@ func (f *Files) find(root *os.Root, target []byte) (found content, isIndex bool,
 		return found, false, os.ErrNotExist
 	}
 	found = content{name: name, cacheControl: f.cacheControl}
+	if path.Base(name) == f.index || name == path.Clean(f.fallback) {
+		found.cacheControl = f.pageControl
+	}
 	if found.file, err = openBelow(root, name); err == nil && slash {
 		found.file.Close()
 		return found, false, os.ErrNotExist

@@ -4,11 +4,15 @@ import (
 	"errors"
 	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"syscall"
 )
 
-var errHidden = errors.New("is hidden, or leads through a hidden directory")
+var (
+	errHidden  = errors.New("is hidden, or leads through a hidden directory")
+	errOutside = errors.New("leads through a link to a path that is not below --static-root")
+)
 
 // maxLinks is the number of symbolic links that Linux follows in one path.
 const maxLinks = 40
@@ -19,15 +23,16 @@ func openBelow(root *os.Root, name string) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkVisible(root, name); err != nil {
+	if _, err := resolve(root, name); err != nil {
 		opened.Close()
 		return nil, err
 	}
 	return opened, nil
 }
 
-// checkVisible returns errHidden if a segment of name is hidden, or of a symbolic link that name leads through.
-func checkVisible(root *os.Root, name string) error {
+// resolve returns name without symbolic links. Unlike root, it follows absolute links that stay below root. It returns
+// errHidden if a segment of name is hidden, or of a link that name leads through.
+func resolve(root *os.Root, name string) (string, error) {
 	resolved, links := ".", 0
 	for rest := name; rest != ""; {
 		linked := len(rest) > len(name) // name is what remains of the original path
@@ -37,23 +42,31 @@ func checkVisible(root *os.Root, name string) error {
 		}
 		// Kubernetes links each file of a volume into ..data, so that it can replace them all at once.
 		if isHidden(segment) && !(linked && rest != "" && strings.HasPrefix(segment, "..")) {
-			return errHidden
+			return "", errHidden
 		}
 		next := path.Join(resolved, segment)
-		switch target, err := root.Readlink(next); {
+		target, err := root.Readlink(next)
+		if path.IsAbs(target) {
+			resolved = "."
+			target, err = filepath.Rel(root.Name(), target)
+			if err != nil || !filepath.IsLocal(target) {
+				return "", errOutside
+			}
+		}
+		switch {
 		case errors.Is(err, syscall.EINVAL): // not a link
 			resolved = next
 		case err != nil:
-			return err
+			return "", err
 		case links == maxLinks:
-			return syscall.ELOOP
+			return "", syscall.ELOOP
 		case rest == "":
 			rest, links = target, links+1
 		default:
 			rest, links = target+"/"+rest, links+1
 		}
 	}
-	return nil
+	return resolved, nil
 }
 
 func isHidden(segment string) bool {

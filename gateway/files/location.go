@@ -28,19 +28,30 @@ func (l Location) directory() (*os.Root, error) {
 	if l.Root == "" {
 		return openRoot(l.Path, os.Stat, os.OpenRoot)
 	}
-	root, err := openRoot(l.Root, os.Stat, os.OpenRoot)
+	root, below, err := l.inRoot()
 	if err != nil {
 		return nil, err
 	}
 	defer root.Close()
-	below, err := filepath.Rel(l.Root, l.Path)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkVisible(root, below); err != nil {
-		return nil, err
-	}
 	return openRoot(below, root.Stat, root.OpenRoot)
+}
+
+// inRoot opens Root, and returns Path relative to it and without symbolic links.
+func (l Location) inRoot() (root *os.Root, below string, err error) {
+	below, err = filepath.Rel(l.Root, l.Path)
+	if err != nil {
+		return nil, "", err
+	}
+	root, err = openRoot(l.Root, os.Stat, os.OpenRoot)
+	if err != nil {
+		return nil, "", err
+	}
+	below, err = resolve(root, below)
+	if err != nil {
+		root.Close()
+		return nil, "", err
+	}
+	return root, below, nil
 }
 
 // openRoot opens a directory. It first checks that the path is a directory, because opening a named pipe would block
@@ -61,16 +72,12 @@ func (l Location) open() (*file, error) {
 	if l.Root == "" {
 		return openFile(os.OpenFile, l.Path)
 	}
-	root, err := openRoot(l.Root, os.Stat, os.OpenRoot)
+	root, below, err := l.inRoot()
 	if err != nil {
 		return nil, err
 	}
 	defer root.Close()
-	below, err := filepath.Rel(l.Root, l.Path)
-	if err != nil {
-		return nil, err
-	}
-	return openBelow(root, below)
+	return openFile(root.OpenFile, below)
 }
 
 // maxRead is the largest file that Read returns.

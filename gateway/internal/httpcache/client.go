@@ -167,7 +167,9 @@ func (c *client) takeResponse() {
 	*r = from.Response
 	r.Fields = cloneFields(r.Fields)
 	r.Trailers = cloneFields(r.Trailers)
-	if r.Status == http.StatusOK && isKnown(x.Request.Fields, r.Fields) { // the backend didn't get the client's conditions
+	// The backend didn't get the client's conditions. Date replaces Last-Modified only for a stored response.
+	hasValidator := x.Request.Fields.Has("If-None-Match") || r.Fields.Has("Last-Modified")
+	if r.Status == http.StatusOK && hasValidator && isKnown(x.Request.Fields, r.Fields) {
 		r.Status, r.Body = http.StatusNotModified, nil
 	}
 	if r.Body != nil {

@@ -141,8 +141,9 @@ func (p *Policy) newEntry(status int, fields exchange.Fields, delay time.Duratio
 func (p *Policy) setTimes(e *entry, c control, delay time.Duration, who audience) {
 	date := cmp.Or(dateOf(e.fields, "Date"), e.received)
 	age, _, _ := bytes.Cut(e.fields.Get("Age"), []byte(","))
+	stated := seconds(bytes.TrimSpace(age))
 	// Date has whole seconds, which would otherwise take up to a second from each lifetime.
-	e.initial = max(min(e.received.Sub(date), purge.MaxAge)-time.Second, seconds(bytes.TrimSpace(age))+delay)
+	e.initial = max(min(e.received.Sub(date), purge.MaxAge)-time.Second, stated+delay)
 	own := c.hasLifetime()
 	switch {
 	case c.noCache:
@@ -155,6 +156,7 @@ func (p *Policy) setTimes(e *entry, c control, delay time.Duration, who audience
 	case who == withCookie || who == identified:
 	case p.spec.Lifetime > 0:
 		e.lifetime = time.Duration(p.spec.Lifetime)
+		e.initial = stated // a slow backend, or its wrong clock, would use up a short lifetime
 	case !e.modified.IsZero():
 		e.lifetime = min(max(0, date.Sub(e.modified)/10), maxHeuristic)
 	}

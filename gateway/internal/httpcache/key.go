@@ -109,7 +109,7 @@ func (l *lookup) readRequest() {
 	r := &x.Request
 	p := l.policy
 	k := binary.LittleEndian.AppendUint64(l.key[:0], p.scope.id)
-	k = binary.LittleEndian.AppendUint64(k, l.cluster.Digest())
+	k = binary.LittleEndian.AppendUint64(k, l.cluster.Version())
 	for _, part := range [...]string{x.Cluster, r.Listener, r.Scheme, x.Tenant} {
 		k = appendSized(k, part)
 	}

@@ -39,11 +39,26 @@ type Cluster struct {
 	byAddress map[string]*Destination
 	lookups   int
 	delay     delay
-	digest    atomic.Uint64 // 0 until Digest is called
+	digest    atomic.Uint64 // 0 until policyDigest is called
+	changes   uint64        // of the configuration, since the cluster was created
 }
 
-// Digest identifies the cluster's configuration within this process. Announced instances are not a part of it.
-func (c *Cluster) Digest() uint64 {
+// Version identifies the cluster's configuration within this process. A configuration that returns after a change is
+// a new version. Announced instances are not a part of it.
+func (c *Cluster) Version() uint64 { return c.policyDigest() + c.changes }
+
+// countChange continues the count of the replaced cluster, which may be nil.
+func (c *Cluster) countChange(before *Cluster) {
+	if before == nil {
+		return
+	}
+	c.changes = before.changes
+	if c.Planned.Policy != before.Planned.Policy && c.policyDigest() != before.policyDigest() {
+		c.changes++
+	}
+}
+
+func (c *Cluster) policyDigest() uint64 {
 	if c.digest.Load() == 0 {
 		policy := *c.Planned.Policy
 		policy.Meta = spec.Meta{}

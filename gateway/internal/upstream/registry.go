@@ -105,10 +105,11 @@ func NewRegistry(o Options) *Registry {
 func (r *Registry) Build(p *plan.Plan, planned *plan.Cluster, before *Cluster) *Cluster {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	live := r.newCluster(planned)
+	live.countChange(before)
 	if before != nil && before.removeDelayed() {
 		before = nil
 	}
-	live := r.newCluster(planned)
 	if r.mayDelay(planned) {
 		live.delay.registry = r
 		return live

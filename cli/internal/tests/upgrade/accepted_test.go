@@ -20,6 +20,19 @@ var acceptedChanges = []change{
 	{"have `sendFile` on a route whose cluster", closedHole, refusesFileOfReplacedBackend},
 	{"have [quotas]", correctedResult, advisesAgainstRetries},
 	{"have [quotas]", correctedResult, countsRequestOfAnnouncedRoute},
+	{"set `static.cacheControl`", correctedResult, treatsNamedIndexAsPage},
+}
+
+func treatsNamedIndexAsPage(d difference) bool {
+	const header = "header Cache-Control"
+	restored := maps.Clone(d.after)
+	restored[header] = d.before[header]
+	return maps.Equal(restored, d.before) && d.mayReach(func(route object) bool {
+		return slices.ContainsFunc([]string{"static", "staticFirst"}, func(field string) bool {
+			index, _ := lookUp(route, field, "index").(string)
+			return index != "" && lookUp(route, field, "cacheControl") != nil && strings.Contains(d.request.uri, index)
+		})
+	})
 }
 
 func countsRequestOfAnnouncedRoute(d difference) bool {

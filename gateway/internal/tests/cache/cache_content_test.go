@@ -81,6 +81,14 @@ func TestClientsThatAcceptGzipShareAResponse(t *testing.T) {
 	s.want("4", "stored", "/br", fresh, "Accept-Encoding: gzip, deflate", "Set-Content-Encoding: gzip")
 }
 
+func TestLifetimeOfARouteBeginsWithTheResponse(t *testing.T) {
+	s := startCached(t, `"cache":{"lifetime":"1h"}`)
+	s.want("1", "stored", "/", "Set-Date: Tue, 01 Jul 1997 10:00:00 GMT")
+	s.want("1", "hit", "/")
+	s.want("2", "fwd=miss", "/aged", aged)
+	s.want("3", "fwd=miss", "/aged", aged)
+}
+
 func TestCDNCacheControl(t *testing.T) {
 	s := startCached(t, `"cache":"on"`)
 	for i, c := range []struct {

@@ -148,11 +148,17 @@ func (p *twins) play(seed uint64) (hits int) {
 	var history []string
 	for i := range 24 {
 		if r.IntN(24) == 0 {
-			r.release(site)
+			// Tenants and routes with backends have other clusters.
+			usesShop := route["cluster"] != nil && seed%5 == 0
+			r.release(site, usesShop)
 			history = append(history, "a new release")
 		}
 		target, fields := r.request(seed, oneOf(r.Rand, callers...))
 		fields = append(fields, fmt.Sprintf("X-Correlation-Id: request-%d", i))
+		asked, _, _ := strings.Cut(target, "?")
+		if control, _, _ := site.page(path.Base(asked)); control == "no-store" { // a stored response may be compared by its Date
+			fields = append(fields, "If-Modified-Since: Fri, 01 Jan 2100 00:00:00 GMT")
+		}
 		before := p.reached.Load()
 		want := p.plain.Get(target, fields...)
 		forwarded := p.reached.Load() > before
@@ -170,9 +176,15 @@ func (p *twins) play(seed uint64) (hits int) {
 	return hits
 }
 
-// release changes the backend's content.
-func (r twinRun) release(site *twinSite) {
+// release changes the backend's content. With byCluster, it changes the cluster and restores it, in place of purges.
+func (r twinRun) release(site *twinSite, byCluster bool) {
 	site.version.Add(1)
+	if byCluster {
+		for _, id := range []string{"b", "a"} {
+			r.cached.Put("gateway/clusters/shop", fmt.Sprintf(`{"destinations":{%q:%q}}`, id, r.backend))
+		}
+		return
+	}
 	for _, page := range []string{"a", "report"} {
 		if control, _, _ := site.page(page); !strings.Contains(control, "no-cache") {
 			for _, query := range []string{"?page=1", "?page=1&utm_source=mail"} {
@@ -331,7 +343,7 @@ func (s *twinSite) useSession(h http.Header, r *http.Request) string {
 // page returns the Cache-Control, the Vary and the status of a page.
 func (s *twinSite) page(name string) (control, vary string, status int) {
 	r := rand.New(rand.NewPCG(s.seed, uint64(len(name))))
-	return cmp.Or(s.control, oneOf(r, "public, max-age=3600", "s-maxage=3600", "s-maxage=3600", "max-age=3600", "private, max-age=3600", "public, no-cache", "")),
+	return cmp.Or(s.control, oneOf(r, "public, max-age=3600", "s-maxage=3600", "s-maxage=3600", "max-age=3600", "private, max-age=3600", "public, no-cache", "no-store", "")),
 		oneOf(r, "", "", "X-Theme", "Authorization", "X-API-Key", "X-Key", "Cookie", "X-User-Id", "Accept-Encoding"), oneOf(r, 200, 200, 200, 301, 404)
 }
 

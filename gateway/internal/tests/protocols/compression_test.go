@@ -213,8 +213,11 @@ func TestCompressionOfHead(t *testing.T) {
 func TestTagsWithoutCompression(t *testing.T) {
 	f := gatewaytest.Start(t, "")
 	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/"`, gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("X-Seen", r.Header.Get("If-Match"))
+		w.Header().Set("X-Seen", r.Header.Get("If-Match")+r.Header.Get("If"))
 	})))
+	if got := f.Ask("PUT", "/", `If: (<urn:lock> ["a~gzip"])`).Header.Get("X-Seen"); got != `(<urn:lock> ["a"])` {
+		t.Errorf("the backend got If: %s", got)
+	}
 	for sent, want := range map[string]string{`"a~gzip"`: `"a"`, `"a~zstd", "b"`: `"a", "b"`, `"a"`: `"a"`, "*": "*"} {
 		for _, method := range []string{"PUT", "PATCH", "DELETE"} {
 			if got := f.Ask(method, "/", "If-Match: "+sent).Header.Get("X-Seen"); got != want {

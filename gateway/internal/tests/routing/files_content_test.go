@@ -119,6 +119,17 @@ func TestETagFollowsTheContent(t *testing.T) {
 	}
 }
 
+func TestPagesHaveTheirCacheControlByAnyURL(t *testing.T) {
+	t.Parallel()
+	dir := tree(t, map[string]string{"a/index.html": "", "app.html": "", "a/app.html": ""})
+	f := gatewaytest.Start(t, "routes:\n  site: {path: '/{**file}', static: {directory: '"+dir+"', fallback: app.html, cacheControl: immutable}}")
+	for target, want := range map[string]string{"/a/": "no-cache", "/a/index.html": "no-cache", "/app.html": "no-cache", "/a/app.html": "immutable"} {
+		if got := f.Get(target).Header.Get("Cache-Control"); got != want {
+			t.Errorf("%s: got %q, want %q", target, got, want)
+		}
+	}
+}
+
 func TestFileRanges(t *testing.T) {
 	t.Parallel()
 	f := gatewaytest.Start(t, site(tree(t, map[string]string{"a.txt": "0123456789"})))

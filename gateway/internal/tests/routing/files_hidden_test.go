@@ -14,8 +14,11 @@ func TestHiddenFilesOfRoutesInTheStore(t *testing.T) {
 	root := tree(t, map[string]string{
 		".www/.env": "secret", ".www/.git/config": "secret", ".www/.well-known/security.txt": "public",
 		".www/env.txt": "-> .env", ".www/git": "-> .git", ".www/a/twice.txt": "-> ../git/config", ".www/app.js": "public", ".www/app.js.gz": "-> .env",
-		".www/..2026/page.txt": "public", ".www/..data": "-> ..2026", ".www/page.txt": "-> ..data/page.txt",
+		"outside.txt": "secret", ".www/..2026/page.txt": "public", ".www/..data": "-> ..2026", ".www/page.txt": "-> ..data/page.txt",
 	}) + "/.www"
+	for name, target := range map[string]string{"a/current": root, "a/hidden": root + "/.git", "a/out": root + "/..", "a/app": root + "/app.js"} {
+		putFile(t, root+"/"+name, "-> "+target, false)
+	}
 	store, err := kv.Open(kv.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -37,6 +40,12 @@ func TestHiddenFilesOfRoutesInTheStore(t *testing.T) {
 		{`{"directory":"ROOT"}`, "/env.txt", 404},
 		{`{"directory":"ROOT"}`, "/a/twice.txt", 404},
 		{`{"directory":"ROOT"},"errorPages":{"pages":{"404":{"file":"ROOT/.env"}}}`, "/x", 404},
+		{`{"directory":"ROOT/a/hidden"}`, "/config", 404},
+		{`{"directory":"ROOT/a/out/.www"}`, "/app.js", 404},
+		{`{"directory":"ROOT/a/out"}`, "/outside.txt", 404},
+		{`{"directory":"ROOT/a"}`, "/app", 404},
+		{`{"directory":"ROOT/a/current"}`, "/app.js", 200},
+		{`{"file":"ROOT/a/current/page.txt"}`, "/x", 200},
 		{`{"directory":"ROOT"}`, "/app.js", 200},
 		{`{"directory":"ROOT"}`, "/page.txt", 200},
 		{`{"directory":"ROOT"}`, "/.well-known/security.txt", 200},
