@@ -115,12 +115,10 @@ func (c *Cluster) send(x *exchange.Exchange, w *Policy) breaker.Outcome {
 
 // attemptAll sends x to the destination that the balancer picks, and calls retry if further attempts are needed.
 func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker.Outcome {
-	next, err := c.firstWithPlace(l, x, w)
-	if err != nil {
-		c.failInQueue(x, err)
-		return breaker.Void
-	}
-	if next < 0 {
+	t := attempting{c: c, x: x, policy: w, l: l, upstream: x.Upstream}
+	next, err := t.first()
+	c, l = t.c, t.l
+	if err == nil && next < 0 {
 		failNoDestination(x, c.ID, l)
 		if len(c.destinations) > 0 && c.subsets == nil {
 			d := c.destinations[0]
@@ -128,14 +126,19 @@ func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker
 		}
 		return breaker.Void
 	}
-	err = c.attempt(x, next, &w.bounds)
-	if err != nil || (w.retry != nil && w.retry.status.Has(x.Response.Status)) {
-		next, err = c.retry(x, w, l, next, err)
+	if err == nil {
+		err = c.attempt(x, next, &w.bounds)
+		if t.hasFailed(err) {
+			next, err = t.retry(next, err)
+			c = t.c
+		}
 	}
 	switch {
 	case err == nil:
 		x.Response.TunnelIdle = w.tunnel
 		return c.accept(x, next)
+	case err == errAnswered:
+		return breaker.Void
 	case err == errFull:
 		c.shed(x)
 	case isQueueError(err):

@@ -67,5 +67,9 @@ func (w *Policy) holdTime(x *exchange.Exchange) time.Duration {
 // unreached reports whether the gateway responded with an error because no destination could be reached. In this
 // case, no destination has received any part of the request, or the request can be repeated (see lostInTunnel).
 func unreached(x *exchange.Exchange) bool {
-	return x.Response.Status == 503 && (x.Reason == errcode.NoDestination.Name || x.Reason == errcode.NoHealthyDestination.Name || x.Reason == errcode.TunnelDisconnected.Name)
+	switch x.Reason {
+	case errcode.NoDestination.Name, errcode.NoHealthyDestination.Name, errcode.TunnelDisconnected.Name, errcode.ConnectTimeout.Name:
+		return x.Response.Status >= 503
+	}
+	return false
 }

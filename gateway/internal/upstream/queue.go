@@ -3,6 +3,7 @@ package upstream
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -202,30 +203,75 @@ func (c *Cluster) maxConnections() int64 {
 	return int64(c.Planned.Policy.MaxConnections)
 }
 
-// firstWithPlace is like first, with a place from the queue if one is needed. Usually, awaitTurn has it already.
-func (c *Cluster) firstWithPlace(l *lineup, x *exchange.Exchange, w *Policy) (int, error) {
+// first is like Cluster.first, with a place from the queue if one is needed. Usually, awaitTurn has it already.
+func (t *attempting) first() (int, error) {
+	c, x := t.c, t.x
 	if !c.queuesForDestinations() {
-		return c.first(l, &x.Request), nil
+		return c.first(t.l, &x.Request), nil
 	}
-	if held := c.indexOf(l, c.inQueue(x).Destination()); held >= 0 {
+	if held := c.indexOf(t.l, c.inQueue(x).Destination()); held >= 0 {
 		return held, nil
 	}
-	first := c.first(l, &x.Request)
-	if own := c.own(l, &x.Request); own >= 0 {
-		return c.reserve(l, x, w, own, []queue.Destination{c.idOf(own)})
-	}
-	return c.reserve(l, x, w, first, c.choicesAfter(l, first, nil))
+	return t.reserve(c.first(t.l, &x.Request))
 }
 
-// reserve waits for a place at one of the choices, and returns its index. first is the index of the first choice.
-func (c *Cluster) reserve(l *lineup, x *exchange.Exchange, w *Policy, first int, choices []queue.Destination) (int, error) {
-	if err := c.wait(x, w, func() queue.Need { return queue.Need{Destinations: choices} }); err != nil {
-		return first, err
+// errAnswered means that the request has been refused, and has its response.
+var errAnswered = errors.New("the request was refused")
+
+// reserve waits for a place at the destination with index next, or at one that is as good and has not been tried. It returns
+// the index of that destination in t.c, or -1 if none is left.
+func (t *attempting) reserve(next int) (int, error) {
+	c, x := t.c, t.x
+	err := c.wait(x, t.policy, func() queue.Need {
+		next = t.follow(next)
+		switch {
+		case next < 0 || t.c.queue != c.queue:
+			return queue.Need{}
+		case len(t.tried) == 0 && next == t.c.own(t.l, &x.Request):
+			return queue.Need{Destinations: []queue.Destination{t.c.idOf(next)}}
+		}
+		return queue.Need{Destinations: t.c.choicesAfter(t.l, next, t.tried)}
+	})
+	if err != nil || next < 0 {
+		return next, err
 	}
-	if held := c.indexOf(l, c.inQueue(x).Destination()); held >= 0 {
-		return held, nil
+	if t.c != c && !t.c.Admit(x, t.policy.route) {
+		return next, errAnswered
 	}
-	return first, nil
+	held := c.inQueue(x).Destination()
+	if held == 0 || held == t.c.idOf(next) || t.c.queue != c.queue {
+		return next, nil
+	}
+	if i := t.c.indexOf(t.l, held); i >= 0 {
+		return i, nil
+	}
+	return t.reserve(next) // the destination has left since it was granted
+}
+
+// follow moves the request to the newest destinations. It returns next if they are unchanged, and otherwise chooses anew.
+func (t *attempting) follow(next int) int {
+	r, now := &t.x.Request, t.c.newestFor(t.policy)
+	l := now.lineupFor(r, t.policy.route)
+	if l == t.l {
+		return next
+	}
+	if l == nil {
+		return -1
+	}
+	var tried []int
+	for _, i := range t.tried {
+		same := func(d *Destination) bool { return d.address == t.c.destinations[i].address }
+		if moved := slices.IndexFunc(now.destinations, same); moved >= 0 {
+			tried = append(tried, moved)
+		}
+	}
+	t.c, t.l = now, l
+	t.tried = tried
+	next = l.after(tried, r)
+	if next >= 0 && len(tried) > 0 {
+		return next
+	}
+	return now.first(l, r)
 }
 
 // vacate gives up the place of an attempt that has ended without a response for the client.

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/queue"
 )
 
 // If a request could not reach a destination, it is sent to each of the other destinations once. This is safe
@@ -30,6 +32,8 @@ const (
 	// all requests are repeated at the same time.
 	retryPause    = 50 * time.Millisecond
 	maxRetryPause = time.Second
+	// spareConnects is how many connect timeouts don't count for a route's timeout, which is often no longer than one.
+	spareConnects = 2
 )
 
 // retry is a route's retry policy. It is immutable.
@@ -96,56 +100,80 @@ func retryReason(err error) string {
 	return "reset"
 }
 
-// retrying is a request whose first attempt failed.
-type retrying struct {
+// attempting is a request during its attempts. c and l change if it waits in a queue while the destinations change.
+type attempting struct {
 	c         *Cluster
 	x         *exchange.Exchange
 	policy    *Policy
 	l         *lineup
-	tried     []int     // indexes of the destinations that were tried in this round
-	deadline  time.Time // time limit for the response's head
+	tried     []int             // indexes of the destinations that were tried in this round
+	fallback  queue.Destination // receives the current retry if no other can be reached; may be 0
+	deadline  time.Time         // time limit for the response's head
+	upstream  time.Duration     // x.Upstream before the last attempt
 	retries   int
 	holdsSlot bool // it uses a slot of the retry budget
 	pause     time.Duration
 	redialed  bool // it was sent to the same instance again after a lost tunnel
 }
 
+// repeated counts the retries after attempts that may have been executed. It outlasts a hold, which begins anew.
+var repeated exchange.Slot[int]
+
+// hasFailed reports whether an attempt has ended with an error, or with a status of the retry policy.
+func (t *attempting) hasFailed(err error) bool {
+	return err != nil || (t.policy.retry != nil && t.policy.retry.status.Has(t.x.Response.Status))
+}
+
 // retry makes further attempts after the one at the destination with index at, which ended with err. It returns
-// the index of the last destination that was tried, and the error of its attempt.
-func (c *Cluster) retry(x *exchange.Exchange, w *Policy, l *lineup, at int, err error) (int, error) {
-	t := retrying{c: c, x: x, policy: w, l: l, deadline: time.Now().Add(w.total - x.Upstream), pause: retryPause}
+// the index in t.c of the last destination that was tried, and the error of its attempt.
+func (t *attempting) retry(at int, err error) (int, error) {
+	x, w := t.x, t.policy
+	t.deadline = time.Now().Add(w.total - (x.Upstream - t.upstream))
+	t.pause, t.retries = retryPause, repeated.Get(x)
 	defer t.end()
-	for err != nil || w.retry != nil && w.retry.status.Has(x.Response.Status) {
+	spare := spareConnects * w.bounds.Connect
+	for t.hasFailed(err) {
+		if noDestinationReached(err) && !w.includesWait {
+			lost := min(x.Upstream-t.upstream, spare)
+			spare -= lost
+			t.extend(lost)
+		}
 		t.tried = append(t.tried, at)
 		next := t.next(err)
 		switch {
 		case next >= 0:
 		case err != nil && x.Context().Err() != nil: // during a pause
-			return at, &exchange.AttemptError{Phase: x.Ended(), Destination: c.destinations[at].address, Err: x.Context().Err()}
+			return at, &exchange.AttemptError{Phase: x.Ended(), Destination: t.c.destinations[at].address, Err: x.Context().Err()}
 		default:
 			return at, err
 		}
 		if err == nil {
-			c.discard(x, c.destinations[at])
+			t.c.discard(x, t.c.destinations[at])
 		}
-		if c.queuesForDestinations() {
+		if t.c.queuesForDestinations() {
 			before := x.Queued
-			next, err = c.reserve(l, x, w, next, c.choicesAfter(l, next, t.tried))
-			if err != nil {
-				return at, err
+			next, err = t.reserve(next)
+			if err != nil || next < 0 {
+				return at, cmp.Or(err, errShut)
 			}
-			t.deadline = t.deadline.Add(x.Queued - before)
-			if left, ok := x.TimeLeft(); ok && left < time.Until(t.deadline) {
-				t.deadline = time.Now().Add(left)
-			}
+			t.extend(x.Queued - before)
 		}
+		t.upstream = x.Upstream
 		at, err = next, t.attempt(next)
 	}
 	return at, err
 }
 
+// extend excludes some time from the timeout. It doesn't move the deadline of a call.
+func (t *attempting) extend(by time.Duration) {
+	t.deadline = t.deadline.Add(by)
+	if left, ok := t.x.TimeLeft(); ok && left < time.Until(t.deadline) {
+		t.deadline = time.Now().Add(left)
+	}
+}
+
 // attempt makes an attempt within the remaining time.
-func (t *retrying) attempt(next int) error {
+func (t *attempting) attempt(next int) error {
 	b, left := t.policy.bounds, max(time.Until(t.deadline), time.Millisecond)
 	b.Timeout, b.Connect = min(b.Timeout, left), min(b.Connect, left)
 	if t.retries > 0 {
@@ -159,7 +187,7 @@ func (t *retrying) attempt(next int) error {
 }
 
 // next returns the index of the destination for the next attempt, or -1.
-func (t *retrying) next(err error) int {
+func (t *attempting) next(err error) int {
 	if time.Until(t.deadline) <= 0 || errors.Is(err, errDeadline) {
 		return -1
 	}
@@ -168,6 +196,10 @@ func (t *retrying) next(err error) int {
 	}
 	if noDestinationReached(err) {
 		if next := t.l.after(t.tried, &t.x.Request); next >= 0 {
+			return next
+		}
+		if next := t.c.indexOf(t.l, t.fallback); next >= 0 && t.wait() {
+			t.fallback = 0
 			return next
 		}
 		if nothingSent(err) {
@@ -187,10 +219,10 @@ func (t *retrying) next(err error) int {
 }
 
 // retryTarget returns the index of the destination for the next retry, or -1 if the route's policy allows none.
-func (t *retrying) retryTarget(err error) int {
+func (t *attempting) retryTarget(err error) int {
 	r := t.policy.retry
 	switch {
-	case r == nil || t.retries == r.attempts || !r.wants(t.x, err):
+	case r == nil || t.retries >= r.attempts || !r.wants(t.x, err):
 		return -1
 	case t.c.breaker != nil && t.c.breaker.State() == breaker.Open: // the breaker is for all destinations
 		return -1
@@ -204,12 +236,16 @@ func (t *retrying) retryTarget(err error) int {
 	if next < 0 && !t.wait() {
 		return -1
 	}
+	last := t.tried[len(t.tried)-1]
 	if next < 0 {
-		last := t.tried[len(t.tried)-1]
 		t.tried = t.tried[:0]
 		if next = t.l.after([]int{last}, &t.x.Request); next < 0 {
 			next = last
 		}
+	}
+	if !noDestinationReached(err) {
+		t.fallback = t.c.idOf(last)
+		repeated.Set(t.x, repeated.Get(t.x)+1)
 	}
 	t.retries++
 	t.c.state.metrics.retried(retryReason(err))
@@ -226,21 +262,21 @@ func canReplay(x *exchange.Exchange) bool {
 }
 
 // takeSlot reserves a slot in the cluster's retry budget. end frees it.
-func (t *retrying) takeSlot() bool {
+func (t *attempting) takeSlot() bool {
 	if !t.holdsSlot {
 		t.holdsSlot = t.c.state.retrying.Enter(max(minRetryBudget, t.policy.retry.percent*t.c.inFlight()/100))
 	}
 	return t.holdsSlot
 }
 
-func (t *retrying) end() {
+func (t *attempting) end() {
 	if t.holdsSlot {
 		t.c.state.retrying.Leave()
 	}
 }
 
 // wait pauses. It returns false if there is no time left, or the client leaves.
-func (t *retrying) wait() bool {
+func (t *attempting) wait() bool {
 	pause := t.pause/2 + rand.N(t.pause/2)
 	t.pause = min(2*t.pause, maxRetryPause)
 	return time.Now().Add(pause).Before(t.deadline) && sleep.For(t.x.Context(), pause)
