@@ -87,6 +87,22 @@ func (t *Table) ACMEHostsFromFiles(origins map[string]spec.HostOrigin) map[strin
 	return sources
 }
 
+// ACMEListeners returns the listeners that need a certificate, for each host of the listeners in gateway/config/acme.
+func (t *Table) ACMEListeners() map[string][]spec.ListenerName {
+	all := map[string][]spec.ListenerName{}
+	for _, name := range cmp.Or(t.ACME(), new(spec.ACME)).Listeners {
+		for _, host := range t.listenersHosts([]spec.ListenerName{name}) {
+			all[string(host)] = append(all[string(host)], name)
+		}
+	}
+	for _, host := range t.tenantsHosts() {
+		if names := all[string(host)]; names != nil {
+			all[string(host)] = append(names, spec.ListenerHTTPS)
+		}
+	}
+	return all
+}
+
 // HostsInUse returns the hosts of enabled tenants, and of the live routes of operators and files.
 func (t *Table) HostsInUse() map[string]bool {
 	used := map[string]bool{}

@@ -79,7 +79,17 @@ func (m *Manager) isCovered(config *Config, host string, origin spec.HostOrigin)
 	if !config.skipsCovered(origin) {
 		return false
 	}
-	return slices.ContainsFunc(m.o.Certificates.Valid(string(spec.ListenerHTTPS), host), func(c *certs.Certificate) bool {
+	if names := config.Listeners[host]; origin == spec.OriginListener && names != nil {
+		return !slices.ContainsFunc(names, func(name spec.ListenerName) bool { return !m.isCoveredOn(name, host) })
+	}
+	return m.isCoveredOn(spec.ListenerHTTPS, host)
+}
+
+func (m *Manager) isCoveredOn(listener spec.ListenerName, host string) bool {
+	if m.o.Certificates.HasOwn(string(listener)) && m.isCoveredOn(spec.ListenerHTTPS, host) {
+		return true // the listener wouldn't offer a new certificate, so an order would only publish the name
+	}
+	return slices.ContainsFunc(m.o.Certificates.Valid(string(listener), host), func(c *certs.Certificate) bool {
 		leaf, own := c.TLS.Leaf, c.Source == source && c.Name == host
 		return !own && m.until(leaf.NotAfter) > min(coverMargin, leaf.NotAfter.Sub(leaf.NotBefore)/10)
 	})

@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"encoding/json"
 	"maps"
 	"path"
 	"slices"
@@ -19,6 +20,7 @@ type pair struct {
 	*certs.Certificate                    // nil if a file is missing or unreadable, or if the two don't match
 	foreign            *certs.Certificate // the same, but never the default
 	retired            *certs.Certificate // the same as foreign, but Retired
+	wasForeign         bool               // see metadata.Foreign; the configuration may no longer say so
 	authority          string
 	stored             time.Time
 	revs               [2]kv.Rev // of the two files
@@ -35,6 +37,10 @@ func (m *Manager) readPair(view kv.View, name kv.Key, before pair) pair {
 	chain, stored := m.load(view, name+".crt")
 	key, _ := m.load(view, name+".key")
 	if c, _, err := certs.Read(path.Base(string(name)), chain, key); err == nil {
+		var described metadata
+		data, _ := m.load(view, name+".json")
+		_ = json.Unmarshal(data, &described) // the certificate is usable without it
+		p.wasForeign = described.Foreign
 		c.Source = source
 		p.foreign = new(*c)
 		p.foreign.NeverDefault = true
@@ -75,12 +81,12 @@ func (m *Manager) toServe(all map[kv.Key]pair, config *Config) (list []*certs.Ce
 			best[p.Name] = p
 		}
 	}
-	own := ownNames(config)
+	own, onlyOwn := ownNames(config)
 	for _, name := range slices.Sorted(maps.Keys(best)) {
 		switch p := best[name]; {
 		case m.isRetired(config, name):
 			list = append(list, p.retired)
-		case own == nil || own[name]:
+		case own[name], onlyOwn && !p.wasForeign:
 			list = append(list, p.Certificate)
 		default:
 			list = append(list, p.foreign)
@@ -102,21 +108,18 @@ func (m *Manager) isRetired(config *Config, name string) bool {
 	return config.InUse != nil && !config.InUse[name]
 }
 
-// ownNames returns the names of the certificates for the operator's hosts, or nil if there are no other hosts.
-func ownNames(config *Config) map[string]bool {
+// ownNames returns the names of the certificates for the operator's hosts, and whether there are no other hosts.
+func ownNames(config *Config) (own map[string]bool, only bool) {
 	if config == nil {
-		return nil
+		return nil, true
 	}
-	own := map[string]bool{}
+	own = map[string]bool{}
 	for _, host := range config.Hosts {
 		if !config.origin(host).IsForeign() {
 			own[safe(host)] = true
 		}
 	}
-	if len(own) == len(config.Hosts) {
-		return nil
-	}
-	return own
+	return own, len(own) == len(config.Hosts)
 }
 
 // precedes reports whether p is served instead of other: a certificate that has not expired, else that of the

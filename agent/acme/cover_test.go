@@ -85,3 +85,34 @@ func TestCertificatesThatMayExpire(t *testing.T) {
 		}
 	})
 }
+
+func TestHostsAreCoveredOnTheirListeners(t *testing.T) {
+	for scope, orders := range map[spec.ListenerName]int{"partners": 0, spec.ListenerHTTPS: 1} {
+		inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+			l.start(nil)
+			l.buyWildcard()
+			confined := *l.certs.Valid("https", shop)[0]
+			confined.Scope = &certs.Scope{Listeners: []spec.ListenerName{scope}}
+			l.certs.Set(certs.Keys, []*certs.Certificate{&confined})
+			c := a.config(shop)
+			c.Origins = map[string]spec.HostOrigin{shop: spec.OriginListener}
+			c.Listeners = map[string][]spec.ListenerName{shop: {"partners"}}
+			l.configure(c)
+			l.wantCounts("in the end", map[string]int{HostServed: 1})
+			l.wantRequests("with a certificate on "+string(scope), a, "new "+shop, orders)
+		})
+	}
+}
+
+func TestFormerTenantIsNotTheDefault(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		l.start(a.withTenants("customer.test"))
+		for _, c := range []*Config{a.config("own.test"), nil} {
+			l.configure(c)
+			list := l.certs.List()
+			if len(list) != 2 || list[0].Default || !list[1].Default {
+				t.Errorf("got %+v, want own.test as the default", list)
+			}
+		}
+	})
+}

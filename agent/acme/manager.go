@@ -83,6 +83,8 @@ type Config struct {
 	Check                       spec.HostCheck
 	WeeklyBudget, OrdersPerHour int
 
+	// Listeners is the result of gateway.Table.ACMEListeners.
+	Listeners map[string][]spec.ListenerName
 	// SkipCovered leaves out the hosts of routes that another certificate covers.
 	SkipCovered bool
 	// FromFiles is the result of gateway.Table.ACMEHostsFromFiles.

@@ -193,7 +193,7 @@ func (h *host) store(issued acme.Certificate, key []byte) (*x509.Certificate, er
 	if leaf := c.TLS.Leaf; h.o.Now().After(leaf.NotAfter) {
 		return nil, fmt.Errorf("the certificate from %s has expired on %s: check the clocks", issued.URL, leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
-	resource := metadata{SANs: []string{h.name}}
+	resource := metadata{Foreign: h.origin.IsForeign(), SANs: []string{h.name}}
 	if resource.IssuerData, err = json.Marshal(issued); err != nil {
 		return nil, err
 	}

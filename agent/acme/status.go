@@ -62,7 +62,11 @@ func (m *Manager) Host(host string) (status HostStatus, found bool) {
 
 func (m *Manager) status(now *reading, view kv.View, host string, leaderLacks bool) HostStatus {
 	s := HostStatus{Host: host, Origin: now.config.origin(host), State: HostOrdered}
-	for _, c := range m.o.Certificates.Valid(string(spec.ListenerHTTPS), host) {
+	listener := spec.ListenerHTTPS
+	if names := now.config.Listeners[host]; s.Origin == spec.OriginListener && names != nil {
+		listener = names[0]
+	}
+	for _, c := range m.o.Certificates.Valid(string(listener), host) {
 		if end := c.TLS.Leaf.NotAfter; end.After(s.NotAfter) {
 			s.NotAfter = end
 		}

@@ -72,6 +72,7 @@ func challengeKey(authority, host string) kv.Key {
 type metadata struct {
 	SANs       []string        `json:"sans,omitempty"`
 	IssuerData json.RawMessage `json:"issuer_data,omitempty"` // an acme.Certificate
+	Foreign    bool            `json:"foreign,omitempty"`     // ordered for a tenant or an announcement
 }
 
 // file is the value of a key below Prefix.

@@ -115,6 +115,7 @@ func sameSettings(a, b *Config) bool {
 
 func (c Config) withoutHosts() Config {
 	c.Hosts, c.Origins, c.FromFiles, c.InUse = nil, nil, nil, nil
+	c.Listeners = nil
 	return c
 }
 

@@ -95,6 +95,7 @@ func (s *Set) acmeConfig(table *gateway.Table) (*acme.Config, error) {
 		Origins: table.ACMEHosts(), SkipCovered: section.SkipCovered != nil && *section.SkipCovered, Speedup: s.env.ACMESpeedup,
 	}
 	c.FromFiles = table.ACMEHostsFromFiles(c.Origins)
+	c.Listeners = table.ACMEListeners()
 	if slices.Contains(section.Hosts, spec.HostsOfTenants) || slices.Contains(section.Hosts, spec.HostsOfAnnouncements) {
 		c.InUse = table.HostsInUse()
 	}

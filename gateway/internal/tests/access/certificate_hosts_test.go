@@ -41,6 +41,10 @@ config:
 	if got := fmt.Sprint(a.Gateway.Table().ACMEHosts()); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+	want = "map[listener.test:[partners https] route.test:[partners] settings.test:[partners]]"
+	if got := fmt.Sprint(a.Gateway.Table().ACMEListeners()); got != want {
+		t.Errorf("got the listeners %s, want %s", got, want)
+	}
 }
 
 func TestLintNamesHostsWithoutACertificate(t *testing.T) {
