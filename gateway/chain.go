@@ -84,7 +84,7 @@ func (t *Table) answer(x *exchange.Exchange, usesTLS bool) {
 		return
 	}
 	// Only the answers above are for clients without a required certificate.
-	if t.refuseInvalidListener(x) || t.https.RefuseUncertified(x, usesTLS) {
+	if t.refuseInvalidListener(x) || t.https.RefuseUncertified(x, usesTLS) || t.refuseDistrusted(x) {
 		x.OnFinish(t.unmatched)
 		return
 	}

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/https"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/plan"
@@ -66,6 +67,15 @@ func (t *Table) refuseMisdirected(x *exchange.Exchange) bool {
 	}
 	x.OnFinish(t.unmatched)
 	x.Fail(https.Misdirected)
+	return true
+}
+
+// refuseDistrusted refuses a request whose connection has outlasted the trust in its client's certificate.
+func (t *Table) refuseDistrusted(x *exchange.Exchange) bool {
+	if x.Request.TLS == nil || !t.gateway.certs.Distrusts(x.Request.Listener, x.Request.TLS) {
+		return false
+	}
+	x.Fail(errcode.MisdirectedRequest.Problem("The connection's client certificate is no longer accepted. Open another one."))
 	return true
 }
 

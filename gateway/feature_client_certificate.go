@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"crypto/x509"
+	"slices"
 	"strings"
 
 	"grapevine/gateway/exchange"
@@ -41,18 +42,25 @@ func (g *Gateway) clientCertificateFeature() feature {
 
 // authoritiesByHost returns the argument for certs.Store.AskClients.
 func (t *Table) authoritiesByHost() map[string]*x509.CertPool {
-	pools, added := map[string]*x509.CertPool{}, map[[2]string]bool{}
+	refs := map[string][]spec.TLSRef{}
 	for _, r := range t.verifying.Under("") {
-		ca := r.planned.Spec.ClientCertificate.CA
 		for _, host := range r.planned.Spec.Hosts {
 			key := strings.TrimPrefix(string(host), "*")
-			if pools[key] == nil {
-				pools[key] = x509.NewCertPool()
+			refs[key] = append(refs[key], r.planned.Spec.ClientCertificate.CA)
+		}
+	}
+	pools := map[string]*x509.CertPool{}
+	for key := range refs {
+		var all []spec.TLSRef
+		for i := range len(key) { // the routes of wildcards serve the host too
+			if i == 0 || key[i] == '.' {
+				all = append(all, refs[key[i:]]...)
 			}
-			if pair := [2]string{key, string(ca)}; !added[pair] {
-				added[pair] = true
-				pools[key].AppendCertsFromPEM(t.plan.Material(ca))
-			}
+		}
+		slices.Sort(all)
+		pools[key] = x509.NewCertPool()
+		for _, ca := range slices.Compact(all) {
+			pools[key].AppendCertsFromPEM(t.plan.Material(ca))
 		}
 	}
 	return pools

@@ -11,6 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"grapevine/gateway/certs/certstest"
+	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -48,6 +50,49 @@ func TestStoreFromChanges(t *testing.T) {
 					t.Fatalf("%s has %v, want %v", host, got, want)
 				}
 			}
+		}
+	})
+}
+
+// A client gets a usable certificate whenever one is offered for its host, and among equals the last to expire.
+func TestChoiceOfAUsableCertificate(t *testing.T) {
+	key := certstest.NewAuthority(t, "any").Key
+	hello := &tls.ClientHelloInfo{ServerName: "a.x.test", SupportedVersions: []uint16{tls.VersionTLS13}, SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256}}
+	host := rapid.SampledFrom([]string{"a.x.test", "*.x.test"})
+	rapid.Check(t, func(t *rapid.T) {
+		var list, usable []*Certificate
+		for i := range rapid.IntRange(1, 4).Draw(t, "count") {
+			days := rapid.SampledFrom([]int{-1, 3, 60}).Draw(t, "days")
+			c := sketch(fmt.Sprint(i), days, host.Draw(t, "name"))
+			c.TLS.PrivateKey = key
+			if rapid.Bool().Draw(t, "scoped") {
+				c.Scope = &Scope{Hosts: []spec.Host{spec.Host(c.Hosts()[0])}}
+				if rapid.Bool().Draw(t, "misnamed") {
+					c.TLS.Leaf.DNSNames = []string{"other.test"}
+				}
+			}
+			if rapid.Bool().Draw(t, "for clients") {
+				c.TLS.Leaf.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+			} else if days > 0 {
+				usable = append(usable, c)
+			}
+			list = append(list, c)
+		}
+		store := NewStore()
+		store.Set(Keys, list)
+		got, _ := store.table.Load().certificate(defaultListener, hello)
+		at := slices.IndexFunc(usable, func(c *Certificate) bool { return c.TLS == got })
+		if at < 0 && usable != nil {
+			t.Fatal("got an unusable certificate")
+		}
+		for _, c := range usable {
+			equal := hasScope(c) == hasScope(usable[at]) && slices.Equal(c.Hosts(), usable[at].Hosts()) && c.Hosts()[0] != "other.test"
+			if equal && c.TLS.Leaf.NotAfter.After(got.Leaf.NotAfter) {
+				t.Fatalf("got %s, but %s expires later", usable[at].Name, c.Name)
+			}
+		}
+		if standard := store.table.Load().others; slices.ContainsFunc(unscoped(usable), forServers) && !forServers(standard) {
+			t.Fatalf("the default %s is only for clients", standard.Name)
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 )
 
@@ -52,10 +53,10 @@ func (s *Store) newNamedConfigs(listener string, settings Settings) configs {
 var errNoListener = errors.New("the listener was removed")
 
 // configsOf returns the configurations for a client of a listener.
-func (s *Store) configsOf(listener string, hello *tls.ClientHelloInfo) (configs, error) {
+func (s *Store) configsOf(listener, serverName string) (configs, error) {
 	if all := s.named.Load(); all != nil {
 		if own, has := (*all)[listener]; has {
-			if c, has := ForHost(own.hosts, []byte(strings.ToLower(hello.ServerName))); has {
+			if c, has := ForHost(own.hosts, []byte(strings.ToLower(serverName))); has {
 				return c, nil
 			}
 			return own.configs, nil
@@ -65,6 +66,24 @@ func (s *Store) configsOf(listener string, hello *tls.ClientHelloInfo) (configs,
 		return configs{}, errNoListener
 	}
 	return s.table.Load().configs, nil
+}
+
+// Distrusts reports whether a listener's authorities have changed since the handshake, so that they no longer include
+// that of the client's verified certificate.
+func (s *Store) Distrusts(listener string, state *tls.ConnectionState) bool {
+	c, err := s.configsOf(listener, state.ServerName)
+	if err != nil || c.config.ClientCAs == nil || len(state.VerifiedChains) == 0 {
+		return false
+	}
+	options := x509.VerifyOptions{Roots: c.config.ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	for _, chain := range state.VerifiedChains {
+		for _, cert := range slices.Backward(chain) { // a root that is still in the pool needs no check of a signature
+			if _, err := cert.Verify(options); err == nil {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // ForHost returns the entry for a host in lower case, or else that of its longest wildcard. The key of *.example.com is

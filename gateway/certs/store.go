@@ -82,7 +82,7 @@ func (s *Store) newConfig(listener string, http2 bool) *tls.Config {
 		if c := s.challenge(hello); c != nil {
 			return c, nil
 		}
-		c, err := s.configsOf(listener, hello)
+		c, err := s.configsOf(listener, hello.ServerName)
 		switch {
 		case err != nil:
 			return nil, err
@@ -144,7 +144,8 @@ func (s *Store) Expiring() (list []Status) {
 		return nil
 	}
 	lasts := func(c *Certificate) bool { return c.TLS.Leaf.NotAfter.After(limit) }
-	uncovered := func(host string) bool { return !slices.ContainsFunc(t.forHost(host), lasts) }
+	succeeds := func(c *Certificate) bool { return lasts(c) && forServers(c) }
+	uncovered := func(host string) bool { return !slices.ContainsFunc(t.forHost(host), succeeds) }
 	for layer, c := range t.all {
 		if !lasts(c) && (c.Scope != nil || len(c.Hosts()) == 0 || slices.ContainsFunc(c.Hosts(), uncovered)) {
 			list = append(list, status(layer, c, c == t.others))
@@ -255,7 +256,7 @@ func (s *Store) defaultCertificate() *Certificate {
 		return all[at]
 	}
 	if len(all) > 0 {
-		return all[0]
+		return all[max(0, slices.IndexFunc(all, forServers))]
 	}
 	return nil
 }
@@ -277,14 +278,12 @@ var ErrNone = errors.New("the gateway has no certificate")
 // them. standard is the default, or nil.
 func (t *table) choices(listener, host string) (lists [4][]*Certificate, standard *Certificate) {
 	own := t.scoped[listener]
-	if lists[1] = own[host]; lists[1] == nil {
-		lists[3], _ = ForHost(own, []byte(host))
-	}
+	_, domain, _ := strings.Cut(host, ".")
+	lists[1] = own[host]
+	lists[3], _ = ForHost(own, []byte("."+domain))
 	if !t.hasOwn(listener) {
 		lists[0], standard = t.forHost(host), t.others
-		if _, domain, ok := strings.Cut(host, "."); ok {
-			lists[2] = t.forHost("*." + domain)
-		}
+		lists[2] = t.forHost("*." + domain)
 	}
 	if lists[3] == nil && lists[1] == nil {
 		lists[3] = own[anyHost]
@@ -316,15 +315,36 @@ func (t *table) certificate(listener string, hello *tls.ClientHelloInfo) (*tls.C
 	return nil, ErrNone
 }
 
-// best returns the first certificate that is valid at the time now and whose type of key the client supports, or
-// nil.
-func best(hello *tls.ClientHelloInfo, list []*Certificate, now time.Time) *tls.Certificate {
-	for _, candidate := range list {
-		if c := candidate.TLS; now.Before(c.Leaf.NotAfter) && !now.Before(c.Leaf.NotBefore) && (len(list) == 1 || hello.SupportsCertificate(c) == nil) {
-			return c
+// best returns the first usable certificate whose type of key the client supports, or nil. Certificates with a Scope are
+// not sorted, and needn't name the host: of those that do name it, the last to expire is the best.
+func best(hello *tls.ClientHelloInfo, list []*Certificate, now time.Time) (found *tls.Certificate) {
+	for _, c := range list {
+		switch {
+		case !c.usableAt(now):
+		case len(list) > 1 && hello.SupportsCertificate(c.TLS) != nil:
+		case c.Scope == nil || hello.ServerName == "":
+			return c.TLS
+		case found == nil || c.TLS.Leaf.NotAfter.After(found.Leaf.NotAfter):
+			found = c.TLS
 		}
 	}
-	return nil
+	if found == nil && hello.ServerName != "" && slices.ContainsFunc(list, hasScope) {
+		nameless := *hello
+		nameless.ServerName = ""
+		return best(&nameless, list, now)
+	}
+	return found
+}
+
+// usableAt reports whether a client that trusts the issuer accepts c from a server.
+func (c *Certificate) usableAt(now time.Time) bool {
+	return now.Before(c.TLS.Leaf.NotAfter) && !now.Before(c.TLS.Leaf.NotBefore) && forServers(c)
+}
+
+// forServers is false for a certificate that is only for clients. The store also has those that backends receive.
+func forServers(c *Certificate) bool {
+	usages := c.TLS.Leaf.ExtKeyUsage
+	return len(usages) == 0 || slices.Contains(usages, x509.ExtKeyUsageServerAuth) || slices.Contains(usages, x509.ExtKeyUsageAny)
 }
 
 // Covers reports whether the certificate for serverName is also valid for host.
@@ -361,7 +381,7 @@ func (s *Store) CoversOn(listener, serverName, host string) bool {
 func (s *Store) Valid(listener, host string) (valid []*Certificate) {
 	lists, _ := s.table.Load().choices(listener, host)
 	for _, c := range slices.Concat(lists[:]...) {
-		if current(c.TLS.Leaf) && c.TLS.Leaf.VerifyHostname(host) == nil {
+		if c.usableAt(time.Now()) && c.TLS.Leaf.VerifyHostname(host) == nil {
 			valid = append(valid, c)
 		}
 	}

@@ -88,9 +88,10 @@ func (h hostCertificates) of(r *exchange.Request) (own *spec.ListenerCertificate
 // nameClientOnListener is nameClient for a table with listeners. Routes can be on several of them, so the headers of
 // all are removed.
 func (h *Policy) nameClientOnListener(x *exchange.Exchange) {
-	x.Request.Fields.DelFunc(func(name []byte) bool {
-		return slices.ContainsFunc(h.subjects, func(subject string) bool { return exchange.SameField(name, subject) })
-	})
+	x.Request.Fields.DelFunc(h.isSubject)
+	if x.Request.Body != nil {
+		x.Request.ExcludeTrailers(h.isSubject)
+	}
 	header := h.client
 	if h.hosts != nil {
 		if own, _ := h.hosts.of(&x.Request); own != nil {
@@ -100,6 +101,10 @@ func (h *Policy) nameClientOnListener(x *exchange.Exchange) {
 	if cert := x.Request.Certificate; cert != nil && header != "" {
 		x.Request.Fields.Add(header, x.Keep(appendSubject(x.Scratch(), cert.Subject.String())))
 	}
+}
+
+func (h *Policy) isSubject(name []byte) bool {
+	return slices.ContainsFunc(h.subjects, func(subject string) bool { return exchange.SameField(name, subject) })
 }
 
 // ListenerSettings returns the TLS settings of the listeners with these names.
