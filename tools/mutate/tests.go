@@ -75,15 +75,11 @@ func (t *test) trace(ctx context.Context, limit time.Duration, changes []change)
 	return nil
 }
 
-// notices reports whether the test fails or hangs with the change. It must do so twice, lest a busy machine be taken for it.
+// notices reports whether the test fails or hangs with the change. A busy machine can cause that too, so the test must then
+// pass without the change, and fail with it again.
 func (t *test) notices(ctx context.Context, c change) bool {
-	for range 2 {
-		err := t.run(ctx, 3*t.took+5*time.Second, fmt.Sprint("MUTANT=", c.number))
-		if err == nil || ctx.Err() != nil {
-			return false
-		}
-	}
-	return true
+	passes := func(number int) bool { return t.run(ctx, 3*t.took+5*time.Second, fmt.Sprint("MUTANT=", number)) == nil }
+	return !passes(c.number) && passes(0) && !passes(c.number) && ctx.Err() == nil
 }
 
 // reaching returns the tests that reach the change. Those come first that are quick and reach much of its file.
