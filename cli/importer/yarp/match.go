@@ -2,6 +2,7 @@ package yarp
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"grapevine/cli/importer"
@@ -88,9 +89,38 @@ func (c *converter) allowedHosts(r *importer.Route) {
 	}
 }
 
+// maxAbsent limits the conditions NotExists of a route, because each doubles the result of withEmptyHeaders.
+const maxAbsent = 4
+
+// withEmptyHeaders returns the route, and copies for requests in which headers that must not exist are empty. YARP counts
+// those as absent, so they must not get past the route to a more open one.
+func (c *converter) withEmptyHeaders(r *importer.Route) []*importer.Route {
+	all := []*importer.Route{r}
+	for i, m := range r.Headers {
+		if m.Present == nil {
+			continue
+		}
+		for _, original := range all {
+			twin := *original
+			twin.ID = c.ID("routes", r.ID+"-empty")
+			twin.Headers = slices.Clone(original.Headers)
+			twin.Headers[i] = spec.Match{Name: m.Name, Regex: "^$"}
+			c.ranks[&twin] = c.ranks[r]
+			c.Note(r.From, "route %s is a copy of %s, because NotExists also matches an empty header; change them together", twin.ID, r.ID)
+			all = append(all, &twin)
+		}
+	}
+	return all
+}
+
 func conditions(r *importer.Route, list []*source.Node, isHeader bool) (matches []spec.Match) {
+	absent := 0
 	for _, n := range list {
-		if m, ok := condition(n, isHeader); ok {
+		m, ok := condition(n, isHeader)
+		if m.Present != nil {
+			absent++
+		}
+		if ok && (m.Present == nil || absent <= maxAbsent) {
 			matches = append(matches, m)
 		} else {
 			r.Close(n, "this condition has no counterpart")

@@ -38,7 +38,7 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 	}
 	var routes []*importer.Route
 	for n := range source.WithinLimits(section.Get("Routes").All()) {
-		routes = append(routes, c.route(n))
+		routes = append(routes, c.withEmptyHeaders(c.route(n))...)
 	}
 	c.AddRoutes(routes, func(a, b *importer.Route) int { return c.ranks[a].compare(c.ranks[b]) })
 	c.edge()
