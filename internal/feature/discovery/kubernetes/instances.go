@@ -55,11 +55,14 @@ func instances(all []*slice, wanted string) ([]discovery.Instance, error) {
 	return list, skipped.Err()
 }
 
-// selectPort returns a test for the wanted port, which at least one slice passes.
+// selectPort returns a test for the wanted port, which at least one slice passes. A name comes before a number, because a
+// port may be named "8080" while the pods serve another port at 8080.
 func selectPort(all []*slice, wanted string) (matches func(port) bool, err error) {
 	number, notNumber := strconv.Atoi(wanted)
-	matches = func(p port) bool {
-		return p.Protocol == "TCP" && (wanted == "" || p.Name == wanted || notNumber == nil && p.Port == number)
+	matches = func(p port) bool { return p.Protocol == "TCP" && (wanted == "" || p.Name == wanted) }
+	hasName := slices.ContainsFunc(all, func(s *slice) bool { return slices.ContainsFunc(s.ports, matches) })
+	if !hasName && notNumber == nil {
+		matches = func(p port) bool { return p.Protocol == "TCP" && p.Port == number }
 	}
 	names := map[string]bool{} // a name may have another number in each slice
 	for _, s := range all {

@@ -54,6 +54,8 @@ func TestInstances(t *testing.T) {
 
 		{"port name", "admin", list{v4(two, a)}, "a 192.0.2.1:9443 https"},
 		{"port number", "8080", list{v4(two, a)}, "a 192.0.2.1:8080"},
+		{"name that is another port's number", "8080", list{v4(`{"name":"80","port":8080},{"name":"8080","port":9090}`, a)}, "a 192.0.2.1:9090"},
+		{"number that is a UDP port's name", "53", list{v4(`{"name":"53","port":53,"protocol":"UDP"},{"name":"53-tcp","port":53}`, a)}, "a 192.0.2.1:53"},
 		{"unnamed port", "", list{v4(`{"port":80,"appProtocol":"kubernetes.io/h2c"}`, a)}, "a 192.0.2.1:80 http"},
 		{"number differs between slices", "", list{v4(httpPort, a), v4(`{"name":"http","port":81}`, b)}, "a 192.0.2.1:8080; b 192.0.2.2:81"},
 		{"port in one slice", "admin", list{v4(httpPort, a), v4(two, b)}, `b 192.0.2.2:9443 https; skipped: the endpoints of EndpointSlice "s" lack the port; check that their pods have the Service's targetPort`},
