@@ -176,6 +176,7 @@ func TestAnnounceReturnsExitCode(t *testing.T) {
 		{"without the dashes", "unix://" + p.socket, append(flags, "sh", "-c", "exit 4"), 4},
 		{"without an agent", "unix:///nowhere", append(flags, "--", "sh", "-c", "exit 0"), 0},
 		{"its signal", "unix://" + p.socket, append(flags, "--", "sh", "-c", "kill -9 $$"), 137},
+		{"after SIGQUIT", "unix://" + p.socket, append(flags, "--", "sh", "-c", "trap 'exit 5' QUIT; kill -QUIT $PPID; while :; do sleep 0.1; done"), 5},
 		{"not there", "unix://" + p.socket, append(flags, "--", "/nowhere/nothing"), 127},
 		{"not on the path", "unix://" + p.socket, append(flags, "--", "no-such-command-here"), 127},
 		{"not executable", "unix://" + p.socket, append(flags, "--", plain), 126},

@@ -32,7 +32,7 @@ func Announce(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "announce", Usage: "announce a service while its command runs", ArgsUsage: "[COMMAND...]",
 		Description: "Runs COMMAND, announces it to the gateways of the cluster when it is ready, and withdraws it when it ends. On\n" +
-			"SIGTERM and SIGINT, it waits until no gateway uses the service, and then forwards the signal, so that no request\n" +
+			"SIGTERM, SIGINT and SIGQUIT, it waits until no gateway uses the service, and then forwards the signal, so that no request\n" +
 			"fails; a second signal is forwarded immediately. HUP, USR1 and USR2 are forwarded. COMMAND is stopped when agent announce\n" +
 			"ends. Without COMMAND, the service is announced until you interrupt the command.\n" +
 			"If the agent can't be reached, the announcement is repeated until it can; the instance keeps its id.\n" +

@@ -54,7 +54,7 @@ type begin struct {
 func wrap(p *command.Program, asked Wrapping) error {
 	w := &wrapper{Wrapping: asked, signals: make(chan os.Signal, 8), begun: make(chan begin, 1), drained: make(chan struct{})}
 	// Signals are caught before the command starts, so that none for it is lost.
-	signal.Notify(w.signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
+	signal.Notify(w.signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	defer signal.Stop(w.signals)
 	var exited <-chan error
 	var process *os.Process
@@ -200,8 +200,9 @@ func (w *wrapper) run(exited <-chan error) error {
 
 // handleSignal handles a signal. It reports whether run should stop waiting.
 func (w *wrapper) handleSignal(s syscall.Signal) (over bool) {
+	stops := s == syscall.SIGTERM || s == syscall.SIGINT || s == syscall.SIGQUIT // the images of nginx and PHP-FPM stop with SIGQUIT
 	switch {
-	case s != syscall.SIGTERM && s != syscall.SIGINT && w.child != nil:
+	case !stops && w.child != nil:
 		w.child.signal(s)
 	case s == syscall.SIGUSR1 || s == syscall.SIGUSR2: // there is no command to forward it to
 	case w.stop != 0 && w.child != nil:
