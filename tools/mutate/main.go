@@ -63,7 +63,7 @@ func run(ctx context.Context, out io.Writer, o options) error {
 
 	var mu sync.Mutex // guards out and noticed
 	each(ctx, tests, func(t *test) {
-		if err := t.trace(ctx, o.limit, changes); err != nil {
+		if err := t.trace(ctx, o.limit); err != nil {
 			mu.Lock()
 			defer mu.Unlock()
 			fmt.Fprintf(out, "left out %s, which doesn't pass in %s without a change: %v\n", t, o.limit, err)

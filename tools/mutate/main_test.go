@@ -52,7 +52,7 @@ func TestVerdicts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, test := range tests {
-		err := test.trace(t.Context(), time.Hour, changes)
+		err := test.trace(t.Context(), time.Hour)
 		if (err != nil) != (test.name == "TestAlwaysFails") {
 			t.Errorf("%s without a change: %v", test, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"slices"
@@ -13,13 +14,12 @@ import (
 	"time"
 )
 
-// A test is one test function. Its last three fields are set by trace.
+// A test is one test function. Its last two fields are set by trace.
 type test struct {
 	pkg, dir, program, name string
 
 	took    time.Duration
-	reaches map[int]bool   // the changes that would make a difference in it
-	inFile  map[string]int // how many of them each file has
+	reaches map[int]bool // the changes that would make a difference in it
 }
 
 func (t *test) String() string { return t.pkg + "." + t.name }
@@ -46,7 +46,7 @@ func (t *test) run(ctx context.Context, limit time.Duration, variable string) er
 }
 
 // trace runs the test without a change. A test that fails then reaches nothing.
-func (t *test) trace(ctx context.Context, limit time.Duration, changes []change) error {
+func (t *test) trace(ctx context.Context, limit time.Duration) error {
 	file, err := os.CreateTemp("", "")
 	if err != nil {
 		return err
@@ -63,14 +63,12 @@ func (t *test) trace(ctx context.Context, limit time.Duration, changes []change)
 		return err
 	}
 	t.reaches = map[int]bool{}
-	t.inFile = map[string]int{}
 	for line := range strings.FieldsSeq(string(text)) {
 		number, err := strconv.Atoi(line)
 		if err != nil {
 			return err
 		}
 		t.reaches[number] = true
-		t.inFile[changes[number-1].file]++
 	}
 	return nil
 }
@@ -82,15 +80,25 @@ func (t *test) notices(ctx context.Context, c change) bool {
 	return !passes(c.number) && passes(0) && !passes(c.number) && ctx.Err() == nil
 }
 
-// reaching returns the tests that reach the change. Those come first that are quick and reach much of its file.
+// nearby is the number of changes before and after one that probably belong to the same feature.
+const nearby = 30
+
+// reaching returns the tests that reach the change. Those come first that are quick, and that reach nearby changes which few others
+// reach: hundreds of tests pass through some lines, and only these are about them.
 func reaching(tests []*test, c change) []*test {
-	tests = slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return !t.reaches[c.number] })
-	cost := func(t *test) float64 {
-		reached := float64(t.inFile[c.file])
-		return t.took.Seconds() / (reached * reached)
+	those := func(number int) []*test {
+		return slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return !t.reaches[number] })
 	}
-	slices.SortStableFunc(tests, func(a, b *test) int { return cmp.Compare(cost(a), cost(b)) })
-	return tests
+	relevance := map[*test]float64{}
+	for number := c.number - nearby; number <= c.number+nearby; number++ {
+		all := those(number)
+		for _, t := range all {
+			relevance[t] += 1 / float64(len(all)) / math.Sqrt(t.took.Seconds())
+		}
+	}
+	found := those(c.number)
+	slices.SortStableFunc(found, func(a, b *test) int { return cmp.Compare(relevance[b], relevance[a]) })
+	return found
 }
 
 // judge runs the tests that reach the change for at most limit.
