@@ -71,8 +71,11 @@ func (s *Store) configsOf(listener, serverName string) (configs, error) {
 // Distrusts reports whether a listener's authorities have changed since the handshake, so that they no longer include
 // that of the client's verified certificate.
 func (s *Store) Distrusts(listener string, state *tls.ConnectionState) bool {
+	if len(state.VerifiedChains) == 0 {
+		return false
+	}
 	c, err := s.configsOf(listener, state.ServerName)
-	if err != nil || c.config.ClientCAs == nil || len(state.VerifiedChains) == 0 {
+	if err != nil || c.config.ClientCAs == nil {
 		return false
 	}
 	options := x509.VerifyOptions{Roots: c.config.ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
