@@ -77,6 +77,25 @@ func isOf(s *agenttest.Simulation, id string) bool {
 	return false
 }
 
+// Commands that would take a vote which is needed, or which doesn't exist, change nothing.
+func TestRefusedRemovalsChangeNothing(t *testing.T) {
+	simulate(t, 2, 1, func(t *testing.T, s *agenttest.Simulation) {
+		voter := s.Nodes[0]
+		learner := s.Nodes[1]
+		edge := s.Nodes[2]
+		<-time.After(10 * time.Second)
+		before := voter.MustSet("app/a", "1")
+		for _, err := range []error{learner.Cluster.ForceLeave(t.Context(), voter.ID, true), voter.Cluster.Demote(t.Context(), edge.Name)} {
+			if !errors.As(err, new(*api.RefusedError)) {
+				t.Errorf("got %v; want a refusal", err)
+			}
+		}
+		if after := learner.MustSet("app/a", "2"); after != before.Next() {
+			t.Errorf("revision %s follows %s", after, before)
+		}
+	})
+}
+
 // A revoked node gets no further changes, and can't join again.
 func TestRevokedNodeIsExcluded(t *testing.T) {
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {

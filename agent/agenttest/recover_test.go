@@ -134,3 +134,30 @@ func TestLostMajorityComesBack(t *testing.T) {
 		s.AwaitEqual(5 * time.Second)
 	})
 }
+
+// The only voter is its own quorum. After a recovery without it, it keeps its data while it runs, and follows after a restart.
+func TestOnlyVoterFollowsAfterRestart(t *testing.T) {
+	simulate(t, 2, 0, func(t *testing.T, s *agenttest.Simulation) {
+		voter, learner := s.Nodes[0], s.Nodes[1]
+		voter.MustSet("app/a", "before")
+		s.AwaitEqual(5 * time.Second)
+		s.Partition(voter)
+		<-time.After(2 * time.Minute)
+		recoverOn(t, learner)
+		learner.MustSet("app/a", "recovered")
+		voter.MustSet("app/a", "cut off")
+		s.Network.Heal()
+		voter.Await("contact", 5*time.Minute, func() bool { return voter.Alive() == 2 })
+		<-time.After(20 * time.Second)
+		_, err := voter.Set("app/b", "1", time.Second)
+		if err == nil || !strings.Contains(err.Error(), "restart it") {
+			t.Errorf("a write on the old voter: %v", err)
+		}
+		if got := voter.Get("app/a"); got != "cut off" {
+			t.Errorf("before its restart, the old voter has %q", got)
+		}
+		voter.Stop()
+		voter.Start()
+		voter.Await("the recovered value", time.Minute, func() bool { return voter.Get("app/a") == "recovered" })
+	})
+}

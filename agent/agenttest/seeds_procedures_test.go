@@ -143,7 +143,8 @@ func (r *seedRun) loseRaftLog() {
 
 // recoverQuorum destroys all voters but one, which is often the leader. New nodes replace them after the recovery.
 func (r *seedRun) recoverQuorum() {
-	if r.skipUnless(r.voters.wanted > 1) {
+	if r.voters.wanted == 1 {
+		r.recoverOnLearner()
 		return
 	}
 	r.calm()
@@ -163,6 +164,45 @@ func (r *seedRun) recoverQuorum() {
 	for _, n := range lost {
 		r.joinAnew(n, r.start)
 	}
+	r.checkVoters()
+}
+
+// recoverOnLearner recovers without the only voter, which then returns with its disk.
+func (r *seedRun) recoverOnLearner() {
+	r.calm()
+	lost := r.runningVoters()[0]
+	learners := r.nodesWhere(func(n *seedNode) bool { return n.role == "voter" && n != lost })
+	if r.skipUnless(len(learners) > 0) {
+		return
+	}
+	r.note("%s is lost for a while, and %s recovers", lost, learners[0])
+	r.halt(lost, lost.Crash)
+	r.retry("the recovery", func(ctx context.Context) error {
+		_, err := learners[0].Cluster.Recover(ctx)
+		return err
+	})
+	r.start(lost)
+	r.checkEventually(proceduresWork, "is in the old epoch", func(n *seedNode) bool { return n.Leader() == learners[0].Name })
+	r.checkVoters()
+}
+
+// revokeNeededVoter tries to revoke one of three voters while another is down. That must change nothing.
+func (r *seedRun) revokeNeededVoter() {
+	if r.skipUnless(r.voters.wanted == 3) {
+		return
+	}
+	r.calm()
+	voters := r.runningVoters()
+	r.note("%s crashes, and %s tries to revoke %s", voters[0], voters[1], voters[2])
+	r.halt(voters[0], voters[0].Crash)
+	r.pause(15 * time.Second) // too short for a replacement
+	ctx, cancel := within(10 * time.Second)
+	defer cancel()
+	err := voters[1].Cluster.ForceLeave(ctx, voters[2].ID, true)
+	if err == nil || voters[1].Get("cluster/denied/"+voters[2].ID) != "" {
+		r.violated(proceduresWork, "%s is revoked, and the command returns %v", voters[2], err)
+	}
+	r.start(voters[0])
 	r.checkVoters()
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -55,7 +56,7 @@ func (n *Node) Leave(ctx context.Context) error {
 		return &api.RefusedError{Reason: "no other node of the cluster is alive; to shut down this node, stop its agent"}
 	}
 	if m.inRaft() {
-		if _, err := onLeader(ctx, m, callVoters, voterChange{verbRemove, n.o.ID}, m.changeVoters); err != nil {
+		if err := m.askToRemove(ctx, n.o.ID); err != nil {
 			return err
 		}
 	}
@@ -90,15 +91,25 @@ func (n *Node) RemoveMember(ctx context.Context, node string, revoke bool) (unre
 	if err != nil {
 		return nil, err
 	}
+	if err := m.askToRemove(ctx, member.ID); err != nil {
+		return nil, err
+	}
 	if revoke {
 		if err := m.revoke(ctx, member.ID); err != nil {
 			return nil, err
 		}
-	}
-	if _, err := onLeader(ctx, m, callVoters, voterChange{verbRemove, member.ID}, m.changeVoters); err != nil {
-		return nil, err
+		// The leader may have added a live node again before it was revoked.
+		if err := m.askToRemove(ctx, member.ID); err != nil {
+			return nil, &api.UnknownOutcomeError{Err: fmt.Errorf("the node is revoked, but may still be in Raft: %w", err)}
+		}
 	}
 	return m.forgetEverywhere(ctx, member.ID), nil
+}
+
+// askToRemove lets the leader remove a node from raft. It refuses if the cluster needs that node's vote.
+func (m *member) askToRemove(ctx context.Context, node string) error {
+	_, err := onLeader(ctx, m, callVoters, voterChange{verbRemove, node}, m.changeVoters)
+	return err
 }
 
 // findGone finds a node to remove. A node that gossip has forgotten may still be known to raft, and for a
@@ -121,6 +132,7 @@ func (m *member) findGone(ctx context.Context, node string, revoke bool) (api.Me
 
 // revoke makes every node reject another one, and starts replacing the gossip key, which that node knows. Both
 // are in one transaction, so that no node has the next key without knowing which node must not get it.
+// It can't be undone, so the node must have lost its vote before.
 func (m *member) revoke(ctx context.Context, node string) error {
 	_, err := m.keyring.rotate(ctx, []kv.Op{kv.Put(kv.Key(deniedPrefix+node), []byte(`{}`))}, "node "+node+" revoked by force-leave")
 	return err

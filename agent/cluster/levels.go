@@ -130,7 +130,7 @@ func (m *member) readableByVoters(ctx context.Context, t kv.Txn) (err error) {
 		}
 	}
 	if faults != nil {
-		return &api.UpgradeError{Faults: faults}
+		return &api.UpgradeError{Faults: slices.Compact(faults)} // both branches may write the same value
 	}
 	return nil
 }

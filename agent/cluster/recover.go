@@ -204,19 +204,26 @@ func (m *member) nextName() (server string, note func() error) {
 // recovered cluster: two elections.
 const giveWayAfter = 5 * time.Second
 
+// aloneFor is how long after its start the only voter of a cluster gives way. It is its own quorum, so it would never
+// follow otherwise. Later, it may have accepted many writes, and an operator decides by restarting it.
+const aloneFor = time.Minute
+
 // giveWay ends this node's part in raft after the cluster was recovered without it: a node in the next epoch is
 // known, and this node's own quorum does not respond. A node with a quorum continues and raises an alarm,
 // because an operator has to decide. It also lets a node rejoin under a new server id if its store is ahead of
 // raft's log, for example after its disk was full.
 func (m *member) giveWay(ctx context.Context) {
 	var since time.Time
+	started := time.Now()
 	for sleep.For(ctx, roleEvery) {
 		if problem := m.raft.Problem(); errors.Is(problem, consensus.ErrRejoin) && !m.capacity.full() && m.renaming.TryLock() {
 			m.rejoin(problem)
 			m.renaming.Unlock()
 			continue
 		}
-		if !m.inRaft() || m.lead.answers() || !m.isLeftBehind() {
+		returnsAlone := time.Since(started) < aloneFor && m.lead.leads() && m.voterCount() == 1
+		hasQuorum := m.lead.answers() && !returnsAlone
+		if !m.inRaft() || hasQuorum || !m.isLeftBehind() {
 			since = time.Time{}
 			continue
 		}

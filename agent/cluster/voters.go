@@ -357,6 +357,8 @@ func (m *member) addLearner(ctx context.Context, node string) (consensus.Peer, e
 func (m *member) demote(ctx context.Context, node string, server consensus.Peer, there bool) error {
 	votes := there && server.Role == consensus.RoleVoter
 	switch {
+	case !there && m.isEdge(ctx, node):
+		return &api.RefusedError{Reason: fmt.Sprintf("node %q is permanently an edge, and has no vote", m.nameOf(node))}
 	case votes && m.voterCount() < 2:
 		return &api.RefusedError{Reason: fmt.Sprintf("node %q is the only voter; promote another first", m.nameOf(node))}
 	case votes && server.Leader:
@@ -375,6 +377,12 @@ func (m *member) demote(ctx context.Context, node string, server consensus.Peer,
 		return err
 	}
 	return m.change(ctx, consensus.Change{Kind: consensus.Demote, Server: server.ID})
+}
+
+// isEdge reports whether a node responds that it can never vote.
+func (m *member) isEdge(ctx context.Context, node string) bool {
+	response, err := m.askFit(ctx, node)
+	return err == nil && response.Server == ""
 }
 
 func (m *member) remove(ctx context.Context, node string, server consensus.Peer, there bool) error {

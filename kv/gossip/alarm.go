@@ -55,7 +55,7 @@ func (k AlarmKind) String() string {
 type Alarm struct {
 	Kind   AlarmKind
 	Node   NodeID
-	Role   Role // of the node, at the first occurrence
+	Role   Role // of the node at the first occurrence, or Voter if it had that role at a later one
 	Stream StreamID
 	// Ours and Theirs are the heads at the last occurrence.
 	Ours, Theirs kv.Head
@@ -91,6 +91,9 @@ func (a *alarms) raise(kind AlarmKind, from Member, stream StreamID, ours, their
 		if len(a.list) < maxAlarms {
 			a.list[key] = alarm
 		}
+	}
+	if from.Role == Voter { // after a partition, the node's present role may arrive later than its head
+		alarm.Role = Voter
 	}
 	alarm.Ours, alarm.Theirs, alarm.Last = ours, theirs, now
 	alarm.Count++
