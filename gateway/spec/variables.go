@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"net/url"
 	"reflect"
 	"regexp"
@@ -158,6 +159,7 @@ func (f *File) HideVariables() *strings.Replacer {
 		for _, text := range []string{value, strings.TrimSpace(value), strings.ToLower(value), quoted[1 : len(quoted)-1], url.QueryEscape(value), url.PathEscape(value)} {
 			written[text] = "${" + name + "}"
 		}
+		collectHost(value, "${"+name+"}", written)
 	}
 	for t := range f.places.Trees {
 		collectFilled(t, written)
@@ -169,6 +171,19 @@ func (f *File) HideVariables() *strings.Replacer {
 		}
 	}
 	return strings.NewReplacer(pairs...)
+}
+
+// collectHost adds the texts by which errors of connections name the host of a URL. The host alone is not added, because
+// other URLs may have it too.
+func collectHost(value, original string, written map[string]string) {
+	u, err := url.Parse(strings.ToLower(value))
+	if err != nil || u.Hostname() == "" {
+		return
+	}
+	port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+	written[net.JoinHostPort(u.Hostname(), port)+":"] = original + ":"
+	written["lookup "+u.Hostname()+":"] = "lookup " + original + ":"
+	written["lookup "+u.Hostname()+" "] = "lookup " + original + " "
 }
 
 func collectFilled(t *syntax.Tree, written map[string]string) {

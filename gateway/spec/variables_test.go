@@ -96,3 +96,20 @@ func TestLocateNamesTheVariable(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestErrorsHideTheHostOfAVariable(t *testing.T) {
+	t.Setenv("GV_A", "http://10.7.7.7:81")
+	t.Setenv("GV_B", "https://Billing.internal")
+	file := parse(t, yaml("f.yaml", `routes: {a: {path: /a, backends: ["${GV_A}", "${GV_B}"]}}`))
+	for text, want := range map[string]string{
+		"dial tcp 10.7.7.7:81: refused":            "dial tcp ${GV_A}: refused",
+		"billing.internal:443: connect":            "${GV_B}: connect",
+		"lookup billing.internal: no such host":    "lookup ${GV_B}: no such host",
+		"lookup billing.internal on 127.0.0.53:53": "lookup ${GV_B} on 127.0.0.53:53",
+		"dial tcp 10.7.7.7:8100: refused":          "dial tcp 10.7.7.7:8100: refused",
+	} {
+		if got := file.HideVariables().Replace(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
