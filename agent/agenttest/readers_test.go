@@ -174,3 +174,16 @@ routes: {r: {path: /failing, backends: ["http://${HIDDEN_BACKEND}"]}, c: {path: 
 		t.Errorf("an administrator sees %v, %v", failures, err)
 	}
 }
+
+func TestReadersMayWriteIDsInUpperCase(t *testing.T) {
+	config := agenttest.Config(t, 1)
+	config.Static = []spec.Input{{Name: "own.yaml", Data: []byte(`routes: {Shop: {path: /shop, backends: ["http://127.0.0.1:1"]}}`)}}
+	n := agenttest.Run(t, config)
+	reader := holderOf(t, n, "read")
+	for _, path := range []string{"/v1/failures?route=Shop", "/v1/clusters/Shop", "/v1/stats?cluster=Shop"} {
+		n.Await(path, func() bool {
+			n.Get("/shop")
+			return strings.Contains(reader.read(path), `"http://127.0.0.1:1"`)
+		})
+	}
+}

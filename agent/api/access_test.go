@@ -142,6 +142,7 @@ func TestAudit(t *testing.T) {
 		{"PUT", "/v1/kv/app/x", "1", token, `msg="audit: changed" by=token:ci keys=[app/x]`},
 		{"PUT", "/v1/kv/app/x?dryRun=1", "2", token, ""},
 		{"GET", "/v1/kv/app/x", "", token, ""},
+		{"POST", "/v1/providers/check", "{}", "", ""},
 		{"POST", "/v1/tokens", "{}", "", `msg="audit: changed" by=tcp:127.0.0.1 operation=createToken`},
 		{"POST", "/v1/tokens", "{}", token, `msg="audit: refused" by=token:ci operation=createToken`},
 		{"POST", "/v1/txn", `{"then":[{"delete":{"key":"other"}}]}`, token, `msg="audit: refused" by=token:ci operation=transact`},

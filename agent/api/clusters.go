@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"strings"
 
 	"grapevine/gateway"
 	"grapevine/internal/operation"
@@ -62,7 +63,7 @@ func (a *API) cluster(c *operation.Call) error {
 	if err := c.CoversCluster(c.Rest); err != nil {
 		return err
 	}
-	status, found := a.Gateway.Table().Cluster(c.Rest)
+	status, found := a.Gateway.Table().Cluster(strings.ToLower(c.Rest))
 	if !found {
 		return noCluster(c.Rest)
 	}
@@ -82,7 +83,7 @@ func (a *API) resetBreaker(c *operation.Call) error {
 	if doc.Cluster == "" {
 		return operation.CodeBadRequest.Errorf("cluster: is missing")
 	}
-	before, found := a.Gateway.Table().ResetBreaker(doc.Cluster)
+	before, found := a.Gateway.Table().ResetBreaker(strings.ToLower(doc.Cluster))
 	switch {
 	case !found:
 		return noCluster(doc.Cluster)

@@ -76,6 +76,7 @@ func (a *API) testWebhook(c *operation.Call) error {
 	case a.Events == nil:
 		return notFound
 	}
+	c.Audited = true // nothing is changed
 	return a.ask(c, func(ctx context.Context) (any, error) {
 		e, err := a.Events.Test(ctx, doc.Webhook)
 		result := WebhookTestResult{ID: e.ID, Node: e.Reporter}

@@ -184,6 +184,7 @@ func (a *API) checkProviders(c *operation.Call) error {
 	if !ok {
 		return operation.CodeNotFound.Errorf("the gateway of this program can't try its providers")
 	}
+	c.Audited = true // nothing is changed
 	c.Answer(http.StatusOK, ProviderChecks{append([]gateway.ProviderCheck{}, g.CheckProviders(c.R.Context())...)})
 	return nil
 }

@@ -99,7 +99,7 @@ func (n nodeClusters) rowsOf(address string) (rows [][]string) {
 
 func (n nodeClusters) cluster(id string) (gateway.LiveCluster, bool) {
 	for _, cl := range n.Clusters {
-		if cl.ID == id {
+		if strings.EqualFold(cl.ID, id) {
 			return cl, true
 		}
 	}

@@ -23,7 +23,8 @@ func Events(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "events", Usage: "list failures and recoveries of destinations, nodes and certificates",
 		Description: "A problem causes one event when it begins and one when it ends, however many nodes see it. The oldest event is first.\n" +
-			"The kinds begin with destination, breaker, node, quorum, certificate or maintenance.\n" +
+			"The kinds begin with destination, route, breaker, discovery, controller, node, quorum, certificate, maintenance,\n" +
+			"canary, change or quota.\n" +
 			"The key gateway/config/events defines webhooks that receive the events.",
 		Flags: []urfave.Flag{
 			&urfave.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "also print new events, until you interrupt it"},

@@ -71,7 +71,8 @@ export async function review(key: string, before?: Entry, body?: string, back?: 
   const method = deletes ? 'DELETE' : 'PUT'
   const path = ['kv', ...key.split('/')]
   const condition: Record<string, string> = before ? { 'If-Match': `"${before.modRev}"` } : { 'If-None-Match': '*' }
-  const headers = { ...condition, 'Content-Type': body?.startsWith('{') ? 'application/json' : 'application/yaml' }
+  const isJson = /^\{\s*"/.test(body ?? '') // YAML can begin with a brace too
+  const headers = { ...condition, 'Content-Type': isJson ? 'application/json' : 'application/yaml' }
   const trial = await call<Receipt & Entry>(method, path, { body, headers, query: { dryRun: 1 } })
   const change: KeyChange = deletes
     ? { key, change: 'delete', before }

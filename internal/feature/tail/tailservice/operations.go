@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"grapevine/agent/access"
 	"grapevine/internal/feature/tail"
@@ -48,7 +49,7 @@ func Operations(collector *tail.Collector) []operation.Operation {
 }
 
 func tailFilter(c *operation.Call, collector *tail.Collector) (tail.Filter, error) {
-	f := tail.Filter{Route: c.Query["route"], Status: c.Query["status"], Client: c.Query["client"], ID: c.Query["id"]}
+	f := tail.Filter{Route: strings.ToLower(c.Query["route"]), Status: c.Query["status"], Client: c.Query["client"], ID: c.Query["id"]}
 	f.ShowVariables = c.SeesVariables()
 	f.Only = c.Scope().Routes()
 	if err := f.Check(); err != nil {
