@@ -195,6 +195,10 @@ func (a *checker) refuse(x, sub *exchange.Exchange) {
 	x.DropResponse()
 	from, to := &sub.Response, &x.Response
 	to.Status, to.Fields, to.Body, to.ContentLength = from.Status, from.Fields, from.Body, from.ContentLength
+	if sub.Request.Method == http.MethodHead { // the head describes a body that the service has not sent
+		to.ContentLength = 0
+		to.Fields.Del("Content-Encoding")
+	}
 	to.SetPhrase(from.Phrase())
 	from.Body = nil // x closes it
 	x.Reason = errcode.ForwardAuthRefused.Name

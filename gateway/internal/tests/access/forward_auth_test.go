@@ -93,6 +93,15 @@ func TestForwardAuthRefuses(t *testing.T) {
 	}
 }
 
+func TestForwardAuthRefusalOfHEADHasNoBody(t *testing.T) {
+	auth := gatewaytest.StartAuthService(t)
+	f := gatewaytest.Start(t, "")
+	f.Put("gateway/routes/shop", `{"path":"/shop","respond":{},"forwardAuth":{"url":"`+auth.URL+`","method":"HEAD"}}`)
+	if got := f.Get("/shop", "Cookie: user=mallory"); got.StatusCode != 401 || got.ContentLength != 0 {
+		t.Errorf("got %d with the length %d", got.StatusCode, got.ContentLength)
+	}
+}
+
 // A request is refused if the service returns no decision.
 func TestForwardAuthFailsClosed(t *testing.T) {
 	release := make(chan struct{})
