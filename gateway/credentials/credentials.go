@@ -194,7 +194,9 @@ func ConsumerOf(x *exchange.Exchange) (name string, plan spec.Name) {
 func (r *rule) identify(x *exchange.Exchange) (*consumer, *exchange.Problem) {
 	consumers := r.checker.consumers.Load()
 	if r.APIKey != nil {
-		switch key, count := r.key(x); {
+		switch key, count, err := r.key(x); {
+		case err != nil:
+			return nil, new(errcode.AmbiguousQuery.Problem(err.Error()))
 		case count > 1:
 			return nil, r.refusal(errcode.CredentialsAmbiguous, "The request has several API keys.")
 		case count == 1:
@@ -260,21 +262,26 @@ func (r *rule) refusal(code *errcode.Code, detail string) *exchange.Problem {
 	return p
 }
 
-// key returns the API key of a request, and the number of keys that the request contains.
-func (r *rule) key(x *exchange.Exchange) (key []byte, count int) {
+// key returns the API key of a request, and the number of keys that the request contains. It returns an error
+// for a key in an ambiguous query, from which it could not be removed.
+func (r *rule) key(x *exchange.Exchange) (key []byte, count int, err error) {
 	key, count = r.keyInHeader(x)
 	if r.APIKey.Query == "" {
-		return key, count
+		return key, count, nil
 	}
 	_, raw, _ := bytes.Cut(x.Request.Target, []byte("?"))
 	query, err := exchange.ParseQuery(raw)
 	if err != nil {
-		return key, count
+		for parameter := range bytes.FieldsFuncSeq(raw, func(c rune) bool { return c == '&' || c == ';' }) {
+			if bytes.HasPrefix(parameter, []byte(r.APIKey.Query+"=")) {
+				return nil, 0, err
+			}
+		}
 	}
 	for value := range query.Values(r.APIKey.Query) {
 		key, count = []byte(value), count+1
 	}
-	return key, count
+	return key, count, nil
 }
 
 // keyInHeader is like key, for the header alone. It ignores lines with another scheme than the route's.

@@ -39,6 +39,13 @@ func TestAPIKeysOfConsumers(t *testing.T) {
 	f.Get("/shop").WantProblem(t, 401, "credentials_missing")
 	f.Get("/shop", "X-API-Key: wrong").WantProblem(t, 401, "credentials_wrong")
 	f.Get("/shop?key=new", "X-API-Key: new").WantProblem(t, 401, "credentials_ambiguous")
+	for _, query := range []string{"key=new&a=1;2", "a=1;key=new", "key=new&a=100%"} {
+		f.Get("/shop?"+query).WantProblem(t, 400, "ambiguous_query")
+		f.Get("/shop?"+query, "X-API-Key: new").WantProblem(t, 400, "ambiguous_query")
+	}
+	if got := f.Get("/shop?monkey=1;2", "X-API-Key: new"); got.StatusCode != 200 {
+		t.Errorf("an ambiguous query without a key: %d %s", got.StatusCode, got.Body)
+	}
 	f.Get("/shop", "X-API-Key: other").WantProblem(t, 403, "consumer_not_allowed")
 	if e := f.Explain("/shop"); e.Status != 401 || e.Code != "credentials_missing" {
 		t.Errorf("explained as %+v", e)
