@@ -43,16 +43,30 @@ func (t *Table) logins() (list []login.Provider) {
 	for name, s := range auth.Providers {
 		if s.Login != nil {
 			settings := s.Login.WithDefaults(name)
-			if s.Plans != nil && len(settings.Claims) > 0 { // otherwise sessions would lose their plan
-				settings.Claims = append(slices.Clip(settings.Claims), s.Plans.Claim)
-			}
+			settings.Claims = t.sessionClaims(s)
 			list = append(list, login.Provider{
-				Name: string(name), Issuer: providers[string(name)], Login: settings,
+				Name: string(name), Issuer: providers[string(name)], Login: settings, ImpliedScopes: &s.ImpliedScopes,
 				Secret: secrettext.Of(t.plan.Material(spec.TLSRef(s.Login.ClientSecret))),
 			})
 		}
 	}
 	return list
+}
+
+// sessionClaims returns the claims that a provider's sessions keep, or nil for all. It adds those without which a
+// caller would be served as someone else: with another plan, or as the tenant that the URL names.
+func (t *Table) sessionClaims(p *spec.Provider) []string {
+	if len(p.Login.Claims) == 0 || t.plan.Settings.TenancyBroken {
+		return nil
+	}
+	claims := slices.Clip(p.Login.Claims)
+	if p.Plans != nil {
+		claims = append(claims, p.Plans.Claim)
+	}
+	if t.tenancy != nil {
+		claims = append(claims, t.tenancy.Claim())
+	}
+	return claims
 }
 
 // hasInvalidAuth reports whether gateway/config/auth has a fault. Its providers are then unknown.

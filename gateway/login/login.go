@@ -44,6 +44,8 @@ type Provider struct {
 	*spec.Login
 	// Secret is the content of ClientSecret, or "" if there is none.
 	Secret string
+	// ImpliedScopes may be nil. It is a pointer, because released programs may compare Providers.
+	ImpliedScopes *map[string][]string
 }
 
 // Sessions logs in browsers and checks their sessions. It stays in use when the routing table is replaced.

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/tokens"
 )
 
 // session is the content of a session's cookies. It is immutable once it is complete.
@@ -90,7 +91,11 @@ func (p *provider) setTokens(s *session, token *oauth2.Token, identity *exchange
 // identity returns the caller of a session.
 func (p *provider) identity(s *session, claims map[string]any) *exchange.Identity {
 	subject, _ := claims["sub"].(string)
-	return &exchange.Identity{Provider: p.Name, Subject: subject, Claims: claims, Scopes: s.Scopes, Expires: time.Unix(s.Started, 0).Add(time.Duration(p.Lifetime))}
+	scopes := s.Scopes
+	if p.ImpliedScopes != nil {
+		scopes = tokens.WithImplied(scopes, *p.ImpliedScopes)
+	}
+	return &exchange.Identity{Provider: p.Name, Subject: subject, Claims: claims, Scopes: scopes, Expires: time.Unix(s.Started, 0).Add(time.Duration(p.Lifetime))}
 }
 
 func (p *provider) key(s *session) sessionKey { return sessionKey{p.purpose, s.ID} }

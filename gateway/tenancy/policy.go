@@ -93,6 +93,9 @@ func New(s *spec.Tenancy, o Options) *Policy {
 	return p
 }
 
+// Claim returns the name of the claim with the caller's tenant.
+func (p *Policy) Claim() string { return p.claim }
+
 // Header returns the step that tells the backend the tenant, or the zero Step if p is nil.
 func (p *Policy) Header() exchange.Step {
 	if p == nil {

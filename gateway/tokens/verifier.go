@@ -247,15 +247,12 @@ func scopesOf(claims jwt.MapClaims, implied map[string][]string) []string {
 			scopes = append(scopes, strings.Fields(strings.ToLower(value))...)
 		}
 	}
-	if len(implied) > 0 {
-		scopes = expand(scopes, implied)
-	}
-	slices.Sort(scopes)
-	return slices.Clip(slices.Compact(scopes))
+	return WithImplied(scopes, implied)
 }
 
-// expand adds all scopes that the given scopes imply, directly or through other scopes.
-func expand(scopes []string, implied map[string][]string) []string {
+// WithImplied returns a sorted copy of scopes with all that they imply, directly or through other scopes.
+func WithImplied(scopes []string, implied map[string][]string) []string {
+	scopes = slices.Clone(scopes)
 	for i := 0; i < len(scopes); i++ {
 		for coarse, fine := range implied {
 			if !strings.EqualFold(coarse, scopes[i]) {
@@ -268,7 +265,8 @@ func expand(scopes []string, implied map[string][]string) []string {
 			}
 		}
 	}
-	return scopes
+	slices.Sort(scopes)
+	return slices.Clip(slices.Compact(scopes))
 }
 
 // reasonOf explains to the client why its token is invalid. It contains no text of the token.

@@ -3,6 +3,7 @@ package access_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -10,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pgregory.net/rapid"
 
 	"grapevine/gateway"
 	"grapevine/gateway/internal/gatewaytest"
@@ -159,4 +162,38 @@ func TestResponseWithASessionCookieIsNotCacheable(t *testing.T) {
 	if h := got.Header; got.StatusCode != 200 || h.Get("Set-Cookie") == "" || h.Get("Cache-Control") != "no-store" || h.Get("CDN-Cache-Control") != "" {
 		t.Errorf("got %d %v", got.StatusCode, h)
 	}
+}
+
+// A session has the tenant and the scopes that a token with the same claims has, whatever login.claims lists.
+func TestSessionIsTreatedLikeAToken(t *testing.T) {
+	var provider *logintest.Provider
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { provider.ServeHTTP(w, r) }))
+	t.Cleanup(server.Close)
+	provider = logintest.New(t, server.URL)
+	f := gatewaytest.StartLogin(t, server.URL, logintest.ClientSecret, "")[0]
+	to := gatewaytest.Backend(t, "b")
+	rapid.Check(t, func(r *rapid.T) {
+		draw := func(label string, values ...string) string { return rapid.SampledFrom(values).Draw(r, label) }
+		f.Put("gateway/config/auth", fmt.Sprintf(`{"providers":{"main":{"authority":%q,"audience":"shop","requireHttpsMetadata":false%s,
+			"login":{"clientId":"gateway","clientSecret":"secret:shop"%s}}}}`, server.URL,
+			draw("implied", "", `,"impliedScopes":{"Profile":["a"],"a":["b"]}`), draw("kept", "", `,"claims":["email"]`)))
+		f.Put("gateway/config/tenancy", `{"pathPrefix":"/t","acceptUnknown":true`+draw("tenancy", "", `,"claim":"org.id"`, `,"override":"allowlist"`)+`}`)
+		f.Put("gateway/routes/shop", `{"path":"/shop","backends":["`+to+`"],"auth":{"login":true,"claims":[{"type":"scope","value":"`+draw("scope", "email", "b")+`"}]}}`)
+		path := draw("path", "/shop", "/t/acme/shop", "/t/globex/shop")
+		outcome := func(a gatewaytest.Answer) string {
+			if a.StatusCode != 200 {
+				return a.Status
+			}
+			return "tenant " + a.Seen(t).Header.Get("X-Tenant-Id")
+		}
+		claims := map[string]any{"sub": "ann", "tenant_id": "acme", "org": map[string]any{"id": "globex"}}
+		provider.SetUser(claims)
+		session := outcome(gatewaytest.NewUser(t).Open(f, path))
+		claims["iss"], claims["aud"] = server.URL, "shop"
+		claims["scope"], claims["exp"] = "openid profile email", time.Now().Add(time.Hour).Unix()
+		token := outcome(f.Get(path, "Authorization: Bearer "+provider.Sign(claims)))
+		if session != token {
+			r.Fatalf("with a session: %s; with a token: %s", session, token)
+		}
+	})
 }
