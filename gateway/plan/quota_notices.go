@@ -26,6 +26,8 @@ func QuotaNotices(before, after *Plan) spec.Faults {
 			q.checkPolicy(c.Key)
 		case strings.HasPrefix(c.Key, TenantPrefix):
 			q.checkQuotas(c.Key, "limits.rate", policyOfTenant(c.Old), policyOfTenant(c.Now))
+		case strings.HasPrefix(c.Key, ListenerPrefix):
+			q.checkQuotas(c.Key, "edge.rate", before.policyOfListener(c.Key), after.policyOfListener(c.Key))
 		case strings.HasPrefix(c.Key, ConsumerPrefix) && c.Now != nil:
 			q.checkHolders(c.Key)
 		}
@@ -34,8 +36,23 @@ func QuotaNotices(before, after *Plan) spec.Faults {
 		q.checkHolders(authKey)
 		q.checkProviders()
 	}
-	q.checkQuotas(configPrefix+"edge", "rate", []spec.Name{lowerName(before.Settings.Edge.Rate)}, []spec.Name{lowerName(after.Settings.Edge.Rate)})
+	q.checkQuotas(configPrefix+"edge", "rate", policyOfEdge(&before.Settings.Edge), policyOfEdge(&after.Settings.Edge))
 	return q.notices
+}
+
+func policyOfEdge(e *spec.Edge) []spec.Name {
+	if e.Enabled != nil && !*e.Enabled {
+		return nil
+	}
+	return []spec.Name{lowerName(e.Rate)}
+}
+
+// policyOfListener returns the policy of the edge that applies on the listener with a key.
+func (p *Plan) policyOfListener(key string) []spec.Name {
+	if l := p.Settings.Listeners[spec.ListenerName(IDOf(key))].Spec; l != nil && l.Edge != nil {
+		return policyOfEdge(l.Edge)
+	}
+	return policyOfEdge(&p.Settings.Edge)
 }
 
 // configuredRoute returns the route of a key or a file, even if an announced one replaces it. v may be nil.

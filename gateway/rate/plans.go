@@ -41,10 +41,10 @@ func (p *Policies) ForCallers(own exchange.Steps) exchange.Step {
 		plans := p.plans.Load()
 		consumer, name := credentials.ConsumerOf(x)
 		if plan := plans.named(name); plan != nil {
-			return plan.admitConsumer(x, consumer)
+			return plan.admitAs(x, consumer, consumerRealm)
 		}
-		if plan := plans.ofUser(x); plan != nil {
-			return plan.admit(x)
+		if plan, realm := plans.ofUser(x); plan != nil {
+			return plan.admitAs(x, x.Identity.Subject, realm)
 		}
 		for _, step := range own {
 			if !step.Request(x) {
@@ -68,25 +68,25 @@ func (p *plans) named(name spec.Name) *policy {
 	return p.byName[spec.Name(lower)]
 }
 
-// ofUser returns the plan that a claim of the caller's token or session selects, or nil.
-func (p *plans) ofUser(x *exchange.Exchange) *policy {
-	if x.Identity == nil || x.Realm.Kind != "provider" {
-		return nil
+// ofUser returns the plan that a claim of the caller's token or session selects, or nil, and the realm of its subject.
+func (p *plans) ofUser(x *exchange.Exchange) (*policy, exchange.Realm) {
+	if x.Identity == nil {
+		return nil, exchange.Realm{}
 	}
-	provider := p.providers[spec.Name(x.Realm.Name)]
+	provider := p.providers[spec.Name(x.Identity.Provider)]
 	if provider == nil || provider.Plans == nil {
-		return nil
+		return nil, exchange.Realm{}
 	}
-	return p.named(tokens.PlanOf(x.Identity, provider.Plans))
+	return p.named(tokens.PlanOf(x.Identity, provider.Plans)), x.Identity.Realm(string(provider.Authority))
 }
 
 var consumerRealm = exchange.Realm{Kind: "consumer"}
 
-// admitConsumer counts a request for a consumer, even if a token has also named a user. Otherwise the consumer would have its
-// plan once for each user.
-func (p *policy) admitConsumer(x *exchange.Exchange, consumer string) bool {
+// admitAs counts a request for the holder of a plan, even if a later step has named another caller. Otherwise the holder would
+// have its plan once for each such name.
+func (p *policy) admitAs(x *exchange.Exchange, holder string, holderRealm exchange.Realm) bool {
 	principal, realm := x.Principal, x.Realm
-	x.Principal, x.Realm = consumer, consumerRealm
+	x.Principal, x.Realm = holder, holderRealm
 	admitted := p.admit(x)
 	x.Principal, x.Realm = principal, realm
 	return admitted

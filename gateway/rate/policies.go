@@ -125,8 +125,7 @@ func (p *Policies) newPolicy(name string, s *spec.Policy, before *policy) *polic
 		next.tally = before.tally
 	}
 	if s.CountsCallersTogether() && s.Limit > 0 {
-		by := strings.ToLower(string(cmp.Or(s.By, "client")))
-		next.together = newTogether(p.usage, "policy/"+name+"/"+by, s.By, rule)
+		next.together = newTogether(p.usage, "policy/"+name+"/"+normalBy(s), s.By, rule)
 		next.together.allKnowRealms = &p.allKnowRealms
 		next.refusal.rule += onAllNodes
 	}
@@ -136,7 +135,7 @@ func (p *Policies) newPolicy(name string, s *spec.Policy, before *policy) *polic
 	if next.together != nil || s.Limit == 0 {
 		return next
 	}
-	if before != nil && before.spec.Limit > 0 && before.spec.By == s.By && before.spec.Scope == s.Scope && (before.spec.Burst == 0) == (s.Burst == 0) {
+	if before != nil && before.spec.Limit > 0 && countAlike(before.spec, s) {
 		next.limiter, next.caller, next.shared = before.limiter, before.caller, before.shared
 		if next.shared != nil {
 			next.shared.SetRule(rule)
@@ -151,6 +150,14 @@ func (p *Policies) newPolicy(name string, s *spec.Policy, before *policy) *polic
 		next.limiter, next.caller = New(rule, DefaultCallers), callerBy(s.By)
 	}
 	return next
+}
+
+// normalBy returns the same text for all ways to write a policy's by.
+func normalBy(s *spec.Policy) string { return strings.ToLower(string(cmp.Or(s.By, "client"))) }
+
+// countAlike reports whether the window of one policy can continue the counts of another.
+func countAlike(a, b *spec.Policy) bool {
+	return normalBy(a) == normalBy(b) && (a.Scope == "cluster") == (b.Scope == "cluster") && (a.Burst == 0) == (b.Burst == 0)
 }
 
 func (p *policy) sameRule(s *spec.Policy) bool {
@@ -201,11 +208,11 @@ func (p *policy) admitInWindow(x *exchange.Exchange) bool {
 // subjectOf tells apart the counts of a policy that one request can reach: the edge knows neither its caller nor its route, and
 // a plan counts the consumer in place of the user.
 func (p *policy) subjectOf(x *exchange.Exchange) uint64 {
-	switch p.spec.By {
-	case "caller":
+	switch {
+	case p.spec.By == "caller" && x.Principal != "":
 		return principal(x)
-	case "route":
-		return Text([]byte(x.Route))
+	case p.spec.By == "route":
+		return Text([]byte(routeOf(x)))
 	}
 	return 0
 }
@@ -229,7 +236,7 @@ func (p *policy) take(x *exchange.Exchange) (r Result, known bool) {
 	name := ""
 	switch p.spec.By {
 	case "route":
-		name = x.Route
+		name = routeOf(x)
 	case "tenant":
 		if name = x.Tenant; name == "" {
 			return r, false
@@ -259,7 +266,7 @@ func callerBy(by spec.RateBy) func(x *exchange.Exchange) (id uint64, known bool)
 	}
 	switch by {
 	case "route":
-		return func(x *exchange.Exchange) (uint64, bool) { return Text([]byte(x.Route)), true }
+		return func(x *exchange.Exchange) (uint64, bool) { return Text([]byte(routeOf(x))), true }
 	case "all":
 		return func(*exchange.Exchange) (uint64, bool) { return 0, true }
 	case "tenant":

@@ -30,12 +30,20 @@ func newQuota(s *spec.Quota, counts *usage.Quotas) *quota {
 
 var countedRoute exchange.Slot[*string]
 
-// CountAs returns a step after which quotas with by=route count a request for another route than the one that serves it.
+// CountAs returns a step after which policies with by=route count a request for another route than the one that serves it.
 func CountAs(route string) exchange.Step {
 	return exchange.Step{Name: "inherited quota", Request: func(x *exchange.Exchange) bool {
 		countedRoute.Set(x, &route)
 		return true
 	}}
+}
+
+// routeOf returns the route for which a request counts.
+func routeOf(x *exchange.Exchange) string {
+	if other := countedRoute.Get(x); other != nil {
+		return *other
+	}
+	return x.Route
 }
 
 // accountOf returns what the policy's quota counts a request for. known is false if that is nobody.
@@ -46,10 +54,7 @@ func (p *policy) accountOf(x *exchange.Exchange) (c usage.Caller, known bool) {
 		c.Kind = usage.All
 		return c, true
 	case "route":
-		c.Kind, c.Name = usage.Route, x.Route
-		if other := countedRoute.Get(x); other != nil {
-			c.Name = *other
-		}
+		c.Kind, c.Name = usage.Route, routeOf(x)
 	case "tenant":
 		c.Kind, c.Name = usage.Tenant, x.Tenant
 	default:

@@ -68,16 +68,17 @@ func startMarket(t *testing.T) *market {
 	f.Gateway.SetSessionKeys([][32]byte{{1}})
 	f.Put("gateway/secrets/web", fmt.Sprintf(`{"value":%q}`, logintest.ClientSecret))
 	m.issuer = issuer.URL
-	f.Put("gateway/config/auth", m.auth(false))
+	f.Put("gateway/config/auth", m.auth(false, ""))
 	f.Put("gateway/config/timeouts", `{"timeout":"1h"}`)
 	f.Put("gateway/config/tenancy", `{"resolvers":["host"]}`)
 	f.Put("gateway/clusters/sink", fmt.Sprintf(`{"destinations":{"a":%q}}`, gatewaytest.Backend(t, "sink")))
 	f.Put("gateway/routes/login", `{"path":"/login","respond":{},"auth":{"provider":"web","login":true}}`)
-	m.credentials = map[string]map[string]string{"key": {}, "token": {}, "session": {}, "service": {}}
+	m.credentials = map[string]map[string]string{"key": {}, "token": {}, "session": {}, "service": {}, "both": {}}
 	for _, name := range []string{"ann", "bob"} {
 		m.credentials["key"][name] = "X-API-Key: " + name
 		m.credentials["token"][name] = "Authorization: Bearer " + issuer.Token(map[string]any{"aud": "shop", "sub": name, "exp": m.now.Add(24 * time.Hour).Unix()})
 		m.credentials["service"][name] = "Cookie: user=" + name
+		m.credentials["both"][name] = m.credentials["token"][name] + "\r\nCookie: user=staff-" + name
 		web.SetUser(map[string]any{"sub": name})
 		browser := gatewaytest.NewUser(t)
 		browser.Open(f, "/login")
@@ -89,11 +90,16 @@ func startMarket(t *testing.T) *market {
 	return m
 }
 
-// auth returns the value of gateway/config/auth. With required, routes without settings of their own need a token.
-func (m *market) auth(required bool) string {
+// auth returns the value of gateway/config/auth. With required, routes without settings of their own need a token. Unless plan is
+// empty, all tokens select it.
+func (m *market) auth(required bool, plan string) string {
+	more := map[bool]string{true: `,"mode":"required"`}[required]
+	if plan != "" {
+		more += fmt.Sprintf(`,"plans":{"claim":"aud","policies":{"shop":%q}}`, plan)
+	}
 	return fmt.Sprintf(`{"providers":{"main":{"authority":%q,"audience":"shop","requireHttpsMetadata":false%s},
 		"web":{"authority":%q,"audience":"shop","requireHttpsMetadata":false,"login":{"clientId":"gateway","clientSecret":"secret:web","idleTimeout":"12h"}}}}`,
-		m.issuer, map[bool]string{true: `,"mode":"required"`}[required], m.web.Issuer)
+		m.issuer, more, m.web.Issuer)
 }
 
 // serve behaves as the path says.

@@ -94,15 +94,21 @@ func (r *billRun) play() {
 func (r *billRun) configure() {
 	r.by = r.choose("caller", "caller", "caller", "tenant", "route", "all")
 	r.identity = r.choose("key", "token", "session", "service", "token by default")
-	r.put("config/auth", r.auth(r.identity == "token by default"))
+	planOfTokens := ""
+	if r.by == "caller" && r.IntN(4) == 0 { // the plan counts the token's user, whatever the service calls it
+		r.identity = r.choose("token", "both")
+		planOfTokens = r.name
+	}
+	r.put("config/auth", r.auth(r.identity == "token by default", planOfTokens))
 	r.limit = []int64{2, 5, 100, 100}[r.IntN(4)]
 	r.put("policies/"+r.name, fmt.Sprintf(`{"by":%q,"quota":{"limit":%d}%s}`, r.by, r.limit, r.sometimes(`,"headers":true`)))
 	r.configureCluster()
 
 	route := `"path":"/{**rest}"`
+	service := fmt.Sprintf(`,"forwardAuth":{"url":%q,"principalHeader":"Remote-User"}`, r.decider)
 	route += map[string]string{
 		"key": `,"credentials":{"apiKey":{}}`, "token": `,"requireAuth":true`, "session": `,"auth":{"provider":"web","login":true}`,
-		"service": fmt.Sprintf(`,"forwardAuth":{"url":%q,"principalHeader":"Remote-User"}`, r.decider),
+		"service": service, "both": `,"requireAuth":true` + service,
 	}[r.identity]
 	r.backendless = r.IntN(10) == 0
 	if r.backendless {
@@ -119,6 +125,8 @@ func (r *billRun) configure() {
 		ofTenant = "," + limits
 	case r.by == "caller" && r.identity == "key" && r.IntN(2) == 0:
 		plan, route = ","+limits, route+r.sometimes(","+limits)
+	case planOfTokens != "":
+		route += r.sometimes("," + limits)
 	default:
 		route += "," + limits
 	}

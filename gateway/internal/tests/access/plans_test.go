@@ -416,7 +416,7 @@ func TestAnonymousRequestsBelowWellKnownAreFree(t *testing.T) {
 func TestSessionKeepsItsPlan(t *testing.T) {
 	m := startMarket(t)
 	m.Put("gateway/policies/basic", `{"by":"caller","quota":{"limit":1}}`)
-	m.Put("gateway/config/auth", strings.Replace(m.auth(false), `"login":{`, `"plans":{"claim":"app.tier","policies":{"b":"basic"}},"login":{"claims":["email"],`, 1))
+	m.Put("gateway/config/auth", strings.Replace(m.auth(false, ""), `"login":{`, `"plans":{"claim":"app.tier","policies":{"b":"basic"}},"login":{"claims":["email"],`, 1))
 	m.web.SetUser(map[string]any{"sub": "cat", "app": map[string]any{"tier": "b"}})
 	browser := gatewaytest.NewUser(t)
 	for _, want := range []int{200, 429} {

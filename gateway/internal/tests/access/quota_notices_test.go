@@ -38,6 +38,9 @@ func TestNoticesAboutQuotas(t *testing.T) {
 		{"routes/r", fmt.Sprintf(keyed, `,"limits":{"rate":"free","secondRate":"shared"}`), "there are no tenants"},
 		{"policies/same", `{"by":"caller","quota":{"limit":2}}`, "the plan same replaces the stricter policy free"},
 		{"config/auth", gatewaytest.Provider(`,"plans":{"claim":"level","policies":{"pro":"pro"}}`), "lack the new claim"},
+		{"config/edge", `{"rate":"everyone","enabled":false}`, "the quota of policy everyone no longer"},
+		{"listeners/inner", `{"edge":{"permitLimit":9}}`, "edge.rate: the quota of policy everyone no longer"},
+		{"listeners/inner", `{"edge":{"rate":"everyone"}}`, ""},
 		{"tenants/acme", "", "the quota of policy shared no longer"},
 		{"tenants/acme", `{}`, "the quota of policy shared no longer"},
 		{"config/auth", gatewaytest.Provider(""), "the quota of policy pro no longer"},
@@ -48,6 +51,8 @@ func TestNoticesAboutQuotas(t *testing.T) {
 		f.Put("gateway/policies/pro", `{"by":"caller","quota":{"limit":9}}`)
 		f.Put("gateway/policies/shared", `{"by":"tenant","quota":{"limit":9}}`)
 		f.Put("gateway/config/auth", gatewaytest.Provider(`,"plans":{"claim":"tier","policies":{"pro":"pro"}}`))
+		f.Put("gateway/policies/everyone", `{"by":"all","quota":{"limit":9}}`)
+		f.Put("gateway/config/edge", `{"rate":"everyone"}`)
 		f.Put("gateway/tenants/acme", `{"limits":{"rate":"shared"}}`)
 		f.Put("gateway/consumers/ann", consumer(""))
 		f.Put("gateway/policies/same", `{"by":"caller","quota":{"limit":1}}`)
