@@ -1,7 +1,6 @@
 package traefik
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -30,8 +29,10 @@ func (c *converter) useService(r *route, name *source.Node) {
 		r.Respond = &spec.Respond{Status: 418}
 	case r.isDashboard():
 		c.closeDashboard(r)
+	case name == nil:
+		r.Close(r.From, "it has no service")
 	case n == nil:
-		r.Close(cmp.Or(name, r.From), "the service %s", c.services.absence(name.Text()))
+		r.Close(name, "the service %s", c.services.absence(name.Text()))
 	case b == nil:
 		r.Close(name, "the service %q is not converted", name.Text())
 	default:
