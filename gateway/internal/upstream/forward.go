@@ -19,6 +19,7 @@ func (c *Cluster) Forward(x *exchange.Exchange, w *Policy) {
 	if r := &x.Request; r.Body != nil && (w.ownIdle || r.IsGRPC()) { // streams may pause in both directions
 		r.BodyTimeout = w.bounds.Idle
 	}
+	w.retry.keepBody(&x.Request)
 	// 1. maxLongLived.
 	if !c.enterLongLived(x) {
 		return
@@ -97,7 +98,8 @@ func (c *Cluster) send(x *exchange.Exchange, w *Policy) breaker.Outcome {
 		failDeadline(x)
 		return breaker.Void
 	}
-	if timeout == 0 && !hasDeadline {
+	used := repeated.Get(x).took
+	if timeout == 0 && !hasDeadline && used == 0 {
 		return c.attemptAll(l, x, w)
 	}
 	own := policies.Get().(*Policy)
@@ -107,6 +109,7 @@ func (c *Cluster) send(x *exchange.Exchange, w *Policy) breaker.Outcome {
 		own.setTotal(timeout)
 		own.longest = 0
 	}
+	own.setTotal(max(own.total-used, time.Millisecond))
 	if hasDeadline {
 		own.setDeadline(left)
 	}

@@ -116,8 +116,13 @@ type attempting struct {
 	redialed  bool // it was sent to the same instance again after a lost tunnel
 }
 
-// repeated counts the retries after attempts that may have been executed. It outlasts a hold, which begins anew.
-var repeated exchange.Slot[int]
+// repeated has the attempts that may have been executed, and were retried. It outlasts a hold, which begins anew.
+var repeated exchange.Slot[executions]
+
+type executions struct {
+	count int
+	took  time.Duration
+}
 
 // hasFailed reports whether an attempt has ended with an error, or with a status of the retry policy.
 func (t *attempting) hasFailed(err error) bool {
@@ -129,7 +134,7 @@ func (t *attempting) hasFailed(err error) bool {
 func (t *attempting) retry(at int, err error) (int, error) {
 	x, w := t.x, t.policy
 	t.deadline = time.Now().Add(w.total - (x.Upstream - t.upstream))
-	t.pause, t.retries = retryPause, repeated.Get(x)
+	t.pause, t.retries = retryPause, repeated.Get(x).count
 	defer t.end()
 	spare := spareConnects * w.bounds.Connect
 	for t.hasFailed(err) {
@@ -245,7 +250,8 @@ func (t *attempting) retryTarget(err error) int {
 	}
 	if !noDestinationReached(err) {
 		t.fallback = t.c.idOf(last)
-		repeated.Set(t.x, repeated.Get(t.x)+1)
+		before := repeated.Get(t.x)
+		repeated.Set(t.x, executions{count: before.count + 1, took: before.took + t.x.Upstream - t.upstream})
 	}
 	t.retries++
 	t.c.state.metrics.retried(retryReason(err))

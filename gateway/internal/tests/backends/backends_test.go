@@ -96,6 +96,8 @@ var behaviours = []struct {
 	{"REFUSED_STREAM", refusedRequestIsRepeated},
 	{"aborted POST", abortedPostIsNotRepeated},
 	{"unsolicited response", unsolicitedResponseIsDropped},
+	{"retry of a late body", lateBodyIsRetried(16<<10, "3")},
+	{"retry of a large body", lateBodyIsRetried(16<<10+1, "")},
 
 	{"no response", badHead((*wire).hangUp)},
 	{"half a head", badHead(func(w *wire) {

@@ -77,12 +77,9 @@ func putStartingAt(f *gatewaytest.Fixture, address, path, route string) {
 }
 
 // The first destination fails in different ways. A POST is executed at most once (traefik#3285). Idempotent requests are
-// sent to the other destination as well, with their body if it was in memory.
+// sent to the other destination as well, with their body.
 func TestRetry(t *testing.T) {
 	t.Parallel()
-	if gatewaytest.OverNetHTTP {
-		t.Skip("net/http keeps no body in memory")
-	}
 	for name, fails := range map[string]func(int, http.ResponseWriter, *http.Request){
 		"503": answering503, "hangs": hangs, "resets": resets,
 	} {
@@ -143,8 +140,22 @@ func TestRetry(t *testing.T) {
 	http.DefaultTransport.(*http.Transport).CloseIdleConnections()
 }
 
-// Requests whose body is not in memory are not retried.
-func TestRetryNeedsTheBody(t *testing.T) {
+// lateBodyIsRetried sends a body only after the head has been forwarded. last is X-Gateway-Attempt of the last attempt.
+func lateBodyIsRetried(size int, last string) func(*trial) {
+	return func(t *trial) {
+		t.route = `"retry":{"attempts":2,"on":["503"]}`
+		t.serve(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			w.WriteHeader(503)
+			fmt.Fprintf(w, "%s %s", r.Header.Get("X-Gateway-Attempt"), body)
+		})
+		body := strings.Repeat("abcdefg", size)[:size]
+		withoutLength := io.MultiReader(strings.NewReader(body))
+		t.want(t.do(t.request("PUT", "/", withoutLength, "Expect: 100-continue")), 503, last+" "+body)
+	}
+}
+
+func TestRetryOfABodyInPieces(t *testing.T) {
 	f := gatewaytest.Start(t, "")
 	bad, good := gatewaytest.NewRecorder(t, answering503), gatewaytest.NewRecorder(t, answering200)
 	putStartingAt(f, bad.URL, "/r", retrying(retryAll, bad.URL, good.URL))
@@ -158,10 +169,10 @@ func TestRetryNeedsTheBody(t *testing.T) {
 	testutil.Eventually(t, "the request is forwarded", func() bool { return inFlight(f, "/r")[bad.URL] == 1 })
 	io.WriteString(conn, "lo!")
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil || response.StatusCode != 503 {
-		t.Fatalf("got %v, %v; want the first destination's 503", response, err)
+	if err != nil || response.StatusCode != 200 {
+		t.Fatalf("got %v, %v; want the second destination's 200", response, err)
 	}
-	if first, second := take(bad), take(good); !slices.Equal(first, []string{"PUT hello! "}) || second != nil {
+	if first, second := take(bad), take(good); !slices.Equal(first, []string{"PUT hello! "}) || !slices.Equal(second, []string{"PUT hello! 2"}) {
 		t.Errorf("the destinations got %q and %q", first, second)
 	}
 }
