@@ -29,6 +29,7 @@ func (c *content) compress(x *exchange.Exchange, root *os.Root) {
 	if !typeOf(c.name).compress {
 		return
 	}
+	original := c.file.info
 	best := 0.0
 	for _, compressed := range copies {
 		q := x.Request.Fields.Preference("Accept-Encoding", compressed.encoding)
@@ -39,7 +40,7 @@ func (c *content) compress(x *exchange.Exchange, root *os.Root) {
 		if err != nil {
 			continue
 		}
-		if isOutdated(opened.info, c.file.info) {
+		if isOutdated(opened.info, original) {
 			opened.Close()
 			continue
 		}

@@ -159,7 +159,11 @@ func TestCompressedCopies(t *testing.T) {
 	dir := tree(t, map[string]string{
 		"app.js": "plain", "app.js.br": "br", "app.js.zst": "zstd", "app.js.gz": "gzip", "old.css": "new", "old.css.gz": "old",
 		"photo.png": "png", "photo.png.gz": "gzip", "index.html": "home", "index.html.gz": "gzip home",
+		"two.css": "new", "two.css.br": "br", "two.css.gz": "old",
 	})
+	for name, age := range map[string]time.Duration{"two.css": 0, "two.css.br": 50 * time.Second, "two.css.gz": 100 * time.Second} {
+		gatewaytest.MustSucceed(t, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Unix(1e9, 0).Add(-age)))
+	}
 	if err := os.Chtimes(filepath.Join(dir, "old.css.gz"), time.Time{}, time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
 	}
@@ -173,6 +177,7 @@ func TestCompressedCopies(t *testing.T) {
 		{"/app.js", "br;q=0", "plain", ""},
 		{"/app.js", "", "plain", ""},
 		{"/old.css", "gzip", "new", ""},
+		{"/two.css", "gzip, br;q=0.5", "br", "br"},
 		{"/photo.png", "gzip", "png", ""},
 		{"/", "gzip", "gzip home", "gzip"},
 		{"/plain/app.js", "gzip", "plain", ""},
