@@ -173,7 +173,7 @@ func (r *route) invalidationStep() exchange.Step {
 	if r.cache == nil {
 		return exchange.Step{}
 	}
-	return exchange.Step{Name: "invalidation", Response: r.cache.Invalidate}
+	return exchange.Step{Name: "invalidation", Response: r.cache.InvalidateOthers}
 }
 
 // cacheNote returns a sentence on what the cache would do, or "".

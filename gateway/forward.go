@@ -73,6 +73,9 @@ func (r *route) send(x *exchange.Exchange) *upstream.Cluster {
 }
 
 func (r *route) forwarded(x *exchange.Exchange, c *upstream.Cluster, m *maintenance.State) {
+	if r.cache != nil {
+		r.cache.InvalidateOwn(x)
+	}
 	switch {
 	case x.Response.Status != 0 || !x.Recalled():
 		r.noteStream(x, c)

@@ -11,20 +11,34 @@ import (
 	"grapevine/internal/feature/purge"
 )
 
-// Invalidate removes what a successful request with an unsafe method has changed (RFC 9111 §4.4).
-func (p *Policy) Invalidate(x *exchange.Exchange) {
+// written returns the location of a request with an unsafe method that has succeeded. So may one that has ended without a
+// response, because backends go on when their client leaves.
+func (p *Policy) written(x *exchange.Exchange) (own purge.Location, ok bool) {
 	switch x.Request.Method {
-	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace, "QUERY":
-		return
+	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace, "QUERY", "PROPFIND", "REPORT", "SEARCH":
+		return own, false
 	}
-	if x.Attempts == 0 || x.Response.Status >= 400 {
-		return
+	unsent := x.Attempts == 0 || (x.Response.Status == 0 && !x.Reached)
+	if unsent || x.Response.Status >= 400 {
+		return own, false
 	}
 	own, err := p.scope.locate(x.AskedHost, x.Asked)
-	if err != nil {
+	return own, err == nil
+}
+
+// InvalidateOwn removes the URL of a write (RFC 9111 §4.4). It must precede the steps that replace the backend's response.
+func (p *Policy) InvalidateOwn(x *exchange.Exchange) {
+	if own, ok := p.written(x); ok {
+		p.invalidate(own)
+	}
+}
+
+// InvalidateOthers removes the other URLs that a write has changed.
+func (p *Policy) InvalidateOthers(x *exchange.Exchange) {
+	own, ok := p.written(x)
+	if !ok {
 		return
 	}
-	p.invalidate(own)
 	for _, name := range [...]string{"Location", "Content-Location"} {
 		if at, ok := p.resolve(x, own, x.Response.Fields.Get(name)); ok && at != own {
 			p.invalidate(at)
@@ -54,6 +68,9 @@ func (p *Policy) resolve(x *exchange.Exchange, own purge.Location, reference []b
 		return at, false
 	}
 	at, err = p.scope.locate([]byte(cmp.Or(other.Host, string(x.AskedHost))), []byte(other.RequestURI()))
+	if slices.Contains(forwardedHosts(x.Request.Fields, own.Host), at.Host) { // the site's name at a proxy that changes Host
+		at.Host = own.Host
+	}
 	return at, err == nil && at.Host == own.Host
 }
 

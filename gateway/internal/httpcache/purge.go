@@ -2,6 +2,7 @@ package httpcache
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -29,9 +30,12 @@ func forwardedHosts(fields exchange.Fields, own string) (hosts []string) {
 	return hosts
 }
 
-// label returns the path of a URL, and the parameters that count in this scope.
+// label returns the path of a URL, and the parameters that count in this scope. They are unescaped, because clients differ
+// in what they escape.
 func (s *scope) label(at purge.Location) string {
-	return at.Path + string(s.appendTarget(nil, []byte("?"+at.Query)))
+	query := string(s.appendTarget(nil, []byte("?"+at.Query)))
+	unescaped, _ := url.QueryUnescape(query) // "" if an escape is invalid
+	return at.Path + cmp.Or(unescaped, query)
 }
 
 // labels returns those for the index: the URL without a host and with each of its hosts, and the tags.

@@ -23,9 +23,15 @@ func (l *lookup) respond(e *entry, age time.Duration) {
 	l.users.add(oneReader)
 	value := l.x.Request.Fields.Get("Range")
 	hasRange := value != nil && e.status == http.StatusOK && len(e.body) > 0
-	if hasRange && isCurrent(l.x.Request.Fields, e) {
+	if hasRange && e.hasRanges() && isCurrent(l.x.Request.Fields, e) {
 		l.cutRange(value)
 	}
+}
+
+// hasRanges reports whether clients may get parts of the body. A backend that compresses while it sends has ranges only of
+// the original, and a part of its compressed body can't be decoded.
+func (e *entry) hasRanges() bool {
+	return !e.fields.Has("Content-Encoding") || exchange.ListContains(e.fields.Get("Accept-Ranges"), "bytes")
 }
 
 // respondHead reports whether the response needs a body.

@@ -167,6 +167,10 @@ func (p *twins) play(seed uint64) (hits int) {
 		history = append(history, fmt.Sprintf("%.70s %.70q: %d, %s", target, fields, got.StatusCode, status))
 		if strings.Contains(status, "; hit") {
 			hits++
+			if site.compresses() && got.StatusCode == http.StatusOK && slices.Contains(fields, "Accept-Encoding: gzip") {
+				fields = append(fields, "Range: bytes=5-9")
+				want, got = p.plain.Get(target, fields...), p.cached.Get(target, fields...)
+			}
 		}
 		if got.StatusCode != want.StatusCode || forwarded && contentOf(got) != contentOf(want) {
 			p.t.Errorf("seed %d: with the cache:\n%s\nwithout it:\n%s\nroute %s\n%s", seed, contentOf(got), contentOf(want), spec.Encode(route), strings.Join(history, "\n"))
@@ -188,6 +192,9 @@ func (r twinRun) release(site *twinSite, byCluster bool) {
 	for _, page := range []string{"a", "report"} {
 		if control, _, _ := site.page(page); !strings.Contains(control, "no-cache") {
 			for _, query := range []string{"?page=1", "?page=1&utm_source=mail"} {
+				if site.seed%2 == 0 { // an operator needn't know what clients escape
+					query = strings.Replace(query, "=1", "=%31", 1)
+				}
 				for _, tenant := range []string{"", "/t/acme", "/t/globex", "/t/initech"} {
 					r.cached.Gateway.PurgeCache(gateway.Purge{URL: fmt.Sprintf("%s/app/%d/%s%s", tenant, site.seed, page, query)})
 				}
@@ -204,8 +211,9 @@ func contentOf(a gatewaytest.Answer) string {
 	for _, name := range []string{"Age", "Cache-Status", "Date", "Content-Length"} {
 		header.Del(name)
 	}
-	if a.StatusCode == http.StatusNotModified { // it may have the field (RFC 9110 §15.4.5)
+	if a.StatusCode == http.StatusNotModified { // it may have these fields (RFC 9110 §15.4.5)
 		header.Del("Content-Type")
+		header.Del("Content-Encoding")
 	}
 	if unpacked, err := gzip.NewReader(strings.NewReader(a.Body)); err == nil {
 		body, err := io.ReadAll(unpacked)
@@ -312,6 +320,9 @@ type twinSite struct {
 	sessions int
 }
 
+// compresses reports whether the backend compresses while it sends. It then ignores Range, as nginx does.
+func (s *twinSite) compresses() bool { return s.seed%3 == 0 }
+
 // With keptSessions, pages that are not public depend on the cookie, and set it if it is missing. With slidingSessions, each of
 // their responses sets it again.
 const (
@@ -348,9 +359,9 @@ func (s *twinSite) page(name string) (control, vary string, status int) {
 }
 
 // ServeHTTP responds with everything about the request that its headers and the route's key allow the response to depend on.
-func (s *twinSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *twinSite) ServeHTTP(response http.ResponseWriter, r *http.Request) {
 	control, vary, status := s.page(path.Base(r.URL.Path))
-	h, tag := w.Header(), fmt.Sprintf(`"v%d"`, s.version.Load()+1)
+	h, tag := response.Header(), fmt.Sprintf(`"v%d"`, s.version.Load()+1)
 	h["Cache-Control"], h["Vary"], h["Etag"] = []string{control}, []string{vary}, []string{tag}
 	h.Set("Content-Type", "text/plain")
 	h.Set("X-Correlation-Id", r.Header.Get("X-Correlation-Id"))
@@ -362,7 +373,17 @@ func (s *twinSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		status = http.StatusNotModified
 	}
 	session := s.useSession(h, r)
-	w.WriteHeader(status)
+	var w io.Writer = response
+	if s.compresses() {
+		h.Add("Vary", "Accept-Encoding")
+	}
+	if s.compresses() && status == 200 && r.Header.Get("Accept-Encoding") == "gzip" {
+		h.Set("Content-Encoding", "gzip")
+		packer := gzip.NewWriter(response)
+		defer packer.Close()
+		w = packer
+	}
+	response.WriteHeader(status)
 	fmt.Fprintln(w, tag, session, r.Host, r.URL.Path, r.URL.Query()["page"], r.URL.Query()["from"], r.Header.Get("X-Forwarded-Prefix"), r.Header.Get("X-Tenant-Id"))
 	personal := !strings.Contains(control, "public") && !strings.Contains(control, "s-maxage")
 	for _, name := range append([]spec.HeaderName{spec.HeaderName(vary)}, s.cache.Headers...) {
