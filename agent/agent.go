@@ -363,9 +363,6 @@ func (a *Agent) startServices(log api.Log) {
 	if env.Controller = a.settings.controller; env.Controller != nil {
 		env.Controller.TakenPorts, env.Controller.Listening = a.listeners.takenPorts(), a.clusterHasListener
 	}
-	if a.listeners.https != nil {
-		env.HTTPS = a.listeners.https.Addr()
-	}
 	if a.dir != nil {
 		env.EventsFile, env.UsageFile, env.QuotasFile = a.dir.file("events.json"), a.dir.file("usage"), a.dir.file("quotas")
 	}

@@ -86,7 +86,7 @@ func (m *Manager) isCovered(config *Config, host string, origin spec.HostOrigin)
 }
 
 func (m *Manager) isCoveredOn(listener spec.ListenerName, host string) bool {
-	if m.o.Certificates.HasOwn(string(listener)) && m.isCoveredOn(spec.ListenerHTTPS, host) {
+	if m.o.Certificates.HasOwn(string(listener)) {
 		return true // the listener wouldn't offer a new certificate, so an order would only publish the name
 	}
 	return slices.ContainsFunc(m.o.Certificates.Valid(string(listener), host), func(c *certs.Certificate) bool {

@@ -104,6 +104,22 @@ func TestHostsAreCoveredOnTheirListeners(t *testing.T) {
 	}
 }
 
+func TestListenerWithOwnCertificatesCausesNoOrder(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
+		l.start(nil)
+		l.buyWildcard()
+		confined := *l.certs.Valid("https", shop)[0]
+		confined.Scope = &certs.Scope{Hosts: []spec.Host{"other.example.com"}, Listeners: []spec.ListenerName{"partners"}}
+		l.certs.Set(certs.Keys, []*certs.Certificate{&confined})
+		c := a.config(shop)
+		c.Origins = map[string]spec.HostOrigin{shop: spec.OriginListener}
+		c.Listeners = map[string][]spec.ListenerName{shop: {"partners"}}
+		l.configure(c)
+		l.wantCounts("in the end", map[string]int{HostFailed: 1})
+		l.wantRequests("in the end", a, "new "+shop, 0)
+	})
+}
+
 func TestFormerTenantIsNotTheDefault(t *testing.T) {
 	inFakeTime(t, func(t *testing.T, l *leader, a *authority) {
 		l.start(a.withTenants("customer.test"))

@@ -45,7 +45,7 @@ type Options struct {
 	// OnState is called on the leader when the host of a tenant or an announcement begins to wait for DNS, is ordered,
 	// or is served. It may be nil, and must not block.
 	OnState func(HostStatus)
-	// HTTPS is the address of the gateway's listener for TLS; nil: it has none, and tls-alpn-01 is not used.
+	// HTTPS is any address if a node may have a listener for TLS; nil: none has one, and tls-alpn-01 is not used.
 	HTTPS net.Addr
 	// DNSCommand is a program that changes DNS records; empty: none.
 	DNSCommand string

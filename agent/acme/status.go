@@ -73,7 +73,12 @@ func (m *Manager) status(now *reading, view kv.View, host string, leaderLacks bo
 	}
 	r, recorded := readRecord(view, host)
 	_, isExcess := slices.BinarySearch(now.excess, host)
+	lacksOwn := func(name spec.ListenerName) bool {
+		return m.o.Certificates.HasOwn(string(name)) && m.o.Certificates.Valid(string(name), host) == nil
+	}
 	switch {
+	case s.Origin == spec.OriginListener && slices.ContainsFunc(now.config.Listeners[host], lacksOwn):
+		s.State, s.Reason = HostFailed, "its listener offers only the certificates that name it in listeners: store one for this host"
 	case m.isCovered(now.config, host, s.Origin):
 		s.State = HostServed
 	case isExcess:

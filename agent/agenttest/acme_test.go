@@ -99,6 +99,20 @@ func TestACMEInACluster(t *testing.T) {
 	}
 }
 
+func TestACMEThroughANamedListener(t *testing.T) {
+	config := agenttest.Config(t, 1)
+	config.ListenerRanges = []string{"127.0.0.1:0"}
+	n := agenttest.Run(t, config)
+	n.Set("gateway/listeners/public", `{"address":"https://127.0.0.1:0"}`, "all")
+	n.Await("the listener", func() bool { return n.Addresses()["public"] != "" })
+	port := portOf(t, n, "public")
+	server := acmetest.Start(t, acmetest.Options{HTTPPort: port, TLSPort: port}) // so http-01 fails
+	quoted, _ := json.Marshal(string(server.CA))
+	n.Set("gateway/secrets/pebble", `{"value":`+string(quoted)+`}`, "all")
+	n.Set("gateway/config/acme", fmt.Sprintf(`{"hosts":["shop.example.com"],"directory":%q,"ca":"secret:pebble"}`, server.Directory), "all")
+	n.Await("the certificate", func() bool { return certificateFor(n, "shop.example.com") != "" })
+}
+
 // startHTTPS starts a cluster of n nodes with HTTPS listeners.
 func startHTTPS(t testing.TB, n int) []*agenttest.Node {
 	t.Helper()

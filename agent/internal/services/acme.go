@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -28,7 +29,8 @@ func (s *Set) acmeService() service.Service {
 		Config:       perTable(s.Gateway.Table, s.acmeConfig),
 		Certificates: s.Gateway.Certificates(), OnState: s.recordHostState,
 		OnCertificates: func(list []*certs.Certificate) { s.Gateway.Certificates().Set(certs.ACME, list) },
-		DNSCommand:     s.env.DNSCommand, HTTPS: s.env.HTTPS, Logger: s.Logger,
+		DNSCommand:     s.env.DNSCommand, Logger: s.Logger,
+		HTTPS: new(net.TCPAddr), // port 443 may lead to another node, or to a named listener
 	}
 	if s.cluster != nil {
 		o.Spread = func(ctx context.Context, rev kv.Rev) { s.cluster.Await(ctx, rev, everyNode) }

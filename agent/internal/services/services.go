@@ -5,7 +5,6 @@ package services
 import (
 	"context"
 	"log/slog"
-	"net"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -86,8 +85,7 @@ type Environment struct {
 	Report func() stats.NodeReport
 	// CertificateProblems returns the certificate files that can't be used.
 	CertificateProblems func() []certs.Problem
-	// HTTPS and DNSCommand: see acme.Options.
-	HTTPS      net.Addr
+	// DNSCommand: see acme.Options.
 	DNSCommand string
 	EventsFile string
 	// ACMESpeedup: see Speedup in acme.Config.
