@@ -29,7 +29,8 @@ func (g *Gateway) certificatesFeature() feature {
 			}
 			g.secureClients(t.plan)
 		},
-		metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{expiryDesc, handshakeFailuresDesc}, Send: g.collectCertificates}},
+		lintValue: lintOf((*Table).lintDefault),
+		metrics:   metric.List{metric.Computed{Descs: []*prometheus.Desc{expiryDesc, handshakeFailuresDesc}, Send: g.collectCertificates}},
 	}
 }
 

@@ -45,7 +45,7 @@ func (t *Table) authoritiesByHost() map[string]*x509.CertPool {
 	refs := map[string][]spec.TLSRef{}
 	for _, r := range t.verifying.Under("") {
 		for _, host := range r.planned.Spec.Hosts {
-			key := strings.TrimPrefix(string(host), "*")
+			key := strings.Trim(string(host), "*[]")
 			refs[key] = append(refs[key], r.planned.Spec.ClientCertificate.CA)
 		}
 	}

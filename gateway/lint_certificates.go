@@ -48,6 +48,14 @@ func (t *Table) lintCertificates() (found []spec.Fault) {
 	return found
 }
 
+// lintDefault finds a certificate that is marked as the default in vain.
+func (t *Table) lintDefault(key string, c *spec.Certificate) []spec.Fault {
+	if other := t.gateway.certs.DefaultBefore(plan.IDOf(key)); c.Default && other != nil {
+		return []spec.Fault{{Key: key, Field: "default", Problem: "has no effect, because " + other.Source + " is marked too and comes first: remove that mark"}}
+	}
+	return nil
+}
+
 // lintCovered finds the hosts of routes that get a certificate by ACME although they have another one.
 func (t *Table) lintCovered() []spec.Fault {
 	if section := t.ACME(); section == nil || section.SkipCovered != nil {

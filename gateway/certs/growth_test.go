@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"crypto/ed25519"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -57,6 +58,7 @@ func TestStoreFromChanges(t *testing.T) {
 // A client gets a usable certificate whenever one is offered for its host, and among equals the last to expire.
 func TestChoiceOfAUsableCertificate(t *testing.T) {
 	key := certstest.NewAuthority(t, "any").Key
+	unsupported := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	hello := &tls.ClientHelloInfo{ServerName: "a.x.test", SupportedVersions: []uint16{tls.VersionTLS13}, SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256}}
 	host := rapid.SampledFrom([]string{"a.x.test", "*.x.test"})
 	rapid.Check(t, func(t *rapid.T) {
@@ -73,6 +75,8 @@ func TestChoiceOfAUsableCertificate(t *testing.T) {
 			}
 			if rapid.Bool().Draw(t, "for clients") {
 				c.TLS.Leaf.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+			} else if rapid.Bool().Draw(t, "unsupported key") {
+				c.TLS.PrivateKey = unsupported
 			} else if days > 0 {
 				usable = append(usable, c)
 			}
@@ -93,6 +97,32 @@ func TestChoiceOfAUsableCertificate(t *testing.T) {
 		}
 		if standard := store.table.Load().others; slices.ContainsFunc(unscoped(usable), forServers) && !forServers(standard) {
 			t.Fatalf("the default %s is only for clients", standard.Name)
+		}
+	})
+}
+
+// Without an alarm, clients get a usable certificate on each of the next days, also those that name no host. A certificate
+// for clients always causes an alarm, because clusters refer to it by its name.
+func TestNoExpiryWithoutAnAlarm(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		list := []*Certificate{sketch("old", rapid.SampledFrom([]int{-1, 3}).Draw(t, "end"), "a.test"), sketch("new", 60, "a.test")}
+		list[1].TLS.Leaf.NotBefore = time.Now().AddDate(0, 0, rapid.SampledFrom([]int{-5, 1, 10}).Draw(t, "start"))
+		if rapid.Bool().Draw(t, "for clients") {
+			list[0].TLS.Leaf.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+		}
+		store := NewStore()
+		store.Set(Keys, list)
+		needsAlarm := !forServers(list[0])
+		for day := range 14 {
+			at := time.Now().AddDate(0, 0, day)
+			needsAlarm = needsAlarm || (!list[0].usableAt(at) && !list[1].usableAt(at))
+		}
+		if got := store.Expiring(); (got != nil) != needsAlarm {
+			t.Fatalf("expiring: %v, want an alarm: %t", got, needsAlarm)
+		}
+		got, _ := store.table.Load().certificate(defaultListener, &tls.ClientHelloInfo{})
+		if !needsAlarm && time.Now().After(got.Leaf.NotAfter) {
+			t.Fatal("the default has expired")
 		}
 	})
 }

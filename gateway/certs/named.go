@@ -116,7 +116,7 @@ func (s *Store) asking(c *tls.Config, hello *tls.ClientHelloInfo) *tls.Config {
 	if hosts == nil || c.ClientCAs != nil {
 		return c
 	}
-	authorities, asks := ForHost(*hosts, []byte(strings.ToLower(hello.ServerName)))
+	authorities, asks := ForHost(*hosts, []byte(requestedHost(hello)))
 	if !asks {
 		return c
 	}

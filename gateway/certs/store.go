@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -137,17 +138,19 @@ func (s *Store) FirstExpiry() time.Time { return s.table.Load().firstExpiry() }
 const ExpiryWarning = 14 * 24 * time.Hour
 
 // Expiring returns the certificates that have expired, or expire within ExpiryWarning. It omits a certificate if
-// others that last longer cover all its hosts.
+// others that last longer take over all its hosts without a gap. Nothing takes over from one that is only for clients.
 func (s *Store) Expiring() (list []Status) {
 	t, limit := s.table.Load(), time.Now().Add(ExpiryWarning)
 	if t.firstExpiry().After(limit) {
 		return nil
 	}
 	lasts := func(c *Certificate) bool { return c.TLS.Leaf.NotAfter.After(limit) }
-	succeeds := func(c *Certificate) bool { return lasts(c) && forServers(c) }
-	uncovered := func(host string) bool { return !slices.ContainsFunc(t.forHost(host), succeeds) }
 	for layer, c := range t.all {
-		if !lasts(c) && (c.Scope != nil || len(c.Hosts()) == 0 || slices.ContainsFunc(c.Hosts(), uncovered)) {
+		succeeds := func(next *Certificate) bool {
+			return lasts(next) && (next.usableAt(time.Now()) || next.usableAt(c.TLS.Leaf.NotAfter))
+		}
+		uncovered := func(host string) bool { return !slices.ContainsFunc(t.forHost(host), succeeds) }
+		if !lasts(c) && (c.Scope != nil || !forServers(c) || len(c.Hosts()) == 0 || slices.ContainsFunc(c.Hosts(), uncovered)) {
 			list = append(list, status(layer, c, c == t.others))
 		}
 	}
@@ -261,6 +264,15 @@ func (s *Store) defaultCertificate() *Certificate {
 	return nil
 }
 
+// DefaultBefore returns the certificate that stays the default if the one of Keys with a name is marked too, or nil.
+func (s *Store) DefaultBefore(name string) *Certificate {
+	t := s.table.Load()
+	if c := t.others; c != nil && c.Default && (c.Name < name || slices.Contains(t.layers[Files], c)) {
+		return c
+	}
+	return nil
+}
+
 func status(layer Layer, c *Certificate, standard bool) Status {
 	leaf := c.TLS.Leaf
 	return Status{
@@ -293,14 +305,11 @@ func (t *table) choices(listener, host string) (lists [4][]*Certificate, standar
 
 // certificate selects the certificate for a client.
 func (t *table) certificate(listener string, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	host := strings.ToLower(hello.ServerName)
-	if host == "" { // a client that connects to an IP address names no host
-		host = localIP(hello.Conn)
-	}
-	lists, standard := t.choices(listener, host)
+	lists, standard := t.choices(listener, requestedHost(hello))
 	now := time.Now()
+	several := len(lists[0])+len(lists[1])+len(lists[2])+len(lists[3]) > 1
 	for _, list := range lists {
-		if c := best(hello, list, now); c != nil {
+		if c := best(hello, list, now, several); c != nil {
 			return c, nil
 		}
 	}
@@ -309,29 +318,33 @@ func (t *table) certificate(listener string, hello *tls.ClientHelloInfo) (*tls.C
 			return list[0].TLS, nil
 		}
 	}
-	if standard != nil {
-		return standard.TLS, nil
+	if standard == nil {
+		return nil, ErrNone
 	}
-	return nil, ErrNone
+	if !standard.usableAt(now) && forServers(standard) && len(standard.Hosts()) > 0 { // it may have been renewed under another name
+		return cmp.Or(best(hello, t.forHost(standard.Hosts()[0]), now, false), standard.TLS), nil
+	}
+	return standard.TLS, nil
 }
 
 // best returns the first usable certificate whose type of key the client supports, or nil. Certificates with a Scope are
-// not sorted, and needn't name the host: of those that do name it, the last to expire is the best.
-func best(hello *tls.ClientHelloInfo, list []*Certificate, now time.Time) (found *tls.Certificate) {
+// not sorted, and needn't name the host: of those that do name it, the last to expire is the best. The client's support is
+// checked only if there are several certificates to choose from, in any of the lists.
+func best(hello *tls.ClientHelloInfo, list []*Certificate, now time.Time, several bool) (found *tls.Certificate) {
 	for _, c := range list {
 		switch {
 		case !c.usableAt(now):
-		case len(list) > 1 && hello.SupportsCertificate(c.TLS) != nil:
+		case several && hello.SupportsCertificate(c.TLS) != nil:
 		case c.Scope == nil || hello.ServerName == "":
 			return c.TLS
 		case found == nil || c.TLS.Leaf.NotAfter.After(found.Leaf.NotAfter):
 			found = c.TLS
 		}
 	}
-	if found == nil && hello.ServerName != "" && slices.ContainsFunc(list, hasScope) {
+	if found == nil && hello.ServerName != "" && (len(list) == 1 || slices.ContainsFunc(list, hasScope)) {
 		nameless := *hello
 		nameless.ServerName = ""
-		return best(&nameless, list, now)
+		return best(&nameless, list, now, several)
 	}
 	return found
 }
@@ -388,11 +401,12 @@ func (s *Store) Valid(listener, host string) (valid []*Certificate) {
 	return valid
 }
 
-func localIP(conn net.Conn) string {
-	if conn == nil {
-		return ""
+// requestedHost returns the host of a handshake in lower case. A client that connects to an IP address names none.
+func requestedHost(hello *tls.ClientHelloInfo) string {
+	if hello.ServerName != "" || hello.Conn == nil {
+		return strings.ToLower(hello.ServerName)
 	}
-	if addr, ok := conn.LocalAddr().(*net.TCPAddr); ok {
+	if addr, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok {
 		return addr.IP.String()
 	}
 	return ""

@@ -215,6 +215,17 @@ func TestClientCertificates(t *testing.T) {
 	}
 }
 
+func TestClientOfAnIPAddressIsAsked(t *testing.T) {
+	ca := certstest.NewAuthority(t, "Test Root")
+	store := NewStore()
+	store.Set(Files, []*Certificate{certificate(t, "ip", ca.Issue(t, "127.0.0.1"))})
+	store.AskClients(map[string]*x509.CertPool{"127.0.0.1": ca.Pool()})
+	server, _, err := handshake(t, store.Config(), &tls.Config{RootCAs: ca.Pool(), Certificates: []tls.Certificate{ca.Issue(t, "alice").TLS()}})
+	if err != nil || len(server.PeerCertificates) == 0 {
+		t.Errorf("got %d certificates and the error %v, want the client's certificate", len(server.PeerCertificates), err)
+	}
+}
+
 func TestMinVersion(t *testing.T) {
 	ca := certstest.NewAuthority(t, "Test Root")
 	store := NewStore()

@@ -15,6 +15,7 @@ import (
 	"grapevine/cli/internal/configcmd"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/operation/endpoint"
 )
@@ -68,6 +69,7 @@ func runCertsSet(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
+	s.SayFaults("notice", slices.DeleteFunc(slices.Clone(w.Notices), func(f spec.Fault) bool { return f.Field == "cert" })) // those are printed above
 	if err := command.PrintOne(s.Out, w, w.Key, func(io.Writer) error { return nil }); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -79,6 +80,20 @@ config:
 	if got, want := findings(), []string{"bare.test store", "expired.test store", "ordered.test agent", "tenant.test store"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+func TestNoticesOnSettingsForTLS(t *testing.T) {
+	f := gatewaytest.Start(t, `listeners: {internal: "http://127.0.0.1:0"}`)
+	first := gatewaytest.ReadCertificate(t, "m", certstest.NewAuthority(t, "own").Issue(t, "m.test"))
+	first.Default = true
+	f.Gateway.Certificates().Set(certs.Keys, []*certs.Certificate{first})
+	for name, want := range map[string]int{"a": 0, "m": 0, "z": 1} {
+		if got := f.Gateway.Table().LintValue("gateway/certs/"+name, &spec.Certificate{Default: true}); len(got) != want {
+			t.Errorf("%s as a second default: got %v, want %d notices", name, got, want)
+		}
+	}
+	required := &spec.HTTPS{ClientCertificates: &spec.ClientCertificates{CA: "secret:ca"}}
+	testutil.Contains(t, fmt.Sprint(f.Gateway.Table().LintValue("gateway/config/https", required)), "the listener internal has no TLS")
 }
 
 func TestHostsForACMEFromFiles(t *testing.T) {
