@@ -89,7 +89,7 @@ func (n *Node) join(ctx context.Context, j *Join) error {
 		Dial:  n.dialToJoin, Logger: n.o.Logger,
 	})
 	if err != nil {
-		return notAdmitted{fmt.Errorf("joining cluster %s: %w", j.Token.Cluster, err)}
+		return notAdmitted{err}
 	}
 	n.o.Logger.Info("joined a cluster", "cluster", id.Cluster().ID().String(), "role", string(id.Role()))
 	seeds := slices.Concat(joined.Seeds, j.seeds())
