@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 )
 
@@ -186,23 +187,37 @@ func (r *seedRun) recoverOnLearner() {
 	r.checkVoters()
 }
 
-// revokeNeededVoter tries to revoke one of three voters while another is down. That must change nothing.
-func (r *seedRun) revokeNeededVoter() {
+// removeNeededVoter tries to take the vote of one of three voters while another is down, which the leader may not have
+// noticed yet. That must change nothing.
+func (r *seedRun) removeNeededVoter() {
 	if r.skipUnless(r.voters.wanted == 3) {
 		return
 	}
 	r.calm()
 	voters := r.runningVoters()
-	r.note("%s crashes, and %s tries to revoke %s", voters[0], voters[1], voters[2])
-	r.halt(voters[0], voters[0].Crash)
-	r.pause(15 * time.Second) // too short for a replacement
-	ctx, cancel := within(10 * time.Second)
-	defer cancel()
-	err := voters[1].Cluster.ForceLeave(ctx, voters[2].ID, true)
-	if err == nil || voters[1].Get("cluster/denied/"+voters[2].ID) != "" {
-		r.violated(proceduresWork, "%s is revoked, and the command returns %v", voters[2], err)
+	down := anyOf(r, slices.DeleteFunc(slices.Clone(voters), func(n *seedNode) bool { return n.Cluster.Leads() }))
+	voters = slices.DeleteFunc(voters, func(n *seedNode) bool { return n == down })
+	i := r.random.IntN(2)
+	needed, operator := voters[i], voters[1-i]
+	commands := []func(context.Context) error{
+		func(ctx context.Context) error { return operator.Cluster.ForceLeave(ctx, needed.ID, true) },
+		needed.Cluster.Leave,
 	}
-	r.start(voters[0])
+	if !needed.Cluster.Leads() {
+		commands = append(commands, func(ctx context.Context) error { return operator.Cluster.Demote(ctx, needed.ID) })
+	}
+	r.note("%s crashes, and %s is to lose its vote", down, needed)
+	r.halt(down, down.Crash)
+	for _, pause := range []time.Duration{0, 10 * time.Second} { // too short for a replacement
+		r.pause(pause)
+		ctx, cancel := within(10 * time.Second)
+		err := anyOf(r, commands)(ctx)
+		cancel()
+		if !errors.As(err, new(*api.RefusedError)) || operator.Get("cluster/denied/"+needed.ID) != "" {
+			r.violated(proceduresWork, "%s may have lost its vote: the command returns %v", needed, err)
+		}
+	}
+	r.start(down)
 	r.checkVoters()
 }
 

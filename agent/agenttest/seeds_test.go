@@ -141,7 +141,7 @@ func seedProfiles() []seedProfile {
 		{"middleboxes", 3, steps{(*seedRun).loseLargePackets, (*seedRun).loseLargePackets, (*seedRun).blockTCP}, steps{(*seedRun).write}},
 		{"restarts", 3, steps{(*seedRun).startWithWrongDate, (*seedRun).move, (*seedRun).stop, (*seedRun).restartInTurn}, steps{(*seedRun).write}},
 		{"disks", 3, steps{(*seedRun).fillDisk, (*seedRun).fillDisk, (*seedRun).loseRaftLog, (*seedRun).loseDisk}, steps{(*seedRun).write, (*seedRun).addHost}},
-		{"procedures", 3, steps{(*seedRun).recoverQuorum, (*seedRun).adopt, (*seedRun).replaceNode, (*seedRun).revokeNeededVoter}, steps{(*seedRun).restoreSnapshot, (*seedRun).write}},
+		{"procedures", 3, steps{(*seedRun).recoverQuorum, (*seedRun).adopt, (*seedRun).replaceNode, (*seedRun).removeNeededVoter}, steps{(*seedRun).restoreSnapshot, (*seedRun).write}},
 		{"edges", 5, steps{(*seedRun).crashEdgesInTurn, (*seedRun).cutEdgeFromVoters}, steps{(*seedRun).write, (*seedRun).purge}},
 	}
 }
