@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	urfave "github.com/urfave/cli/v2"
 
+	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 )
 
@@ -59,6 +62,55 @@ func TestEmptyWordsAreArguments(t *testing.T) {
 	want := []string{"agent", "config", "set", "--message=", "--", "k", ""}
 	if err != nil || !slices.Equal(call.Words(), want) {
 		t.Errorf("got %q (%v), want %q", call.Words(), err, want)
+	}
+}
+
+// A new flag of a command that changes something must be a limit, or be listed here.
+func TestLimitsOfChangesAreNeverIgnored(t *testing.T) {
+	others := strings.Fields(`message reason wait body grace retry-after canary canary-period canary-timeout confirm-within
+		max-error-increase max-errors max-slowdown max-latency secrets-key key password-file`)
+	var visit func(c *urfave.Command, path []string)
+	visit = func(c *urfave.Command, path []string) {
+		for _, sub := range c.Subcommands {
+			visit(sub, append(slices.Clone(path), sub.Name))
+		}
+		if call := (command.Invocation{Command: c}); call.Effect() == command.Reads {
+			return
+		}
+		required, most := command.Arity(c)
+		rejects := func(want string, words ...string) {
+			line := slices.Concat(path, required, words)
+			if _, err := command.Parse(testTree(), line); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%q: got %v, want an error with %q", line, err, want)
+			}
+		}
+		if most == len(required)+1 && !slices.Contains([]string{"[KEY]", "[URL]"}, c.ArgsUsage) { // their commands reject them
+			rejects("is empty", "")
+		}
+		for _, f := range c.Flags {
+			name := f.Names()[0]
+			_, isList := f.(*urfave.StringSliceFlag)
+			isGlobal := command.FlagsByName(command.GlobalFlags())[name] != nil
+			if command.TakesValue(f) && !isList && !isGlobal && !slices.Contains(others, name) {
+				rejects("is empty", "--"+name, "")
+				rejects("takes one value", "--"+name, "a", "--"+name, "b")
+			}
+		}
+	}
+	visit(testTree(), nil)
+}
+
+func TestFailedOutputAfterAChange(t *testing.T) {
+	agent := newPrepared(t, map[string]any{"PUT /v1/kv/app/a": api.Written{}})
+	closed, err := os.Create(filepath.Join(t.TempDir(), "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed.Close()
+	var stderr strings.Builder
+	exit := Main([]string{"config", "set", "app/a", "1", "-o", "json", "--addr", agent.address}, strings.NewReader(""), closed, &stderr)
+	if exit != command.ExitFailure || !strings.Contains(stderr.String(), "The change was written.") {
+		t.Errorf("got exit %d and %q, want 1 and that the change was written", exit, stderr.String())
 	}
 }
 

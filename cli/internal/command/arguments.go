@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -123,7 +124,37 @@ func (c *Invocation) check(known map[string]urfave.Flag) error {
 	case isGroup:
 		return c.noSuchCommand()
 	}
-	return c.countArguments()
+	return cmp.Or(c.countArguments(), c.checkLimits(own))
+}
+
+// The flags and optional arguments that limit what a change affects, or how long it lasts.
+var (
+	limitingFlags     = []string{"cas", "for", "id", "keep", "node", "prefix", "provider", "role", "route", "session-id", "subject", "tag", "token-id", "ttl", "until", "uses"}
+	limitingArguments = []string{"[CLUSTER]", "[NODE]"}
+)
+
+// checkLimits returns an error if a limit of a change would be ignored: because it is empty, as is an unset variable of a
+// script, or because a flag with one value has several.
+func (c *Invocation) checkLimits(own map[string]urfave.Flag) error {
+	if c.Effect() == Reads {
+		return nil
+	}
+	if slices.Contains(limitingArguments, c.Command.ArgsUsage) && slices.Contains(c.Rest, "") {
+		return UsageError("%s: is empty; give a value, or omit the argument", strings.Trim(c.Command.ArgsUsage, "[]"))
+	}
+	values := map[string]string{}
+	for _, f := range c.Flags {
+		_, isList := own[f.Name].(*urfave.StringSliceFlag)
+		switch before, repeated := values[f.Name]; {
+		case isList || !slices.Contains(limitingFlags, f.Name):
+		case f.Value == "":
+			return UsageError("%s: is empty; give a value, or omit the flag", f.Written)
+		case repeated && before != f.Value:
+			return UsageError("%s: takes one value, but has %q and %q; run the command once for each", f.Written, before, f.Value)
+		}
+		values[f.Name] = f.Value
+	}
+	return nil
 }
 
 func (c *Invocation) countArguments() error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"reflect"
 	"slices"
 	"strings"
@@ -156,6 +157,9 @@ func (p *Program) InSession(run func(*Session, *urfave.Context) error, ownFormat
 		err = run(s, c)
 		if place := s.Agent.Place; s.Agent.Changed.Load() && place.Other != "" {
 			s.Say("notice: this changed the agent of this directory; for the other one, add --addr %s", place.Other)
+		}
+		if _, isOutput := err.(*fs.PathError); isOutput && s.Agent.Changed.Load() {
+			return &Failure{Code: ExitFailure, Problem: err.Error(), Outcome: Written, Cause: err}
 		}
 		return err
 	}
