@@ -12,6 +12,7 @@ import (
 type copier struct {
 	from   *source
 	to     object
+	route  Route
 	prefix string            // of names, unique for each route
 	moved  map[string]string // the new reference for each old one
 	// pending are the components that were referred to, but not copied yet. A chain of references can be too long for
@@ -62,9 +63,9 @@ const (
 
 var (
 	// dataFields contain arbitrary values, whose names are not keywords.
-	dataFields = []string{"example", "default", "enum", "const", "value"}
+	dataFields = []string{"example", "default", "enum", "const", "value", "scopes", "dependentRequired"}
 	// mapFields contain objects whose names the author chooses. These names are not keywords.
-	mapFields = []string{"properties", "patternProperties", "dependentSchemas", "$defs", "responses", "headers", "examples", "links", "callbacks", "encoding"}
+	mapFields = []string{"properties", "patternProperties", "dependentSchemas", "$defs", "responses", "headers", "examples", "links", "callbacks", "encoding", "parameters"}
 )
 
 func (c *copier) value(v any) any {
@@ -115,9 +116,11 @@ func (c *copier) field(name string, v any) any {
 	switch {
 	case name == "$ref":
 		return c.reference(asText(v))
+	case name == "operationRef":
+		return c.operationRef(asText(v))
 	case name == "operationId":
 		return c.prefix + asText(v)
-	case name == "security":
+	case name == "security" && asList(v) != nil:
 		return c.security(asList(v))
 	case slices.Contains(dataFields, name), strings.HasPrefix(name, "x-"), name == "examples" && asList(v) != nil:
 		return mapObjects(v, c.data)
@@ -151,6 +154,17 @@ func (c *copier) reference(ref string) string {
 	return c.moved[ref]
 }
 
+// operationRef updates the path in the target of a link.
+func (c *copier) operationRef(ref string) string {
+	rest, local := strings.CutPrefix(ref, "#/paths/")
+	path, method, _ := strings.Cut(rest, "/")
+	public := c.route.publicPath(c.route.receivedPath(c.from.base, unescapePointer.Replace(path)))
+	if !local || public == "" {
+		return ref
+	}
+	return "#/paths/" + escapePointer.Replace(public) + "/" + method
+}
+
 // mapping returns the complete mapping of a schema's discriminator. By default, the values of a discriminator are the
 // names of schemas, which the prefix changes.
 func (c *copier) mapping(schema object, ref string) object {
@@ -180,16 +194,30 @@ func (c *copier) mapping(schema object, ref string) object {
 // upgradeSchema replaces the keywords of OpenAPI 3.0 that have changed in 3.1.
 func upgradeSchema(schema object) {
 	if nullable, ok := schema["nullable"].(bool); ok {
-		if kind := asText(schema["type"]); nullable && kind != "" {
-			schema["type"] = []any{kind, "null"}
-		} else if nullable && schema["allOf"] != nil && schema["anyOf"] == nil { // the usual form of a nullable reference
-			schema["anyOf"] = []any{object{"allOf": schema["allOf"]}, object{"type": "null"}}
-			delete(schema, "allOf")
+		if nullable {
+			allowNull(schema)
 		}
 		delete(schema, "nullable")
 	}
 	upgradeBound(schema, "minimum", "exclusiveMinimum")
 	upgradeBound(schema, "maximum", "exclusiveMaximum")
+}
+
+// allowNull also makes null an alternative to the subschemas, because generators write a nullable reference with any of them.
+func allowNull(schema object) {
+	if kind := asText(schema["type"]); kind != "" {
+		schema["type"] = []any{kind, "null"}
+	}
+	parts := object{}
+	for _, name := range []string{"$ref", "allOf", "anyOf", "oneOf"} {
+		if schema[name] != nil {
+			parts[name] = schema[name]
+			delete(schema, name)
+		}
+	}
+	if len(parts) > 0 {
+		schema["anyOf"] = []any{parts, object{"type": "null"}}
+	}
 }
 
 func upgradeBound(schema object, inclusive, exclusive string) {

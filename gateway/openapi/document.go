@@ -71,7 +71,7 @@ func parse(data []byte) (document, error) {
 	return asObject(value), nil
 }
 
-var unescapePointer = strings.NewReplacer("~1", "/", "~0", "~")
+var unescapePointer, escapePointer = strings.NewReplacer("~1", "/", "~0", "~"), strings.NewReplacer("/", "~1", "~", "~0")
 
 // lookUp returns the value that a reference such as #/components/schemas/Order points to (RFC 6901), or nil.
 func (d document) lookUp(ref string) any {

@@ -32,6 +32,14 @@ type Route struct {
 	Serves func(method, public, received string) (Access, bool)
 }
 
+// receivedPath returns the path that the service receives for a path of its document. base is that of its server.
+func (r *Route) receivedPath(base, path string) string {
+	if base == string(r.Spec.PathRemovePrefix) { // the service names its public URL, as FastAPI does with root_path
+		return path
+	}
+	return base + path
+}
+
 // publicPath reverses the route's changes to a path. It returns "" if the route never forwards this path.
 func (r *Route) publicPath(received string) string {
 	rest, ok := strings.CutPrefix(received, strings.TrimSuffix(string(r.Spec.PathPrefix), "/"))
@@ -120,7 +128,7 @@ func (p *servicePart) addRoute(r Route, from *source) {
 	if len(r.Spec.Split) > 0 { // its services may use the same names
 		prefix += escapeID(p.service.ID) + "."
 	}
-	m := routeMerger{copier{from: from, to: p.object, prefix: prefix, moved: map[string]string{}, left: &p.left}, p, r}
+	m := routeMerger{copier{from: from, to: p.object, route: r, prefix: prefix, moved: map[string]string{}, left: &p.left}, p}
 	for _, o := range from.operations {
 		if m.add(o); p.left < 0 {
 			return
@@ -140,19 +148,16 @@ func escapeID(id string) string { return strings.ReplaceAll(id, ".", "..") }
 // routeMerger adds the operations that one route forwards.
 type routeMerger struct {
 	copier
-	part  *servicePart
-	route Route
+	part *servicePart
 }
 
 func (m *routeMerger) add(o operation) {
-	if o.base == string(m.route.Spec.PathRemovePrefix) { // the service names its public URL, as FastAPI does with root_path
-		o.base = ""
-	}
-	public := m.route.publicPath(o.base + o.path)
+	received := m.route.receivedPath(o.base, o.path)
+	public := m.route.publicPath(received)
 	if public == "" || m.part.has(public, o.method) {
 		return
 	}
-	access, ok := m.route.Serves(strings.ToUpper(o.method), public, o.base+o.path)
+	access, ok := m.route.Serves(strings.ToUpper(o.method), public, received)
 	if !ok {
 		return
 	}

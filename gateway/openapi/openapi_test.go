@@ -19,14 +19,16 @@ import (
 const pets = `{"openapi":"3.0.3","servers":[{"url":"http://internal/{v}","variables":{"v":{"default":"v1"}}}],
 "security":[{"oauth":["a"],"key":[]}],
 "paths":{"/pets":{"parameters":[{"$ref":"#/components/parameters/Page"}],
-  "get":{"operationId":"list","responses":{"default":{"content":{"a":{"schema":{"$ref":"#/components/schemas/Pet"}}}}}},
+  "get":{"operationId":"list","responses":{"default":{
+    "links":{"l":{"operationRef":"#/paths/~1pets/put","parameters":{"operationId":"a"},"requestBody":{"security":"b"}}},"content":{"a":{"schema":{"$ref":"#/components/schemas/Pet"}}}}}},
   "put":{"security":[],"parameters":[{"in":"query","name":"page"}],"responses":{"200":{"$ref":"#/paths/~1pets/get/responses/default"}}},
   "delete":{"requestBody":{"$ref":"#/components/requestBodies/Hidden"}}}},
 "components":{"parameters":{"Page":{"in":"query","name":"page"}},"requestBodies":{"Hidden":{}},
-  "securitySchemes":{"oauth":{"type":"oauth2"},"key":{"type":"apiKey","name":"K"}},
+  "securitySchemes":{"oauth":{"type":"oauth2"},"key":{"type":"apiKey","name":"K","flows":{"password":{"scopes":{"operationId":"c"}}}}},
   "schemas":{"Cat":{"allOf":[{"$ref":"#/components/schemas/Pet"}]},
     "Pet":{"discriminator":{"propertyName":"kind"},"example":{"nullable":true,"$ref":"#/components/schemas/Pet"},"properties":{
       "value":{"$ref":"#/components/schemas/Pet"},
+      "one":{"nullable":true,"oneOf":[{}]},"typed":{"nullable":true,"type":"object","allOf":[{}]},"ref":{"nullable":true,"$ref":"x"},
       "id":{"type":"integer","nullable":true,"maximum":9223372036854775807,"exclusiveMaximum":true}}}}}}`
 
 func mergeOne(d *source) object {
@@ -62,6 +64,12 @@ func TestMerge(t *testing.T) {
 		pet + "/example":                `{"$ref":"` + pet + `","nullable":true}`,
 		pet + "/properties/value/$ref":  `"` + pet + `"`,
 		pet + "/properties/id":          `{"exclusiveMaximum":9223372036854775807,"type":["integer","null"]}`,
+		pet + "/properties/one":         `{"anyOf":[{"oneOf":[{}]},{"type":"null"}]}`,
+		pet + "/properties/typed":       `{"anyOf":[{"allOf":[{}]},{"type":"null"}],"type":["object","null"]}`,
+		pet + "/properties/ref":         `{"anyOf":[{"$ref":"x"},{"type":"null"}]}`,
+
+		path + "get/responses/default/links/l":                          `{"operationRef":"` + path + `put","parameters":{"operationId":"a"},"requestBody":{"security":"b"}}`,
+		componentsRef + "securitySchemes/zoo.key/flows/password/scopes": `{"operationId":"c"}`,
 
 		asText(merged.lookUp(path+"put/responses/200/$ref")) + "/content/a/schema/$ref": `"` + pet + `"`,
 	} {

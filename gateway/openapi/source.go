@@ -12,8 +12,9 @@ import (
 // source is a document with indexes, so that merging never searches it. It is immutable.
 type source struct {
 	document
-	bytes      int // as fetched
-	values     int // see spec.CountValues; aliases count as what they stand for
+	bytes      int    // as fetched
+	values     int    // see spec.CountValues; aliases count as what they stand for
+	base       string // the path of its first server
 	operations []operation
 	tags       map[string]any      // by name
 	children   map[string][]string // for a reference, the names of the schemas that have it in allOf
@@ -52,8 +53,8 @@ func newSource(data []byte) (*source, error) {
 	return s, s.listOperations()
 }
 
-func (s *source) listOperations() error {
-	common, err := basePath("", s.document)
+func (s *source) listOperations() (err error) {
+	s.base, err = basePath("", s.document)
 	if err != nil {
 		return err
 	}
@@ -65,7 +66,7 @@ func (s *source) listOperations() error {
 			if o == nil || !strings.HasPrefix(path, "/") {
 				continue
 			}
-			base, err := basePath(common, o, item)
+			base, err := basePath(s.base, o, item)
 			if err != nil {
 				return err
 			}
