@@ -373,10 +373,16 @@ func addressIn(c *container, network string) string {
 // published returns the address of a published port. If the port is published on all interfaces, host is used as the
 // address.
 func published(bindings []binding, host string) (string, error) {
+	own, other := "0.0.0.0", "::" // the two families can have different ports
+	if strings.Contains(host, ":") {
+		own, other = other, own
+	}
+	hasOwn := slices.ContainsFunc(bindings, func(b binding) bool { return b.HostIP == own })
 	local := ""
 	for _, b := range bindings {
 		ip, err := netip.ParseAddr(b.HostIP)
 		switch {
+		case b.HostIP == other && hasOwn:
 		case b.HostIP == "" || err == nil && ip.IsUnspecified():
 			return net.JoinHostPort(host, b.HostPort), nil
 		case err == nil && ip.IsLoopback():

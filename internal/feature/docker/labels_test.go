@@ -25,6 +25,7 @@ func containerOf(t *testing.T, labels map[string]string, text string) *container
 
 const (
 	publishedPort = `{"NetworkSettings":{"Ports":{"8080/tcp":[{"HostIp":"0.0.0.0","HostPort":"32768"},{"HostIp":"::","HostPort":"32768"}]},"Networks":{"bridge":{"IPAddress":"172.17.0.2"}}}}`
+	twoFamilies   = `{"NetworkSettings":{"Ports":{"8080/tcp":[{"HostIp":"0.0.0.0","HostPort":"4"},{"HostIp":"::","HostPort":"6"}]}}}`
 	localPort     = `{"NetworkSettings":{"Ports":{"8080/tcp":[{"HostIp":"127.0.0.1","HostPort":"80"}]}}}`
 	onePort       = `{"Config":{"ExposedPorts":{"8080/tcp":{},"53/udp":{}}},"NetworkSettings":{"Ports":{"8080/tcp":null},"Networks":{"back":{"IPAddress":"172.18.0.2"},"front":{"IPAddress":"10.9.0.2"}}}}`
 	twoPorts      = `{"Config":{"ExposedPorts":{"80/tcp":{},"443/tcp":{}}},"NetworkSettings":{"Ports":{"80/tcp":null,"443/tcp":[{"HostIp":"10.0.0.9","HostPort":"8443"}]}}}`
@@ -35,6 +36,8 @@ func TestAddress(t *testing.T) {
 		{"published on all interfaces", publishedPort, "", "10.0.0.1", "http://10.0.0.1:32768"},
 		{"published, one node", publishedPort, "", "127.0.0.1", "http://127.0.0.1:32768"},
 		{"published, over IPv6", publishedPort, "", "fd00::1", "http://[fd00::1]:32768"},
+		{"another port for IPv6, over IPv4", twoFamilies, "", "10.0.0.1", "http://10.0.0.1:4"},
+		{"another port for IPv6, over IPv6", twoFamilies, "", "fd00::1", "http://[fd00::1]:6"},
 		{"published on loopback", localPort, "", "10.0.0.1", "published on 127.0.0.1:80 only, which other hosts can't reach"},
 		{"published on loopback, one node", localPort, "", "127.0.0.1", "http://127.0.0.1:80"},
 		{"the only published port, on one address", twoPorts, "scheme=https", "10.0.0.1", "https://10.0.0.9:8443"},
