@@ -38,6 +38,10 @@ func (b *builder) addFilter(a *action, f filter) error {
 		a.rewrite = f.URLRewrite
 	case f.Type == "CORS" && f.CORS != nil:
 		a.cors = f.CORS.policy()
+		if at := slices.Index(a.cors.ExposeHeaders, "*"); at >= 0 && a.cors.Credentials {
+			a.cors.ExposeHeaders = slices.Delete(a.cors.ExposeHeaders, at, at+1)
+			b.ignore("With allowCredentials, * in exposeHeaders has no effect: list the headers.")
+		}
 	case f.Type == "RequestMirror" && a.mirror != nil:
 		b.ignore("Only the first RequestMirror of a rule is supported.")
 	case f.Type == "RequestMirror" && f.RequestMirror != nil:

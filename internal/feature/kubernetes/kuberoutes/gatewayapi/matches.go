@@ -38,6 +38,9 @@ func (m *match) selection() (s spec.Route, prefix spec.Path, err error) {
 	return s, prefix, cmp.Or(err, headersErr, queryErr)
 }
 
+// withoutAnchors removes ^ and $ from the expression for a gRPC name, because they would never match within a path.
+var withoutAnchors = strings.NewReplacer("[^", "[^", `\^`, `\^`, `\$`, `\$`, "^", "", "$", "")
+
 // selectPath sets the path of a gRPC method, and returns its rank.
 func (m *grpcMethod) selectPath(s *spec.Route) (rank int, err error) {
 	service, method := url.PathEscape(m.Service), url.PathEscape(m.Method)
@@ -47,7 +50,7 @@ func (m *grpcMethod) selectPath(s *spec.Route) (rank int, err error) {
 			if _, err := syntax.Parse(part, syntax.Perl); err != nil {
 				return 0, err
 			}
-			s.PathRegex += spec.Regex("/(?:" + cmp.Or(part, "[^/]+") + ")")
+			s.PathRegex += spec.Regex("/(?:" + withoutAnchors.Replace(cmp.Or(part, "[^/]+")) + ")")
 		}
 		s.ExactPath, rank = true, regexRank
 	case m.Type != "Exact" && m.Type != "":

@@ -61,7 +61,7 @@ func TestMatches(t *testing.T) {
 		{path:{value:'/{id}'}},{path:{value:'/post'},method:'POST'},
 		{path:{value:'/first'},headers:[{type:'RegularExpression',name:'x',value:'[0-9]'},{name:'X',value:'a'}]}],`+to("one")+`}`)
 	f.put(grpcRoutes, "a/r", `spec:{parentRefs:[{name:'g'}],hostnames:['grpc'],rules:[{matches:[{method:{method:'M'}}],`+to("one")+`},
-		{matches:[{method:{service:'p.S'}},{method:{type:'RegularExpression',service:'x|y'}}],`+to("two")+`},
+		{matches:[{method:{service:'p.S'}},{method:{type:'RegularExpression',service:'x|y'}},{method:{type:'RegularExpression',service:'^v$|^w$',method:'^[^a]$'}}],`+to("two")+`},
 		{matches:[{method:{service:'p.S',method:'N'}}],`+to("one")+`},{matches:[{method:{service:'gone'}}]}]}`)
 	f.translate()
 	f.wantAnswers(80,
@@ -69,7 +69,7 @@ func TestMatches(t *testing.T) {
 		"GET h/prefix -> a/one", "GET h/prefix/a -> a/one", "GET h/prefixes -> 404", "GET h/%7Bid%7D -> a/one",
 		"POST h/post -> a/one", "GET h/post -> 404", "GET h/first x=1 -> a/one", "GET h/first x=a -> 404",
 		"POST grpc/q.S/M -> a/one", "POST grpc/p.S/M -> a/two", "POST grpc/p.S/N -> a/one", "POST grpc/y/M -> a/two", "POST grpc/xy/N -> 404",
-		"POST grpc/gone/N -> 503")
+		"POST grpc/w/N -> a/two", "POST grpc/w/a -> 404", "POST grpc/gone/N -> 503")
 }
 
 func TestFilters(t *testing.T) {
@@ -97,6 +97,7 @@ func TestFilters(t *testing.T) {
 			add:[{name:'b',value:'3'}],remove:['a','c']}}]`: `response:{append:{B:'3'},remove:['C'],set:{A:'1'}}`,
 		`backendRefs:[{name:'one',port:80},{name:'two',port:80,weight:7},{name:'one',port:80,weight:2},{name:'none',port:80,weight:0}]`:                  `weight:3},{cluster:`,
 		to("one") + `,filters:[{type:'CORS',cors:{allowOrigins:['*'],allowCredentials:true}}]`:                                                           `credentials:true,echoOrigin:true`,
+		to("one") + `,filters:[{type:'CORS',cors:{allowOrigins:['*'],allowCredentials:true,exposeHeaders:['*','A']}}]`:                                   `exposeHeaders:['A']`,
 		`backendRefs:[{name:'one',port:80,filters:[{type:'ResponseHeaderModifier',responseHeaderModifier:{remove:['a']}}]}]`:                             `response:{remove:['A']},weight:1}]`,
 		`backendRefs:[{name:'one',port:80},{name:'one',port:80,weight:2,filters:[{type:'RequestHeaderModifier',requestHeaderModifier:{remove:['a']}}]}]`: `request:{remove:['A']},weight:2}]`,
 		`backendRefs:[{name:'none',port:80}]`:                               ` exist",labels:{closed:'true'}`,
