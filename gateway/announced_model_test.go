@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -46,6 +47,7 @@ func TestAnnouncedModel(t *testing.T) {
 			}
 			g.refresh()
 			m.check(t, g, store.View())
+			checkSuccessors(t, g)
 			again := *static // a new file causes a full rebuild
 			anew := plan.New(g.live, &again, store.View(), g.environment())
 			samePlan(t, g.live, anew)
@@ -54,6 +56,24 @@ func TestAnnouncedModel(t *testing.T) {
 			checkReferences(t, g)
 		}
 	})
+}
+
+// checkSuccessors checks that an announced route without active instances takes no requests from one with the same path.
+func checkSuccessors(t *rapid.T, g *Gateway) {
+	isActive := func(r *route) bool {
+		members := g.live.Verdicts.Get(plan.InstancePrefix + r.id).Fleet.Members
+		return slices.ContainsFunc(members, func(m plan.Member) bool { return m.Why == "" && !m.Draining() })
+	}
+	for _, r := range g.Table().routes.Under("") {
+		if r.planned.Layer != plan.LayerAnnounced || !isActive(r) {
+			continue
+		}
+		path := strings.TrimSuffix(string(r.planned.Spec.Path), "/{**rest}")
+		first := routeOf(g.Table().trie.Match(&routing.Request{Method: "GET", Path: []byte(path)}).Rule)
+		if first.planned.Layer == plan.LayerAnnounced && first.planned.Spec.Path == r.planned.Spec.Path && !isActive(first) {
+			t.Fatalf("route %s has no active instance, but takes %s from route %s", first.id, path, r.id)
+		}
+	}
 }
 
 // changeSomething makes a random change to an instance or to an operator's key.

@@ -17,6 +17,7 @@ const DefaultLinger = 30 * time.Second
 // this version doesn't support a part of it, the route is blocked, so that no part is silently ignored.
 func (p *planner) validateAnnouncedRoute(key string, f *Fleet, v *Verdict) {
 	r := &Route{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route}
+	r.vacant = !slices.ContainsFunc(f.destinations, func(d Destination) bool { return d.Status != StatusDraining })
 	faults := p.checkRoute(InstancePrefix+f.ID, LayerAnnounced, f.route)
 	if len(faults) == 0 {
 		faults = p.bypassedGuards(f)

@@ -29,6 +29,7 @@ type Route struct {
 	Restricted bool
 	// defaultTokens is set if Tokens comes only from the mode of the default provider.
 	defaultTokens bool
+	vacant        bool // see routing.Rule.Vacant
 	// Blocked means that the route exists but has no good version. It responds with 503.
 	Blocked bool
 	Problem string     // why it is blocked, hidden, or serves an older version

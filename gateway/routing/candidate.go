@@ -121,8 +121,12 @@ func (c *candidate) compareWithin(d *candidate) int {
 	return cmp.Or(cmp.Compare(c.rank, d.rank), cmp.Compare(c.yields(), d.yields()), cmp.Compare(c.rule.ID, d.rule.ID))
 }
 
-// yields is 1 for an announced host, and otherwise 0. So a service can't take an operator's site by the choice of its id.
+// yields is 2 for a vacant rule, 1 for an announced host, and otherwise 0. So a service doesn't wait for its former id to
+// expire, and can't take an operator's site by the choice of its id.
 func (c *candidate) yields() int {
+	if c.rule.Vacant {
+		return 2
+	}
 	if c.rule.Announced && c.host != "" {
 		return 1
 	}
@@ -180,6 +184,8 @@ func (c *candidate) whyAfter(d *candidate) string {
 		return against(len(p.Segments), len(q.Segments), "segment")
 	case has != had:
 		return against(has, had, "condition")
+	case c.rule.Vacant != d.rule.Vacant:
+		return "its instances are draining or gone"
 	case c.yields() != d.yields():
 		return "an announced host comes after a configured one"
 	default:
