@@ -66,7 +66,7 @@ func TestEmptyWordsAreArguments(t *testing.T) {
 }
 
 // A new flag of a command that changes something must be a limit, or be listed here.
-func TestLimitsOfChangesAreNeverIgnored(t *testing.T) {
+func TestLimitsOfChangesAreNeverIgnoredSilently(t *testing.T) {
 	others := strings.Fields(`message reason wait body grace retry-after canary canary-period canary-timeout confirm-within
 		max-error-increase max-errors max-slowdown max-latency secrets-key key password-file`)
 	var visit func(c *urfave.Command, path []string)
@@ -77,27 +77,43 @@ func TestLimitsOfChangesAreNeverIgnored(t *testing.T) {
 		if call := (command.Invocation{Command: c}); call.Effect() == command.Reads {
 			return
 		}
-		required, most := command.Arity(c)
-		rejects := func(want string, words ...string) {
+		required, _ := command.Arity(c)
+		notes := func(want string, words ...string) {
 			line := slices.Concat(path, required, words)
-			if _, err := command.Parse(testTree(), line); err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("%q: got %v, want an error with %q", line, err, want)
+			call, err := command.Parse(testTree(), line)
+			if got := call.IgnoredLimits(); err != nil || len(got) != 1 || !strings.Contains(got[0], want) {
+				t.Errorf("%q: got %q and the error %v, want a notice with %q", line, got, err, want)
 			}
-		}
-		if most == len(required)+1 && !slices.Contains([]string{"[KEY]", "[URL]"}, c.ArgsUsage) { // their commands reject them
-			rejects("is empty", "")
 		}
 		for _, f := range c.Flags {
 			name := f.Names()[0]
 			_, isList := f.(*urfave.StringSliceFlag)
 			isGlobal := command.FlagsByName(command.GlobalFlags())[name] != nil
 			if command.TakesValue(f) && !isList && !isGlobal && !slices.Contains(others, name) {
-				rejects("is empty", "--"+name, "")
-				rejects("takes one value", "--"+name, "a", "--"+name, "b")
+				notes("is empty", "--"+name, "")
+				notes("takes one value", "--"+name, "a", "--"+name, "b")
 			}
 		}
 	}
 	visit(testTree(), nil)
+}
+
+func TestEmptyLimitsOfAChange(t *testing.T) {
+	agent := newPrepared(t, map[string]any{"PUT /v1/kv/app/a": api.Written{}})
+	for _, test := range []struct {
+		line []string
+		exit int
+		want string
+	}{
+		{[]string{"config", "set", "app/a", "1", "--cas", ""}, 0, "notice: --cas is empty"},
+		{[]string{"maintenance", "on", "", "--yes"}, command.ExitUsage, "CLUSTER: is empty"},
+	} {
+		var out strings.Builder
+		exit := Main(append(test.line, "--addr", agent.address), strings.NewReader(""), &out, &out)
+		if exit != test.exit || !strings.Contains(out.String(), test.want) {
+			t.Errorf("%q: got exit %d and %q, want %d and %q", test.line, exit, out.String(), test.exit, test.want)
+		}
+	}
 }
 
 func TestFailedOutputAfterAChange(t *testing.T) {

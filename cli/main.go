@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -72,6 +73,9 @@ func runProgram(ctx context.Context, p *command.Program, args []string) (exit in
 	case call.Help:
 		err = help.Write(p.Stdout, call)
 	default:
+		for _, notice := range call.IgnoredLimits() {
+			fmt.Fprintln(p.Stderr, "notice:", notice)
+		}
 		err = app(p, root).RunContext(ctx, call.Words())
 	}
 	noColor := slices.ContainsFunc(call.Flags, func(f command.FlagWord) bool { return f.Name == "no-color" })

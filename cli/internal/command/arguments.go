@@ -1,7 +1,6 @@
 package command
 
 import (
-	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -123,38 +122,31 @@ func (c *Invocation) check(known map[string]urfave.Flag) error {
 		return nil
 	case isGroup:
 		return c.noSuchCommand()
+	case c.Command.ArgsUsage == "[CLUSTER]" && c.Effect() != Reads && slices.Contains(c.Rest, ""):
+		return UsageError("CLUSTER: is empty; name a cluster, or omit the argument for the whole gateway")
 	}
-	return cmp.Or(c.countArguments(), c.checkLimits(own))
+	return c.countArguments()
 }
 
-// The flags and optional arguments that limit what a change affects, or how long it lasts.
-var (
-	limitingFlags     = []string{"cas", "for", "id", "keep", "node", "prefix", "provider", "role", "route", "session-id", "subject", "tag", "token-id", "ttl", "until", "uses"}
-	limitingArguments = []string{"[CLUSTER]", "[NODE]"}
-)
+// limitingFlags limit what a change affects, or how long it lasts.
+var limitingFlags = []string{"cas", "for", "id", "keep", "node", "prefix", "provider", "role", "route", "session-id", "subject", "tag", "token-id", "ttl", "until", "uses"}
 
-// checkLimits returns an error if a limit of a change would be ignored: because it is empty, as is an unset variable of a
-// script, or because a flag with one value has several.
-func (c *Invocation) checkLimits(own map[string]urfave.Flag) error {
-	if c.Effect() == Reads {
-		return nil
-	}
-	if slices.Contains(limitingArguments, c.Command.ArgsUsage) && slices.Contains(c.Rest, "") {
-		return UsageError("%s: is empty; give a value, or omit the argument", strings.Trim(c.Command.ArgsUsage, "[]"))
-	}
-	values := map[string]string{}
-	for _, f := range c.Flags {
+// IgnoredLimits returns a notice for each limit of a change that has no effect: because it is empty, as is an unset variable of a
+// script, or because a flag with one value has several. They are no errors, because released versions accept them.
+func (c *Invocation) IgnoredLimits() (notices []string) {
+	own := FlagsByName(c.Command.Flags)
+	for i, f := range c.Flags {
 		_, isList := own[f.Name].(*urfave.StringSliceFlag)
-		switch before, repeated := values[f.Name]; {
-		case isList || !slices.Contains(limitingFlags, f.Name):
+		replaces := func(later FlagWord) bool { return later.Name == f.Name && later.Value != f.Value }
+		switch {
+		case isList || c.Effect() == Reads || !slices.Contains(limitingFlags, f.Name):
+		case slices.ContainsFunc(c.Flags[i+1:], replaces):
+			notices = append(notices, f.Written+" takes one value, so only the last one counts")
 		case f.Value == "":
-			return UsageError("%s: is empty; give a value, or omit the flag", f.Written)
-		case repeated && before != f.Value:
-			return UsageError("%s: takes one value, but has %q and %q; run the command once for each", f.Written, before, f.Value)
+			notices = append(notices, f.Written+" is empty, so it limits nothing")
 		}
-		values[f.Name] = f.Value
 	}
-	return nil
+	return notices
 }
 
 func (c *Invocation) countArguments() error {

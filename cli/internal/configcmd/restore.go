@@ -85,6 +85,9 @@ func previewRestore(s *command.Session, c *urfave.Context, r *command.Request) (
 	if _, err := restore.ParseKinds(include); err != nil {
 		return preview, command.UsageError("--include %v", err)
 	}
+	if c.IsSet("prefix") && c.String("prefix") == "" { // for example, a variable of a script that is not set
+		return preview, command.UsageError("--prefix: is empty; leave it out to change all keys")
+	}
 	r.Bounded, r.Restores = true, true
 	if include != "" {
 		r.Query.Set("include", include)

@@ -162,6 +162,9 @@ func endRollout(e operation.Endpoint, done, check string) func(*command.Session,
 		if err != nil {
 			return command.UsageError("--wait %v", err)
 		}
+		if c.IsSet("id") && c.String("id") == "" { // for example, a variable of a script that is not set
+			return command.UsageError("--id: is empty")
+		}
 		r := command.Request{Endpoint: e, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody, Check: check, Next: check}
 		for flag, param := range map[string]string{"id": "id", "message": "message", "dry-run": "dryRun"} {
 			if c.IsSet(flag) {
