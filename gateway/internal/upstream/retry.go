@@ -32,8 +32,6 @@ const (
 	// all requests are repeated at the same time.
 	retryPause    = 50 * time.Millisecond
 	maxRetryPause = time.Second
-	// spareConnects is how many connect timeouts don't count for a route's timeout, which is often no longer than one.
-	spareConnects = 2
 )
 
 // retry is a route's retry policy. It is immutable.
@@ -136,13 +134,7 @@ func (t *attempting) retry(at int, err error) (int, error) {
 	t.deadline = time.Now().Add(w.total - (x.Upstream - t.upstream))
 	t.pause, t.retries = retryPause, repeated.Get(x).count
 	defer t.end()
-	spare := spareConnects * w.bounds.Connect
 	for t.hasFailed(err) {
-		if noDestinationReached(err) && !w.includesWait {
-			lost := min(x.Upstream-t.upstream, spare)
-			spare -= lost
-			t.extend(lost)
-		}
 		t.tried = append(t.tried, at)
 		next := t.next(err)
 		switch {

@@ -116,9 +116,6 @@ func TestConnectTimeoutMeansUnreached(t *testing.T) {
 	defer listener.Close()
 	silent, good := "https://"+listener.Addr().String(), gatewaytest.Backend(t, "b")
 
-	const two = `{"destinations":{"a":%q,"b":{"address":%q,"status":"degraded"}},"resilience":{"connectTimeout":"2s"}}`
-	startQueue(t, fmt.Sprintf(two, silent, good), `,"timeout":"2s"`).WantStatus("/", 200)
-
 	const one = `{"destinations":{"a":%q},"resilience":{"connectTimeout":"20ms"}}`
 	f := startQueue(t, fmt.Sprintf(one, silent), `,"hold":"5m"`)
 	request := f.Begin("/")
