@@ -105,7 +105,7 @@ func TestEmptyLimitsOfAChange(t *testing.T) {
 		exit int
 		want string
 	}{
-		{[]string{"config", "set", "app/a", "1", "--cas", ""}, 0, "notice: --cas is empty"},
+		{[]string{"config", "set", "app/a", "1", "--cas", "", "--wait", "none"}, 0, "notice: --cas is empty"},
 		{[]string{"maintenance", "on", "", "--yes"}, command.ExitUsage, "CLUSTER: is empty"},
 	} {
 		var out strings.Builder
