@@ -20,8 +20,11 @@ import (
 )
 
 // Amend implements consensus.Amend. It completes the writes that start or end a rollout, and lets other writes end one
-// in the same revision. Only a start can be refused.
+// in the same revision. Only a start, and the write of a token with prefixes, can be refused.
 func (d *Decider) Amend(c kv.Commit, ops []kv.Op, current, candidate kv.View) (*consensus.Amendment, error) {
+	if err := d.checkAuthor(c, current, candidate); err != nil {
+		return nil, err
+	}
 	exists := func(k rollout.Kind) bool {
 		_, before := current.Get(k.Key())
 		_, after := candidate.Get(k.Key())

@@ -1,6 +1,8 @@
 package rolloutservice
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
 	"grapevine/agent/access"
@@ -9,7 +11,29 @@ import (
 	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
 	"grapevine/kv"
+	"grapevine/kv/consensus"
 )
+
+// checkAuthor repeats the check of a token's write in the leader's order of writes. The node that received it may not have
+// known an earlier write yet.
+func (d *Decider) checkAuthor(c kv.Commit, current, candidate kv.View) error {
+	author, _ := kv.AuthorOf(c.By)
+	name, isToken := strings.CutPrefix(author, "token:")
+	isForGateways := func(e kv.Effect) bool { return !operation.IsFreeKey(string(e.Entry.Key)) }
+	if !isToken || !slices.ContainsFunc(c.Effects, isForGateways) {
+		return nil
+	}
+	token, _ := access.Read(current, name)
+	scope := operation.ScopeOf(&token)
+	if !scope.Limited() {
+		return nil
+	}
+	faults, err := d.o.Review().Intrusions(current, candidate, scope)
+	if len(faults) == 0 {
+		return err
+	}
+	return &consensus.RefusedError{Message: fmt.Sprintf("token %q can't make this write after another one that came first: %v", name, faults[0])}
+}
 
 // intrusiveKeys returns the sorted keys of a rollout whose pending values its author could not write after this write.
 func (w *write) intrusiveKeys(r *rollout.Rollout) (keys []kv.Key) {
