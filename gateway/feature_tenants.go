@@ -109,7 +109,7 @@ func (t *Table) takeTenant(x *exchange.Exchange, path *requestPath, query []byte
 }
 
 // evadesByTenantName reports whether a request gets the route r instead of a stricter one only because its path has the
-// tenant's name in capitals, or an alias. A route that has this spelling in its own path is meant for it.
+// tenant's name in capitals, or an alias. A route whose own path names the tenant with this spelling is meant for it.
 func (t *Table) evadesByTenantName(q *routing.Request, r *route) bool {
 	if t.tenancy == nil || r == nil {
 		return false
@@ -121,7 +121,8 @@ func (t *Table) evadesByTenantName(q *routing.Request, r *route) bool {
 		q.Path = path
 		other, err := t.guards.route(q, t.trie.Match(q))
 		if err != nil || (other != nil && other != r && t.plan.MoreOpen(r.planned, other.planned)) {
-			return !slices.Contains(strings.Split(string(r.planned.Spec.Path), "/"), string(name))
+			meant, _ := t.tenancy.InPath([]byte(r.planned.Spec.Path))
+			return !bytes.Equal(meant, name)
 		}
 	}
 	return false

@@ -96,7 +96,8 @@ func (c *writeCheck) isAssigned(host string) bool {
 	}
 	name, isSubdomain := strings.CutSuffix(host, "."+string(tenancy.Domain))
 	isExcluded := slices.ContainsFunc(tenancy.ExcludedSubdomains, func(n spec.Name) bool { return strings.EqualFold(string(n), name) })
-	return isSubdomain && !isExcluded && !strings.Contains(name, "*") && c.Owns(TenantPrefix+name)
+	isOwnID := isSubdomain && !isExcluded && !strings.Contains(name, "*") && c.Owns(TenantPrefix+name)
+	return isOwnID && c.foreignKey(spec.ClaimsTenant, name, "") == "" // it can be another tenant's alias
 }
 
 func (c *writeCheck) isHostOfOwnTenant(host string) bool {

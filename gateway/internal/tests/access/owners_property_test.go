@@ -91,8 +91,12 @@ var parties = []party{
 	{name: "globex", keys: []string{"tenants/globex", "tenants/globex", "tenants/globex", "clusters/globex"}, preferred: ofTenants},
 }
 
-// ofTenants has the cluster of the operator's routes, and the tenants' own ones.
-var ofTenants = map[string][]string{"ClusterID": {"shop", "shop", "shop", "pool", "acme", "globex"}}
+// ofTenants has the cluster of the operator's routes, and the tenants' own ones. The added host is an alias of the operator's
+// tenant, and begins like a party's ids.
+var ofTenants = map[string][]string{
+	"ClusterID": {"shop", "shop", "shop", "pool", "acme", "globex"},
+	"Host":      append([]string{"acme-old.t.test"}, namePools["Host"]...),
+}
 
 // owns reports whether the party may write a key. A tenant has no routes, not even one with its name.
 func (p party) owns(key string) bool {
@@ -119,6 +123,7 @@ func requestsOf(g *generator, issuer *jwttest.Issuer) (all []request) {
 	for _, caller := range callers {
 		all = append(all, request{host: "login.example", path: "/login", header: caller})
 	}
+	all = append(all, request{host: "acme-old.t.test", path: "/pay/x"})
 	hosts := []string{"a.test", "x.a.test", "shop.test", "admin.test", "x.in.test", "acme.t.test", "globex.t.test", "initech.t.test", "127.0.0.1"}
 	for _, host := range hosts {
 		all = append(all, request{host: host, path: "/ready"})
@@ -206,6 +211,7 @@ func (w *world) operatorsFile() string {
 	w.file["gateway/routes/op-2"] = object{"path": "/{**r}", "hosts": []string{oneOf(g, namePools["Host"]...)}, "cluster": "shop", "requireAuth": true}
 	w.file["gateway/routes/op-6"] = object{"path": "/login", "hosts": []string{"login.example"}, "cluster": "shop", "credentials": object{"apiKey": object{}, "basic": true}}
 	w.file["gateway/config/tenancy"] = object{"domain": "t.test", "acceptUnknown": g.chance(50)}
+	w.file["gateway/tenants/umbrella"] = object{"aliases": []any{"acme-old"}}
 	provider := object{"authority": "https://issuer.test", "audience": "shop", "mode": oneOf(g, "off", "off", "optional", "required")}
 	w.file["gateway/config/auth"] = object{"providers": object{"main": provider}}
 	sections := map[string]object{}

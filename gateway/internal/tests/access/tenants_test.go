@@ -142,7 +142,10 @@ func TestTenantSpellingEvadesNoRestriction(t *testing.T) {
 	f.Put("gateway/routes/closed", `{"path":"/t/acme/admin","respond":{"status":403}}`)
 	f.Put("gateway/routes/legacy", `{"path":"/t/old/legacy","respond":{"status":403}}`)
 	f.Put("gateway/routes/public", `{"path":"/t/public/admin","respond":{}}`)
+	f.Put("gateway/routes/any", `{"path":"/t/{tenant}/old","respond":{}}`)
+	f.Put("gateway/routes/own", `{"path":"/t/acme/old","respond":{"status":403}}`)
 	for path, want := range map[string]int{
+		"/t/acme/old": 403, "/t/old/old": 400,
 		"/t/acme/admin": 403, "/t/ACME/admin": 400, "/t/ACME/admin;x": 400, "/t/old/admin": 400, "/t/Old/admin": 400, "/t/OLD/legacy": 400,
 		"/t/ACME/shop": 200, "/t/old/shop": 200, "/t/public/admin": 200, "/t/GLOBEX/admin": 200,
 	} {
