@@ -18,6 +18,8 @@ import (
 // planSteps says which steps routes need because of policies that they don't name. A change rebuilds all routes.
 type planSteps struct{ plans, quotas bool }
 
+func (s planSteps) any() bool { return s.plans || s.quotas }
+
 func planStepsFor(policies map[string]*spec.Policy) (s planSteps) {
 	for _, p := range policies {
 		s.plans, s.quotas = s.plans || p.By == "caller", s.quotas || p.Quota != nil

@@ -148,7 +148,7 @@ type routeState struct {
 	formerEndpoints *endpoints.Table
 	// guard is set in the copy of a route that serves the requests which it takes from this restricted route.
 	guard *route
-	// metered is set in the copy of an announced route that serves the requests which it takes from this route with a quota.
+	// metered is set in the copy of an announced route that serves the requests which it takes from this route: see meteredRoute.
 	metered *route
 }
 

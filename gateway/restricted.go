@@ -30,15 +30,15 @@ type guards struct {
 
 type guardedRoute struct {
 	route, guard *route
-	metered      *route // the route with a quota that would get the request; it or guard may be nil
+	metered      *route // see meteredRoute; it or guard may be nil
 	elsewhere    bool   // the guard is on other listeners than the request
 }
 
-// newGuards returns nil if no route restricts access or has a schedule, none is generated, and there is no quota.
+// newGuards returns nil if no route restricts access or has a schedule, none is generated, and there is no quota or plan.
 func (c *compiler) newGuards() *guards {
 	counts, own := c.plan.Counts, c.plan.Settings.OpenAPIRoute
 	restricts := counts.Restricted > 0 || (own != nil && own.Restricted)
-	if !restricts && counts.Scheduled+counts.Generated == 0 && !c.planSteps.quotas {
+	if !restricts && counts.Scheduled+counts.Generated == 0 && !c.planSteps.any() {
 		return nil
 	}
 	return &guards{compiler: c.late}
@@ -93,7 +93,7 @@ func (g *guards) guarded(q *routing.Request, m routing.Match) (*route, error) {
 		return r, found.Err
 	}
 	pair := guardedRoute{route: r, guard: guard}
-	if m.Rule.Announced && t.planSteps.quotas {
+	if m.Rule.Announced && t.planSteps.any() {
 		pair.metered = g.meteredRoute(q, m.Rule, guard)
 	}
 	if pair.guard == nil && pair.metered == nil {
@@ -102,11 +102,18 @@ func (g *guards) guarded(q *routing.Request, m routing.Match) (*route, error) {
 	return g.copyOf(pair), nil
 }
 
-// meteredRoute returns the route whose quotas apply to a request for an announced rule, or nil. guard may be nil.
+// meteredRoute returns the route whose quotas and unlimitedClients apply to a request for an announced rule, or nil. If no
+// route has a quota, unlimitedClients still matter for plans. guard may be nil.
 func (g *guards) meteredRoute(q *routing.Request, taken *routing.Rule, guard *route) *route {
 	t := g.compiler.Table
-	for _, r := range [...]*route{guard, routeOf(t.trie.Hidden(q, taken, t.replaced)), routeOf(taken).replaced} {
+	candidates := [...]*route{guard, routeOf(t.trie.Hidden(q, taken, t.replaced)), routeOf(taken).replaced}
+	for _, r := range candidates {
 		if r != nil && t.plan.HasQuota(r.planned) {
+			return r
+		}
+	}
+	for _, r := range candidates {
+		if r != nil && !r.planned.Blocked && len(r.planned.Spec.UnlimitedClients) > 0 {
 			return r
 		}
 	}

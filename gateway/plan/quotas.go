@@ -51,8 +51,9 @@ func (p *Plan) hasQuota(name spec.Name) bool {
 	return policy != nil && policy.Quota != nil
 }
 
-// WithQuotasOf returns an announced route as it serves the requests that it takes from a route with a quota. It identifies the
-// callers that the other route identifies by their tokens, but requires no token because of that.
+// WithQuotasOf returns an announced route as it serves the requests that it takes from a route with a quota or
+// unlimitedClients. It identifies the callers that the other route identifies by their tokens, but requires no token
+// because of that.
 func (r *Route) WithQuotasOf(other *Route) *Route {
 	if r.Blocked {
 		return r

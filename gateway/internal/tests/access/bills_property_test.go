@@ -56,6 +56,7 @@ type billRun struct {
 	down         bool // no destination accepts connections
 	queued       bool
 	backendless  bool
+	unlimited    bool // the route exempts the client from its plan
 
 	ops      []kv.Op
 	requests int
@@ -129,6 +130,10 @@ func (r *billRun) configure() {
 		route += r.sometimes("," + limits)
 	default:
 		route += "," + limits
+	}
+	r.unlimited = (plan != "" || planOfTokens != "") && r.IntN(3) == 0
+	if r.unlimited {
+		route += `,"unlimitedClients":["127.0.0.0/8"]`
 	}
 	for _, name := range []string{"ann", "bob"} {
 		r.put("consumers/"+name, `{"keys":["`+gatewaytest.KeyHash(name)+`"]`+plan+`}`)
@@ -215,7 +220,7 @@ func (r *billRun) crowd() {
 // finish adds a request to the expected bill when it has ended, and checks its outcome.
 func (r *billRun) finish(p *purchase) {
 	r.end(p)
-	if r.isBillable(p) {
+	if r.isBillable(p) && !r.unlimited {
 		r.want[p.account]++
 	}
 	r.history = append(r.history, fmt.Sprintf("%s %s%s for %q, with credentials: %t: %d %s, at the backend: %t",
