@@ -144,11 +144,15 @@ func (t *Table) lintProbe(r *route) []spec.Fault {
 		"itself, see paths in " + readyKey}}
 }
 
-// lintListeners finds listeners of a route that no node has.
-func (t *Table) lintListeners(r *route) (found []spec.Fault) {
-	for _, name := range r.planned.Spec.Listeners {
+func (t *Table) lintListeners(r *route) []spec.Fault {
+	return t.unknownListeners(r.planned.Key, r.planned.Spec.Listeners)
+}
+
+// unknownListeners finds the names in the field listeners of a value that no node has.
+func (t *Table) unknownListeners(key string, names []spec.ListenerName) (found []spec.Fault) {
+	for _, name := range names {
 		if !name.IsDefault() && !t.hasListener(name) {
-			found = append(found, spec.Fault{Key: r.planned.Key, Field: "listeners", Value: string(name), Problem: "no node has this listener: " +
+			found = append(found, spec.Fault{Key: key, Field: "listeners", Value: string(name), Problem: "no node has this listener: " +
 				"add it to listeners in a node's file, or use --listener " + string(name) + "=http://127.0.0.1:9000"})
 		}
 	}

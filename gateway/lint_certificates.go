@@ -48,12 +48,12 @@ func (t *Table) lintCertificates() (found []spec.Fault) {
 	return found
 }
 
-// lintDefault finds a certificate that is marked as the default in vain.
-func (t *Table) lintDefault(key string, c *spec.Certificate) []spec.Fault {
+// lintCertificate finds a certificate that is marked as the default in vain, or confined to an unknown listener.
+func (t *Table) lintCertificate(key string, c *spec.Certificate) []spec.Fault {
 	if other := t.gateway.certs.DefaultBefore(plan.IDOf(key)); c.Default && other != nil {
 		return []spec.Fault{{Key: key, Field: "default", Problem: "has no effect, because " + other.Source + " is marked too and comes first: remove that mark"}}
 	}
-	return nil
+	return t.unknownListeners(key, c.Listeners)
 }
 
 // lintCovered finds the hosts of routes that get a certificate by ACME although they have another one.

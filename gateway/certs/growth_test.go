@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -71,6 +72,8 @@ func TestChoiceOfAUsableCertificate(t *testing.T) {
 				c.Scope = &Scope{Hosts: []spec.Host{spec.Host(c.Hosts()[0])}}
 				if rapid.Bool().Draw(t, "misnamed") {
 					c.TLS.Leaf.DNSNames = []string{"other.test"}
+				} else if rapid.Bool().Draw(t, "wider") {
+					c.Scope.Hosts = rapid.SampledFrom([][]spec.Host{{"*.test"}, nil}).Draw(t, "scope")
 				}
 			}
 			if rapid.Bool().Draw(t, "for clients") {
@@ -90,15 +93,28 @@ func TestChoiceOfAUsableCertificate(t *testing.T) {
 			t.Fatal("got an unusable certificate")
 		}
 		for _, c := range usable {
-			equal := hasScope(c) == hasScope(usable[at]) && slices.Equal(c.Hosts(), usable[at].Hosts()) && c.Hosts()[0] != "other.test"
+			equal := reflect.DeepEqual(c.Scope, usable[at].Scope) && slices.Equal(c.Hosts(), usable[at].Hosts()) && c.Hosts()[0] != "other.test"
 			if equal && c.TLS.Leaf.NotAfter.After(got.Leaf.NotAfter) {
 				t.Fatalf("got %s, but %s expires later", usable[at].Name, c.Name)
+			}
+		}
+		for _, c := range usable {
+			if c.Hosts()[0] != "other.test" && !slices.Contains(store.Valid(defaultListener, "a.x.test"), c) {
+				t.Fatalf("%s doesn't count as valid", c.Name)
 			}
 		}
 		if standard := store.table.Load().others; slices.ContainsFunc(unscoped(usable), forServers) && !forServers(standard) {
 			t.Fatalf("the default %s is only for clients", standard.Name)
 		}
 	})
+}
+
+func TestConnectionWithASubstituteCoversItsHosts(t *testing.T) {
+	store := NewStore()
+	store.Set(Keys, []*Certificate{sketch("old", -1, "a.x.test", "old.test"), sketch("wildcard", 60, "*.x.test")})
+	if !store.Covers("a.x.test", "b.x.test") || store.Covers("a.x.test", "old.test") {
+		t.Error("the hosts of the expired certificate count, not those of the one that is served")
+	}
 }
 
 // Without an alarm, clients get a usable certificate on each of the next days, also those that name no host. A certificate

@@ -55,6 +55,16 @@ func indexScoped(lists [layers][]*Certificate) scoped {
 	return all
 }
 
+// including returns a new list of the certificates whose Scope includes a host by a wildcard, or has no hosts.
+func (s scoped) including(listener, host string) (list []*Certificate) {
+	for i := range len(host) {
+		if host[i] == '.' {
+			list = append(list, s[listener][host[i:]]...)
+		}
+	}
+	return append(list, s[listener][anyHost]...)
+}
+
 // HasOwn reports whether a listener of ListenAs offers only certificates whose Scope names it.
 func (s *Store) HasOwn(listener string) bool { return s.table.Load().hasOwn(listener) }
 

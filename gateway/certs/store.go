@@ -287,8 +287,8 @@ var ErrNone = errors.New("the gateway has no certificate")
 
 // choices returns the certificates for a host in lower case, the best list first: those for the exact host, then those
 // with a wildcard. Of each kind, certificates with a Scope come last, because less privileged parties may have written
-// them. standard is the default, or nil.
-func (t *table) choices(listener, host string) (lists [4][]*Certificate, standard *Certificate) {
+// them. The last list has those of wider scopes, if they name the host. standard is the default, or nil.
+func (t *table) choices(listener, host string) (lists [5][]*Certificate, standard *Certificate) {
 	own := t.scoped[listener]
 	_, domain, _ := strings.Cut(host, ".")
 	lists[1] = own[host]
@@ -300,6 +300,9 @@ func (t *table) choices(listener, host string) (lists [4][]*Certificate, standar
 	if lists[3] == nil && lists[1] == nil {
 		lists[3] = own[anyHost]
 	}
+	lists[4] = slices.DeleteFunc(t.scoped.including(listener, host), func(c *Certificate) bool {
+		return c.TLS.Leaf.VerifyHostname(host) != nil || slices.Contains(lists[1], c) || slices.Contains(lists[3], c)
+	})
 	return lists, standard
 }
 
@@ -307,7 +310,7 @@ func (t *table) choices(listener, host string) (lists [4][]*Certificate, standar
 func (t *table) certificate(listener string, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	lists, standard := t.choices(listener, requestedHost(hello))
 	now := time.Now()
-	several := len(lists[0])+len(lists[1])+len(lists[2])+len(lists[3]) > 1
+	several := len(lists[0])+len(lists[1])+len(lists[2])+len(lists[3])+len(lists[4]) > 1
 	for _, list := range lists {
 		if c := best(hello, list, now, several); c != nil {
 			return c, nil
@@ -369,8 +372,14 @@ func (s *Store) Covers(serverName, host string) bool {
 // first choice.
 func (s *Store) CoversOn(listener, serverName, host string) bool {
 	t := s.table.Load()
+	usable := func(c *Certificate) bool { return c.usableAt(time.Now()) }
 	first := func(host string) []*Certificate {
 		lists, standard := t.choices(listener, strings.ToLower(host))
+		for _, list := range lists {
+			if slices.ContainsFunc(list, usable) {
+				return list
+			}
+		}
 		for _, list := range lists {
 			if len(list) > 0 {
 				return list

@@ -27,6 +27,10 @@ routes: {all: {path: /, listeners: [https, own, shared], respond: {}}}
 	put("exact", `,"hosts":["exact.test"],"listeners":["own"]`)
 	put("rest", `,"listeners":["own"]`)
 	put("standard", "")
+	misspelled := &spec.Certificate{Listeners: []spec.ListenerName{"own", "onw"}}
+	if found := f.Gateway.Table().LintValue("gateway/certs/lost", misspelled); len(found) != 1 || found[0].Value != "onw" {
+		t.Errorf("want one notice for the misspelled listener, got %v", found)
+	}
 	addresses := map[spec.ListenerName]string{"https": f.ListenTLS()}
 	for _, name := range []spec.ListenerName{"own", "shared"} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
