@@ -21,6 +21,24 @@ var acceptedChanges = []change{
 	{"have [quotas]", correctedResult, advisesAgainstRetries},
 	{"have [quotas]", correctedResult, countsRequestOfAnnouncedRoute},
 	{"set `static.cacheControl`", correctedResult, treatsNamedIndexAsPage},
+	{"name one [policy]", correctedResult, countsOnceInAPolicy},
+}
+
+// countsOnceInAPolicy also holds on other routes with that policy, because they share its counts.
+func countsOnceInAPolicy(d difference) bool {
+	wasRefused := d.before["status"] == "429"
+	if !wasRefused && !slices.Equal(d.aspects(), []string{"header Ratelimit"}) {
+		return false
+	}
+	beforeRoutes := compact(d.scenario.all("config")["edge"]) + compact(d.scenario.all("listeners")) + compact(d.scenario.all("tenants"))
+	return slices.ContainsFunc(d.scenario.targets, func(to target) bool {
+		first, _ := lookUp(to.source, "limits", "rate").(string)
+		second, _ := lookUp(to.source, "limits", "secondRate").(string)
+		return slices.ContainsFunc([]string{first, second}, func(name string) bool {
+			isTwice := first == second || strings.Contains(beforeRoutes, `"rate":`+strconv.Quote(name))
+			return name != "" && isTwice && strings.Contains(d.before["header Ratelimit"], `\"`+name+`\"`)
+		})
+	})
 }
 
 func treatsNamedIndexAsPage(d difference) bool {
