@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"regexp"
 
 	urfave "github.com/urfave/cli/v2"
 
@@ -33,8 +34,12 @@ func Edit(p *command.Program) *urfave.Command {
 type draft struct {
 	key, path string
 	free      bool // the key has no schema
+	secret    bool // the value contains secrets
 	original  []byte
 }
+
+// leadingComments must not begin a value with secrets: a text that doesn't begin with a field is the secret itself.
+var leadingComments = regexp.MustCompile(`\A(\s*#.*\n?)+`)
 
 func runConfigEdit(s *command.Session, c *urfave.Context) error {
 	r, share, err := command.WriteRequest(c, endpoint.PutKey)
@@ -81,8 +86,10 @@ func runConfigEdit(s *command.Session, c *urfave.Context) error {
 
 func newDraft(e api.Envelope, text []byte) (draft, error) {
 	d := draft{key: e.Key, free: !kv.Under("gateway", kv.Key(e.Key)), original: text}
+	d.secret = kv.Under("gateway/secrets", kv.Key(e.Key)) || kv.Under("gateway/certs", kv.Key(e.Key))
 	if value, err := command.DecodeJSON(d.original); err == nil && !d.free {
-		d.original = command.AppendYAML(fmt.Appendf(nil, "# %s at revision %s\n", e.Key, command.ShortRev(e.ModRev)), value)
+		heading := command.When(!d.secret, fmt.Sprintf("# %s at revision %s\n", e.Key, command.ShortRev(e.ModRev)))
+		d.original = command.AppendYAML([]byte(heading), value)
 	}
 	file, err := os.CreateTemp("", "grapevine-*"+command.When(!d.free, ".yaml"))
 	if err != nil {
@@ -103,6 +110,9 @@ func edit(s *command.Session, c *urfave.Context, d draft, r command.Request) (*a
 		return nil, &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("editor %q: %v", editor, err), Next: "another editor in VISUAL or EDITOR"}
 	}
 	v, err := command.ReadValue("@"+d.path, nil)
+	if d.secret {
+		v.Data = leadingComments.ReplaceAll(v.Data, nil)
+	}
 	if err != nil || bytes.Equal(v.Data, d.original) || len(bytes.TrimSpace(v.Data)) == 0 {
 		return nil, err
 	}
