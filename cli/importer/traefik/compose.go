@@ -101,8 +101,10 @@ func isEnabled(s *compose.Service, exposed bool) bool {
 // isSelector matches the labels that only tell Traefik whether and where to reach a container.
 var isSelector = regexp.MustCompile(`^((?i)enable|(docker|swarm)\.network|constraint[^.]*)$`)
 
-var notInDefaultHost = regexp.MustCompile(`[^\pL\pN]+`)
-var labelOwner = regexp.MustCompile(`(?i)^http\.(routers|services|middlewares)\.([^.]+)\.`)
+var (
+	notInDefaultHost = regexp.MustCompile(`[^\pL\pN]+`)
+	labelOwner       = regexp.MustCompile(`(?i)^http\.(routers|services|middlewares)\.([^.]+)\.`)
+)
 
 // container adds the labels of a Compose service to dynamic. servers counts the servers of each of Traefik's services.
 func (c *converter) container(dynamic *source.Node, s *compose.Service, servers map[string]int) {
