@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"unicode"
 
 	"grapevine/gateway/exchange"
 )
@@ -22,11 +23,11 @@ func cookiesOf(line []byte) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// appendCookies appends the cookies whose names count to a key.
-func appendCookies(k []byte, fields exchange.Fields, counts func(name []byte) bool) []byte {
+// appendCookies appends the cookies that count to a key.
+func appendCookies(k []byte, fields exchange.Fields, counts func(name, cookie []byte) bool) []byte {
 	for line := range fields.Values("Cookie") {
 		for name, cookie := range cookiesOf(line) {
-			if counts(name) {
+			if counts(name, cookie) {
 				k = append(append(append(k, "cookie:"...), cookie...), '\n')
 			}
 		}
@@ -36,6 +37,18 @@ func appendCookies(k []byte, fields exchange.Fields, counts func(name []byte) bo
 
 func (p *Policy) keysCookie(name []byte) bool {
 	return slices.ContainsFunc(p.spec.Cookies, func(keyed string) bool { return keyed == string(name) })
+}
+
+// mayBeKeyed reports whether a backend may find a cookie of the key in this one. Backends differ in what separates
+// cookies, and in how they compare names. Otherwise one client could use another spelling to change the response for all.
+func (p *Policy) mayBeKeyed(_, cookie []byte) bool {
+	for part := range bytes.FieldsFuncSeq(cookie, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		name, _, _ := bytes.Cut(part, []byte("="))
+		if slices.ContainsFunc(p.spec.Cookies, func(keyed string) bool { return exchange.SameField(name, keyed) }) {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *Policy) ignoresCookie(name []byte) bool {

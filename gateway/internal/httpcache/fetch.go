@@ -144,6 +144,7 @@ func (l *lookup) newFetch(stale *entry) *fetch {
 	}
 	f.scope = l.policy.scope
 	f.at, _ = f.locate(from.AskedHost, from.Asked) // the request has been routed by them
+	f.at.Path = unescapedPath(f.at)
 	f.aliases = forwardedHosts(from.Request.Fields, f.at.Host)
 	f.ctx, f.cancel = context.WithCancel(l.policy.cache.ctx)
 	f.x = copyRequest(f.ctx, from)

@@ -14,8 +14,8 @@ import (
 // resource is what purges know of an entry or a fetch.
 type resource struct {
 	*scope
-	at      purge.Location
-	aliases []string // other hosts than at.Host, see forwardedHosts
+	at      purge.Location // with unescapedPath
+	aliases []string       // other hosts than at.Host, see forwardedHosts
 	tags    []string
 }
 
@@ -28,6 +28,13 @@ func forwardedHosts(fields exchange.Fields, own string) (hosts []string) {
 		}
 	}
 	return hosts
+}
+
+// unescapedPath returns the path by which responses are selected, because clients differ in whether they escape characters
+// such as @ and (. Other nodes get the escaped one.
+func unescapedPath(at purge.Location) string {
+	path, _ := url.PathUnescape(at.Path) // it is canonical, so its escapes are valid
+	return path
 }
 
 // label returns the path of a URL, and the parameters that count in this scope. They are unescaped, because clients differ
@@ -97,6 +104,7 @@ func (c *Cache) Purge(p purge.Purge) {
 }
 
 func (c *Cache) purge(s *selector) {
+	s.at.Path = unescapedPath(s.at)
 	c.mu.Lock()
 	for f := range c.fetches {
 		f.purge(s)

@@ -150,8 +150,8 @@ func (r *request) describeCaller(b []byte) []byte {
 		}
 	}
 	if p.spec.PerCaller || p.cookiesIdentify() {
-		b = appendCookies(b, r.received, func(name []byte) bool { return p.isSession(name) || !p.ignoresCookie(name) })
-		b = appendCookies(append(b, 'f'), r.forwarded, func([]byte) bool { return true })
+		b = appendCookies(b, r.received, func(name, _ []byte) bool { return p.isSession(name) || !p.ignoresCookie(name) })
+		b = appendCookies(append(b, 'f'), r.forwarded, func(_, _ []byte) bool { return true })
 	}
 	return b
 }
@@ -210,11 +210,11 @@ func cutRepetition(k []byte, start, middle int) []byte {
 func (r *request) appendNamedCookies(k []byte) []byte {
 	p := r.policy
 	start := len(k)
-	k = appendCookies(k, r.forwarded, p.keysCookie)
+	k = appendCookies(k, r.forwarded, p.mayBeKeyed)
 	if r.who < identified || !p.cookiesIdentify() {
 		return k
 	}
-	k = cutRepetition(appendCookies(k, r.received, p.keysCookie), start, len(k))
+	k = cutRepetition(appendCookies(k, r.received, p.mayBeKeyed), start, len(k))
 	if slices.ContainsFunc(p.spec.Cookies, func(name string) bool { return p.isSession([]byte(name)) }) {
 		return r.appendCaller(k)
 	}

@@ -115,7 +115,7 @@ var cacheExamples = map[string][]string{
 	"query":                {`["page","key","access_token"]`, `["page"]`},
 	"ignoreQuery":          {`["utm_*"]`},
 	"headers":              {`["X-API-Key"]`, `["X-Key"]`, `["Authorization"]`, `["X-Theme"]`},
-	"cookies":              {`["user"]`, `["lang"]`},
+	"cookies":              {`["user"]`, `["lang"]`, `["lang"]`, `["user","lang"]`},
 	"ignoreCookies":        {`["_ga*"]`},
 	"perCaller":            {`true`, `true`, `true`},
 	"cdnCacheControl":      {`true`},
@@ -189,11 +189,12 @@ func (r twinRun) release(site *twinSite, byCluster bool) {
 		}
 		return
 	}
-	for _, page := range []string{"a", "report"} {
+	for _, page := range []string{"a", "re(p)t"} {
 		if control, _, _ := site.page(page); !strings.Contains(control, "no-cache") {
 			for _, query := range []string{"?page=1", "?page=1&utm_source=mail"} {
 				if site.seed%2 == 0 { // an operator needn't know what clients escape
 					query = strings.Replace(query, "=1", "=%31", 1)
+					page = strings.Replace(page, "(", "%28", 1)
 				}
 				for _, tenant := range []string{"", "/t/acme", "/t/globex", "/t/initech"} {
 					r.cached.Gateway.PurgeCache(gateway.Purge{URL: fmt.Sprintf("%s/app/%d/%s%s", tenant, site.seed, page, query)})
@@ -245,7 +246,7 @@ func (r twinRun) configure() (route map[string]json.RawMessage, cache *spec.Cach
 	}
 	route["cache"] = spec.Encode(settings)
 	r.cached.Put("gateway/routes/r", string(spec.Encode(route)))
-	if err := json.Unmarshal([]byte(`{"headers":`+cmp.Or(string(settings["headers"]), "[]")+`}`), &cache); err != nil {
+	if err := json.Unmarshal(fmt.Appendf(nil, `{"headers":%s,"cookies":%s}`, cmp.Or(string(settings["headers"]), "[]"), cmp.Or(string(settings["cookies"]), "[]")), &cache); err != nil {
 		r.t.Fatal(err)
 	}
 	return route, cache
@@ -293,9 +294,14 @@ func (r twinRun) callersFor(route map[string]json.RawMessage) (callers []twinCal
 	return append(callers, twinCaller{})
 }
 
+// languageCookies are spellings of one cookie, each of which some backend accepts.
+var languageCookies = []string{"lang=de", "lang =de", "Lang=de", "x=1 lang=de", "x=1,lang=de", "lang\t=de", "LANG=de"}
+
+var germanCookie = regexp.MustCompile(`(?i)\blang\s*=de`)
+
 func (r twinRun) request(seed uint64, caller twinCaller) (target string, fields []string) {
 	rarely := func(text string) string { return oneOf(r.Rand, "", "", "", "", "", text) }
-	target = fmt.Sprintf("/app/%d/%s?page=1%s%s", seed, oneOf(r.Rand, "a", "report"), rarely("&utm_source=mail"), caller.query)
+	target = fmt.Sprintf("/app/%d/%s?page=1%s%s", seed, oneOf(r.Rand, "a", "re(p)t"), rarely("&utm_source=mail"), caller.query)
 	host := "gateway.test"
 	switch tenant := oneOf(r.Rand, "acme", "globex", "initech"); seed % 5 {
 	case 1:
@@ -305,8 +311,9 @@ func (r twinRun) request(seed uint64, caller twinCaller) (target string, fields 
 	case 3:
 		target = "/t/" + tenant + target
 	}
+	language := languageCookies[seed%uint64(len(languageCookies))]
 	fields = append(slices.Clip(caller.fields), "Host: "+host, oneOf(r.Rand, "Accept: text/html", "Accept: */*"),
-		rarely("X-Theme: dark"), rarely("Cookie: _ga=1"), rarely("Cookie: lang=de"), rarely("Origin: https://page.test"), rarely("Accept-Encoding: gzip"), rarely(`If-None-Match: "v1"`))
+		rarely("X-Theme: dark"), rarely("Cookie: _ga=1"), rarely("Cookie: "+language), rarely("Origin: https://page.test"), rarely("Accept-Encoding: gzip"), rarely(`If-None-Match: "v1"`))
 	return target, slices.DeleteFunc(fields, func(field string) bool { return field == "" })
 }
 
@@ -385,6 +392,9 @@ func (s *twinSite) ServeHTTP(response http.ResponseWriter, r *http.Request) {
 	}
 	response.WriteHeader(status)
 	fmt.Fprintln(w, tag, session, r.Host, r.URL.Path, r.URL.Query()["page"], r.URL.Query()["from"], r.Header.Get("X-Forwarded-Prefix"), r.Header.Get("X-Tenant-Id"))
+	if slices.Contains(s.cache.Cookies, "lang") {
+		fmt.Fprintln(w, slices.ContainsFunc(r.Header.Values("Cookie"), germanCookie.MatchString))
+	}
 	personal := !strings.Contains(control, "public") && !strings.Contains(control, "s-maxage")
 	for _, name := range append([]spec.HeaderName{spec.HeaderName(vary)}, s.cache.Headers...) {
 		if name == "Cookie" {
