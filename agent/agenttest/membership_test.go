@@ -84,6 +84,9 @@ func TestRefusedRemovalsChangeNothing(t *testing.T) {
 		learner := s.Nodes[1]
 		edge := s.Nodes[2]
 		<-time.After(10 * time.Second)
+		if err := voter.Cluster.Demote(t.Context(), learner.ID); err != nil {
+			t.Fatal(err)
+		}
 		before := voter.MustSet("app/a", "1")
 		for _, err := range []error{learner.Cluster.ForceLeave(t.Context(), voter.ID, true), voter.Cluster.Demote(t.Context(), edge.Name)} {
 			if !errors.As(err, new(*api.RefusedError)) {
@@ -94,6 +97,35 @@ func TestRefusedRemovalsChangeNothing(t *testing.T) {
 			t.Errorf("revision %s follows %s", after, before)
 		}
 	})
+}
+
+// The only voter can't wait for a second one, because a cluster of two nodes never keeps two.
+func TestLearnerReplacesOnlyVoter(t *testing.T) {
+	for name, command := range map[string]func(ctx context.Context, voter, learner *agenttest.Simulated) error{
+		"leave": func(ctx context.Context, voter, _ *agenttest.Simulated) error { return voter.Cluster.Leave(ctx) },
+		"demote": func(ctx context.Context, voter, _ *agenttest.Simulated) error {
+			return voter.Cluster.Demote(ctx, voter.ID)
+		},
+		"revoke": func(ctx context.Context, voter, learner *agenttest.Simulated) error {
+			return learner.Cluster.ForceLeave(ctx, voter.ID, true)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 2, 0, func(t *testing.T, s *agenttest.Simulation) {
+				voter := s.Nodes[0]
+				learner := s.Nodes[1]
+				<-time.After(10 * time.Second)
+				ctx, cancel := within(10 * time.Second)
+				defer cancel()
+				if err := command(ctx, voter, learner); err != nil {
+					t.Fatal(err)
+				}
+				voter.Crash()
+				<-time.After(10 * time.Second)
+				learner.MustSet("app/a", "1")
+			})
+		})
+	}
 }
 
 // A revoked node gets no further changes, and can't join again.

@@ -88,6 +88,24 @@ func (r *seedRun) replaceNode() {
 	r.checkVoters()
 }
 
+// leave replaces a voter that removes itself, even the only one.
+func (r *seedRun) leave() {
+	if r.skipUnless(r.capable() > 1) {
+		return
+	}
+	r.calm()
+	n := anyOf(r, r.runningVoters())
+	r.retry("the leave of "+n.Name, n.Cluster.Leave)
+	r.halt(n, n.Stop)
+	r.joinAnew(n, r.start)
+	r.checkVoters()
+}
+
+// capable returns the number of nodes that may vote.
+func (r *seedRun) capable() int {
+	return len(r.nodesWhere(func(n *seedNode) bool { return n.role == "voter" }))
+}
+
 // adopt replaces a node with one that has founded a cluster of its own.
 func (r *seedRun) adopt() {
 	r.calm()

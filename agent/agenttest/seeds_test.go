@@ -141,7 +141,7 @@ func seedProfiles() []seedProfile {
 		{"middleboxes", 3, steps{(*seedRun).loseLargePackets, (*seedRun).loseLargePackets, (*seedRun).blockTCP}, steps{(*seedRun).write}},
 		{"restarts", 3, steps{(*seedRun).startWithWrongDate, (*seedRun).move, (*seedRun).stop, (*seedRun).restartInTurn}, steps{(*seedRun).write}},
 		{"disks", 3, steps{(*seedRun).fillDisk, (*seedRun).fillDisk, (*seedRun).loseRaftLog, (*seedRun).loseDisk}, steps{(*seedRun).write, (*seedRun).addHost}},
-		{"procedures", 3, steps{(*seedRun).recoverQuorum, (*seedRun).adopt, (*seedRun).replaceNode, (*seedRun).removeNeededVoter}, steps{(*seedRun).restoreSnapshot, (*seedRun).write}},
+		{"procedures", 3, steps{(*seedRun).recoverQuorum, (*seedRun).adopt, (*seedRun).replaceNode, (*seedRun).leave, (*seedRun).removeNeededVoter}, steps{(*seedRun).restoreSnapshot, (*seedRun).write}},
 		{"edges", 5, steps{(*seedRun).crashEdgesInTurn, (*seedRun).cutEdgeFromVoters}, steps{(*seedRun).write, (*seedRun).purge}},
 	}
 }
@@ -197,6 +197,8 @@ func (r *seedRun) play(t *testing.T) {
 	}
 	if r.takesAllSteps() {
 		r.dueFaults, r.dueOperations = r.profile.faults, r.profile.operations
+	} else if r.capable() == 2 { // such clusters are too rare to leave this step to chance
+		r.dueFaults = append(r.dueFaults, (*seedRun).leave)
 	}
 	for done := 0; done < rounds || len(r.dueFaults)+len(r.dueOperations) > 0; done++ {
 		if done == 50 {

@@ -2,9 +2,13 @@ package cluster
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
+	"grapevine/agent/api"
 	"grapevine/kv"
+	"grapevine/kv/consensus"
 )
 
 // demotedPrefix is the prefix of the ids of nodes that an operator has demoted. They are in the store, so that
@@ -28,4 +32,27 @@ func (m *member) setDemoted(ctx context.Context, node string, demoted bool) erro
 	}
 	_, err := m.raft.Propose(ctx, txn)
 	return err
+}
+
+// moveOnlyVote lets a learner replace this node, the only voter, so that the caller can repeat its change on the next
+// leader. It leaves the steps to the reconciler, which would undo the promotion of a second voter.
+func (m *member) moveOnlyVote(ctx context.Context) error {
+	canReplace := func(p consensus.Peer) bool {
+		if p.Role != consensus.RoleLearner || isDemoted(m.n.o.Store, p.Node) {
+			return false
+		}
+		_, err := m.askFit(ctx, p.Node)
+		return err == nil
+	}
+	if !slices.ContainsFunc(m.raft.Peers(), canReplace) {
+		return &api.RefusedError{Reason: fmt.Sprintf("node %q is the only voter, and no learner can replace it; "+
+			"first start or join a node that may vote, or promote a demoted one", m.n.o.Name)}
+	}
+	if err := m.setDemoted(ctx, m.n.o.ID, true); err != nil {
+		return err
+	}
+	if err := m.awaitLeader(ctx); err != nil {
+		return &api.UnknownOutcomeError{Err: fmt.Errorf("the node is demoted, but no learner has replaced it yet: %w", err)}
+	}
+	return &errNotLeader{m.lead.response()}
 }

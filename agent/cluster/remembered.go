@@ -45,7 +45,7 @@ func (m *member) remembered() (list []api.Member) {
 // matters, with callGone or callRemoved.
 func (m *member) forgetEverywhere(ctx context.Context, node string) (unreached []string) {
 	_, _ = m.forget(ctx, kv.OwnerID(node)) // never fails
-	others := m.others()
+	others := slices.DeleteFunc(m.others(), func(other gossip.Member) bool { return string(other.ID) == node })
 	errs := peer.Map(others, peer.AllNodes, func(other gossip.Member) error {
 		_, err := askAny(ctx, m.roster, callForget.Within(probeTimeout), other.ID, kv.OwnerID(node))
 		return err

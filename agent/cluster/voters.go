@@ -197,7 +197,7 @@ func (m *member) handOver(ctx context.Context, node string, server consensus.Pee
 	case server.Leader:
 		return nil
 	case m.voterCount() < 2:
-		return &api.RefusedError{Reason: "this node is the only voter; promote another first"}
+		return &api.RefusedError{Reason: "the leader is the only voter; to move its vote to another node, use agent raft demote"}
 	}
 	switch err := m.raft.TransferLeadership(ctx, server.ID); {
 	case err == nil:
@@ -360,7 +360,7 @@ func (m *member) demote(ctx context.Context, node string, server consensus.Peer,
 	case !there && m.isEdge(ctx, node):
 		return &api.RefusedError{Reason: fmt.Sprintf("node %q is permanently an edge, and has no vote", m.nameOf(node))}
 	case votes && m.voterCount() < 2:
-		return &api.RefusedError{Reason: fmt.Sprintf("node %q is the only voter; promote another first", m.nameOf(node))}
+		return m.moveOnlyVote(ctx)
 	case votes && server.Leader:
 		return &api.RefusedError{Reason: fmt.Sprintf("node %q is the leader; run agent raft transfer-leadership first", m.nameOf(node))}
 	}
@@ -393,7 +393,7 @@ func (m *member) remove(ctx context.Context, node string, server consensus.Peer,
 	case !there:
 		return m.setDemoted(ctx, node, false)
 	case server.Role == consensus.RoleVoter && m.voterCount() < 2:
-		return &api.RefusedError{Reason: "it is the only voter, and without it the cluster accepts no writes; promote another node first"}
+		return m.moveOnlyVote(ctx)
 	case server.Leader:
 		// The caller repeats the call on the next leader.
 		if err := m.handOver(ctx, "", consensus.Peer{}, false); err != nil {
