@@ -141,7 +141,11 @@ func TestTraps(t *testing.T) {
 }
 
 func startForTraps(t *testing.T, staticRoot string) *gatewaytest.Fixture {
-	file := gatewaytest.Parse(t, `listeners: {inner: "http://127.0.0.1:9", sidecar: "unix:///run/gateway.sock"}`)
+	return startWithListeners(t, staticRoot, `{inner: "http://127.0.0.1:9", sidecar: "unix:///run/gateway.sock"}`)
+}
+
+func startWithListeners(t *testing.T, staticRoot, listeners string) *gatewaytest.Fixture {
+	file := gatewaytest.Parse(t, "listeners: "+listeners)
 	f := gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{Static: file, FileRoots: []string{staticRoot}, Secrets: gatewaytest.PlainSecrets{}})
 	f.Put("gateway/secrets/ca", fmt.Sprintf(`{"value":%q}`, certstest.NewAuthority(t, "clients").CertPEM()))
 	return f
@@ -164,7 +168,7 @@ func TestTrapsOfSectionsAndTenants(t *testing.T) {
 		{"config/tenancy {}", `tenants/t {"limits":{"maxBodyBytes":"2MB"}}`, "raise maxBodyBytes"},
 		{"config/tenancy {}", `tenants/t {"limits":{"maxBodyBytes":"1MB"}}`, ""},
 	} {
-		f := startForTraps(t, t.TempDir())
+		f := startWithListeners(t, t.TempDir(), "{}") // client certificates would close a plain one, with another notice
 		f.Txn(putOf(tt.before), putOf(`config/edge {"maxBodyBytes":"1MB"}`))
 		write := putOf(tt.value)
 		decoded, err := spec.DecodeStored(string(write.Key), write.Value)
