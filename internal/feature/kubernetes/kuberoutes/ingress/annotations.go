@@ -105,15 +105,35 @@ func (a *annotations) seconds(name string, absent int, most time.Duration) spec.
 	return spec.Duration(time.Duration(a.number(name, absent, int(most/time.Second))) * time.Second)
 }
 
-// checkedText returns the value of an annotation, or "" if it is not a valid T.
-func checkedText[T ~string, P interface {
+// parser is the pointer to a type that checks its own syntax.
+type parser[T any] interface {
 	*T
 	encoding.TextUnmarshaler
-}](a *annotations, name, text string) (value T) {
+}
+
+// checkedText returns the value of an annotation, or "" if it is not a valid T.
+func checkedText[T ~string, P parser[T]](a *annotations, name, text string) (value T) {
 	if err := P(&value).UnmarshalText([]byte(text)); err != nil && text != "" {
 		a.warn(reasonIgnored, "%s %v", name, err)
 	}
 	return value
+}
+
+// checkedList returns the valid elements of a list, or those of absent if there are none. It is not for access rules.
+func checkedList[T ~string, P parser[T]](a *annotations, name, text, absent string) []T {
+	var valid []T
+	for _, word := range list[string](text) {
+		var element T
+		if err := P(&element).UnmarshalText([]byte(word)); err != nil {
+			a.warn(reasonIgnored, "%s: %.100q %v", name, word, err)
+		} else if !slices.Contains(valid, element) { // two spellings may mean the same
+			valid = append(valid, element)
+		}
+	}
+	if len(valid) == 0 {
+		return list[T](absent)
+	}
+	return valid
 }
 
 func words(text string) []string {
@@ -241,9 +261,9 @@ func (a *annotations) readCORS() {
 	const headers = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization"
 	c := &spec.CORS{
 		Origins:       a.origins(),
-		Methods:       list[spec.Method](cmp.Or(a.take("cors-allow-methods"), "GET,PUT,POST,DELETE,PATCH,OPTIONS")),
-		Headers:       list[spec.HeaderName](cmp.Or(a.take("cors-allow-headers"), headers)),
-		ExposeHeaders: list[spec.HeaderName](a.take("cors-expose-headers")),
+		Methods:       checkedList[spec.Method](a, "cors-allow-methods", strings.ToUpper(a.take("cors-allow-methods")), "GET,PUT,POST,DELETE,PATCH,OPTIONS"),
+		Headers:       checkedList[spec.HeaderName](a, "cors-allow-headers", a.take("cors-allow-headers"), headers),
+		ExposeHeaders: checkedList[spec.HeaderName](a, "cors-expose-headers", a.take("cors-expose-headers"), ""),
 		MaxAge:        max(a.seconds("cors-max-age", 86400, 24*time.Hour), spec.Duration(time.Second)),
 	}
 	// Browsers refuse credentials for *.
@@ -258,15 +278,9 @@ func (a *annotations) readCORS() {
 
 // origins leaves out the invalid ones, as ingress-nginx does.
 func (a *annotations) origins() []spec.Origin {
-	all := list[spec.Origin](cmp.Or(a.take("cors-allow-origin"), "*"))
+	all := checkedList[spec.Origin](a, "cors-allow-origin", cmp.Or(a.take("cors-allow-origin"), "*"), "")
 	if slices.Contains(all, "*") {
 		return []spec.Origin{"*"}
 	}
-	return slices.DeleteFunc(all, func(o spec.Origin) bool {
-		err := new(spec.Origin).UnmarshalText([]byte(o))
-		if err != nil {
-			a.warn(reasonIgnored, "cors-allow-origin: %.100q %v", o, err)
-		}
-		return err != nil
-	})
+	return all
 }

@@ -30,7 +30,7 @@ func (a *annotations) readBasic() {
 	if kind == "" && name == "" {
 		return
 	}
-	realm := cmp.Or(a.take("auth-realm"), "Authentication required")
+	realm := a.realm()
 	if kind != "basic" || !slices.Contains([]string{"", "auth-file", "auth-map"}, format) {
 		a.close("auth-type must be basic, and auth-secret-type auth-file or auth-map")
 		return
@@ -62,6 +62,16 @@ func (a *annotations) readBasic() {
 	if c.Users == "" { // the route would accept the operator's consumers
 		a.close("auth-secret has no usable user")
 	}
+}
+
+func (a *annotations) realm() string {
+	const absent = "Authentication required"
+	c := &spec.Credentials{Basic: true, Realm: cmp.Or(a.take("auth-realm"), absent)}
+	if _, err := decode("gateway/routes/realm", &spec.Route{Path: "/", Cluster: "any", Credentials: c}); err != nil {
+		a.warn(reasonIgnored, "auth-realm is not used: %v", err)
+		return absent
+	}
+	return c.Realm
 }
 
 // userMap returns the lines of an htpasswd file for a Secret that has a key for each user.

@@ -80,7 +80,7 @@ func (a *annotations) readBalancing() {
 	if header := nginxconf.HeaderOf(name); header != "" {
 		on = "header:" + header
 	}
-	if on != "" {
+	if new(spec.HashOn).UnmarshalText([]byte(on)) == nil {
 		c.LoadBalancing, c.HashOn = "hash", spec.HashOn(on)
 	} else if text != "" {
 		a.warn(reasonIgnored, "upstream-hash-by must be one variable for the client's address, the path, a header, a cookie or a query parameter")

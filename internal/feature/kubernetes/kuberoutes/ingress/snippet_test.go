@@ -64,6 +64,26 @@ func TestServerSnippetIsForItsOwnersHost(t *testing.T) {
 	}
 }
 
+// FuzzHarmlessAnnotation checks that no value closes an Ingress if its annotation is not an access rule.
+func FuzzHarmlessAnnotation(f *testing.F) {
+	for _, seed := range []string{"get", "a;b", `"*"`, "Gäste", "$cookie_", "-1", "/a b", "9999999999999", "https://a.test,https://a.test:443"} {
+		f.Add(seed)
+	}
+	const names = `cors-allow-origin cors-allow-methods cors-allow-headers cors-expose-headers cors-max-age auth-realm upstream-hash-by
+		load-balance session-cookie-name session-cookie-path session-cookie-domain session-cookie-samesite session-cookie-max-age
+		proxy-body-size proxy-connect-timeout proxy-read-timeout limit-allowlist`
+	f.Fuzz(func(t *testing.T, text string) {
+		for name := range strings.FieldsSeq(names) {
+			x := newFixture(t)
+			x.ingress("a/i", "enable-cors=true\naffinity=cookie\nauth-type=basic\nauth-secret=users", "h Prefix / one")
+			x.Objects[Ingresses][kuberoutes.Name{Namespace: "a", Name: "i"}].Meta().Annotations[prefix+name] = text
+			if got := x.translate(); strings.Contains(got.events, "with 503") {
+				t.Errorf("%s=%q: %s", name, text, got.events)
+			}
+		}
+	})
+}
+
 func FuzzSnippet(f *testing.F) {
 	f.Add(`more_set_headers "A: $host"; rewrite ^/(.*) /x/$1 break; allow 10.0.0.0/8; deny all;`)
 	f.Add(`rewrite ^/a$ https://b.test/ permanent; return 302 $scheme://c.test$request_uri;`)
