@@ -159,7 +159,7 @@ func (c *converter) container(dynamic *source.Node, s *compose.Service, servers 
 		server := balancer.Get("server")
 		url := server.Get("url").Text()
 		if url == "" {
-			url = cmp.Or(server.Get("scheme").Text(), "http") + "://" + n.Name + ":" + cmp.Or(server.Get("port").Text(), lowestPort(s), "80")
+			url = cmp.Or(server.Get("scheme").Text(), "http") + "://" + c.hostOf(s) + ":" + cmp.Or(server.Get("port").Text(), lowestPort(s), "80")
 		}
 		if isInternal {
 			importer.Put(&c.placeholders, dynamic.Get("http", "services", name), true)
@@ -169,7 +169,20 @@ func (c *converter) container(dynamic *source.Node, s *compose.Service, servers 
 	}
 }
 
-var containerPort = regexp.MustCompile(`(?:^|:)(\d+)(?:/tcp)?$`)
+// hostOf returns the name of a service's address. In another container's network, a service has no name of its own.
+func (c *converter) hostOf(s *compose.Service) string {
+	for _, mode := range s.Values["network_mode"] {
+		if _, owner, shares := strings.Cut(mode.Text, ":"); shares {
+			return compose.Known(mode.At, owner)
+		}
+		if mode.Text != "" {
+			c.Note(mode.At, "to do: the name %s doesn't resolve with this mode; give its destination an address that the gateway reaches", s.Name)
+		}
+	}
+	return s.Name
+}
+
+var containerPort = regexp.MustCompile(`(?:^|:)(\d+)(?:-\d+)?(?:/tcp)?$`)
 
 // lowestPort returns the port that Traefik uses without a label, or "" if only the image knows it.
 func lowestPort(s *compose.Service) string {

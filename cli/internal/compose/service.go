@@ -31,6 +31,7 @@ type Service struct {
 
 var attributes = []string{
 	"labels", "deploy.labels", "label_file", "environment", "env_file", "image", "entrypoint", "command", "ports", "expose", "profiles", "volumes",
+	"network_mode",
 }
 
 // resolve returns the service n of one file, merged into the one that it extends. chain has the services that extend n.
@@ -121,7 +122,7 @@ func (s *Service) merge(later *Service) {
 
 func (s *Service) add(name string, values []Value) {
 	const valueWork = 64 // about the bytes of a Value
-	if name == "image" || name == "entrypoint" || name == "command" {
+	if name == "image" || name == "entrypoint" || name == "command" || name == "network_mode" {
 		delete(s.Values, name)
 	}
 	if s.Spend(len(values) * valueWork) {

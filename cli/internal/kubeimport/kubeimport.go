@@ -75,6 +75,7 @@ func (r *reader) read(input spec.Input) error {
 		} else if err != nil {
 			return err
 		}
+		quoteKeys(&document)
 		var o object
 		if err := document.Decode(&o); err != nil {
 			return fmt.Errorf("line %d: not a Kubernetes object; render templates with helm template first", document.Content[0].Line)
@@ -89,6 +90,16 @@ func (r *reader) read(input spec.Input) error {
 				return fmt.Errorf("line %d: %w", document.Content[0].Line, err)
 			}
 		}
+	}
+}
+
+// quoteKeys makes all keys strings, as kubectl does. The ports in a ConfigMap for TCP services are numbers, for example.
+func quoteKeys(n *yaml.Node) {
+	for i, child := range n.Content {
+		if n.Kind == yaml.MappingNode && i%2 == 0 && child.Kind == yaml.ScalarNode && child.Tag != "!!merge" {
+			child.Tag = "!!str"
+		}
+		quoteKeys(child)
 	}
 }
 
