@@ -411,45 +411,6 @@ func (m *member) remove(ctx context.Context, node string, server consensus.Peer,
 	return m.setDemoted(ctx, node, false)
 }
 
-// hearingTime is how long a new leader may need to hear from the other voters. They have not talked to it before.
-const hearingTime = 2 * time.Second
-
-// awaitQuorumWithout is like quorumWithout, but returns its error only after hearingTime.
-func (m *member) awaitQuorumWithout(ctx context.Context, node string) error {
-	hearing, cancel := context.WithTimeout(ctx, hearingTime)
-	defer cancel()
-	err := m.quorumWithout(ctx, node)
-	for err != nil && sleep.For(hearing, hearingTime/20) {
-		err = m.quorumWithout(ctx, node)
-	}
-	return err
-}
-
-// quorumWithout returns an error if too few of the other voters can be reached to go on without a node's vote.
-func (m *member) quorumWithout(ctx context.Context, node string) error {
-	voters, unreachable := m.voters()
-	others := len(voters) - 1
-	if !slices.Contains(voters, node) || slices.Contains(unreachable, node) || others == 0 {
-		return nil
-	}
-	// A voter counts as reachable for seconds after it has failed, so those that remain must respond now.
-	remaining := slices.DeleteFunc(voters, func(voter string) bool { return voter == node || slices.Contains(unreachable, voter) })
-	failures := peer.Map(remaining, peer.AllNodes, func(voter string) error {
-		_, err := m.askFit(ctx, voter)
-		return err
-	})
-	for i, err := range failures {
-		if err != nil {
-			unreachable = append(unreachable, remaining[i])
-		}
-	}
-	if 2*(others-len(unreachable)) > others {
-		return nil
-	}
-	return &api.RefusedError{Reason: fmt.Sprintf("without the vote of node %q the cluster would accept no writes, because %s can't be reached; "+
-		"start that node first, or remove it with agent force-leave", m.nameOf(node), firstNames(m.names(unreachable)))}
-}
-
 // change makes a change. If the voters changed meanwhile, it tries again, unless they are now as the change wanted.
 func (m *member) change(ctx context.Context, c consensus.Change) error {
 	for {
