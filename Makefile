@@ -228,9 +228,9 @@ DECIDING += ./internal/feature/usage ./internal/feature/queue ./agent/acme ./gat
 DECIDING_TESTS = ./gateway ./gateway/internal/tests/... ./agent ./agent/api ./agent/agenttest
 
 # A changed loop can allocate without end, so each process gets 4 GiB.
-mutate: ## see whether the tests notice CHANGES (13) broken lines in each of PACKAGES; SEED= picks them, TESTS= has further packages with tests
+mutate: ## see whether the tests notice CHANGES (13) broken lines in each of PACKAGES; SEED= picks them, TESTS= has further packages with tests; ONLY= RUN=
 	$(GO) -C tools build -o $(CURDIR)/.tools/mutate ./mutate
-	ulimit -d 4194304; .tools/mutate -seed $(or $(SEED),1) -changes $(or $(CHANGES),13) -unreached .tools/unreached.txt \
+	ulimit -d 4194304; .tools/mutate -seed $(or $(SEED),1) -changes $(or $(CHANGES),13) -only '$(ONLY)' -run '$(RUN)' -unreached .tools/unreached.txt \
 		-tests '$(or $(TESTS),$(DECIDING_TESTS))' $(or $(PACKAGES),$(DECIDING))
 
 bench: ## run the Go benchmarks and compare them with bench/base.txt if it is there

@@ -1,6 +1,6 @@
 // Mutate measures whether the tests notice a broken line.
 //
-//	mutate [-seed N] [-changes N] [-tests 'PATTERN...'] [-unreached FILE] PACKAGE...
+//	mutate [-seed N] [-changes N] [-only REGEXP] [-tests 'PATTERN...'] [-run REGEXP] [-unreached FILE] PACKAGE...
 //
 // It compiles all possible changes of the packages into one build, each behind a switch, and runs each test once to see which
 // changes it reaches. Then it switches on a sample, one at a time, and runs the tests that reach each. Gremlins has similar
@@ -15,6 +15,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -26,6 +27,7 @@ import (
 type options struct {
 	packages  []string
 	tests     string
+	only, run regexp.Regexp
 	seed      uint64
 	changes   int
 	limit     time.Duration
@@ -35,6 +37,8 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.tests, "tests", "", "further `packages` whose tests run")
+	flag.TextVar(&o.run, "run", regexp.MustCompile(""), "run only the tests whose names match this `regexp`")
+	flag.TextVar(&o.only, "only", regexp.MustCompile(""), "in place of a sample, try all changes whose descriptions match this `regexp`")
 	flag.Uint64Var(&o.seed, "seed", 1, "selects the sample")
 	flag.IntVar(&o.changes, "changes", 13, "size of the sample for each package")
 	flag.DurationVar(&o.limit, "limit", time.Minute, "time for the tests of one change")
@@ -59,6 +63,7 @@ func run(ctx context.Context, out io.Writer, o options) error {
 	if err != nil {
 		return err
 	}
+	tests = slices.DeleteFunc(tests, func(t *test) bool { return !o.run.MatchString(t.name) })
 	fmt.Fprintf(out, "%d possible changes, %d tests\n", len(changes), len(tests))
 
 	var mu sync.Mutex // guards out and noticed
@@ -76,6 +81,9 @@ func run(ctx context.Context, out io.Writer, o options) error {
 	}
 
 	sampled := sample(changes, o.seed, o.changes)
+	if o.only.String() != "" {
+		sampled = slices.DeleteFunc(changes, func(c change) bool { return !o.only.MatchString(c.String()) })
+	}
 	noticed := 0
 	each(ctx, sampled, func(c change) {
 		ok, verdict := judge(ctx, o.limit, tests, c)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -40,13 +41,30 @@ func TestAlwaysFails(t *testing.T) {
 `
 )
 
-func TestVerdicts(t *testing.T) {
+func enterSubject(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{"go.mod": "module p\ngo 1.26\n", "p.go": subject, "p_test.go": subjectTest} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestSelection(t *testing.T) {
+	enterSubject(t)
+	o := options{packages: []string{"."}, limit: time.Hour, only: *regexp.MustCompile(":5:"), run: *regexp.MustCompile("Without")}
+	var got strings.Builder
+	if err := run(t.Context(), &got, o); err != nil {
+		t.Fatal(err)
+	}
+	want := "7 possible changes, 1 tests\np.go:5: remove `allowed = true`: SURVIVED, no test reaches it\nseed 0: the tests noticed 0 of 1 changes\n"
+	if got.String() != want {
+		t.Errorf("got:\n%swant:\n%s", &got, want)
+	}
+}
+
+func TestVerdicts(t *testing.T) {
+	enterSubject(t)
 	changes, tests, err := prepare(t.Context(), t.TempDir(), options{packages: []string{"."}})
 	if err != nil {
 		t.Fatal(err)
