@@ -90,3 +90,71 @@ func FuzzNewEntry(f *testing.F) {
 		}
 	})
 }
+
+func TestWhyAResponseIsNotStored(t *testing.T) {
+	const (
+		lasting, control = "Cache-Control: max-age=60", "Cache-Control: "
+		useless, cookie  = "it has no lifetime left, and neither ETag nor Last-Modified", "it sets a cookie, and has no lifetime of its own"
+		dated            = "Last-Modified: Fri, 31 Dec 1999 14:00:00 GMT"
+	)
+	p := &Policy{spec: &spec.Cache{PerCaller: true, CDNCacheControl: true}, Route: Route{FileHeader: "X-File"}}
+	for _, c := range []struct {
+		status      int
+		who         audience
+		lines, want string
+	}{
+		{200, anonymous, control + "no-store", "it has Cache-Control: no-store"},
+		{200, anonymous, "CDN-" + control + "no-store", "it has CDN-Cache-Control: no-store"},
+		{200, anonymous, "CDN-" + control + "no-store=?0, max-age=1", ""},
+		{200, identified, control + "private", "it has Cache-Control: private, and perCaller needs a credential that the gateway knows"},
+		{302, anonymous, `ETag: "a"`, "it has the status 302"},
+		{302, anonymous, control + "public\n" + dated, ""},
+		{302, anonymous, control + "s-maxage=1", ""},
+		{101, anonymous, lasting, "it has the status 101"},
+		{299, anonymous, lasting, ""},
+		{299, anonymous, lasting + ", must-understand", "it has the status 299"},
+		{200, anonymous, lasting + ", must-understand", ""},
+		{200, anonymous, lasting + "\nVary: " + strings.Repeat("a, B, A, b, ", 9), ""},
+		{200, anonymous, lasting + "\nCache-Tag: " + strings.Repeat("a ", 256), ""},
+		{200, anonymous, lasting + "\nCache-Tag: " + strings.Repeat("a ", 257), "it has more than 256 tags"},
+		{200, anonymous, lasting + "\nX-File: a", "it names a file to send"},
+		{200, anonymous, lasting + "\nContent-Type: text/event-stream", "it is an event stream"},
+		{200, identified, lasting, "the request has an identity, and the response has neither public nor s-maxage in Cache-Control"},
+		{200, withCookie, dated, "the request has a cookie that is not in the key, and the response has no lifetime of its own"},
+		{200, anonymous, dated + "\nSet-Cookie: a=b", cookie},
+		{200, anonymous, dated + "\nSet-Cookie: sticky=b", ""},
+		{200, anonymous, control + "public, max-age=0\nETag: \"a\"\nSet-Cookie: a=b", cookie},
+		{200, anonymous, lasting + "\nAge: 60", useless},
+		{200, anonymous, control + "max-age=1x", useless},
+		{200, anonymous, control + `max-age="11`, useless},
+		{200, anonymous, control + `max-age=11"`, useless},
+		{200, anonymous, control + `max-age="`, useless},
+		{200, anonymous, control + `a=\, max-age= 9`, ""},
+		{200, anonymous, control + `a="\", no-store, ", max-age=9`, ""},
+	} {
+		if _, why := p.newEntry(c.status, parseFields(c.lines), 0, c.who, "sticky"); why != c.want {
+			t.Errorf("%d %.80q: got %q, want %q", c.status, c.lines, why, c.want)
+		}
+	}
+}
+
+func TestNotModifiedUpdatesFieldsThatDontDescribeTheBytes(t *testing.T) {
+	e := &entry{from: "d", fields: parseFields("Date: 1\nETag: 1\nLocation: 1\nVary: A\nKept: 1\nNew: 1")}
+	for from, want := range map[string]string{
+		"d": "[{ETag 1} {Vary A} {Kept 1} {Location 2} {New 2} {Vary B}]",
+		"e": "[{ETag 1} {Location 1} {Vary A} {Kept 1} {New 2} {Vary B}]",
+	} {
+		if got := fmt.Sprintf("%s", e.updated(parseFields("ETag: 2\nLocation: 2\nVary: a, B\nNew: 2"), from)); got != want {
+			t.Errorf("from %s: got %s, want %s", from, got, want)
+		}
+	}
+}
+
+func TestWeightHasAllThatAnEntryKeeps(t *testing.T) {
+	text := strings.Repeat("x", 1000)
+	for i, e := range []*entry{{key: text}, {body: make([]byte, 0, 1000)}, {fields: parseFields("A: " + text)}, {vary: []string{text}}} {
+		if got := e.weight() - new(entry).weight(); got < 1000 || got > 1200 {
+			t.Errorf("entry %d: 1000 bytes weigh %d", i, got)
+		}
+	}
+}

@@ -131,3 +131,12 @@ func TestCookieBesideTheCredentialOfARoute(t *testing.T) {
 	s.want("1", "stored", "/", ann, fresh)
 	s.want("1", "hit", "/", bob)
 }
+
+func TestCookieForAffinityIsNeitherRemovedNorAUsers(t *testing.T) {
+	s := startCached(t, `"cache":"on"`)
+	s.Put("gateway/clusters/c", fmt.Sprintf(`{"destinations":{"a":%q},"affinity":{"cookie":"sticky"}}`, s.backend))
+	s.Put("gateway/routes/r", `{"path":"/","cluster":"c","cache":{"lifetime":"1h","ignoreCookies":["st*"]}}`)
+	s.want("1", "stored", "/")
+	s.want("1", "hit", "/", "Cookie: sticky=a; stats=1")
+	s.want("2", "fwd=miss", "/", "Cookie: sticky=a,session=ann") // some backends find two cookies in it
+}
