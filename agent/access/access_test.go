@@ -1,6 +1,8 @@
 package access_test
 
 import (
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -12,14 +14,13 @@ import (
 
 var now = time.Date(2026, 1, 10, 12, 0, 0, 0, time.UTC)
 
-func store(t *testing.T, tokens ...access.Token) kv.View {
+func store(t *testing.T, ops []kv.Op, tokens ...access.Token) kv.View {
 	t.Helper()
 	s, err := kv.Open(kv.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { s.Close() })
-	var ops []kv.Op
 	for _, token := range tokens {
 		value, err := json.Marshal(token)
 		if err != nil {
@@ -40,7 +41,7 @@ func store(t *testing.T, tokens ...access.Token) kv.View {
 func TestFind(t *testing.T) {
 	text, token := access.New(access.Token{Name: "ci.main", Role: access.RoleWrite, Expires: now.Add(time.Hour)})
 	other, _ := access.New(access.Token{Name: "ci.main"})
-	view := store(t, token)
+	view := store(t, nil, token)
 	if strings.Contains(token.Hash, text) {
 		t.Error("the record has the secret")
 	}
@@ -85,5 +86,72 @@ func TestRolesAndKeys(t *testing.T) {
 	}
 	if !(access.Token{}).Covers("") {
 		t.Error("a token without prefixes does not cover everything")
+	}
+}
+
+func TestNameIn(t *testing.T) {
+	for text, want := range map[string]string{
+		"gva1.a.SECRET": "a", "gva1.ci.main.SECRET": "ci.main", "gva1.a.": "a",
+		"gva1..SECRET": "", "gva1.SECRET": "", "gva2.a.SECRET": "", "a.SECRET": "", "": "",
+	} {
+		if name, ok := access.NameIn(text); name != want || ok != (want != "") {
+			t.Errorf("%q: %q, %t", text, name, ok)
+		}
+	}
+}
+
+func TestErrorNamesAnUnknownToken(t *testing.T) {
+	const nameless = "the token is unknown, mistyped or was revoked"
+	longest := strings.Repeat("n", 63)
+	for name, want := range map[string]string{
+		"ci":          `token "ci" is unknown or was revoked`,
+		longest:       `token "` + longest + `" is unknown or was revoked`,
+		longest + "n": nameless,
+		"ci.main":     nameless,
+	} {
+		text, _ := access.New(access.Token{Name: name})
+		if _, err := access.Find(kv.View{}, text, now); err == nil || err.Error() != want {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if _, err := access.Find(kv.View{}, "announce.secret", now); err == nil || !strings.Contains(err.Error(), "not a token for the API") {
+		t.Errorf("another kind of token: %v", err)
+	}
+}
+
+func TestDamagedRecordIsNoToken(t *testing.T) {
+	_, good := access.New(access.Token{Name: "good", Hosts: []string{"shop.test"}})
+	view := store(t, []kv.Op{kv.Put(access.Prefix+"bad", []byte(`{"name":"bad","role":7}`))}, good)
+	for name, want := range map[string]bool{"good": true, "bad": false, "absent": false} {
+		if _, there := access.Read(view, name); there != want {
+			t.Errorf("%s is there: %t", name, there)
+		}
+	}
+	if all := access.List(view); len(all) != 1 || all[0].Hash != good.Hash {
+		t.Errorf("listed %+v", all)
+	}
+}
+
+func TestOfCertificate(t *testing.T) {
+	for _, tt := range []struct {
+		name, units string
+		validFor    time.Duration
+		role        access.Role
+		problem     string
+	}{
+		{"ann@shop.test", "sales grapevine:write", time.Second, access.RoleWrite, ""},
+		{"ann", "grapevine:admin", 0, "", "expired"},
+		{"token ann", "grapevine:admin", time.Hour, "", "common name"},
+		{"ann", "grapevine:read grapevine:admin", time.Hour, "", "several roles"},
+		{"ann", "admin", time.Hour, "", "no role"},
+	} {
+		subject := pkix.Name{CommonName: tt.name, OrganizationalUnit: strings.Fields(tt.units)}
+		token, err := access.OfCertificate(&x509.Certificate{Subject: subject, NotAfter: now.Add(tt.validFor)}, now)
+		if tt.problem == "" && (err != nil || token.Role != tt.role || token.Name != tt.name) {
+			t.Errorf("%+v: %+v, %v", tt, token, err)
+		}
+		if tt.problem != "" && (err == nil || !strings.Contains(err.Error(), tt.problem)) {
+			t.Errorf("%+v: %v", tt, err)
+		}
 	}
 }

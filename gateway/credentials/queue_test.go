@@ -62,3 +62,58 @@ func TestQueueOfPasswordChecks(t *testing.T) {
 		}
 	})
 }
+
+func TestClientThatLeavesLosesItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &waiters{queue: newQueue(1)}
+		w.add(t.Context(), "10.0.0.1", "first")
+		gone, leave := context.WithCancel(t.Context())
+		w.add(gone, "10.0.0.2", "gone")
+		w.add(t.Context(), "::ffff:10.0.0.3", "older")
+		w.add(t.Context(), "10.0.0.3", "newer")
+		leave()
+		synctest.Wait()
+		for range 3 {
+			w.next()
+		}
+		if !slices.Equal(w.started, []string{"first", "newer", "older"}) || w.free != 1 || len(w.lines[0].waiting) != 0 {
+			t.Errorf("started %v: %+v", w.started, w.queue)
+		}
+	})
+}
+
+// overtaken is a context that has ended, and lets something happen to its check just before it says so.
+type overtaken struct {
+	context.Context
+	before func()
+}
+
+func (o overtaken) Done() <-chan struct{} {
+	o.before()
+	return o.Context.Done()
+}
+
+// If a check's turn and its client's end come together, select may take either. Neither may lose or add a place.
+func TestClientLeavesAtItsTurn(t *testing.T) {
+	gone, cancel := context.WithCancel(t.Context())
+	cancel()
+	client := networkOf(netip.MustParseAddr("10.0.0.1"))
+	for range 100 {
+		q := newQueue(0)
+		if q.enter(overtaken{gone, q.leave}, client, false) {
+			q.leave()
+		}
+		if q.free != 1 {
+			t.Fatalf("%d places after a check was started, want 1", q.free)
+		}
+		q = newQueue(0)
+		displace := func() {
+			for range maxWaiting {
+				q.lines[0].add(client)
+			}
+		}
+		if q.enter(overtaken{gone, displace}, client, false) || len(q.lines[0].waiting[client]) != maxWaiting {
+			t.Fatalf("after a check was displaced: %+v", q)
+		}
+	}
+}

@@ -68,3 +68,31 @@ func TestWithoutCaller(t *testing.T) {
 		t.Error("a route without tokens has a step")
 	}
 }
+
+func TestClaimWithoutValuesAndOddCharacters(t *testing.T) {
+	for _, tt := range []struct {
+		claim  spec.Claim
+		scopes []string
+		want   string
+	}{
+		{spec.Claim{Type: "scope"}, []string{"any"}, ""},
+		{spec.Claim{Type: "scope"}, nil, "a scope."},
+		{spec.Claim{Type: "~ \\\x7f"}, nil, "the claim ~ ??."},
+	} {
+		x := &exchange.Exchange{Identity: &exchange.Identity{Provider: "main", Scopes: tt.scopes}}
+		passed := tokens.Authorize(x, "main", []spec.Claim{tt.claim})
+		_, lacks, _ := strings.Cut(string(x.Response.Fields.Get("WWW-Authenticate")), "The token lacks ")
+		if passed != (tt.want == "") || strings.TrimSuffix(lacks, `"`) != tt.want {
+			t.Errorf("%+v: %t, %s", tt, passed, lacks)
+		}
+	}
+}
+
+func TestFirstValueWithAPlanCounts(t *testing.T) {
+	caller := &exchange.Identity{Scopes: []string{"email", "gold"}, Claims: map[string]any{"tier": []any{nil, "none", "Gold", "free"}}}
+	for claim, want := range map[string]spec.Name{"scope": "large", "tier": "large", "absent": ""} {
+		if got := tokens.PlanOf(caller, &spec.Plans{Claim: claim, Policies: map[string]spec.Name{"Gold": "large", "free": "small", "": "empty"}}); got != want {
+			t.Errorf("%s: %q, want %q", claim, got, want)
+		}
+	}
+}

@@ -2,13 +2,18 @@ package tokens_test
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/keyset"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/tokens"
 )
 
 // The provider is asked on every request about a token with a guarded scope, and about no other.
@@ -112,5 +117,85 @@ func TestIntrospectionMethod(t *testing.T) {
 		}
 		f.Use(nil, nil, nil)
 		server.Close()
+	}
+}
+
+// The provider responds to the secret in the header, and then to the secret in the body.
+func TestFindingsAboutIntrospection(t *testing.T) {
+	var responses []string
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Accept") != "application/json" {
+			t.Errorf("Accept: %s", r.Header.Get("Accept"))
+		}
+		response := responses[0]
+		if r.PostFormValue("client_secret") != "" {
+			response = responses[len(responses)-1]
+		}
+		code, body, _ := strings.Cut(response, " ")
+		status, _ := strconv.Atoi(code)
+		w.WriteHeader(status)
+		fmt.Fprint(w, body)
+	}))
+	defer server.Close()
+	const refused = "the provider refuses client gateway with status "
+	for _, tt := range []struct {
+		responses string
+		d         keyset.Document
+		want      string
+	}{
+		{responses: `200 {}`},
+		{responses: `200 {"active":true}`, want: "the endpoint says that a made-up token is active"},
+		{responses: `200 no`, want: "the response is not valid"},
+		{responses: `500|200 {}`, want: "the response has status 500"},
+		{responses: `500|200 {}`, d: keyset.Document{SecretInBody: true}},
+		{responses: `200 {}|500`, d: keyset.Document{SecretInBody: true, IntrospectionEndpoint: "unused"}},
+		{responses: `401|403`, want: refused + "401"},
+		{responses: `401|500`, want: "the response has status 500"},
+		{responses: `401|200 no`, want: "the response is not valid"},
+		{responses: `400 {"error":"invalid_client"}`, want: refused + "400"},
+		{responses: `400 {"error":"unauthorized_client"}`, want: refused + "400"},
+		{responses: `400|401`, want: "the provider responds to a made-up token with status 400"},
+	} {
+		responses = strings.Split(tt.responses, "|")
+		f := newFixture(t, &spec.Provider{Introspection: &spec.Introspection{Endpoint: spec.URL(server.URL), ClientID: "gateway", Timeout: spec.Duration(time.Hour)}}, nil)
+		if got := f.CheckIntrospection(t.Context(), "main", &tt.d); got.Problem != tt.want {
+			t.Errorf("%s: %+v", tt.responses, got)
+		}
+		f.Use(nil, nil, nil)
+	}
+}
+
+func TestUnusableIntrospectionIsLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"active":true}`) }))
+	defer server.Close()
+	f := newFixture(t, &spec.Provider{}, nil)
+	f.Checker = tokens.NewChecker(f.keys, nil, slog.New(slog.NewTextHandler(&log, nil)))
+	defer f.Use(nil, nil, nil)
+	f.step = f.Token("shop", &tokens.Rule{Provider: "main", Mode: spec.ModeRequired})
+	provider := &spec.Provider{Authority: authority, Introspection: &spec.Introspection{Scopes: []string{"admin"}, Timeout: spec.Duration(time.Hour)}}
+	d := document(t, f.issuer)
+	for _, step := range []struct{ endpoint, ca, secret, logged string }{
+		{server.URL, "not PEM", "s", "the request failed"},
+		{server.URL, "", "", "the secret is empty"},
+		{"", "", "s", "no introspection endpoint"},
+		{server.URL, "", "s", "confirms tokens again"},
+	} {
+		log.Reset()
+		changed := *d
+		changed.IntrospectionEndpoint = step.endpoint
+		f.keys.Store(authority, &changed)
+		for range 2 {
+			f.Use(&spec.Auth{Providers: map[spec.Name]*spec.Provider{"main": provider}}, map[string]keyset.Provider{"main": {CA: step.ca}},
+				func(spec.TLSRef) []byte { return []byte(step.secret) })
+			f.ask("Bearer " + f.issuer.Token(map[string]any{"scope": "admin"}))
+		}
+		if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), step.logged) {
+			t.Errorf("%+v: logged %s", step, &log)
+		}
+	}
+	f.use(&spec.Provider{})
+	if got := f.explain("http", f.issuer.Token(map[string]any{"scope": "admin"})); got != "ann of provider main" {
+		t.Errorf("after introspection was turned off: %s", got)
 	}
 }
