@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -15,6 +16,9 @@ func TestResultsOfPasswordChecks(t *testing.T) {
 	who := suspect{client: networkOf(netip.MustParseAddr("10.0.0.1")), name: sha256.Sum256([]byte("ann"))}
 	p.remember(valid, true, who, now)
 	p.remember(wrong, false, who, now)
+	if ok, known := p.recall(wrong, now); ok || !known {
+		t.Errorf("a wrong password: %t, %t", ok, known)
+	}
 	other := who
 	other.name = sha256.Sum256([]byte("bob"))
 	if !p.isSuspect(who, now) || p.isSuspect(other, now) || p.isSuspect(who, now.Add(suspectFor)) {
@@ -38,4 +42,17 @@ func TestResultsOfPasswordChecks(t *testing.T) {
 	if ok, _ := p.recall(valid, now); !ok || p.wrong.Len() > maxResults || p.suspects.Len() > maxResults {
 		t.Errorf("after many wrong passwords: %t, %d results, %d suspects", ok, p.wrong.Len(), p.suspects.Len())
 	}
+}
+
+func TestRepeatedWrongPasswordIsRefusedWithoutACheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPasswords()
+		ann := &consumer{Consumer: withKeys()}
+		for range 2 {
+			if ok, checked := p.match(t.Context(), ann, attempt{name: "ann", password: "wrong"}); ok || !checked {
+				t.Errorf("%t, %t", ok, checked)
+			}
+			p.checks.free = 0
+		}
+	})
 }
