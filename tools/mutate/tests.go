@@ -73,11 +73,9 @@ func (t *test) trace(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
-// notices reports whether the test fails or hangs with the change. A busy machine can cause that too, so the test must then
-// pass without the change, and fail with it again.
-func (t *test) notices(ctx context.Context, c change) bool {
-	passes := func(number int) bool { return t.run(ctx, 3*t.took+5*time.Second, fmt.Sprint("MUTANT=", number)) == nil }
-	return !passes(c.number) && passes(0) && !passes(c.number) && ctx.Err() == nil
+// passes reports whether the test ends without a failure, in about its usual time. The change with the number 0 is none.
+func (t *test) passes(ctx context.Context, change int) bool {
+	return t.run(ctx, 3*t.took+5*time.Second, fmt.Sprint("MUTANT=", change)) == nil
 }
 
 // nearby is the number of changes before and after one that probably belong to the same feature.
@@ -101,20 +99,22 @@ func reaching(tests []*test, c change) []*test {
 	return found
 }
 
-// judge runs the tests that reach the change for at most limit.
+// judge runs the tests that reach the change for at most limit. A busy machine can also make a test fail or hang, so one that
+// does must then pass without the change, and fail with it again. These two runs don't count towards the limit.
 func judge(ctx context.Context, limit time.Duration, tests []*test, c change) (noticed bool, verdict string) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	tests = reaching(tests, c)
 	if len(tests) == 0 {
 		return false, "SURVIVED, no test reaches it"
 	}
 	for i, t := range tests {
-		if t.notices(ctx, c) {
-			return true, "noticed by " + t.String()
-		}
-		if ctx.Err() != nil {
+		passed := t.passes(limited, c.number)
+		if limited.Err() != nil {
 			return false, fmt.Sprintf("SURVIVED %d of %d tests", i, len(tests))
+		}
+		if !passed && t.passes(ctx, 0) && !t.passes(ctx, c.number) {
+			return true, "noticed by " + t.String()
 		}
 	}
 	return false, fmt.Sprintf("SURVIVED all %d tests", len(tests))
