@@ -255,3 +255,47 @@ func TestOnlyALoneNodeNeedsNoOwner(t *testing.T) {
 		f.want("waits", c)
 	})
 }
+
+func TestStreamIsKeptWhileItsOwnerAnswers(t *testing.T) {
+	asFollower(t, time.Hour, func(t *testing.T, f *follower) {
+		first := f.send(f.Queue)
+		owner := <-f.streams
+		owner.say(grant(first.id, 1, 0))
+		first.Close()
+		time.Sleep(idleAfter / 2) // an owner says nothing without requests
+		r := f.send(f.Queue)
+		for range 2 * idleAfter / (2 * beat) {
+			time.Sleep(2 * beat)
+			owner.say(reply{ID: r.id})
+		}
+		if owner.hasEnded() || f.Status().Alone {
+			t.Error("the node has given up on an owner that answers")
+		}
+		r.cancel()
+		f.want("canceled", r)
+		r.Close()
+		time.Sleep(idleAfter + beat)
+		if !owner.hasEnded() {
+			t.Error("an idle stream is still open")
+		}
+	})
+}
+
+// Requests that arrived at the same time have the same age, and the owner keeps them in the order of their updates.
+func TestNewStreamListsRequestsInTheirOrder(t *testing.T) {
+	asFollower(t, time.Minute, func(t *testing.T, f *follower) {
+		for range 20 {
+			f.wait(f.Enter(), at(1))
+		}
+		(<-f.streams).conn.Close()
+		var ids []uint64
+		for _, u := range (<-f.streams).say() {
+			if u.waits() {
+				ids = append(ids, u.ID)
+			}
+		}
+		if len(ids) != 20 || !slices.IsSorted(ids) {
+			t.Errorf("the order is %v", ids)
+		}
+	})
+}

@@ -229,3 +229,25 @@ func TestOwnerFollowsTheRegionOfTheLatestUpdate(t *testing.T) {
 		wantReplies(t, p.say(u), grant(1, 1, 0), reply{ID: 2, Waiting: 1})
 	})
 }
+
+func TestCloseForgetsTheSessions(t *testing.T) {
+	asOwner(t, func(t *testing.T, s *Set) {
+		p := connect(t, s, update{Session: "s"}, holds(1, 1))
+		s.Close()
+		if !p.hasEnded() || len(s.owner.sessions)+len(s.owner.queues) != 0 {
+			t.Errorf("left: %v, %v", s.owner.sessions, s.owner.queues)
+		}
+	})
+}
+
+func TestNewStreamGivesItsNodeNewTime(t *testing.T) {
+	asOwner(t, func(t *testing.T, s *Set) {
+		connect(t, s, update{Session: "s"}, holds(1, 1))
+		time.Sleep(patience - 1)
+		p := connect(t, s, update{Session: "s"})
+		time.Sleep(patience - 1)
+		if p.hasEnded() {
+			t.Error("the session has ended")
+		}
+	})
+}

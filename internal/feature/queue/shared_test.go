@@ -190,7 +190,7 @@ func TestOwnerIsInItsRegion(t *testing.T) {
 			first.Close()
 			n.want("holds", second)
 			second.Close()
-			if s := queues[2].Status(); s.Owner != owner || s.Alone {
+			if s := queues[2].Status(); s.Owner != owner || s.Alone || s.OwnerRegion != region {
 				t.Errorf("with region %q, the queue is %+v, want the owner %s", region, s, owner)
 			}
 		}
