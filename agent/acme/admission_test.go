@@ -106,6 +106,9 @@ func TestHostThatMustWaitIsNotChecked(t *testing.T) {
 		same(t, "without a budget", h.admit(t.Context()), 10*time.Minute)
 		same(t, "after its removal", h.verify(canceled()), poll)
 		same(t, "checks", len(f.l.internet.checksOf(shop)), 0)
+		f.spend(f.config.domainBudget(shop, in(0)), -1)
+		f.l.internet.point(shop)
+		same(t, "with a budget, it is checked again", h.admit(t.Context()), firstCheck)
 	})
 	inTerm(t, "a pause reserves nothing", func(t *testing.T, f *fixture) {
 		f.putPause(allHosts, time.Minute)

@@ -1,8 +1,15 @@
 package acme
 
 import (
+	"bufio"
+	"context"
 	"encoding/base64"
 	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -181,5 +188,77 @@ func TestChallengeOfForeignHosts(t *testing.T) {
 		if got := h.challenges(); len(got) != 1 || got[0] != test.want || c.checks(test.host, test.origin) != (test.want == "http-01") {
 			t.Errorf("%s of the origin %s has the challenges %v and is checked: %t, want %s", test.host, test.origin, got, c.checks(test.host, test.origin), test.want)
 		}
+	}
+}
+
+func TestCheckAcceptsOnlyACompleteAnswer(t *testing.T) {
+	for head, want := range map[string]error{
+		"HTTP/1.1 200 OK":                       nil,
+		"HTTP/1.1 404 Not Found":                errOtherServer,
+		"HTTP/1.1 200 OK\r\nContent-Length: 99": errOtherServer,
+		"SSH-2.0":                               errOtherServer,
+	} {
+		inTerm(t, head, func(t *testing.T, f *fixture) {
+			f.add(shop, spec.OriginTenant)
+			client, server := net.Pipe()
+			go func() {
+				defer server.Close()
+				r, _ := http.ReadRequest(bufio.NewReader(server))
+				fmt.Fprintf(server, "%s\r\n\r\n%s", head, f.HTTPAnswer(r.Host, path.Base(r.URL.Path)))
+			}()
+			f.dial = func(context.Context, string, string) (net.Conn, error) { return client, nil }
+			isCluster := func(conn net.Conn) bool { return f.checkHTTP(conn, shop) }
+			same(t, "result", f.probePort(t.Context(), []netip.Addr{netip.MustParseAddr(ours)}, 80, isCluster), want)
+			_, err := client.Read(nil)
+			same(t, "the connection is closed", err, io.ErrClosedPipe)
+		})
+	}
+	inTerm(t, "silence", func(t *testing.T, f *fixture) {
+		f.dial = func(context.Context, string, string) (net.Conn, error) {
+			client, _ := net.Pipe()
+			return client, nil
+		}
+		var err error
+		same(t, "patience", timed(func() { _, err = f.probe(t.Context(), shop) }), 10*time.Second)
+		wantError(t, err, "port 80 is not answered by this cluster, and port 443 is not answered by this cluster")
+	})
+}
+
+func TestAddressesThatAreChecked(t *testing.T) {
+	inTerm(t, "at most eight", func(t *testing.T, f *fixture) {
+		f.config.Check.AllowLocal = true
+		f.l.internet.point(shop, append([]string{"fe80::1"}, numbered("192.0.2.%d", 8)...)...)
+		addresses, _ := f.resolve(t.Context(), shop)
+		same(t, "addresses", fmt.Sprint(len(addresses), addresses[0]), "8 fe80::1")
+		f.lookup = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+			<-ctx.Done()
+			return nil, &net.DNSError{IsTimeout: true}
+		}
+		_, err := f.resolve(t.Context(), shop)
+		wantError(t, err, "the name can't be resolved")
+	})
+}
+
+func TestLookupAsksTheConfiguredServer(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			cancel()
+			conn.Close()
+		}
+	}()
+	_, err = lookup(ctx, listener.Addr().String(), "shop.test")
+	if ctx.Err() == nil {
+		t.Errorf("the server was not asked: %v", err)
 	}
 }

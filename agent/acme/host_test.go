@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -73,6 +75,7 @@ func TestErrorOfAnOrder(t *testing.T) {
 		"only the other": {func(f *fixture, _ *host) { f.a.fails, f.a.offers = always, []string{"tls-alpn-01"} }, 2, "the validation has failed"},
 		"none":           {func(f *fixture, _ *host) { f.a.offers = []string{"dns-01"} }, 2, "no solvers available"},
 		"expired":        {func(f *fixture, _ *host) { f.a.validity = -time.Hour }, 1, "check the clocks"},
+		"no profiles":    {func(f *fixture, _ *host) { f.config.Profile = "shortlived" }, 0, "profile"},
 		"accounts lost":  {func(f *fixture, _ *host) { f.a.forgot = 5 }, 2, "accountDoesNotExist"},
 		"last validation": {func(f *fixture, h *host) {
 			f.a.fails = always
@@ -216,16 +219,30 @@ func TestAdviceOfTheServer(t *testing.T) {
 			same(t, "queries once it is due", f.a.count("advice"), test.queries)
 		})
 	}
+	inTerm(t, "a server without advice", func(t *testing.T, f *fixture) {
+		f.http = transportFunc(func(*http.Request) (*http.Response, error) {
+			w := httptest.NewRecorder()
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteString(`{"newOrder":"https://ca.test/new"}`)
+			return w.Result(), nil
+		})
+		h := f.add(shop, spec.OriginListed)
+		f.issue(shop, 0, 90*day)
+		f.putFiles(h.key, map[kv.Key][]byte{".json": []byte(`{"issuer_data":{}}`)})
+		same(t, "due", h.untilDue(t.Context()), 60*day)
+		same(t, "warnings", f.logs.count("WARN"), 0)
+	})
 	for retryAfter, want := range map[string]time.Duration{"": 6 * time.Hour, "86400": day} {
 		inTerm(t, "refused "+retryAfter, func(t *testing.T, f *fixture) {
 			h, leaf := f.add(shop, spec.OriginListed), f.issue(shop, 0, 90*day).TLS.Leaf
 			f.a.refusals["advice"] = refusal{status: 403, retryAfter: retryAfter}
 			h.query(t.Context(), leaf)
 			same(t, "next query", time.Until(h.nextQuery).Round(time.Hour), want)
+			same(t, "warnings", f.logs.count("doesn't say when to renew"), 1)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			h.query(ctx, leaf)
-			same(t, "warnings", f.logs.count("doesn't say when to renew"), 1)
+			same(t, "warnings after an interruption", f.logs.count("doesn't say when to renew"), 1)
 			same(t, "queries in progress", len(f.queries), 0)
 		})
 	}
@@ -240,7 +257,8 @@ func TestAccount(t *testing.T) {
 		users := kv.Key(serversPrefix + "/" + f.authority + "/users/")
 		f.config.Email = ""
 		same(t, "the first key", f.accountKey(f.view()), users+"default/default")
-		f.config.Email, f.config.KeyID, f.config.MACKey = " Ops@example.com", "id", "a2V5"
+		f.config.Email = " Ops@example.com"
+		f.config.KeyID, f.config.MACKey = "id", "a2V5"
 		first, err := openAccount(f)
 		wantError(t, err, "")
 		same(t, "contact", first.Contact, []string{"mailto:ops@example.com"})

@@ -78,7 +78,7 @@ func TestReservations(t *testing.T) {
 		same(t, "record", f.recordOf(shop), record{Problem: Problem{shop, "refused", in(0)}, Retry: time.Minute, Paid: true})
 		f.end()
 		h.keep(canceled(), nil)
-		same(t, "the next leader needs not pay", f.recordOf(shop).Paid, true)
+		same(t, "the next leader need not pay", f.recordOf(shop).Paid, true)
 		f.l.commit(kv.Delete(problemKey(shop)))
 		h.save(nil)
 		same(t, "refund without a record", f.names(budgetsPrefix), "")
@@ -101,7 +101,8 @@ func TestReservations(t *testing.T) {
 
 func TestQueueAdmitsByPriority(t *testing.T) {
 	inTerm(t, "steps", func(t *testing.T, f *fixture) {
-		renewal, own, tenant := f.add("a", spec.OriginTenant), f.add("b", spec.OriginListed), f.add("c", spec.OriginTenant)
+		renewal := f.add("a", spec.OriginTenant)
+		own, tenant := f.add("b", spec.OriginListed), f.add("c", spec.OriginTenant)
 		renewal.pair.Certificate = f.issue("a", 0, day)
 		first, _ := f.orders.enter(t.Context(), ofRetries)
 		gone, ok := f.orders.enter(canceled(), ofRequests)
@@ -173,9 +174,9 @@ func TestErrorsOfRequests(t *testing.T) {
 		f.http = transportFunc(func(*http.Request) (*http.Response, error) { return &http.Response{StatusCode: 400}, nil })
 		send(t.Context(), m) // it creates no order, and so pays for the next request
 		f.http = transportFunc(func(*http.Request) (*http.Response, error) { return nil, errors.New("reset") })
-		for _, want := range []string{"reset", "reset", "reset", "reset, and the limit of orders"} {
+		for _, want := range []string{"reset", "reset", "reset", "reset, and " + errNoBudget.Error()} {
 			_, err := send(t.Context(), m)
-			wantError(t, err, want)
+			same(t, "error", fmt.Sprint(err), want)
 		}
 	})
 	inTerm(t, "a limit of the account without Retry-After", func(t *testing.T, _ *fixture) {

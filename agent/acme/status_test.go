@@ -70,6 +70,8 @@ func TestStatesOfAHost(t *testing.T) {
 			{Host: "other.test", Origin: spec.OriginListed, State: HostOrdered},
 			{Host: shop, Origin: spec.OriginListener, State: HostServed, NotAfter: in(week)},
 		})
+		f.add("without.test", spec.OriginListener)
+		f.config.SkipCovered = true
 		f.add(shop, spec.OriginRoute)
 		same(t, "as the host of a route", f.Hosts()[1], HostStatus{Host: shop, Origin: spec.OriginRoute, State: HostOrdered})
 	})
@@ -118,7 +120,7 @@ func TestOnlyTheCurrentChallengeIsAnswered(t *testing.T) {
 		same(t, "another type", f.TLSAnswer(shop) == nil, true)
 		c.Type = "tls-alpn-01"
 		wantError(t, storeSolver{h}.Present(t.Context(), c), "")
-		same(t, "names", f.TLSAnswer(shop) != nil && f.HTTPAnswer(shop, "token") == "", true)
+		same(t, "only TLS is answered", f.TLSAnswer(shop) != nil && f.HTTPAnswer(shop, "token") == "", true)
 
 		data, _ := json.Marshal(c)
 		f.putFiles(challengeKey(f.authority, shop), map[kv.Key][]byte{"": append([]byte(`{"url":1,`), data[1:]...)})
