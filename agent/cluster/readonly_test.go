@@ -1,9 +1,15 @@
 package cluster
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"grapevine/agent/identity"
+	"grapevine/internal/peer"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -15,4 +21,100 @@ func TestReadOnlyEdgeCantHideItsRole(t *testing.T) {
 			t.Errorf("incarnation %#x: %v", incarnation, err)
 		}
 	}
+}
+
+func TestKeysThatAReadOnlyEdgeMayOwn(t *testing.T) {
+	const ( // how many of the two roles may own the key
+		none = iota
+		announcing
+		all
+	)
+	for key, want := range map[kv.Key]int{
+		"nodes/a": all, "nodes/files/a": all, "health/x/a": all, "shares/x/a": all,
+		"instances/x/1": announcing, "tunnels/x/a": announcing, "nodes/endpoints/x/digest/a/1": announcing,
+		"nodes/b": none, "health/x/b": none, "tunnels/x/b": none, "purges/a": none, "x/a/1": none,
+		"nodes/endpoints/x/digest/b/1": none, "nodes/endpoints/x/digest/a": none,
+	} {
+		got := 0
+		for _, role := range []identity.Role{identity.ReadOnlyEdge, identity.AnnouncingEdge} {
+			if checkReadOnlyKey("a", role, "gateway/"+key) == nil {
+				got++
+			}
+		}
+		if got != want {
+			t.Errorf("%s: %d roles may own it, want %d", key, got, want)
+		}
+	}
+	for facts, valid := range map[string]bool{`{}`: true, `{"allowAnnounce":true}`: false, `[]`: false} {
+		change := kv.OwnerChange{Owner: "a", Incarnation: 1 << 48, Ops: []kv.OwnerOp{{Key: nodePrefix + "a", Value: []byte(facts)}}}
+		from := identity.Peer{Node: "a", Role: identity.ReadOnlyEdge}
+		expect(t, checkReadOnlyChange(from, change) == nil, valid)
+		change.Ops[0].Deleted = true
+		must(t, checkReadOnlyChange(from, change))
+		from.Node = "b"
+		testutil.ErrorContains(t, checkReadOnlyChange(from, change), "belongs to node a")
+	}
+}
+
+func TestRightsOfEachRole(t *testing.T) {
+	simulate(t, "voter edge readonly announcing", func(t *testing.T, s *simulation) {
+		a, b := s.a, s.b
+		c, d := s.c, s.d
+		expect(t, []bool{b.n.MayAnnounce(), c.n.MayAnnounce(), d.n.MayAnnounce()}, []bool{true, false, true})
+		testutil.ErrorContains(t, c.own.Put("gateway/instances/x/1", []byte("{}")), "don't accept it from a read-only edge")
+		for _, tt := range []struct {
+			from, to *testNode
+			asked    bool
+		}{{a, b, true}, {a, c, false}, {d, c, false}, {c, c, true}} {
+			expect(t, errorOf(callHead.Do(t.Context(), tt.from.client, tt.to.address(), peer.None{})) == nil, tt.asked)
+		}
+
+		echo := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Set-Cookie", "set")
+			w.Header().Set("Location", "elsewhere")
+			fmt.Fprintf(w, "got %s%s;", r.Header.Get("Authorization"), r.Header.Get("Cookie"))
+		})
+		for _, n := range s.nodes {
+			n.n.router.Handle(apiPrefix, n.guardAPI(echo))
+		}
+		forward := func(from, to *testNode, request string) string {
+			method, path, _ := strings.Cut(request, " ")
+			w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, nil)
+			r.Header = http.Header{"Authorization": {"A"}, "Cookie": {"C"}}
+			handler, err := from.n.Ask(to.name)
+			must(t, err)
+			handler.ServeHTTP(w, r)
+			return fmt.Sprint(w.Code, " ", w.Body, w.Header()["Set-Cookie"], w.Header()["Location"], w.Header()["Content-Security-Policy"])
+		}
+		expect(t, forward(a, b, "POST /v1/x"), "200 got AC; [set] [elsewhere] []")
+		expect(t, forward(a, c, "POST /v1/x"), "200 got ; [] [] [sandbox]")
+		testutil.Contains(t, forward(b, a, "GET /v1/x"), "200 got")
+		refused := forward(b, a, "POST /v1/x")
+		expect(t, []bool{strings.Contains(refused, "node b is an edge"), strings.Contains(refused, "got AC")}, []bool{true, false})
+		testutil.Contains(t, forward(c, a, "GET /v1/x"), "read-only")
+		a.n.router.Complete.Store(false)
+		testutil.Contains(t, forward(b, a, "GET /node/later"), "is starting")
+		testutil.Contains(t, forward(c, a, "GET /later"), "404 ")
+		testutil.ErrorContains(t, errorOf(a.n.Ask("z")), "z")
+
+		refusal := func(node string, role identity.Role, level int) string {
+			return fmt.Sprint(a.checkJoin(&identity.JoinRequest{Node: node, Role: role, Level: level}))
+		}
+		expect(t, refusal(c.node, identity.ReadOnlyEdge, 3), "<nil>")
+		testutil.Contains(t, refusal(c.node, identity.Edge, 3), "can't become read-only, or stop being so")
+		testutil.Contains(t, refusal("new", identity.Edge, 2), "first remove nodes c, d")
+		b.claim(NodeFacts{Level: 2})
+		expect(t, refusal("new", identity.Edge, 3), "<nil>")
+		testutil.Contains(t, refusal("new", identity.ReadOnlyEdge, 3), "node b () has 2")
+
+		plane := &restrictedPlane{Plane: a.plane(), m: a.member, from: c.id.Self()}
+		foreign := kv.AppendOwnerChange(nil, kv.OwnerChange{Owner: "x", Incarnation: 1 << 20, Seq: 1})
+		fresh, _, err := plane.Apply([][]byte{foreign, foreign})
+		expect(t, []any{len(fresh), err, a.log.Count("that it may not make")}, []any{0, nil, 1})
+		testutil.ErrorContains(t, errorOf2(plane.Apply([][]byte{{1}})), "")
+		plane.from.Node = a.node
+		testutil.ErrorContains(t, errorOf2(plane.Apply(nil)), "has this node's id")
+		b.stop()
+		testutil.Contains(t, forward(a, b, "POST /v1/x"), `node \"b\": can't be reached`)
+	})
 }

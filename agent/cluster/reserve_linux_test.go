@@ -58,3 +58,15 @@ func TestReserve(t *testing.T) {
 type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) { return len(b), nil }
+
+func TestReserveGetsItsFullSize(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, reserveFile)
+	must(t, makeReserve(dir, 0, 0))
+	expect(t, exists(path), false)
+	must(t, os.WriteFile(path, []byte("short"), 0o600))
+	must(t, makeReserve(dir, 1600, 600))
+	info, err := os.Stat(path)
+	must(t, err)
+	expect(t, info.Size(), 100)
+}

@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"grapevine/agent/api"
+	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
+)
+
+func TestErrorsOfCallsKeepTheirTypes(t *testing.T) {
+	cause := errors.New("cause")
+	for sent, answer := range map[error]bool{
+		&errNotLeader{leaderResponse{Node: "a", Term: 2}}:                      false,
+		&api.UnreachableError{Node: "a", Err: cause}:                           false,
+		&api.NotFoundError{What: "node", Name: "a", Among: []string{"b"}}:      true,
+		&api.RefusedError{Reason: "no"}:                                        true,
+		&api.NoQuorumError{Leader: "a", Voters: 3, Unreachable: []string{"b"}}: true,
+		&api.UnknownOutcomeError{Err: cause}:                                   true,
+		&callError{"other"}:                                                    true,
+	} {
+		w := httptest.NewRecorder()
+		writeFailure(w, sent)
+		got := readFailure(w.Code, w.Body.Bytes())
+		expect(t, []any{got, isAnswer(got), w.Header().Get("Content-Type")}, []any{sent, answer, "application/json"})
+	}
+	testutil.ErrorContains(t, readFailure(http.StatusConflict, []byte("text")), "status 409: text")
+	testutil.ErrorContains(t, readFailure(http.StatusNotFound, []byte("{}")), "status 404")
+}
+
+func TestErrorsOfTheLeadersCheckKeepTheirTypes(t *testing.T) {
+	fault := spec.Fault{Key: "k", Problem: "bad"}
+	full := &api.StoreFullError{Size: 2, Limit: 1, Node: "a"}
+	for _, tt := range [][2]error{{fault, spec.Faults{fault}}, {spec.Faults{fault, fault}, spec.Faults{fault, fault}}, {full, full}} {
+		kind, detail, sent := errorCodec{}.EncodeError(fmt.Errorf("check: %w", tt[0]))
+		got, received := errorCodec{}.DecodeError(kind, detail)
+		expect(t, []any{got, sent, received}, []any{tt[1], true, true})
+	}
+	_, _, sent := errorCodec{}.EncodeError(errors.New("other"))
+	expect(t, sent, false)
+	for _, tt := range [][2]string{{"later", "[{}]"}, {kindFaults, "[]"}, {kindFaults, "[{},1]"}, {kindFull, "1"}} {
+		_, received := errorCodec{}.DecodeError(tt[0], []byte(tt[1]))
+		expect(t, received, false)
+	}
+}
