@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
+	"grapevine/agent/identity"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv/gossip"
 )
@@ -118,6 +120,10 @@ func TestWrongDateOfASoleVoterIsNotFollowed(t *testing.T) {
 		testutil.ErrorContains(t, b.n.SyncClock(within(t, time.Second)), "nothing was changed: no voter")
 		time.AfterFunc(time.Second, func() { a.restore(callClock) })
 		must(t, b.n.SyncClock(t.Context()))
+
+		b.n.o.Clock.Set(a.id.Expires().Add(time.Hour))
+		testutil.ErrorContains(t, b.probeStream(t.Context(), identity.ProtocolPeer, probeTarget{Node: a.node, Address: a.address()}), "expired")
+		testutil.Contains(t, strings.Join(b.clockAlarms(), "\n"), "can't connect to node a, whose certificate is valid from")
 	})
 }
 

@@ -71,3 +71,12 @@ func TestDriftSkipsRareRevisions(t *testing.T) {
 		t.Errorf("%v allocations for a thousand revisions, want at most 100", allocs)
 	}
 }
+
+func TestDriftKeepsOnlyTheLatestRevisions(t *testing.T) {
+	var d drift
+	for rev := range uint64(100) {
+		d.remember([]driftReport{{driftGroup{rev: kv.Rev{Rev: rev}}, "a", "1", false}})
+	}
+	expect(t, len(d.hashes), driftGroups+1)
+	expect(t, d.hashes[driftGroup{rev: kv.Rev{Rev: 99 - driftGroups}}]["a"], "1")
+}

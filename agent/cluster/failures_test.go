@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
+	"grapevine/kv/consensus"
 )
 
 func TestErrorsOfCallsKeepTheirTypes(t *testing.T) {
@@ -46,4 +47,19 @@ func TestErrorsOfTheLeadersCheckKeepTheirTypes(t *testing.T) {
 		_, received := errorCodec{}.DecodeError(tt[0], []byte(tt[1]))
 		expect(t, received, false)
 	}
+}
+
+func TestErrorsOfRaftBecomeThoseOfTheAPI(t *testing.T) {
+	m := &member{roster: newRoster("a", nil), links: new(links)}
+	cause := errors.New("cause")
+	for err, want := range map[error]error{
+		&consensus.UnknownError{Err: cause}:    &api.UnknownOutcomeError{Err: cause},
+		&consensus.RefusedError{Message: "no"}: &api.RefusedError{Reason: "no"},
+		consensus.ErrClosed:                    &api.NotReadyError{Reason: "this node is stopping"},
+		cause:                                  cause,
+	} {
+		expect(t, m.told(err), want)
+	}
+	m.links.found.Store(&findings{detour: detour{leader: "b", via: "c"}})
+	testutil.ErrorContains(t, m.told(&consensus.UnknownError{Err: cause}), "can't reach the leader b; node c can")
 }

@@ -50,8 +50,9 @@ func TestReceiptNamesTheNodesThatLackARevision(t *testing.T) {
 		await := func(n *testNode, share api.Share) api.Receipt { return n.n.Await(within(t, time.Second), rev, share) }
 		a.n.Served(rev, "same")
 		time.AfterFunc(100*time.Millisecond, func() { b.n.Served(rev, "same") })
-		time.AfterFunc(300*time.Millisecond, func() { a.n.Served(rev, "same") })
+		time.AfterFunc(300*time.Millisecond, func() { a.n.Served(rev.Next(), "same") })
 		expect(t, await(b, 100), api.Receipt{Nodes: 2, Of: 3, Took: 900 * time.Millisecond, Slowest: "b", Missing: []string{"c"}})
+		a.n.Served(rev, "same")
 		expect(t, await(a, 66).Took, 0)
 		a.hangUp(callAwait)
 		receipt := await(c, 100)
@@ -63,7 +64,7 @@ func TestReceiptNamesTheNodesThatLackARevision(t *testing.T) {
 		testutil.Contains(t, driftAlarm(a.list()), "configuration of c differs", "--node c")
 		c.n.ServedCanary(rev, "other")
 		pass(time.Second)
-		a.n.Served(kv.Rev{Epoch: rev.Epoch, Rev: rev.Rev + 1}, "same")
+		a.n.Served(rev.Next(), "same")
 		expect(t, driftAlarm(a.list()), "")
 
 		c.stop()

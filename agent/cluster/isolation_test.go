@@ -31,3 +31,30 @@ func TestMemberThatDiesDuringProbeCountsOnce(t *testing.T) {
 		t.Errorf("got %d recent members, want 4", got)
 	}
 }
+
+func TestRecentMembersSurviveARestart(t *testing.T) {
+	store, err := kv.Open(kv.Options{})
+	must(t, err)
+	now := time.Now()
+	for _, owner := range []kv.OwnerID{"gone", "missing", "settled", "self"} {
+		addOwner(t, store, owner, kv.Key(nodePrefix+owner), "{}")
+		store.SetOwner(owner, kv.OwnerOrphaned)
+	}
+	start := func() *owners {
+		o := &owners{store: store, self: "self", recent: map[kv.OwnerID]recentMember{}, settled: map[kv.OwnerID]time.Time{}}
+		o.loadRecent(now)
+		return o
+	}
+	o := start() // as after an upgrade, without a stored list
+	expect(t, len(o.recent), 3)
+	must(t, o.saveRecent())
+	delete(o.recent, "gone")
+	o.settled["settled"] = now
+	must(t, o.saveRecent())
+	o = start()
+	expect(t, o.recent, map[kv.OwnerID]recentMember{"missing": {lost: now}, "settled": {lost: now}})
+	expect(t, o.settled, map[kv.OwnerID]time.Time{"settled": now})
+	expect(t, store.Owners()[0].State, kv.OwnerHidden)
+	o.noteRecent("settled", presentNow, now)
+	expect(t, o.settled, nil)
+}

@@ -220,6 +220,7 @@ func TestRingFromAnotherNodeCountsUntilTheStoreHasIt(t *testing.T) {
 
 		r.note(use.Keys[:1]) // as after an attempt that failed halfway
 		must(t, r.apply(t.Context(), nil))
+		expect(t, state(), "use 2 false")
 		r.note([][]byte{use.Keys[1], use.Keys[0]})
 		must(t, r.apply(t.Context(), nil))
 		expect(t, r.response().Has, []string{add.Keys[1].ID, add.Keys[0].ID})
@@ -243,6 +244,12 @@ func TestNodeThatMissedARotationAsksTheMissingMembers(t *testing.T) {
 			s.advance(a)
 		}
 		s.network.Heal()
+		a.respond(callHead, b.head())
+		b.reachMissing(t.Context())
+		expect(t, b.n.Behind(), false)
+		a.respond(callHead, headResponse{Epoch: a.rev().Epoch, Rev: a.rev().Rev + 1})
+		b.reachMissing(t.Context())
+		expect(t, b.n.Behind(), true)
 		a.respond(callKeys, keysResponse{})
 		b.keyring.askMissing(t.Context())
 		a.respond(callKeys, keysResponse{Ring: []byte("{}")})

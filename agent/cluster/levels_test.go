@@ -134,6 +134,8 @@ func TestWritesNeedTheLevelOfTheirParts(t *testing.T) {
 		expect(t, errors.As(b.readableByVoters(t.Context(), both), new(*api.NoQuorumError)), true)
 		a.claim(NodeFacts{Level: 3})
 		must(t, b.awaitReadOnlyLevel(t.Context()))
+		addOwner(t, b.store, "dead", nodePrefix+"dead", `{"level":1}`)
+		expect(t, b.lowestLevel(), 1)
 	})
 	expect(t, nameNodes([]string{"e", "d", "c", "b", "a"}), "nodes a, b, c, d, e")
 }

@@ -97,6 +97,12 @@ func TestRightsOfEachRole(t *testing.T) {
 		testutil.Contains(t, forward(c, a, "GET /later"), "404 ")
 		testutil.ErrorContains(t, errorOf(a.n.Ask("z")), "z")
 
+		c.claim(NodeFacts{Role: "voter", MaxStoreSize: 1})
+		expect(t, a.n.facts().of[c.node], NodeFacts{Name: "c", Role: "edge", Level: FeatureLevel})
+		for _, op := range []kv.Op{kv.Put("cluster/x", []byte("1")), kv.DeleteRange("cluster/")} {
+			testutil.ErrorContains(t, errorOf(b.n.Propose(t.Context(), kv.Txn{Else: []kv.Op{op}})), "only voters may write this key")
+		}
+
 		refusal := func(node string, role identity.Role, level int) string {
 			return fmt.Sprint(a.checkJoin(&identity.JoinRequest{Node: node, Role: role, Level: level}))
 		}

@@ -105,6 +105,8 @@ func TestEachChangeOfTheSpaceIsLoggedOnce(t *testing.T) {
 		free.Store(600)
 		logged(1, 0, 0, 0, 0)
 		free.Store(399)
+		pass(time.Second)
+		expect(t, b.n.facts().of[b.node].DiskFull, true)
 		logged(1, 1, 0, 0, 0)
 		expect(t, s.a.n.facts().of[b.node].DiskFull, true)
 		s.a.claim(NodeFacts{MaxStoreSize: 1})

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"errors"
+	"net"
 	"net/netip"
 	"testing"
 	"time"
@@ -86,6 +88,25 @@ func TestExpiringCertificateRaisesAnAlarm(t *testing.T) {
 		alarm(-time.Hour, true)
 		testutil.ErrorContains(t, errorOf(a.askToRenew(t.Context(), nil)), "without a join token")
 		testutil.Contains(t, a.certificateAlarmText(), "the last attempt: the node was started without")
+
+		// A silent seed must not use up the time of every attempt.
+		token, _, _ := a.id.Cluster().NewToken(identity.TokenOptions{Role: identity.Voter, Seeds: []string{"10.0.0.8:1", "10.0.0.9:1"}, Now: a.n.o.Clock.Now()})
+		a.n.o.Join = &Join{Token: token}
+		first := map[string]bool{}
+		a.n.o.Port.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			if ctx.Err() == nil {
+				first[address] = true
+			}
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		for range 64 {
+			_, _ = a.askWithToken(within(t, time.Millisecond))
+		}
+		expect(t, len(first), 2)
+		another := &Join{Token: identity.Token{Role: identity.Edge}, Seeds: []string{"seed"}}
+		expect(t, []bool{a.n.o.Join.leadsTo(a.id), new(Join).leadsTo(a.id), another.leadsTo(a.id)}, []bool{true, true, false})
+		expect(t, another.seeds(), []string{"seed"})
 	})
 }
 
