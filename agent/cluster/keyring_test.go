@@ -118,12 +118,14 @@ func TestRotationSurvivesAConcurrentOne(t *testing.T) {
 		r := s.a.keyring
 		r.order = interrupted{s.a.n, func(kv.Txn) error { return errors.New("no quorum") }}
 		testutil.ErrorContains(t, errorOf(r.rotate(t.Context(), nil, "")), "no quorum")
-		for _, want := range []uint64{2, 2} { // without a stored ring, and with one
+		for _, key := range []kv.Key{"cluster/first", "cluster/second"} { // without a stored ring, and with one
 			r.order = interrupted{s.a.n, func(kv.Txn) error {
 				r.order = s.a.n
 				return errorOf(r.rotate(t.Context(), nil, ""))
 			}}
-			expect(t, s.rotate(), want)
+			generation, err := r.rotate(t.Context(), []kv.Op{kv.Put(key, []byte("1"))}, "")
+			_, written := s.a.store.View().Get(key)
+			expect(t, []any{generation, err, written}, []any{uint64(2), nil, true})
 		}
 	})
 }

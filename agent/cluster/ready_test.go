@@ -52,6 +52,8 @@ func TestStartingNodeWaitsForAnnouncedInstances(t *testing.T) {
 			expect(t, timed(func() { b.awaitInstances(t.Context()) }), want)
 			expect(t, b.log.Count("may not have arrived"), warnings)
 		}
+		marks, err := b.askInstances(t.Context())
+		expect(t, []any{marks != nil, err}, []any{true, nil})
 		mark := addOwner(t, b.store, "x", "gateway/instances/route/1", "{}")
 		awaited := func(mark kv.OwnerMark) {
 			a.respond(callOwner, ownerResponse{Instances: map[kv.OwnerID]kv.OwnerMark{"x": mark, kv.OwnerID(b.node): {Incarnation: 1 << 40}}})
@@ -121,8 +123,14 @@ func TestRecentMembersThatOthersHaveDroppedAreForgotten(t *testing.T) {
 		b.forgetGone(t.Context(), s.a.node)
 		expect(t, len(b.recent), 3)
 
-		absent, _ := s.b.n.AbsentGateways()
+		b.recent[kv.OwnerID(s.a.node)] = recentMember{met: true}
+		missing, unmet := b.missing()
+		expect(t, []int{len(missing), len(unmet)}, []int{3, 2})
+		absent, cutOff := s.b.n.AbsentGateways()
+		expect(t, cutOff, true)
 		expect(t, nodeNames(absent), []string{"met", "recent", "shown"})
+		_, cutOff = s.a.n.AbsentGateways() // two nodes live, and one is missing
+		expect(t, cutOff, false)
 		for _, frozen := range []bool{false, true, true, false} {
 			b.freeze(frozen)
 			expect(t, b.counts.Frozen, frozen)

@@ -44,7 +44,8 @@ func TestJoinTokens(t *testing.T) {
 		for _, node := range []string{"y", "z"} {
 			go func() { refused <- b.n.Read(ctx) != nil || a.useToken(ctx, token.ID, node, key) != nil }()
 		}
-		expect(t, <-refused != <-refused, true)
+		first, second := <-refused, <-refused
+		expect(t, first, !second)
 		tokens, err := a.n.Tokens(ctx)
 		must(t, err)
 		expect(t, []any{len(tokens), tokens[0].ID, tokens[0].Used}, []any{4, token.ID, 2})
