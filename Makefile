@@ -107,7 +107,7 @@ race: programs ## make test with the race detector, which needs gcc; RACE_SKIP= 
 
 # These packages spend long in fake time. The race detector runs only their short form, on one processor: in
 # Go 1.26, it can crash if two threads fire timers of one synctest bubble at the same time.
-FAKE_TIME = ./kv/consensus ./kv/gossip ./agent/agenttest ./agent/acme
+FAKE_TIME = ./kv/consensus ./kv/gossip ./agent/agenttest ./agent/acme ./agent/cluster ./gateway/internal/httpcache ./internal/feature/usage ./internal/feature/queue
 
 # The others have no longer form, and are in make race as a whole.
 HAS_LONG = grep -rl GRAPEVINE_LONG --include='*_test.go' . | xargs -n1 dirname | sort -u
