@@ -145,6 +145,7 @@ func (r *keyring) keep(ctx context.Context) {
 	pause := sleep.Backoff{Least: keyringRetry, Most: mostKeyringRetry}
 	for {
 		changed := r.store.Changed()
+		_, before, _ := r.stored()
 		wait := keyringEvery/2 + rand.N(keyringEvery)
 		if err := errors.Join(r.apply(ctx, nil), r.forget()); err != nil {
 			r.log.Warn("can't update the gossip keys", "err", err)
@@ -152,16 +153,15 @@ func (r *keyring) keep(ctx context.Context) {
 		} else {
 			pause.Reset()
 		}
-		if !r.await(ctx, changed, wait) {
+		if !r.await(ctx, changed, before.ModRev, wait) {
 			return
 		}
 	}
 }
 
-// await waits until the ring in the store has changed or the time is over. In the latter case it may contact
-// missing members. It returns false when ctx is done.
-func (r *keyring) await(ctx context.Context, changed <-chan struct{}, wait time.Duration) bool {
-	_, before, _ := r.stored()
+// await waits until the ring in the store no longer has the revision before, or the time is over. In the latter case it may
+// contact missing members. It returns false when ctx is done.
+func (r *keyring) await(ctx context.Context, changed <-chan struct{}, before kv.Rev, wait time.Duration) bool {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for {
@@ -171,7 +171,7 @@ func (r *keyring) await(ctx context.Context, changed <-chan struct{}, wait time.
 			return ctx.Err() == nil
 		case <-changed:
 			changed = r.store.Changed()
-			if _, now, _ := r.stored(); now.ModRev != before.ModRev {
+			if _, now, _ := r.stored(); now.ModRev != before {
 				return true
 			}
 		case <-ctx.Done():

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"testing"
 	"time"
 
@@ -336,5 +337,25 @@ func TestKeyOfStoredSecretsIsKept(t *testing.T) {
 		expect(t, s.advance(), "1 done")
 		s.advance(a)
 		expect(t, len(a.id.GossipKeys()), 1)
+	})
+}
+
+func TestPhaseThatBeginsWhileAnEdgeAsksForKeysIsAppliedAtOnce(t *testing.T) {
+	simulate(t, "voter edge", func(t *testing.T, s *simulation) {
+		a, b := s.a, s.b
+		s.rotate()
+		ring, _, _ := a.keyring.stored()
+		keys, _, _ := a.id.RingKeys(ring, nil)
+		answer := make(chan struct{})
+		a.fake(callKeys, func(w http.ResponseWriter, _ *http.Request) {
+			<-answer
+			_, _ = w.Write(encoded(keysResponse{Keys: keys}))
+		})
+		b.resume(b.keyring.keep)
+		next, _ := a.id.Authority().EncodeRing(ring.Advance())
+		s.write(kv.Put(identity.RingKey, next))
+		close(answer)
+		pass(0)
+		expect(t, b.keyring.response().Uses, ring.Keys[1].ID)
 	})
 }
