@@ -22,7 +22,11 @@ import (
 func (s *logStore) checkEntries() error {
 	return s.db.View(func(tx *bolt.Tx) error {
 		defer s.mapped.Forget(tx)
-		return tx.Bucket(bucketLog).ForEach(func(key, record []byte) error {
+		logs := tx.Bucket(bucketLog)
+		if logs == nil { // readBounds reports it
+			return nil
+		}
+		return logs.ForEach(func(key, record []byte) error {
 			s.mapped.Used(tx, len(record))
 			if newer := newerRecord(record); newer != nil && isSound(key, record) {
 				newer.What = fmt.Sprintf("%s %d", newer.What, binary.BigEndian.Uint64(key))
