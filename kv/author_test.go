@@ -7,6 +7,8 @@ func TestAuthorOf(t *testing.T) {
 		{"ann", "edge-1", "ann on edge-1"},
 		{"ann", "", "ann"},
 		{"", "edge-1", ""},
+		{"ann on her laptop", "", "ann on her laptop"},
+		{" on call", "", " on call"},
 		{"tcp:10.0.0.1 (unverified: ann)", "edge-1", "tcp:10.0.0.1 (unverified: ann) on edge-1"},
 	} {
 		if got := ByOn(row.author, row.node); got != row.by {
