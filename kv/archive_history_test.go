@@ -49,6 +49,9 @@ func TestArchiveHistoryContinuesWithTheStoresHistory(t *testing.T) {
 	} {
 		wantText(t, test.since.String(), summary(s.Archive().History(test.prefix, test.since)), test.want)
 	}
+	if got := len(s.now.Load().archive.changes); got != 4 {
+		t.Errorf("%d changes count towards the archive's limit; want only the 4 of selected entries", got)
+	}
 	_, err := s.Archive().At(Rev{1, 7})
 	wantError(t, "At", err, ErrFuture)
 	for rev := range uint64(6) {
@@ -127,6 +130,15 @@ func TestDamagedArchiveIsNamed(t *testing.T) {
 		wantText(t, "Open", err, test.want)
 		if !errors.As(err, new(*CorruptError)) && !strings.Contains(test.want, "newer") {
 			t.Errorf("got %v; want a *CorruptError", err)
+		}
+	}
+}
+
+func TestArchiveHoldsExactlyItsLimitOfBytes(t *testing.T) {
+	for bytes, want := range map[int64]int{archiveBytes - stepOverhead: 2, archiveBytes - stepOverhead + 1: 1} {
+		a := archive{changes: []archivedChange{{step: new(step)}}, bytes: bytes}
+		if got := len(a.with(archivedChange{step: new(step)}).changes); got != want {
+			t.Errorf("after %d bytes: %d changes; want %d", bytes, got, want)
 		}
 	}
 }

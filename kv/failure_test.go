@@ -349,3 +349,13 @@ func TestFileIsRewrittenOnlyIfHalfOfItIsFree(t *testing.T) {
 		u.wantSaved(1)
 	}
 }
+
+func TestRequestWithinTheHistoryIsRejected(t *testing.T) {
+	u := newUnreliable(t, Options{})
+	put(t, u.Store, "a", nil)
+	noError(t, u.disk.update(func(tx *bolt.Tx, sb *superblock) error {
+		return saveRequest(tx.Bucket(bucketRequests), sb, &request{id: "id", result: Result{Rev: u.View().Rev()}})
+	}), u.Close())
+	_, err := Open(u.options)
+	wantText(t, "Open", err, "is not from before the history")
+}

@@ -47,3 +47,10 @@ func TestOverlay(t *testing.T) {
 		}
 	}
 }
+
+func TestNilOverlayIsEmpty(t *testing.T) {
+	var none *kv.Overlay
+	if view := (kv.View{}); none.Has("a") || none.Keys() != nil || !view.With(none).Is(view) {
+		t.Error("a nil overlay has an effect")
+	}
+}

@@ -3,6 +3,7 @@ package certs
 import (
 	"bytes"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
 	"slices"
 	"strings"
@@ -36,6 +37,8 @@ func TestBestChain(t *testing.T) {
 		{"only an expired intermediate", pairs{expired}, pairs{expired}, "get the current one"},
 		{"a cross-signed root", pairs{root, cross, middle}, pairs{middle, cross}, ""},
 		{"an expired cross-signed root", pairs{expiredCross, middle}, pairs{middle}, "it expired on"},
+		{"an expired cross-signed root, and the root", pairs{expiredCross, middle, root}, pairs{middle}, "it expired on"},
+		{"the longer of two intermediates", pairs{resign(middle, root, 30), middle}, pairs{middle}, "not part of the chain"},
 		{"a root that an expired one has cross-signed", pairs{resign(older, older, -1), cross, root, middle}, pairs{middle}, "not part of the chain"},
 		{"only one intermediate leads to a root", pairs{elsewhere, middle, root}, pairs{middle}, "not part of the chain"},
 		{"roots that sign each other", pairs{back, cross, middle}, pairs{middle, cross, back}, ""},
@@ -62,5 +65,28 @@ func TestBestChain(t *testing.T) {
 				t.Errorf("%s: got the notices %q, want %q", test.name, got, test.notice)
 			}
 		}
+	}
+}
+
+func TestChainPrefersTheIntermediateThatCameWithTheCertificate(t *testing.T) {
+	b := newTestChain(t)
+	longer := resign(b.middle.Pair, b.root.Pair, 900).CertPEM()
+	leaf := join(b.CertPEM(), b.KeyPEM())
+	for name, files := range map[string][]file{
+		"same file":      {{path: "a/a.pem", data: longer}, {path: "a/b.pem", data: join(leaf, b.middle.CertPEM())}},
+		"same directory": {{path: "a/a.pem", data: longer}, {path: "b/a.pem", data: b.middle.CertPEM()}, {path: "b/b.pem", data: leaf}},
+	} {
+		if got := match(files, "", nil).certs[0].TLS.Certificate; !bytes.Equal(got[1], b.middle.Cert.Raw) {
+			t.Errorf("%s: got the other intermediate", name)
+		}
+	}
+}
+
+func TestIssuerWithAnInsecureSignatureIsKept(t *testing.T) {
+	b := newTestChain(t)
+	b.Cert.SignatureAlgorithm = x509.MD5WithRSA
+	b.middle.Cert.PublicKey = new(rsa.PublicKey)
+	if !issued(b.middle.Cert, b.Cert) {
+		t.Error("the issuer is refused")
 	}
 }

@@ -43,8 +43,10 @@ func TestEachFileOfADirectoryIsAccountedFor(t *testing.T) {
 	type files = map[string][]byte
 	ca := certstest.NewAuthority(t, "Root")
 	both := func(p certstest.Pair) []byte { return join(p.CertPEM(), p.KeyPEM()) }
-	a, b, middle := ca.Issue(t, "a.example"), ca.Issue(t, "b.example"), ca.Authority(t, "Middle")
-	good, root, expired := both(a), ca.CertPEM(), resign(b, ca.Pair, -1).CertPEM()
+	a, b := ca.Issue(t, "a.example"), ca.Issue(t, "b.example")
+	middle := ca.Authority(t, "Middle")
+	good, root := both(a), ca.CertPEM()
+	expired := resign(b, ca.Pair, -1).CertPEM()
 	over := func(hosts ...string) certstest.Pair {
 		return ca.IssueWith(t, validity(-2*time.Hour, -time.Hour), hosts...)
 	}
@@ -53,6 +55,9 @@ func TestEachFileOfADirectoryIsAccountedFor(t *testing.T) {
 	host := &certstest.Authority{Pair: ca.IssueWith(t, asAuthority, "host.example")}
 	plain := &certstest.Authority{Pair: ca.IssueWith(t, commonName("Plain"))}
 	twin := ca.IssueWith(t, func(c *x509.Certificate) { c.NotBefore, c.NotAfter = a.Cert.NotBefore, a.Cert.NotAfter }, "a.example")
+	template := *a.Cert
+	template.SerialNumber = nil
+	reissued := must(x509.CreateCertificate(rand.Reader, &template, ca.Cert, a.Key.Public(), ca.Key))
 	lockedKey := block("ENCRYPTED PRIVATE KEY", nil, []byte("data"))
 	locked := must(pkcs12.Modern.WithIterations(2).Encode(a.Key, a.Cert, nil, "secret"))
 	const isRoot, served = "Root is a root certificate, of which clients use their own copy", "serve a.pem\n"
@@ -76,6 +81,7 @@ func TestEachFileOfADirectoryIsAccountedFor(t *testing.T) {
 		{files{"a.pem": good, "o.pem": both(over("a.example", "b.example"))}, served + "serve o.pem\nnotice o.pem: .*expired.*"},
 		{files{"a.pem": good, "o.pem": both(shorter)}, served + "serve o.pem"},
 		{files{"a.pem": good, "o.crt": shorter.CertPEM()}, served + "skip o.crt: .*replaced by the one in a.pem"},
+		{files{"a.pem": good, "b.crt": reissued}, served + "serve b.crt"},
 		{files{"a.pem": good, "o.crt": twin.CertPEM()}, served + "problem o.crt: .*no private key.*"},
 		{files{"a.pem": both(over("b.example")), "b.pem": good}, served + "serve b.pem\nnotice a.pem: .*expired.*"},
 		{files{"a.crt": a.CertPEM(), "b.crt": a.CertPEM()}, "problem a.crt: .*no private key.*"},

@@ -31,9 +31,10 @@ func TestWatcherMissesCertificatesOfItsPreviousRun(t *testing.T) {
 	} {
 		watch(t, func(w *watched) {
 			lost := w.path("all/lost.pem")
-			w.write("all/notes.md")
 			if test.others {
 				w.issue("all/a.pem", "a.example")
+			} else {
+				w.write("all/notes.md")
 			}
 			if test.content != nil {
 				w.write("all/lost.pem", test.content)
@@ -156,9 +157,36 @@ func TestWatcherLogsEachChangeOnce(t *testing.T) {
 		logs(map[string]int{inUse: 0, "stays in use until the new one is valid": 1})
 		w.rounds(13)
 		logs(map[string]int{inUse: 1, "ERROR": 0})
-		w.write("a.pem") // it is the first skipped file, and becomes a problem
+		w.write("a.pem")
+		if err := os.Remove(w.path("notes.md")); err != nil {
+			t.Fatal(err)
+		}
 		w.rounds(2)
-		logs(map[string]int{"ERROR": 1, skipped: 2})
+		logs(map[string]int{"ERROR": 1, skipped: 1})
 		w.serves(1, "a.example", "b.example")
+	})
+}
+
+func TestCertificateInUseIsNotMissedBecauseOfItsNeighbor(t *testing.T) {
+	watch(t, func(w *watched) {
+		a := w.ca.Issue(t, "a.example")
+		w.write("a.pem", a.CertPEM(), a.KeyPEM(), w.ca.Issue(t, "keyless.example").CertPEM())
+		w.Remember([]string{w.path("a.pem")}, nil)
+		use, _ := w.Prepare([]Location{{Directory: w.dir}})
+		use()
+		w.serves(1, "a.example")
+		if w.Lacks() {
+			t.Error("the certificate is in use, but is said to be lacking")
+		}
+	})
+}
+
+func TestDirectoryIsNoCertificateForAKeyFile(t *testing.T) {
+	watch(t, func(w *watched) {
+		use, _ := w.Prepare([]Location{{Cert: w.path("later"), Key: w.path("later.key")}})
+		use()
+		w.issue("later/a.pem", "a.example")
+		w.rounds(1)
+		w.serves(2)
 	})
 }
