@@ -142,7 +142,7 @@ func (c *candidates) look(ctx context.Context, members []gossip.Member, again fu
 func (c *candidates) note(node string, alive bool) sighting {
 	s, known := c.seen[node]
 	if !known || s.alive != alive {
-		s = sighting{alive: alive, since: time.Now(), couldVote: !alive && s.server != ""}
+		s = sighting{alive: alive, since: time.Now(), couldVote: s.server != ""}
 		c.seen[node] = s
 	}
 	return s
