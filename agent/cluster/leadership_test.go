@@ -137,8 +137,9 @@ func TestEdgeAsksTheVotersForTheLeader(t *testing.T) {
 		}
 		l.epochs.keep(nil)
 		expect(t, asked(func() { l.ask(ctx) }), []int{1, 1, 1})
+		l.epochs.note("gone", leader.Epoch)
 		again := asked(func() { l.ask(ctx) })
-		expect(t, again[0]+again[1]+again[2], 1)
+		expect(t, []int{again[0] + again[1] + again[2], len(l.epochs.of)}, []int{1, 3})
 		s.b.lead.ask(ctx)
 		expect(t, asked(func() { s.b.lead.ask(ctx) }), []int{0, 0, 0})
 		chase := func(l *leadership, d time.Duration) []int { return asked(func() { l.chase(within(t, d)) }) }

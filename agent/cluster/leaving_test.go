@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"net/http"
 	"testing"
 	"time"
 
@@ -30,17 +31,20 @@ func TestForceLeave(t *testing.T) {
 		must(t, a.n.ForceLeave(ctx, "b", false))
 		expect(t, []any{a.configuration(t), a.view(s.b).Status, isDenied(a.store, s.b.node)}, []any{"a:voter*", gossip.Left, false})
 
+		must(t, a.n.ForceLeave(ctx, unseen, true))
+		expect(t, isDenied(a.store, unseen), true)
 		must(t, a.n.ForceLeave(ctx, s.c.node, true))
 		s.spread()
 		testutil.Contains(t, s.c.n.Standing().Alarms[0], "this node was revoked")
-		a.resume(a.dropDenied)
+		a.startTasks()
+		pass(0)
 		expect(t, errorOf(ask(s.c, a, callSelf)) != nil, true)
 		s.await("no contact with c", func() bool { return len(a.others()) == 0 })
 		testutil.ErrorContains(t, a.n.Leave(ctx), "no other node of the cluster is alive")
 	})
 }
 
-func TestServerAsksTheLeaderWhetherItWasRemoved(t *testing.T) {
+func TestServerThatWasRemovedWhileAwayRejoins(t *testing.T) {
 	simulate(t, "voter voter edge", func(t *testing.T, s *simulation) {
 		a, b := s.a, s.b
 		ctx := t.Context()
@@ -65,26 +69,26 @@ func TestServerAsksTheLeaderWhetherItWasRemoved(t *testing.T) {
 			a.respond(callPeers, tt.servers)
 			expect(t, []any{tt.leader, tt.servers, b.isRemoved(ctx)}, []any{tt.leader, tt.servers, tt.removed})
 		}
+		responses := make(chan leaderResponse, 2) // the leader changes its epoch between two calls
+		responses <- leader
+		responses <- foreign
+		a.fake(callLeader, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(encoded(<-responses)) })
+		expect(t, b.isRemoved(ctx), false)
 		expect(t, a.isRemoved(ctx), false)
 		testutil.ErrorContains(t, b.getFromVoter(ctx, s.c.node, callLeader.Path(), &leader), "is not a voter")
 		a.respond(callPeers, errors.New("broken"))
 		testutil.ErrorContains(t, b.getFromVoter(ctx, a.node, callPeers.Path(), &leader), "409")
-	})
-}
 
-func TestServerThatWasRemovedWhileAwayRejoins(t *testing.T) {
-	simulate(t, "voter voter", func(t *testing.T, s *simulation) {
-		a, b := s.a, s.b
-		before := b.self().Server
-		b.resume(b.noticeRemoval)
-		s.network.Host(b.ip).BlockTCP(true)
-		s.network.Partition([]string{a.ip}, []string{b.ip})
-		must(t, a.askToRemove(t.Context(), b.node))
-		pass(20 * time.Second)
-		expect(t, []any{b.inRaft(), b.self().Server}, []any{true, before})
-		s.network.Host(b.ip).BlockTCP(false)
-		s.network.Heal()
-		s.await("b outside of Raft", func() bool { return !b.inRaft() })
-		expect(t, b.renaming.TryLock(), true)
+		a.respond(callLeader, leader)
+		asked := a.calls(callPeers)
+		b.startTasks()
+		pass(6 * time.Second)
+		expect(t, a.calls(callPeers), asked) // it hears from its leader
+		_ = a.raft.Shutdown(canceled())      // it only has to fall silent
+		s.await("a question", func() bool { return a.calls(callPeers) > asked })
+		expect(t, b.inRaft(), true)
+		a.respond(callPeers, without)
+		pass(5 * time.Second)
+		expect(t, []any{b.inRaft(), b.log.Count("the leader has removed this server"), b.renaming.TryLock()}, []any{false, 1, true})
 	})
 }

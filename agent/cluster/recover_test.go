@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -100,12 +101,28 @@ func TestOnlyVoterFollowsARecoveryOnlySoonAfterItsStart(t *testing.T) {
 		pass(15 * time.Second)
 		expect(t, a.n.Leads(), true)
 		a.pause()
-		a.resume(a.giveWay)
+		a.startTasks()
 		pass(5 * time.Second)
 		expect(t, a.n.Leads(), true)
 		s.await("a outside of Raft", func() bool { return !a.inRaft() })
 		pass(10 * time.Second)
 		expect(t, []any{a.log.Count("recovered without this node"), a.renaming.TryLock()}, []any{1, true})
+	})
+}
+
+func TestServerThatCouldNotRejoinTriesAgain(t *testing.T) {
+	simulate(t, "voter", func(t *testing.T, s *simulation) {
+		a := s.a
+		testutil.ErrorContains(t, a.raft.GiveWay(a.node+".1", func() error { return errors.New("no space") }), "no space")
+		testutil.Contains(t, a.self().Problem, "no space")
+		testutil.Contains(t, strings.Join(a.n.Standing().Alarms, "\n"), "does not take part in Raft")
+		a.renaming.Lock()
+		a.resume(a.giveWay)
+		pass(time.Second)
+		expect(t, a.log.Count("rejoins Raft"), 0)
+		a.renaming.Unlock()
+		pass(2 * time.Second)
+		expect(t, []any{a.self().Problem, a.log.Count("rejoins Raft"), a.renaming.TryLock()}, []any{"", 1, true})
 	})
 }
 

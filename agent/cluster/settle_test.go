@@ -117,6 +117,16 @@ func TestContradictingEdgeTakesTheStateOfTheCluster(t *testing.T) {
 	})
 }
 
+func TestForgedChangeCantBeSettled(t *testing.T) {
+	simulate(t, "voter edge", func(t *testing.T, s *simulation) {
+		mergeInto(t, s.b.store, kv.Put("unsigned", nil))
+		s.b.gossip.Refresh()
+		s.await("an alarm", func() bool { return len(s.a.contradictions()) > 0 })
+		testutil.ErrorContains(t, errorOf(s.a.n.Settle(t.Context(), "b", api.KeepCluster)), "no alarm about node")
+		expect(t, s.a.isLeftBehind(), false)
+	})
+}
+
 func TestContradictingVoterStopsWrites(t *testing.T) {
 	simulate(t, "voter voter voter", func(t *testing.T, s *simulation) {
 		a, ctx := s.a, t.Context()

@@ -71,6 +71,8 @@ func TestMembersAsOperatorsAndFeaturesSeeThem(t *testing.T) {
 		described, _ = link.Member(a.node)
 		expect(t, []any{described.Dead, described.Alive, b.n.Members()[0].Leader, b.n.Standing().Reachable}, []any{true, false, false, 0})
 		expect(t, len(b.living()), 2)
+		must(t, b.gossip.ForceLeave(gossip.NodeID(a.node)))
+		expect(t, b.n.Standing().Voters, 0)
 	})
 }
 

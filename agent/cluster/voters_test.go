@@ -137,8 +137,9 @@ func TestOperatorChangesTheVoters(t *testing.T) {
 		must(t, a.quorumWithout(ctx, s.d.node))
 		s.c.hangUp(callSelf)
 		testutil.ErrorContains(t, a.quorumWithout(ctx, a.node), "this node is not the leader")
-		b.restore(callSelf)
 		s.c.restore(callSelf)
+		time.AfterFunc(time.Second, func() { b.restore(callSelf) })
+		must(t, a.awaitQuorumWithout(ctx, s.c.node))
 
 		step(a.n.Demote(ctx, "c"), "a:voter* b:voter c:learner! d:learner")
 		step(a.askToRemove(ctx, s.c.node), "a:voter* b:voter d:learner")
