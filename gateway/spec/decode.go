@@ -84,6 +84,9 @@ func decode(d *decoder, key string, data []byte, form Form) (Decoded, error) {
 	if given && likeField.MatchString(t.Text) {
 		d.notices = append(d.notices, d.note(t.At, "value", "", "is stored unchanged, including the text before =; if that is the name of a field, write value= first"))
 	}
+	if given && likeDocument.MatchString(t.Text) {
+		d.notices = append(d.notices, d.note(t.At, "value", "", "is the whole text, including its first lines; if the text is YAML, let it begin with a field"))
+	}
 	if fault := wholeFile(t, shape); fault != nil && !d.confidential {
 		return Decoded{Key: canonical}, Faults{*fault}.withKey(canonical)
 	}

@@ -92,6 +92,10 @@ func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *sy
 // padding at the end of Base64.
 var likeField = regexp.MustCompile(`^[A-Za-z][\w.-]*=[^=]`)
 
+// likeDocument matches YAML whose field value follows a comment or a document marker. Such a text has always been the secret
+// itself, so it only gets a notice.
+var likeDocument = regexp.MustCompile(`(?s)^\x{feff}?\s*(#|---).*\n\s*value\s*:`)
+
 // beginsWithField reports whether a text begins with the name of a field of shape, or of an annotation.
 func beginsWithField(text string, shape any) bool {
 	end := strings.IndexAny(text, ":=")

@@ -42,7 +42,10 @@ func TestFaultsOfHashesHaveNoPartOfTheSecret(t *testing.T) {
 }
 
 func TestSecretThatLooksLikeAField(t *testing.T) {
-	for value, noticed := range map[string]bool{"val=hunter2": true, "value=hunter2": false, "hunter2": false, "aHVudGVyMg==": false, "aHVudGVyMjI=": false} {
+	for value, noticed := range map[string]bool{
+		"val=hunter2": true, "value=hunter2": false, "hunter2": false, "aHVudGVyMg==": false, "aHVudGVyMjI=": false,
+		"# for the shop\nvalue: hunter2\n": true, "---\r\ndescription: shop\r\nvalue: hunter2": true, "#hunter2": false, "value: hunter2\n# value: old": false,
+	} {
 		d, err := Decode("gateway/secrets/x", []byte(value), FormAuto)
 		if err != nil || len(d.Notices) > 0 != noticed {
 			t.Errorf("%s: %v, %v", value, d.Notices, err)
