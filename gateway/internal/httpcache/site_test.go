@@ -109,6 +109,8 @@ func (s *site) receive(x *exchange.Exchange) {
 // pending returns the requests that wait at the backend.
 func (s *site) pending() []*call {
 	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(s.calls), func(c *call) bool { return c.answered || c.x.Context().Err() != nil })
 }
 

@@ -89,7 +89,8 @@ func TestGrantIsForOneVersionOfARequest(t *testing.T) {
 
 func TestFullQueueDoesNotWaitForAPausedOwner(t *testing.T) {
 	asFollower(t, time.Minute, func(t *testing.T, f *follower) {
-		a, b, c := f.send(f.Queue), f.send(f.Queue), f.send(f.Queue)
+		a, b := f.send(f.Queue), f.send(f.Queue)
+		c := f.send(f.Queue)
 		owner := <-f.streams
 		owner.say(reply{ID: a.id, Waiting: 9}, reply{ID: a.id, Paused: true, Waiting: 2})
 		f.want("waits waits waits", a, b, c)
@@ -211,7 +212,8 @@ func TestRequestsMoveToANewOwner(t *testing.T) {
 func TestShareHoldsUntilTheFirstOwnerAnswers(t *testing.T) {
 	asFollower(t, time.Minute, func(t *testing.T, f *follower) {
 		f.set.SetView(ownedBy())
-		a, b, c := f.send(f.Queue), f.send(f.Queue), f.send(f.Queue)
+		a, b := f.send(f.Queue), f.send(f.Queue)
+		c := f.send(f.Queue)
 		f.want("holds waits waits", a, b, c)
 		if !f.Status().Alone {
 			t.Error("a node without an owner is not alone")
@@ -248,7 +250,8 @@ func TestOnlyALoneNodeNeedsNoOwner(t *testing.T) {
 	}
 	asFollower(t, time.Minute, func(_ *testing.T, f *follower) {
 		f.set.SetView(View{Self: "self", Gateways: 1, Owners: []Node{{ID: "self"}}})
-		a, b, c := f.send(f.Queue), f.send(f.Queue), f.send(f.Queue)
+		a, b := f.send(f.Queue), f.send(f.Queue)
+		c := f.send(f.Queue)
 		f.set.SetView(ownedBy("owner"))
 		a.Close()
 		b.Close()

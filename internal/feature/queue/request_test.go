@@ -161,7 +161,8 @@ func TestWaitingRequestsUseChangedLimits(t *testing.T) {
 		tt.before.Size = 9
 		tt.before.Timeout = time.Minute
 		onOneNode(t, tt.before, func(_ *testing.T, n *network, q *Queue) {
-			first, a, b := n.wait(q.Enter(), at(1)), n.wait(q.Enter(), at(1)), n.wait(q.Enter(), at(1))
+			first := n.wait(q.Enter(), at(1))
+			a, b := n.wait(q.Enter(), at(1)), n.wait(q.Enter(), at(1))
 			q.Configure(tt.after)
 			n.want("holds waits waits", first, a, b)
 			q.set.Changed()
