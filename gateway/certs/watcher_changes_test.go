@@ -133,14 +133,16 @@ func TestInvalidCertificateReplacesAnExpiredOne(t *testing.T) {
 
 func TestWatcherLogsEachChangeOnce(t *testing.T) {
 	watch(t, func(w *watched) {
+		read := 0
 		logs := func(want map[string]int) {
 			w.Helper()
+			log := w.log.String()[read:]
+			read += len(log)
 			for text, n := range want {
-				if strings.Count(w.log.String(), text) != n {
-					w.Errorf("want %q %d times in the log:\n%s", text, n, w.log)
+				if strings.Count(log, text) != n {
+					w.Errorf("want %q %d times in the log:\n%s", text, n, log)
 				}
 			}
-			w.log.Reset()
 		}
 		const inUse, skipped = `INFO msg="certificate is in use`, ` msg="file in a certificate directory is skipped`
 		w.issue("a.pem", "a.example")

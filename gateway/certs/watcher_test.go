@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"bytes"
 	"context"
 	"crypto/x509"
 	"log/slog"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"grapevine/gateway/certs/certstest"
+	"grapevine/internal/testing/testutil"
 )
 
 // watched is a test with a running Watcher, in a synctest bubble.
@@ -22,13 +22,13 @@ type watched struct {
 	*Watcher
 	dir string
 	ca  *certstest.Authority
-	log *bytes.Buffer
+	log *testutil.Log
 }
 
 func watch(t *testing.T, test func(w *watched)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		log := new(bytes.Buffer)
+		log := new(testutil.Log)
 		w := &watched{T: t, Watcher: NewWatcher(NewStore(), slog.New(slog.NewTextHandler(log, nil))), dir: t.TempDir(), ca: certstest.NewAuthority(t, "Test Root"), log: log}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -121,7 +121,7 @@ func TestWatcherKeepsTheCertificateOfABrokenFile(t *testing.T) {
 			{shop.CertPEM()[:200], "incomplete"},
 			{join(expired.CertPEM(), expired.KeyPEM()), "the new certificate expired on"},
 		} {
-			w.log.Reset()
+			before := w.log.Count("level=ERROR")
 			w.write("shop.pem", test.content)
 			w.write("all/shop.pem", test.content)
 			w.rounds(5)
@@ -131,7 +131,7 @@ func TestWatcherKeepsTheCertificateOfABrokenFile(t *testing.T) {
 					t.Errorf("got the problem %q, want one with %q that says that the previous certificate stays in use", p, test.want)
 				}
 			}
-			if n := strings.Count(w.log.String(), "level=ERROR"); n != 2 {
+			if n := w.log.Count("level=ERROR") - before; n != 2 {
 				t.Errorf("%s: got %d errors in the log, want one for each location:\n%s", test.want, n, w.log)
 			}
 		}
