@@ -80,9 +80,13 @@ func run(ctx context.Context, out io.Writer, o options) error {
 		}
 	}
 
-	sampled := sample(changes, o.seed, o.changes)
+	sampled, selection := sample(changes, o.seed, o.changes), fmt.Sprint("seed ", o.seed)
 	if o.only.String() != "" {
 		sampled = slices.DeleteFunc(changes, func(c change) bool { return !o.only.MatchString(c.String()) })
+		selection = "only " + o.only.String()
+	}
+	if len(sampled) == 0 && o.changes > 0 {
+		return fmt.Errorf("%s: there is no change", selection)
 	}
 	noticed := 0
 	each(ctx, sampled, func(c change) {
@@ -97,7 +101,7 @@ func run(ctx context.Context, out io.Writer, o options) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	fmt.Fprintf(out, "seed %d: the tests noticed %d of %d changes\n", o.seed, noticed, len(sampled))
+	fmt.Fprintf(out, "%s: %d tests noticed %d of %d changes\n", selection, len(tests), noticed, len(sampled))
 	return nil
 }
 

@@ -57,7 +57,7 @@ func TestSelection(t *testing.T) {
 	if err := run(t.Context(), &got, o); err != nil {
 		t.Fatal(err)
 	}
-	want := "7 possible changes, 1 tests\np.go:5: remove `allowed = true`: SURVIVED, no test reaches it\nseed 0: the tests noticed 0 of 1 changes\n"
+	want := "7 possible changes, 1 tests\np.go:5: remove `allowed = true`: SURVIVED, no test reaches it\nonly :5:: 1 tests noticed 0 of 1 changes\n"
 	if got.String() != want {
 		t.Errorf("got:\n%swant:\n%s", &got, want)
 	}

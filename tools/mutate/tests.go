@@ -113,7 +113,7 @@ func judge(ctx context.Context, limit time.Duration, tests []*test, c change) (n
 		if limited.Err() != nil {
 			return false, fmt.Sprintf("SURVIVED %d of %d tests", i, len(tests))
 		}
-		if !passed && t.passes(ctx, 0) && !t.passes(ctx, c.number) {
+		if !passed && t.passes(ctx, 0) && !t.passes(ctx, c.number) && ctx.Err() == nil {
 			return true, "noticed by " + t.String()
 		}
 	}
