@@ -73,6 +73,8 @@ func decode(d *decoder, key string, data []byte, form Form) (Decoded, error) {
 		if t, faults = parseAs((syntax.Source{}), data, form, d.buffer); faults != nil {
 			return Decoded{Key: canonical}, d.redact(faults.withKey(canonical))
 		}
+	} else if notice := literalNotice(t.Text); notice != "" {
+		d.notices = append(d.notices, d.note(t.At, "value", "", notice))
 	}
 	if d.base != nil {
 		stored, faults := parsed((syntax.Source{}).JSON(d.base))
@@ -80,12 +82,6 @@ func decode(d *decoder, key string, data []byte, form Form) (Decoded, error) {
 			return Decoded{Key: canonical}, d.redact(faults.withKey(canonical))
 		}
 		t = mergeTrees(stored, t, reflect.TypeOf(shape))
-	}
-	if given && likeField.MatchString(t.Text) {
-		d.notices = append(d.notices, d.note(t.At, "value", "", "is stored unchanged, including the text before =; if that is the name of a field, write value= first"))
-	}
-	if given && likeDocument.MatchString(t.Text) {
-		d.notices = append(d.notices, d.note(t.At, "value", "", "is the whole text, including its first lines; if the text is YAML, let it begin with a field"))
 	}
 	if fault := wholeFile(t, shape); fault != nil && !d.confidential {
 		return Decoded{Key: canonical}, Faults{*fault}.withKey(canonical)

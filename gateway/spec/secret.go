@@ -5,6 +5,7 @@ import (
 	"errors"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"grapevine/gateway/internal/syntax"
@@ -81,6 +82,9 @@ func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *sy
 		text = strings.TrimSuffix(strings.TrimSuffix(text, "\n"), "\r")
 		return &syntax.Tree{Kind: syntax.Quoted, Text: text, At: at}, true
 	case Certificate:
+		if t := objectWith("cert", data); t != nil {
+			return t, true
+		}
 		if bytes.Contains(data, []byte(pemStart)) {
 			return &syntax.Tree{Kind: syntax.Dict, At: at, Entries: []syntax.Entry{{Name: "cert", At: at, Value: &syntax.Tree{Kind: syntax.Quoted, Text: text, At: at}}}}, true
 		}
@@ -92,9 +96,26 @@ func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *sy
 // padding at the end of Base64.
 var likeField = regexp.MustCompile(`^[A-Za-z][\w.-]*=[^=]`)
 
-// likeDocument matches YAML whose field value follows a comment or a document marker. Such a text has always been the secret
-// itself, so it only gets a notice.
-var likeDocument = regexp.MustCompile(`(?s)^\x{feff}?\s*(#|---).*\n\s*value\s*:`)
+// objectWith returns the tree of a text in YAML or JSON that has a field, whatever comes before it, or else nil.
+func objectWith(field string, data []byte) *syntax.Tree {
+	t, faults := parseAs(syntax.Source{}, data, FormYAML, nil)
+	if faults != nil || !slices.ContainsFunc(t.Entries, func(e syntax.Entry) bool { return fold(e.Name) == field }) {
+		return nil
+	}
+	return t
+}
+
+// literalNotice returns a notice for a secret that may have been meant as fields, or "". Any text is a valid secret, so it
+// is stored unchanged.
+func literalNotice(text string) string {
+	switch {
+	case likeField.MatchString(text):
+		return "is stored unchanged, including the text before =; if that is the name of a field, write value= first"
+	case objectWith("value", []byte(text)) != nil:
+		return "is the whole text; if that is YAML or JSON with the field value, let it begin with value: or {"
+	}
+	return ""
+}
 
 // beginsWithField reports whether a text begins with the name of a field of shape, or of an annotation.
 func beginsWithField(text string, shape any) bool {

@@ -45,10 +45,14 @@ func TestSecretThatLooksLikeAField(t *testing.T) {
 	for value, noticed := range map[string]bool{
 		"val=hunter2": true, "value=hunter2": false, "hunter2": false, "aHVudGVyMg==": false, "aHVudGVyMjI=": false,
 		"# for the shop\nvalue: hunter2\n": true, "---\r\ndescription: shop\r\nvalue: hunter2": true, "#hunter2": false, "value: hunter2\n# value: old": false,
+		"\ufeffvalue: hunter2": true, "\ufeff{\"value\":\"hunter2\"}": true, `"Value": hunter2`: true, "# a file\nenv:\n  value: hunter2": false,
 	} {
 		d, err := Decode("gateway/secrets/x", []byte(value), FormAuto)
 		if err != nil || len(d.Notices) > 0 != noticed {
 			t.Errorf("%s: %v, %v", value, d.Notices, err)
+		}
+		if merged, err := Merge("gateway/secrets/x", []byte(`{"value":"old"}`), []byte(value), FormAuto); err != nil || len(merged.Notices) != len(d.Notices) {
+			t.Errorf("%s, merged: %v, %v", value, merged.Notices, err)
 		}
 		for _, notice := range d.Notices {
 			if strings.Contains(notice.Error(), "hunter2") {
@@ -62,6 +66,22 @@ func TestEveryAddressIsTrusted(t *testing.T) {
 	for value, notices := range map[string]int{"proxyProtocol=[10.0.0.0/8,0.0.0.0/0]": 1, "trustedProxies=::/0": 1, "proxyProtocol=private": 0} {
 		if d, err := Decode("gateway/config/headers", []byte(value), FormAuto); err != nil || len(d.Notices) != notices {
 			t.Errorf("%s: %v, %v", value, d.Notices, err)
+		}
+	}
+}
+
+func TestCertificateKeepsItsFieldsAfterAComment(t *testing.T) {
+	const pem = "-----BEGIN CERTIFICATE-----\n"
+	for _, first := range []string{"", "# for the shop\n", "---\n", "\ufeff"} {
+		d, err := Decode("gateway/certs/x", []byte(first+"cert: |\n  "+pem+"hosts: [shop.test]\n"), FormAuto)
+		if c, _ := d.Value.(*Certificate); err != nil || c.Cert != pem || len(c.Hosts) != 1 {
+			t.Errorf("after %q: %s, %v", first, d.JSON, err)
+		}
+	}
+	for _, first := range []string{"", "# for the shop\n", "Bag Attributes\n    localKeyID: 01\nsubject=CN = shop\n", "Certificate:\n    Data:\n"} {
+		d, err := Decode("gateway/certs/x", []byte(first+pem), FormAuto)
+		if c, _ := d.Value.(*Certificate); err != nil || c.Cert != first+pem {
+			t.Errorf("a PEM file after %q: %s, %v", first, d.JSON, err)
 		}
 	}
 }
