@@ -184,3 +184,13 @@ func TestHasOwnedComparesViewsOfOneStore(t *testing.T) {
 		}
 	}
 }
+
+func TestEditDoesNotChangeTheTreeThatItHasReturned(t *testing.T) {
+	edit := tree{}.edit()
+	edit.set(&Entry{Key: "a"})
+	first := edit.done()
+	edit.set(&Entry{Key: "b"})
+	if first.get("b") != nil || edit.get("b") == nil {
+		t.Error("the later entry must be only in the edit")
+	}
+}

@@ -225,3 +225,24 @@ func TestSearchForTheLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestVoterWithoutALeaderHasNoQuorumAtOnce(t *testing.T) {
+	simulate(t, "voter voter", func(t *testing.T, s *simulation) {
+		l := s.b.lead
+		s.a.crash()
+		s.await("no leader", func() bool { return !l.follows() })
+		l.mu.Lock()
+		l.own = time.Now() // only a node outside of Raft believes what it has heard
+		l.mu.Unlock()
+		expect(t, l.ownQuorum(), false)
+	})
+}
+
+func TestNodeNeedsNoClockInItsOptions(t *testing.T) {
+	simulate(t, "voter", func(t *testing.T, s *simulation) {
+		d := newDiskNode(s)
+		must(t, d.restart(func(o *Options) { o.Clock = nil }))
+		d.current.o.Clock.Set(time.Now().Add(time.Hour))
+		expect(t, time.Until(d.current.o.Clock.Now()), time.Hour)
+	})
+}

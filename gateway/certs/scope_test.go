@@ -31,6 +31,7 @@ func TestScopesDecideWhereACertificateIsOffered(t *testing.T) {
 		within(issue("unnamed", 3, "x.test"), "", "a.test", "alias.test", "*.deep.wide.test"),
 		within(issue("expired", -1, "old.test"), "", "old.test"), within(issue("wide", 1, "b.deep.wide.test"), "", "*.wide.test"),
 		within(issue("inner", 1, "in.test"), "inner"), within(issue("inner-a", 1, "a.test"), "inner", "a.test"),
+		within(issue("inner-old", -1, "old.test"), "inner", "old.test"),
 		within(issue("default", 1, "default.test"), ""), issue("both", 1, "both.test", "second.test"),
 	}
 	store := NewStore()
@@ -48,6 +49,7 @@ func TestScopesDecideWhereACertificateIsOffered(t *testing.T) {
 		{"https", "b.deep.wide.test", "unnamed", []string{"wide"}},
 		{"other", "a.test", "default", nil},
 		{"inner", "both.test", "inner", nil},
+		{"inner", "old.test", "inner-old", nil},
 		{"inner", "in.test", "inner", []string{"inner"}},
 		{"inner", "a.test", "inner-a", []string{"inner-a"}},
 	} {

@@ -35,6 +35,7 @@ func TestReasonsOfRefusals(t *testing.T) {
 		{strings.Repeat("x", 16<<10+1), "The token is too long."},
 		{f.issuer.Sign(nil, map[string]any{"typ": "application/AT+JWT"}), ""},
 		{f.issuer.Sign(nil, map[string]any{"typ": nil}), ""},
+		{f.issuer.Sign(nil, map[string]any{"kid": nil, "alg": "HS256"}), "The signature of the token is not valid."},
 		{f.issuer.Sign(nil, map[string]any{"typ": "dpop+jwt"}), "The token is not an access token."},
 		{f.issuer.Token(map[string]any{"exp": 253402300799, "nbf": 1}), ""},
 		{f.issuer.Token(map[string]any{"exp": 253402300800}), invalid},
@@ -49,8 +50,10 @@ func TestReasonsOfRefusals(t *testing.T) {
 			t.Errorf("row %d: %q, want %q", i, x.Detail, tt.want)
 		}
 	}
-	if x := f.ask("B"); x.Response.Status != 0 {
-		t.Errorf("a short header: %s", result(x))
+	for _, header := range []string{"B", "Digest " + f.issuer.Token(nil)} {
+		if x := f.ask(header); x.Response.Status != 0 || x.Identity != nil {
+			t.Errorf("%.7s: %s", header, result(x))
+		}
 	}
 }
 

@@ -79,6 +79,11 @@ func TestTransferOfLeadership(t *testing.T) {
 		wantIs(t, "after Shutdown", a.TransferLeadership(t.Context(), ""), ErrClosed)
 		same(t, "lines", g.log.count("not handed over"), 0)
 	})
+	withRig(t, "a leader that stops hands over without a complaint", func(t *testing.T, g *rig) {
+		a, _, _ := g.three()
+		must(t, a.Shutdown(t.Context()))
+		same(t, "lines", []int{g.log.count("was handed over"), g.log.count("not handed over")}, []int{1, 0})
+	})
 	withRig(t, "a silent voter", func(t *testing.T, g *rig) {
 		a, _, _ := g.three()
 		g.net.Partition([]string{ipOf("a")}, []string{ipOf("b"), ipOf("c")})

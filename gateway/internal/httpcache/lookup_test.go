@@ -187,6 +187,15 @@ func TestRequestsDontWaitForAResponseThatTheyCantUse(t *testing.T) {
 			s.wantPending(2)
 		})
 	}
+	withSite(t, "a stale response covers only failures", spec.Cache{}, func(s *site) {
+		s.load("", covered, "old")
+		time.Sleep(time.Minute)
+		first, second := s.get(""), s.get("")
+		s.answer(private, "own")
+		s.equal("the first client", first.read(9), "own")
+		s.answer(private, "other")
+		s.equal("the second client", second.read(9), "other")
+	})
 	withSite(t, "no lifetime", spec.Cache{}, func(s *site) {
 		s.load("", "200\nCache-Control: no-cache\nETag: \"a\"", "x")
 		s.get("")

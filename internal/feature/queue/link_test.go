@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"slices"
@@ -301,4 +302,15 @@ func TestNewStreamListsRequestsInTheirOrder(t *testing.T) {
 			t.Errorf("the order is %v", ids)
 		}
 	})
+}
+
+// Nodes of different releases must choose the same owner.
+func TestChoiceOfTheOwnerIsAFormat(t *testing.T) {
+	v, got := ownedBy("a", "c", "e", "g"), ""
+	for i := range 20 {
+		got += v.ownerOf(fmt.Sprint("q", 7*i), "").ID
+	}
+	if want := "eagaacacgcggeacagece"; got != want {
+		t.Errorf("the owners are %s, want %s", got, want)
+	}
 }
