@@ -138,7 +138,7 @@ func TestNodeRedialsASilentOwnerUntilItIsIdle(t *testing.T) {
 		time.Sleep(patience - 1)
 		f.want("waits", r)
 		session := first.say()[0].Session
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		f.want("holds", r)
 		second := <-f.streams
 		updates := second.say()

@@ -108,7 +108,7 @@ func TestWaitsOfARequestShareOneTimeout(t *testing.T) {
 		r = n.wait(r.Request, at(3)) // it was admitted, so the size doesn't apply
 		time.Sleep(20*time.Second - 1)
 		n.want("waits", r)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		fills.cancel()
 		n.want("timeout canceled", r, fills)
 		full = n.wait(full.Request, at(1))
