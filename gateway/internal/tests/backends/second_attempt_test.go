@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -60,7 +61,7 @@ func TestRetryBesideADestinationThatRefuses(t *testing.T) {
 func TestHoldKeepsTheCountOfRetries(t *testing.T) {
 	t.Parallel()
 	s := newSlowBackends(t)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", porttest.Reserve(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +84,7 @@ func TestHoldKeepsTheCountOfRetries(t *testing.T) {
 func TestHoldKeepsTheTimeOfAttempts(t *testing.T) {
 	t.Parallel()
 	const takes = 700 * time.Millisecond
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", porttest.Reserve(t))
 	if err != nil {
 		t.Fatal(err)
 	}
