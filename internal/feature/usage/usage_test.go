@@ -149,17 +149,21 @@ func TestRestarts(t *testing.T) {
 // A node that can't be reached for long is told to fetch the counts, in several pages.
 func TestReportsThatDoNotFitAreFetched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const callers = 100_000
 		c := (&cluster{limit: 1, window: time.Hour}).start(t, 2)
+		// Keys must be hashes. Some values of Table.spread put consecutive numbers into a few shards, which then overflow.
+		keys := make([]uint64, 100_000)
+		for caller := range keys {
+			keys[caller] = c.nodes[0].table.Key('t', []byte(strconv.Itoa(caller)))
+		}
 		c.partition(map[int]int{1: 1}, true)
-		for key := range uint64(callers) {
+		for _, key := range keys {
 			c.nodes[0].table.Take(key, time.Now(), false)
 		}
 		time.Sleep(5 * time.Second)
 		c.partition(nil, true)
-		for key := range uint64(callers) {
+		for caller, key := range keys {
 			if ok, _, _ := c.nodes[1].table.Take(key, time.Now(), true); ok {
-				t.Fatalf("caller %d is unknown", key)
+				t.Fatalf("caller %d is unknown", caller)
 			}
 		}
 	})
