@@ -63,6 +63,9 @@ func ParseCluster(der []byte) (*Cluster, error) {
 	if err := c.read(); err != nil {
 		return nil, fmt.Errorf("cluster CA %q: %w", escape.Cut(ca.Subject.CommonName, maxQuoted), err)
 	}
+	if err := ca.CheckSignatureFrom(ca); err != nil {
+		return nil, fmt.Errorf("cluster CA %q: is not self-signed: %w", escape.Cut(ca.Subject.CommonName, maxQuoted), err)
+	}
 	c.roots.AddCert(ca)
 	return c, nil
 }
@@ -70,9 +73,6 @@ func ParseCluster(der []byte) (*Cluster, error) {
 func (c *Cluster) read() error {
 	if _, ok := c.ca.PublicKey.(ed25519.PublicKey); !ok || !c.ca.IsCA {
 		return errors.New("is not the certificate of a CA with an Ed25519 key")
-	}
-	if err := c.ca.CheckSignatureFrom(c.ca); err != nil {
-		return fmt.Errorf("is not self-signed: %w", err)
 	}
 	var value clusterValue
 	if err := extension(c.ca, clusterExtension, &value); err != nil {

@@ -77,8 +77,8 @@ func peerOfState(state tls.ConnectionState) (Peer, bool) {
 		return Peer{}, false
 	}
 	chain := state.VerifiedChains[0]
-	cluster, err := ParseCluster(chain[len(chain)-1].Raw)
-	if err != nil {
+	cluster := Cluster{ca: chain[len(chain)-1]}
+	if cluster.read() != nil {
 		return Peer{}, false
 	}
 	peer, err := cluster.peer(chain[0])
