@@ -83,6 +83,9 @@ func (o *operators) Delta(since kv.Head, max int) ([][]byte, kv.Head, error) {
 				return changes, upTo, nil
 			}
 			changes, upTo = append(changes, change), commit.Head(since.EpochID)
+			if size >= max { // encoding the next commit would only replace this one in o.last
+				return changes, upTo, nil
+			}
 		}
 	}
 }

@@ -46,3 +46,32 @@ func TestOperatorsBesideRaftKeepTheIndex(t *testing.T) {
 	}
 	check("a snapshot", stream.Restore(&snapshot, func(kv.Head) error { return nil }))
 }
+
+// Each digest of a node that is behind asks for its next commit, which may have megabytes.
+func TestRepeatedDeltaEncodesItsCommitOnce(t *testing.T) {
+	store, err := kv.Open(kv.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	var heads []kv.Head
+	for i := range byte(3) {
+		commit, _, err := store.View().Resolve(kv.Txn{Then: []kv.Op{kv.Put("app/a", []byte{i})}})
+		if err != nil || store.Merge(commit) != nil {
+			t.Fatal("can't write", err)
+		}
+		heads = append(heads, store.View().Head())
+	}
+	stream := Operators(store, func(kv.Head) error { return nil })
+	next := func() []byte {
+		changes, upTo, err := stream.Delta(heads[0], 1)
+		if err != nil || len(changes) != 1 || upTo.Hash != heads[1].Hash {
+			t.Fatalf("%d changes up to %s, %v; want one up to %s", len(changes), upTo.Rev, err, heads[1].Rev)
+		}
+		return changes[0]
+	}
+	first := next()
+	if second := next(); &first[0] != &second[0] {
+		t.Error("the commit was encoded again")
+	}
+}
