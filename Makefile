@@ -85,7 +85,7 @@ slow-second-half:
 slow-others:
 	$(RUN_TESTS) -p 2 $(filter-out ./agent/agenttest,$(filter $(SLOW),$(SLOWEST)) $(SLOW))
 
-FIRST_HALF = ^Test[A-L]
+FIRST_HALF = ^Test[A-O]
 
 SLOW = $(shell grep -rlE 'released\.Each|npm\.Chromium|testutil\.Slow|without -short' --include='*_test.go' . | xargs -n1 dirname | sort -u)
 
