@@ -4,11 +4,9 @@ package examples
 import (
 	"bytes"
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -22,6 +20,7 @@ import (
 
 	"grapevine/announce/announcetest"
 	"grapevine/cli/programs"
+	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -84,21 +83,11 @@ func serve(t *testing.T, port string) {
 	t.Cleanup(func() { server.Close() })
 }
 
-// freePort returns a free port below the range that the system assigns to listeners on port 0. So no other test
-// gets it by chance before the program under test listens.
+// freePort returns a port that no other test gets, also while the program under test doesn't listen.
 func freePort(t *testing.T) string {
 	t.Helper()
-	for {
-		port := fmt.Sprint(10000 + rand.IntN(20000))
-		l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:"+port)
-		if err == nil {
-			l.Close()
-			return port
-		}
-		if !errors.Is(err, syscall.EADDRINUSE) {
-			t.Fatal(err)
-		}
-	}
+	_, port, _ := net.SplitHostPort(porttest.Reserve(t))
+	return port
 }
 
 // process is a running example.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log"
 	"maps"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -21,7 +20,6 @@ import (
 	"grapevine/cli/programs"
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/tokens/jwttest"
-	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -241,7 +239,7 @@ func names(t *testing.T, shown ...string) portNames {
 	t.Helper()
 	ports := portNames{}
 	for _, name := range shown {
-		_, ports[name], _ = net.SplitHostPort(porttest.Reserve(t))
+		ports[name] = freePort(t)
 	}
 	return ports
 }
