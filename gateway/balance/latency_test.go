@@ -53,35 +53,42 @@ const ms = time.Millisecond
 // With round robin, a destination that is ten times slower would get a quarter of the requests. Here it gets
 // very few, but is still tried sometimes. It gets its share again soon after it is as fast as the others.
 func TestLatencyAvoidsSlowDestinations(t *testing.T) {
-	for _, rate := range []int{20, 100, 400} { // requests per second, which means 0.2 to 4 in flight
-		synctest.Test(t, func(t *testing.T) {
-			s := newService([]int{1, 1, 1, 1}, 10*ms, 10*ms, 10*ms, 100*ms)
-			s.run(rate, 5*time.Second)
-			shares := s.run(rate, time.Minute)
-			if slow := shares[3]; slow == 0 || slow > 0.03 {
-				t.Errorf("%d/s: the slow destination got %.4f of the requests; want more than 0 and at most 0.03", rate, slow)
-			}
-			for i, share := range shares[:3] {
-				if share < 0.25 || share > 0.42 {
-					t.Errorf("%d/s: fast destination %d got %.2f of the requests; want about a third", rate, i, share)
+	// The rates are requests per second, which means 0.2 to 4 in flight. At the lowest one, a single run has so few
+	// requests that chance could hide the recovery.
+	for rate, runs := range map[int]int{20: 3, 100: 1, 400: 1} {
+		recovered := 0.0
+		for range runs {
+			synctest.Test(t, func(t *testing.T) {
+				s := newService([]int{1, 1, 1, 1}, 10*ms, 10*ms, 10*ms, 100*ms)
+				s.run(rate, 5*time.Second)
+				shares := s.run(rate, time.Minute)
+				if slow := shares[3]; slow == 0 || slow > 0.03 {
+					t.Errorf("%d/s: the slow destination got %.4f of the requests; want more than 0 and at most 0.03", rate, slow)
 				}
-			}
-			s.takes[3] = 10 * ms
-			s.run(rate, 30*time.Second)
-			if share := s.run(rate, 30*time.Second)[3]; share < 0.15 {
-				t.Errorf("%d/s: 30 s after it became fast, the destination gets %.2f of the requests; want about a quarter", rate, share)
-			}
-			s.under.Wait()
-		})
+				for i, share := range shares[:3] {
+					if share < 0.25 || share > 0.42 {
+						t.Errorf("%d/s: fast destination %d got %.2f of the requests; want about a third", rate, i, share)
+					}
+				}
+				s.takes[3] = 10 * ms
+				s.run(rate, 30*time.Second)
+				recovered += s.run(rate, 30*time.Second)[3]
+				s.under.Wait()
+			})
+		}
+		if share := recovered / float64(runs); share < 0.15 {
+			t.Errorf("%d/s: 30 s after it became fast, the destination gets %.2f of the requests; want about a quarter", rate, share)
+		}
 	}
 }
 
 // Equally fast destinations get requests according to their weights, whether idle or busy.
 func TestLatencySharesByWeight(t *testing.T) {
-	for _, rate := range []int{10, 800} {
+	// With at least 3,000 requests, the tolerance is ten standard deviations.
+	for rate, long := range map[int]time.Duration{10: 5 * time.Minute, 800: 30 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newService([]int{300, 100, 0, 100}, 10*ms, 10*ms, ms, 10*ms)
-			for i, share := range s.run(rate, 30*time.Second) {
+			for i, share := range s.run(rate, long) {
 				if want := []float64{0.6, 0.2, 0, 0.2}[i]; share < want-0.1 || share > want+0.1 {
 					t.Errorf("%d/s: destination %d got %.2f, want about %.1f", rate, i, share, want)
 				}

@@ -116,12 +116,12 @@ func TestOneCheckPerInterval(t *testing.T) {
 		g := watch(t, asking(), restless, hangs, steady)
 		for i := range 10 { // unhealthy and healthy five times
 			restless.is([]string{"500", "200"}[i%2])
-			<-time.After(10 * time.Second)
+			<-time.After(40 * time.Second)
 		}
 		for name, s := range map[string]*site{"restless": restless, "hangs": hangs, "steady": steady} {
 			times := s.times()
-			if n := len(times); n < 98 || n > 102 {
-				t.Errorf("%s: %d checks in 100 s", name, n)
+			if n := len(times); n < 392 || n > 408 { // seven standard deviations of the summed jitter
+				t.Errorf("%s: %d checks in 400 s", name, n)
 			}
 			for i, at := range times[1:] {
 				if gap := at.Sub(times[i]); gap < 900*time.Millisecond || gap > 1101*time.Millisecond {
