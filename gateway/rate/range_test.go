@@ -144,6 +144,7 @@ func TestSharedRange(t *testing.T) {
 
 // A burst that is smaller than the number of nodes still lets the limit through.
 func TestSharedSmallBurst(t *testing.T) {
+	rate.SeedPhases(t, rand.New(rand.NewPCG(1, 2)))
 	synctest.Test(t, func(t *testing.T) {
 		s := scenario{rule: rate.Rule{Limit: 600, Window: time.Minute, Burst: 2}, nodes: 3, load: 3, spread: "in turn"}
 		if got := s.run(rand.New(rand.NewPCG(1, 1))); got < 0.95 || got > 1.05 {

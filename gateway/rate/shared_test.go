@@ -161,6 +161,7 @@ func TestSharedAlone(t *testing.T) {
 // no requests. If the requests then arrive at other nodes, these nodes must not admit the limit again.
 func TestSharedBurst(t *testing.T) {
 	const limit, nodes = 30, 3
+	rate.SeedPhases(t, rand.New(rand.NewPCG(1, 2)))
 	var limiters [nodes]*rate.Shared
 	for i := range limiters {
 		limiters[i] = rate.NewShared(rate.Rule{Limit: limit, Window: time.Hour}, nodes)

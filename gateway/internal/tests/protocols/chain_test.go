@@ -259,15 +259,16 @@ const clients = 8
 func TestChainAgrees(t *testing.T) {
 	t.Parallel()
 	streams, pieces := 150, []int{1 << 20, 7}
+	seed := uint64(1)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		streams, pieces = 5000, append(pieces, 1)
+		seed = rand.Uint64()
 	}
+	t.Logf("seed %d", seed)
 	for name, start := range map[string]func(testing.TB) (*recorder, string){"raw backend": startRawChecker, "net/http backend": startStdChecker} {
 		t.Run(name, func(t *testing.T) {
 			checker, backend := start(t)
 			c := startChain(t, checker, backend)
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
 			jobs := make(chan func(), clients)
 			var working sync.WaitGroup
 			for range clients {
