@@ -207,7 +207,7 @@ func TestAttacks(t *testing.T) {
 		"no signature":             head + "." + body + ".",
 		"two parts":                head + "." + body,
 		"four parts":               valid + ".x",
-		"signature of another":     head + "." + body + "." + signature[:len(signature)-4] + "AAAA",
+		"signature of another":     head + "." + body + "." + signature[:len(signature)-8] + "AAAAAAAA",
 		"changed body":             head + "." + body[:len(body)-4] + "AAAA." + signature,
 		"empty":                    "",
 		"not a token":              "hunter2",

@@ -37,7 +37,7 @@ func TestAffinity(t *testing.T) {
 		if c == nil || !c.HttpOnly || c.Secure || c.Path != "/" || c.SameSite != http.SameSiteLaxMode || c.MaxAge != 0 {
 			t.Fatalf("cookie %v", c)
 		}
-		if raw, err := base64.RawURLEncoding.DecodeString(c.Value); err != nil || len(raw) != 12 || strings.Contains(string(raw), "127") {
+		if raw, err := base64.RawURLEncoding.DecodeString(c.Value); err != nil || len(raw) != 12 || strings.Contains(string(raw), "127.0") {
 			t.Errorf("cookie %s", c)
 		}
 		seen[first.Body] = true

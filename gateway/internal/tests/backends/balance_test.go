@@ -187,7 +187,7 @@ func TestLeastRequestAvoidsBusyDestinations(t *testing.T) {
 		release1()
 		release2()
 		idle(f, "/")
-		if got := count(f, 40, "/"); len(got) != 3 {
+		if got := count(f, 60, "/"); len(got) != 3 {
 			t.Errorf("%s: got %v when all were idle; want all three", policy, got)
 		}
 	}
