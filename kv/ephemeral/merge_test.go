@@ -210,8 +210,10 @@ func TestReusedIncarnation(t *testing.T) {
 // A node that starts from a restored or copied disk must use a new incarnation. Otherwise one mark would forever
 // stand for different changes on different nodes.
 func TestCopiesDoNotShareAnIncarnation(t *testing.T) {
-	for i := range 20 {
+	for _, drawn := range [][2]uint64{{1, 2}, {2, 1}} {
 		follower, former, again := newNode(t), newNode(t), newNode(t)
+		former.draw = func() uint64 { return drawn[0] }
+		again.draw = func() uint64 { return drawn[1] }
 		begin := func(s *node, ids ...string) *Own {
 			t.Helper()
 			own, err := s.Own("o")
@@ -240,8 +242,28 @@ func TestCopiesDoNotShareAnIncarnation(t *testing.T) {
 			pull(t, follower, again)
 		}
 		if got, want := content(follower, "o"), content(again, "o"); got != want {
-			t.Fatalf("round %d: the follower has %s; want %s", i, got, want)
+			t.Fatalf("random parts %v: the follower has %s; want %s", drawn, got, want)
 		}
+	}
+}
+
+// Two of twenty incarnations are equal in one run of 5,500, so the test accepts two such pairs.
+func TestIncarnationsHaveARandomPart(t *testing.T) {
+	const starts = 20
+	seen := map[uint64]bool{}
+	for range starts {
+		own, err := newNode(t).Own("o")
+		if err != nil {
+			t.Fatal(err)
+		}
+		incarnation, err := own.Begin(0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		seen[incarnation] = true
+	}
+	if len(seen) < starts-2 {
+		t.Errorf("%d starts from the same disk have only %d incarnations", starts, len(seen))
 	}
 }
 
