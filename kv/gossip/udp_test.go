@@ -3,6 +3,7 @@ package gossip
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"grapevine/kv"
@@ -87,15 +88,34 @@ func TestUDPBlockedForOneNode(t *testing.T) {
 	})
 }
 
-// Some packet loss does not count as blocked UDP.
+// Some packet loss does not count as blocked UDP. With a loss of 4 %, one probe in 80 gets neither a direct nor an indirect
+// response, and one run in a hundred million has six of them in a row.
 func TestPacketLossIsNotBlockedUDP(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := recordLog(c)
 		c.start(t, 3)
-		c.net.SetLoss(0.1)
+		c.net.SetLoss(0.04)
 		<-time.After(10 * time.Minute)
 		if got := len(log.Lines("UDP")); got > 0 {
 			t.Errorf("%d lines say that UDP is blocked", got)
+		}
+	})
+}
+
+func TestUDPIsBlockedAfterSixLostProbesInARow(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		log := recordLog(c)
+		c.start(t, 2)
+		synctest.Wait() // no real probe runs in between, because no time passes
+		members, name := c.leader().peer.members, fullName(c.nodes[1].id(), "1")
+		for _, lost := range []int{5, 5, 6} {
+			members.packetReceived(name)
+			for range lost {
+				members.packetLost(name)
+			}
+			if lines, blocked := log.Lines("UDP"), blockedAt(c.leader()); len(lines) != lost-5 || len(blocked) != lost-5 {
+				t.Errorf("after %d lost probes, %v are blocked, and the log has %q", lost, blocked, lines)
+			}
 		}
 	})
 }
