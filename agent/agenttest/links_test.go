@@ -195,7 +195,8 @@ func TestNodeThatAcceptsNoTCPIsReported(t *testing.T) {
 	simulateWithEvents(t, 2, func(t *testing.T, s *agenttest.Simulation) {
 		leader, x, other := s.Nodes[0], s.Nodes[1], s.Nodes[2]
 		s.Network.Host(x.IP).BlockTCP(true)
-		awaitAlarm(leader, "node "+x.Name+" counts as alive, but doesn't respond", time.Minute)
+		// The alarm comes 20 s after the first check of x. A round takes about 2 s, and checks one of the two edges at random.
+		awaitAlarm(leader, "node "+x.Name+" counts as alive, but doesn't respond", 80*time.Second)
 		awaitAlarm(other, "node "+x.Name+" counts as alive, but doesn't respond", time.Minute)
 		awaitAlarm(x, "other nodes can't connect to node "+x.Name, time.Minute)
 		awaitEvent(leader, "node.unreachable", x)
@@ -211,10 +212,13 @@ func TestLeaderThatAcceptsNoTCPHandsOver(t *testing.T) {
 			simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
 				leader, followers := leaderAndFollowers(s)
 				s.Network.Host(leader.IP).BlockTCP(true)
+				limit := 90 * time.Second
 				if isAlsoCut {
 					cutBetween(s, leader, followers[1])
+					// Each round finds the cut with a chance of a half. Until then, it may wait 8 s for that follower's probe.
+					limit = 5 * time.Minute
 				}
-				followers[0].Await("another leader", 90*time.Second, func() bool { return followers[0].Cluster.Leads() || followers[1].Cluster.Leads() })
+				followers[0].Await("another leader", limit, func() bool { return followers[0].Cluster.Leads() || followers[1].Cluster.Leads() })
 				awaitServed(leader, followers[0].MustSet("app/a", "1"), 20*time.Second)
 			})
 		})

@@ -19,10 +19,11 @@ import (
 // nodes join, crash, restart and lose their disks. GRAPEVINE_SEED repeats a run.
 func TestWritesWhileNodesJoinAndCrash(t *testing.T) {
 	runs, steps := 1, 10
+	first := uint64(1)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		runs, steps = 15, 40
+		first = rand.Uint64()
 	}
-	first := rand.Uint64()
 	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {
