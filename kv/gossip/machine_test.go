@@ -193,6 +193,10 @@ func (c *cluster) settle(t tb) {
 	}
 	c.wantMembers(t, len(c.nodes), 45*time.Second)
 	c.wantSame(t, 5*time.Second)
+	// Until the links are connected again, a write spreads through heads that go to random members.
+	c.leader().write(t, kv.Put("before-links", nil))
+	c.wantSame(t, 5*time.Second)
+	c.wantLinks(t)
 	c.leader().write(t, kv.Put("last", nil))
 	c.wantSame(t, 2*time.Second)
 	var alarms []string
