@@ -116,7 +116,7 @@ func TestHostThatMustWaitIsNotChecked(t *testing.T) {
 		same(t, "wait", h.step(t.Context()), time.Minute)
 		same(t, "the next attempt", f.recordOf(shop).Next, in(time.Minute))
 		h.step(t.Context())
-		same(t, "writes", f.writes.count("acme:"), 1)
+		same(t, "writes", f.writes.Count("acme:"), 1)
 	})
 }
 

@@ -65,7 +65,7 @@ func TestOnlyTimesBeyondTheSkewAreMoved(t *testing.T) {
 			entry, _ = f.view().Get(key + "-damaged")
 			same(t, string(entry.Key), string(entry.Value), damaged)
 		}
-		same(t, "warnings", f.logs.count("WARN"), 0)
+		same(t, "warnings", f.logs.Count("WARN"), 0)
 	})
 }
 
@@ -84,7 +84,7 @@ func TestLeaderCleansUp(t *testing.T) {
 		pass(time.Second)
 		same(t, "after the interval", f.names(pausesPrefix)+f.names(problemsPrefix), "")
 		same(t, "checksums after it", readChecksums(f.view()), nil)
-		same(t, "corrections", f.writes.count("correction of times"), 1)
+		same(t, "corrections", f.writes.Count("correction of times"), 1)
 	})
 	inTerm(t, "after a change of the hosts", func(t *testing.T, f *fixture) {
 		f.startManager()
@@ -96,7 +96,7 @@ func TestLeaderCleansUp(t *testing.T) {
 		f.l.configure(c)
 		same(t, "records", f.names(problemsPrefix), "")
 		same(t, "checksums", readChecksums(f.view()), []uint32{checksum("x")})
-		same(t, "terms", f.writes.count("end of interrupted orders"), 1)
+		same(t, "terms", f.writes.Count("end of interrupted orders"), 1)
 		f.putRecord("gone", record{})
 		pass(time.Minute)
 		same(t, "records without a change", f.names(problemsPrefix), "gone")
@@ -114,7 +114,7 @@ func TestErrorInTheConfiguration(t *testing.T) {
 				f.configErr.Store(new(errors.New(text)))
 				pass(5 * time.Second)
 				same(t, "problems", f.Problems(), []Problem{{Error: text}})
-				same(t, "log lines", f.logs.count("certificates can't be obtained"), i+1)
+				same(t, "log lines", f.logs.Count("certificates can't be obtained"), i+1)
 			}
 			f.putPause("old", -2*day)
 			pass(11 * time.Minute)
@@ -129,16 +129,16 @@ func TestWritesWithoutAQuorum(t *testing.T) {
 		f.l.noQuorum.Store(true)
 		_, err := f.write(canceled(), "thing")
 		wantError(t, err, "can't store the thing: no quorum")
-		same(t, "attempts after the end", f.writes.count("thing"), 1)
+		same(t, "attempts after the end", f.writes.Count("thing"), 1)
 		same(t, "patience", timed(func() { f.remove(make([]kv.Op, 1001)) }), 10*time.Minute+poll)
 		wantError(t, f.begin(), "no quorum")
 		f.redate()
 		f.publishFiles(&Config{FromFiles: map[string]string{shop: shop}})
 		for _, text := range []string{"can't clean up", "can't correct the stored times", "can't record which hosts"} {
-			same(t, text, f.logs.count(text), 1)
+			same(t, text, f.logs.Count(text), 1)
 		}
 		f.lead(canceled(), t.Context(), f.config)
-		same(t, "terms that have begun", f.logs.count("obtaining and renewing"), 0)
+		same(t, "terms that have begun", f.logs.Count("obtaining and renewing"), 0)
 	})
 	inTerm(t, "the last moment", func(t *testing.T, _ *fixture) {
 		ctx, cancel := outlast(canceled())
@@ -162,7 +162,7 @@ func TestHostsThatTheLeaderLacks(t *testing.T) {
 		}
 		f.publishFiles(leaders)
 		f.publishFiles(leaders)
-		same(t, "writes", f.writes.count("acme:"), 1)
+		same(t, "writes", f.writes.Count("acme:"), 1)
 		same(t, "on a follower", []bool{lacks(shop), lacks("both.test"), lacks("stored.test")}, []bool{true, false, false})
 		leaders.FromFiles["x"], leaders.FromFiles["y"] = "x", "y"
 		f.publishFiles(leaders)

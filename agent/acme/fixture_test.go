@@ -20,6 +20,7 @@ import (
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -31,27 +32,8 @@ type fixture struct {
 	end       context.CancelFunc // ends the term
 	configErr atomic.Pointer[error]
 	follows   atomic.Bool
-	logs      lines
-	writes    lines // the messages of all proposed transactions
-}
-
-// lines collects texts from several goroutines.
-type lines struct {
-	mu   sync.Mutex // guards list
-	list []string
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.list = append(l.list, string(p))
-	return len(p), nil
-}
-
-func (l *lines) count(text string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(strings.Join(l.list, "\n"), text)
+	logs      testutil.Log
+	writes    testutil.Log // the messages of all proposed transactions
 }
 
 func inTerm(t *testing.T, name string, test func(t *testing.T, f *fixture)) {
@@ -84,7 +66,7 @@ func inTerm(t *testing.T, name string, test func(t *testing.T, f *fixture)) {
 }
 
 func (f *fixture) propose(ctx context.Context, txn kv.Txn) (kv.Result, error) {
-	f.writes.Write([]byte(txn.Message))
+	f.writes.Write([]byte(txn.Message + "\n"))
 	if f.l.noQuorum.Load() {
 		return kv.Result{}, errors.New("no quorum")
 	}

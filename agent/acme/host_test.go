@@ -155,7 +155,7 @@ func TestWaitAfterAFailure(t *testing.T) {
 	inTerm(t, "interrupted", func(t *testing.T, f *fixture) {
 		h := f.add(shop, spec.OriginListed)
 		h.afterFailure(canceled(), failure)
-		same(t, "writes", f.writes.count("acme:"), 0)
+		same(t, "writes", f.writes.Count("acme:"), 0)
 		h.beginChallenge(t.Context(), acme.Challenge{URL: "challenge"})
 		h.afterFailure(canceled(), failure)
 		same(t, "budgets and problems", f.names(budgetsPrefix)+f.names(problemsPrefix), "")
@@ -230,7 +230,7 @@ func TestAdviceOfTheServer(t *testing.T) {
 		f.issue(shop, 0, 90*day)
 		f.putFiles(h.key, map[kv.Key][]byte{".json": []byte(`{"issuer_data":{}}`)})
 		same(t, "due", h.untilDue(t.Context()), 60*day)
-		same(t, "warnings", f.logs.count("WARN"), 0)
+		same(t, "warnings", f.logs.Count("WARN"), 0)
 	})
 	for retryAfter, want := range map[string]time.Duration{"": 6 * time.Hour, "86400": day} {
 		inTerm(t, "refused "+retryAfter, func(t *testing.T, f *fixture) {
@@ -238,11 +238,11 @@ func TestAdviceOfTheServer(t *testing.T) {
 			f.a.refusals["advice"] = refusal{status: 403, retryAfter: retryAfter}
 			h.query(t.Context(), leaf)
 			same(t, "next query", time.Until(h.nextQuery).Round(time.Hour), want)
-			same(t, "warnings", f.logs.count("doesn't say when to renew"), 1)
+			same(t, "warnings", f.logs.Count("doesn't say when to renew"), 1)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			h.query(ctx, leaf)
-			same(t, "warnings after an interruption", f.logs.count("doesn't say when to renew"), 1)
+			same(t, "warnings after an interruption", f.logs.Count("doesn't say when to renew"), 1)
 			same(t, "queries in progress", len(f.queries), 0)
 		})
 	}

@@ -12,19 +12,20 @@ import (
 
 	"grapevine/agent/internal/dnsprovider"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
 // dnsService is a DNS provider that has only errors.
 type dnsService struct {
 	add, remove error
-	removals    lines
+	removals    testutil.Log
 }
 
 func (s *dnsService) Add(context.Context, string, string, string) error { return s.add }
 
 func (s *dnsService) Remove(_ context.Context, _, name, _ string) error {
-	s.removals.Write([]byte(name))
+	s.removals.Write([]byte(name + "\n"))
 	return s.remove
 }
 
@@ -159,24 +160,24 @@ func TestRemovalOfRecordsThatWereLeft(t *testing.T) {
 			time.AfterFunc(30*time.Second, f.end)
 			f.sweep()
 			same(t, "state", f.stateOf(r), test.state)
-			same(t, "removals", s.removals.count(r.Name), test.removals)
-			same(t, "warnings", f.logs.count("remove it yourself"), test.abandoned)
+			same(t, "removals", s.removals.Count(r.Name), test.removals)
+			same(t, "warnings", f.logs.Count("remove it yourself"), test.abandoned)
 		})
 	}
 	inTerm(t, "single steps", func(t *testing.T, f *fixture) {
 		s, r := new(dnsService), txtRecord{Host: shop, Name: shop, Value: "a", Term: f.began, At: in(0)}
 		f.withProvider(s)
 		f.l.commit(putJSON(r.key(), r))
-		same(t, "used again", []any{f.removeLeft(r), s.removals.count(shop)}, []any{true, 0})
+		same(t, "used again", []any{f.removeLeft(r), s.removals.Count(shop)}, []any{true, 0})
 		f.l.commit(f.afterRemoval(r, refused)...)
 		s.remove = refused
-		same(t, "refused", []any{f.removeLeft(r), f.writes.count("acme:")}, []any{false, 0})
+		same(t, "refused", []any{f.removeLeft(r), f.writes.Count("acme:")}, []any{false, 0})
 		s.remove = &dnsprovider.LimitError{Until: in(time.Hour)}
 		same(t, "limited", []any{f.removeLeft(r), f.names(pausesPrefix)}, []any{false, providersHosts})
 		s.remove = nil
 		f.end()
 		done, _ := f.turnAtRecord(t.Context(), "*."+shop)
-		same(t, "during an order", []any{f.removeLeft(r), s.removals.count(shop)}, []any{false, 2})
+		same(t, "during an order", []any{f.removeLeft(r), s.removals.Count(shop)}, []any{false, 2})
 		done()
 		same(t, "after the term", []any{f.removeLeft(r), f.stateOf(r)}, []any{false, "left"})
 	})
@@ -192,6 +193,6 @@ func TestCommandThatFails(t *testing.T) {
 		wantError(t, f.addTXT(t.Context(), r), "dns present: exit status 1: no name. value")
 		wantError(t, f.removeTXT(t.Context(), r), "")
 		wantError(t, f.removeTXT(canceled(), r), "canceled")
-		same(t, "warnings", f.logs.count("remove it yourself"), 1)
+		same(t, "warnings", f.logs.Count("remove it yourself"), 1)
 	})
 }

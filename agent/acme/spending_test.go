@@ -44,7 +44,7 @@ func TestReservations(t *testing.T) {
 			same(t, "wait", h.reserve(), wait)
 			want := record{Problem: Problem{shop, reason, in(0)}, State: state, Queued: wait > 0, Paid: wait == 0}
 			same(t, "record", f.recordOf(shop), want)
-			same(t, "writes", f.writes.count("acme:"), writes)
+			same(t, "writes", f.writes.Count("acme:"), writes)
 		}
 		const hourly, weekly = "it waits for the limit of orders in an hour", "the weekly budget for example.com is used up"
 		f.spend(h.orderBudgets()[0], 3)
@@ -93,7 +93,7 @@ func TestReservations(t *testing.T) {
 		h.pair.Certificate, h.queued = f.issue(shop, 0, day), true
 		same(t, "a renewal", []any{h.reserve(), h.queued}, []any{time.Duration(0), false})
 		wantError(t, h.chargeOrder(t.Context()), "")
-		same(t, "charges", f.writes.count("order for"), 0)
+		same(t, "charges", f.writes.Count("order for"), 0)
 		f.l.commit(kv.Put(h.failureBudget().key, []byte(`{"used":5,"at":"2000-01-01T00:00:00Z","used":""}`)))
 		same(t, "a damaged budget", h.untilValidation(), 0)
 	})

@@ -147,7 +147,7 @@ func TestCertificateIsStoredAgainOnlyAfterAReturn(t *testing.T) {
 			pass(time.Second)
 			f.issue(shop, 0, day)
 			wantError(t, h.markLatest(t.Context(), both), "")
-			same(t, "writes", f.writes.count("return to the certificate"), writes)
+			same(t, "writes", f.writes.Count("return to the certificate"), writes)
 		}
 	})
 }

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/memnet"
 )
@@ -55,31 +55,11 @@ func elapse(d time.Duration) {
 	synctest.Wait()
 }
 
-// logText collects log lines of level INFO and above.
-type logText struct {
-	mu   sync.Mutex // guards text
-	text strings.Builder
-}
-
-func (l *logText) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *logText) count(part string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.text.String(), part)
-}
-
-func (l *logText) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
-
 // rig opens the nodes a, b and c on a network in memory, and closes them at the end of the test.
 type rig struct {
 	*testing.T
 	net  *memnet.Network
-	log  logText
+	log  testutil.Log
 	full atomic.Bool // no node has disk space
 }
 
@@ -93,6 +73,9 @@ func withRig(t *testing.T, name string, test func(t *testing.T, g *rig)) {
 		})
 	})
 }
+
+// logger writes the lines of level INFO and above to g.log.
+func (g *rig) logger() *slog.Logger { return slog.New(slog.NewTextHandler(&g.log, nil)) }
 
 func ipOf(node string) string { return fmt.Sprintf("10.0.0.%d", node[0]-'a'+1) }
 
@@ -112,7 +95,7 @@ func (g *rig) options(node string) Options {
 	}
 	return Options{
 		Node: node, Server: node, Address: voterAt(node).Address, Store: store,
-		Listener: listener, Dial: host.Dial, Room: room, Logger: g.log.logger(),
+		Listener: listener, Dial: host.Dial, Room: room, Logger: g.logger(),
 	}
 }
 

@@ -31,7 +31,7 @@ func TestRestartsOfRaft(t *testing.T) {
 		}
 		restart(600*time.Millisecond, time.Second)
 		restart(1300*time.Millisecond, 2*time.Second)
-		same(t, "lines", g.log.count("raft has stopped"), 1)
+		same(t, "lines", g.log.Count("raft has stopped"), 1)
 		elapse(5 * time.Second)
 		must(t, r.Problem())
 		old := r.instance()
@@ -76,7 +76,7 @@ func TestRestartsOfRaft(t *testing.T) {
 		defer r.watch.enterFor(-time.Minute)()
 		wantIs(t, "the first problem, although the disk hangs", r.Problem(), errInjected)
 		elapse(time.Second)
-		same(t, "role and lines", []any{r.Role(), g.log.count("closing raft's log")}, []any{RoleVoter, 0})
+		same(t, "role and lines", []any{r.Role(), g.log.Count("closing raft's log")}, []any{RoleVoter, 0})
 		_, here, _ := r.leader()
 		same(t, "the only voter tries itself", here, true)
 	})
@@ -112,12 +112,12 @@ func TestRestartsOfRaft(t *testing.T) {
 		elapse(5 * time.Second)
 		same(t, "hanging", guesses(), inTurn)
 		same[error](t, "problem", r.Problem(), &HangError{For: 5 * time.Second})
-		same(t, "lines", []int{g.log.count("disk does not respond"), g.log.count("disk responds again")}, []int{1, 0})
+		same(t, "lines", []int{g.log.Count("disk does not respond"), g.log.Count("disk responds again")}, []int{1, 0})
 		leave()
 		_, _, changed := r.Leader()
 		elapse(2 * time.Second)
 		<-changed
-		same(t, "lines", []int{g.log.count("disk does not respond"), g.log.count("disk responds again")}, []int{1, 1})
+		same(t, "lines", []int{g.log.Count("disk does not respond"), g.log.Count("disk responds again")}, []int{1, 1})
 		must(t, r.Shutdown(t.Context()))
 		same(t, "stopped", guesses(), inTurn)
 		same(t, "in raft", r.InRaft(), true)
@@ -140,7 +140,7 @@ func TestReplacingTheLog(t *testing.T) {
 		wantIs(t, "bootstrap", r.Bootstrap(Server{ID: "a.3", Voter: true}), ErrClosed)
 		must(t, r.Problem())
 		same(t, "servers", []string{ServerIn(r.o.Dir), ServerIn(r.o.Dir + ".old-1"), ServerIn(r.o.Dir + ".old-2")}, []string{"a.3", "a", ""})
-		same(t, "lines", g.log.count("moved aside"), 1)
+		same(t, "lines", g.log.Count("moved aside"), 1)
 	})
 	for _, readable := range []bool{true, false} {
 		withRig(t, "recovery applies the whole log, or nothing changes", func(t *testing.T, g *rig) {
@@ -219,7 +219,7 @@ func TestTrimming(t *testing.T) {
 			elapse(10 * time.Second)
 			wantIs(t, "no room, once nothing more can be freed", r.NoRoom(), want)
 		}
-		same(t, "warnings", g.log.count("WARN"), 0)
+		same(t, "warnings", g.log.Count("WARN"), 0)
 	})
 	for _, row := range []struct {
 		first, snapshot, store, want uint64

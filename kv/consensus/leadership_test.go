@@ -74,15 +74,15 @@ func TestTransferOfLeadership(t *testing.T) {
 		elapse(0)
 		wantIs(t, "a failure of the former term", a.transport.peers.get("b").unsent, nil)
 		to, _, _ := a.Leader()
-		same(t, "leader and lines", []any{to.Address, g.log.count("was handed over")}, []any{"10.0.0.3:1", 1})
+		same(t, "leader and lines", []any{to.Address, g.log.Count("was handed over")}, []any{"10.0.0.3:1", 1})
 		must(t, a.Shutdown(context.Background()))
 		wantIs(t, "after Shutdown", a.TransferLeadership(t.Context(), ""), ErrClosed)
-		same(t, "lines", g.log.count("not handed over"), 0)
+		same(t, "lines", g.log.Count("not handed over"), 0)
 	})
 	withRig(t, "a leader that stops hands over without a complaint", func(t *testing.T, g *rig) {
 		a, _, _ := g.three()
 		must(t, a.Shutdown(t.Context()))
-		same(t, "lines", []int{g.log.count("was handed over"), g.log.count("not handed over")}, []int{1, 0})
+		same(t, "lines", []int{g.log.Count("was handed over"), g.log.Count("not handed over")}, []int{1, 0})
 	})
 	withRig(t, "a silent voter", func(t *testing.T, g *rig) {
 		a, _, _ := g.three()
@@ -91,7 +91,7 @@ func TestTransferOfLeadership(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		must(t, a.Shutdown(ctx))
-		same(t, "time and lines", []any{time.Since(began), g.log.count("to b: context deadline exceeded")}, []any{100 * time.Millisecond, 1})
+		same(t, "time and lines", []any{time.Since(began), g.log.Count("to b: context deadline exceeded")}, []any{100 * time.Millisecond, 1})
 	})
 	withRig(t, "a learner does not take over or count as a voter", func(t *testing.T, g *rig) {
 		a := g.leader()
@@ -100,7 +100,7 @@ func TestTransferOfLeadership(t *testing.T) {
 		same(t, "voters", []any{all, len(a.otherVoters())}, []any{[]string{"a"}, 0})
 		wantIs(t, "transfer", a.TransferLeadership(t.Context(), "b"), ErrNotMember)
 		must(t, a.Shutdown(context.Background()))
-		same(t, "lines", g.log.count("not handed over"), 0)
+		same(t, "lines", g.log.Count("not handed over"), 0)
 		same(t, "without raft", errors.As(a.handOver(t.Context(), ""), new(*NotLeaderError)), true)
 	})
 }
@@ -150,7 +150,7 @@ func TestReconcilerReports(t *testing.T) {
 		lines := func(what string, want ...int) {
 			t.Helper()
 			elapse(3 * time.Second)
-			same(t, what, []int{g.log.count("can't catch up"), g.log.count("were not changed"), g.log.count("were changed")}, want)
+			same(t, what, []int{g.log.Count("can't catch up"), g.log.Count("were not changed"), g.log.Count("were changed")}, want)
 		}
 		lines("nothing to do", 0, 0, 0)
 		a.snapshotState.note(errInjected)

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 
@@ -32,7 +33,7 @@ func TestOpenNamesTheInvalidOption(t *testing.T) {
 }
 
 func TestTimingConfiguresRaft(t *testing.T) {
-	o := Options{Logger: new(logText).logger(), Timing: Timing{Heartbeat: 4 * time.Second, SnapshotInterval: time.Hour, SnapshotEntries: 5, TrailingEntries: 6}}
+	o := Options{Logger: slog.New(slog.DiscardHandler), Timing: Timing{Heartbeat: 4 * time.Second, SnapshotInterval: time.Hour, SnapshotEntries: 5, TrailingEntries: 6}}
 	c := o.config("a")
 	same(t, "times", []time.Duration{c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout, c.SnapshotInterval},
 		[]time.Duration{4 * time.Second, 4 * time.Second, 2 * time.Second, time.Hour})

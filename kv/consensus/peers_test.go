@@ -60,8 +60,8 @@ func TestPeerStates(t *testing.T) {
 		} {
 			elapse(step.after)
 			tr.called("b", "h:1", step.err)
-			same(t, "step and lines", []int{n, g.log.count("does not respond"), g.log.count("again")}, []int{n, step.begun, step.over})
+			same(t, "step and lines", []int{n, g.log.Count("does not respond"), g.log.Count("again")}, []int{n, step.begun, step.over})
 		}
-		same(t, "summary", g.log.count("after=2s failed_calls=2"), 1)
+		same(t, "summary", g.log.Count("after=2s failed_calls=2"), 1)
 	})
 }

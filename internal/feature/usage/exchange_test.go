@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/notify"
+	"grapevine/internal/testing/testutil"
 )
 
 var errUnreachable = errors.New("unreachable")
@@ -51,28 +52,21 @@ func run(t *testing.T, loop func(context.Context)) (stop func()) {
 	}
 }
 
-// journal records calls or log lines.
+// journal is a log of calls or messages whose lines are checked as time passes.
 type journal struct {
-	mu    sync.Mutex // guards lines
-	lines []string
-}
-
-func (j *journal) Write(line []byte) (int, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.lines = append(j.lines, string(line))
-	return len(line), nil
+	testutil.Log
+	seen int // the number of lines that after has returned
 }
 
 func (j *journal) logger() *slog.Logger { return slog.New(slog.NewTextHandler(j, nil)) }
 
-// after lets time pass, and returns the lines since the previous call.
-func (j *journal) after(d time.Duration) []string {
+// after lets time pass, and returns the lines since the previous call, without their line breaks.
+func (j *journal) after(d time.Duration) (lines []string) {
 	advance(d)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	lines := j.lines
-	j.lines = nil
+	for _, line := range j.Lines()[j.seen:] {
+		lines = append(lines, strings.TrimSuffix(line, "\n"))
+	}
+	j.seen += len(lines)
 	return lines
 }
 
@@ -109,7 +103,7 @@ func (l *fakeLink) Nodes() (string, []string, <-chan struct{}) {
 }
 
 func (l *fakeLink) Report(_ context.Context, node string, r Report) error {
-	fmt.Fprintf(&l.reports, "%s: %d bytes, incomplete=%s", node, len(r.Data), r.Incomplete)
+	fmt.Fprintf(&l.reports, "%s: %d bytes, incomplete=%s\n", node, len(r.Data), r.Incomplete)
 	if l.onReport == nil {
 		return nil
 	}
@@ -117,7 +111,7 @@ func (l *fakeLink) Report(_ context.Context, node string, r Report) error {
 }
 
 func (l *fakeLink) Fetch(_ context.Context, node string, q Query) (Page, error) {
-	fmt.Fprintf(&l.fetches, "%s from %d, own=%v", node, q.From, q.OnlyOwn)
+	fmt.Fprintf(&l.fetches, "%s from %d, own=%v\n", node, q.From, q.OnlyOwn)
 	if l.onFetch == nil {
 		return Page{}, nil
 	}
@@ -309,14 +303,14 @@ func (c *fakeCounts) tableIDs() []uint64 {
 }
 
 func (c *fakeCounts) takeDue(func([]byte)) {
-	fmt.Fprint(&c.calls, time.Since(c.began))
+	fmt.Fprintln(&c.calls, time.Since(c.began))
 	c.onRound()
 }
 
 func (c *fakeCounts) merge(Counts) error { return nil }
 
 func (c *fakeCounts) save(string) (int, error) {
-	fmt.Fprint(&c.calls, time.Since(c.began))
+	fmt.Fprintln(&c.calls, time.Since(c.began))
 	return c.onSave()
 }
 
