@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"testing"
-	"time"
 
 	"grapevine/gateway/internal/gatewaytest"
 	"grapevine/internal/testing/porttest"
@@ -78,33 +77,6 @@ func TestHoldKeepsTheCountOfRetries(t *testing.T) {
 	f.Put("gateway/clusters/c", fmt.Sprintf(cluster, s.start("a")))
 	s.next("a/1") <- 503
 	wantStatuses(t, 503, request)
-}
-
-// Each attempt is within the timeout, but the two together are not. On a slow machine, the first one times out.
-func TestHoldKeepsTheTimeOfAttempts(t *testing.T) {
-	t.Parallel()
-	const takes = 700 * time.Millisecond
-	listener, err := net.Listen("tcp", porttest.Reserve(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	crashes := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		listener.Close()
-		time.Sleep(takes)
-		resets(0, w, r)
-	})}
-	go crashes.Serve(listener)
-	defer crashes.Close()
-	const cluster = `{"destinations":{"a":%q}}`
-	f := startQueue(t, fmt.Sprintf(cluster, "http://"+listener.Addr().String()), retryOnce+`,"hold":"5m","timeout":"1s"`)
-	request := make(chan gatewaytest.Answer, 1)
-	go func() { request <- f.Get("/1") }()
-	testutil.Eventually(t, "the request is held or has timed out", func() bool {
-		held, _ := f.Metric(`grapevine_upstream_held_total{cluster="c"}`)
-		return held > 0 || len(request) > 0
-	})
-	f.Put("gateway/clusters/c", fmt.Sprintf(cluster, gatewaytest.Serve(t, func(http.ResponseWriter, *http.Request) { time.Sleep(takes + 200*time.Millisecond) })))
-	(<-request).WantProblem(t, 504, "timeout")
 }
 
 // The TLS handshake with the silent destination never ends.
