@@ -129,7 +129,8 @@ func TestIssueAndRenew(t *testing.T) {
 	n.await("shop.example.com", first)
 	stop()
 	for entry := range n.store.View().Under("") {
-		if bytes.Contains(entry.Value, []byte("PRIVATE KEY")) || bytes.Contains(entry.Value, []byte("BEGIN")) {
+		// Both texts have a space, so that the base64 of an encrypted value can't contain them by chance.
+		if bytes.Contains(entry.Value, []byte("PRIVATE KEY")) || bytes.Contains(entry.Value, []byte("BEGIN ")) {
 			t.Errorf("%s is not encrypted", entry.Key)
 		}
 	}
