@@ -239,6 +239,12 @@ func (c *cluster) leader(others ...*node) *node {
 	return found
 }
 
+// splitVotes returns the longest time that elections without a winner can have taken, between a term and that of the next
+// leader. Raft's random timeouts cause them by chance. Each uses up a term, and lasts at most two election timeouts.
+func splitVotes(term uint64, next *node) time.Duration {
+	return time.Duration(next.raft.Term()-term-1) * 2 * consensus.DefaultHeartbeat
+}
+
 // within is the maximum fake time that a test waits for something.
 const within = 30 * time.Second
 

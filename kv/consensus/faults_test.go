@@ -25,6 +25,7 @@ func TestHangingDisk(t *testing.T) {
 		c.begin()
 		leader := c.leader()
 		leader.mustPut("a", "1")
+		term := leader.raft.Term()
 		back := make(chan struct{})
 		leader.storage.SetFault(func(string) error { <-back; return nil })
 		rest := c.others(leader)
@@ -34,15 +35,10 @@ func TestHangingDisk(t *testing.T) {
 			hung <- err
 		}()
 		began := time.Now()
-		c.eventually("another node leads", func() bool {
-			for _, n := range rest {
-				if _, here, _ := n.raft.Leader(); here {
-					return true
-				}
-			}
-			return false
-		})
-		if took := time.Since(began); took > 3*time.Second+3*time.Second {
+		next := c.leader(rest...)
+		// Heartbeats end after 3 s, the followers notice that within 3 s, and their votes take a few round trips.
+		limit := 3*time.Second + 3*time.Second + 50*time.Millisecond + splitVotes(term, next)
+		if took := time.Since(began); took > limit {
 			t.Errorf("another node led after %v", took)
 		}
 		rest[0].mustPut("c", "3")

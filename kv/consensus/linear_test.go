@@ -26,6 +26,7 @@ const (
 	clients    = 8
 	operations = 2000
 	pairs      = 5
+	leastKills = 5               // of leaders
 	timeout    = 8 * time.Second // the timeout of one operation
 )
 
@@ -116,8 +117,9 @@ type trialRun struct {
 	localReads bool
 	clock      atomic.Int64
 
-	mu      sync.Mutex // guards history, lost and kills
+	mu      sync.Mutex // guards the fields below
 	history []porcupine.Operation
+	sent    int // all operations
 	lost    int // operations without a known result
 	kills   int
 }
@@ -151,7 +153,7 @@ func (r *trialRun) run() {
 
 func (r *trialRun) work(client int, random *rand.Rand) {
 	seen := map[kv.Key]string{}
-	for n := range operations / clients {
+	for n := 0; r.continues(n); n++ {
 		<-time.After(time.Duration(random.Int64N(int64(250 * time.Millisecond))))
 		op := operation{
 			kind: opKind(random.IntN(4)), pair: random.IntN(pairs), side: random.IntN(2),
@@ -164,6 +166,15 @@ func (r *trialRun) work(client int, random *rand.Rand) {
 		out, done := r.do(r.someNode(random), op, seen)
 		r.note(porcupine.Operation{ClientId: client, Input: op, Call: call, Output: out, Return: r.clock.Add(1)}, done)
 	}
+}
+
+// continues reports whether a client goes on after n operations. The number of kills in a given time is random, so it
+// exceeds its share, up to three times, while there were too few.
+func (r *trialRun) continues(n int) bool {
+	const share = operations / clients
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return n < share || (n < 3*share && r.kills < leastKills)
 }
 
 // someNode returns a random running node.
@@ -223,6 +234,7 @@ func (r *trialRun) read(ctx context.Context, node *consensus.Raft) (kv.View, err
 func (r *trialRun) note(op porcupine.Operation, done bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.sent++
 	if !done {
 		return
 	}
@@ -262,11 +274,11 @@ func trial(t *testing.T, seed uint64, size int, plant func(*trialRun)) (verdict 
 	})
 	known := len(r.history) - r.lost
 	t.Logf("seed %d: %d nodes, %d operations with an effect or an answer, %d unknown, %d leaders killed", seed, size, len(r.history), r.lost, r.kills)
-	if r.kills < 5 {
-		t.Errorf("seed %d: %d leaders were killed; want 5", seed, r.kills)
+	if r.kills < leastKills {
+		t.Errorf("seed %d: %d leaders were killed; want %d", seed, r.kills, leastKills)
 	}
-	if known < operations*8/10 {
-		t.Errorf("seed %d: %d of %d outcomes are known; want 80 %%", seed, known, operations)
+	if known < r.sent*8/10 {
+		t.Errorf("seed %d: %d of %d outcomes are known; want 80 %%", seed, known, r.sent)
 	}
 	return porcupine.CheckOperationsTimeout(model, r.history, 2*time.Minute)
 }

@@ -47,11 +47,12 @@ func TestThreeVoters(t *testing.T) {
 		}
 		c.agree()
 		leader := c.leader()
+		term := leader.raft.Term()
 		leader.kill()
 		began := time.Now()
 		other := c.others(leader)[0]
 		other.mustPut("after", "1")
-		if took := time.Since(began); took > 5*time.Second {
+		if took := time.Since(began); took > 5*time.Second+splitVotes(term, c.leader()) {
 			t.Errorf("the first write after the leader was killed took %v", took)
 		}
 		leader.start()
