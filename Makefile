@@ -103,11 +103,11 @@ RUN_ONCE = -skip '^(TestOthersRequestsAreUnaffected|TestHiddenValuesStayHidden)$
 race: programs ## make test with the race detector, which needs gcc; RACE_SKIP= lists packages to leave out
 	@command -v $${CC:-gcc} >/dev/null || { echo "the race detector needs a C compiler: apt-get install gcc, or dnf install gcc"; exit 1; }
 	CGO_ENABLED=1 $(GO) test -short -race -vet=off $(RUN_ONCE) -timeout 20m -p $(PACKAGES_AT_ONCE) $(call except,$(FAKE_TIME) $(RACE_SKIP),$(SLOWEST) ./...)
-	CGO_ENABLED=1 $(GO) test -short -race -vet=off $(RUN_ONCE) -timeout 20m -cpu 1 -p $(words $(FAKE_TIME)) $(FAKE_TIME)
+	CGO_ENABLED=1 $(GO) test -short -race -vet=off $(RUN_ONCE) -timeout 20m -cpu 1 -p $(PACKAGES_AT_ONCE) $(FAKE_TIME)
 
 # These packages spend long in fake time. The race detector runs only their short form, on one processor: in
 # Go 1.26, it can crash if two threads fire timers of one synctest bubble at the same time.
-FAKE_TIME = ./kv/consensus ./kv/gossip ./agent/agenttest ./agent/acme ./agent/cluster ./gateway/internal/httpcache ./internal/feature/usage ./internal/feature/queue
+FAKE_TIME = ./agent/agenttest ./kv/consensus ./kv/gossip ./agent/acme ./agent/cluster ./gateway/internal/httpcache ./internal/feature/usage ./internal/feature/queue
 
 # The others have no longer form, and are in make race as a whole.
 HAS_LONG = grep -rl GRAPEVINE_LONG --include='*_test.go' . | xargs -n1 dirname | sort -u
