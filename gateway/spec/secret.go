@@ -85,12 +85,18 @@ func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *sy
 		if t := objectWith("cert", data); t != nil {
 			return t, true
 		}
-		if bytes.Contains(data, []byte(pemStart)) {
+		if bytes.Contains(data, []byte(pemStart)) && !fieldBesidePEM.Match(data) {
 			return &syntax.Tree{Kind: syntax.Dict, At: at, Entries: []syntax.Entry{{Name: "cert", At: at, Value: &syntax.Tree{Kind: syntax.Quoted, Text: text, At: at}}}}, true
 		}
 	}
 	return nil, false
 }
+
+// fieldBesidePEM matches a line with a field that would be lost if YAML with a mistake were taken for a PEM file.
+var fieldBesidePEM = regexp.MustCompile(`(?im)^[\x{feff}\t {,"']*(default|hosts|listeners)["' ]*:`)
+
+// likeValueLine matches the field of a secret, also in YAML that has a mistake.
+var likeValueLine = regexp.MustCompile(`(?im)^\x{feff}?value:`)
 
 // likeField matches a text such as val=hunter2, which may have been meant as a field. It doesn't match the
 // padding at the end of Base64.
@@ -111,7 +117,7 @@ func literalNotice(text string) string {
 	switch {
 	case likeField.MatchString(text):
 		return "is stored unchanged, including the text before =; if that is the name of a field, write value= first"
-	case objectWith("value", []byte(text)) != nil:
+	case likeValueLine.MatchString(text) || objectWith("value", []byte(text)) != nil:
 		return "is the whole text; if that is YAML or JSON with the field value, let it begin with value: or {"
 	}
 	return ""

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -46,6 +47,7 @@ func TestSecretThatLooksLikeAField(t *testing.T) {
 		"val=hunter2": true, "value=hunter2": false, "hunter2": false, "aHVudGVyMg==": false, "aHVudGVyMjI=": false,
 		"# for the shop\nvalue: hunter2\n": true, "---\r\ndescription: shop\r\nvalue: hunter2": true, "#hunter2": false, "value: hunter2\n# value: old": false,
 		"\ufeffvalue: hunter2": true, "\ufeff{\"value\":\"hunter2\"}": true, `"Value": hunter2`: true, "# a file\nenv:\n  value: hunter2": false,
+		"# for the shop\nvalue: *hunter2\n": true, "---\nvalue: hunter2: x": true,
 	} {
 		d, err := Decode("gateway/secrets/x", []byte(value), FormAuto)
 		if err != nil || len(d.Notices) > 0 != noticed {
@@ -82,6 +84,36 @@ func TestCertificateKeepsItsFieldsAfterAComment(t *testing.T) {
 		d, err := Decode("gateway/certs/x", []byte(first+pem), FormAuto)
 		if c, _ := d.Value.(*Certificate); err != nil || c.Cert != first+pem {
 			t.Errorf("a PEM file after %q: %s, %v", first, d.JSON, err)
+		}
+	}
+}
+
+// Other fields decide who is offered a certificate. Whatever the mistake, they are either read or the text is refused.
+func TestCertificateNeverLosesAFieldToAMistake(t *testing.T) {
+	const pem = "-----BEGIN CERTIFICATE-----\n"
+	values := map[string]string{"default": "true", "hosts": "[shop.test]", "listeners": "[partners]"}
+	for field := range reflect.TypeFor[Certificate]().Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if field.Anonymous || name == "cert" || name == "key" {
+			continue
+		}
+		line := name + ": " + values[name] + "\n"
+		bodies := []string{
+			"cert: |\n  " + pem + name + ": [*.shop.test]\n",
+			"cert: |\n  " + pem + name + ": [a\n",
+			"cert: |\n" + pem + line,
+			"cert: |\n  " + pem + "---\n" + line,
+			"certificate: |\n  " + pem + line,
+			line + "cert: |\n\t" + pem,
+			"{\n  \"cert\": \"" + pem + "\",\n  \"" + name + "\": " + values[name],
+		}
+		for _, first := range []string{"", "# for the shop\n", "---\n", "\ufeff", "%YAML 1.2\n---\n"} {
+			for _, body := range bodies {
+				d, err := Decode("gateway/certs/x", []byte(first+body), FormAuto)
+				if err == nil && !strings.Contains(string(d.JSON), `,"`+name+`":`) {
+					t.Errorf("%q is accepted without %s: %s", first+body, name, d.JSON)
+				}
+			}
 		}
 	}
 }
