@@ -113,6 +113,7 @@ func TestDecide(t *testing.T) {
 		{"learners with unknown lag are not promoted", "a+, b-, c- lag=?", ""},
 		{"learners whose stores lag are not promoted", "a+, b-, c- behind", ""},
 		{"broken learner is replaced", "a+, b-, c- broken, d", "remove c"},
+		{"broken learner that has just died is kept", "a+, b-, c- broken !5s", ""},
 		{"broken node is not added", "a+, b-, c broken, d", "add learner d"},
 		{"voter silent for less than a minute is kept", "a+, b+, c+ mute=59s, d-", ""},
 		{"voter silent for a minute is replaced", "a+, b+, c+ mute=60s, d-", "remove c"},
