@@ -101,7 +101,10 @@ func decode(d *decoder, key string, data []byte, form Form) (Decoded, error) {
 func (d *decoder) redact(faults Faults) Faults {
 	if d.confidential {
 		for i := range faults {
-			faults[i].Value, faults[i].Problem = "", "is not valid JSON or YAML at this position"
+			faults[i].Value, faults[i].Problem = "", "is not valid JSON or YAML"
+			if line := faults[i].Line; line > 0 {
+				faults[i].Problem += fmt.Sprint(" in line ", line)
+			}
 		}
 	}
 	return faults

@@ -117,3 +117,10 @@ func TestCertificateNeverLosesAFieldToAMistake(t *testing.T) {
 		}
 	}
 }
+
+func TestFaultInASecretNamesItsLine(t *testing.T) {
+	_, err := Decode("gateway/secrets/x", []byte("description: shop\nvalue: *hunter2\n"), FormAuto)
+	if err == nil || err.Error() != "gateway/secrets/x: is not valid JSON or YAML in line 2" {
+		t.Error(err)
+	}
+}
