@@ -85,12 +85,16 @@ func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *sy
 		if t := objectWith("cert", data); t != nil {
 			return t, true
 		}
-		if bytes.Contains(data, []byte(pemStart)) && !fieldBesidePEM.Match(data) {
+		hasFields := fieldOfPEM.Match(data) && fieldBesidePEM.Match(data)
+		if bytes.Contains(data, []byte(pemStart)) && !hasFields {
 			return &syntax.Tree{Kind: syntax.Dict, At: at, Entries: []syntax.Entry{{Name: "cert", At: at, Value: &syntax.Tree{Kind: syntax.Quoted, Text: text, At: at}}}}, true
 		}
 	}
 	return nil, false
 }
+
+// fieldOfPEM matches the start of a field that holds PEM. Without one, other lines are the free text of a PEM file.
+var fieldOfPEM = regexp.MustCompile(`(?im)^[\x{feff}\t {,"']*(cert|key)["' ]*:|: *\|`)
 
 // fieldBesidePEM matches a line with a field that would be lost if YAML with a mistake were taken for a PEM file.
 var fieldBesidePEM = regexp.MustCompile(`(?im)^[\x{feff}\t {,"']*(default|hosts|listeners)["' ]*:`)

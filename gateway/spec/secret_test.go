@@ -80,7 +80,7 @@ func TestCertificateKeepsItsFieldsAfterAComment(t *testing.T) {
 			t.Errorf("after %q: %s, %v", first, d.JSON, err)
 		}
 	}
-	for _, first := range []string{"", "# for the shop\n", "Bag Attributes\n    localKeyID: 01\nsubject=CN = shop\n", "Certificate:\n    Data:\n"} {
+	for _, first := range []string{"", "# for the shop\n", "Bag Attributes\n    localKeyID: 01\nsubject=CN = shop\n", "Certificate:\n    Data:\n", "Shop\nHosts: shop.test\n"} {
 		d, err := Decode("gateway/certs/x", []byte(first+pem), FormAuto)
 		if c, _ := d.Value.(*Certificate); err != nil || c.Cert != first+pem {
 			t.Errorf("a PEM file after %q: %s, %v", first, d.JSON, err)
