@@ -73,9 +73,13 @@ func testOldFollowerAndCommands(t *testing.T, release released.Release) {
 		t.Errorf("the follower has dropped the instance: %v", err)
 	}
 
+	level := "unknown"
+	if release.Level >= 4 {
+		level = fmt.Sprint(release.Level)
+	}
 	testutil.Eventually(t, "a write through another node names the follower", func() bool {
-		answer := leader.must("PUT", "/v1/kv/gateway/routes/cached?dryRun=1", `{"path":"/cached","backends":["http://127.0.0.1:1"],"cache":{}}`)
-		return strings.Contains(answer, "on node edge (level unknown)")
+		answer := leader.must("PUT", "/v1/kv/gateway/clusters/checked?dryRun=1", `{"health":{"active":{"port":9000}}}`)
+		return strings.Contains(answer, "on node edge (level "+level+")")
 	})
 
 	for _, args := range readingCommands(release) {

@@ -72,6 +72,8 @@ func testUpgrade(t *testing.T, release released.Release) {
 		newerKey, newer = "/v1/kv/gateway/config/events", fmt.Sprintf(`{"webhooks":{"ops":{"url":%q,"kinds":["node.behind"]}}}`, issuer.URL)
 	case 3:
 		method, newerKey, newer = "POST", "/v1/access", teamToken
+	case 4:
+		newerKey, newer = "/v1/kv/gateway/clusters/checked", `{"health":{"active":{"port":9000}}}`
 	}
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served") }))
 	defer backend.Close()
@@ -288,7 +290,8 @@ func testDowngrade(t *testing.T, release released.Release) {
 			t.Errorf("%s returned %d and %d, want 200 and %d", next.program, plain, newer, next.newer)
 		}
 		if release.Level > 0 { // the first release has no tokens
-			if status := n.writeAsTeam(secret, ""); done(status) == (next.program == old) {
+			knowsTeams := next.program != old || release.Level >= 4
+			if status := n.writeAsTeam(secret, ""); done(status) != knowsTeams {
 				t.Errorf("%s returned %d for the write of a team", next.program, status)
 			}
 		}

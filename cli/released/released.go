@@ -34,6 +34,9 @@ const thirdCommit = "1518b88f"
 // fourthCommit is the commit of the fourth release, which has feature level 3.
 const fourthCommit = "ea05ba83"
 
+// fifthCommit is the commit of the fifth release, which has feature level 4.
+const fifthCommit = "6a819fd8"
+
 // decode is the source of a program that is built inside the source tree of the release.
 //
 //go:embed testdata/decode/main.go
@@ -65,7 +68,7 @@ func (r Release) Decode(t testing.TB) string { return program(t, r.Commit, "deco
 
 // All returns the releases, the oldest first.
 func All() []Release {
-	return []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}, {fourthCommit, 3}}
+	return []Release{{Commit, 0}, {SecondCommit, 1}, {thirdCommit, 2}, {fourthCommit, 3}, {fifthCommit, 4}}
 }
 
 // Each runs test for each release, as parallel subtests.

@@ -19,24 +19,6 @@ type difference struct {
 
 func (d difference) aspects() []string { return differingAspects(d.before, d.after) }
 
-// mayReach reports whether the request's path is that of a route or service for which holds returns true.
-func (d difference) mayReach(holds func(route object) bool) bool {
-	return slices.ContainsFunc(d.scenario.targets, func(to target) bool {
-		literal, _, _ := strings.Cut(to.path, "/{")
-		return strings.Contains(d.request.uri, literal) && holds(to.source)
-	})
-}
-
-// ingresses returns the Ingresses of the request's host.
-func (d difference) ingresses() (found []object) {
-	for _, to := range d.scenario.targets {
-		if to.source["kind"] == "Ingress" && to.host == d.request.header("Host") {
-			found = append(found, to.source)
-		}
-	}
-	return found
-}
-
 // cachedFrom returns the earlier request whose response the cache has sent in o, which is d.before or d.after.
 func (d difference) cachedFrom(o observation) (earlier request, cached bool) {
 	number, err := strconv.Atoi(o["answer to"])

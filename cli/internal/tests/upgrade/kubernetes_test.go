@@ -108,12 +108,6 @@ func (s *scenario) addIngress(name, host string) {
 	s.targets = append(s.targets, target{source: ingress, host: host, path: strings.TrimSuffix(literal, "/") + "/{**rest}"})
 }
 
-// ingressPath returns the only entry in the paths of a generated Ingress.
-func ingressPath(ingress object) object {
-	rule := lookUp(ingress, "spec", "rules").([]any)[0]
-	return lookUp(rule, "http", "paths").([]any)[0].(object)
-}
-
 func (s *scenario) serviceName() string {
 	if s.chance(0.05) {
 		return "missing"

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -273,14 +272,6 @@ func (s *scenario) announce(id, base, address string) {
 	}
 	s.announcements = append(s.announcements, instance)
 	s.targets = append(s.targets, routeTarget(instance))
-}
-
-// isDisplaced reports whether a later instance announces the same address. The gateway then uses only that one.
-func (s *scenario) isDisplaced(instance object) bool {
-	started, isInstance := instance["startedAt"].(string)
-	return isInstance && slices.ContainsFunc(s.announcements, func(other object) bool {
-		return other["address"] == instance["address"] && other["startedAt"].(string) > started
-	})
 }
 
 // String returns the configuration with one value on each line.
