@@ -9,20 +9,22 @@ import (
 // Map is a persistent map, sorted by key. A changed map shares its unchanged parts with the original, so a
 // change costs O(log n). The zero Map is empty.
 type Map[T any] struct {
-	tree btree.Tree[entry[T]]
+	tree btree.Tree[entry]
 }
 
-type entry[T any] struct {
-	value T // first, because a last field without a size is padded
+// entry is not generic, because each package that can see a Map would compile the tree again for each T.
+type entry struct {
 	key   string
+	value any
 }
 
-func (e entry[T]) SortKey() string { return e.key }
+func (e entry) SortKey() string { return e.key }
 
 // Get returns the value of key, or the zero value if there is none.
 func (x Map[T]) Get(key string) (value T) {
 	e, _ := x.tree.Get(key)
-	return e.value
+	value, _ = e.value.(T)
+	return value
 }
 
 // Len returns the number of keys.
@@ -32,7 +34,8 @@ func (x Map[T]) Len() int { return x.tree.Len() }
 func (x Map[T]) Under(prefix string) iter.Seq2[string, T] {
 	return func(yield func(string, T) bool) {
 		for e := range x.tree.WithPrefix(prefix) {
-			if !yield(e.key, e.value) {
+			value, _ := e.value.(T) // fails only for a nil interface
+			if !yield(e.key, value) {
 				return
 			}
 		}
@@ -50,7 +53,7 @@ type Edit[T any] struct {
 func (x Map[T]) Edit() *Edit[T] { return &Edit[T]{x, new(btree.Editor)} }
 
 // Set sets the value of key.
-func (e *Edit[T]) Set(key string, value T) { e.tree.Set(e.editor, entry[T]{value, key}) }
+func (e *Edit[T]) Set(key string, value T) { e.tree.Set(e.editor, entry{key, value}) }
 
 // Del removes key.
 func (e *Edit[T]) Del(key string) { e.tree.Delete(e.editor, key) }

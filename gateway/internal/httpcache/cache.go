@@ -7,6 +7,7 @@ package httpcache
 import (
 	"cmp"
 	"context"
+	"iter"
 	"log/slog"
 	"runtime/debug"
 	"sync"
@@ -33,7 +34,7 @@ type Cache struct {
 
 	// open sets these.
 	size    int64
-	entries *otter.Cache[string, *entry]
+	entries entryStore
 
 	index   index
 	scopes  atomic.Uint64 // the last id
@@ -48,6 +49,16 @@ type Cache struct {
 	joinable   map[string]*fetch   // by slot
 	refreshing int                 // fetches that no client has started
 	closed     bool
+}
+
+// entryStore hides otter's generic type, which each package that can see a Cache would otherwise compile again.
+type entryStore interface {
+	GetIfPresent(key string) (*entry, bool)
+	Set(key string, e *entry) (*entry, bool)
+	Invalidate(key string) (*entry, bool)
+	Values() iter.Seq[*entry]
+	EstimatedSize() int
+	WeightedSize() uint64
 }
 
 // New returns a cache that uses about size bytes of the process's memory. 0 means 256 MiB, or a quarter of the memory
