@@ -85,6 +85,19 @@ func TestPoolFollowsTheRecentLoad(t *testing.T) {
 	})
 }
 
+func TestDrainClosesAConnectionThatWasInUse(t *testing.T) {
+	u := newUpstream(t, serveRaw(t, numbered))
+	held := hold(t, u, 1)
+	if open := u.Drain(func(net.Addr) bool { return false }); open != 1 {
+		t.Errorf("%d connections are open during the request, want 1", open)
+	}
+	finish(held)
+	if all, _ := u.Links(); all != 0 {
+		t.Errorf("%d connections are open after the request, want none", all)
+	}
+	expect(t, "the next request", outcome(u, ask("GET", "/"), wide), "200 2")
+}
+
 func TestPoolIdleConnectionsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int32
