@@ -19,6 +19,7 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/internal/tablepace"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/names"
@@ -32,10 +33,6 @@ import (
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
-
-// tableInterval is the minimum time between two new routing tables. A burst of changes therefore causes only a few
-// tables. The first change after a quiet period takes effect at once.
-const tableInterval = 20 * time.Millisecond
 
 // Source provides the configuration. Call Changed before View, so that no change is missed.
 type Source interface {
@@ -199,7 +196,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 			return nil
 		}
 		stop()
-		if !sleep.For(ctx, time.Until(g.Table().builtAt.Add(tableInterval))) {
+		if !sleep.For(ctx, time.Until(g.Table().builtAt.Add(tablepace.Interval(ctx)))) {
 			return nil
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/gateway/internal/tablepace"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -34,6 +35,9 @@ func Main(m *testing.M) {
 	}
 	goleak.VerifyTestMain(m)
 }
+
+// Paced makes fixtures pause between two tables, as a real gateway does. Only TestMain may set it.
+var Paced bool
 
 // Patience limits waits for events that normally happen at once.
 const Patience = 5 * time.Minute
@@ -79,6 +83,9 @@ func StartWith(t *testing.T, store *kv.Store, o gateway.Options, use ...func(*ga
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
+	if !Paced {
+		ctx = tablepace.Off(ctx)
+	}
 	done := make(chan error, 1)
 	go func() { done <- f.Gateway.Run(ctx) }()
 	stop := f.listen()

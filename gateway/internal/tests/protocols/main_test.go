@@ -6,4 +6,7 @@ import (
 	"grapevine/gateway/internal/gatewaytest"
 )
 
-func TestMain(m *testing.M) { gatewaytest.Main(m) }
+func TestMain(m *testing.M) {
+	gatewaytest.Paced = true
+	gatewaytest.Main(m)
+}
