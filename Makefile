@@ -17,16 +17,22 @@ ifneq ($(filter local,$(or $(GOTOOLCHAIN),local)),)
 export GOTOOLCHAIN := auto
 endif
 
+# All targets compile with the same flags, so that they share the build cache, also with other clones. For a debugger, use
+# go build itself. GOFLAGS can't have a path with spaces.
+ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false $(if $(word 2,$(CURDIR)),,-toolexec=$(CURDIR)/.ci/toolexec)
+endif
+
 # The temporary directory of macOS is so deep that the paths of the tests' unix sockets would be too long.
 ifeq ($(shell uname -s),Darwin)
 export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo test lint fmt generate clean;
-HELP += Further tests: test-slow race fronts portable allocs fuzz mutate seeds long chaos check vulnerabilities servers;
+HELP += Further tests: test-slow test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
 HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages screenshots;
 HELP += Benchmarks: bench bench-peers bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
@@ -36,29 +42,29 @@ help: ## print this list
 
 build: ## build bin/agent and bin/echo
 	@mkdir -p bin
-	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/agent ./cli/agent
-	$(GO) build -trimpath -o bin/echo ./examples/echo
+	$(GO) build -ldflags '$(LDFLAGS)' -o bin/agent ./cli/agent
+	$(GO) build -o bin/echo ./examples/echo
 
 run: build ## start one node with two echo backends: proxy :8080, API 127.0.0.1:8500
 	@echo "Dashboard: http://$${AGENT_ADMIN:-127.0.0.1:8500}/ui/"
 	@examples/laptop/run
 
 demo: build ## start three nodes, two backends and some traffic on loopback; prints what to try
-	$(GO) build -trimpath -o bin/demo ./examples/demo
+	$(GO) build -o bin/demo ./examples/demo
 	@bin/demo
 
 include packaging/rules.mk
 
 # What tests start as processes, built once for all packages. Package cli/programs has the same list.
 PROGRAMS = bin/test
-test test-slow race long chaos protocols conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/$(PROGRAMS)
+test test-slow race long generated chaos protocols conformance apps screenshots: export GRAPEVINE_PROGRAMS = $(CURDIR)/$(PROGRAMS)
 
 programs:
 	@mkdir -p $(PROGRAMS)
 	$(GO) build -buildvcs=false -ldflags '-s -w' -o $(PROGRAMS)/ ./cli/agent ./examples/demo ./examples/echo ./examples/gateway ./examples/go-service
 
 SERVERS = $(CURDIR)/.tools/servers
-test test-slow race long conformance-kubernetes try-packages chart push: export PATH := $(SERVERS)/bin:$(PATH)
+test test-slow race long generated conformance-kubernetes try-packages chart push: export PATH := $(SERVERS)/bin:$(PATH)
 
 servers: ## install a Kubernetes API server, Consul, Traefik, dnsmasq, Knot DNS and the tools for manifests; tests skip without them
 	@.ci/servers $(SERVERS)
@@ -70,7 +76,6 @@ RUN_TESTS = $(GO) test -vet=off -timeout 60m -cpu 1 -p $(PACKAGES_AT_ONCE)
 
 test: programs ## all packages in their short form, in a few minutes: what to wait for before you push
 	$(RUN_TESTS) -short $(call except,$(TEST_SKIP),$(SLOWEST) ./...)
-	cd tools && $(GO) test -count=1 ./... # not cached, because it reads files outside its module
 
 test-slow: programs ## the packages with tests that make test skips: real browsers, large clusters and the earlier releases
 	@GRAPEVINE_RELEASES=1 $(MAKE) -j3 -k slow-first-half slow-second-half slow-others
@@ -95,7 +100,7 @@ except = $(if $(1),$$($(GO) list $(2) | grep -vxF "$$($(GO) list $(1))"),$(2))
 # go test starts packages in the order of its arguments. One of these would otherwise run alone at the end.
 SLOWEST = ./agent/agenttest ./cli/agent ./gateway/internal/tests/backends ./kv/gossip ./examples ./gateway/http1 ./kv/consensus
 
-check: lint allocs long fuzz ## what make test, test-slow and race leave out: lint, allocations, the long tests, a short fuzz of each target
+check: lint test-tools allocs long fuzz ## what make test, test-slow and race leave out: lint, allocations, the long tests, a short fuzz of each target
 
 # These generated tests of access rules take long, and don't depend on a front, a platform or the order of goroutines.
 RUN_ONCE = -skip '^(TestOthersRequestsAreUnaffected|TestHiddenValuesStayHidden)$$'
@@ -146,8 +151,14 @@ precompile:
 	CGO_ENABLED=1 $(GO) list -p 1 -export -test -race $(call except,$(RACE_SKIP),./...) >/dev/null
 	$(GO) list -p 1 -export -test -tags portable $(REQUEST_PATH) ./agent/agenttest >/dev/null
 
-seeds: ## run a cluster under the random faults of SEEDS (500) seeds
-	GRAPEVINE_SEEDS=$(or $(SEEDS),500) $(GO) test -count=1 -vet=off -timeout 110m -run 'TestSeeds$$' ./agent/agenttest
+GENERATED = grep -rlE 'rapid\.Check|"GRAPEVINE_SEED"' --include='*_test.go' .
+
+generated: programs ## the files with generated tests, with the seed SEED (1)
+	GRAPEVINE_RELEASES=1 RAPID_SEED=$(or $(SEED),1) GRAPEVINE_SEED=$(or $(SEED),1) $(RUN_TESTS) \
+		-run "^($$($(GENERATED) | xargs sed -n 's/^func \(Test[^(]*\).*/\1/p' | paste -sd'|' -))$$" $$($(GENERATED) | xargs -n1 dirname | sort -u)
+
+seeds: ## run a cluster under the random faults of SEEDS (500) seeds, beginning with SEED (1)
+	GRAPEVINE_SEED=$(or $(SEED),1) GRAPEVINE_SEEDS=$(or $(SEEDS),500) $(GO) test -count=1 -vet=off -timeout 110m -run 'TestSeeds$$' ./agent/agenttest
 
 vulnerabilities: ## look for known vulnerabilities in the dependencies; needs Go's vulnerability database
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
@@ -196,6 +207,10 @@ vet-tool:
 LINT_BASE = c334fdfc
 UNPACKED = gateway/internal/httpcache gateway/plan internal/feature/queue internal/feature/queue/queueservice internal/feature/usage internal/feature/usage/usageservice
 
+# These tests are not cached, because they read files outside their module.
+test-tools: ## test the module tools, and that the dashboard's built files are current
+	$(GO) -C tools test -count=1 ./...
+
 lint-lines:
 	$(GO) -C tools build -o $(CURDIR)/.tools/packed ./packed
 	.tools/packed -base $(LINT_BASE) $(UNPACKED)
@@ -222,9 +237,10 @@ screenshots: programs ## run the dashboard's browser tests, and save their scree
 fuzz: ## fuzz each target for FUZZTIME (10s); PACKAGES= names folders, FUZZCORPUS= keeps the corpus in another folder than Go's cache
 	@GO='$(GO)' FUZZTIME=$(FUZZTIME) .ci/fuzz $(PACKAGES)
 
-# These packages decide access, caching, billing, queues, certificates, voters and replication.
+# These packages decide access, caching, billing, queues, certificates, voters, replication, routes and destinations.
 DECIDING  = ./agent/access ./gateway/credentials ./gateway/tokens ./gateway/tenancy ./gateway/internal/httpcache
 DECIDING += ./internal/feature/usage ./internal/feature/queue ./agent/acme ./gateway/certs ./agent/cluster ./kv/consensus ./kv
+DECIDING += ./gateway/routing ./gateway/http1 ./gateway/internal/upstream ./gateway/health ./gateway/plan
 DECIDING_TESTS = ./gateway ./gateway/internal/tests/... ./agent ./agent/api ./agent/agenttest
 
 # A changed loop can allocate without end, so each process gets 4 GiB.

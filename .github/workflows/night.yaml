@@ -15,12 +15,11 @@ jobs:
       namespaces: true
       commands: >-
         [".ci/run slow", ".ci/run fronts portable protocols", ".ci/run chaos apps packages",
-        ".ci/tools tests && make conformance-kubernetes", "make seeds", "make vulnerabilities",
-        "GRAPEVINE_LONG=1 go test -run TestCutOffNodeKeepsServices ./agent/agenttest"]
+        ".ci/run long", ".ci/run generated", ".ci/run seeds", ".ci/run conformance kubernetes apps-full", ".ci/run vulnerabilities"]
 
   fuzz:
     uses: ./.github/workflows/linux.yaml
     with:
       corpus: true
       commands: >-
-        ["make fuzz FUZZTIME=1m", "make fuzz FUZZTIME=10m PACKAGES='gateway/http1 gateway/http2'"]
+        [".ci/run fuzz-guided", ".ci/run fuzz-http"]

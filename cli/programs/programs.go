@@ -64,8 +64,8 @@ func build(names []string) error {
 		}
 		built.folder, built.names = folder, map[string]bool{}
 	}
-	// -trimpath is not set, because Go would have to compile all packages again. With -buildvcs=false, the programs
-	// don't print their commit. So tests can compare the output with the documentation.
+	// Further flags come only from GOFLAGS, because Go would have to compile all packages again. With
+	// -buildvcs=false, the programs don't print their commit. So tests can compare the output with the documentation.
 	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", built.folder+"/")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	var missing []string
