@@ -40,6 +40,7 @@ var fields = []field{
 	{name: "client", write: func(line []byte, e *entry) []byte { return appendAddr(line, e.Request.Client) }},
 	{name: "peer", optional: true, write: func(line []byte, e *entry) []byte { return appendAddr(line, e.Request.Peer.Addr()) }},
 	{name: "status", write: func(line []byte, e *entry) []byte { return strconv.AppendInt(line, int64(e.status()), 10) }},
+	{name: grpcField, write: func(line []byte, e *entry) []byte { return appendText(line, e.Response.GRPCStatus.String()) }},
 	{name: "reason", write: func(line []byte, e *entry) []byte { return appendText(line, e.FailureReason(e.err)) }},
 	{name: "route", write: func(line []byte, e *entry) []byte { return appendText(line, e.Route) }},
 	{name: "cluster", write: func(line []byte, e *entry) []byte { return appendText(line, e.Cluster) }},
@@ -68,7 +69,20 @@ var fields = []field{
 const (
 	cacheField = "cache"
 	queueField = "queueMs"
+	grpcField  = "grpcStatus"
 )
+
+func (e *entry) lacks(field string) bool {
+	switch field {
+	case cacheField:
+		return e.CacheResult() == 0
+	case queueField:
+		return e.Queued == 0
+	case grpcField:
+		return e.Response.GRPCStatus == 0
+	}
+	return false
+}
 
 // clientGone is the logged status if the client did not wait for the response, as in nginx.
 const clientGone = 499
@@ -101,7 +115,7 @@ func (e *entry) parameters() string {
 func (p *Policy) appendLine(line []byte, e *entry) []byte {
 	line = append(line, `","level":"INFO","msg":"request"`...)
 	for i := range p.fields {
-		if name := p.fields[i].name; name == cacheField && e.CacheResult() == 0 || name == queueField && e.Queued == 0 {
+		if e.lacks(p.fields[i].name) {
 			continue
 		}
 		line = p.fields[i].write(append(line, p.fields[i].key...), e)

@@ -39,7 +39,7 @@ func NewPolicyWith(s *spec.AccessLog, defaults ...string) *Policy {
 
 // wants reports whether the request is logged. Failed requests always are.
 func (p *Policy) wants(x *exchange.Exchange, err error) bool {
-	if err != nil || x.Reason != "" || x.Response.Status >= 400 || x.Response.Status == 0 {
+	if err != nil || x.Reason != "" || x.Response.Status >= 400 || x.Response.Status == 0 || x.Response.GRPCStatus.IsError() {
 		return true
 	}
 	return p.below == 1<<32 || uint64(rand.Uint32()) < p.below

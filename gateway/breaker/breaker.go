@@ -69,6 +69,7 @@ type machine = gobreaker.CircuitBreaker[struct{}]
 type Breaker struct {
 	policy    Policy
 	tell      func(Change)
+	review    Review    // may be nil
 	createdAt time.Time // calls are timed relative to this: time.Since costs half as much as time.Now
 	machine   atomic.Pointer[machine]
 	// until is when an open breaker becomes half-open, as Unix time in nanoseconds.
@@ -93,27 +94,43 @@ type Breaker struct {
 
 // New returns a closed breaker. It calls tell with each change, one at a time and in order, in the goroutine of
 // some call. tell must not call the breaker, except for Tripped and OpenedEarly.
-func New(policy Policy, tell func(Change)) *Breaker {
-	b := &Breaker{policy: policy, tell: tell, createdAt: time.Now()}
-	b.machine.Store(b.newMachine())
+func New(policy Policy, tell func(Change)) *Breaker { return NewWithReview(policy, tell, nil) }
+
+// NewWithReview is like New, for a service with several parts that can fail.
+func NewWithReview(policy Policy, tell func(Change), review Review) *Breaker {
+	b := &Breaker{policy: policy, tell: tell, review: review, createdAt: time.Now()}
+	b.machine.Store(b.newMachine(policy.Break))
 	return b
 }
 
-func (b *Breaker) newMachine() *machine {
+func (b *Breaker) newMachine(pause time.Duration) *machine {
 	var m *machine
 	m = gobreaker.NewCircuitBreaker[struct{}](gobreaker.Settings{
 		MaxRequests:  uint32(b.policy.Probes),
 		Interval:     b.policy.Window,
 		BucketPeriod: b.policy.bucket(),
-		Timeout:      b.policy.Break,
-		ReadyToTrip:  b.trips,
+		Timeout:      pause,
+		ReadyToTrip:  func(c gobreaker.Counts) bool { return b.machine.Load() != m || b.trips(c) }, // see openMachine
 		IsExcluded:   func(err error) bool { return err == errVoid },
 		OnStateChange: func(_ string, from, to gobreaker.State) {
-			if b.machine.Load() == m { // otherwise the breaker was reset, and an earlier call has ended
-				b.changed(Change{From: states[from], To: states[to], At: time.Now()})
+			switch {
+			case b.machine.Load() != m: // the breaker was reset, and an earlier call has ended
+				return
+			case pause != b.policy.Break && to == gobreaker.StateHalfOpen: // EndBreak has reported it
+				return
+			case pause != b.policy.Break && to == gobreaker.StateOpen:
+				b.machine.Store(b.openMachine(b.policy.Break))
 			}
+			b.changed(Change{From: states[from], To: states[to], At: time.Now()})
 		},
 	})
+	return m
+}
+
+// openMachine returns a machine that has just opened. gobreaker can't be put into a state, nor can its pause be changed.
+func (b *Breaker) openMachine(pause time.Duration) *machine {
+	m := b.newMachine(pause)
+	_, _ = m.Execute(func() (struct{}, error) { return struct{}{}, errFailure })
 	return m
 }
 
@@ -211,10 +228,25 @@ func (b *Breaker) Wait() time.Duration {
 // Reset closes the breaker, clears its counts and ignores calls in progress. It returns the previous state.
 func (b *Breaker) Reset() State {
 	before := b.State()
-	b.machine.Store(b.newMachine())
+	b.machine.Store(b.newMachine(b.policy.Break))
 	b.changed(Change{From: before, To: Closed, At: time.Now(), Reset: true})
 	b.reportChanges()
 	return before
+}
+
+// EndBreak makes the breaker half-open unless it is closed, and ignores the probes in progress.
+func (b *Breaker) EndBreak() {
+	m := b.machine.Load()
+	before := states[m.State()]
+	// The long pause keeps all calls out until the change is recorded.
+	waiting := b.openMachine(b.policy.Break)
+	if before != Closed && b.machine.CompareAndSwap(m, waiting) {
+		if before == Open {
+			b.changed(Change{From: Open, To: HalfOpen, At: time.Now()})
+		}
+		b.machine.CompareAndSwap(waiting, b.openMachine(time.Nanosecond))
+	}
+	b.reportChanges()
 }
 
 // changed records a change. It is called while the machine's lock is held, so it must not block.

@@ -1,10 +1,6 @@
 package breaker
 
-import (
-	"time"
-
-	"github.com/sony/gobreaker/v2"
-)
+import "time"
 
 const (
 	// minHints is the number of other nodes that must report a cluster. One may be sick itself.
@@ -31,12 +27,4 @@ func (b *Breaker) OpenedEarly() bool { return b.Tripped() && b.early.Load() }
 // closes, so this also ends one window after the break.
 func (b *Breaker) Witnessed() bool {
 	return b.Tripped() && !b.early.Load() && time.Since(b.createdAt) < time.Duration(b.openedAfter.Load())+b.policy.Break+b.policy.Window
-}
-
-// trips is called after each failure of a closed breaker, and reports whether it opens.
-func (b *Breaker) trips(c gobreaker.Counts) bool {
-	own := b.policy.trips(c)
-	_, hinted := b.Hints()
-	b.early.Store(!own)
-	return own || hinted && c.ConsecutiveFailures >= hintedFailures
 }

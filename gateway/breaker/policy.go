@@ -51,14 +51,22 @@ func NewPolicy(c *spec.CircuitBreaker) Policy {
 func (p Policy) bucket() time.Duration { return (p.Window + buckets - 1) / buckets }
 
 // trips reports whether the window's counts open the breaker. It doesn't use gobreaker's Requests, because these
-// include calls in progress.
-func (p Policy) trips(c gobreaker.Counts) bool {
-	ended, failed := float64(c.TotalSuccesses)+float64(c.TotalFailures), float64(c.TotalFailures)
+// include calls in progress. failures are those that still count.
+func (p Policy) trips(c gobreaker.Counts, failures int) bool {
+	ended, failed := float64(c.TotalSuccesses)+float64(c.TotalFailures), float64(failures)
 	switch {
 	case ended < float64(p.Minimum):
 		return false
 	case p.Threshold < 1:
-		return failed >= p.Threshold*ended
+		return failed >= p.Threshold*(float64(c.TotalSuccesses)+failed)
 	}
 	return failed >= p.Threshold
+}
+
+// isEager reports whether fewer failures can open the breaker than by default. Its operator doesn't want it to wait.
+func (p Policy) isEager() bool {
+	if p.Threshold < 1 {
+		return p.Threshold*float64(p.Minimum) < defaultThreshold
+	}
+	return p.Threshold < defaultThreshold
 }

@@ -252,9 +252,12 @@ type Response struct {
 	// StoredFrom is the destination that has sent a response which comes from the gateway's cache, otherwise "". Steps
 	// must treat such a response like a forwarded one, although the exchange may have no attempt.
 	StoredFrom string
+	// GRPCStatus is the backend's, never the gateway's own. If it is in the trailers, it is set when the hooks run.
+	GRPCStatus GRPCStatus
 
-	phrase   []byte
-	phraseOf int // the status that phrase belongs to
+	grpcTrails bool
+	phrase     []byte
+	phraseOf   int // the status that phrase belongs to
 }
 
 // SetPhrase sets the reason phrase for the current Status. If no phrase is set, or Status changes later, the
@@ -325,6 +328,7 @@ func (x *Exchange) DropResponse() {
 	}
 	r.Status, r.SentStatus, r.Fields, r.Body, r.ContentLength, r.Trailers = 0, 0, x.responseFields(), nil, 0, nil
 	r.Correlated, r.Routed, r.StoredFrom = false, false, ""
+	r.GRPCStatus, r.grpcTrails = 0, false
 	r.SetPhrase(nil)
 }
 
@@ -377,6 +381,9 @@ func (x *Exchange) Finish(err error) {
 	x.finished = true
 	if x.Unsubscribed() {
 		err = nil
+	}
+	if x.Response.grpcTrails && err == nil && x.BodyErr == nil { // otherwise, the trailers are the gateway's
+		x.Response.GRPCStatus = x.Response.Trailers.grpcStatus()
 	}
 	if x.Response.Body != nil {
 		x.Response.Body.Close()

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -35,6 +36,9 @@ type Check struct {
 	Interval, Timeout time.Duration
 	// Rise and Fall are the numbers of consecutive successes and failures that change the verdict.
 	Rise, Fall int
+	// Headers identifies the configured headers, without their secrets. Those of Target are sent.
+	Headers string
+	Target  Target
 }
 
 const maxHead = 64 << 10
@@ -54,7 +58,7 @@ func newChecker(c Check, dial Dial) *checker {
 	if c.Path == "" {
 		return a
 	}
-	scheme, host, _ := strings.Cut(c.Address, "://")
+	scheme, host, _ := strings.Cut(cmp.Or(c.Target.Address, c.Address), "://")
 	switch scheme {
 	case "tunnel": // tunnel://route/instance
 		scheme, host = "http", path.Dir(host)
@@ -65,6 +69,10 @@ func newChecker(c Check, dial Dial) *checker {
 		Method: http.MethodGet, URL: rawtarget.URL(scheme, host, c.Host, c.Path), Host: c.Host,
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		Header: http.Header{"User-Agent": {"grapevine-health"}, "Accept": {"*/*"}},
+	}
+	for line := range strings.Lines(c.Target.Headers) {
+		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
+		a.request.Header.Set(name, value)
 	}
 	return a
 }

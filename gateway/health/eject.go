@@ -10,48 +10,107 @@ type ejectionHistory struct {
 	ejections   int // number of consecutive ejections, which determines how long they last
 	total       int // number of all ejections
 	ejectedFor  time.Duration
+	began       time.Time
 	until       time.Time   // end of the ejection
 	timer       *time.Timer // fires at the end of the ejection
 	returnedAt  time.Time   // end of the previous ejection
 	returnCheck *subscription
 }
 
-// eject ejects a member, unless too many are ejected already. It reports whether it did.
-func (g *Group) eject(m *Member, failures int32, status int, err error) bool {
+// reactTo handles a member that has failed often enough.
+func (g *Group) reactTo(m *Member, why string) {
+	doubted := g.doubt(m)
 	g.mu.Lock()
-	defer g.mu.Unlock()
+	changed := g.eject(m, why)
+	g.mu.Unlock()
+	if changed || doubted {
+		g.changed()
+	}
+}
+
+// eject ejects a member, or spares it if too many are ejected already. The caller holds mu.
+func (g *Group) eject(m *Member, why string) (changed bool) {
 	p := g.policy.Value()
 	switch {
-	case m.users == 0 || m.ejected || p.Failures == 0 || int(failures) < p.Failures:
+	case m.users == 0 || m.ejected || p.Failures == 0:
 		return false
 	case m.verdict == down: // it is not used anyway, and the checks decide when it is usable again
 		return false
 	}
-	if (g.ejected()+1)*100 > p.MaxPercent*len(g.members.all) {
-		if !m.Refuses() {
-			m.requestsWhy = ejectionReason(failures, status, err)
-		}
-		m.spared.Store(true)
-		m.updateFailure()
-		g.monitor.show(m)
-		return false
+	wasOnTrial := m.onTrial.Swap(false)
+	if g.ejectable() == 0 {
+		return g.spare(m, why)
 	}
 	m.spared.Store(false)
 	if m.history == nil {
 		m.history = new(ejectionHistory)
 	}
-	if time.Since(m.history.returnedAt) > m.history.ejectedFor { // it worked for longer than it had been ejected
+	if !wasOnTrial && time.Since(m.history.returnedAt) > m.history.ejectedFor { // it worked for longer than it had been ejected
 		m.history.ejections = 0
 	}
 	m.history.ejections = min(m.history.ejections+1, maxGrowth)
 	m.history.total++
 	m.history.ejectedFor = p.EjectFor * time.Duration(m.history.ejections)
-	m.history.until = time.Now().Add(m.history.ejectedFor)
-	m.ejected, m.requestsWhy = true, ejectionReason(failures, status, err)
+	m.history.began = time.Now()
+	m.history.until = m.history.began.Add(m.history.ejectedFor)
+	m.ejected, m.requestsWhy = true, why
 	m.history.timer = time.AfterFunc(m.history.ejectedFor, m.endEjection)
 	g.monitor.show(m)
 	m.update()
 	return true
+}
+
+// sameIncident is the time within which two failing members are assumed to have the same fault.
+const sameIncident = 10 * time.Second
+
+// spare marks a member that can't be ejected. Those that were ejected in an earlier incident may have recovered, as in a
+// rolling deploy, so they get their trials now. The caller holds mu.
+func (g *Group) spare(m *Member, why string) (changed bool) {
+	if !m.Refuses() {
+		m.requestsWhy = why
+	}
+	m.sparedUntil.Store(time.Now().Add(g.policy.Value().EjectFor).UnixNano())
+	wasSpared := m.spared.Swap(true)
+	m.updateFailure()
+	g.monitor.show(m)
+	if wasSpared {
+		return false
+	}
+	for _, other := range g.members.all {
+		if other.ejected && time.Since(other.history.began) > sameIncident {
+			other.shortenEjection(0)
+		}
+	}
+	return true
+}
+
+// ejectSpared gives a free place among the ejected members to a spared one that has just failed. The caller holds mu.
+func (g *Group) ejectSpared() {
+	recently := time.Now().Add(g.policy.Value().EjectFor - sameIncident).UnixNano()
+	i := slices.IndexFunc(g.members.all, func(m *Member) bool { return m.Spared() && m.sparedUntil.Load() > recently })
+	if i >= 0 && g.ejectable() > 0 {
+		g.eject(g.members.all[i], g.members.all[i].requestsWhy)
+	}
+}
+
+// shortenEjection makes an ejection end within a time, if there is one. The caller holds the group's mu.
+func (m *Member) shortenEjection(within time.Duration) {
+	if !m.ejected {
+		return
+	}
+	h := m.history
+	m.group.monitor.unsubscribe(h.returnCheck) // a new one connects at once
+	h.returnCheck = nil
+	within = min(within, time.Until(h.until))
+	h.until = time.Now().Add(within)
+	h.timer.Reset(within)
+}
+
+// Restarted reports that another process has the member's address now. If the member is ejected, its trial begins.
+func (m *Member) Restarted() {
+	m.group.mu.Lock()
+	defer m.group.mu.Unlock()
+	m.shortenEjection(0)
 }
 
 // EndEjections makes the ejections that have begun after a time end now.
@@ -61,9 +120,8 @@ func (m *Monitor) EndEjections(since time.Time) {
 	m.mu.Unlock()
 	for _, member := range failing {
 		member.group.mu.Lock()
-		if h := member.history; member.ejected && h.until.Add(-h.ejectedFor).After(since) {
-			h.until = time.Now()
-			h.timer.Reset(0)
+		if member.ejected && member.history.began.After(since) {
+			member.shortenEjection(0)
 		}
 		member.group.mu.Unlock()
 	}
@@ -103,11 +161,12 @@ func (m *Member) handleReturnCheck(s *subscription, v verdict, _ string) {
 	}
 }
 
-// returnToUse ends an ejection. The caller holds the group's mu.
+// returnToUse ends an ejection, and begins the trial. The caller holds the group's mu.
 func (m *Member) returnToUse() {
 	m.group.monitor.unsubscribe(m.history.returnCheck)
 	m.history.returnCheck = nil
 	m.history.timer.Stop()
+	m.onTrial.Store(true)
 	m.ejected, m.history.returnedAt = false, time.Now()
 	m.update()
 }
@@ -132,6 +191,9 @@ func (m *Member) Report() Report {
 	}
 	if (m.Refuses() || m.spared.Load()) && r.State.Usable() {
 		r.State, r.Why = Unhealthy, m.requestsWhy
+	}
+	if m.OnTrial() && r.State.Usable() {
+		r.Why = "it gets one trial request at a time, after its ejection: " + m.requestsWhy
 	}
 	if m.history != nil {
 		r.Ejections = m.history.total

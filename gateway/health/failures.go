@@ -37,7 +37,7 @@ func (g *Group) Works(address string) bool {
 		return false
 	}
 	m := g.members.all[i]
-	return m.served.Load() || m.reconnected || m.State() == Healthy
+	return m.served.Load() || m.reconnected || (m.State() == Healthy && !m.OnTrial())
 }
 
 // setFailure records why a member fails. An empty reason means that it does not fail. The caller holds the group's mu.
@@ -101,11 +101,18 @@ func (m *Member) updateFailure() {
 // ejectionReason describes consecutive failed requests. The last one had the error err, or else the status. Both are
 // zero if the cause is unknown.
 func ejectionReason(failures int32, status int, err error) string {
-	switch {
-	case err != nil:
-		return fmt.Sprintf("%d requests in a row failed, the last one with: %v", failures, err)
-	case status != 0:
-		return fmt.Sprintf("%d requests in a row failed, the last one with status %d", failures, status)
+	if cause := causeOf(status, err); cause != "" {
+		return fmt.Sprintf("%d requests in a row failed, the last one%s", failures, cause)
 	}
 	return fmt.Sprintf("%d requests in a row failed", failures)
+}
+
+func causeOf(status int, err error) string {
+	switch {
+	case err != nil:
+		return fmt.Sprintf(" with: %v", err)
+	case status != 0:
+		return fmt.Sprintf(" with status %d", status)
+	}
+	return ""
 }

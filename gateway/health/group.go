@@ -61,6 +61,8 @@ func (g *Group) Enter(policy Policy, members []*Member) {
 	for _, member := range members {
 		if member.users++; member.users == 1 {
 			member.enter(fresh)
+		} else if member.retargeted {
+			member.applyPolicy()
 		}
 	}
 	if old != policy {
@@ -97,11 +99,19 @@ func (g *Group) Close() {
 	}
 }
 
-func (g *Group) ejected() (n int) {
+// Ejectable returns how many more members Policy.MaxPercent allows to be ejected.
+func (g *Group) Ejectable() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.ejectable()
+}
+
+func (g *Group) ejectable() int {
+	n := g.policy.Value().MaxPercent * len(g.members.all) / 100
 	for _, member := range g.members.all {
-		if member.ejected {
-			n++
+		if member.countsAsEjected() {
+			n--
 		}
 	}
-	return n
+	return max(n, 0)
 }

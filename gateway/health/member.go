@@ -38,13 +38,18 @@ type Member struct {
 	refuses  atomic.Bool
 	spared   atomic.Bool // it has failed often enough to be ejected, but the others can't replace it
 	served   atomic.Bool // the last request succeeded
+	onTrial  atomic.Bool
+	tried    atomic.Bool // a trial request is in flight
 	state    atomic.Uint32
 	since    atomic.Int64 // Unix time in nanoseconds, see UsedSince
+	// sparedUntil is when the ejection of a spared member would end, in the same form.
+	sparedUntil atomic.Int64
 
 	// The group's mu guards the fields below.
 	users       int32
 	ejected     bool
 	reconnected bool // it has accepted a connection after it refused them
+	retargeted  bool // the checks don't have the target yet
 	verdict     verdict
 	why         string        // reason for the current verdict
 	requestsWhy string        // reason for the last ejection or refusal
@@ -52,6 +57,7 @@ type Member struct {
 	sharedCheck *sharedCheck  // state of shared checks; nil if they are not shared
 
 	history *ejectionHistory // nil before the first ejection
+	target  *checkTarget     // nil for the zero Target
 
 	connects *subscription // to the monitor's connection attempts while the member refuses connections
 }
@@ -78,6 +84,7 @@ func (m *Member) Succeeded() {
 		m.spared.Store(false)
 		m.updateFailure()
 		m.group.mu.Unlock()
+		m.group.changed()
 	}
 	if m.failures.Load() != 0 {
 		m.failures.Store(0)
@@ -97,10 +104,7 @@ func (m *Member) FailedWith(status int, err error) {
 		return
 	}
 	m.failures.Store(0) // so that the lock is taken only after limit failures, even if the member can't be ejected
-	doubted := m.group.doubt(m)
-	if m.group.eject(m, n, status, err) || doubted {
-		m.group.changed()
-	}
+	m.group.reactTo(m, ejectionReason(n, status, err))
 }
 
 // enter is called when the member is first used. fresh is true if the group is new. Callers of this method and
@@ -126,6 +130,7 @@ func (m *Member) leave() {
 		m.history.timer.Stop()
 	}
 	m.ejected = false
+	m.onTrial.Store(false)
 	m.group.monitor.hide(m)
 }
 
@@ -136,6 +141,7 @@ func (m *Member) reconnect() {
 	if m.ejected {
 		m.returnToUse()
 	}
+	m.onTrial.Store(false)
 }
 
 func (m *Member) applyPolicy() {
@@ -143,6 +149,12 @@ func (m *Member) applyPolicy() {
 	if p.Failures == 0 && m.ejected {
 		m.returnToUse()
 	}
+	if p.Failures == 0 {
+		m.onTrial.Store(false)
+		m.spared.Store(false)
+		m.updateFailure()
+	}
+	m.retargeted = false
 	if !p.Asked && (m.ownChecks != nil || m.sharedCheck != nil) {
 		m.verdict, m.why = unknown, ""
 	}
@@ -152,14 +164,15 @@ func (m *Member) applyPolicy() {
 
 // updateChecks starts, changes or ends this node's own checks as needed. It reports whether the state has changed.
 func (m *Member) updateChecks(now time.Time) (changed bool) {
-	asks, want := m.mustCheck(now), m.group.policy.Value().activeCheck(m.address)
+	asks := m.mustCheck(now)
+	want, dial := m.activeCheck()
 	if asks && m.ownChecks != nil && m.ownChecks.probe.check == want || !asks && m.ownChecks == nil {
 		return m.update()
 	}
 	before := m.ownChecks
 	m.ownChecks = nil
 	if asks {
-		s, v, why := m.group.monitor.subscribe(want, m.dial, m.presumed(now), m.handleVerdict)
+		s, v, why := m.group.monitor.subscribe(want, dial, m.presumed(now), m.handleVerdict)
 		m.group.monitor.show(m)
 		if m.ownChecks = s; v != unknown { // the old verdict stays until the new checks have one
 			m.verdict, m.why = v, why

@@ -59,6 +59,9 @@ func (c Check) id() string {
 	if c.HTTP2 {
 		sum = sha256.Sum256(append(sum[:], "h2"...))
 	}
+	if c.Target.Address != "" || c.Headers != "" { // the target's headers are left out, because a weak secret could be guessed from the id
+		sum = sha256.Sum256(append(sum[:], c.Target.Address+c.Headers...))
+	}
 	return hex.EncodeToString(sum[:12])
 }
 

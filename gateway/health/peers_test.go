@@ -14,6 +14,8 @@ func TestEachFieldChangesTheIDOfACheck(t *testing.T) {
 			field.SetString("a")
 		case reflect.Bool:
 			field.SetBool(true)
+		case reflect.Struct:
+			c.Target.Address = "a"
 		default:
 			field.SetInt(1)
 		}

@@ -2,10 +2,12 @@ package health
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
 )
 
@@ -26,6 +28,8 @@ type Policy struct {
 	MaxPercent int
 	// Statuses are the status codes that count as failed requests.
 	Statuses Statuses
+	// GRPCStatuses are those of gRPC that do.
+	GRPCStatuses exchange.GRPCStatuses
 }
 
 // Statuses is a set of status codes. The zero set is empty.
@@ -70,6 +74,7 @@ func (p *Policy) setPassive(passive *spec.PassiveHealth) {
 		codes = spec.DefaultFailureStatus()
 	}
 	p.Statuses = NewStatuses(codes)
+	p.GRPCStatuses = exchange.NewGRPCStatuses(passive.FailureGRPCStatus)
 }
 
 func checkOf(a *spec.ActiveHealth) Check {
@@ -78,20 +83,18 @@ func checkOf(a *spec.ActiveHealth) Check {
 	for _, status := range a.Status {
 		statuses = append(statuses, strconv.Itoa(int(status)))
 	}
+	headers := ""
+	if len(a.Headers) > 0 {
+		headers = fmt.Sprintf("%q", a.Headers)
+	}
 	return Check{
-		Path: string(a.Path), Host: string(a.Host), Statuses: strings.Join(statuses, ","),
+		Headers: headers,
+		Path:    string(a.Path), Host: string(a.Host), Statuses: strings.Join(statuses, ","),
 		Interval: time.Duration(interval),
 		Timeout:  time.Duration(cmp.Or(a.Timeout, min(spec.DefaultHealthTimeout, interval))),
 		Rise:     cmp.Or(a.HealthyAfter, spec.DefaultHealthyAfter),
 		Fall:     cmp.Or(a.UnhealthyAfter, spec.DefaultUnhealthyAfter),
 	}
-}
-
-// activeCheck returns the active check for an address.
-func (p Policy) activeCheck(address string) Check {
-	c := p.Check
-	c.Address, c.TLS = address, p.TLS
-	return c
 }
 
 // connectCheck returns a check that only connects, without a request.

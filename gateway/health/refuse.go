@@ -22,7 +22,8 @@ const (
 // such requests in a row, Refuses returns true until the monitor can connect again. MaxPercent does not apply,
 // because no capacity is lost when requests avoid members that accept no connections.
 func (m *Member) Refused(err error) {
-	if m.refusals.Add(1) < maxRefusals || m.Refuses() {
+	enough := m.refusals.Add(1) >= maxRefusals || m.State() == Ejected
+	if !enough || m.Refuses() {
 		return
 	}
 	g := m.group
@@ -64,6 +65,9 @@ func (m *Member) connected(s *subscription, v verdict, _ string) {
 	if over {
 		m.reconnected = true
 		m.stopConnecting()
+		if m.ejected { // the pause grows, because requests may fail to connect where the monitor can
+			m.shortenEjection(time.Duration(m.history.ejections-1) * connectEvery)
+		}
 		g.monitor.logger.Info("destination accepts connections again", "cluster", g.cluster, "destination", m.address)
 	}
 	g.mu.Unlock()

@@ -61,7 +61,7 @@ type receivedResult struct {
 // group's mu.
 func (m *Member) updateSharing() {
 	p, monitor := m.group.policy.Value(), m.group.monitor
-	want := p.activeCheck(m.address)
+	want, _ := m.activeCheck()
 	_, local := spec.Address(m.address).Socket() // each node has a socket of its own at this path
 	switch {
 	case !p.Asked || p.Probers == 0 || monitor.peers == nil || local:

@@ -82,13 +82,16 @@ func (p *planner) validateCluster(key string) *Verdict {
 	files, sum, _ := p.tlsFiles(key, policy.TLS)
 	v.Cluster.TLS = files
 	v.Sum.xor(sum)
+	secrets, _ := p.checkSecrets(key, policy)
+	v.Sum.xor(secrets)
 	return v
 }
 
 // checkCluster returns the faults of a cluster that depend on other keys.
 func (p *planner) checkCluster(key string, c *spec.Cluster) spec.Faults {
 	_, _, faults := p.tlsFiles(key, c.TLS)
-	return faults
+	_, ofChecks := p.checkSecrets(key, c)
+	return append(faults, ofChecks...)
 }
 
 func newPlannedCluster(id, layer string, policy *spec.Cluster) *Cluster {

@@ -223,6 +223,12 @@ func (c *writeCheck) portConflict(key string, address spec.ListenerURL) string {
 	if other := c.foreignKey(spec.RefersToAddress, port, ""); other != "" {
 		return "has the port of a backend of " + other + "; choose another one"
 	}
+	hasPort := func(target spec.Address) bool { return loopbackPort(string(target)) == port }
+	for other, v := range c.after.Verdicts.Under("") {
+		if slices.ContainsFunc(checkedAddresses(v), hasPort) && !c.Owns(other) {
+			return "has the port of a health check of " + other + "; choose another one"
+		}
+	}
 	return ""
 }
 

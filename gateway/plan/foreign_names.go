@@ -121,24 +121,28 @@ func describe(key string) string {
 func (p *Plan) values() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for key, v := range p.Verdicts.Under("") {
-			all := [4]any{p.staticValue(key)}
-			stored := p.Versions.Get(key)
-			if stored != nil {
-				all[1] = stored.Value
-			}
-			if v.Last != nil {
-				all[2] = v.Last.Value
-			}
-			if v.Route != nil && v.Route.Layer == LayerAnnounced {
-				all[3] = v.Route.Spec
-			}
-			for _, value := range all {
+			for _, value := range p.valuesOf(key, v) {
 				if value != nil && !yield(key, value) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// valuesOf is like values, for one key. Those that don't exist are nil.
+func (p *Plan) valuesOf(key string, v *Verdict) [4]any {
+	all := [4]any{p.staticValue(key)}
+	if stored := p.Versions.Get(key); stored != nil {
+		all[1] = stored.Value
+	}
+	if v.Last != nil {
+		all[2] = v.Last.Value
+	}
+	if v.Route != nil && v.Route.Layer == LayerAnnounced {
+		all[3] = v.Route.Spec
+	}
+	return all
 }
 
 // staticValue returns the file's value of a key, or nil.

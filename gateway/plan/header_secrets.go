@@ -17,6 +17,13 @@ const maxSecretInHeader = 16 << 10
 // headerSecretFaults returns a fault for each secret that the route can't send in a header.
 func (p *planner) headerSecretFaults(key string, r *spec.Route) (faults spec.Faults) {
 	headers := r.SecretHeaders()
+	if headers != nil && r.Mirror != nil { // for possibleUsers, even if the route is blocked
+		p.depends(string(r.Mirror.Cluster))
+	}
+	return p.faultsOfHeaders(key, headers)
+}
+
+func (p *planner) faultsOfHeaders(key string, headers []spec.SecretHeader) (faults spec.Faults) {
 	for _, h := range headers {
 		for _, ref := range h.Secrets {
 			p.depends(spec.TLSRef(ref).Key())
@@ -24,9 +31,6 @@ func (p *planner) headerSecretFaults(key string, r *spec.Route) (faults spec.Fau
 				faults = append(faults, spec.Fault{Key: key, Field: h.Field, Value: string(ref), Problem: problem})
 			}
 		}
-	}
-	if headers != nil && r.Mirror != nil { // for possibleUsers, even if the route is blocked
-		p.depends(string(r.Mirror.Cluster))
 	}
 	return faults
 }
@@ -77,14 +81,18 @@ func (c *Cluster) unlistedSecret(r *Route, copies bool, by chooser) string {
 	}
 	for _, h := range r.parts().secrets {
 		for _, ref := range h.Secrets {
-			lists := func(listed spec.SecretRef) bool { return strings.EqualFold(string(listed), string(ref)) }
 			isSent := copies || !h.Mirror
-			if isSent && !slices.ContainsFunc(c.Policy.AllowSecrets, lists) {
+			if isSent && c.lacksSecret(ref) {
 				return fmt.Sprintf("%s, and receives %s only if allowSecrets in %s%s lists it", chooserTexts[by], ref, ClusterPrefix, c.ID)
 			}
 		}
 	}
 	return ""
+}
+
+// lacksSecret reports whether allowSecrets doesn't list a secret.
+func (c *Cluster) lacksSecret(ref spec.SecretRef) bool {
+	return !slices.ContainsFunc(c.Policy.AllowSecrets, func(listed spec.SecretRef) bool { return strings.EqualFold(string(listed), string(ref)) })
 }
 
 // possibleUsers yields, by id, the versions of routes that may use a cluster now or later. That includes all routes of

@@ -139,6 +139,10 @@ func (c *writeCheck) keyProblem(k writtenKey) string {
 		return ""
 	case isMaintenance(k.key) && c.IsTeam() && !c.ownsRequestsOf(MaintainedCluster(k.key)):
 		return "applies to a cluster or route outside the token's prefixes"
+	case k.isUnder(RoutePrefix):
+		if problem := c.foreignCheckSecret(k); problem != "" {
+			return problem
+		}
 	case k.isUnder(ClusterPrefix):
 		if problem := c.clusterProblem(k); problem != "" {
 			return problem

@@ -27,7 +27,7 @@ type Cluster struct {
 	PanicPercent   *int                          `json:"panicPercent,omitzero" access:"none" owner:"none" range:"0..100" default:"50" doc:"if a lower percentage of the destinations is healthy, all are used; 0: never"`
 	SlowStart      Duration                      `json:"slowStart,omitzero" access:"none" owner:"none" range:"0s..24h" doc:"time in which the share of a new destination grows to its weight; 0s: at once"`
 	TLS            *TLS                          `json:"tls,omitzero" access:"exact" owner:"none" since:"1" doc:"TLS settings for https destinations"`
-	AllowSecrets   []SecretRef                   `json:"allowSecrets,omitzero" access:"none" owner:"refers:secret" since:"2" doc:"secrets, as secret:NAME, that routes may send in headers if the destinations are announced or discovered instances, or if the cluster is a tenant's own; with other secrets, their requests get 503"`
+	AllowSecrets   []SecretRef                   `json:"allowSecrets,omitzero" access:"none" owner:"refers:secret" since:"2" doc:"secrets, as secret:NAME, that routes and health checks may send in headers if the destinations are announced or discovered instances, or if the cluster is a tenant's own; with other secrets, their requests get 503"`
 	HTTP2          string                        `json:"http2,omitzero" access:"none" owner:"none" since:"1" enum:"auto|on|off" default:"auto" doc:"auto: HTTP/2 for gRPC, and if TLS negotiates it; on: HTTP/2 for all requests except WebSockets, also without TLS; off: only HTTP/1.1"`
 	MaxConnections int                           `json:"maxConnections,omitzero" access:"none" owner:"none" range:"0..1000000" doc:"maximum number of requests, and thus connections, that a node has in flight to each destination; 0: unlimited"`
 	MaxConcurrent  int                           `json:"maxConcurrent,omitzero" access:"none" owner:"none" range:"0..10000000" doc:"maximum number of requests that a node has in flight to the whole cluster, without established long-lived connections; 0: unlimited"`
@@ -94,6 +94,8 @@ type CircuitBreaker struct {
 	Sampling          Duration `json:"sampling,omitzero" owner:"none" range:"10ms..24h" default:"10s" doc:"length of the window"`
 	HalfOpenRequests  int      `json:"halfOpenRequests,omitzero" owner:"none" range:"1..1000" default:"1" doc:"number of requests allowed while the breaker is half-open; all must succeed for it to close"`
 	FailureStatus     []Status `json:"failureStatus,omitzero" owner:"none" default:"502, 503, 504" doc:"status codes that count as failures, in addition to connection errors, timeouts and incomplete responses"`
+
+	FailureGRPCStatus []string `json:"failureGrpcStatus,omitzero" owner:"none" since:"5" enum:"CANCELLED|UNKNOWN|INVALID_ARGUMENT|DEADLINE_EXCEEDED|NOT_FOUND|ALREADY_EXISTS|PERMISSION_DENIED|RESOURCE_EXHAUSTED|FAILED_PRECONDITION|ABORTED|OUT_OF_RANGE|UNIMPLEMENTED|INTERNAL|UNAVAILABLE|DATA_LOSS|UNAUTHENTICATED" doc:"statuses of gRPC calls that count as failures, unless the deadline of the call has passed; default: none"`
 }
 
 // Failures returns the status codes that count as failures.
@@ -120,6 +122,10 @@ type ActiveHealth struct {
 	HealthyAfter   int      `json:"healthyAfter,omitzero" owner:"none" range:"1..100" default:"2" doc:"consecutive successes until an unhealthy destination is used again; for a new destination the first check is enough"`
 	UnhealthyAfter int      `json:"unhealthyAfter,omitzero" owner:"none" range:"1..100" default:"3" doc:"consecutive failures until a destination is unhealthy"`
 	Probers        int      `json:"probers,omitzero" owner:"none" range:"1..100" default:"2" doc:"number of nodes that check each healthy destination for the whole cluster; a node that notices failures makes its own checks"`
+
+	Port    int                        `json:"port,omitzero" owner:"none" since:"5" range:"1..65535" doc:"port to check on the host of each destination, such as a management port; sockets and tunnels are checked at their own address; default: that of the destination"`
+	Scheme  string                     `json:"scheme,omitzero" owner:"none" since:"5" enum:"http|https" doc:"scheme of the check; https uses tls of the cluster; default: that of the destination"`
+	Headers map[HeaderName]HeaderValue `json:"headers,omitzero" owner:"none" since:"5" doc:"up to 16 further headers of the request; a value can contain secret:NAME, which announced and discovered instances only receive if allowSecrets lists it"`
 }
 
 // PassiveHealth ejects a destination after consecutive failures: connection errors, timeouts, invalid or
@@ -130,6 +136,8 @@ type PassiveHealth struct {
 	FailureStatus       []Status `json:"failureStatus,omitzero" owner:"none" default:"502, 503, 504" doc:"status codes that count as failures"`
 	EjectFor            Duration `json:"ejectFor,omitzero" owner:"none" range:"1ms..24h" default:"30s" doc:"duration of the first ejection; each ejection that follows soon after is longer by this time, up to ten times as long"`
 	MaxEjectedPercent   int      `json:"maxEjectedPercent,omitzero" owner:"none" range:"1..100" default:"50" doc:"maximum percentage of ejected destinations, rounded down: a single destination is never ejected"`
+
+	FailureGRPCStatus []string `json:"failureGrpcStatus,omitzero" owner:"none" since:"5" enum:"CANCELLED|UNKNOWN|INVALID_ARGUMENT|DEADLINE_EXCEEDED|NOT_FOUND|ALREADY_EXISTS|PERMISSION_DENIED|RESOURCE_EXHAUSTED|FAILED_PRECONDITION|ABORTED|OUT_OF_RANGE|UNIMPLEMENTED|INTERNAL|UNAVAILABLE|DATA_LOSS|UNAUTHENTICATED" doc:"statuses of gRPC calls that count as failures, unless the deadline of the call has passed; default: none"`
 }
 
 // TLS defines how the certificate of an https destination is verified.
@@ -224,6 +232,7 @@ func (b *CircuitBreaker) check(c *checks) {
 }
 
 func (a *ActiveHealth) check(c *checks) {
+	a.checkHeaders(c)
 	interval := cmp.Or(a.Interval, DefaultHealthInterval)
 	if a.Timeout > interval && !c.failed("interval") {
 		c.fault("timeout", "must not be longer than interval %s: checks would pile up", interval)
@@ -231,7 +240,7 @@ func (a *ActiveHealth) check(c *checks) {
 	if _, wildcard := a.Host.Wildcard(); wildcard {
 		c.fault("host", "must be one name, without a wildcard")
 	}
-	for _, f := range []choice{{"host", a.Host != ""}, {"status", len(a.Status) > 0}} {
+	for _, f := range []choice{{"host", a.Host != ""}, {"status", len(a.Status) > 0}, {"headers", len(a.Headers) > 0}} {
 		if f.given && a.Path == "" && !c.failed("path") {
 			c.fault(f.name, "needs a path: without one, a check only opens a connection")
 		}

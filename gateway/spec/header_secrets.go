@@ -84,6 +84,9 @@ func secretHeadersOf(value any) []SecretHeader {
 	if r, ok := value.(*Route); ok && r != nil {
 		return r.SecretHeaders()
 	}
+	if c, ok := value.(*Cluster); ok {
+		return c.ActiveHealth().SecretHeaders()
+	}
 	return nil
 }
 

@@ -131,8 +131,10 @@ func (ps planSet) newerWords() (words [][]byte) {
 			case f.since.values == nil || f.typ == reflect.TypeFor[*bool](): // true and false are in most values
 				words = append(words, []byte(strconv.Quote(f.name)))
 			default:
-				for _, value := range append(parseSince(f.since.later).values, f.since.values...) {
-					words = append(words, []byte(strconv.Quote(value)))
+				for s := f.since; s.level > 0; s = parseSince(s.later) {
+					for _, value := range s.values {
+						words = append(words, []byte(strconv.Quote(value)))
+					}
 				}
 			}
 		}

@@ -264,6 +264,7 @@ export interface Restored extends Receipt {
 }
 
 export interface Failure {
+  grpcStatus?: string
   at: string
   node: string
   client?: string

@@ -89,6 +89,8 @@ func RecordProblem(r *tail.Record) string {
 	switch {
 	case r.Cause != "":
 		return r.Code + ": " + r.Cause
+	case r.Code == "" && r.IsGRPCError():
+		return "the backend's gRPC status " + r.GRPCStatus
 	case r.Code == "" && r.Status >= 500 && r.Destination != "":
 		return "the backend's response"
 	}

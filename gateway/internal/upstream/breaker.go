@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
+	"sync"
 	"time"
 
 	"grapevine/gateway/breaker"
@@ -17,10 +18,23 @@ import (
 // clusterBreaker is a cluster's circuit breaker with the rules for what counts as a failure. The breaker is kept in the
 // cluster's state while its policy is unchanged.
 type clusterBreaker struct {
-	cluster string
+	cluster *Cluster
+	*liveBreaker
+	failing      health.Statuses
+	failingCalls exchange.GRPCStatuses
+}
+
+// liveBreaker is the part of a circuit breaker that outlives tables.
+type liveBreaker struct {
 	*breaker.Breaker
-	failing health.Statuses
-	metrics *clusterMetrics
+	ledger *ledger
+}
+
+// follow tells the breaker which destinations are in use. Its break ends when all that have opened it are replaced.
+func (b *liveBreaker) follow(r roster) {
+	if b.ledger.follow(r) {
+		b.EndBreak()
+	}
 }
 
 // newClusterBreaker returns nil if the cluster has no circuit breaker.
@@ -37,7 +51,8 @@ func newClusterBreaker(c *Cluster, logger *slog.Logger, changed *notify.Signal) 
 		live = c.state.newBreaker(c.ID, policy, logger, changed)
 	}
 	failing := health.NewStatuses(resilience.CircuitBreaker.Failures())
-	return &clusterBreaker{cluster: c.ID, Breaker: live, failing: failing, metrics: c.state.metrics}
+	calls := exchange.NewGRPCStatuses(resilience.CircuitBreaker.FailureGRPCStatus)
+	return &clusterBreaker{cluster: c, liveBreaker: live, failing: failing, failingCalls: calls}
 }
 
 // forgetBreaker removes the circuit breaker. The results of requests that it let pass are ignored.
@@ -48,10 +63,14 @@ func (s *clusterState) forgetBreaker() {
 }
 
 // newBreaker returns a closed circuit breaker. Each change of its state is logged, counted and signalled.
-func (s *clusterState) newBreaker(cluster string, policy breaker.Policy, logger *slog.Logger, changed *notify.Signal) (b *breaker.Breaker) {
-	b = breaker.New(policy, func(c breaker.Change) {
+func (s *clusterState) newBreaker(cluster string, policy breaker.Policy, logger *slog.Logger, changed *notify.Signal) *liveBreaker {
+	b := &liveBreaker{ledger: newLedger(policy.Window)}
+	b.Breaker = breaker.NewWithReview(policy, func(c breaker.Change) {
 		if s.breaker.Load() != b {
 			return
+		}
+		if c.To == breaker.Closed {
+			b.ledger.reset()
 		}
 		s.metrics.breaker(c)
 		changed.Notify()
@@ -67,34 +86,90 @@ func (s *clusterState) newBreaker(cluster string, policy breaker.Policy, logger 
 		default:
 			logger.Info("circuit breaker changed", attrs...)
 		}
-	})
+	}, b.ledger.review)
 	s.breaker.Store(b)
 	return b
 }
 
 func (g *clusterBreaker) refuse(x *exchange.Exchange) {
-	g.metrics.rejected()
+	g.cluster.state.metrics.rejected()
 	seconds := max(1, int64((g.Wait()+time.Second-1)/time.Second))
-	x.Fail(errcode.CircuitOpen.Problem(fmt.Sprintf("Cluster %s keeps failing and gets no requests for a while.", g.cluster),
+	x.Fail(errcode.CircuitOpen.Problem(fmt.Sprintf("Cluster %s keeps failing and gets no requests for a while.", g.cluster.ID),
 		exchange.Field{Name: failure.RetryAfter.Name, Value: strconv.AppendInt(nil, seconds, 10)}))
 }
 
 // outcome returns the outcome of a response's head. Finished counts how the body ends: a stream may last for
 // hours, and a probe must not wait for it.
 func (g *clusterBreaker) outcome(x *exchange.Exchange) breaker.Outcome {
+	failed := g.failing.Has(x.Response.Status) || failsCall(x, g.failingCalls)
+	if !failed && g.failingCalls != 0 && x.Response.GRPCStatusTrails() && !g.Tripped() {
+		x.OnFinish((*callEnd)(g))
+		return breaker.Void
+	}
 	x.OnFinish(g)
-	if g.failing.Has(x.Response.Status) {
+	if failed {
 		return breaker.Failure
 	}
 	return breaker.Success
 }
 
-// Finished reports a failure to the circuit breaker if the backend cut off a response after its head. It ignores
+// blamed has the cause of an exchange's failure.
+var blamed exchange.Slot[culprit]
+
+// blame notes the cause of a failure for attribute, and returns the outcome. err is that of the last attempt.
+func (t *attempting) blame(outcome breaker.Outcome, err error) breaker.Outcome {
+	if outcome == breaker.Failure && t.c.breaker != nil && t.blamed != nil {
+		blamed.Set(t.x, culprit{t.blamed.process(), err != nil || t.blamed.rejects(t.x), t.c.subsets != nil && t.l.panics})
+	}
+	return outcome
+}
+
+// attribute charges a failed request to its destination, and returns the outcome that counts.
+func (g *clusterBreaker) attribute(x *exchange.Exchange, outcome breaker.Outcome) breaker.Outcome {
+	if outcome == breaker.Failure && !g.ledger.charge(blamed.Get(x)) {
+		return breaker.Void
+	}
+	return outcome
+}
+
+// failAfterHead counts a failure of the destination that has sent the response.
+func (g *clusterBreaker) failAfterHead(x *exchange.Exchange) {
+	for _, d := range g.cluster.destinations {
+		if d.address != x.Destination {
+			continue
+		}
+		if !g.Tripped() && g.ledger.charge(culprit{process: d.process(), ejectable: x.BodyErr != nil || d.rejects(x)}) {
+			g.Fail()
+		}
+		return
+	}
+}
+
+// callEnd counts a gRPC call when its trailers are known.
+type callEnd clusterBreaker
+
+var successes = sync.Pool{New: func() any {
+	return breaker.NewCall(func() breaker.Outcome { return breaker.Success })
+}}
+
+func (e *callEnd) Finished(x *exchange.Exchange, err error) {
+	g := (*clusterBreaker)(e)
+	if x.BodyErr != nil || failsCall(x, g.failingCalls) || g.Tripped() {
+		g.Finished(x, err)
+		return
+	}
+	success := successes.Get().(*breaker.Call)
+	g.Do(success)
+	successes.Put(success)
+}
+
+// Finished reports a failure to the circuit breaker if the backend cut off a response or failed a call after its head. It ignores
 // responses to requests that began before the breaker's window. The reason is that replacing a backend ends all its
 // streams at once. This is not a failure of the new backend.
 func (g *clusterBreaker) Finished(x *exchange.Exchange, _ error) {
-	if failure.BrokenByDestination(x) && time.Since(x.Started)-x.Queued < g.Policy().Window {
-		g.Fail()
+	failed := failure.BrokenByDestination(x) || (x.Response.GRPCStatusTrails() && failsCall(x, g.failingCalls))
+	if failed && time.Since(x.Started)-x.Queued < g.Policy().Window {
+		g.failAfterHead(x)
 	}
 }
 

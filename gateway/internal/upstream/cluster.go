@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"grapevine/gateway/breaker"
+	"grapevine/gateway/balance"
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/adaptive"
 	"grapevine/gateway/limit"
@@ -34,6 +34,8 @@ type Cluster struct {
 	// lineup is the current selection of destinations by their health. Each request loads it once.
 	lineup  atomic.Pointer[lineup]
 	watched *health.Policy // shared with other clusters
+	// checkHeaders are those of its active checks, with their secrets.
+	checkHeaders string
 	// byAddress maps addresses to destinations. The method at creates the map when it searches a long list
 	// repeatedly.
 	byAddress map[string]*Destination
@@ -110,7 +112,7 @@ type clusterState struct {
 	metrics *clusterMetrics
 	monitor *clusterMonitor
 	// breaker is the live cluster's circuit breaker, or nil.
-	breaker  atomic.Pointer[breaker.Breaker]
+	breaker  atomic.Pointer[liveBreaker]
 	inside   limit.Gates
 	streams  atomic.Int64 // open WebSockets and event streams
 	retrying limit.Gate   // retries in flight
@@ -120,3 +122,9 @@ type clusterState struct {
 }
 
 type turns = percpu.Shards[atomic.Uint64]
+
+func newTurns() *turns {
+	t := new(turns)
+	t.First().Store(balance.FirstTurn())
+	return t
+}

@@ -42,7 +42,22 @@ func (r *clusterMonitor) enter(c *Cluster) {
 	r.mu.Lock()
 	r.live = append(r.live, c)
 	r.mu.Unlock()
+	if c.watched.Asked {
+		c.setCheckTargets()
+	}
 	r.health.Enter(*c.watched, c.members())
+}
+
+// setCheckTargets gives each destination its own headers. A route's backends and announced instances can be in one group,
+// and must not get the same secrets.
+func (c *Cluster) setCheckTargets() {
+	for _, d := range c.destinations {
+		target := health.Target{Headers: c.checkHeaders}
+		if d.checked != d.pool {
+			target.Address = string(d.checked.key.address)
+		}
+		d.health.SetTarget(target, d.checked.dial)
+	}
 }
 
 func (r *clusterMonitor) leave(c *Cluster) {
@@ -51,7 +66,8 @@ func (r *clusterMonitor) leave(c *Cluster) {
 	r.live = slices.DeleteFunc(r.live, func(other *Cluster) bool { return other == c })
 	isReplaced := replaced(r.live, c)
 	r.mu.Unlock()
-	if !isReplaced { // a cluster that replaced c has a current lineup already
+	// A cluster that replaced c has a current lineup already, but a breaker must learn how many members are left.
+	if !isReplaced || c.breaker != nil {
 		r.lineUp()
 	}
 }
@@ -78,16 +94,23 @@ func (r *clusterMonitor) lineUp() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now, panics, step := time.Now(), false, time.Duration(0)
+	var judged []*Cluster
 	for i, c := range r.live {
 		if replaced(r.live[i+1:], c) {
 			continue
 		}
 		l := c.lineUp(now)
 		c.lineup.Store(l)
+		if c.breaker != nil {
+			judged = append(judged, c)
+		}
 		panics = panics || l.panics
 		if l.rampingUp {
 			step = time.Duration(c.Planned.Policy.SlowStart) / slowStartSteps
 		}
+	}
+	if judged != nil {
+		judged[len(judged)-1].breaker.follow(newRoster(judged, r.health))
 	}
 	r.logPanic(panics)
 	r.scheduleNext(step)

@@ -24,11 +24,12 @@ type Destination struct {
 	region     string
 	status     string // healthy, degraded, unhealthy or draining; empty is healthy
 	pool       *pool
+	checked    *pool // connects for active checks; usually pool
 	load       *balance.Load
 	priority   uint16
 	needsTimes bool // the balancer needs response times
 	health     *health.Member
-	failing    *health.Statuses // status codes that count as failures
+	watched    *health.Policy
 	// instance is the announcement behind the destination, or nil for a configured one. shut is set once the
 	// instance must get no more requests, see leave.go.
 	instance *plan.Instance
@@ -39,7 +40,7 @@ type Destination struct {
 // destinations are reused, so that one change among thousands is cheap.
 func (r *Registry) newDestinations(live, before *Cluster, tls *tlsclient.Settings) []*Destination {
 	made := make([]*Destination, len(live.Planned.Destinations))
-	timed, failing := balance.Timed(live.Planned.Policy.LoadBalancing), &live.watched.Statuses
+	timed := balance.Timed(live.Planned.Policy.LoadBalancing)
 	same, next := before != nil && *before.watched == *live.watched && before.Planned.Policy.HTTP2 == live.Planned.Policy.HTTP2, 0 // next is an index of before.destinations
 	for i := range made {
 		planned := &live.Planned.Destinations[i]
@@ -48,15 +49,19 @@ func (r *Registry) newDestinations(live, before *Cluster, tls *tlsclient.Setting
 			old, next = before.next(next, planned)
 		}
 		access := r.socketAccess(live.Planned, planned)
-		if old != nil && same && old.matches(planned, timed) && old.pool.key.options.Value().socket == access {
+		target := live.Planned.Policy.ActiveHealth().Target(planned.Address)
+		if old != nil && same && old.matches(planned, timed) && old.pool.key.options.Value().socket == access && old.checked.key.address == target {
 			made[i] = old
 			continue
 		}
 		pool := r.pool(planned.Address, tls, live.Planned.Policy.HTTP2, access)
 		d := &Destination{
 			address: string(planned.Address), weight: planned.Weight, region: planned.Region, status: planned.Status, priority: planned.Priority,
-			pool: pool, needsTimes: timed, health: r.unchecked, failing: failing,
+			pool: pool, checked: pool, needsTimes: timed, health: r.unchecked, watched: live.watched,
 			instance: planned.Instance,
+		}
+		if target != planned.Address {
+			d.checked = r.pool(target, tls, "", access)
 		}
 		if pool.unreachable == nil {
 			d.health = live.state.monitor.health.Member(d.address, pool.dial)
@@ -87,19 +92,18 @@ func (c *Cluster) next(from int, planned *plan.Destination) (*Destination, int) 
 // matches reports whether the destination has the planned configuration.
 func (d *Destination) matches(planned *plan.Destination, timed bool) bool {
 	return d.address == string(planned.Address) && d.weight == planned.Weight && d.region == planned.Region && d.status == planned.Status &&
-		d.instance == planned.Instance && d.needsTimes == timed
+		d.instance == planned.Instance && d.needsTimes == timed && d.priority == planned.Priority
 }
 
 // answered records the result of an attempt in the destination's health and, if the balancer needs it, in its
 // load. err is RoundTrip's error. It is called once for each attempt, before the response may be dropped for
 // another attempt. Finished records how a body ended.
-func (d *Destination) answered(x *exchange.Exchange, err error, took time.Duration) {
-	failed := err != nil && isDestinationFailure(err) || err == nil && d.failing.Has(x.Response.Status)
+func (d *Destination) answered(x *exchange.Exchange, err error, took time.Duration, trial bool) {
+	failed := (err != nil && isDestinationFailure(err)) || (err == nil && d.rejects(x))
 	if failed {
-		d.health.FailedWith(x.Response.Status, err)
-		if err != nil && failure.PhaseOf(err) == exchange.PhaseConnect {
-			d.health.Refused(err)
-		}
+		d.failed(x, err, trial)
+	} else if trial && err == nil {
+		d.health.PassTrial()
 	}
 	switch {
 	case !d.needsTimes:
@@ -110,6 +114,35 @@ func (d *Destination) answered(x *exchange.Exchange, err error, took time.Durati
 	case failure.PhaseOf(err) == exchange.PhaseClientGone, failure.PhaseOf(err) == exchange.PhaseRecalled, errors.Is(err, errDeadline):
 		d.load.Waited(took)
 	}
+}
+
+func (d *Destination) failed(x *exchange.Exchange, err error, trial bool) {
+	cause := err
+	if err == nil && x.Response.GRPCStatus.IsError() {
+		cause = grpcError(x)
+	}
+	if trial {
+		d.health.FailTrial(x.Response.Status, cause)
+	} else {
+		d.health.FailedWith(x.Response.Status, cause)
+	}
+	if err != nil && failure.PhaseOf(err) == exchange.PhaseConnect {
+		d.health.Refused(err)
+	}
+}
+
+// rejects reports whether the status of a response counts towards an ejection.
+func (d *Destination) rejects(x *exchange.Exchange) bool {
+	return d.watched.Statuses.Has(x.Response.Status) || failsCall(x, d.watched.GRPCStatuses)
+}
+
+// failsCall reports whether a gRPC call has one of the statuses. With a short deadline, any client could cause that.
+func failsCall(x *exchange.Exchange, statuses exchange.GRPCStatuses) bool {
+	return statuses.Has(x.Response.GRPCStatus) && !x.PastDeadline()
+}
+
+func grpcError(x *exchange.Exchange) error {
+	return errors.New("gRPC status " + x.Response.GRPCStatus.String())
 }
 
 // isDestinationFailure reports whether the destination caused the failure of an attempt. Otherwise the cause is the
@@ -165,7 +198,9 @@ func (d *Destination) Finished(x *exchange.Exchange, err error) {
 	switch {
 	case failure.BrokenByDestination(x):
 		d.health.FailedWith(0, x.BodyErr)
-	case x.BodyErr == nil && err == nil && !d.failing.Has(x.Response.Status):
+	case x.Response.GRPCStatusTrails() && failsCall(x, d.watched.GRPCStatuses):
+		d.health.FailedWith(0, grpcError(x))
+	case x.BodyErr == nil && err == nil && !d.rejects(x):
 		d.health.Succeeded()
 	}
 }

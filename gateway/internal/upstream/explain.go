@@ -38,7 +38,7 @@ type ForwardDestination struct {
 	Orphaned bool                  `json:"orphaned,omitempty" doc:"the node to which the instance announced itself can't be reached"`
 	Status   string                `json:"status,omitempty" doc:"status set in the configuration, or announced by the instance: healthy, degraded, unhealthy or draining"`
 	Health   string                `json:"health" doc:"health as seen by this node: unknown, healthy, unhealthy or ejected"`
-	Why      string                `json:"why,omitempty" doc:"why it is unhealthy or ejected, or why this node does not connect to its socket"`
+	Why      string                `json:"why,omitempty" doc:"why it is unhealthy, ejected or on trial, or why this node does not connect to its socket"`
 	Failure  *LastFailure          `json:"failure,omitempty" doc:"the last attempt on this node that received no response; absent if there was none"`
 	ByOthers bool                  `json:"byOthers,omitempty" doc:"only other nodes check it, and they report that it is healthy"`
 	Refused  *RefusedResponses     `json:"refused,omitempty" doc:"its invalid responses, which were not forwarded; absent if there were none"`
@@ -133,6 +133,10 @@ func (g *clusterBreaker) explain() *ForwardBreaker {
 	}
 	f := &ForwardBreaker{State: g.State().String()}
 	f.Successes, f.Failures = g.Counts()
+	if !g.Tripped() {
+		dismissed, _ := g.ledger.review()
+		f.Failures = max(f.Failures-dismissed, 0)
+	}
 	f.OpenElsewhere, f.Hinted = g.Hints()
 	f.OpenedEarly = g.OpenedEarly()
 	if f.State == breaker.Open.String() {

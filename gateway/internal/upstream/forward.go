@@ -67,7 +67,7 @@ type breakerCall struct {
 
 var breakerCalls = sync.Pool{New: func() any {
 	e := new(breakerCall)
-	e.call = breaker.NewCall(func() breaker.Outcome { return e.c.deliver(e.x, e.policy) })
+	e.call = breaker.NewCall(func() breaker.Outcome { return e.c.breaker.attribute(e.x, e.c.deliver(e.x, e.policy)) })
 	return e
 }}
 
@@ -130,7 +130,11 @@ func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker
 		return breaker.Void
 	}
 	if err == nil {
-		err = c.attempt(x, next, &w.bounds)
+		if t.endTrial == nil {
+			err = t.attemptAt(next, &w.bounds, false)
+		} else {
+			err = t.attemptTrial(next)
+		}
 		if t.hasFailed(err) {
 			next, err = t.retry(next, err)
 			c = t.c
@@ -139,7 +143,7 @@ func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker
 	switch {
 	case err == nil:
 		x.Response.TunnelIdle = w.tunnel
-		return c.accept(x, next)
+		return t.blame(c.accept(x, next), nil)
 	case err == errAnswered:
 		return breaker.Void
 	case err == errFull:
@@ -151,5 +155,5 @@ func (c *Cluster) attemptAll(l *lineup, x *exchange.Exchange, w *Policy) breaker
 	default:
 		failAttempt(x, err)
 	}
-	return outcomeOf(err)
+	return t.blame(outcomeOf(err), err)
 }

@@ -14,14 +14,19 @@ import (
 // epoch is the origin for measuring durations. time.Since reads one clock, while time.Now reads two.
 var epoch = time.Now()
 
-// attempt sends x to the destination with index at. If it returns nil, x has the response's head, and the
+// attemptAt sends x to the destination with index at. If it returns nil, x has the response's head, and the
 // destination is in use until accept or discard is called. If the error is errFull or errShut, nothing was sent.
-func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
+func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
+	c, x := t.c, t.x
 	d := c.destinations[at]
 	if err := d.enter(c.maxConnections()); err != nil {
 		c.vacate(x)
 		return err
 	}
+	if t.blamed == nil {
+		t.blamed = d
+	}
+	trial = trial || d.health.OnTrial() // in a panic, or as the last resort
 	x.Attempts++
 	if x.OnAttempt != nil {
 		x.OnAttempt(x)
@@ -48,8 +53,10 @@ func (c *Cluster) attempt(x *exchange.Exchange, at int, b *bounds) error {
 	x.Slow = took > time.Second && took > b.Timeout/15
 	if err != nil {
 		err = atDeadline(x, err)
+	} else if x.Request.IsGRPC() {
+		x.Response.RecordGRPCStatus()
 	}
-	d.answered(x, err, took)
+	d.answered(x, err, took, trial)
 	client.attempts.sent(&x.Request, b.Timeout, err)
 	if x.Recording != nil {
 		spans.DescribeAttempt(x, err)

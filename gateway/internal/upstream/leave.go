@@ -65,6 +65,9 @@ func (d *Destination) takeOver(old *Destination) {
 	} else {
 		d.load = new(balance.Load)
 	}
+	if old != nil && old.process() != d.process() {
+		d.health.Restarted()
+	}
 	switch {
 	case d.instance == nil:
 	case old != nil && old.instance != nil && old.instance.Key == d.instance.Key && (!old.instance.Draining() || d.instance.Draining()):

@@ -31,6 +31,8 @@ type lineup struct {
 	rampingUp bool
 	// turn counts picks. It determines the next destination.
 	turn *turns
+	// trials also has the unproven destinations, and chooses their requests. It is nil if there are none: see trial.go.
+	trials *lineup
 	// subsets contains the lineups that cluster.lineupOf has created. It is nil if the cluster has no subsets.
 	subsets *sync.Map
 }
@@ -102,7 +104,8 @@ func (c *Cluster) grades() []int {
 	return grades
 }
 
-func (c *Cluster) lineUpByGrades(grades []int, now time.Time) *lineup {
+// arrange builds a lineup, and changes grades.
+func (c *Cluster) arrange(grades []int, now time.Time) *lineup {
 	c.preferDirect(grades)
 	c.preferPriority(grades)
 	l := &lineup{turn: &c.state.turn, keepsClients: make([]bool, len(grades)), refuses: make([]bool, len(grades))}

@@ -18,6 +18,7 @@ func Lint(key string, c *plan.Cluster, used, named bool) (found []spec.Fault) {
 	case !c.HasOwnDestinations() && named:
 		found = append(found, spec.Fault{Key: key, Field: "destinations", Problem: "there are none, so every request gets 503"})
 	}
+	found = append(found, c.CheckNotices()...)
 	if c.Discovery != nil { // its destinations are not a part of the configuration
 		return found
 	}

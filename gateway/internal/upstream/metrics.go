@@ -23,6 +23,7 @@ type metrics struct {
 	denied      *prometheus.CounterVec
 	shed        *prometheus.CounterVec
 	held        *prometheus.CounterVec
+	grpcErrors  *prometheus.CounterVec
 	refused     *prometheus.CounterVec
 	// certificates counts rejected certificates of backends. Its label is the address and not the cluster, because
 	// health checks reject certificates too, and several clusters can share a health check.
@@ -50,6 +51,7 @@ func newMetrics(labels *metric.Labels) *metrics {
 		shed:         metric.Counter("grapevine_upstream_shed_total", "Requests refused with 503 because the cluster had reached maxConcurrent, maxLongLived or its adaptive limit, or each of its destinations maxConnections.", "cluster"),
 		held:         metric.Counter("grapevine_upstream_held_total", "Requests that waited because no destination could be reached, see hold of routes.", "cluster"),
 		refused:      metric.Counter("grapevine_upstream_refused_responses_total", "Invalid responses from destinations, by reason. They are not forwarded.", "cluster", "reason"),
+		grpcErrors:   metric.Counter("grapevine_upstream_grpc_errors_total", "gRPC calls that a backend has ended with another status than OK, by the name of that status.", "cluster", "status"),
 		certificates: metric.Counter("grapevine_upstream_rejected_certificates_total", "Certificates of destinations that were not accepted, by reason.", "destination", "reason"),
 	}
 }
@@ -59,7 +61,7 @@ func (r *Registry) Collector() prometheus.Collector {
 	m := r.metrics
 	return metric.List{
 		metric.Computed{Descs: []*prometheus.Desc{attemptsDesc, failuresDesc, inFlightDesc}, Send: m.collectSeries},
-		m.panicking, m.state, m.transitions, m.rejected, m.retries, m.denied, m.shed, m.held, m.refused, m.certificates,
+		m.panicking, m.state, m.transitions, m.rejected, m.retries, m.denied, m.shed, m.held, m.refused, m.grpcErrors, m.certificates,
 		metric.Computed{Descs: []*prometheus.Desc{destinationHealthy, destinationEjections, healthChecks}, Send: r.collectHealth},
 		metric.Computed{Descs: []*prometheus.Desc{adaptiveLimit}, Send: r.collectLimits},
 		r.Queues,
@@ -135,6 +137,9 @@ func (c *clusterMetrics) Finished(x *exchange.Exchange, _ error) {
 	if why := failure.Refusal(x.BodyErr); why != nil {
 		c.refused(why.Reason())
 	}
+	if status := x.Response.GRPCStatus; status.IsError() {
+		c.events.Do(func() { c.metrics.grpcErrors.WithLabelValues(c.name(), status.String()).Inc() })
+	}
 	if s := c.kept.Load(); s != nil {
 		s.shards.Local().inFlight.Add(-1)
 	}
@@ -203,7 +208,7 @@ func (c *clusterMetrics) dropEvents() {
 	c.events.Drop(func() {
 		m, of := c.metrics, prometheus.Labels{"cluster": c.id}
 		m.state.DeletePartialMatch(of)
-		for _, counter := range []*prometheus.CounterVec{m.transitions, m.rejected, m.retries, m.denied, m.shed, m.held, m.refused} {
+		for _, counter := range []*prometheus.CounterVec{m.transitions, m.rejected, m.retries, m.denied, m.shed, m.held, m.refused, m.grpcErrors} {
 			counter.DeletePartialMatch(of)
 		}
 	})

@@ -148,7 +148,11 @@ func (c *Cluster) choices(l *lineup, x *exchange.Request, preferred queue.Destin
 	if first < 0 || slices.Contains(l.rest, first) {
 		first = c.first(l, x)
 	}
-	return c.choicesAfter(l, first, nil)
+	choices := c.choicesAfter(l, first, nil)
+	if trial := c.trialFor(l, x); trial >= 0 {
+		return slices.Insert(choices, 0, c.idOf(trial))
+	}
+	return choices
 }
 
 // choicesAfter returns first, and then the destinations that are as good, except those in tried. Worse ones are for
@@ -206,6 +210,11 @@ func (c *Cluster) maxConnections() int64 {
 // first is like Cluster.first, with a place from the queue if one is needed. Usually, awaitTurn has it already.
 func (t *attempting) first() (int, error) {
 	c, x := t.c, t.x
+	if t.l.trials != nil {
+		if i := t.beginTrial(); i >= 0 {
+			return i, nil
+		}
+	}
 	if !c.queuesForDestinations() {
 		return c.first(t.l, &x.Request), nil
 	}

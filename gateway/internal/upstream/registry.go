@@ -2,7 +2,7 @@
 //
 //	forward.go  Cluster.Forward  limits and circuit breaker of the cluster
 //	            Cluster.send     picks a destination, and retries with others (retry.go)
-//	            Cluster.attempt  sends the request to one destination (pool.go)
+//	            attemptAt        sends the request to one destination (pool.go)
 package upstream
 
 import (
@@ -115,6 +115,7 @@ func (r *Registry) Build(p *plan.Plan, planned *plan.Cluster, before *Cluster) *
 		return live
 	}
 	r.equip(live, before)
+	live.checkHeaders = p.CheckHeaders(planned)
 	live.subsets = newSubsets(planned, p.Settings, before)
 	secret := p.View.Head().EpochID
 	live.affinity = newAffinity(live, secret[:])
@@ -244,9 +245,17 @@ func (r *Registry) count(c *Cluster, n int32) {
 		r.Queues.Drop(c.state.monitor.queue.Load())
 	}
 	for _, d := range c.destinations {
-		if d.pool.refs += n; d.pool.refs == 0 {
-			delete(r.pools, d.pool.key)
-			d.pool.retire()
+		r.countPool(d.pool, n)
+		if d.checked != d.pool {
+			r.countPool(d.checked, n)
 		}
+	}
+}
+
+func (r *Registry) countPool(p *pool, n int32) {
+	p.refs += n
+	if p.refs == 0 {
+		delete(r.pools, p.key)
+		p.retire()
 	}
 }

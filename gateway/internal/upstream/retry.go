@@ -111,7 +111,10 @@ type attempting struct {
 	retries   int
 	holdsSlot bool // it uses a slot of the retry budget
 	pause     time.Duration
-	redialed  bool // it was sent to the same instance again after a lost tunnel
+	redialed  bool   // it was sent to the same instance again after a lost tunnel
+	endTrial  func() // nil unless the first attempt is a trial
+	// blamed is the first destination that was attempted. The others were only tried because it has failed.
+	blamed *Destination
 }
 
 // repeated has the attempts that may have been executed, and were retried. It outlasts a hold, which begins anew.
@@ -180,7 +183,7 @@ func (t *attempting) attempt(next int) error {
 	if t.x.OnRetry != nil {
 		t.x.OnRetry(t.x)
 	}
-	return t.c.attempt(t.x, next, &b)
+	return t.attemptAt(next, &b, false)
 }
 
 // next returns the index of the destination for the next attempt, or -1.

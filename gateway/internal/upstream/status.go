@@ -119,6 +119,8 @@ func (d *Destination) unusedReason() string {
 		return "it is draining"
 	case !report.State.Usable():
 		return strings.TrimSuffix("it is "+report.State.String()+": "+report.Why, ": ")
+	case d.health.OnTrial():
+		return report.Why
 	case d.status == plan.StatusUnhealthy || d.status == plan.StatusDegraded:
 		return "it reports that it is " + d.status
 	case d.priority > 0:

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/gateway/balance"
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -109,8 +108,7 @@ func (c *Cluster) lineupOf(s subset) *lineup {
 	}
 	l := c.lineUpByGrades(grades, time.Now())
 	// With the cluster's counter, clients that alternate between two subsets would skip half of the destinations.
-	l.turn = new(turns)
-	l.turn.First().Store(balance.FirstTurn())
+	l.turn = newTurns()
 	stored, _ := known.LoadOrStore(key, l)
 	return stored.(*lineup)
 }

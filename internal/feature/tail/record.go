@@ -22,6 +22,7 @@ type Record struct {
 	Path          string     `json:"path,omitempty" doc:"requested path and query, with *** for query values and for what looks like a token"`
 	Status        int        `json:"status" doc:"status of the response; 499 if the client left before it"`
 	Code          string     `json:"code,omitempty" doc:"the gateway's error code, response_broken or client_gone; missing if the backend's response was passed on"`
+	GRPCStatus    string     `json:"grpcStatus,omitempty" doc:"name of the status with which a backend has ended a gRPC call, such as UNAVAILABLE"`
 	Cause         string     `json:"cause,omitempty" doc:"the error behind the code"`
 	Setting       string     `json:"setting,omitempty" doc:"the settings that govern the code"`
 	Consumer      string     `json:"consumer,omitempty" doc:"name of the consumer whose API key or password the request had"`
@@ -33,6 +34,9 @@ type Record struct {
 	CorrelationID string     `json:"correlationId,omitempty" doc:"the id that the client received"`
 	TraceID       string     `json:"traceId,omitempty" doc:"id of the request's trace"`
 }
+
+// IsGRPCError reports whether a backend has ended the call with another status than OK.
+func (r *Record) IsGRPCError() bool { return r.GRPCStatus != "" && r.GRPCStatus != "OK" }
 
 // Hide applies hide to the texts that may contain a part of the configuration, except for ids.
 func (r *Record) Hide(hide func(string) string) {
@@ -86,7 +90,7 @@ func (o outcome) record() *Record {
 		At: now, Client: x.Request.Client.Unmap(), Status: o.status, DurationMs: float64(now.Sub(x.Started).Microseconds()) / 1000,
 		Method: clip(x.Request.Method, maxName), Host: clip(hideUser(string(x.AskedHost)), maxName), Path: clip(hideInTarget(x.Asked), maxPath),
 		Code: clip(o.code, maxName), Cause: clip(hideInText(o.cause()), maxCause), CorrelationID: clip(x.CorrelationID, maxID),
-		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination, Cache: x.CacheResult().String(),
+		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination, Cache: x.CacheResult().String(), GRPCStatus: x.Response.GRPCStatus.String(),
 	}
 	consumer, _ := credentials.ConsumerOf(x)
 	r.Consumer = clip(consumer, maxName)

@@ -46,10 +46,13 @@ func NewRecorder(logger *slog.Logger) *Recorder {
 	return &Recorder{logger: logger, wake: make(chan struct{}, 1), codes: map[string]*failures{}}
 }
 
+// serverErrors are the statuses of gRPC that correspond to 5xx (google/rpc/code.proto).
+var serverErrors = exchange.NewGRPCStatuses([]string{"UNKNOWN", "DEADLINE_EXCEEDED", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS"})
+
 // Finished implements exchange.Hook. While nobody watches, a request that succeeds takes no lock and allocates nothing.
 func (r *Recorder) Finished(x *exchange.Exchange, err error) {
 	o := outcomeOf(x, err)
-	if o.isOwnError() || o.status >= 500 || x.Response.Status == 0 {
+	if o.isOwnError() || o.status >= 500 || x.Response.Status == 0 || serverErrors.Has(x.Response.GRPCStatus) {
 		r.addFailure(o.record(), o.isOwnError())
 	}
 	if all := r.watchers.Load(); all != nil {

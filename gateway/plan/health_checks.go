@@ -1,0 +1,101 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+)
+
+// checkSecrets returns a digest of the secrets in the headers of a cluster's health checks, and their faults.
+func (p *planner) checkSecrets(key string, c *spec.Cluster) (sum digest, faults spec.Faults) {
+	headers := c.ActiveHealth().SecretHeaders()
+	for _, h := range headers {
+		for i, ref := range h.Secrets {
+			if material, problem := p.material(spec.TLSRef(ref)); problem == "" {
+				sum.xor(digestOf("%s %d %x", h.Field, i, material.digest()))
+			}
+		}
+	}
+	return sum, p.faultsOfHeaders(key, headers)
+}
+
+// CheckHeaders returns the headers of a cluster's health checks with their secrets, in the form of health.Target. It leaves
+// out those that the destinations must not receive.
+func (p *Plan) CheckHeaders(c *Cluster) string {
+	active := c.Policy.ActiveHealth()
+	if active == nil || c.Blocked {
+		return ""
+	}
+	headers := maps.Clone(active.Headers)
+	for _, h := range active.SecretHeaders() {
+		if c.chooser(false) != byOperator && slices.ContainsFunc(h.Secrets, c.lacksSecret) {
+			delete(headers, h.Name)
+		}
+	}
+	var lines strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		fmt.Fprintf(&lines, "%s:%s\n", name, headers[name].WithSecrets(p.HeaderSecret))
+	}
+	return lines.String()
+}
+
+// CheckNotices returns the notices about the secrets in the health checks of a named cluster.
+func (c *Cluster) CheckNotices() (notices spec.Faults) {
+	active := c.Policy.ActiveHealth()
+	for _, h := range active.SecretHeaders() {
+		add := func(problem string) {
+			notices = append(notices, spec.Fault{Key: ClusterPrefix + c.ID, Field: h.Field, Problem: problem})
+		}
+		unknown := len(c.Destinations) == 0
+		if (unknown || c.chooser(false) != byOperator) && slices.ContainsFunc(h.Secrets, c.lacksSecret) {
+			add("is not sent to announced or discovered instances: list its secrets in allowSecrets")
+		}
+		isPlain := func(d Destination) bool { return strings.HasPrefix(string(active.Target(d.Address)), "http:") }
+		if slices.ContainsFunc(c.Destinations, isPlain) || (unknown && active.Scheme != "https") {
+			add("sends a secret over plain HTTP, where the network can read it: set health.active.scheme to https")
+		}
+	}
+	return notices
+}
+
+// foreignCheckSecret describes another owner's secret that a route's backends would receive from the health checks of the cluster
+// with the route's id, or returns "".
+func (c *writeCheck) foreignCheckSecret(k writtenKey) string {
+	r, _ := k.now.(*spec.Route)
+	key := ClusterPrefix + IDOf(k.key)
+	v := c.after.Verdicts.Get(key)
+	if r == nil || len(r.Backends) == 0 || v == nil {
+		return ""
+	}
+	for _, value := range c.after.valuesOf(key, v) {
+		cluster, _ := value.(*spec.Cluster)
+		for _, h := range cluster.ActiveHealth().SecretHeaders() {
+			for _, ref := range h.Secrets {
+				if secret := spec.TLSRef(ref).Key(); !c.Owns(secret) {
+					return fmt.Sprintf("has backends that would receive %s from the health checks of %s", secret, key)
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// checkedAddresses returns the addresses, other than the destinations' own, at which a key's destinations are checked.
+func checkedAddresses(v *Verdict) (targets []spec.Address) {
+	c := v.Cluster
+	if v.Route != nil && v.Route.Cluster != nil && !v.Route.Cluster.Named {
+		c = v.Route.Cluster
+	}
+	if c == nil {
+		return nil
+	}
+	for _, d := range c.Destinations {
+		if target := c.Policy.ActiveHealth().Target(d.Address); target != d.Address {
+			targets = append(targets, target)
+		}
+	}
+	return targets
+}

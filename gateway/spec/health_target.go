@@ -1,0 +1,68 @@
+package spec
+
+import (
+	"cmp"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const maxCheckHeaders = 16
+
+// ActiveHealth returns the cluster's active checks, or nil.
+func (cl *Cluster) ActiveHealth() *ActiveHealth {
+	if cl == nil || cl.Health == nil {
+		return nil
+	}
+	return cl.Health.Active
+}
+
+// Target returns the address at which a destination is checked. a may be nil.
+func (a *ActiveHealth) Target(destination Address) Address {
+	if a == nil || (a.Port == 0 && a.Scheme == "") || !strings.HasPrefix(string(destination), "http") {
+		return destination
+	}
+	u := destination.URL()
+	own := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+	scheme, port := cmp.Or(a.Scheme, u.Scheme), own
+	if a.Port != 0 {
+		port = strconv.Itoa(a.Port)
+	}
+	if scheme == u.Scheme && port == own {
+		return destination
+	}
+	u.Scheme, u.Host = scheme, net.JoinHostPort(u.Hostname(), port)
+	return Address(u.String())
+}
+
+// SecretHeaders returns the headers with secrets that the checks send. a may be nil.
+func (a *ActiveHealth) SecretHeaders() (found []SecretHeader) {
+	if a == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.Headers)) {
+		if refs := a.Headers[name].secrets(); refs != nil {
+			found = append(found, SecretHeader{Field: "health.active.headers." + string(name), Name: name, Value: a.Headers[name], Secrets: refs})
+		}
+	}
+	return found
+}
+
+func (a *ActiveHealth) checkHeaders(c *checks) {
+	if len(a.Headers) > maxCheckHeaders {
+		c.fault("headers", "has %d entries, at most %d are allowed", len(a.Headers), maxCheckHeaders)
+	}
+	for name, value := range a.Headers {
+		field := "headers." + string(name)
+		switch {
+		case isHost(string(name)):
+			c.fault(field, "can't be set here: use the field host")
+		case len(value.secrets()) > maxHeaderSecrets:
+			c.fault(field, "refers to more than %d secrets", maxHeaderSecrets)
+		default:
+			checkHeader(c, field, name)
+		}
+	}
+}
