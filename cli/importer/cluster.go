@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"maps"
 	"regexp"
 	"strings"
 
@@ -44,6 +45,31 @@ func (c *Cluster) AddDestination(from *source.Node, name string, d spec.Destinat
 	Put(&c.Destinations, spec.DestinationID(c.builder.ID("clusters/"+c.ID, name)), d)
 	c.Prefixes, c.Hosts = append(c.Prefixes, EscapePath(parts[2])), append(c.Hosts, d.Address.URL().Host)
 	return true
+}
+
+// AimCheck sets the scheme and the port of a health check, unless all destinations have them. Both may be zero.
+func (c *Cluster) AimCheck(check *spec.ActiveHealth, scheme string, port int) {
+	for _, d := range c.Destinations {
+		if (&spec.ActiveHealth{Scheme: scheme}).Target(d.Address) != d.Address {
+			check.Scheme = scheme
+		}
+		if (&spec.ActiveHealth{Port: port}).Target(d.Address) != d.Address {
+			check.Port = port
+		}
+	}
+}
+
+// AddCheckHeader adds a header to a health check, or reports why it can't.
+func (c *Cluster) AddCheckHeader(check *spec.ActiveHealth, header *source.Node) {
+	name, value := spec.HeaderName(header.Name), spec.HeaderValue(header.Text())
+	with := spec.ActiveHealth{Path: "/", Headers: maps.Clone(check.Headers)}
+	Put(&with.Headers, name, value)
+	_, err := spec.DecodeStored("gateway/clusters/"+c.ID, spec.Encode(&spec.Cluster{Health: &spec.Health{Active: &with}}))
+	if err != nil || with.SecretHeaders() != nil {
+		c.builder.Omit(header, "health.active.headers can't have this header")
+		return
+	}
+	check.Headers = with.Headers
 }
 
 // Finish adds the cluster to the result.

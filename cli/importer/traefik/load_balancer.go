@@ -76,17 +76,18 @@ func addServer(cl *importer.Cluster, name string, n *source.Node) {
 }
 
 func (c *converter) healthCheck(cl *importer.Cluster, n *source.Node) {
-	for _, d := range cl.Destinations {
-		u, port, scheme := d.Address.URL(), n.Get("port"), n.Get("scheme")
-		if !port.Is("") && !port.Is(u.Port()) || !scheme.Is("") && !scheme.Is(u.Scheme) || n.Get("mode").Is("grpc") || n.Get("headers").All() != nil {
-			c.Omit(n, "a health check is an HTTP request to the server's own address, without further headers")
-			return
-		}
+	if n.Get("mode").Is("grpc") {
+		c.Omit(n, "a health check is a plain HTTP request")
+		return
 	}
 	interval := duration(n.Get("interval"), defaultHealthInterval)
 	check := &spec.ActiveHealth{
 		Path: spec.Prefix("/" + strings.TrimPrefix(n.Get("path").Text(), "/")), Host: spec.Host(n.Get("hostname").Text()),
 		Interval: interval, Timeout: min(interval, duration(n.Get("timeout"), defaultHealthTimeout)), HealthyAfter: 1, UnhealthyAfter: 1,
+	}
+	cl.AimCheck(check, strings.Replace(n.Get("scheme").Text(), "h2c", "http", 1), n.Get("port").Int(0))
+	for _, header := range n.Get("headers").All() {
+		cl.AddCheckHeader(check, header)
 	}
 	for status := 200; status < 400; status++ { // Traefik also accepts redirects
 		if http.StatusText(status) != "" {

@@ -2,6 +2,8 @@ package yarp
 
 import (
 	"cmp"
+	"net"
+	"net/url"
 	"strings"
 	"time"
 
@@ -80,17 +82,47 @@ func (c *converter) health(cl *importer.Cluster, n *source.Node) {
 	}
 }
 
-func (c *converter) activeHealth(cl *importer.Cluster, n *source.Node) {
-	for _, d := range cl.From.Get("Destinations").All() {
+// healthTarget is where the destinations are checked, apart from their hosts. Zero fields are those of each destination.
+type healthTarget struct {
+	scheme string
+	port   int
+	prefix string
+}
+
+// healthTargetOf returns false unless all destinations are checked alike, each on its own host.
+func healthTargetOf(cl *importer.Cluster) (common healthTarget, ok bool) {
+	for i, d := range cl.From.Get("Destinations").All() {
+		target := healthTarget{prefix: cmp.Or(cl.Prefixes...)}
 		if health := d.Get("Health"); !health.Is("") && !health.Is(d.Get("Address").Text()) {
-			c.Omit(n, "health checks can't use another address than that of the destination")
-			return
+			own, ownErr := url.Parse(d.Get("Address").Text())
+			u, err := url.Parse(health.Text())
+			if err != nil || ownErr != nil || !strings.EqualFold(u.Hostname(), own.Hostname()) {
+				return common, false
+			}
+			port, err := net.LookupPort("tcp", cmp.Or(u.Port(), u.Scheme))
+			if err != nil {
+				return common, false
+			}
+			target = healthTarget{u.Scheme, port, strings.TrimRight(u.EscapedPath(), "/")}
 		}
+		if i > 0 && target != common {
+			return common, false
+		}
+		common = target
+	}
+	return common, true
+}
+
+func (c *converter) activeHealth(cl *importer.Cluster, n *source.Node) {
+	target, ok := healthTargetOf(cl)
+	if !ok {
+		c.Omit(n, "health checks use the host of each destination, and one scheme, port and path for all")
+		return
 	}
 	if policy := n.Get("Policy"); !policy.Is("") && !policy.Is("ConsecutiveFailures") {
 		c.Omit(policy, "a destination is unhealthy after consecutive failures")
 	}
-	path := cmp.Or(cmp.Or(cl.Prefixes...)+absolute(n.Get("Path").Text()), "/")
+	path := cmp.Or(target.prefix+absolute(n.Get("Path").Text()), "/")
 	if query := strings.TrimPrefix(n.Get("Query").Text(), "?"); query != "" {
 		path += "?" + query
 	}
@@ -99,6 +131,7 @@ func (c *converter) activeHealth(cl *importer.Cluster, n *source.Node) {
 		Path: spec.Prefix(path), Interval: interval, Timeout: min(interval, duration(n.Get("Timeout"), defaultHealthTimeout)),
 		HealthyAfter: 1, UnhealthyAfter: cl.From.Get("Metadata", "ConsecutiveFailuresHealthPolicy.Threshold").Int(defaultHealthThreshold),
 	}
+	cl.AimCheck(cl.Health.Active, target.scheme, target.port)
 }
 
 func (c *converter) connections(cl *importer.Cluster, client, request *source.Node) {
