@@ -23,7 +23,7 @@ var help = command.Help{
 		},
 		"init": {"agent init", "agent init /etc/grapevine/gateway.yaml"},
 		"announce": {
-			"agent announce --route shop --path '/shop/{**rest}' --port 3000 --wait-http /healthz -- ./server",
+			"agent announce --route shop --path '/shop/{**rest}' --port 3000 --check-http /healthz -- ./server",
 			"agent announce --route shop --host shop.example.com --tunnel -- ./server",
 			"agent announce --docker",
 		},

@@ -21,7 +21,6 @@ import (
 	"grapevine/agent/api"
 	"grapevine/announce"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/secrettext"
@@ -53,7 +52,8 @@ func Announce(p *command.Program) *urfave.Command {
 			&urfave.BoolFlag{Name: "tunnel", Usage: "receive requests through connections to the agent, for a service behind NAT or a firewall"},
 			&urfave.StringFlag{Name: "fallback-addr", Usage: "with --tunnel, `URLS` of other agents, separated by commas, to use if an agent stops"},
 			&urfave.StringFlag{Name: "wait-http", Usage: "announce the service when GET `PATH` returns a 2xx status"},
-			&urfave.StringFlag{Name: "wait-host", Usage: "send `HOST` in the Host header with --wait-http (default: the host of the service's address)"},
+			&urfave.StringFlag{Name: "check-http", Usage: "GET `PATH` every 2s, and report the service as unhealthy from three failures until two successes; also the default of --wait-http"},
+			&urfave.StringFlag{Name: "wait-host", Usage: "send `HOST` in the Host header with --wait-http and --check-http (default: the host of the service's address)"},
 			&urfave.StringFlag{Name: "wait-timeout", Value: "60s", Usage: "stop COMMAND if --wait-http does not succeed within `DURATION`"},
 			&urfave.StringFlag{Name: "drain", Value: "5s", Usage: "wait up to `DURATION` for the gateways before COMMAND receives the signal to stop"},
 			&urfave.BoolFlag{Name: "require-auth", Usage: "reject requests without a valid token of a provider in gateway/config/auth"},
@@ -77,7 +77,9 @@ func Announce(p *command.Program) *urfave.Command {
 type Wrapping struct {
 	Config announce.Config
 	port   int    // if not 0, the address is this port on the agent's host
-	probe  string // URL that must return a 2xx status before the service is announced; empty: none
+	origin string // of the probes
+	// waitPath and checkPath are those of --wait-http and --check-http, or "".
+	waitPath, checkPath string
 	// probeHost is the Host header of the probe. Empty: the host of the URL.
 	probeHost   string
 	waitTimeout time.Duration
@@ -156,6 +158,7 @@ func ReadWrapping(c *urfave.Context) (w Wrapping, err error) {
 	}
 	f.tunnel(&w)
 	f.address(&w)
+	f.probes(&w)
 	if w.Config.Route == "" {
 		f.problem("--route is missing")
 	}
@@ -289,22 +292,6 @@ func (f *announceFlags) address(w *Wrapping) {
 		w.Config.Address = f.String("address")
 	default:
 		w.Config.Address = f.expand("address-template")
-	}
-	if path := f.String("wait-http"); path != "" {
-		if !strings.HasPrefix(path, "/") {
-			f.problem("--wait-http %q: not a path, like /ready", path)
-		}
-		origin, _ := command.DialerOf(spec.Address(w.Config.Address), new(net.Dialer))
-		w.probe = origin + path
-		if w.port > 0 {
-			w.probe = fmt.Sprintf("http://127.0.0.1:%d%s", w.port, path)
-		}
-		w.probeHost = f.String("wait-host")
-		if _, err := routing.Hostname([]byte(w.probeHost), nil); err != nil {
-			f.problem("--wait-host: %v", err)
-		}
-	} else if f.given("wait-host") {
-		f.problem("--wait-host: needs --wait-http")
 	}
 }
 

@@ -50,7 +50,7 @@ func TestTunnelFindsAProgramOnIPv6Loopback(t *testing.T) {
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "six") })}
 	go server.Serve(l)
 	defer server.Close()
-	w := &wrapper{Wrapping: Wrapping{tunnel: true, port: l.Addr().(*net.TCPAddr).Port, probe: "http://127.0.0.1:" + port + "/ready", waitTimeout: time.Minute}}
+	w := &wrapper{Wrapping: Wrapping{tunnel: true, port: l.Addr().(*net.TCPAddr).Port, origin: "http://127.0.0.1:" + port, waitPath: "/ready", waitTimeout: time.Minute}}
 	w.Config.Logger = slog.New(slog.DiscardHandler)
 	if err := w.useTunnel(); err != nil {
 		t.Fatal(err)

@@ -79,7 +79,8 @@ func (w *Wrapping) awaitPort(ctx context.Context) error {
 				continue
 			}
 			if i > 0 {
-				w.local, w.probe = spec.Address("http://"+address), strings.Replace(w.probe, addresses[0], address, 1)
+				w.origin = "http://" + address
+				w.local = spec.Address(w.origin)
 				w.Config.Tunnel = localproxy.New(w.local.URL(), w.Config.Route, w.Config.Logger)
 			}
 			return conn.Close()

@@ -1,21 +1,16 @@
 package announcecmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
-	"time"
 
 	"grapevine/announce"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway/spec"
 )
 
 // The exit codes of agent announce itself. They are the same as those of env(1) and of container tools.
@@ -23,12 +18,6 @@ const (
 	exitWrapper = 125 // agent announce failed
 	exitNotRun  = 126 // the command can't be run
 	exitNoFile  = 127 // the command was not found
-)
-
-// probeEvery is the pause between the probes of --wait-http, and probeBound the timeout of each.
-const (
-	probeEvery = 100 * time.Millisecond
-	probeBound = 2 * time.Second
 )
 
 // wrapper is one run of agent announce: an announcement, and its command if there is one.
@@ -73,7 +62,7 @@ func wrap(p *command.Program, asked Wrapping) error {
 	return w.run(exited)
 }
 
-// begin waits until the service is ready, and announces it.
+// begin waits until the service is ready, and announces it. It then checks the service until ctx ends.
 func (w *wrapper) begin(ctx context.Context) {
 	err := w.await(ctx)
 	if w.port > 0 && !w.tunnel {
@@ -86,66 +75,9 @@ func (w *wrapper) begin(ctx context.Context) {
 		a, err = announce.Start(context.Background(), w.Config)
 	}
 	w.begun <- begin{a, err}
-}
-
-// await waits until the probe of --wait-http succeeds. A tunnel first waits for the port of the service.
-func (w *wrapper) await(parent context.Context) error {
-	ctx, cancel := context.WithTimeout(parent, w.waitTimeout)
-	defer cancel()
-	if w.tunnel {
-		if err := w.awaitPort(ctx); err != nil {
-			return cmp.Or(context.Cause(parent), err)
-		}
+	if err == nil && w.checkPath != "" {
+		w.keepChecking(ctx, a.SetStatus, w.get)
 	}
-	if w.probe == "" {
-		return nil
-	}
-	last := errors.New("it does not answer")
-	_, dial := command.DialerOf(cmp.Or(w.local, spec.Address(w.Config.Address)), new(net.Dialer))
-	client := &http.Client{Timeout: probeBound, Transport: eitherVersion(dial)}
-	for {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.probe, nil)
-		if err != nil {
-			return err
-		}
-		request.Host = w.probeHost // empty: that of the URL
-		response, err := client.Do(request)
-		switch {
-		case err == nil:
-			response.Body.Close()
-			if response.StatusCode/100 == 2 {
-				return nil
-			}
-			last = errors.New("it answers " + response.Status)
-		case ctx.Err() == nil:
-			last = errors.Unwrap(err) // without the URL
-		}
-		select {
-		case <-time.After(probeEvery):
-		case <-ctx.Done():
-			if parent.Err() != nil {
-				return context.Cause(parent)
-			}
-			return fmt.Errorf("--wait-http: %s: no 2xx response within %s: %w", w.probe, w.waitTimeout, last)
-		}
-	}
-}
-
-// eitherVersion dials and sends a request without a body. It repeats it over HTTP/2 if the server does not speak HTTP/1.1.
-type eitherVersion func(ctx context.Context, network, address string) (net.Conn, error)
-
-func (dial eitherVersion) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
-	if failed, ok := errors.AsType[*net.OpError](err); err == nil || ok && failed.Op == "dial" {
-		return response, err
-	}
-	http2 := &http.Transport{DialContext: dial, DisableKeepAlives: true, Protocols: new(http.Protocols)}
-	http2.Protocols.SetHTTP2(true)
-	http2.Protocols.SetUnencryptedHTTP2(true)
-	if response, err := http2.RoundTrip(r); err == nil {
-		return response, nil
-	}
-	return nil, err
 }
 
 // run returns when the command has ended. Without a command, it returns after a signal or when the announcement

@@ -1,0 +1,143 @@
+package announcecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"grapevine/announce"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/sleep"
+)
+
+const (
+	probeEvery = 100 * time.Millisecond // the pause between the requests of --wait-http
+	checkEvery = 2 * time.Second        // from the start of one request of --check-http to the next
+	probeBound = 2 * time.Second        // the timeout of both
+)
+
+// probes reads the flags for the requests to the service. It needs the service's address.
+func (f *announceFlags) probes(w *Wrapping) {
+	for _, flag := range []string{"wait-http", "check-http"} {
+		if f.given(flag) && !strings.HasPrefix(f.String(flag), "/") {
+			f.problem("--%s %q: not a path, like /ready", flag, f.String(flag))
+		}
+	}
+	w.waitPath, w.checkPath = f.String("wait-http"), f.String("check-http")
+	w.probeHost = f.String("wait-host")
+	if w.waitPath == "" && w.checkPath == "" {
+		if w.probeHost != "" {
+			f.problem("--wait-host: needs --wait-http or --check-http")
+		}
+		return
+	}
+	w.origin, _ = command.DialerOf(spec.Address(w.Config.Address), new(net.Dialer))
+	if w.port > 0 {
+		w.origin = fmt.Sprintf("http://127.0.0.1:%d", w.port)
+	}
+	if _, err := routing.Hostname([]byte(w.probeHost), nil); err != nil {
+		f.problem("--wait-host: %v", err)
+	}
+}
+
+// await waits until the service is ready. A tunnel first waits for the port of the service.
+func (w *Wrapping) await(parent context.Context) error {
+	ctx, cancel := context.WithTimeout(parent, w.waitTimeout)
+	defer cancel()
+	if w.tunnel {
+		if err := w.awaitPort(ctx); err != nil {
+			return cmp.Or(context.Cause(parent), err)
+		}
+	}
+	flag, path := "--wait-http", w.waitPath
+	if path == "" {
+		flag, path = "--check-http", w.checkPath
+	}
+	if path == "" {
+		return nil
+	}
+	if _, err := url.Parse(w.origin + path); err != nil {
+		return err
+	}
+	last := errors.New("it does not answer")
+	for {
+		err := w.get(ctx, path)
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() == nil {
+			last = err
+		}
+		if !sleep.For(ctx, probeEvery) {
+			return cmp.Or(context.Cause(parent), fmt.Errorf("%s: %s: no 2xx response within %s: %w", flag, w.origin+path, w.waitTimeout, last))
+		}
+	}
+}
+
+// keepChecking reports each change of the service's health, until ctx ends. It needs as many results in a row as a gateway's checks.
+func (w *Wrapping) keepChecking(ctx context.Context, report func(announce.Health) error, get func(context.Context, string) error) {
+	healthy, contrary := true, 0
+	for began := time.Now(); sleep.For(ctx, checkEvery-time.Since(began)); {
+		began = time.Now()
+		err := get(ctx, w.checkPath)
+		contrary++
+		switch {
+		case ctx.Err() != nil:
+			return
+		case (err == nil) == healthy:
+			contrary = 0
+		case healthy && contrary == spec.DefaultUnhealthyAfter:
+			healthy, contrary = false, 0
+			w.Config.Logger.Warn("the service fails its check, and is reported as unhealthy", "path", w.checkPath, "err", err)
+			_ = report(announce.Unhealthy) // only an unknown status is an error
+		case !healthy && contrary == spec.DefaultHealthyAfter:
+			healthy, contrary = true, 0
+			w.Config.Logger.Info("the service passes its check again", "path", w.checkPath)
+			_ = report(announce.Healthy)
+		}
+	}
+}
+
+// get requests a path of the service on a new connection. It returns an error unless the status is 2xx.
+func (w *Wrapping) get(ctx context.Context, path string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.origin+path, nil)
+	if err != nil {
+		return err
+	}
+	request.Host = w.probeHost // empty: that of the URL
+	_, dial := command.DialerOf(cmp.Or(w.local, spec.Address(w.Config.Address)), new(net.Dialer))
+	response, err := (&http.Client{Timeout: probeBound, Transport: eitherVersion(dial)}).Do(request)
+	if err != nil {
+		return errors.Unwrap(err) // without the URL
+	}
+	response.Body.Close()
+	if response.StatusCode/100 != 2 {
+		return errors.New("it answers " + response.Status)
+	}
+	return nil
+}
+
+// eitherVersion dials and sends a request without a body. It repeats it over HTTP/2 if the server does not speak HTTP/1.1.
+type eitherVersion func(ctx context.Context, network, address string) (net.Conn, error)
+
+func (dial eitherVersion) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
+	if failed, ok := errors.AsType[*net.OpError](err); err == nil || ok && failed.Op == "dial" {
+		return response, err
+	}
+	http2 := &http.Transport{DialContext: dial, DisableKeepAlives: true, Protocols: new(http.Protocols)}
+	http2.Protocols.SetHTTP2(true)
+	http2.Protocols.SetUnencryptedHTTP2(true)
+	if response, err := http2.RoundTrip(r); err == nil {
+		return response, nil
+	}
+	return nil, err
+}
