@@ -29,12 +29,12 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-faults bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo test lint fmt generate clean;
 HELP += Further tests: test-slow test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
 HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages screenshots;
-HELP += Benchmarks: bench bench-peers bench-kubernetes;
+HELP += Benchmarks: bench bench-peers bench-faults bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
 
 help: ## print this list
@@ -112,13 +112,13 @@ race: programs ## make test with the race detector, which needs gcc; RACE_SKIP= 
 
 # These packages spend long in fake time. The race detector runs only their short form, on one processor: in
 # Go 1.26, it can crash if two threads fire timers of one synctest bubble at the same time.
-FAKE_TIME = ./agent/agenttest ./kv/consensus ./kv/gossip ./agent/acme ./agent/cluster ./gateway/internal/httpcache ./internal/feature/usage ./internal/feature/queue
+FAKE_TIME = ./agent/agenttest ./kv/consensus ./kv/gossip ./agent/acme ./agent/cluster ./gateway/internal/httpcache ./gateway/internal/upstream ./internal/feature/usage ./internal/feature/queue
 
 # The others have no longer form, and are in make race as a whole.
 HAS_LONG = grep -rl GRAPEVINE_LONG --include='*_test.go' . | xargs -n1 dirname | sort -u
 
 long: programs ## the tests in their full length
-	CGO_ENABLED=1 GRAPEVINE_LONG=1 $(GO) test -race -count=1 -timeout 40m $$($(HAS_LONG) | grep -vE '/(kv/consensus|kv/gossip|agent/agenttest|agent/acme)$$')
+	CGO_ENABLED=1 GRAPEVINE_LONG=1 $(GO) test -race -count=1 -timeout 40m $(filter-out $(FAKE_TIME),$(shell $(HAS_LONG)))
 	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 60m $(FAKE_TIME)
 
 # go test adds the parts of a duration such as 30m10m.
@@ -257,6 +257,9 @@ bench-peers: build ## measure beside nginx, HAProxy, Traefik and Varnish; SWEEPS
 	$(GO) build -o bin/bench ./bench
 	PATH="$(CURDIR)/.tools/peers/bin:$$PATH" bin/bench $(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION)) $(if $(PEERS),-peers '$(PEERS)') \
 		$(if $(WORK),-work '$(WORK)') $(if $(BEFORE),-before '$(BEFORE)') $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
+
+bench-faults: build servers ## count the requests that one sick instance costs, beside nginx, HAProxy and Traefik
+	PATH="$(SERVERS)/bin:$$PATH" $(GO) run ./bench/cluster -agent bin/agent -faults
 
 bench-kubernetes: build servers ## measure new routes, changes and memory with Gateway API, beside Traefik; ROUTES=1000 PEERS= PATIENCE=30s
 	@.ci/peers $(CURDIR)/.tools/peers
