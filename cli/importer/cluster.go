@@ -53,7 +53,7 @@ func (c *Cluster) AimCheck(check *spec.ActiveHealth, scheme string, port int) {
 		if (&spec.ActiveHealth{Scheme: scheme}).Target(d.Address) != d.Address {
 			check.Scheme = scheme
 		}
-		if (&spec.ActiveHealth{Port: port}).Target(d.Address) != d.Address {
+		if (&spec.ActiveHealth{Scheme: scheme, Port: port}).Target(d.Address) != check.Target(d.Address) {
 			check.Port = port
 		}
 	}

@@ -37,7 +37,7 @@ func (g *Group) eject(m *Member, why string) (changed bool) {
 	case m.verdict == down: // it is not used anyway, and the checks decide when it is usable again
 		return false
 	}
-	wasOnTrial := m.onTrial.Swap(false)
+	m.onTrial.Store(false)
 	if g.ejectable() == 0 {
 		return g.spare(m, why)
 	}
@@ -45,7 +45,7 @@ func (g *Group) eject(m *Member, why string) (changed bool) {
 	if m.history == nil {
 		m.history = new(ejectionHistory)
 	}
-	if !wasOnTrial && time.Since(m.history.returnedAt) > m.history.ejectedFor { // it worked for longer than it had been ejected
+	if time.Since(m.history.returnedAt) > m.history.ejectedFor { // it worked for longer than it had been ejected
 		m.history.ejections = 0
 	}
 	m.history.ejections = min(m.history.ejections+1, maxGrowth)
@@ -60,10 +60,7 @@ func (g *Group) eject(m *Member, why string) (changed bool) {
 	return true
 }
 
-// sameIncident is the time within which two failing members are assumed to have the same fault.
-const sameIncident = 10 * time.Second
-
-// spare marks a member that can't be ejected. Those that were ejected in an earlier incident may have recovered, as in a
+// spare marks a member that can't be ejected. Those that were ejected before it began to fail may have recovered, as in a
 // rolling deploy, so they get their trials now. The caller holds mu.
 func (g *Group) spare(m *Member, why string) (changed bool) {
 	if !m.Refuses() {
@@ -77,7 +74,8 @@ func (g *Group) spare(m *Member, why string) (changed bool) {
 		return false
 	}
 	for _, other := range g.members.all {
-		if other.ejected && time.Since(other.history.began) > sameIncident {
+		if other.ejected && other.history.began.UnixNano() < m.failingSince.Load() {
+			other.history.ejections = max(other.history.ejections-1, 0) // an early trial must not prolong the next ejection
 			other.shortenEjection(0)
 		}
 	}
@@ -86,7 +84,8 @@ func (g *Group) spare(m *Member, why string) (changed bool) {
 
 // ejectSpared gives a free place among the ejected members to a spared one that has just failed. The caller holds mu.
 func (g *Group) ejectSpared() {
-	recently := time.Now().Add(g.policy.Value().EjectFor - sameIncident).UnixNano()
+	const just = 10 * time.Second
+	recently := time.Now().Add(g.policy.Value().EjectFor - just).UnixNano()
 	i := slices.IndexFunc(g.members.all, func(m *Member) bool { return m.Spared() && m.sparedUntil.Load() > recently })
 	if i >= 0 && g.ejectable() > 0 {
 		g.eject(g.members.all[i], g.members.all[i].requestsWhy)

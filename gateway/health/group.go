@@ -99,17 +99,19 @@ func (g *Group) Close() {
 	}
 }
 
-// Ejectable returns how many more members Policy.MaxPercent allows to be ejected.
+// Ejectable returns how many more members Policy.MaxPercent allows to be ejected, if those on trial pass.
 func (g *Group) Ejectable() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.ejectable()
+	return g.placesBeside(func(m *Member) bool { return m.ejected })
 }
 
-func (g *Group) ejectable() int {
+func (g *Group) ejectable() int { return g.placesBeside((*Member).countsAsEjected) }
+
+func (g *Group) placesBeside(hasPlace func(*Member) bool) int {
 	n := g.policy.Value().MaxPercent * len(g.members.all) / 100
 	for _, member := range g.members.all {
-		if member.countsAsEjected() {
+		if hasPlace(member) {
 			n--
 		}
 	}

@@ -43,7 +43,8 @@ type Member struct {
 	state    atomic.Uint32
 	since    atomic.Int64 // Unix time in nanoseconds, see UsedSince
 	// sparedUntil is when the ejection of a spared member would end, in the same form.
-	sparedUntil atomic.Int64
+	sparedUntil  atomic.Int64
+	failingSince atomic.Int64 // the time of the first of the consecutive failures
 
 	// The group's mu guards the fields below.
 	users       int32
@@ -100,6 +101,9 @@ func (m *Member) Failed() { m.FailedWith(0, nil) }
 func (m *Member) FailedWith(status int, err error) {
 	m.served.Store(false)
 	n := m.failures.Add(1)
+	if n == 1 {
+		m.failingSince.Store(time.Now().UnixNano())
+	}
 	if limit := m.group.limit.Load(); limit == 0 || n < limit {
 		return
 	}

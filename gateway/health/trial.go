@@ -61,6 +61,11 @@ func (m *Member) PassTrial() {
 // FailTrial replaces FailedWith for a request that began during the trial. It ejects the member again.
 func (m *Member) FailTrial(status int, err error) {
 	m.served.Store(false)
+	m.group.mu.Lock()
+	if m.OnTrial() { // it has not worked, however long it has waited for a request
+		m.history.returnedAt = time.Now()
+	}
+	m.group.mu.Unlock()
 	m.group.reactTo(m, "its trial request failed"+causeOf(status, err))
 }
 

@@ -192,7 +192,7 @@ func parsePort(s string, least uint64) (string, error) {
 	return strconv.FormatUint(number, 10), nil
 }
 
-// Backends yields the addresses that a route, a cluster or an instance forwards requests to, each with its field.
+// Backends yields the addresses that a route, a cluster or an instance sends requests or health checks to, each with its field.
 func Backends(value any) iter.Seq2[string, Address] {
 	return func(yield func(string, Address) bool) {
 		switch v := value.(type) {
@@ -204,7 +204,11 @@ func Backends(value any) iter.Seq2[string, Address] {
 			}
 		case *Cluster:
 			for _, id := range slices.Sorted(maps.Keys(v.Destinations)) {
-				if !yield("destinations."+string(id)+".address", v.Destinations[id].Address) {
+				address := v.Destinations[id].Address
+				if !yield("destinations."+string(id)+".address", address) {
+					return
+				}
+				if target := v.ActiveHealth().Target(address); target != address && !yield("health.active.port", target) {
 					return
 				}
 			}

@@ -123,7 +123,7 @@ type ActiveHealth struct {
 	UnhealthyAfter int      `json:"unhealthyAfter,omitzero" owner:"none" range:"1..100" default:"3" doc:"consecutive failures until a destination is unhealthy"`
 	Probers        int      `json:"probers,omitzero" owner:"none" range:"1..100" default:"2" doc:"number of nodes that check each healthy destination for the whole cluster; a node that notices failures makes its own checks"`
 
-	Port    int                        `json:"port,omitzero" owner:"none" since:"5" range:"1..65535" doc:"port to check on the host of each destination, such as a management port; sockets and tunnels are checked at their own address; default: that of the destination"`
+	Port    int                        `json:"port,omitzero" owner:"none" since:"5" range:"1..65535" doc:"port to check on the host of each destination, such as a management port; sockets and tunnels are checked at their own address; default: that in the address, or else that of the scheme"`
 	Scheme  string                     `json:"scheme,omitzero" owner:"none" since:"5" enum:"http|https" doc:"scheme of the check; https uses tls of the cluster; default: that of the destination"`
 	Headers map[HeaderName]HeaderValue `json:"headers,omitzero" owner:"none" since:"5" doc:"up to 16 further headers of the request; a value can contain secret:NAME, which announced and discovered instances only receive if allowSecrets lists it"`
 }

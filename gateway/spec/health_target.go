@@ -25,8 +25,10 @@ func (a *ActiveHealth) Target(destination Address) Address {
 		return destination
 	}
 	u := destination.URL()
-	own := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
-	scheme, port := cmp.Or(a.Scheme, u.Scheme), own
+	defaults := map[string]string{"http": "80", "https": "443"}
+	scheme := cmp.Or(a.Scheme, u.Scheme)
+	own := cmp.Or(u.Port(), defaults[scheme])
+	port := own
 	if a.Port != 0 {
 		port = strconv.Itoa(a.Port)
 	}

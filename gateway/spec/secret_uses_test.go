@@ -17,7 +17,8 @@ func TestEveryReferenceToASecretIsFound(t *testing.T) {
 			text, _ := reflect.Zero(typ).Interface().(interface{ pattern() string })
 			accepts := text != nil && strings.Contains(text.pattern(), "secret") ||
 				typ != reflect.TypeFor[Sealed]() && strings.Contains(owner.FieldByIndex(f.index).Tag.Get("doc"), "secret:")
-			if accepts && typ != reflect.TypeFor[HeaderChanges]() && !typ.Implements(reflect.TypeFor[referrer]()) {
+			inHeaders := typ == reflect.TypeFor[HeaderChanges]() || (owner == reflect.TypeFor[ActiveHealth]() && f.name == "headers") // see secretHeadersOf
+			if accepts && !inHeaders && !typ.Implements(reflect.TypeFor[referrer]()) {
 				t.Errorf("%s.%s can refer to a secret, but %s is not a referrer", owner, f.name, typ)
 			}
 		}

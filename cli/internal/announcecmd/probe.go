@@ -130,7 +130,7 @@ type eitherVersion func(ctx context.Context, network, address string) (net.Conn,
 
 func (dial eitherVersion) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
-	if failed, ok := errors.AsType[*net.OpError](err); err == nil || ok && failed.Op == "dial" {
+	if failed, ok := errors.AsType[*net.OpError](err); err == nil || (ok && failed.Op == "dial") {
 		return response, err
 	}
 	http2 := &http.Transport{DialContext: dial, DisableKeepAlives: true, Protocols: new(http.Protocols)}

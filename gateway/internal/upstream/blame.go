@@ -69,8 +69,8 @@ func newRoster(live []*Cluster, group *health.Group) roster {
 // dispensable returns how many more destinations can fail before none is left, or all are used.
 func (c *Cluster) dispensable() int {
 	usable, all := 0, 0
-	for i, grade := range c.grades() {
-		if grade < gradeLeaving && !c.destinations[i].health.OnTrial() {
+	for _, grade := range c.grades() {
+		if grade < gradeLeaving {
 			usable++
 		}
 		if grade != gradeLeaving && grade != gradeNone {

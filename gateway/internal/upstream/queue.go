@@ -71,6 +71,9 @@ func (c *Cluster) awaitTurn(x *exchange.Exchange, w *Policy) (*Cluster, error) {
 		need := queue.Need{Slot: true}
 		if l := now.lineupFor(&x.Request, w.route); l != nil && now.Planned.Policy.MaxConnections > 0 {
 			need.Destinations = now.choices(l, &x.Request, preferred)
+			if trial := now.trialFor(l, &x.Request); trial >= 0 {
+				need.Destinations = slices.Insert(need.Destinations, 0, now.idOf(trial))
+			}
 		}
 		if len(need.Destinations) > 0 {
 			preferred = need.Destinations[0]
@@ -148,11 +151,7 @@ func (c *Cluster) choices(l *lineup, x *exchange.Request, preferred queue.Destin
 	if first < 0 || slices.Contains(l.rest, first) {
 		first = c.first(l, x)
 	}
-	choices := c.choicesAfter(l, first, nil)
-	if trial := c.trialFor(l, x); trial >= 0 {
-		return slices.Insert(choices, 0, c.idOf(trial))
-	}
-	return choices
+	return c.choicesAfter(l, first, nil)
 }
 
 // choicesAfter returns first, and then the destinations that are as good, except those in tried. Worse ones are for

@@ -72,7 +72,8 @@ func (s *sickness) someMode() string {
 
 // sickenMinority returns the indexes of the sick instances.
 func (s *sickness) sickenMinority() []int {
-	const periods, period, trials = 5, 9, 2
+	const periods, period = 5, 9
+	const trials = 2
 	n := len(s.instances)
 	sick := s.random.Perm(n)[:oneOf(s.random, n/2, (n-1)/2, min(1, n/2))]
 	flaps := s.random.IntN(4) == 0

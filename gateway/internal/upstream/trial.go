@@ -81,21 +81,32 @@ func (c *Cluster) backups(l *lineup, grades []int) (best []int) {
 
 // trialFor returns the index of the destination for which a request could be the trial, or -1.
 func (c *Cluster) trialFor(l *lineup, r *exchange.Request) int {
-	if l.trials == nil || c.own(l, r) >= 0 {
+	if l.trials == nil {
 		return -1
 	}
-	i := c.first(l.trials, r)
-	if i < 0 || l.keepsClients[i] || !c.destinations[i].health.WantsTrial() {
-		return -1
+	wants := func(i int) bool {
+		return l.trials.keepsClients[i] && !l.keepsClients[i] && c.destinations[i].health.WantsTrial()
 	}
-	return i
+	chosen := c.first(l.trials, r)
+	if chosen < 0 || wants(chosen) {
+		return chosen
+	}
+	// Such a request would fail anyway. With affinity or a hash, there may be no other for a trial.
+	if c.destinations[chosen].health.Spared() {
+		for i := range c.destinations {
+			if wants(i) {
+				return i
+			}
+		}
+	}
+	return -1
 }
 
 // beginTrial makes the first attempt a trial if it can, and returns the index of its destination, or -1.
 func (t *attempting) beginTrial() int {
 	c := t.c
 	var i int
-	if c.queuesForDestinations() { // choices has offered it
+	if c.queuesForDestinations() { // awaitTurn has offered it
 		i = c.indexOf(t.l.trials, c.inQueue(t.x).Destination())
 	} else {
 		i = c.trialFor(t.l, &t.x.Request)

@@ -96,14 +96,24 @@ func TestBackupReplacesSparedDestinations(t *testing.T) {
 }
 
 func TestRecoveredInstanceMakesRoomForTheNextEjection(t *testing.T) {
-	withService(t, 3, withBreaker, func(s *service) {
-		for _, i := range s.instances {
-			setMode("503", i)
-			s.run(15)
-			setMode("200", i)
+	for _, seconds := range []int{3, 15, 40, 100} {
+		for _, settings := range []string{"", `,"affinity":{"cookie":"a"}`, `,"affinity":{"cookie":"a"},"maxConnections":9,"queue":{}`} {
+			withService(t, 3, withBreaker+settings, func(s *service) {
+				for n, i := range s.instances {
+					stick := func(x *exchange.Exchange) {
+						if a := s.cluster("c").affinity; a != nil {
+							x.Request.Fields.Add("Cookie", a.lines[n].plain)
+						}
+					}
+					setMode("503", i)
+					s.run(3, stick)
+					setMode("200", i)
+					time.Sleep(time.Duration(seconds-3) * time.Second)
+				}
+				s.wantBetween("lost requests", &s.lost, 15, 20)
+			})
 		}
-		s.wantBetween("lost requests", &s.lost, 15, 20)
-	})
+	}
 }
 
 func TestBreakerOpensIfEjectionCannotHelp(t *testing.T) {
