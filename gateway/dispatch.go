@@ -161,6 +161,9 @@ func (t *Table) matchAs(o matchOptions, req *exchange.Request, path requestPath,
 	if t.evadesByTenantName(&q.Request, taken) {
 		return match{}, &routing.PathError{Path: string(path.raw), Problem: "must name the tenant by its id, in lower case"}
 	}
+	if t.missed != nil {
+		t.missed.noteRequest(&q.Request, result.Rule)
+	}
 	found := match{route: taken, allow: result.Allow, other: routeOf(result.Other)}
 	if path.Marks == 0 && (found.route == nil || found.route.policy == routing.Policy{}) {
 		return found, nil

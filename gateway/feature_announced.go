@@ -54,6 +54,10 @@ func (g *Gateway) Instances() []InstanceStatus {
 					s.Use, s.Why = upstream.UseNo, preceded
 				}
 			}
+			if m.Why != "" && uses[m.ID].Use == upstream.UseYes && unused+preceded == "" {
+				s.Serves, s.Use = true, upstream.UseYes
+				s.Why = "it stands in while no elected instance is usable; " + m.Why
+			}
 			s.Use = cmp.Or(s.Use, upstream.UseNo)
 			list = append(list, s)
 		}
@@ -200,7 +204,11 @@ func (g *Gateway) logFleet(c plan.Change) {
 		}
 	}
 	if f := c.Now.Fleet; f.Lingers() && len(f.Members) == 0 && !c.Old.GetFleet().Lingers() {
-		g.logger.Info("the last instance is gone", "route", f.ID, "keptUntil", f.Until.UTC().Format(time.RFC3339))
+		until := "the end of the maintenance"
+		if !f.Until.IsZero() {
+			until = f.Until.UTC().Format(time.RFC3339)
+		}
+		g.logger.Info("the last instance is gone", "route", f.ID, "keptUntil", until)
 	}
 }
 

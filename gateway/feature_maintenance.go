@@ -123,7 +123,7 @@ func (t *Table) OwnsCluster(id string, owns func(key string) bool) bool {
 }
 
 func (t *Table) hasCluster(id string) bool {
-	if t.plan.Verdicts.Get(plan.ClusterPrefix+id) != nil {
+	if t.plan.Verdicts.Get(plan.ClusterPrefix+id) != nil || t.plan.Verdicts.Get(plan.InstancePrefix+id).GetFleet().Missed() != nil {
 		return true
 	}
 	v := t.plan.Verdicts.Get(plan.RoutePrefix + id)

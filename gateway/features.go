@@ -70,6 +70,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.cacheFeature(),
 		g.openAPIFeature(),
 		g.announcedFeature(),
+		g.servicesFeature(),
 		schedulesFeature(),
 		probesFeature(),
 		g.injectionFeature(),
@@ -91,14 +92,16 @@ type gatewayState struct {
 	challenges  atomic.Pointer[func(host, token string) string] // see SetChallenges
 	budget      inflight.Budget
 	maintenance *maintenance.State
-	blocks      block.List
-	credentials *credentials.Checker
-	logins      *login.Sessions
-	decisions   forwardauth.Cache // of all forward authentication services
-	documents   *openapi.Cache
-	tail        *tail.Recorder
-	responses   *httpcache.Cache
-	canary      *canary.Node
+	// localServices has the stored definitions of the services under a local maintenance. It is replaced, and never changed.
+	localServices map[string][]byte
+	blocks        block.List
+	credentials   *credentials.Checker
+	logins        *login.Sessions
+	decisions     forwardauth.Cache // of all forward authentication services
+	documents     *openapi.Cache
+	tail          *tail.Recorder
+	responses     *httpcache.Cache
+	canary        *canary.Node
 }
 
 // tableState is what the features add to a table.
@@ -113,6 +116,7 @@ type tableState struct {
 	access      *access              // nil: no access log
 	tracer      *spans.Tracer        // nil: no request is traced
 	windows     *maintenance.Windows // nil: no maintenance
+	missed      *missedServices      // nil: no service has crashed
 	edge        *rate.Edge
 	quotaRates  map[string]exchange.Step // the steps of the policies with a quota, by name
 	planSteps   planSteps

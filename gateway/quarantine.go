@@ -91,7 +91,10 @@ func (g *Gateway) logIf(err error, message string, key kv.Key) {
 
 // environment returns the gateway's state that a plan needs in addition to the configuration.
 func (g *Gateway) environment() plan.Environment {
-	return plan.Environment{LastGood: g.lastGood, Secrets: g.options.Secrets, FileRoots: g.options.FileRoots, Steps: g.options.Steps, Listeners: g.options.Listeners}
+	return plan.Environment{
+		LastGood: g.lastGood, Secrets: g.options.Secrets, FileRoots: g.options.FileRoots, Steps: g.options.Steps, Listeners: g.options.Listeners,
+		Now: g.options.Now, LocalMaintenance: g.maintenance.Local(), LocalServices: g.localServices,
+	}
 }
 
 // lastGood returns the last good version of a key: the live one, else the stored one, else nil. It is never the value of

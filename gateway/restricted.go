@@ -30,15 +30,17 @@ type guards struct {
 
 type guardedRoute struct {
 	route, guard *route
-	metered      *route // see meteredRoute; it or guard may be nil
-	elsewhere    bool   // the guard is on other listeners than the request
+	metered      *route        // see meteredRoute; it or guard may be nil
+	standby      *plan.Standby // may be nil
+	elsewhere    bool          // the guard is on other listeners than the request
 }
 
-// newGuards returns nil if no route restricts access or has a schedule, none is generated, and there is no quota or plan.
+// newGuards returns nil if no route restricts access or has a schedule, none is generated, there is no quota or plan, and
+// all services simply serve.
 func (c *compiler) newGuards() *guards {
 	counts, own := c.plan.Counts, c.plan.Settings.OpenAPIRoute
 	restricts := counts.Restricted > 0 || (own != nil && own.Restricted)
-	if !restricts && counts.Scheduled+counts.Generated == 0 && !c.planSteps.any() {
+	if !restricts && counts.Scheduled+counts.Generated+counts.Inactive+counts.WithStandby == 0 && !c.planSteps.any() {
 		return nil
 	}
 	return &guards{compiler: c.late}
@@ -60,6 +62,9 @@ func (g *guards) unclaimed(q *routing.Request, m routing.Match) (*route, error) 
 	r, err := g.guarded(q, m)
 	if err != nil {
 		return r, err
+	}
+	if kept := g.keptByService(q, m.Rule, r); kept != nil {
+		return g.unclaimed(q, routing.Match{Rule: kept})
 	}
 	return g.unlessClosed(q, m.Rule, r), nil
 }
@@ -96,7 +101,10 @@ func (g *guards) guarded(q *routing.Request, m routing.Match) (*route, error) {
 	if m.Rule.Announced && t.planSteps.any() {
 		pair.metered = g.meteredRoute(q, m.Rule, guard)
 	}
-	if pair.guard == nil && pair.metered == nil {
+	if m.Rule.Announced && r.planned.Cluster.Standbys() != nil {
+		pair.standby = r.standbyFor(q)
+	}
+	if pair.guard == nil && pair.metered == nil && pair.standby == nil {
 		return r, nil
 	}
 	return g.copyOf(pair), nil
@@ -168,6 +176,9 @@ func (c *compiler) newGuardedRoute(pair guardedRoute) *route {
 		// The announced route that replaces the guard has other paths. The guard's requests must not fall through to r.
 		guarded.program.Store(refusal(own.lastSteps(), exchange.Step{Name: "replaced route", Request: guarded.failReplaced}))
 		return guarded
+	}
+	if pair.standby != nil {
+		guarded.planned = c.plan.WithStandby(guarded.planned, pair.standby)
 	}
 	if guard != nil {
 		guarded.planned = guarded.planned.WithRestrictionsOf(guard.planned)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"grapevine/agent/tunnel"
+	"grapevine/gateway"
 	"grapevine/internal/feature/discovery/discoveryservice"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/rollout/rolloutservice"
@@ -33,3 +34,6 @@ func (n *Simulated) Alarms() []string { return n.services.Alarms() }
 
 // ClusterTime returns the time that the node uses for stored times.
 func (n *Simulated) ClusterTime() time.Time { return n.services.Clock.Now() }
+
+// UseGateway sets the options for the gateway of the next start.
+func (n *Simulated) UseGateway(o gateway.Options) { n.gateway = o }

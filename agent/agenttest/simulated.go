@@ -46,6 +46,7 @@ type Simulated struct {
 
 	s        *Simulation
 	source   discoveryservice.Source // of all kinds; nil: the node is configured for none
+	gateway  gateway.Options         // of the next start
 	services *services.Set
 	dir      string
 	wiped    int          // number of calls to Wipe
@@ -169,7 +170,7 @@ func (n *Simulated) open(logger *slog.Logger) (_ *cluster.Node, err error) {
 		return nil, err
 	}
 	if !n.NoGateway {
-		n.Gateway = n.services.NewGateway(gateway.Options{})
+		n.Gateway = n.services.NewGateway(n.gateway)
 		if err := n.Gateway.Load(); err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -9,15 +10,10 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// DefaultLinger is how long a route responds with 503 after its last instance is gone, unless
-// gateway/config/announce says otherwise.
-const DefaultLinger = 30 * time.Second
-
 // validateAnnouncedRoute validates the route that a fleet announces, or announced before its last instance left. If
 // this version doesn't support a part of it, the route is blocked, so that no part is silently ignored.
 func (p *planner) validateAnnouncedRoute(key string, f *Fleet, v *Verdict) {
-	r := &Route{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route}
-	r.vacant = !slices.ContainsFunc(f.destinations, func(d Destination) bool { return d.Status != StatusDraining })
+	r := &Route{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route, rare: &rareParts{fleet: f}}
 	faults := p.checkRoute(InstancePrefix+f.ID, LayerAnnounced, f.route)
 	if len(faults) == 0 {
 		faults = p.bypassedGuards(f)
@@ -32,69 +28,58 @@ func (p *planner) validateAnnouncedRoute(key string, f *Fleet, v *Verdict) {
 	}
 	p.serve(r, spec.Encode(r.Spec), v)
 	if r.Problem == "" && f.Lingers() {
-		r.Problem = f.whyLingers() + "; unless another one starts, the route is removed at " + f.Until.UTC().Format(time.TimeOnly) + "Z"
-	}
-}
-
-// whyLingers returns the reason why no instance of the fleet gets requests.
-func (f *Fleet) whyLingers() string {
-	if len(f.Members) == 0 {
-		return "its last instance is gone"
-	}
-	return "its instance " + f.Members[0].ID + " gets no requests: " + f.Members[0].Why
-}
-
-// linger keeps the route of a fleet for a while after its last instance has left.
-func (p *planner) linger(key string, f *Fleet) {
-	if p.before == nil {
-		return
-	}
-	before := p.before.Verdicts.Get(key).GetFleet()
-	if before == nil || before.route == nil {
-		return
-	}
-	until := before.Until
-	if until.IsZero() {
-		until = p.now.Add(p.Settings.linger())
-	}
-	if p.now.Before(until) {
-		f.route = before.route
-		f.Until = until
-		f.formerEndpoints = before.lastEndpoints()
-		f.sum = digestOf("lingering %s", spec.Encode(f.route))
-	}
-}
-
-// noteLinger records until when a fleet lingers. The zero time means that it does not.
-func (p *planner) noteLinger(key string, until time.Time) {
-	if until == p.announced.lingering.Get(key) {
-		return
-	}
-	edit := p.announced.lingering.Edit()
-	if until.IsZero() {
-		edit.Del(key)
-	} else {
-		edit.Set(key, until)
-	}
-	p.announced.lingering = edit.Now()
-}
-
-// linger returns how long a route without instances is kept.
-func (s *Settings) linger() time.Duration {
-	if s.announce.Linger > 0 {
-		return time.Duration(s.announce.Linger)
-	}
-	return DefaultLinger
-}
-
-// LingersUntil returns when the first lingering route expires, or the zero time if none lingers.
-func (p *Plan) LingersUntil() (first time.Time) {
-	for _, until := range p.announced.lingering.Under("") {
-		if first.IsZero() || until.Before(first) {
-			first = until
+		r.Problem = f.whyAbsent()
+		if !f.Until.IsZero() && len(f.unready) == 0 {
+			r.Problem += "; unless another one starts, the route is removed at " + f.Until.UTC().Format(time.TimeOnly) + "Z"
 		}
 	}
-	return first
+}
+
+// fallBack replaces the verdict of a service whose instances are all draining with that of the file's route, unless that would
+// admit more requests. static may be nil.
+func (p *planner) fallBack(key string, static *spec.Route, f *Fleet, v *Verdict) (replaced bool) {
+	if static == nil || !f.yields() {
+		return false
+	}
+	var own Verdict
+	p.fallingBack = true
+	p.validateStaticRoute(key, static, &own)
+	p.fallingBack = false
+	if own.Route == nil || own.Route.Blocked || p.OpensService(own.Route, v.Route) {
+		return false
+	}
+	// The requests that the file's route doesn't match would go to any other route.
+	restricted := p.OpensService(nil, v.Route) || own.Route.Spec.RestrictsAccess()
+	if restricted && v.Route.Layer == LayerAnnounced && !matchesAsMuch(static, f.route) {
+		return false
+	}
+	own.Hidden = []*Route{{ID: f.ID, Key: key, Layer: LayerAnnounced, Spec: f.route, Problem: "all its instances are draining"}}
+	*v = own
+	return true
+}
+
+// matchesAsMuch reports whether a file's route gets all requests of an announced one in its place.
+func matchesAsMuch(static, announced *spec.Route) bool {
+	lacksHost := func(h spec.Host) bool { return !slices.Contains(static.Hosts, h) }
+	sameHosts := len(static.Hosts) == len(announced.Hosts) && !slices.ContainsFunc(announced.Hosts, lacksHost)
+	samePaths := static.PathRegex == "" && !static.ExactPath && static.Path.Template().Shape() == announced.Path.Template().Shape()
+	return sameHosts && samePaths && static.Order <= 0 && routing.NewConditions(static) == nil
+}
+
+// OpensService is MoreOpen for a route that would take the requests of a service's route. It also compares their endpoints.
+func (p *Plan) OpensService(r, service *Route) bool {
+	if (service.Blocked && requiresToken(service.Spec)) || p.MoreOpen(r, service) {
+		return true
+	}
+	protected := cmp.Or(service.parts().fleet, cmp.Or(service.Cluster, new(Cluster)).fleet).protectedLists()
+	return protected != nil && (r == nil || !slices.Equal(protected, r.parts().fleet.protectedLists()))
+}
+
+func (f *Fleet) protectedLists() []string {
+	if f == nil || f.elected == nil {
+		return nil
+	}
+	return f.elected.protected
 }
 
 // bypassedGuards returns a fault if an announced route would get requests that now belong to an operator's route

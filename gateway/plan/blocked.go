@@ -20,7 +20,7 @@ func (r *Route) Rules(value any) (rules []*routing.Rule) {
 	}
 	for _, rule := range rules {
 		rule.Announced = r.Layer == LayerAnnounced
-		rule.Vacant = r.vacant
+		rule.Vacant = r.parts().fleet.yields()
 		rule.Restricted = r.Restricted
 		rule.Managed = r.Spec.ManagedBy != ""
 	}

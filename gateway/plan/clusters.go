@@ -22,6 +22,7 @@ type Cluster struct {
 	// guarded means that its destinations are instances that require a token.
 	guarded bool
 	claims  []spec.Claim // that the token must have
+	fleet   *Fleet       // nil unless its instances are the destinations
 	TLS     TLSFiles     // certificates and keys that Policy refers to
 }
 
@@ -42,6 +43,8 @@ type Destination struct {
 	Endpoints *endpoints.List
 	// Instance is the announcement behind the destination, or nil for a configured one.
 	Instance *Instance
+	// Standby is set for an instance that has lost the election. It then has the endpoints.
+	Standby *Standby
 }
 
 // validateCluster validates a named cluster: the operator's, else the static one. Its destinations are the announced
@@ -65,7 +68,7 @@ func (p *planner) validateCluster(key string) *Verdict {
 		policy, layer = use.Value.(*spec.Cluster), LayerOperator
 	case policy != nil:
 		v.Faults = p.checkCluster(key, policy)
-	case fleet == nil || fleet.route == nil:
+	case !fleet.hasCluster():
 		return nil
 	default:
 		policy, layer = defaultPolicy, LayerAnnounced

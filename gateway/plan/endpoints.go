@@ -56,7 +56,7 @@ func (f *Fleet) FormerEndpoints() *endpoints.Table {
 
 // lastEndpoints returns the result of FormerEndpoints for the fleet that lingers after f.
 func (f *Fleet) lastEndpoints() *endpoints.Table {
-	if !f.serves() {
+	if !f.hasDestinations() {
 		return f.formerEndpoints
 	}
 	var lists []*endpoints.List

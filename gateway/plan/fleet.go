@@ -20,16 +20,18 @@ type Fleet struct {
 	// route is the announced route, also while the fleet lingers. It is nil if there is none.
 	route        *spec.Route
 	destinations []Destination // the members that serve, by id
-	guarded      bool          // route requires a token
-	displaced    bool          // the cluster with its id discovers its instances, so no member serves
-	excluded     int           // number of members that don't serve
-	sum          digest        // of the route and its destinations
+	standbys     []*Standby
+	reserve      []Destination // the members of standbys
+	unready      []*Instance
+	displaced    bool   // the cluster with its id discovers its instances, so no member serves
+	sum          digest // of the route and its destinations
 	// lists contains the endpoints of the members, by digest.
 	lists map[string]*endpoints.List
 	// formerEndpoints are those of the last destinations while the fleet lingers. It is nil if one of them had no list.
 	formerEndpoints *endpoints.Table
-	// Until is when a route without instances expires. It is zero if there are instances.
+	// Until is when a route without instances expires. It is zero if there are instances, and during a maintenance.
 	Until time.Time
+	life
 }
 
 // Member is an instance, and why it is not a destination, or "".
@@ -37,12 +39,6 @@ type Member struct {
 	*Instance
 	Why string
 }
-
-// serves reports whether the fleet has a serving instance. f may be nil.
-func (f *Fleet) serves() bool { return f != nil && len(f.destinations) > 0 }
-
-// Lingers reports whether the fleet's route is kept although its last instance is gone. f may be nil.
-func (f *Fleet) Lingers() bool { return f != nil && f.route != nil && len(f.destinations) == 0 }
 
 func (p *planner) fleet(id string) *Fleet { return p.verdictEdit.Get(InstancePrefix + id).GetFleet() }
 
@@ -66,7 +62,7 @@ func (p *Plan) fleetKeys() (keys []string) {
 }
 
 // validateFleet decides which instances of a route id get requests, and which route they define. It returns nil if there
-// are no instances, unless the route is kept after its last instance is gone.
+// are no instances, and the service is forgotten.
 func (p *planner) validateFleet(key string) *Verdict {
 	f := &Fleet{ID: IDOf(key), displaced: p.discovers(IDOf(key))}
 	size := 0
@@ -86,6 +82,10 @@ func (p *planner) validateFleet(key string) *Verdict {
 		if m.Why == "" {
 			m.Why = p.readEndpoints(f, i)
 		}
+		if m.Why == "" && i.Spec.Unready {
+			m.Why = "it reports that it is not ready"
+			f.unready = append(f.unready, i)
+		}
 		f.Members = append(f.Members, m)
 		if m.Why == "" {
 			sound = append(sound, i)
@@ -94,11 +94,10 @@ func (p *planner) validateFleet(key string) *Verdict {
 	v := &Verdict{Fleet: f}
 	if len(sound) > 0 {
 		f.settle(elect(preferTrusted(sound)))
-	} else if !f.displaced {
-		p.linger(key, f)
 	}
-	p.noteLinger(key, f.Until)
-	if f.route == nil && len(f.Members) == 0 {
+	due, known := p.decideState(f)
+	p.noteDue(key, due)
+	if !known {
 		return nil
 	}
 	v.Sum = f.sum
@@ -120,21 +119,28 @@ func (p *planner) newerClaim(i *Instance) string {
 // hosts, path, prefix and access.
 func (f *Fleet) settle(leader *Instance) {
 	f.route = leader.route()
-	f.guarded = leader.Spec.RequireAuth || len(leader.Spec.Claims) > 0
+	f.elected = &definition{route: f.route}
 	f.sum = digestOf("fleet %s", spec.Encode(f.route))
 	f.destinations = make([]Destination, 0, len(f.Members))
 	for i := range f.Members {
 		m := &f.Members[i]
-		if m.Why == "" && m.shape != leader.shape {
-			m.Why = fmt.Sprintf("it announces %s, but instance %s announces %s", m.definition(), leader.name(), leader.definition())
-		}
 		if m.Why != "" {
-			f.excluded++
 			continue
 		}
 		d := m.destination()
 		d.Version = m.Spec.Version
+		if m.shape != leader.shape {
+			m.Why = fmt.Sprintf("it announces %s, but instance %s announces %s", m.definition(), leader.name(), leader.definition())
+			d.Standby, d.Priority = f.standbyFor(m.Instance, leader), 1
+			if d.Standby != nil {
+				f.reserve = append(f.reserve, d)
+			}
+			continue
+		}
 		d.Endpoints = f.EndpointsOf(m.Instance)
+		if list := d.Endpoints; list != nil && list.NeedsTokens && !slices.Contains(f.elected.protected, list.Digest) {
+			f.elected.protected = append(f.elected.protected, list.Digest)
+		}
 		f.destinations = append(f.destinations, d)
 		f.sum.xor(m.sum)
 	}
@@ -190,7 +196,6 @@ func (i *Instance) definition() string {
 
 type definitionGroup struct {
 	leader    *Instance // the instance with the lowest id
-	active    bool      // at least one instance is not draining
 	newest    *Instance // an instance with the highest version
 	size      int
 	lastStart time.Time
@@ -202,6 +207,7 @@ type definitionGroup struct {
 // nodes elect the same instance.
 func elect(sound []*Instance) *Instance {
 	groups := map[routeDigest]*definitionGroup{}
+	candidates := map[routeDigest]bool{} // the groups with an instance that is not draining
 	var f *definitionGroup
 	for _, i := range sound { // sorted by id
 		if f == nil || f.leader.defines != i.defines { // usually all agree
@@ -212,7 +218,9 @@ func elect(sound []*Instance) *Instance {
 			groups[i.defines] = f
 		}
 		f.size++
-		f.active = f.active || !i.Draining()
+		if !i.Draining() {
+			candidates[i.defines] = true
+		}
 		if i.Spec.Version != f.newest.Spec.Version && semver.Compare(versionOf(i), versionOf(f.newest)) > 0 {
 			f.newest = i
 		}
@@ -221,8 +229,9 @@ func elect(sound []*Instance) *Instance {
 		}
 	}
 	var best *definitionGroup
-	for _, f := range groups {
-		if best == nil || f.before(best) {
+	for defines, f := range groups {
+		eligible := candidates[defines] || len(candidates) == 0
+		if eligible && (best == nil || f.before(best)) {
 			best = f
 		}
 	}
@@ -230,9 +239,6 @@ func elect(sound []*Instance) *Instance {
 }
 
 func (f *definitionGroup) before(other *definitionGroup) bool {
-	if f.active != other.active {
-		return f.active
-	}
 	return cmp.Or(
 		semver.Compare(versionOf(other.newest), versionOf(f.newest)), cmp.Compare(other.size, f.size), other.lastStart.Compare(f.lastStart),
 		cmp.Compare(f.leader.ID, other.leader.ID),
@@ -268,21 +274,34 @@ func (f *Fleet) notice(key string) *spec.Fault {
 // useInstances makes the instances of a fleet the destinations of the cluster, unless an operator has listed others. f
 // may be nil. It returns the fleet's digest if its instances are used.
 func (c *Cluster) useInstances(key string, f *Fleet, v *Verdict) (sum digest) {
+	operators := c.Layer == LayerOperator && len(c.Destinations) > 0
 	switch {
-	case !f.serves() || c.Policy.Discover != nil:
-	case c.Layer == LayerOperator && len(c.Destinations) > 0:
+	case !f.hasCluster() || c.Policy.Discover != nil:
+	case !f.hasDestinations():
+		if c.Layer == LayerAnnounced || (f.maintained && !operators) {
+			c.requireTokensOf(f.elected.route)
+		}
+	case operators:
 		v.Notices = append(v.Notices, spec.Fault{
 			Key: key, Field: "destinations",
 			Problem: fmt.Sprintf("%d announced instances get no requests, because an operator has set destinations", len(f.destinations)),
 		})
 	default:
-		c.Destinations = slices.Clip(f.destinations)
-		c.guarded = f.guarded
-		c.Layer = LayerAnnounced
-		if f.route.Auth != nil {
-			c.claims = f.route.Auth.Claims
+		others := f.reserve
+		if f.yields() { // those of a file take over, and the draining instances stay until their requests have ended
+			others = slices.Concat(others, c.Destinations)
 		}
+		c.Destinations = append(slices.Clip(f.destinations), others...)
+		c.Layer, c.fleet = LayerAnnounced, f
+		c.requireTokensOf(f.route)
 		return f.sum
 	}
 	return digest{}
+}
+
+func (c *Cluster) requireTokensOf(announced *spec.Route) {
+	c.guarded = requiresToken(announced)
+	if announced.Auth != nil {
+		c.claims = announced.Auth.Claims
+	}
 }

@@ -55,23 +55,23 @@ type announced struct {
 	claims    index.Map[[]*Instance] // the valid instances, by Instance.claim
 	// contested maps the keys of instances to the newer instance that has their address.
 	contested index.Map[*Instance]
-	// lingering maps the keys of fleets without instances to the time when their routes expire.
-	lingering index.Map[time.Time]
+	// due maps the keys of fleets to the time when their states change by themselves.
+	due index.Map[time.Time]
 }
 
 type announcedEdit struct {
 	instances *index.Edit[*Instance]
 	claims    *index.Edit[[]*Instance]
 	contested *index.Edit[*Instance]
-	lingering *index.Edit[time.Time]
+	due       *index.Edit[time.Time]
 }
 
 func (a announced) edit() announcedEdit {
-	return announcedEdit{a.instances.Edit(), a.claims.Edit(), a.contested.Edit(), a.lingering.Edit()}
+	return announcedEdit{a.instances.Edit(), a.claims.Edit(), a.contested.Edit(), a.due.Edit()}
 }
 
 func (e *announcedEdit) now() announced {
-	return announced{e.instances.Now(), e.claims.Now(), e.contested.Now(), e.lingering.Now()}
+	return announced{e.instances.Now(), e.claims.Now(), e.contested.Now(), e.due.Now()}
 }
 
 // NewInstance decodes an entry. It returns before, which may be nil, if that is the same.
@@ -275,7 +275,7 @@ func (p *planner) settleClaims(addresses []spec.Address) (fleets []string) {
 }
 
 func (p *planner) overdue() (fleets []string) {
-	for key, until := range p.announced.lingering.Under("") {
+	for key, until := range p.announced.due.Under("") {
 		if !p.now.Before(until) {
 			fleets = append(fleets, key)
 		}

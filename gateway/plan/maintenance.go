@@ -1,6 +1,11 @@
 package plan
 
-import "strings"
+import (
+	"strings"
+	"time"
+
+	"grapevine/gateway/spec"
+)
 
 // MaintenanceKey is the key for the whole gateway. The keys for clusters are below it.
 const MaintenanceKey = "gateway/maintenance"
@@ -24,4 +29,28 @@ func (p *planner) validateMaintenance(key string) *Verdict {
 		v.Sum = digestOf("maintenance %s %s", key, use.JSON)
 	}
 	return v
+}
+
+// maintenanceEnd reports whether a cluster, or with "" the whole gateway, is under maintenance. end is the next time at which
+// that may change, by this node's clock, or zero.
+func (p *planner) maintenanceEnd(cluster string) (end time.Time, on bool) {
+	windows := []*spec.Maintenance{p.LocalMaintenance[cluster]}
+	if v := p.verdictEdit.Get(strings.TrimSuffix(MaintenanceKey+"/"+cluster, "/")); v != nil && v.Good != nil {
+		windows = append(windows, v.Good.Value.(*spec.Maintenance))
+	}
+	now := p.now
+	if p.Now != nil {
+		now = p.Now()
+	}
+	for _, m := range windows {
+		switch {
+		case m == nil || !m.Enabled:
+		case m.Until.IsZero():
+			on = true
+		case now.Before(m.Until.Time):
+			on = true
+			end = earliest(end, p.now.Add(m.Until.Sub(now)))
+		}
+	}
+	return end, on
 }

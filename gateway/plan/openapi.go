@@ -31,6 +31,9 @@ func (p *planner) openAPIRoute() *Route {
 // the cluster, if it exists, and otherwise the highest version. The instance that started last comes first.
 func (c *Cluster) Documented() (indexes []int) {
 	for i, d := range c.Destinations {
+		if d.Standby != nil {
+			continue
+		}
 		if d.Instance != nil && d.Instance.Spec.OpenAPI != "" {
 			indexes = append(indexes, i)
 		}

@@ -22,6 +22,7 @@ type Plan struct {
 	View     kv.View
 	Static   *spec.File
 	Settings *Settings
+	local    map[string]*spec.Maintenance // see Environment.LocalMaintenance
 
 	Versions  index.Map[*Version]        // the operators' keys
 	announced announced                  // the announced instances
@@ -80,6 +81,8 @@ type counts struct {
 	Discovering   int // clusters that discover their destinations
 	// Generated counts the routes with managedBy. Guarding counts the other configured routes that may reject a caller.
 	Generated, Guarding int
+	// Inactive counts the services without an active instance, and WithStandby those with instances of several definitions.
+	Inactive, WithStandby int
 }
 
 func (c *counts) add(v *Verdict, n int) {
@@ -87,6 +90,12 @@ func (c *counts) add(v *Verdict, n int) {
 		return
 	}
 	c.Hidden += n * len(v.Hidden)
+	if v.Fleet != nil && !v.Fleet.isActive() {
+		c.Inactive += n
+	}
+	if v.Cluster.Standbys() != nil {
+		c.WithStandby += n
+	}
 	if v.GetDiscovery() != nil {
 		c.Discovering += n
 	}

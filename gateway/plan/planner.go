@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -28,6 +29,7 @@ type planner struct {
 	nameEdit     *index.Edit[struct{}]
 	guardEdit    *index.Edit[[]*routing.Rule]
 	guarded      bool                     // the field guards differs from that of base
+	fallingBack  bool                     // the current route must not use announced instances in place of its backends
 	lookedUp     []string                 // dependencies of the current route, cluster or tenant, see Plan.Users
 	builtSteps   map[string]builtStep     // by name and settings
 	destinations map[string][]Destination // see destinationsOf
@@ -48,13 +50,19 @@ type Environment struct {
 	Steps []exchange.StepFactory
 	// Listeners are addresses of named listeners that have precedence over those of the file and the store.
 	Listeners map[spec.ListenerName]spec.ListenerURL
+	// Now returns the time with which the ends of maintenances are compared; nil: time.Now.
+	Now func() time.Time
+	// LocalMaintenance has the maintenances of this node alone, by cluster. LocalServices has the result of Plan.ServiceRecords
+	// for them. Neither may be changed later.
+	LocalMaintenance map[string]*spec.Maintenance
+	LocalServices    map[string][]byte
 }
 
 // New returns the plan for the static file and the operators' keys. previous is the plan to replace, or nil.
 func New(previous *Plan, static *spec.File, view kv.View, e Environment) *Plan {
-	p := &planner{Plan: &Plan{ID: new(planID), View: view, Static: static}, before: previous, now: time.Now(), Environment: e, destinations: map[string][]Destination{}}
+	p := &planner{Plan: &Plan{ID: new(planID), View: view, Static: static, local: e.LocalMaintenance}, before: previous, now: time.Now(), Environment: e, destinations: map[string][]Destination{}}
 	if previous != nil {
-		p.announced.lingering = previous.announced.lingering
+		p.announced.due = previous.announced.due
 	}
 	if previous != nil && previous.Static == static {
 		if _, follows := view.ChangedSince(previous.View); follows {
@@ -99,6 +107,9 @@ func (p *planner) changedKeys(previous *Plan) []string {
 	if p.base == nil {
 		keys = append(keys, staticKeys(p.Static)...)
 		keys = append(keys, previous.fleetKeys()...)
+	}
+	if p.base == nil || !maps.Equal(p.local, p.base.local) {
+		keys = append(keys, p.inactiveServices("")...)
 	}
 	return sorted(keys)
 }
@@ -294,6 +305,10 @@ func (p *planner) record(key string, now *Verdict) {
 		p.sum.xor(old.Sum)
 		for _, cluster := range old.Looked {
 			p.userEdit.Del(cluster + " " + key)
+			dropped := now == nil || !slices.Contains(now.Looked, cluster)
+			if dropped && p.fleet(cluster) != nil && p.fleet(cluster).keepsCluster { // this plan has validated its clusters already
+				p.noteDue(InstancePrefix+cluster, p.now)
+			}
 		}
 		p.troubledEdit.Del(key)
 	}

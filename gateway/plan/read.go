@@ -55,6 +55,11 @@ func (p *planner) read(previous *Plan) (stale []string) {
 		case isOperatorKey(key):
 			p.readKey(key, p.base)
 			stale = append(stale, string(key))
+			if isMaintenance(string(key)) {
+				stale = append(stale, p.inactiveServices(MaintainedCluster(string(key)))...)
+			}
+		case strings.HasPrefix(string(key), ServicePrefix):
+			stale = append(stale, p.inactiveServices(IDOf(string(key)))...)
 		case IsInstance(key):
 			instances = append(instances, key)
 		case endpoints.RouteOf(key) != "":

@@ -29,7 +29,6 @@ type Route struct {
 	Restricted bool
 	// defaultTokens is set if Tokens comes only from the mode of the default provider.
 	defaultTokens bool
-	vacant        bool // see routing.Rule.Vacant
 	// Blocked means that the route exists but has no good version. It responds with 503.
 	Blocked bool
 	Problem string     // why it is blocked, hidden, or serves an older version
@@ -43,6 +42,8 @@ type rareParts struct {
 	secrets []spec.SecretHeader
 	mirror  *Cluster    // see OwnMirror
 	faults  spec.Faults // of a blocked operator's route
+	fleet   *Fleet      // of an announced route
+	standby *Standby    // see Plan.WithStandby
 }
 
 func (r *Route) parts() rareParts {
@@ -53,30 +54,34 @@ func (r *Route) parts() rareParts {
 }
 
 // validateRoute decides which of several routes with the same id is served. The operator's route has precedence, then the
-// announced route, then the static route, and then an announced route whose last instance is gone. A disabled route is
+// announced route, then the static route, and then an announced route whose service has stopped or is down. A disabled route is
 // not served, but still hides the routes of lower layers. A disabled static route also hides the announced one.
 func (p *planner) validateRoute(key string) *Verdict {
 	p.lookedUp = nil
 	v := &Verdict{}
 	static := p.Static.Routes[IDOf(key)]
 	fleet := p.fleet(IDOf(key))
+	announced := fleet.hasDestinations() || (fleet != nil && fleet.maintained)
 	hidden := ""
 	switch current := p.versionEdit.Get(key); {
 	case current != nil:
 		p.validateOperatorRoute(key, current, v)
 		hidden = HiddenByOperator
-		if fleet.serves() {
+		if announced {
 			v.Hidden = append(v.Hidden, &Route{ID: fleet.ID, Key: key, Layer: LayerAnnounced, Spec: fleet.route, Problem: hidden})
 		}
-	case fleet.serves() && static != nil && !static.IsEnabled():
+	case announced && static != nil && !static.IsEnabled():
 		v.Hidden = append(v.Hidden, &Route{ID: fleet.ID, Key: key, Layer: LayerAnnounced, Spec: fleet.route, Problem: hiddenByFile})
-	case fleet.serves() && static != nil && len(static.Listeners) > 0: // an announcement can't move it to the default listeners
+	case announced && static != nil && len(static.Listeners) > 0: // an announcement can't move it to the default listeners
 		p.validateStaticRoute(key, static, v)
 		v.Hidden = append(v.Hidden, &Route{ID: fleet.ID, Key: key, Layer: LayerAnnounced, Spec: fleet.route, Problem: hiddenByListeners})
-	case fleet.serves():
+		p.fallBack(key, static, fleet, v)
+	case announced:
 		p.validateAnnouncedRoute(key, fleet, v)
 		p.validateReplacedRoute(key, static, v)
-		hidden = hiddenByInstances
+		if !p.fallBack(key, static, fleet, v) {
+			hidden = hiddenByInstances
+		}
 	case static != nil:
 		p.validateStaticRoute(key, static, v)
 	case fleet.Lingers():
@@ -216,7 +221,7 @@ func (p *planner) clusterOf(r *Route, v *Verdict) *Cluster {
 		return p.lookUp(string(r.Spec.Cluster))
 	}
 	named := p.lookUp(r.ID)
-	if named == nil || !named.HasOwnDestinations() {
+	if named == nil || !named.HasOwnDestinations() || (p.fallingBack && named.fleet != nil) {
 		return p.withBackends(r.ID, r.Layer, r.Spec.Backends, named)
 	}
 	own, other := r.Layer, named.Layer

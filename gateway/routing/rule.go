@@ -26,7 +26,7 @@ type Rule struct {
 	Conditions *Conditions
 	// Announced is set if a service has announced the route, and Restricted if the route restricts access. See Guard.
 	Announced, Restricted bool
-	// Vacant is set if all instances of an announced route are draining or gone. It comes last among rules of equal rank.
+	// Vacant is set for an announced route whose service has stopped or crashed. It comes last among rules of equal rank.
 	Vacant bool
 	// Managed is set if the route was generated for a less privileged party. It reserves nothing on other listeners.
 	Managed bool

@@ -28,6 +28,7 @@ type Instance struct {
 	OpenAPI         string     `json:"openapi,omitzero" access:"none" owner:"none" since:"1" doc:"path at which it serves its OpenAPI 3 document, such as /openapi.json; see gateway/config/openapi"`
 
 	OperatorWeight *int `json:"operatorWeight,omitzero" access:"none" owner:"none" since:"3" range:"0..1000000" doc:"set by agent instances weight, and not by the instance: replaces weight"`
+	Unready        bool `json:"unready,omitzero" access:"none" owner:"none" since:"5" doc:"it runs, but must get no requests, not even in panic mode; it only keeps its route, as during linger"`
 }
 
 // maxAnnouncedHosts limits the hosts of an instance, because each is an entry in the table of every gateway.

@@ -59,7 +59,7 @@ func (s *Set) list() (list []service.Service) {
 	}
 	var keys service.Service
 	s.Keys, keys = keysetservice.New(s.Node)
-	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), s.ticketService(), s.maintenanceService(), s.tracingService(),
+	return append(list, s.acmeService(), keys, revocationservice.New(s.Node), s.ticketService(), s.maintenanceService(), s.definitionService(), s.tracingService(),
 		usageservice.New(s.Node, s.env.UsageFile), usageservice.NewQuotas(s.Node, s.env.QuotasFile),
 		discoveryservice.NewService(s.Node, s.env.OpenSource, s.env.IsNamedListener),
 		controller.NewService(s.Node, s.env.Controller, s.env.IsNamedListener), s.Rollouts.Service(s.Node), purgeservice.NewInvalidations(s.Node),
@@ -150,7 +150,11 @@ func (s *Set) check(current, candidate kv.View) error {
 func (s *Set) NewGateway(o gateway.Options) *gateway.Gateway {
 	s.tracing = tracing.New(tracing.Options{ID: s.ID, Name: s.Name, Version: s.Version, Logger: s.Logger})
 	o.Source, o.Keeper, o.Secrets, o.Logger, o.Sample = s.Store, s.Store, s.Secrets, s.Logger, new(replay.Sample)
-	o.RefreshKeys, o.Spans, o.Tunnels, o.NodeID, o.Now = s.refreshKeys, s.tracing.Add, s.Tunnels, s.ID, s.Clock.Now
+	o.RefreshKeys, o.Spans = s.refreshKeys, s.tracing.Add
+	o.NodeID, o.Now = s.ID, s.Clock.Now
+	if o.Tunnels == nil {
+		o.Tunnels = s.Tunnels
+	}
 	onSwap := o.OnSwap
 	o.OnSwap = func(t *gateway.Table) {
 		if onSwap != nil {

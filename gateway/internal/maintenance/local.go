@@ -99,3 +99,12 @@ func (m *State) EndLocal(cluster string) (was bool, err error) {
 	delete(m.local, cluster)
 	return true, nil
 }
+
+// Local returns the values of the local maintenances by cluster.
+func (m *State) Local() map[string]*spec.Maintenance {
+	values := map[string]*spec.Maintenance{}
+	for cluster, w := range m.local {
+		values[cluster] = w.spec
+	}
+	return values
+}

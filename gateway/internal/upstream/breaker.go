@@ -119,7 +119,8 @@ var blamed exchange.Slot[culprit]
 // blame notes the cause of a failure for attribute, and returns the outcome. err is that of the last attempt.
 func (t *attempting) blame(outcome breaker.Outcome, err error) breaker.Outcome {
 	if outcome == breaker.Failure && t.c.breaker != nil && t.blamed != nil {
-		blamed.Set(t.x, culprit{t.blamed.process(), err != nil || t.blamed.rejects(t.x), t.c.subsets != nil && t.l.panics})
+		needed := t.c.subsets != nil && t.c.subsets.standbys == nil && t.l.panics
+		blamed.Set(t.x, culprit{t.blamed.process(), err != nil || t.blamed.rejects(t.x), needed})
 	}
 	return outcome
 }

@@ -33,6 +33,8 @@ type lineup struct {
 	turn *turns
 	// trials also has the unproven destinations, and chooses their requests. It is nil if there are none: see trial.go.
 	trials *lineup
+	// working is the result of workingStandbys. It is only set for the whole cluster, if that has standbys.
+	working map[*plan.Standby]bool
 	// subsets contains the lineups that cluster.lineupOf has created. It is nil if the cluster has no subsets.
 	subsets *sync.Map
 }
@@ -92,6 +94,9 @@ func (c *Cluster) lineUp(now time.Time) *lineup {
 	l := c.lineUpByGrades(c.grades(), now)
 	if c.subsets != nil {
 		l.subsets = new(sync.Map)
+	}
+	if c.Planned.Standbys() != nil {
+		l.working = c.workingStandbys()
 	}
 	return l
 }

@@ -195,7 +195,7 @@ func (t *attempting) next(err error) int {
 		return -1
 	}
 	if noDestinationReached(err) {
-		if next := t.l.after(t.tried, &t.x.Request); next >= 0 {
+		if next := t.another(t.tried, err); next >= 0 {
 			return next
 		}
 		if next := t.c.indexOf(t.l, t.fallback); next >= 0 && t.wait() {
@@ -207,7 +207,7 @@ func (t *attempting) next(err error) int {
 		}
 	}
 	if lostInTunnel(t.x, err) {
-		if next := t.l.after(t.tried, &t.x.Request); next >= 0 {
+		if next := t.another(t.tried, err); next >= 0 {
 			return next
 		}
 		if !t.redialed { // the instance may have a tunnel at another node by now
@@ -232,14 +232,14 @@ func (t *attempting) retryTarget(err error) int {
 		t.c.state.metrics.deniedRetry()
 		return -1
 	}
-	next := t.l.after(t.tried, &t.x.Request)
+	next := t.another(t.tried, err)
 	if next < 0 && !t.wait() {
 		return -1
 	}
 	last := t.tried[len(t.tried)-1]
 	if next < 0 {
 		t.tried = t.tried[:0]
-		if next = t.l.after([]int{last}, &t.x.Request); next < 0 {
+		if next = t.another([]int{last}, err); next < 0 {
 			next = last
 		}
 	}

@@ -17,6 +17,7 @@ type subsets struct {
 	// versions contains each version that requests can choose. The entry "" stands for all destinations.
 	versions   map[string]*serviceVersion
 	timeoutCap time.Duration
+	standbys   []*plan.Standby
 }
 
 // serviceVersion describes the destinations that have the same version.
@@ -30,17 +31,20 @@ type serviceVersion struct {
 // newSubsets returns nil if every destination can get every request. before is the replaced cluster, or nil.
 func newSubsets(planned *plan.Cluster, settings *plan.Settings, before *Cluster) *subsets {
 	header := planned.Policy.Versions.HeaderName()
-	if header == "" && !slices.ContainsFunc(planned.Destinations, func(d plan.Destination) bool { return d.Endpoints != nil }) {
+	if header == "" && planned.Standbys() == nil && !slices.ContainsFunc(planned.Destinations, func(d plan.Destination) bool { return d.Endpoints != nil }) {
 		return nil
 	}
 	s := &subsets{
-		header: header, versions: map[string]*serviceVersion{"": {}},
+		header: header, versions: map[string]*serviceVersion{"": {}}, standbys: planned.Standbys(),
 		timeoutCap: plan.FirstSet(spec.DefaultTimeoutCap, settings.Timeouts.Cap),
 	}
 	if header != "" {
 		s.defaultVersion = planned.Policy.Versions.Default
 	}
 	for _, d := range planned.Destinations {
+		if d.Standby != nil {
+			continue
+		}
 		s.add("", d.Endpoints)
 		if header != "" {
 			s.add(d.Version, d.Endpoints)
@@ -84,15 +88,22 @@ func (v *serviceVersion) mergeLists(before *Cluster) {
 type subset struct {
 	version  string              // "": all versions
 	endpoint *endpoints.Endpoint // nil: only destinations without a list
+	standbys uint64              // see subsets.accepting
 }
 
-func (s subset) includes(d *plan.Destination) bool {
+func (s subset) includes(d *plan.Destination, standbys []*plan.Standby) bool {
+	if d.Standby != nil && s.standbys&(1<<slices.Index(standbys, d.Standby)) == 0 {
+		return false
+	}
 	return (s.version == "" || s.version == d.Version) && (d.Endpoints == nil || s.endpoint != nil && s.endpoint.In(d.Endpoints))
 }
 
 // lineupOf returns the current lineup of a subset.
 func (c *Cluster) lineupOf(s subset) *lineup {
-	key := struct{ version, lists string }{version: s.version}
+	key := struct {
+		version, lists string
+		standbys       uint64
+	}{version: s.version, standbys: s.standbys}
 	if s.endpoint != nil {
 		key.lists = s.endpoint.Lists
 	}
@@ -102,7 +113,7 @@ func (c *Cluster) lineupOf(s subset) *lineup {
 	}
 	grades := c.grades()
 	for i := range grades {
-		if !s.includes(&c.Planned.Destinations[i]) {
+		if !s.includes(&c.Planned.Destinations[i], c.subsets.standbys) {
 			grades[i] = gradeNone
 		}
 	}

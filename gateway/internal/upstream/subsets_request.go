@@ -56,7 +56,7 @@ func (s *subsets) admit(x *exchange.Exchange, route *plan.Route) (found subset, 
 		return subset{version: cmp.Or(string(requested), s.defaultVersion)}, false, true
 	}
 	e, ok := v.match(x)
-	return subset{v.name, e}, true, ok && authorizeEndpoint(x, e, route)
+	return subset{v.name, e, s.accepting(&x.Request, route, e)}, true, ok && authorizeEndpoint(x, e, route)
 }
 
 // lineupFor returns the lineup that send would use for a request, or nil if it would use none. It doesn't check access.
@@ -72,7 +72,7 @@ func (c *Cluster) lineupFor(r *exchange.Request, route *plan.Route) *lineup {
 	if !ok {
 		return nil
 	}
-	return c.lineupOf(subset{v.name, e})
+	return c.lineupOf(subset{v.name, e, c.subsets.accepting(r, route, e)})
 }
 
 // requested returns the version that a request asks for, or nil. route is as for admit.

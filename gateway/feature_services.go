@@ -1,0 +1,181 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"strings"
+	"time"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/kv"
+)
+
+// ServiceStatus describes an announced service on one node. It outlives the service's instances.
+type ServiceStatus struct {
+	ID        string            `json:"id" doc:"route id of its instances"`
+	State     plan.ServiceState `json:"state" doc:"serving, maintenance, stopped (its last instance has drained), down (it has crashed, or is unusable) or hidden (another definition gets its requests)"`
+	Why       string            `json:"why,omitempty" doc:"reason for a state other than serving"`
+	Since     time.Time         `json:"since,omitzero" doc:"when this node saw its last instance drain or fail; absent while it has one"`
+	Instances int               `json:"instances" doc:"number of its instances, including those that get no requests"`
+}
+
+// Services lists the announced services by id.
+func (t *Table) Services() []ServiceStatus {
+	list := []ServiceStatus{}
+	for _, v := range t.plan.Verdicts.Under(plan.InstancePrefix) {
+		list = append(list, t.serviceStatus(v.Fleet))
+	}
+	return list
+}
+
+// Service returns the announced service with a route id.
+func (t *Table) Service(id string) (ServiceStatus, bool) {
+	f := t.plan.Verdicts.Get(plan.InstancePrefix + id).GetFleet()
+	if f == nil {
+		return ServiceStatus{}, false
+	}
+	return t.serviceStatus(f), true
+}
+
+func (t *Table) serviceStatus(f *plan.Fleet) ServiceStatus {
+	s := ServiceStatus{ID: f.ID, Since: f.InactiveSince().UTC(), Instances: len(f.Members)}
+	o := plan.Observation{Maintenance: t.windows.ActiveFor(f.ID, t.now()), Hidden: t.preceded(f.ID)}
+	if s.Since.IsZero() {
+		o.Hidden = cmp.Or(t.unused(f), o.Hidden)
+		o.Unusable = t.clusters.Get(plan.ClusterPrefix + f.ID).WhyUnusable()
+		if r := t.routes.Get(plan.RoutePrefix + f.ID); o.Hidden != "" && r != nil && r.planned.Blocked {
+			o.Hidden, o.Unusable = "", o.Hidden
+		}
+	}
+	s.State, s.Why = f.State(o)
+	return s
+}
+
+// ServiceRecords returns the values that belong below plan.ServicePrefix, by the ids of the services.
+func (t *Table) ServiceRecords() map[string][]byte {
+	return t.plan.ServiceRecords(t.maintained(ScopeAll))
+}
+
+// maintained returns the clusters under a maintenance of a scope, with "" for the whole gateway.
+func (t *Table) maintained(scope string) (clusters []string) {
+	for _, m := range t.Maintenance() {
+		if m.Scope == scope && m.State == MaintenanceOn {
+			clusters = append(clusters, m.Cluster)
+		}
+	}
+	return clusters
+}
+
+// localServicePrefix is the prefix of localServices in the Keeper.
+const localServicePrefix = "services/"
+
+func (g *Gateway) servicesFeature() feature {
+	return feature{
+		read: func(kv.View) {
+			if g.live == nil {
+				g.localServices = map[string][]byte{}
+				for name, value := range g.options.Keeper.LocalUnder(localServicePrefix) {
+					g.localServices[strings.TrimPrefix(name, localServicePrefix)] = bytes.Clone(value)
+				}
+			}
+		},
+		finish:  func(c *compiler) { c.missed = newMissedServices(c.plan) },
+		install: g.keepLocalServices,
+	}
+}
+
+// keepLocalServices stores the definitions that a local maintenance needs after a restart.
+func (g *Gateway) keepLocalServices(t *Table) {
+	var wanted map[string][]byte
+	if clusters := t.maintained(ScopeNode); clusters != nil {
+		wanted = t.plan.ServiceRecords(clusters)
+	}
+	var err error
+	for id, value := range wanted {
+		if !bytes.Equal(value, g.localServices[id]) {
+			err = cmp.Or(err, g.options.Keeper.SetLocal(localServicePrefix+id, value))
+		}
+	}
+	for id := range g.localServices {
+		if wanted[id] == nil {
+			err = cmp.Or(err, g.options.Keeper.DeleteLocal(localServicePrefix+id))
+		}
+	}
+	if err != nil {
+		g.logger.Error("the services under a local maintenance are not stored, so a restart may drop their routes", "err", err)
+	}
+	g.localServices = wanted
+}
+
+// missedServices notices the requests for services that have crashed, also after their routes have expired.
+type missedServices struct {
+	routes *routing.Trie
+	byID   map[string]*plan.Fleet
+}
+
+func newMissedServices(p *plan.Plan) *missedServices {
+	if p.Counts.Inactive == 0 {
+		return nil
+	}
+	m := &missedServices{byID: map[string]*plan.Fleet{}}
+	edit := m.routes.Edit()
+	for _, v := range p.Verdicts.Under(plan.InstancePrefix) {
+		if route := v.Fleet.Missed(); route != nil {
+			m.byID[v.Fleet.ID] = v.Fleet
+			edit.Insert(routing.NewRule(v.Fleet.ID, route, nil))
+		}
+	}
+	if len(m.byID) == 0 {
+		return nil
+	}
+	m.routes = edit.Done()
+	return m
+}
+
+// noteRequest takes the rule that gets a request, or nil. A rule that is as specific as a service's has replaced the service.
+func (m *missedServices) noteRequest(q *routing.Request, taken *routing.Rule) {
+	var id string
+	if taken != nil {
+		id = routeOf(taken).clusterID()
+	}
+	if own := m.routes.Match(q).Rule; own != nil && (taken == nil || own.Outranks(taken, q.Host)) {
+		id = string(own.ID)
+	}
+	if f := m.byID[id]; f != nil {
+		f.NoteRequest(time.Now())
+	}
+}
+
+// keptByService returns the rule of a service that has yielded a request to r, if r is more open. It returns nil otherwise.
+func (g *guards) keptByService(q *routing.Request, taken *routing.Rule, r *route) *routing.Rule {
+	t := g.compiler.Table
+	if t.plan.Counts.Inactive == 0 || r == nil {
+		return nil
+	}
+	return t.trie.Vacated(q, taken, func(rule *routing.Rule) bool {
+		service := routeOf(rule)
+		if service.replaced != nil && g.moreOpen(r, service.replaced) {
+			return true
+		}
+		return t.plan.OpensService(r.planned, service.planned)
+	})
+}
+
+// standbyFor returns the standby that may get a request for an announced route, or nil. One with further access rules is only
+// chosen while the elected instances can't serve, because these rules don't apply to them.
+func (r *route) standbyFor(q *routing.Request) (stricter *plan.Standby) {
+	if r.cluster == nil {
+		return nil
+	}
+	for _, s := range r.planned.Cluster.Standbys() {
+		switch {
+		case !r.cluster.CanUse(s) || !s.Matches(q):
+		case s.IsCoveredBy(r.planned):
+			return s
+		case !r.cluster.CanUse(nil):
+			stricter = cmp.Or(stricter, s)
+		}
+	}
+	return stricter
+}

@@ -1,0 +1,70 @@
+package upstream
+
+import (
+	"grapevine/gateway/endpoints"
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/plan"
+)
+
+// The instances of a plan.Standby are backups with a lower priority, and only in the subsets of the requests that they accept.
+
+// works reports whether a destination is expected to serve a new request.
+func (c *Cluster) works(d *Destination) bool { return c.grade(d) < gradeLeaving && !d.health.Spared() }
+
+// workingStandbys returns the standbys that have a working instance, and nil for the elected instances.
+func (c *Cluster) workingStandbys() map[*plan.Standby]bool {
+	working := map[*plan.Standby]bool{}
+	for i, d := range c.destinations {
+		if c.works(d) && !d.health.OnTrial() {
+			working[c.Planned.Destinations[i].Standby] = true
+		}
+		// Only a request that may use a standby can be its trial.
+		if s := c.Planned.Destinations[i].Standby; s != nil && c.grade(d) < gradeLeaving {
+			working[s] = true
+		}
+	}
+	return working
+}
+
+// CanUse reports whether one of the cluster's standbys has a usable instance. nil stands for the elected instances.
+func (c *Cluster) CanUse(s *plan.Standby) bool { return c.lineup.Load().working[s] }
+
+// WhyUnusable returns why no destination is expected to serve a request, or "". c may be nil.
+func (c *Cluster) WhyUnusable() (why string) {
+	if c == nil {
+		return ""
+	}
+	c.start()
+	for i, d := range c.destinations {
+		if c.works(d) {
+			return ""
+		}
+		if why == "" && d.status != plan.StatusDraining {
+			why = "no instance is usable; " + c.Planned.Destinations[i].ID + ": " + d.unusedReason()
+		}
+	}
+	return why
+}
+
+// accepting returns a bit for each standby that may receive a request. route and e may be nil.
+func (s *subsets) accepting(r *exchange.Request, route *plan.Route, e *endpoints.Endpoint) (bits uint64) {
+	for i, standby := range s.standbys {
+		if standby.Accepts(route, e, r.Method, r.Target) {
+			bits |= 1 << i
+		}
+	}
+	return bits
+}
+
+// another returns the index of a destination that has not been tried, or -1. A standby replaces instances that can't be reached,
+// but neither those that are full nor those that have failed one request.
+func (t *attempting) another(tried []int, err error) int {
+	next := t.l.after(tried, &t.x.Request)
+	if next < 0 || t.l.keepsClients[next] || t.c.Planned.Destinations[next].Standby == nil {
+		return next
+	}
+	if noDestinationReached(err) && err != errFull {
+		return next
+	}
+	return -1
+}

@@ -1,0 +1,122 @@
+package plan
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+// ServicePrefix is the prefix of the keys in which the leader stores the definitions of services, from feature level 5. It is
+// outside gateway/, where older followers would report them as faults.
+const ServicePrefix = "cluster/services/"
+
+// definition is what the elected instances of a service announce. It is immutable.
+type definition struct {
+	route     *spec.Route
+	protected []string // the digests of their lists of endpoints that require tokens
+}
+
+// serviceRecord is a definition for nodes that start while the service has no instances.
+type serviceRecord struct {
+	Route      json.RawMessage `json:"route"`
+	Protected  []string        `json:"protected,omitempty"`
+	Maintained bool            `json:"maintained,omitempty"` // a maintenance keeps its route
+	Referenced bool            `json:"referenced,omitempty"` // a configured key keeps its cluster
+	Down       bool            `json:"down,omitempty"`
+
+	definition *definition
+}
+
+// recordOf returns the zero record if a service has none that this version can read.
+func (p *planner) recordOf(id string) (r serviceRecord) {
+	value := p.LocalServices[id]
+	if entry, there := p.View.Get(kv.Key(ServicePrefix + id)); there && value == nil {
+		value = entry.Value
+	}
+	if value == nil || json.Unmarshal(value, &r) != nil {
+		return serviceRecord{}
+	}
+	route := Decode(kv.Key(RoutePrefix+id), r.Route, kv.Rev{})
+	if len(route.Faults) > 0 {
+		return serviceRecord{}
+	}
+	r.definition = &definition{route.Value.(*spec.Route), r.Protected}
+	return r
+}
+
+// ServiceRecords returns the values that must be stored, by the ids of the services. maintained has the clusters under
+// maintenance, and "" for the whole gateway.
+func (p *Plan) ServiceRecords(maintained []string) map[string][]byte {
+	records := map[string][]byte{}
+	if len(maintained) == 0 && p.Counts.Inactive == 0 {
+		return records
+	}
+	for _, v := range p.Verdicts.Under(InstancePrefix) {
+		f := v.Fleet
+		applies := slices.Contains(maintained, "") || slices.Contains(maintained, f.ID)
+		r := serviceRecord{
+			Maintained: applies && f.route != nil && !p.servesFromFile(f.ID),
+			Referenced: f.hasCluster() && !f.hasDestinations() && p.refersTo(f.ID),
+			Down:       f.state == ServiceDown,
+		}
+		if r.Maintained || r.Referenced {
+			r.Route, r.Protected = spec.Encode(f.elected.route), f.elected.protected
+			records[f.ID], _ = json.Marshal(r) // it has only valid JSON and plain values
+		}
+	}
+	return records
+}
+
+// inactiveServices returns the keys of the fleets that depend on the maintenance of a cluster, or with "" on any. These have no
+// active instance.
+func (p *planner) inactiveServices(cluster string) (keys []string) {
+	keys = []string{InstancePrefix + cluster}
+	if cluster == "" {
+		keys = p.before.fleetKeys()
+		for entry := range p.View.Under(ServicePrefix) {
+			keys = append(keys, InstancePrefix+IDOf(string(entry.Key)))
+		}
+		for id := range p.LocalServices {
+			keys = append(keys, InstancePrefix+id)
+		}
+	}
+	return slices.DeleteFunc(keys, func(key string) bool {
+		f := p.fleet(IDOf(key))
+		return f.isActive() || (f == nil && p.recordOf(IDOf(key)).definition == nil)
+	})
+}
+
+// fleetOf returns the fleet with an id, or nil. p may be nil, also for the next two methods.
+func (p *Plan) fleetOf(id string) *Fleet {
+	if p == nil {
+		return nil
+	}
+	return p.Verdicts.Get(InstancePrefix + id).GetFleet()
+}
+
+func (p *Plan) servesFromFile(id string) bool {
+	if p == nil {
+		return false
+	}
+	r := p.Verdicts.Get(RoutePrefix + id).GetRoute()
+	return r != nil && r.Layer == LayerStatic
+}
+
+// refersTo reports whether a configured key needs a cluster that only announcements define.
+func (p *Plan) refersTo(id string) bool {
+	if p == nil || p.isConfigured(ClusterPrefix+id) {
+		return false
+	}
+	for name := range p.Users.Under(id + " ") {
+		key := strings.TrimPrefix(name, id+" ")
+		r := p.Verdicts.Get(key).GetRoute()
+		// A route with backends only looks for a policy with its own id.
+		if key != RoutePrefix+id || (r != nil && r.Layer != LayerAnnounced && len(r.Spec.Backends) == 0) {
+			return true
+		}
+	}
+	return false
+}
