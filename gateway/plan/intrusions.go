@@ -185,7 +185,7 @@ func (c *writeCheck) clusterProblem(k writtenKey) string {
 		return ""
 	case c.IsTeam():
 		return "would apply to the backends of " + r.Key + ", which has the same id; choose another id"
-	case k.isCreated() && c.before.MoreOpen(nil, r):
+	case k.isCreated() && (c.before.MoreOpen(nil, r) || c.before.inheritsRestrictions(r)):
 		return "would apply to the backends of " + r.Key + ", which has the same id and restricts access" + askAdministrator
 	}
 	return ""

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/tokens"
 )
@@ -73,4 +74,19 @@ func bothRules(own, guard *tokens.Rule) *tokens.Rule {
 		both.Mode = own.Mode
 	}
 	return both
+}
+
+// inheritsRestrictions reports whether r is an announced route that may take requests of a restricted one.
+func (p *Plan) inheritsRestrictions(r *Route) bool {
+	if r.Layer != LayerAnnounced {
+		return false
+	}
+	own := routing.NewRule(r.ID, r.Spec, nil)
+	for _, v := range p.Verdicts.Under(RoutePrefix) {
+		guard := v.configuredRoute()
+		if guard != nil && guard.Restricted && (guard.ID == r.ID || slices.ContainsFunc(guard.Rules(nil), own.Opens)) {
+			return true
+		}
+	}
+	return false
 }

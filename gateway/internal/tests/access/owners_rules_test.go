@@ -38,6 +38,10 @@ func (c change) violation(r request, before, after outcome) string {
 	if before.Route == after.Route && c.isCandidate(before) && (!c.isCandidate(after) || after.Code == "no_route") {
 		return ""
 	}
+	// The old value has blocked an announced route, which then refused all requests that it might be meant for.
+	if kindOf(c.key) == "routes" && strings.Contains(before.Detail, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key))) {
+		return ""
+	}
 	if before.AnsweredBy != "" && !(c.party.isTeam() && c.inScope(r)) {
 		return "was answered by the gateway itself"
 	}
