@@ -167,11 +167,12 @@ func (m *model) check(t *rapid.T, g *Gateway, view kv.View) {
 			m.lingering[id] = true
 		}
 		_, operator := view.Get(kv.Key(plan.RoutePrefix + id))
+		drained := !slices.ContainsFunc(serving, func(s claim) bool { return !s.own.Draining })
 		wantLayer := ""
 		switch {
 		case operator:
 			wantLayer = plan.LayerOperator
-		case len(want) > 0:
+		case len(want) > 0 && !(id == "r0" && drained && !serving[0].RequireAuth):
 			wantLayer = plan.LayerAnnounced
 		case id == "r0":
 			wantLayer = plan.LayerStatic
@@ -196,8 +197,10 @@ func (m *model) check(t *rapid.T, g *Gateway, view kv.View) {
 			continue
 		}
 		var got []string
-		for _, d := range c.Status("").Destinations {
-			got = append(got, d.Address)
+		for i, d := range c.Status("").Destinations {
+			if c.Planned.Destinations[i].Standby == nil {
+				got = append(got, d.Address)
+			}
 		}
 		if !slices.Equal(got, want) {
 			t.Fatalf("cluster %s has %v; want %v", id, got, want)

@@ -41,12 +41,15 @@ func (t *Table) Service(id string) (ServiceStatus, bool) {
 func (t *Table) serviceStatus(f *plan.Fleet) ServiceStatus {
 	s := ServiceStatus{ID: f.ID, Since: f.InactiveSince().UTC(), Instances: len(f.Members)}
 	o := plan.Observation{Maintenance: t.windows.ActiveFor(f.ID, t.now()), Hidden: t.preceded(f.ID)}
+	r := t.routes.Get(plan.RoutePrefix + f.ID)
 	if s.Since.IsZero() {
 		o.Hidden = cmp.Or(t.unused(f), o.Hidden)
 		o.Unusable = t.clusters.Get(plan.ClusterPrefix + f.ID).WhyUnusable()
-		if r := t.routes.Get(plan.RoutePrefix + f.ID); o.Hidden != "" && r != nil && r.planned.Blocked {
+		if o.Hidden != "" && r != nil && r.planned.Blocked {
 			o.Hidden, o.Unusable = "", o.Hidden
 		}
+	} else if r != nil && r.planned.Layer == plan.LayerStatic && r.clusterID() != f.ID {
+		o.Maintenance = false // the file's route has taken over, and ignores it
 	}
 	s.State, s.Why = f.State(o)
 	return s

@@ -45,7 +45,7 @@ func (p *planner) fallBack(key string, static *spec.Route, f *Fleet, v *Verdict)
 	p.fallingBack = true
 	p.validateStaticRoute(key, static, &own)
 	p.fallingBack = false
-	if own.Route == nil || own.Route.Blocked || p.OpensService(own.Route, v.Route) {
+	if own.Route == nil || p.OpensService(own.Route, v.Route) {
 		return false
 	}
 	// The requests that the file's route doesn't match would go to any other route.

@@ -46,6 +46,8 @@ type life struct {
 	elected *definition
 	// maintained means that its own maintenance keeps its requests from other routes.
 	maintained bool
+	// paused means that a maintenance keeps its route without instances. Its times begin afterwards.
+	paused bool
 	// keepsCluster means that it has no instances, but a configured key refers to its cluster.
 	keepsCluster bool
 }
@@ -146,7 +148,11 @@ func (p *planner) decideState(f *Fleet) (due time.Time, known bool) {
 	if f.maintained || (all && (before.route != nil || stored.Maintained)) {
 		f.elected = cmp.Or(stored.definition, f.elected) // all nodes agree on the stored one
 		f.keepRoute(before)
+		f.paused = true
 		return earliest(end, endOfAll), true
+	}
+	if before.paused {
+		f.since = p.now
 	}
 	p.linger(f, before)
 	f.keepsCluster = f.elected != nil && (stored.Referenced || p.before.refersTo(f.ID))

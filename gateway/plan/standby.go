@@ -26,7 +26,8 @@ type Standby struct {
 // standbyFor returns the standby of an instance that disagrees with the winner, or nil if it can't replace the winner.
 func (f *Fleet) standbyFor(i, winner *Instance) *Standby {
 	removed := func(i *Instance) int { return len(i.Spec.PathRemovePrefix.Template().Segments) }
-	if removed(i) != removed(winner) || (i.readOnly() && !winner.readOnly()) {
+	sharesRequests := removed(i) == removed(winner) && i.Spec.Path.Template().Overlaps(winner.Spec.Path.Template())
+	if !sharesRequests || (i.readOnly() && !winner.readOnly()) {
 		return nil
 	}
 	for _, s := range f.standbys {

@@ -15,6 +15,7 @@ type Instance struct {
 	AllowAnonymous   bool     `json:"allowAnonymous,omitzero" access:"grant" owner:"none" doc:"does not require a token; if an operator requires one for all routes, it is still required"`
 	Address          Address  `json:"address,omitzero" access:"none" owner:"refers:address" doc:"its address, as scheme://host:port or unix:///path"`
 	Tunnel           bool     `json:"tunnel,omitzero" access:"none" owner:"none" since:"1" doc:"it has no address: it opens connections to its agent, and gets requests through them"`
+	Unready          bool     `json:"unready,omitzero" access:"none" owner:"none" since:"5" doc:"it runs, but must get no requests, not even in panic mode; it only keeps its route, as during linger"`
 	Version          string   `json:"version,omitzero" access:"none" owner:"none" doc:"version that it runs"`
 	Region           string   `json:"region,omitzero" access:"none" owner:"none" doc:"region where it runs; default: the region of the agent to which it is announced"`
 	Weight           *int     `json:"weight,omitzero" access:"none" owner:"none" range:"0..1000000" default:"1" doc:"share of the requests, relative to the others; 0: none"`
@@ -28,7 +29,6 @@ type Instance struct {
 	OpenAPI         string     `json:"openapi,omitzero" access:"none" owner:"none" since:"1" doc:"path at which it serves its OpenAPI 3 document, such as /openapi.json; see gateway/config/openapi"`
 
 	OperatorWeight *int `json:"operatorWeight,omitzero" access:"none" owner:"none" since:"3" range:"0..1000000" doc:"set by agent instances weight, and not by the instance: replaces weight"`
-	Unready        bool `json:"unready,omitzero" access:"none" owner:"none" since:"5" doc:"it runs, but must get no requests, not even in panic mode; it only keeps its route, as during linger"`
 }
 
 // maxAnnouncedHosts limits the hosts of an instance, because each is an entry in the table of every gateway.

@@ -75,7 +75,10 @@ func (c *Cluster) ResetBreaker() (before string) {
 // Live counts the usable destinations. Degraded ones count, draining ones don't.
 func (c *Cluster) Live() (n int) {
 	c.start()
-	for _, d := range c.destinations {
+	for i, d := range c.destinations {
+		if c.Planned.Destinations[i].Standby != nil && c.CanUse(nil) {
+			continue
+		}
 		if d.weight > 0 && d.pool.unreachable == nil && d.status != plan.StatusDraining && d.status != plan.StatusUnhealthy && d.health.State().Usable() && !d.health.Refuses() {
 			n++
 		}
@@ -123,6 +126,8 @@ func (d *Destination) unusedReason() string {
 		return report.Why
 	case d.status == plan.StatusUnhealthy || d.status == plan.StatusDegraded:
 		return "it reports that it is " + d.status
+	case d.priority > 0 && d.instance != nil:
+		return "instances with the elected definition are usable"
 	case d.priority > 0:
 		return "destinations with a lower priority number are usable"
 	case d.orphaned():

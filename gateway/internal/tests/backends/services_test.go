@@ -1,0 +1,85 @@
+package backends_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/internal/testing/testutil"
+)
+
+// namedBackend answers with its name.
+func namedBackend(t *testing.T, name string) string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, name) }))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func wantBodies(t *testing.T, f *gatewaytest.Fixture, want, target string, fields ...string) {
+	t.Helper()
+	for range 8 {
+		if got := f.Get(target, fields...).Body; got != want {
+			t.Fatalf("%s: got %q, want %q", target, got, want)
+		}
+	}
+}
+
+func TestFileTakesOverAtTheLastDrain(t *testing.T) {
+	for _, file := range []string{
+		"routes: {shop: {path: '/shop/{**r}', backends: [%q]}}",
+		"routes: {shop: {path: '/shop/{**r}', listeners: [http], backends: [%q]}}",
+		"routes: {shop: {path: '/shop/{**r}', cluster: shop}}\nclusters: {shop: {destinations: {f: %q}}}",
+	} {
+		f, _ := gatewaytest.StartIssuer(t, fmt.Sprintf(file, namedBackend(t, "file")))
+		f.Put("gateway/config/auth", gatewaytest.Provider(""))
+		a := gatewaytest.AnnounceTo(t, f)
+		a.AnnounceShop("a", namedBackend(t, "a"))
+		wantBodies(t, f, "a", "/shop/")
+		a.Do(a.Own.Drain(gatewaytest.InstanceKey("shop/a")))
+		wantBodies(t, f, "file", "/shop/")
+		a.Do(a.Own.Withdraw(gatewaytest.InstanceKey("shop/a")))
+
+		a.AnnounceShop("b", namedBackend(t, "b"), "requireAuth", "true")
+		a.Do(a.Own.Drain(gatewaytest.InstanceKey("shop/b")))
+		f.WantStatus("/shop/", 401)
+	}
+}
+
+func TestDrainKeepsProtectedEndpoints(t *testing.T) {
+	f, _ := gatewaytest.StartIssuer(t, "")
+	f.Put("gateway/config/auth", gatewaytest.Provider(""))
+	a := gatewaytest.AnnounceTo(t, f)
+	f.Put("gateway/routes/shop-old", gatewaytest.Route("/shop/{**r}", namedBackend(t, "old")))
+	a.AnnounceShop("a", namedBackend(t, "a"), "endpointsDigest", a.Listed(gatewaytest.ShopEndpoints))
+	a.Do(a.Own.Drain(gatewaytest.InstanceKey("shop/a")))
+	f.WantStatus("/shop/orders/export", 401)
+	a.Do(a.Own.Withdraw(gatewaytest.InstanceKey("shop/a")))
+	f.WantStatus("/shop/orders/export", 503)
+}
+
+func TestStandbyHasTheAccessRulesOfBoth(t *testing.T) {
+	for _, strict := range []string{"old", "new"} {
+		f, issuer := gatewaytest.StartIssuer(t, "")
+		f.Put("gateway/config/auth", gatewaytest.Provider(""))
+		a := gatewaytest.AnnounceTo(t, f)
+		a.AnnounceShop("old", namedBackend(t, "old"), "version", `"1.0.0"`, "requireAuth", fmt.Sprint(strict == "old"))
+		a.AnnounceShop("new", namedBackend(t, "new"), "version", `"2.0.0"`, "requireAuth", fmt.Sprint(strict == "new"), "weight", "0")
+		f.WantStatus("/shop/", 401)
+		wantBodies(t, f, "old", "/shop/", gatewaytest.Bearer(issuer, nil))
+	}
+}
+
+func TestStandbyKeepsItsEndpoints(t *testing.T) {
+	f, _ := gatewaytest.StartIssuer(t, "")
+	f.Put("gateway/config/auth", gatewaytest.Provider(""))
+	a := gatewaytest.AnnounceTo(t, f)
+	a.AnnounceShop("old", namedBackend(t, "old"), "endpointsDigest", a.Listed(gatewaytest.ShopEndpoints))
+	a.AnnounceShop("new", testutil.RefusingURL(), "version", `"2.0.0"`, "hosts", `["gateway.test"]`)
+	f.Put("gateway/routes/own", `{"path":"/orders/{id}","cluster":"shop"}`)
+	wantBodies(t, f, "old", "/shop/orders/7")
+	wantBodies(t, f, "old", "/orders/7")
+	f.WantStatus("/shop/orders/export", 503)
+	f.WantStatus("/shop/unlisted", 503)
+}
