@@ -168,6 +168,7 @@ func TestTokenOfANodeThatHasJustStartedWithASlowClock(t *testing.T) {
 }
 
 func TestNewLeaderWithAWrongClockKeepsTheDeadline(t *testing.T) {
+	testutil.Slow(t)
 	for _, offset := range []time.Duration{20 * time.Minute, -20 * time.Minute} {
 		t.Run(offset.String(), func(t *testing.T) {
 			withRollouts(t, func(t *testing.T, c *rollouts) {

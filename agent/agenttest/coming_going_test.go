@@ -16,6 +16,7 @@ import (
 // A new node counts as joining until its table has the cluster's routes and announced instances, however long that takes,
 // with and without a leader, and across a restart.
 func TestNewNodeJoinsUntilItServes(t *testing.T) {
+	testutil.Slow(t)
 	for _, quorum := range []bool{true, false} {
 		simulate(t, 3, 0, func(t *testing.T, s *agenttest.Simulation) {
 			first := s.Nodes[0]

@@ -238,6 +238,7 @@ func TestOldListOfReturningWatcherLoses(t *testing.T) {
 }
 
 func TestFailingSourceKeepsTheList(t *testing.T) {
+	testutil.Slow(t)
 	discover(t, inKubernetes, []bool{true, true, false}, func(t *testing.T, d discovering) {
 		d.set(pods("a", 200), nil)
 		d.await("a200", "none", "a2")

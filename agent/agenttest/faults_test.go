@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv/memnet"
 )
 
@@ -151,6 +152,7 @@ func TestAllRestartAtOnce(t *testing.T) {
 
 // A node that was down for a long time receives the changes that it missed.
 func TestNodeReturns(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 3, 2, func(t *testing.T, s *agenttest.Simulation) {
 		away := s.Nodes[4]
 		s.Nodes[0].MustSet("app/gone", "1")

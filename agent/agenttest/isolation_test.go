@@ -38,6 +38,7 @@ func keepsFor(t *testing.T, n *agenttest.Simulated, d time.Duration, of ...*agen
 }
 
 func TestCutOffNodeKeepsServices(t *testing.T) {
+	testutil.Slow(t)
 	for _, tt := range []struct {
 		name       string
 		edges, cut int

@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/cluster"
 	"grapevine/agent/identity"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv/memnet"
 )
 
@@ -94,6 +95,7 @@ func TestGossipKeyIsRotated(t *testing.T) {
 // The gossip key is rotated twice while some nodes are unreachable or down. They miss both new keys, but become
 // members again anyway.
 func TestRotationWithNodesAway(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 3, 3, func(t *testing.T, s *agenttest.Simulation) {
 		asleep, down, moved := s.Nodes[3], s.Nodes[4], s.Nodes[2]
 		s.Partition(asleep)
@@ -137,6 +139,7 @@ func TestRotationContinuesAfterLeaderCrash(t *testing.T) {
 
 // A rotation waits for a live node that the leader can't reach, and an alarm reports it.
 func TestRotationWaitsForLiveNodes(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
 		leader, edge := s.AwaitLeader(10*time.Second), s.Nodes[3]
 		s.Network.Block(leader.IP, edge.IP) // other nodes still reach it, so it stays alive

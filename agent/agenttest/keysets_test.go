@@ -21,6 +21,7 @@ import (
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/keyset/oidctest"
 	"grapevine/gateway/tokens/jwttest"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv/memnet"
 )
 
@@ -255,6 +256,7 @@ func TestUnknownKeysInACluster(t *testing.T) {
 // When a node receives the first token that is signed with a new key, all nodes get this key, even nodes that
 // have not received such a token.
 func TestKeyRotationInACluster(t *testing.T) {
+	testutil.Slow(t)
 	withProvider(t, func(t *testing.T, s *agenttest.Simulation, server *oidctest.Server) {
 		for _, n := range s.Nodes {
 			id := server.Rotate(true)
@@ -270,6 +272,7 @@ func TestKeyRotationInACluster(t *testing.T) {
 // A node that can't reach a leader fetches the keys itself. When it reaches a leader again, it uses the same
 // keys as all other nodes.
 func TestKeysWithoutQuorum(t *testing.T) {
+	testutil.Slow(t)
 	withProvider(t, func(t *testing.T, s *agenttest.Simulation, server *oidctest.Server) {
 		for _, alone := range []*agenttest.Simulated{s.Nodes[0], s.Nodes[3]} {
 			s.Partition(alone)
@@ -288,6 +291,7 @@ func TestKeysWithoutQuorum(t *testing.T) {
 
 // A provider that can't be reached is reported at all nodes, and its last keys stay in use.
 func TestOutageOfProvider(t *testing.T) {
+	testutil.Slow(t)
 	withProvider(t, func(t *testing.T, s *agenttest.Simulation, server *oidctest.Server) {
 		server.SetDown(true)
 		before := keysAt(s.Nodes[3], server)

@@ -99,6 +99,7 @@ const (
 )
 
 func TestTokensAndPendingValues(t *testing.T) {
+	t.Parallel()
 	w := startWriters(t, "", nil)
 	w.call(w.voter, w.team, "PUT "+teamKey+asCanary, refund, 200, "")
 	w.write("PUT "+payKey, restrictedPay, "canary is aborted")
@@ -125,6 +126,7 @@ func TestTokensAndPendingValues(t *testing.T) {
 }
 
 func TestWritesNamePendingValues(t *testing.T) {
+	t.Parallel()
 	w := startWriters(t, "", nil)
 	w.write("PUT "+shopKey, closedShop, "")
 	closed := w.revision()
@@ -146,6 +148,7 @@ func TestWritesNamePendingValues(t *testing.T) {
 }
 
 func TestWritesAreComparedWithTheFilesOfOtherNodes(t *testing.T) {
+	t.Parallel()
 	ca, _ := json.Marshal(string(certstest.NewAuthority(t, "partners").CertPEM()))
 	w := startWriters(t, `{"secrets":{"ca":`+string(ca)+`},"routes":{"pay":`+restrictedPay+`,"shop":`+openShop+`},"config":{"access":{`+elsewhere+`}},
 		"listeners":{"https":{"clientCertificates":{"ca":"secret:ca"}}}}`, nil)
@@ -160,6 +163,7 @@ func TestWritesAreComparedWithTheFilesOfOtherNodes(t *testing.T) {
 }
 
 func TestFilesOfAStoppedNodeStillCount(t *testing.T) {
+	t.Parallel()
 	w := startWriters(t, `{"routes":{"pay":`+restrictedPay+`}}`, nil)
 	w.call(w.voter, w.team, "PUT "+teamKey, refund, 403, "on node-2")
 	w.edge.Stop()
@@ -169,6 +173,7 @@ func TestFilesOfAStoppedNodeStillCount(t *testing.T) {
 }
 
 func TestBypassOfARouteInAnotherNodesFile(t *testing.T) {
+	t.Parallel()
 	const backend = `"backends":["http://127.0.0.1:1"]`
 	w := startWriters(t, `{"routes":{"pay":{"path":"/pay/{**r}","credentials":{"apiKey":{}},`+backend+`}}}`, nil)
 	if text := w.write("PUT gateway/routes/all", `{"path":"/other",`+backend+`}`, ""); strings.Contains(text, "bypasses") {
@@ -178,6 +183,7 @@ func TestBypassOfARouteInAnotherNodesFile(t *testing.T) {
 }
 
 func TestFilesThatOpenARouteHaveANotice(t *testing.T) {
+	t.Parallel()
 	address := porttest.Reserve(t)
 	w := startWriters(t, `{"routes":{"adm":{"path":"/adm/{**r}","listeners":["internal"],"cluster":"adm"}},"clusters":{"adm":{}}}`, nil)
 	lease, err := http.Post("http://"+w.edge.Addresses()["admin"]+"/v1/announce", "application/json",
@@ -206,6 +212,7 @@ func TestFilesThatOpenARouteHaveANotice(t *testing.T) {
 }
 
 func TestAuthenticationServiceWithoutDestinationsHasANotice(t *testing.T) {
+	t.Parallel()
 	w := startWriters(t, "", nil)
 	w.write("PUT gateway/clusters/auth", destination("1"), "")
 	w.write("PUT "+payKey, `{"path":"/pay","respond":{},"forwardAuth":{"cluster":"auth"}}`, "")
@@ -213,6 +220,7 @@ func TestAuthenticationServiceWithoutDestinationsHasANotice(t *testing.T) {
 }
 
 func TestNoticesShowNoHashes(t *testing.T) {
+	t.Parallel()
 	w := startWriters(t, "", nil)
 	const hash = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="
 	route := func(users string) string {
@@ -226,6 +234,7 @@ func TestNoticesShowNoHashes(t *testing.T) {
 }
 
 func TestListenersThatOpenLaterAreNoBackendsOfTokens(t *testing.T) {
+	t.Parallel()
 	inRange, ofEdge := porttest.Reserve(t), porttest.Reserve(t)
 	w := startWriters(t, "", func(voter, edge *agent.Config) {
 		voter.ListenerRanges, edge.Listeners = []string{inRange}, []string{"own=http://" + ofEdge}
@@ -247,6 +256,7 @@ func TestListenersThatOpenLaterAreNoBackendsOfTokens(t *testing.T) {
 }
 
 func TestWritesThatPublishAService(t *testing.T) {
+	t.Parallel()
 	w := startWriters(t, "", nil)
 	lease, err := http.Post("http://"+w.voter.Addresses()["admin"]+"/v1/announce", "application/json",
 		strings.NewReader(`{"routeId":"adm","path":"/adm/{**r}","address":"http://127.0.0.1:1"}`))

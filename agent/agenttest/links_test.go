@@ -73,6 +73,7 @@ func awaitEvent(n *agenttest.Simulated, kind string, about *agenttest.Simulated)
 // A server that loses only its link to the leader gets the changes from the others, and keeps its place in Raft across a
 // restart in that state.
 func TestServerWithoutLinkToTheLeaderCatchesUp(t *testing.T) {
+	testutil.Slow(t)
 	faults := map[string]func(s *agenttest.Simulation, leader, f *agenttest.Simulated){
 		"cut":     cutBetween,
 		"one way": func(s *agenttest.Simulation, leader, f *agenttest.Simulated) { s.Network.Block(f.IP, leader.IP) },

@@ -2,6 +2,7 @@ package agenttest_test
 
 import (
 	"flag"
+	"runtime/debug"
 	"testing"
 )
 
@@ -13,5 +14,6 @@ func TestMain(m *testing.M) {
 			panic(err)
 		}
 	}
+	debug.SetGCPercent(300) // trades memory for processor time
 	m.Run()
 }

@@ -249,6 +249,7 @@ func TestPitfall23PortInUse(t *testing.T) {
 // An instance that is not announced again after a crash of its node expires, and no exchange between the nodes
 // brings it back.
 func TestO05ExpiredInstancesStayGone(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
 		n := s.Nodes[3]
 		announce(t, n, "back", "1")

@@ -16,6 +16,7 @@ import (
 	"grapevine/agent/agenttest"
 	"grapevine/agent/cluster"
 	"grapevine/internal/feature/consumerservice"
+	"grapevine/internal/testing/testutil"
 )
 
 // market is a simulated cluster that sells an API. It keeps its own count of the admitted requests.
@@ -101,11 +102,8 @@ func (s *market) crashAndForget(n *agenttest.Simulated) {
 // A seed chooses partitions, restarts, crashes, wrong clocks, and edges that come and go, during the last minutes of a month and
 // the first of the next. Afterwards, every node has counted each admitted request once, in the month of its node's time.
 func TestQuotasAcrossTheEndOfAMonth(t *testing.T) {
-	seeds := uint64(2)
-	if !testing.Short() {
-		seeds = 6
-	}
-	for seed := range seeds {
+	testutil.Slow(t)
+	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) { sellAcrossAMonth(t, s, rand.New(rand.NewPCG(seed, 0))) })
 		})

@@ -21,6 +21,7 @@ import (
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/purge/purgeservice"
 	"grapevine/internal/peer"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -164,6 +165,7 @@ var readOnlyKeys = map[string]string{
 }
 
 func TestReadOnlyEdgeSendsEveryKey(t *testing.T) {
+	testutil.Slow(t)
 	for _, role := range []string{readOnlyEdge, announcingEdge} {
 		simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
 			voter, victim := s.Nodes[0], s.Nodes[1]
@@ -306,6 +308,7 @@ func TestReadOnlyEdgeSpreadsNoPurge(t *testing.T) {
 
 // Read-only edges are the majority, so most paths would lead through one.
 func TestReadOnlyEdgesNeedNoRelay(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 3, 3, func(t *testing.T, s *agenttest.Simulation) {
 		s.Grow(10, announcingEdge)
 		<-time.After(5 * time.Second)

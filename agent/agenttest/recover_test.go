@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/internal/testing/testutil"
 )
 
 // loseMajority crashes two of three voters. Before that, the leader writes a key that the third voter does not
@@ -100,6 +101,7 @@ func TestRecover(t *testing.T) {
 // stays with the recovered cluster. After the operator has followed the instructions, all nodes are in one cluster
 // again.
 func TestLostMajorityComesBack(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, 3, 1, func(t *testing.T, s *agenttest.Simulation) {
 		survivor, lost := loseMajority(t, s)
 		recoverOn(t, survivor)

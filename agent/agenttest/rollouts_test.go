@@ -15,6 +15,7 @@ import (
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -251,6 +252,7 @@ func TestCanaryWithoutQuorum(t *testing.T) {
 }
 
 func TestCanaryNodeIsCutOff(t *testing.T) {
+	testutil.Slow(t)
 	withRollouts(t, func(t *testing.T, c *rollouts) {
 		canary := c.canary(true, put(shopKey, respond("/shop", "new")))
 		c.Partition(canary)

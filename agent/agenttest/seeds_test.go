@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,7 +47,6 @@ func TestSeeds(t *testing.T) {
 	if many {
 		workers = runtime.GOMAXPROCS(0)
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(300)) // trades memory for processor time
 	origin := startOrigin(t)
 	var taken atomic.Int64
 	var all sync.WaitGroup

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -51,9 +52,32 @@ func Simulate(t testing.TB, network *memnet.Network, n int) *Simulation {
 
 // NewSimulation returns a cluster without nodes. Their addresses will begin with subnet, such as "10.0.0".
 func NewSimulation(t testing.TB, network *memnet.Network, subnet string) *Simulation {
-	s := &Simulation{Network: network, t: t, subnet: subnet, dir: t.TempDir()}
+	s := &Simulation{Network: network, t: t, subnet: subnet, dir: simulatedDisk(t)}
 	t.Cleanup(s.close)
 	return s
+}
+
+// simulatedDisk returns a temporary directory, in memory if the system has one with enough space. Fake time stands still
+// during a sync, so a real one would only delay the test.
+func simulatedDisk(t testing.TB) string {
+	const (
+		memory = "/dev/shm"
+		needed = 4 << 30 // a container has only 64 MiB by default
+	)
+	var space syscall.Statfs_t
+	if syscall.Statfs(memory, &space) != nil || uint64(space.Bavail)*uint64(space.Bsize) < needed {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp(memory, "agenttest")
+	if err != nil {
+		return t.TempDir() // a sandbox may forbid it
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
 }
 
 // lastProbes is how long memberlist may take to end its probes after a shutdown.

@@ -136,6 +136,7 @@ func TestLargeWriteNeedsNoTimeoutParameter(t *testing.T) {
 
 // A new voter gets Raft's snapshot and another one from gossip. A new edge gets only the latter.
 func TestJoinOverASlowLink(t *testing.T) {
+	testutil.Slow(t)
 	for _, role := range []string{"voter", "edge"} {
 		t.Run(role, func(t *testing.T) {
 			simulate(t, 1, 0, func(t *testing.T, s *agenttest.Simulation) {
