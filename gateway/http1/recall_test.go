@@ -183,3 +183,63 @@ func TestRecallRightAfterHandshake(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// failingCloseFrames accepts connections on which no close frame can be written. ended receives how the first one is closed.
+type failingCloseFrames struct {
+	net.Listener
+	ended chan string
+}
+
+func (l failingCloseFrames) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return failingCloseFrame{conn, l.ended}, err
+}
+
+type failingCloseFrame struct {
+	net.Conn
+	ended chan string
+}
+
+func (c failingCloseFrame) Write(p []byte) (int, error) {
+	if string(p) == "\x88\x02\x03\xe9" {
+		return 0, errors.New("the client does not read")
+	}
+	return c.Conn.Write(p)
+}
+
+func (c failingCloseFrame) CloseWrite() error { return c.end("CloseWrite") }
+func (c failingCloseFrame) Close() error      { return c.end("Close") }
+
+func (c failingCloseFrame) end(how string) error {
+	select {
+	case c.ended <- how:
+	default:
+	}
+	return c.Conn.Close()
+}
+
+func TestRecallDoesNotWaitAfterAFailedCloseFrame(t *testing.T) {
+	near, far := net.Pipe()
+	defer far.Close()
+	s := &http1.Server{Handler: exchange.HandlerFunc(func(x *exchange.Exchange) {
+		x.Hold(&heldBy{"socket"})
+		x.Response.Status, x.Response.Tunnel = 101, near
+		x.Response.Fields.Add("X", []byte("1"))
+	})}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended, served := make(chan string, 1), make(chan error, 1)
+	go func() { served <- s.Serve(failingCloseFrames{l, ended}) }()
+	c := dial(t, l.Addr().String())
+	c.send(upgrade)
+	c.expect(switched)
+	s.Recall(recalling("socket"))
+	if how := <-ended; how != "Close" {
+		t.Errorf("the connection ended with %s, want Close", how)
+	}
+	if err := errors.Join(s.Close(), <-served); err != nil {
+		t.Error(err)
+	}
+}
