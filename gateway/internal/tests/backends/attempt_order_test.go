@@ -13,13 +13,20 @@ import (
 func TestPriorityZeroIsUsedFirst(t *testing.T) {
 	f := gatewaytest.Start(t, `{routes: {r: {path: /r, cluster: shop}}, clusters: {shop: {discover: {consul: shop}}}}`)
 	list := []discovery.Instance{found(t, "a", discovery.Healthy), found(t, "b", discovery.Healthy)}
-	list[1].Priority = 1
-	discover(gatewaytest.AnnounceTo(t, f), 1, list...)
-	for range 4 {
-		if got := f.Get("/r").Seen(t).Backend; got != "a" {
-			t.Errorf("got instance %s, want a", got)
+	a := gatewaytest.AnnounceTo(t, f)
+	wantOnly := func(want string) {
+		for range 4 {
+			if got := f.Get("/r").Seen(t).Backend; got != want {
+				t.Errorf("got instance %s, want %s", got, want)
+			}
 		}
 	}
+	list[1].Priority = 1
+	discover(a, 1, list...)
+	wantOnly("a")
+	list[0].Priority, list[1].Priority = 1, 0
+	discover(a, 2, list...)
+	wantOnly("b")
 }
 
 func TestThreeRefusingDestinationsAreTriedWhereverARequestBegins(t *testing.T) {
