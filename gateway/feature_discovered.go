@@ -38,6 +38,19 @@ func (t *Table) Discover(cluster string) string {
 	return ""
 }
 
+// AwaitedDiscovery returns what the cluster with this key discovers, if its list has not arrived yet, or nil. used reports whether a
+// route uses the cluster.
+func (t *Table) AwaitedDiscovery(key kv.Key) (d *plan.Discovery, used bool) {
+	d = t.plan.Verdicts.Get(string(key)).GetDiscovery()
+	if d == nil || d.List != nil {
+		return nil, false
+	}
+	for range t.plan.RoutesUsing(string(key)) {
+		return d, true
+	}
+	return d, false
+}
+
 // DiscoveredInstance describes an instance that a source lists.
 type DiscoveredInstance struct {
 	plan.Destination

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/discovery/discoveryservice"
 	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
@@ -178,6 +179,8 @@ func (a *API) await(c *operation.Call, w *keyWrite, share Share) {
 			w.Notices = append(w.Notices, fault)
 		}
 	}
+	awaited := discoveryservice.Notices(ctx, a.Gateway.Table, a.Store.View, w.Result.Changed)
+	w.Notices = append(w.Notices, awaited[:min(len(awaited), operation.MaxFindings)]...)
 }
 
 // receipt waits until the share of nodes serves rev.

@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/discovery/lists"
@@ -17,6 +18,8 @@ type Discovery struct {
 	List *lists.List
 	// Unused are the instances in List that must get no requests. The others are the cluster's destinations.
 	Unused []Destination
+	// KeptUntil is how long the cluster keeps its previous destinations if List doesn't arrive; zero: it keeps none.
+	KeptUntil time.Time
 }
 
 // discover makes the discovered instances the destinations of a cluster, if its policy says so. It returns their digest.
@@ -38,7 +41,7 @@ func (p *planner) discover(key string, c *Cluster) (sum digest) {
 	d.Copies, d.List = d.At.Read(p.View, known)
 	switch {
 	case d.List == nil:
-		return sum
+		return p.keep(key, c, before)
 	case known != nil && known.Digest == d.List.Digest && before.Discovery.Spec.Scheme == d.Spec.Scheme:
 		c.Destinations = before.Destinations
 		d.Unused = before.Discovery.Unused
@@ -76,12 +79,20 @@ func (d *Discovery) WhyEmpty() string {
 	if d.List != nil {
 		return fmt.Sprintf("%s lists no instance that can get requests, or the name is wrong", d.Spec)
 	}
-	for _, c := range d.Copies {
-		if c.Problem != "" && !c.Orphaned {
-			return fmt.Sprintf("no list has arrived from %s yet: %s", d.Spec, c.Problem)
-		}
+	if problem := d.Problem(); problem != "" {
+		return fmt.Sprintf("no list has arrived from %s yet: %s", d.Spec, problem)
 	}
 	return fmt.Sprintf("no list has arrived from %s yet; if this lasts, agent status shows why", d.Spec)
+}
+
+// Problem returns why a node's watch of the service fails, or "".
+func (d *Discovery) Problem() string {
+	for _, c := range d.Copies {
+		if c.Problem != "" && !c.Orphaned {
+			return c.Problem
+		}
+	}
+	return ""
 }
 
 // discovers reports whether the named cluster with this id has the field discover, in the layer that has precedence.

@@ -35,6 +35,7 @@ type planner struct {
 	destinations map[string][]Destination // see destinationsOf
 	settingsText []byte                   // see mayAffectSettings
 	variables    *strings.Replacer        // see hideVariables
+	kept         map[string]*Cluster      // see reviewKept
 }
 
 // Environment contains the data and functions that New needs in addition to the configuration.
@@ -60,6 +61,15 @@ type Environment struct {
 
 // New returns the plan for the static file and the operators' keys. previous is the plan to replace, or nil.
 func New(previous *Plan, static *spec.File, view kv.View, e Environment) *Plan {
+	p := build(previous, static, view, e, nil)
+	if kept := p.reviewKept(); kept != nil { // it depends on the routes, which are validated after their clusters
+		p = build(previous, static, view, e, kept)
+	}
+	p.forgetKept()
+	return p.Plan
+}
+
+func build(previous *Plan, static *spec.File, view kv.View, e Environment, kept map[string]*Cluster) *planner {
 	p := &planner{Plan: &Plan{ID: new(planID), View: view, Static: static, local: e.LocalMaintenance}, before: previous, now: time.Now(), Environment: e, destinations: map[string][]Destination{}}
 	if previous != nil {
 		p.announced.due = previous.announced.due
@@ -75,6 +85,7 @@ func New(previous *Plan, static *spec.File, view kv.View, e Environment) *Plan {
 	p.userEdit = p.Users.Edit()
 	p.guardEdit = p.guards.Edit()
 	p.nameEdit = p.names.Edit()
+	p.kept = kept
 	p.validate(p.changedKeys(previous))
 	p.Versions = p.versionEdit.Now()
 	p.Verdicts = p.verdictEdit.Now()
@@ -82,7 +93,7 @@ func New(previous *Plan, static *spec.File, view kv.View, e Environment) *Plan {
 	p.Users = p.userEdit.Now()
 	p.guards = p.guardEdit.Now()
 	p.names = p.nameEdit.Now()
-	return p.Plan
+	return p
 }
 
 func (p *planner) follow(base *Plan) {
@@ -103,7 +114,7 @@ func (p *planner) follow(base *Plan) {
 
 // changedKeys reads the changes since the previous plan. It returns the sorted keys that must be validated.
 func (p *planner) changedKeys(previous *Plan) []string {
-	keys := p.read(previous)
+	keys := slices.AppendSeq(p.read(previous), maps.Keys(p.kept))
 	if p.base == nil {
 		keys = append(keys, staticKeys(p.Static)...)
 		keys = append(keys, previous.fleetKeys()...)

@@ -55,13 +55,14 @@ func (w *Watcher) Problems() (problems []Problem) {
 		if cause == "" || w.stopped {
 			continue
 		}
-		p, served := Problem{Source: t.source.name, Lasting: now.Sub(t.unknown) >= reportAfter}, "there is no list yet, so requests get 503"
-		if t.served != nil {
-			p.Age = t.age(now)
-			served = fmt.Sprintf("the last list is served, which is %s old", p.Age.Round(time.Second))
-		}
-		p.Reason = fmt.Sprintf("%s: %s; %s", t.spec, served, cause)
+		p := Problem{Source: t.source.name, Lasting: now.Sub(t.unknown) >= reportAfter}
 		for _, p.Cluster = range t.clusters {
+			served := withoutList(w.kept[p.Cluster])
+			if t.served != nil {
+				p.Age = t.age(now)
+				served = fmt.Sprintf("the last list is served, which is %s old", p.Age.Round(time.Second))
+			}
+			p.Reason = fmt.Sprintf("%s: %s; %s", t.spec, served, cause)
 			if !strings.HasSuffix(p.Cluster, baselineSuffix) { // the nodes that serve it report it
 				problems = append(problems, p)
 			}
@@ -88,7 +89,7 @@ func (t *target) cause(now time.Time) string {
 	case t.watch != nil:
 		return "the source has not responded yet"
 	case len(t.source.candidates) == 0:
-		return "no live gateway is configured for " + t.source.name + setups[t.source.name]
+		return unconfigured(t.source.name)
 	}
 	return "no gateway that is configured for " + t.source.name + " reports it; if the cluster is in a file, such a gateway needs that file too"
 }

@@ -83,9 +83,10 @@ type Watcher struct {
 	stopped  bool
 	sources  map[string]*source
 	targets  map[lists.Location]*target
-	clusters map[string]*target // by id
-	waiting  map[*target]bool   // those that must be decided again at the next tick
-	keys     int                // of all targets
+	clusters map[string]*target   // by id
+	kept     map[string]time.Time // plan.Discovery.KeptUntil, by id
+	waiting  map[*target]bool     // those that must be decided again at the next tick
+	keys     int                  // of all targets
 }
 
 // source is a system that some cluster uses.
@@ -115,7 +116,7 @@ type report struct {
 // New returns a watcher that does nothing until Run.
 func New(o Options) *Watcher {
 	return &Watcher{
-		o: o, wake: make(chan struct{}, 1), changes: map[string]*plan.Discovery{}, reports: map[*watch]report{},
+		o: o, wake: make(chan struct{}, 1), changes: map[string]*plan.Discovery{}, reports: map[*watch]report{}, kept: map[string]time.Time{},
 		sources: map[string]*source{}, targets: map[lists.Location]*target{}, clusters: map[string]*target{}, waiting: map[*target]bool{},
 	}
 }
@@ -242,6 +243,7 @@ func (w *Watcher) setCluster(id string, d *plan.Discovery, due map[*target]bool,
 	if t := w.clusters[id]; t != nil {
 		t.clusters = slices.DeleteFunc(t.clusters, func(other string) bool { return other == id })
 		delete(w.clusters, id)
+		delete(w.kept, id)
 		due[t] = true
 	}
 	if d == nil {
@@ -258,6 +260,7 @@ func (w *Watcher) setCluster(id string, d *plan.Discovery, due map[*target]bool,
 	t.clusters, w.clusters[id], due[t] = append(t.clusters, id), t, true
 	t.others = slices.DeleteFunc(slices.Clone(d.Copies), func(c lists.Copy) bool { return c.Owner == w.o.Node || c.Orphaned })
 	t.served = d.List
+	w.kept[id] = d.KeptUntil
 	if d.List.After(t.list) {
 		t.list = d.List
 	}
@@ -294,15 +297,20 @@ func (w *Watcher) candidateKey(s *source) kv.Key {
 	return kv.Key(candidatePrefix + s.name + "/" + string(w.o.Node))
 }
 
-// readCandidates reports whether they have changed.
-func (w *Watcher) readCandidates(s *source) bool {
-	var live []kv.OwnerID
-	for entry := range w.o.Store.View().Under(candidatePrefix + s.name) {
+// candidatesOf returns the live nodes that are configured for a source, sorted.
+func candidatesOf(view kv.View, source string) (live []kv.OwnerID) {
+	for entry := range view.Under(candidatePrefix + source) {
 		if !entry.Own.Orphaned {
 			live = append(live, entry.Own.Owner)
 		}
 	}
 	slices.Sort(live)
+	return live
+}
+
+// readCandidates reports whether they have changed.
+func (w *Watcher) readCandidates(s *source) bool {
+	live := candidatesOf(w.o.Store.View(), s.name)
 	changed := !slices.Equal(live, s.candidates)
 	s.candidates = live
 	return changed

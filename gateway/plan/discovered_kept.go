@@ -1,0 +1,183 @@
+package plan
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/gateway/spec"
+)
+
+// keepTime is how long a cluster with a new or changed discover may keep its previous destinations.
+const keepTime = time.Minute
+
+// keeps reports whether the destinations are those from before a change of discover. c may be nil.
+func (c *Cluster) keeps() bool {
+	return c != nil && c.Discovery != nil && !c.Discovery.KeptUntil.IsZero()
+}
+
+// keep gives a cluster without a list its previous destinations, if it may have them, and returns their digest.
+func (p *planner) keep(key string, c, before *Cluster) (sum digest) {
+	from, reviewed := p.kept[key]
+	until := p.now.Add(keepTime)
+	if !reviewed && before.keeps() {
+		from = before
+		until = before.Discovery.KeptUntil
+	}
+	if from == nil || !p.now.Before(until) {
+		return sum
+	}
+	for _, d := range from.Destinations {
+		_, isSocket := d.Address.Socket()
+		switch {
+		case d.Standby != nil: // it has other access rules
+		case d.Instance == nil && isSocket && from.Layer != c.Layer: // the layer decides which sockets are allowed
+		case c.Discovery.Spec.Scheme == "https" && !strings.HasPrefix(string(d.Address), "https:"):
+		case d.Instance == nil || p.followInstance(&d):
+			c.Destinations = append(c.Destinations, d)
+			sum.xor(digestOf("kept %s %s %s %s", c.ID, d.ID, d.Address, d.Status))
+		}
+	}
+	if len(c.Destinations) > 0 {
+		c.guarded, c.claims = from.guarded, from.claims
+		c.Discovery.KeptUntil = until
+		p.noteDue(key, until)
+	}
+	return sum
+}
+
+// followInstance updates a kept destination, so that its instance can still drain. It reports whether the instance is still there.
+func (p *planner) followInstance(d *Destination) bool {
+	old, now := d.Instance, p.Instance(d.Instance.Key)
+	if now == nil || now.Problem != "" || now.Spec.Unready || p.newerClaim(now) != "" {
+		return false
+	}
+	current := now.destination()
+	d.Instance = now
+	d.Status, d.Weight = current.Status, current.Weight
+	sameRules := now.defines == old.defines && now.Spec.EndpointsDigest == old.Spec.EndpointsDigest
+	return sameRules && now.Spec.Address == old.Spec.Address && now.Spec.StartedAt.Equal(old.Spec.StartedAt.Time)
+}
+
+// reviewKept returns the corrections of a finished plan, or nil. For the key of each cluster that begins to keep destinations, it
+// has the cluster that they are from. For one that must stop, it has nil.
+func (p *planner) reviewKept() map[string]*Cluster {
+	if p.before == nil || p.Counts.Discovering == 0 {
+		return nil
+	}
+	kept := map[string]*Cluster{}
+	for key := range p.announced.due.Under(ClusterPrefix) {
+		if p.Verdicts.Get(key).GetCluster().keeps() && !p.mayKeep(key, p.before.Verdicts.Get(key).Cluster) {
+			kept[key] = nil
+		}
+	}
+	for c := range p.Since(p.before) {
+		old, now := c.Old.GetDiscovery(), c.Now.GetDiscovery()
+		if now == nil || now.List != nil || (old != nil && old.List == nil) {
+			continue
+		}
+		if from := p.predecessor(c); from != nil && p.mayKeep(c.Key, from) {
+			kept[c.Key] = from
+		}
+	}
+	if len(kept) == 0 {
+		return nil
+	}
+	return kept
+}
+
+// forgetKept removes the deadlines of the clusters that keep nothing any more.
+func (p *planner) forgetKept() {
+	for key := range p.announced.due.Under(ClusterPrefix) {
+		if !p.Verdicts.Get(key).GetCluster().keeps() {
+			p.noteDue(key, time.Time{})
+		}
+	}
+}
+
+// predecessor returns the previous version of a cluster if that had destinations, else the previous backends of its routes, or nil.
+func (p *planner) predecessor(c Change) *Cluster {
+	if old := c.Old.GetCluster(); old != nil && len(old.Destinations) > 0 {
+		return old
+	}
+	for key := range p.RoutesUsing(c.Key) {
+		r := p.before.Verdicts.Get(key).GetRoute()
+		if r == nil || r.Cluster == nil || r.Cluster.Named {
+			continue
+		}
+		if _, maintained := p.maintenanceEnd(r.Cluster.ID); !maintained || r.Cluster.ID == IDOf(c.Key) {
+			return r.Cluster
+		}
+	}
+	return nil
+}
+
+// mayKeep reports whether the destinations of from, as those of the cluster with this key, would get only the requests and secrets
+// that they could get in the previous plan.
+func (p *planner) mayKeep(key string, from *Cluster) bool {
+	v := p.Verdicts.Get(key)
+	c := v.Cluster
+	if from.Blocked || from.Replaced() || !p.sameMaterial(v) || !reflect.DeepEqual(p.before.clusterRules(from), p.clusterRules(c)) {
+		return false
+	}
+	ofTenant := false // then the requests of any route may reach it
+	for range p.Users.Under(c.ID + " " + TenantPrefix) {
+		ofTenant = true
+		break
+	}
+	for change := range p.Since(p.before) {
+		old, now := change.Old.GetRoute(), change.Now.GetRoute()
+		uses := change.Now != nil && slices.Contains(change.Now.Looked, c.ID)
+		switch {
+		case strings.HasPrefix(change.Key, TenantPrefix):
+			isSame := change.Old != nil && change.Now != nil && change.Old.Sum == change.Now.Sum
+			if !isSame && (uses || change.Old != nil) { // it may have had a cluster of its own
+				return false
+			}
+		case now != nil && !now.Blocked && (uses || ofTenant):
+			if !sameAccess(old, now) || !p.sameMaterial(change.Now) || (uses && !sameUse(old, now, from, c)) {
+				return false
+			}
+		case old != nil && old.Restricted && !sameAccess(old, now): // its requests may now match a route of the cluster
+			return false
+		}
+	}
+	return from.Named || !ofTenant
+}
+
+// clusterRules returns the access rules, secrets and TLS settings that apply to a cluster on all routes, for a comparison.
+func (p *Plan) clusterRules(c *Cluster) []any {
+	s, own := p.Settings, c.Policy
+	return []any{s.Access, s.Auth, s.Identity, s.Tenancy, own.TLS, own.AllowSecrets, own.RefuseLocal, own.ActiveHealth().SecretHeaders()}
+}
+
+// sameMaterial reports whether the secrets and certificates that a verdict depends on are those of the previous plan.
+func (p *planner) sameMaterial(v *Verdict) bool {
+	return !slices.ContainsFunc(v.Looked, func(key string) bool {
+		old, now := p.before.Verdicts.Get(key), p.Verdicts.Get(key)
+		return IsMaterial(key) && (old == nil || now == nil || old.Sum != now.Sum)
+	})
+}
+
+// sameAccess reports whether two routes, which may be nil, admit the same requests, and send them with the same paths and secrets.
+func sameAccess(a, b *Route) bool {
+	if a == nil || b == nil {
+		return false
+	}
+	rules := func(r *Route) []any {
+		s := r.Spec
+		return []any{r.Blocked, r.Tokens, r.SecretHeaders(), s.PathRemovePrefix, s.PathPrefix, s.Rewrite, s.SendFile, s.Mirror}
+	}
+	return spec.SameRequests(a.Spec, b.Spec) && spec.AsStrict(a.Spec, b.Spec) && spec.AsStrict(b.Spec, a.Spec) && reflect.DeepEqual(rules(a), rules(b))
+}
+
+// sameUse reports whether the route old has used the destinations of from wherever the route now uses c.
+func sameUse(old, now *Route, from, c *Cluster) bool {
+	if !from.Named {
+		own := old.Cluster
+		return now.Cluster == c && own != nil && own.Policy == from.Policy && slices.Equal(own.Destinations, from.Destinations)
+	}
+	forwards := func(r *Route, to *Cluster) bool { return r.Cluster == to || slices.Contains(r.Split, to) }
+	return from.ClosedTo(old) == "" && (forwards(old, from) || !forwards(now, c))
+}
