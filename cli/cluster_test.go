@@ -343,3 +343,16 @@ func TestSpan(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitInVainNamesTheCause(t *testing.T) {
+	s := newPrepared(t, map[string]any{
+		"PUT /v1/kv/app/x": api.Written{Key: "app/x", Rev: "1.12", Value: []byte("1"), Applied: api.Applied{Nodes: 1, Of: 5, Missing: []string{"a", "b", "c", "d"}}},
+		"GET /v1/members":  api.MemberList{Members: []api.Member{{Node: "a", Status: "alive", Lag: 2}, {Node: "b", Status: "suspect"}, {Node: "c", Status: "dead"}}},
+	})
+	r, _ := s.call("config set app/x 1 --wait all")
+	for _, want := range []string{"a is 2 revisions behind", "b has stopped answering", "still serving: c, d", "agent force-leave"} {
+		if !strings.Contains(r.stderr, want) {
+			t.Errorf("%q is missing in %s", want, r.stderr)
+		}
+	}
+}

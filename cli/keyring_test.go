@@ -21,7 +21,7 @@ func TestKeyring(t *testing.T) {
 	s := newPrepared(t, map[string]any{"GET /v1/keyring": under, "POST /v1/keyring/rotate": under})
 	s.check(t, "keyring list", 0, table, state+"\n", "GET /v1/keyring")
 	s.check(t, "keyring list -q -o name", 0, "bb\naa\n", "", "GET /v1/keyring")
-	s.check(t, "keyring rotate", 9, table, "error: "+state+". The change was made.\ntry: agent keyring list\n", "POST /v1/keyring/rotate {}")
+	s.check(t, "keyring rotate", 9, table, "error: "+state+". The change was made.\ntry: agent keyring list\n", "POST /v1/keyring/rotate {}", "GET /v1/members")
 
 	done := api.Keyring{Generation: 1, Phase: "done", Keys: []string{"bb"}, Nodes: []api.KeyringNode{{Node: "edge-1", Uses: "bb", Has: []string{"bb"}, Ready: true}}}
 	s = newPrepared(t, map[string]any{"POST /v1/keyring/rotate": done})

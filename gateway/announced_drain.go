@@ -80,13 +80,25 @@ func (g *Gateway) Drained(ctx context.Context, instance kv.Key, owner kv.OwnerID
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return fmt.Errorf("instance %s: %d requests and %d connections to %s are still active: %w", instance, requests, connections, d.Address(), ctx.Err())
+			return inUseError{max(requests, int64(connections)), ctx.Err()}
 		}
 		if !g.isDraining(instance) {
 			return errNotDraining(instance)
 		}
 	}
 }
+
+// inUseError is the end of a wait for a draining instance. Operators read its text.
+type inUseError struct {
+	open  int64
+	cause error
+}
+
+func (e inUseError) Error() string {
+	return fmt.Sprintf("%d requests or streams to the instance are open; a drain ends no WebSocket or event stream, so wait longer, or stop the instance", e.open)
+}
+
+func (e inUseError) Unwrap() error { return e.cause }
 
 func errNotDraining(instance kv.Key) error {
 	return fmt.Errorf("instance %s is not draining", instance)

@@ -180,3 +180,12 @@ func TestDrainWaitsForIncarnation(t *testing.T) {
 		}
 	})
 }
+
+func TestShortDrainHasTheGatewaysReason(t *testing.T) {
+	bubble(t, func(t *testing.T, n *node) {
+		h := drain(t, n.announce("one", ""), 2*time.Second)
+		if got, want := h.Stragglers[0].Why, context.DeadlineExceeded.Error(); got != want {
+			t.Errorf("got %q, want the gateway's error %q", got, want)
+		}
+	})
+}

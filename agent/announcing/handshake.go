@@ -2,7 +2,6 @@ package announcing
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -18,6 +17,8 @@ import (
 const (
 	// callTimeout is the time limit of one call to a gateway. It is repeated until the gateway has confirmed.
 	callTimeout = 10 * time.Second
+	// firstCallTimeout is shorter, because a gateway says what it waits for only at the end of a call.
+	firstCallTimeout = time.Second
 	// firstPause and longestPause are the limits of the pause before a failed call is repeated.
 	firstPause   = 50 * time.Millisecond
 	longestPause = time.Second
@@ -119,8 +120,8 @@ func (h *handshake) update(nodes []Node, unreachable []string, begin func(*gatew
 func (h *handshake) call(ctx context.Context, a *gatewayCall, request func(context.Context, string) error) {
 	defer a.cancel()
 	pause := sleep.Backoff{Least: firstPause, Most: longestPause}
-	for {
-		asking, cancel := context.WithTimeout(ctx, callTimeout)
+	for timeout := firstCallTimeout; ; timeout = callTimeout {
+		asking, cancel := context.WithTimeout(ctx, timeout)
 		err := request(asking, a.ID)
 		cancel()
 		if ctx.Err() != nil {
@@ -136,12 +137,8 @@ func (h *handshake) call(ctx context.Context, a *gatewayCall, request func(conte
 func (h *handshake) record(a *gatewayCall, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	switch {
-	case err == nil:
-		a.done = true
-	case errors.Is(err, context.DeadlineExceeded):
-		a.why = "it still has requests in progress, or does not know about the draining yet"
-	default:
+	a.done = err == nil
+	if err != nil {
 		a.why = err.Error()
 	}
 	h.changed.Notify()

@@ -128,7 +128,7 @@ func (m *member) askedGateway(ctx context.Context, call ownedCall, q ownedReques
 	case err == nil:
 		return ownedResponse{Done: true}, nil
 	case errors.Is(err, context.DeadlineExceeded) && call == callDrained:
-		return ownedResponse{Why: "it still has requests to the instance in progress, or does not know about the draining yet"}, nil
+		return ownedResponse{Why: err.Error()}, nil
 	case errors.Is(err, context.DeadlineExceeded):
 		return ownedResponse{Why: "it does not serve the change yet"}, nil
 	}

@@ -187,7 +187,7 @@ func runConsumerReset(s *command.Session, c *urfave.Context) error {
 	defer s.SayUnreachable(a.Unreachable)
 	if a.Nodes < a.Of {
 		return &command.Failure{
-			Code: command.ExitWait, Outcome: command.Written, Next: "agent members",
+			Code: command.ExitWait, Outcome: command.Written, Next: "agent members", Awaited: a.Missing,
 			Problem: fmt.Sprintf("the quotas of %s are reset on %d/%d nodes; not yet: %s", done.Name, a.Nodes, a.Of, strings.Join(a.Missing, ", ")),
 		}
 	}

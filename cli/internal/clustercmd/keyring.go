@@ -53,10 +53,19 @@ func runKeyringRotate(s *command.Session, c *urfave.Context) error {
 	}
 	defer s.SayUnreachable(k.Unreachable)
 	if k.Phase != api.KeyringDone {
-		return &command.Failure{Code: command.ExitWait, Problem: rotationState(k), Outcome: command.Written, Next: keyringCheck}
+		return &command.Failure{Code: command.ExitWait, Problem: rotationState(k), Outcome: command.Written, Next: keyringCheck, Awaited: unready(k)}
 	}
 	s.Say("%s", rotationState(k))
 	return nil
+}
+
+func unready(k api.Keyring) (waiting []string) {
+	for _, n := range k.Nodes {
+		if !n.Ready {
+			waiting = append(waiting, n.Node)
+		}
+	}
+	return waiting
 }
 
 // rotationState describes the progress of a rotation, and the nodes that it waits for.
@@ -68,13 +77,7 @@ func rotationState(k api.Keyring) string {
 		"add": "nodes learn the new key",
 		"use": "nodes switch to the new key, and forget the old one when all have switched",
 	}[k.Phase]
-	var waiting []string
-	for _, n := range k.Nodes {
-		if !n.Ready {
-			waiting = append(waiting, n.Node)
-		}
-	}
-	if len(waiting) > 0 {
+	if waiting := unready(k); len(waiting) > 0 {
 		state += "; waiting for " + strings.Join(waiting, ", ")
 	}
 	if k.Again {

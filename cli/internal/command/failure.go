@@ -94,6 +94,8 @@ type Failure struct {
 	Next    string
 	Cause   error
 	InFile  bool // the key is not in the store, but a configuration file defines it
+	// Awaited are the nodes for which the command has waited in vain, see explainWait.
+	Awaited []string
 }
 
 func (f *Failure) Error() string { return f.Problem }

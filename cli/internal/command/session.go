@@ -154,7 +154,7 @@ func (p *Program) InSession(run func(*Session, *urfave.Context) error, ownFormat
 		if err != nil {
 			return err
 		}
-		err = run(s, c)
+		err = s.explainWait(c.Context, run(s, c))
 		if place := s.Agent.Place; s.Agent.Changed.Load() && place.Other != "" {
 			s.Say("notice: this changed the agent of this directory; for the other one, add --addr %s", place.Other)
 		}

@@ -102,7 +102,7 @@ func (s *Session) Receipt(rev string, applied api.Applied, share api.Share) erro
 		}
 	case applied.Nodes < share.Of(applied.Of):
 		return &Failure{
-			Code: ExitWait, Outcome: Written, Next: "agent members",
+			Code: ExitWait, Outcome: Written, Next: "agent members", Awaited: applied.Missing,
 			Problem: fmt.Sprintf("revision %s, applied by %s after %s; not yet: %s",
 				number, nodes, FormatMillis(applied.Ms), cmp.Or(strings.Join(applied.Missing, ", "), "unknown")),
 		}
@@ -118,14 +118,18 @@ func (s *Session) Receipt(rev string, applied api.Applied, share api.Share) erro
 
 // SayUnreachable names the nodes that a command has not waited for, if there are any.
 func (s *Session) SayUnreachable(names []string) {
+	if len(names) > 0 {
+		s.Say("not confirmed by nodes that can't be reached: %s", someNames(names))
+	}
+}
+
+func someNames(names []string) string {
 	const most = 10
 	list := strings.Join(names[:min(len(names), most)], ", ")
 	if len(names) > most {
 		list += fmt.Sprintf(" and %d more", len(names)-most)
 	}
-	if list != "" {
-		s.Say("not confirmed by nodes that can't be reached: %s", list)
-	}
+	return list
 }
 
 // appliedVerb returns the verb for a change on the node that responds: a node without a gateway only stores it.

@@ -60,7 +60,7 @@ func runCachePurge(s *command.Session, c *urfave.Context) error {
 	switch {
 	case a.Nodes < share.Of(a.Of):
 		return &command.Failure{
-			Code: command.ExitWait, Outcome: command.Written, Next: "agent members",
+			Code: command.ExitWait, Outcome: command.Written, Next: "agent members", Awaited: a.Missing,
 			Problem: fmt.Sprintf("%s purged on %d/%d nodes after %s; not yet: %s", wanted, a.Nodes, a.Of, took, cmp.Or(strings.Join(a.Missing, ", "), "unknown")),
 		}
 	case a.Of == 1 && !a.NoGateway:

@@ -164,6 +164,7 @@ func runInstancesDrain(s *command.Session, c *urfave.Context) error {
 	f.Problem = fmt.Sprintf("%s is draining, but only %d of %d gateways confirmed it within %s", c.Args().First(), handshake.Confirmed, handshake.Of, handshake.Took)
 	for _, straggler := range handshake.Stragglers {
 		f.Details = append(f.Details, straggler.Node+": "+straggler.Why)
+		f.Awaited = append(f.Awaited, straggler.Node)
 	}
 	return f
 }

@@ -1,0 +1,41 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"grapevine/agent/api"
+	"grapevine/internal/operation/endpoint"
+)
+
+// explainWait adds the states of the nodes for which a command has waited in vain to its failure, with the remedies.
+func (s *Session) explainWait(ctx context.Context, err error) error {
+	f, is := errors.AsType[*Failure](err)
+	if !is || len(f.Awaited) == 0 {
+		return err
+	}
+	var list api.MemberList
+	if s.Agent.Fetch(ctx, Request{Endpoint: endpoint.ListMembers}, &list) != nil || len(list.Members) == 0 {
+		return err // it names the nodes anyway
+	}
+	var dead []string
+	for _, name := range f.Awaited {
+		i := slices.IndexFunc(list.Members, func(m api.Member) bool { return m.Node == name && m.Status != api.StatusDead })
+		switch {
+		case name == "":
+		case i < 0: // a restarted node doesn't list the dead ones
+			dead = append(dead, name)
+		case list.Members[i].Status == api.StatusSuspect:
+			f.Details = append(f.Details, name+" has stopped answering; start it, or repeat the command when it counts as dead")
+		case list.Members[i].Lag > 0:
+			f.Details = append(f.Details, fmt.Sprintf("%s is %s behind; see agent status --node %[1]s", name, Plural(int(list.Members[i].Lag), "revision")))
+		}
+	}
+	if len(dead) > 0 {
+		f.Details = append(f.Details, "dead, or cut off from this node and still serving: "+someNames(dead))
+		f.Details = append(f.Details, "start these nodes or repair the network; remove each that won't return with agent force-leave NAME")
+	}
+	return err
+}
