@@ -33,3 +33,32 @@ func TestMaintenanceStatusOfAllNodes(t *testing.T) {
 		t.Errorf("status of another cluster: %+v", r)
 	}
 }
+
+func TestWaitIdle(t *testing.T) {
+	for _, test := range []struct {
+		flags, state string
+		inFlight     *int64
+		exit         int
+		text         string
+	}{
+		{"", "on", new(int64), 0, "no requests in flight on 1 node"},
+		{"--node other", "on", new(int64), 0, "no requests in flight on 1 node"},
+		{"--timeout 2s", "on", new(int64(2)), 9, "edge-1: 2 requests in flight"},
+		{"", "on", nil, 9, "edge-1: its version can't report"},
+		{"", "ended", new(int64), 9, "edge-1: the maintenance has ended"},
+		{"--wait none", "on", nil, 2, "can't be used with --wait none"},
+	} {
+		s := newPrepared(t, map[string]any{
+			"PUT /v1/maintenance/shop": api.MaintenanceChange{Cluster: "shop", Scope: "all", On: true, Rev: "1.7", Value: []byte(`{"grace":"0s"}`), Applied: api.Applied{Nodes: 1, Of: 1, Unreachable: []string{"edge-2"}}},
+			"GET /v1/members":          api.MemberList{Members: []api.Member{{Node: "edge-1", Status: "alive"}, {Node: "edge-2", Status: "dead"}}},
+			"GET /v1/maintenance":      api.MaintenanceList{Maintenance: []gateway.MaintenanceStatus{{Cluster: "shop", Scope: "all", State: test.state, InFlight: test.inFlight}}},
+		})
+		r, asked := s.call("maintenance on shop --wait-idle " + test.flags)
+		if r.exit != test.exit || !strings.Contains(r.stderr, test.text) {
+			t.Errorf("got exit %d and %s; want %d and %s", r.exit, r.stderr, test.exit, test.text)
+		}
+		if r.exit == 0 && !slices.Contains(asked, "GET /v1/maintenance?node=edge-1") {
+			t.Errorf("%s: edge-1 was not asked: %q", test.flags, asked)
+		}
+	}
+}

@@ -54,6 +54,10 @@ const (
 // Maintenance lists the maintenances that are switched on: the whole gateway's first, then by cluster.
 func (t *Table) Maintenance() []MaintenanceStatus { return t.windows.Statuses() }
 
+// InFlight counts this node's requests and streams at the destinations of a cluster, or with "" of all clusters. During a
+// maintenance, only allowed clients and forward authentication can add to them.
+func (t *Table) InFlight(cluster string) int64 { return t.gateway.upstreams.InFlight(cluster) }
+
 // Recaller ends exchanges in flight, see http1.Server.
 type Recaller interface {
 	Recall(match func(by any, client netip.Addr) bool) int

@@ -78,7 +78,13 @@ func ends(a *API, e operation.Endpoint, summary string) operation.Operation {
 
 func (a *API) maintenance(c *operation.Call) error {
 	table := a.Gateway.Table()
-	c.Answer(http.StatusOK, MaintenanceList{Rev: table.Rev().String(), Maintenance: ownMaintenance(c, table.Maintenance())})
+	list := ownMaintenance(c, table.Maintenance())
+	for i, m := range list {
+		if m.Cluster != "" || c.Owns(keyscope.MaintenanceKey) {
+			list[i].InFlight = new(table.InFlight(m.Cluster))
+		}
+	}
+	c.Answer(http.StatusOK, MaintenanceList{Rev: table.Rev().String(), Maintenance: list})
 	return nil
 }
 

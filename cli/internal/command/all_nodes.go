@@ -51,10 +51,14 @@ func AskEach[T any](s *Session, c *urfave.Context, ask func(node string) T) ([]T
 	return answers, nil
 }
 
-// AskNode appends the response of one node to list.
+// AskNode appends the response of one node to list. "" is the node of the session.
 func (s *Session) AskNode(ctx context.Context, node string, e operation.Endpoint, list any) NodeAnswer {
 	n := NodeAnswer{Node: node}
-	if err := s.Agent.Fetch(ctx, Request{Endpoint: e, Query: url.Values{"node": {node}}}, list); err != nil {
+	r := Request{Endpoint: e}
+	if node != "" {
+		r.Query = url.Values{"node": {node}}
+	}
+	if err := s.Agent.Fetch(ctx, r, list); err != nil {
 		n.Problem = err.Error()
 	}
 	return n

@@ -228,7 +228,7 @@ func userName() string {
 func (c *Client) queryOf(r Request) url.Values {
 	query := url.Values{}
 	maps.Copy(query, r.Query)
-	if c.node != "" {
+	if c.node != "" && !query.Has("node") {
 		query.Set("node", c.node)
 	}
 	if r.Bounded && !c.leavesTimeoutToAgent(r) {

@@ -43,7 +43,8 @@ func maintenanceOn(p *command.Program) *urfave.Command {
 			"grace period; then they are ended, WebSockets with code 1001. CLUSTER is a key below gateway/clusters/, or a route with\n" +
 			"backends. Without CLUSTER, the whole gateway is affected, and the command asks for confirmation.\n" +
 			"The maintenance window ends with agent maintenance off, at --until or after --for, by the cluster's time.\n" +
-			"The command returns when every live node has applied it, unless --wait requires less.",
+			"The command returns when every live node has applied it, unless --wait requires less. Requests may still be in flight\n" +
+			"then. --wait-idle also waits for those, for up to the grace period plus --timeout.",
 		Flags: append(maintenanceFlags(),
 			&urfave.StringFlag{Name: "reason", Usage: "reason, a `TEXT` for clients and the history"},
 			&urfave.StringFlag{Name: "for", Usage: "end automatically after `DURATION`"},
@@ -52,6 +53,7 @@ func maintenanceOn(p *command.Program) *urfave.Command {
 			&urfave.StringFlag{Name: "grace", Usage: "let requests in flight continue for `DURATION` (default 30s)"},
 			&urfave.StringSliceFlag{Name: "allow", Usage: "serve clients in `CIDR`; may be repeated"},
 			&urfave.StringFlag{Name: "body", Usage: "respond with `TEXT`, HTML or JSON instead of the usual document; @FILE reads a file"},
+			&urfave.BoolFlag{Name: "wait-idle", Usage: "also wait until no node has a request in flight to the destinations"},
 			command.YesFlag(),
 		),
 		Action: p.InSession(runMaintenanceOn),
@@ -102,6 +104,9 @@ func runMaintenanceOn(s *command.Session, c *urfave.Context) error {
 	r, share, err := maintenanceRequest(c, endpoint.BeginMaintenance, endpoint.BeginClusterMaintenance)
 	if err != nil {
 		return err
+	}
+	if c.Bool("wait-idle") && c.String("wait") != "all" {
+		return command.UsageError("maintenance on: --wait-idle waits for all nodes, and can't be used with --wait %s", c.String("wait"))
 	}
 	if r.Body, err = maintenanceBody(c); err != nil {
 		return err
@@ -206,9 +211,15 @@ func changeMaintenance(s *command.Session, c *urfave.Context, r command.Request,
 		return nil
 	case done.Scope == gateway.ScopeNode:
 		s.Say("changed only on %s, not on other nodes", s.Place())
-		return nil
+	default:
+		if err := s.Receipt(done.Rev, done.Applied, share); err != nil {
+			return err
+		}
 	}
-	return s.Receipt(done.Rev, done.Applied, share)
+	if c.Bool("wait-idle") {
+		return waitIdle(s, c, done)
+	}
+	return nil
 }
 
 func runMaintenanceStatus(s *command.Session, c *urfave.Context) error {

@@ -21,6 +21,8 @@ type MaintenanceStatus struct {
 	GraceOver  bool       `json:"graceOver" doc:"the grace period is over, and this node ends the remaining requests"`
 	TurnedAway int64      `json:"turnedAway" doc:"requests that this node answered with 503"`
 	Ended      int64      `json:"ended" doc:"requests and connections that this node ended after the grace period"`
+
+	InFlight *int64 `json:"inFlight,omitempty" doc:"this node's requests and streams at the destinations; only in GET /v1/maintenance, and absent on nodes below feature level 5"`
 }
 
 // Values of MaintenanceStatus.Scope and State.

@@ -42,6 +42,7 @@ func (r *clusterMonitor) enter(c *Cluster) {
 	r.mu.Lock()
 	r.live = append(r.live, c)
 	r.mu.Unlock()
+	c.list(1)
 	if c.watched.Asked {
 		c.setCheckTargets()
 	}
@@ -62,6 +63,7 @@ func (c *Cluster) setCheckTargets() {
 
 func (r *clusterMonitor) leave(c *Cluster) {
 	r.health.Leave(c.members())
+	c.list(-1)
 	r.mu.Lock()
 	r.live = slices.DeleteFunc(r.live, func(other *Cluster) bool { return other == c })
 	isReplaced := replaced(r.live, c)

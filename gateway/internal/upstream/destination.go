@@ -27,7 +27,8 @@ type Destination struct {
 	checked    *pool // connects for active checks; usually pool
 	load       *balance.Load
 	priority   uint16
-	needsTimes bool // the balancer needs response times
+	needsTimes bool         // the balancer needs response times
+	listed     atomic.Int32 // number of live clusters that have it
 	health     *health.Member
 	watched    *health.Policy
 	// instance is the announcement behind the destination, or nil for a configured one. shut is set once the

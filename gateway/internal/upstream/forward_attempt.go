@@ -15,13 +15,19 @@ import (
 var epoch = time.Now()
 
 // attemptAt sends x to the destination with index at. If it returns nil, x has the response's head, and the
-// destination is in use until accept or discard is called. If the error is errFull or errShut, nothing was sent.
+// destination is in use until accept or discard is called. See nothingSent for the errors before the attempt.
 func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 	c, x := t.c, t.x
 	d := c.destinations[at]
 	if err := d.enter(c.maxConnections()); err != nil {
 		c.vacate(x)
 		return err
+	}
+	c.noteUse(d)
+	if c.isUnderMaintenance(x, t.policy) { // after counting, so that nothing is sent once Registry.InFlight has returned 0
+		d.end()
+		c.vacate(x)
+		return errMaintenance
 	}
 	if t.blamed == nil {
 		t.blamed = d

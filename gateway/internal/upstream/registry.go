@@ -71,6 +71,7 @@ type Registry struct {
 	withLimiter sync.Map
 	// unchecked is the health of all destinations that this node can never connect to. It is in no cluster's group.
 	unchecked *health.Member
+	unlisted  unlisted
 
 	// mu guards the fields below, and the reference counts of pools and states. It is held for one cluster at a time,
 	// so that a request that builds a Lazy doesn't wait for a whole table.
@@ -164,6 +165,7 @@ func (r *Registry) Settle(added, removed []*Cluster) {
 		r.mu.Unlock()
 	}
 	r.releaseLate()
+	r.unlisted.dropIdle()
 }
 
 // Close ends the health checks and closes the idle connections.

@@ -188,7 +188,7 @@ func (t *attempting) attempt(next int) error {
 
 // next returns the index of the destination for the next attempt, or -1.
 func (t *attempting) next(err error) int {
-	if time.Until(t.deadline) <= 0 || errors.Is(err, errDeadline) {
+	if time.Until(t.deadline) <= 0 || errors.Is(err, errDeadline) || err == errMaintenance {
 		return -1
 	}
 	if t.c.Planned.Policy.FinishAbandoned && t.x.Context().Err() != nil {

@@ -1,0 +1,107 @@
+package routecmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/sleep"
+	"grapevine/internal/operation/endpoint"
+	"grapevine/internal/peer"
+)
+
+const (
+	// idlePause is the time between two questions to a busy node.
+	idlePause = 200 * time.Millisecond
+	// idleCalls is the number of nodes that are asked at once.
+	idleCalls = 32
+)
+
+// waitIdle waits until the nodes that have applied a maintenance have no requests in flight to its destinations.
+func waitIdle(s *command.Session, c *urfave.Context, done api.MaintenanceChange) error {
+	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent maintenance status --all"}
+	value := struct{ Grace spec.Duration }{spec.Duration(gateway.DefaultGrace)}
+	nodes, err := maintainedNodes(s, c, done)
+	if err == nil {
+		err = json.Unmarshal(done.Value, &value)
+	}
+	if err != nil {
+		f.Problem = fmt.Sprintf("requests may still be in flight: %v", err)
+		return f
+	}
+	began := time.Now()
+	end := began.Add(time.Duration(value.Grace) + s.Agent.Timeout)
+	reasons := peer.Map(nodes, idleCalls, func(node string) string {
+		for {
+			why, final := whyBusy(c.Context, s, node, done)
+			if final || time.Now().After(end) || !sleep.For(c.Context, idlePause) {
+				return why
+			}
+		}
+	})
+	if c.Context.Err() != nil {
+		f.Code = command.ExitCode(context.Cause(c.Context))
+	}
+	for i, why := range reasons {
+		if why != "" {
+			f.Details = append(f.Details, cmp.Or(nodes[i], s.Place())+": "+why)
+			f.Awaited = append(f.Awaited, nodes[i])
+		}
+	}
+	took := command.FormatMillis(time.Since(began).Milliseconds())
+	if len(f.Details) > 0 {
+		f.Problem = fmt.Sprintf("only %d/%d nodes are known to be idle after %s", len(nodes)-len(f.Details), len(nodes), took)
+		return f
+	}
+	s.Say("no requests in flight on %s after %s", command.Plural(len(nodes), "node"), took)
+	return nil
+}
+
+// maintainedNodes returns the names of the nodes that have applied a maintenance. "" is the node that has answered.
+func maintainedNodes(s *command.Session, c *urfave.Context, done api.MaintenanceChange) ([]string, error) {
+	if done.Scope == gateway.ScopeNode {
+		return []string{""}, nil
+	}
+	nodes, dead, err := s.Gateways(c)
+	for _, node := range dead {
+		if !slices.Contains(done.Applied.Unreachable, node) && !slices.Contains(nodes, node) { // the leader has reached it
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes, err
+}
+
+// whyBusy returns why a node is not known to be idle, or "". final means that waiting won't change that.
+func whyBusy(ctx context.Context, s *command.Session, node string, done api.MaintenanceChange) (why string, final bool) {
+	var list api.MaintenanceList
+	if answer := s.AskNode(ctx, node, endpoint.ListMaintenance, &list); answer.Problem != "" {
+		return answer.Problem, false
+	}
+	i := slices.IndexFunc(list.Maintenance, func(m gateway.MaintenanceStatus) bool {
+		return m.Cluster == done.Cluster && m.Scope == done.Scope && m.State == gateway.MaintenanceOn
+	})
+	if i < 0 {
+		return "the maintenance has ended there, or has not arrived", true
+	}
+	m := list.Maintenance[i]
+	switch {
+	case m.InFlight == nil:
+		return "its version can't report requests in flight; upgrade it, or wait for the grace period of " + m.Grace, true
+	case *m.InFlight == 0:
+		return "", true
+	}
+	why = command.Plural(int(*m.InFlight), "request") + " in flight; the grace period doesn't end "
+	if len(m.Allow) > 0 {
+		return why + "those of allowed clients: stop these, or omit --allow", false
+	}
+	return why + "mirrored copies, cache refreshes, forwardAuth and finishAbandoned: use a longer --timeout", false
+}

@@ -1,0 +1,38 @@
+package backends_test
+
+import (
+	"testing"
+
+	"grapevine/gateway/internal/gatewaytest"
+)
+
+func TestInFlightIncludesFormerDestinations(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	old, now := gatewaytest.NewHeldBackend(t), gatewaytest.NewHeldBackend(t)
+	f.Put("gateway/routes/r", gatewaytest.Route("/r", old.URL))
+	first := f.Occupy(old, "/r")
+	f.Put("gateway/routes/r", gatewaytest.Route("/r", now.URL))
+	second := f.Occupy(now, "/r")
+	for cluster, want := range map[string]int64{"r": 2, "": 2, "other": 0} {
+		if got := f.Gateway.Table().InFlight(cluster); got != want {
+			t.Errorf("cluster %q: got %d, want %d", cluster, got, want)
+		}
+	}
+	close(old.Release)
+	close(now.Release)
+	<-first
+	<-second
+	if got := f.Gateway.Table().InFlight("r"); got != 0 {
+		t.Errorf("after the responses: got %d", got)
+	}
+}
+
+func TestNoAttemptBeginsDuringMaintenance(t *testing.T) {
+	f, auth := gatewaytest.Start(t, ""), gatewaytest.NewHeldBackend(t)
+	f.Put("gateway/routes/r", gatewaytest.Forwarding(`"path":"/r","forwardAuth":{"url":"`+auth.URL+`"}`, gatewaytest.Backend(t, "a")))
+	end := f.Begin("/r")
+	<-auth.Began
+	f.Put("gateway/maintenance", `{"enabled":true}`)
+	close(auth.Release)
+	end().WantProblem(t, 503, "maintenance")
+}

@@ -1,0 +1,84 @@
+package upstream
+
+import (
+	"maps"
+	"sync"
+
+	"grapevine/gateway/balance"
+)
+
+// unlisted has the destinations that may have requests, although no live cluster has them.
+type unlisted struct {
+	mu    sync.Mutex               // guards loads
+	loads map[*balance.Load]string // the values are cluster ids
+}
+
+// noteUse must follow each rise of the load of d, and each fall of d.listed.
+func (c *Cluster) noteUse(d *Destination) {
+	if d.listed.Load() > 0 || d.load.Now() == 0 {
+		return
+	}
+	u := &c.registry.unlisted
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.loads == nil {
+		u.loads = map[*balance.Load]string{}
+	}
+	u.loads[d.load] = c.ID
+}
+
+// list adds n to the number of live clusters that have the destinations.
+func (c *Cluster) list(n int32) {
+	for _, d := range c.destinations {
+		d.listed.Add(n)
+		c.noteUse(d)
+	}
+}
+
+func (u *unlisted) dropIdle() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	maps.DeleteFunc(u.loads, func(l *balance.Load, _ string) bool { return l.Now() == 0 })
+}
+
+// InFlight counts the requests and streams at the current and former destinations of a cluster, or with "" of all clusters.
+func (r *Registry) InFlight(id string) (n int64) {
+	busy := map[*balance.Load]int64{} // successive versions of a destination share a load
+	for _, m := range r.monitors(id) {
+		m.mu.Lock()
+		for _, c := range m.live {
+			for _, d := range c.destinations {
+				if now := d.load.Now(); now > 0 {
+					busy[d.load] = now
+				}
+			}
+		}
+		m.mu.Unlock()
+	}
+	// These come second, because a destination is added here before its cluster leaves the monitor.
+	r.unlisted.mu.Lock()
+	defer r.unlisted.mu.Unlock()
+	for load, of := range r.unlisted.loads {
+		if id == "" || id == of {
+			busy[load] = load.Now()
+		}
+	}
+	for _, now := range busy {
+		n += now
+	}
+	return n
+}
+
+func (r *Registry) monitors(id string) (list []*clusterMonitor) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s := r.states[id]; s != nil {
+		return []*clusterMonitor{s.monitor}
+	}
+	if id == "" {
+		for _, s := range r.states {
+			list = append(list, s.monitor)
+		}
+	}
+	return list
+}
