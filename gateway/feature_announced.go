@@ -66,6 +66,24 @@ func (g *Gateway) Instances() []InstanceStatus {
 	return list
 }
 
+// StateBehind returns the state of the service on which a route depends, or a cluster if routeID is empty. Both may have expired.
+// It returns "" if there is no such service, as when configured destinations get the requests.
+func (t *Table) StateBehind(routeID, clusterID string) plan.ServiceState {
+	id := cmp.Or(routeID, clusterID)
+	c := t.plan.Verdicts.Get(plan.ClusterPrefix + id).GetCluster()
+	if r := t.plan.Verdicts.Get(plan.RoutePrefix + routeID).GetRoute(); r != nil && r.Layer != plan.LayerAnnounced {
+		if r.Cluster == nil {
+			return ""
+		}
+		c, id = r.Cluster, r.Cluster.ID
+	}
+	if c != nil && c.Layer != plan.LayerAnnounced && len(c.Destinations) > 0 {
+		return ""
+	}
+	s, _ := t.Service(id)
+	return s.State
+}
+
 // preceded checks whether an announced route gets no requests, because another route comes first and matches all of
 // them. If so, it returns a message that names the other route. Otherwise it returns "". It also returns "" if other
 // routes use the same instances.
@@ -96,6 +114,11 @@ func instanceStatusOf(m plan.Member) InstanceStatus {
 
 // unused returns why the valid instances of a fleet get no requests, or "" if they do.
 func (t *Table) unused(f *plan.Fleet) string {
+	return t.whyUnused(f, func(r *plan.Route) string { return r.Problem })
+}
+
+// whyUnused is unused with a function that describes why a route is blocked.
+func (t *Table) whyUnused(f *plan.Fleet, problemOf func(*plan.Route) string) string {
 	c := t.plan.Verdicts.Get(plan.ClusterPrefix + f.ID).GetCluster()
 	switch {
 	case c == nil:
@@ -114,7 +137,7 @@ func (t *Table) unused(f *plan.Fleet) string {
 			return ""
 		case r == nil || r.Cluster != c && !slices.Contains(r.Split, c):
 		case r.Blocked:
-			why = "route " + r.ID + " is not served: " + r.Problem
+			why = "route " + r.ID + " is not served: " + problemOf(r)
 		case r.Cluster == c || c.ClosedTo(r) == "":
 			return ""
 		}
@@ -122,7 +145,7 @@ func (t *Table) unused(f *plan.Fleet) string {
 	if r := t.plan.Verdicts.Get(plan.RoutePrefix + f.ID).GetRoute(); r != nil && r.Layer == plan.LayerOperator {
 		why = plan.HiddenByOperator + ", and does not name cluster " + f.ID
 	} else if r != nil && r.Blocked {
-		why = "route " + r.ID + " is not served: " + r.Problem
+		why = "route " + r.ID + " is not served: " + problemOf(r)
 	}
 	return why
 }

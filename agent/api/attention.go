@@ -46,8 +46,8 @@ const (
 )
 
 // attentionOf returns the problems, the worst first. cluster may be nil.
-func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.RouteTraffic, report stats.Report) []Attention {
-	all := slices.Concat(writeAttention(cluster), nodeAttention(nodes), edgeAttention(report), routeAttention(routes), backendAttention(report))
+func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.RouteTraffic, report stats.Report, services []Attention) []Attention {
+	all := slices.Concat(writeAttention(cluster), nodeAttention(nodes), edgeAttention(report), services, routeAttention(routes), backendAttention(report))
 	slices.SortStableFunc(all, func(a, b Attention) int { return cmp.Compare(a.rank, b.rank) })
 	all = all[:min(len(all), maxAttention)]
 	for i := range all {

@@ -26,6 +26,8 @@ const instancePrefix = "gateway/instances/"
 // InstanceList is the response to GET /v1/instances.
 type InstanceList struct {
 	Instances []Instance `json:"instances" doc:"by route and id"`
+
+	Services []gateway.ServiceStatus `json:"services,omitempty" doc:"the announced services by id, also those whose instances are gone; absent on a node without a gateway"`
 }
 
 // Instance is an announced or discovered instance as the answering node knows it.
@@ -134,6 +136,9 @@ func (a *API) instances(c *operation.Call) error {
 		})
 	}
 	list.Instances = operation.Only(list.Instances, func(i Instance) bool { return c.OwnsCluster(i.Route) })
+	list.Services = operation.Only(a.ownServices(c), func(s gateway.ServiceStatus) bool {
+		return c.Query["route"] == "" || strings.EqualFold(c.Query["route"], s.ID)
+	})
 	c.Answer(http.StatusOK, list)
 	return nil
 }
@@ -188,6 +193,9 @@ func newInstance(entry kv.Entry, names map[string]string) Instance {
 		value := decoded.Value.(*spec.Instance)
 		i.Address, i.Version, i.Since = string(value.Address), value.Version, value.StartedAt.Time
 		i.State = cmp.Or(value.Status, i.State)
+		if value.Unready {
+			i.State = "unhealthy"
+		}
 		i.Weight, i.WeightByOperator = *cmp.Or(value.OperatorWeight, value.Weight, new(1)), value.OperatorWeight != nil
 		if value.Tunnel {
 			i.Address = string(spec.TunnelAddress(i.Route + "/" + i.Instance))

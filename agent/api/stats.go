@@ -57,7 +57,7 @@ func statsOperations(a *API) []operation.Operation {
 			{Name: "routes", Text: "how many of the busiest routes to list; 0 by default"},
 			{Name: "health", Text: "1: list the failing destinations, and the circuit breakers that are not closed", Values: operation.SwitchValues()},
 			{Name: "cluster", Text: "list the states of all destinations of this cluster, and of its circuit breaker"},
-			{Name: "attention", Text: "1: list the problems of nodes, routes and destinations; it includes health", Values: operation.SwitchValues()},
+			{Name: "attention", Text: "1: list the problems of nodes, services, routes and destinations; it includes health", Values: operation.SwitchValues()},
 			{Name: "history", Text: "1: add the totals of the last hour", Values: operation.SwitchValues()},
 		},
 		Responses: []operation.Response{{Status: 200, Text: "the statistics", Document: Stats{}}, operation.BadRequest},
@@ -104,7 +104,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 		s.Connections += n.Connections
 	}
 	if attention {
-		s.Attention = attentionOf(a.clusterStatus(), s.Nodes, routes, report)
+		s.Attention = attentionOf(a.clusterStatus(), s.Nodes, routes, report, a.serviceAttention(c))
 	}
 	for i, p := range report.History {
 		ago := time.Duration(len(report.History)-i) * stats.HistoryStep

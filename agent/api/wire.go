@@ -155,6 +155,9 @@ type Status struct {
 	Team        bool                     `json:"team,omitempty" doc:"the token has hosts or paths, so that responses show only what it owns"`
 	// Cluster is nil for a node without a cluster.
 	Cluster *ClusterStatus `json:"cluster,omitempty" doc:"the cluster, as the node sees it; absent if the node is in no cluster"`
+
+	Services           []gateway.ServiceStatus `json:"services,omitempty" doc:"the announced services whose state is not serving"`
+	DuplicateInstances []string                `json:"duplicateInstances,omitempty" doc:"ROUTE/INSTANCE of the ids that are announced at several nodes, of which only one is used"`
 }
 
 // InstanceCount contains numbers of announced instances.

@@ -55,7 +55,7 @@ func (r *Recorder) Answer(request Request) Response {
 	}
 	if w, ok := r.o.Gateway.(Witness); ok && request.Doubts != nil {
 		var evidence []Evidence
-		for _, doubt := range (*request.Doubts)[:min(len(*request.Doubts), 2*maxOpen)] { // two kinds need evidence
+		for _, doubt := range (*request.Doubts)[:min(len(*request.Doubts), 3*maxOpen)] { // three kinds need evidence
 			evidence = append(evidence, w.Evidence(doubt))
 		}
 		response.Evidence = &evidence

@@ -47,9 +47,8 @@ func (r *reporter) changes(config Config) (entries []entry) {
 			continue
 		}
 		if reason, ended := r.ended(open[key], members); ended && due(key, config.endDelay(key.kind)) {
-			if r.o.Gateway.Removed(open[key]) {
-				reason = "it was removed"
-			}
+			reason = r.endReason(open[key], reason)
+			delete(r.wasDown, open[key].ID)
 			entries = append(entries, entry{Event: endEvent(open[key], reason), Problem: key.kind})
 		}
 	}

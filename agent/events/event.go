@@ -192,12 +192,18 @@ func beginEvent(p Problem, seenBy []string) Event {
 // notAMember is the reason why the failure of a node ends when the node is removed or forgotten.
 const notAMember = "it is not a member any more"
 
+// notReturned is the reason why a problem ends when a service that was down is forgotten, replaced or put under maintenance.
+const notReturned = "its service has not returned"
+
 // endEvent returns the event with which the problem of begin ends. The reason may be empty.
 func endEvent(begin Event, reason string) Event {
 	t := problemTypes[begin.Kind]
 	text := withReason(fmt.Sprintf(t.ends, begin.Subject), reason)
 	if reason == notAMember { // the node may still be down
 		text = begin.Subject.String() + " is not a member any more"
+	}
+	if reason == notReturned {
+		text = withReason("the failure of "+begin.Subject.String()+" is no longer tracked", reason)
 	}
 	return Event{Kind: t.end, Subject: begin.Subject, Text: text, Reason: reason, Resolves: begin.ID}
 }

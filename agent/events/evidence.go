@@ -17,6 +17,7 @@ const (
 	Absent  Evidence = ""        // the node's configuration lacks the subject
 	Untried Evidence = "untried" // since the node started, it has not seen the subject work
 	Works   Evidence = "works"
+	Down    Evidence = "down" // the subject depends on an announced service that is down
 )
 
 // Witness is implemented by a Gateway that can tell whether the subject of a problem works.
@@ -26,6 +27,25 @@ type Witness interface {
 
 // needsTraffic reports whether a node may notice a problem of this kind only when it gets requests.
 func (k Kind) needsTraffic() bool { return k == DestinationFailed || k == BreakerOpened }
+
+// followsService reports whether a problem of this kind lasts while the service behind its subject is down.
+func (k Kind) followsService() bool { return k.needsTraffic() || k == RouteFailed }
+
+// serviceWitness is a Gateway that knows whether a subject depends on an announced service that is serving.
+type serviceWitness interface {
+	Serves(Subject) bool
+}
+
+// endReason returns why a problem has ended. reason is the result of ended.
+func (r *reporter) endReason(begin Event, reason string) string {
+	if w, ok := r.o.Gateway.(serviceWitness); ok && r.wasDown[begin.ID] && !w.Serves(begin.Subject) {
+		return notReturned
+	}
+	if r.o.Gateway.Removed(begin) {
+		return "it was removed"
+	}
+	return reason
+}
 
 // ended reports whether a problem that no node reports has ended. It returns false if the reports may be incomplete.
 func (r *reporter) ended(begin Event, members []Member) (reason string, ended bool) {
@@ -53,8 +73,13 @@ func (r *reporter) ended(begin Event, members []Member) (reason string, ended bo
 	}
 	problem := Problem{Kind: begin.Kind, Subject: begin.Subject}
 	restarted := func(p *participant) bool { return time.Since(p.started) < r.age(begin) }
-	if begin.Kind.needsTraffic() && (len(saw) == 0 || slices.ContainsFunc(saw, restarted)) {
+	if begin.Kind.followsService() {
 		r.doubts = append(r.doubts, problem)
+	}
+	// All nodes are asked, because one that has restarted or gets no requests forgets such a service.
+	if slices.ContainsFunc(live, func(p *participant) bool { return p.evidence[problem] == Down }) {
+		r.wasDown[begin.ID] = true
+		return "", false
 	}
 	for _, p := range saw {
 		if restarted(p) && begin.Kind != MaintenanceForgotten && time.Since(p.started) < warmUp && p.evidence[problem] != Works {

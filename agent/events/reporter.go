@@ -34,10 +34,12 @@ type reporter struct {
 	sending sync.WaitGroup
 	// misdated maps the ids of events with a date in the future to when this reporter first noticed that.
 	misdated map[string]time.Time
+	// wasDown contains the ids of the open problems that a service has prolonged by being down.
+	wasDown map[string]bool
 }
 
 func newReporter(r *Recorder) *reporter {
-	return &reporter{Recorder: r, senders: map[string]*sender{}, misdated: map[string]time.Time{}}
+	return &reporter{Recorder: r, senders: map[string]*sender{}, misdated: map[string]time.Time{}, wasDown: map[string]bool{}}
 }
 
 func (r *reporter) run(ctx, abort context.Context) {
@@ -65,6 +67,7 @@ func (r *reporter) round(ctx, requests context.Context) {
 	if !r.hasRole() {
 		r.peers, r.differs, r.doubts = nil, nil, nil
 		clear(r.misdated)
+		clear(r.wasDown)
 		return
 	}
 	r.updatePeers()

@@ -1,9 +1,11 @@
 package ephemeral
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // State is how this node treats an owner. It is never sent to other nodes.
@@ -156,6 +158,27 @@ func (k *Keys) OwnedBy(owner OwnerID) []Entry {
 		entries = append(entries, l.entry(key))
 	}
 	return entries
+}
+
+// Duplicates returns the keys with a prefix that hide a different value of another active owner, and the owners that are shown.
+// A value that is draining, or whose owner restarts, doesn't count as hidden.
+func (k *Keys) Duplicates(prefix string) map[Key]OwnerID {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	found := map[Key]OwnerID{}
+	for key, holders := range k.holders {
+		if len(holders) < 2 || !strings.HasPrefix(string(key), prefix) {
+			continue
+		}
+		shown := k.winner(key)
+		for _, l := range holders {
+			wanted := l.state == Active && l.held == 0 && !l.live[key].draining
+			if wanted && !bytes.Equal(l.live[key].value, shown.live[key].value) {
+				found[key] = shown.owner
+			}
+		}
+	}
+	return found
 }
 
 // SilenceOwned hides a key of an owner that is not active, because its address does not respond. The key is

@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/events/webhook"
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/secrettext"
 	"grapevine/internal/feature/eventservice"
@@ -176,12 +177,19 @@ func (s eventSource) Evidence(p events.Problem) events.Evidence {
 	cluster, found := s.Gateway.Table().Cluster(p.Subject.Cluster)
 	p.Subject = s.withAddress(cluster, p.Subject)
 	switch {
+	case s.Gateway.Table().StateBehind(p.Subject.Route, p.Subject.Cluster) == plan.ServiceDown:
+		return events.Down
 	case !found || lacksSubject(cluster, p.Kind, p.Subject):
 		return events.Absent
 	case s.Gateway.Works(p.Subject.Cluster, p.Subject.Destination):
 		return events.Works
 	}
 	return events.Untried
+}
+
+// Serves reports whether a subject depends on an announced service that is serving.
+func (s eventSource) Serves(subject events.Subject) bool {
+	return s.Gateway.Table().StateBehind(subject.Route, subject.Cluster) == plan.ServiceServing
 }
 
 // withAddress returns a subject with the real address of its destination, in which Problems has hidden variables.

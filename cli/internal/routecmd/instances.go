@@ -15,6 +15,8 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/tunnel"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway"
+	"grapevine/gateway/plan"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 )
@@ -28,7 +30,8 @@ func Instances(p *command.Program) *urfave.Command {
 				"USED is whether this node sends requests to the instance: yes, no, or last (only if no other instance can be\n" +
 				"reached), and why. TUNNEL is the state of a tunnel, and the round-trip time between the instance and its owner.\n" +
 				"The owner also shows the last heartbeat: use --node. SOURCE is the system that lists a discovered instance. Its\n" +
-				"ROUTE is the cluster, and its OWNER the node that watches the source.",
+				"ROUTE is the cluster, and its OWNER the node that watches the source. Services that are not serving follow\n" +
+				"the table, also those whose instances are gone.",
 			Flags:  []urfave.Flag{&urfave.StringFlag{Name: "route", Usage: "only instances of route `ID`"}},
 			Action: p.InSession(runInstancesList),
 		}),
@@ -60,12 +63,29 @@ func runInstancesList(s *command.Session, c *urfave.Context) error {
 	if route := c.String("route"); route != "" {
 		r.Query = url.Values{"route": {route}}
 	}
-	var list struct{ Instances []listedInstance }
+	var list struct {
+		Instances []listedInstance
+		Services  []gateway.ServiceStatus
+	}
 	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
 		return err
 	}
 	name := func(i listedInstance) string { return i.Route + "/" + i.Instance.Instance }
-	return command.PrintTable(s, list.Instances, name, instanceTable(list.Instances, time.Now()), "no instances are announced")
+	err := command.PrintTable(s, list.Instances, name, instanceTable(list.Instances, time.Now()), "no instances are announced")
+	for _, service := range list.Services {
+		if service.State != plan.ServiceServing && s.Out.Format == command.FormatTable {
+			s.Say("service %s", DescribeService(service, time.Now()))
+		}
+	}
+	return err
+}
+
+// DescribeService returns a sentence about a service that is not serving.
+func DescribeService(s gateway.ServiceStatus, now time.Time) string {
+	if s.State == plan.ServiceMaintenance {
+		return s.ID + " is in maintenance"
+	}
+	return s.ID + " is " + string(s.State) + ": " + s.Why + command.When(!s.Since.IsZero(), " ("+command.Age(s.Since, now)+" ago)")
 }
 
 // listedInstance leaves out the fields that an older node doesn't send. A weight of 0 would mean that the instance gets no requests.

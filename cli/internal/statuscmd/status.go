@@ -120,6 +120,12 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 		rows = append(rows, []string{"alarm", alarm})
 	}
 	rows = append(rows, routecmd.MaintenanceRows(st.Maintenance, now)...)
+	for _, service := range st.Services {
+		rows = append(rows, []string{"service", routecmd.DescribeService(service, now)})
+	}
+	for _, name := range st.DuplicateInstances {
+		rows = append(rows, []string{"conflict", name + " is announced at several nodes, and only one of them is used; give each its own instance id"})
+	}
 	for _, fault := range st.Table.Faults {
 		rows = append(rows, []string{"fault", fault.Error()})
 	}
