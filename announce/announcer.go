@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/announce/reach"
@@ -33,6 +34,8 @@ type Announcer struct {
 	backoff  reach.Backoff // run's own
 	attempts int           // run's own; selects the next agent
 	lostAt   time.Time     // run's own; when the last lease ended
+
+	unready atomic.Bool // set by SetUnready
 
 	updating sync.Mutex // serializes changes of status and calls of OnChange
 
@@ -275,6 +278,8 @@ func (a *Announcer) take(e event) error {
 				s.State = Announced // an operator may cancel a drain
 			}
 		})
+	case "conflict":
+		a.logConflict(e)
 	case "draining":
 		if !a.isDraining() {
 			a.log.Info("draining", "instance", a.Status().Instance, "by", e.By, "reason", e.Reason)
@@ -290,6 +295,18 @@ func (a *Announcer) take(e event) error {
 		return &restartError{e.Reason}
 	}
 	return nil
+}
+
+func (a *Announcer) logConflict(e event) {
+	log := a.log.With("instance", a.Status().Instance)
+	switch e.State {
+	case "unused":
+		log.Warn("the instance gets no requests", "reason", e.Reason)
+	case "displacing":
+		log.Warn("the instance displaces another one", "reason", e.Reason)
+	case "ended":
+		log.Info("the conflict has ended")
+	}
 }
 
 // checkReady closes ready once all live gateways serve the instance. Without a live gateway, it stays open.

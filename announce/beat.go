@@ -48,6 +48,7 @@ type heartbeat struct {
 	Weight    *int     `json:"weight,omitempty"`
 	InFlight  *int     `json:"inFlight,omitempty"`
 	ErrorRate *float64 `json:"errorRate,omitempty"`
+	Unready   *bool    `json:"unready,omitempty"`
 }
 
 // beat sends heartbeats until the lease ends. Errors are only logged: if the agent is gone, the lease ends too.

@@ -198,6 +198,21 @@ func TestFlapping(t *testing.T) {
 	})
 }
 
+func TestConflictsAreWarnings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t, nil)
+		a, j := announced(t, w, nil)
+		for _, state := range []string{"unused", "displacing", "ended"} {
+			w.Raw("warehouse", `{"event":"conflict","state":"`+state+`","reason":"rival"}`+"\n")
+		}
+		pass(time.Second)
+		a.expect(t, "after the conflicts", Announced)
+		if j.Count("level=WARN") != 2 || j.Count("reason=rival") != 2 || j.Count("conflict has ended") != 1 {
+			t.Errorf("want two warnings and their end:\n%s", j)
+		}
+	})
+}
+
 func TestRestarting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWire(t, nil)

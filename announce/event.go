@@ -30,6 +30,9 @@ type event struct {
 	Status Health `json:"status"`
 	Reason string `json:"reason"`
 
+	// conflict, which also has a reason
+	State string `json:"state"`
+
 	// dial
 	ID        string `json:"id"`
 	Protocol  string `json:"protocol"`

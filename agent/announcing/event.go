@@ -15,6 +15,7 @@ const (
 	EventAccepted   = "accepted"
 	EventApplied    = "applied"
 	EventStatus     = "status"
+	EventConflict   = "conflict"
 	EventDraining   = "draining"
 	EventDrained    = "drained"
 	EventSuperseded = "superseded"
@@ -56,6 +57,20 @@ type StatusChange struct {
 	Status string `json:"status" doc:"healthy, degraded or unhealthy"`
 	Reason string `json:"reason" doc:"why"`
 }
+
+// Conflict reports that the instance loses its requests to another definition, or takes those of another instance.
+type Conflict struct {
+	Event  string `json:"event" doc:"conflict"`
+	State  string `json:"state" doc:"unused: another definition keeps requests from the instance; displacing: another instance is unused because of this one; ended: neither is true any more"`
+	Reason string `json:"reason,omitempty" doc:"why"`
+}
+
+// Values of Conflict.State.
+const (
+	ConflictUnused     = "unused"
+	ConflictDisplacing = "displacing"
+	ConflictEnded      = "ended"
+)
 
 // Draining reports that the instance gets no new requests.
 type Draining struct {
@@ -100,6 +115,7 @@ type Alive struct {
 func (Accepted) name() string     { return EventAccepted }
 func (Applied) name() string      { return EventApplied }
 func (StatusChange) name() string { return EventStatus }
+func (Conflict) name() string     { return EventConflict }
 func (Draining) name() string     { return EventDraining }
 func (Drained) name() string      { return EventDrained }
 func (e Ended) name() string      { return e.Event }

@@ -37,6 +37,8 @@ type Lease struct {
 
 	mark    kv.OwnerMark // mark of its latest change
 	applied Applied      // last event of this kind
+
+	conflict conflictState
 }
 
 // Numbers are a client's measurements of its instance. They are not sent to other nodes.
@@ -150,6 +152,7 @@ type Heartbeat struct {
 	Weight    *int     `json:"weight,omitempty" doc:"its share from now on"`
 	InFlight  *int64   `json:"inFlight,omitempty" doc:"requests under way"`
 	ErrorRate *float64 `json:"errorRate,omitempty" doc:"share of failures, from 0 to 1"`
+	Unready   *bool    `json:"unready,omitempty" doc:"true: it must get no requests, but keeps its route; false ends that"`
 }
 
 // maxWeight is the limit in spec.Instance.
@@ -187,7 +190,11 @@ func (l *Lease) Beat(h Heartbeat) (string, error) {
 	if l.ended {
 		return "", &NoLeaseError{"the lease has ended"}
 	}
-	said, weight, taken := l.reported, l.announcement.Instance.Weight, l.current
+	instance := l.announcement.Instance
+	said, taken := l.reported, l.current
+	if h.Unready != nil {
+		l.announcement.Instance.Unready = *h.Unready
+	}
 	if h.Weight != nil {
 		l.announcement.Instance.Weight = h.Weight
 	}
@@ -195,7 +202,8 @@ func (l *Lease) Beat(h Heartbeat) (string, error) {
 		l.reported = *h.Status
 	}
 	if err := l.setStatus(l.reported, "reported by its client"); err != nil {
-		l.reported, l.announcement.Instance.Weight, l.current = said, weight, taken
+		l.announcement.Instance = instance
+		l.reported, l.current = said, taken
 		return "", err
 	}
 	if h.InFlight != nil {

@@ -106,8 +106,11 @@ func New(o Options) *Leases {
 	return l
 }
 
-// Run notifies the leases of how many gateways serve them, until Close.
+// Run notifies the leases of how many gateways serve them and of their conflicts, until Close.
 func (l *Leases) Run() error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { l.watchConflicts(l.ctx) })
 	l.receipts.run(l.ctx)
 	return nil
 }

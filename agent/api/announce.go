@@ -40,7 +40,7 @@ func leaseOperations(a *API) []operation.Operation {
 			Summary: "Announce an instance for as long as the connection is open",
 			Text: "The body is an instance with its routeId, and optionally its instanceId. The response stays open: its connection is the lease, and " +
 				"when it closes for any reason, the instance is withdrawn everywhere immediately. Each line of it is an event, and clients ignore " +
-				"events that they don't know: accepted (Accepted) first, then applied (AppliedEvent), status (StatusChange), " +
+				"events that they don't know: accepted (Accepted) first, then applied (AppliedEvent), status (StatusChange), conflict (Conflict), " +
 				"draining (Draining) and drained (Drained) as they happen, alive (Alive) after 10 s without another event, and one of superseded, " +
 				"withdrawn, restarting and disconnected (Ended) last. An instance with a tunnel also gets dial (Dial), and alive after 2 s. " +
 				"gateway/config/announce decides by the bearer token in Authorization what may be announced.",

@@ -11,6 +11,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -247,6 +248,24 @@ func TestWhoMayAnnounceASocket(t *testing.T) {
 	}
 }
 
+func TestUnreadyInstanceIsAcceptedBesideOlderNodes(t *testing.T) {
+	old := startNode(t, func(s *setup) {
+		s.Readable = func(_ string, parts ...spec.Newer) error {
+			for _, part := range parts {
+				if part.Level > 4 {
+					return needsUpgrade
+				}
+			}
+			return nil
+		}
+	})
+	r := old.socket.open("POST", "/v1/announce", `{"routeId":"shop","hosts":["shop.test"],"path":"/","address":"http://127.0.0.1:1","unready":true}`)
+	defer r.Body.Close()
+	if r.StatusCode != 200 {
+		t.Errorf("got %d, want 200", r.StatusCode)
+	}
+}
+
 func TestAnnouncedHostsNeedFeatureLevel2(t *testing.T) {
 	old := startNode(t, func(s *setup) {
 		s.Readable = func(_ string, parts ...spec.Newer) error {
@@ -259,5 +278,22 @@ func TestAnnouncedHostsNeedFeatureLevel2(t *testing.T) {
 	r := old.socket.open("POST", "/v1/announce", `{"routeId":"shop","hosts":["shop.test"],"path":"/","address":"http://10.0.0.5:80"}`)
 	if r.Body.Close(); r.StatusCode != 409 {
 		t.Errorf("got %d, want 409", r.StatusCode)
+	}
+}
+
+func TestTokenSeesOnlyItsServices(t *testing.T) {
+	n := startNode(t)
+	for _, id := range []string{"ours", "theirs"} {
+		r := n.socket.open("POST", "/v1/announce", `{"routeId":"`+id+`","instanceId":"a","path":"/`+id+`","address":"http://127.0.0.1:1","unready":true}`)
+		defer r.Body.Close()
+	}
+	testutil.Eventually(t, "both services are listed", func() bool {
+		return len(want[api.Status](t, n.socket.do("GET", "/v1/status", ""), 200).Services) == 2
+	})
+	token := n.token(`{"name":"team","role":"read","prefixes":["gateway/routes/ours"]}`)
+	remote := n.serve(api.Remote, "tcp", "127.0.0.1:0")
+	status := want[api.Status](t, remote.do("GET", "/v1/status", "", token), 200)
+	if len(status.Services) != 1 || status.Services[0].ID != "ours" {
+		t.Errorf("the status has %+v, want only ours", status.Services)
 	}
 }

@@ -227,6 +227,7 @@ func documentTypes(ops []operation.Operation) []reflect.Type {
 		announcing.Accepted{},
 		announcing.Applied{},
 		announcing.StatusChange{},
+		announcing.Conflict{},
 		announcing.Draining{},
 		announcing.Drained{},
 		announcing.Ended{},

@@ -35,3 +35,40 @@ func TestAnnounceDocker(t *testing.T) {
 	}
 	testutil.Eventually(t, "the container is gone", func() bool { return len(p.listed()) == 0 })
 }
+
+func TestStatesOfAContainer(t *testing.T) {
+	t.Parallel()
+	p := startAgent(t, t.TempDir())
+	engine := dockertest.Start(t)
+	engine.Run(dockertest.Container{
+		ID: "a", Name: "shop", Health: "healthy", Labels: map[string]string{"grapevine.path": "/shop/{**rest}"},
+		Ports: map[string][]string{"8080/tcp": {strings.TrimPrefix(testutil.RefusingURL(), "http://")}},
+	})
+	startWrapped(t, []string{"DOCKER_HOST=" + engine.Host()}, "--addr", "unix://"+p.socket, "--docker")
+	const list, serving = "/v1/instances", `"state":"serving"`
+	p.awaitText(list, serving)
+	p.cli("instances", "weight", "shop/a", "7")
+	engine.SetHealth("a", "unhealthy")
+	p.awaitText(list, `"state":"unhealthy"`, `"state":"down"`, `"use":"no"`)
+	p.cli("instances", "drain", "shop/a")
+	engine.SetHealth("a", "healthy")
+	p.awaitText(list, `"serves":true`, `"state":"draining"`, `"weight":7`)
+
+	engine.Die("a")
+	p.awaitText(list, `"instances":[]`)
+	engine.Restart("a")
+	p.awaitText(list, serving, `"weight":1`)
+
+	engine.Die("a")
+	p.awaitText("/v1/stats?attention=1", `"critical","title":"Service shop is down"`)
+	_, status, _ := p.cli("status")
+	testutil.Contains(t, status, "shop is down: its last instance is gone")
+	_, _, messages := p.cli("instances", "list")
+	testutil.Contains(t, messages, "service shop is down")
+
+	engine.Restart("a")
+	p.awaitText(list, serving)
+	engine.Kill("a", 15)
+	engine.Remove("a")
+	p.awaitText(list, `"instances":[]`, `"state":"stopped"`)
+}

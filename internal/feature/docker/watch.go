@@ -63,6 +63,7 @@ type tracked struct {
 	shares  bool          // it runs in the network of another container
 	owner   string        // the id of that container, if it runs
 	live    *announcement // the latest announcement; nil: none yet
+	last    *container    // as it was last inspected
 }
 
 // Run announces the labelled containers until ctx ends. Then it drains and withdraws them. If the Engine or the agent
@@ -248,6 +249,7 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 	t := w.containers[id]
 	if errors.Is(err, errNoContainer) {
 		if t != nil {
+			t.noteSignal(e)
 			t.gone()
 			delete(w.containers, id)
 		}
@@ -261,12 +263,12 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 		w.containers[id] = t
 	}
 	t.log = w.log.With("container", c.Name[min(len(c.Name), 1):])
-	switch {
-	case e.Action == "kill" && c.stops(e.Actor.Attributes["signal"]) && !e.precedes(c):
-		t.stopped = c.State.StartedAt
-	case e.Action == "start": // the order of events holds even if the clock was set back
-		t.stopped = ""
+	restarted := t.last != nil && t.last.State.StartedAt != c.State.StartedAt
+	if restarted && !c.isHealthy() { // the new run has not been healthy, so it must not keep the lease
+		t.gone()
 	}
+	t.last = c
+	t.noteSignal(e)
 	t.shares, t.owner = false, ""
 	if c.State.Status != "running" && c.State.Status != "paused" {
 		t.gone()
@@ -281,12 +283,27 @@ func (w *watcher) apply(ctx context.Context, id string, e event) error {
 	}
 	config, err := describe(c, w.host, w.Network)
 	t.report(err)
-	if err != nil || config.disabled || c.State.Status == "paused" || !c.isHealthy() || t.stopped == c.State.StartedAt {
+	if err != nil || config.disabled || c.State.Status == "paused" || t.stopped == c.State.StartedAt {
 		t.drain()
 		return nil
 	}
-	w.announce(t, config)
+	if c.isHealthy() {
+		w.announce(t, config)
+	}
+	if t.live != nil {
+		t.live.setHealth(c.isHealthy())
+	}
 	return nil
+}
+
+// noteSignal records whether the container has been told to stop.
+func (t *tracked) noteSignal(e event) {
+	switch {
+	case e.Action == "kill" && t.last.stops(e.Actor.Attributes["signal"]) && !e.precedes(t.last):
+		t.stopped = t.last.State.StartedAt
+	case e.Action == "start": // the order of events holds even if the clock was set back
+		t.stopped = ""
+	}
 }
 
 // isHealthy reports whether the container is healthy or has no health check.
@@ -326,8 +343,13 @@ func (t *tracked) drain() {
 	}
 }
 
-// gone withdraws a container that has stopped.
+// gone withdraws a container that has stopped. After a stop signal, it is drained first, however quickly it has exited:
+// gateways regard a service that ends without a drain as down.
 func (t *tracked) gone() {
+	if t.stopped == t.last.State.StartedAt {
+		t.drain()
+		return
+	}
 	if t.live != nil && t.live.isKept() {
 		t.log.Info("withdrawn, because the container has stopped", "route", t.live.config.Route)
 	}

@@ -145,6 +145,7 @@ func TestContainersAreAnnouncedWhileTheyRun(t *testing.T) {
 	}
 }
 
+// Like an agent of an earlier release, that of announcetest rejects unready instances.
 func TestOnlyHealthyContainersAreAnnounced(t *testing.T) {
 	t.Parallel()
 	h := start(t)

@@ -95,3 +95,13 @@ routes: {r: {path: /r, respond: {}, forwardAuth: {cluster: auth}}}`)
 		}
 	}
 }
+
+func TestConflictQuotesNoConfiguredValue(t *testing.T) {
+	f := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, ""))
+	f.Announce("shop/1", "/shop", gatewaytest.Backend(t, "shop"))
+	f.Put("gateway/routes/shop", `{"path":"/shop","cluster":"shop","timeout":"private"}`)
+	unused, _, _ := f.Gateway.Conflicts()
+	if why := unused["gateway/instances/shop/1"]; why == "" || strings.Contains(why, "private") {
+		t.Errorf("got %q, want a reason without the value", why)
+	}
+}

@@ -1,0 +1,106 @@
+package announcing
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"grapevine/internal/base/sleep"
+	"grapevine/kv"
+)
+
+const (
+	// conflictInterval is the minimum time between two searches for conflicts, each of which reads all instances.
+	conflictInterval = time.Second
+	// conflictDelay is how long a change must last. During a restart, the old and the new instance overlap briefly.
+	conflictDelay = 2 * time.Second
+)
+
+// conflictFinder is a Gateway that knows which instances lose their requests to others, and why.
+type conflictFinder interface {
+	Conflicts() (unused, displacing map[kv.Key]string, changed <-chan struct{})
+}
+
+// duplicateFinder is a Store that knows the keys that several nodes announce.
+type duplicateFinder interface {
+	Duplicates(prefix string) map[kv.Key]kv.OwnerID
+}
+
+// conflictState is a lease's part in watchConflicts. The zero Conflict means none.
+type conflictState struct {
+	told, seen Conflict
+	since      time.Time // of seen
+}
+
+// watchConflicts tells the leases about their conflicts until ctx is done.
+func (l *Leases) watchConflicts(ctx context.Context) {
+	for sleep.For(ctx, conflictInterval) {
+		announced := l.receipts.wanted.Next()
+		var owners, table <-chan struct{}
+		if l.Len() > 0 {
+			var conflicts map[kv.Key]Conflict
+			owners = l.o.Store.OwnerChanged()
+			conflicts, table = l.findConflicts()
+			if pending := l.tellConflicts(conflicts); pending {
+				continue
+			}
+		}
+		select {
+		case <-announced:
+		case <-owners:
+		case <-table:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// findConflicts returns the worst conflict of each instance, and a channel that is closed when the gateway's table changes.
+func (l *Leases) findConflicts() (all map[kv.Key]Conflict, changed <-chan struct{}) {
+	var unused, displacing map[kv.Key]string
+	if g, ok := l.o.Gateway.(conflictFinder); ok {
+		unused, displacing, changed = g.Conflicts()
+	}
+	all = map[kv.Key]Conflict{}
+	for key, why := range displacing {
+		all[key] = Conflict{EventConflict, ConflictDisplacing, why}
+	}
+	for key, why := range unused {
+		all[key] = Conflict{EventConflict, ConflictUnused, why}
+	}
+	if store, ok := l.o.Store.(duplicateFinder); ok {
+		const why = "an instance with the same id is announced at another node, and only one of them is used; give each its own instance id"
+		for key, used := range store.Duplicates(prefix) {
+			if used != l.o.Node {
+				all[key] = Conflict{EventConflict, ConflictUnused, why}
+			} else if unused[key] == "" {
+				all[key] = Conflict{EventConflict, ConflictDisplacing, why}
+			}
+		}
+	}
+	return all, changed
+}
+
+// tellConflicts sends the changes that have lasted for conflictDelay, and reports whether there are others.
+func (l *Leases) tellConflicts(all map[kv.Key]Conflict) (pending bool) {
+	now := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key, lease := range l.byKey {
+		s, current := &lease.conflict, all[key]
+		if lease.draining != "" || lease.announcement.Instance.Unready { // it expects no requests
+			current = s.told
+		}
+		if current != s.seen {
+			s.seen, s.since = current, now
+		}
+		switch {
+		case current == s.told:
+		case now.Sub(s.since) < conflictDelay:
+			pending = true
+		default:
+			s.told = current
+			lease.out.put(cmp.Or(current, Conflict{Event: EventConflict, State: ConflictEnded}))
+		}
+	}
+	return pending
+}
