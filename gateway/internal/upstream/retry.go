@@ -239,7 +239,8 @@ func (t *attempting) retryTarget(err error) int {
 	last := t.tried[len(t.tried)-1]
 	if next < 0 {
 		t.tried = t.tried[:0]
-		if next = t.another([]int{last}, err); next < 0 {
+		next = t.another([]int{last}, err)
+		if next < 0 {
 			next = last
 		}
 	}
