@@ -56,7 +56,6 @@ func (g *Gateway) Instances() []InstanceStatus {
 			}
 			if m.Why != "" && uses[m.ID].Use == upstream.UseYes && unused+preceded == "" {
 				s.Serves, s.Use = true, upstream.UseYes
-				s.Why = "it stands in while no elected instance is usable; " + m.Why
 			}
 			s.Use = cmp.Or(s.Use, upstream.UseNo)
 			list = append(list, s)

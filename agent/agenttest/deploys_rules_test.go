@@ -80,8 +80,19 @@ func (d *deploys) loses(v *shopVersion, q shopRequest) bool {
 // check takes the answers and the winner of the election before an action.
 func (d *deploys) check(action string, before map[shopRequest]string, wasElected *shopVersion) {
 	elected := d.elected()
-	if d.maintained && elected != nil && (d.kept != nil || d.has((*shopInstance).isActive)) {
-		d.kept = elected
+	// Only a new definition may replace the one that a maintenance keeps.
+	isBeaten := d.kept != nil && d.beaten[elected]
+	if d.maintained && elected != nil && !isBeaten && (d.kept != nil || d.has((*shopInstance).isActive)) {
+		d.kept, d.beaten = elected, map[*shopVersion]bool{}
+		for _, i := range d.instances {
+			d.beaten[i.shopVersion] = d.beaten[i.shopVersion] || (!i.Unready && i.shopVersion != elected)
+		}
+	}
+	// A definition that wins against active instances is a deploy.
+	if isBeaten && d.has(func(i *shopInstance) bool { return i.isActive() && !d.beaten[i.shopVersion] }) {
+		d.beaten = nil
+		d.check(action, before, wasElected)
+		return
 	}
 	for q, got := range d.answers() {
 		fail := func(rule string) {
@@ -99,10 +110,10 @@ func (d *deploys) check(action string, before map[shopRequest]string, wasElected
 		if d.has(func(i *shopInstance) bool { return i.id == got && !d.mayServe(i, elected, q) }) {
 			fail("the instance must not get the request")
 		}
-		// A drain that changes the winner of the election is a deploy of other access rules.
-		isCause := (action == "drain" || (action == "maintenance" && d.maintained)) && elected == wasElected && elected != nil
+		// The hosts and paths that a new winner of the election lacks are no longer the service's.
+		isCause := (action == "drain" || (action == "maintenance" && d.maintained)) && elected.matches(q) && !d.loses(elected, q)
 		admitted := got == "site" || got == "file" || strings.Contains(got, "/")
-		if isCause && elected.RequireAuth && before[q] == refusedCaller && admitted {
+		if isCause && wasElected.matches(q) && wasElected.RequireAuth && before[q] == refusedCaller && admitted {
 			fail("a refused request must not be admitted")
 		}
 	}
@@ -122,7 +133,7 @@ func (d *deploys) mustServe(elected *shopVersion, q shopRequest) string {
 	switch {
 	case !d.has(able):
 		return ""
-	case elected.RequireAuth:
+	case elected.RequireAuth, d.has(func(i *shopInstance) bool { return i.RequireAuth && !i.Unready && i.Version > elected.Version }): // it drains
 		return refusedCaller
 	}
 	return "shop/"

@@ -82,8 +82,9 @@ type deploys struct {
 
 	instances  []*shopInstance
 	maintained bool
-	kept       *shopVersion // the definition that the maintenance must keep, if known
-	rival      string       // the instance of another service with the same path, or ""
+	kept       *shopVersion          // the definition that the maintenance must keep, if known
+	beaten     map[*shopVersion]bool // those that have lost against it
+	rival      string                // the instance of another service with the same path, or ""
 }
 
 func drawn[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values))] }

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/mod/semver"
-
 	"grapevine/gateway/endpoints"
 	"grapevine/gateway/spec"
 )
@@ -93,7 +91,7 @@ func (p *planner) validateFleet(key string) *Verdict {
 	}
 	v := &Verdict{Fleet: f}
 	if len(sound) > 0 {
-		f.settle(elect(preferTrusted(sound)))
+		p.holdElection(f, preferTrusted(sound))
 	}
 	due, known := p.decideState(f)
 	p.noteDue(key, due)
@@ -115,10 +113,12 @@ func (p *planner) newerClaim(i *Instance) string {
 	return ""
 }
 
+const standsIn = "; it stands in whenever no elected instance is usable"
+
 // settle adopts the route that leader announces. Its destinations are the instances that agree with leader on
 // hosts, path, prefix and access.
-func (f *Fleet) settle(leader *Instance) {
-	f.route = leader.route()
+func (f *Fleet) settle(leader *Instance, route *spec.Route) {
+	f.route = route
 	f.elected = &definition{route: f.route}
 	f.sum = digestOf("fleet %s", spec.Encode(f.route))
 	f.destinations = make([]Destination, 0, len(f.Members))
@@ -134,6 +134,7 @@ func (f *Fleet) settle(leader *Instance) {
 			d.Standby, d.Priority = f.standbyFor(m.Instance, leader), 1
 			if d.Standby != nil {
 				f.reserve = append(f.reserve, d)
+				m.Why += standsIn
 			}
 			continue
 		}
@@ -193,60 +194,6 @@ func (i *Instance) definition() string {
 	}
 	return strings.Join(words, " ")
 }
-
-type definitionGroup struct {
-	leader    *Instance // the instance with the lowest id
-	newest    *Instance // an instance with the highest version
-	size      int
-	lastStart time.Time
-}
-
-// elect returns the instance whose definition of the route is used. Instances with equal definitions form a
-// group, and the best group wins. These criteria are compared in order: the group has an instance that is not
-// draining; the highest version; the number of instances; the latest start of an instance; the lowest id. All
-// nodes elect the same instance.
-func elect(sound []*Instance) *Instance {
-	groups := map[routeDigest]*definitionGroup{}
-	candidates := map[routeDigest]bool{} // the groups with an instance that is not draining
-	var f *definitionGroup
-	for _, i := range sound { // sorted by id
-		if f == nil || f.leader.defines != i.defines { // usually all agree
-			f = groups[i.defines]
-		}
-		if f == nil {
-			f = &definitionGroup{leader: i, newest: i}
-			groups[i.defines] = f
-		}
-		f.size++
-		if !i.Draining() {
-			candidates[i.defines] = true
-		}
-		if i.Spec.Version != f.newest.Spec.Version && semver.Compare(versionOf(i), versionOf(f.newest)) > 0 {
-			f.newest = i
-		}
-		if i.Spec.StartedAt.After(f.lastStart) {
-			f.lastStart = i.Spec.StartedAt.Time
-		}
-	}
-	var best *definitionGroup
-	for defines, f := range groups {
-		eligible := candidates[defines] || len(candidates) == 0
-		if eligible && (best == nil || f.before(best)) {
-			best = f
-		}
-	}
-	return best.leader
-}
-
-func (f *definitionGroup) before(other *definitionGroup) bool {
-	return cmp.Or(
-		semver.Compare(versionOf(other.newest), versionOf(f.newest)), cmp.Compare(other.size, f.size), other.lastStart.Compare(f.lastStart),
-		cmp.Compare(f.leader.ID, other.leader.ID),
-	) < 0
-}
-
-// versionOf returns the version for package semver, which sorts invalid versions before all valid ones.
-func versionOf(i *Instance) string { return "v" + strings.TrimPrefix(i.Spec.Version, "v") }
 
 // notice describes members that don't serve, or returns nil if all do. It names at most three.
 func (f *Fleet) notice(key string) *spec.Fault {

@@ -34,15 +34,11 @@ func (p *planner) validateMaintenance(key string) *Verdict {
 // maintenanceEnd reports whether a cluster, or with "" the whole gateway, is under maintenance. end is the next time at which
 // that may change, by this node's clock, or zero.
 func (p *planner) maintenanceEnd(cluster string) (end time.Time, on bool) {
-	windows := []*spec.Maintenance{p.LocalMaintenance[cluster]}
-	if v := p.verdictEdit.Get(strings.TrimSuffix(MaintenanceKey+"/"+cluster, "/")); v != nil && v.Good != nil {
-		windows = append(windows, v.Good.Value.(*spec.Maintenance))
-	}
 	now := p.now
 	if p.Now != nil {
 		now = p.Now()
 	}
-	for _, m := range windows {
+	for _, m := range p.windowsOf(cluster) {
 		switch {
 		case m == nil || !m.Enabled:
 		case m.Until.IsZero():
@@ -53,4 +49,13 @@ func (p *planner) maintenanceEnd(cluster string) (end time.Time, on bool) {
 		}
 	}
 	return end, on
+}
+
+// windowsOf returns the local and the shared maintenance of a cluster. The first may be nil.
+func (p *planner) windowsOf(cluster string) []*spec.Maintenance {
+	windows := []*spec.Maintenance{p.LocalMaintenance[cluster]}
+	if v := p.verdictEdit.Get(strings.TrimSuffix(MaintenanceKey+"/"+cluster, "/")); v != nil && v.Good != nil {
+		windows = append(windows, v.Good.Value.(*spec.Maintenance))
+	}
+	return windows
 }

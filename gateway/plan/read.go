@@ -59,7 +59,7 @@ func (p *planner) read(previous *Plan) (stale []string) {
 				stale = append(stale, p.inactiveServices(MaintainedCluster(string(key)))...)
 			}
 		case strings.HasPrefix(string(key), ServicePrefix):
-			stale = append(stale, p.inactiveServices(IDOf(string(key)))...)
+			stale = append(stale, InstancePrefix+IDOf(string(key)))
 		case IsInstance(key):
 			instances = append(instances, key)
 		case endpoints.RouteOf(key) != "":

@@ -17,12 +17,14 @@ const ServicePrefix = "cluster/services/"
 type definition struct {
 	route     *spec.Route
 	protected []string // the digests of their lists of endpoints that require tokens
+	beaten    []string // the shapes of the instances that have lost against them
 }
 
 // serviceRecord is a definition for nodes that start while the service has no instances.
 type serviceRecord struct {
 	Route      json.RawMessage `json:"route"`
 	Protected  []string        `json:"protected,omitempty"`
+	Beaten     []string        `json:"beaten,omitempty"`
 	Maintained bool            `json:"maintained,omitempty"` // a maintenance keeps its route
 	Referenced bool            `json:"referenced,omitempty"` // a configured key keeps its cluster
 	Down       bool            `json:"down,omitempty"`
@@ -43,7 +45,7 @@ func (p *planner) recordOf(id string) (r serviceRecord) {
 	if len(route.Faults) > 0 {
 		return serviceRecord{}
 	}
-	r.definition = &definition{route.Value.(*spec.Route), r.Protected}
+	r.definition = &definition{route.Value.(*spec.Route), r.Protected, r.Beaten}
 	return r
 }
 
@@ -63,7 +65,8 @@ func (p *Plan) ServiceRecords(maintained []string) map[string][]byte {
 			Down:       f.state == ServiceDown,
 		}
 		if r.Maintained || r.Referenced {
-			r.Route, r.Protected = spec.Encode(f.elected.route), f.elected.protected
+			r.Route = spec.Encode(f.elected.route)
+			r.Protected, r.Beaten = f.elected.protected, f.elected.beaten
 			records[f.ID], _ = json.Marshal(r) // it has only valid JSON and plain values
 		}
 	}

@@ -1,0 +1,139 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/mod/semver"
+
+	"grapevine/gateway/spec"
+)
+
+// holdElection settles a fleet with the definition of one of the candidates, unless a maintenance keeps an earlier one.
+func (p *planner) holdElection(f *Fleet, candidates []*Instance) {
+	winner := elect(candidates)
+	kept := p.keptAgainst(f.ID, winner)
+	if kept != nil {
+		rest := slices.DeleteFunc(slices.Clone(candidates), kept.hasBeaten)
+		if !slices.ContainsFunc(rest, func(i *Instance) bool { return !i.Draining() }) {
+			f.keepDefinition(kept, rest)
+			return
+		}
+	}
+	f.settle(winner, p.routeOfWinner(winner, candidates))
+	for _, i := range candidates {
+		if i.shape != winner.shape && !f.elected.hasBeaten(i) && len(f.elected.beaten) < maxStandbys {
+			f.elected.beaten = append(f.elected.beaten, i.shape.Value())
+		}
+	}
+}
+
+func (d *definition) hasBeaten(i *Instance) bool {
+	return d != nil && slices.Contains(d.beaten, i.shape.Value())
+}
+
+// keptAgainst returns the definition that a maintenance keeps although an earlier loser would win now, or nil. A maintenance that
+// allows some clients keeps none, because they must be served.
+func (p *planner) keptAgainst(id string, winner *Instance) *definition {
+	allows := func(m *spec.Maintenance) bool { return m != nil && len(m.Allow) > 0 }
+	if _, on := p.maintenanceEnd(id); !on || slices.ContainsFunc(p.windowsOf(id), allows) {
+		return nil
+	}
+	if stored := p.recordOf(id); stored.Maintained && stored.definition.hasBeaten(winner) {
+		return stored.definition
+	}
+	if before := p.before.fleetOf(id); before != nil && before.elected.hasBeaten(winner) && !p.before.servesFromFile(id) {
+		return before.elected
+	}
+	return nil
+}
+
+// keepDefinition leaves only the draining instances of a kept definition as destinations.
+func (f *Fleet) keepDefinition(kept *definition, draining []*Instance) {
+	for i := range f.Members {
+		if m := &f.Members[i]; m.Why == "" && !slices.Contains(draining, m.Instance) {
+			m.Why = "the maintenance keeps the definition that was elected before"
+		}
+	}
+	f.elected = kept
+	if len(draining) > 0 {
+		leader := elect(draining)
+		f.settle(leader, leader.route())
+		f.elected.beaten = kept.beaten
+	}
+}
+
+// routeOfWinner returns the winner's route. If it has won only by a drain, it also requires the tokens that the draining instances do.
+func (p *planner) routeOfWinner(winner *Instance, candidates []*Instance) *spec.Route {
+	r := winner.route()
+	guards := func(i *Instance) bool { return i.Draining() && i.shape != winner.shape && requiresToken(i.route()) }
+	if p.Settings.Auth == nil || !slices.ContainsFunc(candidates, guards) {
+		return r
+	}
+	former := electWith(candidates, func(i *Instance) bool { return i.Draining() && !guards(i) })
+	if guards(former) {
+		r.RequireAuth, r.AllowAnonymous = true, false
+		if claims := slices.Concat(winner.Spec.Claims, former.Spec.Claims); len(claims) > 0 {
+			r.Auth = &spec.RouteAuth{Claims: claims}
+		}
+	}
+	return r
+}
+
+type definitionGroup struct {
+	leader    *Instance // the instance with the lowest id
+	newest    *Instance // an instance with the highest version
+	size      int
+	lastStart time.Time
+}
+
+// elect returns the instance whose definition of the route is used. Instances with equal definitions form a
+// group, and the best group wins. These criteria are compared in order: the group has an instance that is not
+// draining; the highest version; the number of instances; the latest start of an instance; the lowest id. All
+// nodes elect the same instance.
+func elect(sound []*Instance) *Instance { return electWith(sound, (*Instance).Draining) }
+
+func electWith(sound []*Instance, drains func(*Instance) bool) *Instance {
+	groups := map[routeDigest]*definitionGroup{}
+	candidates := map[routeDigest]bool{} // the groups with an instance that is not draining
+	var f *definitionGroup
+	for _, i := range sound { // sorted by id
+		if f == nil || f.leader.defines != i.defines { // usually all agree
+			f = groups[i.defines]
+		}
+		if f == nil {
+			f = &definitionGroup{leader: i, newest: i}
+			groups[i.defines] = f
+		}
+		f.size++
+		if !drains(i) {
+			candidates[i.defines] = true
+		}
+		if i.Spec.Version != f.newest.Spec.Version && semver.Compare(versionOf(i), versionOf(f.newest)) > 0 {
+			f.newest = i
+		}
+		if i.Spec.StartedAt.After(f.lastStart) {
+			f.lastStart = i.Spec.StartedAt.Time
+		}
+	}
+	var best *definitionGroup
+	for defines, f := range groups {
+		eligible := candidates[defines] || len(candidates) == 0
+		if eligible && (best == nil || f.before(best)) {
+			best = f
+		}
+	}
+	return best.leader
+}
+
+func (f *definitionGroup) before(other *definitionGroup) bool {
+	return cmp.Or(
+		semver.Compare(versionOf(other.newest), versionOf(f.newest)), cmp.Compare(other.size, f.size), other.lastStart.Compare(f.lastStart),
+		cmp.Compare(f.leader.ID, other.leader.ID),
+	) < 0
+}
+
+// versionOf returns the version for package semver, which sorts invalid versions before all valid ones.
+func versionOf(i *Instance) string { return "v" + strings.TrimPrefix(i.Spec.Version, "v") }
