@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/gateway/health"
+	"grapevine/gateway/internal/shortage"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/sleep"
@@ -153,7 +154,7 @@ func (g *Gateway) Answers(entry kv.Entry) bool {
 	defer cancel()
 	conn, err := g.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return false
+		return shortage.Is(err) // the instance was not asked
 	}
 	_ = conn.Close() // opening a connection is the whole check
 	return true

@@ -213,6 +213,7 @@ func (g *Gateway) ListenerServer(name spec.ListenerName) *http1.Server {
 		Handler: handler, Cooperative: len(g.middleware) == 0, Refuse: refuse, KeepAlive: g.KeepAlive, Limits: limits, Logger: g.logger,
 		ProxyProtocol: func(peer netip.Addr) bool { return g.proxyProtocolOn(name, peer) },
 		HTTP2:         &http2.Server{Handler: handler, Refuse: refuse, Limits: limits, KeepAlive: g.KeepAlive, Logger: g.logger},
+		Reserve:       &g.upstreams.Reserve,
 	}
 }
 

@@ -330,6 +330,7 @@ func (g *Gateway) Server() *http1.Server {
 		Handler: g, Cooperative: len(g.middleware) == 0, Refuse: g.Refuse, KeepAlive: g.KeepAlive, Limits: g.Limits,
 		ProxyProtocol: g.ProxyProtocol, HTTP2: g.HTTP2(), Logger: g.logger,
 		ProxyProtocolTLS: func(peer netip.Addr) bool { return g.proxyProtocolOn(spec.ListenerHTTPS, peer) },
+		Reserve:          &g.upstreams.Reserve,
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"fmt"
 	"net"
 	"net/http"
@@ -101,6 +102,42 @@ func TestDescriptorsRunOut(t *testing.T) {
 		t.Errorf("the log reports failed accepts %d times, want at most %d", n, most)
 	}
 	p.stop()
+}
+
+func TestIdleClientsGiveWayToDials(t *testing.T) {
+	t.Parallel()
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.(http.Flusher).Flush()
+		<-r.Context().Done()
+	}))
+	t.Cleanup(backend.Close)
+	dir := t.TempDir()
+	run := fmt.Sprintf("ulimit -n %d && exec %q run --data-dir %q --http 127.0.0.1:0 --admin 127.0.0.1:0", descriptorLimit, agentBinary(t), dir)
+	p := startCommand(t, dir, exec.Command("sh", "-c", run))
+	p.must("PUT", "/v1/kv/gateway/routes/held?wait=local", fmt.Sprintf(`{"path":"/held","backends":[%q]}`, backend.URL))
+	ask := func(conn net.Conn, rest string, want int) {
+		fmt.Fprint(conn, rest+" HTTP/1.1\r\nHost: a\r\n\r\n")
+		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil || response.StatusCode != want {
+			t.Fatalf("%s: got %v, %v; want %d", rest, response, err, want)
+		}
+	}
+	const waiting = 40 // these have sent nothing, so they don't count as idle
+	conns := make([]net.Conn, descriptorLimit)
+	for i := range conns {
+		conn, err := net.Dial("tcp", p.proxy)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conns[i] = conn
+		if i < len(conns)-waiting {
+			ask(conn, "HEAD /", 404)
+		}
+	}
+	for _, conn := range conns[len(conns)-waiting:] {
+		ask(conn, "GET /held", 200)
+	}
 }
 
 // descriptors returns the number of open files of the agent.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/gateway/internal/shortage"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/rawtarget"
 )
@@ -82,7 +83,7 @@ func (a *checker) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, a.check.Timeout)
 	defer cancel()
 	err := a.attempt(ctx)
-	if err != nil && ctx.Err() == context.DeadlineExceeded {
+	if err != nil && !shortage.Is(err) && ctx.Err() == context.DeadlineExceeded {
 		return fmt.Errorf("no answer within %v", a.check.Timeout)
 	}
 	return err

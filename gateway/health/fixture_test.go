@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,7 @@ import (
 type site struct {
 	// mu guards the fields below.
 	mu    sync.Mutex
-	mode  string // a status code, hang or refuse
+	mode  string // a status code, hang, refuse, or short for a node without descriptors
 	asked []time.Time
 	now   int // current number of checks
 	most  int
@@ -50,6 +51,9 @@ func (s *site) dial(ctx context.Context) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asked = append(s.asked, time.Now())
+	if s.mode == "short" {
+		return nil, syscall.EMFILE
+	}
 	if s.mode == "refuse" {
 		return nil, errors.New("connection refused")
 	}

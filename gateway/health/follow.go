@@ -137,11 +137,11 @@ func (m *Monitor) removedSubjects() []Subject {
 	return gone
 }
 
-// currentVerdict returns the verdict of a subscription's checks, or unknown if there is no result yet.
+// currentVerdict returns the verdict of a subscription's checks, or unknown if there is no current result.
 func (m *Monitor) currentVerdict(s *subscription) verdict {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !s.probe.answered {
+	if !s.probe.answered || s.probe.skipped.Load() {
 		return unknown
 	}
 	return s.probe.verdict

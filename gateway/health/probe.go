@@ -3,7 +3,10 @@ package health
 import (
 	"context"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
+
+	"grapevine/gateway/internal/shortage"
 )
 
 type verdict uint8
@@ -22,6 +25,7 @@ type probe struct {
 	checker *checker
 	turn    *turn
 	stop    context.CancelFunc
+	skipped atomic.Bool // this node could not make the last check, so other nodes must not rely on the verdict
 
 	// The monitor's mu guards the fields below.
 	subscribers []*subscription
@@ -63,6 +67,11 @@ func (p *probe) run(ctx context.Context) {
 		err := p.checkInTurn(ctx)
 		if ctx.Err() != nil {
 			return
+		}
+		p.skipped.Store(shortage.Is(err))
+		if p.skipped.Load() {
+			timer.Reset(min(p.check.Interval, connectEvery))
+			continue
 		}
 		streak = updateStreak(streak, err == nil)
 		p.count(streak, err)

@@ -560,3 +560,20 @@ func TestResultsOfRemovedChecksAreWithdrawn(t *testing.T) {
 		}
 	})
 }
+
+func TestShortageIsNoResult(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1, sharedChecks(1))
+		for _, step := range []struct {
+			mode string
+			want health.State
+		}{{"200", health.Healthy}, {"short", health.Healthy}, {"500", health.Unhealthy}, {"short", health.Unhealthy}} {
+			c.sites[0].is(step.mode)
+			<-time.After(time.Minute)
+			c.want(0, step.want)
+			if nodes := c.sharingNodes(0); (len(nodes) == 0) != (step.mode == "short") {
+				t.Errorf("%s: results are shared by %v", step.mode, nodes)
+			}
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"grapevine/gateway/internal/shortage"
 	"grapevine/internal/base/socket"
 )
 
@@ -56,8 +57,8 @@ func (s *Server) Serve(l net.Listener) error {
 			return err
 		}
 		closed := 0
-		if isShortage(err) {
-			closed = s.closeLongestIdle()
+		if shortage.Is(err) {
+			closed = s.freeDescriptors()
 		}
 		if pause == 0 && time.Since(logged) >= acceptQuiet {
 			logged = time.Now()
@@ -99,14 +100,9 @@ func (s *Server) stopDeferring() (latest time.Time) {
 // connection, or is a shortage that may end. Linux also returns network errors of the new connection, and
 // accept(2) lists the ones to retry.
 func canRetryAccept(err error) bool {
-	return isShortage(err) || isErrno(err,
+	return shortage.Is(err) || isErrno(err,
 		syscall.ECONNABORTED, syscall.EPERM, syscall.EINTR,
 		syscall.ENETDOWN, syscall.EPROTO, syscall.ENOPROTOOPT, syscall.EHOSTDOWN, socket.ErrNoNetwork, syscall.EHOSTUNREACH, syscall.EOPNOTSUPP, syscall.ENETUNREACH)
-}
-
-// isShortage reports whether the node has run out of descriptors or memory for a new connection.
-func isShortage(err error) bool {
-	return isErrno(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM)
 }
 
 func isErrno(err error, among ...syscall.Errno) bool {

@@ -1,6 +1,7 @@
 package http1
 
 import (
+	"net"
 	"time"
 
 	"grapevine/gateway/http1/epoll"
@@ -109,7 +110,10 @@ func (c *conn) isIdle() bool {
 }
 
 // closeIfIdle closes the connection if it is between two requests.
-func (c *conn) closeIfIdle() (closed bool) {
+func (c *conn) closeIfIdle() (closed bool) { return c.closeLayerIfIdle(c.conn) }
+
+// closeLayerIfIdle is closeIfIdle with the argument of closeWaiting.
+func (c *conn) closeLayerIfIdle(layer net.Conn) (closed bool) {
 	c.parkMu.Lock()
 	wasParked := c.state.CompareAndSwap(parked, leaving)
 	closed = wasParked || c.state.CompareAndSwap(parking, leaving) || c.state.CompareAndSwap(idle, leaving)
@@ -119,7 +123,7 @@ func (c *conn) closeIfIdle() (closed bool) {
 		defer c.s.remove(c)
 	}
 	if closed {
-		c.closeWaiting(c.conn)
+		c.closeWaiting(layer)
 	}
 	return closed
 }

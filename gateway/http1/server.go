@@ -73,6 +73,8 @@ type Server struct {
 	// The environment variable GRAPEVINE_HTTP1_LOOPS overrides this field: "off" disables the loops, and "always"
 	// uses them from the first request of each connection on, for tests.
 	Cooperative bool
+	// Reserve may close the server's idle connections. If it is nil, they only give way to this server's new clients.
+	Reserve Reserve
 	// Logger logs panics and failing accepts. If it is nil, nothing is logged.
 	Logger *slog.Logger
 

@@ -3,7 +3,24 @@ package http1
 import (
 	"cmp"
 	"slices"
+
+	"grapevine/internal/base/socket"
 )
+
+// Reserve collects the idle connections of several servers, which give way when the process has no free descriptor.
+type Reserve interface {
+	// Offer adds a function that closes some idle connections, and returns their number.
+	Offer(closeIdle func() int) (withdraw func())
+	// Free calls these functions.
+	Free() (closed int)
+}
+
+func (s *Server) freeDescriptors() (closed int) {
+	if s.Reserve != nil {
+		return s.Reserve.Free()
+	}
+	return s.closeLongestIdle()
+}
 
 // minClosed is the minimum number of connections that closeLongestIdle closes. If fewer connections are idle, it
 // closes them all. It closes several connections at once, because serving a new client can need more than one file
@@ -25,7 +42,7 @@ func (s *Server) closeLongestIdle() (closed int) {
 	}
 	slices.SortFunc(idles, func(a, b waiting) int { return cmp.Compare(a.due, b.due) })
 	for _, w := range idles[:min(len(idles), max(minClosed, len(idles)/16))] {
-		if w.c.closeIfIdle() {
+		if w.c.closeLayerIfIdle(socket.Innermost(w.c.conn)) { // TLS could wait for the client, in order to send an alert
 			closed++
 		}
 	}

@@ -32,6 +32,10 @@ func (s *Server) sweepAll(stop, before <-chan struct{}, ended chan<- struct{}) {
 	if before != nil {
 		<-before
 	}
+	if s.Reserve != nil {
+		withdraw := s.Reserve.Offer(s.closeLongestIdle)
+		defer withdraw()
+	}
 	ticker := time.NewTicker(sweepEvery)
 	defer ticker.Stop()
 	var parker parker

@@ -15,6 +15,7 @@ type timeouts struct {
 	idleDue   int64 // for the next request to arrive
 	leaveDue  int64 // for the answer to the PING after the first GOAWAY
 	lingerDue int64 // for the client to close the connection, see hangUp
+	givesWay  bool  // lingerDue is short, because another connection needs the descriptor
 }
 
 // set stores a deadline of the connection or of a stream in *due. after is the time from now to the deadline. c.mu is

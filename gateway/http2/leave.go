@@ -97,7 +97,11 @@ func (c *conn) hangUp() {
 		c.die()
 		return
 	}
-	c.set(&c.lingerDue, lingerFor)
+	linger := lingerFor
+	if c.givesWay {
+		linger = 0 // expire still waits for bytes that are on their way
+	}
+	c.set(&c.lingerDue, linger)
 	c.delivery = delivery{acknowledged: socket.StatsOfConn(c.conn).Acknowledged, advancedAt: c.quietAt}
 	c.writing = true
 	c.mu.Unlock()
@@ -143,6 +147,7 @@ func (c *conn) closeIfIdle() bool {
 	if c.streams.count > 0 || c.leaving >= finishing || c.dead {
 		return false
 	}
+	c.givesWay = true
 	c.leaveNow()
 	c.startWriter()
 	return true

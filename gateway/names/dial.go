@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"grapevine/gateway/internal/shortage"
 )
 
 // attemptDelay is how long to wait for one address before the next one is tried in parallel (RFC 8305 §5).
@@ -21,6 +23,9 @@ func (n *Name) Dial(ctx context.Context) (net.Conn, error) {
 	conn, err := n.dialAny(ctx, addresses)
 	if err == nil {
 		return conn, nil
+	}
+	if shortage.Is(err) {
+		return nil, err
 	}
 	if others := n.renew(ctx, addresses); len(others) > 0 {
 		return n.dialAny(ctx, others)
@@ -78,6 +83,10 @@ func (n *Name) race(ctx context.Context, addresses []netip.Addr) (net.Conn, erro
 				discard(ends, begun-ended)
 				n.recordResult(addresses, end.index)
 				return end.conn, nil
+			}
+			if shortage.Is(end.err) { // this address may work
+				first = end.err
+				continue
 			}
 			if first == nil {
 				first = end.err

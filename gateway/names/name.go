@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"grapevine/gateway/internal/shortage"
 )
 
 // Resolver looks up the addresses of a host. ttl is how long they are valid, or 0 if that is unknown.
@@ -216,6 +218,9 @@ func (n *Name) store(addresses []netip.Addr, ttl time.Duration, err error) (chan
 	n.absent = absent
 	n.report(err)
 	n.until = time.Now().Add(age)
+	if shortage.Is(err) { // no server was asked, so the next dial may try again
+		n.until = time.Now().Add(-time.Nanosecond)
+	}
 	if n.timer != nil {
 		n.timer.Stop()
 	}

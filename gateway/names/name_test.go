@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -164,4 +165,15 @@ func TestLookupErrors(t *testing.T) {
 	if _, err := n.Dial(t.Context()); err == nil || err.Error() != "lookup svc.example: no address" {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestShortageIsNotCached(t *testing.T) {
+	z := &zone{}
+	z.set(0, syscall.EMFILE)
+	n, p := named(t, z, listening(t, "127.0.0.1"))
+	if _, err := n.Dial(t.Context()); err != syscall.EMFILE {
+		t.Fatalf("got %v, want EMFILE", err)
+	}
+	z.set(0, nil, "127.0.0.1")
+	p.dial(t, n)
 }

@@ -2,13 +2,17 @@ package names
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/dns/dnsmessage"
+
+	"grapevine/gateway/internal/shortage"
 )
 
 // System looks up names as configured on the host: with its hosts file and its DNS servers.
@@ -17,6 +21,9 @@ type System struct{}
 // Lookup uses Go's own resolver, because its connections can be intercepted: the TTL is in the DNS responses,
 // and no system interface provides it.
 func (System) Lookup(ctx context.Context, host string) ([]netip.Addr, time.Duration, error) {
+	if err := shortage.Check(); err != nil { // the resolver would silently do without its configuration files
+		return nil, 0, fmt.Errorf("lookup %s: %w", host, err)
+	}
 	return lookUp(ctx, host, (&net.Dialer{}).DialContext)
 }
 
@@ -32,6 +39,9 @@ func lookUp(ctx context.Context, host string, dial dialFunc) ([]netip.Addr, time
 		resolver.StrictErrors = true
 		addresses, err = resolver.LookupNetIP(ctx, "ip", host)
 	}
+	if short := heard.shortage.Load(); short != nil { // also after a success, which may lack one family
+		return nil, 0, fmt.Errorf("lookup %s: %w", host, *short)
+	}
 	for i := range addresses {
 		addresses[i] = addresses[i].Unmap()
 	}
@@ -43,6 +53,7 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // ttlRecorder records the lowest TTL in the intercepted responses.
 type ttlRecorder struct {
 	dialServer dialFunc
+	shortage   atomic.Pointer[error] // of a dial; the resolver keeps only its text
 
 	// mu guards the fields below, because A and AAAA records are queried concurrently.
 	mu      sync.Mutex
@@ -63,6 +74,9 @@ func (l *ttlRecorder) ttl() time.Duration {
 // TCP, and its TTL is unknown.
 func (l *ttlRecorder) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := l.dialServer(ctx, network, address)
+	if shortage.Is(err) {
+		l.shortage.Store(&err)
+	}
 	if udp, is := conn.(*net.UDPConn); is && err == nil && strings.HasPrefix(network, "udp") {
 		return &recordingConn{udp, l}, nil
 	}

@@ -2,7 +2,9 @@ package names
 
 import (
 	"context"
+	"errors"
 	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -145,4 +147,11 @@ func FuzzRecordTTL(f *testing.F) {
 			t.Errorf("TTL %v", l.ttl())
 		}
 	})
+}
+
+func TestLookupReportsShortage(t *testing.T) {
+	_, _, err := lookUp(t.Context(), "svc.example", func(context.Context, string, string) (net.Conn, error) { return nil, syscall.EMFILE })
+	if !errors.Is(err, syscall.EMFILE) {
+		t.Errorf("got %v, want EMFILE", err)
+	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/shortage"
 )
 
 // LastFailure describes the last attempt at an address that received no response.
@@ -44,13 +45,14 @@ func hashOf(r *exchange.Request) uint64 {
 	return maphash.String(seed, r.Method) ^ maphash.Bytes(seed, path)
 }
 
-// sent records the result of a request. Failures that the client has caused are ignored.
+// sent records the result of a request. Failures that the client or a shortage has caused are ignored.
 func (a *attempts) sent(r *exchange.Request, timeout time.Duration, err error) {
 	switch {
 	case err == nil:
 		if a.inARow.Load() != 0 {
 			a.inARow.Store(0)
 		}
+	case isOwnShortage(err):
 	case isDestinationFailure(err) || failure.PhaseOf(err) == exchange.PhaseConnect && !errors.Is(err, errDeadline):
 		a.failed(&failedAttempt{time.Now(), err, timeout, hashOf(r)})
 	}
@@ -61,7 +63,7 @@ func (a *attempts) dialed(err error) {
 	switch last := a.last.Load(); {
 	case err == nil && last != nil && last.unconnected():
 		a.inARow.Store(0)
-	case err == nil, errors.Is(err, context.Canceled):
+	case err == nil, errors.Is(err, context.Canceled), shortage.Is(err):
 	case errors.Is(err, context.DeadlineExceeded):
 		a.failed(&failedAttempt{at: time.Now(), err: &exchange.AttemptError{Phase: exchange.PhaseConnect, Err: exchange.ErrTimeout}})
 	default:

@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"errors"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/failure"
+	"grapevine/gateway/internal/shortage"
 	"grapevine/gateway/internal/spans"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/tlsclient"
@@ -154,14 +154,11 @@ func isDestinationFailure(err error) bool {
 	case exchange.PhaseRequestBody, exchange.PhaseClientGone, exchange.PhaseRecalled:
 		return false
 	case exchange.PhaseConnect:
-		return !errors.Is(err, tunneled.ErrDisconnected) && !slices.ContainsFunc(shortages, func(shortage error) bool { return errors.Is(err, shortage) })
+		return !errors.Is(err, tunneled.ErrDisconnected) && !shortage.Is(err) && !errors.Is(err, syscall.EADDRNOTAVAIL)
 	default:
 		return !errors.Is(err, errDeadline)
 	}
 }
-
-// shortages are errors of this node that another cluster may have caused.
-var shortages = []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EADDRNOTAVAIL}
 
 // enter counts a new request to the destination. If enter returns nil, the method end must be called after the
 // request. enter returns errFull if the destination already has limit requests from this cluster, and errShut if the

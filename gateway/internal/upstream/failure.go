@@ -43,6 +43,8 @@ func failAttempt(x *exchange.Exchange, err error) {
 		x.Fail(errcode.ConnectTimeout.Problem("The service could not be reached in time."))
 	case phase == exchange.PhaseConnect && errors.Is(err, tunneled.ErrDisconnected):
 		failure.Unavailable(x, errcode.TunnelDisconnected, "The service has lost its tunnel and has not connected again.")
+	case isOwnShortage(err):
+		failure.Unavailable(x, errcode.NoHealthyDestination, "The gateway has no resources for another connection to the service.")
 	case phase == exchange.PhaseConnect:
 		failure.Unavailable(x, errcode.NoHealthyDestination, "The service could not be reached.")
 	default:

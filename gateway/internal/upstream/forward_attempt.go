@@ -29,9 +29,6 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 		c.vacate(x)
 		return errMaintenance
 	}
-	if t.blamed == nil {
-		t.blamed = d
-	}
 	trial = trial || d.health.OnTrial() // in a panic, or as the last resort
 	x.Attempts++
 	if x.OnAttempt != nil {
@@ -58,9 +55,12 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 	x.Upstream += took
 	x.Slow = took > time.Second && took > b.Timeout/15
 	if err != nil {
-		err = atDeadline(x, err)
+		err = client.afterShortage(atDeadline(x, err), start)
 	} else if x.Request.IsGRPC() {
 		x.Response.RecordGRPCStatus()
+	}
+	if t.blamed == nil && (err == nil || !isOwnShortage(err)) {
+		t.blamed = d
 	}
 	d.answered(x, err, took, trial)
 	client.attempts.sent(&x.Request, b.Timeout, err)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"sync"
+	"sync/atomic"
 
 	"grapevine/gateway/health"
 	"grapevine/gateway/http1"
@@ -26,6 +27,7 @@ type poolClient struct {
 	name     *names.Name // nil if the host is an IP address
 	refused  refused     // invalid responses
 	attempts attempts
+	shortAt  atomic.Int64 // when a dial last lacked a descriptor, in nanoseconds since epoch
 	// certificates records the rejected certificates. It is nil without TLS.
 	certificates *rejectedCertificates
 
@@ -38,10 +40,10 @@ func (e *Registry) newPoolClient(key poolKey, settings *tlsclient.Settings) *poo
 	origin := key.origin()
 	p := &poolClient{http2: key.options.Value().http2}
 	if instance, ok := key.address.Tunnel(); ok {
-		p.useTunnel(e.o.Tunnels, instance)
+		p.useTunnel(relievedTunnels{e, p}, instance)
 		return p
 	}
-	connect := e.dialer(key, p)
+	connect := e.relieved(p, e.dialer(key, p))
 	if origin.Scheme == "http" {
 		p.usePlain(origin, connect)
 		return p

@@ -49,6 +49,10 @@ func withoutLocal(d *net.Dialer) *net.Dialer {
 func (r *Registry) Protect(address netip.AddrPort) { r.protected.address.Store(&address) }
 
 // DialContext connects to any address but the protected one.
-func (r *Registry) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	return r.plain.DialContext(ctx, network, address)
+func (r *Registry) DialContext(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	err = r.Reserve.Retry(ctx, func() error {
+		conn, err = r.plain.DialContext(ctx, network, address)
+		return err
+	})
+	return conn, err
 }

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/balance"
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/internal/shortage"
 	"grapevine/gateway/internal/unixsock"
 	"grapevine/gateway/names"
 	"grapevine/gateway/plan"
@@ -52,6 +53,8 @@ type Registry struct {
 	Maintenance Maintenance
 	// Sockets connects to unix sockets.
 	Sockets *unixsock.Dialer
+	// Reserve has the idle connections of clients, which give way to dials.
+	Reserve shortage.Reserve
 
 	o Options
 	// stopping ends the attempts that no client waits for, see EndAbandoned.
