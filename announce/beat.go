@@ -49,6 +49,7 @@ type heartbeat struct {
 	InFlight  *int     `json:"inFlight,omitempty"`
 	ErrorRate *float64 `json:"errorRate,omitempty"`
 	Unready   *bool    `json:"unready,omitempty"`
+	Resume    bool     `json:"resume,omitempty"`
 }
 
 // beat sends heartbeats until the lease ends. Errors are only logged: if the agent is gone, the lease ends too.

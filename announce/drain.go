@@ -12,7 +12,7 @@ import (
 
 // Drain asks the gateways to stop sending requests to the instance. It returns when every live gateway has
 // confirmed that it has no requests in progress and no open connection to the instance. The instance stays
-// announced, in the state Draining, until Close.
+// announced, in the state Draining, until Resume or Close.
 //
 // ctx limits the wait. If it has no deadline, Config.Drain applies. If some gateways have not confirmed by then,
 // the error is a *DrainError that lists them. If the connection to the agent is lost, Drain waits until there is
@@ -51,6 +51,23 @@ func (a *Announcer) Drain(ctx context.Context) (Drained, error) {
 			return Drained{}, fmt.Errorf("announce: drain: no response from the agent at %s in time: %w", l.place, err)
 		}
 	}
+}
+
+// Resume undoes Drain, for a service that doesn't stop after all. A drain or a weight that an operator has set stays.
+//
+// If the connection to the agent is lost, Resume waits for a new one until ctx ends. An agent of an earlier release causes a
+// *RefusedError, and the instance stays drained. Calls must not overlap with Drain.
+func (a *Announcer) Resume(ctx context.Context) error {
+	a.mu.Lock()
+	wasDraining := a.draining
+	a.draining, a.drained = false, false
+	a.signal()
+	a.mu.Unlock()
+	return a.patch(ctx, "resume", heartbeat{Resume: true}, func() {
+		if wasDraining {
+			a.beginDrain()
+		}
+	})
 }
 
 // beginDrain marks the instance as draining. It reports whether a drain is needed.

@@ -16,26 +16,31 @@ import (
 // *RefusedError; drain the instance then. Calls must not overlap.
 func (a *Announcer) SetUnready(ctx context.Context, unready bool) error {
 	before := a.unready.Swap(unready)
+	return a.patch(ctx, "unready", heartbeat{Unready: &unready}, func() { a.unready.Store(before) })
+}
+
+// patch sends a change until the agent responds or ctx ends. It calls undo if the agent rejects the change.
+func (a *Announcer) patch(ctx context.Context, name string, change heartbeat, undo func()) error {
 	for {
 		l, err := a.awaitLease(ctx)
 		if l == nil {
 			return cmp.Or(ctx.Err(), err)
 		}
 		limited, cancel := context.WithTimeout(ctx, attempt)
-		err = l.call(limited, http.MethodPatch, "", heartbeat{Unready: &unready}, nil)
+		err = l.call(limited, http.MethodPatch, "", change, nil)
 		cancel()
 		if err == nil {
 			return nil
 		}
 		var refused *RefusedError
 		if errors.As(err, &refused) && refused.isFinal() && refused.Status != http.StatusNotFound {
-			a.unready.Store(before)
+			undo()
 			return err
 		}
 		select {
 		case <-time.After(hurriedPause):
 		case <-ctx.Done():
-			return fmt.Errorf("announce: unready: no response from the agent at %s in time: %w", l.place, err)
+			return fmt.Errorf("announce: %s: no response from the agent at %s in time: %w", name, l.place, err)
 		}
 	}
 }

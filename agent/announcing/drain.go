@@ -31,12 +31,15 @@ func (l *Lease) startDraining(by, reason string) (*handshake, error) {
 	case l.draining != "":
 		if by == ByClient {
 			l.draining = by // the process is about to end, so an operator can't undo it
+		} else if !l.operatorDrains {
+			l.operatorDrains = true
+			return l.handshake, l.write()
 		}
 		return l.handshake, nil
 	}
-	l.draining = by
+	l.draining, l.operatorDrains = by, by == ByOperator
 	if err := l.write(); err != nil {
-		l.draining = ""
+		l.draining, l.operatorDrains = "", false
 		return nil, err
 	}
 	l.out.put(Draining{EventDraining, by, reason})
@@ -72,16 +75,21 @@ func (l *Lease) undrain() error {
 	case ByClient:
 		return &RefusedError{"its own process is draining it and is about to exit"}
 	}
-	l.draining = ""
+	l.draining, l.operatorDrains = "", false
 	if err := l.write(); err != nil {
-		l.draining = ByOperator
+		l.draining, l.operatorDrains = ByOperator, true
 		return err
 	}
+	l.endHandshake("an operator has undone the draining")
+	return nil
+}
+
+// endHandshake follows the end of a drain.
+func (l *Lease) endHandshake(reason string) {
 	l.cancelHandshake()
 	l.handshake = nil
-	l.out.put(StatusChange{EventStatus, l.current, "an operator has undone the draining"})
+	l.out.put(StatusChange{EventStatus, l.current, reason})
 	l.leases.receipts.wanted.Notify()
-	return nil
 }
 
 // Drain is Lease.Drain by an operator, for an instance of this node. Errors: a *NoLeaseError if this node does

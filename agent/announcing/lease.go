@@ -32,6 +32,7 @@ type Lease struct {
 	monitor           heartbeatMonitor
 	numbers           Numbers
 	draining          string // who started it; empty if not draining
+	operatorDrains    bool   // an operator has asked for a drain, which outlasts that of the client
 	handshake         *handshake
 	ended             bool
 
@@ -136,7 +137,7 @@ func (l *Lease) write() error {
 func (l *Lease) value() []byte {
 	instance := l.announcement.Instance
 	switch {
-	case l.draining == ByOperator:
+	case l.operatorDrains:
 		instance.Status = statusDraining
 	case l.current == statusHealthy:
 		instance.Status = ""
@@ -153,6 +154,7 @@ type Heartbeat struct {
 	InFlight  *int64   `json:"inFlight,omitempty" doc:"requests under way"`
 	ErrorRate *float64 `json:"errorRate,omitempty" doc:"share of failures, from 0 to 1"`
 	Unready   *bool    `json:"unready,omitempty" doc:"true: it must get no requests, but keeps its route; false ends that"`
+	Resume    bool     `json:"resume,omitempty" doc:"true ends the client's own drain; that of an operator stays"`
 }
 
 // maxWeight is the limit in spec.Instance.
@@ -190,6 +192,10 @@ func (l *Lease) Beat(h Heartbeat) (string, error) {
 	if l.ended {
 		return "", &NoLeaseError{"the lease has ended"}
 	}
+	draining := l.draining
+	if h.Resume {
+		l.draining = drainingBy(false, l.operatorDrains)
+	}
 	instance := l.announcement.Instance
 	said, taken := l.reported, l.current
 	if h.Unready != nil {
@@ -204,7 +210,11 @@ func (l *Lease) Beat(h Heartbeat) (string, error) {
 	if err := l.setStatus(l.reported, "reported by its client"); err != nil {
 		l.announcement.Instance = instance
 		l.reported, l.current = said, taken
+		l.draining = draining
 		return "", err
+	}
+	if draining != "" && l.draining == "" {
+		l.endHandshake("its client has undone the draining")
 	}
 	if h.InFlight != nil {
 		l.numbers.InFlight = *h.InFlight

@@ -179,8 +179,9 @@ func (l *Leases) take(a Announcement, token string) (*Lease, error) {
 	}
 	lease := &Lease{
 		leases: l, id: rand.Text(), announcement: a, token: token, sentStart: sentStart, out: newOutbox(),
-		reported: initialStatus(a.Instance), draining: l.drainingBy(a, former),
+		reported: initialStatus(a.Instance), operatorDrains: l.operatorDrains(a.Key, sentStart, former),
 	}
+	lease.draining = drainingBy(a.Instance.Status == statusDraining, lease.operatorDrains)
 	lease.current = lease.reported
 	if err := lease.begin(); err != nil {
 		l.releaseEndpoints(&a)
@@ -218,16 +219,21 @@ func tooMany(err error, most int) error {
 	return err
 }
 
-// drainingBy returns who is draining a newly announced instance. An operator's decision survives a new
-// connection and a restart of the agent, because it is in the stored value. A client that drains includes it in
-// the announcement.
-func (l *Leases) drainingBy(a Announcement, former *Lease) string {
+// operatorDrains reports whether an operator's drain applies to a new lease. It survives a new connection and a restart of
+// the agent, because it is in the stored value. It doesn't pass from a process that is stopping to its successor.
+func (l *Leases) operatorDrains(key kv.Key, started spec.Time, former *Lease) bool {
+	if former == nil {
+		return l.drainedBefore(key)
+	}
+	sameProcess := !started.IsZero() && started.Equal(former.sentStart.Time)
+	return former.draining == ByOperator || (former.operatorDrains && sameProcess)
+}
+
+func drainingBy(client, operator bool) string {
 	switch {
-	case a.Instance.Status == statusDraining:
+	case client:
 		return ByClient
-	case former != nil && former.draining == ByOperator:
-		return ByOperator
-	case former == nil && l.drainedBefore(a.Key):
+	case operator:
 		return ByOperator
 	}
 	return ""

@@ -67,6 +67,7 @@ type Heartbeat struct {
 	Weight    *int     `json:"weight"`
 	InFlight  *int     `json:"inFlight"`
 	ErrorRate *float64 `json:"errorRate"`
+	Resume    bool     `json:"resume"`
 }
 
 // Straggler is a gateway that did not confirm a drain.
@@ -240,6 +241,10 @@ func (a *Agent) patch(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	a.change(func() { l.instance.Last = beat; l.instance.Beats++ })
+	if beat.Resume {
+		a.change(func() { l.instance.Draining, l.drained = false, false })
+		l.send(line{"event": "status", "status": "healthy", "reason": "its client has undone the draining"})
+	}
 	json.NewEncoder(w).Encode(map[string]string{"status": beat.Status})
 }
 
