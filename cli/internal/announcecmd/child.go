@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"os/exec"
 	"runtime"
 	"syscall"
+	"time"
 
 	"grapevine/cli/internal/command"
 )
@@ -60,3 +62,40 @@ func (c *child) run(started chan<- error) {
 
 // signal sends a signal, unless the command has ended.
 func (c *child) signal(s syscall.Signal) { _ = c.command.Process.Signal(s) }
+
+const (
+	groupGrace = 10 * time.Second // the same as that of docker stop
+	groupPoll  = 20 * time.Millisecond
+)
+
+// stopGroup ends the processes that the command has left behind, such as the server of npm start. They get s, and further
+// signals from more. It reports whether it had to kill them. Call it after the command has ended.
+func (c *child) stopGroup(s syscall.Signal, more <-chan os.Signal, grace time.Duration) (killed bool) {
+	if !c.command.SysProcAttr.Setpgid { // the group is the caller's
+		return false
+	}
+	if c.signalGroup(s, more, grace) {
+		return false
+	}
+	c.signalGroup(syscall.SIGKILL, nil, time.Second) // waits, because the next version needs the port
+	return true
+}
+
+// signalGroup reports whether the group has ended in time.
+func (c *child) signalGroup(s syscall.Signal, more <-chan os.Signal, within time.Duration) bool {
+	group := -c.command.Process.Pid
+	late := time.After(within)
+	for syscall.Kill(group, s) == nil {
+		select {
+		case next := <-more:
+			s = next.(syscall.Signal)
+		case <-time.After(groupPoll):
+			s = 0 // only tests whether the group exists
+		case <-late:
+			return false
+		}
+		// Zombies are members too, and ReapOrphans may miss those that have ended together with the command.
+		_, _ = syscall.Wait4(group, nil, syscall.WNOHANG, nil)
+	}
+	return true
+}

@@ -3,6 +3,7 @@ package announcecmd
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -19,9 +20,11 @@ import (
 )
 
 const (
-	probeEvery = 100 * time.Millisecond // the pause between the requests of --wait-http
-	checkEvery = 2 * time.Second        // from the start of one request of --check-http to the next
-	probeBound = 2 * time.Second        // the timeout of both
+	probeEvery    = 100 * time.Millisecond // the pause between the requests of --wait-http
+	checkEvery    = 2 * time.Second        // from the start of one request of --check-http to the next
+	probeBound    = 2 * time.Second        // the timeout of both
+	takenBound    = 250 * time.Millisecond
+	survivesAfter = 5 * time.Second // a program that stops on SIGQUIT has closed its port by then
 )
 
 // probes reads the flags for the requests to the service. It needs the service's address.
@@ -32,16 +35,16 @@ func (f *announceFlags) probes(w *Wrapping) {
 		}
 	}
 	w.waitPath, w.checkPath = f.String("wait-http"), f.String("check-http")
+	w.origin, _ = command.DialerOf(spec.Address(w.Config.Address), new(net.Dialer))
+	if w.port > 0 {
+		w.origin = fmt.Sprintf("http://127.0.0.1:%d", w.port)
+	}
 	w.probeHost = f.String("wait-host")
 	if w.waitPath == "" && w.checkPath == "" {
 		if w.probeHost != "" {
 			f.problem("--wait-host: needs --wait-http or --check-http")
 		}
 		return
-	}
-	w.origin, _ = command.DialerOf(spec.Address(w.Config.Address), new(net.Dialer))
-	if w.port > 0 {
-		w.origin = fmt.Sprintf("http://127.0.0.1:%d", w.port)
 	}
 	if _, err := routing.Hostname([]byte(w.probeHost), nil); err != nil {
 		f.problem("--wait-host: %v", err)
@@ -113,8 +116,7 @@ func (w *Wrapping) get(ctx context.Context, path string) error {
 		return err
 	}
 	request.Host = w.probeHost // empty: that of the URL
-	_, dial := command.DialerOf(cmp.Or(w.local, spec.Address(w.Config.Address)), new(net.Dialer))
-	response, err := (&http.Client{Timeout: probeBound, Transport: eitherVersion(dial)}).Do(request)
+	response, err := (&http.Client{Timeout: probeBound, Transport: eitherVersion(w.dial)}).Do(request)
 	if err != nil {
 		return errors.Unwrap(err) // without the URL
 	}
@@ -123,6 +125,55 @@ func (w *Wrapping) get(ctx context.Context, path string) error {
 		return errors.New("it answers " + response.Status)
 	}
 	return nil
+}
+
+func (w *Wrapping) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	_, dial := command.DialerOf(cmp.Or(w.local, spec.Address(w.Config.Address)), new(net.Dialer))
+	return dial(ctx, network, address)
+}
+
+// warnIfTaken must be called before the command starts, which it delays by at most takenBound.
+func (w *Wrapping) warnIfTaken() {
+	origin, err := url.Parse(w.origin)
+	if err != nil || origin.Host == "" {
+		return // the announcement reports it
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), takenBound)
+	defer cancel()
+	conn, err := w.dial(ctx, "tcp", net.JoinHostPort(origin.Hostname(), cmp.Or(origin.Port(), origin.Scheme)))
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	w.Config.Logger.Warn("the port already answers before the command has started: another process may get its requests", "address", conn.RemoteAddr().String())
+}
+
+// answers reports whether the service responds on a new connection. Connecting alone proves nothing, because the kernel
+// also accepts for a program that is stopping.
+func (w *Wrapping) answers(ctx context.Context) bool {
+	if path := cmp.Or(w.checkPath, w.waitPath); path != "" {
+		return w.get(ctx, path) == nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeBound)
+	defer cancel()
+	origin := w.origin
+	if w.Config.FindAddress != nil { // the service may not listen on loopback
+		var err error
+		if origin, err = w.Config.FindAddress(ctx); err != nil {
+			return false
+		}
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodHead, origin, nil)
+	if err != nil {
+		return false
+	}
+	response, err := eitherVersion(w.dial).RoundTrip(request)
+	if err != nil {
+		_, sentCertificate := errors.AsType[*tls.CertificateVerificationError](err) // only the gateways know whom to trust
+		return sentCertificate
+	}
+	response.Body.Close()
+	return response.StatusCode != http.StatusServiceUnavailable
 }
 
 // eitherVersion dials and sends a request without a body. It repeats it over HTTP/2 if the server does not speak HTTP/1.1.

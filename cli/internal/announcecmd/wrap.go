@@ -1,16 +1,19 @@
 package announcecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 
 	"grapevine/announce"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/base/sleep"
 )
 
 // The exit codes of agent announce itself. They are the same as those of env(1) and of container tools.
@@ -30,8 +33,14 @@ type wrapper struct {
 	begun   chan begin              // the result of the first announcement
 	over    bool                    // the result in begun has been received
 	cancel  context.CancelCauseFunc // cancels the wait for the service
-	drained chan struct{}           // closed when the drain is finished
-	stop    syscall.Signal
+	drained chan struct{}           // receives a value when a drain is finished
+	stop    syscall.Signal          // 0 unless the service is being stopped
+
+	// life ends when the service is certain to stop. After SIGQUIT it may not: a JVM only prints its threads.
+	life     context.Context
+	end      context.CancelFunc
+	survived chan struct{}  // receives a value if the service answers after SIGQUIT
+	resuming sync.WaitGroup // the next drain waits for it
 }
 
 type begin struct {
@@ -41,7 +50,11 @@ type begin struct {
 
 // wrap runs the command and announces it. The returned error determines the exit code.
 func wrap(p *command.Program, asked Wrapping) error {
-	w := &wrapper{Wrapping: asked, signals: make(chan os.Signal, 8), begun: make(chan begin, 1), drained: make(chan struct{})}
+	w := &wrapper{Wrapping: asked, signals: make(chan os.Signal, 8), begun: make(chan begin, 1), drained: make(chan struct{}, 1)}
+	w.survived = make(chan struct{}, 1)
+	if len(w.command) > 0 {
+		w.warnIfTaken()
+	}
 	// Signals are caught before the command starts, so that none for it is lost.
 	signal.Notify(w.signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	defer signal.Stop(w.signals)
@@ -55,14 +68,38 @@ func wrap(p *command.Program, asked Wrapping) error {
 		exited, process = w.child.exited, w.child.command.Process
 	}
 	defer command.ReapOrphans(process)()
-	var ctx context.Context
-	ctx, w.cancel = context.WithCancelCause(context.Background())
-	defer w.cancel(nil)
-	go w.begin(ctx)
+	w.life, w.end = context.WithCancel(context.Background())
+	defer w.end()
+	w.announce()
 	return w.run(exited)
 }
 
-// begin waits until the service is ready, and announces it. It then checks the service until ctx ends.
+// announce announces the service in the background, for the first time or after it has survived SIGQUIT.
+func (w *wrapper) announce() {
+	var ctx context.Context
+	ctx, w.cancel = context.WithCancelCause(w.life)
+	if w.announcer == nil {
+		w.over = false
+		go w.begin(ctx)
+		return
+	}
+	w.resuming.Go(func() {
+		if err := w.announcer.Resume(ctx); err != nil && ctx.Err() == nil {
+			w.Config.Logger.Error("the service can't be announced again, and stays drained: restart it", "err", err)
+		}
+	})
+}
+
+func (w *wrapper) awaitSurvival() {
+	for pause := survivesAfter; sleep.For(w.life, pause); pause = checkEvery {
+		if w.answers(w.life) {
+			w.survived <- struct{}{}
+			return
+		}
+	}
+}
+
+// begin waits until the service is ready, and announces it. It then checks the service until w.life ends.
 func (w *wrapper) begin(ctx context.Context) {
 	err := w.await(ctx)
 	if w.port > 0 && !w.tunnel {
@@ -76,14 +113,13 @@ func (w *wrapper) begin(ctx context.Context) {
 	}
 	w.begun <- begin{a, err}
 	if err == nil && w.checkPath != "" {
-		w.keepChecking(ctx, a.SetStatus, w.get)
+		w.keepChecking(w.life, a.SetStatus, w.get)
 	}
 }
 
 // run returns when the command has ended. Without a command, it returns after a signal or when the announcement
 // ends.
 func (w *wrapper) run(exited <-chan error) error {
-	drained := w.drained
 	var ended <-chan struct{}
 	var failed error
 	for {
@@ -107,21 +143,31 @@ func (w *wrapper) run(exited <-chan error) error {
 			if w.child == nil {
 				return failed
 			}
+			w.end()
 			w.child.signal(syscall.SIGTERM)
 		case <-ended:
 			ended = nil
 			if err := w.announcer.Err(); w.child == nil && err != nil {
 				return w.failed(err)
 			}
-		case <-drained:
-			drained = nil
+		case <-w.drained:
 			if w.child == nil {
 				w.close()
 				return command.Interrupted{Signal: w.stop}
 			}
 			w.child.signal(w.stop)
+			go w.awaitSurvival()
+		case <-w.survived:
+			if w.life.Err() == nil {
+				w.Config.Logger.Info("the service still answers after SIGQUIT; announcing it again")
+				w.stop = 0
+				w.announce()
+			}
 		case err := <-exited:
 			w.close()
+			if w.child.stopGroup(cmp.Or(w.stop, syscall.SIGTERM), w.signals, groupGrace) {
+				w.Config.Logger.Warn("processes that the command has left behind were killed", "after", groupGrace)
+			}
 			if failed != nil {
 				return failed
 			}
@@ -133,11 +179,17 @@ func (w *wrapper) run(exited <-chan error) error {
 // handleSignal handles a signal. It reports whether run should stop waiting.
 func (w *wrapper) handleSignal(s syscall.Signal) (over bool) {
 	stops := s == syscall.SIGTERM || s == syscall.SIGINT || s == syscall.SIGQUIT // the images of nginx and PHP-FPM stop with SIGQUIT
+	if stops && s != syscall.SIGQUIT {
+		w.end()
+	}
 	switch {
 	case !stops && w.child != nil:
 		w.child.signal(s)
 	case s == syscall.SIGUSR1 || s == syscall.SIGUSR2: // there is no command to forward it to
 	case w.stop != 0 && w.child != nil:
+		if w.stop == syscall.SIGQUIT { // the rest of the group may survive that one
+			w.stop = s
+		}
 		w.child.signal(s) // a second signal skips the drain
 	case w.stop != 0:
 		return true
@@ -153,7 +205,8 @@ func (w *wrapper) handleSignal(s syscall.Signal) (over bool) {
 
 // drainFirst drains the service. It logs a warning if not all gateways have confirmed in time.
 func (w *wrapper) drainFirst(a *announce.Announcer) {
-	defer close(w.drained)
+	defer func() { w.drained <- struct{}{} }()
+	w.resuming.Wait()
 	if a == nil {
 		return
 	}
@@ -165,7 +218,7 @@ func (w *wrapper) drainFirst(a *announce.Announcer) {
 }
 
 func (w *wrapper) close() {
-	w.cancel(nil)
+	w.end()
 	if w.announcer != nil {
 		_ = w.announcer.Close() // without a drain, it returns no error
 	}

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"grapevine/announce"
+	"grapevine/internal/testing/porttest"
+	"grapevine/internal/testing/testutil"
+)
+
+func TestAnnounceStopsTheServerOfAScript(t *testing.T) {
+	t.Parallel()
+	p, address := startAgent(t, t.TempDir()), porttest.Reserve(t)
+	w := startWrapped(t, []string{serviceVariable + "=" + address}, "--addr", "unix://"+p.socket, "--route", "x", "--path", "/x",
+		"--address", "http://"+address, "--wait-http", "/", "--", "sh", "-c", `"$0"; true`, os.Args[0])
+	testutil.Eventually(t, "the instance is announced", func() bool { return len(p.listed()) == 1 })
+	w.signal(syscall.SIGTERM)
+	if code := w.code(); code != 143 {
+		t.Errorf("exit code %d, want that of the script", code)
+	}
+	if said := w.output.String(); !strings.Contains(said, "service got terminated") || strings.Contains(said, "already answers") {
+		t.Error("want a signal for the server, and no warning about its port")
+	}
+}
+
+func TestAnnounceAgainAfterSIGQUIT(t *testing.T) {
+	t.Parallel()
+	p := startAgent(t, t.TempDir())
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	w := startWrapped(t, nil, "--addr", "unix://"+p.socket, "--route", "x", "--instance", "i", "--path", "/x", "--address", server.URL,
+		"--drain", "1m", "--", "sh", "-c", "trap '' QUIT; echo trapped; exec sleep 600")
+	servesAfter := func(text string) {
+		testutil.Eventually(t, text, func() bool {
+			return strings.Contains(w.output.String(), text) && p.listed()[server.URL] == "x/i healthy"
+		})
+	}
+	servesAfter("the port already answers")
+	servesAfter("trapped")
+	w.signal(syscall.SIGQUIT)
+	servesAfter("announcing it again")
+	w.signal(syscall.SIGTERM)
+	w.code()
+	if n := strings.Count(w.output.String(), "msg=drained"); n != 2 {
+		t.Errorf("%d drains, want one for each signal", n)
+	}
+}
+
+func TestResumeKeepsTheDrainOfAnOperator(t *testing.T) {
+	t.Parallel()
+	const address, drain = "http://127.0.0.1:1", "/v1/instances/x/i/drain"
+	p := startAgent(t, t.TempDir())
+	a, err := announce.Start(t.Context(), announce.Config{Agent: "unix://" + p.socket, Route: "x", Instance: "i", Path: "/x", Address: address})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	<-a.Ready()
+	for _, first := range []bool{true, false} {
+		if first {
+			p.must("POST", drain, "")
+		}
+		_, err := a.Drain(t.Context())
+		if !first {
+			p.must("POST", drain, "")
+		}
+		if err := errors.Join(err, a.Resume(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		if _, value, _ := p.api("GET", "/v1/kv/gateway/instances/x/i", ""); !strings.Contains(value, "draining") {
+			t.Errorf("operator first: %v: the instance is %s, want draining", first, value)
+		}
+		p.must("DELETE", drain, "")
+		testutil.Eventually(t, "the instance serves", func() bool { return p.listed()[address] == "x/i healthy" })
+	}
+}
