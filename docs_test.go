@@ -112,6 +112,7 @@ var triedBy = map[string]string{
 	"examples/node":               "examples/examples_test.go TestLife",
 	"examples/python":             "examples/examples_test.go TestLife",
 	"examples/sidecar":            "examples/examples_test.go TestUnits",
+	"examples/systemd":            "examples/examples_test.go TestUnits",
 	"examples/spans":              "examples/manual_test.go TestManual",
 	"examples/testdata":           "examples/manual_test.go TestDiagnoses",
 	"examples/webhook":            "examples/manual_test.go TestManual",

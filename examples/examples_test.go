@@ -4,11 +4,13 @@ package examples
 import (
 	"bytes"
 	"context"
+	"encoding/pem"
 	"flag"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -197,6 +199,37 @@ func TestLife(t *testing.T) {
 	})
 }
 
+func TestTokenTLSAndStartTime(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, e example) {
+		if e.name != "python" && e.name != "node" {
+			return
+		}
+		agent := announcetest.New()
+		server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if got := r.Header.Get("Authorization"); got != "Bearer secret" {
+				t.Errorf("%s: Authorization is %q", r.URL, got)
+			}
+			agent.ServeHTTP(w, r)
+		}))
+		t.Cleanup(server.Close)
+		ca := filepath.Join(t.TempDir(), "ca.pem")
+		if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p := run(t, e.command(t, freePort(t)), "AGENT_ADDR="+server.URL)
+		testutil.Eventually(t, "an unknown CA is rejected", func() bool { return strings.Contains(p.output.String(), "certificate") })
+		p = run(t, e.command(t, freePort(t)), "AGENT_ADDR="+server.URL, "AGENT_CA_FILE="+ca, "ANNOUNCE_TOKEN=secret")
+		wait(t, agent, "announced", one)
+		if agent.Instances()[0].StartedAt == "" {
+			t.Error("startedAt is missing")
+		}
+		if err := p.end(t, syscall.SIGTERM); err != nil || agent.Drains("warehouse") != 1 {
+			t.Errorf("%v, %d drains", err, agent.Drains("warehouse"))
+		}
+	})
+}
+
 // Python runs a signal handler between any two lines of the main thread, also while that thread holds a lock.
 func TestPythonSignalAtEveryLine(t *testing.T) {
 	t.Parallel()
@@ -344,7 +377,7 @@ func awaitAnswer(t *testing.T, url string) {
 	}
 }
 
-// systemd accepts the unit files of the sidecar.
+// systemd accepts the unit files.
 func TestUnits(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
@@ -356,12 +389,16 @@ func TestUnits(t *testing.T) {
 		t.Fatal(err)
 	}
 	var units []string
-	for _, name := range []string{"warehouse.service", "warehouse-announce.service"} {
-		text, err := os.ReadFile("sidecar/" + name)
+	for _, name := range []string{"sidecar/warehouse.service", "sidecar/warehouse-announce.service", "systemd/shop.service"} {
+		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		unit := filepath.Join(dir, name)
+		unit := filepath.Join(dir, filepath.Base(name))
+		if name != "sidecar/warehouse.service" && !bytes.Contains(text, []byte("\nKillMode=mixed\n")) {
+			t.Errorf("%s stops its processes before the drain", name)
+		}
+		text = bytes.ReplaceAll(text, []byte("/usr/bin/grapevine"), []byte(script))
 		text = bytes.ReplaceAll(text, []byte("/usr/local/bin/announce.sh"), []byte(script))
 		if err := os.WriteFile(unit, text, 0o600); err != nil {
 			t.Fatal(err)
@@ -369,7 +406,7 @@ func TestUnits(t *testing.T) {
 		units = append(units, unit)
 	}
 	out, err := exec.Command("systemd-analyze", append([]string{"verify", "--man=no"}, units...)...).CombinedOutput()
-	if err != nil || bytes.Contains(out, []byte("warehouse")) {
+	if err != nil || bytes.Contains(out, []byte("warehouse")) || bytes.Contains(out, []byte("shop")) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -37,7 +37,8 @@ async function textOf(response) {
 class Refused extends Error {}
 
 // announce returns an Announcement, which tries until the agent takes it. onEnd is called with an error if the agent
-// refuses it, withdraws it, or another connection takes its place.
+// refuses it, withdraws it, or another connection takes its place. token is sent with each request. tls has options of
+// tls.connect for an https agent, such as ca, cert and key.
 function announce(instance, options = {}) {
   const announcement = new Announcement(instance, options)
   announcement.run()
@@ -45,16 +46,16 @@ function announce(instance, options = {}) {
 }
 
 class Announcement {
-  constructor(instance, { agent = process.env.AGENT_ADDR || 'unix:///run/grapevine/agent.sock', token, onEvent = () => {}, onEnd = () => {} }) {
+  constructor(instance, { agent = process.env.AGENT_ADDR || 'unix:///run/grapevine/agent.sock', token, tls, onEvent = () => {}, onEnd = () => {} }) {
     const startedAt = new Date().toISOString() // lets the agent recognize a delayed request of this process
-    Object.assign(this, { instance: { startedAt, ...instance }, agent, token, onEvent, onEnd, lease: null, known: false, closed: false })
+    Object.assign(this, { instance: { startedAt, ...instance }, agent, token, tls, onEvent, onEnd, lease: null, known: false, closed: false })
   }
 
   // open begins a request to the agent, on a new connection.
   open(method, path, headers = { 'Content-Type': 'application/json' }) {
     if (this.token) headers = { ...headers, Authorization: `Bearer ${this.token}` }
     const client = this.agent.startsWith('https://') ? https : http
-    const request = client.request({ ...placeOf(this.agent), method, path, headers, agent: false })
+    const request = client.request({ ...this.tls, ...placeOf(this.agent), method, path, headers, agent: false })
     const silence = this.instance.tunnel ? TUNNEL_SILENCE : SILENCE
     return request.setTimeout(silence, () => request.destroy(new Error(`nothing was heard for ${silence} ms`)))
   }

@@ -1,8 +1,11 @@
 // A service that announces itself, and drains before it stops after SIGTERM.
 //
 //   node service.js 9002 http://127.0.0.1:9002
+//
+// ANNOUNCE_TOKEN is the token, if the agent requires one. AGENT_CA_FILE has the private CA of an https agent.
 'use strict'
 
+const fs = require('node:fs')
 const http = require('node:http')
 const { announce } = require('./announce.js')
 
@@ -16,6 +19,8 @@ server.listen(port, '127.0.0.1', () => {
   const announcement = announce(
     { routeId: 'warehouse', path: '/warehouse/{**catch-all}', pathRemovePrefix: '/warehouse', address },
     {
+      token: process.env.ANNOUNCE_TOKEN,
+      tls: process.env.AGENT_CA_FILE ? { ca: fs.readFileSync(process.env.AGENT_CA_FILE) } : {},
       onEvent: (event) => console.log(JSON.stringify(event)),
       onEnd: (error) => {
         console.error(error.message)

@@ -5,14 +5,17 @@
         a.drain()  # before the process ends
 """
 
+import datetime
 import http.client
 import json
 import logging
 import os
 import random
 import socket
+import ssl
 import threading
 import time
+import urllib.parse
 
 log = logging.getLogger("announce")
 
@@ -24,30 +27,46 @@ class Refused(Exception):
 
 
 class AgentConnection(http.client.HTTPConnection):
-    """HTTP over the agent's unix socket, or over TCP: unix:///path/agent.sock or http://host:port."""
+    """HTTP over the agent's unix socket, or over TCP: unix:///path/agent.sock, http://host:port or https://host:port."""
 
-    def __init__(self, agent, timeout):
+    def __init__(self, agent, timeout, token=None, tls=None):
+        self.token = token
+        self.tls = None
+        if agent.startswith("https://"):
+            self.tls = tls or ssl.create_default_context()
+            self.default_port = http.client.HTTPS_PORT
         self.socket_path = agent[len("unix://"):] if agent.startswith("unix://") else None
-        super().__init__("agent" if self.socket_path else agent[len("http://"):].rstrip("/"), timeout=timeout)
+        super().__init__("agent" if self.socket_path else urllib.parse.urlsplit(agent).netloc, timeout=timeout)
 
     def connect(self):
         if self.socket_path is None:
-            return super().connect()
+            super().connect()
+            if self.tls:
+                self.sock = self.tls.wrap_socket(self.sock, server_hostname=self.host)
+            return
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.settimeout(self.timeout)
         self.sock.connect(self.socket_path)
 
     def ask(self, method, path, body=None):
         data = None if body is None else json.dumps(body)
-        self.request(method, path, data, {"Content-Type": "application/json"})
+        headers = {"Content-Type": "application/json"}
+        if self.token:
+            headers["Authorization"] = "Bearer " + self.token.strip()
+        self.request(method, path, data, headers)
         return self.getresponse()
 
 
 class Announcement:
     """One instance. Its thread keeps the connection, and reconnects when it is lost."""
 
-    def __init__(self, instance, agent=None):
-        self.instance = {"status": "healthy", **instance}
+    def __init__(self, instance, agent=None, token=None, tls=None):
+        """tls is an ssl.SSLContext for an https agent, with a private CA or a client certificate."""
+        # The start time lets the agent recognize a delayed request of this process.
+        started = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="microseconds")
+        self.instance = {"status": "healthy", "startedAt": started, **instance}
+        self.token = token
+        self.tls = tls
         self.agent = agent or os.environ.get("AGENT_ADDR", "unix:///run/grapevine/agent.sock")
         self.error = None  # why the announcement ended
         self._known = False  # an agent may have accepted it
@@ -89,7 +108,7 @@ class Announcement:
         return False
 
     def _ask_to_drain(self, timeout):
-        connection = AgentConnection(self.agent, timeout + 1)
+        connection = AgentConnection(self.agent, timeout + 1, self.token, self.tls)
         try:
             path = "/v1/announce/%s/drain?timeout=%dms" % (self._lease, timeout * 1000)
             answer = json.load(connection.ask("POST", path))
@@ -115,7 +134,7 @@ class Announcement:
             self._stop.wait(random.uniform(pause / 2, pause))
 
     def _hold(self):
-        self._connection = AgentConnection(self.agent, SILENCE)
+        self._connection = AgentConnection(self.agent, SILENCE, self.token, self.tls)
         try:
             self._connection.connect()
             self._known = True

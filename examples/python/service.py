@@ -1,12 +1,16 @@
 """A service that announces itself, and drains before it stops after SIGTERM.
 
     python3 service.py --port 9001 --address http://127.0.0.1:9001
+
+ANNOUNCE_TOKEN is the token, if the agent requires one. AGENT_CA_FILE has the private CA of an https agent.
 """
 
 import argparse
 import http.server
 import logging
+import os
 import signal
+import ssl
 import sys
 import threading
 import time
@@ -55,7 +59,9 @@ def main():
         "pathRemovePrefix": "/warehouse",
         "address": options.address,
     }
-    with Announcement(instance) as announcement:
+    ca_file = os.environ.get("AGENT_CA_FILE")
+    tls = ssl.create_default_context(cafile=ca_file) if ca_file else None
+    with Announcement(instance, token=os.environ.get("ANNOUNCE_TOKEN"), tls=tls) as announcement:
         while not stopping and announcement.error is None:
             time.sleep(0.1)
         announcement.drain(timeout=5)
