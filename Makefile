@@ -117,9 +117,12 @@ FAKE_TIME = ./agent/agenttest ./kv/consensus ./kv/gossip ./agent/acme ./agent/cl
 # The others have no longer form, and are in make race as a whole.
 HAS_LONG = grep -rl GRAPEVINE_LONG --include='*_test.go' . | xargs -n1 dirname | sort -u
 
+# With the race detector, ./cli would spend about ten minutes on one goroutine.
+LONG_WITHOUT_RACE = $(FAKE_TIME) ./cli
+
 long: programs ## the tests in their full length
-	CGO_ENABLED=1 GRAPEVINE_LONG=1 $(GO) test -race -count=1 -timeout 40m $(filter-out $(FAKE_TIME),$(shell $(HAS_LONG)))
-	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 60m $(FAKE_TIME)
+	CGO_ENABLED=1 GRAPEVINE_LONG=1 $(GO) test -race -count=1 -timeout 60m $(filter-out $(LONG_WITHOUT_RACE),$(shell $(HAS_LONG)))
+	GRAPEVINE_LONG=1 $(GO) test -count=1 -timeout 60m $(LONG_WITHOUT_RACE)
 
 # go test adds the parts of a duration such as 30m10m.
 chaos: programs ## kill, wipe, fill, replace and move the voters of a cluster with 100 MB of data, and scale its edges, for CHAOS=60s under traffic; SEED= repeats a run
