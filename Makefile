@@ -117,8 +117,8 @@ FAKE_TIME = ./agent/agenttest ./kv/consensus ./kv/gossip ./agent/acme ./agent/cl
 # The others have no longer form, and are in make race as a whole.
 HAS_LONG = grep -rl GRAPEVINE_LONG --include='*_test.go' . | xargs -n1 dirname | sort -u
 
-# With the race detector, ./cli would spend about ten minutes on one goroutine.
-LONG_WITHOUT_RACE = $(FAKE_TIME) ./cli
+# The race detector would add half an hour to the tests of commands, whose long forms test other processes.
+LONG_WITHOUT_RACE = $(FAKE_TIME) ./cli ./cli/agent
 
 long: programs ## the tests in their full length
 	CGO_ENABLED=1 GRAPEVINE_LONG=1 $(GO) test -race -count=1 -timeout 60m $(filter-out $(LONG_WITHOUT_RACE),$(shell $(HAS_LONG)))
