@@ -10,8 +10,7 @@ import (
 var ErrRestoring = errors.New("another snapshot is being restored")
 
 // restores coordinates snapshots, to save memory: a joining node may get the same snapshot from several sources.
-// Only one snapshot at a time replaces the state, and a restore from disk cancels snapshots that are still being
-// received.
+// Only one snapshot at a time replaces the state, and it cancels those that are still being received.
 type restores struct {
 	turn  chan struct{} // holds one value while a state is being replaced
 	local atomic.Int32  // number of running calls of RestoreLocal
@@ -28,8 +27,8 @@ func (s *Store) RestoreLocal(restore func() error) error {
 }
 
 // Receive reads a snapshot that another node sends, and calls restore with it. Errors:
-// ErrRestoring if RestoreLocal is called before the whole snapshot has arrived, or if another
-// snapshot is being restored at that time; the errors of ReadSnapshot and of restore.
+// ErrRestoring if another snapshot is being restored before this one has arrived;
+// the errors of ReadSnapshot and of restore.
 func (s *Store) Receive(from io.Reader, restore func(*Snapshot) error) error {
 	snapshot, err := s.ReadSnapshot(receiver{from, &s.restores})
 	if err != nil {
@@ -44,14 +43,14 @@ func (s *Store) Receive(from io.Reader, restore func(*Snapshot) error) error {
 	return restore(snapshot)
 }
 
-// receiver is a reader that returns ErrRestoring while RestoreLocal is running.
+// receiver is a reader that returns ErrRestoring while another snapshot is being restored.
 type receiver struct {
 	from     io.Reader
 	restores *restores
 }
 
 func (r receiver) Read(b []byte) (int, error) {
-	if r.restores.local.Load() > 0 {
+	if r.restores.local.Load() > 0 || len(r.restores.turn) > 0 {
 		return 0, ErrRestoring
 	}
 	return r.from.Read(b)

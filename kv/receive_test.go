@@ -40,6 +40,20 @@ func TestReceive(t *testing.T) {
 	}
 }
 
+// While a large snapshot is written to the disk, its pull looks stalled, and the node starts another one.
+func TestReceiveReadsNothingDuringARestore(t *testing.T) {
+	s := openStore(t, Options{})
+	var sent bytes.Buffer
+	if _, err := s.Snapshot().WriteTo(&sent); err != nil {
+		t.Fatal(err)
+	}
+	second := bytes.NewReader(sent.Bytes())
+	err := s.Receive(&sent, func(*Snapshot) error { return s.Receive(second, s.Restore) })
+	if read := second.Size() - int64(second.Len()); !errors.Is(err, ErrRestoring) || read > 0 {
+		t.Errorf("got %v after %d bytes, want ErrRestoring at once", err, read)
+	}
+}
+
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
