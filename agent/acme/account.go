@@ -69,7 +69,8 @@ func (t *term) register(ctx context.Context, client *acme.Client, name kv.Key) (
 		account.Contact = []string{"mailto:" + strings.ToLower(strings.TrimSpace(t.config.Email))}
 	}
 	if t.config.KeyID != "" {
-		if err := account.SetExternalAccountBinding(ctx, client, acme.EAB{KeyID: t.config.KeyID, MACKey: t.config.MACKey}); err != nil {
+		macKey := strings.TrimRight(t.config.MACKey, "=") // some authorities print the padding, which the library rejects
+		if err := account.SetExternalAccountBinding(ctx, client, acme.EAB{KeyID: t.config.KeyID, MACKey: macKey}); err != nil {
 			return account, err
 		}
 	}

@@ -253,6 +253,13 @@ func TestAccount(t *testing.T) {
 		client, transport := f.add(shop, spec.OriginListed).client()
 		return f.openAccount(f.running, client.Client, transport, "")
 	}
+	inTerm(t, "padded key", func(t *testing.T, f *fixture) {
+		f.config.Email = ""
+		f.config.KeyID, f.config.MACKey = "id", "a2V5cw=="
+		account, err := openAccount(f)
+		wantError(t, err, "")
+		same(t, "is bound", account.ExternalAccountBinding != nil, true)
+	})
 	inTerm(t, "address", func(t *testing.T, f *fixture) {
 		users := kv.Key(serversPrefix + "/" + f.authority + "/users/")
 		f.config.Email = ""
