@@ -72,7 +72,11 @@ func Locate(field, address string) (Place, error) {
 	return p, err
 }
 
+// exists also counts a socket that the user may not see, unless the working directory itself is closed, as after sudo -u.
 func exists(path string) bool {
+	if _, err := os.Stat("."); err != nil && !filepath.IsAbs(path) {
+		return false
+	}
 	_, err := os.Stat(path)
 	return !errors.Is(err, fs.ErrNotExist)
 }
