@@ -120,8 +120,8 @@ func (a *Agent) open(ctx context.Context) (err error) {
 			err = exit(exitFailure, errors.Join(err, a.release()))
 		}
 	}()
-	if err := cmp.Or(http1.CheckEnvironment(), checkDiscoveryDNS(a.config.DiscoveryDNS)); err != nil {
-		return exit(exitUsage, err)
+	if err := a.config.checkEnvironment(); err != nil {
+		return err
 	}
 	// Read the files first, so that errors in them are reported before anything is changed.
 	var file *spec.File
@@ -139,9 +139,7 @@ func (a *Agent) open(ctx context.Context) (err error) {
 		a.logs.follow(*section)
 	}
 	a.logger = a.logger.With("node", a.settings.node)
-	for _, notice := range a.config.Notices {
-		a.logger.Warn("notice on the settings", "notice", notice)
-	}
+	a.logIdleSettings()
 	if err := a.fetchSecret(ctx); err != nil {
 		return err
 	}

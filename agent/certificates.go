@@ -18,9 +18,6 @@ const localCertificates = "agent/certificate-files"
 // openCertificates reads the files with certificates for clients. If KeepLastGood is set, the node starts even
 // if some of them can't be used.
 func (a *Agent) openCertificates() error {
-	if !a.settings.mayUseTLS() && len(a.file.Certificates) > 0 {
-		a.logger.Warn("the configuration files list certificates, but the node has no HTTPS listener: set listeners.https, for example to :8443")
-	}
 	if a.gateway == nil {
 		return nil
 	}

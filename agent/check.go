@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
+	"grapevine/gateway/http1"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -48,6 +50,27 @@ func CheckWith(steps []gateway.StepFactory, inputs ...spec.Input) (*spec.File, *
 		}
 	}
 	return file, g.Table(), nil
+}
+
+// checkEnvironment checks the settings that no file can change.
+func (c Config) checkEnvironment() error {
+	return exit(exitUsage, cmp.Or(http1.CheckEnvironment(), checkDiscoveryDNS(c.DiscoveryDNS)))
+}
+
+// logIdleSettings warns of settings that are accepted, but have no effect.
+func (a *Agent) logIdleSettings() {
+	for _, notice := range a.config.Notices {
+		a.logger.Warn("notice on the settings", "notice", notice)
+	}
+	switch admin := a.config.AdminCertificate; {
+	case admin.Cert != "" && !a.settings.remote():
+		a.logger.Warn("--admin-cert has no effect, because the API uses no TLS on loopback")
+	case admin.Cert == "" && admin.Key != "":
+		a.logger.Warn("--admin-key has no effect without --admin-cert")
+	}
+	if !a.settings.mayUseTLS() && len(a.file.Certificates) > 0 {
+		a.logger.Warn("the configuration files list certificates, but the node has no HTTPS listener: set listeners.https, for example to :8443")
+	}
 }
 
 // logNotices logs warnings about static files that are valid but probably not what the user meant.

@@ -171,6 +171,8 @@ type Config struct {
 	// LogTerminal is set if the log is written to a terminal. Then log lines are human-readable, unless
 	// gateway/config/logging sets a format. LogColour adds colours to them.
 	LogTerminal, LogColour bool
+	// logJournal is set if the log is written to systemd's journal, which needs the priority of each line.
+	logJournal bool
 
 	// Started is called once, when the node has started to serve requests. Its argument is the result of
 	// Agent.Addresses. Started may be nil, and must not block.

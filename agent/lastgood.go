@@ -35,14 +35,20 @@ func (a *Agent) saveLastGood(file *spec.File) {
 // readStart reads the static files at the start. If they are rejected, it returns the last good configuration, if there is
 // one.
 func (a *Agent) readStart() (*spec.File, settings, error) {
-	file, s, err := a.config.readFiles()
-	if err == nil && a.keepsLastGood() && file.SaysNothing() && a.hasLastGood() {
-		err = errSilent
-	}
+	file, s, err := a.readOwnFiles()
 	if err != nil {
 		return a.fallBack(err)
 	}
 	return file, s, nil
+}
+
+// readOwnFiles is readStart without the fallback.
+func (a *Agent) readOwnFiles() (*spec.File, settings, error) {
+	file, s, err := a.config.readFiles()
+	if err == nil && a.keepsLastGood() && file.SaysNothing() && a.hasLastGood() {
+		err = errSilent
+	}
+	return file, s, err
 }
 
 // errSilent rejects empty files if a last good configuration exists: most likely they were truncated by accident.

@@ -11,6 +11,7 @@ import (
 	"grapevine/agent/bundle"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/systemd"
 )
 
 // logs is a slog.Handler whose level and format follow gateway/config/logging, including in loggers derived from
@@ -35,10 +36,18 @@ type logSwitch struct {
 	level  slog.LevelVar
 	format atomic.Int32 // a logFormat
 	recent bundle.Log   // the latest lines, for debug bundles
+
+	// mu guards the level of journal, until the line is written.
+	mu      sync.Mutex
+	journal *systemd.PriorityWriter // nil for other outputs
 }
 
 func newLogs(w io.Writer, config Config) logs {
 	s := new(logSwitch)
+	if config.logJournal {
+		s.journal = &systemd.PriorityWriter{Journal: w}
+		w = s.journal
+	}
 	w = &lineWriter{w: w}
 	options := &slog.HandlerOptions{Level: &s.level}
 	l := logs{logSwitch: s, formats: [...]slog.Handler{logJSON: slog.NewJSONHandler(w, options), logText: slog.NewTextHandler(w, options)}}
@@ -84,6 +93,11 @@ func (l logs) Enabled(_ context.Context, level slog.Level) bool { return level >
 
 // Handle implements slog.Handler.
 func (l logs) Handle(ctx context.Context, r slog.Record) error {
+	if l.journal != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.journal.Level = r.Level
+	}
 	return errors.Join(l.keeper.Handle(ctx, r), l.formats[l.format.Load()].Handle(ctx, r))
 }
 

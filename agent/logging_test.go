@@ -20,3 +20,15 @@ func TestLogsEscapeControlCharacters(t *testing.T) {
 		}
 	}
 }
+
+func TestJournalGetsPriorities(t *testing.T) {
+	for level, want := range map[slog.Level]string{slog.LevelDebug: "<7>{", slog.LevelInfo: "<6>{", slog.LevelWarn: "<4>{", slog.LevelError: "<3>{"} {
+		var out strings.Builder
+		handler := newLogs(&out, Config{logJournal: true})
+		handler.follow(spec.Logging{Level: "debug"})
+		slog.New(handler).With("node", "a").Log(t.Context(), level, "text")
+		if !strings.HasPrefix(out.String(), want) {
+			t.Errorf("%s: got %q, want the prefix %q", level, &out, want)
+		}
+	}
+}

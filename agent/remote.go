@@ -20,28 +20,36 @@ func (a *Agent) secureAPI() error {
 	if !a.settings.remote() {
 		return nil
 	}
-	clients, err := a.clientAuthorities()
+	config, err := a.apiTLS()
 	if err != nil {
 		return err
+	}
+	a.listeners.admin = tls.NewListener(a.listeners.admin, config)
+	return nil
+}
+
+// apiTLS reads the API's certificate and the authorities of its clients.
+func (a *Agent) apiTLS() (*tls.Config, error) {
+	clients, err := a.clientAuthorities()
+	if err != nil {
+		return nil, err
 	}
 	if location := a.config.AdminCertificate; location.Cert != "" {
 		store := certs.NewStore()
 		a.apiCertificates = certs.NewWatcher(store, a.logger)
 		use, rejected := a.apiCertificates.Prepare([]certs.Location{location})
 		if problems := rejected[0]; problems != nil {
-			return exit(exitInvalid, fmt.Errorf("--admin-cert: %s", problems[0]))
+			return nil, exit(exitInvalid, fmt.Errorf("--admin-cert: %s", problems[0]))
 		}
 		use()
 		store.Configure(certs.Settings{ClientCAs: clients})
-		a.listeners.admin = tls.NewListener(a.listeners.admin, store.Config())
-		return nil
+		return store.Config(), nil
 	}
 	config := &tls.Config{GetCertificate: a.apiCertificate, NextProtos: []string{"http/1.1"}}
 	if clients != nil {
 		config.ClientCAs, config.ClientAuth = clients, tls.VerifyClientCertIfGiven
 	}
-	a.listeners.admin = tls.NewListener(a.listeners.admin, config)
-	return nil
+	return config, nil
 }
 
 // clientAuthorities returns the authorities of API clients, or nil if clients can't use certificates.

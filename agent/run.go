@@ -15,6 +15,7 @@ import (
 
 	"grapevine/agent/cluster"
 	"grapevine/gateway/lines"
+	"grapevine/internal/base/systemd"
 )
 
 // signalQueue is the number of signals that may wait. Further ones are dropped, since the same signal is already
@@ -32,6 +33,7 @@ func Run(ctx context.Context, config Config, log io.Writer) error {
 	signal.Notify(signals, syscall.SIGHUP, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
 
+	config.logJournal = systemd.IsJournal(log)
 	queue := lines.New(log, 0)
 	a := New(config, queue)
 	a.logLines = queue

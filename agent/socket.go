@@ -30,7 +30,7 @@ type socketListener struct {
 // listenSocket opens a unix socket. It replaces the socket of a dead agent, but not that of a living one.
 func listenSocket(path string) (net.Listener, error) {
 	if len(path) > maxSocketPath {
-		return nil, fmt.Errorf("the path has %d bytes, at most %d are allowed", len(path), maxSocketPath)
+		return nil, longSocketPath(path)
 	}
 	if err := checkSocket(path); err != nil {
 		return nil, err
@@ -44,6 +44,10 @@ func listenSocket(path string) (net.Listener, error) {
 		return nil, errors.Join(err, listener.Close())
 	}
 	return socketListener{listener, path}, nil
+}
+
+func longSocketPath(path string) error {
+	return fmt.Errorf("the path has %d bytes, at most %d are allowed", len(path), maxSocketPath)
 }
 
 // checkSocket returns an error if the file at path must not be replaced.

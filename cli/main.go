@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
+	"grapevine/internal/base/systemd"
 )
 
 // Main runs the command in args, which don't include the name of the program, and returns its exit code. An
@@ -80,6 +82,9 @@ func runProgram(ctx context.Context, p *command.Program, args []string) (exit in
 	}
 	noColor := slices.ContainsFunc(call.Flags, func(f command.FlagWord) bool { return f.Name == "no-color" })
 	w := p.Stderr
+	if systemd.IsJournal(w) {
+		w = &systemd.PriorityWriter{Journal: w, Level: slog.LevelError}
+	}
 	if slices.Equal(call.Path, []string{"run"}) || slices.Equal(call.Path, []string{"proxy"}) {
 		w = &command.LastWords{Writer: w}
 	}

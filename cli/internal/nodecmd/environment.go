@@ -1,18 +1,22 @@
 package nodecmd
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	urfave "github.com/urfave/cli/v2"
+
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/discovery/consul"
 )
 
-// ofKubernetes matches the variables that Kubernetes sets in every pod if there is a service named agent.
-var ofKubernetes = regexp.MustCompile(`^AGENT_(PORT|SERVICE_HOST|SERVICE_PORT)(_|$)`)
+// ofKubernetes matches the variables that Kubernetes sets in every pod if there is a service named agent, consul or consul-NAME.
+var ofKubernetes = regexp.MustCompile(`^(AGENT|CONSUL\w*)_(PORT|SERVICE_HOST|SERVICE_PORT)(_|$)`)
 
 // strayVariables returns a notice for each variable that starts with AGENT_ but is not a setting: most likely a typo.
 func strayVariables(p *command.Program, environ []string) (notices []string) {
@@ -28,6 +32,46 @@ func strayVariables(p *command.Program, environ []string) (notices []string) {
 		notices = append(notices, name+" is not a setting"+spec.DidYouMean(name, slices.Values(known)))
 	}
 	slices.Sort(notices)
+	return notices
+}
+
+// overriddenVariables returns a notice for each variable that loses to a flag. It shows no values, which may be secret.
+func overriddenVariables(c *urfave.Context) (notices []string) {
+	rivals := map[string]string{"config": "config-dir", "config-dir": "config"}
+	for _, f := range new(runSettings).flags() {
+		name := f.Names()[0]
+		given := fmt.Sprint(c.Value(name))
+		if _, repeated := f.Flag.(*urfave.StringSliceFlag); repeated {
+			given = strings.Join(c.StringSlice(name), ",")
+		}
+		if !c.IsSet(name) || given == "" {
+			continue
+		}
+		variables := []string{command.EnvVariable(name)}
+		if rival, has := rivals[name]; has {
+			variables = append(variables, command.EnvVariable(rival))
+		}
+		for _, variable := range variables {
+			if value := os.Getenv(variable); value != "" && value != given {
+				notices = append(notices, variable+" has no effect, because --"+name+" takes precedence")
+			}
+		}
+	}
+	return notices
+}
+
+// ignoredConsulVariables returns a notice for each variable of Consul that discovery doesn't use.
+func ignoredConsulVariables() (notices []string) {
+	for _, setting := range os.Environ() {
+		name, value, _ := strings.Cut(setting, "=")
+		switch {
+		case !strings.HasPrefix(name, "CONSUL_") || value == "" || ofKubernetes.MatchString(name):
+		case !slices.Contains(consul.Variables(), name):
+			notices = append(notices, name+" has no effect on discovery"+spec.DidYouMean(name, slices.Values(consul.Variables())))
+		case os.Getenv("CONSUL_HTTP_ADDR") == "":
+			notices = append(notices, name+" has no effect without CONSUL_HTTP_ADDR")
+		}
+	}
 	return notices
 }
 

@@ -2,7 +2,9 @@
 package nodecmd
 
 import (
+	"fmt"
 	"os"
+	"slices"
 
 	urfave "github.com/urfave/cli/v2"
 
@@ -37,13 +39,41 @@ func runRun(p *command.Program, c *urfave.Context) error {
 	if err := command.NoOutput(c); err != nil {
 		return err
 	}
-	config, err := AgentConfig(c)
+	var check bool
+	if err := checkFlag(&check).read(c); err != nil {
+		return err
+	}
+	if check {
+		return runCheck(p, c)
+	}
+	config, err := configWithNotices(p, c)
 	if err != nil {
 		return err
 	}
 	config.AccessLog = p.Stdout
-	config.Notices = strayVariables(p, os.Environ())
 	return runAgent(p, c, config)
+}
+
+func configWithNotices(p *command.Program, c *urfave.Context) (agent.Config, error) {
+	config, err := AgentConfig(c)
+	config.Notices = slices.Concat(strayVariables(p, os.Environ()), overriddenVariables(c), ignoredConsulVariables())
+	return config, err
+}
+
+// runCheck has one exit code for all faults, whichever a start would have.
+func runCheck(p *command.Program, c *urfave.Context) error {
+	config, err := configWithNotices(p, c)
+	if err == nil {
+		config.Steps = p.Steps
+		err = agent.CheckStart(config, p.Stderr)
+	}
+	if err != nil {
+		failure := command.AsFailure(err)
+		failure.Code = command.ExitInvalid
+		return failure
+	}
+	fmt.Fprintln(p.Stderr, "the check has passed")
+	return nil
 }
 
 // runAgent runs an agent until the command is stopped.

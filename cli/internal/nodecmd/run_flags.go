@@ -37,6 +37,7 @@ func (s *runSettings) flags() []runFlag {
 	return []runFlag{
 		{&urfave.StringSliceFlag{Name: "config", Aliases: []string{"f", "file"}, Usage: "read `PATH`: a file, or the .yaml, .yml and .json files in a directory; may be repeated"}, s.readFiles},
 		{&urfave.StringFlag{Name: "config-dir", Usage: "read the .yaml, .yml and .json files in `DIRECTORY`"}, s.readFiles},
+		checkFlag(new(bool)), // runRun reads it before all others
 		boolFlag("keep-last-good", &s.KeepLastGood, "if the files are rejected, start with the last accepted configuration"),
 		textFlag("data-dir", &s.DataDir, "store data in `DIRECTORY`"),
 		textFlag("node", &s.Node, "`NAME` of this node"),
@@ -106,6 +107,10 @@ func AgentConfig(c *urfave.Context) (_ agent.Config, err error) {
 		err = command.UsageError("--password-file needs --cert or --admin-cert: for certificates in a configuration file, set passwordFile in their entry")
 	}
 	return s.Config, err
+}
+
+func checkFlag(to *bool) runFlag {
+	return boolFlag("check", to, "only check flags, variables, files and certificates, and exit with 0 or 3; changes nothing, so the node may be running")
 }
 
 func textFlag(name string, to *string, usage string) runFlag {

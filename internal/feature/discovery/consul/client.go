@@ -47,6 +47,14 @@ type Options struct {
 	Resolver Resolver
 }
 
+// Variables returns the names of the variables that [FromEnvironment] reads.
+func Variables() []string {
+	return []string{
+		"CONSUL_HTTP_ADDR", "CONSUL_HTTP_SSL", "CONSUL_HTTP_SSL_VERIFY", "CONSUL_HTTP_TOKEN", "CONSUL_HTTP_TOKEN_FILE",
+		"CONSUL_CACERT", "CONSUL_CLIENT_CERT", "CONSUL_CLIENT_KEY", "CONSUL_TLS_SERVER_NAME",
+	}
+}
+
 // FromEnvironment returns a source with the settings in Consul's usual variables. getenv is [os.Getenv] outside of tests.
 // It returns [ErrNotConfigured] if CONSUL_HTTP_ADDR is not set.
 func FromEnvironment(getenv func(string) string) (*Source, error) {
