@@ -33,7 +33,7 @@ endif
 
 HELP  = Everyday: help build run demo test lint fmt generate clean;
 HELP += Further tests: test-slow test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
-HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages screenshots;
+HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages try-systemd screenshots;
 HELP += Benchmarks: bench bench-peers bench-faults bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
 

@@ -121,6 +121,7 @@ var triedBy = map[string]string{
 	"packaging/doc.go":            "packaging/debian_test.go TestDebianPackage",
 	"packaging/environment":       "packaging/debian_test.go TestDebianPackage",
 	"packaging/gateway.yaml":      "packaging/unit_test.go TestExamplesInConfiguration",
+	"packaging/grapevine-check":   "packaging/debian_test.go TestDebianPackage",
 	"packaging/grapevine.service": "packaging/unit_test.go TestServiceIsValid",
 	"packaging/helm":              "packaging/containers_test.go TestKubernetes",
 	"packaging/kubernetes":        "cli/manifests_test.go TestManifestsHaveValidCommandLines",

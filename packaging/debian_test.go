@@ -113,7 +113,7 @@ func testDebianPackage(t *testing.T, root, release string) {
 
 	// The old program serves requests until the restart. During the restart, new connections wait.
 	h.install("grapevine.deb")
-	h.wantSystemctl("daemon-reload", "restart grapevine.service")
+	h.wantSystemctl("daemon-reload", "start grapevine-check", "restart grapevine.service")
 	get(t, "/new")
 	h.stop()
 	conn, err := net.Dial("tcp", "127.0.0.1:80")

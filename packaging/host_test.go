@@ -71,7 +71,7 @@ case "$*" in *is-enabled*|*is-active*|*show*) echo enabled ;; *) echo "$*" >>/ru
 func (h *host) wantSystemctl(calls ...string) {
 	h.t.Helper()
 	all := h.run("sh", "-c", "cat /run/systemctl; rm /run/systemctl")
-	got := slices.Compact(regexp.MustCompile(`(?m)(daemon-reload|start .*|restart .*|stop .*)$`).FindAllString(all, -1))
+	got := slices.Compact(regexp.MustCompile(`(?m)start grapevine-check|(daemon-reload|start .*|restart .*|stop .*)$`).FindAllString(all, -1))
 	if !slices.Equal(got, calls) {
 		h.t.Errorf("the package called systemctl with %q, want %q; all calls:\n%s", got, calls, all)
 	}

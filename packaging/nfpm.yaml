@@ -14,6 +14,7 @@ depends: [passwd]
 recommends: [ca-certificates]
 contents:
   - {src: bin/deb/grapevine, dst: /usr/bin/grapevine, file_info: {mode: 0755}}
+  - {src: packaging/grapevine-check, dst: /usr/bin/grapevine-check, file_info: {mode: 0755}}
   - {src: bin/deb/grapevine.1.gz, dst: /usr/share/man/man1/grapevine.1.gz}
   - {src: bin/share/bash-completion/completions/grapevine, dst: /usr/share/bash-completion/completions/grapevine}
   - {src: bin/share/zsh/site-functions/_grapevine, dst: /usr/share/zsh/vendor-completions/_grapevine}

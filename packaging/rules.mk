@@ -26,7 +26,7 @@ PUSHED = bin/pushed
 SHARE = bin/share
 NFPM  = $(GO) tool -modfile=tools/go.mod nfpm
 
-.PHONY: share notices built install uninstall deb dist image chart current-go release sign push publish try-packages
+.PHONY: share notices built install uninstall deb dist image chart current-go release sign push publish try-packages try-systemd
 
 # The program prints its own manual and completions, so they are always up to date.
 share: build notices ## build what make install copies
@@ -47,6 +47,7 @@ notices: ## write the licences of all linked code to bin/notices; fails if one i
 define tree
 	$(INSTALL) -d $(1)/bin $(1)/lib/systemd/system $(1)/share/grapevine/monitoring
 	$(INSTALL) -m 755 $(2) $(1)/bin/grapevine
+	$(INSTALL) -m 755 packaging/grapevine-check $(1)/bin/
 	ln -sf grapevine $(1)/bin/agent
 	cd $(SHARE) && for file in $$(find . -type f); do \
 		$(INSTALL) -d "$(abspath $(1))/share/$${file%/*}" && $(INSTALL) -m 644 $$file "$(abspath $(1))/share/$$file" || exit; done
@@ -68,7 +69,7 @@ install: $(if $(SUDO_UID),built,share) ## install into PREFIX (/usr/local), belo
 	$(call tree,$(DESTDIR)$(PREFIX),bin/agent,$(PREFIX))
 
 uninstall: ## remove what make install has installed
-	cd $(DESTDIR)$(PREFIX) && rm -rf bin/grapevine bin/agent lib/systemd/system/grapevine.service share/grapevine share/doc/grapevine \
+	cd $(DESTDIR)$(PREFIX) && rm -rf bin/grapevine bin/grapevine-check bin/agent lib/systemd/system/grapevine.service share/grapevine share/doc/grapevine \
 		share/man/man1/grapevine.1 share/man/man1/agent.1 share/bash-completion/completions/grapevine share/bash-completion/completions/agent \
 		share/zsh/site-functions/_grapevine share/fish/vendor_completions.d/grapevine.fish share/fish/vendor_completions.d/agent.fish
 
@@ -84,6 +85,20 @@ try-packages: deb ## install, start, upgrade and remove the package in a fresh D
 	cp $(DEB) bin/deb/grapevine.deb
 	ARCH=$(ARCH) VERSION=0.0.0~earlier $(NFPM) package --packager deb --config packaging/nfpm.yaml --target bin/deb/earlier.deb
 	GRAPEVINE_LONG=1 GRAPEVINE_PACKAGES=$(CURDIR)/bin/deb $(GO) test -count=1 -vet=off -timeout 30m -v ./packaging
+
+LAST_RELEASE = 6a819fd8
+
+try-systemd: deb .tools/grapevine-$(LAST_RELEASE).deb ## follow the install page in a Debian guest with a real systemd; needs root, amd64, mmdebstrap and qemu
+	.ci/systemd/build .tools/guest
+	.ci/systemd/boot .tools/guest .tools/grapevine-$(LAST_RELEASE).deb $(DEB)
+
+# An earlier release builds its package itself. Its version is lower than any other, so that apt upgrades it.
+.tools/grapevine-%.deb:
+	rm -rf $@.source && mkdir -p $@.source
+	git archive $* | tar -xC $@.source
+	$(MAKE) -C $@.source deb VERSION=$* PACKAGE_VERSION=0~$*
+	mv $@.source/bin/grapevine_*.deb $@
+	rm -rf $@.source
 
 dist: share ## build bin/dist: an archive for each of SYSTEMS (linux darwin) and ARCHS (amd64 arm64), and their checksums
 	@rm -rf bin/dist $(PUSHED) && mkdir -p bin/dist
@@ -136,7 +151,7 @@ publish: ## after make release, sign and push unless that is done, and create th
 define archive
 	GOOS=$(3) GOARCH=$(1) $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/dist/program ./cli/agent
 	$(call tree,bin/dist/$(2),bin/dist/program,/usr/local)
-	$(if $(filter darwin,$(3)),rm -r bin/dist/$(2)/lib bin/dist/$(2)/share/grapevine/environment)
+	$(if $(filter darwin,$(3)),rm -r bin/dist/$(2)/bin/grapevine-check bin/dist/$(2)/lib bin/dist/$(2)/share/grapevine/environment)
 	cd bin/dist && find $(2) ! -type d | LC_ALL=C sort | tar --owner=0 --group=0 --numeric-owner --mtime=@$(SOURCE_DATE_EPOCH) -T - -cf - | gzip -9n >$(2).tar.gz
 	rm -rf bin/dist/$(2) bin/dist/program
 

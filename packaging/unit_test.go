@@ -69,3 +69,24 @@ func TestExamplesInConfiguration(t *testing.T) {
 		}
 	}
 }
+
+// make try-systemd shows the effects of these settings.
+func TestServiceSurvivesFailures(t *testing.T) {
+	text, err := os.ReadFile("grapevine.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	unit := map[string]string{}
+	for line := range strings.SplitSeq(string(text), "\n") {
+		name, value, _ := strings.Cut(line, "=")
+		unit[name] = value
+	}
+	for name, want := range map[string]string{"RestartPreventExitStatus": "3 11", "StartLimitIntervalSec": "0", "RuntimeDirectoryPreserve": "yes"} {
+		if unit[name] != want {
+			t.Errorf("%s: got %q, want %q", name, unit[name], want)
+		}
+	}
+	if n, _ := strconv.Atoi(unit["FileDescriptorStoreMax"]); n < 2*spec.MaxListeners+2 {
+		t.Errorf("systemd keeps %d sockets, too few to replace %d named listeners", n, spec.MaxListeners)
+	}
+}
