@@ -10,18 +10,15 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"time"
+	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"grapevine/agent/mux"
 	"grapevine/gateway/certs"
-	"grapevine/gateway/spec"
-	"grapevine/kv"
+	"grapevine/internal/feature/bootstrap/joinstore"
 )
-
-// needsStore marks the warnings about faults that keys in the store may resolve. packaging/postinst looks for it.
-const needsStore = "needs_store"
 
 // CheckStart checks settings, files and certificates as a start would, and writes warnings to log. It changes nothing, and
 // opens neither the store nor the node's ports, so the node may be running. KeepLastGood excuses no fault.
@@ -36,33 +33,14 @@ func CheckStart(config Config, log io.Writer) (err error) {
 	}
 	a.logIdleSettings()
 	a.logNotices(a.file)
+	if err := checkDataDir(a.settings.dataDir); err != nil {
+		return err
+	}
 	defer func() { err = errors.Join(err, a.release()) }()
 	if err := a.checkTable(); err != nil {
 		return err
 	}
-	return errors.Join(a.checkCertificates(), checkDataDir(a.settings.dataDir), a.checkListeners(), a.checkAdvertise())
-}
-
-// checkTable builds the table with an empty store. If the node has a store, faults are only warnings, because the files may
-// refer to its clusters, secrets and policies.
-func (a *Agent) checkTable() (err error) {
-	a.id = newNodeID(time.Now())
-	if a.store, err = kv.Open(kv.Options{}); err != nil {
-		return err
-	}
-	if err := a.openSecrets(); err != nil {
-		return err
-	}
-	err = a.load(a.file)
-	faults, ofFiles := errors.AsType[spec.Faults](err)
-	if !ofFiles || a.settings.dataDir == "" {
-		return err
-	}
-	if _, noStore := os.Stat(filepath.Join(a.settings.dataDir, "kv.db")); noStore != nil {
-		return err
-	}
-	a.logger.Warn("the files are only valid if the store has what they refer to; a reload checks that", "code", needsStore, "err", faults)
-	return nil
+	return errors.Join(a.checkCertificates(), a.checkListeners(), a.checkAdvertise(), a.checkMembership())
 }
 
 func (a *Agent) checkCertificates() error {
@@ -88,39 +66,72 @@ func checkDataDir(path string) error {
 	if err := checkWritable(dir); err != nil {
 		return dataDirError(path, err)
 	}
+	for _, name := range []string{"agent.lock", "kv.db", "raft", "raft/raft.db", "raft/snapshots"} {
+		if err := unix.Access(filepath.Join(path, name), unix.R_OK|unix.W_OK); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return dataDirError(path, fmt.Errorf("%s: %w", name, err))
+		}
+	}
 	return checkFormat(path)
 }
 
 func checkWritable(dir string) error { return unix.Access(dir, unix.W_OK|unix.X_OK) }
 
 func (a *Agent) checkListeners() error {
+	var problems []error
+	type listener struct{ name, network, address string }
 	s := a.settings
-	problems := []error{s.checkListener("socket", "unix", s.socket.value)}
-	for _, l := range []setting{s.http, s.https, s.http3, s.admin, s.metrics, s.gossip} {
-		problems = append(problems, s.checkListener(l.name, "tcp", l.value))
+	all := []listener{{"socket", "unix", s.socket.value}, {s.http3.name, "udp", s.http3.value}}
+	for _, l := range []setting{s.http, s.https, s.admin, s.metrics, s.gossip} {
+		all = append(all, listener{l.name, "tcp", l.value})
 	}
 	for _, l := range s.named.own {
 		network, address := l.Address.Socket()
-		problems = append(problems, s.checkListener(string(l.Name), network, address))
+		all = append(all, listener{string(l.Name), network, address})
+	}
+	all = slices.DeleteFunc(all, func(l listener) bool { return l.address == "" })
+	for i, l := range all {
+		err := s.checkListener(l.network, l.address)
+		for _, other := range all[:i] {
+			if other.network == l.network && addressesCollide(other.address, l.address) {
+				err = fmt.Errorf("the %s listener has this address too", other.name)
+			}
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("%s listener %q: %w", l.name, l.address, err))
+		}
 	}
 	return errors.Join(problems...)
 }
 
+func addressesCollide(a, b string) bool {
+	hostA, portA, err := net.SplitHostPort(a)
+	if err != nil { // the path of a socket
+		return a == b
+	}
+	hostB, portB, _ := net.SplitHostPort(b)
+	covers := func(host, other string) bool {
+		return host == other || host == "" || host == "::" || (host == "0.0.0.0" && !strings.Contains(other, ":"))
+	}
+	return portA == portB && portA != "0" && (covers(hostA, hostB) || covers(hostB, hostA))
+}
+
 // checkListener checks the host or the directory of an address. The running node may still have the address itself.
-func (s settings) checkListener(name, network, address string) (err error) {
-	switch {
-	case address == "":
-	case network != "unix":
-		err = checkHost(address)
-	case len(address) > maxSocketPath:
-		err = longSocketPath(address)
-	case absolute(filepath.Dir(address)) != absolute(s.dataDir): // a start creates the data directory
-		err = checkWritable(filepath.Dir(address))
+func (s settings) checkListener(network, address string) error {
+	if network != "unix" {
+		return checkHost(address)
 	}
-	if err != nil {
-		return fmt.Errorf("%s listener %q: %w", name, address, err)
+	if len(address) > maxSocketPath {
+		return longSocketPath(address)
 	}
-	return nil
+	if info, err := os.Lstat(address); err == nil && info.Mode().Type() != fs.ModeSocket {
+		return checkSocket(address)
+	}
+	dir := absolute(filepath.Dir(address))
+	err := checkWritable(dir)
+	if errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(absolute(s.dataDir)+"/", dir+"/") {
+		return nil // a start creates it together with the data directory
+	}
+	return err
 }
 
 func checkHost(address string) error {
@@ -141,4 +152,16 @@ func (a *Agent) checkAdvertise() error {
 	}
 	_, err := mux.Reachable{}.Find(netip.MustParseAddrPort(DefaultGossip), a.config.Advertise, nil)
 	return err
+}
+
+func (a *Agent) checkMembership() error {
+	if a.settings.gossip.value == "" {
+		return nil
+	}
+	if place := joinstore.Place(a.config.KeepSecret); !isMember(a.settings.dataDir) {
+		if err := joinstore.CheckSecret(place); err != nil {
+			return fmt.Errorf("--keep-secret %q: %w", place, err)
+		}
+	}
+	return a.clusterOptions().CheckRole()
 }

@@ -15,11 +15,8 @@ func (a *Agent) openCluster(peers http.Handler) (err error) {
 	if a.listeners.cluster.Listener == nil {
 		return a.announceAlone()
 	}
-	s := a.settings
-	o := a.services.ClusterOptions()
-	o.Region, o.Build, o.CurrentAddresses, o.Dir, o.MaxStoreSize = s.region, a.config.Build, a.Addresses, s.dataDir, s.maxStoreSize
-	o.Port, o.Advertise, o.Insecure, o.API = a.listeners.cluster, a.config.Advertise, a.config.Insecure, peers
-	o.Join, o.Role, o.Adopt, o.LeaveOnStop, o.Stop = s.cluster.join, s.cluster.role, a.config.Adopt, a.config.LeaveOnStop, a.leave
+	o := a.clusterOptions()
+	o.Port, o.API = a.listeners.cluster, peers
 	if a.gateway != nil {
 		o.Answers = a.gateway.Answers
 		for _, step := range a.config.Steps {
@@ -31,7 +28,7 @@ func (a *Agent) openCluster(peers http.Handler) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if a.cluster.ReadOnly() && s.controller != nil {
+	if a.cluster.ReadOnly() && a.settings.controller != nil {
 		return exit(exitUsage, errors.New("--kubernetes-controller: this node is a read-only edge, and can't write the generated keys; use the flag on another node"))
 	}
 	a.entered = time.Now()
@@ -54,3 +51,16 @@ func (a *Agent) announceAlone() error {
 
 // leave stops the agent because the node has left its cluster.
 func (a *Agent) leave() { a.leaving.Do(func() { close(a.left) }) }
+
+// clusterOptions returns the options that need no open listener.
+func (a *Agent) clusterOptions() cluster.Options {
+	s := a.settings
+	o := a.services.ClusterOptions()
+	o.Region, o.Build = s.region, a.config.Build
+	o.Dir, o.MaxStoreSize = s.dataDir, s.maxStoreSize
+	o.CurrentAddresses, o.Advertise = a.Addresses, a.config.Advertise
+	o.Join, o.Role = s.cluster.join, s.cluster.role
+	o.Adopt, o.Insecure = a.config.Adopt, a.config.Insecure
+	o.LeaveOnStop, o.Stop = a.config.LeaveOnStop, a.leave
+	return o
+}

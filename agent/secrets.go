@@ -2,6 +2,7 @@ package agent
 
 import (
 	"crypto/rand"
+	"path/filepath"
 
 	"grapevine/agent/identity"
 	"grapevine/agent/secrets"
@@ -10,13 +11,13 @@ import (
 // openSecrets reads the keys that encrypt the secrets in the store. It must be called before the first table is
 // built, which needs the secrets. A node that keeps everything in memory uses a random key.
 func (a *Agent) openSecrets() (err error) {
-	if a.dir == nil {
+	if a.settings.dataDir == "" {
 		key := make([]byte, 32)
 		rand.Read(key)
 		a.secrets, err = secrets.NewBox(key)
 		return err
 	}
-	keys, err := identity.StoredGossipKeys(a.dir.file("identity"))
+	keys, err := identity.StoredGossipKeys(filepath.Join(a.settings.dataDir, "identity"))
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,25 @@ import (
 var ErrVoterStays = errors.New("--leave-on-stop: this node may vote, and the cluster needs its vote after a restart; " +
 	"use the flag only on edges (agent token join --role edge), and remove a voter with agent leave")
 
+var errVoterWithoutGateway = errors.New("this node may vote, and a voter needs a gateway to check writes: start it with a gateway, or as a new node, " +
+	"with another --data-dir and --join, which makes it an edge")
+
+// CheckRole returns the error that New would return for the node's identity and its role. It changes nothing.
+func (o Options) CheckRole() error {
+	id, err := identity.Open((&Node{o: o}).identity())
+	switch {
+	case err != nil && !errors.Is(err, identity.ErrNoMember):
+		return err
+	case o.roleWith(id) != identity.Voter:
+		return nil
+	case o.LeaveOnStop:
+		return ErrVoterStays
+	case o.Gateway == nil:
+		return errVoterWithoutGateway
+	}
+	return nil
+}
+
 // roleWith returns the role that the node will have. id is nil if it is in no cluster.
 func (o Options) roleWith(id *identity.Identity) identity.Role {
 	switch {

@@ -72,8 +72,7 @@ func (n *Node) enter(id *identity.Identity, seeds []string) (err error) {
 		return err
 	}
 	if n.o.Gateway == nil && id.Role() == identity.Voter {
-		return errors.New("this node may vote, and a voter needs a gateway to check writes: start it with a gateway, or as a new node, " +
-			"with another --data-dir and --join, which makes it an edge")
+		return errVoterWithoutGateway
 	}
 	m := &member{roster: newRoster(n.o.ID, n.o.Store), n: n, id: id, seeds: seeds, boot: rand.Text()[:12], runError: make(chan error, 1)}
 	m.ctx, m.cancel = context.WithCancel(n.ctx)

@@ -4,6 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"grapevine/internal/feature/bootstrap"
 )
@@ -17,4 +21,19 @@ func Secret(ctx context.Context, p Place) (string, error) {
 		return "", err
 	}
 	return secret, nil
+}
+
+// CheckSecret returns an error if Secret could not use a file. It writes nothing, and doesn't check other places.
+func CheckSecret(p Place) error {
+	path, isFile := strings.CutPrefix(string(p), "file:")
+	if !isFile {
+		return nil
+	}
+	_, err := updateFile(path, func(present string) (string, error) {
+		if present == "" {
+			return "", unix.Access(filepath.Dir(path), unix.W_OK|unix.X_OK)
+		}
+		return present, bootstrap.CheckSecret(present)
+	})
+	return err
 }
