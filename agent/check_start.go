@@ -158,7 +158,8 @@ func (a *Agent) checkMembership() error {
 	if a.settings.gossip.value == "" {
 		return nil
 	}
-	if place := joinstore.Place(a.config.KeepSecret); !isMember(a.settings.dataDir) {
+	if !isMember(a.settings.dataDir) {
+		place := joinstore.Place(a.config.KeepSecret)
 		if err := joinstore.CheckSecret(place); err != nil {
 			return fmt.Errorf("--keep-secret %q: %w", place, err)
 		}
