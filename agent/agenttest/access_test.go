@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"grapevine/agent/agenttest"
+	"grapevine/gateway"
 	"grapevine/gateway/spec"
 )
 
@@ -406,7 +407,11 @@ func (s *scenario) shadowOf(r guardedRoute) object {
 // createIngress tries to take the requests of a route, or to come between it and an announcement.
 func (s *scenario) createIngress(r guardedRoute) {
 	hosts := []string{"", "*.test"}
-	if !slices.ContainsFunc(s.routes, func(r guardedRoute) bool { return r.value["hosts"] != nil }) { // an Ingress gets no route for an operator's host
+	var list struct{ Routes []gateway.RouteStatus }
+	s.nodes[0].MustCall("GET", "/v1/routes", nil, &list)
+	ofTeam := slices.ContainsFunc(list.Routes, func(r gateway.RouteStatus) bool { return r.Source == "operator" && len(r.Hosts) > 0 })
+	ofOperator := slices.ContainsFunc(s.routes, func(r guardedRoute) bool { return r.value["hosts"] != nil })
+	if !ofTeam && !ofOperator { // an Ingress gets no route for a configured host
 		hosts = append(hosts, "site.test")
 	}
 	value := ingress(pick(s, hosts...), pick(s, "Prefix", "Exact"), pick(s, "/", r.prefix, r.prefix+"/users", r.prefix+"/users/1"))

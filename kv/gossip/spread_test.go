@@ -36,7 +36,8 @@ func TestAllNodesGetWrites(t *testing.T) {
 func (c *cluster) wantLinks(t tb) {
 	t.Helper()
 	head := c.leader().store.View().Head()
-	eventually(t, 10*time.Second, "links to all neighbours", func() bool {
+	const redial = helloTime + 5*time.Second + 2*dialWait // a failed dial and the longest pauses of link.run
+	eventually(t, redial+time.Second, "links to all neighbours", func() bool {
 		for _, n := range c.up() {
 			for _, m := range n.peer.neighbours(c.leader().id()) {
 				l := n.peer.linked(m)
