@@ -127,6 +127,8 @@ func (m *member) askedGateway(ctx context.Context, call ownedCall, q ownedReques
 	switch {
 	case err == nil:
 		return ownedResponse{Done: true}, nil
+	case err == context.DeadlineExceeded && call == callDrained: // it names no cause
+		return ownedResponse{Why: "it still has requests to the instance in progress, or does not know about the draining yet"}, nil
 	case errors.Is(err, context.DeadlineExceeded) && call == callDrained:
 		return ownedResponse{Why: err.Error()}, nil
 	case errors.Is(err, context.DeadlineExceeded):

@@ -33,7 +33,7 @@ func Announce(p *command.Program) *urfave.Command {
 		Description: "Runs COMMAND, announces it to the gateways of the cluster when it is ready, and withdraws it when it ends. On\n" +
 			"SIGTERM, SIGINT and SIGQUIT, it waits until no gateway uses the service, and then forwards the signal, so that no request\n" +
 			"fails; a second signal is forwarded immediately. HUP, USR1 and USR2 are forwarded. COMMAND is stopped when agent announce\n" +
-			"ends. Except at a terminal or after kill -9, the rest of its process group then gets the signal, and is killed after 10s. A service that still\n" +
+			"ends. Except at a terminal or after kill -9, the rest of its process group then receives the signal, and is killed after 10s. A service that still\n" +
 			"answers 5s after SIGQUIT is announced again. Under systemd, set KillMode=mixed.\n" +
 			"Without COMMAND, the service is announced until you interrupt the command.\n" +
 			"If the agent can't be reached, the announcement is repeated until it can; the instance keeps its id.\n" +
