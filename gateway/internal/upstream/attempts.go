@@ -25,8 +25,9 @@ type LastFailure struct {
 
 // attempts records how the latest attempts at an address have ended. It doesn't affect the choice of destinations.
 type attempts struct {
-	inARow atomic.Int32
-	last   atomic.Pointer[failedAttempt] // nil before the first failure
+	inARow  atomic.Int32
+	shortAt atomic.Int32                  // when a dial last lacked a descriptor, in seconds since epoch, rounded up
+	last    atomic.Pointer[failedAttempt] // nil before the first failure
 }
 
 type failedAttempt struct {

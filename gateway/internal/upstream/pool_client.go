@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/url"
 	"sync"
-	"sync/atomic"
 
 	"grapevine/gateway/health"
 	"grapevine/gateway/http1"
@@ -27,7 +26,6 @@ type poolClient struct {
 	name     *names.Name // nil if the host is an IP address
 	refused  refused     // invalid responses
 	attempts attempts
-	shortAt  atomic.Int64 // when a dial last lacked a descriptor, in nanoseconds since epoch
 	// certificates records the rejected certificates. It is nil without TLS.
 	certificates *rejectedCertificates
 

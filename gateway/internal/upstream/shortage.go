@@ -24,7 +24,7 @@ func (r *Registry) relieved(p *poolClient, dial health.Dial) health.Dial {
 		err = r.Reserve.Retry(ctx, func() error {
 			conn, err = dial(ctx)
 			if shortage.Is(err) {
-				p.shortAt.Store(int64(time.Since(epoch)))
+				p.attempts.shortAt.Store(int32(time.Since(epoch)/time.Second) + 1)
 			}
 			return err
 		})
@@ -37,7 +37,7 @@ func (r *Registry) relieved(p *poolClient, dial health.Dial) health.Dial {
 func (p *poolClient) afterShortage(err error, start time.Duration) error {
 	attempt, ok := errors.AsType[*exchange.AttemptError](err)
 	timedOut := ok && attempt.Phase == exchange.PhaseConnect && errors.Is(err, exchange.ErrTimeout)
-	if !timedOut || p.shortAt.Load() <= int64(start) {
+	if !timedOut || time.Duration(p.attempts.shortAt.Load())*time.Second <= start {
 		return err
 	}
 	return &exchange.AttemptError{Phase: attempt.Phase, Destination: attempt.Destination, Err: shortage.ErrTimeout}

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"testing"
+	"time"
 
 	"grapevine/gateway/breaker"
 	"grapevine/gateway/exchange"
@@ -9,12 +10,12 @@ import (
 
 func TestTimeoutDuringShortageBlamesNobody(t *testing.T) {
 	var p poolClient
-	p.shortAt.Store(10)
+	p.attempts.shortAt.Store(10)
 	timeout := &exchange.AttemptError{Phase: exchange.PhaseConnect, Err: exchange.ErrTimeout}
-	if outcomeOf(p.afterShortage(timeout, 11)) != breaker.Failure {
+	if outcomeOf(p.afterShortage(timeout, 11*time.Second)) != breaker.Failure {
 		t.Error("a timeout after the shortage doesn't count")
 	}
-	err := p.afterShortage(timeout, 9)
+	err := p.afterShortage(timeout, 9*time.Second)
 	if outcomeOf(err) != breaker.Void {
 		t.Error("a timeout during the shortage counts")
 	}
