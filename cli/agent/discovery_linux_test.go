@@ -63,14 +63,6 @@ func (p *process) awaitUsed(want ...string) {
 	})
 }
 
-func (p *process) awaitText(path string, parts ...string) {
-	p.t.Helper()
-	testutil.Eventually(p.t, fmt.Sprint(path, " has ", parts), func() bool {
-		body := p.must("GET", path, "")
-		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(body, part) })
-	})
-}
-
 func (p *process) wantServed(prefix string) {
 	p.t.Helper()
 	if body, err := askOnce(p.proxy, "/warehouse/x"); err != nil || !strings.HasPrefix(body, prefix) {

@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -205,4 +207,12 @@ func (p *process) stop() {
 	if code := p.cmd.ProcessState.ExitCode(); code != 0 {
 		p.t.Fatalf("the agent exited with %d:\n%s", code, p.output)
 	}
+}
+
+func (p *process) awaitText(path string, parts ...string) {
+	p.t.Helper()
+	testutil.Eventually(p.t, fmt.Sprint(path, " has ", parts), func() bool {
+		body := p.must("GET", path, "")
+		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(body, part) })
+	})
 }

@@ -298,6 +298,7 @@ func settle(t *rapid.T, value any) {
 		v.Host = Host(strings.TrimPrefix(string(v.Host), "*."))
 		if v.Path == "" {
 			v.Host, v.Status = "", nil
+			v.Headers = nil
 		}
 	case *Injection:
 		if v.Delay == 0 {

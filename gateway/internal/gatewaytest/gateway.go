@@ -23,6 +23,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/gateway/http2"
 	"grapevine/gateway/internal/tablepace"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
@@ -139,7 +140,9 @@ func (f *Fixture) listen() (stop func()) {
 		f.Unfinished.add(x)
 		f.Gateway.Refuse(x, p)
 	}
-	server := &http1.Server{Handler: f.Unfinished.Track(f.Gateway), Refuse: refuse, ProxyProtocol: f.Gateway.ProxyProtocol, HTTP2: f.Gateway.HTTP2(), Limits: func() http1.Limits {
+	h2 := f.Gateway.HTTP2().(*http2.Server)
+	h2.Handler = f.Unfinished.Track(f.Gateway)
+	server := &http1.Server{Handler: f.Unfinished.Track(f.Gateway), Refuse: refuse, ProxyProtocol: f.Gateway.ProxyProtocol, HTTP2: h2, Limits: func() http1.Limits {
 		l := f.Gateway.Limits()
 		l.BodyTimeout = cmp.Or(l.BodyTimeout, time.Second)
 		return l
