@@ -108,7 +108,8 @@ func TestQueueWithEachTimeout(t *testing.T) {
 	s := newSlowBackends(t)
 	f := startQueue(t, oneAtATime(s.start("a"), ""), "")
 	f.Put("gateway/routes/auth", `{"path":"/auth","respond":{},"forwardAuth":{"cluster":"c","timeout":"20ms"}}`)
-	f.Put("gateway/routes/mirror", fmt.Sprintf(`{"path":"/mirror","backends":[%q],"mirror":{"cluster":"c","percent":100,"timeout":"20ms"}}`, gatewaytest.Backend(t, "b")))
+	// After three times its timeout, a copy is canceled instead. A pause of the machine must not reach both limits.
+	f.Put("gateway/routes/mirror", fmt.Sprintf(`{"path":"/mirror","backends":[%q],"mirror":{"cluster":"c","percent":100,"timeout":"2s"}}`, gatewaytest.Backend(t, "b")))
 	f.Put("gateway/routes/short", `{"path":"/short","cluster":"c","timeout":"1ms"}`)
 	first := f.Begin("/1")
 	end := s.next("a/1")
