@@ -116,7 +116,7 @@ func (l *lineup) use(i int, d *Destination) string {
 func (d *Destination) explain(use string) ForwardDestination {
 	report := d.health.Report()
 	f := ForwardDestination{
-		Address: d.address, Weight: d.weight, InFlight: d.load.Now(), Region: d.region, Status: d.status,
+		Address: d.address, Weight: d.weight, InFlight: d.load.Now(), Region: d.region.Value(), Status: d.status,
 		Health: report.State.String(), Why: report.Why, ByOthers: report.Others, Use: use,
 	}
 	d.pool.report(&f)

@@ -229,9 +229,9 @@ func (c *Cluster) regionGrade(d *Destination) int {
 	switch prefer := c.Planned.Policy.PreferRegion; {
 	case c.region == "" || prefer != nil && !*prefer:
 		return gradeHealthy
-	case d.region == c.region:
+	case d.region.Value() == c.region:
 		return gradeNear
-	case slices.Contains(c.neighbors, d.region):
+	case slices.Contains(c.neighbors, d.region.Value()):
 		return gradeNeighbor
 	default:
 		return gradeHealthy
