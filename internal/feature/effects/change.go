@@ -1,0 +1,43 @@
+// Package effects reviews a change of the configuration. It compares what is served before and after it, and not the keys.
+package effects
+
+import (
+	"time"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+)
+
+// Change has the effective configuration before and after a write, a reload or a preview of one.
+type Change struct {
+	Before, After *plan.Plan
+	// TrieBefore and TrieAfter select the routes of the two plans; see routeOf. Review builds those that are nil.
+	TrieBefore, TrieAfter *routing.Trie
+	Now                   time.Time
+
+	// changes has the verdicts that differ. A rule that starts from them costs nothing for the other routes.
+	changes []plan.Change
+}
+
+// routeOf returns the route of a rule in a trie of a Change, or nil for nil.
+func routeOf(rule *routing.Rule) *plan.Route {
+	if rule == nil {
+		return nil
+	}
+	if compiled, is := rule.Value.(interface{ Planned() *plan.Route }); is {
+		return compiled.Planned()
+	}
+	return rule.Value.(*plan.Route)
+}
+
+func trieOf(p *plan.Plan) *routing.Trie {
+	trie := new(routing.Trie).Edit()
+	for _, v := range p.Verdicts.Under(plan.RoutePrefix) {
+		if v.Route != nil {
+			for _, rule := range v.Route.Rules(v.Route) {
+				trie.Insert(rule)
+			}
+		}
+	}
+	return trie.Done()
+}
