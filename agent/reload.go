@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/notify"
+	"grapevine/internal/feature/effects"
 )
 
 // Outcomes of a reload in the metrics.
@@ -55,7 +56,7 @@ func (a *Agent) reloadMetric() prometheus.Collector {
 	})
 }
 
-// reloadFiles returns a notice for each route that the new files make reachable through a key in the store.
+// reloadFiles returns the findings that are new with the files.
 func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 	file, now, err := a.config.readFiles()
 	if err != nil {
@@ -85,7 +86,7 @@ func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 			return nil, err
 		}
 		opened = slices.DeleteFunc(a.api.ReachedListeners(), func(f spec.Fault) bool { return slices.Contains(reached, f) })
-		opened = append(opened, a.gateway.Table().PublishedSince(before)...)
+		opened = append(effects.Of(effects.ListenerReached, opened...), effects.Review(a.gateway.Table().ChangeSince(before))...).Notices()
 	}
 	useCertificates()
 	a.policy.setStatic(file)
@@ -96,18 +97,12 @@ func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 	return opened, nil
 }
 
-// logOpened logs the first notices, and returns them as lines.
+// logOpened logs notices, and returns them as lines.
 func (a *Agent) logOpened(notices spec.Faults) string {
-	shown, more := notices.First()
 	var lines []string
-	for _, notice := range shown {
+	for _, notice := range notices {
 		lines = append(lines, notice.Error())
-	}
-	if more > 0 {
-		lines = append(lines, fmt.Sprintf("and %d more", more))
-	}
-	for _, line := range lines {
-		a.logger.Warn("notice on the configuration", "notice", line)
+		a.logger.Warn("notice on the configuration", "notice", notice.Error())
 	}
 	return strings.Join(lines, "\n")
 }

@@ -84,26 +84,8 @@ func (c *compiler) charge() exchange.Step {
 // LostPlan returns a notice if consumers lose their plan because the value of a key changes. The arguments are those of
 // Unenforced, and t may be nil.
 func (t *Table) LostPlan(key string, before, after []byte) spec.Faults {
-	isPlan := func(stored []byte) bool {
-		policy, _ := t.inEffect(key, stored).(*spec.Policy)
-		return policy != nil && policy.By == "caller"
-	}
-	if t == nil || !strings.HasPrefix(key, plan.PolicyPrefix) || !isPlan(before) || isPlan(after) {
-		return nil
-	}
-	first, count := "", 0
-	for name, s := range t.Consumers("") {
-		if s != nil && strings.EqualFold(string(s.Plan()), plan.IDOf(key)) {
-			first, count = cmp.Or(first, name), count+1
-		}
-	}
-	if count == 0 {
-		return nil
-	}
-	if count > 1 {
-		first += fmt.Sprintf(" and %d more", count-1)
-	}
-	return spec.Faults{{Key: key, Problem: "was the plan of consumer " + first + "; now only the policies of the routes limit them"}}
+c := t.ChangeSince(t)
+return c.LostPlan(key, before, after)
 }
 
 // QuotaNotices returns what a change does to quotas and plans without saying so: see plan.QuotaNotices. t is nil on a node

@@ -106,29 +106,7 @@ func (t *Table) with(ops []kv.Op) *Table {
 	if err != nil || len(result.Changed) == 0 {
 		return t
 	}
-	g, after := t.gateway, *t
-	g.mu.Lock()
-	after.plan = plan.New(t.plan, t.plan.Static, view, g.environment())
-	g.mu.Unlock()
-	trie, routes := t.trie.Edit(), t.routes.Edit()
-	for c := range after.plan.Since(t.plan) {
-		if old := routes.Get(c.Key); old != nil {
-			routes.Del(c.Key)
-			for _, rule := range old.rules {
-				trie.Remove(rule)
-			}
-		}
-		if planned := c.Now.GetRoute(); planned != nil {
-			r := &route{id: planned.ID, planned: planned, routeState: &noState}
-			r.rules = planned.Rules(r)
-			routes.Set(c.Key, r)
-			for _, rule := range r.rules {
-				trie.Insert(rule)
-			}
-		}
-	}
-	after.trie, after.routes, after.probes = trie.Done(), routes.Now(), probePaths(&after.plan.Settings.Ready)
-	return &after
+	return t.at(view)
 }
 
 // LintFile returns the findings of Table.Lint for files that have no faults. It contacts no backend.

@@ -11,7 +11,6 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/netaddr"
 	"grapevine/internal/feature/rollout"
-	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
@@ -101,15 +100,14 @@ func (s listenerSet) problemOf(address spec.Address) string {
 }
 
 // backendsOfNewListeners returns a notice for each backend, in any state, that leads to a listener which the write adds or moves.
-func (v writeReview) backendsOfNewListeners(c *operation.Call) (notices []spec.Fault) {
+func (v writeReview) backendsOfNewListeners() []spec.Fault {
 	set := listenerSet{names: map[string]string{}}
 	for _, key := range v.changed {
 		if entry, there := v.after.Get(key); there && kv.Under(plan.ListenerPrefix, key) {
 			set.addStored(key, entry.Value)
 		}
 	}
-	notices = slices.DeleteFunc(set.backendsIn(v.before, v.after), func(f spec.Fault) bool { return c.Covers(f.Key) != nil })
-	return notices[:min(len(notices), operation.MaxFindings)]
+	return set.backendsIn(v.before, v.after)
 }
 
 // ReachedListeners returns a notice for each backend in the store that leads to a named listener of this node. A listener from

@@ -129,6 +129,16 @@ func keyOperations(a *API) []operation.Operation {
 func nodeOperations(a *API) []operation.Operation {
 	return []operation.Operation{
 		{
+			Endpoint: endpoint.Review, Serve: a.review,
+			Summary:   "Review a change without writing it",
+			Text:      "Has the errors and the findings of a transaction with the same operations, but needs only the role read.",
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Proposal{}, Limit: operation.MaxBatchBody},
+			Responses: []operation.Response{
+{Status: 200, Text: "the change would be accepted", Document: Verdict{}}, operation.BadRequest, operation.TooOld, operation.TooLarge,
+{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
+},
+		},
+		{
 			Endpoint: endpoint.Validate, Serve: a.validate,
 			Summary:   "Check values without writing them",
 			Text:      "Checks each value on its own, then the valid ones together with the current configuration.",

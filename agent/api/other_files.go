@@ -7,53 +7,60 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
 // reviewElsewhere asks the nodes with other files about both branches of a write. It returns an error if the request's token
-// may not write it together with their files.
-func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (reports []review.Report, err error) {
+// may not write it together with their files. The reports are by kv.Result.Succeeded.
+func (a *API) reviewElsewhere(c *operation.Call, view kv.View, t kv.Txn) (map[bool][]review.Report, error) {
 	if a.OtherFiles == nil || coversAll(c, t) != nil { // propose refuses it
 		return nil, nil
 	}
-	reports = a.OtherFiles.Review(c.R.Context(), view, t.Then, c.Scope())
+	then := a.OtherFiles.Review(c.R.Context(), view, t.Then, c.Scope())
+	reports := map[bool][]review.Report{true: then, false: then}
 	same := func(a, b kv.Op) bool { return a.Key == b.Key && a.Prefix == b.Prefix && bytes.Equal(a.Value, b.Value) }
 	if !slices.EqualFunc(t.Then, t.Else, same) {
-		reports = append(reports, a.OtherFiles.Review(c.R.Context(), view, t.Else, c.Scope())...)
+		reports[false] = a.OtherFiles.Review(c.R.Context(), view, t.Else, c.Scope())
 	}
 	if len(c.Prefixes()) == 0 {
 		return reports, nil
 	}
-	for _, r := range reports {
+	for _, r := range slices.Concat(then, reports[false]) {
 		switch {
 		case len(r.Intrusions) > 0:
 			return nil, refusal(c, r.Intrusions[0], r.Nodes)
-		case r.Err != nil && !errors.Is(r.Err, review.ErrTooManyFiles): // that would refuse all its writes for good
+		case r.Err != nil && !r.NoFiles && !errors.Is(r.Err, review.ErrTooManyFiles): // that would refuse all its writes for good
 			return nil, operation.CodeRefused.Errorf("the write of a token with prefixes must be compared with the files of %s: %v; try again later", r.Nodes, r.Err)
 		}
 	}
 	return reports, nil
 }
 
-// openedElsewhere returns the notices of other nodes about the changed keys, except those that this node has too.
-func openedElsewhere(c *operation.Call, reports []review.Report, changed []kv.Key, own []spec.Fault) (notices []spec.Fault) {
-	if len(changed) == 0 {
-		return nil
+// foundElsewhere returns the warnings of other nodes, except those that this node has too. A node without a gateway takes
+// their other findings as well.
+func (a *API) foundElsewhere(reports []review.Report, own effects.Report) (found effects.Report) {
+	known := map[string]bool{}
+	for _, f := range own {
+		known[f.Keys[0]+f.Text] = true
 	}
 	for _, r := range reports {
 		if r.Err != nil {
-			notices = append(notices, spec.Fault{Problem: fmt.Sprintf("not compared with the files of %s, whose restrictions it may lift: %v", r.Nodes, r.Err)})
+			problem := fmt.Sprintf("not compared with the files of %s, whose restrictions it may lift: %v", r.Nodes, r.Err)
+			found = append(found, effects.Of(effects.NotReviewed, spec.Fault{Problem: problem})...)
 		}
-		opened := slices.DeleteFunc(r.Opened, func(f spec.Fault) bool { return !slices.Contains(changed, kv.Key(f.Key)) })
-		for _, f := range slices.Concat(opened, r.Bypasses) {
-			isOwn := slices.ContainsFunc(own, func(o spec.Fault) bool { return o.Key == f.Key && o.Field == f.Field && o.Problem == f.Problem })
-			if !isOwn && c.Covers(f.Key) == nil {
-				f.Problem += fmt.Sprintf(" (on %s, whose files differ from those of this node)", r.Nodes)
-				notices = append(notices, f)
+		for _, f := range append(r.Findings, effects.Of(effects.RestrictionEnded, append(r.Opened, r.Bypasses...)...).Findings()...) {
+			if known[f.Keys[0]+f.Text] || (f.Severity == finding.Info && a.Gateway != nil) {
+				continue
 			}
+			if !r.NoFiles {
+				f.Text += fmt.Sprintf(" (on %s, whose files differ from those of this node)", r.Nodes)
+			}
+			found = append(found, effects.NewResult(f, spec.Fault{Key: f.Keys[0], Problem: f.Text}))
 		}
 	}
-	return notices[:min(len(notices), operation.MaxFindings)]
+	return found
 }

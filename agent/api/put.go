@@ -91,6 +91,6 @@ func (a *API) answerPut(c *operation.Call, status int, key kv.Key, value spec.De
 	shown, encoding := wireValue(value.JSON)
 	c.Answer(status, Written{
 		Key: string(key), Rev: w.Result.Rev.String(), Value: shown, Encoding: encoding,
-		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(value.Notices, w.Notices), Rollout: w.started,
+		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(value.Notices, w.Notices), Findings: w.findings, Rollout: w.started,
 	})
 }

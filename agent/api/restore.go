@@ -12,6 +12,8 @@ import (
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -28,6 +30,8 @@ type Restored struct {
 	DryRun    bool         `json:"dryRun" doc:"nothing was written"`
 	Notices   []spec.Fault `json:"notices" doc:"keys that were written, but that this node can't serve; or a prefix that has no keys"`
 	Counts    bool         `json:"counts,omitempty" doc:"the snapshot has counts of quotas that the cluster lacks, which are merged"`
+
+	Findings []finding.Finding `json:"findings,omitempty" doc:"what is new with the change, the warnings first; notices has the same as text"`
 }
 
 func restoreParams() []operation.Param {
@@ -210,13 +214,14 @@ func (r *restoration) execute(reason string) error {
 	if err != nil {
 		return err
 	}
+	w.addFindings(c)
 	if r.counts != nil && !w.DryRun {
 		r.restoreCounts()
 	}
 	c.Answer(w.Status(), Restored{
 		Base: r.current.Rev().String(), Rev: cmp.Or(w.Result.Rev, r.current.Rev()).String(), Revisions: len(r.txns),
 		Changes: keyChanges(c, r.changes, len(r.txns) == 1), Skipped: keyChanges(c, r.skipped, false),
-		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(r.notices, w.Notices), Counts: r.counts != nil,
+		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(r.notices, w.Notices), Findings: w.findings, Counts: r.counts != nil,
 	})
 	return nil
 }
@@ -226,13 +231,16 @@ func (r *restoration) writeAll() (w keyWrite, err error) {
 	w = keyWrite{WriteResult: operation.WriteResult{DryRun: r.c.Query.On("dryRun"), Applied: r.unapplied()}}
 	if len(r.txns) > 1 { // the leader can only validate one transaction at a time
 		result, err := r.rehearse()
+		if err == nil {
+			w.here = r.reviewAll(result)
+		}
 		if w.Result.Rev = result.Rev(); err != nil || w.DryRun {
 			return w, err
 		}
 	}
 	for i, t := range r.txns {
-		earlier := w.Notices
-		if w, err = r.write(r.c, t); err == nil && !w.Result.Succeeded {
+		earlier := w
+		if w, err = r.writeStep(r.c, t); err == nil && !w.Result.Succeeded {
 			err = operation.CodeConflict.Errorf("a key was changed by another write during this request")
 		}
 		if f := failureOf(err); f != nil && i > 0 {
@@ -241,9 +249,22 @@ func (r *restoration) writeAll() (w keyWrite, err error) {
 		if err != nil {
 			return w, err
 		}
-		w.Notices = append(earlier, w.Notices...)
+		w.Notices = append(earlier.Notices, w.Notices...)
+		if len(r.txns) > 1 {
+			w.here, w.elsewhere = earlier.here, append(earlier.elsewhere, w.elsewhere...)
+		}
 	}
 	return w, nil
+}
+
+// reviewAll reviews the transactions as one change, because the states between them don't last.
+func (r *restoration) reviewAll(result kv.View) effects.Report {
+	v := writeReview{Node: r.reviewer(), before: r.current, after: result}
+	for _, change := range r.changes {
+		v.changed = append(v.changed, change.Key)
+	}
+	slices.Sort(v.changed)
+	return v.findings(r.c)
 }
 
 // rehearse validates all transactions as the leader will, and returns the view that results. It writes nothing.

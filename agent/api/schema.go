@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/tunnel"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/tail"
 )
@@ -32,6 +33,8 @@ func nameOf(t reflect.Type) string {
 		return "RolloutOutcome"
 	case reflect.TypeFor[rollout.Node]():
 		return "RolloutNode"
+	case reflect.TypeFor[finding.Finding]():
+return "RuleFinding" // the name Finding is taken by the checks of providers
 	case reflect.TypeFor[tail.Report]():
 		return "RequestReport"
 	case reflect.TypeFor[tail.Record]():

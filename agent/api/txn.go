@@ -31,7 +31,7 @@ func (a *API) txn(c *operation.Call) error {
 	}
 	c.Answer(w.Status(), Committed{
 		Succeeded: w.Result.Succeeded, Rev: w.Result.Rev.String(), Changed: keyNames(w.Result.Changed),
-		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(b.notices, w.Notices), Rollout: w.started,
+		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(b.notices, w.Notices), Findings: w.findings, Rollout: w.started,
 	})
 	return nil
 }

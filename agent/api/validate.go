@@ -52,6 +52,27 @@ func (a *API) validate(c *operation.Call) error {
 	return nil
 }
 
+// review is a dry run for tokens that may only read. It has no comparisons and doesn't say which keys change, because both
+// would let such a token test guesses of the values that are hidden from it.
+func (a *API) review(c *operation.Call) error {
+	var doc Proposal
+	if err := c.Document(operation.MaxBatchBody, &doc); err != nil {
+		return err
+	}
+	b := batch{seal: a.seal}
+	t := kv.Txn{Then: b.ops("then", doc.Then)}
+	if err := b.err(); err != nil {
+		return err
+	}
+	c.Query["dryRun"] = "1"
+	w, err := a.write(c, t)
+	if err != nil {
+		return err
+	}
+	c.Answer(200, Verdict{Faults: []spec.Fault{}, Notices: operation.JoinFaults(b.notices, w.Notices), Findings: w.findings})
+	return nil
+}
+
 func (a *API) checkValue(name string, value json.RawMessage) (kv.Op, []spec.Fault, error) {
 	key, err := writable(name)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 )
 
 // The JSON documents of the API. Revisions are always strings, "epoch.rev", as in an ETag.
@@ -46,6 +47,8 @@ type Written struct {
 	DryRun   bool            `json:"dryRun" doc:"nothing was written"`
 	Notices  []spec.Fault    `json:"notices" doc:"remarks on the values, for example that one was converted"`
 	Rollout  *Rollout        `json:"rollout,omitempty" doc:"the canary or the unconfirmed change that the write has started"`
+
+	Findings []finding.Finding `json:"findings,omitempty" doc:"what is new with the change, the warnings first; notices has the same as text"`
 }
 
 // Deleted is the response to a DELETE.
@@ -57,6 +60,8 @@ type Deleted struct {
 	DryRun  bool         `json:"dryRun" doc:"nothing was written"`
 	Notices []spec.Fault `json:"notices" doc:"what is wrong with the remaining keys"`
 	Rollout *Rollout     `json:"rollout,omitempty" doc:"the canary or the unconfirmed change that the write has started"`
+
+	Findings []finding.Finding `json:"findings,omitempty" doc:"what is new with the change, the warnings first; notices has the same as text"`
 }
 
 // Committed is the response to a transaction.
@@ -68,6 +73,8 @@ type Committed struct {
 	DryRun    bool         `json:"dryRun" doc:"nothing was written"`
 	Notices   []spec.Fault `json:"notices" doc:"remarks on the values, for example that one was converted"`
 	Rollout   *Rollout     `json:"rollout,omitempty" doc:"the canary or the unconfirmed change that the write has started"`
+
+	Findings []finding.Finding `json:"findings,omitempty" doc:"what is new with the change, the warnings first; notices has the same as text"`
 }
 
 // Listing is the response to a GET of a prefix. Exactly one of Entries and Keys is set.
@@ -128,6 +135,8 @@ type Validation struct {
 type Verdict struct {
 	Faults  []spec.Fault `json:"faults" doc:"what is wrong with the values; empty if nothing is"`
 	Notices []spec.Fault `json:"notices" doc:"remarks on valid values, for example that one would be converted"`
+
+	Findings []finding.Finding `json:"findings,omitempty" doc:"what is new with the change, the warnings first; notices has the same as text"`
 }
 
 // RouteList is the response to GET /v1/routes.
@@ -202,7 +211,7 @@ type Reload struct {
 	At     time.Time `json:"at" doc:"when the reload was tried"`
 	Files  int       `json:"files,omitempty" doc:"number of configuration files"`
 	Error  string    `json:"error,omitempty" doc:"why it was rejected; the previous configuration stays in use"`
-	Notice string    `json:"notice,omitempty" doc:"what the new files have made reachable, with a line for each finding"`
+	Notice string    `json:"notice,omitempty" doc:"the findings that are new with the files, one on each line"`
 }
 
 // TableStatus is a summary of the live table.
@@ -216,4 +225,9 @@ type TableStatus struct {
 
 	OperatorHash string `json:"operatorHash,omitempty" doc:"like hash, but only of the operators' keys: without static files and announced instances"`
 	Canary       string `json:"canary,omitempty" doc:"whether the table has the new or the old values of the running canary; absent if there is none"`
+}
+
+// Proposal is the body of POST /v1/review.
+type Proposal struct {
+	Then []Op `json:"then" doc:"the operations, as in a transaction"`
 }

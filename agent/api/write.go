@@ -9,9 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/feature/discovery/discoveryservice"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/kubernetes/controller"
+	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -35,7 +38,7 @@ func (a *API) del(c *operation.Call) error {
 	}
 	c.Answer(w.Status(), Deleted{
 		Key: string(op.Key) + op.Prefix, Rev: w.Result.Rev.String(), Deleted: w.Result.Deleted,
-		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(w.Notices), Rollout: w.started,
+		Applied: w.Applied, DryRun: w.DryRun, Notices: operation.JoinFaults(w.Notices), Findings: w.findings, Rollout: w.started,
 	})
 	return nil
 }
@@ -67,6 +70,9 @@ type keyWrite struct {
 	started *Rollout // nil for an ordinary write
 	// transferTime is added to the default time limit of the receipt.
 	transferTime time.Duration
+
+	here, elsewhere effects.Report // of this node, and of those with other files
+	findings        []finding.Finding
 }
 
 // inStore reports whether the keys have their new values.
@@ -87,6 +93,20 @@ const auditedKeys = 10
 
 // write executes a transaction, or validates it for a dry run, and waits for the receipt.
 func (a *API) write(c *operation.Call, t kv.Txn) (keyWrite, error) {
+	w, err := a.writeStep(c, t)
+	w.addFindings(c)
+	return w, err
+}
+
+// addFindings adds what the request's token may see of the reviews to the response.
+func (w *keyWrite) addFindings(c *operation.Call) {
+	visible := slices.Concat(w.here, w.elsewhere).Visible(c.Owns)
+	w.findings = visible.Findings()
+	w.Notices = append(w.Notices, visible.Notices()...)
+}
+
+// writeStep is write without addFindings.
+func (a *API) writeStep(c *operation.Call, t kv.Txn) (keyWrite, error) {
 	c.Audited = true
 	t.ID, t.At = c.ID, a.Now()
 	if c.Writes++; c.Writes > 1 { // the leader applies each transaction id only once
@@ -119,9 +139,14 @@ func (a *API) write(c *operation.Call, t kv.Txn) (keyWrite, error) {
 		return w, err
 	}
 	committed := !w.DryRun && len(w.Result.Changed) > 0
-	opened := a.opened(c, reviewer, before, t, w.Result)
+	ops := operation.BranchOf(t, w.Result)
+	if slices.ContainsFunc(ops, isForGateways) {
+		after, _ := review.After(before, ops) // the leader has accepted these operations
+		w.here = writeReview{reviewer, before, after, ops, w.Result.Changed}.findings(c)
+		w.elsewhere = a.foundElsewhere(reports[w.Result.Succeeded], w.here)
+	}
 	w.started = rolloutservice.Note(c, &w.WriteResult, start, t, before)
-	w.Notices = slices.Concat(w.Notices, a.unenforced(before, t, w.Result), opened, a.unreadByFollowers(before, operation.BranchOf(t, w.Result)))
+	w.Notices = append(w.Notices, a.unreadByFollowers(before, ops)...)
 	if committed {
 		a.Logger.Info("audit: changed", "by", c.Author(), "keys", keyNames(w.Result.Changed[:min(len(w.Result.Changed), auditedKeys)]), "count", len(w.Result.Changed),
 			"rev", w.Result.Rev.String(), "reason", t.Message)
@@ -138,7 +163,6 @@ func (a *API) write(c *operation.Call, t kv.Txn) (keyWrite, error) {
 		written = kv.Rev{}
 	}
 	w.Notices = append(w.Notices, a.lintWrite(c, operation.BranchOf(t, w.Result), w.Result.Changed, written)...)
-	w.Notices = append(w.Notices, openedElsewhere(c, reports, w.Result.Changed, w.Notices)...)
 	return w, nil
 }
 

@@ -7,6 +7,8 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/block"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/rollout/rolloutservice"
@@ -14,33 +16,23 @@ import (
 	"grapevine/kv"
 )
 
-// opened returns the notices about what a write opens in any state. n and before are from before the write, and result
-// includes the keys of rollouts.
-func (a *API) opened(c *operation.Call, n review.Node, before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
-	v := writeReview{Node: n, before: before, ops: operation.BranchOf(t, result), changed: result.Changed}
-	if !slices.ContainsFunc(v.ops, isForGateways) {
-		return nil
+// findings returns what is new with the write in any state, before the filter for the token.
+func (v writeReview) findings(c *operation.Call) effects.Report {
+	report := slices.Concat(
+		v.Effects(v.before, v.after, v.changed, c.Scope()),
+		effects.Of(effects.RolloutOpens, append(v.published(), v.pendingNotices()...)...),
+		effects.Of(effects.ListenerReached, v.backendsOfNewListeners()...),
+	)
+	if slices.ContainsFunc(v.ops, deletesAll) && hasBlocks(v.before) {
+		ended := spec.Fault{Key: strings.TrimSuffix(block.Prefix, "/"), Problem: "all blocks end too, and no rollback restores them: use agent block add"}
+		report = append(report, effects.Of(effects.RestrictionEnded, ended)...)
 	}
-	v.after, _ = review.After(before, v.ops) // the leader has accepted these operations
-	return slices.Concat(v.takeovers(c), v.published(c), v.pendingNotices(c), v.backendsOfNewListeners(c), v.sideEffects(c))
+	return report
 }
+
+func deletesAll(op kv.Op) bool { return op.Prefix != "" && kv.Under(op.Prefix, block.Prefix) }
 
 func isForGateways(op kv.Op) bool { return kv.Under("gateway", op.Key+kv.Key(op.Prefix)) }
-
-// unenforced returns a notice for each restriction that a transaction has ended. before is this node's view before it.
-func (a *API) unenforced(before kv.View, t kv.Txn, result kv.Result) (notices []spec.Fault) {
-	written := map[kv.Key][]byte{}
-	for _, op := range operation.BranchOf(t, result) {
-		written[op.Key] = op.Value
-	}
-	table := a.table()
-	for _, key := range result.Changed {
-		old, _ := before.Get(key)
-		notices = append(notices, table.Unenforced(string(key), old.Value, written[key])...)
-		notices = append(notices, table.LostPlan(string(key), old.Value, written[key])...)
-	}
-	return notices
-}
 
 // writeReview compares the store before and after a write with the states that nodes serve or will serve.
 type writeReview struct {
@@ -50,17 +42,8 @@ type writeReview struct {
 	changed       []kv.Key // all keys of the revision, sorted
 }
 
-// takeovers returns a notice for each route from which a token with prefixes takes requests.
-func (v writeReview) takeovers(c *operation.Call) []spec.Fault {
-	if !c.Scope().Limited() {
-		return nil
-	}
-	notices := v.Table.Takeovers(v.before, v.after, review.WriterOf(c.Scope()))
-	return notices[:min(len(notices), operation.MaxFindings)]
-}
-
 // pendingNotices returns what the canary and the undo that outlast the write admit beyond its result.
-func (v writeReview) pendingNotices(c *operation.Call) (notices []spec.Fault) {
+func (v writeReview) pendingNotices() (notices []spec.Fault) {
 	for _, s := range rollout.States(v.before) {
 		if len(s.Pending) != 1 || v.ends(s.Pending[0].Kind) {
 			continue
@@ -72,7 +55,6 @@ func (v writeReview) pendingNotices(c *operation.Call) (notices []spec.Fault) {
 		overlay := left.Overlay()
 		isPending := func(key string) bool { return overlay.Has(kv.Key(key)) }
 		found := slices.Concat(v.Opened(v.after, s.After(v.after), left.Keys()), v.PendingIntrusions(r.Kind, v.before, v.after, plan.Writer{Owns: isPending}))
-		found = slices.DeleteFunc(found, func(f spec.Fault) bool { return c.Covers(f.Key) != nil })
 		notices = append(notices, withCondition(found, r.Kind)...)
 	}
 	return notices
@@ -85,23 +67,21 @@ func (v writeReview) changes(key kv.Key) bool {
 
 func (v writeReview) ends(kind rollout.Kind) bool { return v.changes(kind.Key()) }
 
-// withCondition returns the first notices about the values of a rollout, with the way to prevent them.
+// withCondition returns the notices about the values of a rollout, with the way to prevent them.
 func withCondition(notices []spec.Fault, kind rollout.Kind) []spec.Fault {
 	remedy := "agent config confirm keeps it"
 	if kind == rollout.Canary {
 		remedy = "agent canary abort ends it"
 	}
-	notices = notices[:min(len(notices), operation.MaxFindings)]
 	for i := range notices {
 		notices[i].Problem = fmt.Sprintf("%s (%s; %s)", notices[i].Problem, review.When(kind), remedy)
 	}
 	return notices
 }
 
-// published returns a notice for each route that stops hiding an announced one: by the write, by the end of a canary, or by the
+// published returns a notice for each route that stops hiding an announced one: by the end of a canary, or by the
 // undo that the write starts.
-func (v writeReview) published(c *operation.Call) []spec.Fault {
-	notices := v.Table.Published(v.before, v.after)
+func (v writeReview) published() (notices []spec.Fault) {
 	if r := rollout.Canary.Read(v.before); r != nil && v.ends(r.Kind) {
 		for _, f := range v.Opened(rollout.State{Stored: v.before, Pending: []*rollout.Rollout{r}}.View(), v.after, r.Keys()) {
 			f.Problem += " (on the nodes of the canary)"
@@ -112,8 +92,7 @@ func (v writeReview) published(c *operation.Call) []spec.Fault {
 		undone := rollout.State{Stored: v.after, Pending: []*rollout.Rollout{{Changes: v.opposite()}}}
 		notices = append(notices, withCondition(v.Table.Published(v.after, undone.View()), rollout.Unconfirmed)...)
 	}
-	notices = slices.DeleteFunc(notices, func(f spec.Fault) bool { return c.Covers(f.Key) != nil })
-	return notices[:min(len(notices), operation.MaxFindings)]
+	return notices
 }
 
 // opposite returns the changes that undo the write.

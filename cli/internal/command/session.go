@@ -28,6 +28,9 @@ type Session struct {
 	Out      Output
 	Messages io.Writer
 	Quiet    bool
+
+	// Previewed has the notices that were printed before a write. SayFaults doesn't repeat them.
+	Previewed []spec.Fault
 }
 
 // newSession returns the session that the global flags describe.

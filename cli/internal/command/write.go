@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -144,6 +145,8 @@ func (s *Session) Place() string { return cmp.Or(s.Agent.node, "this node") }
 
 func (s *Session) SayFaults(kind string, faults []spec.Fault) {
 	for _, fault := range faults {
-		s.Say("%s: %s", kind, fault.Error())
+		if !slices.Contains(s.Previewed, fault) {
+			s.Say("%s: %s", kind, fault.Error())
+		}
 	}
 }

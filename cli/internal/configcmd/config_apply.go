@@ -3,7 +3,6 @@ package configcmd
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -14,7 +13,6 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
-	"grapevine/gateway/spec"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
@@ -50,20 +48,10 @@ func runConfigApply(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	var unwritable spec.Faults
-	for _, d := range found {
-		unwritable = append(unwritable, file.Unwritable(d.Key)...)
+	if err := checkWritable(file, found); err != nil {
+		return err
 	}
-	if unwritable != nil {
-		return command.Faulty("", unwritable)
-	}
-	err = writeBatch(s, c, found)
-	if faults, is := errors.AsType[spec.Faults](err); is {
-		f := *command.AsFailure(err)
-		f.Problem, f.Details = command.FaultLines("", located(file, faults))
-		return &f
-	}
-	return err
+	return locatedIn(file, writeBatch(s, c, found))
 }
 
 // writeBatch prints the differences, and changes the store to the wanted values in one transaction. It fails if one of
@@ -82,7 +70,7 @@ func writeBatch(s *command.Session, c *urfave.Context, found []difference) error
 	if err != nil {
 		return err
 	}
-	if err := confirmDeletes(s, c, keysOf(found, changeDelete)); err != nil {
+	if err := confirmDeletes(s, c, keysOf(found, changeDelete), body.Then); err != nil {
 		return err
 	}
 	return commit(s, c, body)
@@ -98,10 +86,11 @@ func preview(s *command.Session, c *urfave.Context, found []difference) error {
 	return err
 }
 
-func confirmDeletes(s *command.Session, c *urfave.Context, keys []string) error {
+func confirmDeletes(s *command.Session, c *urfave.Context, keys []string, ops []api.Op) error {
 	if len(keys) == 0 || c.Bool("yes") || c.Bool("dry-run") {
 		return nil
 	}
+	_, _ = review(c.Context, s, ops...) // the write reports its errors
 	const named = 5
 	prompt := fmt.Sprintf("delete %s: %s", command.Plural(len(keys), "key"), strings.Join(keys[:min(len(keys), named)], ", "))
 	return s.Confirm(c.Context, prompt+command.When(len(keys) > named, ", …"))

@@ -98,5 +98,6 @@ func confirmDelete(ctx context.Context, s *command.Session, prefix string, yes b
 	case yes:
 		return nil
 	}
+	_, _ = review(ctx, s, api.Op{DeleteRange: &api.DeleteRangeOp{Prefix: prefix}}) // the write reports its errors
 	return s.Confirm(ctx, fmt.Sprintf("delete %s: %s", prefix, command.Plural(len(listing.Keys), "key")))
 }

@@ -2,6 +2,8 @@ package configcmd
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -21,9 +23,13 @@ func Diff(p *command.Program) *urfave.Command {
 		Name: "diff", Usage: "compare the cluster with configuration files, or two revisions",
 		Description: "Prints what agent config apply would change, as a unified difference. Exits with 0 if nothing would change, with 1 if\n" +
 			"there are differences, and with 2 or more after an error. Values of variables such as ${PASSWORD} are not printed.\n" +
+			"It also prints the faults and findings that apply would have. With --check, it exits with 3 if the write would be\n" +
+			"refused or has a new warning, and otherwise with 0.\n" +
 			"With --from or --to, it compares two revisions instead, and reads no files. The text then leaves out keys below\n" +
 			"cluster/, unless --prefix names them.",
 		Flags: append(filesFlags(),
+			&urfave.BoolFlag{Name: "check", Usage: "exit with 0 unless the write would be refused or has a new warning"},
+			&urfave.StringSliceFlag{Name: "accept", Usage: "with --check: accept the warning `CODE:KEY`"},
 			&urfave.StringFlag{Name: "from", Usage: "the first revision, `REV`; by default the one before --to"},
 			&urfave.StringFlag{Name: "to", Usage: "the second revision, `REV`; by default the current one"},
 			&urfave.StringFlag{Name: "prefix", Usage: "with --from or --to: compare only the keys under `PREFIX`"},
@@ -42,7 +48,10 @@ func filesFlags() []urfave.Flag {
 }
 
 func runConfigDiff(s *command.Session, c *urfave.Context) error {
-	found, err := requestedDifferences(s, c)
+	file, found, err := requestedDifferences(s, c)
+	if c.Bool("check") && errors.Is(err, errNotOwned) {
+		return refused(err)
+	}
 	if err != nil {
 		if command.ExitCode(err) == command.ExitFailure { // exit code 1 means that there are differences
 			f := *command.AsFailure(err)
@@ -60,7 +69,7 @@ func runConfigDiff(s *command.Session, c *urfave.Context) error {
 	shown := shownOf(s, c.String("prefix"), found)
 	name := func(d difference) string { return d.Key }
 	err = command.PrintList(s.Out, shown, name, func(w io.Writer) error { return writeDifferences(w, shown, s.Out.Style) })
-	if err != nil || len(found) == 0 {
+	if err != nil {
 		return err
 	}
 	if len(shown) > 0 {
@@ -69,39 +78,38 @@ func runConfigDiff(s *command.Session, c *urfave.Context) error {
 	if len(shown) < len(found) {
 		s.Say("notice: left out %s below %s; add --prefix %[2]s to see the difference", command.Plural(len(found)-len(shown), "key"), clusterPrefix)
 	}
+	if err := reviewFile(s, c, file, found); err != nil || len(found) == 0 || c.Bool("check") {
+		return err
+	}
 	return command.SilentExit(command.ExitFailure)
 }
 
-// requestedDifferences compares what the flags name: two revisions, or the cluster and files.
-func requestedDifferences(s *command.Session, c *urfave.Context) ([]difference, error) {
-	if err := checkRevisions(c, "from", "to"); err != nil {
-		return nil, err
+// requestedDifferences compares what the flags name: two revisions, or the cluster and files, which it returns too.
+func requestedDifferences(s *command.Session, c *urfave.Context) (*spec.File, []difference, error) {
+	if err := cmp.Or(checkRevisions(c, "from", "to"), checkReviewFlags(c)); err != nil {
+		return nil, nil, err
 	}
 	revisions := c.IsSet("from") || c.IsSet("to")
 	switch {
 	case revisions && (c.IsSet("file") || c.IsSet("prune")):
-		return nil, command.UsageError("config diff: --from and --to compare revisions, and can't be used with -f or --prune")
+		return nil, nil, command.UsageError("config diff: --from and --to compare revisions, and can't be used with -f or --prune")
 	case revisions && c.IsSet("listeners"):
-		return nil, command.UsageError("config diff: --listeners needs -f; revisions are always compared with their listeners")
+		return nil, nil, command.UsageError("config diff: --listeners needs -f; revisions are always compared with their listeners")
 	case revisions:
 		found, partial, err := diffRevisions(c.Context, s, c.String("prefix"), c.String("from"), c.String("to"))
 		if partial {
 			s.Say("notice: only the operators' keys below gateway/ were compared, because a revision is no longer kept for other keys")
 		}
-		return found, err
+		return nil, found, err
 	case c.IsSet("prefix"):
-		return nil, command.UsageError("config diff: --prefix needs --from or --to")
+		return nil, nil, command.UsageError("config diff: --prefix needs --from or --to")
 	}
-	return diffFiles(s, c)
-}
-
-// diffFiles compares the cluster with the files from the flag --file.
-func diffFiles(s *command.Session, c *urfave.Context) ([]difference, error) {
 	file, err := readConfiguration(s, c)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return diffFile(s, c, file)
+	found, err := diffFile(s, c, file)
+	return file, found, err
 }
 
 func readConfiguration(s *command.Session, c *urfave.Context) (*spec.File, error) {
@@ -193,6 +201,8 @@ func diffFile(s *command.Session, c *urfave.Context, file *spec.File) ([]differe
 	return differences(stored, values), nil
 }
 
+var errNotOwned = errors.New("a key of the files is outside the token's prefixes")
+
 // checkOwned returns an error if a listing has left out a key of the files, because it is outside the token's prefixes.
 // The key would look new, whether it exists or not.
 func checkOwned(values map[string]wanted, section string, prefixes []string) error {
@@ -203,6 +213,7 @@ func checkOwned(values map[string]wanted, section string, prefixes []string) err
 				Code:    command.ExitDenied,
 				Problem: fmt.Sprintf("%s: %s: can't be compared, because this token is limited to keys under %s", values[key].origin, key, strings.Join(prefixes, ", ")),
 				Next:    "another id in the file, or a token for this key",
+				Cause:   errNotOwned,
 			}
 		}
 	}

@@ -62,6 +62,8 @@ func runRestoration(s *command.Session, c *urfave.Context, r command.Request, ve
 	if result.Counts {
 		s.Say("the counts of quotas get the requests that only the snapshot has")
 	}
+	s.SayFaults("notice", result.Notices)
+	s.Previewed = result.Notices
 	saySkipped(s, result.Skipped)
 	if result.Revisions > 1 {
 		s.Say("notice: the changes need %d revisions, and each is served as soon as it is written", result.Revisions)

@@ -2,8 +2,11 @@
 package effects
 
 import (
+	"slices"
+	"strings"
 	"time"
 
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 )
@@ -14,6 +17,10 @@ type Change struct {
 	// TrieBefore and TrieAfter select the routes of the two plans; see routeOf. Review builds those that are nil.
 	TrieBefore, TrieAfter *routing.Trie
 	Now                   time.Time
+	// Writer is set if the author has a token with prefixes.
+	Writer *plan.Writer
+	// Steps are the custom steps of the program.
+	Steps []exchange.StepFactory
 
 	// changes has the verdicts that differ. A rule that starts from them costs nothing for the other routes.
 	changes []plan.Change
@@ -40,4 +47,11 @@ func trieOf(p *plan.Plan) *routing.Trie {
 		}
 	}
 	return trie.Done()
+}
+
+// touches reports whether a verdict changes whose key begins with one of the prefixes.
+func (c *Change) touches(prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool {
+		return slices.ContainsFunc(c.changes, func(change plan.Change) bool { return strings.HasPrefix(change.Key, prefix) })
+	})
 }

@@ -1,23 +1,60 @@
 package effects
 
 import (
-	"cmp"
+	"maps"
 	"slices"
 
-	"grapevine/internal/base/finding"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 )
 
-// Review returns the findings that are new with a change.
-func Review(c Change) (found []finding.Finding) {
+// Review returns the findings that are new with a change. If codes are given, it runs only their rules.
+func Review(c Change, codes ...string) (report Report) {
 	if c.TrieBefore == nil {
 		c.TrieBefore, c.TrieAfter = trieOf(c.Before), trieOf(c.After)
 	}
 	c.changes = slices.Collect(c.After.Since(c.Before))
 	for _, r := range rules {
-		for _, e := range r.find(&c) {
-			keys := append([]string{e.Key}, e.others...)
-			e.Key = ""
-			found = append(found, finding.Finding{Code: r.code, Severity: r.severity, Keys: keys, Text: e.Error(), Remedy: cmp.Or(e.remedy, r.remedy)})
+		if r.find == nil || (codes != nil && !slices.Contains(codes, r.code)) {
+			continue
+		}
+		found := r.find(&c)
+		if r.state && found != nil {
+			found = c.located(c.newIn(r, found))
+		}
+		report = append(report, r.report(found)...)
+	}
+	return report
+}
+
+// newIn removes the effects that a rule about a state also finds before the change.
+func (c *Change) newIn(r rule, found []effect) []effect {
+	opposite := *c
+	opposite.Before, opposite.After = c.After, c.Before
+	opposite.TrieBefore, opposite.TrieAfter = c.TrieAfter, c.TrieBefore
+	opposite.changes = nil
+	keys := map[string]bool{}
+	for _, change := range c.changes {
+		keys[change.Key] = true
+	}
+	for _, e := range found {
+		keys[e.Key] = true
+	}
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		opposite.changes = append(opposite.changes, plan.Change{Key: key, Old: c.After.Verdicts.Get(key), Now: c.Before.Verdicts.Get(key)})
+	}
+	known := map[spec.Fault]bool{}
+	for _, e := range r.find(&opposite) {
+		known[e.Fault] = true
+	}
+	return slices.DeleteFunc(found, func(e effect) bool { return known[e.Fault] })
+}
+
+// located adds the positions of the values that come from files.
+func (c *Change) located(found []effect) []effect {
+	for i, e := range found {
+		if c.After.Versions.Get(e.Key) == nil {
+			found[i].Fault = c.After.Static.Locate(e.Fault)
 		}
 	}
 	return found

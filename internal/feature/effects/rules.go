@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 )
@@ -17,7 +18,7 @@ type rule struct {
 	state bool
 }
 
-// effect is what a rule has found. Effects that differ only in Key become one finding.
+// effect is what a rule has found. Effects that differ only in Key share a line.
 type effect struct {
 	spec.Fault // Key is the key to change
 	// others has the further keys that the text names. A token that may not read one of them doesn't get the text.
@@ -33,12 +34,38 @@ func effectsOf(faults []spec.Fault) (found []effect) {
 	return found
 }
 
+// These codes are also for what callers find, because two plans don't show it: see Of.
+const (
+	RestrictionEnded = "restriction_ended"
+	RolloutOpens     = "rollout_opens"
+	ListenerReached  = "listener_reached"
+	RequestsTaken    = "requests_taken"
+	NotReviewed      = "not_reviewed"
+)
+
+// ofPlans returns the rule for a function that compares two plans.
+func ofPlans(compare func(before, after *plan.Plan) spec.Faults) func(*Change) []effect {
+	return func(c *Change) []effect { return effectsOf(compare(c.Before, c.After)) }
+}
+
 var rules = []rule{
 	// Access
 
 	// Quotas and limits
+{code: "quota_changed", severity: finding.Warning, find: ofPlans(plan.QuotaNotices)},
 
 	// Certificates and credentials
 
 	// Routing and settings
+
+	// Keys, files and nodes
+	{code: RestrictionEnded, severity: finding.Warning, find: eachEdit((*Change).Unenforced)},
+{code: "plan_lost", severity: finding.Warning, find: eachEdit((*Change).LostPlan)},
+	{code: "service_published", severity: finding.Warning, find: ofPlans(plan.Published)},
+	{code: "tenant_shared", severity: finding.Warning, find: ofPlans(plan.NewlyShared)},
+	{code: "hidden_by_store", severity: finding.Warning, find: hiddenByStore, remedy: "make the same change to the key, or delete the key"},
+	{code: RolloutOpens, severity: finding.Warning},
+	{code: ListenerReached, severity: finding.Warning},
+	{code: NotReviewed, severity: finding.Warning},
+	{code: RequestsTaken, severity: finding.Info, find: takenRequests},
 }

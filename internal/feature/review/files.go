@@ -14,6 +14,8 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/keyscope"
 	"grapevine/internal/peer"
@@ -47,6 +49,8 @@ func Digest(file *spec.File) string {
 type Question struct {
 	Ops   []Op           `json:"ops"`
 	Scope keyscope.Scope `json:"scope,omitzero"` // absent: the author may write all keys
+	// Findings is set from feature level 5. Earlier nodes ignore it.
+	Findings bool `json:"findings,omitempty"`
 }
 
 // Op deletes a prefix, or else deletes a key if it has no value, or else puts it.
@@ -56,11 +60,13 @@ type Op struct {
 	Value  json.RawMessage `json:"value,omitempty"`
 }
 
-// Answer is what a write does together with a node's files. Each list has up to maxFaults elements.
+// Answer is what a write does together with a node's files. Each list of faults has up to maxFaults elements.
 type Answer struct {
 	Opened     []spec.Fault `json:"opened,omitempty"`
 	Intrusions []spec.Fault `json:"intrusions,omitempty"`
 	Bypasses   []spec.Fault `json:"bypasses,omitempty"`
+	// Findings replaces Opened and Bypasses if the question asks for it.
+	Findings []finding.Finding `json:"findings,omitempty"`
 }
 
 const (
@@ -94,18 +100,30 @@ func (n Node) Answer(current kv.View, q Question) (a Answer, err error) {
 	}
 	if err == nil {
 		keys, _ := candidate.ChangedSince(current) // it is the next revision
-		a.Opened, a.Bypasses = n.Opened(current, candidate, keys), n.Table.Bypasses(keys, ops)
+		if q.Findings {
+			a.Findings = n.Effects(current, candidate, keys, keyscope.Scope{}).Findings()
+		} else {
+			a.Opened, a.Bypasses = n.Opened(current, candidate, keys), n.Table.Bypasses(keys, ops)
+		}
 	}
 	return a.printable(), err
 }
 
 func (a Answer) printable() Answer {
-	return Answer{Opened: printable(a.Opened), Intrusions: printable(a.Intrusions), Bypasses: printable(a.Bypasses)}
+	limited := Answer{Opened: printable(a.Opened), Intrusions: printable(a.Intrusions), Bypasses: printable(a.Bypasses)}
+	for _, f := range a.Findings[:min(len(a.Findings), effects.MaxFindings)] {
+		f.Text, f.Remedy = line(f.Text), line(f.Remedy)
+		if len(f.Keys) > 0 {
+			limited.Findings = append(limited.Findings, f)
+		}
+	}
+	return limited
 }
+
+func line(text string) string { return escape.Line(text[:min(len(text), maxText)]) }
 
 // printable limits faults that pass between nodes.
 func printable(faults []spec.Fault) (limited []spec.Fault) {
-	line := func(text string) string { return escape.Line(text[:min(len(text), maxText)]) }
 	for _, f := range faults[:min(len(faults), maxFaults)] {
 		limited = append(limited, spec.Fault{Key: line(f.Key), Field: line(f.Field), Value: line(f.Value), Problem: line(f.Problem)})
 	}
@@ -115,6 +133,8 @@ func printable(faults []spec.Fault) (limited []spec.Fault) {
 // Others asks the nodes whose files differ from those of this one.
 type Others struct {
 	ID kv.OwnerID // of this node
+	// NoGateway makes the node ask gateways with the same files too, because it can't review a write itself.
+	NoGateway bool
 	// Gateways returns the names of the live gateways, by id.
 	Gateways func() map[kv.OwnerID]string
 	Ask      func(ctx context.Context, node kv.OwnerID, q Question) (Answer, error)
@@ -126,14 +146,15 @@ type Others struct {
 // Report is the answer of the nodes that have the same files.
 type Report struct {
 	Answer
-	Nodes string // their names, for a message
-	Err   error  // why they have not answered
+	Nodes   string // their names, for a message
+	Err     error  // why they have not answered
+	NoFiles bool
 }
 
 // Review asks one node for each set of files about a write. It calls none if all nodes have the same files, or if files don't
 // matter: an operator only changes values other than routes and clusters that the store has already.
 func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope keyscope.Scope) []Report {
-	q, filesMatter := Question{Scope: scope}, scope.Limited()
+	q, filesMatter := Question{Scope: scope, Findings: true}, scope.Limited() || o.NoGateway
 	for _, op := range ops {
 		if key := op.Key + kv.Key(op.Prefix); kv.Under("gateway", key) && !spec.Managed(string(key)) && !plan.IsMaterial(string(key)) {
 			_, stored := view.Get(op.Key)
@@ -155,6 +176,9 @@ func (o *Others) Review(ctx context.Context, view kv.View, ops []kv.Op, scope ke
 				nodes = append(nodes, groups[digest]...)
 			}
 			r.Err = ErrTooManyFiles
+		case digests[i] == "" && o.NoGateway:
+			r.NoFiles = true
+			r.Answer, r.Err = o.askOne(ctx, nodes, Question{Ops: q.Ops, Findings: true})
 		case digests[i] == "": // or their release doesn't say, so that they may have files that allow the write
 			r.Answer, r.Err = Of(nil).Answer(view, Question{Ops: q.Ops})
 		default:
@@ -208,12 +232,12 @@ type member struct {
 // unless a running one has the same files.
 func (o *Others) groups(ctx context.Context, view kv.View) map[string][]member {
 	current, departed := filesOfNodes(view), o.Departed.record(view)
-	if len(current)+len(departed) == 0 {
+	if len(current)+len(departed) == 0 && !o.NoGateway {
 		return nil
 	}
 	groups, running, own := map[string][]member{}, o.Gateways(), current[o.ID].digest
 	for _, id := range slices.Sorted(maps.Keys(running)) {
-		if f := current[id]; f.digest != own {
+		if f := current[id]; f.digest != own || o.NoGateway {
 			groups[f.group()] = append(groups[f.group()], member{id: id, name: running[id]})
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/keyscope"
 	"grapevine/kv"
@@ -106,4 +107,20 @@ func (n Node) Opened(before, after kv.View, keys []kv.Key) (notices spec.Faults)
 		notices = append(notices, n.Table.Unenforced(string(key), was.Value, is.Value)...)
 	}
 	return append(notices, n.Table.Published(before, after)...)
+}
+
+// Effects returns the findings that are new with a write of keys. A node without a gateway only compares their values.
+func (n Node) Effects(before, after kv.View, keys []kv.Key, scope keyscope.Scope) effects.Report {
+	if n.Table == nil {
+		report := effects.Of(effects.RestrictionEnded, n.Opened(before, after, keys)...)
+		if scope.Limited() {
+			report = append(report, effects.Of(effects.RequestsTaken, n.Table.Takeovers(before, after, WriterOf(scope))...)...)
+		}
+		return report
+	}
+	change := n.Table.Change(before, after)
+	if scope.Limited() {
+		change.Writer = new(WriterOf(scope))
+	}
+	return effects.Review(change)
 }

@@ -29,7 +29,7 @@ func NewOthers(n *service.Node) *Others {
 		}
 		return answer, err
 	}
-	return &Others{ID: kv.OwnerID(n.ID), Ask: ask, Departed: new(Departures), Removed: n.Peers.Removed, Gateways: func() map[kv.OwnerID]string {
+	return &Others{ID: kv.OwnerID(n.ID), NoGateway: n.Gateway == nil, Ask: ask, Departed: new(Departures), Removed: n.Peers.Removed, Gateways: func() map[kv.OwnerID]string {
 		names := map[kv.OwnerID]string{}
 		nodes, _ := n.Peers.Gateways()
 		for id, name := range nodes {

@@ -18,6 +18,7 @@ var (
 	ListKeys               = operation.Get("listKeys", "/v1/kv", access.RoleRead, operation.PrefixInQuery)
 	Transact               = operation.Post("transact", "/v1/txn", access.RoleWrite, operation.KeysInBody).FromEdges()
 	Watch                  = operation.Get("watch", "/v1/watch", access.RoleRead, operation.PrefixInQuery)
+	Review                 = operation.Post("review", "/v1/review", access.RoleRead, operation.KeysInBody).FromEdges()
 	Validate               = operation.Post("validate", "/v1/validate", access.RoleRead, operation.KeysInBody).FromEdges()
 	Status                 = operation.Get("status", "/v1/status", access.RoleRead, operation.NoKeys)
 	Reload                 = operation.Post("reload", "/v1/reload", access.RoleAdmin, operation.AllKeys).OnReadOnlyEdges()

@@ -1,0 +1,118 @@
+package configcmd
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"slices"
+	"strings"
+
+	urfave "github.com/urfave/cli/v2"
+
+	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/internal/operation/endpoint"
+)
+
+// review prints the notices that a write would have. The error is that of the write, unless the node can't review it.
+func review(ctx context.Context, s *command.Session, ops ...api.Op) (verdict api.Verdict, err error) {
+	r := command.Request{Endpoint: endpoint.Review, Query: url.Values{}, ReadOnly: true}
+	err = s.Change(ctx, r, api.Proposal{Then: ops}, &verdict)
+	s.SayFaults("notice", verdict.Notices)
+	s.Previewed = verdict.Notices
+	return verdict, err
+}
+
+// reviewFile prints what config apply would say about the differences of a file. It returns an error only with --check.
+func reviewFile(s *command.Session, c *urfave.Context, file *spec.File, found []difference) error {
+	check := c.Bool("check")
+	if file == nil || (len(found) == 0 && !check) {
+		return nil
+	}
+	var verdict api.Verdict
+	t, err := transaction(found)
+	if err == nil {
+		err = checkWritable(file, found)
+	}
+	if err == nil {
+		verdict, err = review(c.Context, s, t.Then...)
+	}
+	isOlder := command.ExitCode(err) == command.ExitNotFound
+	switch {
+	case check && isOlder:
+		return command.UsageError("config diff: --check needs a node of a later release, because this one can't review a change")
+	case check && err == nil:
+		return checkAccepted(verdict.Findings, c.StringSlice("accept"))
+	case err == nil || isOlder:
+		return nil
+	}
+	f := command.AsFailure(locatedIn(file, err))
+	if check {
+		return refused(f)
+	}
+	s.Say("notice: a dry run of config apply fails: %s", f.Problem)
+	for _, detail := range f.Details {
+		s.Say("  %s", detail)
+	}
+	return nil
+}
+
+// refused gives the exit code of --check to an error, unless the error leaves open whether the write would be accepted.
+func refused(err error) error {
+	f := command.AsFailure(err)
+	if f.Code != command.ExitNoQuorum && f.Code != command.ExitUnreachable && f.Code < command.ExitSignal {
+		f.Code = command.ExitInvalid
+	}
+	return f
+}
+
+// checkAccepted returns an error if there are warnings that --accept doesn't name.
+func checkAccepted(findings []finding.Finding, accepted []string) error {
+	var flags []string
+	for _, f := range findings {
+		name := f.Code + ":" + strings.Join(f.Keys[:min(len(f.Keys), 1)], "")
+		if f.Severity != finding.Info && !slices.Contains(accepted, name) {
+			flags = append(flags, "--accept "+name)
+			accepted = append(accepted, name)
+		}
+	}
+	if flags == nil {
+		return nil
+	}
+	return command.Invalid("the change has %s; if that is intended, add %s", command.Plural(len(flags), "new warning"), strings.Join(flags, " "))
+}
+
+func checkReviewFlags(c *urfave.Context) error {
+	for _, name := range c.StringSlice("accept") {
+		if !c.Bool("check") || !strings.Contains(name, ":") {
+			return command.UsageError("config diff: --accept %q: write --check --accept CODE:KEY, such as restriction_ended:gateway/routes/admin", name)
+		}
+	}
+	if c.Bool("check") && !c.IsSet("file") {
+		return command.UsageError("config diff: --check needs -f")
+	}
+	return nil
+}
+
+func checkWritable(file *spec.File, found []difference) error {
+	var unwritable spec.Faults
+	for _, d := range found {
+		unwritable = append(unwritable, file.Unwritable(d.Key)...)
+	}
+	if unwritable != nil {
+		return command.Faulty("", unwritable)
+	}
+	return nil
+}
+
+// locatedIn adds the positions in a file to the faults of a write.
+func locatedIn(file *spec.File, err error) error {
+	if faults, is := errors.AsType[spec.Faults](err); is {
+		f := *command.AsFailure(err)
+		f.Problem, f.Details = command.FaultLines("", located(file, faults))
+		return &f
+	}
+	return err
+}

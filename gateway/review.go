@@ -1,0 +1,60 @@
+package gateway
+
+import (
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
+	"grapevine/kv"
+)
+
+// Change returns the agent's input for the review of a write, with the table's files. It is fast unless the views are
+// older than the table.
+func (t *Table) Change(before, after kv.View) effects.Change {
+	earlier := t.at(before)
+	return earlier.at(after).ChangeSince(earlier)
+}
+
+// ChangeSince is like Change, for the change from an earlier table. If t is nil, both plans are empty.
+func (t *Table) ChangeSince(earlier *Table) effects.Change {
+	if t == nil {
+		empty := &plan.Plan{Static: new(spec.File)}
+		return effects.Change{Before: empty, After: empty}
+	}
+	return effects.Change{
+		Before: earlier.plan, After: t.plan, TrieBefore: earlier.trie, TrieAfter: t.trie,
+		Now: t.now(), Steps: t.gateway.options.Steps,
+	}
+}
+
+// Planned lets package effects find the route of a rule.
+func (r *route) Planned() *plan.Route { return r.planned }
+
+// at returns a table that has the plan and the rules of a view, but can't serve requests. It is fast unless the view is older than t.
+func (t *Table) at(view kv.View) *Table {
+	if view.Is(t.plan.View) {
+		return t
+	}
+	g, after := t.gateway, *t
+	g.mu.Lock()
+	after.plan = plan.New(t.plan, t.plan.Static, view, g.environment())
+	g.mu.Unlock()
+	trie, routes := t.trie.Edit(), t.routes.Edit()
+	for c := range after.plan.Since(t.plan) {
+		if old := routes.Get(c.Key); old != nil {
+			routes.Del(c.Key)
+			for _, rule := range old.rules {
+				trie.Remove(rule)
+			}
+		}
+		if planned := c.Now.GetRoute(); planned != nil {
+			r := &route{id: planned.ID, planned: planned, routeState: &noState}
+			r.rules = planned.Rules(r)
+			routes.Set(c.Key, r)
+			for _, rule := range r.rules {
+				trie.Insert(rule)
+			}
+		}
+	}
+	after.trie, after.routes, after.probes = trie.Done(), routes.Now(), probePaths(&after.plan.Settings.Ready)
+	return &after
+}

@@ -1,0 +1,161 @@
+package effects
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/kv"
+)
+
+// eachEdit returns the rule for a function that compares the stored values of a key.
+func eachEdit(compare func(c *Change, key string, before, after []byte) spec.Faults) func(*Change) []effect {
+return func(c *Change) (found []effect) {
+	for _, change := range c.changes {
+		key := change.Key
+		was, _ := c.Before.View.Get(kv.Key(key))
+		is, _ := c.After.View.Get(kv.Key(key))
+		if !bytes.Equal(was.Value, is.Value) || c.changesFile(key) {
+			found = append(found, effectsOf(compare(c, key, was.Value, is.Value))...)
+		}
+	}
+	return found
+}
+}
+
+func (c *Change) changesFile(key string) bool {
+	return c.Before.Static != c.After.Static && !reflect.DeepEqual(inFile(c.Before, key), inFile(c.After, key))
+}
+
+// hiddenByStore finds the values that a reload changes in vain.
+func hiddenByStore(c *Change) (found []effect) {
+	for _, change := range c.changes {
+		key := change.Key
+		stored := c.After.Versions.Get(key)
+		if stored != nil && c.changesFile(key) && !reflect.DeepEqual(inFile(c.After, key), stored.Value) {
+			fault := spec.Fault{Key: key, Problem: "the change in the files has no effect, because the key in the store replaces the whole value"}
+			found = append(found, effect{Fault: c.After.Static.Locate(fault)})
+		}
+	}
+	return found
+}
+
+func takenRequests(c *Change) []effect {
+	if c.Writer == nil {
+		return nil
+	}
+	return effectsOf(c.Writer.Takeovers(c.Before, c.After))
+}
+
+// inFile returns the value of a key in the files of a plan, or nil.
+func inFile(p *plan.Plan, key string) any {
+	if l := p.Static.NamedListeners[strings.TrimPrefix(key, plan.ListenerPrefix)]; l != nil {
+		return l
+	}
+	return p.Static.SharedValue(key)
+}
+
+// Unenforced returns a notice for each restriction that ends when the stored value of a key changes. before and after are
+// nil if the store lacks the key; the value in the files is in effect then.
+func (c *Change) Unenforced(key string, before, after []byte) spec.Faults {
+	if !strings.HasPrefix(key, "gateway/") || spec.Managed(key) {
+		return nil
+	}
+	was := c.InEffect(c.Before, key, before)
+	if was == nil {
+		return nil
+	}
+	is := c.InEffect(c.After, key, after)
+	var notices spec.Faults
+	switch {
+	case is == nil && key == plan.TenancyKey:
+		notices = spec.Faults{{Problem: "tenants are no longer told apart: their own clusters, limits and enabled: false are no longer enforced"}}
+	case is == nil && admitsNobodyIfAbsent(was):
+		return nil
+	case hasDestinations(was) && !hasDestinations(is):
+		notices = c.authenticatedBy(key)
+	}
+	notices = append(notices, spec.Unenforced(was, is)...)
+	if key == plan.TenancyKey && len(notices) == 0 && !spec.AsStrict(is, was) { // a field has replaced its default
+		notices = spec.Faults{{Problem: "requests may now have another tenant or none, and so other routes, clusters and limits"}}
+	}
+	for i := range notices {
+		notices[i].Key = key
+		if (before == nil || after == nil) && (c.Before.Static.UsesVariables(key) || c.After.Static.UsesVariables(key)) { // their values may be secret
+			notices[i].Value = ""
+		}
+	}
+	return notices
+}
+
+// InEffect returns the decoded value of a key, from the store or else from the files. It returns nil if there is none,
+// or if it is invalid or disabled.
+func (c *Change) InEffect(p *plan.Plan, key string, stored []byte) (value any) {
+	if stored == nil {
+		value = inFile(p, key)
+	} else if decoded, err := spec.DecodeStored(key, stored); err == nil {
+		value = decoded.Value
+	}
+	switch v := value.(type) {
+	case *spec.Route, *spec.Tenancy, *spec.OpenAPI:
+		if !v.(interface{ IsEnabled() bool }).IsEnabled() {
+			return nil
+		}
+	}
+	if r, isRoute := value.(*spec.Route); isRoute {
+		return plan.WithRestrictingSteps(c.Steps, r)
+	}
+	return value
+}
+
+func admitsNobodyIfAbsent(value any) bool {
+	switch value.(type) {
+	case *spec.Consumer, *spec.OpenAPI, *spec.CORS, *spec.Cluster:
+		return true
+	}
+	return false
+}
+
+func hasDestinations(value any) bool {
+	c, is := value.(*spec.Cluster)
+	return is && (len(c.Destinations) > 0 || c.Discover != nil)
+}
+
+// authenticatedBy returns a notice if a cluster that loses its destinations is the authentication service of a route.
+func (c *Change) authenticatedBy(key string) spec.Faults {
+	for user := range c.After.RoutesUsing(key) {
+		if r := c.After.Verdicts.Get(user).GetRoute(); r != nil && r.Spec.ForwardAuth != nil && string(r.Spec.ForwardAuth.Cluster) == plan.IDOf(key) {
+			return spec.Faults{{Field: "destinations", Problem: "there are none, so a service that announces this id becomes the authentication service of " + user}}
+		}
+	}
+	return nil
+}
+
+// LostPlan returns a notice if consumers lose their plan because the value of a key changes. The arguments are those of Unenforced.
+func (c *Change) LostPlan(key string, before, after []byte) spec.Faults {
+	isPlan := func(p *plan.Plan, stored []byte) bool {
+		policy, _ := c.InEffect(p, key, stored).(*spec.Policy)
+		return policy != nil && policy.By == "caller"
+	}
+	if !strings.HasPrefix(key, plan.PolicyPrefix) || !isPlan(c.Before, before) || isPlan(c.After, after) {
+		return nil
+	}
+	first, count := "", 0
+	for name, s := range c.After.Consumers() {
+		if strings.EqualFold(string(s.Plan()), plan.IDOf(key)) {
+			first, count = cmp.Or(first, name), count+1
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	if count > 1 {
+		first += fmt.Sprintf(" and %d more", count-1)
+	}
+	return spec.Faults{{Key: key, Problem: "was the plan of consumer " + first + "; now only the policies of the routes limit them"}}
+}
+
