@@ -1,7 +1,9 @@
 package grapevine
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"io/fs"
 	"maps"
 	"os"
@@ -10,6 +12,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/goccy/go-yaml"
+	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"grapevine/gateway/certs/certstest"
 	"grapevine/gateway/spec"
@@ -20,7 +25,7 @@ import (
 var yamlBlock = regexp.MustCompile("(?ms)^```yaml\n(.*?)^```")
 
 // Each YAML block in the documentation is valid as a configuration file, as a section of gateway/config, or as a part of
-// a route or cluster.
+// a route or cluster, also for an editor with our schema.
 func TestYAMLInDocs(t *testing.T) {
 	pair := certstest.NewAuthority(t, "CA").Issue(t, "gateway.example")
 	for name, value := range map[string]string{ // the variables in the examples
@@ -30,6 +35,7 @@ func TestYAMLInDocs(t *testing.T) {
 		t.Setenv(name, value)
 	}
 	found := 0
+	editor := editorSchema(t)
 	for _, page := range append(filesBelow(t, "docs", ".md"), "README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
@@ -37,7 +43,7 @@ func TestYAMLInDocs(t *testing.T) {
 		}
 		for _, at := range yamlBlock.FindAllSubmatchIndex(text, -1) {
 			found++
-			if err := validYAML(text[at[2]:at[3]]); err != nil {
+			if err := validYAML(text[at[2]:at[3]], editor); err != nil {
 				t.Errorf("%s:%d: %v", page, 1+strings.Count(string(text[:at[0]]), "\n"), err)
 			}
 		}
@@ -49,9 +55,12 @@ func TestYAMLInDocs(t *testing.T) {
 
 // validYAML returns nil if the text is valid in one of the forms that the examples use. Otherwise, it returns the error
 // from parsing the text as a complete configuration file.
-func validYAML(text []byte) error {
+func validYAML(text []byte, editor func(text []byte, path ...string) error) error {
 	_, whole := spec.ParseFiles(spec.Input{Name: "example.yaml", Data: text})
-	if whole == nil || strings.Contains(whole.Error(), ": this is Traefik's") { // the page about Traefik also shows Traefik's own configuration
+	if whole == nil {
+		return editor(text)
+	}
+	if strings.Contains(whole.Error(), ": this is Traefik's") { // the page about Traefik also shows Traefik's own configuration
 		return nil
 	}
 	text = dedent(text)
@@ -60,7 +69,7 @@ func validYAML(text []byte) error {
 		"gateway/clusters/x": "destinations: {one: http://10.0.0.5:80}\n",
 	} {
 		if _, err := spec.Decode(key, append([]byte(rest), text...), spec.FormYAML); err == nil {
-			return nil
+			return editor(append([]byte(rest), text...), strings.Split(key, "/")[1:]...)
 		}
 	}
 	var schema struct {
@@ -73,10 +82,31 @@ func validYAML(text []byte) error {
 	}
 	for section := range schema.Properties.Config.Properties {
 		if _, err := spec.Decode("gateway/config/"+section, text, spec.FormYAML); err == nil {
-			return nil
+			return editor(text, "config", section)
 		}
 	}
 	return whole
+}
+
+// editorSchema returns a function that validates YAML 1.2 as an editor does. path is the place of the text in a file.
+func editorSchema(t *testing.T) func(text []byte, path ...string) error {
+	compiler := jsonschema.NewCompiler()
+	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(spec.Schema()))
+	if err = errors.Join(err, compiler.AddResource("schema.json", document)); err != nil {
+		t.Fatal(err)
+	}
+	schema := compiler.MustCompile("schema.json")
+	return func(text []byte, path ...string) error {
+		text, err := yaml.YAMLToJSON(text)
+		if err != nil {
+			return err
+		}
+		value, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
+		for _, name := range slices.Backward(path) {
+			value = map[string]any{name: value}
+		}
+		return errors.Join(err, schema.Validate(value))
+	}
 }
 
 // dedent removes the indentation of the first line from all lines.

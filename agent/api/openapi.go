@@ -111,6 +111,9 @@ func responses(op operation.Operation, s schemas) object {
 		if media := mediaType(a); media != "" {
 			r["content"] = object{media: object{"schema": s.of(a.Document)}}
 		}
+		if _, isValue := a.Document.(valueOrEnvelope); isValue { // a free key can have any bytes
+			r["content"].(object)[operation.TypeBytes] = object{}
+		}
 		responses[strconv.Itoa(a.Status)] = r
 	}
 	responses["default"] = object{

@@ -53,7 +53,7 @@ func keyOperations(a *API) []operation.Operation {
 			Text:    "Returns the value as it is stored, with its revision as the ETag.",
 			Params:  []operation.Param{operation.DetailParam, operation.FileParam, operation.AtParam, operation.ConsistencyParam, operation.AtLeastParam, operation.TimeoutParam, operation.IfMatchParam, operation.IfNoneMatchParam},
 			Responses: []operation.Response{
-				{Status: 200, Text: "the value; with ?detail=1 an envelope", Document: Envelope{}},
+				{Status: 200, Text: "the value; with ?detail=1 an envelope", Document: valueOrEnvelope{}},
 				{Status: 304, Text: "the value has one of the ETags in If-None-Match"},
 				operation.BadRequest,
 				{Status: 404, Text: "not_found: the key does not exist", Document: Problem{}},
@@ -67,7 +67,7 @@ func keyOperations(a *API) []operation.Operation {
 				"Any other key accepts any bytes, and only such keys accept application/octet-stream. The response has an ETag if the value was stored " +
 				"exactly as sent; it always has rev.",
 			Params:    append(rolloutservice.ChangeParams(), operation.IfMatchParam, operation.IfNoneMatchParam),
-			Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand, operation.TypeBytes}, Limit: operation.MaxValueBody},
+			Body:      &operation.Body{Types: []string{operation.TypeJSON, operation.TypeYAML, operation.TypeShorthand, operation.TypeBytes}, Document: anyValue{}, Limit: operation.MaxValueBody},
 			Responses: operation.WriteResponses(Written{}, operation.Response{Status: 201, Text: "the key is new; applied says which nodes serve it", Document: Written{}}, operation.TooOld, operation.Conflicting, operation.TooLarge),
 		},
 		{

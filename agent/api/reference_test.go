@@ -200,8 +200,11 @@ func writeNames(b *bytes.Buffer, kind string, rows []row, include func(row) bool
 
 // named links to a document.
 func named(before string, document any) string {
-	if document == nil {
+	switch document.(type) {
+	case nil, anyValue:
 		return ""
+	case valueOrEnvelope:
+		document = Envelope{}
 	}
 	name := nameOf(reflect.TypeOf(document))
 	return fmt.Sprintf("%s[%s](#%s)", before, name, strings.ToLower(name))
@@ -242,7 +245,9 @@ func documentTypes(ops []operation.Operation) []reflect.Type {
 }
 
 func collect(found map[string]reflect.Type, document any) {
-	if document != nil {
+	switch document.(type) {
+	case nil, anyValue, valueOrEnvelope: // keys.md describes the values
+	default:
 		collectType(found, reflect.TypeOf(document))
 	}
 }

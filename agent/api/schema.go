@@ -20,6 +20,12 @@ import (
 
 type schemas map[string]any
 
+// These types stand for documents whose type depends on the key.
+type (
+	anyValue        struct{}
+	valueOrEnvelope struct{}
+)
+
 // nameOf returns the name of a document type in the API description. Each type has a different name.
 func nameOf(t reflect.Type) string {
 	switch t {
@@ -67,6 +73,10 @@ func (s schemas) ofType(t reflect.Type) object {
 		return object{"type": "string", "enum": []Encoding{EncodingText, EncodingBase64}}
 	case reflect.TypeFor[spec.Instance]():
 		return s.announcement()
+	case reflect.TypeFor[anyValue]():
+		return s.fromSpec("Value", func(def string) string { return "Config" + def })
+	case reflect.TypeFor[valueOrEnvelope]():
+		return object{"anyOf": []object{s.of(Envelope{}), s.of(anyValue{})}}
 	}
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -98,6 +108,9 @@ func (s schemas) reference(t reflect.Type) object {
 	s[nameOf(t)] = schema
 	for _, f := range fieldsOf(t) {
 		property := s.ofType(f.typ)
+		if f.name == "value" && (t == reflect.TypeFor[Envelope]() || t == reflect.TypeFor[PutOp]()) {
+			property = s.of(anyValue{})
+		}
 		if f.doc != "" {
 			property["description"] = f.doc
 		}
@@ -136,34 +149,42 @@ const (
 	components = "#/components/schemas/"
 )
 
-// announcement adds the schema of an announced instance. It comes from package spec, which defines the syntax
-// of the fields.
+// announcement adds the schema of an announced instance.
 func (s schemas) announcement() object {
 	name := nameOf(reflect.TypeFor[spec.Instance]())
-	if s[name] != nil {
-		return object{"$ref": components + name}
-	}
-	var file struct {
-		Defs map[string]object `json:"$defs"`
-	}
-	if err := json.Unmarshal(spec.Schema(), &file); err != nil { // spec.Schema returns valid JSON
-		panic(err)
-	}
-	rename := func(def string) string {
+	isNew := s[name] == nil
+	ref := s.fromSpec("Instance", func(def string) string {
 		if def == "Instance" {
 			return name
 		}
 		return name + def
+	})
+	if isNew {
+		properties := s[name].(object)
+		properties["required"] = slices.Concat(properties["required"].([]any), []any{"routeId"})
 	}
-	for todo := []string{"Instance"}; len(todo) > 0; todo = todo[1:] {
+	return ref
+}
+
+// fromSpec adds a definition of package spec, which defines the syntax of the fields, and those that it refers to.
+func (s schemas) fromSpec(root string, rename func(string) string) object {
+	ref := object{"$ref": components + rename(root)}
+	if s[rename(root)] != nil {
+		return ref
+	}
+	var file struct {
+		Defs map[string]object `json:"$defs"`
+	}
+	if err := json.Unmarshal(spec.StoredSchema(), &file); err != nil { // it is valid JSON
+		panic(err)
+	}
+	for todo := []string{root}; len(todo) > 0; todo = todo[1:] {
 		def := rename(todo[0])
 		if s[def] == nil {
 			s[def] = relink(file.Defs[todo[0]], rename, &todo)
 		}
 	}
-	properties := s[name].(object)
-	properties["required"] = slices.Concat(properties["required"].([]any), []any{"routeId"})
-	return object{"$ref": components + name}
+	return ref
 }
 
 // relink copies a schema, changes its references to those of the API description, and appends the names of the

@@ -5,18 +5,34 @@ import (
 	"encoding/json"
 	"maps"
 	"reflect"
+	"slices"
 )
 
 // Schema returns a JSON Schema (2020-12) of the static file. The value types are in its $defs: a value of
 // gateway/routes/{routeId} is #/$defs/Route. It describes the canonical names, the integer aliases of durations,
-// and the forms without field names. It doesn't include the other accepted spellings of names.
-func Schema() []byte {
-	defs := object{}
+// the forms without field names, variables, and words such as on. It doesn't include the other accepted spellings of names.
+func Schema() []byte { return dialect{inFile: true}.schema() }
+
+// StoredSchema is like Schema, for the values in the API, which have exact types and no variables. #/$defs/Value is the
+// value of any key.
+func StoredSchema() []byte { return dialect{}.schema() }
+
+// dialect says where the values that a schema describes are written.
+type dialect struct{ inFile bool }
+
+func (d dialect) schema() []byte {
+	defs := object{"Value": valueSchema()}
+	if d.inFile {
+		defs = object{
+			"Variable": object{"type": "string", "pattern": `\$\{[A-Za-z_][A-Za-z0-9_]*(:-[^}]*)?\}`},
+			"Switch":   object{"type": "string", "pattern": `^([Oo]n|ON|[Oo]ff|OFF|[Yy]es|YES|[Nn]o|NO|[Tt]rue|TRUE|[Ff]alse|FALSE)$`},
+		}
+	}
 	for t := range plans {
-		defs[t.Name()] = structSchema(t)
+		defs[t.Name()] = d.structSchema(t)
 	}
 	defs["Listeners"] = withNamedListeners(defs["Listeners"].(object))
-	file := closed(fileProperties())
+	file := closed(d.fileProperties())
 	file["$schema"] = "https://json-schema.org/draft/2020-12/schema"
 	file["title"] = "Static file of a Grapevine node"
 	file["patternProperties"] = object{"^x-": object{}}
@@ -32,6 +48,23 @@ func Schema() []byte {
 	return out.Bytes()
 }
 
+func valueSchema() object {
+	var all []object
+	add := func(shape any) {
+		if shape != nil {
+			all = append(all, reference(reflect.TypeOf(shape)))
+		}
+	}
+	for _, k := range kinds {
+		add(k.shape)
+	}
+	for _, s := range sections {
+		add(s.shape)
+	}
+	all = slices.CompactFunc(all, maps.Equal) // two kinds have a Maintenance
+	return object{"anyOf": append(all, object{"description": "the value of any other key"})}
+}
+
 // object is a JSON object. encoding/json sorts its names.
 type object = map[string]any
 
@@ -39,7 +72,7 @@ func closed(properties object) object {
 	return object{"type": "object", "properties": properties, "additionalProperties": false}
 }
 
-func fileProperties() object {
+func (d dialect) fileProperties() object {
 	config := object{}
 	for _, s := range sections {
 		if s.shape != nil {
@@ -60,7 +93,7 @@ func fileProperties() object {
 		"config":            closed(config),
 		"announce":          reference(reflect.TypeFor[Instance]()),
 	}
-	maps.Copy(properties, fieldSchemas(plans[reflect.TypeFor[Meta]()]))
+	maps.Copy(properties, d.fieldSchemas(plans[reflect.TypeFor[Meta]()]))
 	return properties
 }
 
@@ -77,9 +110,9 @@ func withNamedListeners(section object) object {
 func reference(t reflect.Type) object { return object{"$ref": "#/$defs/" + t.Name()} }
 
 // structSchema returns the schema of a struct, including the single value that may replace it.
-func structSchema(t reflect.Type) object {
+func (d dialect) structSchema(t reflect.Type) object {
 	p := plans[t]
-	s := closed(fieldSchemas(p))
+	s := closed(d.fieldSchemas(p))
 	if required := p.required(); len(required) > 0 {
 		s["required"] = required
 	}
@@ -87,7 +120,7 @@ func structSchema(t reflect.Type) object {
 		s["patternProperties"] = object{"^x-": object{}}
 	}
 	if p.bare != nil {
-		return object{"anyOf": []object{s, fieldSchema(p.bare)}}
+		return object{"anyOf": []object{s, d.fieldSchema(p.bare)}}
 	}
 	return s
 }
@@ -101,25 +134,27 @@ func (p *plan) required() (names []string) {
 	return names
 }
 
-func fieldSchemas(p *plan) object {
+func (d dialect) fieldSchemas(p *plan) object {
 	properties := object{}
 	for _, f := range p.fields {
-		properties[f.name] = fieldSchema(f)
+		properties[f.name] = d.fieldSchema(f)
 		if isDuration(f.typ) {
-			properties[f.name+millis] = aliasSchema(f, "milliseconds")
-			properties[f.name+seconds] = aliasSchema(f, "seconds")
+			properties[f.name+millis] = d.aliasSchema(f, "milliseconds")
+			properties[f.name+seconds] = d.aliasSchema(f, "seconds")
 		}
 	}
 	return properties
 }
 
-func aliasSchema(f *field, unit string) object {
-	return object{"type": "integer", "minimum": 0, "description": f.name + " in " + unit}
+func (d dialect) aliasSchema(f *field, unit string) object {
+	s := d.scalar(object{"type": "integer", "minimum": 0})
+	s["description"] = f.name + " in " + unit
+	return s
 }
 
-func fieldSchema(f *field) object {
+func (d dialect) fieldSchema(f *field) object {
 	s := object{}
-	maps.Copy(s, typeSchema(f.typ, f))
+	maps.Copy(s, d.typeSchema(f.typ, f))
 	s["description"] = f.doc
 	if f.missing != "" {
 		s["description"] = f.doc + " (default: " + f.missing + ")"
@@ -127,31 +162,48 @@ func fieldSchema(f *field) object {
 	return s
 }
 
-func typeSchema(t reflect.Type, f *field) object {
+func (d dialect) typeSchema(t reflect.Type, f *field) object {
 	switch {
 	case t.Kind() == reflect.Pointer:
-		return typeSchema(t.Elem(), f)
+		return d.typeSchema(t.Elem(), f)
 	case t == rawType:
 		return object{"type": "object"}
+	case isText(t) && f.credential != "" && !d.inFile: // readers get hiddenCredential
+		return object{"type": "string"}
+	case t == reflect.TypeFor[HeaderValue]():
+		return d.scalar(textSchema(t), anyScalar)
 	case isText(t):
-		return textSchema(t)
+		return d.scalar(textSchema(t))
 	case t.Kind() == reflect.Struct:
 		return reference(t)
 	case t.Kind() == reflect.Map:
-		return object{"type": "object", "additionalProperties": typeSchema(t.Elem(), &field{})}
+		return object{"type": "object", "additionalProperties": d.typeSchema(t.Elem(), &field{})}
 	case t.Kind() == reflect.Slice:
-		return object{"type": "array", "items": typeSchema(t.Elem(), f)}
+		return object{"type": "array", "items": d.typeSchema(t.Elem(), f)}
 	case t.Kind() == reflect.String && f.enum != nil:
-		return object{"type": "string", "enum": f.enum}
+		return d.scalar(object{"type": "string", "enum": f.enum})
+	case t.Kind() == reflect.String && d.inFile:
+		return anyScalar
 	case t.Kind() == reflect.String:
 		return object{"type": "string"}
 	case t.Kind() == reflect.Bool:
-		return object{"type": "boolean"}
+		return d.scalar(object{"type": "boolean"}, object{"$ref": "#/$defs/Switch"})
 	case t.Kind() == reflect.Float64:
-		return f.bounds.schema("number")
+		return d.scalar(f.bounds.schema("number"))
 	default:
-		return f.bounds.schema("integer")
+		return d.scalar(f.bounds.schema("integer"))
 	}
+}
+
+// anyScalar is a text in a file, where 2 and true need no quotes.
+var anyScalar = object{"type": []string{"string", "number", "boolean"}}
+
+// scalar returns the first form of a single value. Files also have the other forms, and variables.
+func (d dialect) scalar(forms ...object) object {
+	if !d.inFile {
+		return forms[0]
+	}
+	return object{"anyOf": append(forms, object{"$ref": "#/$defs/Variable"})}
 }
 
 // textSchema returns the schema of a type with its own syntax. A type that is numeric in Go may be written as a
