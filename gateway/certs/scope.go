@@ -13,8 +13,14 @@ type Scope struct {
 	Listeners []spec.ListenerName // empty: https
 }
 
-// ScopeOf returns nil if c has neither hosts nor listeners.
+// noListener is not a valid name. A certificate that is confined to it is never offered, but its expiry is still reported.
+const noListener = "(backends)"
+
+// ScopeOf returns nil if c is offered everywhere.
 func ScopeOf(c *spec.Certificate) *Scope {
+	if c.BackendsOnly {
+		return &Scope{Listeners: []spec.ListenerName{noListener}}
+	}
 	if len(c.Hosts)+len(c.Listeners) == 0 {
 		return nil
 	}

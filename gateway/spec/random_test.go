@@ -315,6 +315,7 @@ func settle(t *rapid.T, value any) {
 		}
 	case *Certificate:
 		v.Default = v.Default && len(v.Hosts)+len(v.Listeners) == 0
+		v.BackendsOnly = v.BackendsOnly && !v.Default && len(v.Hosts)+len(v.Listeners) == 0
 	case *Access:
 		v.IPAllowList = listed(v.IPAllowList)
 	case *ForwardAuth:

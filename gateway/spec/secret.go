@@ -24,6 +24,8 @@ type Certificate struct {
 
 	Hosts     []Host         `json:"hosts,omitzero" access:"exact" owner:"claims:serverName" since:"2" doc:"offer the certificate only to clients that request one of these hosts (SNI), whatever its own names are; *.example.com means all names below example.com"`
 	Listeners []ListenerName `json:"listeners,omitzero" access:"exact" owner:"claims:handshakes" since:"2" doc:"offer the certificate only on these listeners, for any host unless hosts is set; a named listener with such a certificate offers no others; default with hosts: https"`
+
+	BackendsOnly bool `json:"backendsOnly,omitzero" access:"none" owner:"none" since:"5" doc:"never offer the certificate to clients; set it for one that a cluster presents to its backends with tls.cert"`
 }
 
 func (cert *Certificate) check(c *checks) {
@@ -34,6 +36,9 @@ func (cert *Certificate) check(c *checks) {
 	}
 	if len(cert.Listeners) > MaxListeners {
 		c.fault("listeners", "has %d entries, at most %d are allowed", len(cert.Listeners), MaxListeners)
+	}
+	if cert.BackendsOnly && (cert.Default || len(cert.Hosts)+len(cert.Listeners) > 0) {
+		c.fault("backendsOnly", "can't be combined with default, hosts or listeners: remove one of them")
 	}
 	if cert.Default && len(cert.Hosts)+len(cert.Listeners) > 0 {
 		c.fault("default", "can't be combined with hosts or listeners: remove one of them")
@@ -97,7 +102,7 @@ func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *sy
 var fieldOfPEM = regexp.MustCompile(`(?im)^[\x{feff}\t {,"']*(cert|key)["' ]*:|: *\|`)
 
 // fieldBesidePEM matches a line with a field that would be lost if YAML with a mistake were taken for a PEM file.
-var fieldBesidePEM = regexp.MustCompile(`(?im)^[\x{feff}\t {,"']*(default|hosts|listeners)["' ]*:`)
+var fieldBesidePEM = regexp.MustCompile(`(?im)^[\x{feff}\t {,"']*(default|hosts|listeners|backendsOnly)["' ]*:`)
 
 // likeValueLine matches the field of a secret, also in YAML that has a mistake.
 var likeValueLine = regexp.MustCompile(`(?im)^\x{feff}?value:`)

@@ -31,6 +31,7 @@ func certsSet(p *command.Program) *urfave.Command {
 			&urfave.StringFlag{Name: "key", Usage: "read the private key from `FILE`; not needed if it is in the other file"},
 			&urfave.StringFlag{Name: "password-file", Usage: "read the password of an encrypted key or a PKCS#12 file from `FILE`"},
 			&urfave.BoolFlag{Name: "default", Usage: "use this certificate for clients that send no host name, or a name without a certificate"},
+			&urfave.BoolFlag{Name: "backends-only", Usage: "never offer this certificate to clients, because clusters present it to their backends"},
 		),
 		Action: p.InSession(runCertsSet),
 	}
@@ -55,6 +56,9 @@ func runCertsSet(s *command.Session, c *urfave.Context) error {
 	value := map[string]any{"cert": string(chain), "key": string(key)}
 	if c.IsSet("default") { // otherwise a renewal keeps the setting
 		value["default"] = c.Bool("default")
+	}
+	if c.IsSet("backends-only") {
+		value["backendsOnly"] = c.Bool("backends-only")
 	}
 	if r.Body, err = json.Marshal(value); err != nil {
 		return err
