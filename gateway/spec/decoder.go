@@ -226,6 +226,9 @@ func (d *decoder) fields(n *syntax.Tree, v reflect.Value, path string, p *plan) 
 			d.faultName(e, path, "%s", duplicateProblem(seen[s.field].Name, e.Name))
 		case ok:
 			seen[s.field] = e
+			if s.access.decides() {
+				d.noticeOverride(e, path, s.name)
+			}
 			d.field(e.Value, v.FieldByIndex(s.index), join(path, s.name), s)
 			d.emptyRestriction(e.Value, v.FieldByIndex(s.index), path, s.field)
 		case strings.HasPrefix(e.Name, "x-") && p.annotations != nil:
@@ -335,6 +338,7 @@ func (d *decoder) mapping(n *syntax.Tree, v reflect.Value, path string, f *field
 		if !d.name(e, name, path) {
 			continue
 		}
+		d.noticeOverride(e, path, name.String())
 		value := reflect.New(v.Type().Elem()).Elem()
 		d.value(e.Value, value, join(path, name.String()), &field{})
 		if e.Value.Kind == syntax.Null {

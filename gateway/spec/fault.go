@@ -70,7 +70,7 @@ func (fs Faults) Error() string {
 }
 
 func faultAt(p syntax.Place, problem string, args ...any) Fault {
-	return Fault{Problem: fmt.Sprintf(problem, args...), File: p.File, Line: p.Line, Column: p.Column}
+	return Fault{Problem: fmt.Sprintf(problem, args...) + p.Use(), File: p.File, Line: p.Line, Column: p.Column}
 }
 
 // parsed converts the result of a parser.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"grapevine/gateway/internal/syntax"
 )
@@ -121,6 +122,7 @@ func (f *File) Locate(fault Fault) Fault {
 	}
 	t = findIn(t, fault.Field)
 	fault.File, fault.Line, fault.Column = t.At.File, t.At.Line, t.At.Column
+	fault.Problem = strings.TrimSuffix(fault.Problem, t.At.Use()) + t.At.Use() // it may have been located before
 	_, shape, _ := lookUp(fault.Key)
 	if !hasSecrets(shape) && (fault.Value == "" && fault.Field != "" || t.IsFilled()) {
 		fault.Value = t.Written()

@@ -44,6 +44,9 @@ func (r *fileReader) input(s syntax.Source, data []byte) {
 		return
 	}
 	t, faults := parseAs(s, data, form, nil)
+	if faults == nil {
+		faults = r.expand(t, len(data))
+	}
 	if faults != nil || t.Kind == syntax.Plain || filepath.Ext(s.File) == ".toml" {
 		if text, err := asUTF8(data); err == nil {
 			if problem := foreignText(s.File, text); problem != "" {

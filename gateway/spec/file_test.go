@@ -163,7 +163,6 @@ func TestParseFilesRefuses(t *testing.T) {
 		{"a catch-all alone", "routes:\n  a:\n    path: {*rest}\n", `x.yaml:3:11: put a path with {parameters} in quotes, as "/a/{**rest}"`},
 		{"a route alone", "path: /a\n", `x.yaml:1:1: unknown field "path": a route must be below routes and its id`},
 		{"routes without an indent", "routes:\na:\n  path: /a\n", `x.yaml:2:1: unknown field "a": a route must be indented below routes`},
-		{"an anchor", "node: &n {name: a}\n", `x.yaml:1:7: anchors (&name) are not supported: write the value out, or put a text that begins with & in quotes`},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			_, err := spec.ParseFiles(yaml("x.yaml", row.file))

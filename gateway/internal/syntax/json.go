@@ -16,7 +16,7 @@ func (s Source) JSON(data []byte) (*Tree, []Error) { return s.JSONInto(nil, data
 
 // JSONInto is like json, but stores the tree in buffer, which may be nil.
 func (s Source) JSONInto(buffer *TreeBuffer, data []byte) (*Tree, []Error) {
-	r := jsonReader{buffer: buffer, data: data, Cursor: Cursor{Place: Place{s, 1, 1}}}
+	r := jsonReader{buffer: buffer, data: data, Cursor: Cursor{Place: Place{Source: s, Line: 1, Column: 1}}}
 	if !json.Valid(data) {
 		r.data = StrictJSON(data)
 		if err := json.Unmarshal(r.data, new(json.RawMessage)); err != nil {

@@ -40,7 +40,7 @@ type shorthandReader struct {
 }
 
 func (r *shorthandReader) place(pos int) Place {
-	return Place{r.Source, 1, 1 + utf8.RuneCountInString(r.text[:pos])}
+	return Place{Source: r.Source, Line: 1, Column: 1 + utf8.RuneCountInString(r.text[:pos])}
 }
 
 func (r *shorthandReader) fault(pos int, problem string, args ...any) {

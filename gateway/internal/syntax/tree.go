@@ -22,6 +22,8 @@ type Tree struct {
 	Entries []Entry // of a dict, in the original order, including duplicates
 	Items   []*Tree // of a list or a series; for a scalar with variables, the scalar as it was written
 	At      Place
+	// Replaced is the value that a merge key would have given the field, or nil.
+	Replaced *Tree
 }
 
 // Entry is a field of a dict.
@@ -43,6 +45,7 @@ const (
 	List
 	Dict
 	Series // the values of a shorthand field, which may be given more than once
+	alias  // stands for its only item, until Expand replaces it
 )
 
 func (k Kind) String() string {
@@ -66,6 +69,15 @@ func (k Kind) String() string {
 type Place struct {
 	Source
 	Line, Column int
+	AliasLine    int // of the alias that has copied the value from here, or 0
+}
+
+// Use returns the end of a message that names the alias, or "" if there is none.
+func (p Place) Use() string {
+	if p.AliasLine == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (through the alias in line %d)", p.AliasLine)
 }
 
 // Source identifies an input. file is its name, or "" if it is not a file. number is its index among inputs that

@@ -127,7 +127,7 @@ func (p *Places) appendText(b []byte, text string, at Place) []byte {
 		p.sources = slices.Grow(p.sources, at.Number+1)[:at.Number+1]
 	}
 	p.sources[at.Number] = at.Source
-	for _, n := range [...]int{at.Number, at.Line, at.Column, len(text)} {
+	for _, n := range [...]int{at.Number, at.Line, at.Column, at.AliasLine, len(text)} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
 	return append(b, text...)
@@ -145,7 +145,7 @@ func (u *unpacker) number() int {
 }
 
 func (u *unpacker) text() (text string, at Place) {
-	at = Place{u.sources[u.number()], u.number(), u.number()}
+	at = Place{u.sources[u.number()], u.number(), u.number(), u.number()}
 	return string(u.bytes()), at
 }
 

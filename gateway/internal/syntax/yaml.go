@@ -11,9 +11,8 @@ import (
 
 // YAML parses an input that contains one YAML document of maps, lists and scalars. It keeps a plain scalar as
 // text, and the schema determines its meaning: `version: 1.10` and `name: on` are texts if the field is a text.
-// Empty documents, such as those before and after a separator, are ignored. Anchors, aliases, merge keys, tags
-// and directives are refused, because a value that depends on another place can't be read, compared or changed
-// alone.
+// Empty documents, such as those before and after a separator, are ignored. Tags and directives are refused.
+// Anchors, aliases and merge keys are accepted only in a file, whose tree must be passed to Expand.
 //
 // The library only splits the input into tokens, and yamlReader builds the tree. The library's own parser takes
 // quadratic time for a large map, and loses documents.
@@ -29,9 +28,9 @@ func (s Source) YAML(data []byte) (*Tree, []Error) {
 	if faults := s.refuse(tokens); faults != nil {
 		return nil, faults
 	}
-	said := &Tree{Kind: Null, At: Place{s, 1, 1}}
+	said := &Tree{Kind: Null, At: Place{Source: s, Line: 1, Column: 1}}
 	for document := range documents(tokens) {
-		r := yamlReader{Source: s, tokens: document}
+		r := yamlReader{Source: s, tokens: document, anchors: map[string]*Tree{}}
 		t := r.document()
 		switch {
 		case r.fault != nil:
@@ -56,7 +55,7 @@ func (s Source) tooCostly(data []byte) []Error {
 	for line := range bytes.Lines(data) {
 		number++
 		if bytes.Count(line, []byte("\t")) > maxTabs {
-			return []Error{Place{s, number, 1}.errorf(`the line has more than the limit of %d tabs: write \t in double quotes`, maxTabs)}
+			return []Error{Place{Source: s, Line: number, Column: 1}.errorf(`the line has more than the limit of %d tabs: write \t in double quotes`, maxTabs)}
 		}
 	}
 	if len(data) > MaxValue {
@@ -82,7 +81,7 @@ func (s Source) tokens(data []byte) (tokens token.Tokens, fault *Error) {
 	// The library panics on some malformed inputs. They are reported like other malformed inputs.
 	defer func() {
 		if recover() != nil {
-			f := Place{s, 1, 1}.errorf("not valid YAML: it cannot be read at all")
+			f := Place{Source: s, Line: 1, Column: 1}.errorf("not valid YAML: it cannot be read at all")
 			tokens, fault = nil, &f
 		}
 	}()
@@ -114,7 +113,7 @@ func (s Source) refuse(tokens token.Tokens) (faults []Error) {
 		if len(faults) == MaxErrors {
 			return append(faults, s.place(tk).errorf(TooManyFaults, MaxErrors))
 		}
-		problem := unsupported(tk.Type)
+		problem := s.unsupported(tk.Type)
 		template = tk.Type == token.AliasType && i > 0 && (template || tokens[i-1].Type == token.MappingStartType)
 		switch {
 		case template && tokens[i-1].Type == token.MappingStartType:
@@ -128,14 +127,13 @@ func (s Source) refuse(tokens token.Tokens) (faults []Error) {
 
 const quoteTemplate = `put a path with {parameters} in quotes, as "/a/{**rest}"`
 
-func unsupported(t token.Type) (problem string) {
+func (s Source) unsupported(t token.Type) (problem string) {
 	switch t {
-	case token.AnchorType:
-		return "anchors (&name) are not supported: write the value out, or put a text that begins with & in quotes"
-	case token.AliasType:
-		return "aliases (*name) are not supported: write the value out, or put a text that begins with * in quotes"
-	case token.MergeKeyType:
-		return "merge keys (<<) are not supported: write the fields out"
+	case token.AnchorType, token.AliasType, token.MergeKeyType:
+		if s.File != "" {
+			return ""
+		}
+		return "anchors, aliases and merge keys work only in configuration files: write the value out, or put a text that begins with & or * in quotes"
 	case token.TagType:
 		return "tags (!name) are not supported: the field determines the type of its value"
 	case token.DirectiveType:
@@ -167,7 +165,7 @@ func documents(tokens token.Tokens) func(yield func(token.Tokens) bool) {
 
 func (s Source) place(tk *token.Token) Place {
 	if tk == nil || tk.Position == nil {
-		return Place{s, 1, 1}
+		return Place{Source: s, Line: 1, Column: 1}
 	}
-	return Place{s, max(1, tk.Position.Line), max(1, tk.Position.Column)}
+	return Place{Source: s, Line: max(1, tk.Position.Line), Column: max(1, tk.Position.Column)}
 }

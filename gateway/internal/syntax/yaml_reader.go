@@ -15,9 +15,10 @@ import (
 // fault, because the meaning of what follows a broken structure is uncertain.
 type yamlReader struct {
 	Source
-	tokens token.Tokens
-	pos    int
-	fault  *Error
+	tokens  token.Tokens
+	pos     int
+	fault   *Error
+	anchors map[string]*Tree
 }
 
 func (r *yamlReader) document() *Tree {
@@ -70,6 +71,8 @@ func (r *yamlReader) block(at Place, least, depth int) *Tree {
 		return &Tree{Kind: Null, At: at}
 	case tk.Type == token.SequenceEntryType:
 		return r.blockList(at, tk.Position.Column, depth)
+	case tk.Type == token.AnchorType:
+		return r.anchored(func() *Tree { return r.block(at, least, depth) })
 	case r.names(0):
 		return r.blockDict(at, tk.Position.Column, depth)
 	default:
@@ -92,7 +95,7 @@ func (r *yamlReader) blockDict(at Place, column, depth int) *Tree {
 		}
 		r.pos += 2
 		here := r.place(name)
-		t.Entries = append(t.Entries, Entry{name.Value, here, r.valueOf(colon, here, column, depth)})
+		t.Entries = append(t.Entries, Entry{entryName(name), here, r.valueOf(colon, here, column, depth)})
 		if !r.endsLine(column) {
 			break
 		}
@@ -108,6 +111,8 @@ func (r *yamlReader) valueOf(colon *token.Token, at Place, column, depth int) *T
 	case tk == nil:
 	case tk.Position.Line == colon.Position.Line && (r.names(0) || tk.Type == token.SequenceEntryType):
 		r.fail(tk, "%s", r.secondOnLine())
+	case tk.Type == token.AnchorType && tk.Position.Column > column:
+		return r.anchored(func() *Tree { return r.valueOf(colon, at, column, depth) })
 	case tk.Position.Line == colon.Position.Line:
 		return r.inline(at, depth+1)
 	case tk.Type == token.SequenceEntryType && tk.Position.Column == column:
@@ -205,6 +210,10 @@ func (r *yamlReader) inline(at Place, depth int) *Tree {
 		return &Tree{Kind: Null, At: at}
 	case depth > maxDepth:
 		r.tooDeep(tk)
+	case tk.Type == token.AnchorType:
+		return r.anchored(func() *Tree { return r.inline(at, depth) })
+	case tk.Type == token.AliasType:
+		return r.alias()
 	case tk.Type == token.MappingStartType:
 		return r.flowDict(at, depth)
 	case tk.Type == token.SequenceStartType:
@@ -253,7 +262,7 @@ func (r *yamlReader) flowDict(at Place, depth int) *Tree {
 		}
 		r.pos++
 		here := r.place(name)
-		t.Entries = append(t.Entries, Entry{name.Value, here, r.flowValue(here, depth)})
+		t.Entries = append(t.Entries, Entry{entryName(name), here, r.flowValue(here, depth)})
 		if !r.separated(open, token.MappingEndType) {
 			return t
 		}
@@ -287,7 +296,7 @@ func (r *yamlReader) flowList(at Place, depth int) *Tree {
 		here := r.place(item)
 		if r.names(0) { // a map with one entry, written without braces
 			r.pos++
-			value := &Tree{Kind: Dict, At: here, Entries: []Entry{{item.Value, here, r.flowValue(here, depth+1)}}}
+			value := &Tree{Kind: Dict, At: here, Entries: []Entry{{entryName(item), here, r.flowValue(here, depth+1)}}}
 			t.Items = append(t.Items, value)
 		} else {
 			t.Items = append(t.Items, r.inline(here, depth+1))
@@ -340,7 +349,7 @@ func (r *yamlReader) join() {
 }
 
 func isScalar(t token.Type) bool {
-	return isPlain(t) || t == token.SingleQuoteType || t == token.DoubleQuoteType
+	return isPlain(t) || t == token.SingleQuoteType || t == token.DoubleQuoteType || t == token.MergeKeyType
 }
 
 func isPlain(t token.Type) bool {
