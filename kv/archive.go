@@ -90,6 +90,17 @@ func (a Archive) At(rev Rev) (View, error) {
 	return View{head: Head{Rev: rev}, keys: keys.done()}, nil
 }
 
+// Replaced yields the entries that the archived changes have overwritten or deleted, the oldest first.
+func (a Archive) Replaced(yield func(Entry) bool) {
+	for _, c := range a.now.archive.changes {
+		for _, e := range c.before {
+			if e != nil && !yield(*e) {
+				return
+			}
+		}
+	}
+}
+
 // archive holds all changes to selected entries after base. It is immutable. The zero value means that the store has none.
 type archive struct {
 	selects func(Entry) bool

@@ -164,15 +164,21 @@ func remarks(chain []*x509.Certificate) (notices []string) {
 	return notices
 }
 
-// usable returns an error if no client can use c, for example because of its curve.
-func usable(c *tls.Certificate) error {
-	err := (&tls.ClientHelloInfo{
+// helloFor returns the first message of a client that supports all kinds of keys.
+func helloFor(host string) *tls.ClientHelloInfo {
+	return &tls.ClientHelloInfo{
+		ServerName:        host,
 		SupportedVersions: []uint16{tls.VersionTLS13},
 		SignatureSchemes: []tls.SignatureScheme{
 			tls.PSSWithSHA256, tls.PSSWithSHA384, tls.PSSWithSHA512,
 			tls.ECDSAWithP256AndSHA256, tls.ECDSAWithP384AndSHA384, tls.ECDSAWithP521AndSHA512, tls.Ed25519,
 		},
-	}).SupportsCertificate(c)
+	}
+}
+
+// usable returns an error if no client can use c, for example because of its curve.
+func usable(c *tls.Certificate) error {
+	err := helloFor("").SupportsCertificate(c)
 	if err != nil {
 		return fmt.Errorf("TLS can't use this kind of key: request a certificate for an ECDSA key (P-256) or an RSA key (%w)", err)
 	}
