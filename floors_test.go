@@ -111,7 +111,7 @@ var importers = map[string][]string{
 	"github.com/hashicorp/raft":             {"kv/consensus"},
 	"github.com/hashicorp/go-hclog":         {"kv/consensus"},
 	"github.com/pelletier/go-toml/v2":       {"cli/importer/source"},
-	"go.yaml.in/yaml/v3":                    {"cli/internal/kubeimport", "cli/importer/source", "gateway/openapi", "internal/base/yamltext", "packaging/monitoring", "internal/testing/kubetest/conformance", "internal/feature/kubernetes/kube"},
+	"go.yaml.in/yaml/v3":                    {"cli/internal/kubeimport", "cli/importer/source", "gateway/openapi", "gateway/spec", "internal/base/yamltext", "packaging/monitoring", "internal/testing/kubetest/conformance", "internal/feature/kubernetes/kube"},
 	"github.com/urfave/cli/v2":              {"cli", "cli/internal/"},
 	"github.com/goccy/go-yaml":              {"gateway/internal/syntax", "gateway/spec", "cli", "cli/internal/command", "cli/internal/configcmd"},
 	"github.com/prometheus/client_golang":   {"gateway", "gateway/internal/metric", "gateway/internal/upstream", "gateway/internal/maintenance", "agent", "agent/api", "agent/internal/services", "internal/service", "internal/feature/", gatewayFixture, gatewayTests},

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/api"
+	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/notify"
 	"grapevine/internal/feature/effects"
@@ -86,9 +87,11 @@ func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 			return nil, err
 		}
 		opened = slices.DeleteFunc(a.api.ReachedListeners(), func(f spec.Fault) bool { return slices.Contains(reached, f) })
-		opened = append(effects.Of(effects.ListenerReached, opened...), effects.Review(a.gateway.Table().ChangeSince(before))...).Notices()
+		change := a.gateway.Table().ChangeSince(before)
+		change.EarlierCertificates = change.Certificates.With(certs.Keys, nil) // a copy, with the files that are replaced next
+		useCertificates()
+		opened = append(effects.Of(effects.ListenerReached, opened...), effects.Review(change)...).Notices()
 	}
-	useCertificates()
 	a.policy.setStatic(file)
 	a.file = file
 	a.logNotices(file)

@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"iter"
+
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/effects"
@@ -20,8 +22,13 @@ func (t *Table) ChangeSince(earlier *Table) effects.Change {
 		empty := &plan.Plan{Static: new(spec.File)}
 		return effects.Change{Before: empty, After: empty}
 	}
+	var replaced iter.Seq[kv.Entry]
+	if store, is := t.gateway.source.(*kv.Store); is {
+		replaced = store.Archive().Replaced
+	}
 	return effects.Change{
 		Before: earlier.plan, After: t.plan, TrieBefore: earlier.trie, TrieAfter: t.trie,
+		Certificates: t.gateway.certs, Replaced: replaced,
 		Now: t.now(), Steps: t.gateway.options.Steps,
 	}
 }

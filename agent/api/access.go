@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
@@ -249,6 +250,13 @@ func (a *API) createAccess(c *operation.Call) error {
 			notices = append(notices, *notice)
 		}
 	}
+	var overlaps effects.Report
+	for _, other := range access.List(a.Store.View()) {
+		if wanted.Role == access.RoleWrite && other.Role == access.RoleWrite && !other.Expired(now) {
+			overlaps = append(overlaps, effects.Overlap(wanted.Prefixes, other.Name, other.Prefixes)...)
+		}
+	}
+	notices = append(notices, overlaps.Notices()...)
 	wanted.By = c.Author()
 	secret, token := access.New(wanted)
 	value, err := json.Marshal(token)

@@ -32,7 +32,7 @@ func TestValuesMatchDescription(t *testing.T) {
 		{"Compression", "config/compression", `{"enabled":"on"}`, `{"path":"/"}`},
 	} {
 		key := "gateway/" + c.key
-		if r := n.tcp.do("PUT", "/v1/kv/"+key, c.value, "Content-Type", "application/json"); r.status >= 300 {
+		if r := n.tcp.do("PUT", "/v1/kv/"+key, c.value, "Content-Type: application/json"); r.status >= 300 {
 			t.Fatal(r.body)
 		}
 		own := schemas.MustCompile("openapi.json#/components/schemas/Config" + c.name)

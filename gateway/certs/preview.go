@@ -1,5 +1,9 @@
 package certs
 
+import (
+	"reflect"
+)
+
 // With returns a copy of the store's certificates in which one layer is replaced, to see what a change would do.
 func (s *Store) With(layer Layer, list []*Certificate) *Store {
 	t := s.table.Load()
@@ -20,14 +24,14 @@ func (s *Store) Offered(listener, host string) *Certificate {
 	return nil
 }
 
-// Except returns the certificates that s doesn't share with another store.
+// Except returns the certificates that another store lacks, or has with another chain or other settings.
 func (s *Store) Except(other *Store) (list []*Certificate) {
-	shared := map[*Certificate]bool{}
+	shared := map[string]*Certificate{}
 	for _, c := range other.table.Load().all {
-		shared[c] = true
+		shared[c.Name] = c
 	}
 	for _, c := range s.table.Load().all {
-		if !shared[c] {
+		if d := shared[c.Name]; d == nil || !c.equal(d) || !reflect.DeepEqual(c.Scope, d.Scope) {
 			list = append(list, c)
 		}
 	}

@@ -2,13 +2,16 @@
 package effects
 
 import (
+	"iter"
 	"slices"
 	"strings"
 	"time"
 
+	"grapevine/gateway/certs"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
+	"grapevine/kv"
 )
 
 // Change has the effective configuration before and after a write, a reload or a preview of one.
@@ -22,6 +25,13 @@ type Change struct {
 	// Steps are the custom steps of the program.
 	Steps []exchange.StepFactory
 
+	// Certificates has the node's certificates from files and ACME; the plans have the others. EarlierCertificates is set
+	// only if the former change too.
+	Certificates, EarlierCertificates *certs.Store
+	// Replaced yields the earlier values of keys that the store remembers. It may be nil.
+	Replaced iter.Seq[kv.Entry]
+
+	certificates *certificateChange
 	// changes has the verdicts that differ. A rule that starts from them costs nothing for the other routes.
 	changes []plan.Change
 }

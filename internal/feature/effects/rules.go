@@ -52,15 +52,20 @@ var rules = []rule{
 	// Access
 
 	// Quotas and limits
-{code: "quota_changed", severity: finding.Warning, find: ofPlans(plan.QuotaNotices)},
+	{code: "quota_changed", severity: finding.Warning, find: ofPlans(plan.QuotaNotices)},
 
 	// Certificates and credentials
+	{code: "certificate_lost", severity: finding.Warning, find: lostCertificates, remedy: "store one for this host with agent certs set"},
+	{code: "certificate_untrusted", severity: finding.Warning, find: untrustedCertificates, remedy: "check its chain, or set backendsOnly if it is meant for a backend"},
+	{code: "credential_revived", severity: finding.Warning, find: revivedCredentials, remedy: "remove it from the files, and use agent consumers revoke"},
+	{code: prefixesOverlap, severity: finding.Warning, remedy: "give teams names of which neither begins with the other"},
+	{code: "manager_changed", severity: finding.Warning, find: takenKeys, remedy: "remove it from the files of one of them"},
 
 	// Routing and settings
 
 	// Keys, files and nodes
 	{code: RestrictionEnded, severity: finding.Warning, find: eachEdit((*Change).Unenforced)},
-{code: "plan_lost", severity: finding.Warning, find: eachEdit((*Change).LostPlan)},
+	{code: "plan_lost", severity: finding.Warning, find: eachEdit((*Change).LostPlan)},
 	{code: "service_published", severity: finding.Warning, find: ofPlans(plan.Published)},
 	{code: "tenant_shared", severity: finding.Warning, find: ofPlans(plan.NewlyShared)},
 	{code: "hidden_by_store", severity: finding.Warning, find: hiddenByStore, remedy: "make the same change to the key, or delete the key"},
