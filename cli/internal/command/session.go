@@ -31,6 +31,8 @@ type Session struct {
 
 	// Previewed has the notices that were printed before a write. SayFaults doesn't repeat them.
 	Previewed []spec.Fault
+	// Variables hides the values of variables in what the agent says about files. It may be nil.
+	Variables *strings.Replacer
 }
 
 // newSession returns the session that the global flags describe.
@@ -166,4 +168,12 @@ func (p *Program) InSession(run func(*Session, *urfave.Context) error, ownFormat
 		}
 		return err
 	}
+}
+
+// Masked returns a fault without the values of Variables.
+func (s *Session) Masked(f spec.Fault) spec.Fault {
+	if s.Variables != nil {
+		f.Value, f.Problem = s.Variables.Replace(f.Value), s.Variables.Replace(f.Problem)
+	}
+	return f
 }

@@ -146,7 +146,7 @@ func (s *Session) Place() string { return cmp.Or(s.Agent.node, "this node") }
 func (s *Session) SayFaults(kind string, faults []spec.Fault) {
 	for _, fault := range faults {
 		if !slices.Contains(s.Previewed, fault) {
-			s.Say("%s: %s", kind, fault.Error())
+			s.Say("%s: %s", kind, s.Masked(fault).Error())
 		}
 	}
 }

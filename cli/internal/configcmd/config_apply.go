@@ -23,7 +23,8 @@ func Apply(p *command.Program) *urfave.Command {
 		Description: "Prints the difference, and then writes all keys that differ, or none. Nothing is written if one of these keys was changed\n" +
 			"meanwhile. The files have the same form as those of agent run --config. Their sections routes, clusters, consumers, tenants, policies\n" +
 			"and config are written. --prune also deletes keys that the files don't have: only in the sections that they have, and after\n" +
-			"you have confirmed. It keeps gateway/config/announce, which has the tokens of services.",
+			"you have confirmed. It keeps gateway/config/announce, which has the tokens of services. Beside other writers, use --manager.\n" +
+			"Consumers then keep the keys and passwords that did not come from the files.",
 		Flags: slices.Concat(filesFlags(), batchFlags(), rolloutFlags()), Action: p.InSession(runConfigApply),
 	}
 }
@@ -51,7 +52,7 @@ func runConfigApply(s *command.Session, c *urfave.Context) error {
 	if err := checkWritable(file, found); err != nil {
 		return err
 	}
-	return locatedIn(file, writeBatch(s, c, found))
+	return locatedIn(s, file, writeBatch(s, c, found))
 }
 
 // writeBatch prints the differences, and changes the store to the wanted values in one transaction. It fails if one of

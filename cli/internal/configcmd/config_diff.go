@@ -43,6 +43,7 @@ func filesFlags() []urfave.Flag {
 	return []urfave.Flag{
 		fileFlag(),
 		&urfave.BoolFlag{Name: "prune", Usage: "delete keys that are not in the files, if the files have other keys of that kind"},
+		&urfave.StringFlag{Name: "manager", Usage: "record `NAME` as the manager of the files' keys; --prune then deletes only this manager's keys, of any kind"},
 		&urfave.BoolFlag{Name: "listeners", Usage: "include the named listeners of the files, and the settings of http and https, as gateway/listeners/NAME"},
 	}
 }
@@ -93,6 +94,8 @@ func requestedDifferences(s *command.Session, c *urfave.Context) (*spec.File, []
 	switch {
 	case revisions && (c.IsSet("file") || c.IsSet("prune")):
 		return nil, nil, command.UsageError("config diff: --from and --to compare revisions, and can't be used with -f or --prune")
+	case revisions && c.IsSet("manager"):
+		return nil, nil, command.UsageError("config diff: --manager needs -f")
 	case revisions && c.IsSet("listeners"):
 		return nil, nil, command.UsageError("config diff: --listeners needs -f; revisions are always compared with their listeners")
 	case revisions:
@@ -162,26 +165,70 @@ func fileValues(file *spec.File, withListeners bool) map[string][]byte {
 }
 
 // diffFile compares the cluster with a configuration from files. With --prune, the result also contains the stored
-// keys that are missing in the files, as keys to delete. Sections that don't occur in the files are ignored.
+// keys that are missing in the files, as keys to delete.
 func diffFile(s *command.Session, c *urfave.Context, file *spec.File) ([]difference, error) {
-	prune, withListeners := c.Bool("prune"), c.Bool("listeners")
+	prune, manager := c.Bool("prune"), c.String("manager")
+	if c.IsSet("manager") && !managerName.MatchString(manager) {
+		return nil, command.UsageError("--manager %q: must be 1 to 128 letters, digits and characters of ._:/@-", manager)
+	}
 	values := map[string]wanted{}
-	for key, value := range fileValues(file, withListeners) {
+	for key, value := range fileValues(file, c.Bool("listeners")) {
 		at := file.Locate(spec.Fault{Key: key})
-		next := wanted{value: value, origin: fmt.Sprintf("%s:%d", at.File, at.Line)}
-		if file.UsesVariables(key) {
-			next.unfilled = func(field string) (string, bool) { return file.Unfilled(key, field) }
+		values[key] = wanted{value: value, origin: fmt.Sprintf("%s:%d", at.File, at.Line)}
+	}
+	stored, err := storedSections(s, c, file, values)
+	if err != nil {
+		return nil, err
+	}
+	stored = slices.DeleteFunc(stored, func(e api.Envelope) bool {
+		_, listed := values[e.Key]
+		return !listed && (!prune || e.Key == keptByPrune || spec.ManagerOf(e.Key, e.Value) != "")
+	})
+	if manager == "" {
+		s.SayFaults("notice", othersLosses(s.Agent.Token, stored, values))
+	} else {
+		stored = slices.DeleteFunc(stored, func(e api.Envelope) bool { return values[e.Key].value == nil && managerOf(e) != manager })
+		s.SayFaults("notice", manage(manager, stored, values))
+	}
+	for i, e := range stored {
+		if next, listed := values[e.Key]; listed && c.Command.Name != "apply" && hasHiddenHashes(e) {
+			stored[i].Value, next.value = withoutHidden(e.Value, next.value)
+			values[e.Key] = next
 		}
-		values[key] = next
+		switch {
+		case !hasHiddenHashes(stored[i]):
+		case c.Bool("check"):
+			s.SayFaults("notice", spec.Faults{{Key: e.Key, Problem: "counts as changed, because this token may not read its hashes"}})
+		default:
+			return nil, &command.Failure{Code: command.ExitDenied, Problem: e.Key + ": can't be compared, because this token may not read its hashes", Next: "a token of the role write or admin"}
+		}
 	}
-	var stored []api.Envelope
+	s.Variables = file.HideVariables()
+	found := differences(stored, values, &masker{file, s.Variables})
+	s.SayFaults("notice", plainCredentials(file, found))
+	return found, nil
+}
+
+// storedSections returns the stored keys of the sections that the files have. A manager prunes in the others too, because
+// a section disappears with its last entry. Files without any section were probably truncated, and prune nothing.
+func storedSections(s *command.Session, c *urfave.Context, file *spec.File, values map[string]wanted) (stored []api.Envelope, _ error) {
 	sections, others := file.SharedSections()
-	if withListeners && slices.Contains(others, "listeners") {
-		sections = append(sections, "listeners")
+	further := []string{"routes", "clusters", "consumers", "tenants", "policies", "config"}
+	if c.Bool("listeners") {
+		further = append(further, "listeners")
+		if slices.Contains(others, "listeners") {
+			sections = append(sections, "listeners")
+		}
 	}
-	for _, section := range sections {
+	prunesAll := c.IsSet("manager") && c.Bool("prune") && len(sections) > 0
+	further = slices.DeleteFunc(further, func(name string) bool { return !prunesAll || slices.Contains(sections, name) })
+	for _, section := range append(sections, further...) {
 		var listing api.Listing
-		if err := s.Agent.Fetch(c.Context, command.ListRequest("gateway/"+section+"/", false), &listing); err != nil {
+		err := s.Agent.Fetch(c.Context, command.ListRequest("gateway/"+section+"/", false), &listing)
+		if command.ExitCode(err) == command.ExitDenied && slices.Contains(further, section) { // the token has no such keys
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
 		if err := checkOwned(values, "gateway/"+section+"/", listing.Prefixes); err != nil {
@@ -189,16 +236,7 @@ func diffFile(s *command.Session, c *urfave.Context, file *spec.File) ([]differe
 		}
 		stored = append(stored, listing.Entries...)
 	}
-	stored = slices.DeleteFunc(stored, func(e api.Envelope) bool {
-		_, listed := values[e.Key]
-		return !listed && (!prune || e.Key == keptByPrune || spec.ManagerOf(e.Key, e.Value) != "")
-	})
-	for _, e := range stored {
-		if hasHiddenHashes(e) {
-			return nil, &command.Failure{Code: command.ExitDenied, Problem: e.Key + ": can't be compared, because this token may not read its hashes", Next: "a token of the role write or admin"}
-		}
-	}
-	return differences(stored, values), nil
+	return stored, nil
 }
 
 var errNotOwned = errors.New("a key of the files is outside the token's prefixes")

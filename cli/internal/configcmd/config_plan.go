@@ -71,7 +71,7 @@ func planFiles(s *command.Session, c *urfave.Context) (report replay.Report, err
 		f.Problem, f.Details = command.FaultLines("", located(file, faults))
 		return report, &f
 	}
-	hideVariables(report.Effects, file.HideVariables())
+	hideVariables(report.Effects, s.Variables)
 	return report, err
 }
 

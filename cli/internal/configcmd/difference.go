@@ -41,14 +41,11 @@ type wanted struct {
 	value    json.RawMessage
 	encoding api.Encoding // only set if the value is not JSON
 	origin   string       // file and line that contain the value, for messages
-	// unfilled returns the original text of a field in the file, such as ${PASSWORD}. filled is false if the field
-	// contains no variables. unfilled may be nil.
-	unfilled func(field string) (text string, filled bool)
 }
 
 // differences compares the stored values with the wanted values, and returns the result sorted by key. If a stored key
 // has no wanted value, the result contains it as a key to delete.
-func differences(stored []api.Envelope, values map[string]wanted) []difference {
+func differences(stored []api.Envelope, values map[string]wanted, m *masker) []difference {
 	var found []difference
 	kept := map[string]bool{}
 	for _, e := range stored {
@@ -56,14 +53,14 @@ func differences(stored []api.Envelope, values map[string]wanted) []difference {
 		kept[e.Key] = true
 		switch {
 		case !keep:
-			found = append(found, difference{Key: e.Key, Change: changeDelete, Rev: e.ModRev, Diff: unified(e, wanted{})})
+			found = append(found, difference{Key: e.Key, Change: changeDelete, Rev: e.ModRev, Diff: unified(e, wanted{}, m)})
 		case !isSame(e, next):
-			found = append(found, difference{Key: e.Key, Change: changeUpdate, Rev: e.ModRev, Diff: unified(e, next), next: next})
+			found = append(found, difference{Key: e.Key, Change: changeUpdate, Rev: e.ModRev, Diff: unified(e, next, m), next: next})
 		}
 	}
 	for key, next := range values {
 		if !kept[key] {
-			found = append(found, difference{Key: key, Change: changeCreate, Diff: unified(api.Envelope{Key: key}, next), next: next})
+			found = append(found, difference{Key: key, Change: changeCreate, Diff: unified(api.Envelope{Key: key}, next, m), next: next})
 		}
 	}
 	slices.SortFunc(found, func(a, b difference) int { return cmp.Compare(a.Key, b.Key) })
@@ -78,7 +75,7 @@ func differencesOf(changes []api.KeyChange, origin string) []difference {
 		before, after := cmp.Or(change.Before, &api.Envelope{Key: change.Key}), cmp.Or(change.After, &api.Envelope{})
 		found[i] = difference{Key: change.Key, Change: change.Change, Rev: before.ModRev}
 		if change.Before != nil || change.After != nil {
-			found[i].Diff = unified(*before, wanted{value: after.Value, origin: origin})
+			found[i].Diff = unified(*before, wanted{value: after.Value, origin: origin}, nil)
 		}
 	}
 	return found
@@ -100,8 +97,9 @@ func canonical(key string, value json.RawMessage) []byte {
 	return []byte(command.CompactJSON(value))
 }
 
-// unified returns the unified diff of a stored and a wanted value. An empty value means that the key doesn't exist.
-func unified(e api.Envelope, next wanted) string {
+// unified returns the unified diff of a stored and a wanted value. An empty value means that the key doesn't exist. m is nil
+// unless the values come from files.
+func unified(e api.Envelope, next wanted, m *masker) string {
 	oldName, newName := e.Key+": absent", e.Key+": absent"
 	if e.Value != nil {
 		oldName = e.Key + ": revision " + command.ShortRev(e.ModRev)
@@ -110,8 +108,8 @@ func unified(e api.Envelope, next wanted) string {
 		newName = e.Key + ": " + next.origin
 	}
 	before, after := readable(e.Key, e.Value), readable(e.Key, next.value)
-	if next.unfilled != nil {
-		after, before = conceal(after, before, "", next.unfilled)
+	if m != nil {
+		before, after = m.mask(e.Key, before, after)
 	}
 	text := diff.Diff(oldName, yamlOf(before), newName, yamlOf(after))
 	if text == nil { // the difference is not visible in the YAML text
@@ -163,47 +161,10 @@ func mapTexts(value any, field string, replace func(field, text string) string) 
 		}
 	case string:
 		return replace(field, value)
+	case concealed:
+		return string(value)
 	}
 	return value
-}
-
-// conceal hides the values of variables, because they may be secret. The result after is the value next, but
-// fields with a variable contain the original text from the file, such as ${PASSWORD}. The result before is the
-// stored value. In before, such a field contains the same original text if its value is unchanged, or else
-// "(another value)".
-func conceal(next, stored any, field string, unfilled func(string) (string, bool)) (after, before any) {
-	switch next := next.(type) {
-	case map[string]any:
-		old, _ := stored.(map[string]any)
-		for name, value := range next {
-			shown, was := conceal(value, old[name], strings.TrimPrefix(field+"."+name, "."), unfilled)
-			next[name] = shown
-			if was != nil {
-				old[name] = was
-			}
-		}
-		return next, stored
-	case []any:
-		old, _ := stored.([]any)
-		for i, value := range next {
-			if i >= len(old) {
-				next[i], _ = conceal(value, nil, fmt.Sprintf("%s[%d]", field, i), unfilled)
-				continue
-			}
-			next[i], old[i] = conceal(value, old[i], fmt.Sprintf("%s[%d]", field, i), unfilled)
-		}
-		return next, stored
-	}
-	text, filled := unfilled(field)
-	switch {
-	case !filled:
-		return next, stored
-	case stored == nil:
-		return text, nil
-	case stored == next:
-		return text, text
-	}
-	return text, "(another value)"
 }
 
 func writeDifferences(w io.Writer, found []difference, style command.Style) error {

@@ -48,7 +48,7 @@ func reviewFile(s *command.Session, c *urfave.Context, file *spec.File, found []
 	case err == nil || isOlder:
 		return nil
 	}
-	f := command.AsFailure(locatedIn(file, err))
+	f := command.AsFailure(locatedIn(s, file, err))
 	if check {
 		return refused(f)
 	}
@@ -108,8 +108,11 @@ func checkWritable(file *spec.File, found []difference) error {
 }
 
 // locatedIn adds the positions in a file to the faults of a write.
-func locatedIn(file *spec.File, err error) error {
+func locatedIn(s *command.Session, file *spec.File, err error) error {
 	if faults, is := errors.AsType[spec.Faults](err); is {
+		for i, fault := range faults {
+			faults[i] = s.Masked(fault)
+		}
 		f := *command.AsFailure(err)
 		f.Problem, f.Details = command.FaultLines("", located(file, faults))
 		return &f
