@@ -29,7 +29,7 @@ var yamlBlock = regexp.MustCompile("(?ms)^```yaml\n(.*?)^```")
 func TestYAMLInDocs(t *testing.T) {
 	pair := certstest.NewAuthority(t, "CA").Issue(t, "gateway.example")
 	for name, value := range map[string]string{ // the variables in the examples
-		"SHOP_HOST": "shop.internal", "API_KEY": "k", "CLIENT_SECRET": "s", "INTERNAL_CA": string(pair.CertPEM()),
+		"DOMAIN": "example.com", "SHOP_HOST": "shop.internal", "API_KEY": "k", "CLIENT_SECRET": "s", "INTERNAL_CA": string(pair.CertPEM()),
 		"GATEWAY_CERT": string(pair.CertPEM()), "GATEWAY_KEY": string(pair.KeyPEM()),
 	} {
 		t.Setenv(name, value)

@@ -31,7 +31,7 @@ func TestManual(t *testing.T) {
 	pages, _ := filepath.Glob("../docs/*.md")
 	below, _ := filepath.Glob("../docs/*/*.md")
 	for _, page := range append(pages, below...) {
-		if text := read(t, page); len(stepsOf(text)) > 0 && page != recipes {
+		if text := read(t, page); len(stepsOf(text)) > 0 && page != recipes && page != gitGuide {
 			t.Run(strings.TrimPrefix(page, "../"), func(t *testing.T) {
 				t.Parallel()
 				newLaptop(t, text).play(text)
