@@ -11,7 +11,6 @@ import (
 	"grapevine/gateway/health"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/spec"
 	"grapevine/internal/feature/queue"
 )
 
@@ -109,36 +108,6 @@ func (g *Gateway) OpenBreakers() (clusters []string) {
 // Protect makes the gateway refuse to connect to an address of this host, whatever the destinations are. It is for a
 // service that trusts every client on the host: otherwise, a route could give all clients of the gateway access to it.
 func (g *Gateway) Protect(address netip.AddrPort) { g.upstreams.Protect(address) }
-
-// socketsFeature reports the unix sockets that this node refuses to connect to. They are no faults, because other nodes
-// may allow them.
-func (g *Gateway) socketsFeature() feature {
-	return feature{
-		lintValue: func(_ *Table, key string, value any) []spec.Fault {
-			return g.lintSockets(key, plan.LayerOperator, value)
-		},
-		lintRoute: func(_ *Table, r *route) []spec.Fault {
-			return g.lintSockets(r.planned.Key, r.planned.Layer, r.planned.Spec)
-		},
-		lintAll: func(t *Table) (found []spec.Fault) {
-			for key, v := range t.plan.Verdicts.Under(plan.ClusterPrefix) {
-				if v.Cluster.Layer != plan.LayerAnnounced {
-					found = append(found, g.lintSockets(key, v.Cluster.Layer, v.Cluster.Policy)...)
-				}
-			}
-			return found
-		},
-	}
-}
-
-func (g *Gateway) lintSockets(key, layer string, value any) (found []spec.Fault) {
-	for field, address := range spec.Backends(value) {
-		if why := g.upstreams.SocketProblem(&plan.Cluster{Layer: layer}, &plan.Destination{Address: address}); why != "" {
-			found = append(found, spec.Fault{Key: key, Field: field, Value: string(address), Problem: "gets no requests: " + why})
-		}
-	}
-	return found
-}
 
 // socketNotices says why this node refuses to connect to the sockets of the instances that were announced to it.
 func (t *Table) socketNotices(routeID string) (notices []string) {

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"fmt"
 	"strings"
 
 	"grapevine/gateway/cors"
@@ -60,30 +59,8 @@ func (g *Gateway) credentialsFeature() feature {
 			}
 			g.credentials.Change(changed)
 		},
-		lintAll: func(t *Table) (found []spec.Fault) {
-			for name, consumer := range t.plan.Consumers() {
-				found = append(found, t.lintConsumer(plan.ConsumerPrefix+name, consumer)...)
-			}
-			return found
-		},
-		lintValue: lintOf((*Table).lintConsumer),
 	}
 }
 
 // FileConsumer returns the consumer that the configuration files define, or nil. A key in the store replaces it.
 func (t *Table) FileConsumer(name string) *spec.Consumer { return t.plan.Static.Consumers[name] }
-
-// lintConsumer finds ids in the consumer's list of routes that match no route, and a plan without an effect.
-func (t *Table) lintConsumer(key string, c *spec.Consumer) (found []spec.Fault) {
-	for i, pattern := range c.Routes {
-		matches := false
-		for route := range t.plan.Verdicts.Under(plan.RoutePrefix + strings.TrimSuffix(string(pattern), "*")) {
-			matches = pattern.Matches(plan.IDOf(route))
-			break // an equal id would be the first
-		}
-		if !matches {
-			found = append(found, spec.Fault{Key: key, Field: fmt.Sprintf("routes[%d]", i), Value: string(pattern), Problem: "matches no existing route"})
-		}
-	}
-	return append(found, t.lintPlan(key, "limits.rate", c.Plan())...)
-}

@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
 	"grapevine/kv"
 )
 
@@ -170,7 +171,7 @@ func (g *Gateway) Effective(routeID string) (route json.RawMessage, notices []st
 		}
 	}
 	if r := t.routes.Get(plan.RoutePrefix + routeID); r != nil && r.planned.Layer == plan.LayerAnnounced {
-		for _, f := range t.lintProbe(r) {
+		for _, f := range effects.HiddenByProbe(reviewer{t}, r.planned) {
 			notices = append(notices, plan.Short(f))
 		}
 	}

@@ -29,8 +29,7 @@ func (g *Gateway) certificatesFeature() feature {
 			}
 			g.secureClients(t.plan)
 		},
-		lintValue: lintOf((*Table).lintCertificate),
-		metrics:   metric.List{metric.Computed{Descs: []*prometheus.Desc{expiryDesc, handshakeFailuresDesc}, Send: g.collectCertificates}},
+		metrics: metric.List{metric.Computed{Descs: []*prometheus.Desc{expiryDesc, handshakeFailuresDesc}, Send: g.collectCertificates}},
 	}
 }
 

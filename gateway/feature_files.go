@@ -1,15 +1,12 @@
 package gateway
 
 import (
-	"fmt"
-
 	"grapevine/gateway/action"
 	"grapevine/gateway/errorpages"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/files"
 	"grapevine/gateway/internal/httpcache"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/spec"
 )
 
 func (g *Gateway) filesFeature() feature {
@@ -36,7 +33,6 @@ func (g *Gateway) filesFeature() feature {
 			}
 			c.static = edit.Now()
 		},
-		lintRoute: lintFiles,
 	}
 }
 
@@ -57,44 +53,6 @@ func (r *route) namedFileStep() exchange.Step {
 		}
 	}
 	return step
-}
-
-// lintSenders finds the clusters of a route that may not name the files of its sendFile.
-func (t *Table) lintSenders(r *plan.Route) (found []spec.Fault) {
-	s := r.Spec.SendFile
-	if s == nil || r.Blocked {
-		return nil
-	}
-	for _, c := range r.Forwards() {
-		if !c.MayNameFiles(s, false) {
-			problem := withoutDownloads("an instance that is announced for cluster "+c.ID, spec.FromAnnounced)
-			found = append(found, spec.Fault{Key: r.Key, Field: "sendFile.allowFrom", Problem: problem})
-		}
-	}
-	return found
-}
-
-func withoutDownloads(who, word string) string {
-	return fmt.Sprintf("downloads from %s get 404; if it may read all these files, add %s", who, word)
-}
-
-// lintFiles finds the directories and files of a route that can't be opened.
-func lintFiles(t *Table, r *route) (found []spec.Fault) {
-	found = t.lintSenders(r.planned)
-	check := func(f *files.Files, above, consequence string) {
-		if f == nil {
-			return
-		}
-		if fault := f.Lint(); fault != nil {
-			found = append(found, onThisNode(r.planned.Key, above, *fault, consequence))
-		}
-	}
-	check(r.files, "static.", "requests get 404")
-	check(r.firstFiles, "staticFirst.", "all requests are forwarded")
-	for _, fault := range r.namedFiles.Lint() {
-		found = append(found, onThisNode(r.planned.Key, "sendFile.", fault, "downloads get 404"))
-	}
-	return found
 }
 
 // noteEndpoints prepares an announced route for Table.filesInstead.
@@ -148,15 +106,6 @@ func (c *compiler) locate(layer string) func(path string) files.Location {
 	}
 }
 
-// onThisNode completes a fault about a file: it sets the key, and adds the consequence to the problem. above is the
-// prefix for the name of the field, such as "errorPages.". The problem mentions this node, because the file may exist
-// on other nodes.
-func onThisNode(key, above string, fault spec.Fault, consequence string) spec.Fault {
-	fault.Key, fault.Field = key, above+fault.Field
-	fault.Problem += " (" + consequence + " on this node)"
-	return fault
-}
-
 func (g *Gateway) errorPagesFeature() feature {
 	return feature{
 		begin: func(c *compiler) {
@@ -167,20 +116,5 @@ func (g *Gateway) errorPagesFeature() feature {
 				r.pages = errorpages.New(r.planned.Spec.ErrorPages, c.locate(r.planned.Layer), g.logger)
 			}
 		},
-		lint: func(t *Table) []spec.Fault { return lintPages(plan.ErrorPagesKey, "", t.pages) },
-		lintRoute: func(t *Table, r *route) []spec.Fault {
-			if r.planned.Spec.ErrorPages == nil || r.planned.Blocked {
-				return nil
-			}
-			return lintPages(r.planned.Key, "errorPages.", r.pages)
-		},
 	}
-}
-
-// lintPages finds error pages that can't be read.
-func lintPages(key, above string, pages *errorpages.Pages) (found []spec.Fault) {
-	for _, fault := range pages.Lint() {
-		found = append(found, onThisNode(key, above, fault, "browsers get the problem document instead"))
-	}
-	return found
 }

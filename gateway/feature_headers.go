@@ -1,8 +1,6 @@
 package gateway
 
 import (
-	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 
@@ -36,21 +34,6 @@ func (g *Gateway) headersFeature() feature {
 			c.headers = headers.NewPolicy(c.plan.Settings, c.setters, c.plan.Settings.Auth != nil || c.hasInvalidAuth(), passed)
 			c.useTrust(nil)
 		},
-		lint: func(t *Table) []spec.Fault {
-			_, removed := t.plan.PassedHeaders()
-			return slices.Concat(removed, t.lintTrust(plan.IdentityKey, "trustHeaders", t.plan.Settings.Identity.TrustHeaders),
-				t.lintAddressHeader(headersKey, &t.plan.Settings.Headers))
-		},
-		lintRoute: (*Table).lintConditions,
-		lintValue: func(t *Table, key string, value any) []spec.Fault {
-			switch v := value.(type) {
-			case *spec.Identity:
-				return t.lintTrust(key, "trustHeaders", v.TrustHeaders)
-			case *spec.Headers:
-				return t.lintAddressHeader(key, v)
-			}
-			return nil
-		},
 	}
 }
 
@@ -67,15 +50,6 @@ func listedProxies(x *exchange.Exchange) func(netip.Addr) bool {
 		return func(netip.Addr) bool { return t.trust.Listed.Any() }
 	}
 	return t.isListed
-}
-
-// listsProxies reports whether a listener has listed proxies. It reads the plan, so it also works for the result of with.
-func (t *Table) listsProxies(name spec.ListenerName) bool {
-	return t.trustOn(name).Listed.Any()
-}
-
-func (t *Table) trustOn(name spec.ListenerName) headers.Trust {
-	return headers.NewTrust(&t.plan.Settings.Headers, t.plan.Settings.Listeners[name].Spec)
 }
 
 // trustingListeners returns the listeners whose own proxies may send identity headers.
@@ -99,40 +73,4 @@ func newIdentity(p *plan.Plan) *identity.Headers {
 // http1.Server.ProxyProtocol.
 func (g *Gateway) ProxyProtocol(peer netip.Addr) bool {
 	return g.proxyProtocolOn(spec.ListenerHTTP, peer)
-}
-
-// lintTrust checks a setting that trusts headers of the listed proxies.
-func (t *Table) lintTrust(key, field string, trusts bool) []spec.Fault {
-	listeners := append(slices.Collect(maps.Keys(t.plan.Settings.Listeners)), spec.ListenerHTTP, spec.ListenerHTTPS)
-	if !trusts || slices.ContainsFunc(listeners, t.listsProxies) {
-		return nil
-	}
-	return []spec.Fault{{Key: key, Field: field, Problem: "has no effect: trustedProxies in gateway/config/headers lists no proxy"}}
-}
-
-// lintAddressHeader finds a clientAddressHeader that no peer may send.
-func (t *Table) lintAddressHeader(key string, h *spec.Headers) []spec.Fault {
-	trusts := headers.NewTrust(h, nil).Forwarding.Any()
-	for _, l := range t.plan.Settings.Listeners {
-		trusts = trusts || headers.NewTrust(h, l.Spec).Forwarding.Any()
-	}
-	if h.ClientAddressHeader == "" || trusts {
-		return nil
-	}
-	return []spec.Fault{{Key: key, Field: "clientAddressHeader", Problem: "has no effect: list the proxies that send it in trustedProxies"}}
-}
-
-// lintConditions finds conditions on headers that clients can't send.
-func (t *Table) lintConditions(r *route) (found []spec.Fault) {
-	if t.plan.Settings.Identity.TrustHeaders && slices.ContainsFunc(r.planned.Spec.ServedOn(), t.listsProxies) {
-		return nil
-	}
-	for i, condition := range r.planned.Spec.Headers {
-		absent := condition.Present != nil && !*condition.Present
-		if !absent && t.headers.Hides([]byte(condition.Name)) {
-			found = append(found, spec.Fault{Key: r.planned.Key, Field: fmt.Sprintf("headers[%d].name", i), Value: condition.Name, Problem: "is never met: clients can't send " +
-				"this header, see trustHeaders in gateway/config/identity"})
-		}
-	}
-	return found
 }

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"grapevine/gateway/internal/https"
-	"grapevine/gateway/spec"
 )
 
 type httpsState struct {
@@ -18,30 +17,8 @@ type httpsState struct {
 
 func (g *Gateway) httpsFeature() feature {
 	return feature{
-		begin:     func(c *compiler) { c.https = https.New(&c.plan.Settings.HTTPS) },
-		lint:      func(t *Table) []spec.Fault { return t.lintPlainPort(httpsKey, &t.plan.Settings.HTTPS) },
-		lintValue: lintOf((*Table).lintPlainPort),
+		begin: func(c *compiler) { c.https = https.New(&c.plan.Settings.HTTPS) },
 	}
-}
-
-// lintPlainPort finds client certificates that leave a listener without TLS with nothing to serve.
-func (t *Table) lintPlainPort(key string, s *spec.HTTPS) (found []spec.Fault) {
-	policy := https.New(s)
-	for _, l := range t.Listeners() {
-		own := t.plan.Settings.Listeners[l.Name].Spec
-		if policy.Closed && l.Address.Scheme() != "https" && own != nil && own.ClientCertificates == nil {
-			problem := "the listener " + string(l.Name) + " has no TLS, so it serves no route: give it clientCertificates=off"
-			found = append(found, spec.Fault{Key: key, Field: "clientCertificates", Problem: problem})
-		}
-	}
-	if own := t.plan.Settings.Listeners[spec.ListenerHTTP].Spec; own != nil {
-		policy.ReplaceWith(own, nil)
-	}
-	if s.ClientCertificates == nil || !policy.Closed || policy.Redirect != nil {
-		return found
-	}
-	return append(found, spec.Fault{Key: key, Field: "clientCertificates", Problem: "requests over plain HTTP receive 403, even from a trusted proxy: " +
-		"set redirect=on, or clientCertificates.allowPlainHttp=true to serve them without a certificate"})
 }
 
 // SetHTTPSPort sets the port of the https listener. Redirects to https use this port unless gateway/config/https

@@ -18,16 +18,6 @@ type injectionState struct {
 func (g *Gateway) injectionFeature() feature {
 	g.injected = metric.Counter("grapevine_faults_injected_total", "Faults injected into requests, by kind: delay, status, or skipped (not delayed, because too many requests were waiting).", "route", "kind")
 	return feature{
-		lintRoute: func(_ *Table, r *route) []spec.Fault {
-			fault := r.planned.Spec.Fault
-			if fault == nil || r.planned.Blocked {
-				return nil
-			}
-			if g.options.Now().Before(fault.Until.Time) {
-				return []spec.Fault{{Key: r.planned.Key, Field: "fault", Problem: "is in effect: " + inject.Describe(fault)}}
-			}
-			return []spec.Fault{{Key: r.planned.Key, Field: "fault.until", Problem: "is in the past, so no faults are injected; change the time, or remove fault"}}
-		},
 		routeMetrics: []*prometheus.CounterVec{g.injected},
 	}
 }

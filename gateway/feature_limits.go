@@ -12,7 +12,6 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/limit"
-	"grapevine/gateway/plan"
 	"grapevine/gateway/rate"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/usage"
@@ -46,15 +45,8 @@ func (g *Gateway) limitsFeature() feature {
 				r.perClient = new(rate.Connections)
 			}
 		},
-		finish: (*compiler).useEdge,
-		run:    func(ctx context.Context) { g.rates.Follow(ctx, g.source.View) },
-		lint: func(t *Table) (found []spec.Fault) {
-			for name, policy := range t.plan.TenantPolicies() {
-				found = append(found, t.lintPolicy(plan.PolicyPrefix+name, policy)...)
-			}
-			return append(found, t.lintExemptions(edgeKey, &t.plan.Settings.Edge)...)
-		},
-		lintValue:    lintOf((*Table).lintPolicy),
+		finish:       (*compiler).useEdge,
+		run:          func(ctx context.Context) { g.rates.Follow(ctx, g.source.View) },
 		metrics:      metric.List{m.edgeShed, m.limited, m.unattributed},
 		routeMetrics: []*prometheus.CounterVec{m.routeShed},
 	}
@@ -144,15 +136,6 @@ func exceptFor(clients []spec.CIDR, step exchange.Step) exchange.Step {
 		return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(x.Request.Client) }) || check(x)
 	}
 	return step
-}
-
-// lintPolicy returns a fault if a rate limit counts requests by tenant, but tenants are not configured. Such a rate
-// limit has no effect.
-func (t *Table) lintPolicy(key string, p *spec.Policy) []spec.Fault {
-	if p.By != "tenant" || t.plan.Settings.Tenancy != nil || t.plan.Settings.TenancyBroken {
-		return nil
-	}
-	return []spec.Fault{{Key: key, Field: "by", Value: "tenant", Problem: "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined"}}
 }
 
 // Limited counts a request that a rate limit refused.

@@ -64,10 +64,7 @@ func (g *Gateway) listenersFeature() feature {
 			}
 			g.secureListeners(t)
 		},
-		lint:      (*Table).lintReplacedListeners,
-		lintRoute: (*Table).lintListeners,
-		lintValue: lintOf((*Table).lintListener),
-		metrics:   metric.List{g.listenerRequests},
+		metrics: metric.List{g.listenerRequests},
 	}
 }
 

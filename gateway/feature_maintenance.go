@@ -29,7 +29,6 @@ func (g *Gateway) maintenanceFeature() feature {
 				g.upstreams.Queues.Changed()
 			}
 		},
-		lint:    (*Table).lintMaintenance,
 		metrics: metric.List{g.maintenance.Collector()},
 	}
 }
@@ -148,13 +147,4 @@ func (t *Table) clusterIDs() iter.Seq[string] {
 			}
 		}
 	}
-}
-
-func (t *Table) lintMaintenance() (found []spec.Fault) {
-	for key := range t.plan.Verdicts.Under(plan.MaintenanceKey) {
-		if id := plan.MaintainedCluster(key); id != "" && !t.hasCluster(id) {
-			found = append(found, spec.Fault{Key: key, Problem: "has no effect: there is no such cluster" + spec.DidYouMean(id, t.clusterIDs())})
-		}
-	}
-	return found
 }

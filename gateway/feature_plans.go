@@ -1,10 +1,7 @@
 package gateway
 
 import (
-	"cmp"
-	"fmt"
 	"iter"
-	"slices"
 	"strings"
 
 	"grapevine/gateway/exchange"
@@ -31,13 +28,6 @@ func (g *Gateway) plansFeature() feature {
 	g.Usage().Quotas.Now = g.options.Now
 	return feature{
 		begin: (*compiler).usePolicies,
-		lint: func(t *Table) []spec.Fault {
-			return slices.Concat(t.lintProviderPlans(authKey, t.plan.Settings.Auth), t.lintEdgeQuota(edgeKey, &t.plan.Settings.Edge), t.plan.UnusedPlans())
-		},
-		lintRoute: func(t *Table, r *route) []spec.Fault { return t.plan.UncountedQuotas(r.planned) },
-		lintValue: func(t *Table, key string, value any) []spec.Fault {
-			return append(lintOf((*Table).lintProviderPlans)(t, key, value), lintOf((*Table).lintEdgeQuota)(t, key, value)...)
-		},
 	}
 }
 
@@ -84,8 +74,8 @@ func (c *compiler) charge() exchange.Step {
 // LostPlan returns a notice if consumers lose their plan because the value of a key changes. The arguments are those of
 // Unenforced, and t may be nil.
 func (t *Table) LostPlan(key string, before, after []byte) spec.Faults {
-c := t.ChangeSince(t)
-return c.LostPlan(key, before, after)
+	c := t.ChangeSince(t)
+	return c.LostPlan(key, before, after)
 }
 
 // QuotaNotices returns what a change does to quotas and plans without saying so: see plan.QuotaNotices. t is nil on a node
@@ -108,41 +98,6 @@ func isEmpty(view kv.View, prefix string) bool {
 func (t *Table) IsPlan(name spec.Name) bool {
 	policy := t.plan.Policy(name)
 	return policy != nil && policy.By == "caller"
-}
-
-// lintPlan returns a fault if a field names a policy that can't be a plan.
-func (t *Table) lintPlan(key, field string, name spec.Name) []spec.Fault {
-	problem := "there is no valid policy of this name"
-	switch {
-	case name == "" || t.IsPlan(name):
-		return nil
-	case t.plan.Policy(name) != nil:
-		problem = "the policy must have by=caller"
-	}
-	return []spec.Fault{{Key: key, Field: field, Value: string(name), Problem: "has no effect, so the policies of the routes apply: " + problem}}
-}
-
-func (t *Table) lintEdgeQuota(key string, edge *spec.Edge) []spec.Fault {
-	if policy := t.plan.Policy(edge.Rate); policy == nil || policy.Quota == nil || policy.By == "all" {
-		return nil
-	}
-	return []spec.Fault{{Key: key, Field: "rate", Value: string(edge.Rate), Problem: "its quota has no effect, because the caller and the route are not known yet: name the policy in routes, or use by=all"}}
-}
-
-func (t *Table) lintProviderPlans(key string, auth *spec.Auth) (found []spec.Fault) {
-	if auth == nil {
-		return nil
-	}
-	for name, provider := range auth.Providers {
-		if provider.Plans == nil {
-			continue
-		}
-		for value, policy := range provider.Plans.Policies {
-			found = append(found, t.lintPlan(key, fmt.Sprintf("providers.%s.plans.policies.%s", name, value), policy)...)
-		}
-	}
-	slices.SortFunc(found, func(a, b spec.Fault) int { return cmp.Compare(a.Field, b.Field) })
-	return found
 }
 
 // Consumers yields the consumers whose names begin with a prefix, sorted by name. A consumer with an invalid value is nil.

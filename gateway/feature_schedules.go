@@ -7,22 +7,9 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/routing"
-	"grapevine/gateway/spec"
 )
 
 // A schedule is a condition that each request compares with the clock. The table is the same before and after it.
-
-func schedulesFeature() feature {
-	return feature{lintRoute: func(t *Table, r *route) []spec.Fault {
-		if !r.schedule().Ended(t.now()) {
-			return nil
-		}
-		return []spec.Fault{{
-			Key: r.planned.Key, Field: "activeUntil", Value: r.schedule().Until.UTC().Format(time.RFC3339Nano),
-			Problem: "is in the past, so the route serves no requests; change the time, or delete the route",
-		}}
-	}}
-}
 
 // schedule returns nil if the route is always active. A blocked route is, because its schedule may be incomplete.
 func (r *route) schedule() *routing.Schedule {

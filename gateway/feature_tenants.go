@@ -3,9 +3,6 @@ package gateway
 import (
 	"bytes"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -30,19 +27,7 @@ type tenantTable struct {
 func (g *Gateway) tenantsFeature() feature {
 	shed := prometheus.NewCounter(prometheus.CounterOpts{Name: "grapevine_tenant_shed_total", Help: "Requests refused with 503 because their tenant had reached limits.maxConcurrent or limits.maxLongLived. The access log has the tenants."})
 	return feature{
-		begin:     func(c *compiler) { c.useTenancy(shed.Inc) },
-		lint:      (*Table).lintTenancy,
-		lintAll:   (*Table).lintTenants,
-		lintRoute: func(t *Table, r *route) []spec.Fault { return t.plan.PartlyShared(r.planned) },
-		lintValue: func(t *Table, key string, value any) []spec.Fault {
-			switch v := value.(type) {
-			case *spec.Tenant:
-				return t.lintTenant(key, v)
-			case *spec.Tenancy:
-				return t.lintTrust(key, "trustHeader", v.TrustHeader)
-			}
-			return nil
-		},
+		begin:   func(c *compiler) { c.useTenancy(shed.Inc) },
 		metrics: metric.List{shed},
 	}
 }
@@ -173,77 +158,6 @@ func (r *route) useTenantCluster(x *exchange.Exchange, key string) bool {
 	}
 	x.OwnCluster = own
 	return true
-}
-
-// liveTenants yields the valid tenants by key.
-func (t *Table) liveTenants(yield func(string, *spec.Tenant) bool) {
-	for key, v := range t.plan.Verdicts.Under(plan.TenantPrefix) {
-		if v.Tenant != nil && !v.Tenant.Blocked && !yield(key, v.Tenant.Spec) {
-			return
-		}
-	}
-}
-
-func (t *Table) lintTenants() (found []spec.Fault) {
-	for key, tenant := range t.liveTenants {
-		found = append(found, t.lintTenant(key, tenant)...)
-	}
-	return found
-}
-
-func (t *Table) lintTenancy() []spec.Fault {
-	s := t.plan.Settings.Tenancy
-	if s == nil {
-		return nil
-	}
-	return t.lintTrust(plan.TenancyKey, "trustHeader", s.TrustHeader)
-}
-
-// forwardsTo reports whether a route forwards requests to a cluster. A tenant can replace such a cluster with its own.
-func (t *Table) forwardsTo(cluster string) bool {
-	is := func(c *plan.Cluster) bool { return c != nil && c.ID == cluster }
-	for user := range t.plan.Users.Under(cluster + " " + plan.RoutePrefix) {
-		r := t.plan.Verdicts.Get(strings.TrimPrefix(user, cluster+" ")).Route
-		if r != nil && (is(r.Cluster) || slices.ContainsFunc(r.Split, is) || r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == cluster) {
-			return true
-		}
-	}
-	return false
-}
-
-func (t *Table) lintTenant(key string, tenant *spec.Tenant) (found []spec.Fault) {
-	if t.tenancy == nil {
-		return []spec.Fault{{Key: key, Problem: "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined"}}
-	}
-	if t.exceedsEdge(tenant.Limits, maps.Keys(t.plan.Settings.Listeners)) {
-		found = append(found, spec.Fault{Key: key, Field: "limits.maxBodyBytes", Problem: "has no effect: raise maxBodyBytes of " + edgeKey + ", which is lower"})
-	}
-	for _, host := range tenant.Hosts {
-		if t.hidesSubdomain(key, host) {
-			found = append(found, spec.Fault{Key: key, Field: "hosts", Value: string(host), Problem: "takes requests from another tenant, whose subdomain it matches; see domain in " + plan.TenancyKey})
-		}
-	}
-	for _, from := range slices.Sorted(maps.Keys(tenant.Clusters)) {
-		if !t.forwardsTo(string(from)) {
-			found = append(found, spec.Fault{Key: key, Field: "clusters." + string(from), Value: string(tenant.Clusters[from]), Problem: "has no effect: no route forwards to a cluster of this name"})
-		}
-	}
-	return found
-}
-
-// hidesSubdomain reports whether a host of the tenant with this key has precedence over the subdomain of another tenant.
-func (t *Table) hidesSubdomain(key string, host spec.Host) bool {
-	s := t.plan.Settings.Tenancy
-	if s == nil {
-		return false
-	}
-	byHost, bySubdomain := slices.Index(s.Sources(), spec.TenantByHost), slices.Index(s.Sources(), spec.TenantBySubdomain)
-	if byHost < 0 || bySubdomain < byHost {
-		return false
-	}
-	name, isBelow := strings.CutSuffix(string(host), "."+string(s.Domain))
-	namesOther := isBelow && name != plan.IDOf(key) && t.plan.Verdicts.Get(plan.TenantPrefix+name) != nil
-	return namesOther || slices.Contains(covering("*."+s.Domain), host)
 }
 
 // NewlyShared returns a notice for each route on which a change moves a tenant from its own cluster to a shared one. t is

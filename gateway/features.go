@@ -30,13 +30,12 @@ import (
 	"grapevine/gateway/openapi"
 	"grapevine/gateway/rate"
 	"grapevine/gateway/routing"
-	"grapevine/gateway/spec"
 	"grapevine/internal/feature/block"
 	"grapevine/internal/feature/tail"
 	"grapevine/kv"
 )
 
-// Each feature has a file feature_TOPIC.go with its state, steps, lint and metrics. This file lists the features, and
+// Each feature has a file feature_TOPIC.go with its state, steps and metrics. This file lists the features, and
 // steps.go and chain.go put their steps in order. A feature that only has a step needs no entry here.
 
 // listFeatures creates the state of the features. Their hooks are called in this order.
@@ -64,14 +63,12 @@ func (g *Gateway) listFeatures() []feature {
 		g.corsFeature(),
 		g.compressionFeature(),
 		g.filesFeature(),
-		g.socketsFeature(),
 		g.errorPagesFeature(),
 		g.mirrorFeature(),
 		g.cacheFeature(),
 		g.openAPIFeature(),
 		g.announcedFeature(),
 		g.servicesFeature(),
-		schedulesFeature(),
 		probesFeature(),
 		g.injectionFeature(),
 		g.listenersFeature(),
@@ -173,12 +170,6 @@ type feature struct {
 	run func(ctx context.Context)
 	// close is called while the clusters are still open.
 	close func()
-
-	// lint finds faults in sections and maintenances, and runs after each write of one. A search through all keys of
-	// another kind belongs in lintAll.
-	lint, lintAll func(*Table) []spec.Fault
-	lintRoute     func(*Table, *route) []spec.Fault
-	lintValue     func(t *Table, key string, value any) []spec.Fault
 
 	metrics metric.List
 	// routeMetrics have the label route. routeMetrics.count creates their series, which end with the route.

@@ -48,14 +48,6 @@ func (t *Table) lintCertificates() (found []spec.Fault) {
 	return found
 }
 
-// lintCertificate finds a certificate that is marked as the default in vain, or confined to an unknown listener.
-func (t *Table) lintCertificate(key string, c *spec.Certificate) []spec.Fault {
-	if other := t.gateway.certs.DefaultBefore(plan.IDOf(key)); c.Default && other != nil {
-		return []spec.Fault{{Key: key, Field: "default", Problem: "has no effect, because " + other.Source + " is marked too and comes first: remove that mark"}}
-	}
-	return t.unknownListeners(key, c.Listeners)
-}
-
 // lintCovered finds the hosts of routes that get a certificate by ACME although they have another one.
 func (t *Table) lintCovered() []spec.Fault {
 	if section := t.ACME(); section == nil || section.SkipCovered != nil {

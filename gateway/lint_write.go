@@ -1,65 +1,33 @@
 package gateway
 
 import (
-	"slices"
-	"strings"
-
-	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
 	"grapevine/kv"
 )
 
-// LintWrite is like Lint, but only for the keys of a write and the routes that it hides. pending are the operations of
-// the write if the table doesn't have them yet; the result then lacks the findings about files on this node.
-func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) (found []spec.Fault) {
-	if !slices.ContainsFunc(keys, func(key kv.Key) bool { return kv.Under("gateway/", key) }) {
+// LintWrite is like Lint, but only for what the keys of a write cause. pending are the operations of the write if the table
+// doesn't have them yet.
+func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) []spec.Fault {
+	var deletes, puts []kv.Op
+	for _, key := range keys {
+		if entry, there := t.plan.View.Get(key); there {
+			deletes = append(deletes, kv.Delete(key))
+			puts = append(puts, kv.Put(key, entry.Value))
+		}
+	}
+	without := t.with(deletes)
+	return effects.LintChange(without.with(append(puts, pending...)).ChangeSince(without)).Faults()
+}
+
+// NewlyClosed returns a notice for each route that a change closes by taking a host or a name from a tenant. t is nil on
+// a node without a gateway, and the result is then empty.
+func (t *Table) NewlyClosed(before, after kv.View) spec.Faults {
+	if t == nil || t.tenancy == nil {
 		return nil
 	}
-	after := t.with(pending)
-	hasRoutes := slices.ContainsFunc(keys, func(key kv.Key) bool { return kv.Under(plan.RoutePrefix, key) })
-	written := map[string]bool{}
-	var rules []*routing.Rule
-	for _, key := range keys {
-		key := string(key)
-		written[key] = true
-		switch v := after.plan.Verdicts.Get(key); {
-		case v == nil:
-		case strings.HasPrefix(key, plan.ClusterPrefix):
-			used, named := after.usesOf(v.Cluster.ID)
-			// A cluster must exist before its routes, so it is unused at first.
-			found = append(found, upstream.Lint(key, v.Cluster, used || !hasRoutes, named)...)
-		case strings.HasPrefix(key, plan.RoutePrefix):
-			found = append(found, after.lintRouteKey(key, v)...)
-			if r := after.routes.Get(key); r != nil {
-				if rules = append(rules, r.rules...); r.planned.Blocked && len(v.Faults) == 0 {
-					found = append(found, spec.Fault{Key: key, Problem: "responds with 503: " + r.planned.Problem})
-				}
-			}
-		}
-	}
-	for _, rule := range after.trie.ShadowedBy(rules, maxHidden) {
-		if r := routeOf(rule); !written[r.planned.Key] {
-			found = append(found, after.lintShadowed(r)...)
-		}
-	}
-	found = append(found, after.lintBypasses(after.routesOf(keys))...)
-	found = append(found, after.lintWrittenTraps(keys, written)...)
-	found = append(found, after.lintRequired(func(id string) bool {
-		return written[readyKey] || written[plan.ClusterPrefix+id] || written[plan.RoutePrefix+id]
-	})...)
-	if written[readyKey] {
-		for _, r := range after.routes.Under("") {
-			if !written[r.planned.Key] {
-				found = append(found, after.lintProbe(r)...)
-			}
-		}
-	}
-	if after == t && slices.ContainsFunc(keys, hasOwnLint) {
-		found = append(found, slices.DeleteFunc(t.lintFeatures(), func(f spec.Fault) bool { return !written[f.Key] })...)
-	}
-	return after.located(found)
+	return effects.Review(t.Change(before, after), effects.TenantMissing).Faults()
 }
 
 // Bypasses returns the findings of LintWrite about open routes that bypass restricted ones, without positions in files. t is
@@ -83,16 +51,6 @@ func (t *Table) routesOf(keys []kv.Key) map[*route]bool {
 	}
 	delete(routes, nil)
 	return routes
-}
-
-// maxHidden is the maximum number of hidden or trapped routes that LintWrite looks for, because one key can affect all routes.
-const maxHidden = 1000
-
-const readyKey = "gateway/config/ready"
-
-// hasOwnLint reports whether a feature may have findings about a key that LintValue doesn't have.
-func hasOwnLint(key kv.Key) bool {
-	return kv.Under("gateway/config/", key) || kv.Under("gateway/maintenance/", key)
 }
 
 // with returns a table that has the plan and the rules after ops, but can't serve requests. It returns t if ops change

@@ -2,7 +2,10 @@ package gateway
 
 import (
 	"iter"
+	"strings"
 
+	"grapevine/gateway/internal/headers"
+	"grapevine/gateway/internal/inject"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/effects"
@@ -26,10 +29,11 @@ func (t *Table) ChangeSince(earlier *Table) effects.Change {
 	if store, is := t.gateway.source.(*kv.Store); is {
 		replaced = store.Archive().Replaced
 	}
+	o := &t.gateway.options
 	return effects.Change{
 		Before: earlier.plan, After: t.plan, TrieBefore: earlier.trie, TrieAfter: t.trie,
-		Certificates: t.gateway.certs, Replaced: replaced,
-		Now: t.now(), Steps: t.gateway.options.Steps,
+		Now: t.now(), Node: reviewer{t}, NodeBefore: reviewer{earlier}, Certificates: t.gateway.certs, Replaced: replaced,
+		Steps: o.Steps, FileRoots: o.FileRoots, HasListener: o.HasListener, AllowsListener: o.AllowsListener,
 	}
 }
 
@@ -65,3 +69,26 @@ func (t *Table) at(view kv.View) *Table {
 	after.trie, after.routes, after.probes = trie.Done(), routes.Now(), probePaths(&after.plan.Settings.Ready)
 	return &after
 }
+
+// reviewer implements effects.Node.
+type reviewer struct{ *Table }
+
+func (r reviewer) IsProbe(name spec.ListenerName, path spec.Path) bool {
+	return r.probesOn(name).byPath[strings.ToLower(string(path))] != noProbe
+}
+
+func (r reviewer) HidesHeader(name string) bool { return r.headers.Hides([]byte(name)) }
+
+func (r reviewer) ListsProxies(name spec.ListenerName) bool {
+	return headers.NewTrust(&r.plan.Settings.Headers, r.plan.Settings.Listeners[name].Spec).Listed.Any()
+}
+
+func (reviewer) TrustsProxies(all *spec.Headers, own *spec.Listener) bool {
+	return headers.NewTrust(all, own).Forwarding.Any()
+}
+
+func (r reviewer) SocketProblem(layer string, address spec.Address) string {
+	return r.gateway.upstreams.SocketProblem(&plan.Cluster{Layer: layer}, &plan.Destination{Address: address})
+}
+
+func (reviewer) DescribeFault(fault *spec.Injection) string { return inject.Describe(fault) }

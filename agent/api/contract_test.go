@@ -160,6 +160,12 @@ func contracts() map[string]contract {
 		"watch 400": request("GET", "/v1/watch?since=x", ""),
 		"watch 503": request("GET", "/v1/watch?state=1", "").with(func(s *setup) { s.Waiting = func() string { return "it has just started" } }),
 
+		"review 200": request("POST", "/v1/review", `{"then":[{"put":{"key":"gateway/consumers/x","value":{"routes":["none"]}}}]}`),
+		"review 400": request("POST", "/v1/review", `{"compare":[]}`),
+		"review 409": request("POST", "/v1/review", `{"then":[{"delete":{"key":"a"}}]}`).with(failing(needsUpgrade)),
+		"review 413": request("POST", "/v1/review", huge),
+		"review 422": request("POST", "/v1/review", `{"then":[{"put":{"key":"gateway/routes/x","value":{}}}]}`),
+
 		"validate 200": request("POST", "/v1/validate", `{"values":{"gateway/routes/x":{"path":"x"}}}`),
 		"validate 400": request("POST", "/v1/validate", "{"),
 		"validate 413": request("POST", "/v1/validate", huge),

@@ -107,7 +107,7 @@ func TestChangesThatEdgesMayMake(t *testing.T) {
 		}
 	}
 	for want, got := range map[string][]string{
-		"abortCanary confirm deleteKey patchKey promoteCanary putKey transact validate":                                                                                  forwarded,
+		"abortCanary confirm deleteKey patchKey promoteCanary putKey review transact validate":                                                                           forwarded,
 		"announce beat checkProviders drainInstance drainLease joinMembers leave reload resetInstanceWeight setInstanceWeight testWebhook undrainInstance withdrawLease": onReadOnly,
 		"beginClusterMaintenance beginMaintenance endClusterMaintenance endMaintenance":                                                                                  locally,
 	} {

@@ -130,13 +130,14 @@ func nodeOperations(a *API) []operation.Operation {
 	return []operation.Operation{
 		{
 			Endpoint: endpoint.Review, Serve: a.review,
-			Summary:   "Review a change without writing it",
-			Text:      "Has the errors and the findings of a transaction with the same operations, but needs only the role read.",
-			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: Proposal{}, Limit: operation.MaxBatchBody},
+			Summary: "Review a change without writing it",
+			Text:    "Has the errors and the findings of a transaction with the same operations, but needs only the role read.",
+			Params:  []operation.Param{operation.TimeoutParam},
+			Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: Proposal{}, Limit: operation.MaxBatchBody},
 			Responses: []operation.Response{
-{Status: 200, Text: "the change would be accepted", Document: Verdict{}}, operation.BadRequest, operation.TooOld, operation.TooLarge,
-{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
-},
+				{Status: 200, Text: "the change would be accepted", Document: Verdict{}}, operation.BadRequest, operation.TooOld, operation.TooLarge,
+				{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
+			},
 		},
 		{
 			Endpoint: endpoint.Validate, Serve: a.validate,

@@ -12,12 +12,9 @@ import (
 	"grapevine/kv"
 )
 
-// seal encrypts the secrets in a decoded value, and brings a certificate to its canonical form. It adds
-// notices about what has no effect. Other values are returned unchanged.
+// seal encrypts the secrets in a decoded value, and brings a certificate to its canonical form.
+// Other values are returned unchanged.
 func (a *API) seal(d spec.Decoded, err error) (spec.Decoded, error) {
-	if err == nil && a.Gateway != nil {
-		d.Notices = append(d.Notices, a.Gateway.Table().LintValue(d.Key, d.Value)...)
-	}
 	if err == nil {
 		err = a.checkBackends(&d)
 	}

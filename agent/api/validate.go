@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/kubernetes/controller"
+	"grapevine/internal/feature/review"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -46,7 +47,10 @@ func (a *API) validate(c *operation.Call) error {
 		return err
 	}
 	if verdict.Faults = append(verdict.Faults, faults...); len(verdict.Faults) == 0 {
-		verdict.Notices = operation.JoinFaults(verdict.Notices, a.lintWrite(c, trial.Then, nil, kv.Rev{}))
+		reviewer, before := a.reviewer(), a.Store.View()
+		after, _ := review.After(before, trial.Then) // the leader has accepted these operations
+		report := reviewer.Effects(before, after, nil, c.Scope()).Visible(c.Owns)
+		verdict.Notices, verdict.Findings = operation.JoinFaults(verdict.Notices, report.Notices()), report.Findings()
 	}
 	c.Answer(200, verdict)
 	return nil

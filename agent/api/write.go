@@ -158,11 +158,6 @@ func (a *API) writeStep(c *operation.Call, t kv.Txn) (keyWrite, error) {
 	if w.started != nil && !w.DryRun { // the stored record has the leader's deadline, and the first id of a repeated request
 		w.started = cmp.Or(start.Stored(a.Store.View(), w.Result.Rev), w.started)
 	}
-	written := w.Result.Rev
-	if !w.inStore() {
-		written = kv.Rev{}
-	}
-	w.Notices = append(w.Notices, a.lintWrite(c, operation.BranchOf(t, w.Result), w.Result.Changed, written)...)
 	return w, nil
 }
 

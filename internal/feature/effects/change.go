@@ -11,19 +11,26 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
 
 // Change has the effective configuration before and after a write, a reload or a preview of one.
 type Change struct {
 	Before, After *plan.Plan
-	// TrieBefore and TrieAfter select the routes of the two plans; see routeOf. Review builds those that are nil.
+	// TrieBefore and TrieAfter select the routes of the two plans; see routeOf.
 	TrieBefore, TrieAfter *routing.Trie
 	Now                   time.Time
 	// Writer is set if the author has a token with prefixes.
 	Writer *plan.Writer
-	// Steps are the custom steps of the program.
-	Steps []exchange.StepFactory
+	// Node is the reviewing node with the plan After, and NodeBefore with the other one.
+	Node, NodeBefore Node
+
+	// These fields are those of gateway.Options.
+	Steps          []exchange.StepFactory
+	FileRoots      []string
+	HasListener    func(spec.ListenerName) bool
+	AllowsListener func(spec.ListenerURL) error
 
 	// Certificates has the node's certificates from files and ACME; the plans have the others. EarlierCertificates is set
 	// only if the former change too.
@@ -34,6 +41,23 @@ type Change struct {
 	certificates *certificateChange
 	// changes has the verdicts that differ. A rule that starts from them costs nothing for the other routes.
 	changes []plan.Change
+	all     bool          // set by Lint
+	written *spec.Decoded // set by LintValue
+}
+
+// Node answers what only the gateway's own packages know.
+type Node interface {
+	PlaceInFile(key string) string
+	FindCluster(id string) (there bool, hint string)
+	IsProbe(spec.ListenerName, spec.Path) bool
+	// HidesHeader reports whether the conditions of routes never see a header that a client sends.
+	HidesHeader(name string) bool
+	// ListsProxies reports whether a listener has trustedProxies. TrustsProxies also counts trustAllProxies; own may be nil.
+	ListsProxies(spec.ListenerName) bool
+	TrustsProxies(all *spec.Headers, own *spec.Listener) bool
+	// SocketProblem says why the node doesn't connect to an address, or returns "".
+	SocketProblem(layer string, address spec.Address) string
+	DescribeFault(*spec.Injection) string
 }
 
 // routeOf returns the route of a rule in a trie of a Change, or nil for nil.
@@ -45,18 +69,6 @@ func routeOf(rule *routing.Rule) *plan.Route {
 		return compiled.Planned()
 	}
 	return rule.Value.(*plan.Route)
-}
-
-func trieOf(p *plan.Plan) *routing.Trie {
-	trie := new(routing.Trie).Edit()
-	for _, v := range p.Verdicts.Under(plan.RoutePrefix) {
-		if v.Route != nil {
-			for _, rule := range v.Route.Rules(v.Route) {
-				trie.Insert(rule)
-			}
-		}
-	}
-	return trie.Done()
 }
 
 // touches reports whether a verdict changes whose key begins with one of the prefixes.

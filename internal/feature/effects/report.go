@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 )
@@ -116,4 +117,13 @@ func (r Report) Notices() (notices spec.Faults) {
 		return append(notices[:maxNotices], spec.Fault{Problem: fmt.Sprintf("%d or more further findings", more)})
 	}
 	return notices
+}
+
+// Faults returns the notices of all findings, in the order of their keys.
+func (r Report) Faults() (faults spec.Faults) {
+	for _, f := range slices.Concat(r.split()) {
+		faults = append(faults, f.Notice)
+	}
+	plan.SortFaults(faults)
+	return faults
 }

@@ -14,17 +14,17 @@ import (
 
 // eachEdit returns the rule for a function that compares the stored values of a key.
 func eachEdit(compare func(c *Change, key string, before, after []byte) spec.Faults) func(*Change) []effect {
-return func(c *Change) (found []effect) {
-	for _, change := range c.changes {
-		key := change.Key
-		was, _ := c.Before.View.Get(kv.Key(key))
-		is, _ := c.After.View.Get(kv.Key(key))
-		if !bytes.Equal(was.Value, is.Value) || c.changesFile(key) {
-			found = append(found, effectsOf(compare(c, key, was.Value, is.Value))...)
+	return func(c *Change) (found []effect) {
+		for _, change := range c.changes {
+			key := change.Key
+			was, _ := c.Before.View.Get(kv.Key(key))
+			is, _ := c.After.View.Get(kv.Key(key))
+			if !bytes.Equal(was.Value, is.Value) || c.changesFile(key) {
+				found = append(found, effectsOf(compare(c, key, was.Value, is.Value))...)
+			}
 		}
+		return found
 	}
-	return found
-}
 }
 
 func (c *Change) changesFile(key string) bool {
@@ -159,3 +159,9 @@ func (c *Change) LostPlan(key string, before, after []byte) spec.Faults {
 	return spec.Faults{{Key: key, Problem: "was the plan of consumer " + first + "; now only the policies of the routes limit them"}}
 }
 
+func (c *Change) replacesFile(key string, before, after []byte) spec.Faults {
+	if place := c.Node.PlaceInFile(key); place != "" && before == nil && after != nil {
+		return spec.Faults{{Key: key, Problem: "replaces the whole value in " + place}}
+	}
+	return nil
+}

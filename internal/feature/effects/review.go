@@ -9,17 +9,18 @@ import (
 )
 
 // Review returns the findings that are new with a change. If codes are given, it runs only their rules.
-func Review(c Change, codes ...string) (report Report) {
-	if c.TrieBefore == nil {
-		c.TrieBefore, c.TrieAfter = trieOf(c.Before), trieOf(c.After)
-	}
+func Review(c Change, codes ...string) Report {
 	c.changes = slices.Collect(c.After.Since(c.Before))
+	return c.run(func(r rule) bool { return codes == nil || slices.Contains(codes, r.code) })
+}
+
+func (c *Change) run(selects func(rule) bool) (report Report) {
 	for _, r := range rules {
-		if r.find == nil || (codes != nil && !slices.Contains(codes, r.code)) {
+		if r.find == nil || !selects(r) {
 			continue
 		}
-		found := r.find(&c)
-		if r.state && found != nil {
+		found := r.find(c)
+		if r.state && found != nil && c.written == nil {
 			found = c.located(c.newIn(r, found))
 		}
 		report = append(report, r.report(found)...)
@@ -29,7 +30,11 @@ func Review(c Change, codes ...string) (report Report) {
 
 // newIn removes the effects that a rule about a state also finds before the change.
 func (c *Change) newIn(r rule, found []effect) []effect {
+	if c.all {
+		return found
+	}
 	opposite := *c
+	opposite.Node = c.NodeBefore
 	opposite.Before, opposite.After = c.After, c.Before
 	opposite.TrieBefore, opposite.TrieAfter = c.TrieAfter, c.TrieBefore
 	opposite.changes = nil

@@ -43,6 +43,9 @@ const (
 	NotReviewed      = "not_reviewed"
 )
 
+// TenantMissing is the code for routes whose requests have no tenant, or an unknown one.
+const TenantMissing = "tenant_missing"
+
 // ofPlans returns the rule for a function that compares two plans.
 func ofPlans(compare func(before, after *plan.Plan) spec.Faults) func(*Change) []effect {
 	return func(c *Change) []effect { return effectsOf(compare(c.Before, c.After)) }
@@ -73,4 +76,53 @@ var rules = []rule{
 	{code: ListenerReached, severity: finding.Warning},
 	{code: NotReviewed, severity: finding.Warning},
 	{code: RequestsTaken, severity: finding.Info, find: takenRequests},
+	{code: "file_replaced", severity: finding.Info, find: eachEdit((*Change).replacesFile)},
+
+	// Lint
+	{code: "route_unreachable", severity: finding.Info, state: true, find: unservedRoutes},
+	{code: "route_unreachable", severity: finding.Info, state: true, find: shadowedRoutes},
+	eachRoute("route_unreachable", (*linter).hiddenByProbe, afterKeys(readyKey)),
+	eachTrap("route_unreachable", (*linter).endedSchedule, nil),
+	eachTrap("route_unreachable", (*linter).belowTenantPrefix, afterKeys(plan.TenancyKey)),
+	eachRoute("route_unreachable", (*linter).lintConditions, nil),
+	eachTrap("clients_refused", (*linter).closedWhileInactive, besideSchedules),
+	eachTrap("clients_refused", (*linter).closedToTenant, afterTenantClusters),
+	eachTrap("clients_refused", (*linter).closedDownloads, afterTenantClusters),
+	eachTrap("clients_refused", (*linter).closedToAllowedClients, afterKeys(accessKey)),
+	eachTrap("clients_refused", (*linter).closedToSocket, afterKeys(accessKey)),
+	eachTrap("clients_refused", (*linter).closedToConsumers, afterConsumers),
+	eachValue("clients_refused", "gateway/config/https", (*linter).lintPlainPort, plan.ListenerPrefix),
+	eachTrap(TenantMissing, (*linter).closedWithoutTenant, afterTenantNames),
+	eachRoute("tenant_shared", (*linter).partlyShared, nil).warning(),
+	eachTrap("check_skipped", (*linter).openWithoutCertificate, afterKeys(plan.ListenerPrefix)).warning(),
+	eachTrap("check_skipped", (*linter).removedProof, afterKeys(authKey, plan.IdentityKey)).warning(),
+	eachRoute("quota_uncounted", (*linter).uncountedQuotas, nil).warning(),
+	eachValue("quota_uncounted", edgeKey, (*linter).lintEdgeQuota).warning(),
+	eachValue("wide_exemption", edgeKey, (*linter).lintExemptions),
+	eachTrap("fault_injected", (*linter).injectedFault, nil),
+	eachTrap("no_effect", (*linter).unusedLifetime, afterKeys(authKey)),
+	eachTrap("no_effect", (*linter).cappedBody, afterKeys(edgeKey)),
+	eachTrap("no_effect", (*linter).cappedTimeout, afterKeys(timeoutsKey)),
+	eachTrap("no_effect", (*linter).lateRetry, afterKeys(timeoutsKey)),
+	eachTrap("no_effect", (*linter).lateComments, afterKeys(timeoutsKey)),
+	eachValue("no_effect", plan.ConsumerPrefix, (*linter).lintConsumer),
+	eachValue("no_effect", plan.TenantPrefix, (*linter).lintTenant),
+	eachValue("no_effect", plan.PolicyPrefix, (*linter).lintPolicy, plan.TenancyKey),
+	eachValue("no_effect", plan.CertificatePrefix, (*linter).lintCertificate),
+	eachValue("no_effect", plan.MaintenanceKey, (*linter).lintMaintenance),
+	eachValue("no_effect", plan.TenancyKey, (*linter).lintTenancy, headersKey),
+	eachValue("no_effect", plan.IdentityKey, (*linter).lintIdentity, headersKey),
+	eachValue("no_effect", headersKey, (*linter).lintAddressHeader),
+	eachValue("no_effect", authKey, (*linter).lintProviderPlans),
+	eachValue("no_effect", readyKey, (*linter).lintRequired, plan.ClusterPrefix, plan.RoutePrefix),
+	lintOnly("no_effect", (*linter).unusedPlans),
+	lintOnly("no_effect", (*linter).removedHeaders),
+	lintOnly(RestrictionEnded, (*linter).lintReplacedListeners),
+	eachValue("destinations", plan.ClusterPrefix, (*linter).lintCluster),
+	eachRoute("destinations", (*linter).lintBackends, nil),
+	eachRoute("missing_on_node", (*linter).lintFiles, nil),
+	eachRoute("missing_on_node", (*linter).lintListeners, nil),
+	eachValue("missing_on_node", plan.ListenerPrefix, (*linter).lintListener),
+	eachValue("missing_on_node", plan.ErrorPagesKey, (*linter).lintPages),
+	eachValue("missing_on_node", "", (*linter).lintSockets),
 }

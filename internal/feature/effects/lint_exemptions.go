@@ -1,4 +1,4 @@
-package gateway
+package effects
 
 import (
 	"cmp"
@@ -9,25 +9,25 @@ import (
 )
 
 // lintExemptions finds exemptions from gateway/config/edge that probably cover more than was intended.
-func (t *Table) lintExemptions(key string, written *spec.Edge) (found []spec.Fault) {
+func (s *linter) lintExemptions(key string, written *spec.Edge) (found []spec.Fault) {
 	e := written.WithProfile()
 	if e.Enabled != nil && !*e.Enabled || e.PermitLimit+e.GlobalConcurrencyLimit == 0 && e.Rate == "" {
 		return nil
 	}
 	exempted := make([]idList, len(written.BypassPathPrefixes))
 	var dotted idList
-	for _, r := range t.routes.Under("") {
-		s := r.planned.Spec
-		if r.planned.Blocked || s.Path == "" {
+	for r := range s.routes(true) {
+		own := r.Spec
+		if r.Blocked || own.Path == "" {
 			continue
 		}
 		for i, prefix := range written.BypassPathPrefixes {
-			if strings.HasPrefix(strings.ToLower(string(s.Path))+"/", strings.ToLower(strings.TrimSuffix(string(prefix), "/"))+"/") {
-				exempted[i].add(r.id)
+			if strings.HasPrefix(strings.ToLower(string(own.Path))+"/", strings.ToLower(strings.TrimSuffix(string(prefix), "/"))+"/") {
+				exempted[i].add(r.ID)
 			}
 		}
-		if *cmp.Or(e.ExemptExtensions, new(false)) && !r.planned.RespondsItself() && (s.Limits == nil || s.Limits.Rate == "") && endsLikeAFile(s.Path.Template().Segments) {
-			dotted.add(r.id)
+		if *cmp.Or(e.ExemptExtensions, new(false)) && !r.RespondsItself() && (own.Limits == nil || own.Limits.Rate == "") && endsLikeAFile(own.Path.Template().Segments) {
+			dotted.add(r.ID)
 		}
 	}
 	for i, routes := range exempted {

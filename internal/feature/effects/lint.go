@@ -1,0 +1,189 @@
+package effects
+
+import (
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+
+	"grapevine/gateway/ipfilter"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
+	"grapevine/kv"
+)
+
+const (
+	accessKey   = "gateway/config/access"
+	authKey     = "gateway/config/auth"
+	edgeKey     = "gateway/config/edge"
+	headersKey  = "gateway/config/headers"
+	readyKey    = "gateway/config/ready"
+	timeoutsKey = "gateway/config/timeouts"
+)
+
+// Lint returns all findings about the state after a change.
+func Lint(c Change) Report {
+	c.all, c.changes = true, slices.Collect(c.After.Since(nil))
+	return c.run(isState)
+}
+
+// LintChange is Review with only the rules about a state.
+func LintChange(c Change) Report {
+	c.changes = slices.Collect(c.After.Since(c.Before))
+	return c.run(isState)
+}
+
+// LintValue returns the findings about a single value that is not in the plans.
+func LintValue(c Change, value spec.Decoded) spec.Faults {
+	c.written = &value
+	stored, _ := c.After.View.Get(kv.Key(value.Key))
+	return append(c.replacesFile(value.Key, stored.Value, []byte{}), c.run(isState).Faults()...)
+}
+
+func isState(r rule) bool { return r.state }
+
+// linter checks the state after a change. It has what a rule computes only once, and only if a key needs it.
+type linter struct {
+	*Change
+	plan          *plan.Plan // Change.After
+	access        func() *ipfilter.Filter
+	tenantHosts   func() tenantHosts
+	passwordUsers func() map[string]bool
+	ownClusters   func() map[string][]string
+	hasRoutes     func() bool // routes change
+	compared      int         // pairs of a route and a tenant
+}
+
+// lint returns a rule about configuration that works, but is probably a mistake.
+func lint(code string, find func(*linter) []spec.Fault) rule {
+	return rule{code: code, severity: finding.Info, state: true, find: func(c *Change) []effect {
+		s := &linter{Change: c, plan: c.After}
+		s.access = sync.OnceValue(s.accessFilter)
+		s.tenantHosts = sync.OnceValue(s.hostsOfTenants)
+		s.passwordUsers = sync.OnceValue(s.routesWithPasswords)
+		s.ownClusters = sync.OnceValue(s.clustersOfTenants)
+		s.hasRoutes = sync.OnceValue(func() bool { return c.touches(plan.RoutePrefix) })
+		return effectsOf(find(s))
+	}}
+}
+
+func (r rule) warning() rule {
+	r.severity = finding.Warning
+	return r
+}
+
+// lintOnly returns a rule that reviews leave out, because they have another one for the same mistake.
+func lintOnly(code string, find func(*linter) []spec.Fault) rule {
+	return lint(code, func(s *linter) []spec.Fault {
+		if !s.all {
+			return nil
+		}
+		return find(s)
+	})
+}
+
+// verdicts yields those under a prefix after the change: all, or the changed ones.
+func (c *Change) verdicts(prefix string, all bool) iter.Seq2[string, *plan.Verdict] {
+	if all {
+		return c.After.Verdicts.Under(prefix)
+	}
+	return func(yield func(string, *plan.Verdict) bool) {
+		for _, change := range c.changes {
+			if change.Now != nil && strings.HasPrefix(change.Key, prefix) && !yield(change.Key, change.Now) {
+				return
+			}
+		}
+	}
+}
+
+// routes is like verdicts, for the routes that are served.
+func (c *Change) routes(all bool) iter.Seq[*plan.Route] {
+	return func(yield func(*plan.Route) bool) {
+		for _, v := range c.verdicts(plan.RoutePrefix, all) {
+			if v.Route != nil && !v.Route.Blocked && !yield(v.Route) {
+				return
+			}
+		}
+	}
+}
+
+// A cause reports whether a change may lead to findings in keys that it leaves alone. A rule then checks all keys of its kind.
+// The clusters and policies of a route need none, because its verdict changes with them.
+type cause func(*Change) bool
+
+func afterKeys(prefixes ...string) cause {
+	return func(c *Change) bool { return c.touches(prefixes...) }
+}
+
+func afterTenantNames(c *Change) bool {
+	return c.touches(plan.TenancyKey) || slices.ContainsFunc(c.changes, losesName)
+}
+
+func afterTenantClusters(c *Change) bool {
+	return c.After.Settings.Tenancy != nil && c.touches(plan.TenantPrefix, plan.ClusterPrefix)
+}
+
+func afterConsumers(c *Change) bool {
+	return c.After.Counts.Restricted > 0 && c.touches(plan.ConsumerPrefix)
+}
+
+func besideSchedules(c *Change) bool {
+	return c.After.Counts.Scheduled > 0 && c.touches(plan.RoutePrefix)
+}
+
+// eachRoute returns a rule of lint for routes. wide may be nil.
+func eachRoute(code string, find func(*linter, *plan.Route) []spec.Fault, wide cause) rule {
+	return lint(code, func(s *linter) (found []spec.Fault) {
+		for r := range s.routes(wide != nil && wide(s.Change)) {
+			found = append(found, find(s, r)...)
+		}
+		return found
+	})
+}
+
+// trap is a way in which another setting cancels or closes a setting of a route. Its problem must not name another route, tenant or
+// consumer, because the route's owner may not be allowed to know them. The zero value means that there is none.
+type trap struct{ field, value, problem string }
+
+func eachTrap(code string, find func(*linter, *plan.Route) trap, wide cause) rule {
+	return eachRoute(code, func(s *linter, r *plan.Route) []spec.Fault {
+		if t := find(s, r); t.problem != "" {
+			return []spec.Fault{{Key: r.Key, Field: t.field, Value: t.value, Problem: t.problem}}
+		}
+		return nil
+	}, wide)
+}
+
+// eachValue returns a rule of lint for the values of type T, whose keys begin with prefix. A change under one of the others checks all of them.
+func eachValue[T any](code, prefix string, find func(*linter, string, T) []spec.Fault, others ...string) rule {
+	return lint(code, func(s *linter) (found []spec.Fault) {
+		check := func(key string, value any) {
+			if typed, is := value.(T); is {
+				found = append(found, find(s, key, typed)...)
+			}
+		}
+		if s.written != nil {
+			check(s.written.Key, s.written.Value)
+		}
+		for key, v := range s.verdicts(prefix, s.touches(others...)) {
+			switch {
+			case v.Route != nil:
+				check(key, v.Route.Spec)
+			case v.Good != nil:
+				check(key, v.Good.Value)
+			case !v.Quarantined:
+				check(key, inFile(s.plan, key))
+			}
+		}
+		return found
+	})
+}
+
+// layerOf says where a configured value comes from.
+func (s *linter) layerOf(key string) string {
+	if s.written == nil && s.plan.Versions.Get(key) == nil {
+		return plan.LayerStatic
+	}
+	return plan.LayerOperator
+}

@@ -1,0 +1,238 @@
+package effects
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"grapevine/gateway/ipfilter"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+// These traps close a route, or open it. rules.go lists them.
+
+func (s *linter) closedWhileInactive(r *plan.Route) trap {
+	if !r.Spec.IsScheduled() {
+		return trap{}
+	}
+	schedule := routing.NewRule(r.ID, r.Spec, nil).Schedule()
+	const result = "its requests receive 404, because they never pass to a more open route: "
+	if schedule.From.After(s.Now) {
+		if s.withholds(r, s.Now) {
+			return trap{field: "activeFrom", problem: "until then, " + result +
+				"to serve them, add an open route with activeUntil and a lower order"}
+		}
+	}
+	if !schedule.Until.IsZero() {
+		if s.withholds(r, slices.MaxFunc([]time.Time{schedule.Until, s.Now}, time.Time.Compare)) {
+			return trap{field: "activeUntil", problem: "from then on, " + result +
+				"to lift the restriction, add an open route with activeFrom and a lower order; to block clients for a time, use agent block add"}
+		}
+	}
+	return trap{}
+}
+
+// withholds reports whether another route would receive a typical request of an inactive route, if it weren't more open.
+func (s *linter) withholds(r *plan.Route, at time.Time) bool {
+	q := typicalRequest(r)
+	q.At = at
+	taken := s.TrieAfter.Match(q).Rule
+	next := routeOf(taken)
+	isOwn := func(rule *routing.Rule) bool { return routeOf(rule) == r }
+	return next != nil && s.plan.MoreOpen(next, r) && s.TrieAfter.Inactive(q, taken, new(routing.Trie), isOwn) != nil
+}
+
+// typicalRequest returns a request that meets a route's conditions, except maybe for regular expressions.
+func typicalRequest(r *plan.Route) *routing.Request {
+	s := r.Spec
+	q := &routing.Request{Method: "GET", Listener: s.ServedOn()[0]}
+	if len(s.Hosts) > 0 {
+		q.Host = []byte(strings.Replace(string(s.Hosts[0]), "*", unnamed, 1))
+	}
+	q.Path = []byte(cmp.Or(typicalPath(r), "/"))
+	if len(s.Methods) > 0 {
+		q.Method = string(s.Methods[0])
+	}
+	if len(s.Clients) > 0 {
+		q.Client = s.Clients[0].Prefix().Addr()
+	}
+	for _, header := range s.Headers {
+		if header.Present == nil || *header.Present {
+			q.Announced = append(q.Announced, header.Name+","...)
+		}
+	}
+	query := url.Values{}
+	for _, parameter := range s.Query {
+		if len(parameter.Values) > 0 {
+			query.Set(parameter.Name, parameter.Values[0])
+		} else if parameter.Present == nil || *parameter.Present {
+			query.Set(parameter.Name, parameter.Value)
+		}
+	}
+	if len(query) > 0 {
+		q.Query = []byte("?" + query.Encode())
+	}
+	return q
+}
+
+// unnamed stands for the value of a parameter. No route is expected to name it.
+const unnamed = "~any~"
+
+// typicalPath returns a path that matches a route, without a slash at its end.
+func typicalPath(r *plan.Route) (path string) {
+	for _, s := range routing.NewRule(r.ID, r.Spec, nil).Outline().Segments {
+		if s.Kind != spec.Literal {
+			s.Text = unnamed
+		}
+		path += "/" + s.Text
+	}
+	return path
+}
+
+// covering returns a host and the wildcards that include it, the most specific first.
+func covering(host spec.Host) []spec.Host {
+	hosts := []spec.Host{host}
+	for i, c := range host {
+		if c == '.' {
+			hosts = append(hosts, "*"+host[i:])
+		}
+	}
+	return hosts
+}
+
+func (s *linter) accessFilter() *ipfilter.Filter {
+	f := new(ipfilter.Filter)
+	if all := s.plan.Settings.Access; all != nil {
+		f.Add(all.IPAllowList, all.IPDenyList)
+	}
+	return f
+}
+
+func (s *linter) closedToAllowedClients(r *plan.Route) trap {
+	allowed, denied := r.Spec.IPAllowList, r.Spec.IPDenyList
+	// A route that denies all addresses is closed on purpose, as config import does it.
+	if len(allowed) == 0 || slices.ContainsFunc(denied, func(c spec.CIDR) bool { return c.Prefix().Bits() == 0 }) {
+		return trap{}
+	}
+	var own ipfilter.Filter
+	own.Add(nil, denied)
+	switch {
+	case own.RefusesAll(allowed):
+		return trap{field: "ipAllowList", problem: "all these clients receive 403, because ipDenyList has precedence: " +
+			"remove them there; other clients are refused anyway"}
+	case s.access().RefusesAll(allowed):
+		return trap{field: "ipAllowList", problem: "all these clients receive 403, because the lists of " + accessKey + " apply too: admit them there"}
+	}
+	return trap{}
+}
+
+func (s *linter) closedToSocket(r *plan.Route) trap {
+	own := r.Spec
+	for _, name := range own.Listeners {
+		l := s.plan.Settings.Listeners[name]
+		if l.Address.Scheme() != "unix" || s.Node.TrustsProxies(&s.plan.Settings.Headers, l.Spec) {
+			continue
+		}
+		if len(own.IPAllowList)+len(own.IPDenyList) > 0 || s.access().Step().Request != nil {
+			return trap{field: "listeners", value: string(name), problem: "its clients receive 403, because they have no address for ipAllowList and ipDenyList, " +
+				"here or in " + accessKey + ": remove the lists, or set trustAllProxies for a proxy on this socket"}
+		}
+	}
+	return trap{}
+}
+
+// routesWithPasswords returns the ids that consumers with a password list.
+func (s *linter) routesWithPasswords() map[string]bool {
+	ids := map[string]bool{}
+	for _, consumer := range s.plan.Consumers() {
+		for _, id := range consumer.Routes {
+			if consumer.Password != "" {
+				ids[string(id)] = true
+			}
+		}
+	}
+	return ids
+}
+
+func (s *linter) closedToConsumers(r *plan.Route) trap {
+	c := r.Spec.Credentials
+	if c == nil || c.Users == "" || c.APIKey != nil || !s.passwordUsers()[r.ID] {
+		return trap{}
+	}
+	return trap{field: "credentials.users", problem: "replaces the passwords of consumers, so those that list this route receive 401: " +
+		"add them to users, or remove users"}
+}
+
+func (s *linter) openWithoutCertificate(r *plan.Route) trap {
+	for _, name := range r.Spec.Listeners {
+		if name.IsDefault() || r.Spec.ClientCertificate != nil {
+			continue
+		}
+		for _, host := range r.Spec.Hosts {
+			if s.certificatesOfHost(spec.ListenerHTTPS, host).Required() && !s.requiresCertificate(name, host) {
+				return trap{
+					field: "listeners", value: string(name),
+					problem: "serves " + string(host) + " without the client certificate that the listener https requires for it: set clientCertificates for this listener too",
+				}
+			}
+		}
+	}
+	return trap{}
+}
+
+// certificatesOfHost returns a listener's settings for a single host, or nil.
+func (s *linter) certificatesOfHost(name spec.ListenerName, host spec.Host) *spec.ListenerCertificates {
+	if l := s.plan.Settings.Listeners[name].Spec; l != nil && len(l.Hosts) > 0 {
+		for _, wider := range covering(host) {
+			if own := l.Hosts[wider]; own != nil {
+				return own.ClientCertificates
+			}
+		}
+	}
+	return nil
+}
+
+func (s *linter) requiresCertificate(name spec.ListenerName, host spec.Host) bool {
+	l := cmp.Or(s.plan.Settings.Listeners[name].Spec, new(spec.Listener))
+	if own := cmp.Or(s.certificatesOfHost(name, host), l.ClientCertificates); own != nil {
+		return own.Required()
+	}
+	all := s.plan.Settings.HTTPS.ClientCertificates
+	return all != nil && all.Mode != "optional"
+}
+
+func (s *linter) removedProof(r *plan.Route) trap {
+	auth, rule := s.plan.Settings.Auth, r.Tokens
+	if auth == nil || rule == nil || r.RespondsItself() {
+		return trap{}
+	}
+	provider := auth.Providers[spec.Name(rule.Provider)]
+	if provider == nil || provider.AllowUncheckedBinding == nil || !*provider.AllowUncheckedBinding {
+		return trap{}
+	}
+	if *cmp.Or(r.Spec.ForwardAuthorization, new(s.plan.Settings.Identity.Mode != "replace")) {
+		return trap{}
+	}
+	return trap{field: "forwardAuthorization", problem: "the backend receives no token and no proof, so it can't check the binding that allowUncheckedBinding " +
+		"of the provider skips: set it to true, unless a load balancer checks the proof"}
+}
+
+// lintConsumer finds ids in the consumer's list of routes that match no route, and a plan without an effect.
+func (s *linter) lintConsumer(key string, c *spec.Consumer) (found []spec.Fault) {
+	for i, pattern := range c.Routes {
+		matches := false
+		for route := range s.plan.Verdicts.Under(plan.RoutePrefix + strings.TrimSuffix(string(pattern), "*")) {
+			matches = pattern.Matches(plan.IDOf(route))
+			break // an equal id would be the first
+		}
+		if !matches {
+			found = append(found, spec.Fault{Key: key, Field: fmt.Sprintf("routes[%d]", i), Value: string(pattern), Problem: "matches no existing route"})
+		}
+	}
+	return append(found, s.lintPlan(key, "limits.rate", c.Plan())...)
+}

@@ -1,0 +1,136 @@
+package effects
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+)
+
+// lintRequired finds the clusters in ready.require whose failure the node would not notice in time. Without active
+// checks, only requests reveal a dead destination.
+func (s *linter) lintRequired(key string, ready *spec.Ready) (found []spec.Fault) {
+	for _, required := range ready.Require {
+		id := string(required)
+		if c := s.plannedCluster(id); c != nil && isUnwatched(c) {
+			found = append(found, spec.Fault{Key: key, Field: "require", Value: id, Problem: fmt.Sprintf(
+				"the node stays ready when this cluster's destinations are down, because nothing checks them: set health.active in %s%s", plan.ClusterPrefix, id)})
+		}
+	}
+	return found
+}
+
+// plannedCluster returns the cluster with an id, preferably one with destinations, or nil.
+func (s *linter) plannedCluster(id string) *plan.Cluster {
+	named := s.plan.Verdicts.Get(plan.ClusterPrefix + id).GetCluster()
+	if named != nil && named.HasOwnDestinations() {
+		return named
+	}
+	if r := s.plan.Verdicts.Get(plan.RoutePrefix + id).GetRoute(); r != nil && r.Cluster != nil && r.Cluster.ID == id {
+		return r.Cluster
+	}
+	return named
+}
+
+// isUnwatched reports whether a dead destination remains in a cluster as a healthy one. Announced instances leave with
+// their process, and Kubernetes and Consul check those that they list.
+func isUnwatched(c *plan.Cluster) bool {
+	switch {
+	case c.Policy.Health != nil && c.Policy.Health.Active != nil:
+		return false
+	case c.Discovery != nil:
+		return c.Discovery.Spec.DNS != nil
+	}
+	return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return d.Instance == nil })
+}
+
+// usesOf reports whether a route uses at least the policy of a named cluster, and whether it also sends requests to its destinations.
+func (s *linter) usesOf(id string) (used, named bool) {
+	is := func(c *plan.Cluster) bool { return c != nil && c.Named && c.ID == id }
+	for user := range s.plan.Users.Under(id + " ") {
+		v := s.plan.Verdicts.Get(strings.TrimPrefix(user, id+" "))
+		switch r := v.Route; {
+		case v.Tenant != nil:
+			named = !v.Tenant.Blocked && s.plan.Settings.Tenancy != nil
+		case r != nil:
+			used, named = true, is(r.Cluster) || is(r.Auth) || slices.ContainsFunc(r.Split, is)
+		default:
+			used = true
+		}
+		if named {
+			return true, true
+		}
+	}
+	return used, false
+}
+
+func (s *linter) lintCluster(key string, _ *spec.Cluster) (found []spec.Fault) {
+	if s.written != nil {
+		return nil
+	}
+	c := s.plan.Verdicts.Get(key).Cluster
+	used, named := s.usesOf(c.ID)
+	switch {
+	case c.Blocked:
+		return nil
+	case !used && (s.all || s.hasRoutes()): // a cluster must exist before its routes, so it is unused at first
+		found = append(found, spec.Fault{Key: key, Problem: "no route uses this cluster"})
+	case !c.HasOwnDestinations() && named:
+		found = append(found, spec.Fault{Key: key, Field: "destinations", Problem: "there are none, so every request gets 503"})
+	}
+	found = append(found, c.CheckNotices()...)
+	if c.Discovery != nil { // its destinations are not a part of the configuration
+		return found
+	}
+	weight := 0
+	for _, d := range c.Destinations {
+		weight += d.Weight
+	}
+	if len(c.Destinations) > 0 && weight == 0 {
+		found = append(found, spec.Fault{Key: key, Field: "destinations", Problem: "all have weight 0, so every request gets 503"})
+	}
+	return append(found, lintAddresses(key, "destinations.", c)...)
+}
+
+func lintAddresses(key, field string, c *plan.Cluster) (found []spec.Fault) {
+	first := map[spec.Address]string{}
+	for _, d := range c.Destinations {
+		if before, twice := first[d.Address]; twice {
+			found = append(found, spec.Fault{Key: key, Field: field + d.ID, Value: string(d.Address), Problem: fmt.Sprintf(
+				"is the same address as %s: it gets a double share", before)})
+			continue
+		}
+		first[d.Address] = d.ID
+	}
+	return found
+}
+
+func (*linter) lintBackends(r *plan.Route) []spec.Fault {
+	if r.Cluster == nil || r.Cluster.Named {
+		return nil
+	}
+	return lintAddresses(r.Key, "backends.", r.Cluster)
+}
+
+// lintSockets finds the unix sockets that this node refuses to connect to. They are no faults, because other nodes may allow them.
+func (s *linter) lintSockets(key string, value any) (found []spec.Fault) {
+	for field, address := range spec.Backends(value) {
+		if why := s.Node.SocketProblem(s.layerOf(key), address); why != "" {
+			found = append(found, spec.Fault{Key: key, Field: field, Value: string(address), Problem: "gets no requests: " + why})
+		}
+	}
+	return found
+}
+
+func (s *linter) lintMaintenance(key string, _ *spec.Maintenance) []spec.Fault {
+	id := plan.MaintainedCluster(key)
+	if id == "" {
+		return nil
+	}
+	if there, hint := s.Node.FindCluster(id); !there {
+		return []spec.Fault{{Key: key, Problem: "has no effect: there is no such cluster" + hint}}
+	}
+	return nil
+}
