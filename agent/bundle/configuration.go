@@ -39,7 +39,7 @@ func (c Configuration) redact() (r *redactor, stored, static any) {
 	}
 	static = r.value(reflect.ValueOf(map[string]any{
 		"node": file.Node, "listeners": file.ListenersSection(), "routes": file.Routes, "clusters": file.Clusters, "tenants": file.Tenants,
-		"consumers": file.Consumers, "secrets": file.Secrets, "certs": file.Certs, "policies": file.Policies, "config": sections,
+		"consumers": file.Consumers, "secrets": file.Secrets, "certs": file.Certs, "policies": file.Policies, "requirements": file.Requirements, "config": sections,
 	}), false)
 	r.finish()
 	return r, keys, static

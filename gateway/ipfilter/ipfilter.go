@@ -37,7 +37,7 @@ func (f *Filter) Step() exchange.Step {
 // refusal but continues, so that Explain can describe the next steps.
 func (f *Filter) check(x *exchange.Exchange) bool {
 	client := x.Request.Client.Unmap().WithZone("") // ranges have no zones
-	if client.IsValid() && f.accepts(client) {
+	if f.Accepts(client) {
 		return true
 	}
 	problem := errcode.ClientNotAllowed.Problem("Clients with this address are not allowed.")
@@ -53,13 +53,14 @@ func (f *Filter) check(x *exchange.Exchange) bool {
 	return true
 }
 
-func (f *Filter) accepts(client netip.Addr) bool {
+// Accepts reports whether a client is known and accepted. Its address must be unmapped, and have no zone.
+func (f *Filter) Accepts(client netip.Addr) bool {
 	for _, allowed := range f.allow {
 		if !allowed.contain(client) {
 			return false
 		}
 	}
-	return !f.deny.contain(client)
+	return client.IsValid() && !f.deny.contain(client)
 }
 
 // RefusesAll reports whether each range of a list is within a denied range, or outside an allow list.

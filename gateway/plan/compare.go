@@ -37,6 +37,7 @@ func Worsened(before, after *Plan, touched func(key string) bool) spec.Faults {
 		_, known := before.passedHeaders(counts)
 		worse = append(worse, Change{IdentityKey, &Verdict{Faults: known}, &Verdict{Faults: faults}}.worsened(touched(IdentityKey))...)
 	}
+	worse = append(worse, lostByRequirements(before, after)...)
 	SortFaults(worse)
 	return worse
 }

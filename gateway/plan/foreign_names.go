@@ -159,6 +159,8 @@ func (p *Plan) staticValue(key string) any {
 		return valueIn(p.Static.Consumers, id)
 	case PolicyPrefix:
 		return valueIn(p.Static.Policies, id)
+	case RequirementPrefix:
+		return valueIn(p.Static.Requirements, id)
 	case ListenerPrefix:
 		return valueIn(p.Static.NamedListeners, id)
 	case CertificatePrefix:

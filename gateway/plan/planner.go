@@ -147,6 +147,9 @@ func staticKeys(file *spec.File) (keys []string) {
 	for name := range file.Policies {
 		keys = append(keys, PolicyPrefix+name)
 	}
+	for id := range file.Requirements {
+		keys = append(keys, RequirementPrefix+id)
+	}
 	for name := range file.NamedListeners {
 		keys = append(keys, ListenerPrefix+name)
 	}
@@ -206,6 +209,8 @@ func (p *planner) validate(keys []string) {
 			}
 			routes = append(routes, p.usersOf(dependencyOnPolicy(IDOf(key)), RoutePrefix)...)
 			tenants = append(tenants, p.usersOf(dependencyOnPolicy(IDOf(key)), TenantPrefix)...)
+		case strings.HasPrefix(key, RequirementPrefix):
+			p.record(key, p.validateRequirement(key))
 		case isMaintenance(key):
 			p.record(key, p.validateMaintenance(key))
 		case IsMaterial(key):

@@ -30,6 +30,7 @@ type File struct {
 	Certs        map[string]*Certificate // by name, with their private keys as plain text
 	Tenants      map[string]*Tenant      // by id
 	Policies     map[string]*Policy      // by name
+	Requirements map[string]*Requirement // by id
 	Config       map[string]Decoded      // by section
 	Announce     *Instance               // RouteID is set; nil if there is none
 	Notices      Faults
@@ -76,7 +77,7 @@ type Listeners struct {
 }
 
 // Sections of a static file.
-var fileSections = []string{"node", "listeners", certificatesSection, "routes", "clusters", "consumers", "tenants", "policies", "secrets", "certs", "config", "announce"}
+var fileSections = []string{"node", "listeners", certificatesSection, "routes", "clusters", "consumers", "tenants", "policies", "requirements", "secrets", "certs", "config", "announce"}
 
 // ParseFiles reads static files as if they were one file. They can be YAML or JSON, in this package's format or
 // in that of appsettings.json (appsettings.go). An id or a listener that occurs twice is a fault, even in
@@ -90,7 +91,7 @@ func parseFiles(variables func(string) (string, bool), inputs []Input) (*File, e
 	r := &fileReader{
 		file: &File{
 			Routes: map[string]*Route{}, Clusters: map[string]*Cluster{}, Consumers: map[string]*Consumer{}, Tenants: map[string]*Tenant{}, Secrets: map[string]*Secret{}, Certs: map[string]*Certificate{}, Config: map[string]Decoded{},
-			Policies: map[string]*Policy{}, NamedListeners: map[string]*Listener{}, sections: map[string]bool{}, empty: map[string]bool{},
+			Policies: map[string]*Policy{}, Requirements: map[string]*Requirement{}, NamedListeners: map[string]*Listener{}, sections: map[string]bool{}, empty: map[string]bool{},
 		},
 		places: map[string]*syntax.Tree{}, sections: map[string]*syntax.Tree{}, listed: map[string]bool{},
 	}

@@ -26,6 +26,9 @@ func (f *File) Encode() []byte {
 	if len(f.Policies) > 0 {
 		sections["policies"] = f.Policies
 	}
+	if len(f.Requirements) > 0 {
+		sections["requirements"] = f.Requirements
+	}
 	if len(f.Secrets) > 0 {
 		sections["secrets"] = f.Secrets
 	}
@@ -57,7 +60,7 @@ func ParseFilled(input Input) (*File, error) {
 
 // sharedSections lists the sections of configuration files whose entries can also be read from the cluster, as keys.
 // The sections secrets and certs are excluded, because their values can't be read from the cluster.
-var sharedSections = []string{"routes", "clusters", "consumers", "tenants", "policies", "config"}
+var sharedSections = []string{"routes", "clusters", "consumers", "tenants", "policies", "requirements", "config"}
 
 // SharedSections returns the names of the sections in the files, in a fixed order. shared contains the sections whose
 // entries can also be read from the cluster, such as routes from the keys below gateway/routes/. others contains all
@@ -83,6 +86,7 @@ func (f *File) SharedValues() map[string][]byte {
 	add(values, "consumers", f.Consumers)
 	add(values, "tenants", f.Tenants)
 	add(values, "policies", f.Policies)
+	add(values, "requirements", f.Requirements)
 	for _, section := range f.Config {
 		values[section.Key] = section.JSON
 	}
@@ -109,6 +113,8 @@ func (f *File) SharedValue(key string) any {
 		return f.Tenants[id]
 	case "policies":
 		return f.Policies[id]
+	case "requirements":
+		return f.Requirements[id]
 	}
 	return nil
 }

@@ -289,6 +289,8 @@ func (r *fileReader) keep(key string, value any) {
 		r.file.Tenants[id] = value
 	case *Policy:
 		r.file.Policies[id] = value
+	case *Requirement:
+		r.file.Requirements[id] = value
 	case *Listener:
 		r.file.NamedListeners[id] = value
 	case *Secret:

@@ -87,6 +87,7 @@ func (d dialect) fileProperties() object {
 		"clusters":          object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Cluster]())},
 		"consumers":         object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Consumer]())},
 		"policies":          object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Policy]())},
+		"requirements":      object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Requirement]())},
 		"tenants":           object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Tenant]())},
 		"secrets":           object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Secret]())},
 		"certs":             object{"type": "object", "additionalProperties": reference(reflect.TypeFor[Certificate]())},

@@ -17,7 +17,7 @@ import (
 
 // exported lists the sections that agent config export writes. The section consumers is not exported, because it
 // contains hashes of passwords. Weak passwords can be guessed from their hashes.
-var exported = []string{"clusters", "config", "policies", "routes", "tenants"}
+var exported = []string{"clusters", "config", "policies", "requirements", "routes", "tenants"}
 
 func Export(p *command.Program) *urfave.Command {
 	return &urfave.Command{
