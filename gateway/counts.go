@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/metric"
 	"grapevine/internal/base/percpu"
+	"grapevine/internal/feature/requirement"
 )
 
 // clientLeft is the class of requests whose client left before the response.
@@ -34,6 +35,8 @@ type RequestCounts struct {
 	Errors     uint64                          // responses with a 5xx status
 	// These count the requests with another exchange.Outcome than served.
 	Refused, Abandoned, Failed uint64
+	// Observed counts the requests that a requirement in the mode observe would have refused.
+	Observed uint64
 	// Reasons divides Refused and Failed. It is nil if both are 0.
 	Reasons *ReasonCounts
 	// Waiting is the number of requests that now wait for the head of a backend's response, and Answered counts those
@@ -124,11 +127,12 @@ type routeSeries struct {
 	since  time.Time
 
 	refusals, failures reasonCounter
+	observed           atomic.Uint64
 }
 
 func (s *routeSeries) counts() RequestCounts {
 	c := s.sum().counts()
-	c.Since = s.since
+	c.Since, c.Observed = s.since, s.observed.Load()
 	if c.Refused+c.Failed > 0 {
 		c.Reasons = &ReasonCounts{s.refusals.counts(), s.failures.counts()}
 	}
@@ -178,6 +182,9 @@ func (c *reasonCounter) counts() map[string]uint64 {
 func (s *routeSeries) count(x *exchange.Exchange, err error) {
 	outcome := x.Outcome(err)
 	s.observe(x.Response.Status, outcome, x.Latency(), x.CacheResult())
+	if x.Table != nil && requirement.Observed(x) != nil {
+		s.observed.Add(1)
+	}
 	if x.Slow {
 		s.shards.Local().slow.Add(1)
 	}

@@ -28,7 +28,7 @@ func (t *Table) dispatch(x *exchange.Exchange) {
 	}
 	x.Route = r.id
 	x.OnFinish(t.gateway.metrics.of(r))
-	t.programOf(r).steps.Serve(x)
+	t.stepsFor(x, r).Serve(x)
 }
 
 // choose returns the route of a request and normalizes the request's target. If no route matches, it responds

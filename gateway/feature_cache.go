@@ -69,7 +69,7 @@ func (c *compiler) useCache(r, before *route) {
 	if r.planned.Blocked || !s.Cache.IsEnabled() {
 		return
 	}
-	o := httpcache.Route{ID: r.id, Cluster: r.target, FileHeader: s.SendFile.HeaderName(), Send: func(x *exchange.Exchange) { r.send(x) }}
+	o := httpcache.Route{ID: r.id, Cluster: r.target, ProtectedAs: r.protectedAs, FileHeader: s.SendFile.HeaderName(), Send: func(x *exchange.Exchange) { r.send(x) }}
 	c.describeCallers(&o, r.planned)
 	c.describeOwnFields(&o, r.planned)
 	if t := c.plan.Settings.Tenancy; t != nil {

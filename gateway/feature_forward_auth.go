@@ -68,7 +68,9 @@ func (r *route) forwardAuth(s *spec.Route, g *Gateway) forwardauth.Steps {
 		o.Complete = headers.NewFromRequest(texts, cmp.Or(r.guard, r).planned.Spec.Path, nil).Set
 	}
 	o.Explain = r.auth.explain
-	return forwardauth.New(s.ForwardAuth, o)
+	steps := forwardauth.New(s.ForwardAuth, o)
+	steps.Check.Request = r.confined(steps.Check.Request)
+	return steps
 }
 
 // explain reports to a dry run if the service is expected to make no decision.

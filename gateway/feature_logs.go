@@ -128,7 +128,8 @@ func (g *Gateway) recentFailure(e *Explanation) *tail.Record {
 		if r.Listener != listener || r.Method != e.Method || path != e.Path || e.Host != "" && e.Host != string(host) {
 			continue
 		}
-		if r.Code == e.Code && r.Code != "" || time.Since(r.At) > recentFor || isRepaired(r, e.Forward) {
+		wasServed := r.Observed != "" && r.Code == "" && r.Status < 499
+		if wasServed || (r.Code == e.Code && r.Code != "") || time.Since(r.At) > recentFor || isRepaired(r, e.Forward) {
 			break
 		}
 		return withSetting(*r)

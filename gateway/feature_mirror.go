@@ -81,6 +81,7 @@ func (t *mirrorTarget) Send(x *exchange.Exchange) { t.cluster.Forward(x, &t.poli
 // mirroring contains the mirror settings of a route. For each request, it chooses the cluster that gets the copy.
 type mirroring struct {
 	route       *plan.Route
+	mayCopyTo   func(*exchange.Exchange, *plan.Cluster) bool
 	maintenance *maintenance.State
 	settings    *plan.Settings
 	target      *mirrorTarget // nil if the mirror's cluster can't be used
@@ -91,7 +92,7 @@ func (c *compiler) mirror(r *route, s *spec.Route) exchange.Step {
 	if s.Mirror == nil {
 		return exchange.Step{}
 	}
-	m := &mirroring{route: r.planned, maintenance: c.gateway.maintenance, settings: c.plan.Settings}
+	m := &mirroring{route: r.planned, mayCopyTo: r.mayCopyTo, maintenance: c.gateway.maintenance, settings: c.plan.Settings}
 	m.target = m.to(cmp.Or(r.ownMirror, c.clustered.Get(plan.ClusterPrefix+string(s.Mirror.Cluster))), (*plan.Cluster).ClosedTo)
 	return mirror.New(s.Mirror, mirror.Options{
 		Share: r.mirrored, Copies: c.gateway.copies, Choose: m.choose, Counter: mirrorCounter{&c.gateway.mirrorState, c.gateway.metrics.of(r)}, Logger: c.gateway.logger,
@@ -122,6 +123,9 @@ func (m *mirroring) choose(x *exchange.Exchange) (mirror.Target, string) {
 	}
 	if m.maintenance.Refuses(id, x.Request.Client) || m.maintenance.Refuses("", x.Request.Client) { // see unlessCached
 		return nil, errcode.Maintenance.Name
+	}
+	if !m.mayCopyTo(x, target.cluster.Planned) {
+		return nil, errcode.RequirementUnmet.Name
 	}
 	return target, ""
 }

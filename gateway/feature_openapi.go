@@ -90,7 +90,9 @@ func (t *Table) answerOpenAPI(x *exchange.Exchange, cache *openapi.Cache) {
 // documentedServices returns the clusters whose instances announce a document, as clients of a host reach them.
 func (t *Table) documentedServices(host []byte) (services []openapi.Service) {
 	for _, c := range t.clusters.Under("") {
-		indexes := c.Planned.Documented()
+		indexes := slices.DeleteFunc(slices.Clone(c.Planned.Documented()), func(i int) bool {
+			return t.protectsDocument(c.Planned, host, string(c.Planned.Destinations[i].Instance.Spec.OpenAPI))
+		})
 		if len(indexes) == 0 {
 			continue
 		}

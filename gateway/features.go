@@ -31,6 +31,7 @@ import (
 	"grapevine/gateway/rate"
 	"grapevine/gateway/routing"
 	"grapevine/internal/feature/block"
+	"grapevine/internal/feature/requirement"
 	"grapevine/internal/feature/tail"
 	"grapevine/kv"
 )
@@ -60,6 +61,7 @@ func (g *Gateway) listFeatures() []feature {
 		g.forwardAuthFeature(),
 		g.resourceMetadataFeature(),
 		g.tenantsFeature(),
+		g.requirementsFeature(),
 		g.corsFeature(),
 		g.compressionFeature(),
 		g.filesFeature(),
@@ -99,6 +101,7 @@ type gatewayState struct {
 	tail          *tail.Recorder
 	responses     *httpcache.Cache
 	canary        *canary.Node
+	unmet         *prometheus.CounterVec // by requirement
 }
 
 // tableState is what the features add to a table.
@@ -127,6 +130,8 @@ type tableState struct {
 	cors        *cors.Policy
 	pages       *errorpages.Pages
 	compression *compression.Policy
+
+	requirements *requirement.Set // nil: none
 }
 
 // routeState is what the features add to a route. Each field is nil if the route doesn't use the feature.

@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"reflect"
+	"sync/atomic"
 
 	"grapevine/gateway/action"
 	"grapevine/gateway/cors"
@@ -49,7 +50,7 @@ func (c *compiler) steps(r *route) *program {
 	}
 	secrets := headers.NewSecrets(r.planned.SecretHeaders(), false, c.plan.HeaderSecret)
 	last := c.lastSteps(s, r.cors, r.pages)
-	return &program{last: len(last), steps: exchange.JoinSteps(exchange.Steps{
+	admitting := exchange.JoinSteps(exchange.Steps{
 		r.guardNote(),
 		// Before every step that can respond, or pass the target on.
 		queryToken(s),
@@ -81,9 +82,11 @@ func (c *compiler) steps(r *route) *program {
 		// These steps respond with a redirect, fixed content, a file or the OpenAPI document. The steps after them, up to
 		// "forward", only run for requests that are forwarded.
 		action.NewRedirects(s),
+	})
+	preparing := exchange.NewSteps(
 		action.NewAnswer(s),
 		r.files.Step(),
-		r.firstFiles.FirstStep(),
+		r.firstFilesStep(),
 		c.openAPIStep(r),
 		exchange.Step{Name: "cluster", Request: r.chooseCluster},
 		// After "cluster", because it checks the maintenance of the chosen cluster.
@@ -95,6 +98,13 @@ func (c *compiler) steps(r *route) *program {
 		// Before the other transforms, which change the values.
 		headers.NewRequestTexts(s, c.plan.HeaderSecret),
 		action.NewRequest(s),
+	)
+	// Requirements are checked before the route's own content, or else when the backend and its path are known.
+	verifyAt := len(admitting)
+	if s.Redirect != nil || r.planned.Forwards() != nil {
+		verifyAt += len(preparing)
+	}
+	return &program{last: len(last), verifyAt: verifyAt, steps: exchange.JoinSteps(admitting, preparing, exchange.Steps{
 		// After the transforms, because endpoints have the paths that the instances receive.
 		c.subsetStep(r),
 		// After the last access check, and before the mirror and the cluster, which never see an injected error.
@@ -170,6 +180,9 @@ type program struct {
 	steps         exchange.Steps
 	last          int             // number of steps at the end that are from compiler.lastSteps
 	forwardPolicy upstream.Policy // zero unless the route forwards to one cluster
+
+	verifyAt int                           // number of steps before the check of requirements
+	verified atomic.Pointer[verifiedRoute] // nil until a request needs it, see Table.stepsFor
 }
 
 func (c *compiler) newProgram(r *route) *program {
@@ -184,7 +197,7 @@ func (c *compiler) newProgram(r *route) *program {
 // refusal returns the program of a route that rejects all requests with the steps first. last are from
 // compiler.lastSteps.
 func refusal(last exchange.Steps, first ...exchange.Step) *program {
-	return &program{steps: exchange.JoinSteps(first, last), last: len(last)}
+	return &program{steps: exchange.JoinSteps(first, last), last: len(last), verifyAt: len(first)}
 }
 
 func (p *program) lastSteps() exchange.Steps { return p.steps[len(p.steps)-p.last:] }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -125,6 +126,8 @@ type RouteStatus struct {
 	Limited  bool     `json:"limited,omitempty" doc:"it has limits of its own"`
 	Policies []string `json:"policies,omitempty" doc:"the rate limits among them"`
 	Cache    bool     `json:"cache,omitempty" doc:"it uses the response cache"`
+
+	Requirements []string `json:"requirements,omitempty" doc:"ids of the requirements that may select its requests"`
 }
 
 // Routes lists live, invalid and shadowed routes by id.
@@ -155,6 +158,9 @@ func (t *Table) status(r *route) RouteStatus {
 	row := statusOf(r.planned)
 	if guarded := t.guards.typical(r); guarded != nil && guarded != r && !guarded.planned.Blocked {
 		row.Requires = requirementsOf(guarded.planned) // an announced route inherits them
+	}
+	for _, related := range t.requirements.Of(r.planned) {
+		row.Requirements = slices.Compact(append(row.Requirements, related.ID))
 	}
 	row.Maintenance = t.windows.ActiveFor(r.clusterID(), t.now())
 	if row.State != stateLive {

@@ -40,6 +40,7 @@ type site struct {
 	backend, decider string
 	listenerRange    string // one address
 	trust            object // settings of the named listener
+	requirements     object // of the common file
 	issuer           *jwttest.Issuer
 	authority        *certstest.Authority
 	kubernetes       *apiServer
@@ -48,7 +49,9 @@ type site struct {
 	hostToken        string             // may write gateway/routes/site-* for the host site.test
 }
 
-func startSite(t *testing.T) *site {
+func startSite(t *testing.T) *site { return startSiteWith(t, serveSite) }
+
+func startSiteWith(t *testing.T, backend http.HandlerFunc) *site {
 	dir := t.TempDir()
 	serve := func(handler http.HandlerFunc) string {
 		server := httptest.NewServer(handler)
@@ -57,7 +60,7 @@ func startSite(t *testing.T) *site {
 	}
 	s := &site{
 		t: t, file: filepath.Join(dir, "gateway.json"), page: filepath.Join(dir, "401.html"), authority: certstest.NewAuthority(t, "site"), issuer: jwttest.New(""),
-		ownFile: filepath.Join(dir, "own.json"), listenerRange: porttest.Reserve(t), backend: serve(serveSite),
+		ownFile: filepath.Join(dir, "own.json"), listenerRange: porttest.Reserve(t), backend: serve(backend),
 		decider: serve(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }),
 	}
 	s.kubernetes = startAPIServer(t, s.backend)
@@ -150,9 +153,10 @@ func (s *site) load(routes object, sections map[string]object) {
 	maps.Copy(listener, s.trust)
 	s.write(s.file, encode(object{
 		"routes": routes, "config": config, "secrets": object{"clients": string(s.authority.CertPEM()), "backend": "for-the-backend"},
-		"listeners": object{"internal": listener},
-		"clusters":  object{"decider": object{"destinations": object{"a": s.decider}}},
-		"consumers": object{"other": object{"keys": []string{hashOf("of-another-route")}, "routes": []string{"team"}}},
+		"listeners":    object{"internal": listener},
+		"requirements": s.requirements,
+		"clusters":     object{"decider": object{"destinations": object{"a": s.decider}}},
+		"consumers":    object{"other": object{"keys": []string{hashOf("of-another-route")}, "routes": []string{"team"}}},
 	}))
 	for _, n := range s.nodes {
 		if err := n.Reload(); err != nil {

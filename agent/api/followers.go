@@ -2,6 +2,7 @@ package api
 
 import (
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/requirement"
 	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -23,10 +24,7 @@ func (a *API) follow(c *operation.Call, s *stream) (remove func()) {
 
 // unreadByFollowers returns a notice for each key of a write that a connected follower may be unable to read.
 func (a *API) unreadByFollowers(before kv.View, ops []kv.Op) (notices []spec.Fault) {
-	connected := a.Followers.Oldest()
-	if a.OtherFollowers != nil {
-		connected = append(connected, a.OtherFollowers()...)
-	}
+	connected := a.allFollowers()
 	if len(connected) == 0 {
 		return nil
 	}
@@ -36,7 +34,9 @@ func (a *API) unreadByFollowers(before kv.View, ops []kv.Op) (notices []spec.Fau
 		}
 		old, _ := before.Get(op.Key)
 		added := spec.AddedParts(string(op.Key), old.Value, op.Value)
-		if notice, needed := followers.Notice(op.Key, added, connected); needed {
+		if requirement.IsEnforced(op.Key, op.Value) {
+			notices = append(notices, a.notEnforcing(op.Key)...)
+		} else if notice, needed := followers.Notice(op.Key, added, connected); needed {
 			notices = append(notices, notice)
 		}
 		if len(notices) == operation.MaxFindings {
@@ -44,4 +44,11 @@ func (a *API) unreadByFollowers(before kv.View, ops []kv.Op) (notices []spec.Fau
 		}
 	}
 	return notices
+}
+
+func (a *API) allFollowers() []followers.Follower {
+	if a.OtherFollowers == nil {
+		return a.Followers.Oldest()
+	}
+	return append(a.Followers.Oldest(), a.OtherFollowers()...)
 }

@@ -25,7 +25,7 @@ type Restored struct {
 	Rev       string       `json:"rev" doc:"the revision after the changes, or the current one if nothing differs"`
 	Revisions int          `json:"revisions" doc:"the number of new revisions; only a large snapshot needs more than one"`
 	Changes   []KeyChange  `json:"changes" doc:"the keys that change; without values if there is more than one new revision"`
-	Skipped   []KeyChange  `json:"skipped" doc:"credentials that differ, but stay as they are because include doesn't name them; without values"`
+	Skipped   []KeyChange  `json:"skipped" doc:"credentials and requirements that differ, but stay as they are because include doesn't name them; without values"`
 	Applied   Applied      `json:"applied" doc:"the nodes that serve it"`
 	DryRun    bool         `json:"dryRun" doc:"nothing was written"`
 	Notices   []spec.Fault `json:"notices" doc:"keys that were written, but that this node can't serve; or a prefix that has no keys"`
@@ -36,7 +36,7 @@ type Restored struct {
 
 func restoreParams() []operation.Param {
 	return append(operation.WriteParams(), operation.PrefixParam,
-		operation.Param{Name: "include", Text: "the credentials to change too, separated by commas: secrets, certs, consumers, tokens, acme or all; tokens and acme need the role admin"},
+		operation.Param{Name: "include", Text: "the credentials to change too, separated by commas: secrets, certs, consumers, tokens, acme or all; and requirements, which all doesn't imply; tokens, acme and requirements need the role admin"},
 		operation.Param{Name: "base", Text: "write nothing if a key that the request covers was changed after this revision"},
 	)
 }
@@ -272,7 +272,7 @@ func (r *restoration) rehearse() (kv.View, error) {
 	steps := []kv.View{r.current}
 	for _, t := range r.txns {
 		t.By, t.Message = r.c.By(), r.c.Query["message"] // they count towards the size of the store
-		if err := errors.Join(r.checkScope(r.c, t), r.permitted(t)); err != nil {
+		if err := errors.Join(r.checkScope(r.c, t), r.guardRequirements(r.c, new(t)), r.permitted(t)); err != nil {
 			return kv.View{}, err
 		}
 		next, err := restore.Result(steps[len(steps)-1], []kv.Txn{t})

@@ -108,6 +108,9 @@ func (a *API) restoreSnapshot(c *operation.Call) error {
 	if err != nil {
 		return err
 	}
+	if restore.IsEmpty(r.current) { // its routes would otherwise come back without their protection
+		r.include = append(r.include, restore.Requirements)
+	}
 	box, err := r.boxFor(s)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/revision"
 	"grapevine/internal/feature/kubernetes/controller"
+	"grapevine/internal/feature/requirement"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/rollout/rolloutservice"
 	"grapevine/internal/operation"
@@ -41,6 +42,9 @@ func (a *API) currentStatus() Status {
 	if a.Gateway != nil {
 		table := a.Gateway.Table()
 		s.Table, s.Maintenance = tableStatus(table), table.Maintenance()
+	}
+	if key := requirement.FirstEnforced(view); key != "" {
+		s.Table.Notices = append(s.Table.Notices, a.notEnforcing(key)...)
 	}
 	return s
 }
@@ -93,9 +97,10 @@ func tableStatus(table *gateway.Table) TableStatus {
 func (a *API) routes(c *operation.Call) error {
 	table := a.Gateway.Table()
 	c.Answer(http.StatusOK, RouteList{
-		Rev:      table.Rev().String(),
-		Routes:   append([]gateway.RouteStatus{}, ownRoutes(c, table)...),
-		Policies: operation.Only(table.Policies(), func(p gateway.PolicyStatus) bool { return c.Owns(plan.PolicyPrefix + p.Name) }),
+		Rev:          table.Rev().String(),
+		Routes:       append([]gateway.RouteStatus{}, ownRoutes(c, table)...),
+		Policies:     operation.Only(table.Policies(), func(p gateway.PolicyStatus) bool { return c.Owns(plan.PolicyPrefix + p.Name) }),
+		Requirements: operation.Only(table.Requirements(), func(r gateway.RequirementStatus) bool { return c.Owns(plan.RequirementPrefix + r.ID) }),
 	})
 	return nil
 }

@@ -144,6 +144,8 @@ type RouteList struct {
 	Rev      string                 `json:"rev" doc:"the revision of the live table"`
 	Routes   []gateway.RouteStatus  `json:"routes" doc:"every route, in the order in which they are tried"`
 	Policies []gateway.PolicyStatus `json:"policies,omitempty" doc:"the valid rate limits, by name"`
+
+	Requirements []gateway.RequirementStatus `json:"requirements,omitempty" doc:"the requirements, by id"`
 }
 
 // Status is the response to GET /v1/status.

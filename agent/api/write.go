@@ -166,6 +166,9 @@ func (a *API) propose(c *operation.Call, t kv.Txn, dryRun bool) (kv.Result, erro
 	if err := errors.Join(a.checkScope(c, t), controller.CheckGenerated(c, t), sealed(t)); err != nil {
 		return kv.Result{}, err
 	}
+	if err := a.guardRequirements(c, &t); err != nil {
+		return kv.Result{}, err
+	}
 	bound := cmp.Or(c.Timeout, a.Bound+transferTime(t))
 	ctx, cancel := context.WithTimeout(c.R.Context(), bound)
 	defer cancel()

@@ -8,6 +8,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/feature/requirement"
 	"grapevine/kv/gossip"
 )
 
@@ -53,6 +54,9 @@ func (m *member) checkJoin(request *identity.JoinRequest) *identity.Refusal {
 		if behind := tooOld(m.n.facts().of, readOnlyLevel); behind != "" {
 			return refuse(identity.ReasonLevel, "%s", needsReadOnlyLevel(behind))
 		}
+	}
+	if key := requirement.FirstEnforced(m.n.o.Store.View()); key != "" && request.Level < requirement.Level {
+		return refuse(identity.ReasonLevel, "this node is below feature level %d, and would not enforce %s: upgrade it", requirement.Level, key)
 	}
 	if request.Level >= readOnlyLevel {
 		return nil

@@ -84,7 +84,7 @@ func (c Change) addTo(t *kv.Txn) {
 // writeOrder lists prefixes so that a key comes before the keys that refer to it.
 var writeOrder = []string{
 	"gateway/secrets", "gateway/certs", "gateway/policies", "gateway/listeners", "gateway/clusters", "gateway/config", "gateway/consumers",
-	"gateway/tenants", "gateway/routes", "",
+	requirementsPrefix, "gateway/tenants", "gateway/routes", "",
 }
 
 // rank returns the position of a change among several transactions. Keys are written in writeOrder, and then deleted in the
@@ -94,6 +94,9 @@ func (c Change) rank() int {
 	shrinks := c.After == nil || c.Before != nil && len(c.After.Value) < len(c.Before.Value)
 	if shrinks && !kv.Under("gateway", c.Key) && !kv.Under("cluster", c.Key) {
 		return -1
+	}
+	if c.After != nil && KindOf(c.Key) == Requirements { // a restore that is repeated after an interruption finds no empty cluster
+		return 0
 	}
 	i := slices.IndexFunc(writeOrder, func(prefix string) bool { return kv.Under(prefix, c.Key) })
 	if c.After == nil {

@@ -25,7 +25,12 @@ const (
 	ACME      Kind = "acme"      // accounts, and the certificates that they obtained
 )
 
+// Requirements are no credentials, but an earlier state may protect less. So they are only restored by name.
+const Requirements Kind = "requirements"
+
 var kinds = []Kind{Secrets, Certs, Consumers, Tokens, ACME}
+
+const requirementsPrefix = "gateway/requirements"
 
 // credentials are the cluster's own. Those of the gateway have a tag in package spec.
 var credentials = []struct {
@@ -34,18 +39,19 @@ var credentials = []struct {
 }{
 	{"cluster/access", Tokens},
 	{"cluster/acme", ACME},
+	{requirementsPrefix, Requirements},
 }
 
-// ParseKinds parses names of kinds that are separated by commas. The name "all" stands for all kinds.
+// ParseKinds parses names of kinds that are separated by commas. The name "all" stands for all credentials.
 func ParseKinds(list string) (parsed []Kind, err error) {
 	for name := range strings.SplitSeq(list, ",") {
 		switch kind := Kind(strings.TrimSpace(name)); {
 		case kind == "all":
 			parsed = append(parsed, kinds...)
-		case slices.Contains(kinds, kind):
+		case slices.Contains(kinds, kind), kind == Requirements:
 			parsed = append(parsed, kind)
 		case kind != "":
-			return nil, fmt.Errorf("%.80q: must be secrets, certs, consumers, tokens, acme or all", kind)
+			return nil, fmt.Errorf("%.80q: must be secrets, certs, consumers, tokens, acme or all, or requirements", kind)
 		}
 	}
 	return parsed, nil
@@ -129,3 +135,15 @@ func (c Change) withCurrentCredentials() (rest Change, differs bool) {
 }
 
 func isGenerated(e *kv.Entry) bool { return e != nil && spec.ManagerOf(string(e.Key), e.Value) != "" }
+
+// IsEmpty reports whether operators have written no route, cluster or requirement.
+func IsEmpty(view kv.View) bool {
+	for _, prefix := range []string{"gateway/routes", "gateway/clusters", requirementsPrefix} {
+		for e := range view.Under(prefix) {
+			if !isGenerated(&e) {
+				return false
+			}
+		}
+	}
+	return true
+}

@@ -19,6 +19,7 @@ type Outcomes struct {
 	Abandoned uint64 `json:"abandoned,omitempty"`
 	Failed    uint64 `json:"failed,omitempty"`
 	Slow      uint64 `json:"slow,omitempty"`
+	Observed  uint64 `json:"observed,omitempty"` // of feature level 5
 	// RefusedFor and FailedWith divide Refused and Failed. Rare reasons may be dropped to save space.
 	RefusedFor Reasons `json:"refusedFor,omitempty"`
 	FailedWith Reasons `json:"failedWith,omitempty"`
@@ -44,6 +45,7 @@ func outcomesBetween(before, now gateway.RequestCounts, seconds float64) Outcome
 		Count:     total(now) - total(before),
 		Requests:  rate(total(before), total(now)),
 		Refused:   rate(before.Refused, now.Refused),
+		Observed:  rate(before.Observed, now.Observed),
 		Abandoned: rate(before.Abandoned, now.Abandoned),
 		Failed:    rate(before.Failed, now.Failed),
 	}
@@ -98,6 +100,7 @@ func (o Outcomes) plus(other Outcomes) Outcomes {
 	o.Abandoned += other.Abandoned
 	o.Failed += other.Failed
 	o.Slow += other.Slow
+	o.Observed += other.Observed
 
 	var sum [gateway.LatencyBuckets]uint64
 	first, end := len(sum), 0

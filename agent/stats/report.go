@@ -75,6 +75,8 @@ type RouteTraffic struct {
 
 	Condition string `json:"condition,omitempty" doc:"failing: at least half of the requests that the rules allow get no answer; degraded: 5% of them fail, or 30% are abandoned; refusing: 30% of all are refused, or 5% by a quota or an overload; slow: 30% wait unusually long for the backend, or it has stopped answering; healthy"`
 	Why       string `json:"why,omitempty" doc:"why it is not healthy"`
+
+	ObservedShare float64 `json:"observedShare,omitempty" doc:"share of the requests that a requirement in the mode observe would have refused"`
 }
 
 // Traffic returns the summary of all requests.
@@ -82,7 +84,7 @@ func (r Report) Traffic() Traffic { return r.TotalOutcomes.Refine(r.Total.Traffi
 
 func (r Report) route(id string) RouteTraffic {
 	o, judged := r.Outcomes[id]
-	t := RouteTraffic{ID: id, Traffic: o.Refine(r.Routes[id].Traffic()), Cache: r.Cache[id]}
+	t := RouteTraffic{ID: id, Traffic: o.Refine(r.Routes[id].Traffic()), Cache: r.Cache[id], ObservedShare: o.share(o.Observed)}
 	if judged {
 		t.Condition, t.Why = o.condition()
 	}

@@ -143,6 +143,10 @@ func (c *writeCheck) keyProblem(k writtenKey) string {
 		if problem := c.foreignCheckSecret(k); problem != "" {
 			return problem
 		}
+	case k.isUnder(TenantPrefix):
+		if problem := c.replacementProblem(k); problem != "" {
+			return problem
+		}
 	case k.isUnder(ClusterPrefix):
 		if problem := c.clusterProblem(k); problem != "" {
 			return problem

@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -129,4 +130,21 @@ func (c *writeCheck) sharesCounts(k writtenKey, name string) bool {
 
 func (c *writeCheck) ownsListener(name spec.ListenerName) bool {
 	return !name.IsDefault() && c.Owns(ListenerPrefix+strings.ToLower(string(name)))
+}
+
+// replacementProblem describes why a writer with hosts can't give a tenant its own cluster, or returns "". A path names the
+// tenant on every host, so the cluster would receive the cookies of all of them.
+func (c *writeCheck) replacementProblem(k writtenKey) string {
+	now, _ := k.now.(*spec.Tenant)
+	old, _ := k.old.(*spec.Tenant)
+	tenancy := c.after.Settings.Tenancy
+	if now == nil || len(c.Hosts) == 0 || tenancy == nil || !slices.Contains(tenancy.Sources(), spec.TenantByPath) {
+		return ""
+	}
+	for _, id := range slices.Sorted(maps.Keys(now.Clusters)) {
+		if (old == nil || old.Clusters[id] != now.Clusters[id]) && !c.ownsRequestsOf(string(id)) {
+			return "would receive the requests for cluster " + string(id) + " on all hosts, through pathPrefix of " + TenancyKey + askAdministrator
+		}
+	}
+	return ""
 }

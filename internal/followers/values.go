@@ -40,20 +40,26 @@ func Notice(key kv.Key, added []spec.Newer, connected []Follower) (notice spec.F
 			newest = part
 		}
 	}
+	names := Below(newest.Level, connected)
+	if names == "" {
+		return spec.Fault{}, false
+	}
+	problem := fmt.Sprintf("needs feature level %d, so these embedded gateways may not apply it: %s; rebuild them", newest.Level, names)
+	return spec.Fault{Key: string(key), Field: newest.Field, Problem: problem}, true
+}
+
+// Below names the followers below a feature level, or returns "".
+func Below(level int, connected []Follower) string {
 	var names []string
 	for _, f := range slices.SortedFunc(slices.Values(connected), byLevel) {
-		if f.Level < newest.Level {
+		if f.Level < level {
 			names = append(names, f.describe())
 		}
-	}
-	if len(names) == 0 {
-		return spec.Fault{}, false
 	}
 	if len(names) > maxListed {
 		names = append(names[:maxListed], "and more")
 	}
-	problem := fmt.Sprintf("needs feature level %d, so these embedded gateways may not apply it: %s; rebuild them", newest.Level, strings.Join(names, ", "))
-	return spec.Fault{Key: string(key), Field: newest.Field, Problem: problem}, true
+	return strings.Join(names, ", ")
 }
 
 func (f Follower) describe() string {

@@ -213,6 +213,6 @@ func lacksSubject(c gateway.LiveCluster, kind events.Kind, subject events.Subjec
 
 // Verdicts implements events.Historian.
 func (s eventSource) Verdicts() []events.Event {
-	quotas, hosts := s.quotaEvents.Events(s.Gateway.Usage().Quotas), s.hostEvents.since(s.Clock.Now().Add(-hostEventLifetime))
+	quotas, hosts := s.quotaEvents.Events(s.Gateway.Usage().Quotas, s.Gateway.HideVariables), s.hostEvents.since(s.Clock.Now().Add(-hostEventLifetime))
 	return slices.Concat(quotas, rolloutservice.Verdicts(s.Store.View()), hosts)
 }

@@ -50,6 +50,12 @@ export interface RouteTraffic extends Traffic {
   id: string
   condition?: string
   why?: string
+  observedShare?: number
+}
+
+export interface Requirement {
+  id: string
+  mode: string
 }
 
 export interface Attention {
@@ -153,6 +159,7 @@ export interface Route {
   maintenance?: boolean
   hidden?: boolean
   requires?: string[]
+  requirements?: string[]
   limited?: boolean
   policies?: string[]
   cache?: boolean
@@ -265,6 +272,7 @@ export interface Restored extends Receipt {
 
 export interface Failure {
   grpcStatus?: string
+  observed?: string
   at: string
   node: string
   client?: string

@@ -25,7 +25,7 @@ import (
 func restoreFlags() []urfave.Flag {
 	return append(batchFlags(),
 		&urfave.StringFlag{Name: "prefix", Usage: "change only the key `PREFIX` and the keys below it"},
-		&urfave.StringSliceFlag{Name: "include", Usage: "also change these `KINDS` of credentials: secrets, certs, consumers, tokens, acme or all"},
+		&urfave.StringSliceFlag{Name: "include", Usage: "also change these `KINDS` of credentials: secrets, certs, consumers, tokens, acme or all; requirements must be named in addition"},
 	)
 }
 

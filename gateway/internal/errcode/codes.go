@@ -27,6 +27,7 @@ var (
 	TokenInvalid              = served(401, "token_invalid", "issuers, audience, algorithms and clockSkew"+inProvider, likePrevious)
 	ClaimMissing              = served(403, "claim_missing", "auth.claims"+InRoute+", or the claims that its instances announce", "the token lacks a claim or scope, which the detail and `WWW-Authenticate` name")
 	ConsumerNotAllowed        = served(403, "consumer_not_allowed", "routes in gateway/consumers/", "the consumer's `routes` don't include this route")
+	RequirementUnmet          = served(403, "requirement_unmet", "gateway/requirements/", "the request does not meet a [requirement](../guides/requirements.md). `agent tail` and `agent routes explain` name it, and the demand")
 	TenantMissing             = served(400, "tenant_missing", "requireTenant"+InRoute+", or required and resolvers in gateway/config/tenancy", "the route needs a [tenant](../guides/tenants.md), and the request names none")
 	TenantUnknown             = served(403, "tenant_unknown", "gateway/tenants/, and acceptUnknown in gateway/config/tenancy", "there is no such tenant: the one of the caller's token (403), or the one in the host, path or header (404)").or("403, 404")
 	TenantDisabled            = served(403, "tenant_disabled", "enabled"+InTenant, "the tenant is disabled, or the caller may not use it")

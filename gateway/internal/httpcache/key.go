@@ -113,6 +113,11 @@ func (l *lookup) readRequest() {
 	for _, part := range [...]string{x.Cluster, r.Listener, r.Scheme, x.Tenant} {
 		k = appendSized(k, part)
 	}
+	if x.Table != nil {
+		for _, id := range p.ProtectedAs(x) {
+			k = append(append(k, id...), ' ')
+		}
+	}
 	k = append(append(k, x.AskedHost...), '\n')
 	if !bytes.Equal(r.Authority, x.AskedHost) {
 		k = append(k, r.Authority...)

@@ -56,6 +56,16 @@ type verdict struct {
 
 // Verify returns the step for a route's clientCertificate. ca has the authorities as PEM.
 func Verify(s *spec.RouteCertificate, ca []byte) exchange.Step {
+	return exchange.Step{Name: "client certificate", Request: newVerifier(s, ca).check}
+}
+
+// IssuedBy returns a function that reports whether a client's chain is valid for the authorities.
+func IssuedBy(ca []byte) func(chain []*x509.Certificate) bool {
+	v := newVerifier(new(spec.RouteCertificate), ca)
+	return func(chain []*x509.Certificate) bool { return len(chain) > 0 && !v.verdictOf(chain).invalid }
+}
+
+func newVerifier(s *spec.RouteCertificate, ca []byte) *verifier {
 	v := &verifier{RouteCertificate: s}
 	v.verdicts.Capacity = maxVerdicts
 	var err error
@@ -65,7 +75,7 @@ func Verify(s *spec.RouteCertificate, ca []byte) exchange.Step {
 	if s.Subject != "" {
 		v.subject = s.Subject.Compile()
 	}
-	return exchange.Step{Name: "client certificate", Request: v.check}
+	return v
 }
 
 func (v *verifier) check(x *exchange.Exchange) bool {

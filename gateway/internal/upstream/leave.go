@@ -38,6 +38,9 @@ func (c *Cluster) newestFor(w *Policy) *Cluster {
 	if now != c && !now.Planned.Succeeds(c.Planned, w.route) {
 		return c
 	}
+	if mayMove := c.registry.o.MayMove; now != c && mayMove != nil && !mayMove(c.Planned, now.Planned) {
+		return c
+	}
 	return now
 }
 

@@ -40,6 +40,8 @@ type Options struct {
 	SocketRoots     []string
 	Labels          *metric.Labels      // of clusters; nil: the default number
 	HideVariables   func(string) string // for the texts that other nodes get; may be nil
+	// MayMove reports whether a waiting request may move to a newer version of its cluster. It may be nil.
+	MayMove func(from, to *plan.Cluster) bool
 }
 
 // Registry builds and releases clusters. It has what successive tables share: the connections to each address, and the

@@ -18,8 +18,8 @@ type way struct {
 	verifies   func([]*x509.Certificate) bool // for a certificate
 }
 
-// Unmet describes the first demand that a request fails, or returns "". The text has no value of the configuration.
-func (r *Rule) Unmet(x *exchange.Exchange, route *Route) string {
+// unmet describes the first demand that a request fails, or returns "". The text has no value of the configuration.
+func (r *Rule) unmet(x *exchange.Exchange, route *Route) string {
 	client := x.Request.Client.Unmap().WithZone("")
 	isUnknown := x.DryRun != nil && !client.IsValid()
 	switch {

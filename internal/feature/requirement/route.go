@@ -17,7 +17,7 @@ type Route struct {
 	AuthTarget []byte
 
 	service            string // as in authenticatedBy; "" if the route has none, or its decision doesn't count
-	notAuthenticated   string // the result of Rule.Unmet
+	notAuthenticated   string // the result of Rule.unmet
 	mayHaveCertificate bool
 }
 

@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/credentials"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/trace"
+	"grapevine/internal/feature/requirement"
 )
 
 // Record is a finished request. Its texts are short, printable, and have no credentials.
@@ -25,6 +26,7 @@ type Record struct {
 	GRPCStatus    string     `json:"grpcStatus,omitempty" doc:"name of the status with which a backend has ended a gRPC call, such as UNAVAILABLE"`
 	Cause         string     `json:"cause,omitempty" doc:"the error behind the code"`
 	Setting       string     `json:"setting,omitempty" doc:"the settings that govern the code"`
+	Observed      string     `json:"observed,omitempty" doc:"the requirement in the mode observe that would have refused the request, and why"`
 	Consumer      string     `json:"consumer,omitempty" doc:"name of the consumer whose API key or password the request had"`
 	Route         string     `json:"route,omitempty" doc:"id of the route"`
 	Cluster       string     `json:"cluster,omitempty" doc:"id of the cluster"`
@@ -91,6 +93,9 @@ func (o outcome) record() *Record {
 		Method: clip(x.Request.Method, maxName), Host: clip(hideUser(string(x.AskedHost)), maxName), Path: clip(hideInTarget(x.Asked), maxPath),
 		Code: clip(o.code, maxName), Cause: clip(hideInText(o.cause()), maxCause), CorrelationID: clip(x.CorrelationID, maxID),
 		Route: x.Route, Cluster: x.Cluster, Destination: x.Destination, Cache: x.CacheResult().String(), GRPCStatus: x.Response.GRPCStatus.String(),
+	}
+	if f := requirement.Observed(x); f != nil {
+		r.Observed = f.Error()
 	}
 	consumer, _ := credentials.ConsumerOf(x)
 	r.Consumer = clip(consumer, maxName)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/feature/requirement"
 )
 
 // maxCodes limits the error codes that are told apart. The gateway has fewer, but custom steps can invent any number.
@@ -52,7 +53,8 @@ var serverErrors = exchange.NewGRPCStatuses([]string{"UNKNOWN", "DEADLINE_EXCEED
 // Finished implements exchange.Hook. While nobody watches, a request that succeeds takes no lock and allocates nothing.
 func (r *Recorder) Finished(x *exchange.Exchange, err error) {
 	o := outcomeOf(x, err)
-	if o.isOwnError() || o.status >= 500 || x.Response.Status == 0 || serverErrors.Has(x.Response.GRPCStatus) {
+	isObserved := x.Table != nil && requirement.Observed(x) != nil
+	if isObserved || o.isOwnError() || o.status >= 500 || x.Response.Status == 0 || serverErrors.Has(x.Response.GRPCStatus) {
 		r.addFailure(o.record(), o.isOwnError())
 	}
 	if all := r.watchers.Load(); all != nil {
@@ -66,6 +68,9 @@ func (r *Recorder) addFailure(record *Record, own bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	code := record.Code
+	if code == "" && record.Observed != "" {
+		code = "observed"
+	}
 	if r.codes[code] == nil && len(r.codes) >= maxCodes {
 		code = "other"
 	}

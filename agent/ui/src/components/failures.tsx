@@ -20,7 +20,7 @@ export class RecentFailures {
       },
       {
         title: 'Failure',
-        cell: (f: Failure): Child => [<b>{f.grpcStatus ? `gRPC ${f.grpcStatus}` : `${f.status} ${f.code ?? ''}`}</b>, f.cause && <small>{f.cause}</small>],
+        cell: (f: Failure): Child => [<b>{f.grpcStatus ? `gRPC ${f.grpcStatus}` : `${f.status} ${f.code ?? ''}`}</b>, [f.cause, f.observed].map((text) => text && <small>{text}</small>)],
       },
       { title: 'Client', cell: (f: Failure): Child => (f.client ? <code>{f.client}</code> : '–') },
       { title: 'Destination', cell: (f: Failure): Child => (f.destination ? <code>{f.destination}</code> : '–') },

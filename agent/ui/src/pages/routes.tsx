@@ -4,6 +4,7 @@ import { Chart, Metrics, trafficMetrics } from '../components/chart'
 import { explainView } from '../components/explain'
 import { RecentFailures } from '../components/failures'
 import { ListenersAndPolicies } from '../components/listeners'
+import { Requirements } from '../components/requirements'
 import { cacheShares, Table, trafficColumns, type Column } from '../components/table'
 import { create, entryActions } from '../dialogs/edit'
 import { purgeButton } from '../dialogs/purge'
@@ -11,7 +12,7 @@ import { h, redraw, type Child } from '../lib/dom'
 import { count, names, valueText } from '../lib/format'
 import { getLive, live, type Page } from '../live'
 import { noTraffic, RouteRates, Series } from '../series'
-import type { Entry, Policy, Route, RouteTraffic, Stats } from '../types'
+import type { Entry, Policy, Requirement, Route, RouteTraffic, Stats } from '../types'
 
 /** This is more than the API ever returns. */
 const statsQuery = { routes: 20_000 }
@@ -37,7 +38,9 @@ const isWanted = (r: Route): boolean => !wantedState || stateOf(r) === wantedSta
 
 function stateCell(r: Route): Child {
   const why = r.problem ?? (r.state === 'live' && traffic.get(r.id)?.why)
-  return [<State state={stateOf(r)} />, why && <small>{why}</small>, featureList(r)]
+  const share = r.hidden ? 0 : (traffic.get(r.id)?.observedShare ?? 0)
+  const observed = share > 0 && <small>a requirement would refuse {Math.ceil(100 * share)}%</small>
+  return [<State state={stateOf(r)} />, why && <small>{why}</small>, observed, featureList(r)]
 }
 
 function stateFilter(): Child {
@@ -81,7 +84,8 @@ const credentials = (r: Route): string[] => r.requires?.map((name) => credential
 
 function features(r: Route): string[] {
   const limits = r.policies?.map((name) => `limit ${name}`) ?? (r.limited ? ['limit'] : [])
-  return [...credentials(r), ...limits, ...(r.cache ? ['cache'] : [])]
+  const requirements = r.requirements?.map((id) => `requirement ${id}`) ?? []
+  return [...credentials(r), ...requirements, ...limits, ...(r.cache ? ['cache'] : [])]
 }
 
 /** The features have no column of their own, because the table is already as wide as a laptop's screen. */
@@ -103,12 +107,13 @@ function onStats({ routes }: Stats): void {
   rates.add(routes)
 }
 
-const loadRoutes = (signal: AbortSignal) => getLive<{ routes: Route[]; policies?: Policy[] }>(['routes'], signal)
+const loadRoutes = (signal: AbortSignal) => getLive<{ routes: Route[]; policies?: Policy[]; requirements?: Requirement[] }>(['routes'], signal)
 
 export function routesPage(): Page {
   let routes: Route[] | undefined
   const explain = explainView()
   const shared = new ListenersAndPolicies()
+  const requirements = new Requirements()
   traffic = new Map()
   return {
     title: 'Routes',
@@ -119,6 +124,7 @@ export function routesPage(): Page {
       const list = await loadRoutes(signal)
       routes = list.routes
       shared.set(routes, list.policies ?? [])
+      requirements.set(routes, list.requirements ?? [])
     },
     view: () => [
       <Heading title="Routes" detail={routes && `${count(routes.length, 'route')}, with the traffic of all nodes`}>
@@ -131,6 +137,7 @@ export function routesPage(): Page {
       <Card title="All routes" actions={[stateFilter(), table.pager.input('Filter routes')]}>
         {wantedState && routes && !routes.some(isWanted) ? <Empty>No route is {wantedState}.</Empty> : table.view(routes?.filter(isWanted))}
       </Card>,
+      requirements.view(),
       shared.view(),
     ],
   }

@@ -139,6 +139,8 @@ func CheckKey(kind rollout.Kind, key kv.Key) error {
 	switch {
 	case kind == rollout.Canary && !slices.ContainsFunc([]string{plan.RoutePrefix, plan.ClusterPrefix, plan.TenantPrefix}, under):
 		return spec.Fault{Key: string(key), Problem: "can't be in a canary, which is only for routes, clusters and tenants; write it separately"}
+	case under(plan.RequirementPrefix):
+		return spec.Fault{Key: string(key), Problem: "is never reverted automatically; write it without --confirm-within, and try it with mode=observe first"}
 	case under(block.Prefix):
 		return spec.Fault{Key: string(key), Problem: "is a block, which is never reverted automatically; end it with agent block remove first, or omit --confirm-within"}
 	case restore.KindOf(key) != "" || !restore.Restorable(key):

@@ -24,19 +24,20 @@ type Announcer struct {
 	searched time.Time
 }
 
-// Events returns new events, which the caller must record: no node returns them again.
-func (a *Announcer) Events(quotas *usage.Quotas) (list []events.Event) {
+// Events returns new events, which the caller must record: no node returns them again. hide replaces the values
+// of variables, which the source of a caller may contain.
+func (a *Announcer) Events(quotas *usage.Quotas, hide func(string) string) (list []events.Event) {
 	if len(quotas.Rules()) == 0 || time.Since(a.searched) < batchEvery {
 		return nil
 	}
 	a.searched = time.Now()
 	for _, b := range slices.Backward(quotas.Crossings()) { // the newest event comes first
-		list = append(list, eventOf(b, quotas.Now()))
+		list = append(list, eventOf(b, quotas.Now(), hide))
 	}
 	return list
 }
 
-func eventOf(b *usage.Batch, now time.Time) events.Event {
+func eventOf(b *usage.Batch, now time.Time, hide func(string) string) events.Event {
 	e := events.Event{ID: strings.ToLower(rand.Text()), Time: now, Kind: events.QuotaWarning, Subject: events.Subject{Policy: b.Policy}}
 	if b.Percent == 100 {
 		e.Kind = events.QuotaExhausted
@@ -46,7 +47,7 @@ func eventOf(b *usage.Batch, now time.Time) events.Event {
 		case c.Kind == usage.All:
 			e.Callers = append(e.Callers, "all callers")
 		case c.Realm != "":
-			e.Callers = append(e.Callers, c.Kind.String()+" "+name+" of "+escape.Line(c.Source()))
+			e.Callers = append(e.Callers, c.Kind.String()+" "+name+" of "+escape.Line(hide(c.Source())))
 		case c.Kind == usage.Consumer:
 			e.Callers = append(e.Callers, name)
 		default:

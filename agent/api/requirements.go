@@ -1,0 +1,63 @@
+package api
+
+import (
+	"bytes"
+	"slices"
+
+	"grapevine/agent/access"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/requirement"
+	"grapevine/internal/followers"
+	"grapevine/internal/operation"
+	"grapevine/kv"
+)
+
+// guardRequirements returns an error if a transaction changes a requirement without the role admin. It removes the
+// operations that repeat a stored one, so that they can't undo what an administrator writes at the same time.
+func (a *API) guardRequirements(c *operation.Call, t *kv.Txn) error {
+	writes := func(op kv.Op) bool { return kv.Under(plan.RequirementPrefix, op.Key) }
+	mayChange := func(op kv.Op) bool {
+		return writes(op) || (op.Kind == kv.OpDeleteRange && kv.Under("gateway", kv.Key(op.Prefix)))
+	}
+	ops := operation.Only(slices.Concat(t.Then, t.Else), mayChange)
+	if c.Role() == "" || c.Role() == access.RoleAdmin || len(ops) == 0 {
+		return nil
+	}
+	if err := a.within(c, a.Cluster.Read); err != nil {
+		return err
+	}
+	view := a.Store.View()
+	for _, op := range ops {
+		if key := changedRequirement(view, op); key != "" {
+			return operation.CodeDenied.Errorf("%s has the role %s, but changing %s needs the role admin", c.Author(), c.Role(), key).About(string(key))
+		}
+	}
+	t.Then = slices.DeleteFunc(slices.Clone(t.Then), writes)
+	t.Else = slices.DeleteFunc(slices.Clone(t.Else), writes)
+	return nil
+}
+
+func changedRequirement(view kv.View, op kv.Op) kv.Key {
+	if op.Kind != kv.OpDeleteRange {
+		if stored, _ := view.Get(op.Key); bytes.Equal(stored.Value, op.Value) {
+			return ""
+		}
+		return op.Key
+	}
+	for e := range view.Under(plan.RequirementPrefix) {
+		if kv.Under(op.Prefix, e.Key) {
+			return e.Key
+		}
+	}
+	return ""
+}
+
+// notEnforcing returns a notice if gateways that can't hold up a write are too old for a requirement.
+func (a *API) notEnforcing(key kv.Key) []spec.Fault {
+	names := followers.Below(requirement.Level, a.allFollowers())
+	if names == "" {
+		return nil
+	}
+	return []spec.Fault{{Key: string(key), Problem: "these gateways are below feature level 5, and don't enforce requirements: " + names + "; upgrade them"}}
+}

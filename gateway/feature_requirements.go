@@ -1,0 +1,205 @@
+package gateway
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/gateway/action"
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/gateway/internal/https"
+	"grapevine/gateway/internal/metric"
+	"grapevine/gateway/plan"
+	"grapevine/internal/feature/requirement"
+)
+
+func (g *Gateway) requirementsFeature() feature {
+	g.unmet = metric.Counter("grapevine_requirement_unmet_total",
+		"Requests and mirrored copies that have not met a requirement, by its id and its mode: enforce has rejected them, and observe would have.", "route", "requirement", "mode")
+	return feature{
+		begin: func(c *compiler) {
+			c.requirements = c.previous.requirements.Next(c.previous.plan, c.plan, https.IssuedBy)
+		},
+		routeMetrics: []*prometheus.CounterVec{g.unmet},
+	}
+}
+
+// stepsFor returns the steps for a request of a route. They only have the check of requirements if the table has any, and read
+// those from x.Table. So a route doesn't depend on them.
+func (t *Table) stepsFor(x *exchange.Exchange, r *route) exchange.Steps {
+	p := t.programOf(r)
+	if t.requirements == nil || r.planned.Blocked {
+		return p.steps
+	}
+	x.Table = t
+	if p.verified.Load() == nil {
+		v := &verifiedRoute{route: r, proves: requirement.NewRoute(t.plan.Settings, r.planned)}
+		v.steps = slices.Insert(slices.Clone(p.steps), p.verifyAt, exchange.Step{Name: "requirements", Request: v.check})
+		p.verified.Store(v)
+	}
+	return p.verified.Load().steps
+}
+
+// verifiedRoute is a route of a table with requirements.
+type verifiedRoute struct {
+	*route
+	proves *requirement.Route
+	steps  exchange.Steps
+}
+
+// requirementsFor returns those of the request's table, or nil.
+func requirementsFor(x *exchange.Exchange) *requirement.Set {
+	if t, ok := x.Table.(*Table); ok {
+		return t.requirements
+	}
+	return nil
+}
+
+// verified returns nil if the request's table has no requirements.
+func (r *route) verified(x *exchange.Exchange) *verifiedRoute {
+	if requirementsFor(x) == nil {
+		return nil
+	}
+	return r.program.Load().verified.Load()
+}
+
+func (v *verifiedRoute) check(x *exchange.Exchange) bool {
+	return admitUnless(x, v.failure(x, requirement.Delivery{Clusters: v.protectedAs(x), Target: x.Request.Target}))
+}
+
+func (v *verifiedRoute) failure(x *exchange.Exchange, d requirement.Delivery) *requirement.Failure {
+	t := x.Table.(*Table)
+	return t.requirements.Check(x, v.proves, d, func(r *requirement.Rule) {
+		t.gateway.metrics.of(v.route).count(t.gateway.unmet, r.ID, cmp.Or(r.Mode, "enforce"))
+	})
+}
+
+// protectedAs returns Delivery.Clusters for the cluster that a request has chosen, and for the one that it replaces for a
+// tenant. Before that choice, all clusters of the route count.
+func (r *route) protectedAs(x *exchange.Exchange) (ids []string) {
+	set := requirementsFor(x)
+	if set == nil {
+		return nil
+	}
+	if x.Cluster != "" && x.OwnCluster == nil {
+		return set.ProtectedAs(r.target(x).Planned)
+	}
+	for _, c := range r.planned.Forwards() {
+		own := x.Clusters[c.ID]
+		if x.Cluster == "" || x.Cluster == plan.IDOf(own) {
+			ids = slices.Concat(ids, set.ProtectedAs(c), set.ProtectedAs(x.Table.(*Table).plan.Verdicts.Get(own).GetCluster()))
+		}
+	}
+	return ids
+}
+
+// admitUnless rejects a request if f is not nil. A dry run continues, to show the later steps.
+func admitUnless(x *exchange.Exchange, f *requirement.Failure) bool {
+	switch {
+	case f == nil:
+		return true
+	case x.DryRun != nil:
+		x.DryRun.GovernedBy(f.Key)
+		errcode.RequirementUnmet.Predict(x, "The request does not meet "+f.Error()+".")
+		return true
+	}
+	x.Fail(errcode.RequirementUnmet.Problem("The request does not meet a requirement for this resource."))
+	x.Cause = f
+	return false
+}
+
+// firstFilesStep returns the step of staticFirst. Its files stand in for the backend, so they have the backend's requirements.
+func (r *route) firstFilesStep() exchange.Step {
+	if r.firstFiles == nil {
+		return exchange.Step{}
+	}
+	step, forwarded := r.firstFiles.FirstStep(), action.NewTarget(r.planned.Spec)
+	return exchange.Step{Name: step.Name, Request: func(x *exchange.Exchange) bool {
+		next := step.Request(x)
+		v := r.verified(x)
+		if next || v == nil {
+			return next
+		}
+		path, _, _ := strings.Cut(string(x.Request.Target), "?")
+		if target, err := forwarded.Apply([]byte(path), nil); err != nil {
+			action.Refuse(x, err)
+		} else {
+			admitUnless(x, v.failure(x, requirement.Delivery{Clusters: r.protectedAs(x), Target: target}))
+		}
+		return false
+	}}
+}
+
+// mayCopyTo reports whether the copy of a request meets the requirements of the clusters.
+func (r *route) mayCopyTo(x *exchange.Exchange, chosen *plan.Cluster) bool {
+	v := r.verified(x)
+	if v == nil {
+		return true
+	}
+	t := x.Table.(*Table)
+	named := t.plan.Verdicts.Get(plan.ClusterPrefix + string(r.planned.Spec.Mirror.Cluster)).GetCluster()
+	ids := slices.Concat(t.requirements.ProtectedAs(chosen), t.requirements.ProtectedAs(named))
+	return v.failure(x, requirement.Delivery{Clusters: ids, Target: x.Request.Target, Aside: true}) == nil
+}
+
+// confined wraps the step that asks the route's authentication service. If that is a protected backend, and the client
+// doesn't meet its requirements, nothing but the status of its response is used.
+func (r *route) confined(ask func(*exchange.Exchange) bool) func(*exchange.Exchange) bool {
+	return func(x *exchange.Exchange) bool {
+		v, set := r.verified(x), requirementsFor(x)
+		if v == nil || set.NamesServiceOf(v.proves) {
+			return ask(x)
+		}
+		d := requirement.Delivery{Clusters: set.ProtectedAs(r.auth.cluster.Planned), Target: v.proves.AuthTarget, Aside: true}
+		if !v.proves.NeedsOnlyStatus() {
+			return admitUnless(x, v.failure(x, d)) && ask(x)
+		}
+		f := set.Check(x, v.proves, d, func(*requirement.Rule) {})
+		accepted := ask(x)
+		switch {
+		case f == nil:
+		case x.Reason != errcode.ForwardAuthRefused.Name:
+			x.Granted = nil
+		case x.Response.Status < 400: // a redirect is useless without its headers
+			admitUnless(x, f)
+		default:
+			x.Fail(exchange.Problem{Status: x.Response.Status, Code: x.Reason, Detail: "The service that checks requests has rejected this one."})
+			x.Cause = f
+		}
+		return accepted
+	}
+}
+
+// mayMove implements upstream.Options.MayMove. A waiting request was only checked for the addresses that it had chosen.
+func (g *Gateway) mayMove(from, to *plan.Cluster) bool {
+	set := g.Table().requirements
+	return !slices.ContainsFunc(set.ProtectedAs(to), func(id string) bool { return !slices.Contains(set.ProtectedAs(from), id) })
+}
+
+// protectsDocument reports whether a requirement selects a service's OpenAPI document. The merged one is the same for all clients.
+func (t *Table) protectsDocument(c *plan.Cluster, host []byte, path string) (protects bool) {
+	d := requirement.Delivery{Clusters: t.requirements.ProtectedAs(c), Target: []byte(path), Aside: true}
+	t.requirements.Select(&exchange.Exchange{AskedHost: host}, d, func(r *requirement.Rule) { protects = protects || r.Enforced() })
+	return protects
+}
+
+// RequirementStatus describes a requirement.
+type RequirementStatus struct {
+	ID   string `json:"id" doc:"its id; a file and the store can each have one with the same id"`
+	Mode string `json:"mode" doc:"enforce, observe or invalid"`
+}
+
+// Requirements lists the requirements of keys and files by id.
+func (t *Table) Requirements() (all []RequirementStatus) {
+	for _, r := range t.plan.Requirements() {
+		row := RequirementStatus{plan.IDOf(r.Key), cmp.Or(r.Mode, "enforce")}
+		if r.Invalid {
+			row.Mode = stateInvalid
+		}
+		all = append(all, row)
+	}
+	return all
+}
