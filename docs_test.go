@@ -12,12 +12,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/goccy/go-yaml"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"grapevine/gateway"
 	"grapevine/gateway/certs/certstest"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
+	"grapevine/kv"
 )
 
 // yamlBlock matches a YAML block in Markdown. The configuration of other products is in text blocks, which yamlBlock
@@ -56,9 +62,9 @@ func TestYAMLInDocs(t *testing.T) {
 // validYAML returns nil if the text is valid in one of the forms that the examples use. Otherwise, it returns the error
 // from parsing the text as a complete configuration file.
 func validYAML(text []byte, editor func(text []byte, path ...string) error) error {
-	_, whole := spec.ParseFiles(spec.Input{Name: "example.yaml", Data: text})
+	file, whole := spec.ParseFiles(spec.Input{Name: "example.yaml", Data: text})
 	if whole == nil {
-		return editor(text)
+		return errors.Join(editor(text), warningsOf(file))
 	}
 	if strings.Contains(whole.Error(), ": this is Traefik's") { // the page about Traefik also shows Traefik's own configuration
 		return nil
@@ -187,5 +193,37 @@ func TestExamplesAreTried(t *testing.T) {
 		if text, err := os.ReadFile(source); err != nil || !strings.Contains(string(text), "func "+name+"(") {
 			t.Errorf("%s: there is no test %s in %s (%v)", entry, name, source, err)
 		}
+	}
+}
+
+// warningsOf returns a file's findings about access, limits and loops. The others depend on keys that an excerpt leaves out.
+func warningsOf(file *spec.File) (err error) {
+	empty := plan.New(nil, new(spec.File), kv.View{}, plan.Environment{})
+	loaded, trie := plan.New(empty, file, kv.View{}, plan.Environment{}), new(routing.Trie).Edit()
+	for _, v := range loaded.Verdicts.Under(plan.RoutePrefix) {
+		if v.Route != nil {
+			for _, rule := range v.Route.Rules(v.Route) {
+				trie.Insert(rule)
+			}
+		}
+	}
+	change := effects.Change{Before: empty, After: loaded, TrieBefore: new(routing.Trie), TrieAfter: trie.Done(), Now: time.Now()}
+	for _, f := range effects.Review(change, effects.RestrictionBypassed, "tenant_chosen", "limit_miscounts", "redirect_loop") {
+		err = errors.Join(err, f.Notice)
+	}
+	return err
+}
+
+func TestExampleFileHasNoFindings(t *testing.T) {
+	text, err := os.ReadFile("examples/laptop/gateway.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := spec.ParseFiles(spec.Input{Name: "gateway.yaml", Data: text})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if found := gateway.LintFile(file); len(found) > 0 {
+		t.Error(found)
 	}
 }

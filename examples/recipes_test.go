@@ -17,6 +17,8 @@ import (
 
 const recipes = guides + "recipes.md"
 
+var configWrite = regexp.MustCompile(`(?m)^\$ agent config set .*`)
+
 // The commands of each recipe print what the page shows. Each has its own laptop, because a reader tries only one.
 func TestRecipes(t *testing.T) {
 	for _, recipe := range strings.Split(read(t, recipes), "\n## ")[1:] {
@@ -35,6 +37,9 @@ func TestRecipes(t *testing.T) {
 			}
 			// A reader waits a moment for the node, whose API may open later than its proxy.
 			recipe = strings.ReplaceAll(recipe, ":9500 &\n", ":9500 &\n$ agent routes list --addr 127.0.0.1:9500\n")
+			// Neither its file nor its writes have a finding.
+			recipe = strings.ReplaceAll(recipe, "$ agent routes list --addr 127.0.0.1:9500\n", "$ agent routes list --addr 127.0.0.1:9500\n$ agent routes lint --addr 127.0.0.1:9500 >findings && cat findings && ! grep -q gateway/ findings\n")
+			recipe = configWrite.ReplaceAllString(recipe, "$0 2>notices && cat notices && ! grep -qE '^(notice|warning)' notices")
 			recipe = l.ports.taken(recipe)
 			for _, file := range yamlFile.FindAllString(recipe, -1) {
 				if strings.Contains(file, "acme:") {

@@ -14,7 +14,6 @@ import (
 // certificate. It checks every route, so call it only on request.
 func (t *Table) Lint() []spec.Fault {
 	found := append(spec.Faults{}, effects.Lint(t.ChangeSince(t)).Faults()...)
-	found = append(found, t.lintBypasses(nil)...)
 	return t.located(append(found, slices.Concat(t.lintCertificates(), t.lintCovered())...))
 }
 

@@ -10,6 +10,11 @@ import (
 // LintWrite is like Lint, but only for what the keys of a write cause. pending are the operations of the write if the table
 // doesn't have them yet.
 func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) []spec.Fault {
+	return effects.LintChange(t.changeOfKeys(keys, pending)).Faults()
+}
+
+// changeOfKeys returns the change from a store without the keys.
+func (t *Table) changeOfKeys(keys []kv.Key, pending []kv.Op) effects.Change {
 	var deletes, puts []kv.Op
 	for _, key := range keys {
 		if entry, there := t.plan.View.Get(key); there {
@@ -18,7 +23,7 @@ func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) []spec.Fault {
 		}
 	}
 	without := t.with(deletes)
-	return effects.LintChange(without.with(append(puts, pending...)).ChangeSince(without)).Faults()
+	return without.with(append(puts, pending...)).ChangeSince(without)
 }
 
 // NewlyClosed returns a notice for each route that a change closes by taking a host or a name from a tenant. t is nil on
@@ -36,21 +41,11 @@ func (t *Table) Bypasses(keys []kv.Key, pending []kv.Op) []spec.Fault {
 	if t == nil {
 		return nil
 	}
-	after := t.with(pending)
-	return after.lintBypasses(after.routesOf(keys))
-}
-
-// routesOf returns the routes that have one of the keys, or use it as a cluster.
-func (t *Table) routesOf(keys []kv.Key) map[*route]bool {
-	routes := map[*route]bool{}
-	for _, key := range keys {
-		routes[t.routes.Get(string(key))] = true
-		for user := range t.plan.RoutesUsing(string(key)) {
-			routes[t.routes.Get(user)] = true
-		}
+	found := effects.Review(t.changeOfKeys(keys, pending), effects.RestrictionBypassed).Faults()
+	for i, f := range found {
+		found[i] = spec.Fault{Key: f.Key, Problem: f.Problem}
 	}
-	delete(routes, nil)
-	return routes
+	return found
 }
 
 // with returns a table that has the plan and the rules after ops, but can't serve requests. It returns t if ops change

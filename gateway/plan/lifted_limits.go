@@ -13,10 +13,13 @@ import (
 // routesLimitingCallers returns the routes with a policy that a plan would replace.
 func (q *quotaChange) routesLimitingCallers() []*Route {
 	if q.limited == nil {
-		q.limited = []*Route{}
+		q.limited, q.users = []*Route{}, map[spec.Name]int{}
 		for r := range q.after.routes {
 			if slices.ContainsFunc(policiesOf(r), q.after.isReplaceable) {
 				q.limited = append(q.limited, r)
+				for _, name := range policiesOf(r) {
+					q.users[name]++
+				}
 			}
 		}
 	}
@@ -77,14 +80,20 @@ func (q *quotaChange) checkLifted(key string, h planHolder, routes []*Route, isN
 	for _, r := range routes {
 		for _, own := range policiesOf(r) {
 			i := slices.IndexFunc(h.plans, func(plan spec.Name) bool { return isNew(plan, own) && q.after.lifts(plan, own) })
-			if i >= 0 && !slices.Contains(named, own) && h.uses(r) {
+			if i >= 0 && !slices.Contains(named, own) && h.uses(r) && !q.isUpgrade(h.plans[i], own) {
 				named = append(named, own)
-				q.add(key, "", "the plan %s replaces the stricter policy %s on route %s; if that must hold for every plan, set keepWithPlan in %s%[2]s",
-					h.plans[i], own, r.ID, PolicyPrefix)
+				q.add(key, "", "the plan %s replaces the stricter policy %s on route %s; if a limit must hold for every plan, give that route a policy of its own with keepWithPlan",
+					h.plans[i], own, r.ID)
 			}
 		}
 	}
 	return named != nil
+}
+
+// isUpgrade reports whether a plan with a quota replaces the default plan: a quota of all routes that limit callers.
+func (q *quotaChange) isUpgrade(plan, own spec.Name) bool {
+	routes := q.routesLimitingCallers()
+	return q.after.hasQuota(plan) && q.after.hasQuota(own) && q.users[own] == len(routes)
 }
 
 // lifts reports whether a plan replaces a route's policy, and admits more.

@@ -78,6 +78,7 @@ type counts struct {
 	Scheduled                      int // routes with activeFrom or activeUntil
 	// WithListeners counts the routes that name listeners.
 	WithListeners int
+	Refusing      int // routes that respond with 404, 403 or another error
 	Discovering   int // clusters that discover their destinations
 	// Generated counts the routes with managedBy. Guarding counts the other configured routes that may reject a caller.
 	Generated, Guarding int
@@ -111,6 +112,9 @@ func (c *counts) add(v *Verdict, n int) {
 		c.Generated += n
 	} else if r != nil && r.Layer != LayerAnnounced && (r.Restricted || r.Tokens != nil) {
 		c.Guarding += n
+	}
+	if v.Route != nil && v.Route.Spec.Respond != nil && v.Route.Spec.Respond.Status > 400 {
+		c.Refusing += n
 	}
 	if v.Route != nil && v.Route.Spec.IsScheduled() {
 		c.Scheduled += n

@@ -73,7 +73,8 @@ func policyOfTenant(v *Verdict) []spec.Name {
 type quotaChange struct {
 	before, after *Plan
 	notices       spec.Faults
-	limited       []*Route // see routesLimitingCallers
+	limited       []*Route          // see routesLimitingCallers
+	users         map[spec.Name]int // how many of these have a policy
 }
 
 func (q *quotaChange) add(key, field, format string, args ...any) {
@@ -205,7 +206,7 @@ func (q *quotaChange) checkHolders(key string) {
 		}
 		if had {
 			q.checkQuotas(key, h.field, old.plans, h.plans)
-		} else if q.before.Verdicts.Get(key) != nil {
+		} else if q.before.Verdicts.Get(key) != nil && !slices.ContainsFunc(h.plans, q.after.hasQuota) {
 			q.checkQuotas(key, h.field, q.quotasWithoutPlan(h), h.plans)
 		}
 		q.notices = append(q.notices, q.after.unusedPlan(h)...)

@@ -19,6 +19,34 @@ func (t *Trie) ShadowedBy(rules []*Rule, limit int) []*Rule {
 	return v.found
 }
 
+// Near returns the rules that may share a host and a path with r, which need not be in t. It may return further rules, and
+// one rule several times.
+func (t *Trie) Near(r *Rule) (near []*Rule) {
+	v := &victims{limit: 1, wide: true, wider: true, fold: r.Fold || r.Regex != nil}
+	v.covers = func(d *candidate) bool {
+		near = append(near, d.rule)
+		return false
+	}
+	segments := r.Outline().Segments
+	search := func(g *group) {
+		if g != nil {
+			v.node(g.exact, segments, false)
+			v.node(g.folded, segments, true)
+			v.list(g.expressions)
+		}
+	}
+	for _, c := range candidates(r) {
+		if c.host.kind() != exactHost {
+			t.eachGroup(search)
+			break
+		}
+		for _, g := range t.covering(c.host) {
+			search(g)
+		}
+	}
+	return near
+}
+
 // maxVisits is the number of steps after which one pass over all rules replaces the searches for single rules, which
 // could take quadratic time together. It is a variable for tests.
 var maxVisits = 500_000
@@ -30,6 +58,7 @@ type victims struct {
 	covers func(*candidate) bool
 	// wide includes the candidates that are more specific than the template. Only a lower order shadows them.
 	wide    bool
+	wider   bool // also those that are less specific
 	fold    bool // the template ignores case
 	found   []*Rule
 	seen    map[*Rule]bool
@@ -90,6 +119,12 @@ func (t *Trie) eachGroup(visit func(*group)) {
 
 // node searches the templates whose paths the segments may match. folded is true in the tree for paths in lower case.
 func (v *victims) node(n *node, segments []spec.Segment, folded bool) {
+	if v.wider && n != nil {
+		v.list(n.catchAlls)
+		if len(segments) > 0 && segments[0].Kind == spec.Literal {
+			v.node(n.param, segments[1:], folded)
+		}
+	}
 	switch v.visited++; {
 	case n == nil || len(v.found) == v.limit:
 	case n.isLeaf():

@@ -3,7 +3,6 @@ package effects
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -39,59 +38,16 @@ func (s *linter) closedWhileInactive(r *plan.Route) trap {
 
 // withholds reports whether another route would receive a typical request of an inactive route, if it weren't more open.
 func (s *linter) withholds(r *plan.Route, at time.Time) bool {
-	q := typicalRequest(r)
-	q.At = at
-	taken := s.TrieAfter.Match(q).Rule
-	next := routeOf(taken)
-	isOwn := func(rule *routing.Rule) bool { return routeOf(rule) == r }
-	return next != nil && s.plan.MoreOpen(next, r) && s.TrieAfter.Inactive(q, taken, new(routing.Trie), isOwn) != nil
-}
-
-// typicalRequest returns a request that meets a route's conditions, except maybe for regular expressions.
-func typicalRequest(r *plan.Route) *routing.Request {
-	s := r.Spec
-	q := &routing.Request{Method: "GET", Listener: s.ServedOn()[0]}
-	if len(s.Hosts) > 0 {
-		q.Host = []byte(strings.Replace(string(s.Hosts[0]), "*", unnamed, 1))
-	}
-	q.Path = []byte(cmp.Or(typicalPath(r), "/"))
-	if len(s.Methods) > 0 {
-		q.Method = string(s.Methods[0])
-	}
-	if len(s.Clients) > 0 {
-		q.Client = s.Clients[0].Prefix().Addr()
-	}
-	for _, header := range s.Headers {
-		if header.Present == nil || *header.Present {
-			q.Announced = append(q.Announced, header.Name+","...)
+	own := ruleOf(r)
+	for q := range newSampler(s.Change).requests(r, r, samplePaths(own, own)...) {
+		q.At = at
+		taken := s.TrieAfter.Match(q).Rule
+		isOwn := func(rule *routing.Rule) bool { return routeOf(rule) == r }
+		if taken != nil && s.plan.MoreOpen(routeOf(taken), r) && s.TrieAfter.Inactive(q, taken, nil, isOwn) != nil {
+			return true
 		}
 	}
-	query := url.Values{}
-	for _, parameter := range s.Query {
-		if len(parameter.Values) > 0 {
-			query.Set(parameter.Name, parameter.Values[0])
-		} else if parameter.Present == nil || *parameter.Present {
-			query.Set(parameter.Name, parameter.Value)
-		}
-	}
-	if len(query) > 0 {
-		q.Query = []byte("?" + query.Encode())
-	}
-	return q
-}
-
-// unnamed stands for the value of a parameter. No route is expected to name it.
-const unnamed = "~any~"
-
-// typicalPath returns a path that matches a route, without a slash at its end.
-func typicalPath(r *plan.Route) (path string) {
-	for _, s := range routing.NewRule(r.ID, r.Spec, nil).Outline().Segments {
-		if s.Kind != spec.Literal {
-			s.Text = unnamed
-		}
-		path += "/" + s.Text
-	}
-	return path
+	return false
 }
 
 // covering returns a host and the wildcards that include it, the most specific first.

@@ -3,7 +3,10 @@ package effects
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
+	"strconv"
+	"strings"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -100,6 +103,9 @@ func (r Report) Notices() (notices spec.Faults) {
 	equal := map[string]spec.Faults{}
 	for _, f := range slices.Concat(r.split()) {
 		text := f.Notice.Field + f.Notice.Problem
+		if len(f.Keys) > 1 { // one route may do the same to forty others
+			text = strings.Replace(text, strconv.Quote(path.Base(f.Keys[1])), "", 1)
+		}
 		if equal[text] == nil {
 			texts = append(texts, text)
 		}

@@ -53,8 +53,13 @@ func ofPlans(compare func(before, after *plan.Plan) spec.Faults) func(*Change) [
 
 var rules = []rule{
 	// Access
+	{code: RestrictionBypassed, severity: finding.Warning, find: bypasses, state: true, remedy: "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous"},
+	{code: "requests_opened", severity: finding.Warning, find: openedRequests, remedy: "unless that is intended, give this route the earlier restrictions"},
+	{code: "tenant_chosen", severity: finding.Warning, find: chosenTenants, state: true, remedy: "set override: allowlist, which refuses such tokens, or remove claim from resolvers if all users may use all tenants"},
 
 	// Quotas and limits
+	{code: "quota_left", severity: finding.Warning, find: leftQuotas, remedy: "give this route the earlier limits and authentication"},
+	eachTrap("limit_miscounts", (*linter).uncountedHeader, afterKeys(plan.TenancyKey)).warning(),
 	{code: "quota_changed", severity: finding.Warning, find: ofPlans(plan.QuotaNotices)},
 
 	// Certificates and credentials
@@ -65,6 +70,7 @@ var rules = []rule{
 	{code: "manager_changed", severity: finding.Warning, find: takenKeys, remedy: "remove it from the files of one of them"},
 
 	// Routing and settings
+	{code: "redirect_loop", severity: finding.Warning, find: redirectLoops, state: true, remedy: "change the target, or narrow the route: with exactPath if it adds a slash, or listeners if it changes the scheme"},
 
 	// Keys, files and nodes
 	{code: RestrictionEnded, severity: finding.Warning, find: eachEdit((*Change).Unenforced)},

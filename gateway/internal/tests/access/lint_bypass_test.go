@@ -30,15 +30,15 @@ func TestLintOfBypasses(t *testing.T) {
 		"named cluster":           {api + key + `"cluster":"c"`, site + to, true},
 		"only HTTPS":              {api + key + to, site + `"httpsOnly":true,` + to, true},
 		"catch-all behind":        {api + key + to, `"path":"/{**r}",` + to, false},
-		"public part":             {`"path":"/{**r}",` + key + to, `"path":"/public/{**r}",` + to, false},
-		"public reads":            {api + key + to, api + `"methods":["GET"],` + to, false},
-		"other backend":           {api + key + to, site + `"backends":["http://10.0.0.2:80"]`, false},
-		"other part of a backend": {api + key + to, site + `"pathPrefix":"/static",` + to, false},
+		"public part":             {`"path":"/{**r}",` + key + to, `"path":"/public/{**r}","allowAnonymous":true,` + to, false},
+		"public reads":            {api + key + to, api + `"methods":["GET"],"allowAnonymous":true,` + to, false},
+		"other backend":           {`"hosts":["api.test"],` + api + key + to, site + `"backends":["http://10.0.0.2:80"]`, false},
+		"other part of a backend": {`"hosts":["api.test"],` + api + key + to, site + `"pathPrefix":"/static",` + to, false},
 		"other restriction":       {api + key + to, site + `"listeners":["internal"],` + to, false},
 		"same deny list":          {api + `"ipDenyList":["10.0.0.0/8"],` + to, site + `"ipDenyList":["10.0.0.0/8"],` + to, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := gatewaytest.Start(t, `clusters: {c: {destinations: {a: "http://10.0.0.1:80"}}}`)
+			f, _ := gatewaytest.StartIssuer(t, `clusters: {c: {destinations: {a: "http://10.0.0.1:80"}}}`)
 			f.Put("gateway/config/auth", gatewaytest.Provider(""))
 			reports := func(found []spec.Fault) bool {
 				return slices.ContainsFunc(found, func(f spec.Fault) bool {

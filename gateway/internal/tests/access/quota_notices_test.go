@@ -28,15 +28,15 @@ func TestNoticesAboutQuotas(t *testing.T) {
 		{"policies/free", `{"by":"caller","limit":1}`, "quota: is gone"},
 		{"policies/free", `{"by":"caller","quota":{"limit":1,"period":"day"}}`, "its counts begin at zero"},
 		{"policies/pro", "", "was a plan in providers.main.plans"},
-		{"consumers/ann", consumer(`,"limits":{"rate":"paid"}`), "the plan paid replaces the stricter policy free on route r"},
+		{"consumers/ann", consumer(`,"limits":{"rate":"paid"}`), ""},
 		{"consumers/ann", consumer(`,"limits":{"rate":"free"}`), ""},
 		{"consumers/ann", consumer(`,"routes":["other"],"limits":{"rate":"paid"}`), "the plan counts nobody"},
-		{"consumers/ann", consumer(`,"limits":{"rate":"paid"}`), "what was used of free doesn't count there"},
+		{"consumers/ann", consumer(`,"limits":{"rate":"endless"}`), "the plan endless replaces the stricter policy free on route r"},
 		{"consumers/bob", `{"keys":["` + gatewaytest.KeyHash("bob") + `"]}`, ""},
 		{"routes/r", "", "even if another route takes them"},
 		{"routes/r", fmt.Sprintf(keyed, limited+`,"unlimitedClients":["10.0.0.0/8"]`), "doesn't count the requests of these clients"},
 		{"routes/r", fmt.Sprintf(keyed, `,"limits":{"rate":"free","secondRate":"shared"}`), "there are no tenants"},
-		{"policies/same", `{"by":"caller","quota":{"limit":2}}`, "the plan same replaces the stricter policy free"},
+		{"policies/same", `{"by":"caller","limit":2}`, "the plan same replaces the stricter policy free"},
 		{"config/auth", gatewaytest.Provider(`,"plans":{"claim":"level","policies":{"pro":"pro"}}`), "lack the new claim"},
 		{"config/edge", `{"rate":"everyone","enabled":false}`, "the quota of policy everyone no longer"},
 		{"listeners/inner", `{"edge":{"permitLimit":9}}`, "edge.rate: the quota of policy everyone no longer"},
@@ -45,9 +45,10 @@ func TestNoticesAboutQuotas(t *testing.T) {
 		{"tenants/acme", `{}`, "the quota of policy shared no longer"},
 		{"config/auth", gatewaytest.Provider(""), "the quota of policy pro no longer"},
 	} {
-		f := gatewaytest.Start(t, "")
+		f, _ := gatewaytest.StartIssuer(t, "")
 		f.Put("gateway/policies/free", `{"by":"caller","quota":{"limit":1}}`)
 		f.Put("gateway/policies/paid", `{"by":"caller","quota":{"limit":9}}`)
+		f.Put("gateway/policies/endless", `{"by":"caller","limit":9}`)
 		f.Put("gateway/policies/pro", `{"by":"caller","quota":{"limit":9}}`)
 		f.Put("gateway/policies/shared", `{"by":"tenant","quota":{"limit":9}}`)
 		f.Put("gateway/config/auth", gatewaytest.Provider(`,"plans":{"claim":"tier","policies":{"pro":"pro"}}`))

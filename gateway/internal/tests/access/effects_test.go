@@ -1,0 +1,107 @@
+package access_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"grapevine/gateway/internal/gatewaytest"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
+	"grapevine/kv"
+)
+
+// writesOf reads lines of a key and the fields of its value in YAML. A key without a slash is the id of a route.
+func writesOf(t *testing.T, lines string) (ops []kv.Op) {
+	short := strings.NewReplacer("ALL", `path: "/{**r}"`, "ADMIN", `path: "/admin/{**r}"`, "KEY", "credentials: {apiKey: {}}", "TO", `backends: ["http://127.0.0.1:1"]`)
+	for line := range strings.Lines(short.Replace(lines)) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if !strings.Contains(key, "/") {
+			key = "routes/" + key
+		}
+		if value != "" {
+			decoded, err := spec.Decode("gateway/"+key, []byte("{"+value+"}"), spec.FormYAML)
+			gatewaytest.MustSucceed(t, err)
+			value = string(spec.Encode(decoded.Value))
+		}
+		ops = append(ops, putOrDelete(key, value))
+	}
+	return ops
+}
+
+func TestFindingsOfChanges(t *testing.T) {
+	const (
+		host     = "staff hosts: [a.test], ALL, KEY, TO\n"
+		part     = "staff hosts: [a.test], ADMIN, caseInsensitive: true, KEY, TO\n"
+		site     = "new hosts: [a.test], ALL, TO\n"
+		closed   = "closed ADMIN, caseInsensitive: true, respond: {status: 404}\n"
+		provider = `{authority: "https://issuer.test", audience: a}`
+		auth     = "config/auth providers: {staff: " + provider + "}\n"
+		metered  = "policies/p by: caller, quota: {limit: 2}\napi ALL, KEY, TO, limits: {rate: p}\n"
+		asking   = `new ALL, TO, limits: {rate: p}, forwardAuth: {url: "http://127.0.0.1:2", responseHeaders: [X-Org]}`
+		bypass   = "restriction_bypassed:new"
+	)
+	for name, c := range map[string]struct{ before, write, want string }{
+		"second name":          {part + site, "new hosts: [a.test, b.test], ALL, TO", bypass},
+		"header":               {host, "new hosts: [a.test], ALL, TO, headers: [{name: X-Beta, regex: '[a-c]{3}'}]", bypass},
+		"longer timeout":       {host, "new hosts: [a.test], path: /export, TO", bypass},
+		"public part":          {host, "new hosts: [a.test], path: /export, TO, allowAnonymous: true", ""},
+		"known bypass":         {host + "new path: /x, TO", "new path: /x, TO, timeout: 1s", ""},
+		"later guard":          {"new hosts: [a.test], path: /x, respond: {}", host, bypass},
+		"expression":           {part, `new hosts: [a.test], pathRegex: '.*\.(js|css)', order: -1, TO`, bypass},
+		"other expression":     {part, `new hosts: [a.test], pathRegex: '/[a-z]+\.js', order: -1, TO`, ""},
+		"rewrite":              {part, `new path: "/v2/{**r}", rewrite: {regex: "^/v2/(.*)", to: "/$1"}, TO`, bypass},
+		"added prefix":         {part, "new hosts: [b.test], ALL, pathPrefix: /admin/users, TO", bypass},
+		"other method":         {"staff ADMIN, methods: [POST], KEY, TO", "new ALL, TO", bypass},
+		"reads and writes":     {"staff ALL, methods: [POST], KEY, TO", "new ALL, methods: [GET], TO", ""},
+		"capitals":             {site, "staff hosts: [a.test], ADMIN, KEY, TO", "restriction_bypassed:staff"},
+		"any case":             {site, part, ""},
+		"closed path":          {"new ALL, TO", closed, ""},
+		"closed in one case":   {"new ALL, TO", "closed ADMIN, respond: {status: 403}", "restriction_bypassed:closed"},
+		"closed on one host":   {site + "closed hosts: [a.test], ADMIN, respond: {status: 403}", "new hosts: [a.test, b.test], ALL, TO", bypass},
+		"deleted 404":          {closed + "new ALL, TO", "closed", "requests_opened:new"},
+		"without the claim":    {auth + "staff hosts: [a.test], ALL, TO, auth: {claims: [{type: role, value: x}]}", "new ALL, TO, requireAuth: true", bypass},
+		"other spelling":       {auth + "staff ALL, TO, requireAuth: true", "new ADMIN, TO, auth: {provider: staff}, upgrades: [tcp]", ""},
+		"other kind of check":  {auth + host, "new hosts: [b.test], ALL, TO, requireAuth: true", ""},
+		"default provider":     {auth + "new ALL, TO, requireAuth: true", "config/auth providers: {staff: " + provider + ", main: " + provider + "}", "requests_opened:new"},
+		"token without tenant": {auth, "config/tenancy domain: a.test", "tenant_chosen:tenancy"},
+		"allowlist of tenants": {auth, "config/tenancy domain: a.test, override: allowlist", ""},
+		"out of a quota":       {metered, "new path: /export, KEY, TO", "quota_left:new"},
+		"within a quota":       {metered, "new path: /export, KEY, TO, limits: {rate: p}", ""},
+		"header of a service":  {"policies/p by: 'header:x-org', limit: 2", asking, "limit_miscounts:new"},
+		"later policy":         {"policies/p limit: 2\n" + asking, "policies/p by: 'header:X-Org', limit: 2", "limit_miscounts:new"},
+		"slash":                {host, "new path: /app, redirect: {to: /app/}", "redirect_loop:new"},
+		"exact slash":          {host, "new path: /app, exactPath: true, redirect: {to: /app/}", ""},
+		"two redirects":        {"a path: /a, redirect: {to: /b}", "new path: /b, redirect: {to: /a}", "redirect_loop:new"},
+		"redirect rule":        {host, "new path: '/x/{**r}', redirects: [{pathRegex: '/x/old(.*)', to: '/x/old/$1'}]", "redirect_loop:new"},
+		"deleted target":       {"app path: /app, TO\nnew ALL, redirect: {to: /app}", "app", "redirect_loop:new"},
+		"foreign host":         {host, "new ALL, redirect: {to: 'https://b.test/'}", ""},
+		"to https":             {host, "new ALL, listeners: [http], redirect: {to: 'https://{host}/{r}'}", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, _ := gatewaytest.StartIssuer(t, "")
+			f.Txn(writesOf(t, c.before)...)
+			found := reviewedWrite(f, writesOf(t, c.write)...)
+			var got []string
+			for _, each := range found {
+				got = append(got, each.Code+":"+plan.IDOf(each.Keys[0]))
+			}
+			if faults := f.Gateway.Table().Faults(); strings.Join(got, " ") != c.want || len(faults) > 0 {
+				t.Errorf("got %+v and the faults %v, want %q", found, faults, c.want)
+			}
+		})
+	}
+}
+
+func TestFortyBypassesAreOneLine(t *testing.T) {
+	f, _ := gatewaytest.StartIssuer(t, "")
+	for i := range 40 {
+		f.Txn(writesOf(t, fmt.Sprintf("r%d hosts: [a.test], path: /%[1]d, KEY, TO", i))...)
+	}
+	earlier := f.Gateway.Table()
+	f.Txn(writesOf(t, "new hosts: [b.test], ALL, TO")...)
+	if report := effects.Review(f.Gateway.Table().ChangeSince(earlier)); len(report) != 40 || len(report.Notices()) != 1 {
+		t.Errorf("got %d findings in the lines %v", len(report), report.Notices())
+	}
+}

@@ -1,0 +1,75 @@
+package effects
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+// leftQuotas finds the routes that serve requests without the quota that counted them before.
+func leftQuotas(c *Change) []effect {
+	if !c.Before.HasPolicies() {
+		return nil
+	}
+	loss := func(from, to *plan.Route) string {
+		was, is := from.Spec, to.Spec
+		exemptsMore := is.UnlimitedClients != nil && !slices.Equal(is.UnlimitedClients, was.UnlimitedClients)
+		forgetsCallers := (was.Credentials != nil && is.Credentials == nil) || (from.Tokens != nil && to.Tokens == nil) || (was.ForwardAuth != nil && is.ForwardAuth == nil)
+		for _, name := range c.Before.QuotasOf(from) {
+			ends := !sameKey(from, to) && (exemptsMore || !slices.Contains(c.After.QuotasOf(to), name)) // plan.QuotaNotices has the edits
+			if hasContent(to) && (ends || (forgetsCallers && c.Before.Policy(name).By == "caller")) {
+				return fmt.Sprintf("the quota of policy %s no longer limits or counts all these requests", name)
+			}
+		}
+		return ""
+	}
+	return moveSearch{sampler: newSampler(c), matters: c.Before.HasQuota, loss: loss, selected: countedBy}.run()
+}
+
+// countedBy is like checkedBy for quotas, which an announced route also inherits from an open route.
+func countedBy(p *plan.Plan, trie *routing.Trie, q *routing.Request) *plan.Route {
+	r := checkedBy(p, trie, q)
+	if rule := trie.Match(q).Rule; r != nil && rule.Announced && !p.HasQuota(r) {
+		if hidden := routeOf(trie.Hidden(q, rule, nil)); hidden != nil && p.HasQuota(hidden) {
+			return hidden
+		}
+	}
+	return r
+}
+
+// uncountedHeader finds a rate limit by a header that the gateway sets only after it has counted the request.
+func (s *linter) uncountedHeader(r *plan.Route) trap {
+	if r.Spec.Limits == nil {
+		return trap{}
+	}
+	for _, name := range []spec.Name{r.Spec.Limits.Rate, r.Spec.Limits.SecondRate} {
+		for _, header := range headersSetBy(s.plan, r) {
+			if policy := s.plan.Policy(name); policy != nil && strings.EqualFold("header:"+string(header), string(policy.By)) {
+				return trap{field: "limits", value: string(name), problem: "counts by " + string(header) + " before the gateway sets that header: " +
+					"use by=caller or by=tenant; forwardAuth.principalHeader names the caller"}
+			}
+		}
+	}
+	return trap{}
+}
+
+func headersSetBy(p *plan.Plan, r *plan.Route) (names []spec.HeaderName) {
+	if auth := r.Spec.ForwardAuth; auth != nil {
+		names = append(slices.Clone(auth.ResponseHeaders), auth.PrincipalHeader)
+	}
+	if changes := r.Spec.Changes; changes != nil && changes.Request != nil {
+		names = slices.AppendSeq(names, maps.Keys(changes.Request.FromRequest))
+	}
+	if r.Tokens != nil || r.Spec.Credentials != nil {
+		names = append(names, "X-User-Id")
+	}
+	if tenancy := p.Settings.Tenancy; tenancy != nil {
+		names = append(names, spec.HeaderName(tenancy.HeaderName()))
+	}
+	return names
+}

@@ -1,0 +1,105 @@
+package effects
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+// near returns the routes of a trie that may share requests with a rule, and that count, in the order of their keys. rule
+// may be nil.
+func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*routing.Rule) bool) (routes []*plan.Route) {
+	if rule == nil || !s.spend(routeOf(rule)) {
+		return nil
+	}
+	all := trie.Near(rule)
+	s.work = max(s.work-len(all)/rulesPerSample, 1)
+	for _, other := range all {
+		if other.ID != rule.ID && counts(other) && selects(routeOf(other)) {
+			routes = append(routes, routeOf(other))
+		}
+	}
+	slices.SortFunc(routes, func(a, b *plan.Route) int { return strings.Compare(a.Key, b.Key) })
+	return slices.Compact(routes)
+}
+
+// moveSearch finds the requests that lose something when they pass to another route, or to another version of theirs.
+type moveSearch struct {
+	*sampler
+	matters  func(*plan.Route) bool            // whether an earlier route has anything to lose
+	loss     func(from, to *plan.Route) string // "": nothing
+	selected func(*plan.Plan, *routing.Trie, *routing.Request) *plan.Route
+	reported map[string]bool
+}
+
+// run returns one effect for each route that gets such requests.
+func (s moveSearch) run() []effect {
+	s.reported = map[string]bool{}
+	hasServices := false
+	for range s.Before.View.Under(plan.InstancePrefix) {
+		hasServices = true
+		break
+	}
+	for _, change := range s.changes {
+		old, now := change.Old.GetRoute(), change.Now.GetRoute()
+		was, is := ruleOf(old), ruleOf(now)
+		stays := false
+		if was != nil && is != nil {
+			s.tryPair(old, now)
+			stays = old.Layer == now.Layer && !old.Spec.IsScheduled() && !now.Spec.IsScheduled() && spec.SameRequests(old.Spec, now.Spec)
+		}
+		if old != nil && !stays && s.matters(old) {
+			for _, to := range s.near(s.TrieAfter, was, was.Opens) {
+				s.tryPair(old, to)
+			}
+		}
+		if !stays {
+			for _, from := range s.near(s.TrieBefore, is, func(r *routing.Rule) bool { return s.matters(routeOf(r)) && is.Opens(r) }) {
+				s.tryPair(from, now)
+			}
+		}
+		if hasServices && (!stays || s.loss(old, now) != "") {
+			s.tryServices(was)
+			s.tryServices(is)
+		}
+	}
+	return s.found
+}
+
+func (s moveSearch) tryPair(from, to *plan.Route) {
+	if s.work > 0 && !s.reported[to.Key] && s.loss(from, to) != "" {
+		s.try(from, to, samplePaths(ruleOf(from), ruleOf(to)))
+	}
+}
+
+// tryServices tries the announced routes near a rule, which may be nil. They inherit from whichever route is behind them.
+func (s moveSearch) tryServices(changed *routing.Rule) {
+	for _, service := range s.near(s.TrieBefore, changed, func(r *routing.Rule) bool { return r.Announced }) {
+		own := ruleOf(service)
+		paths := samplePaths(own, changed)
+		for _, behind := range s.near(s.TrieBefore, own, func(r *routing.Rule) bool { return s.matters(routeOf(r)) }) {
+			s.try(service, routeOf(changed), paths)
+			s.try(behind, routeOf(changed), append(samplePaths(own, ruleOf(behind)), paths...))
+		}
+	}
+}
+
+func (s moveSearch) try(a, b *plan.Route, paths []string) {
+	for q := range s.requests(b, a, paths...) {
+		from, to := s.selected(s.Before, s.TrieBefore, q), s.selected(s.After, s.TrieAfter, q)
+		if from == nil || to == nil || s.reported[to.Key] {
+			continue
+		}
+		if problem := s.loss(from, to); problem != "" {
+			if from.Key != to.Key {
+				problem = fmt.Sprintf("takes requests from route %q: %s", from.ID, problem)
+			}
+			s.reported[to.Key] = true
+			s.add(to, from, problem, "")
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package effects
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+)
+
+func guards(r *plan.Route) bool { return r.Restricted || needsToken(r) || closes(r) }
+
+func hasGuards(p *plan.Plan) bool {
+	return p.Counts.Restricted+p.Counts.Guarding+p.Counts.Generated+p.Counts.Refusing > 0
+}
+
+// openedRequests finds the routes that serve requests which were refused before.
+func openedRequests(c *Change) []effect {
+	if !hasGuards(c.Before) && !c.Before.NeedsTenant(noChecks.rules) {
+		return nil
+	}
+	s := newSampler(c)
+	bound := sync.OnceValue(func() []*spec.Consumer {
+		return slices.DeleteFunc(slices.Collect(maps.Values(c.After.Consumers())), (*spec.Consumer).MayUseAll)
+	})
+	matters := func(r *plan.Route) bool { return guards(r) || c.Before.NeedsTenant(r.Spec) }
+	loss := func(from, to *plan.Route) string {
+		if !matters(from) || !hasContent(to) || isCovered(c.After, to) {
+			return ""
+		}
+		stays := c.After.Verdicts.Get(from.Key).GetRoute() == from
+		isBypass := c.Before.Verdicts.Get(to.Key) == nil && s.undercuts(to, from) // bypasses reports it
+		was, is := s.checksOf(from), s.checksOf(to)
+		switch {
+		case stays && (isPublic(to) || isBypass):
+		case sameKey(from, to) && spec.Unenforced(from.Spec, to.Spec) != nil: // RestrictionEnded reports it
+		case closes(from):
+			return fmt.Sprintf("the status %d is no longer enforced", from.Spec.Respond.Status)
+		case is.admitsMore(was):
+			return describeLoss(was, is)
+		case c.Before.NeedsTenant(from.Spec) && !c.After.NeedsTenant(to.Spec):
+			return "a tenant is no longer required"
+		case from.Spec.Credentials != nil && from.ID != to.ID && slices.ContainsFunc(bound(), func(u *spec.Consumer) bool { return u.MayUse(to.ID) && !u.MayUse(from.ID) }):
+			return "further consumers may send them"
+		}
+		return ""
+	}
+	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy}.run()
+}
+
+// describeLoss names only fields, because their values may come from variables.
+func describeLoss(was, is *checks) string {
+	old, now := was.rules.Auth, is.rules.Auth
+	if old != nil && now != nil && old.Provider != now.Provider {
+		return fmt.Sprintf("the tokens of provider %s are now accepted, instead of those of %s", now.Provider, old.Provider)
+	}
+	var fields []string
+	for _, f := range spec.Unenforced(was.rules, is.rules) {
+		fields = append(fields, f.Field)
+	}
+	return "requests that were refused by " + cmp.Or(strings.Join(fields, " and "), "the authentication") + " may now be served"
+}
+
+func isCovered(*plan.Plan, *plan.Route) bool { return false }

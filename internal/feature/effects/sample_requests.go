@@ -1,0 +1,173 @@
+package effects
+
+import (
+	"cmp"
+	"iter"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/plan"
+	"grapevine/gateway/routing"
+	"grapevine/gateway/spec"
+)
+
+// sampler compares routes by requests that it makes up, and that the real tries then route. So a finding always has a
+// request behind it. A sample meets no more conditions than it must, so that third routes take it only if they take all its like.
+type sampler struct {
+	*Change
+	found   []effect
+	work    int // see spend
+	classes map[string]*checks
+}
+
+// A search may try maxSamples requests, and samplesPerKey more for each changed key. The pairs of routes can be the
+// square of their number.
+const (
+	maxSamples     = 50_000
+	samplesPerKey  = 50
+	rulesPerSample = 16 // looking at so many rules counts as one request
+)
+
+func newSampler(c *Change) *sampler {
+	return &sampler{Change: c, work: maxSamples + samplesPerKey*len(c.changes), classes: map[string]*checks{}}
+}
+
+// spend reports whether the search may go on with r. Where it ends, it adds an effect, so that the rest doesn't pass as harmless.
+func (s *sampler) spend(r *plan.Route) bool {
+	s.work--
+	if s.work == 0 {
+		s.add(r, r, "this and further routes were not compared with all others, because there are too many", "write fewer routes at once, or protect their backends with a requirement")
+	}
+	return s.work > 0
+}
+
+func (s *sampler) add(r, named *plan.Route, problem, remedy string) {
+	e := effect{Fault: spec.Fault{Key: r.Key, Problem: problem}, remedy: remedy}
+	if named.Key != r.Key {
+		e.others = []string{named.Key}
+	}
+	s.found = append(s.found, e)
+}
+
+func selects(r *plan.Route) bool { return r.Spec.Path != "" || r.Spec.PathRegex != "" }
+
+// ruleOf returns nil if r is nil or selects no request.
+func ruleOf(r *plan.Route) *routing.Rule {
+	if r == nil {
+		return nil
+	}
+	return routing.NewRule(r.ID, r.Spec, r)
+}
+
+// requests yields requests for the paths that may meet the other conditions of both routes.
+func (s *sampler) requests(r, other *plan.Route, paths ...string) iter.Seq[*routing.Request] {
+	a, b := r.Spec, other.Spec
+	hosts, methods, clients := either(a.Hosts, b.Hosts), either(a.Methods, b.Methods), either(a.Clients, b.Clients)
+	listeners := a.ServedOn()
+	return func(yield func(*routing.Request) bool) {
+		for n := range len(paths) * len(hosts) * len(methods) * len(clients) * len(listeners) {
+			q := &routing.Request{
+				Path:     []byte(pick(paths, &n)),
+				Host:     []byte(strings.Replace(string(pick(hosts, &n)), "*", unnamed, 1)),
+				Method:   string(pick(methods, &n)),
+				Client:   pick(clients, &n).Prefix().Addr(),
+				Listener: pick(listeners, &n),
+				At:       s.Now,
+			}
+			s.meetConditions(q, a, b)
+			if !s.spend(r) || !yield(q) {
+				return
+			}
+		}
+	}
+}
+
+// either returns the values of both lists. If both accept any value, it returns the zero value, which no route names.
+func either[T cmp.Ordered](a, b []T) []T {
+	if len(a)+len(b) == 0 {
+		return make([]T, 1)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// pick takes one digit from n, which numbers the combinations of several lists.
+func pick[T any](list []T, n *int) T {
+	picked := list[*n%len(list)]
+	*n /= len(list)
+	return picked
+}
+
+// meetConditions sets the time, the headers and the query for two routes.
+func (s *sampler) meetConditions(q *routing.Request, a, b *spec.Route) {
+	headers, query := slices.Concat(a.Headers, b.Headers), slices.Concat(a.Query, b.Query)
+	var otherHeaders, otherQuery []spec.Match
+	for _, c := range append(s.TrieBefore.Candidates(q), s.TrieAfter.Candidates(q)...) {
+		r := routeOf(c.Rule).Spec
+		otherHeaders = append(otherHeaders, r.Headers...)
+		otherQuery = append(otherQuery, r.Query...)
+		if schedule := c.Rule.Schedule(); r == a && schedule != nil && schedule.From.After(q.At) {
+			q.At = schedule.From
+		}
+	}
+	for name, values := range sampleValues(headers, otherHeaders) {
+		q.Fields = append(q.Fields, exchange.Field{Name: []byte(name), Value: []byte(values[0])})
+	}
+	q.Query = []byte("?" + sampleValues(query, otherQuery).Encode())
+}
+
+// sampleValues returns values that meet the wanted conditions, and fail those of the others that ask for an absent value.
+func sampleValues(wanted, others []spec.Match) url.Values {
+	values := url.Values{}
+	for _, m := range others {
+		if m.Present != nil && !*m.Present {
+			values.Set(m.Name, unnamed)
+		}
+	}
+	earlier := map[string]string{}
+	for _, m := range wanted {
+		listed := regexp.QuoteMeta(m.Value + strings.Join(m.Values, "\n"))
+		expression := cmp.Or(string(m.Regex), strings.ReplaceAll(listed, "\n", "|"), ".+")
+		values.Set(m.Name, cmp.Or(m.Value, commonText(expression, cmp.Or(earlier[m.Name], ".*"))))
+		earlier[m.Name] = expression
+		if m.Present != nil && !*m.Present {
+			values.Del(m.Name)
+		}
+	}
+	return values
+}
+
+// checkedBy returns the route whose checks a request meets, or nil. That is the matching route, unless it is
+// announced or generated, and a configured one guards the request.
+func checkedBy(p *plan.Plan, trie *routing.Trie, q *routing.Request) *plan.Route {
+	rule := trie.Match(q).Rule
+	r := routeOf(rule)
+	switch {
+	case r == nil, rule.Announced && trie.Reserved(q) != nil:
+		return nil
+	case rule.Managed:
+		return cmp.Or(routeOf(trie.Claim(q, nil, func(guard *routing.Rule) bool { return guard.Restricted && !guard.Managed })), r)
+	case rule.Announced:
+		r = cmp.Or(routeOf(trie.Guard(q, rule, nil).Rule), p.Verdicts.Get(r.Key).Replaced, r)
+		if r.Spec.Clients != nil && r.Spec.IPAllowList == nil { // a guard refuses other clients
+			r = new(*r)
+			r.Spec = new(*r.Spec)
+			r.Spec.IPAllowList = r.Spec.Clients
+		}
+	}
+	return r
+}
+
+// receives reports whether r has a request for one of the paths after the change. The request is also made for other.
+func (s *sampler) receives(r, other *plan.Route, counts func(*routing.Request) bool, paths ...string) bool {
+	for q := range s.requests(r, other, paths...) {
+		if sameKey(checkedBy(s.After, s.TrieAfter, q), r) && (counts == nil || counts(q)) {
+			return true
+		}
+	}
+	return false
+}
+
+func sameKey(a, b *plan.Route) bool { return a != nil && b != nil && a.Key == b.Key }
