@@ -34,6 +34,9 @@ func TestWritesPrintFindings(t *testing.T) {
 			"{routes: {r: {path: /ready, cluster: c}}, clusters: {spare: {}}}", "config apply -f -",
 			[]string{"clusters/spare: no route uses this cluster", "routes/r" + probe},
 		},
+		{"", "config set gateway/routes/r timeout=9s --merge", nil}, // its finding is not new
+		{"", "config set gateway/routes/first timeout=9s --merge", nil},
+		{"{routes: {new: {path: /new, cluster: c}}, consumers: {ann: {routes: [new]}}}", "config apply -f -", nil},
 		{
 			"http: {routers: {r: {rule: 'Path(`/a`)', service: s}}, services: {s: &s {loadBalancer: {servers: [{url: 'http://127.0.0.1:1'}]}}, spare: *s}}",
 			"config import --from traefik -",
@@ -53,12 +56,18 @@ func TestWritesPrintFindings(t *testing.T) {
 }
 
 func TestFindingsOfAWriteAreLimited(t *testing.T) {
-	file := "routes:\n"
-	for i := range 25 {
-		file += fmt.Sprintf("  r%d: {path: /a, respond: {}}\n", i)
+	equal, different := "routes:\n", "routes:\n"
+	for i := range 41 {
+		equal += fmt.Sprintf("  r%d: {path: /a, respond: {}}\n", i)
+		different += fmt.Sprintf("  a%d: {path: /%[1]d, respond: {}}\n  b%[1]d: {path: /%[1]d, respond: {}}\n", i)
 	}
-	r := startNode(t).callWith(file, "config apply -f -")
-	if r.exit != 0 || strings.Count(r.stderr, "gets no requests") != 20 || !strings.Contains(r.stderr, "notice: 4 or more further findings") {
+	n := startNode(t)
+	r := n.callWith(equal, "config apply -f - -o json")
+	if strings.Count(r.stderr, "notice: ") != 1 || !strings.Contains(r.stderr, "40 findings") || strings.Count(r.stdout, "route_unreachable") != 40 {
+		t.Errorf("equal findings: %+v", r)
+	}
+	r = n.callWith(different, "config apply -f -")
+	if r.exit != 0 || strings.Count(r.stderr, "gets no requests") != 20 || !strings.Contains(r.stderr, "notice: 21 or more further findings") {
 		t.Errorf("exit %d:\n%s", r.exit, r.stderr)
 	}
 }

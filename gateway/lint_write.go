@@ -10,7 +10,8 @@ import (
 // LintWrite is like Lint, but only for what the keys of a write cause. pending are the operations of the write if the table
 // doesn't have them yet.
 func (t *Table) LintWrite(keys []kv.Key, pending []kv.Op) []spec.Fault {
-	return effects.LintChange(t.changeOfKeys(keys, pending)).Faults()
+	caused := effects.LintChange(t.changeOfKeys(keys, pending))
+	return append(caused, effects.LintChange(t.with(pending).ChangeSince(t))...).Faults()
 }
 
 // changeOfKeys returns the change from a store without the keys.

@@ -297,3 +297,15 @@ func TestWritesThatPublishAService(t *testing.T) {
 	w.write("POST /v1/canary/abort", "{}", notice)
 	w.write("PUT "+sameID+asUnconfirmed, private, notice)
 }
+
+func TestNodeWithoutAGatewayAsksForTheReview(t *testing.T) {
+	t.Parallel()
+	w := &writers{t: t, voter: agenttest.Run(t, agenttest.Config(t, 1))}
+	config := agenttest.Config(t, 2)
+	config.Join = []string{w.voter.Token("edge")}
+	config.NoGateway, config.HTTP = true, ""
+	bare := agenttest.Run(t, config)
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	bare.Await("the voter", func() bool { return bare.Alive() == 2 })
+	w.call(bare, "", "PUT "+shopKey, respond("/health", ""), 200, `"code":"route_unreachable"`)
+}

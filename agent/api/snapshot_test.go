@@ -3,6 +3,7 @@ package api_test
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -81,7 +82,13 @@ func TestRestoreOfALargeSnapshot(t *testing.T) {
 	if len(done.Changes) != 101 || fresh.gateway.Table().Hash() != old.gateway.Table().Hash() {
 		t.Errorf("%d changes, want the last 101 and the same table", len(done.Changes))
 	}
-	if done := want[api.Restored](t, fresh.socket.do("PUT", path, empty), 200); done.Revisions != 2 || fresh.store.View().Len() != 0 {
+	fresh.put("gateway/config/access", `{"ipDenyList":["10.0.0.1"]}`)
+	preview := want[api.Restored](t, fresh.socket.do("PUT", path+"&dryRun=1", empty), 200)
+	done = want[api.Restored](t, fresh.socket.do("PUT", path, empty), 200)
+	if len(preview.Findings) == 0 || !slices.Equal(preview.Notices, done.Notices) {
+		t.Errorf("the preview has %v, and the restore %v", preview.Notices, done.Notices)
+	}
+	if done.Revisions != 2 || fresh.store.View().Len() != 0 {
 		t.Errorf("%d keys are left after %d revisions", fresh.store.View().Len(), done.Revisions)
 	}
 }

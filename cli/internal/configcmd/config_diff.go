@@ -24,11 +24,11 @@ func Diff(p *command.Program) *urfave.Command {
 		Description: "Prints what agent config apply would change, as a unified difference. Exits with 0 if nothing would change, with 1 if\n" +
 			"there are differences, and with 2 or more after an error. Values of variables such as ${PASSWORD} are not printed.\n" +
 			"It also prints the faults and findings that apply would have. With --check, it exits with 3 if the write would be\n" +
-			"refused or has a new warning, and otherwise with 0.\n" +
+			"rejected or has a new warning, and otherwise with 0.\n" +
 			"With --from or --to, it compares two revisions instead, and reads no files. The text then leaves out keys below\n" +
 			"cluster/, unless --prefix names them.",
 		Flags: append(filesFlags(),
-			&urfave.BoolFlag{Name: "check", Usage: "exit with 0 unless the write would be refused or has a new warning"},
+			&urfave.BoolFlag{Name: "check", Usage: "exit with 0 unless the write would be rejected or has a new warning"},
 			&urfave.StringSliceFlag{Name: "accept", Usage: "with --check: accept the warning `CODE:KEY`"},
 			&urfave.StringFlag{Name: "from", Usage: "the first revision, `REV`; by default the one before --to"},
 			&urfave.StringFlag{Name: "to", Usage: "the second revision, `REV`; by default the current one"},

@@ -123,7 +123,7 @@ var rules = []rule{
 	eachValue("no_effect", readyKey, (*linter).lintRequired, plan.ClusterPrefix, plan.RoutePrefix),
 	lintOnly("no_effect", (*linter).unusedPlans),
 	lintOnly("no_effect", (*linter).removedHeaders),
-	lintOnly(RestrictionEnded, (*linter).lintReplacedListeners),
+	lintOnly(RestrictionEnded, (*linter).lintReplacedListeners).warning(),
 	eachValue("destinations", plan.ClusterPrefix, (*linter).lintCluster),
 	eachRoute("destinations", (*linter).lintBackends, nil),
 	eachRoute("missing_on_node", (*linter).lintFiles, nil),
