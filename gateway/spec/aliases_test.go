@@ -147,6 +147,8 @@ func TestFaultsOfAliases(t *testing.T) {
 		"x-a: [*.example.com]\n":                "in quotes",
 		"x-a: [*]\n":                            "in quotes",
 		"x-a: *\nx-b: 1\n":                      "in quotes",
+		"x-a: &a\ttrue\n":                       "not a tab",
+		"node: {a<<: {}}\n":                     `unknown field "a<<"`,
 		"x-a: &":                                "in quotes",
 		"x-a: &a &b 1\n":                        "must be followed by a value",
 		"x-a:\n- &a b: 1\n":                     "must be followed by a value",

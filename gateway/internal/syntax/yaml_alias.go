@@ -3,6 +3,7 @@ package syntax
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/goccy/go-yaml/token"
 )
@@ -11,10 +12,13 @@ import (
 const mergeKey = "\xff"
 
 func entryName(tk *token.Token) string {
-	if tk.Type == token.MergeKeyType {
-		return mergeKey
+	if tk.Type != token.MergeKeyType {
+		return tk.Value
 	}
-	return tk.Value
+	if name := strings.TrimSpace(tk.Origin); name != "<<" { // the library also takes a<< for a merge key
+		return name
+	}
+	return mergeKey
 }
 
 // label reads & or *, and the name after it.
@@ -22,6 +26,10 @@ func (r *yamlReader) label() (sign *token.Token, name string) {
 	sign, text := r.next(), r.peek(1)
 	if text == nil || !isPlain(text.Type) || text.Position.Line != sign.Position.Line {
 		r.fail(sign, "%s needs a name: put a text that begins with it in quotes", sign.Value)
+		return sign, ""
+	}
+	if strings.Contains(strings.TrimSpace(text.Origin), "\t") { // the library takes the next word for a part of the name
+		r.fail(sign, "write a space after the name, not a tab")
 		return sign, ""
 	}
 	r.pos += 2
