@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"fmt"
-	"slices"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -14,7 +13,7 @@ import (
 // certificate. It checks every route, so call it only on request.
 func (t *Table) Lint() []spec.Fault {
 	found := append(spec.Faults{}, effects.Lint(t.ChangeSince(t)).Faults()...)
-	return t.located(append(found, slices.Concat(t.lintCertificates(), t.lintCovered())...))
+	return t.located(found)
 }
 
 // located adds the positions in files to findings, and sorts them.

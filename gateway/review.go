@@ -77,6 +77,8 @@ func (r reviewer) IsProbe(name spec.ListenerName, path spec.Path) bool {
 	return r.probesOn(name).byPath[strings.ToLower(string(path))] != noProbe
 }
 
+func (r reviewer) ServesHTTPS() bool { return r.gateway.httpsPort.Load() != 0 }
+
 func (r reviewer) HidesHeader(name string) bool { return r.headers.Hides([]byte(name)) }
 
 func (r reviewer) ListsProxies(name spec.ListenerName) bool {

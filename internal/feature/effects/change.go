@@ -47,6 +47,9 @@ type Change struct {
 
 // Node answers what only the gateway's own packages know.
 type Node interface {
+	ACMEHosts() map[string]spec.HostOrigin
+	// ServesHTTPS reports whether the listener https is open.
+	ServesHTTPS() bool
 	PlaceInFile(key string) string
 	FindCluster(id string) (there bool, hint string)
 	IsProbe(spec.ListenerName, spec.Path) bool

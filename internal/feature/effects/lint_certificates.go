@@ -1,4 +1,4 @@
-package gateway
+package effects
 
 import (
 	"cmp"
@@ -13,14 +13,14 @@ import (
 
 // lintCertificates finds the hosts of routes and tenants that this node serves over HTTPS without a valid certificate.
 // It leaves out generated routes, whose resources often want only HTTP.
-func (t *Table) lintCertificates() (found []spec.Fault) {
-	if t.gateway.httpsPort.Load() == 0 && t.gateway.options.HasListener == nil {
+func (s *linter) lintCertificates() (found []spec.Fault) {
+	if !s.Node.ServesHTTPS() && s.HasListener == nil {
 		return nil // a check of files opens no listeners and loads no certificates
 	}
-	ordered := t.ACMEHosts()
+	ordered := s.Node.ACMEHosts()
 	check := func(key string, hosts []spec.Host, listeners []spec.ListenerName) {
 		for _, host := range hosts {
-			if !slices.ContainsFunc(listeners, func(name spec.ListenerName) bool { return t.lacksCertificate(name, host) }) {
+			if !slices.ContainsFunc(listeners, func(name spec.ListenerName) bool { return s.lacksCertificate(name, host) }) {
 				continue
 			}
 			advice := "store one with agent certs set, or let gateway/config/acme obtain it"
@@ -30,17 +30,17 @@ func (t *Table) lintCertificates() (found []spec.Fault) {
 			found = append(found, spec.Fault{Key: key, Field: "hosts", Value: string(host), Problem: "is served over HTTPS, but has no valid certificate: " + advice})
 		}
 	}
-	for i, name := range cmp.Or(t.ACME(), new(spec.ACME)).Listeners {
-		if _, known := t.plan.Settings.Listeners[name]; !known {
+	for i, name := range cmp.Or(s.plan.Settings.ACME, new(spec.ACME)).Listeners {
+		if _, known := s.plan.Settings.Listeners[name]; !known {
 			found = append(found, spec.Fault{Key: "gateway/config/acme", Field: fmt.Sprintf("listeners[%d]", i), Value: string(name), Problem: "this node has no listener of that name"})
 		}
 	}
-	for key, v := range t.plan.Verdicts.Under(plan.RoutePrefix) {
+	for key, v := range s.plan.Verdicts.Under(plan.RoutePrefix) {
 		if r := v.Route; r != nil && !r.Blocked && r.Spec.ManagedBy == "" {
 			check(key, r.Spec.Hosts, r.Spec.ServedOn())
 		}
 	}
-	for key, v := range t.plan.Verdicts.Under(plan.TenantPrefix) {
+	for key, v := range s.plan.Verdicts.Under(plan.TenantPrefix) {
 		if tenant := v.Tenant; !tenant.Blocked && tenant.Spec.IsEnabled() {
 			check(key, tenant.Hosts, []spec.ListenerName{spec.ListenerHTTPS})
 		}
@@ -49,11 +49,11 @@ func (t *Table) lintCertificates() (found []spec.Fault) {
 }
 
 // lintCovered finds the hosts of routes that get a certificate by ACME although they have another one.
-func (t *Table) lintCovered() []spec.Fault {
-	if section := t.ACME(); section == nil || section.SkipCovered != nil {
+func (s *linter) lintCovered() []spec.Fault {
+	if section := s.plan.Settings.ACME; section == nil || section.SkipCovered != nil {
 		return nil
 	}
-	origins := t.ACMEHosts()
+	origins := s.Node.ACMEHosts()
 	var covered []string
 	for host, origin := range origins {
 		if origin != spec.OriginRoute {
@@ -61,7 +61,7 @@ func (t *Table) lintCovered() []spec.Fault {
 		}
 		_, parent, _ := strings.Cut(host, ".")
 		isOther := func(c *certs.Certificate) bool { return c.Source != certs.ACME.String() || c.Name != host }
-		if origins["*."+parent] != "" || slices.ContainsFunc(t.gateway.certs.Valid(string(spec.ListenerHTTPS), host), isOther) {
+		if origins["*."+parent] != "" || slices.ContainsFunc(s.Certificates.Valid(string(spec.ListenerHTTPS), host), isOther) {
 			covered = append(covered, host)
 		}
 	}
@@ -72,11 +72,11 @@ func (t *Table) lintCovered() []spec.Fault {
 	return []spec.Fault{{Key: "gateway/config/acme", Field: "hosts", Value: string(spec.HostsOfRoutes), Problem: problem}}
 }
 
-func (t *Table) lacksCertificate(listener spec.ListenerName, host spec.Host) bool {
-	secure := t.plan.Settings.Listeners[listener].Address.Scheme() == "https"
+func (s *linter) lacksCertificate(listener spec.ListenerName, host spec.Host) bool {
+	secure := s.plan.Settings.Listeners[listener].Address.Scheme() == "https"
 	if listener == spec.ListenerHTTPS {
-		secure = t.gateway.httpsPort.Load() != 0
+		secure = s.Node.ServesHTTPS()
 	}
 	// A route for a wildcard may be meant for a few names that have their own certificates.
-	return secure && !strings.HasPrefix(string(host), "*.") && len(t.gateway.certs.Valid(string(listener), string(host))) == 0
+	return secure && !strings.HasPrefix(string(host), "*.") && len(s.Certificates.Valid(string(listener), string(host))) == 0
 }
