@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,16 +32,10 @@ func fieldsOf(value []byte) (fields map[string]json.RawMessage) {
 	return fields
 }
 
-// canBeManaged is false for values without labels, and for requirements, which only an admin may change.
-func canBeManaged(key string) bool {
-	empty, _ := spec.DecodeStored(key, []byte("{}")) // it has the type, even if fields are missing
-	return reflect.ValueOf(empty.Value).Elem().FieldByName("Labels").IsValid() && !strings.HasPrefix(key, "gateway/requirements/")
-}
-
 // manage adds the labels of a manager to the wanted values, and the stored credentials that don't come from its files.
 func manage(manager string, stored []api.Envelope, values map[string]wanted) (notices spec.Faults) {
 	for key, next := range values {
-		if !canBeManaged(key) {
+		if strings.HasPrefix(key, "gateway/requirements/") { // a label would be a change, which needs an admin
 			continue
 		}
 		fields, labels := fieldsOf(next.value), map[string]string{}
