@@ -32,6 +32,7 @@ func (t *Table) ChangeSince(earlier *Table) effects.Change {
 	o := &t.gateway.options
 	return effects.Change{
 		Before: earlier.plan, After: t.plan, TrieBefore: earlier.trie, TrieAfter: t.trie,
+		Requirements: t.requirements, RequirementsBefore: earlier.requirements,
 		Now: t.now(), Node: reviewer{t}, NodeBefore: reviewer{earlier}, Certificates: t.gateway.certs, Replaced: replaced,
 		Steps: o.Steps, FileRoots: o.FileRoots, HasListener: o.HasListener, AllowsListener: o.AllowsListener,
 	}
@@ -49,6 +50,7 @@ func (t *Table) at(view kv.View) *Table {
 	g.mu.Lock()
 	after.plan = plan.New(t.plan, t.plan.Static, view, g.environment())
 	g.mu.Unlock()
+	after.requirements = t.requirements.Next(t.plan, after.plan, nil)
 	trie, routes := t.trie.Edit(), t.routes.Edit()
 	for c := range after.plan.Since(t.plan) {
 		if old := routes.Get(c.Key); old != nil {

@@ -47,7 +47,7 @@ func (s *bypassSearch) report(r, guard *plan.Route) {
 // isSuspect reports whether a bypass of guard by r would be reported.
 func (s *bypassSearch) isSuspect(r, guard *plan.Route) bool {
 	isGenerated := r.Spec.ManagedBy != "" && guard.Spec.ManagedBy != "" // their resources can't say allowAnonymous
-	return s.work > 0 && !s.reported[[2]string{r.Key, guard.Key}] && hasContent(r) && !isPublic(r) && !isGenerated && !isCovered(s.After, r)
+	return s.work > 0 && !s.reported[[2]string{r.Key, guard.Key}] && hasContent(r) && !isPublic(r) && !isGenerated
 }
 
 func (s *bypassSearch) searchOverlaps(r *plan.Route, rule *routing.Rule) {
@@ -68,7 +68,7 @@ func (s *bypassSearch) tryOverlap(r, guard *plan.Route) {
 	alone.Insert(ruleOf(guard))
 	trie := alone.Done()
 	paths := samplePaths(ruleOf(r), ruleOf(guard))
-	if s.receives(r, guard, func(q *routing.Request) bool { return trie.Match(q).Rule != nil }, paths...) {
+	if s.receives(r, guard, func(q *routing.Request) bool { return trie.Match(q).Rule != nil && !s.isCovered(q) }, paths...) {
 		s.report(r, guard)
 	} else if closes(guard) && r.Forwards() != nil && len(guard.Spec.Methods)+len(guard.Spec.Headers)+len(guard.Spec.Query)+len(guard.Spec.Clients) == 0 {
 		s.tryPath(r, guard, paths[0]) // it has no backend, but hides a path of r's
@@ -86,14 +86,14 @@ func (s *bypassSearch) tryPath(r, guard *plan.Route, path string) {
 		if taker == nil || !sameMethod(q) {
 			continue
 		}
-		if sameKey(taker, r) {
+		if sameKey(taker, r) && !s.isCovered(q) {
 			s.report(r, guard)
 			return
 		}
 		// Only the part that r doesn't name can have another case.
 		named := min(len(literalStart(r.Spec.Path)), len(path))
 		q.Path = []byte(path[:named] + strings.ToUpper(path[named:]))
-		if guards(taker) && !s.reported[[2]string{"", taker.Key}] && sameKey(checkedBy(s.After, s.TrieAfter, q), r) {
+		if guards(taker) && !s.reported[[2]string{"", taker.Key}] && sameKey(checkedBy(s.After, s.TrieAfter, q), r) && !s.isCovered(q) {
 			s.reported[[2]string{"", taker.Key}] = true
 			s.add(taker, taker, "another route forwards the same paths in capital letters without these restrictions, and many backends ignore case", "set caseInsensitive: true")
 		}

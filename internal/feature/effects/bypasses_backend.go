@@ -95,7 +95,7 @@ func (s *bypassSearch) searchBackends() {
 				others = routes[strict]
 			}
 			for _, guard := range others {
-				if isPublic(r) || isCovered(s.After, r) || !s.spend(r) {
+				if isPublic(r) || !s.spend(r) {
 					break
 				}
 				s.tryBackend(r, guard)
@@ -121,7 +121,7 @@ func (s *bypassSearch) searchBackends() {
 func (s *bypassSearch) tryBackend(r, guard *plan.Route) {
 	a, b := ruleOf(r), ruleOf(guard)
 	own, guarded := samplePaths(a, a), samplePaths(b, b)
-	for _, path := range slices.Concat(samplePaths(a, b), guarded, translate(own, r, guard, guarded[0])) {
+	for _, path := range either(append(samplePaths(a, b), guarded...), translate(own, r, guard, guarded[0])) {
 		if !s.isSuspect(r, guard) || !s.receives(guard, guard, nil, path) {
 			continue
 		}
@@ -135,6 +135,9 @@ func (s *bypassSearch) tryBackend(r, guard *plan.Route) {
 
 // translate returns paths that the route to forwards as from forwards the given ones. They begin like model, a path of to.
 func translate(paths []string, from, to *plan.Route, model string) (found []string) {
+	if from.Spec.PathRemovePrefix+to.Spec.PathRemovePrefix == "" && from.Spec.PathPrefix == to.Spec.PathPrefix && from.Spec.Rewrite == to.Spec.Rewrite {
+		return paths
+	}
 	source, target := action.NewTarget(from.Spec), action.NewTarget(to.Spec)
 	heads := strings.Split(model, "/")
 	for _, path := range paths {

@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/requirement"
 	"grapevine/kv"
 )
 
@@ -21,6 +22,8 @@ type Change struct {
 	// TrieBefore and TrieAfter select the routes of the two plans; see routeOf.
 	TrieBefore, TrieAfter *routing.Trie
 	Now                   time.Time
+	// Requirements are those of After, and RequirementsBefore those of Before.
+	Requirements, RequirementsBefore *requirement.Set
 	// Writer is set if the author has a token with prefixes.
 	Writer *plan.Writer
 	// Node is the reviewing node with the plan After, and NodeBefore with the other one.

@@ -30,10 +30,11 @@ func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*rout
 // moveSearch finds the requests that lose something when they pass to another route, or to another version of theirs.
 type moveSearch struct {
 	*sampler
-	matters  func(*plan.Route) bool            // whether an earlier route has anything to lose
-	loss     func(from, to *plan.Route) string // "": nothing
-	selected func(*plan.Plan, *routing.Trie, *routing.Request) *plan.Route
-	reported map[string]bool
+	matters        func(*plan.Route) bool            // whether an earlier route has anything to lose
+	loss           func(from, to *plan.Route) string // "": nothing
+	selected       func(*plan.Plan, *routing.Trie, *routing.Request) *plan.Route
+	exemptsCovered bool // by a requirement
+	reported       map[string]bool
 }
 
 // run returns one effect for each route that gets such requests.
@@ -91,7 +92,7 @@ func (s moveSearch) tryServices(changed *routing.Rule) {
 func (s moveSearch) try(a, b *plan.Route, paths []string) {
 	for q := range s.requests(b, a, paths...) {
 		from, to := s.selected(s.Before, s.TrieBefore, q), s.selected(s.After, s.TrieAfter, q)
-		if from == nil || to == nil || s.reported[to.Key] {
+		if from == nil || to == nil || s.reported[to.Key] || (s.exemptsCovered && s.isCovered(q)) {
 			continue
 		}
 		if problem := s.loss(from, to); problem != "" {

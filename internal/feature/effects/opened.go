@@ -29,7 +29,7 @@ func openedRequests(c *Change) []effect {
 	})
 	matters := func(r *plan.Route) bool { return guards(r) || c.Before.NeedsTenant(r.Spec) }
 	loss := func(from, to *plan.Route) string {
-		if !matters(from) || !hasContent(to) || isCovered(c.After, to) {
+		if !matters(from) || !hasContent(to) {
 			return ""
 		}
 		stays := c.After.Verdicts.Get(from.Key).GetRoute() == from
@@ -49,7 +49,7 @@ func openedRequests(c *Change) []effect {
 		}
 		return ""
 	}
-	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy}.run()
+	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy, exemptsCovered: true}.run()
 }
 
 // describeLoss names only fields, because their values may come from variables.
@@ -64,5 +64,3 @@ func describeLoss(was, is *checks) string {
 	}
 	return "requests that were refused by " + cmp.Or(strings.Join(fields, " and "), "the authentication") + " may now be served"
 }
-
-func isCovered(*plan.Plan, *plan.Route) bool { return false }

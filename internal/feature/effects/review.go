@@ -34,7 +34,7 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 		return found
 	}
 	opposite := *c
-	opposite.Node = c.NodeBefore
+	opposite.Node, opposite.Requirements = c.NodeBefore, c.RequirementsBefore
 	opposite.Before, opposite.After = c.After, c.Before
 	opposite.TrieBefore, opposite.TrieAfter = c.TrieAfter, c.TrieBefore
 	opposite.changes = nil

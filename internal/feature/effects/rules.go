@@ -55,6 +55,7 @@ var rules = []rule{
 	// Access
 	{code: RestrictionBypassed, severity: finding.Warning, find: bypasses, state: true, remedy: "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous"},
 	{code: "requests_opened", severity: finding.Warning, find: openedRequests, remedy: "unless that is intended, give this route the earlier restrictions"},
+	{code: "requirement_refuses", severity: finding.Warning, find: refusedRoutes, state: true, remedy: "give the route what the requirement demands, or delete the route"},
 	{code: "tenant_chosen", severity: finding.Warning, find: chosenTenants, state: true, remedy: "set override: allowlist, which refuses such tokens, or remove claim from resolvers if all users may use all tenants"},
 
 	// Quotas and limits

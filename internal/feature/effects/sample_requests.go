@@ -39,7 +39,7 @@ func newSampler(c *Change) *sampler {
 func (s *sampler) spend(r *plan.Route) bool {
 	s.work--
 	if s.work == 0 {
-		s.add(r, r, "this and further routes were not compared with all others, because there are too many", "write fewer routes at once, or protect their backends with a requirement")
+		s.add(r, r, "this and further routes were not compared with all others, because there are too many", "check them with agent routes lint, or protect their backends with a requirement")
 	}
 	return s.work > 0
 }
@@ -50,6 +50,9 @@ func (s *sampler) add(r, named *plan.Route, problem, remedy string) {
 		e.others = []string{named.Key}
 	}
 	s.found = append(s.found, e)
+	if s.work > 0 {
+		s.work = max(s.work-samplesPerKey, 1) // nobody reads thousands of findings about one key
+	}
 }
 
 func selects(r *plan.Route) bool { return r.Spec.Path != "" || r.Spec.PathRegex != "" }
@@ -65,8 +68,8 @@ func ruleOf(r *plan.Route) *routing.Rule {
 // requests yields requests for the paths that may meet the other conditions of both routes.
 func (s *sampler) requests(r, other *plan.Route, paths ...string) iter.Seq[*routing.Request] {
 	a, b := r.Spec, other.Spec
-	hosts, methods, clients := either(a.Hosts, b.Hosts), either(a.Methods, b.Methods), either(a.Clients, b.Clients)
-	listeners := a.ServedOn()
+	hosts, methods := either(a.Hosts, b.Hosts), either(a.Methods, b.Methods)
+	clients, listeners := either(a.Clients, b.Clients), a.ServedOn()
 	return func(yield func(*routing.Request) bool) {
 		for n := range len(paths) * len(hosts) * len(methods) * len(clients) * len(listeners) {
 			q := &routing.Request{

@@ -89,11 +89,15 @@ func New(p *plan.Plan, verifier Verifier) *Set {
 
 // Next is like New for a plan that follows before, which is the plan of s.
 func (s *Set) Next(before, p *plan.Plan, verifier Verifier) *Set {
-	concerns := func(c plan.Change) bool { return s.keys[c.Key] || strings.HasPrefix(c.Key, plan.RequirementPrefix) }
-	if s == nil || p.Base != before.ID || slices.ContainsFunc(p.Changes, concerns) {
+	if s == nil || p.Base != before.ID || slices.ContainsFunc(p.Changes, s.DependsOn) {
 		return New(p, verifier)
 	}
 	return &Set{index: s.index}
+}
+
+// DependsOn reports whether a change may alter what the set selects or demands.
+func (s *Set) DependsOn(c plan.Change) bool {
+	return s.keys[c.Key] || strings.HasPrefix(c.Key, plan.RequirementPrefix)
 }
 
 func newRule(planned *plan.Requirement) *Rule {

@@ -56,7 +56,9 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 					continue
 				}
 				stored, _ := w.Store.View().Get(kv.Key(plan.RoutePrefix + now.route))
-				exempt := strings.Contains(string(stored.Value), "allowAnonymous")
+				required, has := w.Store.View().Get("gateway/requirements/q")
+				covered := has && !strings.Contains(string(required.Value), "observe") && strings.Contains(requests[i].head, "Host: a.")
+				exempt := covered || strings.Contains(string(stored.Value), "allowAnonymous")
 				if old.refused && !exempt && !warned(now.route, "access") {
 					rt.Fatalf("opened: %q was %+v and is %+v; findings: %+v", requests[i], old, now, found)
 				}
@@ -76,7 +78,7 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 }
 
 func topicOf(f finding.Finding) string {
-	for _, topic := range []string{"quota", "certificate", "redirect", "tenant"} {
+	for _, topic := range []string{"quota", "certificate", "redirect", "tenant", "refuses"} {
 		if strings.Contains(f.Code, topic) {
 			return topic
 		}
@@ -153,6 +155,7 @@ func newChangingGateway(t *testing.T) *changingGateway {
 		},
 		"config/access":  {"", `{"ipAllowList":["10.0.0.0/8"]}`, `{"ipDenyList":["10.1.0.0/16"]}`},
 		"config/tenancy": {"", `{"domain":"example.test"}`, `{"domain":"example.test","required":true}`},
+		"requirements/q": {"", `{"hosts":["a.example.test"],"ipAllowList":["10.0.0.0/8"]}`, `{"hosts":["a.example.test"],"ipAllowList":["10.0.0.0/8"],"mode":"observe"}`},
 		"tenants/a":      {`{}`, `{"enabled":false}`},
 		"consumers/ann":  {ann + `}`, ann + `,"routes":["r0","r1"]}`},
 		"policies/all":   {`{"by":"all",` + quota, `{"by":"all","limit":1000000000}`},

@@ -40,10 +40,18 @@ func TestFindingsOfChanges(t *testing.T) {
 		auth     = "config/auth providers: {staff: " + provider + "}\n"
 		metered  = "policies/p by: caller, quota: {limit: 2}\napi ALL, KEY, TO, limits: {rate: p}\n"
 		asking   = `new ALL, TO, limits: {rate: p}, forwardAuth: {url: "http://127.0.0.1:2", responseHeaders: [X-Org]}`
+		required = "clusters/c destinations: {a: 'http://127.0.0.1:1'}\nrequirements/q clusters: [c], authenticatedBy: ['consumer:*']"
 		bypass   = "restriction_bypassed:new"
 	)
 	for name, c := range map[string]struct{ before, write, want string }{
 		"second name":          {part + site, "new hosts: [a.test, b.test], ALL, TO", bypass},
+		"covered paths":        {part + required + ", paths: [/admin/**]", "new ALL, TO", ""},
+		"other covered paths":  {part + required + ", paths: [/admin/x/**]", "new ALL, TO", bypass},
+		"only observed":        {part + required + ", mode: observe", "new ALL, TO", bypass},
+		"covered 404":          {closed + "new ALL, TO\n" + required + ", paths: [/admin/**]", "closed", ""},
+		"always refused":       {host + required, "new ALL, cluster: c", "requirement_refuses:new"},
+		"later requirement":    {"new ALL, TO", required, "requirement_refuses:new"},
+		"later address":        {host + "new ALL, backends: ['http://127.0.0.1:3']\n" + required, "clusters/c destinations: {a: 'http://127.0.0.1:3'}", "requirement_refuses:new"},
 		"header":               {host, "new hosts: [a.test], ALL, TO, headers: [{name: X-Beta, regex: '[a-c]{3}'}]", bypass},
 		"longer timeout":       {host, "new hosts: [a.test], path: /export, TO", bypass},
 		"public part":          {host, "new hosts: [a.test], path: /export, TO, allowAnonymous: true", ""},
