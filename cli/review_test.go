@@ -54,6 +54,8 @@ func TestDiffChecksAChange(t *testing.T) {
 		{openStaff, "--accept a:b", 2, "--check"},
 		{"routes: {probe: {path: /health, respond: {}}}", "--check", 0, "gets no requests"},
 		{strings.Replace(closedStaff, "respond:", "limits: {rate: shared}, respond:", 1), "--check" + team, 0, ""},
+		{"routes: {new: {path: /new, respond: {}}}", "--check --prune", 0, staffOpens},
+		{"routes: {new: {path: '/{**rest}', respond: {}}}", "--check --prune", 3, "requests_opened"},
 		{missingCluster, reader, 1, "no such cluster"},
 		{missingCluster, "--check" + reader, 3, "no such cluster"},
 		{strings.Replace(closedStaff, "a.test", "b.test", 1), "--check" + team, 3, "b.test"},

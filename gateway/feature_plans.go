@@ -81,7 +81,7 @@ func (t *Table) LostPlan(key string, before, after []byte) spec.Faults {
 // QuotaNotices returns what a change does to quotas and plans without saying so: see plan.QuotaNotices. t is nil on a node
 // without a gateway, and the result is then empty.
 func (t *Table) QuotaNotices(before, after kv.View) spec.Faults {
-	if t == nil || (!t.plan.HasPolicies() && isEmpty(after, plan.PolicyPrefix)) {
+	if t == nil {
 		return nil
 	}
 	return plan.QuotaNotices(t.plansOf(before, after))

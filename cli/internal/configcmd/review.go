@@ -72,7 +72,7 @@ func refused(err error) error {
 func checkAccepted(findings []finding.Finding, accepted []string) error {
 	var flags []string
 	for _, f := range findings {
-		name := f.Code + ":" + strings.Join(f.Keys[:min(len(f.Keys), 1)], "")
+		name := f.Code + ":" + f.Keys[0]
 		if f.Severity != finding.Info && !slices.Contains(accepted, name) {
 			flags = append(flags, "--accept "+name)
 			accepted = append(accepted, name)

@@ -27,6 +27,18 @@ func eachEdit(compare func(c *Change, key string, before, after []byte) spec.Fau
 	}
 }
 
+// endedRestrictions returns the rule for the routes that a change removes, or for all other keys. A removal opens nothing by
+// itself, and openedRequests finds the routes that get its requests.
+func endedRestrictions(ofRemoved bool) func(*Change) []effect {
+	return eachEdit(func(c *Change, key string, before, after []byte) spec.Faults {
+		isRemoved := strings.HasPrefix(key, plan.RoutePrefix) && c.After.Verdicts.Get(key).GetRoute() == nil
+		if isRemoved != ofRemoved {
+			return nil
+		}
+		return c.Unenforced(key, before, after)
+	})
+}
+
 func (c *Change) changesFile(key string) bool {
 	return c.Before.Static != c.After.Static && !reflect.DeepEqual(inFile(c.Before, key), inFile(c.After, key))
 }

@@ -76,7 +76,8 @@ var rules = []rule{
 	{code: "redirect_loop", severity: finding.Warning, find: redirectLoops, state: true, remedy: "change the target, or narrow the route: with exactPath if it adds a slash, or listeners if it changes the scheme"},
 
 	// Keys, files and nodes
-	{code: RestrictionEnded, severity: finding.Warning, find: eachEdit((*Change).Unenforced)},
+	{code: RestrictionEnded, severity: finding.Warning, find: endedRestrictions(false)},
+	{code: "route_removed", severity: finding.Info, find: endedRestrictions(true)},
 	{code: "plan_lost", severity: finding.Warning, find: eachEdit((*Change).LostPlan)},
 	{code: "service_published", severity: finding.Warning, find: ofPlans(plan.Published)},
 	{code: "tenant_shared", severity: finding.Warning, find: ofPlans(plan.NewlyShared)},
