@@ -8,6 +8,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/effects"
 	"grapevine/internal/operation"
 )
 
@@ -20,8 +21,8 @@ type Lint struct {
 // lint returns notices about valid but probably unintended configuration in the live table.
 func (a *API) lint(c *operation.Call) error {
 	table := a.Gateway.Table()
-	notices := operation.JoinFaults(table.Lint(), a.ReachedListeners())
-	c.Answer(http.StatusOK, Lint{Rev: table.Rev().String(), Notices: ownFaults(c, notices)})
+	report := append(effects.Lint(table.ChangeSince(table)), effects.Of(effects.ListenerReached, a.ReachedListeners()...)...)
+	c.Answer(http.StatusOK, Lint{Rev: table.Rev().String(), Notices: operation.JoinFaults(report.Visible(c.Owns).Faults())})
 	return nil
 }
 

@@ -46,6 +46,7 @@ type Change struct {
 	changes []plan.Change
 	all     bool          // set by Lint
 	written *spec.Decoded // set by LintValue
+	linter  *linter
 }
 
 // Node answers what only the gateway's own packages know.

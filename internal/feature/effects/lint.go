@@ -43,7 +43,7 @@ func LintValue(c Change, value spec.Decoded) spec.Faults {
 
 func isState(r rule) bool { return r.state }
 
-// linter checks the state after a change. It has what a rule computes only once, and only if a key needs it.
+// linter checks the state after a change. It has what the rules compute only once, and only if a key needs it.
 type linter struct {
 	*Change
 	plan          *plan.Plan // Change.After
@@ -55,16 +55,24 @@ type linter struct {
 	compared      int         // pairs of a route and a tenant
 }
 
+func newLinter(c *Change) *linter {
+	s := &linter{Change: c, plan: c.After}
+	s.access = sync.OnceValue(s.accessFilter)
+	s.tenantHosts = sync.OnceValue(s.hostsOfTenants)
+	s.passwordUsers = sync.OnceValue(s.routesWithPasswords)
+	s.ownClusters = sync.OnceValue(s.clustersOfTenants)
+	s.hasRoutes = sync.OnceValue(func() bool { return c.touches(plan.RoutePrefix) })
+	return s
+}
+
 // lint returns a rule about configuration that works, but is probably a mistake.
 func lint(code string, find func(*linter) []spec.Fault) rule {
 	return rule{code: code, severity: finding.Info, state: true, find: func(c *Change) []effect {
-		s := &linter{Change: c, plan: c.After}
-		s.access = sync.OnceValue(s.accessFilter)
-		s.tenantHosts = sync.OnceValue(s.hostsOfTenants)
-		s.passwordUsers = sync.OnceValue(s.routesWithPasswords)
-		s.ownClusters = sync.OnceValue(s.clustersOfTenants)
-		s.hasRoutes = sync.OnceValue(func() bool { return c.touches(plan.RoutePrefix) })
-		return effectsOf(find(s))
+		if c.linter == nil {
+			c.linter = newLinter(c)
+		}
+		c.linter.compared = 0
+		return effectsOf(find(c.linter))
 	}}
 }
 

@@ -37,7 +37,7 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 	opposite.Node, opposite.Requirements = c.NodeBefore, c.RequirementsBefore
 	opposite.Before, opposite.After = c.After, c.Before
 	opposite.TrieBefore, opposite.TrieAfter = c.TrieAfter, c.TrieBefore
-	opposite.changes = nil
+	opposite.changes, opposite.linter = nil, nil
 	keys := map[string]bool{}
 	for _, change := range c.changes {
 		keys[change.Key] = true
