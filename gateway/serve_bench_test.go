@@ -64,6 +64,16 @@ func manyTenants(b testing.TB) []kv.Op {
 	return ops
 }
 
+// manyRequirements returns 1,000 requirements with all kinds of selectors. One selects the client's request, which meets it.
+func manyRequirements() []kv.Op {
+	ops := []kv.Op{kv.Put("gateway/requirements/r", []byte(`{"clusters":["r"],"exceptPaths":["/hooks/**"],"ipAllowList":["127.0.0.0/8"]}`))}
+	selectors := []string{`"clusters":["c%d"]`, `"hosts":["h%d.example.com"]`, `"tenants":["t%d"]`, `"clusters":["r"],"paths":["/r/p%d/**"]`}
+	for i := range 999 {
+		ops = append(ops, kv.Put(kv.Key(fmt.Sprint("gateway/requirements/q", i)), fmt.Appendf(nil, "{"+selectors[i%4]+`,"listeners":["https"]}`, i)))
+	}
+	return ops
+}
+
 // authenticatedRoute returns a route with forward authentication that overrides the plain one.
 func authenticatedRoute(b testing.TB, fields ...string) []kv.Op {
 	return []kv.Op{kv.Put("gateway/routes/auth", fmt.Appendf(nil, `{"path":"/r/a","backends":[%q],"forwardAuth":{"url":%q}}`, gatewaytest.StartFixedBackend(b), gatewaytest.StartFixedBackend(b, fields...)))}
@@ -88,7 +98,8 @@ func BenchmarkProxy(b *testing.B) {
 		"quota":                         {kv.Put("gateway/policies/q", []byte(`{"by":"all","quota":{"limit":1000000000}}`)), kv.Put("gateway/config/edge", []byte(`{"rate":"q"}`))},
 		"cached forward authentication": authenticatedRoute(b, "Cache-Control: max-age=3600\r\n"),
 		"mirrored":                      mirroredRoute(b, 100), "not mirrored": mirroredRoute(b, 0),
-		"cache hit": {gatewaytest.CachedRoute(b, "")}, "traced": tracedRequests(100), "tracing without samples": tracedRequests(0),
+		"requirements": manyRequirements(),
+		"cache hit":    {gatewaytest.CachedRoute(b, "")}, "traced": tracedRequests(100), "tracing without samples": tracedRequests(0),
 	} {
 		b.Run(name, func(b *testing.B) {
 			ask := gatewaytest.NewProxyClient(b, more...)
@@ -119,6 +130,7 @@ func TestProxyAllocatesNothing(t *testing.T) {
 	}
 	for name, more := range map[string][]kv.Op{
 		"plain":                         nil,
+		"requirements":                  manyRequirements(),
 		"with listeners":                {kv.Put("gateway/listeners/https", []byte(`{"probes":{"live":[]}}`))},
 		"guarded":                       guardedRoute(t),
 		"limited":                       limitedRoute(t),

@@ -1,12 +1,16 @@
 package agenttest_test
 
 import (
+	"encoding/json"
 	"errors"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"grapevine/agent/agenttest"
 	"grapevine/agent/api"
+	"grapevine/agent/identity"
 	"grapevine/kv"
 )
 
@@ -29,4 +33,56 @@ func TestNewerValueWaitsForTheLeadersLevel(t *testing.T) {
 		time.AfterFunc(time.Second, func() { _ = own.Put(kv.Key(key), []byte(facts)) })
 		edge.MustSet("gateway/routes/a", cached)
 	})
+}
+
+func TestRequirementsAndOlderNodes(t *testing.T) {
+	const key, enforced = "gateway/requirements/r", `{"hosts":["a.test"],"listeners":["https"]}`
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		s.Grow(1, readOnlyEdge)
+		voter, edge, readOnly := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+		joinOlder := func(node string) error {
+			joining := identity.Joining{Level: 4, Token: voter.Token("edge"), Dial: s.Network.Host("10.0.0.99").Dial}
+			_, _, err := identity.Join(t.Context(), identity.Options{Node: node}, joining)
+			return err
+		}
+		report := func(n *agenttest.Simulated, level string) {
+			mustPut(t, n, "gateway/nodes/"+n.ID, `{"name":"old","level":`+level+`}`)
+			<-time.After(time.Second)
+		}
+		<-time.After(5 * time.Second)
+		voter.MustSet(key, `{"mode":"observe",`+enforced[1:])
+		if err := joinOlder("01h00000000000000000000098"); err != nil {
+			t.Errorf("joining while the requirement observes: %v", err)
+		}
+		report(edge, "4")
+		if _, err := voter.Set(key, enforced, 10*time.Second); !errors.As(err, new(*api.UpgradeError)) {
+			t.Errorf("enforcing it beside an older node: got %v, want that it needs an upgrade", err)
+		}
+		report(edge, "5")
+		report(readOnly, "4")
+		voter.MustSet(key, enforced)
+		if older := voter.Cluster.Followers(); len(older) != 1 || older[0].Level != 4 {
+			t.Errorf("got %v, want the read-only edge", older)
+		}
+		if refusal, is := errors.AsType[*identity.Refusal](joinOlder("01h00000000000000000000099")); !is || refusal.Reason != identity.ReasonLevel {
+			t.Errorf("joining while it is enforced: got %v, want a refusal", refusal)
+		}
+	})
+}
+
+func TestOlderFollowersAreNamedForRequirements(t *testing.T) {
+	n := agenttest.Start(t, 1)[0]
+	watch, err := http.Get("http://" + n.Addresses()["admin"] + "/v1/watch?prefix=gateway&state=1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer watch.Body.Close()
+	var written, status json.RawMessage
+	n.MustCall("PUT", "/v1/kv/gateway/requirements/r", object{"hosts": []string{"a.test"}, "listeners": []string{"http"}}, &written)
+	n.MustCall("GET", "/v1/status", nil, &status)
+	for _, answer := range []json.RawMessage{written, status} {
+		if !strings.Contains(string(answer), "enforce requirements") {
+			t.Errorf("no notice in %s", answer)
+		}
+	}
 }

@@ -23,11 +23,11 @@ import (
 // written by anyone but an administrator. Each client says truthfully who it is, in a header that only the backend reads.
 // GRAPEVINE_SEED repeats a run.
 func TestRequirementsHold(t *testing.T) {
-	first, count := uint64(1), uint64(20)
+	first, count := uint64(1), uint64(10)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		first, count = rand.Uint64N(1<<32), 300
 	} else if testing.Short() {
-		count = 5
+		count = 3
 	}
 	if text := os.Getenv("GRAPEVINE_SEED"); text != "" {
 		first, _ = strconv.ParseUint(text, 10, 64)

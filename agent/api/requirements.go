@@ -13,8 +13,8 @@ import (
 	"grapevine/kv"
 )
 
-// guardRequirements returns an error if a transaction changes a requirement without the role admin. It removes the
-// operations that repeat a stored one, so that they can't undo what an administrator writes at the same time.
+// guardRequirements returns an error if a transaction changes a requirement without the role admin. If the transaction
+// repeats a stored one, it gets a condition, so that it can't undo what an administrator writes at the same time.
 func (a *API) guardRequirements(c *operation.Call, t *kv.Txn) error {
 	writes := func(op kv.Op) bool { return kv.Under(plan.RequirementPrefix, op.Key) }
 	mayChange := func(op kv.Op) bool {
@@ -33,14 +33,17 @@ func (a *API) guardRequirements(c *operation.Call, t *kv.Txn) error {
 			return operation.CodeDenied.Errorf("%s has the role %s, but changing %s needs the role admin", c.Author(), c.Role(), key).About(string(key))
 		}
 	}
-	t.Then = slices.DeleteFunc(slices.Clone(t.Then), writes)
+	for _, op := range operation.Only(t.Then, writes) {
+		stored, _ := view.Get(op.Key)
+		t.Compare = append(slices.Clip(t.Compare), kv.Compare{Key: op.Key, Target: kv.TargetModRev, Op: kv.Equal, Rev: stored.ModRev})
+	}
 	t.Else = slices.DeleteFunc(slices.Clone(t.Else), writes)
 	return nil
 }
 
 func changedRequirement(view kv.View, op kv.Op) kv.Key {
 	if op.Kind != kv.OpDeleteRange {
-		if stored, _ := view.Get(op.Key); bytes.Equal(stored.Value, op.Value) {
+		if stored, there := view.Get(op.Key); there && bytes.Equal(stored.Value, op.Value) {
 			return ""
 		}
 		return op.Key

@@ -234,17 +234,23 @@ func newerPartsOfToken(value []byte) []spec.Newer {
 	return nil
 }
 
-// Followers returns the oldest embedded gateways of the other live nodes.
+// Followers returns the oldest embedded gateways of the other live nodes, and the older read-only edges, whose level
+// holds up no write either.
 func (n *Node) Followers() (all []followers.Follower) {
 	m := n.member.Load()
 	if m == nil {
 		return nil
 	}
-	facts := n.facts().of
+	reported := n.facts()
+	facts := reported.of
 	for _, other := range m.members() {
 		id := string(other.ID)
 		if !alive(other) || id == n.o.ID {
 			continue
+		}
+		var stated struct{ Level int }
+		if other.ReadOnly && json.Unmarshal(reported.values[id], &stated) == nil && stated.Level < FeatureLevel {
+			all = append(all, followers.Follower{Client: "the read-only edge", Level: stated.Level, Node: facts[id].Name})
 		}
 		for _, f := range facts[id].Followers {
 			f.Node = facts[id].Name

@@ -45,7 +45,7 @@ var kinds = []keyKind{
 	{name: "tenants", rest: []string{"tenantId"}, shape: Tenant{}, about: "a tenant", since: 1},
 	{name: "config", rest: []string{"section"}, about: "options for all routes, one key for each section"},
 	{name: "policies", rest: []string{"name"}, shape: Policy{}, about: "a rate limit for routes", since: 1},
-	{name: "requirements", rest: []string{"id"}, shape: Requirement{}, about: "what requests must have proven, on any route", since: 5},
+	{name: "requirements", rest: []string{"name"}, shape: Requirement{}, about: "what requests must have proven, on any route", since: 5},
 	{name: "listeners", rest: []string{"name"}, shape: Listener{}, about: "an address for routes, and its settings", since: 2},
 	{name: "certs", rest: []string{"name"}, shape: Certificate{}, about: "a TLS certificate", since: 1},
 	{name: "secrets", rest: []string{"name"}, shape: Secret{}, about: "a secret that other values refer to", since: 1},

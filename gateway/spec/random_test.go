@@ -158,6 +158,8 @@ var texts = map[reflect.Type]string{
 	reflect.TypeFor[TokenHash]():     `[0-9a-fA-F]{64}`,
 	reflect.TypeFor[PasswordHash]():  `\$2[aby]\$1[012]\$[./A-Za-z0-9]{53}`,
 	reflect.TypeFor[Users]():         `[a-z]{1,5}:\{SHA\}[A-Za-z0-9]{27}=`,
+	reflect.TypeFor[PathPattern]():   `/[a-z]{1,3}(/\{x\})?(/\*\*)?`,
+	reflect.TypeFor[Authenticator](): `(provider|users|step|consumer|certificate:certs):[a-z]{1,3}|forwardAuth:(http://)?[a-z]{1,3}/[a-z]`,
 	reflect.TypeFor[TLSRef]():        `certs:[a-z]{1,5}`,
 	reflect.TypeFor[WebhookURL]():    `secret:[a-z]{1,5}|https://[a-z]{1,5}/[a-z]{1,5}`,
 	reflect.TypeFor[SecretRef]():     `secret:[a-z]{1,5}`,
@@ -250,6 +252,13 @@ func settle(t *rapid.T, value any) {
 		if !slices.Contains([]RateBy{"caller", "tenant", "route", "all"}, v.By) {
 			v.Quota = nil
 		}
+	case *Requirement:
+		for _, list := range reflect.ValueOf(v).Elem().Fields() {
+			if list.Kind() == reflect.Slice && list.Len() == 0 {
+				list.SetZero()
+			}
+		}
+		v.Hosts, v.Listeners = append(v.Hosts, "last.example"), append(v.Listeners, "last")
 	case *APIKey:
 		if v.Scheme != "" {
 			v.Header, v.Scheme = "X-Key", "Bearer"

@@ -9,7 +9,7 @@ import (
 )
 
 // Requirement states what some requests must have proven, whichever route serves them. Its key is
-// gateway/requirements/{id}.
+// gateway/requirements/{name}.
 type Requirement struct {
 	Meta
 	Clusters    []ClusterID   `json:"clusters,omitzero" access:"narrow" owner:"refers:cluster" doc:"selects the requests to these clusters, and to others that have one of their addresses"`

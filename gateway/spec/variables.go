@@ -195,6 +195,11 @@ func collectFilled(t *syntax.Tree, written map[string]string) {
 	}
 	for _, e := range t.Entries {
 		collectFilled(e.Value, written)
+		if e.Value.IsFilled() && fold(e.Name) == "url" { // an authentication service names its callers with its address alone
+			address, _ := ServiceURL(strings.ToLower(e.Value.Text)).Split()
+			original, _ := ServiceURL(e.Value.Items[0].Text).Split()
+			written[string(address)] = string(original)
+		}
 	}
 	for _, item := range t.Items {
 		collectFilled(item, written)

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -94,5 +95,5 @@ func RecordProblem(r *tail.Record) string {
 	case r.Code == "" && r.Status >= 500 && r.Destination != "":
 		return "the backend's response"
 	}
-	return r.Code
+	return cmp.Or(r.Code, r.Observed)
 }

@@ -14,6 +14,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/keyscope"
 )
@@ -182,7 +183,8 @@ func diffFile(s *command.Session, c *urfave.Context, file *spec.File) ([]differe
 	}
 	stored = slices.DeleteFunc(stored, func(e api.Envelope) bool {
 		_, listed := values[e.Key]
-		return !listed && (!prune || e.Key == keptByPrune || spec.ManagerOf(e.Key, e.Value) != "")
+		isKept := e.Key == keptByPrune || strings.HasPrefix(e.Key, plan.RequirementPrefix)
+		return !listed && (!prune || isKept || spec.ManagerOf(e.Key, e.Value) != "")
 	})
 	if manager == "" {
 		s.SayFaults("notice", othersLosses(s.Agent.Token, stored, values))

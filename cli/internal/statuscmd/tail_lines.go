@@ -44,7 +44,7 @@ func (l *requestLines) write(w io.Writer, records []*tail.Record, style command.
 		text.WriteString(l.row(requestHead, false, command.Style{}))
 	}
 	for i, r := range records {
-		failed := r.Code != "" || r.Status >= 500 || r.IsGRPCError()
+		failed := r.Code != "" || r.Status >= 500 || r.IsGRPCError() || r.Observed != ""
 		text.WriteString(l.row(rows[i], !failed, command.Style{Colour: style.Colour && r.Status >= 500}))
 		if failed {
 			text.WriteString(failureLines(r))

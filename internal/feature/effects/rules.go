@@ -72,6 +72,11 @@ var rules = []rule{
 	{code: prefixesOverlap, severity: finding.Warning, remedy: "give teams names of which neither begins with the other"},
 	{code: "manager_changed", severity: finding.Warning, find: takenKeys, remedy: "remove it from the files of one of them"},
 
+	// Requirements and tenants
+	{code: "requirement_weakened", severity: finding.Warning, find: weakenedRequirements},
+	{code: "requirement_name_unknown", severity: finding.Warning, state: true, find: unknownInRequirements, remedy: "check its spelling"},
+	{code: "tenant_on_all_hosts", severity: finding.Warning, find: tenantsOnAllHosts, remedy: "check that you trust whoever runs them"},
+
 	// Routing and settings
 	{code: "redirect_loop", severity: finding.Warning, find: redirectLoops, state: true, remedy: "change the target, or narrow the route: with exactPath if it adds a slash, or listeners if it changes the scheme"},
 

@@ -73,6 +73,11 @@ func TestClientCertificateOfARoute(t *testing.T) {
 			}
 		}
 	}
+	f.Put("gateway/requirements/r", `{"hosts":["a.test"],"authenticatedBy":["certificate:certs:clients"]}`)
+	check(map[string]string{"ann a.test a.test /any": "200", "forged a.test a.test /any": "403", "none a.test a.test /optional": "403"})
+	f.Put("gateway/requirements/r", `{"hosts":["a.test"],"authenticatedBy":["certificate:certs:others"]}`)
+	check(map[string]string{"ann a.test a.test /required": "403"})
+	f.Delete("gateway/requirements/r")
 	check(map[string]string{
 		"ann a.test a.test /required": "200 SUCCESS CN=ann -----BEGIN", "deep a.test a.test /required": "200 SUCCESS CN=bob", "none a.test a.test /required": "403",
 		"forged a.test a.test /required": "403", "ann b.test a.test /required": "421", "none b.test b.test /open": "200 open",

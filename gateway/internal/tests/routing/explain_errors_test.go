@@ -89,6 +89,7 @@ func predictedErrors() []predictedError {
 		{code: "credentials_missing", route: apiKey, setting: "credentials in gateway/routes/r"},
 		{code: "credentials_wrong", route: apiKey, request: "GET /x?key=a", setting: "gateway/consumers/"},
 		{code: "credentials_ambiguous", route: apiKey, request: "GET /x?key=a\nX-API-Key: b", setting: "credentials in gateway/routes/r"},
+		{code: "requirement_unmet", keys: []string{"requirements/all", `{"paths":["/**"],"listeners":["internal"]}`}, request: "GET /x", setting: "gateway/requirements/all"},
 		{code: "consumer_not_allowed", route: apiKey, keys: []string{"consumers/app", consumer}, request: "GET /x?key=k", setting: "routes in gateway/consumers/"},
 		{code: "login_required", route: `"cluster":"c","auth":{"login":true}`, keys: login, setting: "auth.login in gateway/routes/r"},
 		{code: "login_unavailable", route: `"cluster":"c","auth":{"login":true}`, keys: login, request: "GET /x\nAccept: text/html", setting: "authority and login"},

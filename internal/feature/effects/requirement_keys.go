@@ -1,0 +1,76 @@
+package effects
+
+import (
+	"slices"
+
+	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
+)
+
+// unknownInRequirements finds names that are probably misspelled. They are no faults, because a requirement should be
+// there before the service that it protects.
+func unknownInRequirements(c *Change) (found []effect) {
+	if !c.touches(plan.RequirementPrefix, plan.TenantPrefix, plan.TenancyKey) {
+		return nil
+	}
+	p := c.After
+	for _, r := range p.Requirements() {
+		report := func(field, name string) {
+			found = append(found, effect{Fault: spec.Fault{Key: r.Key, Field: field, Value: name, Problem: "does not exist, so no request matches it"}})
+		}
+		for _, use := range r.Names() {
+			isAnnounced := use.Kind == spec.RefersToCluster && p.Verdicts.Get(plan.ClusterPrefix+use.Name) != nil
+			if !isAnnounced && !p.Defines(use) {
+				report(use.Field, use.Name)
+			}
+		}
+		for _, id := range r.Tenants {
+			if s := p.Settings.Tenancy; s == nil || (!s.AcceptUnknown && p.Verdicts.Get(plan.TenantPrefix+string(id)) == nil) {
+				report("tenants", string(id))
+			}
+		}
+	}
+	return found
+}
+
+func weakenedRequirements(c *Change) (found []effect) {
+	if !c.touches(plan.RequirementPrefix) {
+		return nil
+	}
+	after := c.After.Requirements()
+	for _, was := range c.Before.Requirements() {
+		keeps := func(is *plan.Requirement) bool {
+			return selectsAll(is.Clusters, was.Clusters) && selectsAll(is.Hosts, was.Hosts) && selectsAll(is.Tenants, was.Tenants) &&
+				selectsAll(is.Paths, was.Paths) && spec.AsStrict(demandsOf(is), demandsOf(was))
+		}
+		if was.Mode != spec.ModeObserve && !slices.ContainsFunc(after, keeps) {
+			found = append(found, effect{Fault: spec.Fault{Key: was.Key, Problem: "protects less than before: requests that it has rejected now depend on their routes alone"}})
+		}
+	}
+	return found
+}
+
+func selectsAll[T comparable](is, was []T) bool {
+	return is == nil || (was != nil && !slices.ContainsFunc(was, func(value T) bool { return !slices.Contains(is, value) }))
+}
+
+func demandsOf(r *plan.Requirement) *spec.Requirement {
+	demands := r.Requirement
+	demands.Clusters, demands.Hosts = nil, nil
+	demands.Tenants, demands.Paths = nil, nil
+	return &demands
+}
+
+// tenantsOnAllHosts finds the tenants whose own clusters were chosen before a path could name a tenant.
+func tenantsOnAllHosts(c *Change) (found []effect) {
+	byPath := func(s *spec.Tenancy) bool { return s != nil && slices.Contains(s.Sources(), spec.TenantByPath) }
+	if byPath(c.Before.Settings.Tenancy) || !byPath(c.After.Settings.Tenancy) {
+		return nil
+	}
+	for key, v := range c.Before.Verdicts.Under(plan.TenantPrefix) {
+		if v.Tenant.Spec != nil && len(v.Tenant.Spec.Clusters) > 0 {
+			found = append(found, effect{Fault: spec.Fault{Key: key, Field: "clusters", Problem: "now receive requests and cookies of every host, through pathPrefix"}})
+		}
+	}
+	return found
+}
