@@ -84,6 +84,11 @@ func runConfigExport(s *command.Session, c *urfave.Context) error {
 		}
 		entries[id] = value
 	}
+	// Earlier releases don't know this section, so an empty one is only written to replace an older export.
+	_, err := os.Stat(filepath.Join(c.String("file"), "requirements.yaml"))
+	if len(sections["requirements"].(map[string]any)) == 0 && (err != nil || c.String("file") == "") {
+		delete(sections, "requirements")
+	}
 	if n := left["gateway/listeners"]; n > 0 {
 		s.Say("notice: left out %s; add --listeners", command.Plural(n, "stored listener"))
 	}
@@ -102,7 +107,7 @@ func runConfigExport(s *command.Session, c *urfave.Context) error {
 	if dir := c.String("file"); dir != "" {
 		return writeExport(dir, sections, remarks(left))
 	}
-	_, err := s.Stdout.Write(text)
+	_, err = s.Stdout.Write(text)
 	return err
 }
 
