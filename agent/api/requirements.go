@@ -13,15 +13,15 @@ import (
 	"grapevine/kv"
 )
 
-// guardRequirements returns an error if a transaction changes a requirement without the role admin. If the transaction
-// repeats a stored one, it gets a condition, so that it can't undo what an administrator writes at the same time.
-func (a *API) guardRequirements(c *operation.Call, t *kv.Txn) error {
-	writes := func(op kv.Op) bool { return kv.Under(plan.RequirementPrefix, op.Key) }
+// guardRequirements returns an error if a transaction changes a requirement without the role admin. It removes the
+// operations that repeat a stored one, so that they can't undo what an administrator writes at the same time.
+func (a *API) guardRequirements(c *operation.Call, t *kv.Txn, dryRun bool) error {
 	mayChange := func(op kv.Op) bool {
-		return writes(op) || (op.Kind == kv.OpDeleteRange && kv.Under("gateway", kv.Key(op.Prefix)))
+		return writesRequirement(op) || (op.Kind == kv.OpDeleteRange && kv.Under("gateway", kv.Key(op.Prefix)))
 	}
 	ops := operation.Only(slices.Concat(t.Then, t.Else), mayChange)
-	if c.Role() == "" || c.Role() == access.RoleAdmin || len(ops) == 0 {
+	onlyReviews := dryRun && c.Role() == access.RoleRead // the role of the later writer is unknown
+	if c.Role() == "" || c.Role() == access.RoleAdmin || onlyReviews || len(ops) == 0 {
 		return nil
 	}
 	if err := a.within(c, a.Cluster.Read); err != nil {
@@ -33,13 +33,12 @@ func (a *API) guardRequirements(c *operation.Call, t *kv.Txn) error {
 			return operation.CodeDenied.Errorf("%s has the role %s, but changing %s needs the role admin", c.Author(), c.Role(), key).About(string(key))
 		}
 	}
-	for _, op := range operation.Only(t.Then, writes) {
-		stored, _ := view.Get(op.Key)
-		t.Compare = append(slices.Clip(t.Compare), kv.Compare{Key: op.Key, Target: kv.TargetModRev, Op: kv.Equal, Rev: stored.ModRev})
-	}
-	t.Else = slices.DeleteFunc(slices.Clone(t.Else), writes)
+	t.Then = slices.DeleteFunc(slices.Clone(t.Then), writesRequirement)
+	t.Else = slices.DeleteFunc(slices.Clone(t.Else), writesRequirement)
 	return nil
 }
+
+func writesRequirement(op kv.Op) bool { return kv.Under(plan.RequirementPrefix, op.Key) }
 
 func changedRequirement(view kv.View, op kv.Op) kv.Key {
 	if op.Kind != kv.OpDeleteRange {

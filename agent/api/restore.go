@@ -272,7 +272,7 @@ func (r *restoration) rehearse() (kv.View, error) {
 	steps := []kv.View{r.current}
 	for _, t := range r.txns {
 		t.By, t.Message = r.c.By(), r.c.Query["message"] // they count towards the size of the store
-		if err := errors.Join(r.checkScope(r.c, t), r.guardRequirements(r.c, new(t)), r.permitted(t)); err != nil {
+		if err := errors.Join(r.checkScope(r.c, t), r.guardRequirements(r.c, new(t), false), r.permitted(t)); err != nil {
 			return kv.View{}, err
 		}
 		next, err := restore.Result(steps[len(steps)-1], []kv.Txn{t})

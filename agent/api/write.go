@@ -151,7 +151,8 @@ func (a *API) writeStep(c *operation.Call, t kv.Txn) (keyWrite, error) {
 		a.Logger.Info("audit: changed", "by", c.Author(), "keys", keyNames(w.Result.Changed[:min(len(w.Result.Changed), auditedKeys)]), "count", len(w.Result.Changed),
 			"rev", w.Result.Rev.String(), "reason", t.Message)
 	}
-	w.Waited = committed && share != Nobody
+	repeated := !w.DryRun && slices.ContainsFunc(operation.BranchOf(t, w.Result), writesRequirement) // see guardRequirements
+	w.Waited = (committed || repeated) && share != Nobody
 	if w.Waited {
 		a.await(c, &w, share)
 	}
@@ -166,7 +167,7 @@ func (a *API) propose(c *operation.Call, t kv.Txn, dryRun bool) (kv.Result, erro
 	if err := errors.Join(a.checkScope(c, t), controller.CheckGenerated(c, t), sealed(t)); err != nil {
 		return kv.Result{}, err
 	}
-	if err := a.guardRequirements(c, &t); err != nil {
+	if err := a.guardRequirements(c, &t, dryRun); err != nil {
 		return kv.Result{}, err
 	}
 	bound := cmp.Or(c.Timeout, a.Bound+transferTime(t))
