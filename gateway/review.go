@@ -68,7 +68,8 @@ func (t *Table) at(view kv.View) *Table {
 			}
 		}
 	}
-	after.trie, after.routes, after.probes = trie.Done(), routes.Now(), probePaths(&after.plan.Settings.Ready)
+	after.trie, after.routes = trie.Done(), routes.Now()
+	after.probes = probePaths(&after.plan.Settings.Ready)
 	return &after
 }
 

@@ -192,7 +192,7 @@ func (s *linter) forwardsTo(cluster string) bool {
 	is := func(c *plan.Cluster) bool { return c != nil && c.ID == cluster }
 	for user := range s.plan.Users.Under(cluster + " " + plan.RoutePrefix) {
 		r := s.plan.Verdicts.Get(strings.TrimPrefix(user, cluster+" ")).Route
-		if r != nil && (is(r.Cluster) || slices.ContainsFunc(r.Split, is) || r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == cluster) {
+		if r != nil && (is(r.Cluster) || slices.ContainsFunc(r.Split, is) || (r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == cluster)) {
 			return true
 		}
 	}
