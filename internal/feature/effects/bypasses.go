@@ -33,7 +33,7 @@ func bypasses(c *Change) []effect {
 			s.searchOverlaps(r, rule)
 		}
 	}
-	if len(s.changed) > 0 && c.After.Counts.Restricted+c.After.Counts.Guarding > 0 {
+	if s.work > 0 && len(s.changed) > 0 && c.After.Counts.Restricted+c.After.Counts.Guarding > 0 {
 		s.searchBackends()
 	}
 	return s.found

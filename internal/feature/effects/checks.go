@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"reflect"
 	"slices"
 
 	"grapevine/gateway/plan"
@@ -20,6 +21,17 @@ func (s *sampler) checksOf(r *plan.Route) *checks {
 	if !r.Restricted && r.Tokens == nil {
 		return noChecks
 	}
+	if r == s.lastRoute {
+		return s.last
+	}
+	if last := s.lastRoute; last != nil {
+		s.scratch = *r.Spec
+		s.scratch.Hosts, s.scratch.Path = last.Spec.Hosts, last.Spec.Path
+		if reflect.DeepEqual(&s.scratch, last.Spec) && reflect.DeepEqual(r.Tokens, last.Tokens) {
+			s.lastRoute = r
+			return s.last
+		}
+	}
 	rules := noChecks.rules.WithRestrictionsOf(r.Spec)
 	rules.RequireAuth, rules.Auth = false, nil
 	if needsToken(r) {
@@ -33,7 +45,8 @@ func (s *sampler) checksOf(r *plan.Route) *checks {
 		rules.ForwardAuthorization, rules.PathPolicy = nil, nil
 		rules.RequireTenant = nil // a client can name a tenant itself
 	}
-	return s.classes[class]
+	s.last, s.lastRoute = s.classes[class], r
+	return s.last
 }
 
 func needsToken(r *plan.Route) bool { return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired }
@@ -78,5 +91,12 @@ func isPublic(r *plan.Route) bool { return r.Spec.AllowAnonymous && r.Layer != p
 // undercuts reports whether r is plainly more open than guard, for a request that both match.
 func (s *sampler) undercuts(r, guard *plan.Route) bool {
 	own, wanted := s.checksOf(r), s.checksOf(guard)
-	return (own.admitsMore(wanted) || (closes(guard) && namesPaths(guard))) && !own.addsTo(wanted)
+	if closes(guard) && namesPaths(guard) {
+		return !own.addsTo(wanted)
+	}
+	pair := [2]*checks{own, wanted}
+	if _, known := s.undercut[pair]; !known {
+		s.undercut[pair] = own.admitsMore(wanted) && !own.addsTo(wanted)
+	}
+	return s.undercut[pair]
 }

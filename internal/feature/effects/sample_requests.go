@@ -18,21 +18,27 @@ import (
 // request behind it. A sample meets no more conditions than it must, so that third routes take it only if they take all its like.
 type sampler struct {
 	*Change
-	found   []effect
-	work    int // see spend
-	classes map[string]*checks
+	found    []effect
+	work     int // see spend
+	classes  map[string]*checks
+	undercut map[[2]*checks]bool // see undercuts
+	// last has the checks of lastRoute. Large tables repeat one route for many hosts or paths.
+	last      *checks
+	lastRoute *plan.Route
+	scratch   spec.Route
 }
 
 // A search may try maxSamples requests, and samplesPerKey more for each changed key. The pairs of routes can be the
 // square of their number.
 const (
-	maxSamples     = 50_000
-	samplesPerKey  = 50
-	rulesPerSample = 16 // looking at so many rules counts as one request
+	maxSamples       = 50_000
+	samplesPerKey    = 50
+	samplesPerEffect = 250 // nobody reads thousands of findings about one key
+	rulesPerSample   = 16  // looking at so many rules counts as one request
 )
 
 func newSampler(c *Change) *sampler {
-	return &sampler{Change: c, work: maxSamples + samplesPerKey*len(c.changes), classes: map[string]*checks{}}
+	return &sampler{Change: c, work: maxSamples + samplesPerKey*len(c.changes), classes: map[string]*checks{}, undercut: map[[2]*checks]bool{}}
 }
 
 // spend reports whether the search may go on with r. Where it ends, it adds an effect, so that the rest doesn't pass as harmless.
@@ -51,7 +57,7 @@ func (s *sampler) add(r, named *plan.Route, problem, remedy string) {
 	}
 	s.found = append(s.found, e)
 	if s.work > 0 {
-		s.work = max(s.work-samplesPerKey, 1) // nobody reads thousands of findings about one key
+		s.work = max(s.work-samplesPerEffect, 1)
 	}
 }
 
