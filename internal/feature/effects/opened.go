@@ -40,7 +40,7 @@ func openedRequests(c *Change) []effect {
 		case sameKey(from, to) && spec.Unenforced(from.Spec, to.Spec) != nil: // RestrictionEnded reports it
 		case closes(from):
 			return fmt.Sprintf("the status %d is no longer enforced", from.Spec.Respond.Status)
-		case is.admitsMore(was):
+		case is.admitsMore(was) && !(sameKey(from, to) && onlyChangesUsers(was, is)):
 			return describeLoss(was, is)
 		case c.Before.NeedsTenant(from.Spec) && !c.After.NeedsTenant(to.Spec):
 			return "a tenant is no longer required"
@@ -50,6 +50,17 @@ func openedRequests(c *Change) []effect {
 		return ""
 	}
 	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy, exemptsCovered: true}.run()
+}
+
+// onlyChangesUsers reports whether a route admits more only through new passwords.
+func onlyChangesUsers(was, is *checks) bool {
+	old, rules := was.rules.Credentials, *is.rules
+	if old == nil || rules.Credentials == nil {
+		return false
+	}
+	rules.Credentials = new(*rules.Credentials)
+	rules.Credentials.Users = old.Users
+	return spec.AsStrict(&rules, was.rules)
 }
 
 // describeLoss names only fields, because their values may come from variables.
