@@ -39,7 +39,7 @@ func TestRequirementsAndOlderNodes(t *testing.T) {
 	const key, enforced = "gateway/requirements/r", `{"hosts":["a.test"],"listeners":["https"]}`
 	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
 		s.Grow(1, readOnlyEdge)
-		voter, edge, readOnly := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+		voter, edge := s.Nodes[0], s.Nodes[1]
 		joinOlder := func(node string) error {
 			joining := identity.Joining{Level: 4, Token: voter.Token("edge"), Dial: s.Network.Host("10.0.0.99").Dial}
 			_, _, err := identity.Join(t.Context(), identity.Options{Node: node}, joining)
@@ -59,7 +59,7 @@ func TestRequirementsAndOlderNodes(t *testing.T) {
 			t.Errorf("enforcing it beside an older node: got %v, want that it needs an upgrade", err)
 		}
 		report(edge, "5")
-		report(readOnly, "4")
+		report(s.Nodes[2], "4")
 		voter.MustSet(key, enforced)
 		if older := voter.Cluster.Followers(); len(older) != 1 || older[0].Level != 4 {
 			t.Errorf("got %v, want the read-only edge", older)

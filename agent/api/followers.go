@@ -2,7 +2,6 @@ package api
 
 import (
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/requirement"
 	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -34,7 +33,7 @@ func (a *API) unreadByFollowers(before kv.View, ops []kv.Op) (notices []spec.Fau
 		}
 		old, _ := before.Get(op.Key)
 		added := spec.AddedParts(string(op.Key), old.Value, op.Value)
-		if requirement.IsEnforced(op.Key, op.Value) {
+		if followers.IsEnforced(op.Key, op.Value) {
 			notices = append(notices, a.notEnforcing(op.Key)...)
 		} else if notice, needed := followers.Notice(op.Key, added, connected); needed {
 			notices = append(notices, notice)

@@ -7,7 +7,6 @@ import (
 	"grapevine/agent/access"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
-	"grapevine/internal/feature/requirement"
 	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -57,7 +56,7 @@ func changedRequirement(view kv.View, op kv.Op) kv.Key {
 
 // notEnforcing returns a notice if gateways that can't hold up a write are too old for a requirement.
 func (a *API) notEnforcing(key kv.Key) []spec.Fault {
-	names := followers.Below(requirement.Level, a.allFollowers())
+	names := followers.Below(followers.RequirementsLevel, a.allFollowers())
 	if names == "" {
 		return nil
 	}

@@ -13,9 +13,9 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/revision"
 	"grapevine/internal/feature/kubernetes/controller"
-	"grapevine/internal/feature/requirement"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/rollout/rolloutservice"
+	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -43,7 +43,7 @@ func (a *API) currentStatus() Status {
 		table := a.Gateway.Table()
 		s.Table, s.Maintenance = tableStatus(table), table.Maintenance()
 	}
-	if key := requirement.FirstEnforced(view); key != "" {
+	if key := followers.FirstEnforced(view); key != "" {
 		s.Table.Notices = append(s.Table.Notices, a.notEnforcing(key)...)
 	}
 	return s

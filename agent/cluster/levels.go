@@ -13,7 +13,6 @@ import (
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/feature/requirement"
 	"grapevine/internal/followers"
 	"grapevine/internal/keyscope"
 	"grapevine/internal/operation"
@@ -210,8 +209,8 @@ func changedKeys(current, candidate kv.View) []kv.Key {
 // addedParts is spec.AddedParts for the present value of a key, also for the tokens of the API.
 func addedParts(key kv.Key, value []byte, current kv.View) []spec.Newer {
 	before, _ := current.Get(key)
-	if requirement.IsEnforced(key, value) && !requirement.IsEnforced(key, before.Value) { // older nodes can join while it observes
-		return []spec.Newer{{Level: requirement.Level}}
+	if followers.IsEnforced(key, value) && !followers.IsEnforced(key, before.Value) { // older nodes can join while it observes
+		return []spec.Newer{{Level: followers.RequirementsLevel}}
 	}
 	if !kv.Under(access.Prefix, key) {
 		return spec.AddedParts(string(key), before.Value, value)

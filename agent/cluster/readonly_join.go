@@ -8,7 +8,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
 	"grapevine/internal/base/sleep"
-	"grapevine/internal/feature/requirement"
+	"grapevine/internal/followers"
 	"grapevine/kv/gossip"
 )
 
@@ -55,8 +55,8 @@ func (m *member) checkJoin(request *identity.JoinRequest) *identity.Refusal {
 			return refuse(identity.ReasonLevel, "%s", needsReadOnlyLevel(behind))
 		}
 	}
-	if key := requirement.FirstEnforced(m.n.o.Store.View()); key != "" && request.Level < requirement.Level {
-		return refuse(identity.ReasonLevel, "this node is below feature level %d, and would not enforce %s: upgrade it", requirement.Level, key)
+	if key := followers.FirstEnforced(m.n.o.Store.View()); key != "" && request.Level < followers.RequirementsLevel {
+		return refuse(identity.ReasonLevel, "this node is below feature level %d, and would not enforce %s: upgrade it", followers.RequirementsLevel, key)
 	}
 	if request.Level >= readOnlyLevel {
 		return nil

@@ -76,6 +76,9 @@ func (p PathPattern) Template() (Template, error) {
 	if strings.Contains(strings.Replace(text, "{**", "", 1), "*") { // as a literal, it would protect nothing
 		return Template{}, errors.New("write a final /** for everything below, or {name} for one segment")
 	}
+	if len(text) > 1 && strings.HasSuffix(text, "/") {
+		return Template{}, errors.New("add ** for everything below, or remove the last / for this path alone")
+	}
 	return ParseTemplate(text)
 }
 

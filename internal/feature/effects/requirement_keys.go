@@ -1,10 +1,13 @@
 package effects
 
 import (
+	"maps"
 	"slices"
+	"strings"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/requirement"
 )
 
 // unknownInRequirements finds names that are probably misspelled. They are no faults, because a requirement should be
@@ -27,6 +30,57 @@ func unknownInRequirements(c *Change) (found []effect) {
 		for _, id := range r.Tenants {
 			if s := p.Settings.Tenancy; s == nil || (!s.AcceptUnknown && p.Verdicts.Get(plan.TenantPrefix+string(id)) == nil) {
 				report("tenants", string(id))
+			}
+		}
+	}
+	return found
+}
+
+// missedByRequirements finds the hosts and paths of a written requirement that are probably not those that were meant.
+func missedByRequirements(c *Change) (found []effect) {
+	if !c.touches(plan.RequirementPrefix) {
+		return nil
+	}
+	served, servesAll := map[spec.Host]bool{}, false
+	for r := range c.routes(true) {
+		for _, host := range r.Spec.Hosts {
+			served[host] = true
+		}
+		servesAll = servesAll || len(r.Spec.Hosts) == 0
+		if r.Spec.PathRemovePrefix == "" || r.Spec.PathPrefix != "" {
+			continue
+		}
+		isClients := func(p spec.PathPattern) bool {
+			return strings.HasPrefix(string(p), string(r.Spec.PathRemovePrefix)+"/")
+		}
+		for _, related := range c.Requirements.Of(r) {
+			if related.Clusters != nil && related.Paths != nil && !slices.ContainsFunc(related.Paths, func(p spec.PathPattern) bool { return !isClients(p) }) {
+				problem := "must be those that the backend receives, but route " + r.ID + " removes their beginning"
+				found = append(found, effect{Fault: spec.Fault{Key: related.Key, Field: "paths", Problem: problem}, others: []string{r.Key}})
+			}
+		}
+	}
+	all := spec.Grant{Hosts: slices.Collect(maps.Keys(served))}
+	for _, r := range c.After.Requirements() {
+		for _, host := range r.Hosts {
+			if _, isWildcard := host.Wildcard(); !isWildcard && !servesAll && !served[host] && !all.CoversHosts(host) {
+				found = append(found, effect{Fault: spec.Fault{Key: r.Key, Field: "hosts", Value: string(host), Problem: "no route serves it"}})
+			}
+		}
+	}
+	return found
+}
+
+// leftBehind finds the routes to an address that a protected cluster no longer has.
+func leftBehind(c *Change) (found []effect) {
+	if c.Requirements == nil || c.touches(plan.RequirementPrefix) || !slices.ContainsFunc(c.changes, c.Requirements.DependsOn) {
+		return nil
+	}
+	before := requirement.New(c.Before, nil)
+	for r := range c.routes(true) {
+		for _, cluster := range r.Forwards() {
+			if len(before.ProtectedAs(cluster)) > len(c.Requirements.ProtectedAs(cluster)) {
+				found = append(found, effect{Fault: spec.Fault{Key: r.Key, Problem: "a requirement no longer protects it, because the protected cluster has left its address"}})
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func eachEdit(compare func(c *Change, key string, before, after []byte) spec.Fau
 			key := change.Key
 			was, _ := c.Before.View.Get(kv.Key(key))
 			is, _ := c.After.View.Get(kv.Key(key))
-			if !bytes.Equal(was.Value, is.Value) || c.changesFile(key) {
+			if isReplaceable(key) && (!bytes.Equal(was.Value, is.Value) || c.changesFile(key)) {
 				found = append(found, effectsOf(compare(c, key, was.Value, is.Value))...)
 			}
 		}
@@ -39,6 +39,9 @@ func endedRestrictions(ofRemoved bool) func(*Change) []effect {
 	})
 }
 
+// isReplaceable reports whether a key of the store replaces that of the files.
+func isReplaceable(key string) bool { return !strings.HasPrefix(key, plan.RequirementPrefix) }
+
 func (c *Change) changesFile(key string) bool {
 	return c.Before.Static != c.After.Static && !reflect.DeepEqual(inFile(c.Before, key), inFile(c.After, key))
 }
@@ -48,7 +51,7 @@ func hiddenByStore(c *Change) (found []effect) {
 	for _, change := range c.changes {
 		key := change.Key
 		stored := c.After.Versions.Get(key)
-		if stored != nil && c.changesFile(key) && !reflect.DeepEqual(inFile(c.After, key), stored.Value) {
+		if stored != nil && isReplaceable(key) && c.changesFile(key) && !reflect.DeepEqual(inFile(c.After, key), stored.Value) {
 			fault := spec.Fault{Key: key, Problem: "the change in the files has no effect, because the key in the store replaces the whole value"}
 			found = append(found, effect{Fault: c.After.Static.Locate(fault)})
 		}

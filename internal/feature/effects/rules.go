@@ -74,7 +74,9 @@ var rules = []rule{
 
 	// Requirements and tenants
 	{code: "requirement_weakened", severity: finding.Warning, find: weakenedRequirements},
-	{code: "requirement_name_unknown", severity: finding.Warning, state: true, find: unknownInRequirements, remedy: "check its spelling"},
+	{code: "requirement_weakened", severity: finding.Warning, find: leftBehind, remedy: "let it name the cluster, or delete it"},
+	{code: "requirement_misses", severity: finding.Warning, state: true, find: missedByRequirements, remedy: "try a request with agent routes explain"},
+	{code: "requirement_misses", severity: finding.Warning, state: true, find: unknownInRequirements, remedy: "check its spelling"},
 	{code: "tenant_on_all_hosts", severity: finding.Warning, find: tenantsOnAllHosts, remedy: "check that you trust whoever runs them"},
 
 	// Routing and settings

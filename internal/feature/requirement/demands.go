@@ -15,6 +15,7 @@ import (
 // way is an element of authenticatedBy.
 type way struct {
 	kind, name string
+	forBackend bool                           // the rule has clusters
 	verifies   func([]*x509.Certificate) bool // for a certificate
 }
 
@@ -30,7 +31,7 @@ func (r *Rule) unmet(x *exchange.Exchange, route *Route) string {
 	case r.IPAllowList != nil && !isUnknown && !r.clients.Accepts(client):
 		return "the client's address is not in its ipAllowList"
 	case r.ways != nil && !slices.ContainsFunc(r.ways, func(w way) bool { return w.hasAuthenticated(x, route) }):
-		return route.notAuthenticated
+		return "the route has not authenticated the caller with one of its authenticatedBy" + route.doubt
 	case r.Claims != nil && (x.Identity == nil || !r.trustsClaimsOf(x.Identity.Provider)):
 		return "its claims need a token or a session of its providers"
 	}
@@ -59,7 +60,7 @@ func (w way) hasAuthenticated(x *exchange.Exchange, route *Route) bool {
 	case "provider":
 		return x.Identity != nil && x.Identity.Provider == w.name
 	case "forwardAuth":
-		return route.service == w.name && (x.Granted != nil || x.DryRun != nil)
+		return w.isPossibleOn(route) && (x.Granted != nil || x.DryRun != nil)
 	case "step":
 		return x.Realm == exchange.Realm{Kind: "step", Name: w.name} && x.Principal != ""
 	case "certificate":
@@ -81,7 +82,7 @@ func (w way) isPossibleOn(route *Route) bool {
 	case "provider":
 		return route.provider() == w.name
 	case "forwardAuth":
-		return route.service == w.name
+		return route.service == w.name && !(w.forBackend && route.changesPath)
 	case "step":
 		return slices.ContainsFunc(route.Steps, func(s plan.Step) bool { return s.Factory.Name == w.name })
 	case "certificate":
@@ -92,7 +93,7 @@ func (w way) isPossibleOn(route *Route) bool {
 	return c != nil && (c.Users == "" || c.APIKey != nil)
 }
 
-// NeverMetBy returns the field of a demand that no request of a route can meet, or "".
+// NeverMetBy names a demand that no request of a route can meet, or "".
 func (r *Rule) NeverMetBy(route *Route) string {
 	s := route.Spec
 	switch {
@@ -101,7 +102,7 @@ func (r *Rule) NeverMetBy(route *Route) string {
 	case s.IPAllowList != nil && r.clients.RefusesAll(s.IPAllowList):
 		return "ipAllowList"
 	case r.ways != nil && !slices.ContainsFunc(r.ways, func(w way) bool { return w.isPossibleOn(route) }):
-		return "authenticatedBy"
+		return "authenticatedBy" + route.doubt
 	case r.Claims != nil && (route.provider() == "" || !r.trustsClaimsOf(route.provider())):
 		return "claims"
 	}

@@ -17,13 +17,14 @@ type Route struct {
 	AuthTarget []byte
 
 	service            string // as in authenticatedBy; "" if the route has none, or its decision doesn't count
-	notAuthenticated   string // the result of Rule.unmet
+	doubt              string // why the service's decision may not count
+	changesPath        bool
 	mayHaveCertificate bool
 }
 
 // NewRoute takes a route that is not blocked.
 func NewRoute(settings *plan.Settings, planned *plan.Route) *Route {
-	r := &Route{Route: planned, notAuthenticated: "the route has not authenticated the caller with one of its authenticatedBy"}
+	r := &Route{Route: planned}
 	r.mayHaveCertificate = r.Spec.ClientCertificate != nil || settings.HTTPS.ClientCertificates != nil
 	for _, name := range r.Spec.ServedOn() {
 		l := settings.Listeners[name].Spec
@@ -35,10 +36,13 @@ func NewRoute(settings *plan.Settings, planned *plan.Route) *Route {
 	}
 	address, target := auth.URL.Split()
 	r.AuthTarget = []byte(cmp.Or(string(auth.Path), target))
-	if field := misstatingField(r.Spec); field != "" {
-		r.notAuthenticated += "; its forwardAuth doesn't count, because with " + field + " the service may decide about another request"
-	} else {
+	field := misstatingField(r.Spec)
+	if field == "" {
 		r.service = string(address) + string(auth.Cluster) + string(r.AuthTarget)
+	}
+	r.changesPath = r.Spec.Rewrite != nil || r.Spec.PathPrefix != "" || r.Spec.PathRemovePrefix != ""
+	if field != "" || r.changesPath {
+		r.doubt = " (with " + cmp.Or(field, "a changed path") + ", forwardAuth decides about another request than the backend receives)"
 	}
 	return r
 }
@@ -65,8 +69,6 @@ func misstatingField(r *spec.Route) string {
 		return "forwardAuth.requestHeaders"
 	case !onlyReads(r.ForwardAuth):
 		return "forwardAuth.method"
-	case r.Rewrite != nil || r.PathPrefix != "":
-		return "rewrite or pathPrefix"
 	}
 	return ""
 }

@@ -68,7 +68,7 @@ func New(p *plan.Plan, verifier Verifier) *Set {
 	for _, planned := range all {
 		r := newRule(planned)
 		for _, a := range r.AuthenticatedBy {
-			var w way
+			w := way{forBackend: r.Clusters != nil}
 			w.kind, w.name = a.Split()
 			if w.kind == "certificate" && verifier != nil {
 				w.verifies = verifier(p.Material(spec.TLSRef(w.name)))

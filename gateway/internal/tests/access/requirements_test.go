@@ -143,6 +143,7 @@ func TestInvalidRequirements(t *testing.T) {
 		`{"paths":["/a"],"authenticatedBy":["forwardAuth:a"]}`:   200,
 		`{"paths":["/a","/a*"],"listeners":["http"]}`:            403,
 		`{"paths":["/a"],"clusters":["?"],"listeners":["http"]}`: 403,
+		`{"paths":["/a/"],"listeners":["http"]}`:                 403,
 		`{"listeners":["http"]}`:                                 403,
 		`[`:                                                      403,
 	} {
