@@ -48,6 +48,7 @@ type verifiedRoute struct {
 	*route
 	proves *requirement.Route
 	steps  exchange.Steps
+	memo   requirement.Memo
 }
 
 // requirementsFor returns those of the request's table, or nil.
@@ -85,7 +86,7 @@ func (r *route) protectedAs(x *exchange.Exchange) (ids []string) {
 		return nil
 	}
 	if x.Cluster != "" && x.OwnCluster == nil {
-		return set.ProtectedAs(r.target(x).Planned)
+		return r.verified(x).memo.ProtectedAs(set, r.target(x).Planned)
 	}
 	for _, c := range r.planned.Forwards() {
 		own := x.Clusters[c.ID]

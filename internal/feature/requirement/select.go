@@ -1,6 +1,7 @@
 package requirement
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 	"sync"
@@ -27,9 +28,10 @@ type selection struct {
 	host  []byte
 	rules []*Rule
 	// The paths are read on first use. routed is sent without the prefix of a tenant.
-	hasPaths                bool
-	sent, routed, forwarded path
-	hostMemory              [256]byte
+	hasPaths              bool
+	forwarded             *path // sent or changed
+	sent, routed, changed path
+	hostMemory            [256]byte
 }
 
 var selections = sync.Pool{New: func() any { return new(selection) }}
@@ -44,21 +46,26 @@ func (s *Set) Select(x *exchange.Exchange, d Delivery, found func(*Rule)) {
 	q.rules, q.hasPaths = q.rules[:0], false
 	if s.hasHosts {
 		q.host, _ = routing.Hostname(x.AskedHost, q.hostMemory[:0]) // a request with an invalid host has no route
-		for i, c := range q.host {
-			if i == 0 || c == '.' {
-				q.try(s.byHost[string(q.host[i:])])
-			}
+		q.try(s.byHost[string(q.host)])
+	}
+	for i := 0; s.hasWildcards && i < len(q.host); i++ {
+		if q.host[i] == '.' {
+			q.try(s.byHost[string(q.host[i:])])
 		}
 	}
 	q.try(s.everywhere)
-	q.try(s.byTenant[x.Tenant])
+	if x.Tenant != "" {
+		q.try(s.byTenant[x.Tenant])
+	}
 	for _, id := range d.Clusters {
 		q.try(s.byCluster[id])
 	}
 	if len(s.bySegment) > 0 {
 		q.readPaths()
 		q.trySegments(s.bySegment, q.sent.folded)
-		q.trySegments(s.bySegment, q.forwarded.folded)
+		if q.forwarded != &q.sent {
+			q.trySegments(s.bySegment, q.forwarded.folded)
+		}
 	}
 	for _, r := range q.rules {
 		if q.isSelectedBy(r) {
@@ -90,7 +97,11 @@ func (q *selection) readPaths() {
 	}
 	q.hasPaths = true
 	q.sent.read(q.x.Asked)
-	q.forwarded.read(q.Target)
+	q.forwarded = &q.sent
+	if !bytes.Equal(q.Target, q.x.Asked) {
+		q.forwarded = &q.changed
+		q.changed.read(q.Target)
+	}
 	if q.x.PathPrefix != nil {
 		whole, _ := routing.Canonical(q.sent.raw) // it is valid, and begins with the prefix unless middleware has changed the request
 		q.routed.read(whole.Canonical[min(len(q.x.PathPrefix), len(whole.Canonical)):])
@@ -112,7 +123,7 @@ func (q *selection) isSelectedBy(r *Rule) bool {
 	q.readPaths()
 	paths := []*path{&q.sent}
 	if r.Clusters != nil {
-		paths[0] = &q.forwarded
+		paths[0] = q.forwarded
 	} else if q.x.PathPrefix != nil {
 		paths = []*path{&q.sent, &q.routed}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"grapevine/gateway/ipfilter"
 	"grapevine/gateway/plan"
@@ -22,7 +23,8 @@ type Set struct {
 
 // index is immutable. Plans share it until one of its keys changes.
 type index struct {
-	rules []*Rule
+	version uint64
+	rules   []*Rule
 	// Each rule is listed for the values of one of its selectors, so that a request only meets those that may select it.
 	byCluster, byHost, byTenant, bySegment rulesBy
 	everywhere                             []*Rule
@@ -32,7 +34,8 @@ type index struct {
 	listed, announced map[string][]string
 	services          map[string]bool // those of forwardAuth: that rules name
 	keys              map[string]bool // the other keys that the index was built from
-	hasHosts          bool
+
+	hasHosts, hasWildcards bool
 }
 
 type rulesBy map[string][]*Rule
@@ -63,7 +66,7 @@ func New(p *plan.Plan, verifier Verifier) *Set {
 	s := &Set{index: &index{
 		byCluster: rulesBy{}, byHost: rulesBy{}, byTenant: rulesBy{}, bySegment: rulesBy{},
 		clusters: map[string]bool{}, listed: map[string][]string{}, announced: map[string][]string{},
-		services: map[string]bool{}, keys: map[string]bool{},
+		services: map[string]bool{}, keys: map[string]bool{}, version: versions.Add(1),
 	}}
 	for _, planned := range all {
 		r := newRule(planned)
@@ -120,7 +123,10 @@ func newRule(planned *plan.Requirement) *Rule {
 // add lists a rule for the selector whose values have the fewest rules so far.
 func (x *index) add(r *Rule) {
 	x.rules = append(x.rules, r)
-	x.hasHosts = x.hasHosts || r.hosts != nil
+	for _, host := range r.hosts {
+		x.hasHosts = true
+		x.hasWildcards = x.hasWildcards || host[0] == '.'
+	}
 	var best rulesBy
 	var values []string
 	consider := func(by rulesBy, own []string) {
@@ -218,4 +224,28 @@ func (s *Set) ProtectedAs(c *plan.Cluster) (ids []string) {
 	ids = slices.Compact(ids)
 	s.protected.Store(c, ids)
 	return ids
+}
+
+// Memo remembers the first result of Set.ProtectedAs for each set of rules. Most routes have one cluster.
+type Memo struct{ last atomic.Pointer[memo] }
+
+type memo struct {
+	version uint64 // of the index, which an idle route must not keep in memory
+	cluster *plan.Cluster
+	ids     []string
+}
+
+var versions atomic.Uint64
+
+// ProtectedAs is Set.ProtectedAs.
+func (m *Memo) ProtectedAs(s *Set, c *plan.Cluster) []string {
+	last := m.last.Load()
+	if last == nil || last.version != s.version {
+		last = &memo{s.version, c, s.ProtectedAs(c)}
+		m.last.Store(last)
+	}
+	if last.cluster != c {
+		return s.ProtectedAs(c)
+	}
+	return last.ids
 }
