@@ -12,8 +12,8 @@ import (
 )
 
 var (
-	// requestHeader matches the fields with the value of a header that is sent with a request, or expected in one.
-	requestHeader = regexp.MustCompile(`^(transforms\.request|mirror\.headers)\.(set|append|fromRequest)\.|^forwardAuth\.fromRequest\.|active\.headers\.|headers\[\d+\]\.value`)
+	// requestHeader matches the fields with the value of a header or a parameter that is sent with a request, or expected in one.
+	requestHeader = regexp.MustCompile(`^((transforms|split\[\d+\])\.request|transforms\.query|mirror\.headers)\.(set|append|fromRequest)\.|^forwardAuth\.fromRequest\.|active\.headers\.|(headers|query)\[\d+\]\.value`)
 	// onlyReference matches a header's value that has nothing to hide.
 	onlyReference = regexp.MustCompile(`^([A-Za-z]+ )?secret:[\w.-]+$`)
 	// credentialName matches the end of the name of a header, a parameter or a variable.

@@ -86,7 +86,9 @@ func (s *bypassSearch) searchBackends() {
 	}
 	compare := func(open, strict entrance) {
 		own, wanted := open.checks, strict.checks
-		if own == wanted || !s.spend(routes[open][0]) || !(own.admitsMore(wanted) || own.reachesMore(wanted)) || own.addsTo(wanted) {
+		// Another kind of check is a second way in on purpose, unless the strict route singles out some of its paths.
+		isAlternative := own.private || len(strict.target) <= len(open.target)
+		if own == wanted || !s.spend(routes[open][0]) || !(own.admitsMore(wanted) || own.reachesMore(wanted)) || (isAlternative && own.addsTo(wanted)) {
 			return
 		}
 		for _, r := range routes[open] {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -59,4 +60,47 @@ func hashesOf(c *spec.Consumer) (hashes []string) {
 		hashes = append(hashes, string(c.Password))
 	}
 	return hashes
+}
+
+type consumerChange struct{ was, is *spec.Consumer }
+
+// boundConsumers returns those that exist before and after the change, and may use only some routes.
+func (c *Change) boundConsumers() (all []consumerChange) {
+	before := c.Before.Consumers()
+	for name, is := range c.After.Consumers() {
+		if before[name] != nil && !is.MayUseAll() {
+			all = append(all, consumerChange{before[name], is})
+		}
+	}
+	return all
+}
+
+// lockedOut finds the consumers' requests that pass to a route which they may not use, as after a rename.
+func lockedOut(c *Change) []effect {
+	if c.Before.Counts.Restricted == 0 {
+		return nil
+	}
+	consumers := sync.OnceValue(c.boundConsumers)
+	matters := func(r *plan.Route) bool { return r.Spec.Credentials != nil }
+	loss := func(from, to *plan.Route) string {
+		loses := func(u consumerChange) bool { return u.was.MayUse(from.ID) && !u.is.MayUse(to.ID) }
+		if matters(from) && matters(to) && from.ID != to.ID && slices.ContainsFunc(consumers(), loses) {
+			return "consumers that list only that route now receive 403"
+		}
+		return ""
+	}
+	return moveSearch{sampler: newSampler(c), matters: matters, loss: loss, selected: checkedBy}.run()
+}
+
+// withoutNewRoutes returns a consumer without the ids of routes that the change creates. They have refused nobody before.
+func (c *Change) withoutNewRoutes(was, is *spec.Consumer) *spec.Consumer {
+	if is.MayUseAll() {
+		return is
+	}
+	kept := *is
+	kept.Routes = append(slices.DeleteFunc(slices.Clone(is.Routes), func(id spec.RoutePattern) bool {
+		key := plan.RoutePrefix + string(id)
+		return c.Before.Verdicts.Get(key) == nil && c.After.Verdicts.Get(key) != nil
+	}), was.Routes...)
+	return &kept
 }

@@ -3,7 +3,6 @@ package effects
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -24,9 +23,7 @@ func openedRequests(c *Change) []effect {
 		return nil
 	}
 	s := newSampler(c)
-	bound := sync.OnceValue(func() []*spec.Consumer {
-		return slices.DeleteFunc(slices.Collect(maps.Values(c.After.Consumers())), (*spec.Consumer).MayUseAll)
-	})
+	consumers := sync.OnceValue(c.boundConsumers)
 	matters := func(r *plan.Route) bool { return guards(r) || c.Before.NeedsTenant(r.Spec) }
 	loss := func(from, to *plan.Route) string {
 		if !matters(from) || !hasContent(to) {
@@ -44,7 +41,7 @@ func openedRequests(c *Change) []effect {
 			return describeLoss(was, is)
 		case c.Before.NeedsTenant(from.Spec) && !c.After.NeedsTenant(to.Spec):
 			return "a tenant is no longer required"
-		case from.Spec.Credentials != nil && from.ID != to.ID && slices.ContainsFunc(bound(), func(u *spec.Consumer) bool { return u.MayUse(to.ID) && !u.MayUse(from.ID) }):
+		case from.Spec.Credentials != nil && from.ID != to.ID && slices.ContainsFunc(consumers(), func(u consumerChange) bool { return u.is.MayUse(to.ID) && !u.was.MayUse(from.ID) }):
 			return "further consumers may send them"
 		}
 		return ""

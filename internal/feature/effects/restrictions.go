@@ -85,6 +85,9 @@ func (c *Change) Unenforced(key string, before, after []byte) spec.Faults {
 		return nil
 	}
 	is := c.InEffect(c.After, key, after)
+	if consumer, ok := is.(*spec.Consumer); ok {
+		is = c.withoutNewRoutes(was.(*spec.Consumer), consumer)
+	}
 	var notices spec.Faults
 	switch {
 	case is == nil && key == plan.TenancyKey:

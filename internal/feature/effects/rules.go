@@ -68,6 +68,7 @@ var rules = []rule{
 	{code: "certificate_untrusted", severity: finding.Warning, find: untrustedCertificates, remedy: "check its chain, or set backendsOnly if it is meant for a backend"},
 	lintOnly("certificate_missing", (*linter).lintCertificates),
 	lintOnly("certificate_redundant", (*linter).lintCovered),
+	{code: "consumer_locked_out", severity: finding.Warning, find: lockedOut, remedy: "add this route to their routes, unless that is intended"},
 	{code: "credential_revived", severity: finding.Warning, find: revivedCredentials, remedy: "remove it from the files, and use agent consumers revoke"},
 	{code: prefixesOverlap, severity: finding.Warning, remedy: "give teams names of which neither begins with the other"},
 	{code: "manager_changed", severity: finding.Warning, find: takenKeys, remedy: "remove it from the files of one of them"},

@@ -41,6 +41,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		metered  = "policies/p by: caller, quota: {limit: 2}\napi ALL, KEY, TO, limits: {rate: p}\n"
 		asking   = `new ALL, TO, limits: {rate: p}, forwardAuth: {url: "http://127.0.0.1:2", responseHeaders: [X-Org]}`
 		required = "clusters/c destinations: {a: 'http://127.0.0.1:1'}\nrequirements/q clusters: [c], authenticatedBy: ['consumer:*']"
+		ann      = "consumers/ann routes: [staff]\n"
 		bypass   = "restriction_bypassed:new"
 	)
 	for name, c := range map[string]struct{ before, write, want string }{
@@ -51,7 +52,12 @@ func TestFindingsOfChanges(t *testing.T) {
 		"covered 404":          {closed + "new ALL, TO\n" + required + ", paths: [/admin/**]", "closed", ""},
 		"always refused":       {host + required, "new ALL, cluster: c", "requirement_refuses:new"},
 		"later requirement":    {"new ALL, TO", required, "requirement_refuses:new"},
-		"later address":        {host + "new ALL, backends: ['http://127.0.0.1:3']\n" + required, "clusters/c destinations: {a: 'http://127.0.0.1:3'}", "requirement_refuses:new"},
+		"later address":        {host + "new ALL, backends: ['http://127.0.0.1:3']\n" + required, "clusters/c destinations: {a: 'http://127.0.0.1:3'}", "requirement_refuses:new requirement_weakened:staff"},
+		"wider with a key":     {"staff hosts: [a.test], ADMIN, ipAllowList: [10.0.0.1], TO", "new hosts: [b.test], ALL, KEY, TO", bypass},
+		"granted new route":    {host + ann, "new hosts: [b.test], ALL, KEY, TO\nconsumers/ann routes: [staff, new]", ""},
+		"granted old route":    {host + ann + "new path: /, KEY, TO", "consumers/ann routes: [staff, new]", "restriction_ended:ann"},
+		"whole rename":         {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO\nconsumers/ann routes: [new]", "route_removed:staff"},
+		"half a rename":        {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO", "consumer_locked_out:new route_removed:staff"},
 		"header":               {host, "new hosts: [a.test], ALL, TO, headers: [{name: X-Beta, regex: '[a-c]{3}'}]", bypass},
 		"longer timeout":       {host, "new hosts: [a.test], path: /export, TO", bypass},
 		"public part":          {host, "new hosts: [a.test], path: /export, TO, allowAnonymous: true", ""},
