@@ -14,6 +14,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/metric"
 	"grapevine/internal/base/percpu"
+	"grapevine/internal/feature/outage"
 	"grapevine/internal/feature/requirement"
 )
 
@@ -205,6 +206,7 @@ type routeCounters struct {
 	micros     atomic.Uint64                        // nanoseconds would overflow within days on a route with many long requests
 	cached     atomic.Pointer[cacheCounts]          // nil before the first request to a cache
 	slow       atomic.Uint64
+	results    outage.Counter
 	byLatency  [LatencyBuckets]atomic.Uint32
 }
 

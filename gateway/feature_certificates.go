@@ -22,6 +22,7 @@ type certificateState struct {
 
 func (g *Gateway) certificatesFeature() feature {
 	g.certs = certs.NewStore()
+	g.certs.OnFailure = g.metrics.countFailedHandshake
 	return feature{
 		install: func(t *Table) {
 			if !plan.SameCertificates(g.live, t.plan) {

@@ -12,11 +12,13 @@ import (
 	"grapevine/gateway/replay"
 	"grapevine/internal/base/percpu"
 	"grapevine/internal/feature/block"
+	"grapevine/internal/feature/outage"
 )
 
 // metrics are those of tables and routes. The metrics of a route exist while a table contains it.
 type metrics struct {
 	blocks *block.List // tells why an exchange was recalled
+	hosts  outage.Hosts
 
 	labels    *metric.Labels
 	unmatched routeSeries // of requests without a route
@@ -124,9 +126,11 @@ func (r *routeMetrics) Finished(x *exchange.Exchange, err error) {
 			x.Reason = errcode.ClientBlocked.Name
 		}
 	}
-	if s := r.series.Get(r.bind); s != nil {
+	s := r.series.Get(r.bind)
+	if s != nil {
 		s.count(x, err)
 	}
+	r.countResult(s, x, err)
 	r.countCompression(x)
 }
 

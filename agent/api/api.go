@@ -19,6 +19,7 @@ import (
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
 	"grapevine/internal/feature/consumerservice"
+	"grapevine/internal/feature/outage/outageservice"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout/rolloutservice"
@@ -137,6 +138,8 @@ type Options struct {
 	OtherFollowers func() []followers.Follower
 	// OtherFiles asks the nodes with other files about writes. Nil: there are no other nodes.
 	OtherFiles *review.Others
+	// Outages knows whose clients are not served. Nil: no outages are listed.
+	Outages *outageservice.Watcher
 	// ListenerRanges are the addresses at which the node opens listeners of the store.
 	ListenerRanges []spec.ListenerRange
 	// Stats collects the statistics of all nodes. Nil: requests for them are refused.

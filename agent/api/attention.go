@@ -18,6 +18,7 @@ type Attention struct {
 	Command  string `json:"command" doc:"a command that helps"`
 	Route    string `json:"route,omitempty" doc:"id of the route that it is about"`
 	Cluster  string `json:"cluster,omitempty" doc:"id of the cluster that it is about"`
+	Change   string `json:"change,omitempty" doc:"the last revision before an outage that the token may see; GET /v1/diff shows it"`
 
 	rank rank
 }
@@ -26,7 +27,8 @@ type Attention struct {
 type rank int
 
 const (
-	rankWrites rank = iota
+	rankOutage rank = iota
+	rankWrites
 	rankFailingRoute
 	rankBreaker
 	rankDisk

@@ -104,7 +104,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 		s.Connections += n.Connections
 	}
 	if attention {
-		s.Attention = attentionOf(a.clusterStatus(), s.Nodes, routes, report, a.serviceAttention(c))
+		s.Attention = attentionOf(a.clusterStatus(), s.Nodes, routes, report, append(a.outageAttention(c), a.serviceAttention(c)...))
 	}
 	for i, p := range report.History {
 		ago := time.Duration(len(report.History)-i) * stats.HistoryStep

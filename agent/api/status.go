@@ -24,6 +24,7 @@ func (a *API) status(c *operation.Call) error {
 	s := a.currentStatus()
 	s.Unconfirmed = a.running(c, rollout.Unconfirmed)
 	s.Services = operation.Only(a.ownServices(c), func(s gateway.ServiceStatus) bool { return s.State != plan.ServiceServing })
+	s.Outages = a.outageFindings(c)
 	s.DuplicateInstances = a.duplicateInstances(c)
 	if c.Scope().Limited() {
 		a.limitStatus(c, &s)

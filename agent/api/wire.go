@@ -168,6 +168,7 @@ type Status struct {
 	Cluster *ClusterStatus `json:"cluster,omitempty" doc:"the cluster, as the node sees it; absent if the node is in no cluster"`
 
 	Services           []gateway.ServiceStatus `json:"services,omitempty" doc:"the announced services whose state is not serving"`
+	Outages            []finding.Finding       `json:"outages,omitempty" doc:"the routes and hosts whose successful answers have collapsed, in the whole cluster"`
 	DuplicateInstances []string                `json:"duplicateInstances,omitempty" doc:"ROUTE/INSTANCE of the ids that are announced at several nodes, of which only one is used"`
 }
 

@@ -16,6 +16,7 @@ type Kind string
 const (
 	DestinationFailed    Kind = "destination.failed"
 	RouteFailed          Kind = "route.failed"
+	OutageBegan          Kind = "outage.began"
 	BreakerOpened        Kind = "breaker.opened"
 	NodeFailed           Kind = "node.failed"
 	NodeBehind           Kind = "node.behind"
@@ -48,6 +49,9 @@ const (
 	CertificateServed  Kind = "certificate.served"
 )
 
+// outageExpired ends an outage without a recovery.
+const outageExpired Kind = "outage.expired"
+
 var verdictKinds = []Kind{CanaryPromoted, CanaryAborted, ChangeReverted, CertificateWaiting, CertificateOrdered, CertificateServed, QuotaWarning, QuotaExhausted}
 
 // problemType describes the two events of a problem.
@@ -61,6 +65,7 @@ type problemType struct {
 var problemTypes = map[Kind]problemType{
 	DestinationFailed:    {"destination.recovered", "%s fails", "%s no longer fails", true},
 	RouteFailed:          {"route.recovered", "%s answers nobody", "%s no longer fails", true},
+	OutageBegan:          {"outage.recovered", "clients of %s are not served", "clients of %s are served again", false},
 	BreakerOpened:        {"breaker.closed", "the circuit breaker of %s is open", "the circuit breaker of %s is no longer open", true},
 	NodeFailed:           {"node.recovered", "%s is down", "%s is no longer down", true},
 	NodeBehind:           {"node.current", "%s serves an outdated configuration", "%s is no longer behind", true},
@@ -81,6 +86,7 @@ func Selectors() (selectors []string) {
 	for _, kind := range verdictKinds {
 		selectors = append(selectors, kind.group(), string(kind))
 	}
+	selectors = append(selectors, string(outageExpired))
 	slices.Sort(selectors)
 	return slices.Compact(selectors)
 }
@@ -105,6 +111,7 @@ type Subject struct {
 	Change      string `json:"change,omitempty" doc:"the first keys of a canary or a reverted change"`
 	Policy      string `json:"policy,omitempty" doc:"name of the policy with the quota"`
 	Route       string `json:"route,omitempty" since:"4" doc:"id of the route"`
+	Host        string `json:"host,omitempty" since:"5" doc:"host that clients ask for"`
 }
 
 func (s Subject) String() string {
@@ -114,6 +121,8 @@ func (s Subject) String() string {
 		return "node " + s.Node
 	case s.Route != "":
 		text = "route " + s.Route
+	case s.Host != "":
+		text = "host " + s.Host
 	case s.Policy != "":
 		text = "quota " + s.Policy
 	case s.Change != "":
@@ -195,6 +204,9 @@ const notAMember = "it is not a member any more"
 // notReturned is the reason why a problem ends when a service that was down is forgotten, replaced or put under maintenance.
 const notReturned = "its service has not returned"
 
+// notServed is the reason why an outage ends after an hour without requests, after a day, or when all nodes restart.
+const notServed = "its clients were not seen to be served again"
+
 // endEvent returns the event with which the problem of begin ends. The reason may be empty.
 func endEvent(begin Event, reason string) Event {
 	t := problemTypes[begin.Kind]
@@ -204,6 +216,10 @@ func endEvent(begin Event, reason string) Event {
 	}
 	if reason == notReturned {
 		text = withReason("the failure of "+begin.Subject.String()+" is no longer tracked", reason)
+	}
+	if reason == notServed {
+		t.end = outageExpired
+		text = withReason("the outage of "+begin.Subject.String()+" is no longer tracked", reason)
 	}
 	return Event{Kind: t.end, Subject: begin.Subject, Text: text, Reason: reason, Resolves: begin.ID}
 }

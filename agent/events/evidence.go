@@ -31,15 +31,20 @@ func (k Kind) needsTraffic() bool { return k == DestinationFailed || k == Breake
 // followsService reports whether a problem of this kind lasts while the service behind its subject is down.
 func (k Kind) followsService() bool { return k.needsTraffic() || k == RouteFailed }
 
-// serviceWitness is a Gateway that knows whether a subject depends on an announced service that is serving.
+// serviceWitness is a Gateway that knows whether a subject depends on an announced service that is serving, and
+// whether it has recovered from an outage.
 type serviceWitness interface {
 	Serves(Subject) bool
+	Recovered(Subject) bool
 }
 
 // endReason returns why a problem has ended. reason is the result of ended.
 func (r *reporter) endReason(begin Event, reason string) string {
 	if w, ok := r.o.Gateway.(serviceWitness); ok && r.wasDown[begin.ID] && !w.Serves(begin.Subject) {
 		return notReturned
+	}
+	if w, ok := r.o.Gateway.(serviceWitness); ok && begin.Kind == OutageBegan && !w.Recovered(begin.Subject) {
+		return notServed
 	}
 	if r.o.Gateway.Removed(begin) {
 		return "it was removed"

@@ -171,6 +171,9 @@ func (c *conn) failed(err error) {
 		return // the gateway closed the connection, or the client closed it after the handshake
 	}
 	c.store.failures[r].Add(1)
+	if c.store.OnFailure != nil {
+		c.store.OnFailure(c.ConnectionState().ServerName, r.String(), r <= reasonTimeout)
+	}
 	if plain := (tls.RecordHeaderError{}); errors.As(err, &plain) && plain.Conn != nil && isHTTP(plain.RecordHeader) {
 		_ = plain.Conn.SetWriteDeadline(time.Now().Add(time.Second))
 		_, _ = io.WriteString(plain.Conn, plainHTTP) // the client may be gone

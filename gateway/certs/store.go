@@ -31,6 +31,10 @@ func (l Layer) String() string { return [...]string{"key", "file", "acme"}[l] }
 // Store holds the certificates of a gateway, and selects one for each client. Its methods are safe for
 // concurrent use. A change affects only new connections.
 type Store struct {
+	// OnFailure is called for each failed handshake, unless it is nil. silent means that the client has only closed the
+	// connection or waited, as health checks do. Set it before the first Listen.
+	OnFailure func(host, reason string, silent bool)
+
 	config *tls.Config // shared by all listeners without HTTP/2
 	http2  *tls.Config // the same with HTTP/2
 

@@ -87,6 +87,13 @@ groups:
         annotations:
           summary: More than 5% of the requests of route {{ $labels.route }} fail.
 
+      - alert: GrapevineOutage
+        expr: max by (job) (grapevine_outages) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Clients keep coming, but are no longer served.
+
       - alert: GrapevineRouteUnanswered
         expr: |-
           sum by (job, route) (rate(grapevine_requests_unserved_total{outcome=~"abandoned|failed"}[2m]))

@@ -192,6 +192,9 @@ func (s eventSource) Serves(subject events.Subject) bool {
 	return s.Gateway.Table().StateBehind(subject.Route, subject.Cluster) == plan.ServiceServing
 }
 
+// Recovered reports whether the clients of a subject were served after its last outage.
+func (s eventSource) Recovered(subject events.Subject) bool { return s.Outages.Recovered(subject) }
+
 // withAddress returns a subject with the real address of its destination, in which Problems has hidden variables.
 func (s eventSource) withAddress(c gateway.LiveCluster, subject events.Subject) events.Subject {
 	for _, d := range c.Destinations {

@@ -31,6 +31,7 @@ import (
 	"grapevine/internal/feature/discovery/discoveryservice"
 	"grapevine/internal/feature/keysetservice"
 	"grapevine/internal/feature/kubernetes/controller"
+	"grapevine/internal/feature/outage/outageservice"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/purge/purgeservice"
 	"grapevine/internal/feature/queue/queueservice"
@@ -49,11 +50,12 @@ import (
 
 // list creates the services of this node. A new service needs an entry here.
 func (s *Set) list() (list []service.Service) {
-	var purges service.Service
+	var purges, outages service.Service
+	s.Outages, outages = outageservice.New(s.Node)
 	s.Stats, s.Tail = statsservice.New(s.Node, s.env.Report), tailservice.New(s.Node)
 	s.Purges, purges = purgeservice.New(s.Node)
 	s.OtherFiles = review.NewOthers(s.Node)
-	list = append(list, s.revisionService(), s.tunnelService(), s.eventService(), purges, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
+	list = append(list, s.revisionService(), s.tunnelService(), s.eventService(), purges, outages, s.OtherFiles.Service(s.Node), queueservice.New(s.Node), blockservice.New(s.Node))
 	if s.Gateway == nil {
 		return list
 	}
@@ -113,6 +115,7 @@ type Set struct {
 	Events     *events.Recorder
 	Purges     *purge.Spreader
 	OtherFiles *review.Others
+	Outages    *outageservice.Watcher
 
 	env         Environment
 	followers   followers.Registry
@@ -207,6 +210,7 @@ func (s *Set) Start(env Environment) {
 func (s *Set) AddTo(o *api.Options) {
 	o.Stats, o.Tail, o.Events, o.Purges, o.Rollouts, o.OtherFiles = s.Stats, s.Tail, s.Events, s.Purges, s.Rollouts, s.OtherFiles
 	o.ACME = s.acme
+	o.Outages = s.Outages
 	o.Followers = &s.followers
 	if s.cluster != nil {
 		o.OtherFollowers = s.cluster.Followers

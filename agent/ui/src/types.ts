@@ -63,6 +63,7 @@ export interface Attention {
   title: string
   cause?: string
   command: string
+  change?: string
   route?: string
   cluster?: string
 }

@@ -130,6 +130,9 @@ func examine(s *command.Session, c *urfave.Context) (*examination, error) {
 }
 
 func (e *examination) checkNode() {
+	for _, o := range e.status.Outages { // clients can cause one, so it must not change the exit code
+		e.add(levelAdvice, "run "+o.Remedy, "%s", o.Text)
+	}
 	if !e.status.Ready {
 		e.add(levelProblem, e.fixReadiness(), "the node is not ready: %s", e.status.Waiting)
 	}

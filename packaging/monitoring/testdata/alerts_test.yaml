@@ -185,3 +185,14 @@ tests:
         exp_alerts:
           - exp_labels: {job: bad, severity: warning, route: shop}
             exp_annotations: {summary: Rules or limits refuse more than 30% of the requests of route shop.}
+
+  - interval: 1m
+    input_series:
+      - {series: 'grapevine_outages{job="good",instance="a"}', values: 0+0x20}
+      - {series: 'grapevine_outages{job="bad",instance="a"}', values: 2+0x20}
+    alert_rule_test:
+      - alertname: GrapevineOutage
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: critical}
+            exp_annotations: {summary: "Clients keep coming, but are no longer served."}

@@ -1,7 +1,9 @@
-import { h, type Child } from '../lib/dom'
+import { get } from '../api'
+import { h, redraw, type Child } from '../lib/dom'
 import { isTeam } from '../live'
-import type { Attention } from '../types'
-import { Card, href, Loading, State } from './basics'
+import type { Attention, KeyChange } from '../types'
+import { Card, errorMessage, href, Loading, State } from './basics'
+import { changesView } from './changes'
 import type { Pager } from './table'
 
 /** Lists the problems in the order of the API, the worst first. all is undefined while they are loading. */
@@ -24,8 +26,35 @@ function item(a: Attention): Child {
       <div>
         <b>{page ? <a href={page}>{a.title}</a> : a.title}</b>
         <p>{a.cause}</p>
+        {a.change && (
+          <p>
+            <a href="#/history" onclick={(event: Event) => toggle(event, a)}>
+              {opened?.id === idOf(a) ? 'Hide' : 'Show'} the last change
+            </a>
+          </p>
+        )}
+        {opened?.id === idOf(a) && opened.view()}
         <code>{a.command}</code>
       </div>
     </li>
   )
+}
+
+/** The difference that is shown below a problem. */
+let opened: { id: string; view: () => Child } | undefined
+
+const idOf = (a: Attention): string => `${a.change} ${a.title}`
+
+async function toggle(event: Event, a: Attention): Promise<void> {
+  event.preventDefault()
+  const own = { id: idOf(a), view: (): Child => <Loading /> }
+  opened = opened?.id === own.id ? undefined : own
+  redraw()
+  if (!opened) return
+  try {
+    own.view = changesView((await get<{ changes: KeyChange[] }>(['diff'], { to: a.change })).changes)
+  } catch (error) {
+    own.view = () => errorMessage(error)
+  }
+  redraw()
 }

@@ -1,0 +1,172 @@
+package agenttest_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/agent/agenttest"
+	"grapevine/internal/testing/testutil"
+)
+
+// visitedSite is two hosts with two routes each, whose clients use all nodes and remember their own results.
+type visitedSite struct {
+	*agenttest.Simulation
+	t       *testing.T
+	random  *rand.Rand
+	scanner int // requests in a second
+	// failing and served are for how many seconds all or some requests for a subject had that result.
+	failing, served map[string]int
+}
+
+var visitedRoutes = []string{"a-x", "a-y", "b-x", "b-y"}
+
+func (s *visitedSite) node() *agenttest.Simulated {
+	for {
+		if n := s.Nodes[s.random.IntN(len(s.Nodes))]; n.Up() {
+			return n
+		}
+	}
+}
+
+func (s *visitedSite) setRoute(id, change string) {
+	route := map[string]any{"hosts": []string{id[:1] + ".test"}, "path": "/" + id[2:], "respond": map[string]any{"body": "ok"}}
+	if err := json.Unmarshal([]byte("{"+change+"}"), &route); err != nil {
+		s.t.Fatal(err)
+	}
+	value, _ := json.Marshal(route)
+	s.node().MustSet("gateway/routes/"+id, string(value))
+}
+
+func (s *visitedSite) get(url string) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	s.node().Gateway.ServeHTTP(w, httptest.NewRequest("GET", url, nil))
+	return w
+}
+
+// visit sends requests, and compares their results with the problems that a random node lists.
+func (s *visitedSite) visit(seconds int) {
+	for range seconds {
+		time.Sleep(time.Second)
+		for range s.scanner {
+			s.get(fmt.Sprintf("http://%c.test/%d.php", 'a'+s.random.IntN(9), s.random.Int()))
+		}
+		works, maintenance := map[string]bool{}, false
+		for _, id := range visitedRoutes {
+			w := s.get("http://" + id[:1] + ".test/" + id[2:])
+			maintenance = maintenance || strings.Contains(w.Body.String(), "maintenance")
+			for _, subject := range []string{"the gateway", "host " + id[:1] + ".test", "route " + id} {
+				works[subject] = works[subject] || w.Code == 200
+			}
+			if body := w.Body.String(); w.Code == 405 || strings.Contains(body, "no_route") || strings.Contains(body, "client_blocked") {
+				s.failing["route "+id] = 0 // the request has no route
+			}
+		}
+		listed := s.node().Outages()
+		for subject, ok := range works {
+			s.failing[subject]++
+			s.served[subject]++
+			if ok || maintenance {
+				s.failing[subject] = 0
+			} else {
+				s.served[subject] = 0
+			}
+			if is := slices.Contains(listed, subject); is && s.served[subject] > 25 || !is && s.failing[subject] > 55 {
+				s.t.Fatalf("%s has failed for %d s, and was served for %d s; listed: %q", subject, s.failing[subject], s.served[subject], listed)
+			}
+		}
+	}
+}
+
+// damage makes a random write, which may be harmless.
+func (s *visitedSite) damage() {
+	changes := []string{
+		fmt.Sprintf(`"respond":{"status":%d}`, 406+s.random.IntN(20)), fmt.Sprintf(`"respond":{"status":%d}`, 500+s.random.IntN(5)),
+		`"respond":{"status":404}`, `"path":"/moved/ID"`, `"hosts":["ID.test"]`, `"methods":["POST"]`, `"ipAllowList":["10.0.0.0/8"]`,
+		`"credentials":{"apiKey":{"header":"X-Key"}}`, `"respond":{"body":"new"}`,
+	}
+	choice := s.random.IntN(len(changes) + 3)
+	prefix := []string{"", "a", "b", "a-x", "b-y"}[s.random.IntN(5)]
+	s.t.Logf("damage %d to %q", choice, prefix)
+	for _, id := range visitedRoutes {
+		switch {
+		case !strings.HasPrefix(id, prefix):
+		case choice < len(changes):
+			s.setRoute(id, strings.ReplaceAll(changes[choice], "ID", id))
+		case choice == len(changes):
+			s.node().MustSet("gateway/blocks/192.0.2.1", `{}`)
+		case choice == len(changes)+1:
+			s.node().MustSet("gateway/maintenance", `{"enabled":true}`)
+		default:
+			_, _ = s.node().Delete("gateway/routes/"+id, time.Minute) // it may be gone already
+		}
+	}
+}
+
+func (s *visitedSite) repair() {
+	for _, key := range []string{"gateway/blocks/192.0.2.1", "gateway/maintenance"} {
+		_, _ = s.node().Delete(key, time.Minute) // it may not exist
+	}
+	for _, id := range visitedRoutes {
+		s.setRoute(id, "")
+	}
+}
+
+func TestOutagesAreListedWhileClientsAreNotServed(t *testing.T) {
+	seeds := uint64(12)
+	if testing.Short() {
+		seeds = 4
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			simulate(t, 1+int(seed%2)*2, int(seed%3)/2, func(t *testing.T, sim *agenttest.Simulation) {
+				s := &visitedSite{sim, t, rand.New(rand.NewPCG(seed, 1)), int(seed%3) * 3, map[string]int{}, map[string]int{}}
+				s.repair()
+				s.visit(40)
+				for range 4 {
+					s.damage()
+					if len(s.Nodes) >= 3 && s.random.IntN(2) == 0 {
+						s.visit(s.random.IntN(60))
+						leader := s.AwaitLeader(time.Minute)
+						leader.Crash()
+						s.visit(s.random.IntN(20))
+						leader.Start()
+						time.Sleep(15 * time.Second)
+					}
+					s.visit(20 + s.random.IntN(100))
+					s.repair()
+					s.visit(40)
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyServedClientsAreARecovery(t *testing.T) {
+	simulateWithEvents(t, 0, func(t *testing.T, sim *agenttest.Simulation) {
+		s := &visitedSite{sim, t, rand.New(rand.NewPCG(1, 1)), 0, map[string]int{}, map[string]int{}}
+		s.repair()
+		s.visit(30)
+		s.setRoute("a-x", `"respond":{"status":404}`)
+		s.setRoute("a-y", `"respond":{"status":404}`)
+		s.visit(60)
+		s.setRoute("a-x", "")
+		s.visit(30)
+		time.Sleep(61 * time.Minute)
+		var texts string
+		for _, e := range s.Nodes[0].Events() {
+			texts += string(e.Kind) + ": " + e.Text + "\n"
+		}
+		for _, want := range []string{
+			"outage.began: clients of host a.test are not served", "status 404", "gateway/routes/a-y",
+			"outage.recovered: clients of host a.test", "outage.recovered: clients of route a-x", "outage.expired: the outage of route a-y",
+		} {
+			testutil.Contains(t, texts, want)
+		}
+	})
+}

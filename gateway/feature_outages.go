@@ -1,0 +1,49 @@
+package gateway
+
+import (
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/internal/errcode"
+	"grapevine/internal/feature/outage"
+)
+
+// countResult counts what the client of a finished exchange has got. s is nil if the route has been removed.
+func (r *routeMetrics) countResult(s *routeSeries, x *exchange.Exchange, err error) {
+	result := outage.Served
+	switch {
+	case x.Reason == errcode.Maintenance.Name:
+		result = outage.Maintenance
+	case x.Response.Status >= 400 || x.Outcome(err) != exchange.OutcomeServed:
+		result = outage.Failure(x.Response.Status, x.EndReason(err))
+	case r.id == "" || x.Request.Method == "OPTIONS":
+		return // a redirect to HTTPS or a preflight would hide that the next request fails
+	}
+	r.metrics.hosts.Add(x.AskedHost, result, x.Reason == errcode.NoRoute.Name)
+	if s != nil {
+		s.shards.Local().results.Add(result)
+	}
+}
+
+func (m *metrics) countFailedHandshake(host, reason string, silent bool) {
+	m.hosts.Add([]byte(host), outage.Failure(0, outage.Handshake+" ("+reason+")"), silent)
+}
+
+// TakeResults returns what clients have got since the last call, and sets the hosts that are counted. It is for the agent's
+// search for outages. Calls must not overlap.
+func (g *Gateway) TakeResults(hosts []string) outage.Tally {
+	tally := g.metrics.hosts.Take(hosts)
+	for _, r := range g.Table().routes.Under("") {
+		m := r.metrics.Load()
+		if m == nil {
+			continue
+		}
+		if s := m.series.Bound(); s != nil {
+			for c := range s.shards.All {
+				if c.results.Used() {
+					c.results.MoveTo(tally, outage.RoutePrefix+r.id)
+				}
+			}
+		}
+	}
+	tally.Trim()
+	return tally
+}
