@@ -124,13 +124,17 @@ func TestOutagesAreListedWhileClientsAreNotServed(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			simulate(t, 1+int(seed%2)*2, int(seed%3)/2, func(t *testing.T, sim *agenttest.Simulation) {
+			voters, edges, rounds := 1, 0, 6
+			if seed%6 == 1 { // a cluster takes twenty times as long
+				voters, edges, rounds = 3, int(seed/6), 2
+			}
+			simulate(t, voters, edges, func(t *testing.T, sim *agenttest.Simulation) {
 				s := &visitedSite{sim, t, rand.New(rand.NewPCG(seed, 1)), int(seed%3) * 3, map[string]int{}, map[string]int{}}
 				s.repair()
 				s.visit(40)
-				for range 4 {
+				for round := range rounds {
 					s.damage()
-					if len(s.Nodes) >= 3 && s.random.IntN(2) == 0 {
+					if voters > 1 && round == 0 {
 						s.visit(s.random.IntN(60))
 						leader := s.AwaitLeader(time.Minute)
 						leader.Crash()
@@ -167,6 +171,44 @@ func TestOnlyServedClientsAreARecovery(t *testing.T) {
 			"outage.recovered: clients of host a.test", "outage.recovered: clients of route a-x", "outage.expired: the outage of route a-y",
 		} {
 			testutil.Contains(t, texts, want)
+		}
+	})
+}
+
+func TestTeamSeesOnlyItsOutagesAndChanges(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
+		s := &visitedSite{sim, t, rand.New(rand.NewPCG(1, 1)), 0, map[string]int{}, map[string]int{}}
+		handler := s.node().AdminHandler()
+		var team struct{ Token string }
+		call := func(method, path, body string) []byte {
+			w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, strings.NewReader(body))
+			r.Header.Set("Content-Type", "application/json")
+			if team.Token != "" {
+				r.Header.Set("Authorization", "Bearer "+team.Token)
+			}
+			handler.ServeHTTP(w, r)
+			return w.Body.Bytes()
+		}
+		s.repair()
+		s.visit(30)
+		created := call("POST", "/v1/access", `{"name":"a","role":"write","prefixes":["gateway/routes/a-*"],"hosts":["a.test"]}`)
+		if err := json.Unmarshal(created, &team); err != nil || team.Token == "" {
+			t.Fatalf("no token in %s", created)
+		}
+		for _, id := range visitedRoutes {
+			s.setRoute(id, `"respond":{"status":404}`)
+		}
+		s.visit(60)
+		s.setRoute("a-x", `"respond":{"status":410}`) // too late to be the cause
+		for _, path := range []string{"/v1/status", "/v1/stats?attention=1"} {
+			got := string(call("GET", path, ""))
+			for text, want := range map[string]bool{
+				"host a.test": true, "route a-x": true, "(gateway/routes/a-y)": true, "b.test": false, "b-y": false, "of the gateway": false,
+			} {
+				if strings.Contains(got, text) != want {
+					t.Errorf("%s contains %q: want %t in %s", path, text, want, got)
+				}
+			}
 		}
 	})
 }
