@@ -31,6 +31,7 @@ import (
 	"grapevine/gateway/http3"
 	"grapevine/gateway/lines"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/bootstrap/joinstore"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -94,6 +95,9 @@ type Agent struct {
 	file      *spec.File
 	reload    atomic.Pointer[api.Reload]
 	lastGood  atomic.Pointer[api.LastGood] // nil unless the last good configuration is served
+
+	alarmStarts finding.Starts
+	draining    atomic.Bool
 }
 
 // New returns an agent that writes its log to w. Writes to w must not block for long, because requests and the cluster may
@@ -403,11 +407,13 @@ func (a *Agent) Addresses() map[string]string {
 // node returns the part of /v1/status about the node itself.
 func (a *Agent) node() api.Node {
 	n := a.bareNode()
-	n.CertificateAlarms = append(a.certificateAlarms(), a.services.Alarms(services.ACME)...)
-	n.ProviderAlarms = a.services.Alarms(services.KeySets)
-	n.DiscoveryAlarms = a.services.Alarms(services.Discovery)
-	n.ControllerAlarms = a.services.Alarms(services.Controller)
-	n.QuotaAlarms = a.services.Alarms(services.Quotas)
+	all := a.nodeAlarms()
+	n.Findings, n.WaitingCode = all, a.waitingCode()
+	n.CertificateAlarms = all.Sentences("certificate_")
+	n.ProviderAlarms = all.Sentences("provider_")
+	n.DiscoveryAlarms = all.Sentences("discovery_")
+	n.ControllerAlarms = all.Sentences("controller_")
+	n.QuotaAlarms = all.Sentences("quota_")
 	return n
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/kv"
 )
 
@@ -86,9 +87,13 @@ func (a *Agent) certificateProblems() []certs.Problem {
 }
 
 // certificateAlarms returns the problems with certificates from files and keys that an operator must solve.
-func (a *Agent) certificateAlarms() (alarms []string) {
+func (a *Agent) certificateAlarms() (alarms finding.Alarms) {
 	for _, p := range a.certificateProblems() {
-		alarms = append(alarms, "certificate file "+p.String())
+		f := alarms.Add("certificate_file", "", "certificate file %s", p)
+		f.Subject = p.Path
+		if a.certificates.Lacks() {
+			f.Severity = finding.Critical
+		}
 	}
 	if a.gateway == nil || a.settings.https.value == "" && !slices.ContainsFunc(a.gateway.Table().Listeners(), usesTLS) {
 		return alarms
@@ -98,9 +103,9 @@ func (a *Agent) certificateAlarms() (alarms []string) {
 		if c.Layer == certs.ACME { // renewed automatically; the service for ACME reports failures
 			continue
 		}
-		verb := "expires"
+		code, verb := "certificate_expiring", "expires"
 		if now.After(c.NotAfter) {
-			verb = "expired"
+			code, verb = "certificate_expired", "expired"
 		}
 		renew := "replace the file"
 		if c.Layer == certs.Keys {
@@ -110,7 +115,11 @@ func (a *Agent) certificateAlarms() (alarms []string) {
 				renew = fmt.Sprintf("renew the Secret that %q uses", owner)
 			}
 		}
-		alarms = append(alarms, fmt.Sprintf("certificate %s (%s) %s on %s; %s", c.Name, c.Source, verb, c.NotAfter.UTC().Format(time.RFC3339), renew))
+		f := alarms.Add(code, renew, "certificate %s (%s) %s on %s", c.Name, c.Source, verb, c.NotAfter.UTC().Format(time.RFC3339))
+		f.Subject = c.Source
+		if now.After(c.NotAfter) {
+			f.Severity, f.Since = finding.Critical, c.NotAfter
+		}
 	}
 	return alarms
 }

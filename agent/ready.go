@@ -24,6 +24,23 @@ func (a *Agent) unready() string {
 	return a.services.Waiting()
 }
 
+// waitingCode returns the code of the reason why the node is not ready. It means nothing for a ready node.
+func (a *Agent) waitingCode() string {
+	switch {
+	case a.draining.Load():
+		return "draining"
+	case a.waiting() != "" && a.config.BootstrapExpect > 0 && a.cluster.Joining():
+		return "waiting_for_nodes"
+	case a.waiting() != "":
+		return "not_ready"
+	case a.services.Waiting() != "":
+		return "waiting_for_controller"
+	case a.unready() != "":
+		return "certificate_file"
+	}
+	return "waiting_for_destinations"
+}
+
 // waiting returns the reason why the node may lack changes of its cluster, or "" if there is none. Once the node has been
 // up to date, waiting always returns "".
 func (a *Agent) waiting() string {

@@ -6,10 +6,11 @@ import (
 
 	"grapevine/agent/stats"
 	"grapevine/gateway"
+	"grapevine/internal/base/finding"
 )
 
 func (a *Agent) nodeReport() stats.NodeReport {
-	r := stats.NodeReport{Alarms: a.nodeAlarms(), CertificateExpires: a.earliestExpiry()}
+	r := stats.NodeReport{Findings: a.nodeAlarms(), CertificateExpires: a.earliestExpiry()}
 	if a.gateway == nil {
 		r.Waiting = a.waiting()
 		return r
@@ -25,29 +26,30 @@ func (a *Agent) nodeReport() stats.NodeReport {
 }
 
 // nodeAlarms returns the problems of this node that need an operator.
-func (a *Agent) nodeAlarms() (alarms []string) {
+func (a *Agent) nodeAlarms() (alarms finding.Alarms) {
 	if a.cluster != nil {
 		standing := a.cluster.Standing()
 		if standing.Stale {
-			alarms = append(alarms, "there has been no leader for a while, so the configuration may be old")
+			alarms.Add("no_leader", "", "there has been no leader for a while, so the configuration may be old")
 		}
-		alarms = append(alarms, standing.Alarms...)
+		alarms = append(alarms, standing.Findings...)
 	}
 	if last := a.lastGood.Load(); last != nil {
-		alarms = append(alarms, "the configuration files were rejected at the start: "+last.Error)
+		alarms.Add("files_rejected", "", "the configuration files were rejected at the start: %s", last.Error)
 	}
 	if last := a.reload.Load(); last != nil && last.Error != "" {
-		alarms = append(alarms, "the last reload was refused: "+last.Error)
+		alarms.Add("files_rejected", "", "the last reload was refused: %s", last.Error)
 	}
 	_, closed := a.named.Closed()
 	alarms = slices.Concat(alarms, closed, a.certificateAlarms(), a.edgeToken.Alarms(), a.services.Alarms())
 	if a.gateway != nil {
 		alarms = append(alarms, tableAlarms(a.gateway.Table())...)
 	}
+	a.alarmStarts.Fill(alarms)
 	return alarms
 }
 
-func tableAlarms(t *gateway.Table) (alarms []string) {
+func tableAlarms(t *gateway.Table) (alarms finding.Alarms) {
 	for _, m := range t.Maintenance() {
 		if m.Scope != gateway.ScopeNode || m.State != gateway.MaintenanceOn {
 			continue // the other nodes know about all other maintenances
@@ -56,10 +58,10 @@ func tableAlarms(t *gateway.Table) (alarms []string) {
 		if m.Cluster != "" {
 			what = "cluster " + m.Cluster
 		}
-		alarms = append(alarms, what+" is under local maintenance")
+		alarms.Add("local_maintenance", "", "%s is under local maintenance", what).Subject = m.Cluster
 	}
 	for _, fault := range t.Faults() {
-		alarms = append(alarms, fault.Error())
+		alarms.Add("key_quarantined", "", "%v", fault).Subject = fault.Key
 	}
 	return alarms
 }

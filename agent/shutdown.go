@@ -29,6 +29,7 @@ func (a *Agent) shutdown(g *group, grace time.Duration, stopCompiling, stopLoggi
 
 	// First report that the node is not ready, while it still accepts requests, so that load balancers notice.
 	if a.gateway != nil {
+		a.draining.Store(true)
 		a.gateway.Drain()
 	}
 	a.tellStopping(grace)

@@ -60,8 +60,8 @@ func TestDoctor(t *testing.T) {
 		"advice   routes without limits: a ":                                                           "limits.maxConcurrent",
 		"advice   consumers that may use all routes: partner":                                          "set routes in gateway/consumers/NAME",
 		"advice   gateway.yaml:3:1: gateway/config/headers: trustAllProxies":                           "list the addresses of your proxies in trustedProxies, and remove trustAllProxies in gateway.yaml, run agent config validate, and kill -HUP 7",
-		"advice   gateway/config/auth: providers.main.audience: is missing":                            "set providers.main.audience: agent config get gateway/config/auth > FILE, edit FILE, and agent config set gateway/config/auth @FILE",
-		"advice   gateway/config/auth: clockSkew":                                                      "correct clockSkew: agent config get gateway/config/auth > FILE",
+		"advice   gateway/config/auth: providers.main.audience: is missing":                            "correct or set providers.main.audience: agent config get gateway/config/auth > FILE, edit FILE, and agent config set gateway/config/auth @FILE",
+		"advice   gateway/config/auth: clockSkew":                                                      "correct or set clockSkew: agent config get gateway/config/auth > FILE",
 		"advice   clients on other hosts can only connect without TLS":                                 "--https :8443",
 		"advice   other hosts can connect to the API at 10.0.0.1:8500":                                 "--admin 127.0.0.1:8500",
 	} {

@@ -30,7 +30,7 @@ func (n *Simulated) Log() string {
 func (n *Simulated) UseSource(source discoveryservice.Source) { n.source = source }
 
 // Alarms returns the alarms of the node's services.
-func (n *Simulated) Alarms() []string { return n.services.Alarms() }
+func (n *Simulated) Alarms() []string { return n.services.Alarms().Sentences("") }
 
 // ClusterTime returns the time that the node uses for stored times.
 func (n *Simulated) ClusterTime() time.Time { return n.services.Clock.Now() }

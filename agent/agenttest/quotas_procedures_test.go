@@ -204,7 +204,7 @@ func TestOldDateAtTheStartIsBilledRightly(t *testing.T) {
 				n.SetClock(row.offset)
 				s.send(n.Start(), "ann", 20)
 				time.Sleep(time.Minute)
-				alarms := strings.Join(n.Gateway.Usage().Quotas.Alarms(), "\n")
+				alarms := strings.Join(n.Gateway.Usage().Quotas.Alarms().Sentences(""), "\n")
 				if strings.Contains(alarms, "set the clock") != (row.offset < 0 && !row.isNew) {
 					t.Errorf("got the alarms %q", alarms)
 				}

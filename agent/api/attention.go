@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"grapevine/agent/stats"
+	"grapevine/internal/base/finding"
 )
 
 // Attention is a problem that an operator should look at.
 type Attention struct {
+	Code     string `json:"code,omitempty" doc:"the kind of problem"`
 	Severity string `json:"severity" doc:"critical: requests or writes are failing; warning"`
 	Title    string `json:"title" doc:"what is wrong"`
 	Cause    string `json:"cause,omitempty" doc:"why, or how it shows"`
@@ -29,11 +31,12 @@ type rank int
 const (
 	rankOutage rank = iota
 	rankWrites
+	rankCriticalAlarm
 	rankFailingRoute
-	rankBreaker
-	rankDisk
-	rankDeadNode // the last critical one
+	rankBreaker // the last critical one
 	rankDegradedRoute
+	rankDisk
+	rankDeadNode
 	rankNode
 	rankDestination
 	rankAlarm
@@ -54,7 +57,7 @@ func attentionOf(cluster *ClusterStatus, nodes []NodeStats, routes []stats.Route
 	all = all[:min(len(all), maxAttention)]
 	for i := range all {
 		all[i].Severity = "warning"
-		if all[i].rank <= rankDeadNode {
+		if all[i].rank <= rankBreaker {
 			all[i].Severity = "critical"
 		}
 	}
@@ -65,10 +68,10 @@ func writeAttention(c *ClusterStatus) []Attention {
 	switch {
 	case c == nil:
 	case c.Reachable <= c.Voters/2:
-		cause := strings.TrimSuffix(c.Tolerance, ": writes have stopped") + "; requests are still served"
-		return []Attention{{rank: rankWrites, Title: "Writes have stopped", Cause: cause, Command: "agent members"}}
+		cause := fmt.Sprintf("%d of %s can be reached, and %d are needed; requests are still served", c.Reachable, count(c.Voters, "voter"), c.Voters/2+1)
+		return []Attention{{rank: rankWrites, Code: "no_quorum", Title: "Writes have stopped", Cause: cause, Command: "agent members"}}
 	case c.Stale:
-		return []Attention{{rank: rankWrites, Title: "Writes have stopped", Cause: "this node reaches no leader", Command: "agent reachability"}}
+		return []Attention{{rank: rankWrites, Code: "no_leader", Title: "Writes have stopped", Cause: "this node reaches no leader", Command: "agent reachability"}}
 	}
 	return nil
 }
@@ -91,32 +94,35 @@ func nodeAttention(nodes []NodeStats) (all []Attention) {
 }
 
 func problemsOf(n NodeStats) (all []Attention) {
-	add := func(r rank, title, cause, command string) {
-		all = append(all, Attention{rank: r, Title: title, Cause: cause, Command: command})
+	add := func(r rank, code, title, cause, command string) {
+		all = append(all, Attention{rank: r, Code: code, Title: title, Cause: cause, Command: command})
 	}
 	switch {
 	case n.Status == StatusDead:
-		add(rankDeadNode, "Node down", "it no longer answers other nodes", "agent members")
+		add(rankDeadNode, "node_down", "Node down", "it no longer answers other nodes", "agent members")
 	case n.live() && n.Lag > 0 && n.LagMs >= behindAfter.Milliseconds():
-		add(rankNode, "Node behind", "it serves an older configuration than the others", "agent members")
+		add(rankNode, "node_behind", "Node behind", "it serves an older configuration than the others", "agent members")
 	case n.Problem != "":
-		add(rankNode, "Node without statistics", n.Problem, "agent reachability")
+		add(rankNode, "node_silent", "Node without statistics", n.Problem, "agent reachability")
 	}
 	if n.Drifted {
-		add(rankNode, "Node drifted", "it serves the same revision differently from the others", "agent members")
+		add(rankNode, "node_drifted", "Node drifted", "it serves the same revision differently from the others", "agent members")
 	}
 	if n.Waiting != "" {
-		add(rankNode, "Node not ready", n.Waiting, "agent doctor")
+		add(rankNode, "not_ready", "Node not ready", n.Waiting, "agent doctor")
 	}
-	for _, alarm := range n.Alarms { // they are texts, also from older nodes
+	for _, f := range finding.OrParsed(n.Findings, n.Alarms) {
+		a := Attention{rank: rankAlarm, Code: f.Code, Title: "Alarm", Cause: f.Sentence(), Command: "agent doctor"}
 		switch {
-		case strings.HasPrefix(alarm, "this node's disk is full"):
-			add(rankDisk, "Disk full", alarm, "agent doctor")
-		case strings.HasPrefix(alarm, "certificate"):
-			add(rankAlarm, "Certificate problem", alarm, "agent certs list")
-		default:
-			add(rankAlarm, "Alarm", alarm, "agent doctor")
+		case f.Code == "disk_full":
+			a.rank, a.Title = rankDisk, "Disk full"
+		case strings.HasPrefix(f.Code, "certificate_"):
+			a.Title, a.Command = "Certificate problem", "agent certs list"
 		}
+		if f.Severity == finding.Critical {
+			a.rank = rankCriticalAlarm
+		}
+		all = append(all, a)
 	}
 	return all
 }
@@ -135,7 +141,7 @@ func edgeAttention(report stats.Report) []Attention {
 		return nil
 	}
 	const cause = "it refuses requests because of a limit in gateway/config/edge"
-	return []Attention{{rank: rankFailingRoute, Title: "The gateway is overloaded", Cause: cause, Command: "agent status --effective"}}
+	return []Attention{{rank: rankFailingRoute, Code: "overloaded", Title: "The gateway is overloaded", Cause: cause, Command: "agent status --effective"}}
 }
 
 func routeAttention(routes []stats.RouteTraffic) (all []Attention) {
@@ -143,7 +149,7 @@ func routeAttention(routes []stats.RouteTraffic) (all []Attention) {
 		if r.ID == "" {
 			continue
 		}
-		a := Attention{rank: rankOtherRoute, Title: "Route " + r.ID + " is " + r.Condition, Cause: r.Why, Route: r.ID, Command: "agent tail --recent --route " + r.ID}
+		a := Attention{rank: rankOtherRoute, Code: "route_" + r.Condition, Title: "Route " + r.ID + " is " + r.Condition, Cause: r.Why, Route: r.ID, Command: "agent tail --recent --route " + r.ID}
 		switch r.Condition {
 		case stats.Healthy, "":
 			continue
@@ -166,30 +172,30 @@ func routeAttention(routes []stats.RouteTraffic) (all []Attention) {
 
 func backendAttention(report stats.Report) (all []Attention) {
 	listed := map[[2]string]bool{}
-	add := func(r rank, s stats.HealthState, title string) {
+	add := func(r rank, code string, s stats.HealthState, title string) {
 		if listed[[2]string{s.Cluster, s.Address}] {
 			return
 		}
 		listed[[2]string{s.Cluster, s.Address}] = true
 		cause := strings.TrimSpace(s.Why + " (on " + listOf(s.Nodes, s.Count) + ")")
-		all = append(all, Attention{rank: r, Title: title, Cause: cause, Cluster: s.Cluster, Command: "agent clusters show " + s.Cluster})
+		all = append(all, Attention{rank: r, Code: code, Title: title, Cause: cause, Cluster: s.Cluster, Command: "agent clusters show " + s.Cluster})
 	}
 	for _, s := range report.Flapping {
-		add(rankDestination, s, fmt.Sprintf("Destination %s of %s keeps failing and recovering", s.Address, s.Cluster))
+		add(rankDestination, "destination_flapping", s, fmt.Sprintf("Destination %s of %s keeps failing and recovering", s.Address, s.Cluster))
 	}
 	for _, s := range report.Health {
 		switch s.State {
 		case "open", "half-open":
 			s.Why = "too many requests have failed"
-			add(rankBreaker, s, fmt.Sprintf("The circuit breaker of %s is %s", s.Cluster, s.State))
+			add(rankBreaker, "breaker_open", s, fmt.Sprintf("The circuit breaker of %s is %s", s.Cluster, s.State))
 		case "unhealthy", "ejected":
-			add(rankDestination, s, fmt.Sprintf("Destination %s of %s is %s", s.Address, s.Cluster, s.State))
+			add(rankDestination, "destination_failing", s, fmt.Sprintf("Destination %s of %s is %s", s.Address, s.Cluster, s.State))
 		}
 	}
 	for _, q := range report.Queues {
 		if q.Alone > 0 {
 			cause := fmt.Sprintf("no owner serves %s, so its limits are not exact", count(q.Alone, "node"))
-			all = append(all, Attention{rank: rankQueue, Title: "The queue of " + q.Cluster + " has no owner", Cause: cause, Cluster: q.Cluster, Command: "agent reachability"})
+			all = append(all, Attention{rank: rankQueue, Code: "queue_without_owner", Title: "The queue of " + q.Cluster + " has no owner", Cause: cause, Cluster: q.Cluster, Command: "agent reachability"})
 		}
 	}
 	return all

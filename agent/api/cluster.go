@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"grapevine/internal/base/finding"
 	"grapevine/kv"
 )
 
@@ -89,6 +90,8 @@ type Standing struct {
 	Stale bool
 	// Alarms are problems that need an operator, each as a sentence without a full stop.
 	Alarms []string
+	// Findings are the same problems, with their codes.
+	Findings []finding.Finding
 }
 
 // Receipt reports which of the live nodes serve a revision.

@@ -29,7 +29,7 @@ func (a *API) ownOutages(c *operation.Call) []outageservice.Outage {
 func (a *API) outageAttention(c *operation.Call) (all []Attention) {
 	for _, o := range a.ownOutages(c) {
 		all = append(all, Attention{
-			rank: rankOutage, Title: "Clients of " + o.Subject.String() + " are not served",
+			rank: rankOutage, Code: o.Code, Title: "Clients of " + o.Subject.String() + " are not served",
 			Cause: o.Text, Command: o.Remedy, Route: o.Subject.Route, Change: o.Change,
 		})
 	}

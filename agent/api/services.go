@@ -40,7 +40,7 @@ func (a *API) serviceAttention(c *operation.Call) (all []Attention) {
 		if s.State != plan.ServiceDown && s.State != plan.ServiceHidden {
 			continue
 		}
-		one := Attention{rank: rankOtherRoute, Title: "Service " + s.ID + " is " + string(s.State), Cause: s.Why, Command: "agent instances list --route " + s.ID}
+		one := Attention{rank: rankOtherRoute, Code: "service_" + string(s.State), Title: "Service " + s.ID + " is " + string(s.State), Cause: s.Why, Command: "agent instances list --route " + s.ID}
 		if a.Gateway.Table().StateBehind(s.ID, "") == plan.ServiceDown { // no configured route or destination has taken over
 			one.rank = rankFailingRoute
 		}

@@ -39,6 +39,9 @@ func (a *API) currentStatus() Status {
 	view := a.Store.View()
 	s := Status{Node: a.Node(), Rev: view.Rev().String(), Keys: view.Len(), Instances: a.instanceCount(view), Cluster: a.clusterStatus()}
 	s.Ready, s.Waiting = a.isReady()
+	if s.Ready {
+		s.WaitingCode = ""
+	}
 	s.Relaxations = controller.Relaxations(view)
 	if a.Gateway != nil {
 		table := a.Gateway.Table()

@@ -1,29 +1,28 @@
 package cluster
 
 import (
-	"fmt"
-
 	"grapevine/agent/mux"
+	"grapevine/internal/base/finding"
 )
 
 func (n *Node) reachable() mux.Reachable {
 	return mux.Reachable{Lookup: n.o.Port.Lookup, Local: n.o.Port.Local}
 }
 
-// addressAlarms returns an alarm if the host has lost the address that the node advertises. An address that it didn't have
+// addressAlarms adds an alarm if the host has lost the address that the node advertises. An address that it didn't have
 // at the start is that of a NAT.
-func (n *Node) addressAlarms() []string {
+func (n *Node) addressAlarms(alarms *finding.Alarms) {
 	if !n.wasLocal {
-		return nil
+		return
 	}
 	ip := n.advertise.Address.Addr()
 	if has, err := n.reachable().IsLocal(ip); has || err != nil { // without the list, nothing shows that it is lost
-		return nil
+		return
 	}
 	remedy := "restart the agent, which then finds the new address"
 	if how := n.advertise.How; how == "--advertise" || how == "--gossip" {
 		remedy = "restart the agent with the new address in " + how
 	}
-	return []string{fmt.Sprintf("this host no longer has the address %s that this node advertises, so other nodes can reach neither it nor the services that are announced with its address; "+
-		"restore the address, or %s", ip, remedy)}
+	alarms.Add("address_lost", "restore the address, or "+remedy,
+		"this host no longer has the address %s that this node advertises, so other nodes can reach neither it nor the services that are announced with its address", ip)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/agent/identity"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/bootstrap"
 )
 
@@ -66,12 +67,11 @@ func (n *Node) joinToken(id string) (identity.TokenRecord, bool) {
 // isSecret reports whether a token's id is that of the secret of --bootstrap-expect.
 func (n *Node) isSecret(id string) bool { return n.forming != nil && n.forming.Token().ID == id }
 
-// formingAlarms returns what the node waits for, or another cluster with its secret.
-func (n *Node) formingAlarms() []string {
+// formingAlarms adds what the node waits for, or another cluster with its secret.
+func (n *Node) formingAlarms(alarms *finding.Alarms) {
 	if n.forming != nil {
 		if problem := n.forming.Problem(); problem != "" {
-			return []string{problem}
+			alarms.Add("cluster_not_formed", "", "%s", problem)
 		}
 	}
-	return nil
 }

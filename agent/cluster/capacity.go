@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"grapevine/agent/api"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -148,26 +149,22 @@ func (r *capacity) diskText() string {
 	return fmt.Sprintf("%q has %s free, less than %s", r.dir, api.InBytes(int64(r.free)), api.InBytes(int64(lowWater(r.size))))
 }
 
-// alarms returns the problems that need an operator.
-func (r *capacity) alarms() (alarms []string) {
+// alarms adds the problems that need an operator.
+func (r *capacity) alarms(alarms *finding.Alarms) {
 	if r.full() {
-		alarms = append(alarms, "this node's disk is full: "+r.diskText()+"; free some space, or delete keys")
+		alarms.Add("disk_full", "free some space, or delete keys", "this node's disk is full: %s", r.diskText())
 	}
-	if problem := r.excess(); problem != "" {
-		alarms = append(alarms, problem)
-	}
-	return alarms
+	*alarms = append(*alarms, r.excess()...)
 }
 
-// excess returns a description of the problem if the store is above its limit, else "".
-func (r *capacity) excess() string {
+// excess returns an alarm if the store is larger than its limit.
+func (r *capacity) excess() (alarms finding.Alarms) {
 	size := r.store.View().Size()
-	limit, node := r.limit()
-	if limit == 0 || size <= limit {
-		return ""
+	if limit, node := r.limit(); limit != 0 && size > limit {
+		alarms.Add("store_full", "delete keys, or start that node with a larger --max-store-size",
+			"the store has %s, but the limit of node %s is %s: only changes that make it smaller are accepted", api.InBytes(size), node, api.InBytes(limit))
 	}
-	return fmt.Sprintf("the store has %s, but the limit of node %s is %s: only changes that make it smaller are accepted; "+
-		"delete keys, or start that node with a larger --max-store-size", api.InBytes(size), node, api.InBytes(limit))
+	return alarms
 }
 
 // Room describes the space for the store.
@@ -218,15 +215,15 @@ func (m *member) watchCapacity(ctx context.Context) {
 			log.Info("the disk has free space again")
 		}
 		switch {
-		case excess != "" && !toldExcess:
-			log.Error("the store is too large", "problem", excess)
-		case excess == "" && toldExcess:
+		case excess != nil && !toldExcess:
+			log.Error("the store is too large", "problem", excess[0].Sentence())
+		case excess == nil && toldExcess:
 			log.Info("the store is within its limit again")
 		}
 		if full != toldFull {
 			m.tellFacts()
 		}
-		toldFull, toldExcess = full, excess != ""
+		toldFull, toldExcess = full, excess != nil
 		if err := m.n.o.Store.GiveBack(); err != nil {
 			log.Warn("can't free disk space of the store", "err", err)
 		}

@@ -39,7 +39,7 @@ func TestClusterTimeIsTheMedianOfTheVoters(t *testing.T) {
 			nodes, many := a.n.ClocksAhead()
 			expect(t, []any{nodes, many}, []any{want, wantMany})
 		}
-		expect(t, a.clockAlarms(), nil)
+		expect(t, sentences(a.clockAlarms), nil)
 		b.setWall(time.Minute)
 		c.setWall(3 * time.Minute)
 		d.setWall(time.Minute)
@@ -47,7 +47,7 @@ func TestClusterTimeIsTheMedianOfTheVoters(t *testing.T) {
 		ahead("", false)
 		c.measured()
 		ahead("c (2m0s ahead)", true)
-		testutil.Contains(t, a.clockAlarms()[0], "the clock of a (1m0s behind), c (2m0s ahead) differs")
+		testutil.Contains(t, sentences(a.clockAlarms)[0], "the clock of a (1m0s behind), c (2m0s ahead) differs")
 		a.setWall(time.Minute)
 		a.measured()
 		ahead("c (2m0s ahead)", false)
@@ -123,7 +123,7 @@ func TestWrongDateOfASoleVoterIsNotFollowed(t *testing.T) {
 
 		b.n.o.Clock.Set(a.id.Expires().Add(time.Hour))
 		testutil.ErrorContains(t, b.probeStream(t.Context(), identity.ProtocolPeer, probeTarget{Node: a.node, Address: a.address()}), "expired")
-		testutil.Contains(t, strings.Join(b.clockAlarms(), "\n"), "can't connect to node a, whose certificate is valid from")
+		testutil.Contains(t, strings.Join(sentences(b.clockAlarms), "\n"), "can't connect to node a, whose certificate is valid from")
 	})
 }
 

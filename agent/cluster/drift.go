@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
@@ -185,17 +185,16 @@ func (m *member) followDrift(ctx context.Context) {
 	}
 }
 
-// driftAlarm returns an alarm with the members that have drifted, or "" if there are none.
-func driftAlarm(members []api.Member) string {
+// driftAlarm names the members that have drifted.
+func driftAlarm(alarms *finding.Alarms, members []api.Member) {
 	var names []string
 	for _, m := range members {
 		if m.Drifted {
 			names = append(names, m.Node)
 		}
 	}
-	if len(names) == 0 {
-		return ""
+	if len(names) > 0 {
+		alarms.Add("node_drifted", "compare the faults in agent status --node "+names[0]+" with those of another node",
+			"configuration drift: the live configuration of %s differs from that of other nodes with the same revision", firstNames(names))
 	}
-	return fmt.Sprintf("configuration drift: the live configuration of %s differs from that of other nodes with the same revision; compare the faults in agent status --node %s with those of another node",
-		firstNames(names), names[0])
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
@@ -37,14 +38,13 @@ func (n *Node) lostFile() string {
 	return ""
 }
 
-// lostFileAlarm returns "" while all files exist.
-func (m *member) lostFileAlarm() string {
+func (m *member) lostFileAlarm(alarms *finding.Alarms) {
 	lost := m.lostFile.Load()
 	if lost == nil || *lost == "" {
-		return ""
+		return
 	}
-	return *lost + " was deleted or replaced while it was in use. This node continues from memory, but would start without data next time: " +
-		"replace the node (docs/operations/recovery.md)"
+	alarms.Add("file_lost", "", "%s was deleted or replaced while it was in use. This node continues from memory, but would start without data next time: "+
+		"replace the node (docs/operations/recovery.md)", *lost)
 }
 
 // reserveFile is a file in the data directory that only occupies disk space. It is deleted when the disk is

@@ -61,11 +61,11 @@ func TestReceiptNamesTheNodesThatLackARevision(t *testing.T) {
 		c.n.Served(rev, "other")
 		a.resume(a.followDrift)
 		pass(4 * time.Second)
-		testutil.Contains(t, driftAlarm(a.list()), "configuration of c differs", "--node c")
+		testutil.Contains(t, sentenceAbout(driftAlarm, a.list()), "configuration of c differs", "--node c")
 		c.n.ServedCanary(rev, "other")
 		pass(time.Second)
 		a.n.Served(rev.Next(), "same")
-		expect(t, driftAlarm(a.list()), "")
+		expect(t, sentenceAbout(driftAlarm, a.list()), "")
 
 		c.stop()
 		a.respond(callAwait, api.Receipt{Nodes: 2, Of: 2})

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/peer"
 	"grapevine/kv"
@@ -76,18 +77,19 @@ func (r *keyring) wait(nodes []api.KeyringNode) {
 	r.waiting = nodes
 }
 
-// alarm returns a message if a rotation has waited for long, else "".
-func (r *keyring) alarm() string {
+// alarm reports a rotation that has waited for long.
+func (r *keyring) alarm(alarms *finding.Alarms) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.waiting) == 0 || time.Since(r.since) < keyringAlarm {
-		return ""
+		return
 	}
 	var names []string
 	for _, n := range r.waiting {
 		names = append(names, n.Node)
 	}
-	return fmt.Sprintf("the rotation of the gossip key is waiting for %s, and the previous key stays valid until then; see agent keyring list", strings.Join(names, ", "))
+	alarms.Add("rotation_waiting", "see agent keyring list",
+		"the rotation of the gossip key is waiting for %s, and the previous key stays valid until then", strings.Join(names, ", ")).Since = r.since
 }
 
 // census asks all living nodes for the ids of their keys.

@@ -62,13 +62,13 @@ func TestEachPhaseOfARotationWaitsForAllNodes(t *testing.T) {
 		expect(t, s.rotate(), 1)
 		expect(t, s.advance(), "1 add")
 		pass(time.Minute - 1)
-		expect(t, a.keyring.alarm(), "")
+		expect(t, sentence(a.keyring.alarm), "")
 		pass(1)
-		testutil.Contains(t, a.keyring.alarm(), "waiting for a, b, and")
+		testutil.Contains(t, sentence(a.keyring.alarm), "waiting for a, b, and")
 		expect(t, s.advance(a), "1 add")
-		testutil.Contains(t, a.keyring.alarm(), "waiting for b, and")
+		testutil.Contains(t, sentence(a.keyring.alarm), "waiting for b, and")
 		expect(t, s.advance(b), "1 use")
-		expect(t, a.keyring.alarm(), "")
+		expect(t, sentence(a.keyring.alarm), "")
 		expect(t, s.rotate(), 2) // it follows the current one
 		expect(t, s.advance(a), "1 use")
 		b.respond(callKeyring, errors.New("busy"))
@@ -140,10 +140,10 @@ func TestLeaderReportsARingThatItCantRead(t *testing.T) {
 		}
 		stuck()
 		s.advance()
-		expect(t, r.alarm(), "")
+		expect(t, sentence(r.alarm), "")
 		stuck()
 		r.lead(canceled())
-		expect(t, r.alarm(), "")
+		expect(t, sentence(r.alarm), "")
 
 		s.write(kv.Put(identity.RingKey, []byte("{}")))
 		for _, err := range []error{r.apply(t.Context(), nil), errorOf(a.n.RotateKeys(t.Context())), errorOf(a.n.Keyring(t.Context())), errorOf(r.give(t.Context(), struct{}{}))} {

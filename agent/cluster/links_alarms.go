@@ -1,11 +1,11 @@
 package cluster
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"grapevine/internal/base/finding"
 	"grapevine/internal/peer"
 )
 
@@ -17,30 +17,22 @@ const (
 	troubleAfter = 20 * time.Second
 )
 
-// nodeProblem is a problem with the text of its alarm.
-type nodeProblem struct {
-	behind       bool
-	node         string // id
-	what, advice string
-}
-
 // problems returns the nodes that are behind or can't be reached, including this one. The texts don't change while a
-// problem lasts.
-func (l *links) problems() (problems []nodeProblem) {
+// problem lasts. The subjects are the ids of the nodes.
+func (l *links) problems() (problems finding.Alarms) {
 	const (
 		checkLinks    = "check the links and the disk of that node, with agent reachability and agent doctor"
 		checkFirewall = "check the firewall and the MTU for the port of --gossip, with agent reachability"
 	)
 	m, found := l.m, l.current()
-	add := func(behind bool, node, advice, format string, values ...any) {
-		problems = append(problems, nodeProblem{behind, node, fmt.Sprintf(format, values...), advice})
-	}
 	self, have := m.n.o.ID, m.n.o.Store.View().Rev()
 	if m.gossip.Behind(have) >= behindAfter && !m.lead.leads() {
-		add(true, self, checkLinks, "node %s is behind: it knows of changes that have not arrived within %s, and serves older routes and access rules", m.n.o.Name, behindAfter)
+		problems.Add("node_behind", checkLinks,
+			"node %s is behind: it knows of changes that have not arrived within %s, and serves older routes and access rules", m.n.o.Name, behindAfter).Subject = self
 	}
 	if failing := found.inbound.failing; !failing.IsZero() && time.Since(failing) >= troubleAfter {
-		add(false, self, checkFirewall, "other nodes can't connect to node %s over TCP, so it may miss purges and the counts of rate limits", m.n.o.Name)
+		problems.Add("node_unreachable", checkFirewall,
+			"other nodes can't connect to node %s over TCP, so it may miss purges and the counts of rate limits", m.n.o.Name).Subject = self
 	}
 	for _, id := range slices.Sorted(maps.Keys(found.troubled)) {
 		t := found.troubled[id]
@@ -49,23 +41,22 @@ func (l *links) problems() (problems []nodeProblem) {
 		case time.Since(t.since) < troubleAfter || !alive(other):
 		case t.isBehind && m.gossip.Behind(m.gossip.Applied()[id].Rev) < behindAfter: // it has caught up since the last round
 		case t.isBehind:
-			add(true, string(id), checkLinks, "node %s is behind: it lacks changes that are older than %s, and serves older routes and access rules", other.Name, behindAfter)
+			problems.Add("node_behind", checkLinks,
+				"node %s is behind: it lacks changes that are older than %s, and serves older routes and access rules", other.Name, behindAfter).Subject = string(id)
 		default:
-			add(false, string(id), checkFirewall, "node %s counts as alive, but doesn't respond to node %s over TCP", other.Name, m.n.o.Name)
+			problems.Add("node_unreachable", checkFirewall,
+				"node %s counts as alive, but doesn't respond to node %s over TCP", other.Name, m.n.o.Name).Subject = string(id)
 		}
 	}
 	return problems
 }
 
-func (l *links) alarms() (alarms []string) {
+func (l *links) alarms(alarms *finding.Alarms) {
 	if d := l.current().detour; d.via != "" {
-		alarms = append(alarms, fmt.Sprintf("this node can't reach the leader %s, so its writes fail; send them to node %s, and repair the link with agent reachability",
-			l.m.nameOf(d.leader), l.m.nameOf(d.via)))
+		alarms.Add("leader_unreachable", "send them to node "+l.m.nameOf(d.via)+", and repair the link with agent reachability",
+			"this node can't reach the leader %s, so its writes fail", l.m.nameOf(d.leader))
 	}
-	for _, p := range l.problems() {
-		alarms = append(alarms, p.what+"; "+p.advice)
-	}
-	return alarms
+	*alarms = append(*alarms, l.problems()...)
 }
 
 // NodeProblems returns the nodes that are behind or can't be reached, as far as this node knows.
@@ -75,7 +66,7 @@ func (n *Node) NodeProblems() (problems []peer.Problem) {
 		return nil
 	}
 	for _, p := range m.links.problems() {
-		problems = append(problems, peer.Problem{ID: p.node, Name: m.nameOf(p.node), Reason: p.what, Behind: p.behind})
+		problems = append(problems, peer.Problem{ID: p.Subject, Name: m.nameOf(p.Subject), Reason: p.Text, Behind: p.Code == "node_behind"})
 	}
 	return problems
 }

@@ -59,23 +59,23 @@ func TestNodesThatAreBehindOrSilentAreFollowed(t *testing.T) {
 		expect(t, round(), want)
 		pass(20*time.Second - 1)
 		expect(t, round(), want)
-		expect(t, l.alarms(), nil)
+		expect(t, sentences(l.alarms), nil)
 		pass(1)
 		expect(t, a.n.NodeProblems(), []peer.Problem{{
 			ID: b.node, Name: "b", Behind: true, Reason: "node b is behind: it lacks changes that are older than 15s, and serves older routes and access rules",
 		}})
 		b.n.Served(b.rev(), "")
 		pass(time.Second)
-		expect(t, l.alarms(), nil)
+		expect(t, sentences(l.alarms), nil)
 
 		b.hangUp(callHead)
 		expect(t, round(), troubles{id: {since: time.Now()}})
 		pass(20 * time.Second)
-		expect(t, l.alarms(), []string{"node b counts as alive, but doesn't respond to node a over TCP; check the firewall and the MTU for the port of --gossip, with agent reachability"})
+		expect(t, sentences(l.alarms), []string{"node b counts as alive, but doesn't respond to node a over TCP; check the firewall and the MTU for the port of --gossip, with agent reachability"})
 		b.restore(callHead)
 		expect(t, l.checkOthers(t.Context(), a.others(), found), nil)
 		b.stop()
-		expect(t, l.alarms(), nil)
+		expect(t, sentences(l.alarms), nil)
 
 		var unknown []gossip.Member
 		for i := range 12 {
@@ -110,7 +110,7 @@ func TestNodeAsksWhetherOthersCanConnectToIt(t *testing.T) {
 		b.resume(b.links.watch)
 		s.await("a failed check", func() bool { return !b.links.current().inbound.failing.IsZero() })
 		pass(time.Until(b.links.current().inbound.failing.Add(20*time.Second - 1)))
-		expect(t, b.links.alarms(), nil)
+		expect(t, sentences(b.links.alarms), nil)
 		pass(1)
 		testutil.Contains(t, b.n.NodeProblems()[0].Reason, "other nodes can't connect to node b")
 		s.a.hangUp(callHead) // a node that doesn't respond isn't asked
@@ -140,7 +140,7 @@ func TestDetourToTheLeader(t *testing.T) {
 		expect(t, find(findings{}), want)
 
 		c.links.found.Store(&findings{detour: want})
-		testutil.Contains(t, c.links.alarms()[0], "can't reach the leader a, so its writes fail; send them to node b")
+		testutil.Contains(t, sentences(c.links.alarms)[0], "can't reach the leader a, so its writes fail; send them to node b")
 		testutil.ErrorContains(t, c.noLeader(errors.New("last")), "can't reach the leader a; node b can", "(last)")
 
 		b.reachOnly()

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -12,6 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
+	"grapevine/internal/base/finding"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
 )
@@ -108,20 +108,20 @@ func (n *Node) resumeServer() error {
 	return n.o.Store.SetLocal(localServer, []byte(strconv.Itoa(count)))
 }
 
-// lackingAlarm returns "" unless the node has lost its store and has not caught up yet.
-func (m *member) lackingAlarm() string {
+// lackingAlarm reports that the node has lost its store and has not caught up yet.
+func (m *member) lackingAlarm(alarms *finding.Alarms) {
 	switch {
 	case !m.n.Lacking():
-		return ""
 	case len(m.others()) > 0:
-		return "this node's store was lost, and its data has not been restored yet"
+		alarms.Add("store_lost", "", "this node's store was lost, and its data has not been restored yet")
 	case m.raft == nil:
-		return "this node's store was lost, and no other node with its data was found; start one, or start this node with --join"
+		alarms.Add("store_lost", "start one, or start this node with --join", "this node's store was lost, and no other node with its data was found")
 	case m.inRaft():
-		return "this node's store was lost, and restoring it from the log needs a quorum"
+		alarms.Add("store_lost", "", "this node's store was lost, and restoring it from the log needs a quorum")
+	default:
+		alarms.Add("store_lost", "", "this node's store and Raft log were lost, and no other node was found. If there is none, agent raft recover makes this node writable again, with the data that it has: "+
+			"revision %s. Then put the keys back from a backup", m.n.o.Store.View().Rev())
 	}
-	return "this node's store and Raft log were lost, and no other node was found. If there is none, agent raft recover makes this node writable again, with the data that it has: " +
-		fmt.Sprintf("revision %s. Then put the keys back from a backup", m.n.o.Store.View().Rev())
 }
 
 // peersKeeper keeps the addresses of other nodes in the store and in a file beside it, so that a node that

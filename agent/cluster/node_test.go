@@ -133,7 +133,9 @@ func TestFirstStartOfANode(t *testing.T) {
 			must(t, err)
 			testutil.ErrorContains(t, d.outside(), tt.outside)
 			expect(t, d.current.Joining(), tt.outside == "has not joined")
-			expect(t, d.current.Standing(), api.Standing{Stale: true, Alarms: append([]string{d.outside().Error()}, d.current.formingAlarms()...)})
+			got := d.current.Standing()
+			expect(t, got.Findings[0].Code, "not_member")
+			expect(t, got, api.Standing{Stale: true, Findings: got.Findings, Alarms: append([]string{d.outside().Error()}, sentences(d.current.formingAlarms)...)})
 			must(t, d.current.Close(t.Context()))
 			must(t, d.current.Run())
 			d.shutDown()
@@ -191,7 +193,7 @@ func TestRestartsOfAFounder(t *testing.T) {
 		must(t, d.current.fetchAndEnter(*d.current.fetches))
 		renamed := d.server()
 		expect(t, renamed != testID(9), true)
-		testutil.Contains(t, d.current.member.Load().lackingAlarm(), "agent raft recover")
+		testutil.Contains(t, sentence(d.current.member.Load().lackingAlarm), "agent raft recover")
 		must(t, errorOf(d.current.Recover(t.Context())))
 		renamed = d.server()
 		d.lose("store")
@@ -259,7 +261,7 @@ func TestEdgeAdoptsAndFetchesTheStateOfItsCluster(t *testing.T) {
 		m := d.current.member.Load()
 		must(t, d.current.Join(t.Context(), []string{s.a.address()}))
 		s.await("another node", func() bool { return len(m.others()) > 0 })
-		testutil.Contains(t, m.lackingAlarm(), "has not been restored yet")
+		testutil.Contains(t, sentence(m.lackingAlarm), "has not been restored yet")
 	})
 }
 
@@ -307,7 +309,7 @@ func TestNodesWithASecretFormACluster(t *testing.T) {
 		for _, n := range nodes {
 			s.await("three voters", func() bool { return n.Standing().Voters == 3 })
 			_, known := n.joinToken("other")
-			expect(t, []any{n.Link().ID(), known, len(n.formingAlarms())}, []any{nodes[0].Link().ID(), false, 0})
+			expect(t, []any{n.Link().ID(), known, len(sentences(n.formingAlarms))}, []any{nodes[0].Link().ID(), false, 0})
 		}
 	})
 }

@@ -1,9 +1,9 @@
 package cluster
 
 import (
-	"fmt"
 	"time"
 
+	"grapevine/internal/base/finding"
 	"grapevine/kv/consensus"
 )
 
@@ -35,11 +35,11 @@ func (m *member) noteShortage(term leaderResponse, members []consensus.Member) {
 	m.shortage.Store(s)
 }
 
-func (m *member) shortageAlarm() string {
+func (m *member) shortageAlarm(alarms *finding.Alarms) {
 	s := m.shortage.Load()
 	if s == nil || !m.lead.leads() || s.term != m.lead.response() || time.Since(s.since) < shortagePatience {
-		return ""
+		return
 	}
-	return fmt.Sprintf("the cluster has too few voters: it has %d and needs %d, because %d live nodes may vote; "+
-		"agent raft promote NODE says why a node can't become one", m.voterCount(), s.wanted, s.capable)
+	alarms.Add("too_few_voters", "agent raft promote NODE says why a node can't become one",
+		"the cluster has too few voters: it has %d and needs %d, because %d live nodes may vote", m.voterCount(), s.wanted, s.capable).Since = s.since
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/internal/base/finding"
 	"grapevine/internal/peer"
 	"grapevine/kv/gossip"
 )
@@ -125,17 +126,16 @@ func describeSkews(nodes []skewed) string {
 	return firstNames(names)
 }
 
-// clockAlarms returns the alarms about skews, and about clocks that make handshakes fail.
-func (m *member) clockAlarms() (alarms []string) {
+// clockAlarms adds the alarms about skews, and about clocks that make handshakes fail.
+func (m *member) clockAlarms(alarms *finding.Alarms) {
 	if nodes, _ := m.skews(); len(nodes) > 0 {
-		alarms = append(alarms, "clock skew: the clock of "+describeSkews(nodes)+
-			" differs from the cluster's time, which is the median of the voters' clocks; synchronize the clocks of all nodes, for example with NTP")
+		alarms.Add("clock_skew", "synchronize the clocks of all nodes, for example with NTP",
+			"clock skew: the clock of %s differs from the cluster's time, which is the median of the voters' clocks", describeSkews(nodes))
 	}
 	if c, there := m.id.Untimely(); there {
-		alarms = append(alarms, fmt.Sprintf("this node can't connect to node %s, whose certificate is valid from %s to %s, but not now according to this node's clock; "+
-			"check the clocks of both nodes, or else see agent status on that node", m.nameOf(c.Node), c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339)))
+		alarms.Add("peer_certificate_untimely", "check the clocks of both nodes, or else see agent status on that node",
+			"this node can't connect to node %s, whose certificate is valid from %s to %s, but not now according to this node's clock", m.nameOf(c.Node), c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339))
 	}
-	return alarms
 }
 
 // ClocksAhead names the nodes whose clocks are ahead of the cluster's time, or returns "". many means that there are such

@@ -56,7 +56,7 @@ func TestLowestStoreLimitOfTheLiveNodesApplies(t *testing.T) {
 		}
 		addOwner(t, a.store, kv.OwnerID(testID(9)), kv.Key(nodePrefix+testID(9)), `{"maxStoreSize":1}`)
 		limit(0, "a")
-		expect(t, a.capacity.alarms(), nil)
+		expect(t, sentences(a.capacity.alarms), nil)
 		s.b.claim(NodeFacts{MaxStoreSize: 30_000})
 		s.c.claim(NodeFacts{MaxStoreSize: 20_000})
 		limit(20_000, "c")
@@ -73,15 +73,15 @@ func TestLowestStoreLimitOfTheLiveNodesApplies(t *testing.T) {
 		a.capacity.most--
 		expect(t, a.check(small, large), error(&api.StoreFullError{Size: small.Size(), Limit: large.Size() - 1, Node: "a"}))
 		a.capacity.most = small.Size()
-		expect(t, a.capacity.alarms(), nil)
+		expect(t, sentences(a.capacity.alarms), nil)
 		a.capacity.most--
-		testutil.Contains(t, a.capacity.alarms()[0], "but the limit of node a is")
+		testutil.Contains(t, sentences(a.capacity.alarms)[0], "but the limit of node a is")
 		must(t, errors.Join(a.check(large, large), a.check(large, small)))
 
 		smallDisk(a.capacity, t.TempDir())
 		must(t, a.check(large, small))
 		testutil.ErrorContains(t, a.check(large, large), "has 0 bytes free, less than 400 bytes: only deletes")
-		testutil.Contains(t, a.capacity.alarms()[0], "disk is full")
+		testutil.Contains(t, sentences(a.capacity.alarms)[0], "disk is full")
 		expect(t, a.n.Room().DiskFull, true)
 	})
 }
@@ -143,35 +143,35 @@ func TestTooFewVotersRaiseAnAlarmAfterTwoMinutes(t *testing.T) {
 		three := append([]consensus.Member{capable}, members...)
 		a.noteShortage(leaderResponse{}, three)
 		pass(2 * time.Minute)
-		expect(t, a.shortageAlarm(), "")
+		expect(t, sentence(a.shortageAlarm), "")
 		a.noteShortage(term, three)
 		pass(2*time.Minute - 1)
 		a.noteShortage(term, three)
-		expect(t, a.shortageAlarm(), "")
+		expect(t, sentence(a.shortageAlarm), "")
 		pass(1)
-		testutil.Contains(t, a.shortageAlarm(), "it has 1 and needs 3, because 3 live nodes")
+		testutil.Contains(t, sentence(a.shortageAlarm), "it has 1 and needs 3, because 3 live nodes")
 		a.lead.changed(false)
-		expect(t, a.shortageAlarm(), "")
+		expect(t, sentence(a.shortageAlarm), "")
 		a.lead.changed(true)
 		a.noteShortage(term, members)
-		expect(t, a.shortageAlarm(), "")
+		expect(t, sentence(a.shortageAlarm), "")
 	})
 }
 
 func TestLostFileIsLoggedOnceAndRaisesAnAlarm(t *testing.T) {
 	simulate(t, "voter", func(t *testing.T, s *simulation) {
 		a := s.a
-		expect(t, a.lostFileAlarm(), "")
+		expect(t, sentence(a.lostFileAlarm), "")
 		a.watchFiles(within(t, 3*time.Second))
-		expect(t, a.lostFileAlarm(), "")
+		expect(t, sentence(a.lostFileAlarm), "")
 		a.n.o.Dir = t.TempDir()
 		path := a.n.file("identity")
 		for losses := range 2 {
 			a.watchFiles(within(t, 5*time.Second))
-			testutil.Contains(t, a.lostFileAlarm(), path+" was deleted")
+			testutil.Contains(t, sentence(a.lostFileAlarm), path+" was deleted")
 			must(t, os.WriteFile(path, nil, 0o600))
 			a.watchFiles(within(t, 3*time.Second))
-			expect(t, []any{a.lostFileAlarm(), a.log.Count("was deleted")}, []any{"", losses + 1})
+			expect(t, []any{sentence(a.lostFileAlarm), a.log.Count("was deleted")}, []any{"", losses + 1})
 			must(t, os.Remove(path))
 		}
 	})

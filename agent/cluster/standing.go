@@ -9,77 +9,75 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
+	"grapevine/internal/base/finding"
 	"grapevine/kv/consensus"
 	"grapevine/kv/gossip"
 )
 
 // Standing: see api.Cluster.
 func (n *Node) Standing() api.Standing {
+	var alarms finding.Alarms
 	m, err := n.in()
 	if err != nil {
-		return api.Standing{Stale: true, Alarms: append([]string{err.Error()}, n.formingAlarms()...)}
+		alarms.Add("not_member", "", "%v", err)
+		n.formingAlarms(&alarms)
+		return api.Standing{Stale: true, Alarms: alarms.Sentences(""), Findings: alarms}
 	}
+	m.alarms(&alarms)
 	voters, unreachable := m.voters()
 	return api.Standing{
 		Cluster: m.id.Cluster().ID().String(), Leader: m.nameOf(m.lead.response().Node),
-		Voters: len(voters), Reachable: len(voters) - len(unreachable), Stale: m.lead.stale(), Alarms: m.alarms(),
+		Voters: len(voters), Reachable: len(voters) - len(unreachable), Stale: m.lead.stale(), Alarms: alarms.Sentences(""), Findings: alarms,
 	}
 }
 
 // certificateAlarm is how long before a certificate's expiry an alarm is raised.
 const certificateAlarm = 30 * 24 * time.Hour
 
-func (m *member) alarms() []string {
-	var alarms []string
+func (m *member) alarms(alarms *finding.Alarms) {
 	if isDenied(m.n.o.Store, m.n.o.ID) {
-		alarms = append(alarms, "this node was revoked: other nodes refuse its connections, so its data gets out of date; it can return only as a new node, with another data directory")
+		alarms.Add("node_revoked", "it can return only as a new node, with another data directory",
+			"this node was revoked: other nodes refuse its connections, so its data gets out of date")
 	}
 	for _, a := range m.contradictions() {
-		alarms = append(alarms, fmt.Sprintf("%s: node %s is at revision %s, this one at %s (%d times since %s); agent alarms list",
-			a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev, a.Ours.Rev, a.Count, a.First.UTC().Format(time.RFC3339)))
+		alarms.Add("history_conflict", "agent alarms list",
+			"%s: node %s is at revision %s, this one at %s (%d times since %s)",
+			a.Kind, m.nameOf(string(a.Node)), a.Theirs.Rev, a.Ours.Rev, a.Count, a.First.UTC().Format(time.RFC3339)).Since = a.First
 	}
-	alarms = append(alarms, m.links.alarms()...)
-	if blocked := udpAlarm(m.gossip.Members()); blocked != "" {
-		alarms = append(alarms, blocked)
-	}
-	if waits := m.keyring.alarm(); waits != "" {
-		alarms = append(alarms, waits)
-	}
-	for _, alarm := range []string{m.lostFileAlarm(), m.lackingAlarm(), m.shortageAlarm(), driftAlarm(m.list())} {
-		if alarm != "" {
-			alarms = append(alarms, alarm)
-		}
-	}
+	m.links.alarms(alarms)
+	udpAlarm(alarms, m.gossip.Members())
+	m.keyring.alarm(alarms)
+	m.lostFileAlarm(alarms)
+	m.lackingAlarm(alarms)
+	m.shortageAlarm(alarms)
+	driftAlarm(alarms, m.list())
 	if m.raft != nil {
 		if err := m.raft.Problem(); err != nil {
-			alarms = append(alarms, fmt.Sprintf("this node does not take part in Raft: %v", err))
+			alarms.Add("raft_stopped", "", "this node does not take part in Raft: %v", err)
 		}
 		if err := m.raft.NoRoom(); err != nil {
-			alarms = append(alarms, fmt.Sprintf("Raft's log grows because there is no space for a snapshot: %v; free some space, or delete keys", err))
+			alarms.Add("raft_log_growing", "free some space, or delete keys",
+				"Raft's log grows because there is no space for a snapshot: %v", err)
 		}
 	}
-	alarms = append(alarms, m.n.formingAlarms()...)
-	alarms = append(alarms, m.unserved()...)
-	alarms = append(alarms, m.capacity.alarms()...)
-	alarms = append(alarms, m.clockAlarms()...)
-	alarms = append(alarms, m.n.addressAlarms()...)
-	if expires := m.certificateAlarmText(); expires != "" {
-		alarms = append(alarms, expires)
-	}
-	return alarms
+	m.n.formingAlarms(alarms)
+	m.unserved(alarms)
+	m.capacity.alarms(alarms)
+	m.clockAlarms(alarms)
+	m.n.addressAlarms(alarms)
+	m.expiryAlarm(alarms)
 }
 
 // unsentAlarm is how long a snapshot may fail to reach a node before an alarm is raised.
 const unsentAlarm = 10 * time.Second
 
-// unserved returns the reasons why this node, if it leads, can't bring other nodes up to date.
-func (m *member) unserved() []string {
+// unserved adds the reasons why this node, if it leads, can't bring other nodes up to date.
+func (m *member) unserved(alarms *finding.Alarms) {
 	if !m.lead.leads() {
-		return nil
+		return
 	}
-	var alarms []string
 	if problem := m.raft.SnapshotProblem(); problem != nil {
-		alarms = append(alarms, fmt.Sprintf("this node is the leader but can't create a snapshot, so no node can become a voter or catch up: %v", problem))
+		alarms.Add("snapshot_failing", "", "this node is the leader but can't create a snapshot, so no node can become a voter or catch up: %v", problem)
 	}
 	live := map[string]bool{}
 	for _, other := range m.others() {
@@ -87,11 +85,10 @@ func (m *member) unserved() []string {
 	}
 	for _, peer := range m.raft.Peers() {
 		if peer.Unsent != "" && live[peer.Node] && time.Since(peer.UnsentSince) > unsentAlarm {
-			alarms = append(alarms, fmt.Sprintf("node %s can't become a voter: since %s the leader could not send it a snapshot: %s",
-				m.nameOf(peer.Node), peer.UnsentSince.UTC().Format(time.RFC3339), peer.Unsent))
+			alarms.Add("snapshot_unsent", "", "node %s can't become a voter: since %s the leader could not send it a snapshot: %s",
+				m.nameOf(peer.Node), peer.UnsentSince.UTC().Format(time.RFC3339), peer.Unsent).Since = peer.UnsentSince
 		}
 	}
-	return alarms
 }
 
 // namedInAlarm is the maximum number of nodes that an alarm names.
@@ -105,19 +102,18 @@ func firstNames(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// udpAlarm returns an alarm with the members that respond only over TCP, or "" if there are none.
-func udpAlarm(members []gossip.Member) string {
+// udpAlarm names the members that respond only over TCP.
+func udpAlarm(alarms *finding.Alarms, members []gossip.Member) {
 	var names []string
 	for _, member := range members {
 		if member.UDPBlocked {
 			names = append(names, member.Name)
 		}
 	}
-	if len(names) == 0 {
-		return ""
+	if len(names) > 0 {
+		alarms.Add("udp_blocked", "open the port of --gossip for UDP in both directions; see agent reachability",
+			"UDP is blocked to %s, which this node reaches only over TCP", firstNames(names))
 	}
-	return "UDP is blocked to " + firstNames(names) +
-		", which this node reaches only over TCP; open the port of --gossip for UDP in both directions; see agent reachability"
 }
 
 // voters returns the ids of the voters, and of those that can't be reached.

@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/plan"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/followers"
 	"grapevine/internal/peer"
 	"grapevine/internal/testing/testutil"
@@ -23,8 +24,8 @@ func TestAlarmNamesAtMostFiveNodes(t *testing.T) {
 	names := strings.Fields("a b c d e f")
 	expect(t, []string{firstNames(names[:5]), firstNames(names)}, []string{"a, b, c, d, e", "a, b, c, d, e and 1 more"})
 	members := []gossip.Member{{Name: "a"}, {Name: "b", UDPBlocked: true}}
-	expect(t, udpAlarm(members[:1]), "")
-	testutil.Contains(t, udpAlarm(members), "UDP is blocked to b,")
+	expect(t, sentenceAbout(udpAlarm, members[:1]), "")
+	testutil.Contains(t, sentenceAbout(udpAlarm, members), "UDP is blocked to b,")
 }
 
 func TestMembersAsOperatorsAndFeaturesSeeThem(t *testing.T) {
@@ -142,4 +143,16 @@ func TestWrittenRouteNeedsItsStepsOnEveryGateway(t *testing.T) {
 		a.n.o.Check = func(_, _ kv.View) error { return errors.New("invalid") }
 		testutil.ErrorContains(t, a.n.Check(view, with("k", "1")), "invalid")
 	})
+}
+
+func sentences(add func(*finding.Alarms)) []string {
+	var alarms finding.Alarms
+	add(&alarms)
+	return alarms.Sentences("")
+}
+
+func sentence(add func(*finding.Alarms)) string { return strings.Join(sentences(add), "\n") }
+
+func sentenceAbout[M any](add func(*finding.Alarms, M), members M) string {
+	return sentence(func(alarms *finding.Alarms) { add(alarms, members) })
 }

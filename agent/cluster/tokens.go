@@ -12,6 +12,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
+	"grapevine/internal/base/finding"
 	"grapevine/kv"
 	"grapevine/kv/gossip"
 )
@@ -248,19 +249,18 @@ func (m *member) askWithToken(ctx context.Context) ([]byte, error) {
 	})
 }
 
-// certificateAlarmText returns "" unless this node's certificate has expired or will soon.
-func (m *member) certificateAlarmText() string {
+// expiryAlarm reports that this node's certificate has expired or will soon.
+func (m *member) expiryAlarm(alarms *finding.Alarms) {
 	left := m.id.Expires().Sub(m.n.o.Clock.Now())
 	switch {
 	case m.id.Insecure() || left >= certificateAlarm:
-		return ""
 	case left > 0:
-		return fmt.Sprintf("this node's certificate expires in %s and could not be renewed", left.Round(time.Minute))
+		alarms.Add("node_certificate_expiring", "", "this node's certificate expires in %s and could not be renewed", left.Round(time.Minute))
+	default:
+		f := alarms.Add("node_certificate_expired", "if its clock is right, restart it with --join and a valid token",
+			"this node's certificate expired at %s, so other nodes refuse its connections", m.id.Expires().UTC().Format(time.RFC3339))
+		if err := m.notAdmitted.Load(); err != nil && *err != nil {
+			f.Remedy += "; the last attempt: " + strings.Join(strings.Fields((*err).Error()), " ")
+		}
 	}
-	text := fmt.Sprintf("this node's certificate expired at %s, so other nodes refuse its connections; if its clock is right, restart it with --join and a valid token",
-		m.id.Expires().UTC().Format(time.RFC3339))
-	if err := m.notAdmitted.Load(); err != nil && *err != nil {
-		text += "; the last attempt: " + strings.Join(strings.Fields((*err).Error()), " ")
-	}
-	return text
 }

@@ -78,7 +78,7 @@ func TestExpiringCertificateRaisesAnAlarm(t *testing.T) {
 			a.n.o.Clock.Set(a.id.Expires().Add(-left))
 			_, overdue := a.n.CertificateOverdue()
 			expect(t, overdue, wantOverdue)
-			return a.certificateAlarmText()
+			return sentence(a.expiryAlarm)
 		}
 		certificates, err := a.n.Certificates()
 		expect(t, []any{len(certificates), err}, []any{2, nil})
@@ -88,7 +88,7 @@ func TestExpiringCertificateRaisesAnAlarm(t *testing.T) {
 		testutil.Contains(t, alarm(0, true)+".", "expired at", "a valid token.")
 		alarm(-time.Hour, true)
 		testutil.ErrorContains(t, errorOf(a.askToRenew(t.Context(), nil)), "without a join token")
-		testutil.Contains(t, a.certificateAlarmText(), "the last attempt: the node was started without")
+		testutil.Contains(t, sentence(a.expiryAlarm), "the last attempt: the node was started without")
 
 		// A silent seed must not use up the time of every attempt.
 		token, _, _ := a.id.Cluster().NewToken(identity.TokenOptions{Role: identity.Voter, Seeds: []string{"10.0.0.8:1", "10.0.0.9:1"}, Now: a.n.o.Clock.Now()})
@@ -115,10 +115,10 @@ func TestLostAddressNamesItsRemedy(t *testing.T) {
 	for how, remedy := range map[string]string{"--advertise": "address in --advertise", "--gossip": "address in --gossip", "a route": "finds the new address"} {
 		n := &Node{advertise: mux.Advertised{Address: netip.MustParseAddrPort("10.0.0.1:1"), How: how}}
 		n.o.Port.Local = noAddresses
-		expect(t, n.addressAlarms(), nil) // behind a NAT
+		expect(t, sentences(n.addressAlarms), nil) // behind a NAT
 		n.wasLocal = true
-		testutil.Contains(t, n.addressAlarms()[0], "no longer has the address 10.0.0.1", remedy)
+		testutil.Contains(t, sentences(n.addressAlarms)[0], "no longer has the address 10.0.0.1", remedy)
 		n.o.Port.Local = func() ([]netip.Addr, error) { return nil, errors.ErrUnsupported }
-		expect(t, n.addressAlarms(), nil)
+		expect(t, sentences(n.addressAlarms), nil)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/health"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/peer"
 )
 
@@ -165,7 +166,9 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 		r.Queues = queuesOf(c.o.Queues())
 	}
 	state := c.o.State()
-	state.Traffic, state.Waiting, state.Alarms = r.Traffic(), hide(state.Waiting), shorten(state.Alarms, hide)
+	state.Traffic, state.Waiting = r.Traffic(), hide(state.Waiting)
+	alarms := shorten(finding.OrParsed(state.Findings, state.Alarms), hide)
+	state.Findings, state.Alarms = alarms, alarms.Sentences("")
 	r.Nodes = map[string]NodeReport{c.o.ID: state}
 	return r
 }

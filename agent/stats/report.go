@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/gateway"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/keyscope"
 )
 
@@ -65,6 +66,8 @@ type NodeReport struct {
 	Waiting            string    `json:"waiting,omitempty" doc:"why the node is not ready; absent if it is ready"`
 	Alarms             []string  `json:"alarms,omitempty" doc:"problems that need an operator; at most 10"`
 	CertificateExpires time.Time `json:"certificateExpires,omitzero" doc:"the earliest expiry of its certificates for clients and for other nodes; absent if it has none"`
+
+	Findings []finding.Finding `json:"findings,omitempty" doc:"the alarms with their codes; older nodes send only the texts"`
 }
 
 // RouteTraffic is the traffic of one route on all nodes.
@@ -148,14 +151,6 @@ func emptyReport() Report {
 	return Report{Routes: map[string]Rates{}, Cache: map[string]CacheTraffic{}, Outcomes: map[string]Outcomes{}, Unanswered: map[string]string{}}
 }
 
-// shorten limits the number and the length of alarms, after it has applied hide to them.
-func shorten(alarms []string, hide func(string) string) (short []string) {
-	for _, alarm := range alarms[:min(len(alarms), maxAlarms)] {
-		short = append(short, fmt.Sprintf("%.500s", hide(alarm)))
-	}
-	return short
-}
-
 // failed returns the report for a node without statistics.
 func failed(node, problem string) Report {
 	return Report{Nodes: map[string]NodeReport{node: {Problem: problem}}}
@@ -222,4 +217,19 @@ func (r *Report) trimRoutes() {
 			r.Outcomes[route.ID] = o
 		}
 	}
+}
+
+// shorten limits the number and the length of alarms, after it has applied hide to them. Critical ones come first.
+func shorten(all finding.Alarms, hide func(string) string) (short finding.Alarms) {
+	for _, severity := range []finding.Severity{finding.Critical, finding.Warning} {
+		for _, f := range all {
+			if f.Severity == severity && len(short) < maxAlarms {
+				for _, text := range []*string{&f.Subject, &f.Text, &f.Remedy} {
+					*text = fmt.Sprintf("%.500s", hide(*text))
+				}
+				short = append(short, f)
+			}
+		}
+	}
+	return short
 }

@@ -13,6 +13,7 @@ import (
 	"grapevine/agent/secrets"
 	"grapevine/gateway"
 	"grapevine/internal/base/clock"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/peer"
 	"grapevine/kv"
 )
@@ -20,14 +21,13 @@ import (
 // Service is work that a node does beside serving requests. All fields are optional. The function that returns a Service also
 // adds its calls to Node.Router.
 type Service struct {
-	Name string
 	// Run works until ctx is done. An error stops the node.
 	Run func(ctx context.Context) error
 	// HandOver leaves the work to other nodes. It is called when the proxy has stopped, before the node leaves its cluster.
 	HandOver func()
 	Metrics  []prometheus.Collector
 	// Alarms returns the problems that need an operator, and Problems those that are recorded as events.
-	Alarms   func() []string
+	Alarms   func() finding.Alarms
 	Problems func() []events.Problem
 	// Waiting returns why the gateway is not ready yet, or "". Every client can read the text.
 	Waiting func() string

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
 	sockets "grapevine/internal/base/socket"
 	"grapevine/internal/base/systemd"
@@ -280,15 +282,17 @@ func (s *Set) Addresses() map[string]string {
 }
 
 // Closed returns why listeners are not open, by name. alarms describes those that the node allows.
-func (s *Set) Closed() (why map[string]string, alarms []string) {
+func (s *Set) Closed() (why map[string]string, alarms finding.Alarms) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	why = map[string]string{}
-	for name, err := range s.closed {
-		if why[string(name)] = err.Error(); !errors.Is(err, errNotAllowed) {
-			alarms = append(alarms, fmt.Sprintf("listener %s is not open: %v", name, err))
+	for _, name := range slices.Sorted(maps.Keys(s.closed)) {
+		err := s.closed[name]
+		why[string(name)] = err.Error()
+		if !errors.Is(err, errNotAllowed) {
+			f := alarms.Add("listener_closed", "", "listener %s is not open: %v", name, err)
+			f.Subject, f.Severity = string(name), finding.Critical
 		}
 	}
-	slices.Sort(alarms)
 	return why, alarms
 }

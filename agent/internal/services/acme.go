@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/secrettext"
 	"grapevine/internal/service"
 	"grapevine/kv"
@@ -39,7 +40,7 @@ func (s *Set) acmeService() service.Service {
 	s.Gateway.SetChallenges(s.acme.HTTPAnswer)
 	s.Gateway.Certificates().SetChallenges(s.acme.TLSAnswer)
 	return service.Service{
-		Name: ACME, Run: s.acme.Run,
+		Run:    s.acme.Run,
 		Alarms: s.acmeAlarms,
 		Metrics: []prometheus.Collector{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "grapevine_acme_problems", Help: "Hosts whose certificate can't be obtained or renewed by ACME. `agent status` has the reasons.",
@@ -52,7 +53,7 @@ const everyNode api.Share = 100
 // maxForeignAlarms limits the alarms for the hosts of tenants and announcements, of which thousands may fail.
 const maxForeignAlarms = 10
 
-func (s *Set) acmeAlarms() (alarms []string) {
+func (s *Set) acmeAlarms() (alarms finding.Alarms) {
 	foreign := 0
 	for _, p := range s.acme.Problems() {
 		status, _ := s.acme.Host(p.Host)
@@ -60,11 +61,17 @@ func (s *Set) acmeAlarms() (alarms []string) {
 			foreign++
 		}
 		if !status.Origin.IsForeign() || foreign <= maxForeignAlarms {
-			alarms = append(alarms, p.String())
+			f := alarms.Add("certificate_not_obtained", "", "%s", p)
+			f.Subject = p.Host
+			// A tenant's host often doesn't lead here yet, and so has no clients.
+			if status.Host != "" && status.NotAfter.IsZero() && !status.Origin.IsForeign() {
+				f.Severity = finding.Critical
+			}
 		}
 	}
 	if foreign > maxForeignAlarms {
-		alarms = append(alarms, fmt.Sprintf("certificates for %d more hosts can't be obtained; agent certs list has the reasons", foreign-maxForeignAlarms))
+		alarms.Add("certificate_not_obtained", "agent certs list has the reasons",
+			"certificates for %d more hosts can't be obtained", foreign-maxForeignAlarms)
 	}
 	return alarms
 }

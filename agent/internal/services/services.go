@@ -6,7 +6,6 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +26,7 @@ import (
 	"grapevine/gateway/keyset"
 	"grapevine/gateway/replay"
 	"grapevine/internal/base/clock"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/block/blockservice"
 	"grapevine/internal/feature/discovery/discoveryservice"
 	"grapevine/internal/feature/keysetservice"
@@ -259,19 +259,10 @@ func (s *Set) Metrics() (metrics []prometheus.Collector) {
 	return metrics
 }
 
-// Names for Alarms.
-const (
-	ACME       = "ACME"
-	KeySets    = keysetservice.Name
-	Discovery  = discoveryservice.Name
-	Controller = controller.Name
-	Quotas     = usageservice.QuotasName
-)
-
-// Alarms returns the alarms of the named services, or of all if there are no names.
-func (s *Set) Alarms(names ...string) (alarms []string) {
+// Alarms returns the alarms of all services.
+func (s *Set) Alarms() (alarms finding.Alarms) {
 	for _, one := range s.services {
-		if one.Alarms != nil && (names == nil || slices.Contains(names, one.Name)) {
+		if one.Alarms != nil {
 			alarms = append(alarms, one.Alarms()...)
 		}
 	}

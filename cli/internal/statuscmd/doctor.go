@@ -30,8 +30,8 @@ func Doctor(p *command.Program) *urfave.Command {
 	}
 }
 
-// finding is a problem or a recommendation, with its fix.
-type finding struct {
+// diagnosis is a problem or a recommendation, with its fix.
+type diagnosis struct {
 	Level string `json:"level"`
 	What  string `json:"what"`
 	Fix   string `json:"fix"`
@@ -52,11 +52,11 @@ type examination struct {
 	lint      api.Lint
 	limits    api.LimitList
 	providers []gateway.ProviderCheck
-	findings  []finding
+	findings  []diagnosis
 }
 
 func (e *examination) add(level, fix, what string, args ...any) {
-	e.findings = append(e.findings, finding{level, fmt.Sprintf(what, args...), fix})
+	e.findings = append(e.findings, diagnosis{level, fmt.Sprintf(what, args...), fix})
 }
 
 func runDoctor(s *command.Session, c *urfave.Context) error {
@@ -64,24 +64,24 @@ func runDoctor(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, check := range []func(){e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkQueues, e.checkKubernetes, e.checkMemory, e.checkExposure, e.checkListeners, e.checkUpgrade} {
+	for _, check := range []func(){e.checkAlarms, e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkQueues, e.checkKubernetes, e.checkMemory, e.checkExposure, e.checkListeners, e.checkUpgrade} {
 		check()
 	}
 	if s.Agent.Place.Network == "unix" {
 		e.checkHost()
 	}
-	slices.SortStableFunc(e.findings, func(a, b finding) int { return -cmp.Compare(a.Level, b.Level) })
+	slices.SortStableFunc(e.findings, func(a, b diagnosis) int { return -cmp.Compare(a.Level, b.Level) })
 	t := command.Table{Head: []string{"LEVEL", "WHAT", "FIX"}, Bad: []string{levelProblem}}
 	for _, f := range e.findings {
 		t.Rows = append(t.Rows, []string{f.Level, f.What, f.Fix})
 	}
-	if err := command.PrintTable(s, e.findings, func(f finding) string { return f.What }, t, "no problems found"); err != nil {
+	if err := command.PrintTable(s, e.findings, func(f diagnosis) string { return f.What }, t, "no problems found"); err != nil {
 		return err
 	}
 	if estimate := e.capacity(); estimate != "" {
 		s.Say("estimate: %s", estimate)
 	}
-	if n := len(slices.DeleteFunc(slices.Clone(e.findings), func(f finding) bool { return f.Level != levelProblem })); n > 0 {
+	if n := len(slices.DeleteFunc(slices.Clone(e.findings), func(f diagnosis) bool { return f.Level != levelProblem })); n > 0 {
 		return &command.Failure{Code: command.ExitFailure, Problem: command.Plural(n, "problem") + " found"}
 	}
 	return nil
@@ -133,22 +133,8 @@ func (e *examination) checkNode() {
 	for _, o := range e.status.Outages { // clients can cause one, so it must not change the exit code
 		e.add(levelAdvice, "run "+o.Remedy, "%s", o.Text)
 	}
-	if !e.status.Ready {
-		e.add(levelProblem, e.fixReadiness(), "the node is not ready: %s", e.status.Waiting)
-	}
 	for _, fault := range e.status.Table.Faults {
 		e.add(levelProblem, e.fixValue(fault), "%s", fault.Error())
-	}
-	for _, alarm := range e.status.QuotaAlarms {
-		what, fix := advised(alarm, "see agent consumers usage --all")
-		e.add(levelProblem, fix, "%s", what)
-	}
-	for _, alarm := range e.status.CertificateAlarms {
-		what, fix := advised(alarm, "correct gateway/config/acme")
-		if strings.HasPrefix(alarm, "certificate file ") {
-			fix = "replace the file; the agent reads it again by itself"
-		}
-		e.add(levelProblem, cmp.Or(fixReference(alarm), fix), "%s", what)
 	}
 	if e.status.Reload != nil && e.status.Reload.Error != "" {
 		e.add(levelProblem, e.fixFiles(), "the last reload was rejected: %s", firstLine(e.status.Reload.Error))
@@ -156,20 +142,6 @@ func (e *examination) checkNode() {
 	if e.status.LastGood != nil {
 		e.add(levelProblem, e.fixFiles(), "the configuration files were rejected at the start, and older settings are in use: %s", firstLine(e.status.LastGood.Error))
 	}
-}
-
-func (e *examination) fixReadiness() string {
-	switch {
-	case strings.HasPrefix(e.status.Waiting, "required without a live destination"):
-		return "start the destinations, or change require in gateway/config/ready"
-	case strings.Contains(e.status.Waiting, "new nodes"):
-		return "start the other nodes in --join, with the same secret"
-	case strings.Contains(e.status.Waiting, "Kubernetes controller"):
-		return "correct what the controller's alarm names; if there is none, wait for its first list"
-	case strings.HasSuffix(e.status.Waiting, "draining"):
-		return "start the agent again"
-	}
-	return "wait until agent members shows no lag; if it stays, run agent reachability"
 }
 
 // fixFiles returns how to correct the configuration files.
@@ -194,13 +166,10 @@ func (e *examination) fixValue(f spec.Fault) string {
 
 // fixField returns the advice for a fault. The advice depends on the field that has the fault.
 func fixField(f spec.Fault) string {
-	switch {
-	case f.Field == "trustAllProxies":
+	if f.Field == "trustAllProxies" {
 		return "list the addresses of your proxies in trustedProxies, and remove trustAllProxies"
-	case strings.HasPrefix(f.Problem, "is missing"):
-		return "set " + f.Field
 	}
-	return "correct " + f.Field
+	return "correct or set " + f.Field
 }
 
 // storeReference matches a reference to a secret or a certificate in the store.
@@ -219,23 +188,10 @@ func fixReference(text string) string {
 	}
 }
 
-// advised splits an alarm into the problem and the advice that follows. If the alarm contains no advice, the
-// parameter otherwise is returned as the advice.
-func advised(alarm, otherwise string) (what, fix string) {
-	if at := strings.LastIndex(alarm, "; "); at >= 0 {
-		return alarm[:at], alarm[at+2:]
-	}
-	return alarm, otherwise
-}
-
 func (e *examination) checkCluster() {
 	cluster := e.status.Cluster
 	if cluster == nil {
 		return
-	}
-	for _, alarm := range cluster.Alarms {
-		what, fix := advised(alarm, "run agent reachability, and read the log of the agent")
-		e.add(levelProblem, fix, "%s", what)
 	}
 	for _, m := range e.members {
 		if m.Status == api.StatusDead {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
@@ -33,9 +32,6 @@ func (e *examination) checkBackends() {
 		default:
 			e.add(levelProblem, "start the backend or correct its address; "+show, "cluster %s has no working destination: %s: %s", c.ID, c.Destinations[i].Address, c.Destinations[i].Why)
 		}
-	}
-	for _, alarm := range e.status.DiscoveryAlarms {
-		e.add(levelProblem, "make the source reachable, or correct the nodes' credentials or discover in the cluster", "%s", alarm)
 	}
 }
 
@@ -69,12 +65,5 @@ func (e *examination) checkProviders() {
 			level = levelAdvice
 		}
 		e.add(level, c.Fix, "provider %s: %s: %s", c.Provider, c.Part, c.Problem)
-	}
-	for _, alarm := range e.status.ProviderAlarms {
-		if !slices.ContainsFunc(e.providers, func(c gateway.ProviderCheck) bool { // which says the same, with a better fix
-			return c.Result == gateway.CheckFailed && (c.Part == "metadata" || c.Part == "keys") && strings.HasPrefix(alarm, "provider "+c.Provider+":")
-		}) {
-			e.add(levelProblem, "correct authority and ca in gateway/config/auth, or make the provider reachable", "%s", alarm)
-		}
 	}
 }

@@ -1,16 +1,7 @@
 package statuscmd
 
-import "strings"
-
 // checkKubernetes gives only advice on what a namespace or the administrator has written, because the node works.
 func (e *examination) checkKubernetes() {
-	for _, alarm := range e.status.ControllerAlarms {
-		fix := "make the API server reachable, or correct the controller's credentials or role"
-		if strings.Contains(alarm, "; install CRDs") {
-			alarm, fix = advised(alarm, fix)
-		}
-		e.add(levelProblem, fix, "%s", alarm)
-	}
 	for _, relaxation := range e.status.Relaxations {
 		e.add(levelAdvice, "switch the protection on again in Kubernetes, unless you trust all namespaces", "%s", relaxation)
 	}

@@ -16,8 +16,7 @@ import (
 
 func (e *examination) checkUpgrade() {
 	for _, notice := range e.exposure.Upgrade {
-		what, fix := advised(notice.Error(), "read the upgrade page of the manual")
-		e.add(levelAdvice, fix, "%s", what)
+		e.add(levelAdvice, "read the upgrade page of the manual", "%v", notice)
 	}
 }
 

@@ -18,6 +18,7 @@ type Finding struct {
 	Code     string    `json:"code" doc:"the rule, in lower case with underscores"`
 	Severity Severity  `json:"severity" doc:"info, warning or critical"`
 	Keys     []string  `json:"keys,omitempty" doc:"the keys that it names; the first is the one to change"`
+	Subject  string    `json:"subject,omitempty" doc:"the node, provider, certificate, listener, cluster or key that an alarm is about"`
 	Since    time.Time `json:"since,omitzero" doc:"when it began, if it describes a state"`
 	Text     string    `json:"text" doc:"what happens"`
 	Remedy   string    `json:"remedy,omitempty" doc:"what to do about it"`

@@ -3,18 +3,15 @@ package keysetservice
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/agent/jwks"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
 )
-
-// Name is the name of the service.
-const Name = "key sets"
 
 // Call asks the leader about keys. The provider decides the result, so read-only edges may make it.
 var Call = peer.Post[jwks.Question, jwks.Answer]("/node/keyset").OfLeader().FromReadOnly()
@@ -27,7 +24,7 @@ func New(n *service.Node) (*jwks.Manager, service.Service) {
 	}
 	m := jwks.New(o)
 	Call.Serve(n.Router, m.Answer)
-	return m, service.Service{Name: Name, Run: m.Run, Alarms: func() []string { return alarms(m) }, Metrics: []prometheus.Collector{keyMetrics{m}}}
+	return m, service.Service{Run: m.Run, Alarms: func() finding.Alarms { return alarms(m) }, Metrics: []prometheus.Collector{keyMetrics{m}}}
 }
 
 // cluster implements jwks.Cluster.
@@ -41,9 +38,10 @@ func (c cluster) AskKeys(ctx context.Context, q jwks.Question) (jwks.Answer, err
 }
 
 // alarms describes the providers whose keys can't be fetched.
-func alarms(m *jwks.Manager) (alarms []string) {
+func alarms(m *jwks.Manager) (alarms finding.Alarms) {
 	for _, p := range m.Problems() {
-		alarms = append(alarms, fmt.Sprintf("provider %s: its keys can't be fetched since %s: %s", p.Provider, p.Since.Format(time.RFC3339), p.Error))
+		f := alarms.Add("provider_failing", "", "provider %s: its keys can't be fetched since %s: %s", p.Provider, p.Since.Format(time.RFC3339), p.Error)
+		f.Subject, f.Since = p.Provider, p.Since
 	}
 	return alarms
 }

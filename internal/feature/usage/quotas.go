@@ -2,7 +2,6 @@ package usage
 
 import (
 	"context"
-	"fmt"
 	"hash/maphash"
 	"maps"
 	"math"
@@ -11,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
 )
@@ -217,29 +217,30 @@ func (q *Quotas) Callers() (most int64) {
 }
 
 // Alarms returns the problems that need an operator.
-func (q *Quotas) Alarms() (alarms []string) {
+func (q *Quotas) Alarms() (alarms finding.Alarms) {
 	now := q.Date()
 	for _, p := range []Period{PeriodAt(now, true), PeriodAt(now, false)} {
 		pc := (*q.periods.Load())[p]
 		if pc != nil && pc.callers.Load() >= q.mostCallers {
-			alarms = append(alarms, fmt.Sprintf("quotas have reached their limit of %d callers in %s, so new callers receive 503; "+
-				"remove the quota of their policy until the period ends", q.mostCallers, p))
+			alarms.Add("quota_full", "remove the quota of their policy until the period ends",
+				"quotas have reached their limit of %d callers in %s, so new callers receive 503", q.mostCallers, p).Severity = finding.Critical
 		}
 		if pc != nil && pc.crowded.Load() {
-			alarms = append(alarms, fmt.Sprintf("quotas miss requests in %s, because more than %d nodes have served one caller; "+
-				"let nodes keep their data directories when they are replaced", p, mostQuotaOrigins))
+			alarms.Add("quota_inexact", "let nodes keep their data directories when they are replaced",
+				"quotas miss requests in %s, because more than %d nodes have served one caller", p, mostQuotaOrigins)
 		}
 	}
 	if floor := q.dates.floor.Load(); floor != nil && q.Now().Before(*floor) {
-		alarms = append(alarms, fmt.Sprintf("the clock is before %s, when this node last saved the counts of quotas, so they use that date; set the clock",
-			floor.Format(time.DateOnly)))
+		alarms.Add("quota_clock", "set the clock",
+			"the clock is before %s, when this node last saved the counts of quotas, so they use that date",
+			floor.Format(time.DateOnly))
 	}
 	if q.damaged != "" && exists(q.damaged) {
-		alarms = append(alarms, "the saved counts of quotas could not be read, so only those that other nodes know remain; "+
-			"check agent consumers usage, and delete "+q.damaged)
+		alarms.Add("quota_counts_lost", "check agent consumers usage, and delete "+q.damaged,
+			"the saved counts of quotas could not be read, so only those that other nodes know remain")
 	}
 	if why := q.saveFailure.Load(); why != nil {
-		alarms = append(alarms, "the counts of quotas can't be saved, so a restart of all nodes would lose requests: "+*why+"; check the data directory")
+		alarms.Add("quota_unsaved", "check the data directory", "the counts of quotas can't be saved, so a restart of all nodes would lose requests: %s", *why)
 	}
 	return alarms
 }

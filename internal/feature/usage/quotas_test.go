@@ -209,7 +209,7 @@ func TestNewCallersAreRefusedAtTheLimit(t *testing.T) {
 	q := newTestQuotas()
 	q.mostCallers = 2
 	q.take("ann", 1, 10)
-	if alarms := q.Alarms(); alarms != nil {
+	if alarms := q.Alarms().Sentences(""); alarms != nil {
 		t.Errorf("got the alarms %q", alarms)
 	}
 	q.take("bob", 1, 10)
@@ -218,7 +218,7 @@ func TestNewCallersAreRefusedAtTheLimit(t *testing.T) {
 	if peeked != TooManyCallers || taken != TooManyCallers || q.take("ann", 20, 10) != 9 {
 		t.Errorf("a new caller gets %v and %v, and a known one has used %d", peeked, taken, q.used("ann"))
 	}
-	if alarms := q.Alarms(); len(alarms) != 1 || !strings.Contains(alarms[0], "limit of 2 callers in 2000-01") || q.Callers() != 2 {
+	if alarms := q.Alarms().Sentences(""); len(alarms) != 1 || !strings.Contains(alarms[0], "limit of 2 callers in 2000-01") || q.Callers() != 2 {
 		t.Errorf("got the alarms %q", alarms)
 	}
 	if verdict, _ := q.Take(keyOf("cat"), testMonth.Next(), 10, time.Now()); verdict != Admitted {
@@ -281,14 +281,14 @@ func TestQuotasFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	damaged := newTestQuotas()
-	if err := damaged.Load(path); err == nil || len(damaged.Alarms()) != 1 {
-		t.Errorf("a file of a later version: %v, with the alarms %q", err, damaged.Alarms())
+	if err := damaged.Load(path); err == nil || len(damaged.Alarms().Sentences("")) != 1 {
+		t.Errorf("a file of a later version: %v, with the alarms %q", err, damaged.Alarms().Sentences(""))
 	}
-	if err := os.Remove(path + ".damaged"); err != nil || damaged.Alarms() != nil {
-		t.Errorf("after it was deleted: %v, with the alarms %q", err, damaged.Alarms())
+	if err := os.Remove(path + ".damaged"); err != nil || damaged.Alarms().Sentences("") != nil {
+		t.Errorf("after it was deleted: %v, with the alarms %q", err, damaged.Alarms().Sentences(""))
 	}
 	q.Keep(stopped, filepath.Join(path, "no", "folder"), logger)
-	if alarms := q.Alarms(); len(alarms) != 1 || !strings.Contains(alarms[0], "can't be saved") {
+	if alarms := q.Alarms().Sentences(""); len(alarms) != 1 || !strings.Contains(alarms[0], "can't be saved") {
 		t.Errorf("got the alarms %q", alarms)
 	}
 }

@@ -62,7 +62,7 @@ func (q *Quotas) reported(t *testing.T) string {
 // wantAlarm checks that the only alarm contains a text, or that there is none if the text is "".
 func (q *Quotas) wantAlarm(t *testing.T, text string) {
 	t.Helper()
-	alarms := q.Alarms()
+	alarms := q.Alarms().Sentences("")
 	if len(alarms) != min(len(text), 1) || !strings.Contains(fmt.Sprint(alarms), text) {
 		t.Errorf("got the alarms %q, want %q", alarms, text)
 	}

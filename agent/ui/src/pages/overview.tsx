@@ -118,7 +118,7 @@ function tile(n: NodeStats): Child {
         <span>Revision {revision(n.applied)}</span>
         {n.certificateExpires && (
           <span>
-            Certificate expires <Time at={n.certificateExpires} />
+            Certificate {Date.parse(n.certificateExpires) < Date.now() ? 'expired' : 'expires'} <Time at={n.certificateExpires} />
           </span>
         )}
       </small>

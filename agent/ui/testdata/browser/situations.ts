@@ -120,7 +120,7 @@ test('a certificate that can’t be renewed', async () => {
 test('a full disk', async () => {
   const { bavail, bsize } = await statfs('gw-3')
   await writeFile('gw-3/filler', Buffer.alloc(bavail * bsize - (4 << 20)))
-  await firstScreenNames('disk', /critical.*Disk full: gw-3/)
+  await firstScreenNames('disk', /warning.*Disk full: gw-3/)
   await rm('gw-3/filler')
 })
 
@@ -139,7 +139,7 @@ test('a node that is behind', async () => {
 
 test('a dead node', async () => {
   await third.kill()
-  await firstScreenNames('dead', /critical.*Node down: gw-3/)
+  await firstScreenNames('dead', /warning.*Node down: gw-3/)
 })
 
 test('a lost quorum', async () => {

@@ -135,17 +135,17 @@ func TestUnwritablePlaceRaisesAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, file := &cluster{}, filepath.Join(t.TempDir(), "missing", "token")
 		e := keep(t, c, file)
-		if time.Sleep(alarmAfter - time.Second); e.Alarms() != nil {
-			t.Errorf("early alarm: %q", e.Alarms())
+		if time.Sleep(alarmAfter - time.Second); e.Alarms().Sentences("") != nil {
+			t.Errorf("early alarm: %q", e.Alarms().Sentences(""))
 		}
 		time.Sleep(time.Hour)
-		testutil.Contains(t, strings.Join(e.Alarms(), ""), file, "the directory must exist")
+		testutil.Contains(t, strings.Join(e.Alarms().Sentences(""), ""), file, "the directory must exist")
 		if err := os.Mkdir(filepath.Dir(file), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		tokenAfter(t, time.Minute, file)
-		if created, _ := c.Tokens(t.Context()); len(created) != 1 || e.Alarms() != nil {
-			t.Errorf("got %d tokens and the alarms %q, want one and none", len(created), e.Alarms())
+		if created, _ := c.Tokens(t.Context()); len(created) != 1 || e.Alarms().Sentences("") != nil {
+			t.Errorf("got %d tokens and the alarms %q, want one and none", len(created), e.Alarms().Sentences(""))
 		}
 	})
 }

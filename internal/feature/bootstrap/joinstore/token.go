@@ -3,7 +3,6 @@ package joinstore
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/identity"
 	"grapevine/internal/base/clock"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/base/sleep"
 )
 
@@ -47,7 +47,7 @@ type EdgeToken struct {
 	// created is the last token that this node has created. If it couldn't be stored, it is used again, so that a lasting
 	// failure doesn't fill the store with tokens.
 	created string
-	alarm   atomic.Pointer[string]
+	alarm   atomic.Pointer[error]
 }
 
 // Run works until ctx is done, and then returns nil.
@@ -67,7 +67,7 @@ func (e *EdgeToken) Run(ctx context.Context) error {
 		default:
 			pause = min(2*pause, checkInterval)
 			if time.Since(failing) >= alarmAfter {
-				e.alarm.Store(new(fmt.Sprintf("the token for edges in %s can't be checked or renewed, so new edges may be unable to join: %v", e.Place, err)))
+				e.alarm.Store(&err)
 			}
 		}
 	}
@@ -75,13 +75,13 @@ func (e *EdgeToken) Run(ctx context.Context) error {
 }
 
 // Alarms returns a failure that has lasted a minute. It may be called at any time, also if e is nil.
-func (e *EdgeToken) Alarms() []string {
+func (e *EdgeToken) Alarms() (alarms finding.Alarms) {
 	if e != nil {
-		if alarm := e.alarm.Load(); alarm != nil {
-			return []string{*alarm}
+		if err := e.alarm.Load(); err != nil {
+			alarms.Add("edge_token_failing", "", "the token for edges in %s can't be checked or renewed, so new edges may be unable to join: %v", e.Place, *err)
 		}
 	}
-	return nil
+	return alarms
 }
 
 // errNoLeader is normal while a cluster forms, and has its own alarm later.

@@ -1,7 +1,6 @@
 package discoveryservice
 
 import (
-	"fmt"
 	"net/netip"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -10,14 +9,12 @@ import (
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/peer"
 	"grapevine/internal/service"
 	"grapevine/kv"
 )
-
-// Name is the name of the service.
-const Name = "discovery"
 
 // NewService returns the service that watches what clusters discover. See Options for open and refuses.
 func NewService(n *service.Node, open func(name string) (Source, error), refuses func(netip.AddrPort) bool) service.Service {
@@ -29,7 +26,7 @@ func NewService(n *service.Node, open func(name string) (Source, error), refuses
 	}
 	var last *gateway.Table
 	return service.Service{
-		Name: Name, Run: w.Run, HandOver: w.Stop, Alarms: w.alarms, Problems: w.lastingProblems, Metrics: []prometheus.Collector{discoveryMetrics{w}},
+		Run: w.Run, HandOver: w.Stop, Alarms: w.alarms, Problems: w.lastingProblems, Metrics: []prometheus.Collector{discoveryMetrics{w}},
 		OnTable: func(t *gateway.Table) {
 			// In this order, a service that both versions need in turn is never without a cluster, and keeps its watch.
 			if t.IsCanary() {
@@ -82,23 +79,23 @@ func gatewayIDs(peers peer.Cluster) (ids []kv.OwnerID) {
 // maxDiscoveryAlarms limits the alarms of each source, whose failure can affect thousands of clusters.
 const maxDiscoveryAlarms = 5
 
-func (w *Watcher) alarms() []string {
+func (w *Watcher) alarms() finding.Alarms {
 	return append(
-		summarizeDiscovery(w.Problems(), "cluster %s can't discover its instances: %s", "in all, %d clusters can't discover their instances"),
-		summarizeDiscovery(w.Skipped(), "cluster %s has unusable entries in its source: %s", "in all, %d clusters have unusable entries in their sources")...)
+		summarizeDiscovery(w.Problems(), "discovery_failing", "cluster %s can't discover its instances: %s", "in all, %d clusters can't discover their instances"),
+		summarizeDiscovery(w.Skipped(), "discovery_skipped", "cluster %s has unusable entries in its source: %s", "in all, %d clusters have unusable entries in their sources")...)
 }
 
 // summarizeDiscovery returns alarms in the format one for the first problems, and in the format all if there are more.
-func summarizeDiscovery(problems []Problem, one, all string) (alarms []string) {
+func summarizeDiscovery(problems []Problem, code, one, all string) (alarms finding.Alarms) {
 	counts := map[string]int{}
 	for _, p := range problems {
 		counts[p.Source]++
 		if counts[p.Source] <= maxDiscoveryAlarms {
-			alarms = append(alarms, fmt.Sprintf(one, p.Cluster, p.Reason))
+			alarms.Add(code, "", one, p.Cluster, p.Reason).Subject = p.Cluster
 		}
 	}
 	if len(problems) > len(alarms) {
-		alarms = append(alarms, fmt.Sprintf(all, len(problems)))
+		alarms.Add(code, "", all, len(problems))
 	}
 	return alarms
 }

@@ -10,15 +10,13 @@ import (
 
 	"grapevine/agent/events"
 	"grapevine/gateway"
+	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/kubernetes/kube"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/internal/feature/kubernetes/kuberoutes/all"
 	"grapevine/internal/service"
 	"grapevine/kv"
 )
-
-// Name is the name of the service.
-const Name = "controller"
 
 // neededLevel is the feature level of the fields that generated keys have. Writing them earlier would close their routes.
 const neededLevel = 3
@@ -27,11 +25,11 @@ const neededLevel = 3
 // Options for refuses.
 func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort) bool) service.Service {
 	var c *Controller
-	alarms := func() []string {
+	alarms := func() (alarms finding.Alarms) {
 		if problem, _ := Problem(n.Store.View(), n.Clock.Now()); problem != "" {
-			return []string{"the Kubernetes controller fails, and the generated keys stay in use: " + problem}
+			alarms.Add("controller_failing", "", "the Kubernetes controller fails, and the generated keys stay in use: %s", problem)
 		}
-		return nil
+		return alarms
 	}
 	problems := func() []events.Problem {
 		if problem, lasting := Problem(n.Store.View(), n.Clock.Now()); lasting {
@@ -47,7 +45,7 @@ func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort
 			return 0
 		})
 	}
-	one := service.Service{Name: Name, Alarms: alarms, Problems: problems, Waiting: waiting(n, settings != nil), Metrics: []prometheus.Collector{
+	one := service.Service{Alarms: alarms, Problems: problems, Waiting: waiting(n, settings != nil), Metrics: []prometheus.Collector{
 		gauge("grapevine_kubernetes_controller_failing", "1 if changes of Kubernetes resources or their statuses can't be written, else 0. `agent status` has the reason.",
 			func() bool { return alarms() != nil }),
 		gauge("grapevine_kubernetes_controller_active", "1 if this node writes the keys that are generated from Kubernetes resources, else 0.",

@@ -13,9 +13,6 @@ import (
 	"grapevine/internal/service"
 )
 
-// QuotasName is the name of the service for quotas.
-const QuotasName = "quotas"
-
 // Nodes serve these calls from feature level 3. Read-only edges enforce quotas too, and are believed about their own requests.
 var (
 	callQuotaReport = peer.Post[usage.Report, peer.None]("/node/quotas").Within(timeout).ToReadOnly().FromReadOnly()
@@ -46,7 +43,7 @@ func NewQuotas(n *service.Node, file string) service.Service {
 	})
 	callQuotaPage.Serve(n.Router, func(_ context.Context, q usage.Query) (usage.Page, error) { return quotas.Page(q) })
 	return service.Service{
-		Name: QuotasName, Alarms: quotas.Alarms,
+		Alarms: quotas.Alarms,
 		Run: func(ctx context.Context) error {
 			var workers sync.WaitGroup
 			if file != "" {
