@@ -91,6 +91,6 @@ func (a *API) resetBreaker(c *operation.Call) error {
 		return operation.CodeNotFound.Errorf("cluster %q: has no circuit breaker; resilience.circuitBreaker gives it one", doc.Cluster)
 	}
 	a.Logger.Info("circuit breaker was reset by an operator", "cluster", doc.Cluster, "before", before, "by", c.Author())
-	c.Answer(http.StatusOK, BreakerState{Node: a.Node().Name, Cluster: doc.Cluster, Before: before})
+	c.Answer(http.StatusOK, BreakerState{Node: a.BareNode().Name, Cluster: doc.Cluster, Before: before})
 	return nil
 }

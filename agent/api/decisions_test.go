@@ -84,7 +84,7 @@ func decisions(op operation.Operation) string {
 // The lists are not generated, so that each change of what an edge may do is deliberate.
 func TestChangesThatEdgesMayMake(t *testing.T) {
 	var forwarded, onReadOnly, locally []string
-	readOnly := &API{Options: Options{ReadOnly: true, Node: func() Node { return Node{} }}}
+	readOnly := &API{Options: Options{ReadOnly: true, BareNode: func() Node { return Node{} }}}
 	for _, op := range allOperations() {
 		r := httptest.NewRequest(op.Method, regexp.MustCompile(`\{.*?\}`).ReplaceAllString(op.Path, "a"), nil)
 		local, noLocal := operation.ParseQuery("local=1", op.Params)

@@ -35,7 +35,7 @@ func (a *API) remoteNode(c *operation.Call) (http.Handler, error) {
 	case m.Self:
 		return nil, nil
 	case c.Listener == Peers:
-		return nil, operation.CodeLoop.Errorf("node %q: %s received the request from another node and does not forward it again", node, a.Node().Name)
+		return nil, operation.CodeLoop.Errorf("node %q: %s received the request from another node and does not forward it again", node, a.BareNode().Name)
 	}
 	return a.Cluster.Ask(m.ID)
 }

@@ -55,7 +55,7 @@ func (a *API) serve(c *operation.Call, op operation.Operation) error {
 	case other != nil:
 		return a.forward(c, op, other)
 	case op.NeedsGateway && a.Gateway == nil:
-		return operation.CodeRefused.Errorf("node %q runs no gateway (--no-gateway); use another node", a.Node().Name)
+		return operation.CodeRefused.Errorf("node %q runs no gateway (--no-gateway); use another node", a.BareNode().Name)
 	}
 	return op.Serve(c)
 }

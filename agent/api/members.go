@@ -113,7 +113,7 @@ func (a *API) leave(c *operation.Call) error {
 		return err
 	}
 	return a.ask(c, func(ctx context.Context) (any, error) {
-		return Gone{Node: a.Node().Name, Unreachable: a.deadNodes("")}, a.Cluster.Leave(ctx)
+		return Gone{Node: a.BareNode().Name, Unreachable: a.deadNodes("")}, a.Cluster.Leave(ctx)
 	})
 }
 

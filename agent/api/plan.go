@@ -40,7 +40,7 @@ func (a *API) plan(c *operation.Call) error {
 	c.Audited = true // nothing is changed
 	g, ok := a.Gateway.(replayer)
 	if !ok {
-		return operation.CodeRefused.Errorf("the gateway of node %q does not sample requests", a.Node().Name)
+		return operation.CodeRefused.Errorf("the gateway of node %q does not sample requests", a.BareNode().Name)
 	}
 	var doc PlanRequest
 	if err := c.Document(operation.MaxBatchBody, &doc); err != nil {

@@ -72,7 +72,7 @@ func (a *API) get(c *operation.Call) error {
 // getFromFile responds with the consumer that the configuration files define. A node without a gateway does not keep them.
 func (a *API) getFromFile(c *operation.Call, key kv.Key, view kv.View) error {
 	if a.Gateway == nil {
-		return operation.CodeRefused.Errorf("node %q runs no gateway, so it does not know whether a configuration file defines %s; ask another node, with --node", a.Node().Name, key)
+		return operation.CodeRefused.Errorf("node %q runs no gateway, so it does not know whether a configuration file defines %s; ask another node, with --node", a.BareNode().Name, key)
 	}
 	consumer := a.Gateway.Table().FileConsumer(plan.IDOf(string(key)))
 	if consumer == nil {

@@ -27,7 +27,7 @@ func (a *API) checkReadOnly(c *operation.Call, op operation.Operation) error {
 	if !a.ReadOnly || c.Reads() || op.Allows.OnReadOnlyEdges || resetsOwnBreaker || c.Query.On(localParam.Name) {
 		return nil
 	}
-	return &ReadOnlyError{Node: a.Node().Name}
+	return &ReadOnlyError{Node: a.BareNode().Name}
 }
 
 // EdgeMayForward reports whether other nodes accept a request from an edge: a read, or a write of keys.

@@ -66,7 +66,7 @@ func statsOperations(a *API) []operation.Operation {
 
 func (a *API) stats(c *operation.Call) (err error) {
 	if a.Stats == nil {
-		return operation.CodeRefused.Errorf("node %q collects no statistics", a.Node().Name)
+		return operation.CodeRefused.Errorf("node %q collects no statistics", a.BareNode().Name)
 	}
 	var limit int
 	if text, given := c.Query["routes"]; given {

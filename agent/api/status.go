@@ -65,7 +65,7 @@ func (a *API) reload(c *operation.Call) error {
 		return operation.CodeInvalid.Errorf("%v", err)
 	}
 	done := Reload{At: time.Now()}
-	if last := a.Node().Reload; last != nil {
+	if last := a.BareNode().Reload; last != nil {
 		done.Files, done.Notice = last.Files, last.Notice
 	}
 	c.Answer(http.StatusOK, done)
@@ -73,7 +73,7 @@ func (a *API) reload(c *operation.Call) error {
 }
 
 func (a *API) instanceCount(view kv.View) (n InstanceCount) {
-	self := kv.OwnerID(a.Node().ID)
+	self := kv.OwnerID(a.BareNode().ID)
 	for entry := range view.Under(instancePrefix) {
 		if n.All++; entry.Own.Owner == self {
 			n.Here++
@@ -121,7 +121,7 @@ type LimitList struct {
 
 func (a *API) limits(c *operation.Call) error {
 	var own []gateway.EffectiveLimit
-	if memory := a.Node().MemoryBytes; memory > 0 {
+	if memory := a.BareNode().MemoryBytes; memory > 0 {
 		own = append(own, gateway.EffectiveLimit{Key: "node", Field: "memory", Value: fmt.Sprintf("%dMiB", memory>>20), Origin: "the cgroup or the machine"})
 	}
 	if size, node := a.StoreLimit(); size > 0 {
@@ -174,7 +174,7 @@ type BuildInfo struct {
 func (a *API) buildInfo(c *operation.Call) error {
 	source := revision.Read()
 	c.Answer(http.StatusOK, BuildInfo{
-		Version: a.Node().Version, Commit: source.Commit, Modified: source.Modified,
+		Version: a.BareNode().Version, Commit: source.Commit, Modified: source.Modified,
 		Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Level: a.Level,
 	})
 	return nil
