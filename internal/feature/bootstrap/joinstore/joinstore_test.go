@@ -135,7 +135,8 @@ func TestUnwritablePlaceRaisesAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, file := &cluster{}, filepath.Join(t.TempDir(), "missing", "token")
 		e := keep(t, c, file)
-		if time.Sleep(alarmAfter - time.Second); e.Alarms().Sentences("") != nil {
+		time.Sleep(alarmAfter - time.Second)
+		if e.Alarms().Sentences("") != nil {
 			t.Errorf("early alarm: %q", e.Alarms().Sentences(""))
 		}
 		time.Sleep(time.Hour)
