@@ -76,7 +76,7 @@ func (s *visitedSite) visit(seconds int) {
 			} else {
 				s.served[subject] = 0
 			}
-			if is := slices.Contains(listed, subject); is && s.served[subject] > 25 || !is && s.failing[subject] > 55 {
+			if is := slices.Contains(listed, subject); (is && s.served[subject] > 25) || (!is && s.failing[subject] > 55) {
 				s.t.Fatalf("%s has failed for %d s, and was served for %d s; listed: %q", subject, s.failing[subject], s.served[subject], listed)
 			}
 		}
@@ -124,9 +124,11 @@ func TestOutagesAreListedWhileClientsAreNotServed(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			voters, edges, rounds := 1, 0, 6
+			voters, edges := 1, 0
+			rounds := 6
 			if seed%6 == 1 { // a cluster takes twenty times as long
-				voters, edges, rounds = 3, int(seed/6), 2
+				voters, edges = 3, int(seed/6)
+				rounds = 2
 			}
 			simulate(t, voters, edges, func(t *testing.T, sim *agenttest.Simulation) {
 				s := &visitedSite{sim, t, rand.New(rand.NewPCG(seed, 1)), int(seed%3) * 3, map[string]int{}, map[string]int{}}

@@ -135,7 +135,8 @@ func (h *Hosts) counters() hostCounters {
 
 // Take returns the counts since the last call. From now on, it watches these hosts and the newly served ones. Calls must not overlap.
 func (h *Hosts) Take(hosts []string) Tally {
-	tally, before, next := Tally{}, h.counters(), hostCounters{}
+	tally := Tally{}
+	before, next := h.counters(), hostCounters{}
 	for i := range h.offers {
 		offer := &h.offers[i]
 		if n := offer.length.Load(); n > 0 {

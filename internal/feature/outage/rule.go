@@ -49,7 +49,10 @@ func (c Counts) plus(weight float64, n Counts) Counts {
 	n.Active += weight * c.Active
 	if n.Reason == c.Reason {
 		n.Lead += weight * c.Lead
-	} else if n.Lead -= weight * c.Lead; n.Lead < 0 || n.Reason == "" {
+		return n
+	}
+	n.Lead -= weight * c.Lead
+	if n.Lead < 0 || n.Reason == "" {
 		n.Reason, n.Lead = c.Reason, -n.Lead
 	}
 	return n
@@ -106,7 +109,7 @@ func (all Tracks) Next(tally Tally, now time.Time) Tracks {
 	for subject, t := range next {
 		t.advance(tally[subject], now)
 		next[subject] = t
-		if t.Past.Served < forgotten || t.Silence >= maxSilence || t.Down && now.Sub(t.Noticed) >= maxOutage {
+		if t.Past.Served < forgotten || t.Silence >= maxSilence || (t.Down && now.Sub(t.Noticed) >= maxOutage) {
 			delete(next, subject)
 		}
 	}
