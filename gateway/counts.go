@@ -34,6 +34,8 @@ func DurationBound(bucket int) float64 { return durationBounds[min(bucket, len(d
 type RequestCounts struct {
 	ByDuration [len(durationBounds) + 1]uint64 // each request is in one element, see DurationBound
 	Errors     uint64                          // responses with a 5xx status
+	// These count the responses of the other classes. Status2xx includes upgrades.
+	Status2xx, Status3xx, Status4xx uint64
 	// These count the requests with another exchange.Outcome than served.
 	Refused, Abandoned, Failed uint64
 	// Observed counts the requests that a requirement in the mode observe would have refused.
@@ -67,8 +69,9 @@ const FixedResponse = "a fixed response"
 // without a route. The counts of a route begin at zero when the route is added.
 func (t *Table) RequestCounts() map[string]RequestCounts {
 	counts := map[string]RequestCounts{}
-	if s := t.unmatched.series.Bound(); s != nil {
-		counts[""] = s.counts()
+	// These counters outlive the table, so they are reported before it has had such a request itself.
+	if c := t.gateway.metrics.unmatched.counts(); c != (RequestCounts{}) {
+		counts[""] = c
 	}
 	maintained := func(cluster string) bool { return t.gateway.maintenance.Refuses(cluster, netip.Addr{}) }
 	for _, r := range t.routes.Under("") {
@@ -266,6 +269,9 @@ func (s *routeCounters) counts() (c RequestCounts) {
 		c.ByLatency[i] = s.byLatency[i].Load()
 	}
 	c.Slow = s.slow.Load()
+	c.Status2xx = s.byClass[1].Load() + s.byClass[2].Load()
+	c.Status3xx = s.byClass[3].Load()
+	c.Status4xx = s.byClass[4].Load()
 	c.Errors = s.byClass[len(classes)-1].Load()
 	c.Refused = s.unservedWith(exchange.OutcomeRefused).Load()
 	c.Abandoned = s.unservedWith(exchange.OutcomeAbandoned).Load()

@@ -31,6 +31,8 @@ type Stats struct {
 
 	Attention []Attention    `json:"attention,omitempty" doc:"the 200 most serious problems, the worst first; only with the parameter attention"`
 	History   []TrafficPoint `json:"history,omitempty" doc:"the totals of up to an hour in steps of ten seconds, the newest last; only with the parameter history, and not for a team"`
+
+	RouteHistory map[string][]TrafficPoint `json:"routeHistory,omitempty" doc:"like history, for up to five minutes of the 20 busiest routes, by id; only with the parameters history and routes"`
 }
 
 // TrafficPoint is the traffic of all nodes at an earlier time.
@@ -58,7 +60,7 @@ func statsOperations(a *API) []operation.Operation {
 			{Name: "health", Text: "1: list the failing destinations, and the circuit breakers that are not closed", Values: operation.SwitchValues()},
 			{Name: "cluster", Text: "list the states of all destinations of this cluster, and of its circuit breaker"},
 			{Name: "attention", Text: "1: list the problems of nodes, services, routes and destinations; it includes health", Values: operation.SwitchValues()},
-			{Name: "history", Text: "1: add the totals of the last hour", Values: operation.SwitchValues()},
+			{Name: "history", Text: "1: add the totals of the last hour, and with routes the recent past of the busiest ones", Values: operation.SwitchValues()},
 		},
 		Responses: []operation.Response{{Status: 200, Text: "the statistics", Document: Stats{}}, operation.BadRequest},
 	}}
@@ -78,7 +80,7 @@ func (a *API) stats(c *operation.Call) (err error) {
 	attention := c.Query.On("attention")
 	query.Routes = query.Routes || attention
 	query.Health = query.Health || attention
-	query.History = c.Query.On("history") && !c.Scope().Limited()
+	query.History = c.Query.On("history")
 	if c.Scope().Limited() {
 		query.Only = c.Scope().Routes()
 		query.Routes = true // for limitReport, which adds them up
@@ -106,9 +108,10 @@ func (a *API) stats(c *operation.Call) (err error) {
 	if attention {
 		s.Attention = attentionOf(a.clusterStatus(), s.Nodes, routes, report, append(a.outageAttention(c), a.serviceAttention(c)...))
 	}
-	for i, p := range report.History {
-		ago := time.Duration(len(report.History)-i) * stats.HistoryStep
-		s.History = append(s.History, TrafficPoint{ago.Milliseconds(), p.Traffic(), p.Connections})
+	s.History = trafficPoints(report.History)
+	s.RouteHistory = map[string][]TrafficPoint{}
+	for id, points := range report.RouteHistory {
+		s.RouteHistory[id] = trafficPoints(points)
 	}
 	s.Canary, s.Unconfirmed = a.running(c, rollout.Canary), a.running(c, rollout.Unconfirmed)
 	if a.Gateway != nil {
@@ -116,6 +119,14 @@ func (a *API) stats(c *operation.Call) (err error) {
 	}
 	c.Answer(http.StatusOK, s)
 	return nil
+}
+
+func trafficPoints(history []stats.Point) (points []TrafficPoint) {
+	for i, p := range history {
+		ago := time.Duration(len(history)-i) * stats.HistoryStep
+		points = append(points, TrafficPoint{ago.Milliseconds(), p.Traffic(), p.Connections})
+	}
+	return points
 }
 
 func nodeStats(members []Member, report stats.Report) []NodeStats {

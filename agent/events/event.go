@@ -236,5 +236,5 @@ const maxReason = 400
 
 // shorten returns a text as one line of about maxReason bytes at most.
 func shorten(text string) string {
-	return strings.Join(strings.Fields(strings.ToValidUTF8(escape.Cut(text, maxReason), "")), " ")
+	return strings.Join(strings.Fields(strings.ToValidUTF8(escape.CutWords(text, maxReason), "")), " ")
 }

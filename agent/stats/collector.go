@@ -3,13 +3,13 @@ package stats
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"grapevine/gateway"
 	"grapevine/gateway/health"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/peer"
 )
@@ -61,6 +61,7 @@ type Collector struct {
 
 	mu      sync.Mutex            // guards the fields below
 	points  []Point               // the newest last
+	past    map[string][]Point    // see Report.RouteHistory; immutable
 	streaks map[string]streak     // by route id
 	recent  map[Query]*collection // collections that are running, or have ended within maxAge
 }
@@ -150,6 +151,9 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 			return failed(c.o.ID, describe(err))
 		}
 		all := Report{Routes: measured.routes, Cache: measured.cache, Outcomes: measured.outcomes, Unanswered: c.Unanswered()}
+		if q.History {
+			all.History, all.RouteHistory = c.history()
+		}
 		selected := all.OfRoutes(q.Only.Has)
 		r.Total, r.TotalOutcomes = selected.Total, selected.TotalOutcomes
 		if q.Routes {
@@ -158,8 +162,8 @@ func (c *Collector) local(ctx context.Context, q Query) (r Report) {
 		if q.Health || q.Cluster != "" {
 			r.Health, r.Flapping = c.health(q, hide)
 		}
-		if q.History && q.Only == "" {
-			r.History = c.history()
+		if q.Only == "" {
+			r.History = all.History
 		}
 	}
 	if c.o.Queues != nil {
@@ -181,13 +185,13 @@ func (c *Collector) health(q Query, hide func(string) string) (states, flapping 
 		if s.State == "unknown" && c.o.Works != nil && c.o.Works(s.Cluster, s.Address) {
 			s.Answering = 1
 		}
-		s.Address, s.Why = hide(s.Address), hide(s.Why)
+		s.Address, s.Why = hide(s.Address), escape.CutWords(hide(s.Why), maxWhy)
 	}
 	if c.o.Flapping == nil {
 		return states, nil
 	}
 	for _, f := range c.o.Flapping() {
-		why := fmt.Sprintf("%.200s", hide(f.Reason))
+		why := escape.CutWords(hide(f.Reason), maxWhy)
 		flapping = append(flapping, HealthState{Cluster: f.Cluster, Address: hide(f.Address), Why: why, Count: 1, Nodes: []string{c.o.Name}})
 	}
 	return states, flapping

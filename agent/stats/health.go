@@ -33,7 +33,7 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 				why = ""
 			}
 			if c.ID == q.Cluster || q.Health && failing {
-				states = append(states, HealthState{Cluster: c.ID, Address: address, State: state, Why: fmt.Sprintf("%.200s", why), Count: 1, Nodes: []string{node}})
+				states = append(states, HealthState{Cluster: c.ID, Address: address, State: state, Why: why, Count: 1, Nodes: []string{node}})
 			}
 		}
 		if c.Breaker != nil {
@@ -50,9 +50,11 @@ func healthOf(node string, clusters []gateway.LiveCluster, failures []health.Fai
 }
 
 // destinationState returns the state of d and its reason. failure is why d fails, or "". A destination that accepts no
-// connections counts as unhealthy. It may not be ejected, for example because it is the only one of its cluster.
+// connections, or answers only with errors, counts as unhealthy. It may not be ejected, for example because it is the only one of its cluster.
 func destinationState(d gateway.ForwardDestination, failure string) (state, why string) {
 	switch {
+	case failure == "" && d.Why == "" && d.ServerErrors >= minRequests:
+		return "unhealthy", fmt.Sprintf("its last %d responses had a 5xx status", d.ServerErrors)
 	case failure == "" || d.Health == "unhealthy":
 		return d.Health, d.Why
 	case d.Health == "ejected":

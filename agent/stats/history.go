@@ -21,7 +21,7 @@ const (
 	maxUnanswered = 1000 // routes
 )
 
-// Point is the requests of all routes in one HistoryStep.
+// Point is the requests of one or all routes in one HistoryStep.
 type Point struct {
 	Rates       Rates    `json:"rates,omitempty"`
 	Outcomes    Outcomes `json:"outcomes,omitzero"`
@@ -78,6 +78,7 @@ func (c *Collector) record(before, now sample) {
 	p.Outcomes.RefusedFor, p.Outcomes.FailedWith = nil, nil
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.past = extendPast(c.past, now, m)
 	c.points = append(c.points[max(0, len(c.points)+1-maxPoints):], p) // readers keep their own part
 	maps.DeleteFunc(c.streaks, func(id string, s streak) bool {
 		route, exists := now.counts[id]
@@ -114,8 +115,8 @@ func (c *Collector) Unanswered() map[string]string {
 	return routes
 }
 
-func (c *Collector) history() []Point {
+func (c *Collector) history() (totals []Point, routes map[string][]Point) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clip(c.points)
+	return slices.Clip(c.points), c.past
 }

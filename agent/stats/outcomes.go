@@ -19,7 +19,10 @@ type Outcomes struct {
 	Abandoned uint64 `json:"abandoned,omitempty"`
 	Failed    uint64 `json:"failed,omitempty"`
 	Slow      uint64 `json:"slow,omitempty"`
-	Observed  uint64 `json:"observed,omitempty"` // of feature level 5
+	Observed  uint64 `json:"observed,omitempty"` // of feature level 5, like the next three
+	Status2xx uint64 `json:"2xx,omitempty"`
+	Status3xx uint64 `json:"3xx,omitempty"`
+	Status4xx uint64 `json:"4xx,omitempty"`
 	// RefusedFor and FailedWith divide Refused and Failed. Rare reasons may be dropped to save space.
 	RefusedFor Reasons `json:"refusedFor,omitempty"`
 	FailedWith Reasons `json:"failedWith,omitempty"`
@@ -46,6 +49,9 @@ func outcomesBetween(before, now gateway.RequestCounts, seconds float64) Outcome
 		Requests:  rate(total(before), total(now)),
 		Refused:   rate(before.Refused, now.Refused),
 		Observed:  rate(before.Observed, now.Observed),
+		Status2xx: rate(before.Status2xx, now.Status2xx),
+		Status3xx: rate(before.Status3xx, now.Status3xx),
+		Status4xx: rate(before.Status4xx, now.Status4xx),
 		Abandoned: rate(before.Abandoned, now.Abandoned),
 		Failed:    rate(before.Failed, now.Failed),
 	}
@@ -99,6 +105,9 @@ func (o Outcomes) plus(other Outcomes) Outcomes {
 	o.Refused += other.Refused
 	o.Abandoned += other.Abandoned
 	o.Failed += other.Failed
+	o.Status2xx += other.Status2xx
+	o.Status3xx += other.Status3xx
+	o.Status4xx += other.Status4xx
 	o.Slow += other.Slow
 	o.Observed += other.Observed
 
@@ -130,6 +139,9 @@ func (o Outcomes) Refine(t Traffic) Traffic {
 	t.RefusedShare = o.share(o.Refused)
 	t.AbandonedShare = o.share(o.Abandoned)
 	t.FailedShare = o.share(o.Failed)
+	t.Share2xx = o.share(o.Status2xx)
+	t.Share3xx = o.share(o.Status3xx)
+	t.Share4xx = o.share(o.Status4xx)
 	var timed uint64
 	for _, n := range o.Latency {
 		timed += n

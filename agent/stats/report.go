@@ -2,11 +2,11 @@ package stats
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"grapevine/gateway"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/keyscope"
 )
@@ -18,6 +18,7 @@ const (
 	maxQueues    = 1_000
 	maxLatencies = 150_000 // numbers in Outcomes.Latency of all routes
 	reasonSize   = 5       // an entry of Reasons counts as that many numbers
+	maxWhy       = 200     // bytes in a HealthState
 	maxNames     = 12      // in a HealthState
 	maxAlarms    = 10      // of a node
 )
@@ -54,6 +55,9 @@ type Report struct {
 	Unanswered    map[string]string   `json:"unanswered,omitempty"` // see Collector.Unanswered
 	Flapping      []HealthState       `json:"flapping,omitempty"`   // comes with Health
 	History       []Point             `json:"history,omitempty"`    // the newest last
+	// RouteHistory has the last five minutes of the busiest routes, if the query has Routes and History. Nodes below feature
+	// level 5 drop it.
+	RouteHistory map[string][]Point `json:"routeHistory,omitempty"`
 	// Truncated means that Routes or Health had too many entries, and some were dropped.
 	Truncated bool `json:"truncated,omitempty"`
 }
@@ -125,6 +129,11 @@ func (r Report) Busiest() []RouteTraffic {
 func (r Report) OfRoutes(keep func(id string) bool) Report {
 	part := emptyReport()
 	part.Truncated = r.Truncated
+	for id, points := range r.RouteHistory {
+		if keep(id) {
+			part.RouteHistory[id] = points
+		}
+	}
 	for id, why := range r.Unanswered {
 		if keep(id) {
 			part.Unanswered[id] = why
@@ -148,7 +157,10 @@ func (r Report) OfRoutes(keep func(id string) bool) Report {
 }
 
 func emptyReport() Report {
-	return Report{Routes: map[string]Rates{}, Cache: map[string]CacheTraffic{}, Outcomes: map[string]Outcomes{}, Unanswered: map[string]string{}}
+	return Report{
+		Routes: map[string]Rates{}, Cache: map[string]CacheTraffic{}, Outcomes: map[string]Outcomes{}, Unanswered: map[string]string{},
+		RouteHistory: map[string][]Point{},
+	}
 }
 
 // failed returns the report for a node without statistics.
@@ -182,11 +194,15 @@ func merge(reports ...Report) Report {
 		}
 		sum.TotalOutcomes = sum.TotalOutcomes.plus(outcomesOf(r.Total, r.TotalOutcomes))
 		sum.History = addPoints(sum.History, r.History)
+		for id, points := range r.RouteHistory {
+			sum.RouteHistory[id] = addPoints(sum.RouteHistory[id], points)
+		}
 		sum.Flapping = append(sum.Flapping, r.Flapping...)
 		sum.Health = append(sum.Health, r.Health...)
 		sum.Queues = append(sum.Queues, r.Queues...)
 		sum.Truncated = sum.Truncated || r.Truncated
 	}
+	sum.RouteHistory = busiestOf(sum.RouteHistory)
 	sum.Queues = mergeQueues(sum.Queues)
 	if sum.Health = mergeHealth(sum.Health); len(sum.Health) > maxHealth {
 		sum.Health, sum.Truncated = sum.Health[:maxHealth], true
@@ -225,7 +241,7 @@ func shorten(all finding.Alarms, hide func(string) string) (short finding.Alarms
 		for _, f := range all {
 			if f.Severity == severity && len(short) < maxAlarms {
 				for _, text := range []*string{&f.Subject, &f.Text, &f.Remedy} {
-					*text = fmt.Sprintf("%.500s", hide(*text))
+					*text = escape.CutWords(hide(*text), 500)
 				}
 				short = append(short, f)
 			}

@@ -45,6 +45,7 @@ type Member struct {
 	// sparedUntil is when the ejection of a spared member would end, in the same form.
 	sparedUntil  atomic.Int64
 	failingSince atomic.Int64 // the time of the first of the consecutive failures
+	serverErrors atomic.Uint32
 
 	// The group's mu guards the fields below.
 	users       int32
@@ -74,6 +75,18 @@ func (m *Member) UsedSince() time.Time {
 	}
 	return time.Time{}
 }
+
+// Responded reports the status of a response, for ServerErrors.
+func (m *Member) Responded(status int) {
+	if status >= 500 {
+		m.serverErrors.Add(1)
+	} else if m.serverErrors.Load() != 0 {
+		m.serverErrors.Store(0)
+	}
+}
+
+// ServerErrors returns how many of the last responses in a row had a 5xx status. That doesn't affect the state.
+func (m *Member) ServerErrors() uint32 { return m.serverErrors.Load() }
 
 // Succeeded reports a successful request.
 func (m *Member) Succeeded() {
@@ -221,6 +234,7 @@ func (m *Member) update() bool {
 	if next.Usable() && !before.Usable() {
 		m.since.Store(time.Now().UnixNano())
 		m.failures.Store(0)
+		m.serverErrors.Store(0)
 	}
 	m.state.Store(uint32(next))
 	m.log(before, next)

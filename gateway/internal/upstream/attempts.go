@@ -12,6 +12,7 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/internal/shortage"
+	"grapevine/internal/base/escape"
 )
 
 // LastFailure describes the last attempt at an address that received no response.
@@ -95,5 +96,5 @@ func (f *failedAttempt) describe(inARow int) *LastFailure {
 	if failure.PhaseOf(f.err) == exchange.PhaseTimeout {
 		cause = fmt.Sprintf("no response within %s", f.timeout.Round(time.Millisecond))
 	}
-	return &LastFailure{At: f.at, Status: x.Response.Status, Code: x.Reason, Cause: fmt.Sprintf("%.300s", cause), InARow: inARow}
+	return &LastFailure{At: f.at, Status: x.Response.Status, Code: x.Reason, Cause: escape.CutWords(cause, 300), InARow: inARow}
 }

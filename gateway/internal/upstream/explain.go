@@ -44,6 +44,8 @@ type ForwardDestination struct {
 	Refused  *RefusedResponses     `json:"refused,omitempty" doc:"its invalid responses, which were not forwarded; absent if there were none"`
 	Rejected *RejectedCertificates `json:"rejected,omitempty" doc:"its certificates that were not accepted; absent if there were none"`
 	Use      string                `json:"use" doc:"yes: it gets requests; last: it gets them only if no other destination can be reached; no: it gets none"`
+
+	ServerErrors uint32 `json:"serverErrors,omitempty" doc:"how many of its last responses in a row had a 5xx status"`
 }
 
 // ForwardBreaker describes a cluster's circuit breaker on one node.
@@ -117,7 +119,7 @@ func (d *Destination) explain(use string) ForwardDestination {
 	report := d.health.Report()
 	f := ForwardDestination{
 		Address: d.address, Weight: d.weight, InFlight: d.load.Now(), Region: d.region.Value(), Status: d.status,
-		Health: report.State.String(), Why: report.Why, ByOthers: report.Others, Use: use,
+		Health: report.State.String(), Why: report.Why, ByOthers: report.Others, Use: use, ServerErrors: d.health.ServerErrors(),
 	}
 	d.pool.report(&f)
 	if i := d.instance; i != nil {

@@ -72,8 +72,10 @@ func (t *attempting) attemptAt(at int, b *bounds, trial bool) error {
 		c.vacate(x)
 		c.state.metrics.failed(failure.PhaseOf(err))
 		c.noteRefused(d, err)
+		return err
 	}
-	return err
+	d.health.Responded(x.Response.Status)
+	return nil
 }
 
 func (c *Cluster) noteRefused(d *Destination, err error) {

@@ -58,3 +58,13 @@ func Cut(text string, most int) string {
 	}
 	return strings.ToValidUTF8(text[:most], "") + "..."
 }
+
+// CutWords is like Cut, but doesn't end within a word, unless that takes more than half of the room.
+func CutWords(text string, most int) string {
+	if len(text) > most {
+		if end := strings.LastIndexByte(text[:most+1], ' '); end >= most/2 {
+			most = end
+		}
+	}
+	return Cut(text, most)
+}

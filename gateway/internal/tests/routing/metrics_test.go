@@ -96,3 +96,14 @@ func TestFixedErrorIsARefusal(t *testing.T) {
 		return c.Reasons != nil && c.Reasons.Refused[gateway.FixedResponse] == 1 && c.Errors == 1
 	})
 }
+
+func TestCountsWithoutARouteOutliveAWrite(t *testing.T) {
+	f := gatewaytest.Start(t, "")
+	f.Get("/nowhere")
+	counted := func() bool { return f.Gateway.Table().RequestCounts()[""].Status4xx == 1 }
+	testutil.Eventually(t, "the request is counted", counted)
+	f.Put("gateway/routes/r", `{"path":"/r","respond":{"body":"ok"}}`)
+	if !counted() {
+		t.Error("the new table has lost the request")
+	}
+}
