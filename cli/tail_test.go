@@ -30,5 +30,9 @@ func TestTailShowsAllNodes(t *testing.T) {
 	if failures := strings.Count(r.stdout, "\n  id "); failures != 1 || r.exit != 0 {
 		t.Errorf("exit %d\n%s%s", r.exit, r.stdout, r.stderr)
 	}
+	testutil.Contains(t, call("", "tail", "--since", "1h", "--addr", address).stdout, backend)
+	testutil.Contains(t, call("", "tail", "--since", "1ns", "--addr", address).stderr, "no recent failures match")
+	testutil.Contains(t, call("", "tail", "--recent", "--consumer", "ann", "--addr", address).stderr, "no recent failures match")
+	testutil.Contains(t, call("", "tail", "--since", "today").stderr, `--since "today"`, "10m")
 	testutil.Contains(t, call("", "tail", "--status", "bad").stderr, `--status "bad"`, "5xx")
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	urfave "github.com/urfave/cli/v2"
@@ -27,6 +28,8 @@ func Tail(p *command.Program) *urfave.Command {
 			"-o jsonl prints all fields of each request on one line.",
 		Flags: []urfave.Flag{
 			&urfave.BoolFlag{Name: "recent", Usage: "print the recent failures, and exit"},
+			&urfave.StringFlag{Name: "since", Usage: "like --recent, but only since `TIME`, such as 10m or 2026-01-31T08:00:00Z"},
+			&urfave.StringFlag{Name: "consumer", Usage: "only requests of the consumer `NAME`"},
 			&urfave.StringFlag{Name: "id", Usage: "only requests with the correlation `ID`"},
 			&urfave.StringFlag{Name: "route", Usage: "only requests of the route `ID`"},
 			&urfave.StringFlag{Name: "status", Usage: "only responses with `STATUS`, such as 503 or 5xx"},
@@ -38,7 +41,7 @@ func Tail(p *command.Program) *urfave.Command {
 
 func runTail(s *command.Session, c *urfave.Context) error {
 	r := command.Request{Endpoint: tailservice.Tail, Query: url.Values{}, Next: "agent status"}
-	for _, flag := range []string{"id", "route", "status", "client"} {
+	for _, flag := range []string{"id", "route", "status", "client", "consumer", "since"} {
 		if !c.IsSet(flag) {
 			continue
 		}
@@ -47,15 +50,24 @@ func runTail(s *command.Session, c *urfave.Context) error {
 		}
 		r.Query.Set(flag, c.String(flag))
 	}
-	if err := (tail.Filter{Route: c.String("route"), Status: c.String("status"), Client: c.String("client"), ID: c.String("id")}).Check(); err != nil {
+	filter := tail.Filter{
+		Route: strings.ToLower(c.String("route")), Status: c.String("status"), Client: c.String("client"), ID: c.String("id"),
+		Consumer: c.String("consumer"), Since: c.String("since"),
+	}
+	if err := filter.Check(); err != nil {
 		return command.UsageError("--%v", err)
 	}
-	if !c.Bool("recent") {
-		return followRequests(c.Context, s, r)
+	if !c.Bool("recent") && filter.Since == "" {
+		return followRequests(c.Context, s, r, filter)
 	}
 	r.Endpoint = tailservice.Failures
 	var report tail.Report
-	if err := s.Agent.Fetch(c.Context, r, &report); err != nil {
+	err := s.Agent.Fetch(c.Context, r, &report)
+	if dropNewFilters(r.Query, err) {
+		err = s.Agent.Fetch(c.Context, r, &report)
+		report.Keep(filter)
+	}
+	if err != nil {
 		return err
 	}
 	sayMissing(s, report.Missing, nil)
@@ -63,7 +75,7 @@ func runTail(s *command.Session, c *urfave.Context) error {
 		s.Say("notice: left out %s; narrow the list with --id, --route, --status or --client", command.Plural(report.Dropped, "older failure"))
 	}
 	none := "no recent failures"
-	if len(r.Query) > 0 {
+	if filter != (tail.Filter{}) {
 		none += " match"
 	}
 	if n := len(report.Requests); n > 0 && s.Out.Format == command.FormatTable && report.Requests[n-1].Setting != "" {
@@ -79,9 +91,19 @@ func runTail(s *command.Session, c *urfave.Context) error {
 	})
 }
 
+// dropNewFilters removes the parameters that an agent of an earlier release lacks, and reports whether err is about them.
+func dropNewFilters(query url.Values, err error) bool {
+	query.Del("consumer")
+	query.Del("since")
+	return command.IsUnknownParameter(err, "consumer") || command.IsUnknownParameter(err, "since")
+}
+
 // followRequests prints live requests until ctx is done.
-func followRequests(ctx context.Context, s *command.Session, r command.Request) error {
+func followRequests(ctx context.Context, s *command.Session, r command.Request, filter tail.Filter) error {
 	body, err := s.Agent.Stream(ctx, r)
+	if dropNewFilters(r.Query, err) {
+		body, err = s.Agent.Stream(ctx, r)
+	}
 	if err != nil {
 		return err
 	}
@@ -102,6 +124,7 @@ func followRequests(ctx context.Context, s *command.Session, r command.Request) 
 			s.Say("watching %s", command.Plural(report.Nodes, "node"))
 		}
 		sayMissing(s, report.Missing, before.Missing)
+		report.Keep(filter)
 		if err := printRequests(s, report.Batch, lines); err != nil {
 			return err
 		}

@@ -33,6 +33,12 @@ func (b *Batch) keepNewest(limit int) {
 	b.Requests, b.Dropped = b.Requests[excess:], b.Dropped+excess
 }
 
+// Keep removes the records that are nil or don't match a valid filter, of which an older node ignores some fields.
+func (b *Batch) Keep(f Filter) {
+	m, _ := f.compile()
+	b.Requests = slices.DeleteFunc(b.Requests, m.rejects)
+}
+
 // Answer responds to a request of a Collector. The records are shared, and must not be changed.
 func (r *Recorder) Answer(q Request) (Batch, error) {
 	m, err := q.compile()

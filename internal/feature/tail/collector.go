@@ -110,6 +110,7 @@ func (c *Collector) collect(ctx context.Context, nodes []Node, r Request) Report
 		case err != nil:
 			report.Missing = append(report.Missing, MissingNode{node.Name, err.Error()})
 		default:
+			batches[i].Keep(r.Filter)
 			report.add(node.Name, batches[i])
 		}
 	}
@@ -119,10 +120,8 @@ func (c *Collector) collect(ctx context.Context, nodes []Node, r Request) Report
 func (r *Report) add(node string, b Batch) {
 	r.Nodes, r.Dropped = r.Nodes+1, r.Dropped+b.Dropped
 	for _, shared := range b.Requests {
-		if shared != nil { // another node could send null
-			record := *shared
-			record.Node = node
-			r.Requests = append(r.Requests, &record)
-		}
+		record := *shared
+		record.Node = node
+		r.Requests = append(r.Requests, &record)
 	}
 }

@@ -119,3 +119,20 @@ func TestFollowNamesMissingNodesAndCleansUp(t *testing.T) {
 		}
 	})
 }
+
+func TestCollectorFiltersForOlderNodes(t *testing.T) {
+	now := time.Now()
+	c := tail.Collector{Ask: func(context.Context, string, tail.Request) (tail.Batch, error) {
+		return tail.Batch{Requests: []*tail.Record{{At: now.Add(-5 * time.Hour), Consumer: "ann"}, {At: now, Consumer: "ann"}, {At: now}, nil}}, nil
+	}}
+	for filter, want := range map[tail.Filter]int{
+		{}:                             3,
+		{Consumer: "Ann"}:              2,
+		{Consumer: "ann", Since: "1h"}: 1,
+		{Since: now.Add(-time.Hour).Format(time.RFC3339)}: 2,
+	} {
+		if got := len(c.Recent(t.Context(), []tail.Node{{}}, filter, 10).Requests); got != want {
+			t.Errorf("%+v: got %d, want %d", filter, got, want)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"time"
 
 	"grapevine/internal/keyscope"
 )
@@ -18,6 +19,10 @@ type Filter struct {
 	Client string `json:"client,omitempty"`
 	// ID is a correlation id.
 	ID string `json:"id,omitempty"`
+	// Consumer is the name of a consumer. Nodes below feature level 5 ignore it, and Since too: see Batch.Keep.
+	Consumer string `json:"consumer,omitempty"`
+	// Since is a duration before now, or a time as in RFC 3339.
+	Since string `json:"since,omitempty"`
 	// Only has the routes of a team. Nodes below feature level 4 ignore it.
 	Only keyscope.Routes `json:"only,omitempty"`
 	// ShowVariables selects nothing. Without it, nodes from feature level 3 on hide the values of their files' variables.
@@ -35,18 +40,28 @@ func (f Filter) Check() error {
 
 type matcher struct {
 	route, id   string
+	consumer    string
+	since       time.Time
 	only        keyscope.Routes
 	least, most int          // statuses
 	clients     netip.Prefix // invalid: all
 }
 
 func (f Filter) compile() (matcher, error) {
-	m := matcher{route: f.Route, id: f.ID, only: f.Only, most: 999}
+	m := matcher{route: f.Route, id: f.ID, consumer: f.Consumer, only: f.Only, most: 999}
 	if len(f.Route) > maxRoute {
 		return m, fmt.Errorf("route %.40q: is longer than %d bytes", f.Route, maxRoute)
 	}
 	if len(f.ID) > maxID {
 		return m, fmt.Errorf("id %.40q: is longer than %d bytes; use the correlationId of a response", f.ID, maxID)
+	}
+	if len(f.Consumer) > maxName {
+		return m, fmt.Errorf("consumer %.40q: is longer than %d bytes", f.Consumer, maxName)
+	}
+	if ago, _ := time.ParseDuration(f.Since); ago > 0 {
+		m.since = time.Now().Add(-ago)
+	} else if f.Since != "" && m.since.UnmarshalText([]byte(f.Since)) != nil {
+		return m, fmt.Errorf("since %.40q: must be a positive duration, such as 10m or 2h, or a time, such as 2026-01-31T08:00:00Z", f.Since)
 	}
 	if f.Status != "" {
 		digits, isClass := strings.CutSuffix(strings.ToLower(f.Status), "xx")
@@ -75,8 +90,12 @@ func (f Filter) compile() (matcher, error) {
 	return m, nil
 }
 
-func (m *matcher) matches(route, id string, status int, client netip.Addr) bool {
-	if !m.only.Has(route) {
+func (m *matcher) rejects(r *Record) bool {
+	return r == nil || r.At.Before(m.since) || !m.matches(r.Route, r.CorrelationID, r.Consumer, r.Status, r.Client)
+}
+
+func (m *matcher) matches(route, id, consumer string, status int, client netip.Addr) bool {
+	if !m.only.Has(route) || (m.consumer != "" && !strings.EqualFold(m.consumer, consumer)) {
 		return false
 	}
 	return (m.route == "" || m.route == route) && (m.id == "" || m.id == id) && m.least <= status && status <= m.most &&

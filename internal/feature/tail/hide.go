@@ -21,11 +21,7 @@ const hidden = "***"
 
 // clip returns a printable copy of text with at most limit bytes, and "..." if there were more.
 func clip(text string, limit int) string {
-	text = escape.Line(text[:min(len(text), limit+1)])
-	if len(text) > limit {
-		return strings.ToValidUTF8(text[:limit], "") + "..."
-	}
-	return text
+	return escape.CutWords(escape.Line(text[:min(len(text), limit+1)]), limit)
 }
 
 // hideUser hides the user info of an authority.

@@ -46,8 +46,8 @@ func (r *Recorder) recent(m matcher, limit int) (b Batch) {
 	r.mu.Lock()
 	for _, f := range r.codes {
 		for _, e := range f.recent.entries {
-			if record := e.record; m.matches(record.Route, record.CorrelationID, record.Status, record.Client) {
-				b.Requests = append(b.Requests, record)
+			if !m.rejects(e.record) {
+				b.Requests = append(b.Requests, e.record)
 			}
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"grapevine/gateway/credentials"
 )
 
 const (
@@ -32,7 +34,8 @@ type watcher struct {
 }
 
 func (w *watcher) offer(o outcome) {
-	if !w.matches(o.x.Route, o.x.CorrelationID, o.status, o.x.Request.Client) {
+	consumer, _ := credentials.ConsumerOf(o.x)
+	if !w.matches(o.x.Route, o.x.CorrelationID, consumer, o.status, o.x.Request.Client) {
 		return
 	}
 	w.mu.Lock()

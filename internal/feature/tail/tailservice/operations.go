@@ -24,6 +24,7 @@ func Operations(collector *tail.Collector) []operation.Operation {
 			{Name: "route", Text: "only requests of the route with this id"},
 			{Name: "status", Text: "only responses with this status, such as 503, or of this class, such as 5xx"},
 			{Name: "client", Text: "only requests from this address or CIDR range"},
+			{Name: "consumer", Text: "only requests of the consumer with this name"},
 			{Name: "id", Text: "only requests with this correlation id"},
 		}, more...)
 	}
@@ -43,13 +44,17 @@ func Operations(collector *tail.Collector) []operation.Operation {
 		Summary: "Recent failures of all nodes",
 		Text: "Lists the gateway's own errors and the backends' responses with a status 5xx, which each node keeps in memory. The response " +
 			"comes within three seconds.",
-		Params:    filters(operation.Param{Name: "limit", Text: "how many of the newest to list, up to 500, which is the default"}),
+		Params: filters(
+			operation.Param{Name: "since", Text: "only failures within this duration, such as 10m, or from this time on, as in RFC 3339"},
+			operation.Param{Name: "limit", Text: "how many of the newest to list, up to 500, which is the default"},
+		),
 		Responses: []operation.Response{{Status: 200, Text: "the failures", Document: tail.Report{}}, operation.BadRequest},
 	}}
 }
 
 func tailFilter(c *operation.Call, collector *tail.Collector) (tail.Filter, error) {
 	f := tail.Filter{Route: strings.ToLower(c.Query["route"]), Status: c.Query["status"], Client: c.Query["client"], ID: c.Query["id"]}
+	f.Consumer, f.Since = c.Query["consumer"], c.Query["since"]
 	f.ShowVariables = c.SeesVariables()
 	f.Only = c.Scope().Routes()
 	if err := f.Check(); err != nil {
