@@ -72,9 +72,15 @@ func TestTypes(t *testing.T) {
 func runInBrowser(t *testing.T, file string, env ...string) {
 	chromium := npm.Chromium(t)
 	dir := npm.Compile(t, "dashboard", browserTests)
-	pair := certstest.NewAuthority(t, "dashboard").Issue(t, "localhost")
-	if err := os.WriteFile(filepath.Join(dir, "admin.pem"), append(pair.CertPEM(), pair.KeyPEM()...), 0o600); err != nil {
-		t.Fatal(err)
+	ca := certstest.NewAuthority(t, "dashboard")
+	issue := func(host string) []byte {
+		pair := ca.Issue(t, host)
+		return append(pair.CertPEM(), pair.KeyPEM()...)
+	}
+	for name, content := range map[string][]byte{"ca.pem": ca.CertPEM(), "admin.pem": issue("localhost"), "other.pem": issue("other.test")} {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 	node := exec.CommandContext(t.Context(), "node", "--test-reporter=spec", "built/"+file)
 	node.Dir = dir
@@ -98,4 +104,9 @@ func TestDashboard(t *testing.T) {
 func TestBadSituations(t *testing.T) {
 	t.Parallel()
 	runInBrowser(t, "situations.js", "SMALL_DISK="+testutil.SmallDisk(t, "size=64m,mode=700"))
+}
+
+func TestOutages(t *testing.T) {
+	t.Parallel()
+	runInBrowser(t, "outages.js")
 }

@@ -22,9 +22,11 @@ interface Live {
   stats?: Stats
   /** The node to ask about routes and clusters. It is set only if the dashboard's own node runs no gateway. */
   gatewayNode?: string
+  /** How far the node's clock is ahead of the browser's. */
+  clockAheadMs: number
 }
 
-export const live: Live = {}
+export const live: Live = { clockAheadMs: 0 }
 export const totals = new Series()
 
 /** Identifies the configuration that the page has loaded. */
@@ -57,7 +59,9 @@ async function loadPage(signal: AbortSignal): Promise<void> {
 
 async function loadStats(signal: AbortSignal): Promise<void> {
   if (!live.page?.statsQuery) return
-  live.stats = await get<Stats>(['stats'], { ...live.page.statsQuery, history: Number(totals.hasGap) }, signal)
+  const history = Number(totals.hasGap || !live.stats)
+  live.stats = await get<Stats>(['stats'], { ...live.page.statsQuery, history }, signal)
+  live.clockAheadMs = Date.parse(live.stats.at) - Date.now()
   if (live.stats.history) totals.setHistory(live.stats.history)
   totals.add(live.stats, live.stats.connections)
   live.page.onStats?.(live.stats)

@@ -1,5 +1,5 @@
-// The nodes keep only the history of their totals. The other charts show what the browser has received.
-import type { Stats, Traffic } from './types'
+// The nodes keep the history of their totals and of the busiest routes. The other charts show what the browser has received.
+import type { PastTraffic, Stats, Traffic } from './types'
 
 const retentionMs = 5 * 60_000
 const historyMs = 60 * 60_000
@@ -11,7 +11,10 @@ export const errorRatio = (t: Traffic): number => (t.requestsPerSecond ? t.error
 
 /** Nodes of earlier releases report only errors. */
 export const unservedRatio = (t: Traffic): number =>
-  Math.max(errorRatio(t), (t.refusedShare ?? 0) + (t.abandonedShare ?? 0) + (t.failedShare ?? 0))
+  Math.min(1, Math.max(errorRatio(t), (t.refusedShare ?? 0) + (t.abandonedShare ?? 0) + (t.failedShare ?? 0)))
+
+/** A route may be named like a property of all objects, such as constructor. */
+export const routeHistories = (stats: Stats): Map<string, PastTraffic[]> => new Map(Object.entries(stats.routeHistory ?? {}))
 
 export interface Point {
   at: number
@@ -34,7 +37,8 @@ export class Series {
     this.samples = this.samples.filter((sample) => at - sample.at < historyMs)
     if (this.samples.length > 60 && at - (this.samples.at(-2)?.at ?? 0) < historyStepMs) this.samples.pop()
     const figures = { requestsPerSecond, errorsPerSecond, p50Ms, p99Ms, refusedShare, abandonedShare, failedShare }
-    this.samples.push({ at, connections, ...figures })
+    const { share2xx, share3xx, share4xx } = traffic
+    this.samples.push({ at, connections, ...figures, share2xx, share3xx, share4xx })
   }
 
   /** Reports whether samples are missing, because the page is new or was not shown. */
@@ -42,7 +46,7 @@ export class Series {
     return Date.now() - (this.samples.at(-1)?.at ?? 0) > historyStepMs
   }
 
-  setHistory(history: NonNullable<Stats['history']>): void {
+  setHistory(history: PastTraffic[]): void {
     this.samples = history.map((point) => ({ ...point, at: Date.now() - point.agoMs }))
   }
 }
@@ -52,10 +56,17 @@ export class RouteRates {
   private times: number[] = []
   /** Each list has one element for each element of times. */
   private rates = new Map<string, number[]>()
+  /** What the nodes remembered of the busiest routes when the page was opened. */
+  private past = new Map<string, Point[]>()
 
-  add(routes: Stats['routes']): void {
+  add(stats: Stats): void {
     const now = Date.now()
-    const current = new Map(routes.map((route) => [route.id, route.requestsPerSecond]))
+    if (stats.routeHistory) this.past.clear()
+    for (const [id, history] of routeHistories(stats)) {
+      const points = history.map((p) => ({ at: now - p.agoMs, value: p.requestsPerSecond }))
+      this.past.set(id, points)
+    }
+    const current = new Map(stats.routes.map((route) => [route.id, route.requestsPerSecond]))
     for (const id of current.keys()) {
       if (!this.rates.has(id))
         this.rates.set(
@@ -73,6 +84,9 @@ export class RouteRates {
 
   points(id: string): Point[] {
     const rates = this.rates.get(id)
-    return rates ? this.times.map((at, i) => ({ at, value: rates[i] ?? 0 })) : []
+    const past = this.past.get(id)?.filter(({ at }) => Date.now() - at < retentionMs) ?? []
+    if (!rates && !past.some(({ value }) => value)) return []
+    const received = this.times.map((at, i) => ({ at, value: rates?.[i] ?? 0 }))
+    return [...past, ...received.filter(({ at }) => at > (past.at(-1)?.at ?? 0))]
   }
 }

@@ -8,6 +8,9 @@ export interface Traffic {
   refusedShare?: number
   abandonedShare?: number
   failedShare?: number
+  share2xx?: number
+  share3xx?: number
+  share4xx?: number
   /** Only routes with a response cache have it. */
   cache?: { hitsPerSecond: number; stalePerSecond: number; missesPerSecond: number }
 }
@@ -77,12 +80,19 @@ export interface ClusterEvent {
   subject: { route?: string; cluster?: string }
 }
 
+export interface PastTraffic extends Traffic {
+  agoMs: number
+  connections: number
+}
+
 export interface Stats extends Traffic {
+  at: string
   connections: number
   nodes: NodeStats[]
   routes: RouteTraffic[]
   attention?: Attention[]
-  history?: (Traffic & { agoMs: number; connections: number })[]
+  history?: PastTraffic[]
+  routeHistory?: Record<string, PastTraffic[]>
   health: HealthState[]
   queues?: { cluster: string; waiting: number; waitMs: number; alone?: number }[]
   truncated?: boolean

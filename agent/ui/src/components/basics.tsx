@@ -30,9 +30,9 @@ export const Time = ({ at }: { at: string }) => (
   </time>
 )
 
-/** Shows names such as hosts, with line breaks only after their dots and between them. */
+/** Shows names such as hosts, with line breaks only between them, and after their slashes and the dots before a letter. */
 export const Hosts = ({ text }: { text: string }) => (
-  <span>{text.split(/(?<=[. ])/).map((part) => [<span class="unbroken">{part}</span>, <wbr />])}</span>
+  <span>{text.split(/(?<= )|(?<=.\/)(?!\/)|(?<=\.)(?=\D)/).map((part) => [<span class="unbroken">{part}</span>, <wbr />])}</span>
 )
 
 export const Empty = (p: { children: Child }) => <p class="empty">{p.children}</p>

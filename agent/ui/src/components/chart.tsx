@@ -1,6 +1,5 @@
-import { h } from '../lib/dom'
-import { clock, compact, duration, outcomes, percent } from '../lib/format'
-import { unservedRatio, type Point, type Sample, type Series } from '../series'
+import { h, type Child } from '../lib/dom'
+import type { Point } from '../series'
 
 /** A longer pause between two points interrupts the line. That happens while the tab is hidden. */
 const maxGapMs = 25_000
@@ -16,82 +15,44 @@ function segments(points: Point[]): Point[][] {
   return all
 }
 
-const peak = (points: Point[]): number => Math.max(0, ...points.map((point) => point.value))
+/** Maps times and values to percentages of a chart's width and height. */
+export class Scale {
+  readonly start: number
+  readonly span: number
+  /** The end of the vertical axis, which begins at zero. It is a round number, and so is its half. */
+  readonly top: number
 
-/** Draws an area chart whose scale begins at zero. With format, each point has a tooltip. */
-export function Chart({ points, format }: { points: Point[]; format?: (value: number) => string }) {
-  const end = points.at(-1)?.at ?? 0
-  const span = end - (points[0]?.at ?? 0) || 1
-  const top = peak(points) || 1
-  const x = (point?: Point) => (100 - ((end - (point?.at ?? 0)) / span) * 100).toFixed(2)
-  const line = (part: Point[]) => 'M' + part.map((p) => `${x(p)} ${(98 - (p.value / top) * 88).toFixed(1)}`).join('L')
-  const parts = segments(points)
+  constructor(points: Point[], leastTop = 1) {
+    this.start = points[0]?.at ?? 0
+    this.span = (points.at(-1)?.at ?? 0) - this.start || 1
+    const peak = Math.max(leastTop, ...points.map((point) => point.value))
+    const unit = 10 ** Math.floor(Math.log10(peak))
+    this.top = unit * ([1, 2, 3, 4, 6, 8].find((n) => n * unit >= peak) ?? 10)
+  }
+
+  x(at: number): string {
+    return (((at - this.start) / this.span) * 100).toFixed(2)
+  }
+
+  line(points: Point[]): string {
+    return 'M' + points.map((p) => `${this.x(p.at)} ${(100 - (p.value / this.top) * 100).toFixed(1)}`).join('L')
+  }
+
+  area(points: Point[]): string {
+    return segments(points)
+      .map((part) => `${this.line(part)}V100H${this.x(part[0]?.at ?? 0)}Z`)
+      .join('')
+  }
+}
+
+/** Draws an area chart. Its children lie between the area and the line. */
+export function Chart({ points, scale = new Scale(points), children }: { points: Point[]; scale?: Scale; children?: Child }) {
+  const lines = segments(points).map((part) => scale.line(part))
   return (
     <svg class="chart" viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
-      <path class="area" d={parts.map((part) => `${line(part)}V100H${x(part[0])}Z`).join('')} />
-      <path class="line" d={parts.map(line).join('')} />
-      {format &&
-        points.map((point) => (
-          <path class="cursor" d={`M${x(point)} 0V100`}>
-            <title>{`${clock(point.at)}: ${format(point.value)}`}</title>
-          </path>
-        ))}
+      <path class="area" d={scale.area(points)} />
+      {children}
+      <path class="line" d={lines.join('')} />
     </svg>
-  )
-}
-
-interface Metric {
-  title: string
-  color: string
-  value(sample: Sample): number
-  format(value: number): string
-  detail?(sample: Sample): string
-}
-
-export const trafficMetrics: Metric[] = [
-  { title: 'Requests/s', color: 'violet', value: (s) => s.requestsPerSecond, format: compact },
-  {
-    title: 'Not served',
-    color: 'red',
-    value: unservedRatio,
-    format: percent,
-    detail: outcomes,
-  },
-  {
-    title: 'Latency p99',
-    color: 'blue',
-    value: (s) => s.p99Ms,
-    format: duration,
-    detail: (s) => `p50 ${duration(s.p50Ms)}`,
-  },
-]
-
-export const connectionsMetric: Metric = {
-  title: 'Open connections',
-  color: 'green',
-  value: (s) => s.connections,
-  format: compact,
-}
-
-export function Metrics({ series, metrics }: { series: Series; metrics: Metric[] }) {
-  return <div class="metrics">{metrics.map((metric) => metricCard(metric, series.samples))}</div>
-}
-
-function metricCard(metric: Metric, samples: Sample[]) {
-  const [first, last] = [samples[0], samples.at(-1)]
-  const points = samples.map((sample) => ({ at: sample.at, value: metric.value(sample) }))
-  return (
-    <section class={`card metric ${metric.color}`} aria-label={metric.title}>
-      <h2>{metric.title}</h2>
-      <p>
-        <strong>{last ? metric.format(metric.value(last)) : '–'}</strong>{' '}
-        <span class="muted">{last && metric.detail?.(last)}</span>
-      </p>
-      <Chart points={points} format={metric.format} />
-      <small class="row spread">
-        <span>{first ? `since ${clock(first.at)}` : 'measuring…'}</span>
-        <span>{first && `max ${metric.format(peak(points))}`}</span>
-      </small>
-    </section>
   )
 }

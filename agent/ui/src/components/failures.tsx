@@ -1,7 +1,7 @@
 import { get } from '../api'
 import { h, redraw, type Child } from '../lib/dom'
 import type { Failure, Failures } from '../types'
-import { Card, Time } from './basics'
+import { Card, Hosts, Time } from './basics'
 import { Table } from './table'
 
 const limit = 20
@@ -23,7 +23,7 @@ export class RecentFailures {
         cell: (f: Failure): Child => [<b>{f.grpcStatus ? `gRPC ${f.grpcStatus}` : `${f.status} ${f.code ?? ''}`}</b>, [f.cause, f.observed].map((text) => text && <small>{text}</small>)],
       },
       { title: 'Client', cell: (f: Failure): Child => (f.client ? <code>{f.client}</code> : '–') },
-      { title: 'Destination', cell: (f: Failure): Child => (f.destination ? <code>{f.destination}</code> : '–') },
+      { title: 'Destination', cell: (f: Failure): Child => (f.destination ? <code><Hosts text={f.destination} /></code> : '–') },
     ],
     key: (f: Failure): string => `${f.node} ${f.at} ${f.correlationId}`,
     empty: 'This route has no recent failures.',

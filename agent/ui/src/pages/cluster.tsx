@@ -1,5 +1,5 @@
 import { ApiError, get, getEntry } from '../api'
-import { Card, Empty, Heading, State, Time } from '../components/basics'
+import { Card, Empty, Heading, Hosts, State, Time } from '../components/basics'
 import { Table } from '../components/table'
 import { drainDestinationButton, drainInstanceButton } from '../dialogs/drain'
 import { entryActions } from '../dialogs/edit'
@@ -114,7 +114,7 @@ function newDestinationTable(action: (d: Destination) => Child): Table<Destinati
     columns: [
       {
         title: 'Destination',
-        cell: (d: Destination): Child => [<code>{d.address}</code>, (d.name ?? d.instance) && <small>{d.name ?? d.instance}</small>],
+        cell: (d: Destination): Child => [<code><Hosts text={d.address} /></code>, (d.name ?? d.instance) && <small>{d.name ?? d.instance}</small>],
       },
       {
         title: 'Weight',
@@ -131,7 +131,7 @@ function newDestinationTable(action: (d: Destination) => Child): Table<Destinati
 function newInstanceTable(): Table<Instance> {
   return new Table<Instance>({
     columns: [
-      { title: 'Instance', cell: (i) => [<b>{i.instance}</b>, <small>{i.address}</small>] },
+      { title: 'Instance', cell: (i) => [<b>{i.instance}</b>, <small><Hosts text={i.address} /></small>] },
       { title: 'State', cell: (i) => [<State state={i.state} />, i.why && <small>{i.why}</small>] },
       { title: 'Version', cell: (i) => i.version ?? '–' },
       { title: 'Owner', cell: (i) => [i.owner || '–', i.source && <small>{i.source}</small>] },

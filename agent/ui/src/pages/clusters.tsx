@@ -1,4 +1,4 @@
-import { Badge, Card, Heading, Link, State } from '../components/basics'
+import { Badge, Card, Heading, Hosts, Link, State } from '../components/basics'
 import { Table } from '../components/table'
 import { create } from '../dialogs/edit'
 import { underMaintenance } from '../dialogs/maintenance'
@@ -20,7 +20,7 @@ const table = new Table<Cluster>({
     { title: 'Cluster', cell: (c) => [<Link section="clusters" id={c.id} />, <small>{c.discover ?? c.source}</small>] },
     {
       title: 'Destinations',
-      cell: (c) => [count(c.destinations.length, 'destination'), <small>{names(addresses(c), undefined, 2)}</small>],
+      cell: (c) => [count(c.destinations.length, 'destination'), <small><Hosts text={names(addresses(c), undefined, 2)} /></small>],
     },
     { title: 'Balancing', cell: (c) => c.balancing },
     {

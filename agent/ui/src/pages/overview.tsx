@@ -1,7 +1,7 @@
 import { attentionCard } from '../components/attention'
 import { Badge, Card, Empty, Heading, Link, Loading, Time, type Tone } from '../components/basics'
 import { Blocks } from '../components/blocks'
-import { connectionsMetric, Metrics, trafficMetrics } from '../components/chart'
+import { connectionsMetric, Metrics, trafficMetrics } from '../components/metrics'
 import { Rollouts } from '../components/rollouts'
 import { Pager, Table, trafficColumns, unserved } from '../components/table'
 import { maintenanceButton } from '../dialogs/maintenance'
@@ -13,6 +13,7 @@ import type { NodeStats, RouteTraffic, Status } from '../types'
 export function overviewPage(): Page {
   const rollouts = new Rollouts()
   const blocks = new Blocks()
+  const metrics = new Metrics(totals, [...trafficMetrics, connectionsMetric])
   const nodes = new Pager(24)
   const problems = new Pager(5)
   const busiest = new Table<RouteTraffic>({
@@ -30,7 +31,7 @@ export function overviewPage(): Page {
     title: 'Overview',
     statsQuery: { routes: 5, attention: 1 },
     load: async (signal, changed) => {
-      await Promise.all([rollouts.load(signal, changed), isTeam() || blocks.load(signal, changed)])
+      await Promise.all([rollouts.load(signal, changed), isTeam() || blocks.load(signal, changed), changed && metrics.load(signal)])
     },
     view: () => [
       <Heading title="Overview" detail={live.status && summary(live.status)}>
@@ -38,7 +39,7 @@ export function overviewPage(): Page {
       </Heading>,
       attentionCard(live.stats && (live.stats.attention ?? []), problems),
       rollouts.view(),
-      <Metrics series={totals} metrics={[...trafficMetrics, connectionsMetric]} />,
+      metrics.view(),
       <Card title="Nodes" actions={nodes.input('Filter nodes')}>
         {live.stats ? tiles(live.stats.nodes, nodes) : <Loading />}
       </Card>,

@@ -1,9 +1,10 @@
 import { getEntry } from '../api'
 import { Card, Empty, Heading, Hosts, Link, State } from '../components/basics'
-import { Chart, Metrics, trafficMetrics } from '../components/chart'
+import { Chart } from '../components/chart'
 import { explainView } from '../components/explain'
 import { RecentFailures } from '../components/failures'
 import { ListenersAndPolicies } from '../components/listeners'
+import { Metrics, trafficMetrics } from '../components/metrics'
 import { Requirements } from '../components/requirements'
 import { cacheShares, Table, trafficColumns, type Column } from '../components/table'
 import { create, entryActions } from '../dialogs/edit'
@@ -11,7 +12,7 @@ import { purgeButton } from '../dialogs/purge'
 import { h, redraw, type Child } from '../lib/dom'
 import { count, names, valueText } from '../lib/format'
 import { getLive, live, type Page } from '../live'
-import { noTraffic, RouteRates, Series } from '../series'
+import { noTraffic, routeHistories, RouteRates, Series } from '../series'
 import type { Entry, Policy, Requirement, Route, RouteTraffic, Stats } from '../types'
 
 /** This is more than the API ever returns. */
@@ -62,7 +63,7 @@ const key = (r: Route) => `${r.id} ${r.source}`
 
 const columns: Column<Route>[] = [
   { title: 'Route', cell: (r) => [<Link section="routes" id={r.id} />, <small>{r.managedBy ?? r.source}</small>] },
-  { title: 'Path and host', cell: (r) => [<code>{r.path}</code>, <small><Hosts text={names(r.hosts) || 'any host'} />{r.listeners && `, on ${names(r.listeners)}`}</small>] },
+  { title: 'Path and host', cell: (r) => [<code><Hosts text={r.path} /></code>, <small><Hosts text={names(r.hosts) || 'any host'} />{r.listeners && `, on ${names(r.listeners)}`}</small>] },
   { title: 'Target', cell: target },
   { title: 'State', cell: stateCell },
 ]
@@ -102,9 +103,9 @@ function target(r: Route): Child {
   return r.target
 }
 
-function onStats({ routes }: Stats): void {
-  traffic = new Map(routes.map((route) => [route.id, route]))
-  rates.add(routes)
+function onStats(stats: Stats): void {
+  traffic = new Map(stats.routes.map((route) => [route.id, route]))
+  rates.add(stats)
 }
 
 const loadRoutes = (signal: AbortSignal) => getLive<{ routes: Route[]; policies?: Policy[]; requirements?: Requirement[] }>(['routes'], signal)
@@ -147,6 +148,7 @@ export function routePage(id: string): Page {
   let routes: Route[] | undefined
   let entry: Entry | undefined
   const series = new Series()
+  const metrics = new Metrics(series, trafficMetrics)
   const failures = new RecentFailures(id)
   const sources = new Table<Route>({
     columns: [...columns, { title: 'Cache', optional: true, cell: (r) => !r.hidden && cacheShares(traffic.get(id)) }],
@@ -164,6 +166,8 @@ export function routePage(id: string): Page {
     statsQuery,
     onStats(stats) {
       onStats(stats)
+      const history = routeHistories(stats).get(id)
+      if (history) series.setHistory(history)
       series.add(traffic.get(id) ?? noTraffic)
     },
     async load(signal, changed) {
@@ -171,6 +175,7 @@ export function routePage(id: string): Page {
       if (!changed) return
       entry = await getEntry(`gateway/routes/${id}`, signal)
       routes = (await loadRoutes(signal)).routes.filter((route) => route.id === id)
+      await metrics.load(signal)
     },
     view: () => [
       <Heading title={`Route ${id}`} detail={generated() ?? entry?.key ?? readOnly()}>
@@ -178,7 +183,7 @@ export function routePage(id: string): Page {
         {entry && !generated() && entryActions(entry)}
       </Heading>,
       <Card title="Live state">{sources.view(routes)}</Card>,
-      <Metrics series={series} metrics={trafficMetrics} />,
+      metrics.view(),
       failures.view(),
       entry && (
         <Card title="Configuration">

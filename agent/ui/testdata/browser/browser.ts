@@ -89,7 +89,21 @@ export async function inspect(name: string): Promise<void> {
       .locator('html, .card, dialog')
       .evaluateAll((all) => all.filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.ariaLabel))
     assert.deepEqual(cutOff, [], `${name} is too wide for ${viewport.width} px`)
+    assert.deepEqual(await page.evaluate(brokenPorts), [], `${name} at ${viewport.width} px`)
   }
+}
+
+/** Runs in the page, and returns the texts in lists that continue on another line within a port. */
+function brokenPorts(): string[] {
+  const nodes = Array.from(document.querySelectorAll('.list *, .problems *')).flatMap((e) => Array.from(e.childNodes))
+  return nodes.flatMap((node) =>
+    [...(node.nodeValue ?? '').matchAll(/:\d+/g)].flatMap((port) => {
+      const range = new Range()
+      range.setStart(node, port.index)
+      range.setEnd(node, port.index + port[0].length)
+      return range.getClientRects().length > 1 ? port.input : []
+    }),
+  )
 }
 
 async function violations(): Promise<string[]> {
@@ -106,5 +120,22 @@ export async function screenshot(name: string, colorScheme: 'light' | 'dark'): P
   for (let i = 0; i < points; i++) await page.waitForResponse(/v1\/stats/)
   await page.emulateMedia({ colorScheme })
   await page.mouse.move(0, 0)
+  await page.evaluate(() => scrollTo(0, 0))
   await page.screenshot({ path: `${screenshots}/dashboard-${name}.png`, fullPage: true })
 }
+
+/** Waits until the overview shows a problem without scrolling. */
+export async function firstScreenNames(name: string, problem: RegExp): Promise<void> {
+  const item = region('Needs attention').locator('li', { hasText: problem }).first()
+  for (const viewport of [phone, desktop]) {
+    await page.setViewportSize(viewport)
+    await eventually(async () => {
+      const box = await item.boundingBox()
+      assert.ok(box && box.y + box.height <= viewport.height, `${name} needs scrolling at ${viewport.width} px`)
+    })
+    if (process.env.GRAPEVINE_SITUATIONS)
+      await page.screenshot({ path: `${process.env.GRAPEVINE_SITUATIONS}/${name}-${viewport.width}.png` })
+  }
+}
+
+export const namesNothing = (): Promise<void> => shows(region('Needs attention'), 'have no problems')

@@ -69,6 +69,10 @@ await first.set(
   },
   'Add the prices and the ledger',
 )
+await first.set(
+  { 'requirements/members': { clusters: ['orders'], authenticatedBy: ['consumer:*'], mode: 'observe' } },
+  'See who orders without a key',
+)
 await first.set({ 'clusters/orders': { health, resilience: { circuitBreaker: {} } } }, 'Check the health of orders')
 for (const [i, node] of nodes.entries()) {
   await node.announce({
@@ -107,6 +111,7 @@ for (const node of nodes) {
     void sendRequests(node, path, pauseMs * slowdown)
   }
 }
+void sendRequests(first, '/favicon.ico', 100 * slowdown)
 // Only one node sees that this cluster fails.
 void sendRequests(second, '/reviews/1', 500)
 

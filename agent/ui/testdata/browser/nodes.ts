@@ -37,7 +37,7 @@ export async function listen(server: Server): Promise<string> {
 }
 
 export class Agent {
-  listeners = { http: '', admin: '', backoffice: '' }
+  listeners = { http: '', https: '', admin: '', backoffice: '' }
   /** The token for calls. Its name is the author in the history. */
   token = ''
   private process: ChildProcess
@@ -91,10 +91,10 @@ export class Agent {
     return (await this.call<{ token: string }>('POST', `/v1/${kind}?timeout=3m`, body)).token
   }
 
-  /** The instance stays announced until the agent ends. */
-  async announce(instance: object): Promise<void> {
+  /** The instance stays announced until the agent ends, or the returned stream is destroyed. */
+  async announce(instance: object): Promise<IncomingMessage> {
     const events = await this.send('POST', '/v1/announce', instance)
-    events.resume()
+    return events.resume()
   }
 
   /** Sends a request to the gateway, and returns the status and the body. */

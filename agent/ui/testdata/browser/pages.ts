@@ -1,7 +1,8 @@
-// These tests visit each page, and change nothing.
+// These tests visit each page, and change no route.
 import assert from 'node:assert/strict'
 import { dialog, press, go, inspect, page, region, result, row, screenshot, shows, test } from './browser.js'
 import { broken, first, nodes } from './cluster.js'
+import { eventually } from './nodes.js'
 
 test('the overview shows all nodes, and failures that only another node sees', async () => {
   for (const { name } of nodes)
@@ -9,8 +10,25 @@ test('the overview shows all nodes, and failures that only another node sees', a
   for (const name of ['Requests/s', 'Not served', 'Latency p99', 'Open connections'])
     await shows(region(name).locator('strong'), /[1-9]/)
   await shows(region('Needs attention').locator('li'), /circuit breaker of reviews is open.*on node-2/)
-  await screenshot('overview', 'light')
   await inspect('overview')
+})
+
+test('the charts have axes and status classes, and describe the change under the pointer', async () => {
+  const requests = region('Requests/s')
+  await shows(requests, /2xx [\d.]+4xx [\d.]+5xx [\d.]+/)
+  await shows(region('Not served').locator('.values'), /^\d+0%\d+%0$/)
+  await first.set({ 'clusters/spare': { destinations: { a: broken } } }, 'Add a spare cluster')
+  await eventually(async () => {
+    await requests.scrollIntoViewIfNeeded()
+    const box = await requests.locator('.mark').first().boundingBox()
+    assert.ok(box)
+    await page.mouse.move(box.x + box.width / 2, box.y + box.height / 2)
+    assert.match(await page.locator('.caption').innerText(), /^At [\d:]+ revision \d+ by token:deploy \(Add a spare/)
+  })
+  assert.equal(await page.locator('.cursor').count(), 4)
+  await page.mouse.move(0, 0)
+  await shows(page.locator('.caption'), 'Dashed lines')
+  await screenshot('overview', 'light')
 })
 
 test('the routes have their state and traffic, and a URL is explained', async () => {
@@ -41,6 +59,19 @@ test('the routes show their features, listeners and policies', async () => {
   await page.getByLabel('Listener', { exact: true }).selectOption('http')
   await press('Explain')
   await shows(region('Explain a URL'), /404.*Listener: http.*Nearest route: ledger.*is not backoffice/)
+})
+
+test('a requirement is listed, and its route says what it would refuse', async () => {
+  await shows(region('Requirements').locator('tr'), /^membersobserveorders$/)
+  await shows(row('/orders/'), /a requirement would refuse 100%requirement members/)
+})
+
+test('a busy route has its past when its page opens', async () => {
+  await eventually(async () => assert.match(JSON.stringify(await first.call('GET', '/v1/stats?history=1&routes=1')), /"search":\[/))
+  await go('search')
+  await shows(region('Requests/s').locator('strong'), /\d/)
+  assert.match((await region('Requests/s').locator('.line').getAttribute('d')) ?? '', /L/)
+  await go('Routes')
 })
 
 test('the cache is purged', async () => {

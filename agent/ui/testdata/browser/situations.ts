@@ -5,7 +5,7 @@ import { rm, statfs, symlink, writeFile } from 'node:fs/promises'
 import { createServer, type RequestListener } from 'node:http'
 import { after } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
-import { desktop, page, phone, region, shows, test } from './browser.js'
+import { firstScreenNames, go, namesNothing, page, region, shows, test } from './browser.js'
 import { cleanUp, eventually, listen } from './nodes.js'
 import { cutConnections, startRelayed } from './relay.js'
 
@@ -35,21 +35,6 @@ function sendRequests(path: (n: number) => string, patience: (n: number) => numb
 }
 
 const patient = (): number => 600_000
-
-async function firstScreenNames(name: string, problem: RegExp): Promise<void> {
-  const item = region('Needs attention').locator('li', { hasText: problem }).first()
-  for (const viewport of [phone, desktop]) {
-    await page.setViewportSize(viewport)
-    await eventually(async () => {
-      const box = await item.boundingBox()
-      assert.ok(box && box.y + box.height <= viewport.height, `${name} needs scrolling at ${viewport.width} px`)
-    })
-    if (process.env.GRAPEVINE_SITUATIONS)
-      await page.screenshot({ path: `${process.env.GRAPEVINE_SITUATIONS}/${name}-${viewport.width}.png` })
-  }
-}
-
-const namesNothing = (): Promise<void> => shows(region('Needs attention'), 'have no problems')
 
 async function remove(keys: string[]): Promise<void> {
   await voter.call('POST', '/v1/txn?wait=all&timeout=3m', { then: keys.map((key) => ({ delete: { key: `gateway/${key}` } })) })
@@ -82,7 +67,7 @@ test('healthy traffic is no problem, and the charts begin before the page was op
   await page.goto(`http://${viewed.listeners.admin}/ui/`)
   await shows(region('Not served'), /abandoned/)
   await namesNothing()
-  const since = await region('Requests/s').locator('.cursor title').first().textContent()
+  const since = await region('Requests/s').locator('.times span').first().textContent()
   const opened = await page.evaluate(() => new Date(performance.timeOrigin).toTimeString().slice(0, 8))
   assert.notEqual(since?.slice(0, 8), opened)
 })
@@ -109,6 +94,17 @@ routeTest(
   { 'clusters/queue': { destinations: { a: hanging }, maxConnections: 1, queue: { size: 1 } } },
   /critical.*Route queue is failing.*queue_full/,
 )
+
+const erring = await backend((_, response) => response.writeHead(500).end())
+
+test('a destination that answers only 500 is not green', async () => {
+  await voter.set({ 'routes/erring': { path: '/erring', backends: [erring] } })
+  for (let i = 0; i < 3; i++) await viewed.get('/erring')
+  await go('Clusters', 'erring')
+  await shows(region('Destinations'), 'unhealthy gw-2its last 3 responses had a 5xx status')
+  await remove(['routes/erring'])
+  await go('Overview')
+})
 
 test('a certificate that can’t be renewed', async () => {
   await namesNothing()
