@@ -1,6 +1,7 @@
 package ui_test
 
 import (
+	"flag"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -21,6 +22,7 @@ var browserTests = os.DirFS("testdata/browser")
 
 func TestMain(m *testing.M) {
 	defer programs.Remove()
+	_ = flag.Set("test.parallel", "3") // the browser tests mostly wait, so they run together on two cores too
 	m.Run()
 }
 
