@@ -50,7 +50,7 @@ func indexScoped(lists [layers][]*Certificate) scoped {
 				all[string(listener)] = byHost
 			}
 			for _, host := range c.Scope.Hosts {
-				key := strings.TrimPrefix(string(host), "*")
+				key := strings.Trim(string(host), "*[]")
 				byHost[key] = append(byHost[key], c)
 			}
 			if len(c.Scope.Hosts) == 0 {

@@ -28,6 +28,7 @@ func Certs(p *command.Program) *urfave.Command {
 				Action: p.InSession(runCertsList),
 			}),
 			command.WithNode(certsSet(p)),
+			certsCreate(p),
 			command.WithNode(certsDelete(p)),
 		},
 	}
