@@ -44,7 +44,7 @@ func (g *Gateway) tokensFeature() feature {
 		install: func(t *Table) {
 			providers := t.providers()
 			if !t.hasInvalidAuth() { // otherwise the previous providers stay in use, like their logins
-				g.keys.Use(providers)
+				g.keys.Use(t.fetchedProviders())
 			}
 			inFile, _ := t.plan.Static.SharedValue(authKey).(*spec.Auth)
 			g.tokens.UseFile(inFile)
@@ -69,7 +69,7 @@ func (g *Gateway) tokensFeature() feature {
 // KeySets returns the public keys of the providers in gateway/config/auth.
 func (g *Gateway) KeySets() *keyset.Sets { return &g.keys }
 
-// Providers returns the providers of the live table by name, and a channel that is closed when a new table goes
+// Providers returns the providers of the live table whose keys are fetched, by name, and a channel that is closed when a new table goes
 // live. If gateway/config/auth has a fault, the providers are unknown and valid is false.
 func (g *Gateway) Providers() (providers map[string]keyset.Provider, changed <-chan struct{}, valid bool) {
 	changed = g.swapped.Next()
@@ -77,10 +77,18 @@ func (g *Gateway) Providers() (providers map[string]keyset.Provider, changed <-c
 	if t == nil {
 		return nil, changed, false
 	}
-	return t.providers(), changed, t.plan.Settings.Auth != nil || t.plan.Verdicts.Get(authKey) == nil
+	return t.fetchedProviders(), changed, t.plan.Settings.Auth != nil || t.plan.Verdicts.Get(authKey) == nil
 }
 
 const authKey = "gateway/config/auth"
+
+func (t *Table) fetchedProviders() map[string]keyset.Provider {
+	providers := t.providers()
+	maps.DeleteFunc(providers, func(name string, _ keyset.Provider) bool {
+		return t.plan.Settings.Auth.Providers[spec.Name(name)].HasFixedKeys()
+	})
+	return providers
+}
 
 func (t *Table) providers() map[string]keyset.Provider {
 	auth := t.plan.Settings.Auth

@@ -61,8 +61,15 @@ func (g *Gateway) checkProvider(ctx context.Context, name string, p keyset.Provi
 	}
 	fetching, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	d, metadata, keys := keyset.Check(fetching, p)
-	if add("metadata", metadata); metadata.Problem == "" {
+	var d *keyset.Document
+	var metadata, keys keyset.Finding
+	if !s.HasFixedKeys() { // those are checked when they are written
+		d, metadata, keys = keyset.Check(fetching, p)
+	}
+	if (!s.HasFixedKeys() && !p.OnlyKeys) || metadata.Problem != "" {
+		add("metadata", metadata)
+	}
+	if metadata.Problem == "" {
 		add("keys", keys)
 	}
 

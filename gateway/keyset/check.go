@@ -40,6 +40,8 @@ func Check(ctx context.Context, p Provider) (d *Document, metadata, keys Finding
 		f.Fix = "store the certificate of the provider's authority as a secret, and name it in ca; the provider's certificate must be valid for the host"
 	case isWrong:
 		f.Fix = wrong.fix
+	case p.OnlyKeys:
+		f.Fix = "correct keysUrl, or let this node reach it"
 	case ofKeys:
 		f.Fix = "let the provider publish a signing key at jwks_uri, and let this node reach it, if necessary with metadataUrl"
 	case p.MetadataURL != "":

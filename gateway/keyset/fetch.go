@@ -69,6 +69,10 @@ func Fetch(ctx context.Context, p Provider, last *Document) (*Document, error) {
 	}
 	defer client.CloseIdleConnections()
 	f := &fetcher{p, client}
+	if p.OnlyKeys {
+		d := &Document{Authority: p.Authority, MetadataURL: p.MetadataURL, Issuer: p.Authority, FetchedAt: time.Now().UTC(), KeysURL: p.MetadataURL}
+		return f.complete(ctx, d, last, false)
+	}
 	discovery := p.discovery()
 	var m metadata
 	body, _, err := f.get(ctx, discovery, "")
@@ -98,7 +102,12 @@ func Fetch(ctx context.Context, p Provider, last *Document) (*Document, error) {
 		UserinfoEndpoint: m.UserinfoEndpoint, EndSessionEndpoint: m.EndSessionEndpoint,
 		SecretInBody: onlyInBody(m.AuthMethods), IntrospectionSecretInBody: m.IntrospectionEndpoint != "" && onlyInBody(m.IntrospectionAuthMethods),
 	}
-	if err := f.keys(ctx, d, last, strings.Contains(m.Issuer, spec.AnyTenant)); err != nil {
+	return f.complete(ctx, d, last, strings.Contains(m.Issuer, spec.AnyTenant))
+}
+
+// complete adds the keys to d, and returns the result of Fetch.
+func (f *fetcher) complete(ctx context.Context, d, last *Document, shared bool) (*Document, error) {
+	if err := f.keys(ctx, d, last, shared); err != nil {
 		return nil, keysError{err}
 	}
 	if d.same(last) {

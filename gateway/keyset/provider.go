@@ -13,6 +13,8 @@ type Provider struct {
 	Authority string
 	// MetadataURL is the address of the provider's metadata; "": the well-known path below Authority.
 	MetadataURL string
+	// OnlyKeys means that the provider has no metadata, and MetadataURL is the address of its keys.
+	OnlyKeys bool
 	// Issuers are the issuers that are accepted besides Authority, separated by spaces. They may contain
 	// spec.AnyTenant.
 	Issuers string
@@ -27,7 +29,7 @@ type Provider struct {
 // NewProvider returns the Provider with these settings. The caller sets CA, whose content is not in the settings.
 func NewProvider(s *spec.Provider) Provider {
 	return Provider{
-		Authority: string(s.Authority), MetadataURL: string(s.MetadataURL), Issuers: strings.Join(s.Issuers, " "),
+		Authority: string(s.Authority), MetadataURL: string(s.MetadataURL) + string(s.KeysURL), OnlyKeys: s.KeysURL != "", Issuers: strings.Join(s.Issuers, " "),
 		AllowHTTP: s.RequireHTTPSMetadata != nil && !*s.RequireHTTPSMetadata,
 	}
 }

@@ -190,6 +190,8 @@ func (p *planner) validate(keys []string) {
 			fleets = append(fleets, key)
 			clusters = append(clusters, ClusterPrefix+IDOf(key))
 			routes = append(routes, RoutePrefix+IDOf(key))
+		case key == IdentityKey: // see signsIdentities
+			referring = append(referring, key, authKey)
 		case sectionOf(key) != nil && sectionOf(key).refers():
 			referring = append(referring, key)
 		case strings.HasPrefix(key, configPrefix):

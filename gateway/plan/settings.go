@@ -162,6 +162,7 @@ func (p *planner) authFaults(section *spec.Auth) spec.Faults {
 	faults := p.secretFaults(authKey, clientSecrets(section))
 	for _, name := range slices.Sorted(maps.Keys(section.Providers)) {
 		faults = append(faults, p.authorityFaults(authKey, "providers."+string(name)+".ca", section.Providers[name].CA)...)
+		faults = append(faults, p.fixedKeyFaults(name, section.Providers[name])...)
 	}
 	return faults
 }

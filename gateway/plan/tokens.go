@@ -38,7 +38,10 @@ func (p *planner) tokenFaults(key, layer string, r *spec.Route) spec.Faults {
 	if !set || rule.Mode == spec.ModeOff {
 		return nil
 	}
-	_, problem := p.provider(rule.Provider)
+	name, problem := p.provider(rule.Provider)
+	if problem == "" && r.Auth != nil && r.Auth.ResourceMetadata && p.Settings.Auth.Providers[spec.Name(name)].Authority == "" {
+		problem = "resourceMetadata needs a provider with an authority"
+	}
 	if problem == "" {
 		return nil
 	}

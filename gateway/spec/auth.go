@@ -59,14 +59,14 @@ const (
 
 // Provider is an issuer of tokens.
 type Provider struct {
-	Authority            URL       `json:"authority" access:"exact" owner:"refers:address" required:"true" doc:"URL of the issuer"`
+	Authority            URL       `json:"authority,omitzero" access:"exact" owner:"refers:address" doc:"URL of the issuer; optional with keysUrl, keys or sharedKeys"`
 	MetadataURL          URL       `json:"metadataUrl,omitzero" access:"exact" owner:"refers:address" since:"2" default:"AUTHORITY/.well-known/openid-configuration" doc:"URL of the provider's metadata, if the gateway reaches the provider at another address than clients do; the gateway's other requests to the authority's server go there too"`
-	Issuers              []string  `json:"issuers,omitzero" access:"grant" owner:"none" since:"2" doc:"values of the claim iss that are accepted besides the authority; {tenantid} in a path stands for every tenant of Entra ID"`
+	Issuers              []string  `json:"issuers,omitzero" access:"grant" owner:"none" since:"2" doc:"values of the claim iss that are accepted besides the authority, and required without one; {tenantid} in a path stands for every tenant of Entra ID"`
 	Audience             string    `json:"audience,omitzero" access:"require" owner:"none" doc:"audience that a token must have; without it, tokens that the issuer made for other services are accepted"`
-	RequireHTTPSMetadata *bool     `json:"requireHttpsMetadata,omitzero" access:"require" owner:"none" default:"true" doc:"false allows http in authority, metadataUrl and introspection.endpoint"`
+	RequireHTTPSMetadata *bool     `json:"requireHttpsMetadata,omitzero" access:"require" owner:"none" default:"true" doc:"false allows http in authority, metadataUrl, keysUrl and introspection.endpoint"`
 	CA                   TLSRef    `json:"ca,omitzero" access:"exact" owner:"refers:secret" since:"1" doc:"trusted certificate authorities for requests to the provider: secret:NAME or certs:NAME; default: the system's"`
 	Mode                 string    `json:"mode,omitzero" access:"rank:off|observe|optional|required" owner:"none" enum:"off|observe|optional|required" default:"off" doc:"for routes without their own setting: observe only counts absent and invalid tokens, optional refuses invalid ones, required also refuses requests without a token"`
-	Algorithms           []string  `json:"algorithms,omitzero" access:"allow" owner:"none" enum:"RS256|RS384|RS512|PS256|PS384|PS512|ES256|ES384|ES512|EdDSA" default:"all of them" doc:"accepted signature algorithms"`
+	Algorithms           []string  `json:"algorithms,omitzero" access:"allow" owner:"none" enum:"RS256|RS384|RS512|PS256|PS384|PS512|ES256|ES384|ES512|EdDSA|HS256|HS384|HS512" since:"5:HS256|HS384|HS512" default:"all that fit the keys" doc:"accepted signature algorithms"`
 	ClockSkew            *Duration `json:"clockSkew,omitzero" access:"exact" owner:"none" range:"0s..10m" default:"30s" doc:"how much the clocks of the issuer and the gateway may differ"`
 	// ImpliedScopes maps each scope to the scopes that it includes. A token with the scope also has the included
 	// scopes.
@@ -75,6 +75,10 @@ type Provider struct {
 	Introspection         *Introspection      `json:"introspection,omitzero" access:"require" owner:"none" doc:"ask the provider about tokens with certain scopes on every request"`
 	Login                 *Login              `json:"login,omitzero" access:"grant" owner:"none" since:"1" doc:"login of browsers"`
 	Plans                 *Plans              `json:"plans,omitzero" access:"none" owner:"none" since:"3" doc:"choose the policy of a caller by a claim, as limits.rate does for a consumer"`
+
+	KeysURL    ServiceURL  `json:"keysUrl,omitzero" access:"exact" owner:"refers:address" since:"5" doc:"instead of discovery: URL of the JSON Web Key Set"`
+	Keys       []SecretRef `json:"keys,omitzero" access:"grant" owner:"refers:secret" since:"5" doc:"instead of discovery: up to 16 secrets, as secret:NAME, with public keys or certificates in PEM, or with a JSON Web Key Set; at most 32 keys in all"`
+	SharedKeys []SecretRef `json:"sharedKeys,omitzero" access:"grant" owner:"refers:secret" since:"5" doc:"instead of discovery: up to 16 secrets of at least 32 bytes, as secret:NAME, for HS256, HS384 and HS512; each one can sign for all issuers"`
 }
 
 // Plans assigns policies to the callers of a provider.
@@ -96,7 +100,7 @@ func (p *Plans) check(c *checks) {
 const DefaultClockSkew = 30 * time.Second
 
 // DefaultAlgorithms returns the default of Provider.Algorithms. Algorithms with a shared secret, such as HS256, are
-// never accepted, since the public keys of the issuer could be used as that secret.
+// only accepted with sharedKeys, since the public keys of the issuer could be used as that secret.
 func DefaultAlgorithms() []string {
 	return []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
 }
@@ -124,6 +128,7 @@ func (p *Provider) check(c *checks) {
 		c.notice("authority", "must be the issuer, without /.well-known/openid-configuration; metadataUrl takes the URL of the metadata")
 	}
 	checkIssuers(c, p.Issuers)
+	p.checkKeys(c, mayBePlain)
 	if p.Audience == "" && !c.failed("audience") {
 		c.notice("audience", "is missing: tokens that the issuer made for other services are accepted")
 	}
@@ -132,6 +137,40 @@ func (p *Provider) check(c *checks) {
 		c.fault("introspection.endpoint", "must be https, unless requireHttpsMetadata is false")
 	}
 }
+
+// checkKeys checks the fields that replace discovery.
+func (p *Provider) checkKeys(c *checks, mayBePlain bool) {
+	atMost(c, "keys", p.Keys, 16)
+	atMost(c, "sharedKeys", p.SharedKeys, 16)
+	for i, name := range p.Algorithms {
+		if name != "" && strings.HasPrefix(name, "HS") != (len(p.SharedKeys) > 0) {
+			c.fault(fmt.Sprintf("algorithms[%d]", i), "doesn't fit the keys: HS256, HS384 and HS512 are for sharedKeys, and all others for public keys")
+		}
+	}
+	const needsDiscovery = "needs discovery, so it can't be combined with keysUrl, keys or sharedKeys"
+	lacksAuthority := p.Authority == "" && !c.failed("authority")
+	switch {
+	case c.exclusive(choice{"keysUrl", p.KeysURL != ""}, choice{"keys", len(p.Keys) > 0}, choice{"sharedKeys", len(p.SharedKeys) > 0}) == 0:
+		if lacksAuthority {
+			c.fault("authority", "is missing: URL of the issuer; without discovery, set keysUrl, keys or sharedKeys")
+		}
+	case lacksAuthority && len(p.Issuers) == 0:
+		c.fault("issuers", "is missing: without authority, list the accepted values of the claim iss")
+	case strings.HasPrefix(string(p.KeysURL), "http://") && !mayBePlain:
+		c.fault("keysUrl", "must be https, unless requireHttpsMetadata is false")
+	case p.MetadataURL != "":
+		c.fault("metadataUrl", needsDiscovery)
+	case p.Login != nil:
+		c.fault("login", needsDiscovery)
+	case p.Introspection != nil && p.Introspection.Endpoint == "":
+		c.fault("introspection", "without an endpoint, it "+needsDiscovery)
+	case slices.ContainsFunc(p.Issuers, anyTenantIssuer.MatchString):
+		c.fault("issuers", AnyTenant+" "+needsDiscovery)
+	}
+}
+
+// HasFixedKeys reports whether the provider's keys are secrets, so that nothing is fetched.
+func (p *Provider) HasFixedKeys() bool { return len(p.Keys)+len(p.SharedKeys) > 0 }
 
 // AnyTenant stands for the id of any tenant in Provider.Issuers, as in the metadata of Entra ID.
 const AnyTenant = "{tenantid}"

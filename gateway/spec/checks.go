@@ -94,3 +94,11 @@ func unique[T ~string](c *checks, field string, items []T) {
 		seen[item] = i
 	}
 }
+
+// atMost is like unique, and also limits the length of the list.
+func atMost[T ~string](c *checks, field string, items []T, limit int) {
+	if len(items) > limit {
+		c.fault(field, "has %d entries, at most %d are allowed", len(items), limit)
+	}
+	unique(c, field, items)
+}

@@ -246,7 +246,7 @@ func (r *fileReader) announce(t *syntax.Tree) {
 	r.file.Announce = instance
 }
 
-// keys decodes the entries of routes, clusters, consumers, tenants, policies, secrets, certs or config, each as the value of its own key.
+// keys decodes the entries of routes, clusters, consumers, tenants, policies, requirements, secrets, certs or config, each as the value of its own key.
 func (r *fileReader) keys(name string, t *syntax.Tree) {
 	for _, e := range t.Entries {
 		if r.stops(e.At) {

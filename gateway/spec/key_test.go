@@ -27,7 +27,7 @@ func TestCanonicalKey(t *testing.T) {
 
 func TestCanonicalKeyRefusesWithAFault(t *testing.T) {
 	_, err := spec.CanonicalKey("gateway/cluster/booking")
-	want := `gateway/cluster/booking: unknown kind "cluster" (did you mean "clusters"?); there are routes, clusters, maintenance, instances, consumers, tenants, config, policies, listeners, certs, secrets`
+	want := `gateway/cluster/booking: unknown kind "cluster" (did you mean "clusters"?); there are routes, clusters, maintenance, instances, consumers, tenants, config, policies, requirements, listeners, certs, secrets`
 	var fault spec.Fault
 	if !errors.As(err, &fault) || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)

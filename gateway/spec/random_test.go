@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -259,6 +260,10 @@ func settle(t *rapid.T, value any) {
 			}
 		}
 		v.Hosts, v.Listeners = append(v.Hosts, "last.example"), append(v.Listeners, "last")
+	case *AccessLog:
+		if len(v.Fields)+len(v.RequestHeaders)+len(v.ResponseHeaders) > 0 {
+			v.Format = ""
+		}
 	case *APIKey:
 		if v.Scheme != "" {
 			v.Header, v.Scheme = "X-Key", "Bearer"
@@ -351,6 +356,21 @@ func settle(t *rapid.T, value any) {
 		for name, provider := range v.Providers {
 			if name != v.Default() {
 				provider.Mode = ""
+			}
+			provider.Authority = cmp.Or(provider.Authority, "https://issuer")
+			provider.Algorithms = slices.DeleteFunc(provider.Algorithms, func(name string) bool { return name[0] == 'H' })
+			if len(provider.Algorithms) == 0 {
+				provider.Algorithms = nil
+			}
+			switch {
+			case provider.MetadataURL != "" || provider.Login != nil || provider.Introspection != nil:
+				provider.KeysURL = ""
+				provider.Keys, provider.SharedKeys = nil, nil
+			case provider.KeysURL != "":
+				provider.KeysURL = "https://issuer/keys?a=b"
+				provider.Keys, provider.SharedKeys = nil, nil
+			case len(provider.SharedKeys) > 0:
+				provider.Keys, provider.Algorithms = nil, []string{"HS256"}
 			}
 			if provider.MetadataURL != "" {
 				provider.MetadataURL = "https://inner/.well-known/openid-configuration"

@@ -14,11 +14,11 @@ type Requirement struct {
 	Meta
 	Clusters    []ClusterID   `json:"clusters,omitzero" access:"narrow" owner:"refers:cluster" doc:"selects the requests to these clusters, and to others that have one of their addresses"`
 	Hosts       []Host        `json:"hosts,omitzero" access:"narrow" owner:"none" doc:"selects the requests for these hosts, or with *.example.com for all names below example.com"`
-	Tenants     []TenantID    `json:"tenants,omitzero" access:"narrow" owner:"none" doc:"selects the requests of the tenants with these ids"`
+	Tenants     []TenantID    `json:"tenants,omitzero" access:"narrow" owner:"claims:tenant" doc:"selects the requests of the tenants with these ids"`
 	Paths       []PathPattern `json:"paths,omitzero" access:"narrow" owner:"none" doc:"selects these paths in any case and spelling, such as /admin/**; with clusters, they are those that the backend receives, and otherwise those that the client sends"`
 	ExceptPaths []PathPattern `json:"exceptPaths,omitzero" access:"grant" owner:"none" doc:"leaves out these paths, in exactly this case and spelling"`
 
-	AuthenticatedBy []Authenticator `json:"authenticatedBy,omitzero" access:"allow" owner:"none" doc:"the route must have authenticated the caller with one of these: provider:NAME, consumer:PATTERN, users:ROUTE, forwardAuth:URL, forwardAuth:CLUSTER/PATH, certificate:secret:NAME, certificate:certs:NAME or step:NAME"`
+	AuthenticatedBy []Authenticator `json:"authenticatedBy,omitzero" access:"allow" owner:"refers:secret" doc:"the route must have authenticated the caller with one of these: provider:NAME, consumer:PATTERN, users:ROUTE, forwardAuth:URL, forwardAuth:CLUSTER/PATH, certificate:secret:NAME, certificate:certs:NAME or step:NAME"`
 	Claims          []Claim         `json:"claims,omitzero" access:"require" owner:"none" doc:"claims that the caller's token or session must all have; if authenticatedBy names providers, only theirs count"`
 	IPAllowList     []CIDR          `json:"ipAllowList,omitzero" access:"allow" owner:"none" doc:"the client must have one of these addresses"`
 	Listeners       []ListenerName  `json:"listeners,omitzero" access:"allow" owner:"refers:listener" doc:"the request must have arrived on one of these listeners"`
@@ -113,6 +113,13 @@ func (a *Authenticator) UnmarshalText(text []byte) (err error) {
 
 func (Authenticator) pattern() string {
 	return `^(provider|consumer|users|forwardAuth|certificate|step):.+$`
+}
+
+func (a Authenticator) reference() TLSRef {
+	if kind, name := a.Split(); kind == "certificate" {
+		return TLSRef(name)
+	}
+	return ""
 }
 
 // Split returns the parts before and after the first colon.

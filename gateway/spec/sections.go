@@ -83,11 +83,22 @@ type AccessLog struct {
 	Enabled *bool    `json:"enabled,omitzero" owner:"none" default:"true" bare:"true" doc:"false disables the access log without deleting the other fields; on and off can be written in place of all fields"`
 	Sample  *float64 `json:"sample,omitzero" owner:"none" range:"0..100" default:"100" doc:"percentage of successful requests that are logged"`
 	Fields  []string `json:"fields,omitzero" owner:"none" enum:"method|host|path|protocol|scheme|client|peer|status|grpcStatus|reason|route|cluster|destination|cache|attempts|bytesIn|bytesOut|durationMs|upstreamMs|queueMs|correlationId|traceId|principal|tenant|listener|parameters|userAgent|referer" since:"1:traceId|principal|tenant,2:listener|cache,3:queueMs,5:grpcStatus" doc:"fields of a line, in addition to time, level and msg; cache is only in the lines of routes with a cache, queueMs in those of clusters with a queue, and grpcStatus in those of gRPC calls that a backend has ended; default: all except peer, principal (the caller, if known), tenant (unless tenancy is on), listener (unless the node has named listeners), parameters (the names of the query parameters), userAgent and referer (without its query)"`
+
+	Format          string         `json:"format,omitzero" owner:"none" enum:"json|combined" default:"json" since:"5" doc:"combined is the format of nginx and Apache, with *** for the values of queries"`
+	SkipRoutes      []RoutePattern `json:"skipRoutes,omitzero" owner:"refers:route" since:"5" doc:"up to 100 ids of routes, which may end with *, whose successful requests are not logged"`
+	RequestHeaders  []HeaderName   `json:"requestHeaders,omitzero" owner:"none" since:"5" doc:"up to 16 headers to log as the client has sent them, each cut at 1,024 bytes; *** replaces queries and users in URLs, cookies, Authorization, Proxy-Authorization, DPoP, Sec-WebSocket-Protocol, signed identities, and any header that a route uses for an API key, a secret or forwardAuth.requestHeaders"`
+	ResponseHeaders []HeaderName   `json:"responseHeaders,omitzero" owner:"none" since:"5" doc:"the same for the headers of the response"`
 }
 
 func (a *AccessLog) check(c *checks) {
 	unique(c, "fields", a.Fields)
 	noticeShare(c, "sample", a.Sample)
+	atMost(c, "skipRoutes", a.SkipRoutes, 100)
+	atMost(c, "requestHeaders", a.RequestHeaders, 16)
+	atMost(c, "responseHeaders", a.ResponseHeaders, 16)
+	if a.Format == "combined" && len(a.Fields)+len(a.RequestHeaders)+len(a.ResponseHeaders) > 0 {
+		c.fault("format", "has fixed fields: remove fields, requestHeaders and responseHeaders, or use json")
+	}
 }
 
 // Announce is gateway/config/announce: the permissions to announce instances.

@@ -48,7 +48,7 @@ func NewChecker(keys Keys, refresh keyset.Refresh, logger *slog.Logger) *Checker
 func (c *Checker) UseRevocations(list *revocation.List) { c.revoked = list }
 
 // Use replaces the providers. auth may be nil: there are none. connections defines how each provider can be reached, and
-// secret returns the secrets that the settings refer to; both are only needed for introspection.
+// secret returns the secrets that the settings refer to; they are only needed for introspection and fixed keys.
 func (c *Checker) Use(auth *spec.Auth, connections map[string]keyset.Provider, secret func(spec.TLSRef) []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,7 +66,11 @@ func (c *Checker) Use(auth *spec.Auth, connections map[string]keyset.Provider, s
 	for name, settings := range providers {
 		i := c.issuer(string(name))
 		i.inFile.Store(c.inFile[name])
-		i.use(settings)
+		if settings.HasFixedKeys() {
+			i.useFixed(settings, secret)
+		} else {
+			i.use(settings)
+		}
 		if settings.Introspection == nil {
 			i.introspect(nil)
 			continue

@@ -65,7 +65,7 @@ func (i *issuer) use(settings *spec.Provider) {
 	}
 	stored := i.keys.Get(i.name, string(settings.Authority))
 	document := stored
-	if before != nil && before.settings.Authority == settings.Authority && before.settings.MetadataURL == settings.MetadataURL && (stored == nil || stored == before.stored) {
+	if before != nil && before.settings.Authority == settings.Authority && before.issuers.MetadataURL == keyset.NewProvider(settings).MetadataURL && (stored == nil || stored == before.stored) {
 		document = before.document
 	}
 	i.current.Store(newVerifier(i.name, settings, document, stored))
@@ -114,8 +114,8 @@ func (i *issuer) authority() string {
 // verifier returns the verifier with the newest keys, or nil if there is no such provider.
 func (i *issuer) verifier() *verifier {
 	v := i.current.Load()
-	if v == nil {
-		return nil
+	if v == nil || v.settings.HasFixedKeys() {
+		return v
 	}
 	stored := i.keys.Get(i.name, string(v.settings.Authority))
 	// Without new keys, the last ones stay in use. Keys from another metadataUrl are for settings that follow at once.

@@ -43,7 +43,7 @@ func (v *verifier) verifyMessage(text, audience string) (*exchange.Identity, err
 		if _, critical := token.Header["crit"]; critical {
 			return nil, errCritical
 		}
-		return v.keys.Keyfunc(token)
+		return v.keys(token)
 	})
 	if v.lacksKey(token, err) {
 		return nil, errUnknownKey

@@ -1,7 +1,10 @@
 package tokens
 
 import (
+	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
+	"encoding/pem"
 	"os"
 	"strings"
 	"testing"
@@ -18,14 +21,67 @@ const vectors = "../../../shared/data/wycheproof/"
 // exceptions contains the test vectors for which this package intentionally returns another result, with the
 // reasons.
 var exceptions = map[string]string{
-	"rejectsKeyWithRocaVulnerability": "the issuer is responsible for how it generates its keys",
-	"SaltLenChanged":                  "the library accepts every length of the salt, which only the owner of the private key can choose",
-	"Figure20":                        "the key is for PS256, the signature PS384",
-	"Figure27":                        "the algorithm of the key is misspelled as ES521",
+	"rejectsKeyWithRocaVulnerability":   "the issuer is responsible for how it generates its keys",
+	"SaltLenChanged":                    "the library accepts every length of the salt, which only the owner of the private key can choose",
+	"invalidBase64Padding":              "the token is the same as that of ValidMac",
+	"invalidBase64PaddingInPayload":     "the token is the same as that of ValidMac",
+	"InvalidCharacterInsertedInHeader":  "the library refuses what is not base64",
+	"InvalidCharacterInsertedInPayload": "the library refuses what is not base64",
+	"MacOfIncorrectlyEncodedMessage":    "the library ignores spare bits of base64, which the signature covers",
+	"Figure20":                          "the key is for PS256, the signature PS384",
+	"Figure27":                          "the algorithm of the key is misspelled as ES521",
 }
 
 // The payloads of the vectors are no claims, so only the choice of the key and the signature are checked.
 func TestSignatureVectors(t *testing.T) {
+	t.Run("fetched", func(t *testing.T) {
+		tryVectors(t, func(public, _ json.RawMessage) *verifier { return verifierOf(public) })
+	})
+	t.Run("keys", func(t *testing.T) {
+		tryVectors(t, func(public, _ json.RawMessage) *verifier {
+			return fixedVerifier(&spec.Provider{Keys: []spec.SecretRef{"secret:a"}}, asSet(public))
+		})
+	})
+	t.Run("PEM", func(t *testing.T) {
+		tryVectors(t, func(public, _ json.RawMessage) *verifier {
+			s := &spec.Provider{Keys: []spec.SecretRef{"secret:a"}}
+			v := fixedVerifier(s, asSet(public))
+			if v == nil {
+				return nil
+			}
+			der, _ := x509.MarshalPKIXPublicKey(v.fixed[0].Value)
+			s.Algorithms = strings.Fields(v.fixed[0].Algorithm)
+			return fixedVerifier(s, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
+		})
+	})
+	t.Run("sharedKeys", func(t *testing.T) {
+		tryVectors(t, func(_, private json.RawMessage) *verifier {
+			var key struct{ K string }
+			_ = json.Unmarshal(private, &key) // other kinds of keys have no k
+			secret, _ := base64.RawURLEncoding.DecodeString(key.K)
+			return fixedVerifier(&spec.Provider{SharedKeys: []spec.SecretRef{"secret:a"}}, secret)
+		})
+	})
+}
+
+// fixedVerifier returns nil if the secret can't be used.
+func fixedVerifier(s *spec.Provider, secret []byte) *verifier {
+	var i issuer
+	i.useFixed(s, func(spec.TLSRef) []byte { return secret })
+	if v := i.verifier(); v.fixed != nil {
+		return v
+	}
+	return nil
+}
+
+func asSet(public json.RawMessage) json.RawMessage {
+	if strings.Contains(string(public), `"keys"`) {
+		return public
+	}
+	return json.RawMessage(`{"keys":[` + string(public) + `]}`)
+}
+
+func tryVectors(t *testing.T, verifierOf func(public, private json.RawMessage) *verifier) {
 	for _, name := range []string{"json_web_signature_test.json", "json_web_key_test.json", "json_web_crypto_test.json"} {
 		t.Run(name, func(t *testing.T) {
 			text, err := os.ReadFile(vectors + name)
@@ -48,7 +104,7 @@ func TestSignatureVectors(t *testing.T) {
 			}
 			valid, invalid := 0, 0
 			for _, group := range file.TestGroups {
-				v := verifierOf(group.Public)
+				v := verifierOf(group.Public, group.Private)
 				for _, test := range group.Tests {
 					token, compact := test.JWS.(string)
 					if !compact {
@@ -73,11 +129,7 @@ func TestSignatureVectors(t *testing.T) {
 
 // verifierOf returns a verifier with the public keys of a group, or nil if none of them can be used.
 func verifierOf(public json.RawMessage) *verifier {
-	set := public
-	if !strings.Contains(string(public), `"keys"`) {
-		set = json.RawMessage(`{"keys":[` + string(public) + `]}`)
-	}
-	keys, err := keyset.Usable(set)
+	keys, err := keyset.Usable(asSet(public))
 	if err != nil {
 		return nil
 	}

@@ -62,7 +62,8 @@ type verifier struct {
 	// document contains the keys in use, or is nil if there are none. stored is the last document from Keys. It can
 	// be older than document.
 	document, stored *keyset.Document
-	keys             keyfunc.Keyfunc
+	keys             jwt.Keyfunc
+	fixed            []keyset.Key // see useFixed
 	parser           *jwt.Parser
 	// claims checks the same claims as parser.
 	claims *jwt.Validator
@@ -77,17 +78,21 @@ func newVerifier(provider string, settings *spec.Provider, document, stored *key
 	if settings.ClockSkew != nil {
 		v.skew = time.Duration(*settings.ClockSkew)
 	}
-	if document == nil || document.Issuer == "" {
+	if document == nil || (document.Issuer == "" && settings.KeysURL == "") {
 		return v
 	}
 	keys, err := keyfunc.NewJWKSetJSON(document.Keys)
 	if err != nil {
 		return v
 	}
-	v.keys = keys
-	options := v.options(settings.Audience)
-	v.parser, v.claims = jwt.NewParser(options...), jwt.NewValidator(options...)
+	v.useKeys(keys.Keyfunc)
 	return v
+}
+
+func (v *verifier) useKeys(keys jwt.Keyfunc) {
+	v.keys = keys
+	options := v.options(v.settings.Audience)
+	v.parser, v.claims = jwt.NewParser(options...), jwt.NewValidator(options...)
 }
 
 // options returns the rules for a token. An empty audience means any.
@@ -102,6 +107,9 @@ func (v *verifier) options(audience string) []jwt.ParserOption {
 }
 
 func (v *verifier) algorithms() []string {
+	if len(v.settings.Algorithms) == 0 && len(v.settings.SharedKeys) > 0 {
+		return []string{"HS256", "HS384", "HS512"}
+	}
 	if len(v.settings.Algorithms) == 0 {
 		return spec.DefaultAlgorithms()
 	}
@@ -188,7 +196,7 @@ func (v *verifier) lacksKey(token *jwt.Token, err error) bool {
 		return false
 	}
 	_, named := token.Header[jwkset.HeaderKID]
-	return !named
+	return !named && v.fixed == nil
 }
 
 // key returns the key for a token's signature.
@@ -199,7 +207,7 @@ func (v *verifier) key(token *jwt.Token) (any, error) {
 	if kind, ok := token.Header["typ"].(string); ok && !isAccessToken(kind) {
 		return nil, errType
 	}
-	return v.keys.Keyfunc(token)
+	return v.keys(token)
 }
 
 // isAccessToken reports whether a token of this type can be an access token. Many issuers write only JWT. Other

@@ -150,7 +150,7 @@ func fieldPools(s *servers, dir string) map[string][]any {
 var alwaysSet = []string{
 	"Auth.providers", "CORS.origins", "CircuitBreaker.minimumThroughput", "Consumer.keys", "Consumer.password",
 	"Consumer.routes", "Credentials.apiKey", "Edge.permitLimit", "Edge.window", "ErrorPages.pages", "Injection.status", "Policy.limit",
-	"Policy.window", "Provider.requireHttpsMetadata", "Static.directory",
+	"Policy.window", "Provider.authority", "Provider.requireHttpsMetadata", "Static.directory",
 }
 
 // neverSet are the fields that reflection leaves out, with the reason.
