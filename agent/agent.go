@@ -151,6 +151,11 @@ func (a *Agent) open(ctx context.Context) (err error) {
 		a.logger.Warn("starting without a join token, because this node is a member already", "err", err)
 	}
 	a.logNotices(file)
+	if path := a.config.AccessLogFile; path != "" {
+		if a.access, err = accesslog.Open(path); err != nil {
+			return fmt.Errorf("--access-log: %w; name a file in a directory to which this user may write", err)
+		}
+	}
 	// Lock the data directory before using its content, so that two agents can't use the same store and socket.
 	if err := a.openStore(); err != nil {
 		return err

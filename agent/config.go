@@ -180,6 +180,8 @@ type Config struct {
 
 	// AccessLog gets a line for each request if gateway/config/logging enables it; nil: no access log.
 	AccessLog io.Writer
+	// AccessLogFile replaces AccessLog, and turns the log on unless gateway/config/logging turns it off.
+	AccessLogFile string
 
 	Version, Build string
 }

@@ -17,6 +17,7 @@ import (
 func (t *Table) serve(x *exchange.Exchange) {
 	// First, so that no step and no backend sees a path that is not ASCII.
 	x.Request.Target = rawtarget.EscapePath(x.Request.Target)
+	t.access.noteRequest(x)
 	// Before any field is set, so that a client's Connection header can't remove the gateway's own fields.
 	headers.RemoveHopByHop(x)
 	// The scheme is read here, because SetForwarded may change it.
@@ -44,6 +45,9 @@ func (t *Table) serve(x *exchange.Exchange) {
 	// Errors are converted for gRPC clients after all steps. So the steps can treat them like all other errors.
 	if x.Reason != "" {
 		failure.AnswerGRPC(x)
+	}
+	if t.access != nil {
+		t.access.policy.NoteResponse(x)
 	}
 }
 

@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -30,12 +32,19 @@ func (g *Gateway) accessLogFeature() feature {
 			if c.plan.Settings.Listeners != nil {
 				defaults = append(defaults, "listener")
 			}
-			if policy := accesslog.NewPolicyWith(c.plan.Settings.Logging.Access, defaults...); log != nil && policy != nil {
-				c.access = &access{log, policy}
+			s := c.plan.Settings.Logging.Access
+			if s == nil && log.HasFile() {
+				s = new(spec.AccessLog)
+			}
+			if policy := accesslog.NewPolicyWith(s, defaults...); log != nil && policy != nil {
+				c.access = &access{logger: log, policy: policy}
+				if len(s.RequestHeaders)+len(s.ResponseHeaders) > 0 {
+					c.maskCredentials()
+				}
 			}
 		},
 		metrics: metric.List{prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "grapevine_access_log_dropped_total", Help: "Access log lines that were dropped because the output was too slow.",
+			Name: "grapevine_access_log_dropped_total", Help: "Access log lines that were dropped because the output was too slow or has failed.",
 		}, func() float64 { return float64(log.Dropped()) })},
 	}
 }
@@ -46,6 +55,40 @@ func (t *Table) Logging() spec.Logging { return t.plan.Settings.Logging }
 type access struct {
 	logger *accesslog.Logger
 	policy *accesslog.Policy
+	masked map[string]bool // nil unless headers are logged
+}
+
+// maskCredentials hides the headers in which any route has credentials, because clients also send them to other routes, and
+// after the route has gone.
+func (c *compiler) maskCredentials() {
+	masked, since := map[string]bool{}, (*plan.Plan)(nil)
+	if before := c.previous.access; before != nil && before.masked != nil {
+		masked, since = maps.Clone(before.masked), c.previous.plan
+	}
+	for change := range c.plan.Since(since) {
+		if change.Now.GetRoute() == nil {
+			continue
+		}
+		r := cmp.Or(change.Now.Replaced, change.Now.Route)
+		if own := r.Spec.Credentials; own != nil && own.APIKey != nil {
+			masked[own.APIKey.HeaderName()] = true
+		}
+		for _, name := range cmp.Or(r.Spec.ForwardAuth, new(spec.ForwardAuth)).RequestHeaders {
+			masked[string(name)] = true
+		}
+		for _, header := range r.SecretHeaders() {
+			masked[string(header.Name)] = true
+		}
+	}
+	c.access.masked = masked
+	c.access.policy = c.access.policy.Masking(slices.Collect(maps.Keys(masked)))
+}
+
+// noteRequest does nothing if a is nil.
+func (a *access) noteRequest(x *exchange.Exchange) {
+	if a != nil {
+		a.policy.NoteRequest(x)
+	}
 }
 
 func (a *access) Finished(x *exchange.Exchange, err error) { a.logger.Log(a.policy, x, err) }

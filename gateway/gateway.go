@@ -283,6 +283,7 @@ func (g *Gateway) refuseOn(listener spec.ListenerName, x *exchange.Exchange, p e
 		x.Fail(p)
 		return
 	}
+	t.access.noteRequest(x)
 	t.correlate(x)
 	t.logAccess(x)
 	x.OnFinish(t.unmatched)

@@ -11,7 +11,7 @@ description: |
   Each node stores routes and clusters, replicates them to all other nodes, and proxies HTTP requests. There is no
   database and no control plane to run.
 depends: [passwd]
-recommends: [ca-certificates]
+recommends: [ca-certificates, logrotate]
 contents:
   - {src: bin/deb/grapevine, dst: /usr/bin/grapevine, file_info: {mode: 0755}}
   - {src: packaging/grapevine-check, dst: /usr/bin/grapevine-check, file_info: {mode: 0755}}
@@ -24,6 +24,7 @@ contents:
   - {src: packaging/monitoring/alerts.yaml, dst: /usr/share/grapevine/monitoring/alerts.yaml, file_info: {mode: 0644}}
   - {src: packaging/monitoring/dashboard.json, dst: /usr/share/grapevine/monitoring/dashboard.json, file_info: {mode: 0644}}
   - {src: packaging/gateway.yaml, dst: /etc/grapevine/gateway.yaml, type: config}
+  - {src: packaging/logrotate, dst: /etc/logrotate.d/grapevine, type: config, file_info: {mode: 0644}}
   - {src: packaging/environment, dst: /etc/default/grapevine, type: config, file_info: {mode: 0600}}
 scripts:
   postinstall: packaging/postinst

@@ -24,8 +24,9 @@ type field struct {
 
 type entry struct {
 	*exchange.Exchange
-	err error
-	now time.Time
+	err     error
+	now     time.Time
+	headers []byte // see Policy.NoteRequest
 }
 
 // fields are in the order of a line. To avoid logging secrets, none contains a header or the value of a
@@ -120,7 +121,7 @@ func (p *Policy) appendLine(line []byte, e *entry) []byte {
 		}
 		line = p.fields[i].write(append(line, p.fields[i].key...), e)
 	}
-	return append(line, '}', '\n')
+	return append(append(line, e.headers...), '}', '\n')
 }
 
 func appendTrace(line []byte, id trace.ID) []byte {

@@ -15,6 +15,7 @@ const flushEvery = 200 * time.Millisecond
 // Logger writes the access log. It is safe for concurrent use.
 type Logger struct {
 	lines *lines.Queue
+	file  *file // nil unless it is from Open
 }
 
 // formatter is the memory for formatting a line, which needs no lock.
@@ -31,9 +32,14 @@ func New(out io.Writer) *Logger { return &Logger{lines: lines.New(out, flushEver
 
 // Run writes lines until ctx ends, and then writes the remaining lines. It returns the error of that last write.
 // Lines are dropped while the output fails.
-func (l *Logger) Run(ctx context.Context) error { return l.lines.Run(ctx) }
+func (l *Logger) Run(ctx context.Context) error {
+	if l.file != nil {
+		defer l.file.close()
+	}
+	return l.lines.Run(ctx)
+}
 
-// Dropped returns the number of dropped lines, plus the number of failed writes. It returns 0 for a nil Logger.
+// Dropped returns the number of lines that were not written. It returns 0 for a nil Logger.
 func (l *Logger) Dropped() uint64 {
 	if l == nil {
 		return 0
@@ -43,13 +49,22 @@ func (l *Logger) Dropped() uint64 {
 
 // Log adds the line for an exchange that has ended with err, if the policy selects it.
 func (l *Logger) Log(p *Policy, x *exchange.Exchange, err error) {
+	var headers []byte
+	if kept := noted.Get(x); kept != nil {
+		headers = *kept
+		defer notes.Put(kept)
+	}
 	if !p.wants(x, err) {
 		return
 	}
 	now := time.Now()
 	f := formatters.Get().(*formatter)
-	f.entry = entry{x, err, now}
-	f.line = p.appendLine(f.clock.appendTime(append(f.line[:0], `{"time":"`...), now), &f.entry)
+	f.entry = entry{x, err, now, headers}
+	if p.combined {
+		f.line = appendCombined(f.line[:0], &f.entry)
+	} else {
+		f.line = p.appendLine(f.clock.appendTime(append(f.line[:0], `{"time":"`...), now), &f.entry)
+	}
 	f.entry = entry{}
 	_, _ = l.lines.Write(f.line) // never fails
 	formatters.Put(f)

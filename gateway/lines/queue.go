@@ -5,6 +5,7 @@
 package lines
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"sync"
@@ -109,15 +110,15 @@ func (q *Queue) flush(spare []byte) ([]byte, error) {
 	if len(lines) == 0 {
 		return lines, nil
 	}
-	_, err := q.out.Write(lines)
+	n, err := q.out.Write(lines)
 	if err != nil {
-		q.dropped.Add(1)
+		q.dropped.Add(uint64(bytes.Count(lines[n:], []byte("\n"))))
 	}
 	return lines, err
 }
 
-// Dropped returns the number of lines dropped because the buffer was full, plus the
-// number of failed writes to the output. It returns 0 for a nil Queue.
+// Dropped returns the number of lines dropped because the buffer was full, or because the
+// output has failed. It returns 0 for a nil Queue.
 func (q *Queue) Dropped() uint64 {
 	if q == nil {
 		return 0

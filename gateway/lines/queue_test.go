@@ -67,13 +67,14 @@ func TestFailingOutput(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- q.Run(ctx) }()
 		q.Write([]byte("a\n"))
+		q.Write([]byte("b\n"))
 		synctest.Wait()
 		if q.Dropped() != 0 {
 			t.Error("a line was written before its delay")
 		}
 		time.Sleep(time.Second + 1)
 		synctest.Wait()
-		if q.Dropped() != 1 {
+		if q.Dropped() != 2 {
 			t.Errorf("Dropped returns %d", q.Dropped())
 		}
 		cancel()

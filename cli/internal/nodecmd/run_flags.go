@@ -40,6 +40,7 @@ func (s *runSettings) flags() []runFlag {
 		checkFlag(new(bool)), // runRun reads it before all others
 		boolFlag("keep-last-good", &s.KeepLastGood, "if the files are rejected, start with the last accepted configuration"),
 		textFlag("data-dir", &s.DataDir, "store data in `DIRECTORY`"),
+		textFlag("access-log", &s.AccessLogFile, "turn the access log on, and append it to `FILE`, which is created again when it has been moved (default: standard output, if gateway/config/logging turns it on)"),
 		textFlag("node", &s.Node, "`NAME` of this node"),
 		textFlag("region", &s.Region, "`NAME` of this node's region"),
 		wordsFlag("neighbor-region", &s.NeighborRegions, "prefer destinations in the region `NAME` if this node's region has too few; may be repeated"),
