@@ -29,6 +29,9 @@ func (t *Table) dispatch(x *exchange.Exchange) {
 	x.Route = r.id
 	x.OnFinish(t.gateway.metrics.of(r))
 	t.stepsFor(x, r).Serve(x)
+	if t.cached.Len() > 0 {
+		t.invalidateElsewhere(x, r)
+	}
 }
 
 // choose returns the route of a request and normalizes the request's target. If no route matches, it responds

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -47,6 +48,8 @@ func (g *Gateway) cacheFeature() feature {
 	g.responses = httpcache.New(g.options.CacheSize, g.logger)
 	return feature{
 		route: (*compiler).useCache,
+		begin: func(c *compiler) { c.cached = c.previous.cached },
+		count: (*compiler).indexCache,
 		run: func(ctx context.Context) {
 			g.responses.Run(ctx, func(id string) *httpcache.Policy {
 				if r := g.Table().routes.Get(plan.RoutePrefix + id); r != nil {
@@ -80,6 +83,45 @@ func (c *compiler) useCache(r, before *route) {
 		same = before.cache
 	}
 	r.cache = c.gateway.responses.NewPolicy(s.Cache, o, same)
+}
+
+// indexCache lists a route with a cache under its clusters and their addresses. Routes with invalidateAllNodes come first.
+func (c *compiler) indexCache(r *route, n int) {
+	if r.cache == nil {
+		return
+	}
+	edit := c.cached.Edit()
+	for _, cluster := range r.planned.Forwards() {
+		backends := []string{cluster.ID}
+		for _, d := range cluster.Destinations {
+			backends = append(backends, string(d.Address))
+		}
+		for _, backend := range backends {
+			if key := fmt.Sprintln(backend, !r.planned.Spec.Cache.InvalidateAllNodes, r.id); n > 0 {
+				edit.Set(key, r.cache)
+			} else {
+				edit.Del(key)
+			}
+		}
+	}
+	c.cached = edit.Now()
+}
+
+// invalidateElsewhere handles a write on a route without a cache, whose backend may have one on another route.
+func (t *Table) invalidateElsewhere(x *exchange.Exchange, r *route) {
+	if r.cache != nil || x.Attempts == 0 || httpcache.Reads(x) {
+		return
+	}
+	keyQuery := ""
+	if own := r.planned.Spec.Credentials; own != nil && own.APIKey != nil {
+		keyQuery = own.APIKey.Query
+	}
+	for _, backend := range [...]string{x.Destination, cmp.Or(r.clusterID(), x.Cluster)} {
+		for _, policy := range t.cached.Under(backend + " ") {
+			policy.InvalidateFor(x, keyQuery)
+			return
+		}
+	}
 }
 
 // describeCallers tells the cache how a route identifies its callers.
@@ -124,6 +166,7 @@ func contentOf(s *spec.Route) []byte {
 	r := *s
 	r.Meta, r.Split, r.SplitOn, r.Mirror, r.Fault = spec.Meta{}, nil, "", nil, nil
 	r.Timeout, r.IdleTimeout, r.Hold, r.Retry, r.Limits = 0, 0, 0, nil, nil
+	r.BufferRequestBody = 0
 	return spec.Encode(&r)
 }
 

@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/files"
 	"grapevine/gateway/forwardauth"
 	"grapevine/gateway/index"
+	"grapevine/gateway/internal/bodybuffer"
 	"grapevine/gateway/internal/canary"
 	"grapevine/gateway/internal/httpcache"
 	"grapevine/gateway/internal/https"
@@ -90,6 +91,7 @@ type gatewayState struct {
 	variableState
 	challenges  atomic.Pointer[func(host, token string) string] // see SetChallenges
 	budget      inflight.Budget
+	bodies      bodybuffer.Memory
 	maintenance *maintenance.State
 	// localServices has the stored definitions of the services under a local maintenance. It is replaced, and never changed.
 	localServices map[string][]byte
@@ -131,7 +133,8 @@ type tableState struct {
 	pages       *errorpages.Pages
 	compression *compression.Policy
 
-	requirements *requirement.Set // nil: none
+	requirements *requirement.Set             // nil: none
+	cached       index.Map[*httpcache.Policy] // see indexCache
 }
 
 // routeState is what the features add to a route. Each field is nil if the route doesn't use the feature.

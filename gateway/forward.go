@@ -3,6 +3,7 @@ package gateway
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/errcode"
@@ -10,6 +11,7 @@ import (
 	"grapevine/gateway/internal/maintenance"
 	"grapevine/gateway/internal/upstream"
 	"grapevine/gateway/plan"
+	"grapevine/gateway/spec"
 )
 
 // chooseCluster sets x.Cluster. If the route has no valid configuration, it answers with 503.
@@ -181,4 +183,17 @@ func (r *route) lazyCluster() *upstream.Lazy {
 		return nil
 	}
 	return r.lazy
+}
+
+// bufferBody returns the step for bufferRequestBody, or the zero Step.
+func (c *compiler) bufferBody(s *spec.Route) exchange.Step {
+	if s.BufferRequestBody == 0 {
+		return exchange.Step{}
+	}
+	m := c.gateway.maintenance
+	step := c.gateway.bodies.Step(int64(s.BufferRequestBody), plan.FirstSet(30*time.Second, c.plan.Settings.Timeouts.ClientBody))
+	return exchange.Step{Name: step.Name, Request: func(x *exchange.Exchange) bool {
+		// A maintenance may have begun during the upload.
+		return x.Request.Body == nil || (step.Request(x) && m.OfGateway.Request(x) && m.OfCluster.Request(x))
+	}}
 }

@@ -109,6 +109,8 @@ func (c *compiler) steps(r *route) *program {
 		c.subsetStep(r),
 		// After the last access check, and before the mirror and the cluster, which never see an injected error.
 		c.injection(r, s, whenForwarded),
+		// After all access checks, and before the mirror, whose copy then has a length too.
+		c.bufferBody(s),
 		r.namedFiles.InterimStep(),
 		// As late as possible, so that no other step sees the secrets.
 		secrets.Step(),
@@ -126,6 +128,7 @@ func (c *compiler) steps(r *route) *program {
 		// Before the others, so that they see the paths and cookies that clients get.
 		headers.NewLocations(s),
 		action.NewRestore(s, r.affinityCookies()),
+		headers.NewCookies(s, r.affinityCookies()),
 		// After the paths and cookies of the backend were changed.
 		r.invalidationStep(),
 		auth.Cookies,

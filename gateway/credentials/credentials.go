@@ -263,26 +263,24 @@ func (r *rule) refusal(code *errcode.Code, detail string) *exchange.Problem {
 }
 
 // key returns the API key of a request, and the number of keys that the request contains. It returns an error
-// for a key in an ambiguous query, from which it could not be removed.
+// for a parameter that servers may read differently, because it could not be removed.
 func (r *rule) key(x *exchange.Exchange) (key []byte, count int, err error) {
 	key, count = r.keyInHeader(x)
 	if r.APIKey.Query == "" {
 		return key, count, nil
 	}
 	_, raw, _ := bytes.Cut(x.Request.Target, []byte("?"))
-	query, err := exchange.ParseQuery(raw)
+	query, err := exchange.ParseQueryFor(raw, r.isKey)
 	if err != nil {
-		for parameter := range bytes.FieldsFuncSeq(raw, func(c rune) bool { return c == '&' || c == ';' }) {
-			if bytes.HasPrefix(parameter, []byte(r.APIKey.Query+"=")) {
-				return nil, 0, err
-			}
-		}
+		return nil, 0, err
 	}
 	for value := range query.Values(r.APIKey.Query) {
 		key, count = []byte(value), count+1
 	}
 	return key, count, nil
 }
+
+func (r *rule) isKey(p exchange.Parameter) bool { return p.Named(r.APIKey.Query) }
 
 // keyInHeader is like key, for the header alone. It ignores lines with another scheme than the route's.
 func (r *rule) keyInHeader(x *exchange.Exchange) (key []byte, count int) {
@@ -334,7 +332,7 @@ func (r *rule) remove(x *exchange.Exchange) {
 		x.Request.Fields.Del(r.header)
 	}
 	before, raw, found := bytes.Cut(x.Request.Target, []byte("?"))
-	query, err := exchange.ParseQuery(raw)
+	query, err := exchange.ParseQueryFor(raw, r.isKey)
 	if !found || r.APIKey.Query == "" || err != nil {
 		return
 	}

@@ -79,7 +79,7 @@ func TestWhoIsIdentifiedAndWhatIsRemoved(t *testing.T) {
 		{query, request("/?key=k"), "ann /"},
 		{query, request("/?key=k", "X-API-Key: k"), "credentials_ambiguous"},
 		{query, request("/?a=1;key=k"), "ambiguous_query"},
-		{query, request("/?a=1;b&key=k"), "ambiguous_query"},
+		{query, request("/?a=1;b&key=k"), "ann /?a=1;b"},
 		{query, request("/?a=1;b=2", "X-API-Key: k"), "ann /?a=1;b=2"},
 		{scheme, request("/", "Authorization: bearer  k"), "ann /"},
 		{scheme, request("/", "Authorization: Token k"), "credentials_missing"},

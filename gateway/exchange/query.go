@@ -50,6 +50,36 @@ func ParseQuery(raw []byte) (Query, error) {
 	return Query{raw}, nil
 }
 
+// ParseQueryFor is like ParseQuery for a caller that uses only some parameters. It refuses a query only if servers may
+// differ about one of them.
+func ParseQueryFor(raw []byte, uses func(Parameter) bool) (Query, error) {
+	q, err := ParseQuery(raw)
+	if err == nil {
+		return q, nil
+	}
+	q.raw = bytes.TrimPrefix(raw, []byte("?"))
+	isSeparator := func(c rune) bool { return c <= ' ' || c == ';' || c == '#' }
+	// Servers that stop early may miss any parameter.
+	mayStop := bytes.Count(raw, []byte("&"))+bytes.Count(raw, []byte(";")) >= maxParameters ||
+		bytes.ContainsFunc(raw, func(c rune) bool { return c != ';' && isSeparator(c) })
+	for p := range q.All() {
+		if _, unclear := ParseQuery(p.Raw); unclear == nil && !mayStop {
+			continue
+		}
+		for part := range bytes.FieldsFuncSeq(p.Raw, isSeparator) {
+			name, _, _ := bytes.Cut(part, []byte("="))
+			name, _, _ = bytes.Cut(name, []byte("%00"))
+			if uses(Parameter{Name: name}) || bytes.Contains(bytes.ToLower(name), []byte("%u")) { // IIS decodes %uXXXX
+				return Query{}, err
+			}
+		}
+		if uses(p) {
+			return Query{}, err
+		}
+	}
+	return q, nil
+}
+
 func refuseQuery(problem string, args ...any) error {
 	return &QueryError{fmt.Sprintf(problem, args...)}
 }
@@ -107,14 +137,16 @@ func (p Parameter) Decoded() string {
 	return string(decoded)
 }
 
-// formByte decodes the first byte of a text that ParseQuery has accepted.
+// formByte decodes the first byte of a text. An invalid escape stands for itself.
 func formByte(raw []byte) (c byte, width int) {
 	switch raw[0] {
 	case '+':
 		return ' ', 1
 	case '%':
-		c, _ = unescape(raw)
-		return c, 3
+		if c, ok := unescape(raw); ok {
+			return c, 3
+		}
+		return '%', 1
 	default:
 		return raw[0], 1
 	}

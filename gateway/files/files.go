@@ -37,6 +37,17 @@ type Files struct {
 // noCache allows browsers to store a file, but makes them check for a newer version before each use.
 const noCache = "no-cache"
 
+// forPages returns noCache, with the directives of the other files that keep content out of caches.
+func forPages(others spec.HeaderValue) spec.HeaderValue {
+	control := noCache
+	for directive := range strings.SplitSeq(strings.ToLower(string(others)), ",") {
+		if word := strings.TrimSpace(directive); word == "no-store" || word == "private" {
+			control += ", " + word
+		}
+	}
+	return spec.HeaderValue(control)
+}
+
 // New returns the files of a route, or nil if the route has none. locate converts the path of a file or directory to
 // a Location.
 func New(r *spec.Route, locate func(path string) Location) *Files {
@@ -51,7 +62,7 @@ func newFiles(r *spec.Route, s *spec.Static, locate func(path string) Location) 
 		at: locate(cmp.Or(s.Directory, s.File)), single: s.File != "",
 		index: cmp.Or(s.Index, spec.DefaultIndex), fallback: s.Fallback, apiPrefixes: s.APIPrefixes,
 		cacheControl: []byte(cmp.Or(s.CacheControl, noCache)), precompressed: s.Precompressed == nil || *s.Precompressed,
-		pageControl: []byte(cmp.Or(s.PageCacheControl, noCache)), fallbackForAll: s.FallbackForAll,
+		pageControl: []byte(cmp.Or(s.PageCacheControl, forPages(s.CacheControl))), fallbackForAll: s.FallbackForAll,
 	}
 	if s.NoIndex {
 		f.index = ""

@@ -19,15 +19,25 @@ const maxLinks = 40
 
 // openBelow opens a regular file below root, unless it is hidden.
 func openBelow(root *os.Root, name string) (*file, error) {
-	opened, err := openFile(root.OpenFile, name)
+	resolved, err := resolve(root, name)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := resolve(root, name); err != nil {
-		opened.Close()
-		return nil, err
+	return openFile(root.OpenFile, resolved)
+}
+
+// relativeTo returns the part of an absolute path below root, which may have several names.
+func relativeTo(root *os.Root, target string) (string, error) {
+	own, err := root.Stat(".")
+	for above := path.Clean(target); err == nil; above = path.Dir(above) {
+		if info, _ := os.Stat(above); os.SameFile(own, info) {
+			return filepath.Rel(above, target)
+		}
+		if above == "/" {
+			err = errOutside
+		}
 	}
-	return opened, nil
+	return "", err
 }
 
 // resolve returns name without symbolic links. Unlike root, it follows absolute links that stay below root. It returns
@@ -48,10 +58,7 @@ func resolve(root *os.Root, name string) (string, error) {
 		target, err := root.Readlink(next)
 		if path.IsAbs(target) {
 			resolved = "."
-			target, err = filepath.Rel(root.Name(), target)
-			if err != nil || !filepath.IsLocal(target) {
-				return "", errOutside
-			}
+			target, err = relativeTo(root, target)
 		}
 		switch {
 		case errors.Is(err, syscall.EINVAL): // not a link

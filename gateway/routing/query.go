@@ -2,16 +2,17 @@ package routing
 
 import (
 	"fmt"
+	"slices"
 
 	"grapevine/gateway/exchange"
 )
 
-// evaluateQuery checks the conditions on the query. A query that servers may interpret differently is an error.
+// evaluateQuery checks the conditions on the query. It is an error if servers may differ about their parameters.
 func (c *Conditions) evaluateQuery(raw []byte) verdict {
 	if len(c.Query) == 0 {
 		return verdict{}
 	}
-	query, err := exchange.ParseQuery(raw)
+	query, err := exchange.ParseQueryFor(raw, c.uses)
 	if err != nil {
 		return verdict{failed: queryFailed, err: ambiguity{err, ErrAmbiguousQuery}}
 	}
@@ -46,7 +47,7 @@ func (c *Condition) matchesParameter(query exchange.Query) (matches, clear bool)
 }
 
 func (c *Conditions) explainQuery(index int, raw []byte) string {
-	query, err := exchange.ParseQuery(raw)
+	query, err := exchange.ParseQueryFor(raw, c.uses)
 	if err != nil {
 		return err.Error()
 	}
@@ -54,4 +55,8 @@ func (c *Conditions) explainQuery(index int, raw []byte) string {
 		return c.Query[index].explain("parameter", []byte(value), true)
 	}
 	return c.Query[index].explain("parameter", nil, false)
+}
+
+func (c *Conditions) uses(p exchange.Parameter) bool {
+	return slices.ContainsFunc(c.Query, func(own Condition) bool { return p.Named(own.Name) })
 }

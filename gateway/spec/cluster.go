@@ -45,6 +45,7 @@ type Queue struct {
 	Size    int      `json:"size,omitzero" owner:"none" range:"1..100000" default:"1000" doc:"maximum number of requests that wait; further ones get 503"`
 	Scope   string   `json:"scope,omitzero" owner:"none" enum:"node|cluster" default:"node" doc:"node: each node has its own limits and queue; cluster: maxConnections, maxConcurrent, size and the order hold for all nodes together, for which a request may wait a round trip to another node"`
 
+	Overflow    bool   `json:"overflow,omitzero" owner:"none" since:"5" doc:"while the preferred destinations have reached maxConnections, use healthy ones in other regions, those of neighbor regions first"`
 	OwnerRegion string `json:"ownerRegion,omitzero" owner:"none" since:"4" doc:"with scope cluster, choose the node that counts the places among the nodes of this region, if it has any; absent: among all nodes"`
 }
 

@@ -264,6 +264,8 @@ func settle(t *rapid.T, value any) {
 		if len(v.Fields)+len(v.RequestHeaders)+len(v.ResponseHeaders) > 0 {
 			v.Format = ""
 		}
+	case *CookieChanges:
+		v.Secure, v.Domain = new(true), Host(strings.TrimPrefix(string(v.Domain), "*."))
 	case *APIKey:
 		if v.Scheme != "" {
 			v.Header, v.Scheme = "X-Key", "Bearer"

@@ -72,6 +72,7 @@ type Route struct {
 	IdleTimeout       Duration         `json:"idleTimeout,omitzero" access:"none" owner:"none" range:"1ms.." doc:"maximum time between bytes of a body or a long-lived connection"`
 	KeepAliveComments Duration         `json:"keepAliveComments,omitzero" access:"none" owner:"none" range:"1s..1h" since:"1" doc:"send a comment line in an event stream (text/event-stream) whenever its backend has been silent for this long, so that other proxies don't end it; absent: never"`
 	Upgrades          []Upgrade        `json:"upgrades,omitzero" access:"grant" owner:"none" since:"2" doc:"protocols besides WebSocket to which HTTP/1.1 clients may switch, such as tcp for docker exec or SPDY/3.1 for kubectl exec; the gateway doesn't check what they send afterwards"`
+	BufferRequestBody Size             `json:"bufferRequestBody,omitzero" access:"none" owner:"none" range:"1B..256MiB" since:"5" doc:"collect a body that has no length, except that of gRPC, and forward it with Content-Length and without trailers; a larger one receives 413, and 408 after clientBody of gateway/config/timeouts plus a second for each 16 KiB; such bodies share half of maxInflightBytes, or else 256 MiB, and receive 503 beyond that"`
 	AskBackend        bool             `json:"askBackend,omitzero" access:"none" owner:"none" since:"1" doc:"forward Expect: 100-continue, so that the backend can refuse an upload before the body is sent; by default the gateway requests the body itself"`
 	Limits            *Limits          `json:"limits,omitzero" access:"none" owner:"none" doc:"limits for requests to the route"`
 	Hold              Duration         `json:"hold,omitzero" access:"none" owner:"none" range:"1ms..5m" since:"1" doc:"how long requests wait if no destination can be reached, for example while a service restarts or a container starts; absent: they fail at once"`
@@ -147,6 +148,7 @@ type Transforms struct {
 	Request  *HeaderChanges `json:"request,omitzero" owner:"none" doc:"headers of the request; set may contain the Host for the backend, as host or host:port; secret:NAME in a value is replaced by that secret"`
 	Response *HeaderChanges `json:"response,omitzero" owner:"none" doc:"headers of the response; Cache-Control and Expires are not set on the gateway's own errors, unless they forbid caching"`
 	Query    *QueryChanges  `json:"query,omitzero" owner:"none" doc:"query parameters of the request"`
+	Cookies  *CookieChanges `json:"cookies,omitzero" owner:"none" since:"5" doc:"attributes of the cookies that the backend sets"`
 
 	RestorePaths  bool `json:"restorePaths,omitzero" owner:"none" since:"1" doc:"in Location, Content-Location and the Path of cookies, replace the backend's address and paths with the address and paths that clients use; this reverses pathRemovePrefix and pathPrefix"`
 	ForwardPrefix bool `json:"forwardPrefix,omitzero" owner:"none" since:"2" doc:"send the beginning of the path that pathRemovePrefix or rewrite has removed in X-Forwarded-Prefix, after the prefix of a trusted proxy or a tenant"`

@@ -21,7 +21,7 @@ type Static struct {
 	RemovePrefix Prefix                     `json:"removePrefix,omitzero" owner:"none" since:"3" doc:"the first segments of the route's paths, which are not a part of the files' names, as /static for the pathRegex /static/.*; / for none; default: pathRemovePrefix, or else the segments of path before the last one"`
 	Headers      map[HeaderName]HeaderValue `json:"headers,omitzero" owner:"none" since:"3" doc:"further headers of the files, which errors and the responses of backends don't get"`
 
-	PageCacheControl HeaderValue `json:"pageCacheControl,omitzero" owner:"none" since:"4" default:"no-cache" doc:"Cache-Control of index and fallback"`
+	PageCacheControl HeaderValue `json:"pageCacheControl,omitzero" owner:"none" since:"4" default:"no-cache" doc:"Cache-Control of index and fallback; the default also has no-store and private if cacheControl has them"`
 	NoIndex          bool        `json:"noIndex,omitzero" owner:"none" since:"4" doc:"a directory counts as a missing file, in place of being served by its index"`
 	FallbackForAll   bool        `json:"fallbackForAll,omitzero" owner:"none" since:"4" doc:"every request for a missing file outside apiPrefixes gets the fallback, not only page views of browsers"`
 }

@@ -44,7 +44,7 @@ var (
 	RangeNotSatisfiable       = served(416, "range_not_satisfiable", client, likePrevious)
 	MethodNotAllowed          = served(405, "method_not_allowed", "methods"+InRoute, "routes or endpoints match with other methods, which are in `Allow`")
 	RequestTimeout            = served(408, "request_timeout", "clientHead and clientBody"+inTimeouts, "the request's headers or body did not arrive in time")
-	BodyTooLarge              = served(413, "body_too_large", "limits.maxBodyBytes"+InRoute, "the body exceeds `limits.maxBodyBytes` of the route or the tenant, or `maxBodyBytes` of `gateway/config/edge`")
+	BodyTooLarge              = served(413, "body_too_large", "limits.maxBodyBytes"+InRoute+", or bufferRequestBody", "the body exceeds `bufferRequestBody`, `limits.maxBodyBytes` of the route or the tenant, or `maxBodyBytes` of `gateway/config/edge`")
 	MisdirectedRequest        = served(421, "misdirected_request", "clientCertificates"+inHTTPS, "the gateway asks for client certificates or the listener has its own certificates, and the request came on an HTTP/2 or HTTP/3 connection whose certificate is for another host; or a certificate is required, and the TLS connection was opened without one; or a listener has settings for the host or for the name in the handshake, and the two differ. Browsers open another connection")
 	TooManyPasswords          = served(429, "too_many_passwords", "trustedProxies in gateway/config/headers, if a proxy hides the clients' addresses", "too many passwords from the client's address are waiting to be checked")
 	InternalError             = served(500, "internal_error", "none; the log has the details", "a fault in the gateway. The log has the details")

@@ -142,3 +142,12 @@ func (p *Policy) share(url string) {
 
 // OnInvalidation sets the function that gets the URLs which routes with invalidateAllNodes have removed.
 func (c *Cache) OnInvalidation(share func(url string)) { c.share.Store(&share) }
+
+// InvalidateFor removes what a write on a route without a cache has changed. keyQuery is that route's parameter for API keys, or "".
+func (p Policy) InvalidateFor(x *exchange.Exchange, keyQuery string) {
+	if keyQuery != "" {
+		p.scope = &scope{credentials: append(slices.Clip(p.scope.credentials), keyQuery)}
+	}
+	p.InvalidateOwn(x)
+	p.InvalidateOthers(x)
+}

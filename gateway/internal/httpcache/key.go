@@ -31,13 +31,18 @@ func (s *scope) keys(p exchange.Parameter) bool {
 	return lists(s.query, p) || (len(s.query) == 0 && !lists(s.ignored, p))
 }
 
+// names reports whether the route's settings name a parameter.
+func (s *scope) names(p exchange.Parameter) bool {
+	return lists(s.query, p) || lists(s.ignored, p) || slices.ContainsFunc(s.credentials, p.Named)
+}
+
 // appendKeyed appends a target without the parameters that are not in the key. An ambiguous query stays as it is.
 func (s *scope) appendKeyed(b, target []byte) []byte {
 	if !s.filtersKey() {
 		return append(b, target...)
 	}
 	path, raw, _ := bytes.Cut(target, []byte("?"))
-	query, err := exchange.ParseQuery(raw)
+	query, err := exchange.ParseQueryFor(raw, s.names)
 	if err != nil {
 		return append(b, target...)
 	}
@@ -89,7 +94,7 @@ func lists(patterns []string, p exchange.Parameter) bool {
 				return true
 			}
 		case bytes.ContainsAny(p.Name, "%+"):
-			if name, _ := url.QueryUnescape(string(p.Name)); strings.HasPrefix(name, prefix) { // ParseQuery has checked the escapes
+			if strings.HasPrefix(exchange.Parameter{Value: p.Name}.Decoded(), prefix) {
 				return true
 			}
 		case len(p.Name) >= len(prefix) && string(p.Name[:len(prefix)]) == prefix:
@@ -113,7 +118,7 @@ func (l *lookup) readRequest() {
 	for _, part := range [...]string{x.Cluster, r.Listener, r.Scheme, x.Tenant} {
 		k = appendSized(k, part)
 	}
-	if x.Table != nil {
+	if x.Table != nil && p.ProtectedAs != nil {
 		for _, id := range p.ProtectedAs(x) {
 			k = append(append(k, id...), ' ')
 		}

@@ -85,6 +85,9 @@ func Reads(x *exchange.Exchange) bool {
 	return x.Request.Method == http.MethodGet || x.Request.Method == http.MethodHead
 }
 
+// unfiltered keeps a stream out of the cache, even if its route then replaces the header Accept.
+var unfiltered exchange.Slot[bool]
+
 // FilterStep returns the step that removes the parameters which are not in the key, and the ignored cookies. Otherwise
 // one client could use them to change the response for all.
 func (p *Policy) FilterStep() exchange.Step {
@@ -92,10 +95,14 @@ func (p *Policy) FilterStep() exchange.Step {
 		return exchange.Step{}
 	}
 	return exchange.Step{Name: "cache key", Request: func(x *exchange.Exchange) bool {
-		if Reads(x) && p.scope.filtersKey() {
+		if !Reads(x) || limit.IsLongLived(&x.Request) { // these bypass the cache
+			unfiltered.Set(x, true)
+			return true
+		}
+		if p.scope.filtersKey() {
 			x.Request.Target = x.Keep(p.scope.appendKeyed(x.Scratch(), x.Request.Target))
 		}
-		if Reads(x) && x.Request.Upgrade == "" && len(p.spec.IgnoreCookies) > 0 {
+		if len(p.spec.IgnoreCookies) > 0 {
 			p.removeCookies(x)
 		}
 		return true
@@ -133,7 +140,7 @@ func (p *Policy) look(x *exchange.Exchange) (_ *lookup, why string) {
 		return nil, "only GET and HEAD use it"
 	case r.Body != nil && r.ContentLength != 0: // with HTTP/2, net/http gives each request a body
 		return nil, "the request has a body"
-	case r.Upgrade != "" || limit.IsLongLived(r):
+	case limit.IsLongLived(r) || unfiltered.Get(x):
 		return nil, "the request is for a long-lived connection"
 	case cluster.IsBound(r) || slices.ContainsFunc(r.Fields, authenticatesConnection):
 		return nil, "the request authenticates its connection"

@@ -131,7 +131,7 @@ func (r *request) describeCaller(b []byte) []byte {
 	}
 	if len(p.scope.credentials) > 0 {
 		_, raw, _ := bytes.Cut(x.Asked, []byte("?"))
-		query, _ := exchange.ParseQuery(raw) // an ambiguous one is in the key as a whole
+		query, _ := exchange.ParseQueryFor(raw, p.scope.names) // an ambiguous one is in the key as a whole
 		for parameter := range query.All() {
 			if slices.ContainsFunc(p.scope.credentials, parameter.Named) {
 				b = appendSized(append(b, 'q'), parameter.Raw)

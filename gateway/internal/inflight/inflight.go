@@ -20,6 +20,9 @@ func (b *Budget) SetLimit(bytes int64) { b.limit.Store(bytes) }
 // On reports whether there is a limit.
 func (b *Budget) On() bool { return b != nil && b.limit.Load() > 0 }
 
+// Limit returns the limit in bytes, or 0.
+func (b *Budget) Limit() int64 { return b.limit.Load() }
+
 // Used returns the bytes that are held.
 func (b *Budget) Used() int64 { return b.used.Load() }
 

@@ -46,7 +46,7 @@ type Cluster struct {
 }
 
 // Version identifies the cluster's configuration within this process. A configuration that returns after a change is
-// a new version. Announced instances are not a part of it.
+// a new version. Announced instances, timeouts, health checks and limits are not a part of it.
 func (c *Cluster) Version() uint64 { return c.policyDigest() + c.changes }
 
 // countChange continues the count of the replaced cluster, which may be nil.
@@ -63,7 +63,9 @@ func (c *Cluster) countChange(before *Cluster) {
 func (c *Cluster) policyDigest() uint64 {
 	if c.digest.Load() == 0 {
 		policy := *c.Planned.Policy
-		policy.Meta = spec.Meta{}
+		policy.Meta, policy.Resilience = spec.Meta{}, nil
+		policy.Health, policy.Queue = nil, nil
+		policy.MaxConnections, policy.MaxConcurrent = 0, 0
 		sum := sha256.Sum256(spec.Encode(&policy))
 		c.digest.Store(binary.LittleEndian.Uint64(sum[:]) | 1)
 	}

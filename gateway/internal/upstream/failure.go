@@ -83,3 +83,8 @@ func noDestinationReached(err error) bool {
 func uploadAborted(err error) bool {
 	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }
+
+// FailUpload responds to a request whose body could not be read.
+func FailUpload(x *exchange.Exchange, err error) {
+	failAttempt(x, &exchange.AttemptError{Phase: exchange.PhaseRequestBody, Err: err})
+}

@@ -155,18 +155,24 @@ func (c *Cluster) choices(l *lineup, x *exchange.Request, preferred queue.Destin
 }
 
 // choicesAfter returns first, and then the destinations that are as good, except those in tried. Worse ones are for
-// requests that can reach no better one, and a full destination can be reached. It returns nil if first is -1.
+// requests that can reach no better one, and a full destination can be reached. With overflow, other regions follow. It returns nil if first is -1.
 func (c *Cluster) choicesAfter(l *lineup, first int, tried []int) []queue.Destination {
 	if first < 0 {
 		return nil
 	}
 	choices := []queue.Destination{c.idOf(first)}
 	rank := c.rank(l, first)
-	for step := 1; step < len(c.destinations); step++ {
-		i := (first + step) % len(c.destinations)
-		if l.keepsClients[i] && !slices.Contains(tried, i) && c.rank(l, i) <= rank {
-			choices = append(choices, c.idOf(i))
+	add := func(best, worst int) {
+		for step := 1; step < len(c.destinations); step++ {
+			i := (first + step) % len(c.destinations)
+			if own := c.rank(l, i); l.keepsClients[i] && !slices.Contains(tried, i) && best <= own && own <= worst {
+				choices = append(choices, c.idOf(i))
+			}
 		}
+	}
+	add(-1, rank)
+	for grade := max(rank+1, gradeNeighbor); grade <= gradeHealthy && c.Planned.Policy.Queue.Overflow; grade++ {
+		add(grade, grade)
 	}
 	return choices
 }

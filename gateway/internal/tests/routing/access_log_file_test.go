@@ -77,7 +77,7 @@ func TestFullDiskCountsLostLines(t *testing.T) {
 	for range 20 {
 		f.WantStatus("/", 404)
 	}
-	f.AwaitMetric(t, "grapevine_access_log_dropped_total", 20)
+	f.AwaitMetric(t, "grapevine_access_log_dropped_total{}", 20)
 }
 
 func TestCombinedLog(t *testing.T) {
