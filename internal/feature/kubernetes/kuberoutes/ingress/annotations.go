@@ -13,6 +13,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/nginxconf"
+	"grapevine/internal/oldproxy"
 )
 
 const prefix = "nginx.ingress.kubernetes.io/"
@@ -273,6 +274,19 @@ func (a *annotations) readCORS() {
 	}
 	if a.is("enable-cors", false) && len(c.Origins) > 0 {
 		a.settings.route.CORS = c
+		a.warnOfCORS(c)
+	}
+}
+
+// warnOfCORS reports what ingress-nginx lets through with the same annotations.
+func (a *annotations) warnOfCORS(c *spec.CORS) {
+	if !slices.Contains(c.Origins, "*") {
+		a.warn(reasonIgnored, "enable-cors: WebSockets of other origins than the host itself and those in cors-allow-origin are refused with 403")
+	}
+	for _, header := range c.Headers {
+		if oldproxy.IsIdentity(string(header)) {
+			a.warn(reasonIgnored, "cors-allow-headers: "+oldproxy.IdentityRemoved, header)
+		}
 	}
 }
 

@@ -382,3 +382,18 @@ func TestStatusAndReuse(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+func TestEventsNameWhatCORSRefuses(t *testing.T) {
+	for annotations, want := range map[string]string{
+		"enable-cors=true": "",
+		"cors-allow-origin=https://a.test\ncors-allow-headers=X-User-Id": "",
+		"enable-cors=true\ncors-allow-origin=https://a.test":             "WebSockets of other origins",
+		"enable-cors=true\ncors-allow-headers=X-A, X-Tenant-Id":          "removes the client's X-Tenant-Id",
+	} {
+		f := newFixture(t)
+		f.ingress("a/i", annotations, "h Prefix / one")
+		if got := f.translate().events; !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%s: got %q, want %q", annotations, got, want)
+		}
+	}
+}
