@@ -156,6 +156,58 @@ func TestImportOfNginxSites(t *testing.T) {
 				"location / { auth_request /ask; auth_request_set $key $upstream_http_got_x_key; proxy_set_header X-Who $key; error_page 401 = @login;" + passToA + "} }",
 			requests: []string{"GET http://any/a | X-Token: ann | X-Who: bob => 200 a /a | Got-X-Who: ann", "GET http://any/a | X-Key: 1 => 302 | Location: https://login.test/?to=%2Fa"},
 		},
+		"each connect timeout has a cluster": {
+			site:  "server { proxy_connect_timeout 2s; location / {" + passToA + "} location /b/ { proxy_connect_timeout 7d;" + passToA + "} location /g/ { grpc_connect_timeout 3; grpc_pass a.invalid; } }",
+			texts: []string{"connectTimeout: 2s", "connectTimeout: 1h", "connectTimeout: 3s", "!not converted"},
+		},
+		"a connect timeout keeps the slash of a service": {
+			site:  "server { proxy_connect_timeout 2s; location = /ask { internal;  proxy_pass http://a.invalid/auth/; } location / { auth_request /ask; " + passToA + "} }",
+			texts: []string{"/auth/", "forwardAuth.timeout"},
+		},
+		"a connect timeout keeps the query of a service": {
+			site:  "server { proxy_connect_timeout 2s; location = /ask { internal;  proxy_pass http://a.invalid/auth?a=b; } location / { auth_request /ask; " + passToA + "} }",
+			texts: []string{"/auth?a=b", "!ipDenyList"},
+		},
+		"a set that limits bandwidth has a notice": {
+			site:  "server { location / { set $limit_rate 1k;" + passToA + "} }",
+			texts: []string{"bandwidth", "!ipDenyList"},
+		},
+		"a set beside a header is not lost": {
+			site:  "server { set $a 1; location / { if ($ssl_cipher) { set $a 2; add_header X-A b; } proxy_set_header X-B $a;" + passToA + "} }",
+			texts: []string{"ipDenyList"},
+		},
+		"a header that may be set is not the client's": {
+			site:  "server { location / { if ($http_x_b) { set $http_x_a 2; } proxy_set_header X-B $http_x_a;" + passToA + "} }",
+			texts: []string{"ipDenyList", "original $http_x_a"},
+		},
+		"a subrequest sets its query": {
+			site:  "server { location = /ask { internal; set $args role=admin; proxy_pass http://a.invalid/auth; } location / { auth_request /ask; " + passToA + "} }",
+			texts: []string{"ipDenyList"},
+		},
+		"a subrequest sets the request's variables": {
+			site:  "server { set $b 1; location = /ask { internal; set $a 1; proxy_pass http://a.invalid/auth; } location / { auth_request /ask; set $a 2; set $b 2;" + passToA + "} }",
+			texts: []string{"sets $a", "sets $b"},
+		},
+		"bodies are collected by default": {
+			site:  "server { location / {" + passToA + "} }",
+			texts: []string{"bufferRequestBody: 1MiB"},
+		},
+		"HTTP/1.0 has no chunks": {
+			site:  "server { proxy_request_buffering off; client_max_body_size 256m; location / {" + passToA + "} }",
+			texts: []string{"bufferRequestBody: 256MiB"},
+		},
+		"bodies are streamed": {
+			site:  "server { proxy_http_version 1.1; location / { proxy_request_buffering off;" + passToA + "} location /g/ { grpc_pass a.invalid; } }",
+			texts: []string{"!bufferRequestBody"},
+		},
+		"unlimited bodies have a notice": {
+			site:  "server { client_max_body_size 0; location / {" + passToA + "} }",
+			texts: []string{"!bufferRequestBody:", "Content-Length"},
+		},
+		"large bodies have a notice": {
+			site:  "server { client_max_body_size 257m; location / {" + passToA + "} }",
+			texts: []string{"!bufferRequestBody:", "Content-Length"},
+		},
 		"a variable that only some requests set is not a constant": {
 			site:     "server { set $to a.invalid; location / { if ($http_x_a) { set $to other; } proxy_pass http://$to; } location /b/ { proxy_pass http://$to; } }",
 			requests: []string{"GET http://any/ => 403", "GET http://any/b/ => 200 a /b/"},

@@ -78,6 +78,15 @@ var knownDifferences = []struct {
 		c.accept(strings.HasSuffix(c.url().Path, "/") && c.isFile() && len(c.passed) > 1 && c.passed[0] == c.passed[1] && strings.Contains(c.passed[0], "rewrite"))
 	}},
 	{"only limits requests that are forwarded", func(c *comparison) { c.accept(c.want.status == 413 && (c.got.backend == nil || c.isFile())) }},
+	{"the limits of all locations", func(c *comparison) {
+		c.accept(strings.Contains(c.request, "chunked") && c.got.status == 413 && len(c.passed) > 1 && strings.Contains(c.passed[0], "client_max_body_size"))
+	}},
+	{"even if it arrives at once", func(c *comparison) {
+		streams := c.hasPassed("proxy_request_buffering off") && strings.Contains(c.site, "proxy_http_version 1.1")
+		if streams && strings.Contains(c.request, "chunked") && c.want.backend != nil && c.got.backend != nil && c.got.backend.Length < 0 {
+			c.want.backend.Length = -1
+		}
+	}},
 	{"HEAD without a stored response", func(c *comparison) {
 		if c.got.backend != nil && c.got.backend.Method == "HEAD" && (c.got.header.Get("Cache-Status") != "" || c.hasPassed("proxy_cache ")) {
 			c.got.backend.Method = "GET"

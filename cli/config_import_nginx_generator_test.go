@@ -127,6 +127,7 @@ func (g *nginxGenerator) proxy(isRegex, endsWithSlash bool) string {
 	}
 	return pass + " " + g.requestHeaders(2) + g.maybe(4, "proxy_redirect off;", "proxy_redirect http://b.invalid/ /b/;", "proxy_redirect http:// https://;") +
 		g.maybe(4, "proxy_hide_header X-Hidden;", "proxy_pass_header Server;", "client_max_body_size 8;", "proxy_read_timeout 90s;") +
+		g.maybe(3, "proxy_request_buffering off;", "proxy_request_buffering on;") + g.maybe(5, "proxy_connect_timeout 30s;", "proxy_connect_timeout 1m;") +
 		g.maybe(6, "proxy_cache pages; proxy_cache_valid 1m; proxy_cache_key $host$server_port$request_uri$http_x_a;",
 			"proxy_cache pages; proxy_cache_key $host$server_port$request_uri; proxy_no_cache $http_x_key; proxy_cache_bypass $http_x_key;") +
 		g.maybe(8, "limit_conn each 10;", "limit_req zone=fast burst=1000 nodelay;", "limit_req zone=fast burst=1000 nodelay; limit_req zone=site burst=1000 nodelay;")
@@ -166,7 +167,7 @@ func (g *nginxGenerator) request(id int) string {
 	// The number keeps the responses of the cache apart.
 	query := g.one("", "", "x=1&y=%2F&", "do=redirect&", "do=send&", "do=fail&") + fmt.Sprint("n=", id)
 	from := g.one("127.0.0.1", "127.0.0.1", "127.0.0.5", "127.0.0.9")
-	text := fmt.Sprintf("%s http://%s%s?%s | From: %s | Accept: %s", g.one("GET", "GET", "GET", "GET", "GET", "HEAD", "POST", "OPTIONS", "DELETE"),
+	text := fmt.Sprintf("%s http://%s%s?%s | From: %s | Accept: %s", g.one("GET", "GET", "GET", "GET", "GET", "HEAD", "POST", "POST", "OPTIONS", "DELETE"),
 		g.one("a.test", "a.test", "b.test", "www.b.test", "x.w.test", "y.w.test", "other.test"), path, query, from, g.one("text/html", "*/*"))
 	for _, header := range []string{
 		g.maybe(3, "X-A: one", "X-A: only {client} secret:key", "X-A: 0"), g.maybe(2, "Accept-Encoding: gzip"), g.maybe(2, "X-Key: 1"),
@@ -175,6 +176,9 @@ func (g *nginxGenerator) request(id int) string {
 		if header != "" {
 			text += " | " + strings.TrimSpace(header)
 		}
+	}
+	if strings.HasPrefix(text, "POST") {
+		text += g.one("", " | Transfer-Encoding: chunked")
 	}
 	if g.realIP != "" && from == "127.0.0.1" {
 		text += " | " + g.realIP + ": " + g.one("10.0.0.1", "127.0.0.5", "127.0.0.9")

@@ -172,6 +172,7 @@ func startTracingNginx(t *testing.T, dir, text string, moreHeaders bool) []net.A
 type seenRequest struct {
 	Backend, Method, Target, Host, Body string
 	Header                              http.Header
+	Length                              int64 // -1: chunked
 }
 
 // siteBackend describes each request in the header X-Seen. The query can ask it for a redirect, a file or an error. Its
@@ -179,7 +180,7 @@ type seenRequest struct {
 func siteBackend(t *testing.T, name string) (host string) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		seen, _ := json.Marshal(seenRequest{name, r.Method, r.RequestURI, r.Host, string(body), r.Header})
+		seen, _ := json.Marshal(seenRequest{name, r.Method, r.RequestURI, r.Host, string(body), r.Header, r.ContentLength})
 		own := r.Context().Value(http.LocalAddrContextKey).(net.Addr).String()
 		maps.Copy(w.Header(), http.Header{"X-Seen": {string(seen)}, "Server": {"backend"}, "X-Hidden": {"1"}, "X-Backend": {name}, "Content-Type": {"text/plain"}})
 		switch do := r.URL.Query().Get("do"); {

@@ -101,6 +101,9 @@ func sendTo(t *testing.T, server net.Addr, request string) *http.Response {
 		name, value, _ := strings.Cut(header, ": ")
 		r.Header.Add(name, value)
 	}
+	if r.Header.Get("Transfer-Encoding") == "chunked" {
+		r.ContentLength = -1
+	}
 	r.Host, r.URL.Host = r.URL.Host, server.String()
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(cmp.Or(r.Header.Get("From"), "127.0.0.1"))}}
 	response, err := (&http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true, DisableCompression: true, ResponseHeaderTimeout: time.Minute}).RoundTrip(r)

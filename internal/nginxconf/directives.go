@@ -30,7 +30,7 @@ var (
 		"limit_req_status limit_conn_status":     "clients above a rate limit receive 429, and those above another limit 503",
 		"real_ip_recursive":                      "the client's address is the last one that is not a trusted proxy",
 		"proxy_cookie_path":                      "see transforms.restorePaths of the route",
-		"proxy_cookie_domain proxy_cookie_flags": "cookies reach the client as the backend sets them",
+		"proxy_cookie_domain proxy_cookie_flags": "see transforms.cookies of the route",
 		"proxy_next_upstream_timeout grpc_next_upstream_timeout":                                                                                 "timeout of the route limits all attempts together",
 		"proxy_connect_timeout grpc_connect_timeout proxy_send_timeout grpc_send_timeout send_timeout client_body_timeout client_header_timeout": "see gateway/config/timeouts",
 		"proxy_ignore_headers proxy_cache_methods proxy_cache_min_uses slice":                                                                    "the cache stores whole responses to GET, as their Cache-Control allows",

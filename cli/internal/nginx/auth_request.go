@@ -19,8 +19,13 @@ func (c *converter) askService(r *route, rules *scope) {
 	path, _, _ := strings.Cut(target, "?")
 	sub := r.flow
 	sub.at, sub.rewrite = r.site.find(path), nil
+	for _, each := range r.site.own["return"] { // a subrequest runs the server's script again
+		if each.Name == "set" {
+			sub = sub.assign(each, true)
+		}
+	}
 	for _, each := range sub.at.script() {
-		if each.Name != "set" {
+		if each.Name != "set" || each.variable() == "args" {
 			r.Close(each.Node, "the location of an auth_request may only forward it; set forwardAuth")
 			return
 		}
@@ -29,6 +34,11 @@ func (c *converter) askService(r *route, rules *scope) {
 	if nginxconf.HasVariable(target) || sub.at.pass() == nil || sub.at.unknown != nil || sub.at.problem != "" || sub.at.addsSlash || sub.at.own["try_files"] != nil {
 		r.Close(d.Node, "the location of an auth_request may only forward it; set forwardAuth")
 		return
+	}
+	for name, value := range r.variables {
+		if sub.variables[name] != value {
+			c.Note(d.Node, "in nginx, its subrequest sets $%s for the request too; the route uses the earlier value", name)
+		}
 	}
 	p, ok := sub.passOf(sub.at.pass())
 	switch {
@@ -40,11 +50,17 @@ func (c *converter) askService(r *route, rules *scope) {
 	case p.uri != "":
 		target = p.uri + strings.TrimPrefix(target, sub.at.written)
 	}
+	path, _, _ = strings.Cut(target, "?")
+	needsURL := path != "/" && strings.HasSuffix(path, "/")
+	if needsURL && p.connectTimeout != nil { // the slash matters more than the timeout, which needs a cluster
+		c.Note(p.connectTimeout.Node, "not converted for the service of auth_request; see forwardAuth.timeout")
+		p.connectTimeout = nil
+	}
 	auth := &spec.ForwardAuth{ClientHeaders: []spec.HeaderName{}}
 	if b := c.backend(sub, p); b.cluster != "" {
 		auth.Cluster, auth.Path = b.cluster, spec.Prefix(target)
 		auth.FromRequest = map[spec.HeaderName]spec.RequestText{"Host": spec.RequestText(p.authority())}
-		if path, _, _ := strings.Cut(target, "?"); path != "/" && strings.HasSuffix(path, "/") {
+		if needsURL {
 			c.Note(p.Node, "the service is asked at its path without the trailing slash")
 		}
 	} else {

@@ -17,7 +17,8 @@ var (
 		more_set_headers proxy_cache proxy_cache_bypass proxy_cache_key proxy_cache_use_stale proxy_cache_valid proxy_hide_header
 		proxy_intercept_errors proxy_next_upstream proxy_next_upstream_tries proxy_no_cache proxy_pass_header proxy_pass_request_body
 		proxy_pass_request_headers proxy_read_timeout proxy_redirect proxy_set_header proxy_ssl_certificate proxy_ssl_name
-		proxy_ssl_trusted_certificate proxy_ssl_verify real_ip_header root satisfy set_real_ip_from`)
+		proxy_ssl_trusted_certificate proxy_ssl_verify real_ip_header root satisfy set_real_ip_from
+		grpc_connect_timeout proxy_connect_timeout proxy_http_version proxy_request_buffering`)
 	// convertedIn contains the others, by the name of the block. In another block, they count as unknown.
 	convertedIn = map[string]map[string]bool{
 		"":             set("server upstream map geo split_clients limit_req_zone limit_conn_zone proxy_cache_path ssl ssl_certificate ssl_certificate_key ssl_verify_client"),

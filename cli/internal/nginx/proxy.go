@@ -21,6 +21,8 @@ type pass struct {
 	scheme, host string // host may be the name of an upstream, or unix:/path
 	uri          string // expanded; "" if it has none
 	isComputed   bool   // it has variables, so that uri replaces the whole target
+
+	connectTimeout *directive // may be nil
 }
 
 var passSyntax = regexp.MustCompile(`^(?:http|grpc)(s?)://(?:(unix:[^:$]+):?|([^/$]+))([/$].*)?$`)
@@ -28,6 +30,7 @@ var passSyntax = regexp.MustCompile(`^(?:http|grpc)(s?)://(?:(unix:[^:$]+):?|([^
 // passOf parses the directive that forwards the requests of a flow. ok is false if its host depends on the request.
 func (f flow) passOf(d *directive) (p pass, ok bool) {
 	p = pass{directive: d, module: strings.TrimSuffix(d.Name, "_pass"), isComputed: nginxconf.HasVariable(d.args[0])}
+	p.connectTimeout = f.at.one(p.module + "_connect_timeout")
 	text := f.expand(d.args[0])
 	if p.module == "grpc" && !strings.Contains(text, "://") {
 		text = "grpc://" + text
@@ -79,6 +82,28 @@ func (c *converter) proxy(r *route) {
 	if r.maxBody > 0 {
 		importer.Ensure(&r.Limits).MaxBodyBytes = spec.Size(r.maxBody)
 	}
+	if p.module == "proxy" {
+		c.bufferBody(r)
+	}
+}
+
+// maxBuffered is the maximum of bufferRequestBody.
+const maxBuffered = 256 << 20
+
+// bufferBody gives chunked bodies a length where nginx does. HTTP/1.0 has no chunks, so it always needs one.
+func (c *converter) bufferBody(r *route) {
+	if r.at.value("proxy_request_buffering", "on") == "off" && r.at.value("proxy_http_version", "1.0") != "1.0" {
+		return
+	}
+	limit := r.at.one("client_max_body_size")
+	size := cmp.Or(quantity(limit, sizeUnits, 1<<20), r.maxBody)
+	size = min(size, cmp.Or(r.maxBody, size))
+	if size == 0 || size > maxBuffered {
+		c.Note(limit.Node, "the gateway can't collect more than 256 MiB, so a chunked body is forwarded without Content-Length; "+
+			"if the backend needs a length, set bufferRequestBody of the route")
+		return
+	}
+	r.BufferRequestBody = spec.Size(size)
 }
 
 // keepsTarget reports whether nginx forwards the target as it is. Repeated slashes matter in the keys of S3, for example.

@@ -22,6 +22,8 @@ func (c *converter) newScope(block *directive, parent *scope) *scope {
 	for _, d := range block.block {
 		group := cmp.Or(groups[d.Name], d.Name)
 		switch {
+		case d.Name == "set" && convertedIn[block.Name][d.Name]:
+			c.noteSet(d)
 		case converted[d.Name], convertedIn[block.Name][d.Name]:
 		case nginxconf.IsHarmless(d.Name):
 			if advice := nginxconf.Advice(d.Name, d.args); advice != "" {

@@ -87,13 +87,13 @@ func (c *converter) branch(f flow, d *directive, rest []*directive, next func(fl
 	case test.isKnown && test.when == nil:
 		taken(f)
 		return f, false
-	case onlySets:
+	case onlySets, onlyDecorates && (!test.isKnown || f.branches == maxBranches):
+		if !onlySets {
+			c.Omit(d.Node, "its condition is not converted, so responses lack its headers")
+		}
 		for _, inner := range script {
 			f = f.assign(inner, false)
 		}
-		return f, true
-	case onlyDecorates && (!test.isKnown || f.branches == maxBranches):
-		c.Omit(d.Node, "its condition is not converted, so responses lack its headers")
 		return f, true
 	case !test.isKnown || f.branches == maxBranches && !ends:
 		return f.closedFor(d), true

@@ -28,14 +28,20 @@ type backend struct {
 // backend converts the host of a proxy_pass, which may be the name of an upstream.
 func (c *converter) backend(f flow, p pass) *backend {
 	block, tls := c.upstreams[strings.ToLower(p.host)], c.tlsOf(f, p)
-	key := fmt.Sprint(p.module, p.scheme, "://", p.host, tls)
+	var resilience *spec.Resilience
+	if p.connectTimeout != nil {
+		timeout := time.Duration(quantity(p.connectTimeout, timeUnits, 0))
+		// The system gives up long before an hour, which is the field's maximum.
+		resilience = &spec.Resilience{ConnectTimeout: spec.Duration(min(max(timeout, time.Millisecond), time.Hour))}
+	}
+	key := fmt.Sprint(p.module, p.scheme, "://", p.host, tls, resilience)
 	if c.clusters[key] != nil {
 		return c.clusters[key]
 	}
 	b := &backend{size: 1}
 	importer.Put(&c.clusters, key, b)
 	var address spec.Address
-	if block == nil && tls == nil && p.module == "proxy" && address.UnmarshalText([]byte(strings.Replace(p.scheme+"://"+p.host, "http://unix:", "unix://", 1))) == nil {
+	if block == nil && tls == nil && resilience == nil && p.module == "proxy" && address.UnmarshalText([]byte(strings.Replace(p.scheme+"://"+p.host, "http://unix:", "unix://", 1))) == nil {
 		b.addresses = []spec.Address{address}
 		return b
 	}
@@ -46,6 +52,7 @@ func (c *converter) backend(f flow, p pass) *backend {
 	cl := c.NewCluster(p.At(p.Line, name))
 	c.ID("routes", cl.ID)
 	cl.From, cl.TLS = p.Node, tls
+	cl.Resilience = resilience
 	if p.module == "grpc" {
 		cl.HTTP2 = "on"
 	}

@@ -54,7 +54,7 @@ var changing = regexp.MustCompile(`\$\{(\d|uri|document_uri|args|query_string|is
 
 // assign returns the flow after the directive set. If certain is false, only some of its requests run the directive.
 func (f flow) assign(d *directive, certain bool) flow {
-	name, value := strings.ToLower(strings.TrimPrefix(d.args[0], "$")), f.expand(d.args[1])
+	name, value := d.variable(), f.expand(d.args[1])
 	if name == "args" {
 		return f.closedFor(d)
 	}
@@ -63,8 +63,26 @@ func (f flow) assign(d *directive, certain bool) flow {
 	delete(f.variables, name)
 	if certain && !changing.MatchString(value) {
 		importer.Put(&f.variables, name, value)
+	} else if predefined.MatchString(name) { // without an entry, it would have its original value
+		importer.Put(&f.variables, name, "${changed_"+name+"}")
 	}
 	return f
+}
+
+// predefined matches the variables that have a value without set, and that set can replace.
+var predefined = regexp.MustCompile(`^(http_|cookie_|arg_|upstream_http_|proxy_(host|port)$)`)
+
+// variable returns the name of the variable of a set.
+func (d *directive) variable() string { return strings.ToLower(strings.TrimPrefix(d.args[0], "$")) }
+
+// noteSet reports the effects of a set that expand doesn't reproduce.
+func (c *converter) noteSet(d *directive) {
+	switch name := d.variable(); {
+	case name == "limit_rate" && d.args[1] != "0":
+		c.Omit(d.Node, nginxconf.Advice(name, nil))
+	case predefined.MatchString(name):
+		c.Note(d.Node, "the keys of limits, hashes and the cache, and the headers that the gateway sets itself, may still have the original $%s", name)
+	}
 }
 
 // constantOf returns the result of a map whose entries all have the same one, or that only chooses the scheme.
