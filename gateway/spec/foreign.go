@@ -18,7 +18,7 @@ type foreign struct {
 }
 
 // foreignTrees are formats of other products, which are recognized by their fields. This product has no such
-// fields in the same place.
+// fields in the same place. The first match applies: Kong has services too, like Consul.
 var foreignTrees = []foreign{
 	{"YARP's configuration", "#yarp", []string{"ReverseProxy"}, nil},
 	{"Ocelot's configuration", "#ocelot", []string{"GlobalConfiguration", "ReRoutes"}, nil},
@@ -27,6 +27,7 @@ var foreignTrees = []foreign{
 	{"Traefik's static configuration", "#traefik", []string{"entryPoints", "certificatesResolvers", "providers"}, nil},
 	{"Traefik's dynamic configuration", "#traefik", []string{"http", "tcp", "udp"}, []string{"routers", "services", "middlewares"}},
 	{"Caddy's JSON", "#caddy", []string{"apps"}, nil},
+	{"Kong's configuration", "#kong", []string{"_format_version"}, nil},
 	{"a Kubernetes manifest", "", []string{"apiVersion"}, nil},
 	{"Consul's definition of a service", "#consul", []string{"service", "services"}, []string{"name", "tags", "check", "checks"}},
 }
@@ -36,19 +37,18 @@ var foreignTexts = []struct {
 	name, page string
 	form       *regexp.Regexp
 }{
+	{"Kong's configuration", "#kong", regexp.MustCompile(`(?m)^_format_version:`)}, // with decK's templates
 	{"Traefik's configuration in TOML", "#traefik", regexp.MustCompile(`(?m)^\s*\[+(http|tcp|udp)\.(routers|services|middlewares)\b|^\s*\[(entryPoints|providers|certificatesResolvers)\b`)},
 	{"TOML", "#toml", regexp.MustCompile(`(?m)^\s*\[+[A-Za-z_][\w."-]*\]+\s*(#.*)?$`)},
 	{"nginx's configuration", "#nginx", regexp.MustCompile(`(?m)^\s*(server|http|events|upstream\s+\S+|location\s+[^{}]+)\s*\{[^}]*;`)},
-	{"a Caddyfile", "#caddy", regexp.MustCompile(`(?m)^\s*(reverse_proxy|handle|handle_path|route|file_server|respond|redir|encode|import)(\s+\S.*)?$`)},
+	{"a Caddyfile", "#caddy", regexp.MustCompile(`(?m)^\s*(reverse_proxy|handle|handle_path|route|file_server|php_fastcgi|respond|redir|encode|import)(\s+\S.*)?$`)},
 }
 
 // foreignTree returns an error message if t is another product's configuration, or "".
 func foreignTree(t *syntax.Tree) string {
-	for _, e := range t.Entries {
-		for _, f := range foreignTrees {
-			if f.has(e) {
-				return wrongForm(f.name, f.page)
-			}
+	for _, f := range foreignTrees {
+		if slices.ContainsFunc(t.Entries, f.has) {
+			return wrongForm(f.name, f.page)
 		}
 	}
 	return ""
@@ -73,6 +73,9 @@ func foreignText(name string, data []byte) string {
 		if f.form.Match(data) {
 			return wrongForm(f.name, f.page)
 		}
+	}
+	if filepath.Base(name) == "Caddyfile" {
+		return wrongForm("a Caddyfile", "#caddy")
 	}
 	if filepath.Ext(name) == ".toml" {
 		return wrongForm("TOML", "#toml")
