@@ -119,6 +119,9 @@ func (c *converter) responseHeaders(r *route) {
 	switch {
 	case isError || caching == "":
 	case r.Static != nil && r.setCacheControl(caching):
+		if r.Redirects != nil {
+			c.Note(r.at.Node, "only its files have Cache-Control: %s, not the redirects of rewrite", caching)
+		}
 	default:
 		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Cache-Control", Value: caching, Append: !r.at.isOn("expires"), OnlySuccess: !r.cachesAlways()})
 		if r.at.isOn("expires") && r.forwards() {

@@ -214,6 +214,9 @@ func (c *converter) cachePages(r *route, s *spec.Static, f flow, tried files, in
 	}
 	switch {
 	case caching == "" || caching == "no-cache":
+		if strings.Contains(own, "no-store") || strings.Contains(own, "private") { // pages would inherit these
+			s.PageCacheControl = "no-cache"
+		}
 	case isValidStatic(spec.Static{CacheControl: spec.HeaderValue(caching)}):
 		s.PageCacheControl = spec.HeaderValue(caching)
 	case page.at.scope != f.at.scope: // otherwise the route's transforms have it
