@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/internal/failure"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/outage"
 )
 
 func (t *Table) dispatch(x *exchange.Exchange) {
@@ -58,6 +59,9 @@ func (t *Table) choose(x *exchange.Exchange) *route {
 		return nil
 	case found.route == nil:
 		t.failUnmatched(x, found)
+		if x.DryRun == nil && x.Reason != "" {
+			_, _ = t.matchAs(matchOptions{method: x.Request.Method, lost: outage.Failure(0, x.Reason)}, &x.Request, path, query)
+		}
 		return nil
 	}
 	found.route = cmp.Or(t.filesInstead(x, &x.Request, found.route, path, query), found.route)
@@ -132,6 +136,8 @@ type matchOptions struct {
 	method           string
 	announced        []byte // the headers that a preflight announces, or nil
 	withoutAnnounced bool   // leave out the routes that services announce
+	// lost is the result of a request without a route. If it is set, the request is only counted for its former route.
+	lost outage.Result
 }
 
 // matchAs finds the route that the request would have with the given options.
@@ -152,6 +158,10 @@ func (t *Table) matchAs(o matchOptions, req *exchange.Request, path requestPath,
 	if len(req.Withheld) > 0 {
 		q.fields = append(append(q.fields, req.Fields...), req.Withheld...)
 		q.Fields = q.fields
+	}
+	if o.lost != nil {
+		t.gateway.metrics.former.Add(&q.Request, o.lost)
+		return match{}, nil
 	}
 	result := t.trie.Match(&q.Request)
 	if t.openAPI != nil {

@@ -31,12 +31,20 @@ func (m *metrics) countFailedHandshake(host, reason string, silent bool) {
 // search for outages. Calls must not overlap.
 func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 	tally := g.metrics.hosts.Take(hosts)
-	for _, r := range g.Table().routes.Under("") {
+	t := g.Table()
+	for _, rule := range g.metrics.usedRules {
+		if r := routeOf(rule); t.routes.Get(r.planned.Key) != r {
+			g.metrics.former.Remember(*rule)
+		}
+	}
+	g.metrics.usedRules = nil
+	for _, r := range t.routes.Under("") {
 		m := r.metrics.Load()
 		if m == nil {
 			continue
 		}
 		if s := m.series.Bound(); s != nil {
+			g.metrics.usedRules = append(g.metrics.usedRules, r.rules...)
 			for c := range s.shards.All {
 				if c.results.Used() {
 					c.results.MoveTo(tally, outage.RoutePrefix+r.id)
@@ -44,6 +52,7 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 			}
 		}
 	}
+	g.metrics.former.MoveTo(tally, t.trie)
 	tally.Trim()
 	return tally
 }

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/internal/errcode"
 	"grapevine/gateway/internal/metric"
 	"grapevine/gateway/replay"
+	"grapevine/gateway/routing"
 	"grapevine/internal/base/percpu"
 	"grapevine/internal/feature/block"
 	"grapevine/internal/feature/outage"
@@ -19,6 +20,9 @@ import (
 type metrics struct {
 	blocks *block.List // tells why an exchange was recalled
 	hosts  outage.Hosts
+	former outage.Former
+	// usedRules are those of the routes that had had a request at the last TakeResults.
+	usedRules []*routing.Rule
 
 	labels    *metric.Labels
 	unmatched routeSeries // of requests without a route

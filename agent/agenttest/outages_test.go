@@ -1,16 +1,19 @@
 package agenttest_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"grapevine/agent/agenttest"
+	"grapevine/gateway/certs/certstest"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -22,6 +25,10 @@ type visitedSite struct {
 	scanner int // requests in a second
 	// failing and served are for how many seconds all or some requests for a subject had that result.
 	failing, served map[string]int
+
+	authority *certstest.Authority // nil without addServices
+	verified  map[string]bool      // by host
+	faults    sync.Map             // of backends, by route
 }
 
 var visitedRoutes = []string{"a-x", "a-y", "b-x", "b-y"}
@@ -43,9 +50,18 @@ func (s *visitedSite) setRoute(id, change string) {
 	s.node().MustSet("gateway/routes/"+id, string(value))
 }
 
-func (s *visitedSite) get(url string) *httptest.ResponseRecorder {
-	w := httptest.NewRecorder()
-	s.node().Gateway.ServeHTTP(w, httptest.NewRequest("GET", url, nil))
+func (s *visitedSite) get(url string) (w *httptest.ResponseRecorder) {
+	w = httptest.NewRecorder()
+	ctx, leave := context.WithCancel(s.t.Context())
+	defer leave()
+	defer time.AfterFunc(300*time.Millisecond, leave).Stop()
+	defer func() {
+		if ctx.Err() != nil {
+			_ = recover() // the handler aborts when its client has left
+			w.Code = 0
+		}
+	}()
+	s.node().Gateway.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", url, nil))
 	return w
 }
 
@@ -56,22 +72,25 @@ func (s *visitedSite) visit(seconds int) {
 		for range s.scanner {
 			s.get(fmt.Sprintf("http://%c.test/%d.php", 'a'+s.random.IntN(9), s.random.Int()))
 		}
-		works, maintenance := map[string]bool{}, false
+		works := map[string]bool{}
 		for _, id := range visitedRoutes {
-			w := s.get("http://" + id[:1] + ".test/" + id[2:])
-			maintenance = maintenance || strings.Contains(w.Body.String(), "maintenance")
-			for _, subject := range []string{"the gateway", "host " + id[:1] + ".test", "route " + id} {
-				works[subject] = works[subject] || w.Code == 200
+			w, connected := &httptest.ResponseRecorder{}, s.connects(id[:1]+".test")
+			if connected {
+				w = s.get("http://" + id[:1] + ".test/" + id[2:])
 			}
-			if body := w.Body.String(); w.Code == 405 || strings.Contains(body, "no_route") || strings.Contains(body, "client_blocked") {
-				s.failing["route "+id] = 0 // the request has no route
+			maintenance := strings.Contains(w.Body.String(), "maintenance")
+			for _, subject := range []string{"the gateway", "host " + id[:1] + ".test", "route " + id} {
+				works[subject] = works[subject] || w.Code == 200 || maintenance
+			}
+			if !connected || strings.Contains(w.Body.String(), "client_blocked") {
+				s.failing["route "+id] = 0 // the request is refused before routing
 			}
 		}
 		listed := s.node().Outages()
 		for subject, ok := range works {
 			s.failing[subject]++
 			s.served[subject]++
-			if ok || maintenance {
+			if ok {
 				s.failing[subject] = 0
 			} else {
 				s.served[subject] = 0
@@ -90,12 +109,17 @@ func (s *visitedSite) damage() {
 		`"respond":{"status":404}`, `"path":"/moved/ID"`, `"hosts":["ID.test"]`, `"methods":["POST"]`, `"ipAllowList":["10.0.0.0/8"]`,
 		`"credentials":{"apiKey":{"header":"X-Key"}}`, `"respond":{"body":"new"}`,
 	}
-	choice := s.random.IntN(len(changes) + 3)
+	choice := s.random.IntN(len(changes) + 6)
 	prefix := []string{"", "a", "b", "a-x", "b-y"}[s.random.IntN(5)]
 	s.t.Logf("damage %d to %q", choice, prefix)
 	for _, id := range visitedRoutes {
 		switch {
 		case !strings.HasPrefix(id, prefix):
+		case choice > len(changes)+3 && s.authority != nil:
+			host := id[:1] + ".test"
+			s.setCertificate(host, drawn(s.random, s.authority.Issue(s.t, "other."+host), certstest.NewAuthority(s.t, "unknown").Issue(s.t, host)))
+		case s.announced(id):
+			s.damageService(id)
 		case choice < len(changes):
 			s.setRoute(id, strings.ReplaceAll(changes[choice], "ID", id))
 		case choice == len(changes):
@@ -113,7 +137,13 @@ func (s *visitedSite) repair() {
 		_, _ = s.node().Delete(key, time.Minute) // it may not exist
 	}
 	for _, id := range visitedRoutes {
-		s.setRoute(id, "")
+		if !s.announced(id) {
+			s.setRoute(id, "")
+			continue
+		}
+		s.faults.Delete(id)
+		s.announce(id, "/y")
+		s.setCertificate(id[:1]+".test", s.authority.Issue(s.t, id[:1]+".test"))
 	}
 }
 
@@ -131,7 +161,11 @@ func TestOutagesAreListedWhileClientsAreNotServed(t *testing.T) {
 				rounds = 2
 			}
 			simulate(t, voters, edges, func(t *testing.T, sim *agenttest.Simulation) {
-				s := &visitedSite{sim, t, rand.New(rand.NewPCG(seed, 1)), int(seed%3) * 3, map[string]int{}, map[string]int{}}
+				s := newVisitedSite(t, sim, seed)
+				s.scanner = int(seed%3) * 3
+				if seed%2 == 0 {
+					defer s.addServices()()
+				}
 				s.repair()
 				s.visit(40)
 				for round := range rounds {
@@ -155,7 +189,7 @@ func TestOutagesAreListedWhileClientsAreNotServed(t *testing.T) {
 
 func TestOnlyServedClientsAreARecovery(t *testing.T) {
 	simulateWithEvents(t, 0, func(t *testing.T, sim *agenttest.Simulation) {
-		s := &visitedSite{sim, t, rand.New(rand.NewPCG(1, 1)), 0, map[string]int{}, map[string]int{}}
+		s := newVisitedSite(t, sim, 1)
 		s.repair()
 		s.visit(30)
 		s.setRoute("a-x", `"respond":{"status":404}`)
@@ -179,7 +213,7 @@ func TestOnlyServedClientsAreARecovery(t *testing.T) {
 
 func TestTeamSeesOnlyItsOutagesAndChanges(t *testing.T) {
 	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
-		s := &visitedSite{sim, t, rand.New(rand.NewPCG(1, 1)), 0, map[string]int{}, map[string]int{}}
+		s := newVisitedSite(t, sim, 1)
 		handler := s.node().AdminHandler()
 		var team struct{ Token string }
 		call := func(method, path, body string) []byte {
@@ -204,6 +238,9 @@ func TestTeamSeesOnlyItsOutagesAndChanges(t *testing.T) {
 		s.setRoute("a-x", `"respond":{"status":410}`) // too late to be the cause
 		for _, path := range []string{"/v1/status", "/v1/stats?attention=1"} {
 			got := string(call("GET", path, ""))
+			if n := strings.Count(got, "are not served"); n != 1 {
+				t.Errorf("%s has %d entries for one cause: %s", path, n, got)
+			}
 			for text, want := range map[string]bool{
 				"host a.test": true, "route a-x": true, "(gateway/routes/a-y)": true, "b.test": false, "b-y": false, "of the gateway": false,
 			} {
@@ -212,5 +249,18 @@ func TestTeamSeesOnlyItsOutagesAndChanges(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestAnotherRouteEndsTheOutageOfADeletedOne(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
+		s := newVisitedSite(t, sim, 1)
+		s.repair()
+		s.visit(30)
+		_, err := s.node().Delete("gateway/routes/a-x", time.Minute)
+		s.must(err)
+		s.visit(400)
+		s.setRoute("a-new", `"path":"/{name}"`)
+		s.visit(200)
 	})
 }

@@ -1,6 +1,9 @@
 package api
 
 import (
+	"slices"
+	"time"
+
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/feature/outage/outageservice"
@@ -26,20 +29,36 @@ func (a *API) ownOutages(c *operation.Call) []outageservice.Outage {
 	})
 }
 
+// mergedOutages yields one of the token's outages for each cause, with the names of all that share it.
+func (a *API) mergedOutages(c *operation.Call, yield func(o outageservice.Outage, subjects string)) {
+	for rest := a.ownOutages(c); len(rest) > 0; {
+		first := rest[0]
+		var names []string
+		rest = slices.DeleteFunc(rest, func(o outageservice.Outage) bool {
+			if o.Reason != first.Reason || o.Change != first.Change || o.Since.Sub(first.Since).Abs() > time.Minute {
+				return false
+			}
+			names = append(names, o.Subject.String())
+			return true
+		})
+		yield(first, listOf(names, len(names)))
+	}
+}
+
 func (a *API) outageAttention(c *operation.Call) (all []Attention) {
-	for _, o := range a.ownOutages(c) {
+	a.mergedOutages(c, func(o outageservice.Outage, subjects string) {
 		all = append(all, Attention{
-			rank: rankOutage, Code: o.Code, Title: "Clients of " + o.Subject.String() + " are not served",
+			rank: rankOutage, Code: o.Code, Title: "Clients of " + subjects + " are not served",
 			Cause: o.Text, Command: o.Remedy, Route: o.Subject.Route, Change: o.Change,
 		})
-	}
+	})
 	return all
 }
 
 func (a *API) outageFindings(c *operation.Call) (all []finding.Finding) {
-	for _, o := range a.ownOutages(c) {
-		o.Text = "clients of " + o.Subject.String() + " are not served: " + o.Text
+	a.mergedOutages(c, func(o outageservice.Outage, subjects string) {
+		o.Text = "clients of " + subjects + " are not served: " + o.Text
 		all = append(all, o.Finding)
-	}
+	})
 	return all
 }

@@ -26,6 +26,8 @@ const (
 	maxPause, maxSilence = 2 * time.Minute, time.Hour
 	maxOutage            = 24 * time.Hour
 	maxSubjects          = 5000
+	// maxNameBytes is for all subjects together. It keeps the messages between nodes below their limit.
+	maxNameBytes = 200_000
 )
 
 // Counts are the requests of a subject in a number of steps. Those that have met a maintenance are excused.
@@ -74,12 +76,13 @@ func (t Tally) Add(subject string, n Counts) {
 func (t Tally) Trim() { trim(t, Counts.requests) }
 
 func trim[T any](subjects map[string]T, weight func(T) float64) {
-	if len(subjects) <= maxSubjects {
-		return
-	}
 	heaviest := func(a, b string) int { return cmp.Compare(weight(subjects[b]), weight(subjects[a])) }
-	for _, subject := range slices.SortedFunc(maps.Keys(subjects), heaviest)[maxSubjects:] {
-		delete(subjects, subject)
+	size := 0
+	for i, subject := range slices.SortedFunc(maps.Keys(subjects), heaviest) {
+		size += len(subject)
+		if i >= maxSubjects || size > maxNameBytes {
+			delete(subjects, subject)
+		}
 	}
 }
 

@@ -2,7 +2,7 @@ import { get } from '../api'
 import { h, redraw, type Child } from '../lib/dom'
 import { isTeam } from '../live'
 import type { Attention, KeyChange } from '../types'
-import { Card, errorMessage, href, Loading, State } from './basics'
+import { Card, errorMessage, Hosts, href, Loading, State } from './basics'
 import { changesView } from './changes'
 import type { Pager } from './table'
 
@@ -25,7 +25,9 @@ function item(a: Attention): Child {
       <State state={a.severity} />
       <div>
         <b>{page ? <a href={page}>{a.title}</a> : a.title}</b>
-        <p>{a.cause}</p>
+        <p>
+          <Hosts text={a.cause ?? ''} />
+        </p>
         {a.change && (
           <p>
             <a href="#/history" onclick={(event: Event) => toggle(event, a)}>

@@ -62,6 +62,8 @@ function outageTest(name: string, node: Agent, cause: RegExp): void {
   test(name, async () => {
     await open(node)
     await firstScreenNames(node.name, new RegExp(`^critical.*since.*${cause.source}`))
+    await eventually(async () => assert.equal(await region('Needs attention').locator('li', { hasText: 'are not served' }).count(), 1))
+    await shows(region('Needs attention'), 'host localhost')
   })
 }
 

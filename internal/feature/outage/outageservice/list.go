@@ -19,6 +19,7 @@ type Outage struct {
 	finding.Finding
 	Subject events.Subject // without the values of variables
 	Host    string         // with them
+	Reason  string         // of most failures
 	Change  string         // the last revision before it, or ""
 }
 
@@ -34,6 +35,7 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 	commits, _ := w.node.Store.History("gateway/", kv.Rev{}, 0) // only a first revision can be compacted
 	for _, subject := range slices.Backward(slices.Sorted(maps.Keys(tracks))) {
 		t, o := tracks[subject], w.about(subject)
+		o.Reason = t.Recent.Reason
 		o.Since = t.Noticed.Add(-outage.Step).UTC().Truncate(time.Second)
 		o.Text = fmt.Sprintf("since %s, requests end mostly with %s", o.Since.Format(time.RFC3339), t.Recent.Reason)
 		if strings.HasPrefix(t.Recent.Reason, outage.Handshake) {
