@@ -135,7 +135,8 @@ func nodeOperations(a *API) []operation.Operation {
 			Params:  []operation.Param{operation.TimeoutParam},
 			Body:    &operation.Body{Types: []string{operation.TypeJSON}, Document: Proposal{}, Limit: operation.MaxBatchBody},
 			Responses: []operation.Response{
-				{Status: 200, Text: "the change would be accepted", Document: Verdict{}}, operation.BadRequest, operation.TooOld, operation.TooLarge,
+				{Status: 200, Text: "the change would be accepted", Document: Verdict{}},
+				operation.BadRequest, operation.TooOld, operation.TooLarge,
 				{Status: 422, Text: "invalid: faults lists everything that is wrong", Document: Problem{}},
 			},
 		},

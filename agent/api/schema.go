@@ -40,7 +40,7 @@ func nameOf(t reflect.Type) string {
 	case reflect.TypeFor[rollout.Node]():
 		return "RolloutNode"
 	case reflect.TypeFor[finding.Finding]():
-return "RuleFinding" // the name Finding is taken by the checks of providers
+		return "RuleFinding" // the name Finding is taken by the checks of providers
 	case reflect.TypeFor[tail.Report]():
 		return "RequestReport"
 	case reflect.TypeFor[tail.Record]():
