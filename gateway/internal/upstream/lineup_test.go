@@ -172,3 +172,17 @@ func TestSlowStart(t *testing.T) {
 		}
 	})
 }
+
+func TestQueueOverflow(t *testing.T) {
+	for overflow, want := range map[bool]string{false: "[a d]", true: "[a d b]"} {
+		c := newLinedUpCluster(t, spec.Cluster{Queue: &spec.Queue{Overflow: overflow}}, "a region=eu", "b region=us", "c region=us bad", "d region=eu")
+		l := c.lineUp(time.Now())
+		var got []string
+		for _, id := range c.choicesAfter(l, 0, nil) {
+			got = append(got, c.destinations[c.indexOf(l, id)].address)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("overflow %v: a request waits for %v; want %s", overflow, got, want)
+		}
+	}
+}
