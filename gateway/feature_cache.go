@@ -97,7 +97,8 @@ func (c *compiler) indexCache(r *route, n int) {
 			backends = append(backends, string(d.Address))
 		}
 		for _, backend := range backends {
-			if key := fmt.Sprintln(backend, !r.planned.Spec.Cache.InvalidateAllNodes, r.id); n > 0 {
+			key := fmt.Sprintln(backend, !r.planned.Spec.Cache.InvalidateAllNodes, r.id)
+			if n > 0 {
 				edit.Set(key, r.cache)
 			} else {
 				edit.Del(key)

@@ -191,7 +191,7 @@ func TestFilterChangesOnlyReads(t *testing.T) {
 		const all = "_ga=1; _gab=2; _g=3; id=4; ids=5; _gal=6; _gah=7, id=8 4 id=9"
 		for lines, want := range map[string]string{
 			"":                    "/a _g=3; ids=5; _gal=6; _gah=7 3 id=9",
-			":upgrade: websocket": "/a " + all,
+			":upgrade: websocket": "/a?utm=1 " + all,
 			":method: POST":       "/a?utm=1 " + all,
 		} {
 			r := s.request(cookies + lines).Request

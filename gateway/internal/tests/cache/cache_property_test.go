@@ -87,6 +87,7 @@ var routeExamples = map[string][]string{
 	"requireTenant":        {`false`},
 	"steps":                {`[{"name":"staff"}]`},
 	"timeout":              {`"5m"`},
+	"bufferRequestBody":    {`"1MiB"`},
 	"idleTimeout":          {`"5m"`},
 	"keepAliveComments":    {`"1m"`},
 	"askBackend":           {`true`},

@@ -164,7 +164,7 @@ func TestMethodNotAllowed(t *testing.T) {
 	f.Send("DELETE /nowhere/m").WantProblem(t, 404, "no_route")
 }
 
-// The gateway refuses a query if a route has conditions on it and backends may parse it differently. Otherwise
+// The gateway refuses a query if backends may differ about a parameter in a condition. Otherwise
 // it forwards the query unchanged (golang/go#54663).
 func TestAmbiguousQuery(t *testing.T) {
 	f := gatewaytest.Start(t, "")
@@ -177,12 +177,18 @@ func TestAmbiguousQuery(t *testing.T) {
 		"method":  gatewaytest.Forwarding(`"path":"/method/{**r}","methods":["POST"],"query":[{"name":"admin","value":"1"}]`, to),
 	})
 	many := strings.Repeat("p&", 3000) + "hidden=1"
-	for _, query := range []string{
-		"a=%zz&b=1", "a=1;admin=1", many, "a=%", "a=%2", "a=%00", "admin=1&b=%zz", "a;b", strings.Repeat("&", 1000),
+	for query, status := range map[string]int{
+		"a=%zz&b=1": 200, many: 200, "a=%": 200, "a=%2": 200, "a=%00": 200, "admin=1&b=%zz": 200, "a;b": 200, strings.Repeat("&", 1000): 200,
+		"a=1;admin=1": 400, many + "&admin=1": 400, "admin=%": 400, "admin=1%00": 400, "admin%00=1": 400, "admin=1;b": 400,
 	} {
-		f.Get("/?"+query).WantProblem(t, 400, "ambiguous_query")
+		for _, path := range []string{"/?", "/method/?"} { // there, the next candidate decides, because the method is checked first
+			if r := f.Get(path + query); status == 400 {
+				r.WantProblem(t, 400, "ambiguous_query")
+			} else if got := r.Seen(t).Target; got != path+query {
+				t.Errorf("the backend got %.80q; want the original query %.80q", got, query)
+			}
+		}
 		f.Get("/changed/?"+query).WantProblem(t, 400, "ambiguous_query")
-		f.Get("/method/?"+query).WantProblem(t, 400, "ambiguous_query") // the next candidate refuses it, because the method is checked first
 		if got := f.Get("/raw/?" + query).Seen(t).Target; got != "/raw/?"+query {
 			t.Errorf("the backend got %.80q; want the original query %.80q", got, query)
 		}
