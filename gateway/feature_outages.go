@@ -33,8 +33,9 @@ func (g *Gateway) TakeResults(hosts []string) outage.Tally {
 	tally := g.metrics.hosts.Take(hosts)
 	t := g.Table()
 	for _, rule := range g.metrics.usedRules {
-		if r := routeOf(rule); t.routes.Get(r.planned.Key) != r {
-			g.metrics.former.Remember(*rule)
+		r := routeOf(rule)
+		if live := t.routes.Get(r.planned.Key); live != r {
+			g.metrics.former.Remember(*rule, live == nil)
 		}
 	}
 	g.metrics.usedRules = nil

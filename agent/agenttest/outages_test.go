@@ -264,3 +264,18 @@ func TestAnotherRouteEndsTheOutageOfADeletedOne(t *testing.T) {
 		s.visit(200)
 	})
 }
+
+// No request is without a route in between.
+func TestReplacingARouteEndsItsOutage(t *testing.T) {
+	simulate(t, 1, 0, func(t *testing.T, sim *agenttest.Simulation) {
+		s := newVisitedSite(t, sim, 1)
+		s.repair()
+		s.visit(30)
+		s.setRoute("a-x", `"respond":{"status":404}`)
+		s.visit(60)
+		s.setRoute("a-new", `"path":"/{name}"`)
+		_, err := s.node().Delete("gateway/routes/a-x", time.Minute)
+		s.must(err)
+		s.visit(200)
+	})
+}

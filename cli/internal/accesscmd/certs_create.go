@@ -122,13 +122,13 @@ func fitIn(s *command.Session, c *urfave.Context, name string, value *spec.Certi
 	}
 	switch {
 	case rival == "":
+		return nil
 	case !c.Bool("force"):
 		return command.Invalid("one of the hosts has a certificate from %s, which its clients may rely on: choose other hosts, or add --force", rival)
 	case keptDefaults == len(answers):
 		value.Hosts = nil
-	default:
-		s.Say("notice: a valid certificate from %s that names the same host has precedence; remove it to serve the new one", rival)
 	}
+	s.Say("notice: the certificate from %s names the same host, and may still be served, for example if it expires later; remove it to be sure", rival)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -23,16 +24,17 @@ type Former struct {
 }
 
 type formerRule struct {
-	rule   routing.Rule
-	left   time.Duration // until it is forgotten
-	lost   Counter
-	sample atomic.Pointer[routing.Request] // one of the lost requests
+	rule    routing.Rule
+	removed bool          // its route no longer exists
+	left    time.Duration // until it is forgotten
+	lost    Counter
+	sample  atomic.Pointer[routing.Request] // one of the lost requests
 }
 
 // Remember adds a rule that has left the table.
-func (f *Former) Remember(rule routing.Rule) {
+func (f *Former) Remember(rule routing.Rule, removed bool) {
 	rule.Value = nil // release the route
-	f.rules = append(f.rules, &formerRule{rule: rule, left: maxPause})
+	f.rules = append(f.rules, &formerRule{rule: rule, removed: removed, left: maxPause})
 }
 
 // Add counts a request without a route.
@@ -66,12 +68,10 @@ func (f *Former) MoveTo(tally Tally, live *routing.Trie) {
 		if r.lost.Used() {
 			r.lost.MoveTo(tally, subject)
 			r.left = maxSilence
-		} else if q := r.sample.Load(); q != nil {
-			if heir := live.Match(new(*q)).Rule; heir != nil {
-				if served := tally[RoutePrefix+string(heir.ID)].Served; served > 0 {
-					tally.Add(subject, Counts{Served: max(0, served-tally[subject].Served)}) // it may be its own heir
-					r.left = min(r.left, minSteps*Step)
-				}
+		} else if heir := r.heir(live); heir != nil {
+			if served := tally[RoutePrefix+string(heir.ID)].Served; served > 0 {
+				tally.Add(subject, Counts{Served: max(0, served-tally[subject].Served)}) // it may be its own heir
+				r.left = min(r.left, minSteps*Step)
 			}
 		}
 	}
@@ -87,4 +87,17 @@ func (f *Former) MoveTo(tally Tally, live *routing.Trie) {
 		edit.Insert(&rule)
 	}
 	f.trie.Store(edit.Done())
+}
+
+// heir returns the live rule that has the requests of r, or nil.
+func (r *formerRule) heir(live *routing.Trie) *routing.Rule {
+	if q := r.sample.Load(); q != nil {
+		return live.Match(new(*q)).Rule
+	}
+	if !r.removed {
+		return nil
+	}
+	last := r.rule
+	last.Order = math.MaxInt
+	return live.Shadowing(&last)
 }

@@ -37,11 +37,11 @@ func (w *Watcher) List(sees func(kv.Key) bool) (all []Outage) {
 		t, o := tracks[subject], w.about(subject)
 		o.Reason = t.Recent.Reason
 		o.Since = t.Noticed.Add(-outage.Step).UTC().Truncate(time.Second)
-		o.Text = fmt.Sprintf("since %s, requests end mostly with %s", o.Since.Format(time.RFC3339), t.Recent.Reason)
 		if strings.HasPrefix(t.Recent.Reason, outage.Handshake) {
 			o.Remedy = "agent certs list"
 		}
 		o.addChange(commits, t.Noticed, sees)
+		o.Text = fmt.Sprintf("since %s, requests end mostly with %s%s", o.Since.Format(time.RFC3339), t.Recent.Reason, o.Text)
 		all = append(all, o)
 	}
 	return all
@@ -68,6 +68,9 @@ func (o *Outage) addChange(commits []kv.Commit, until time.Time, sees func(kv.Ke
 		for _, effect := range commit.Effects {
 			if key := effect.Entry.Key; !commit.At.After(until) && sees(key) {
 				by, _ := kv.AuthorOf(commit.By)
+				if commit.At.After(o.Since) { // within the first step
+					o.Since = commit.At.UTC().Truncate(time.Second)
+				}
 				o.Change = commit.Rev.String()
 				o.Text += fmt.Sprintf("; the last change before it was revision %d (%s) by %s at %s", commit.Rev.Rev, key, cmp.Or(by, "somebody"), commit.At.UTC().Format(time.RFC3339))
 				return
