@@ -91,7 +91,7 @@ func waiting(n *service.Node, hasController bool) func() string {
 func newTranslator(g *gateway.Gateway) func(kuberoutes.Input) kuberoutes.Output {
 	translator := new(all.Translator)
 	return func(in kuberoutes.Input) kuberoutes.Output {
-		in.HostOwners = func() map[string]string { return kuberoutes.OwnersOfHosts(g.Table().ConfiguredRoutes) }
+		in.Routes = g.Table().ConfiguredRoutes
 		return translator.Translate(in)
 	}
 }

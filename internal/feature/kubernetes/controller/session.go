@@ -197,7 +197,7 @@ func (s *session) translation(rejected map[kuberoutes.Ref]string) (kuberoutes.Ou
 	s.unopened = nil
 	return s.translate(kuberoutes.Input{
 		Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, TakenPorts: s.TakenPorts, Rejected: maps.Clone(rejected),
-		ControllerName: s.ControllerName, Published: published(s.Published, service), PublishedService: service, Listening: s.isListening,
+		ControllerName: s.ControllerName, Published: kuberoutes.AddressesOf(s.Published, service), PublishedService: service, Listening: s.isListening,
 	}), nil
 }
 

@@ -25,7 +25,7 @@ const Closed = "closed"
 // Operator is the owner of a host that only an operator's routes name. No namespace has this name.
 const Operator = "(operator)"
 
-// OwnersOfHosts returns the result of Input.HostOwners for the present routes.
+// OwnersOfHosts returns the result of Input.HostOwners for the present routes of one address.
 func OwnersOfHosts(routes iter.Seq[*spec.Route]) map[string]string {
 	owners := map[string]string{}
 	for r := range routes {
@@ -37,7 +37,7 @@ func OwnersOfHosts(routes iter.Seq[*spec.Route]) map[string]string {
 			if r.ManagedBy != "" && owner != "" {
 				owners[string(host)] = owner
 			}
-			if r.ManagedBy == "" && r.OnDefaultListener() && owners[string(host)] == "" {
+			if r.ManagedBy == "" && owners[string(host)] == "" {
 				owners[string(host)] = Operator
 			}
 		}
@@ -60,6 +60,11 @@ type Input struct {
 	Published []string
 	// PublishedService is the Service in front of the default listeners, or nil.
 	PublishedService *Service
+	// Binding is set while the classes of another Service are translated. Published, PublishedService, ControllerName and
+	// HostOwners are then those of these classes.
+	Binding Binding
+	// Routes are the present routes of all listeners. Package all derives HostOwners from it. It may be nil.
+	Routes iter.Seq[*spec.Route]
 	// ControllerName is the name in our classes; "" means Controller.
 	ControllerName string
 	// GatewayHosts is Output.GatewayHosts of the translation of Gateway API, for that of Ingresses.

@@ -15,20 +15,16 @@ import (
 var Kinds = slices.Concat(
 	[]*kuberoutes.Kind{kuberoutes.Namespaces, kuberoutes.Services, kuberoutes.Secrets, kuberoutes.ConfigMaps}, ingress.Kinds, gatewayapi.Kinds)
 
-// Translator remembers earlier results, only to save time. The zero value is ready for use. It is not safe for concurrent
-// use.
-type Translator struct {
+// address translates the classes that have one controller name.
+type address struct {
+	moved      map[placed]kuberoutes.Key // by the last translation
 	gatewayAPI gatewayapi.Translator
 	ingress    ingress.Translator
 }
 
-// Translate returns all keys, and the statuses and events that are due.
-func (t *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
-	owners := in.HostOwners
-	if owners == nil {
-		owners = func() map[string]string { return nil }
-	}
-	in.HostOwners = sync.OnceValue(owners)
+// translate returns keys for the default listeners, whatever the binding is.
+func (t *address) translate(in kuberoutes.Input) kuberoutes.Output {
+	in.HostOwners = sync.OnceValue(hostOwners(in))
 	a := t.gatewayAPI.Translate(in)
 	in.IngressHosts = t.newIngressHosts(in, a.GatewayHosts)
 	if len(in.IngressHosts) > 0 {
@@ -45,7 +41,7 @@ func (t *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
 
 // newIngressHosts returns Input.IngressHosts if Gateways are about to get new hosts too, as in the first translation of a
 // cluster. Otherwise a Gateway would win against an older Ingress only because it is translated first.
-func (t *Translator) newIngressHosts(in kuberoutes.Input, gatewayHosts map[string]string) map[string]*kuberoutes.Metadata {
+func (t *address) newIngressHosts(in kuberoutes.Input, gatewayHosts map[string]string) map[string]*kuberoutes.Metadata {
 	in.GatewayHosts = map[string]string{}
 	for host, namespace := range gatewayHosts {
 		if in.HostOwners()[host] == namespace {

@@ -58,7 +58,7 @@ func (t *translation) reportClasses() {
 		if !t.isOurs(c) {
 			continue
 		}
-		status := classStatus{Conditions: t.conditions(c, c.Status.Conditions, c.problem().denies(accepted))}
+		status := classStatus{Conditions: t.conditions(c, c.Status.Conditions, t.classProblem(c).denies(accepted))}
 		for _, name := range features {
 			status.SupportedFeatures = append(status.SupportedFeatures, reference{Name: name})
 		}

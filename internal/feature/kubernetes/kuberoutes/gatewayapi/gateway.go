@@ -88,7 +88,7 @@ func (t *translation) draftSite(g *gateway, a assignment, sets []*listenerSet) *
 	s := &site{gateway: g, address: a.address, owners: []*owner{o}, ports: map[int]*port{}}
 	t.draftListeners(s, o, g.Spec.Listeners)
 	s.acceptance = t.acceptGateway(s, a)
-	o.idle = cmp.Or(a.problem, t.rejection("Invalid", o.ref))
+	o.idle = cmp.Or(problemIf("AddressNotAssigned", t.Binding.Problem), a.problem, t.rejection("Invalid", o.ref))
 	if o.refused.exists() {
 		o.idle = problem{"Invalid", o.refused.message}
 	}
@@ -132,10 +132,10 @@ func (t *translation) completeSite(s *site) {
 // unreachable returns why clients can't reach an open site yet. Its keys exist nevertheless.
 func (t *translation) unreachable(s *site) problem {
 	if t.shared != nil && len(t.Published) == 0 {
-		return problem{"AddressNotAssigned", "The Service of the controller has no address yet."}
+		return problemf("AddressNotAssigned", "The Service %s has no address yet.", cmp.Or(t.Binding.Service, "of the controller"))
 	}
 	if t.shared != nil || t.Listening == nil {
-		return problem{}
+		return t.unopened()
 	}
 	for _, number := range slices.Sorted(maps.Keys(s.ports)) {
 		if open := s.ports[number].socket; open != nil && !t.Listening(open.name) {
@@ -149,7 +149,7 @@ func (t *translation) unreachable(s *site) problem {
 func (t *translation) acceptGateway(s *site, a assignment) condition {
 	o := s.owners[0]
 	refused := slices.IndexFunc(o.drafts, func(d *draft) bool { return d.refused.exists() })
-	switch o.refused = t.classOf(s.gateway).problem(); {
+	switch o.refused = t.classProblem(t.classOf(s.gateway)); {
 	case o.refused.exists():
 	case s.Spec.Infrastructure.ParametersRef != nil:
 		o.refused = problem{"InvalidParameters", "The controller has no parameters: remove infrastructure.parametersRef."}

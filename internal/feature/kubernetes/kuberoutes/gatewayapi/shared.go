@@ -1,7 +1,6 @@
 package gatewayapi
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -53,11 +52,7 @@ func publishedPorts(in *kuberoutes.Input) map[int]spec.ListenerName {
 	}
 	ports := map[int]spec.ListenerName{}
 	for _, p := range in.PublishedService.Spec.Ports {
-		name := spec.ListenerName(p.Name)
-		if !name.IsDefault() {
-			name = usual[p.Port]
-		}
-		if name != "" && cmp.Or(p.Protocol, "TCP") == "TCP" {
+		if name := p.Scheme(); name != "" {
 			ports[p.Port] = name
 		}
 	}

@@ -71,7 +71,7 @@ func needs(word string) string {
 // readClasses applies the annotations of our classes. The oldest usable default certificate counts.
 func (t *translation) readClasses() {
 	for _, c := range kuberoutes.ByAge[*Class](t.Objects, Classes) {
-		if c.Spec.Controller != t.Controller() {
+		if c.Spec.Controller != t.Controller() || t.Misbound(c) != "" {
 			continue
 		}
 		ref := kuberoutes.RefOf(Classes, c)

@@ -66,7 +66,7 @@ type item struct {
 func (tr *Translator) Translate(in kuberoutes.Input) kuberoutes.Output {
 	t := &translation{Input: in, known: tr.valid, valid: map[string]checked{}, emitted: map[string]bool{}, hosts: map[string]*host{}}
 	t.readClasses()
-	items := t.items()
+	items := slices.DeleteFunc(t.items(), (*item).dropIfUnbound)
 	for _, i := range items {
 		i.readAnnotations()
 	}
@@ -107,6 +107,16 @@ func (t *translation) items() (items []*item) {
 		}
 	}
 	return items
+}
+
+// dropIfUnbound reports whether the class lacks the Service that it is bound to, and then withdraws the Ingress's address.
+func (i *item) dropIfUnbound() bool {
+	why := cmp.Or(i.t.Misbound(i.class), i.t.Binding.Problem)
+	if why != "" {
+		i.warn(ReasonClosed, "is not served: %s", why)
+		i.publish()
+	}
+	return why != ""
 }
 
 func (i *item) warn(reason, format string, args ...any) {
@@ -172,7 +182,9 @@ func (i *item) publish() {
 		want.LoadBalancer.Ingress = append(want.LoadBalancer.Ingress, a)
 	}
 	slices.SortFunc(want.LoadBalancer.Ingress, func(a, b address) int { return cmp.Compare(a.IP+a.Hostname, b.IP+b.Hostname) })
-	if len(i.t.Published) > 0 && !slices.Equal(want.LoadBalancer.Ingress, i.Status.LoadBalancer.Ingress) {
+	// With another Service, the status may still have the public address of an earlier class.
+	isOurs := len(i.t.Published) > 0 || i.t.Binding.Service != "" || i.t.Binding.Problem != ""
+	if isOurs && !slices.Equal(want.LoadBalancer.Ingress, i.Status.LoadBalancer.Ingress) {
 		i.t.out.Statuses = append(i.t.out.Statuses, kuberoutes.Status{Kind: Ingresses, Object: i.Ingress, Status: want})
 	}
 }

@@ -17,6 +17,9 @@ type Class struct {
 	Spec struct{ Controller string }
 }
 
+// Controller implements kuberoutes.Class.
+func (c *Class) Controller() string { return c.Spec.Controller }
+
 // Ingress is an Ingress.
 type Ingress struct {
 	kuberoutes.Head

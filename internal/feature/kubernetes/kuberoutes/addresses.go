@@ -1,15 +1,13 @@
-package controller
+package kuberoutes
 
 import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
-// published returns the given addresses and those of a Service, which may be nil. Each occurs once.
-func published(given []string, service *kuberoutes.Service) []string {
+// AddressesOf returns the given addresses and those of a Service, which may be nil. Each occurs once.
+func AddressesOf(given []string, service *Service) []string {
 	if service == nil {
 		return given
 	}
