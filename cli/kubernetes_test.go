@@ -12,7 +12,7 @@ func TestClosedRoutesAndRelaxationsAreNoFailure(t *testing.T) {
 	const reason = "no Secret lost-users\x1b[2J"
 	s := newPrepared(t, map[string]any{
 		"GET /v1/status": api.Status{
-			Ready: true, Relaxations: []string{"ExternalName Services are allowed"},
+			Ready: true, Relaxations: []string{"ExternalName Services are allowed"}, Unprotected: []string{"HTTPRoute a/c"},
 			Closed: []gateway.ClosedResource{{ManagedBy: "Ingress a/b", Route: "r", Reason: reason}}, MoreClosed: 2,
 		},
 		"GET /v1/members":        api.MemberList{},
@@ -23,7 +23,7 @@ func TestClosedRoutesAndRelaxationsAreNoFailure(t *testing.T) {
 		"status --ready":           {`Ingress a/b: no Secret lost-users\x1b[2J`, "2 more"},
 		"routes explain /":         {`closed: no Secret lost-users\x1b[2J`},
 		"routes explain -o json /": {`"closed"`, "lost-users"},
-		"doctor":                   {"ExternalName Services are allowed", "closed routes: 3"},
+		"doctor":                   {"ExternalName Services are allowed", "closed routes: 3", "HTTPRoute a/c"},
 	} {
 		r, _ := s.call(line)
 		if r.exit != 0 {

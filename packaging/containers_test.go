@@ -355,12 +355,13 @@ func (k installation) checkController() {
 	k.kubectl("create", "ingress", "shop", "--class=grapevine", "--rule=/=missing:80")
 	k.kubectl("patch", "statefulset/grapevine", "--type=json", "-p", `[{"op":"replace","path":"/spec/template/spec/containers/0/args",`+
 		`"value":["run","--kubernetes-controller","--kubernetes-publish-service=grapevine","--https=192.0.2.40:8443"]}]`) // a cluster of its own
-	k.pod("statefulset/grapevine", "grapevine-0", "192.0.2.40")
+	voter := k.pod("statefulset/grapevine", "grapevine-0", "192.0.2.40")
 	testutil.Eventually(k.t, "the statuses and an event", func() bool {
 		got := k.kubectl("get", "ingress,gatewayclass,events", "-o", "yaml")
 		return strings.Contains(got, "ip: 192.0.2.99") && strings.Contains(got, "type: Accepted") && strings.Contains(got, "component: grapevine")
 	})
 	k.checkGateway("192.0.2.40")
+	k.checkExposure(voter)
 }
 
 // checkGateway sends requests to a Gateway on the chart's load balancer, beside the Ingress without a host.

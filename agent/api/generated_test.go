@@ -14,7 +14,7 @@ func TestStatusHasClosedResourcesAndRelaxations(t *testing.T) {
 	_, n, _ := twoNodes(t)
 	limited := n.token(`{"name":"ci","role":"write","prefixes":["gateway/clusters/"]}`)
 	commit, _, err := n.store.View().Resolve(kv.Txn{Then: []kv.Op{
-		kv.Put(spec.ControllerKey, []byte(`{"relaxations":["Anything goes."]}`)),
+		kv.Put(spec.ControllerKey, []byte(`{"relaxations":["Anything goes."],"unprotected":["HTTPRoute a/c"]}`)),
 		kv.Put("gateway/routes/a", []byte(`{"managedBy":"Ingress a/b","description":"no Secret","labels":{"closed":"true"},"path":"/","respond":{"status":503}}`)),
 	}})
 	if err == nil {
@@ -28,10 +28,10 @@ func TestStatusHasClosedResourcesAndRelaxations(t *testing.T) {
 		s = want[api.Status](t, n.socket.do("GET", "/v1/status", ""), 200)
 		return len(s.Closed) > 0
 	})
-	if !s.Ready || len(s.Table.Faults) > 0 || s.Closed[0].Reason != "no Secret" || !slices.Equal(s.Relaxations, []string{"Anything goes."}) {
+	if !s.Ready || len(s.Unprotected) != 1 || len(s.Table.Faults) > 0 || s.Closed[0].Reason != "no Secret" || !slices.Equal(s.Relaxations, []string{"Anything goes."}) {
 		t.Errorf("got %+v", s)
 	}
-	if s := want[api.Status](t, n.tcp.do("GET", "/v1/status", "", limited), 200); s.Closed != nil {
-		t.Errorf("a token for other keys gets %+v", s.Closed)
+	if s := want[api.Status](t, n.tcp.do("GET", "/v1/status", "", limited), 200); s.Closed != nil || s.Unprotected != nil {
+		t.Errorf("a token for other keys gets %+v", s)
 	}
 }

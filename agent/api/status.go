@@ -30,6 +30,7 @@ func (a *API) status(c *operation.Call) error {
 		a.limitStatus(c, &s)
 	} else if a.Gateway != nil {
 		s.Closed, s.MoreClosed = a.Gateway.Table().Closed()
+		s.Unprotected = controller.Unprotected(a.Store.View())
 	}
 	c.Answer(http.StatusOK, s)
 	return nil

@@ -163,6 +163,7 @@ type Status struct {
 	Closed      []gateway.ClosedResource `json:"closed,omitempty" doc:"at most 20 Kubernetes resources with routes that respond with an error, and why; absent for a token that is limited to prefixes"`
 	MoreClosed  int                      `json:"moreClosed,omitempty" doc:"number of further closed resources"`
 	Relaxations []string                 `json:"relaxations,omitempty" doc:"protections of generated routes that the administrator of the Kubernetes cluster has switched off"`
+	Unprotected []string                 `json:"unprotected,omitempty" doc:"at most 10 lines about Kubernetes routes that are served without another controller's annotations for access; absent for a token that is limited to prefixes"`
 	Team        bool                     `json:"team,omitempty" doc:"the token has hosts or paths, so that responses show only what it owns"`
 	// Cluster is nil for a node without a cluster.
 	Cluster *ClusterStatus `json:"cluster,omitempty" doc:"the cluster, as the node sees it; absent if the node is in no cluster"`

@@ -3,18 +3,20 @@ package controller
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/kv"
 )
 
 const (
 	maxRelaxations = 10
 	maxRelaxation  = 300 // bytes
-	// maxRecord is the size of the JSON, which may need six bytes for each.
-	maxRecord = 6 * maxRelaxations * maxRelaxation
+	// maxRecord is the size of the JSON, which may need six bytes for each, in two lists.
+	maxRecord = 2 * 6 * maxRelaxations * maxRelaxation
 )
 
 // record is the value of spec.ControllerKey. Older versions write {}, and don't read it.
@@ -22,6 +24,7 @@ type record struct {
 	// Partial means that no translation has been written completely.
 	Partial     bool     `json:"partial,omitzero"`
 	Relaxations []string `json:"relaxations,omitempty"` // see kuberoutes.Output
+	Unprotected []string `json:"unprotected,omitempty"`
 }
 
 // decodeRecord takes nil for an absent key.
@@ -41,6 +44,24 @@ func recordOf(view kv.View) record {
 // works on every node, also while no controller runs.
 func Relaxations(view kv.View) []string { return limitRelaxations(recordOf(view).Relaxations) }
 
+// Unprotected is like Relaxations, for the routes that are served without another controller's restriction. The lists are
+// separate, so that a namespace can't displace what the administrator has switched off.
+func Unprotected(view kv.View) []string { return limitRelaxations(recordOf(view).Unprotected) }
+
+func listUnprotected(events []kuberoutes.Event) (lines []string) {
+	for _, e := range events {
+		if e.Reason == kuberoutes.ReasonUnprotected {
+			lines = append(lines, kuberoutes.RefOf(e.Kind, e.Object).String()+": "+e.Message)
+		}
+	}
+	slices.Sort(lines)
+	if len(lines) > maxRelaxations {
+		const last = maxRelaxations - 1
+		lines[last] = fmt.Sprintf("%d further routes have such annotations; agent config import --from kubernetes names all", len(lines)-last)
+	}
+	return limitRelaxations(lines)
+}
+
 func limitRelaxations(all []string) (lines []string) {
 	for _, text := range all[:min(len(all), maxRelaxations)] {
 		lines = append(lines, shorten(text, maxRelaxation))
@@ -49,9 +70,9 @@ func limitRelaxations(all []string) (lines []string) {
 }
 
 // conclude records that a translation is written completely, even if it has no keys. The error may be errConflict.
-func (k *keys) conclude(ctx context.Context, relaxations []string) error {
-	before, now := recordOf(k.view), record{Relaxations: limitRelaxations(slices.Sorted(slices.Values(relaxations)))}
-	if !before.Partial && slices.Equal(before.Relaxations, now.Relaxations) {
+func (k *keys) conclude(ctx context.Context, out kuberoutes.Output) error {
+	before, now := recordOf(k.view), record{Relaxations: limitRelaxations(slices.Sorted(slices.Values(out.Relaxations))), Unprotected: listUnprotected(out.Events)}
+	if !before.Partial && slices.Equal(before.Relaxations, now.Relaxations) && slices.Equal(before.Unprotected, now.Unprotected) {
 		return nil
 	}
 	return k.propose(ctx, kv.Txn{Message: "state of the controller"}, now)

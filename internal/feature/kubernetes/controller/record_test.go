@@ -51,7 +51,7 @@ func TestWhoAwaitsTheFirstKeys(t *testing.T) {
 	want("a part is written", true, true)
 	f.write(kv.Put("gateway/routes/own", []byte(`{"path":"/own","respond":{}}`)))
 	want("an operator has a route", true, false)
-	if err := k.conclude(t.Context(), nil); err != nil {
+	if err := k.conclude(t.Context(), kuberoutes.Output{}); err != nil {
 		t.Fatal(err)
 	}
 	want("all is written", false, false)
@@ -72,4 +72,21 @@ func TestRelaxationsFollowTheTranslation(t *testing.T) {
 	f.await(fmt.Sprint(maxRelaxations, " false"), func() string { return fmt.Sprint(strings.Count(listed(), "c"), strings.Contains(listed(), "d")) })
 	f.delete("a")
 	f.await("", listed)
+}
+
+func TestUnprotectedRoutesAreRecorded(t *testing.T) {
+	f := newFixture(t)
+	for _, count := range []int{1, 12, 0} {
+		out := kuberoutes.Output{Events: []kuberoutes.Event{{Reason: "Other"}}}
+		for range count {
+			out.Events = append(out.Events, kuberoutes.Event{Kind: kuberoutes.Services, Object: new(kuberoutes.Head), Reason: kuberoutes.ReasonUnprotected})
+		}
+		if err := newKeys(&f.o).conclude(t.Context(), out); err != nil {
+			t.Fatal(err)
+		}
+		got := Unprotected(f.o.Store.View())
+		if len(got) != min(count, 10) || (count == 12 && !strings.HasPrefix(got[9], "3 further")) {
+			t.Errorf("%d routes: got %q", count, got)
+		}
+	}
 }

@@ -135,7 +135,7 @@ func (s *session) reconcile(ctx context.Context) (_ kuberoutes.Output, err error
 			err = s.keys.write(ctx, out.Keys, skipped)
 		}
 		if err == nil {
-			err = s.keys.conclude(ctx, out.Relaxations)
+			err = s.keys.conclude(ctx, out)
 		}
 		faults, invalid := errors.AsType[spec.Faults](err)
 		switch {

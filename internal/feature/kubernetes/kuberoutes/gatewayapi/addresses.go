@@ -9,6 +9,8 @@ import (
 type assignment struct {
 	address netip.Addr
 	problem problem
+	// internal keeps the Gateway off the shared address. It claims no hosts there, which a public Gateway may have too.
+	internal bool
 }
 
 // assignAddresses gives each Gateway its own address. list begins with the oldest.

@@ -30,6 +30,7 @@ func newOwner(kind *kuberoutes.Kind, o kuberoutes.Object, present gatewayStatus)
 type site struct {
 	*gateway
 	address    netip.Addr
+	internal   bool     // see assignment
 	owners     []*owner // the Gateway, then its ListenerSets by age
 	ports      map[int]*port
 	count      int // of listeners
@@ -85,7 +86,7 @@ func (t *translation) classOf(g *gateway) *gatewayClass {
 
 func (t *translation) draftSite(g *gateway, a assignment, sets []*listenerSet) *site {
 	o := newOwner(gateways, g, g.Status)
-	s := &site{gateway: g, address: a.address, owners: []*owner{o}, ports: map[int]*port{}}
+	s := &site{gateway: g, address: a.address, internal: a.internal, owners: []*owner{o}, ports: map[int]*port{}}
 	t.draftListeners(s, o, g.Spec.Listeners)
 	s.acceptance = t.acceptGateway(s, a)
 	o.idle = cmp.Or(problemIf("AddressNotAssigned", t.Binding.Problem), a.problem, t.rejection("Invalid", o.ref))

@@ -142,7 +142,7 @@ func (t *translation) claim(s *site, d *draft) problem {
 	case t.ports+len(s.ports) >= spec.MaxListeners:
 		return problemf("PortUnavailable", "All Gateways together can have only %d ports.", spec.MaxListeners)
 	}
-	if t.shared != nil {
+	if t.shared != nil && !s.internal {
 		if why := t.shared.admit(d); why.exists() {
 			return why
 		}

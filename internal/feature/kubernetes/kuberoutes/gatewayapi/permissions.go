@@ -29,13 +29,16 @@ func (t *translation) selects(n namespaces, own, other string) bool {
 	if namespace == nil || n.Selector == nil { // without its labels, NotIn would select it
 		return false
 	}
-	labels := namespace.Metadata.Labels
-	for name, want := range n.Selector.MatchLabels {
+	return n.Selector.matches(namespace.Metadata.Labels)
+}
+
+func (s *labelSelector) matches(labels map[string]string) bool {
+	for name, want := range s.MatchLabels {
 		if value, has := labels[name]; !has || value != want {
 			return false
 		}
 	}
-	for _, e := range n.Selector.MatchExpressions {
+	for _, e := range s.MatchExpressions {
 		value, has := labels[e.Key]
 		listed := has && slices.Contains(e.Values, value)
 		if holds := map[string]bool{"In": listed, "NotIn": !listed, "Exists": has, "DoesNotExist": !has}; !holds[e.Operator] {

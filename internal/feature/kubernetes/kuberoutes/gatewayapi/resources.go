@@ -52,7 +52,10 @@ type gateway struct {
 		GatewayClassName string
 		Listeners        []listenerSpec
 		Addresses        []address
-		Infrastructure   struct{ ParametersRef *reference }
+		Infrastructure   struct {
+			ParametersRef *reference
+			Annotations   map[string]string
+		}
 		AllowedListeners struct{ Namespaces namespaces }
 		TLS              struct {
 			Backend  struct{ ClientCertificateRef *reference }
@@ -101,12 +104,14 @@ type listenerSpec struct {
 // namespaces selects namespaces.
 type namespaces struct {
 	From     string
-	Selector *struct {
-		MatchLabels      map[string]string
-		MatchExpressions []struct {
-			Key, Operator string
-			Values        []string
-		}
+	Selector *labelSelector
+}
+
+type labelSelector struct {
+	MatchLabels      map[string]string
+	MatchExpressions []struct {
+		Key, Operator string
+		Values        []string
 	}
 }
 

@@ -129,6 +129,7 @@ func (t *translation) translateRoute(kind *kuberoutes.Kind, o *route, before *tr
 	}
 	var refused problem
 	if len(detached) > 0 && (kind == httpRoutes || kind == grpcRoutes) {
+		b.warnOfRestrictions() // first, because the events of an object are limited
 		refused = b.addRules()
 	}
 	for i, why := range detached {

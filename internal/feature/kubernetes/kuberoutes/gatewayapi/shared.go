@@ -61,6 +61,9 @@ func publishedPorts(in *kuberoutes.Input) map[int]spec.ListenerName {
 
 // shareAddress gives a Gateway the published addresses.
 func (t *translation) shareAddress(g *gateway) (a assignment) {
+	if why := t.checkExposure(g, t.PublishedService, t.Published); why.exists() {
+		return assignment{problem: why, internal: true}
+	}
 	for _, asked := range g.Spec.Addresses {
 		if !slices.Contains([]string{"", "IPAddress", "Hostname"}, asked.Type) {
 			return assignment{problem: problem{unsupportedAddress, "Only addresses of the types IPAddress and Hostname are supported."}}
