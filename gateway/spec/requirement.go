@@ -103,7 +103,7 @@ func (a *Authenticator) UnmarshalText(text []byte) (err error) {
 	case "forwardAuth":
 		name, err = parseAuthService(name)
 	default:
-		err = errors.New("must begin with provider:, consumer:, users:, forwardAuth:, certificate: or step:")
+		err = errors.New("must begin with provider, consumer, users, forwardAuth, certificate or step, and a colon")
 	}
 	if err == nil {
 		*a = Authenticator(kind + ":" + name)

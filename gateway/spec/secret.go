@@ -78,7 +78,8 @@ func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *sy
 		return nil, false
 	}
 	text := string(data)
-	if strings.HasPrefix(strings.TrimSpace(text), "{") || beginsWithField(text, shape) {
+	isObject := strings.HasPrefix(strings.TrimSpace(text), "{") && !keySetStart.Match(data)
+	if isObject || beginsWithField(text, shape) {
 		return nil, false
 	}
 	at := syntax.Place{Source: s, Line: 1, Column: 1}
@@ -97,6 +98,9 @@ func confidentialText(s syntax.Source, shape any, data []byte, form Form) (t *sy
 	}
 	return nil, false
 }
+
+// keySetStart matches a JSON Web Key Set, which is the content of a secret although it is an object.
+var keySetStart = regexp.MustCompile(`^\s*\{\s*"keys"\s*:\s*\[`)
 
 // fieldOfPEM matches the start of a field that holds PEM. Without one, other lines are the free text of a PEM file.
 var fieldOfPEM = regexp.MustCompile(`(?im)^[\x{feff}\t {,"']*(cert|key)["' ]*:|: *\|`)

@@ -45,6 +45,7 @@ func TestFaultsOfHashesHaveNoPartOfTheSecret(t *testing.T) {
 func TestSecretThatLooksLikeAField(t *testing.T) {
 	for value, noticed := range map[string]bool{
 		"val=hunter2": true, "value=hunter2": false, "hunter2": false, "aHVudGVyMg==": false, "aHVudGVyMjI=": false,
+		`{"keys": [{"kty": "EC"}]}`:        false,
 		"# for the shop\nvalue: hunter2\n": true, "---\r\ndescription: shop\r\nvalue: hunter2": true, "#hunter2": false, "value: hunter2\n# value: old": false,
 		"\ufeffvalue: hunter2": true, "\ufeff{\"value\":\"hunter2\"}": true, `"Value": hunter2`: true, "# a file\nenv:\n  value: hunter2": false,
 		"# for the shop\nvalue: *hunter2\n": true, "---\nvalue: hunter2: x": true,

@@ -182,7 +182,8 @@ func TestAmbiguousQuery(t *testing.T) {
 		"a=1;admin=1": 400, many + "&admin=1": 400, "admin=%": 400, "admin=1%00": 400, "admin%00=1": 400, "admin=1;b": 400,
 	} {
 		for _, path := range []string{"/?", "/method/?"} { // there, the next candidate decides, because the method is checked first
-			if r := f.Get(path + query); status == 400 {
+			r := f.Get(path + query)
+			if status == 400 {
 				r.WantProblem(t, 400, "ambiguous_query")
 			} else if got := r.Seen(t).Target; got != path+query {
 				t.Errorf("the backend got %.80q; want the original query %.80q", got, query)
