@@ -44,4 +44,6 @@ func (k installation) checkExposure(voter *container) {
 	await("AddressNotUsable", false)
 	k.kubectl("annotate", "service/grapevine", "networking.gke.io/load-balancer-type=Internal")
 	await("Programmed", true)
+	k.kubectl("delete", "gateway/office", "httproute/office")
+	k.kubectl("annotate", "service/grapevine", "networking.gke.io/load-balancer-type-")
 }

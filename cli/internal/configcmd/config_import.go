@@ -32,6 +32,7 @@ func Import(p *command.Program) *urfave.Command {
 		Flags: []urfave.Flag{
 			&urfave.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "read `FILE|DIR`, like an argument; a directory only for traefik and kubernetes; may be repeated"},
 			&urfave.StringFlag{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik, yarp or kubernetes"},
+			&urfave.BoolFlag{Name: "own-addresses", Usage: "give each Gateway an address, as agent run --kubernetes-addresses does, instead of the chart's shared address"},
 			&urfave.StringSliceFlag{
 				Name: "entry-point", Usage: "convert only the routers of Traefik's entry point `NAME`, for the default listeners; default: " + strings.Join(traefik.DefaultEntryPoints(), ", ") + ", and others become named listeners",
 			},
@@ -126,6 +127,8 @@ func converterFor(c *urfave.Context) (func([]spec.Input) (*importer.Result, erro
 	switch from := strings.ToLower(c.String("from")); {
 	case c.IsSet("output"):
 		return nil, command.UsageError("config import: --output can't be used, because the result is always a YAML file")
+	case c.IsSet("own-addresses") && from != "kubernetes":
+		return nil, command.UsageError("config import: --own-addresses needs --from kubernetes")
 	case from == "traefik":
 		names := strings.FieldsFunc(strings.Join(c.StringSlice("entry-point"), ","), func(r rune) bool { return r == ',' })
 		return func(inputs []spec.Input) (*importer.Result, error) {
@@ -136,7 +139,9 @@ func converterFor(c *urfave.Context) (func([]spec.Input) (*importer.Result, erro
 	case c.IsSet("entry-point"):
 		return nil, command.UsageError("config import: --entry-point needs --from traefik")
 	case from == "kubernetes":
-		return kubeimport.Convert, nil
+		return func(inputs []spec.Input) (*importer.Result, error) {
+			return kubeimport.Convert(inputs, c.Bool("own-addresses"))
+		}, nil
 	case from == "nginx":
 		return nginx.Convert, nil
 	}

@@ -31,12 +31,14 @@ type reader struct {
 	objects kuberoutes.Objects
 	places  map[kuberoutes.Ref]source.Message // without Text
 	result  importer.Result
+	skipped []skippedObject
 	// classes has the annotations of the IngressClasses in the files, by name.
 	classes map[string]map[string]string
 }
 
-// Convert translates all Ingresses and Gateways in the files, whatever their class.
-func Convert(inputs []spec.Input) (*importer.Result, error) {
+// Convert translates all Ingresses and Gateways in the files, whatever their class. Gateways share the chart's address,
+// unless ownAddresses is set.
+func Convert(inputs []spec.Input, ownAddresses bool) (*importer.Result, error) {
 	r := &reader{objects: kuberoutes.Objects{}, places: map[kuberoutes.Ref]source.Message{}, result: importer.Result{Values: map[string][]byte{}}}
 	for _, input := range inputs {
 		if err := r.read(input); err != nil {
@@ -44,12 +46,15 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 		}
 	}
 	r.shareClassSettings()
-	out := new(all.Translator).Translate(kuberoutes.Input{Objects: r.objects, Addresses: []netip.Prefix{exampleAddresses}})
+	out := new(all.Translator).Translate(r.input(ownAddresses))
 	for _, e := range out.Events {
 		r.note(kuberoutes.RefOf(e.Kind, e.Object), e.Message)
 	}
 	for _, s := range out.Statuses {
 		r.noteConditions(kuberoutes.RefOf(s.Kind, s.Object), generic(s.Status))
+		if !ownAddresses {
+			r.noteAddresses(s)
+		}
 	}
 	for _, key := range out.Keys {
 		r.addKey(key)
@@ -58,6 +63,7 @@ func Convert(inputs []spec.Input) (*importer.Result, error) {
 	if len(out.Keys) == 0 && len(r.result.Notices) == 0 {
 		return nil, spec.Faults{{File: inputs[0].Name, Problem: "has no Ingress and no Gateway; render a chart with helm template, or run kubectl get ingress,service -A -o yaml"}}
 	}
+	r.notePolicies()
 	slices.SortStableFunc(r.result.Notices, func(a, b source.Message) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
 	r.result.Notices = slices.Compact(r.result.Notices)
 	return &r.result, nil
@@ -108,7 +114,8 @@ func (r *reader) add(o object, at source.Message) error {
 	name, _ := o["kind"].(string)
 	version, _ := o["apiVersion"].(string)
 	i := slices.IndexFunc(all.Kinds, func(k *kuberoutes.Kind) bool { return k.Name == name })
-	if i < 0 || name == "GatewayClass" {
+	if i < 0 {
+		r.skip(o, at)
 		return nil
 	}
 	if name == "IngressClass" {
@@ -122,6 +129,7 @@ func (r *reader) add(o object, at source.Message) error {
 	if group, _, _ := strings.Cut(kind.APIVersion, "/"); name == "Ingress" && version != kind.APIVersion {
 		return fmt.Errorf("an Ingress must have the apiVersion %s, not %.60q", kind.APIVersion, version)
 	} else if version != kind.APIVersion && !strings.HasPrefix(version, group+"/") {
+		r.skip(o, at)
 		return nil // another product's kind with the same name
 	}
 	if texts, ok := o["stringData"].(object); ok {
@@ -131,7 +139,16 @@ func (r *reader) add(o object, at source.Message) error {
 		}
 		o["data"] = data
 	}
-	delete(o, "status")
+	if kind != kuberoutes.Services {
+		delete(o, "status")
+	}
+	if name == "GatewayClass" {
+		class, err := decode(kind, o)
+		if err != nil {
+			return err
+		}
+		o["spec"] = object{"controllerName": controllerFor(class.Meta().Annotations)}
+	}
 	decoded, err := r.put(kind, o, at)
 	if err != nil {
 		return err
@@ -142,7 +159,9 @@ func (r *reader) add(o object, at source.Message) error {
 		_, err = r.put(ingress.Classes, object{"metadata": metadata, "spec": object{"controller": kuberoutes.Controller}}, at)
 	} else if name == "Gateway" {
 		classes := all.Kinds[slices.IndexFunc(all.Kinds, func(k *kuberoutes.Kind) bool { return k.Name == "GatewayClass" })]
-		_, err = r.put(classes, object{"metadata": object{"name": class["gatewayClassName"]}, "spec": object{"controllerName": kuberoutes.Controller}}, at)
+		if r.objects[classes][kuberoutes.Name{Name: fmt.Sprint(class["gatewayClassName"])}] == nil {
+			_, err = r.put(classes, object{"metadata": object{"name": class["gatewayClassName"]}, "spec": object{"controllerName": kuberoutes.Controller}}, at)
+		}
 	}
 	return err
 }
@@ -152,7 +171,8 @@ func (r *reader) shareClassSettings() {
 	for name, annotations := range r.classes {
 		for _, class := range kuberoutes.ByAge[*ingress.Class](r.objects, ingress.Classes) {
 			if own := class.Meta(); own.Name == name || own.Name == "" && annotations[ingress.DefaultClass] == "true" {
-				for _, key := range []string{ingress.Allow, ingress.AllowNamespaces, ingress.DefaultCertificate, ingress.Defaults} {
+				class.Spec.Controller = controllerFor(annotations)
+				for _, key := range []string{ingress.Allow, ingress.AllowNamespaces, ingress.DefaultCertificate, ingress.Defaults, kuberoutes.ClassService} {
 					own.Annotations[key] = annotations[key]
 				}
 			}
@@ -181,6 +201,8 @@ func (r *reader) put(kind *kuberoutes.Kind, o object, at source.Message) (kubero
 	}
 	if m := decoded.Meta(); !kind.Global {
 		m.Namespace = cmp.Or(m.Namespace, "default")
+	} else {
+		m.Namespace = "" // as the API server does
 	}
 	r.objects.Put(kind, decoded)
 	r.places[kuberoutes.RefOf(kind, decoded)] = at

@@ -83,7 +83,12 @@ func (p program) translate(t *testing.T, s *scenario) error {
 		manifests = append(manifests, compact(manifest))
 	}
 	s.write(t, "manifests.yaml", strings.Join(manifests, "\n---\n"))
-	translation, err := p.execute(s, "config", "import", "--from", "kubernetes", "manifests.yaml")
+	args := []string{"config", "import", "--from", "kubernetes"}
+	// Releases without the flag always give the Gateway an address of its own.
+	if help, _ := p.execute(s, "config", "import", "--help"); strings.Contains(help, "--own-addresses") {
+		args = append(args, "--own-addresses")
+	}
+	translation, err := p.execute(s, append(args, "manifests.yaml")...)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 // acceptShared is an annotation of a GatewayClass. With "true", its Gateways get the shared address whatever they ask for.
 const acceptShared = "grapevine.example/accept-shared-address"
 
-const secondAddress = "use a class with another Service, such as that of the chart's controller.internal.enabled, " +
+const secondAddress = "use a class with an internal Service, such as that of the chart's controller.internal.enabled, " +
 	"or give the GatewayClass the annotation " + acceptShared + `: "true"`
 
 var (
@@ -25,8 +25,9 @@ var (
 )
 
 // checkExposure returns why a Gateway must stay off the addresses that it would share. It warns one that gets them although
-// it asks for another. service may be nil.
-func (t *translation) checkExposure(g *gateway, service *kuberoutes.Service, addresses []string) problem {
+// it asks for another.
+func (t *translation) checkExposure(g *gateway) problem {
+	service, addresses := t.PublishedService, t.Published
 	var present map[string]string
 	if service != nil {
 		present = service.Metadata.Annotations

@@ -61,7 +61,7 @@ func publishedPorts(in *kuberoutes.Input) map[int]spec.ListenerName {
 
 // shareAddress gives a Gateway the published addresses.
 func (t *translation) shareAddress(g *gateway) (a assignment) {
-	if why := t.checkExposure(g, t.PublishedService, t.Published); why.exists() {
+	if why := t.checkExposure(g); why.exists() {
 		return assignment{problem: why, internal: true}
 	}
 	for _, asked := range g.Spec.Addresses {
