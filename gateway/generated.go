@@ -66,3 +66,9 @@ func (g *guards) withoutGenerated(q *routing.Request) (*route, error) {
 	}
 	return g.unclaimed(q, m)
 }
+
+// CallerSettings returns gateway/config/auth and gateway/config/tenancy, each of which may be nil. The caller must not
+// modify them.
+func (t *Table) CallerSettings() (*spec.Auth, *spec.Tenancy) {
+	return t.plan.Settings.Auth, t.plan.Settings.Tenancy
+}

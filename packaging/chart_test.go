@@ -28,7 +28,7 @@ func TestChartValues(t *testing.T) {
 		`annotations: {"scheme":"internal-only"}`:                         1,
 		"--read-only-edges":                                               1,
 		"kind: ServiceMonitor":                                            1,
-		`grapevine.example/allow: "externalName,unverifiedTLS"`:           1,
+		`grapevine.example/allow: "externalName,unverifiedTLS"`:           2,
 		`grapevine.example/default-certificate: "inner/wildcard"`:         1,
 		"--kubernetes-controller-name=grapevine.example/gateway-internal": 1,
 

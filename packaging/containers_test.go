@@ -401,6 +401,7 @@ func (k installation) checkGateway(node string) {
 			return err != nil && want == 0 || err == nil && response.StatusCode == want
 		})
 	}
+	k.checkRouteFilter(transport)
 }
 
 // checkSecrets applies voters.yaml beside a secret that an operator has created, and lets nodes race for a new one.

@@ -46,7 +46,7 @@ controller:
   enabled: false
   className: grapevine # of the IngressClass and the GatewayClass; each installation in a cluster needs its own
   name: "" # the controller in these classes; empty: grapevine.example/gateway, followed by -CLASSNAME for another className
-  allow: [] # what Ingresses may do although it is unsafe: externalName, authURLAcrossNamespaces, unverifiedTLS
+  allow: [] # what all namespaces may use: provider:NAME, policy:NAME, and the unsafe externalName, authURLAcrossNamespaces, unverifiedTLS
   defaults: "" # ingress-nginx: Ingresses get its defaults for HSTS, slashes, timeouts and add_header
   defaultCertificate: "" # a Secret for hosts without a certificate, as NAMESPACE/NAME, or NAME in this namespace
 

@@ -59,6 +59,7 @@ func Convert(inputs []spec.Input, ownAddresses bool) (*importer.Result, error) {
 	for _, key := range out.Keys {
 		r.addKey(key)
 	}
+	r.addExamples(out.Keys)
 	r.result.Summary = summary(r.objects, out)
 	if len(out.Keys) == 0 && len(r.result.Notices) == 0 {
 		return nil, spec.Faults{{File: inputs[0].Name, Problem: "has no Ingress and no Gateway; render a chart with helm template, or run kubectl get ingress,service -A -o yaml"}}

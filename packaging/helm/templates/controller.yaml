@@ -64,6 +64,10 @@ kind: GatewayClass
 metadata:
   name: {{ quote .Values.controller.className }}
   labels: {app.kubernetes.io/name: grapevine}
+  {{- with .Values.controller.allow }}
+  annotations:
+    grapevine.example/allow: {{ join "," . | quote }}
+  {{- end }}
 spec: {controllerName: {{ include "grapevine.controllerName" . | quote }}}
 {{- end }}
 {{- end }}

@@ -92,6 +92,7 @@ func newTranslator(g *gateway.Gateway) func(kuberoutes.Input) kuberoutes.Output 
 	translator := new(all.Translator)
 	return func(in kuberoutes.Input) kuberoutes.Output {
 		in.Routes = g.Table().ConfiguredRoutes
+		in.Settings = kuberoutes.SettingsOf(g.Table().CallerSettings())
 		return translator.Translate(in)
 	}
 }

@@ -64,7 +64,10 @@ var PasswordHash = regexp.MustCompile(`^(\$2[aby]\$|\$apr1\$|\{SHA\})`)
 func (u *Used[T]) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, (*map[string]T)(u))
 	maps.DeleteFunc(*u, func(key string, value T) bool {
-		secret, _ := any(value).([]byte)
+		secret, isSecret := any(value).([]byte)
+		if key == "route" && !isSecret {
+			return false
+		}
 		return !slices.Contains(usedKeys, key) && !PasswordHash.Match(secret)
 	})
 	return err

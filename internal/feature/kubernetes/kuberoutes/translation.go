@@ -77,6 +77,27 @@ type Input struct {
 	// Rejected contains why the gateway has rejected keys of an object. The object's status reports it, and its keys are
 	// replaced by ones that respond with an error.
 	Rejected map[Ref]string
+	// Settings are those of the gateway. They are zero in a preview.
+	Settings Settings
+}
+
+// Settings are what a route's fields can refer to or override without naming it.
+type Settings struct {
+	Provider     spec.Name // for routes that name none
+	TokenMode    string    // of that provider, for routes without their own
+	TenantHeader string
+}
+
+// SettingsOf accepts nil for a section that is absent.
+func SettingsOf(auth *spec.Auth, tenancy *spec.Tenancy) (s Settings) {
+	if auth != nil && auth.Default() != "" {
+		s.Provider = auth.Default()
+		s.TokenMode = auth.Providers[s.Provider].Mode
+	}
+	if tenancy != nil {
+		s.TenantHeader = tenancy.HeaderName()
+	}
+	return s
 }
 
 // Controller returns the name that our classes have.

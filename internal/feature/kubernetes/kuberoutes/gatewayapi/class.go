@@ -58,6 +58,7 @@ func (t *translation) reportClasses() {
 		if !t.isOurs(c) {
 			continue
 		}
+		t.reportRelaxations(c)
 		status := classStatus{Conditions: t.conditions(c, c.Status.Conditions, t.classProblem(c).denies(accepted))}
 		for _, name := range features {
 			status.SupportedFeatures = append(status.SupportedFeatures, reference{Name: name})

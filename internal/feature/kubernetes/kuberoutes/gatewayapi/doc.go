@@ -32,9 +32,9 @@
 // longest prefix, method, number of headers, number of query parameters, age, name, and position of the rule. Only the
 // first 36 characters of namespace/name count. HTTPRoutes and GRPCRoutes may share a hostname.
 //
-// A rule responds with 500 if it has no backend, or a filter that can't be applied: ExtensionRef, ExternalAuth, an
+// A rule responds with 500 if it has no backend, or a filter that can't be applied: an invalid ExtensionRef, ExternalAuth, an
 // unknown type, a filter of a backendRef that doesn't change headers, or a request header whose value has the
-// form secret:NAME. An invalid match receives no requests; if its rule also has such a filter, all rules of the resource
+// form secret:NAME. An invalid match receives no requests; if its rule also has such a filter or an ExtensionRef, all rules of the resource
 // respond with 500. The status of the resource has the reason. Mirrors after the first, retry and sessionPersistence
 // are ignored, and cause an event. A GRPCRoute responds with 503 instead of 500, which its clients report as UNAVAILABLE.
 //

@@ -23,6 +23,7 @@ type action struct {
 	redirect, rewrite *urlChange
 	cors              *spec.CORS
 	timeout           spec.Duration
+	extension         extension
 }
 
 // addFilter fails for every filter that it doesn't know, because that might restrict access.
@@ -36,6 +37,8 @@ func (b *builder) addFilter(a *action, f filter) error {
 		a.redirect = f.RequestRedirect
 	case f.Type == "URLRewrite" && f.URLRewrite != nil:
 		a.rewrite = f.URLRewrite
+	case f.Type == "ExtensionRef" && f.ExtensionRef != nil:
+		return b.extend(a, f.ExtensionRef)
 	case f.Type == "CORS" && f.CORS != nil:
 		a.cors = f.CORS.policy()
 		if at := slices.Index(a.cors.ExposeHeaders, "*"); at >= 0 && a.cors.Credentials {

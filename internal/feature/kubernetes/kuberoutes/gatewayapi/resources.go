@@ -199,6 +199,7 @@ type filter struct {
 	RequestRedirect, URLRewrite                   *urlChange
 	RequestMirror                                 *requestMirror
 	CORS                                          *corsFilter
+	ExtensionRef                                  *reference
 }
 
 type headerModifier struct {

@@ -27,6 +27,10 @@ type translatedRoute struct {
 	backends  []resolution
 	permitted []permit
 
+	// Only extensions depend on these.
+	dependencies []dependency
+	settings     kuberoutes.Settings
+
 	keys      []kuberoutes.Key
 	clusters  []*cluster
 	listeners []*listener
@@ -68,6 +72,11 @@ func (t *translation) isCurrent(ref kuberoutes.Ref, r *translatedRoute) bool {
 	}
 	for i := range r.backends {
 		if b := &r.backends[i]; t.resolve(ref, b.ref) != b.backend {
+			return false
+		}
+	}
+	for _, d := range r.dependencies {
+		if t.Objects[d.kind][d.name] != d.object || t.Settings != r.settings {
 			return false
 		}
 	}
@@ -117,6 +126,7 @@ type builder struct {
 func (t *translation) translateRoute(kind *kuberoutes.Kind, o *route, before *translatedRoute) *translatedRoute {
 	ref := kuberoutes.RefOf(kind, o)
 	r := &translatedRoute{object: o, namespace: t.namespace(ref.Namespace), rejected: t.rejection(unsupportedValue, ref), permitted: t.permitsOf(ref)}
+	r.settings = t.Settings
 	b := &builder{translation: t, translatedRoute: r, kind: kind, ref: ref, spots: map[spot][]spec.Host{}, closed: r.rejected}
 	var detached []problem
 	for i := range o.Spec.ParentRefs {

@@ -79,6 +79,8 @@ func (b *builder) addRule(index int, r *rule, places []placement) {
 			report(invalid)
 			if unusable != nil {
 				b.closed = cmp.Or(b.closed, problemf(unsupportedValue, "Rule %d: %v; %v", index, unusable, invalid))
+			} else if a.extension.Route != nil {
+				b.closed = cmp.Or(b.closed, problemf(unsupportedValue, "Rule %d has an ExtensionRef and an invalid match: %v", index, invalid))
 			}
 		}
 	}
@@ -115,11 +117,17 @@ func (b *builder) addRoute(key string, s spec.Route, a *action, prefix spec.Path
 	if err := a.apply(&s, prefix, at.origin); err != nil {
 		return err
 	}
+	if a.extension.Route != nil && s.Respond == nil {
+		a.extension.apply(&s)
+	}
 	if len(s.SecretHeaders()) > 0 {
 		return errors.New("a header's value contains secret:NAME, which would be replaced by a secret of the gateway")
 	}
 	if err := b.addKey(key, &s); err != nil {
 		return err
+	}
+	if c := a.extension.authCluster; s.ForwardAuth != nil && !slices.ContainsFunc(b.keys, func(k kuberoutes.Key) bool { return k.Key == c.Key }) {
+		b.keys = append(b.keys, c)
 	}
 	for _, c := range used {
 		if !slices.Contains(b.translatedRoute.clusters, c) {
@@ -165,7 +173,7 @@ func (b *builder) actionOf(r *rule) (*action, error) {
 	return a, err
 }
 
-// limitTime applies a timeout. There is only one attempt, so the shorter of a rule's two timeouts counts.
+// limitTime applies a timeout. The shorter of a rule's two timeouts counts, for all attempts together.
 func (a *action) limitTime(text string) error {
 	const unlimited = 24 * time.Hour
 	if text == "" {

@@ -15,7 +15,7 @@ const maxAliases = 100
 func (a *annotations) readAliases() {
 	s := &a.settings
 	s.www = a.is("from-to-www-redirect", false)
-	for _, name := range words(strings.ToLower(a.take("server-alias"))) {
+	for _, name := range kuberoutes.Words(strings.ToLower(a.take("server-alias"))) {
 		switch {
 		case new(spec.Host).UnmarshalText([]byte(name)) != nil:
 			a.warn(reasonIgnored, "server-alias: %.260q is not a host name or a wildcard", name)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/internal/nginxconf"
 	"grapevine/internal/oldproxy"
 )
@@ -137,12 +138,8 @@ func checkedList[T ~string, P parser[T]](a *annotations, name, text, absent stri
 	return valid
 }
 
-func words(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' || r == '\n' || r == '\t' })
-}
-
 func list[T ~string](text string) (values []T) {
-	for _, word := range words(text) {
+	for _, word := range kuberoutes.Words(text) {
 		if !slices.ContainsFunc(values, func(v T) bool { return strings.EqualFold(string(v), word) }) {
 			values = append(values, T(word))
 		}

@@ -109,7 +109,6 @@ var (
 	hostVariables = strings.NewReplacer("$host", "{host}", "$http_host", "{host}", "$best_http_host", "{host}")
 	urlVariables  = strings.NewReplacer(
 		"$scheme://{host}$request_uri", "{url}", "$scheme://{host}$escaped_request_uri", "{url}", "$escaped_request_uri", "{uri}", "$request_uri", "{uri}")
-	serviceName = regexp.MustCompile(`^([a-z0-9-]+)\.([a-z0-9-]+)\.svc(\.cluster\.local)?\.?$`)
 )
 
 func (a *annotations) readExternal() {
@@ -176,7 +175,7 @@ func (b *builder) authenticate(e *external) error {
 		served = served.main
 	}
 	_, notAddress := netip.ParseAddr(u.Hostname())
-	switch service := serviceName.FindStringSubmatch(u.Hostname()); {
+	switch service := kuberoutes.ServiceHost.FindStringSubmatch(u.Hostname()); {
 	case service != nil:
 		f.Cluster, err = b.authService(service[2], service[1], u)
 	case served != nil && u.Hostname() != "" && len(served.items) > 0:
@@ -185,7 +184,7 @@ func (b *builder) authenticate(e *external) error {
 		f.URL, f.Path = spec.ServiceURL(u.String()), ""
 	case b.path.item.class.allows(externalName):
 		c := new(spec.Cluster)
-		reach(c, u.Scheme, u.Host)
+		kuberoutes.Reach(c, u.Scheme, u.Host)
 		f.Cluster, err = b.addCluster(b.path.item, c, &settings{}, "", "auth")
 	default:
 		err = fmt.Errorf("it must name SERVICE.NAMESPACE.svc, the host of an Ingress, or another host name with https; for any other address, %s", needs(externalName))
@@ -199,7 +198,7 @@ func (b *builder) authenticate(e *external) error {
 func (b *builder) authService(namespace, name string, u *url.URL) (spec.ClusterID, error) {
 	i := b.path.item
 	service := kuberoutes.Get[*kuberoutes.Service](b.t.Objects, kuberoutes.Services, namespace, name)
-	if namespace != i.ref.Namespace && !i.class.allows(foreignAuth) && (service == nil || !grants(service, i.ref.Namespace)) {
+	if namespace != i.ref.Namespace && !i.class.allows(foreignAuth) && (service == nil || !kuberoutes.Grants(service, i.ref.Namespace)) {
 		return "", fmt.Errorf("a Service in another namespace needs the annotation %s: %s; for all Services, %s", AllowNamespaces, i.ref.Namespace, needs(foreignAuth))
 	}
 	var to backend

@@ -133,7 +133,7 @@ func (b *builder) cluster(owner *item, namespace string, to *backend, s *setting
 	name := to.Service.Name + "." + namespace + ".svc"
 	if service.Spec.Type == "ExternalName" {
 		name, source = strings.TrimSuffix(service.Spec.ExternalName, "."), source+" "+strconv.Itoa(port.Port)
-		reach(&c, s.scheme(), net.JoinHostPort(name, strconv.Itoa(port.Port)))
+		kuberoutes.Reach(&c, s.scheme(), net.JoinHostPort(name, strconv.Itoa(port.Port)))
 	} else {
 		c.Discover = &spec.Discover{Scheme: s.scheme(), Kubernetes: &spec.KubernetesService{Namespace: namespace, Service: to.Service.Name, Port: port.Name}}
 	}
@@ -146,11 +146,6 @@ func (s *settings) scheme() string {
 		return "https"
 	}
 	return "http"
-}
-
-// reach gives a cluster an address that a namespace has chosen.
-func reach(c *spec.Cluster, scheme, address string) {
-	c.Destinations, c.RefuseLocal = map[spec.DestinationID]spec.Destination{"external": {Address: spec.Address(scheme + "://" + address)}}, true
 }
 
 // addCluster completes a cluster whose backends have a certificate for name, and adds it with an id from the parts.

@@ -14,7 +14,7 @@ import (
 // Annotations of an IngressClass, which only the cluster's administrator can write.
 const (
 	// Allow lists the protections that are off for all Ingresses of the class, with commas.
-	Allow = "grapevine.example/allow"
+	Allow = kuberoutes.Allow
 	// DefaultCertificate names a Secret, as NAMESPACE/NAME, for the hosts that have no certificate.
 	DefaultCertificate = "grapevine.example/default-certificate"
 	// Defaults names the controller whose defaults the Ingresses get. It permits nothing.
@@ -23,9 +23,9 @@ const (
 
 // The words of Allow.
 const (
-	externalName  = "externalName"
-	foreignAuth   = "authURLAcrossNamespaces"
-	unverifiedTLS = "unverifiedTLS"
+	externalName  = kuberoutes.ExternalName
+	foreignAuth   = kuberoutes.ForeignAuth
+	unverifiedTLS = kuberoutes.UnverifiedTLS
 )
 
 var relaxations = map[string]string{
@@ -35,7 +35,7 @@ var relaxations = map[string]string{
 }
 
 func (c *Class) allows(word string) bool {
-	return slices.Contains(words(c.Metadata.Annotations[Allow]), word)
+	return slices.Contains(kuberoutes.Words(c.Metadata.Annotations[Allow]), word)
 }
 
 const ingressNginx = "ingress-nginx" // the value of Defaults
@@ -81,7 +81,7 @@ func (t *translation) readClasses() {
 		for _, word := range list[string](c.Metadata.Annotations[Allow]) {
 			if text := relaxations[word]; text != "" {
 				t.out.Relaxations = append(t.out.Relaxations, ref.String()+" "+text)
-			} else {
+			} else if !strings.Contains(word, ":") { // the chart gives both classes the list, with providers and policies
 				warn("%s: %.60q is not one of %s, %s and %s", Allow, word, externalName, foreignAuth, unverifiedTLS)
 			}
 		}

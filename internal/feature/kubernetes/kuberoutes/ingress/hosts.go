@@ -11,7 +11,7 @@ import (
 
 // AllowNamespaces is the annotation that grants other namespaces the hosts of an Ingress, all hosts of an IngressClass,
 // or the use of a Service for authentication. Its value is a list with commas, or *.
-const AllowNamespaces = "grapevine.example/allow-namespaces"
+const AllowNamespaces = kuberoutes.AllowNamespaces
 
 // host is a name in the rules of Ingresses. The name "" stands for all hosts that no rule names.
 type host struct {
@@ -80,7 +80,7 @@ func (t *translation) claimHosts(items []*item) {
 }
 
 func (i *item) claim(name string, owns bool, all []*item) {
-	if i.t.present[name] == kuberoutes.Operator && !grants(i.class, i.ref.Namespace) {
+	if i.t.present[name] == kuberoutes.Operator && !kuberoutes.Grants(i.class, i.ref.Namespace) {
 		i.warn(reasonIgnored, "host %q belongs to an operator's route; the annotation %s of the IngressClass can share it", name, AllowNamespaces)
 		return
 	}
@@ -127,14 +127,9 @@ func (t *translation) covering(name string) *host {
 
 func (h *host) admits(i *item, all []*item) bool {
 	wanted := i.ref.Namespace
-	return wanted == h.owner || grants(i.class, wanted) || slices.ContainsFunc(all, func(other *item) bool {
-		return other.ref.Namespace == h.owner && grants(other, wanted) && slices.Contains(other.hostNames(), h.name)
+	return wanted == h.owner || kuberoutes.Grants(i.class, wanted) || slices.ContainsFunc(all, func(other *item) bool {
+		return other.ref.Namespace == h.owner && kuberoutes.Grants(other, wanted) && slices.Contains(other.hostNames(), h.name)
 	})
-}
-
-func grants(o kuberoutes.Object, namespace string) bool {
-	list := words(o.Meta().Annotations[AllowNamespaces])
-	return slices.Contains(list, namespace) || slices.Contains(list, "*")
 }
 
 // host returns a host that the Ingress may use, or nil.
