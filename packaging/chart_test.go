@@ -60,6 +60,7 @@ func TestChartRefusesValues(t *testing.T) {
 		"voter.replicas=5":                               "voter",
 		"controller.allow={everything}":                  "allow",
 		"controller.className=Upper":                     "className",
+		"controller.internal.enabled=true":               "needs controller.enabled",
 		"metrics.port=8080":                              "port",
 		"metrics.serviceMonitor.enabled=true":            "needs metrics.enabled",
 		`edges.podLabels.app\.kubernetes\.io/name=other`: "app.kubernetes.io/name",
@@ -69,4 +70,12 @@ func TestChartRefusesValues(t *testing.T) {
 			t.Errorf("%s: got %v, %.300s; want an error with %q", values, err, got, want)
 		}
 	}
+}
+
+func TestInternalServiceIsNotPublicByDefault(t *testing.T) {
+	got, err := render(t, "--set", "controller.enabled=true,controller.internal.enabled=true,controller.internal.defaultCertificate=lan", "--show-only", "templates/internal.yaml")
+	if err != nil {
+		t.Fatalf("%v: %s", err, got)
+	}
+	testutil.Contains(t, got, "type: ClusterIP", `default-certificate: "inner/lan"`)
 }

@@ -49,6 +49,13 @@ controller:
   allow: [] # what all namespaces may use: provider:NAME, policy:NAME, and the unsafe externalName, authURLAcrossNamespaces, unverifiedTLS
   defaults: "" # ingress-nginx: Ingresses get its defaults for HSTS, slashes, timeouts and add_header
   defaultCertificate: "" # a Secret for hosts without a certificate, as NAMESPACE/NAME, or NAME in this namespace
+  # Adds a second address: the Service grapevine-internal, and the classes CLASSNAME-internal, with the same allow and defaults.
+  internal:
+    enabled: false
+    defaultCertificate: ""
+    service:
+      type: "" # empty: LoadBalancer if there are annotations, or else ClusterIP
+      annotations: {} # those with which your cloud creates an internal load balancer
 
 service:
   type: LoadBalancer # or NodePort, or ClusterIP

@@ -25,6 +25,10 @@ terminationGracePeriodSeconds: {{ add .Values.graceSeconds (.Values.stopTimeoutS
 
 {{- define "grapevine.listeners" -}}
 - --listener=probes=http://:10254
+{{- if (.Values.controller.internal).enabled }}
+- --listener=internal-http=http://:8081
+- --listener=internal-https=https://:8444
+{{- end }}
 {{- /* The flag would hide the variable. */}}
 {{- range .role.env }}
 {{- if eq .name "AGENT_LISTENER" }}
@@ -67,6 +71,10 @@ terminationGracePeriodSeconds: {{ add .Values.graceSeconds (.Values.stopTimeoutS
 - {name: probes, containerPort: 10254}
 {{- if .Values.controller.enabled }}
 - {name: https, containerPort: 8443}
+{{- end }}
+{{- if (.Values.controller.internal).enabled }}
+- {name: internal-http, containerPort: 8081}
+- {name: internal-https, containerPort: 8444}
 {{- end }}
 {{- if .Values.metrics.enabled }}
 - {name: metrics, containerPort: {{ .Values.metrics.port }}}
