@@ -62,6 +62,9 @@ func TestInvalidBindingServesNothing(t *testing.T) {
 		public := new(kuberoutes.Service)
 		public.Spec.Ports = []kuberoutes.ServicePort{{Port: 80, TargetPort: "open"}}
 		out := new(Translator).Translate(kuberoutes.Input{Objects: c.objects, Published: []string{"192.0.2.2"}, PublishedService: public})
+		if len(out.GatewayHosts) > 0 {
+			t.Errorf("%v: the Gateway has the public hosts %v", tc, out.GatewayHosts)
+		}
 		var statuses string
 		for _, s := range out.Statuses {
 			data, _ := json.Marshal(s.Status)

@@ -61,6 +61,9 @@ func publishedPorts(in *kuberoutes.Input) map[int]spec.ListenerName {
 
 // shareAddress gives a Gateway the published addresses.
 func (t *translation) shareAddress(g *gateway) (a assignment) {
+	if t.Misbound(t.classOf(g)) != "" { // it is not accepted, and must not take hosts from the Gateways that belong here
+		return assignment{internal: true}
+	}
 	if why := t.checkExposure(g); why.exists() {
 		return assignment{problem: why, internal: true}
 	}
