@@ -35,24 +35,40 @@ func (g *guards) claim(q *routing.Request, m routing.Match) *route {
 	return routeOf(found)
 }
 
-// ownerOfHost returns a configured route that names the host of a request, if a generated route of the default listeners
-// would get it only through a wildcard, or because it has no hosts.
+// hostAt is a host on a named listener, or on both default listeners if the name is empty.
+type hostAt struct {
+	host     spec.Host
+	listener spec.ListenerName
+}
+
+func unlessDefault(listener spec.ListenerName) spec.ListenerName {
+	if listener.IsDefault() {
+		return ""
+	}
+	return listener
+}
+
+// ownerOfHost returns a configured route that names the host of a request, if a generated route would get it only through a
+// wildcard, or because it has no hosts. A listener from the store is not shared: it belongs to one Gateway.
 func (g *guards) ownerOfHost(q *routing.Request, taken *routing.Rule) *route {
-	if !taken.Managed || !spec.ListenerName(q.Listener).IsDefault() && q.Listener != "" ||
-		slices.ContainsFunc(taken.Hosts, func(host string) bool { return host == string(q.Host) }) {
+	listener := spec.ListenerName(q.Listener)
+	if !taken.Managed || slices.ContainsFunc(taken.Hosts, func(host string) bool { return host == string(q.Host) }) ||
+		g.compiler.plan.Settings.Listeners[listener].Stored {
 		return nil
 	}
 	g.findHosts.Do(func() {
-		g.hosts = map[spec.Host]*route{}
+		g.hosts = map[hostAt]*route{}
 		for _, r := range g.compiler.routes.Under("") {
-			if own := r.configured().planned; own.Layer != plan.LayerAnnounced && own.Spec.ManagedBy == "" && own.Spec.OnDefaultListener() {
+			if own := r.configured().planned; own.Layer != plan.LayerAnnounced && own.Spec.ManagedBy == "" {
 				for _, host := range own.Spec.Hosts {
-					g.hosts[host] = r
+					for _, name := range own.Spec.ServedOn() {
+						g.hosts[hostAt{host, unlessDefault(name)}] = r
+					}
 				}
 			}
 		}
 	})
-	return g.hosts[spec.Host(q.Host)]
+	return g.hosts[hostAt{spec.Host(q.Host), unlessDefault(listener)}]
 }
 
 // withoutGenerated returns the route that would serve a request if there were no generated routes.

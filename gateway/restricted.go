@@ -25,7 +25,7 @@ type guards struct {
 	compared sync.Map // from guardedRoute to the result of moreOpen
 
 	findHosts sync.Once
-	hosts     map[spec.Host]*route // see ownerOfHost
+	hosts     map[hostAt]*route // see ownerOfHost
 }
 
 type guardedRoute struct {

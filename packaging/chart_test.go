@@ -73,7 +73,8 @@ func TestChartRefusesValues(t *testing.T) {
 }
 
 func TestInternalServiceIsNotPublicByDefault(t *testing.T) {
-	got, err := render(t, "--set", "controller.enabled=true,controller.internal.enabled=true,controller.internal.defaultCertificate=lan", "--show-only", "templates/internal.yaml")
+	got, err := render(t, "--set", "controller.enabled=true,controller.internal.enabled=true,controller.internal.defaultCertificate=lan",
+		"--set", "controller.internal.service.annotations.hostname=internal.example.com", "--show-only", "templates/internal.yaml")
 	if err != nil {
 		t.Fatalf("%v: %s", err, got)
 	}

@@ -54,7 +54,7 @@ controller:
     enabled: false
     defaultCertificate: ""
     service:
-      type: "" # empty: LoadBalancer if there are annotations, or else ClusterIP
+      type: "" # empty: LoadBalancer with a known annotation for an internal one or for a pool, or else ClusterIP
       annotations: {} # those with which your cloud creates an internal load balancer
 
 service:

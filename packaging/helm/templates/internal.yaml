@@ -7,8 +7,9 @@
 {{- fail "the internal listeners have the ports 8081 and 8444: choose another metrics.port" }}
 {{- end }}
 {{- $service := $c.internal.service | default dict }}
-{{- /* In a cloud, a load balancer without annotations is public. */}}
-{{- $type := $service.type | default (empty $service.annotations | ternary "ClusterIP" "LoadBalancer") }}
+{{- /* In a cloud, a load balancer is public unless an annotation says otherwise. */}}
+{{- $isPrivate := toJson $service.annotations | regexMatch `(?i)load-?balancer-(internal|private)":"true"|load-?balancer-(scheme|type)":"internal"|metallb|lb-?ipam` }}
+{{- $type := $service.type | default (ternary "LoadBalancer" "ClusterIP" $isPrivate) }}
 {{- $controller := print (include "grapevine.controllerName" .) "/at/internal" }}
 apiVersion: v1
 kind: Service

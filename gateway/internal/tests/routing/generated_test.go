@@ -68,3 +68,15 @@ func TestGeneratedCatchAllLeavesAnOperatorsHost(t *testing.T) {
 		}
 	}
 }
+
+func TestEachAddressHasItsOwnOwnersOfHosts(t *testing.T) {
+	for listener, wantTaken := range map[string]bool{"lan": false, "http": true} {
+		f := gatewaytest.Start(t, `listeners: {lan: {address: "http://127.0.0.1:1"}}`)
+		f.Put("gateway/routes/generated", `{"managedBy":"Ingress a/b","listeners":["lan"],"path":"/{**rest}","respond":{}}`)
+		f.Put("gateway/routes/own", `{"hosts":["a.test"],"listeners":["`+listener+`"],"path":"/own","respond":{}}`)
+		e, err := f.Gateway.Table().Explain(gateway.Question{URL: "http://a.test/login", Listener: "lan"})
+		if err != nil || (e.Route == "generated") != wantTaken {
+			t.Errorf("with the operator's route on %s: got route %q, %v", listener, e.Route, err)
+		}
+	}
+}
