@@ -115,6 +115,7 @@ var help = command.Help{
 		"debug bundle":       {"agent debug bundle", "agent debug bundle slow.tar.gz --cpu 30s"},
 		"certs list":         {"agent certs list"},
 		"certs set":          {"agent certs set shop --cert shop.pem --key shop.key", "agent certs set shop --cert shop.p12 --password-file password.txt --default"},
+		"certs create":       {"agent certs create dev --host shop.localhost > root.pem"},
 		"certs delete":       {"agent certs delete shop"},
 		"consumers key":      {"agent consumers key partner --route 'shop-*' > partner.key"},
 		"consumers list":     {"agent consumers list"},

@@ -11,6 +11,24 @@ import (
 // acceptedChanges starts empty with each release.
 var acceptedChanges = []change{
 	{"have a route that takes over from an announced service", closedHole, keepsRestrictedServiceWhileItLingers},
+	{"letting them lose the election", correctedResult, otherDefinitionStandsIn},
+	{"while a file has a cluster with its id", correctedResult, fileTakesOverFromDrainedService},
+}
+
+func otherDefinitionStandsIn(d difference) bool {
+	return d.before["error"] == "no-healthy-destination" && d.mayReach(func(elected object) bool {
+		return d.mayReach(func(other object) bool {
+			hasAnswered := other["address"] == d.scenario.backends[d.after["servers"]]
+			return hasAnswered && other["routeId"] == elected["routeId"] && other["instanceId"] != elected["instanceId"]
+		})
+	})
+}
+
+// Only the service auth has the id of a file's cluster.
+func fileTakesOverFromDrainedService(d difference) bool {
+	return d.before["error"] == "no-destination" && d.after["servers"] == "auth" && d.mayReach(func(service object) bool {
+		return service["routeId"] == "auth" && service["status"] == "draining"
+	})
 }
 
 func keepsRestrictedServiceWhileItLingers(d difference) bool {
