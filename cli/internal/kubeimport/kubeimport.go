@@ -148,6 +148,12 @@ func (r *reader) add(o object, at source.Message) error {
 		if err != nil {
 			return err
 		}
+		own, _ := o["spec"].(object)
+		if own["parametersRef"] != nil {
+			notice := at
+			notice.Text = "the parametersRef of this GatewayClass has no effect, also if it asks for an internal load balancer"
+			r.result.Notices = append(r.result.Notices, notice)
+		}
 		o["spec"] = object{"controllerName": controllerFor(class.Meta().Annotations)}
 	}
 	decoded, err := r.put(kind, o, at)

@@ -1,6 +1,7 @@
 package gatewayapi
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -19,7 +20,9 @@ const secondAddress = "use a class with an internal Service, such as that of the
 
 var (
 	// ownAddress matches the annotations that choose the address of a load balancer, or its clients.
-	ownAddress = regexp.MustCompile(`(?i)(?:load-?balancer|lb-?ipam|metallb|purelb|kube-vip|/elb\.).*(?:ips?$|ipv[46]|address|pool|-[ep]ip-|subnet|source-ranges|service-group|\b(?:name|id)$)`)
+	ownAddress = regexp.MustCompile(`(?i)(?:load-?balancer|lb-?ipam|metallb|purelb|kube-vip|/elb\.).*(?:ips?$|ipv[46]|address|pool|-[ep]ip-|subnet|source-ranges|service-group|\b(?:name|id)$)|istio\.io/service-type`)
+	// internalClass matches the names of classes whose users expect a private address.
+	internalClass = regexp.MustCompile(`internal|private|-rilb`)
 	// carrierGrade is not routed on the internet (RFC 6598). Tailscale uses it, for example.
 	carrierGrade = netip.MustParsePrefix("100.64.0.0/10")
 )
@@ -38,6 +41,11 @@ func (t *translation) checkExposure(g *gateway) problem {
 	internal := kuberoutes.InternalBy(asked)
 	switch class := t.classOf(g); {
 	case len(unmet) == 0:
+		name := class.Metadata.Name
+		if internalClass.MatchString(name) && kuberoutes.InternalBy(present) == "" && slices.ContainsFunc(addresses, mayBePublic) && class.Metadata.Annotations[acceptShared] != "true" {
+			message := fmt.Sprintf("The class %s seems to be meant as internal, but its address may be public: %s.", name, secondAddress)
+			t.out.Events = append(t.out.Events, kuberoutes.Event{Kind: gateways, Object: g, Reason: "AddressShared", Message: message})
+		}
 	case class.Metadata.Annotations[acceptShared] == "true":
 		text := kuberoutes.RefOf(classes, class).String() + " serves Gateways on the shared address although they ask for an internal one, or for their own"
 		if !slices.Contains(t.out.Relaxations, text) {
@@ -74,13 +82,24 @@ func mayBePublic(address string) bool {
 // warnOfRestrictions names the annotations that would close an Ingress. The route stays served, because plugins can be harmless.
 func (b *builder) warnOfRestrictions() {
 	var names []string
-	for name, value := range b.object.Metadata.Annotations {
-		if kuberoutes.Restricts(name, strings.ToLower(strings.TrimSpace(value))) {
-			names = append(names, name)
+	add := func(o kuberoutes.Object, suffix string) {
+		for name, value := range o.Meta().Annotations {
+			if kuberoutes.Restricts(name, strings.ToLower(strings.TrimSpace(value))) {
+				names = append(names, name+suffix)
+			}
+		}
+	}
+	add(b.object, "")
+	for _, r := range b.object.Spec.Rules {
+		for _, to := range r.BackendRefs {
+			// The events of one namespace must not reveal the Services of another.
+			if service := b.read(kuberoutes.Services, b.ref.Namespace, to.Name); service != nil && cmp.Or(to.Namespace, b.ref.Namespace) == b.ref.Namespace {
+				add(service, " of Service "+to.Name)
+			}
 		}
 	}
 	if len(names) > 0 && len(b.listeners) > 0 {
 		slices.Sort(names)
-		b.warn(kuberoutes.ReasonUnprotected, "Another controller's annotations could restrict access, but have no effect: "+strings.Join(names, ", "))
+		b.warn(kuberoutes.ReasonUnprotected, "Another controller's annotations could restrict access, but have no effect: "+strings.Join(slices.Compact(names), ", "))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/internal/testing/testutil"
 )
 
 const azureInternal = `'service.beta.kubernetes.io/azure-load-balancer-internal':'true'`
@@ -122,6 +123,28 @@ func TestRoutesOfForeignPolicies(t *testing.T) {
 		}
 		if got, isPolicy := p.Routes(f.Objects); !isPolicy || strings.Join(got, ",") != want {
 			t.Errorf("%s: got %q, want %q", targets, got, want)
+		}
+	}
+}
+
+func TestForeignRestrictionOfAService(t *testing.T) {
+	f := newSharedFixture(t)
+	f.route("a/r", `'x.test'`, `{`+to("one")+`}`)
+	f.translate()
+	f.put(kuberoutes.Services, "a/one", `metadata:{annotations:{'konghq.com/plugins':'key-auth'}},spec:{ports:[{port:80}]}`)
+	f.translate()
+	testutil.Contains(t, f.eventsWith(kuberoutes.ReasonUnprotected), "konghq.com/plugins of Service one")
+}
+
+func TestInternalClassAtAPublicAddress(t *testing.T) {
+	for address, want := range map[string]bool{"192.0.2.2": true, "10.0.0.1": false} {
+		f := newSharedFixture(t)
+		f.Published = []string{address}
+		f.classAllows("/lan-internal", "")
+		f.put(gateways, "a/g", `spec:{gatewayClassName:'lan-internal',listeners:[`+openListener+`]}`)
+		f.translate()
+		if got := f.eventsWith("AddressShared"); (got != "") != want {
+			t.Errorf("at %s: got %q", address, got)
 		}
 	}
 }

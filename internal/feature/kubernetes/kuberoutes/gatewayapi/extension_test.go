@@ -155,3 +155,14 @@ func TestExtensionBesideOtherFilters(t *testing.T) {
 	f.put(grpcRoutes, "a/r", `spec:{parentRefs:[{name:'g'}],`+rules+`}`)
 	f.wantFields(`provider:'staff'`)
 }
+
+func TestForgeableHeadersAreReported(t *testing.T) {
+	for backend, want := range map[string]bool{"one": true, "two": false} {
+		f := newExtensionFixture(t, `forwardAuth: {url: http://two.a.svc, responseHeaders: [Remote-User]}`)
+		f.route("a/r", ``, `{matches:[{path:{value:'/a'}}],filters:[`+staffFilter+`],`+to("one")+`},{`+to(backend)+`}`)
+		f.translate()
+		if got := f.eventsWith("HeadersUnchecked"); (got != "") != want {
+			t.Errorf("with an open rule for %s: got %q", backend, got)
+		}
+	}
+}

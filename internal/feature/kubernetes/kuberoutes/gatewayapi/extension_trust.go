@@ -91,8 +91,8 @@ func (b *builder) connectAuth(f *spec.ForwardAuth) (_ kuberoutes.Key, err error)
 		}
 	} else {
 		kuberoutes.Reach(c, u.Scheme, u.Host)
-		if u.Scheme != "https" || net.ParseIP(u.Hostname()) != nil {
-			err = b.needs(kuberoutes.ExternalName)
+		if missing := b.needs(kuberoutes.ExternalName); missing != nil && (u.Scheme != "https" || net.ParseIP(u.Hostname()) != nil) {
+			err = fmt.Errorf("write a Service as SERVICE.NAMESPACE.svc; any other address %w", missing)
 		}
 	}
 	if err != nil {
@@ -135,5 +135,22 @@ func (t *translation) reportRelaxations(c *gatewayClass) {
 	unsafe := slices.DeleteFunc([]string{kuberoutes.ExternalName, kuberoutes.ForeignAuth, kuberoutes.UnverifiedTLS}, func(word string) bool { return !c.allows(word) })
 	if len(unsafe) > 0 {
 		t.out.Relaxations = append(t.out.Relaxations, fmt.Sprintf("GatewayClass %s allows %s in forwardAuth", c.Metadata.Name, strings.Join(unsafe, ", ")))
+	}
+}
+
+// warnOfForgeableHeaders reports a backend that receives headers from forwardAuth in one rule, and from clients in another.
+func (b *builder) warnOfForgeableHeaders() {
+	var trusting, open []spec.ClusterID
+	for _, k := range b.keys {
+		switch r, _ := k.Value.(*spec.Route); {
+		case r == nil || r.Cluster == "":
+		case r.ForwardAuth != nil && len(r.ForwardAuth.ResponseHeaders) > 0:
+			trusting = append(trusting, r.Cluster)
+		default:
+			open = append(open, r.Cluster)
+		}
+	}
+	if slices.ContainsFunc(trusting, func(id spec.ClusterID) bool { return slices.Contains(open, id) }) {
+		b.warn("HeadersUnchecked", "A rule without forwardAuth has the same backend. Unless it removes the responseHeaders, or they are in reservedHeaders of gateway/config/identity, clients can forge them.")
 	}
 }

@@ -27,7 +27,7 @@ type translatedRoute struct {
 	backends  []resolution
 	permitted []permit
 
-	// Only extensions depend on these.
+	// Only extensions and events depend on these.
 	dependencies []dependency
 	settings     kuberoutes.Settings
 
@@ -141,6 +141,7 @@ func (t *translation) translateRoute(kind *kuberoutes.Kind, o *route, before *tr
 	if len(detached) > 0 && (kind == httpRoutes || kind == grpcRoutes) {
 		b.warnOfRestrictions() // first, because the events of an object are limited
 		refused = b.addRules()
+		b.warnOfForgeableHeaders()
 	}
 	for i, why := range detached {
 		why = cmp.Or(why, refused)
