@@ -143,7 +143,7 @@ var triedBy = map[string]string{
 	"examples/gateway":            "examples/gateway_test.go TestGateway",
 	"examples/go-tunnel":          "examples/manual_test.go TestManual",
 	"examples/go-service":         "examples/examples_test.go TestLife",
-	"examples/grpc":               "examples/manual_test.go TestManual",
+	"examples/grpc":               "examples/recipes_test.go TestRecipes",
 	"examples/laptop":             "cli/agent/laptop_test.go TestMakeRun",
 	"examples/node":               "examples/examples_test.go TestLife",
 	"examples/python":             "examples/examples_test.go TestLife",
