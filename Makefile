@@ -192,7 +192,7 @@ conformance-kubernetes: servers ## the official suite of Gateway API against a r
 	$(SUITE) build $(SUITE_FLAGS) -o $(SUITE_OUT)/ sigs.k8s.io/gateway-api/conformance/echo-basic
 	$(GO) build -ldflags '-s -w' -o $(SUITE_OUT)/ ./cli/agent ./internal/testing/kubetest/conformance
 	$(SUITE_OUT)/conformance -agent $(SUITE_OUT)/agent -suite $(SUITE_OUT)/suite -echo $(SUITE_OUT)/echo-basic -crds "$(GATEWAY_CRDS)" \
-		-out $(SUITE_OUT) $(if $(TESTS),-tests '$(TESTS)') $(if $(UPDATE),-update docs/guides/kubernetes.md) -- $(AGENT_FLAGS)
+		-out $(SUITE_OUT) $(if $(TESTS),-tests '$(TESTS)') $(if $(UPDATE),-update docs/reference/kubernetes.md) -- $(AGENT_FLAGS)
 
 APPS = $(CURDIR)/.tools/apps
 

@@ -212,7 +212,7 @@ func (c *comparison) isFromProxy(header string) bool {
 }
 
 func TestManualListsTheDifferencesFromNginx(t *testing.T) {
-	page, err := os.ReadFile("../docs/guides/migrate.md")
+	page, err := os.ReadFile("../docs/reference/import.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -290,7 +290,7 @@ var traefikDifferences = []traefikDifference{
 }
 
 func TestManualListsTheDifferencesFromTraefik(t *testing.T) {
-	manual, err := os.ReadFile("../docs/guides/migrate.md")
+	manual, err := os.ReadFile("../docs/reference/import.md")
 	if err != nil {
 		t.Fatal(err)
 	}

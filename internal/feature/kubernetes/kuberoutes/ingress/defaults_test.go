@@ -14,7 +14,7 @@ import (
 // The rows are the defaults in the documentation of ingress-nginx's ConfigMap and annotations that clients or pods can
 // notice. With the class's setting, a route has each, or the manual has the difference.
 func TestDefaultsOfIngressNginx(t *testing.T) {
-	manual, err := os.ReadFile("../../../../../docs/guides/kubernetes.md")
+	manual, err := os.ReadFile("../../../../../docs/reference/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
