@@ -94,7 +94,7 @@ func TestDoctorTriesProviders(t *testing.T) {
 		r, _ := newPrepared(t, map[string]any{
 			"GET /v1/status":  api.Status{Node: api.Node{Version: "old", ProviderAlarms: []string{"provider main: its keys can't be fetched"}}, Ready: true, Table: api.TableStatus{Rev: "1.2"}},
 			"GET /v1/members": api.MemberList{}, "GET /v1/kv": api.Listing{Keys: []string{"gateway/config/auth"}}, "GET /v1/exposure": gateway.Exposure{Upgrade: []spec.Fault{}},
-			"POST /v1/providers/check": row.answer,
+			"POST /v1/providers/check": row.answer, "GET /buildinfo.json": api.BuildInfo{Level: spec.FeatureLevel},
 		}).call("doctor")
 		text := strings.Join(strings.Fields(r.stdout), " ")
 		if !strings.Contains(text, row.want[0]) || !strings.Contains(text, row.want[1]) || strings.Count(r.stdout, "\n") != 3 {

@@ -130,6 +130,8 @@ type Options struct {
 	Level int
 	// LowestLevel returns the lowest feature level of the cluster's nodes. Nil: there are no other nodes.
 	LowestLevel func() int
+	// OldestLevel returns the lowest feature level that the cluster may have run. Nil: it has run only this release.
+	OldestLevel func() int
 	// Readable returns an *UpgradeError if a node is too old for one of the parts of a key's value. Nil: there are no other
 	// nodes.
 	Readable func(key string, parts ...spec.Newer) error

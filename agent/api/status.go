@@ -15,6 +15,7 @@ import (
 	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/feature/rollout/rolloutservice"
+	upgradepage "grapevine/internal/feature/upgrade"
 	"grapevine/internal/followers"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -111,7 +112,13 @@ func (a *API) routes(c *operation.Call) error {
 }
 
 func (a *API) exposure(c *operation.Call) error {
-	c.Answer(http.StatusOK, a.Gateway.Table().Exposure())
+	oldest := spec.FeatureLevel
+	if a.OldestLevel != nil {
+		oldest = a.OldestLevel()
+	}
+	exposure := a.Gateway.Table().Exposure()
+	exposure.Upgrade = upgradepage.Advice(exposure.Upgrade, oldest)
+	c.Answer(http.StatusOK, exposure)
 	return nil
 }
 

@@ -58,6 +58,14 @@ func (n *Node) LowestLevel() int {
 	return FeatureLevel
 }
 
+// OldestLevel returns the lowest feature level of the cluster's founder and its present nodes, or 0 if that is unknown.
+func (n *Node) OldestLevel() int {
+	if m := n.member.Load(); m != nil {
+		return min(m.id.Cluster().FoundedAtLevel(), m.lowestLevel())
+	}
+	return 0
+}
+
 // check validates a write on the leader: the gateway must accept it, the store must have room for it, and all
 // nodes must be able to read it.
 func (m *member) check(current, candidate kv.View) error {

@@ -139,6 +139,7 @@ func testCommandsWithOldNode(t *testing.T, release released.Release) {
 	}
 	n.must("PUT", "/v1/kv/gateway/routes/site", `{"path":"/site","backends":["http://127.0.0.1:1"],"cache":{},"transforms":{"request":{"set":{"X-API-Key":"k"}}}}`)
 	_, found, _ := n.cli("doctor")
+	testutil.Contains(t, found, "in an upgrade from 6a819fd8, the program can't check")
 	testutil.Contains(t, found, "gateway/routes/site: in an upgrade from ea05ba83", "gateway/routes/site: in an upgrade from 1518b88f", "gateway/listeners/public: in an upgrade from 1518b88f")
 }
 

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. They assume one job for each Grapevine cluster.
-# docs/operations/monitoring.md says what to do for each alert.
+# docs/reference/alarms.md says what to do for each alert.
 groups:
   - name: grapevine
     rules:

@@ -88,7 +88,7 @@ func TestAlertsFire(t *testing.T) {
 }
 
 func TestAlertsAreTestedAndDocumented(t *testing.T) {
-	for _, file := range []string{"testdata/alerts_test.yaml", "../../docs/operations/monitoring.md"} {
+	for _, file := range []string{"testdata/alerts_test.yaml", "../../docs/reference/alarms.md"} {
 		for _, r := range alerts(t) {
 			if !strings.Contains(string(read(t, file)), r.Alert) {
 				t.Errorf("%s lacks the alert %s", file, r.Alert)

@@ -21,7 +21,8 @@ func Validate(p *command.Program) *urfave.Command {
 	return &urfave.Command{
 		Name: "validate", Usage: "validate configuration files, without an agent", ArgsUsage: "[FILE...]",
 		Description: "Checks files as agent run does when it starts. Prints up to 20 faults as file:line:column, and exits with 3 if there is one.\n" +
-			"${NAME} is replaced by the environment variable NAME, which must be set here, too.",
+			"${NAME} is replaced by the environment variable NAME, which must be set here, too.\n" +
+			"Also names the rows of the upgrade page that the files show. agent doctor adds those of the store, and those that it can't check.",
 		Flags: []urfave.Flag{
 			fileFlag(),
 			&urfave.StringFlag{Name: "config-dir", Usage: "validate the .yaml, .yml and .json files in `DIRECTORY`"},

@@ -121,10 +121,8 @@ func examine(s *command.Session, c *urfave.Context) (*examination, error) {
 			return nil, err
 		}
 	}
-	if e.exposure.Upgrade == nil {
-		if err := findUpgradeRows(c.Context, s, e); err != nil {
-			return nil, err
-		}
+	if err := findUpgradeRows(c.Context, s, e); err != nil {
+		return nil, err
 	}
 	return e, tryProviders(c.Context, s, e)
 }

@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/agent/bundle"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
 	"grapevine/internal/feature/upgrade"
 	"grapevine/internal/operation/endpoint"
 )
@@ -22,6 +23,13 @@ func (e *examination) checkUpgrade() {
 
 // findUpgradeRows finds the rows of the upgrade page in place of a node that is too old to know them.
 func findUpgradeRows(ctx context.Context, s *command.Session, e *examination) error {
+	if e.exposure.Upgrade != nil { // it knows the rows up to its own release
+		var build api.BuildInfo
+		err := s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.BuildInfo}, &build)
+		if err != nil || build.Level >= spec.FeatureLevel {
+			return err
+		}
+	}
 	var listing api.Listing
 	if err := s.Agent.Fetch(ctx, command.ListRequest("gateway/", false), &listing); err != nil {
 		return err
@@ -42,7 +50,7 @@ func findUpgradeRows(ctx context.Context, s *command.Session, e *examination) er
 		e.add(levelAdvice, "if it has any, check them with agent config validate", "the node's files were not checked for the upgrade: %s", firstLine(why))
 		values = upgrade.Values{}
 	}
-	e.exposure.Upgrade = upgrade.Notices(values.With(stored))
+	e.exposure.Upgrade = upgrade.Advice(upgrade.Notices(values.With(stored)), 0)
 	return nil
 }
 

@@ -1,225 +1,164 @@
 package upgrade
 
-import (
-	"encoding/json"
-	"net/http"
-	"slices"
-	"strings"
-
-	"grapevine/gateway/identity"
-	"grapevine/gateway/spec"
-)
-
-const (
-	fourth = "ea05ba83"
-	third  = "1518b88f"
-
-	routes      = "gateway/routes/"
-	identityKey = "gateway/config/identity"
-	authKey     = "gateway/config/auth"
-)
-
-// Rows returns the rows of the last release that a configuration can show, and those of earlier ones that admit more.
-func Rows() []Row {
-	return []Row{
+// Releases is the source of the tables on the upgrade page, which go generate writes. A row is only for a change on
+// which an operator may have to act, and the most dangerous comes first. 1518b88f has only the rows that admit more.
+var Releases = []Release{
+	{Commit: "6a819fd8", Level: 4, Rows: []Row{
 		{
-			From: fourth, IfYou: "cache a route that adds", keys: cachedWithOwnCredential,
-			Then: "requests with cookies stop sharing cached responses that lack public and s-maxage, because the route adds a credential; " +
-				"list harmless cookies in cache.cookies or cache.ignoreCookies",
+			IfYou: "name tenants by `pathPrefix`, and let tokens with `--host` write them",
+			Then:  "check the `clusters` that such tokens have set, which receive the cookies of all hosts. An administrator must now write new ones",
 		},
 		{
-			From: fourth, IfYou: "have an Ingress whose path is no valid expression", keys: closedForExpressions,
-			Then: "a path that is no valid expression is taken literally and served, unless its own Ingress has use-regex or rewrite-target; " +
-				"if it is meant as an expression, write it in RE2 syntax",
+			IfYou: "have a Gateway on the shared address whose `infrastructure.annotations` ask for an internal load balancer",
+			Then: "it is no longer served if that address may be public. To keep it there, first run `kubectl annotate gatewayclass NAME " +
+				"grapevine.example/accept-shared-address=true`",
 		},
 		{
-			From: fourth, IfYou: "have an Ingress that restricts access, on a host", keys: restrictedAmongExpressions,
-			Then: "open Ingresses without use-regex or rewrite-target stop taking this route's requests with paths that are read as expressions; " +
-				"add use-regex where an expression is meant",
+			IfYou: "stop a service's requests by a drain, while a file has a cluster with its id",
+			Then:  "the file's destinations now get them at once. Use a maintenance",
+			keys:  announcedClusters,
 		},
 		{
-			From: fourth, IfYou: "serve files below the path of a service", keys: filesBesideEndpoints,
-			Then: "the route's files below the path of a service with endpoints are also served after its last instance has left, in place of 503",
+			IfYou: "keep instances with another definition out of service by letting them lose the election",
+			Then:  "they now stand in while the elected ones fail. Give them weight 0",
 		},
 		{
-			From: fourth, IfYou: "have a provider with `allowUncheckedBinding`", keys: uncheckedBindings,
-			Then: "a provider with allowUncheckedBinding also accepts its tokens with the scheme DPoP; " +
-				"make sure that backends receive and check the proof",
+			IfYou: "have a route that takes over from an announced service, but lacks its token, claims or tenant",
+			Then:  "it now waits for the service's `linger`. Give it the same access rules to take over at once",
 		},
 		{
-			From: fourth, IfYou: "have `sendFile` on a route", keys: filesNamedByOthers,
-			Then: "downloads get 404 if a tenant's own cluster names the file, or an instance that replaces the destinations in a file; " +
-				"if it may read all these files, set sendFile.allowFrom",
+			IfYou: "run `agent announce` or the sidecar script under systemd",
+			Then:  "set `KillMode=mixed` in the unit, or a stop drains nothing",
 		},
 		{
-			From: fourth, IfYou: "have [quotas]", keys: policiesWithQuota,
-			Then: "requests that reach no backend become free, and those that announced routes take, or that identified callers send below /.well-known, " +
-				"begin to count; check that the limit still fits",
+			IfYou: "let the command of `agent announce` start a process that must outlive it",
+			Then:  "start that process with `setsid`, because the command's group is now stopped with it",
 		},
 		{
-			From: fourth, IfYou: "have a cluster with a `queue`", keys: clustersWithQueue,
-			Then: "requests wait for a busy destination, in place of using a degraded one or one in another region; " +
-				"set preferRegion to false if other regions should share the load",
+			IfYou: "use `agent config import --from kubernetes` for Gateways that have addresses of their own",
+			Then:  "add `--own-addresses`. Without it, their routes are now on the default listeners, as with the chart",
+		},
+	}},
+	{Commit: "ea05ba83", Level: 3, Rows: []Row{
+		{
+			IfYou: "have a provider with `allowUncheckedBinding`",
+			Then: "its tokens are now also accepted with the scheme `DPoP`, and identify the caller. Make sure that backends check the proof. With the " +
+				"identity's `mode: replace`, they receive it only on routes with `forwardAuthorization: true`",
+			keys: uncheckedBindings,
 		},
 		{
-			From: third, IfYou: "cache a route that sends its own", keys: cachedWithOwnCredential,
-			Then: "anonymous requests begin to share cached responses although the route adds a credential; " +
-				"let the backend send private for those that must not be stored",
+			IfYou: "have imported YARP routes with the mode `NotExists`",
+			Then:  "a request with an empty header of that name gets past them to the next route. Import them again",
 		},
 		{
-			From: third, IfYou: "have `trustHeaders`, and a listener with its own `trustedProxies`", keys: trustingListeners,
-			Then: "the listener's trustedProxies can send identity headers such as X-User-Id, because of trustHeaders; " +
-				"make sure that these proxies set or remove them",
+			IfYou: "revoke a voter during the upgrade",
+			Then:  "run `force-leave --revoke` only on an upgraded node: an older one revokes before it checks the quorum, which can stop all writes",
 		},
-	}
-}
-
-// object is a JSON object whose values don't matter.
-type object = map[string]json.RawMessage
-
-type identitySection struct {
-	TrustHeaders    bool
-	Headers         object
-	ReservedHeaders []string
-}
-
-func cachedWithOwnCredential(v Values) []string {
-	section := decode[identitySection](v, identityKey)
-	names := slices.Concat([]string{"Authorization", "X-API-Key"}, new(spec.Identity).Reserved(), section.ReservedHeaders)
-	for name := range section.Headers {
-		names = append(names, name)
-	}
-	credentials := identity.NewNames(names...)
-	hasCredential := func(fields object) bool {
-		for name := range fields {
-			if credentials.Has([]byte(name)) {
-				return true
-			}
-		}
-		return false
-	}
-	type route struct {
-		Cache      *struct{ Enabled *bool }
-		Transforms struct {
-			Request struct{ Set, Append object }
-		}
-	}
-	return matching(v, routes, func(r route) bool {
-		cached := r.Cache != nil && (r.Cache.Enabled == nil || *r.Cache.Enabled)
-		return cached && (hasCredential(r.Transforms.Request.Set) || hasCredential(r.Transforms.Request.Append))
-	})
-}
-
-func trustingListeners(v Values) []string {
-	if !decode[identitySection](v, identityKey).TrustHeaders {
-		return nil
-	}
-	type listener struct{ TrustedProxies json.RawMessage } // a debug bundle has a text in place of the list
-	return matching(v, "gateway/listeners/", func(l listener) bool { return len(l.TrustedProxies) > len("[]") })
-}
-
-// closedForExpressions reads the reason that the controller has recorded in a closed route.
-func closedForExpressions(v Values) []string {
-	type route struct{ ManagedBy, Description string }
-	return matching(v, routes, func(r route) bool {
-		return r.ManagedBy != "" && strings.HasPrefix(r.Description, "it must be a regular expression")
-	})
-}
-
-// restrictedAmongExpressions relies on the controller, which ignores case only on hosts with expressions.
-func restrictedAmongExpressions(v Values) []string {
-	type route struct {
-		ManagedBy                                         string
-		CaseInsensitive                                   bool
-		IPAllowList, IPDenyList, Credentials, ForwardAuth json.RawMessage
-		Respond                                           struct{ Status int }
-	}
-	return matching(v, routes, func(r route) bool {
-		restricts := r.IPAllowList != nil || r.IPDenyList != nil || r.Credentials != nil || r.ForwardAuth != nil || r.Respond.Status == http.StatusForbidden
-		return strings.HasPrefix(r.ManagedBy, "Ingress ") && r.CaseInsensitive && restricts
-	})
-}
-
-func filesBesideEndpoints(v Values) []string {
-	type selection struct {
-		Path, EndpointsDigest string
-		Static                json.RawMessage
-	}
-	services := map[string]bool{}
-	for key := range v {
-		if !strings.HasPrefix(key, "gateway/instances/") {
-			continue
-		}
-		if instance := decode[selection](v, key); instance.EndpointsDigest != "" {
-			services[literalBeginning(instance.Path)] = true
-		}
-	}
-	return matching(v, routes, func(r selection) bool {
-		if r.Static == nil {
-			return false
-		}
-		files := literalBeginning(r.Path)
-		for service := range services {
-			if strings.HasPrefix(service, files) || strings.HasPrefix(files, service) {
-				return true
-			}
-		}
-		return false
-	})
-}
-
-// literalBeginning returns a template up to its first parameter, in lower case.
-func literalBeginning(template string) string {
-	literal, _, _ := strings.Cut(template, "/{")
-	return strings.ToLower(literal)
-}
-
-func filesNamedByOthers(v Values) []string {
-	replaced := map[string]bool{}
-	for key := range v {
-		if instance, ok := strings.CutPrefix(key, "gateway/instances/"); ok {
-			id, _, _ := strings.Cut(instance, "/")
-			hasDestinations := len(decode[struct{ Destinations object }](v, "gateway/clusters/"+id).Destinations) > 0
-			replaced[id] = replaced[id] || hasDestinations
-		}
-		if strings.HasPrefix(key, "gateway/tenants/") {
-			for id := range decode[struct{ Clusters object }](v, key).Clusters {
-				replaced[id] = true
-			}
-		}
-	}
-	type share struct{ Cluster string }
-	type route struct {
-		SendFile *struct{ AllowFrom []string }
-		Cluster  string
-		Split    []share
-	}
-	return matching(v, routes, func(r route) bool {
-		isReplaced := replaced[r.Cluster] || slices.ContainsFunc(r.Split, func(s share) bool { return replaced[s.Cluster] })
-		return r.SendFile != nil && r.SendFile.AllowFrom == nil && isReplaced
-	})
-}
-
-func uncheckedBindings(v Values) []string {
-	type auth struct {
-		Providers map[string]struct{ AllowUncheckedBinding bool }
-	}
-	return matching(v, authKey, func(a auth) bool {
-		for _, provider := range a.Providers {
-			if provider.AllowUncheckedBinding {
-				return true
-			}
-		}
-		return false
-	})
-}
-
-func clustersWithQueue(v Values) []string {
-	type cluster struct{ Queue object }
-	return matching(v, "gateway/clusters/", func(c cluster) bool { return c.Queue != nil })
-}
-
-func policiesWithQuota(v Values) []string {
-	type policy struct{ Quota object }
-	return matching(v, "gateway/policies/", func(p policy) bool { return p.Quota != nil })
+		{
+			IfYou: "have tenants, and a login with `claims` that omits the tenant's claim",
+			Then: "new sessions keep that claim, and so belong to their user's tenant, in place of the one that the URL names. `agent keyring rotate` ends" +
+				" the earlier sessions",
+			keys: loginsWithoutTenant,
+		},
+		{
+			IfYou: "have an Ingress or HTTPRoute that is closed for an invalid annotation, range or CORS filter",
+			Then:  "it may now be served, with its access rules. Delete those that must stay closed",
+		},
+		{
+			IfYou: "have an Ingress whose path is no valid expression, beside another one with `use-regex` or `rewrite-target`",
+			Then:  "the path is now taken literally, and no longer causes 503. If it is meant as an expression, write it in RE2 syntax",
+			keys:  closedForExpressions,
+		},
+		{
+			IfYou: "have an Ingress that restricts access, on a host where another one has `use-regex` or `rewrite-target`",
+			Then: "the paths of open Ingresses without these annotations no longer take its requests as expressions or by ignoring case, and its own paths" +
+				" also match literally, `/admin/` also as `/admin`. Add `use-regex` where an expression is meant",
+			keys: restrictedAmongExpressions,
+		},
+		{
+			IfYou: "have `sendFile` on a route whose cluster a tenant replaces, or whose destinations in a file announced instances replace",
+			Then: "their downloads receive 404. If they may read all those files, add `tenants` or `announced` to `sendFile.allowFrom`, in each upgraded " +
+				"node's file or once all nodes are upgraded",
+			keys: filesNamedByOthers,
+		},
+		{
+			IfYou: "restrict a path such as `/t/acme` with the tenants' `keepPath`",
+			Then:  "requests that reached a more open route with `/t/ACME` or an alias now receive 400. Let clients use the tenant's id",
+			keys:  keptTenantPaths,
+		},
+		{
+			IfYou: "have clients that send an API key in a query parameter with an unescaped `;` or `%`",
+			Then:  "they receive 400, also if a header has another credential. Let them escape the key",
+		},
+		{
+			IfYou: "have changed a secret with `agent config edit`",
+			Then:  "the whole text in the editor became the secret, including its comment and `value:`. Set the secret again",
+		},
+		{
+			IfYou: "set a certificate from YAML that begins with a comment, `---` or a byte order mark",
+			Then:  "its other fields, such as `hosts`, `listeners` and `default`, were ignored, so set it again",
+		},
+		{
+			IfYou: "name one policy twice for a request: in `rate` and `secondRate`, or on a route and its tenant or the edge",
+			Then:  "the request now counts once, so callers get the whole `limit` in place of half. Halve it to keep the rate",
+			keys:  policiesNamedTwice,
+		},
+		{
+			IfYou: "have `globalConcurrencyLimit`, and a `queue` or `hold`",
+			Then:  "waiting requests no longer count for it, so up to 10,000 can wait on a node. Lower `queue.size` if memory is short",
+			keys:  waitingBesideGlobalLimit,
+		},
+		{
+			IfYou: "have `sendFile`, and `maxConnections` or `maxConcurrent` in its cluster",
+			Then:  "downloads no longer count for these limits. Limit them with the route's `limits.maxConcurrent`",
+			keys:  limitedDownloads,
+		},
+		{
+			IfYou: "have a cluster with a `queue`",
+			Then: "requests now wait for a busy destination, in place of using a degraded one or one in another region. Set `queue.overflow` to use other " +
+				"regions again",
+			keys: clustersWithQueue,
+		},
+		{
+			IfYou: "have quotas",
+			Then: "requests that reach no backend are now free. These now count, and can receive 429: cache misses whose client leaves, requests that an " +
+				"announced route takes from any route with a quota, those of identified callers below `/.well-known`, and new sessions whose plan's " +
+				"claim is not in `login.claims`. Check that the limits still fit",
+			keys: policiesWithQuota,
+		},
+		{
+			IfYou: "cache a route that adds `Authorization`, `X-API-Key` or an identity header",
+			Then:  "requests with cookies now share only responses with `public` or `s-maxage`. List harmless cookies in `cookies` or `ignoreCookies`",
+			keys:  cachedWithOwnCredential,
+		},
+		{
+			IfYou: "use tokens with prefixes",
+			Then: "expect more refusals where a write would affect another owner, and let an administrator write the key first. `agent status` shows them " +
+				"no alarms, so monitor with a `read` token without prefixes",
+		},
+		{
+			IfYou: "change or revoke a consumer of a file that has variables, with the role `write`",
+			Then:  "it is refused, because the store would show their values. Use the role `admin`, change the file, or write the whole value",
+		},
+		{
+			IfYou: "use `--acme-dns-command`",
+			Then:  "it now runs one call at a time, and the next leader may call `cleanup`. Check that the program allows that",
+		},
+		{
+			IfYou: "have scripts that parse `agent top`, `config history` or `diff`, or pass an empty cluster to `agent maintenance`",
+			Then:  "use `-o json`, and omit the argument if you mean the whole gateway",
+		},
+	}},
+	{Commit: "1518b88f", Level: 2, Rows: []Row{
+		{
+			IfYou: "have `trustHeaders`, and a listener with its own `trustedProxies`",
+			Then:  "these proxies can now send identity headers. Make sure that they set or remove them",
+			keys:  trustingListeners,
+		},
+		{
+			IfYou: "cache a route that sends its own `Authorization`, `X-API-Key` or identity header to the backend",
+			Then:  "anonymous requests now share responses. Let the backend send `private` for those that must not be stored",
+			keys:  cachedWithOwnCredential,
+		},
+	}},
 }

@@ -38,13 +38,39 @@ func (v Values) With(stored Values) Values {
 	return v
 }
 
-// Row is a row of the upgrade page.
+// Release has the rows for an upgrade from one release.
+type Release struct {
+	Commit string
+	Level  int // its feature level
+	Rows   []Row
+}
+
+// Row is a row of the upgrade page. Its texts may have code spans, and no other Markdown.
 type Row struct {
-	From  string // the release
-	IfYou string // the beginning of the first column
-	Then  string // what happens to the keys, and what to do
-	// keys returns the keys to which it applies.
+	IfYou, Then string
+	// keys returns the keys to which it applies. It is nil if a configuration doesn't show that.
 	keys func(Values) []string
+}
+
+func (r Release) say(text string) string {
+	return "in an upgrade from " + r.Commit + ", " + strings.ReplaceAll(text, "`", "")
+}
+
+// Advice is for a cluster that has never run a release below the feature level oldest. It removes the notices of such
+// releases, and adds one without a key for each row of the others that can't be checked.
+func Advice(notices []spec.Fault, oldest int) []spec.Fault {
+	for _, release := range Releases {
+		if release.Level < oldest {
+			notices = slices.DeleteFunc(notices, func(f spec.Fault) bool { return strings.HasPrefix(f.Problem, release.say("")) })
+			continue
+		}
+		for _, row := range release.Rows {
+			if row.keys == nil {
+				notices = append(notices, spec.Fault{Problem: release.say("the program can't check whether you " + row.IfYou)})
+			}
+		}
+	}
+	return notices
 }
 
 // maxNamed limits the keys that a notice names.
@@ -52,12 +78,22 @@ const maxNamed = 5
 
 // Notices returns one notice for each row that applies. Its key is the first one to which the row applies.
 func Notices(v Values) (notices []spec.Fault) {
-	for _, row := range Rows() {
+	for _, release := range Releases {
+		notices = append(notices, release.notices(v)...)
+	}
+	return notices
+}
+
+func (r Release) notices(v Values) (notices []spec.Fault) {
+	for _, row := range r.Rows {
+		if row.keys == nil {
+			continue
+		}
 		keys := row.keys(v)
 		if len(keys) == 0 {
 			continue
 		}
-		problem := fmt.Sprintf("in an upgrade from %s, %s", row.From, row.Then)
+		problem := r.say("if you " + row.IfYou + ": " + row.Then)
 		switch others := keys[1:]; {
 		case len(others) > maxNamed:
 			problem += fmt.Sprintf(" (also %s and %d more)", strings.Join(others[:maxNamed], ", "), len(others)-maxNamed)

@@ -2,7 +2,6 @@ package upgrade_test
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,15 +11,53 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-func TestRowsAreOnThePage(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operations/upgrading.md")
-	if err != nil {
-		t.Fatal(err)
+func TestAdvice(t *testing.T) {
+	values := upgrade.Values{"gateway/policies/p": []byte(`{"quota":{}}`)}
+	advice := func(oldest int) string { return fmt.Sprint(upgrade.Advice(upgrade.Notices(values), oldest)) }
+	testutil.Contains(t, advice(3), "gateway/policies/p", "ea05ba83, the program can't check", "6a819fd8, the program can't check")
+	if got := advice(4); strings.Contains(got, "ea05ba83") || !strings.Contains(got, "6a819fd8") {
+		t.Errorf("since level 4: %s", got)
 	}
-	for _, row := range upgrade.Rows() {
-		_, table, _ := strings.Cut(string(page), "### From "+row.From)
-		table, _, _ = strings.Cut(table, "###")
-		testutil.Contains(t, table, "\n| "+row.IfYou)
+	if got := advice(spec.FeatureLevel); got != "[]" {
+		t.Errorf("a new cluster: %s", got)
+	}
+}
+
+func TestDetectors(t *testing.T) {
+	const (
+		download = `routes/x={"sendFile":{}} `
+		global   = `config/edge={"globalConcurrencyLimit":9} `
+		rate     = `routes/x={"limits":{"rate":"p"}} `
+		login    = `config/auth={"providers":{"a":{"login":{"claims":["org"]}}}} `
+	)
+	for keys, want := range map[string]string{
+		download + `tenants/a={"clusters":{"x":"own"}}`:                                      "a tenant replaces",
+		download + `clusters/x={"maxConcurrent":1}`:                                          "downloads no longer count",
+		download + `clusters/y={"maxConcurrent":1}`:                                          "",
+		`routes/x={"sendFile":{},"split":[{"cluster":"y"}]} clusters/y={"maxConnections":1}`: "downloads no longer count",
+		global + `routes/x={"hold":"9s"}`:                                                    "waiting requests",
+		global + `clusters/x={"queue":{"overflow":true}}`:                                    "waiting requests",
+		global + rate: "",
+		`routes/x={"hold":"9s"} clusters/x={"queue":{"overflow":true}}`: "",
+		`clusters/x={"queue":{}}`:                                                    "queue.overflow",
+		`routes/x={"limits":{"rate":"p","secondRate":"p"}}`:                          "counts once",
+		rate + `config/edge={"rate":"p"}`:                                            "counts once",
+		rate + `tenants/a={"limits":{"secondRate":"p"}}`:                             "counts once",
+		rate + `tenants/a={"limits":{"rate":"q"}} tenants/b={"limits":{"rate":"q"}}`: "",
+		`config/tenancy={"keepPath":true}`:                                           "keepPath",
+		login + `config/tenancy={}`:                                                  "new sessions",
+		login + `config/tenancy={"claim":"org"}`:                                     "",
+		login:                                                                        "",
+	} {
+		values := upgrade.Values{}
+		for pair := range strings.FieldsSeq(keys) {
+			key, value, _ := strings.Cut(pair, "=")
+			values["gateway/"+key] = []byte(value)
+		}
+		got := upgrade.Notices(values)
+		if (want == "") != (got == nil) || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("%s: got %v, want %q", keys, got, want)
+		}
 	}
 }
 
@@ -33,11 +70,9 @@ func TestNotices(t *testing.T) {
 		trusts    = "config: {identity: {trustHeaders: true}}\n"
 		listener  = "listeners: {public: {address: 'http://127.0.0.1:1', trustedProxies: [private]}}\n"
 		provider  = "config: {auth: {providers: {main: {authority: 'https://id.test', allowUncheckedBinding: %t}}}}"
-		static    = "routes: {r: {path: '/{**file}', static: /srv}}"
 		downloads = "routes: {r: {path: /, cluster: shop, sendFile: {directories: {/in: /srv}}}}\n"
-		announced = `{"path":"/orders/{**rest}","endpointsDigest":"0123"}`
 	)
-	for _, tt := range []struct{ file, instance, want string }{
+	for _, tt := range []struct{ file, want string }{
 		{file: route("cache: on, transforms: {request: {set: {x-api-key: k}}}"), want: cache},
 		{file: route("cache: on, transforms: {request: {append: {X-User-Id: k}}}"), want: cache},
 		{file: route("cache: on, transforms: {request: {set: {X-Team-A: k}}}") + "config: {identity: {reservedHeaders: ['X-Team-*']}}", want: cache},
@@ -50,11 +85,8 @@ func TestNotices(t *testing.T) {
 		{file: listener},
 		{file: fmt.Sprintf(provider, true), want: "gateway/config/auth ea05ba83"},
 		{file: fmt.Sprintf(provider, false)},
-		{file: static, instance: announced, want: "gateway/routes/r ea05ba83"},
-		{file: static, instance: "{}"},
-		{file: "routes: {r: {path: '/docs/{**file}', static: /srv}}", instance: announced},
 		{file: downloads + "tenants: {acme: {clusters: {shop: own}}}", want: "gateway/routes/r ea05ba83"},
-		{file: downloads + "clusters: {shop: {destinations: {a: 'http://127.0.0.1:1'}}}", want: "gateway/routes/r ea05ba83"},
+		{file: downloads + "clusters: {shop: {destinations: {a: 'http://127.0.0.1:1'}}}", want: "gateway/clusters/shop 6a819fd8, gateway/routes/r ea05ba83"},
 		{file: downloads},
 	} {
 		file, err := spec.ParseFiles(spec.Input{Name: "gateway.yaml", Data: []byte(tt.file)})
@@ -62,7 +94,7 @@ func TestNotices(t *testing.T) {
 			t.Fatal(err)
 		}
 		values := upgrade.OfFiles(file)
-		values["gateway/instances/shop/1"] = []byte(tt.instance)
+		values["gateway/instances/shop/1"] = []byte("{}")
 		var got []string
 		for _, notice := range upgrade.Notices(values) {
 			release, _, _ := strings.Cut(strings.TrimPrefix(notice.Problem, "in an upgrade from "), ",")

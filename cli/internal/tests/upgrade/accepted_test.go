@@ -10,9 +10,9 @@ import (
 
 // acceptedChanges starts empty with each release.
 var acceptedChanges = []change{
-	{"have a route that takes over from an announced service", closedHole, keepsRestrictedServiceWhileItLingers},
-	{"letting them lose the election", correctedResult, otherDefinitionStandsIn},
-	{"while a file has a cluster with its id", correctedResult, fileTakesOverFromDrainedService},
+	{what: "have a route that takes over from an announced service", needsAction: true, reason: closedHole, matches: keepsRestrictedServiceWhileItLingers},
+	{what: "letting them lose the election", needsAction: true, reason: correctedResult, matches: otherDefinitionStandsIn},
+	{what: "while a file has a cluster with its id", needsAction: true, reason: correctedResult, matches: fileTakesOverFromDrainedService},
 }
 
 func otherDefinitionStandsIn(d difference) bool {

@@ -18,9 +18,11 @@ const (
 
 // change is an intended difference from the last release.
 type change struct {
-	// row is a part of exactly one row of the upgrade page, below the heading of the last release.
-	row    string
-	reason reason
+	// what describes the change. If needsAction, it is a part of exactly one row of the upgrade page, below the heading
+	// of the last release. Other changes have no row.
+	what        string
+	needsAction bool
+	reason      reason
 	// matches must check the configuration, the request and the difference, so that it hides nothing else.
 	matches func(difference) bool
 }
@@ -39,15 +41,15 @@ func TestAcceptedChangesAreOnTheUpgradePage(t *testing.T) {
 	for _, c := range acceptedChanges {
 		rows := 0
 		for line := range strings.Lines(section) {
-			if strings.HasPrefix(line, "|") && strings.Contains(line, c.row) {
+			if strings.HasPrefix(line, "|") && strings.Contains(line, c.what) {
 				rows++
 			}
 		}
-		if rows != 1 {
-			t.Errorf("%d rows below %q contain %q, want 1", rows, heading, c.row)
+		if c.needsAction && rows != 1 {
+			t.Errorf("%d rows below %q contain %q, want 1", rows, heading, c.what)
 		}
 		if c.reason != closedHole && c.reason != correctedResult {
-			t.Errorf("the change %q is neither a closed hole nor a corrected result", c.row)
+			t.Errorf("the change %q is neither a closed hole nor a corrected result", c.what)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func unacceptedDifferences(t *testing.T, s *scenario, before, after program) []d
 				unaccepted = append(unaccepted, d)
 				continue
 			}
-			t.Logf("accepted: %s: %s", acceptedChanges[i].row, d.kind())
+			t.Logf("accepted: %s: %s", acceptedChanges[i].what, d.kind())
 			d.request.skipped = true
 			hasSkipped = hasSkipped || d.request.method != ""
 		}
