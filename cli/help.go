@@ -11,6 +11,13 @@ var help = command.Help{
 		{Title: "control access", Commands: []string{"certs", "consumers", "sessions", "block", "token"}},
 		{Title: "manage nodes", Commands: []string{"members", "join", "leave", "force-leave", "reachability", "raft", "snapshot", "alarms", "keyring", "tls"}},
 	},
+	FlagGroups: map[string]string{
+		"run --http":          "listeners and certificates",
+		"run --discovery-dns": "sources of routes and backends",
+		"run --admin":         "the API",
+		"run --gossip":        "other nodes",
+		"run --metrics":       "modes and limits",
+	},
 	Examples: map[string][]string{
 		"run": {
 			"agent run --dev",

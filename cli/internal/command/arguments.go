@@ -179,7 +179,20 @@ func (c *Invocation) noSuchCommand() error {
 	if c.Help && len(c.Path) == 0 {
 		names = append(names, topicNames()...)
 	}
-	return UsageError("%s: there is no command %q%s", c.name(), c.Rest[0], spec.DidYouMean(c.Rest[0], slices.Values(names)))
+	advice := spec.DidYouMean(c.Rest[0], slices.Values(names))
+	if meant := guesses[c.name()+" "+c.Rest[0]]; meant != "" {
+		advice = "; use " + ProgramName + " " + meant
+	}
+	return UsageError("%s: there is no command %q%s", c.name(), c.Rest[0], advice)
+}
+
+// guesses has the real commands for those that users of other products try.
+var guesses = map[string]string{
+	"agent apply":    "config apply",
+	"agent validate": "config validate",
+	"agent explain":  "routes explain",
+	"agent logs":     "tail",
+	"routes add":     "config set gateway/routes/NAME",
 }
 
 // Advise adds the command for help to a usage error.

@@ -13,6 +13,8 @@ import (
 type Help struct {
 	Tasks    []Task
 	Examples map[string][]string // shell command lines, by the command's full name without the program's
+	// FlagGroups has the titles that divide long lists of flags, by the command and the group's first flag, as in "run --http".
+	FlagGroups map[string]string
 }
 
 // Task is a group of top-level commands.
@@ -59,7 +61,14 @@ func (h Help) command(b *strings.Builder, c *urfave.Command, name string) {
 	}
 	section(b, "commands:", CommandRows(c, nil))
 	own, _ := FlagRows(c.Flags)
-	section(b, "flags:", own)
+	title, first := "flags", 0
+	for i, row := range own {
+		if next := h.FlagGroups[name+" "+strings.Fields(row[0])[0]]; next != "" {
+			section(b, title+":", own[first:i])
+			title, first = next, i
+		}
+	}
+	section(b, title+":", own[first:])
 	fmt.Fprintf(b, "\n\"%s help flags\" lists the flags of every command.\n\nexamples:\n", ProgramName)
 	examples := h.Examples[name]
 	for _, sub := range VisibleNames(c) {
@@ -85,12 +94,21 @@ func section(b *strings.Builder, title string, rows [][]string) {
 		return
 	}
 	fmt.Fprintf(b, "\n%s\n", title)
-	indented := make([][]string, len(rows))
-	for i, row := range rows {
-		indented[i] = append([]string{"  " + row[0]}, row[1:]...)
+	width := len(slices.MaxFunc(rows, func(a, b []string) int { return len(a[0]) - len(b[0]) })[0])
+	for _, row := range rows {
+		line := fmt.Sprintf("  %-*s ", width, row[0])
+		for word := range strings.FieldsSeq(row[1]) {
+			if len(line)+1+len(word) > helpColumns {
+				fmt.Fprintln(b, line)
+				line = strings.Repeat(" ", width+3)
+			}
+			line += " " + word
+		}
+		fmt.Fprintln(b, line)
 	}
-	_ = Table{Rows: indented}.Write(b, Style{}) // a strings.Builder returns no errors
 }
+
+const helpColumns = 120
 
 // CommandRows returns a row for each command below c that can be run, with its arguments.
 func CommandRows(c *urfave.Command, path []string) (rows [][]string) {
