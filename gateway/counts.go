@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -68,10 +69,14 @@ const FixedResponse = "a fixed response"
 // RequestCounts returns the counts of the routes that have had requests, by route id. The id "" is for requests
 // without a route. The counts of a route begin at zero when the route is added.
 func (t *Table) RequestCounts() map[string]RequestCounts {
-	counts := map[string]RequestCounts{}
+	return maps.Collect(t.AllRequestCounts)
+}
+
+// AllRequestCounts yields the elements of RequestCounts, which is large for a large table.
+func (t *Table) AllRequestCounts(yield func(string, RequestCounts) bool) {
 	// These counters outlive the table, so they are reported before it has had such a request itself.
-	if c := t.gateway.metrics.unmatched.counts(); c != (RequestCounts{}) {
-		counts[""] = c
+	if c := t.gateway.metrics.unmatched.counts(); c != (RequestCounts{}) && !yield("", c) {
+		return
 	}
 	maintained := func(cluster string) bool { return t.gateway.maintenance.Refuses(cluster, netip.Addr{}) }
 	for _, r := range t.routes.Under("") {
@@ -92,9 +97,10 @@ func (t *Table) RequestCounts() map[string]RequestCounts {
 		if r.planned.Serving.IsZero() {
 			c.Version = t.plan.Static
 		}
-		counts[m.id] = c
+		if !yield(m.id, c) {
+			return
+		}
 	}
-	return counts
 }
 
 // headCounters count the requests that a route forwards. A request that is only in sent waits for its response's head.
@@ -213,8 +219,11 @@ type routeCounters struct {
 	byLatency  [LatencyBuckets]atomic.Uint32
 }
 
-// sum returns the counters of all shards together.
+// sum returns the counters of all shards together. The caller must not change them.
 func (s *routeSeries) sum() *routeCounters {
+	if s.shards.Len() == 1 {
+		return s.shards.First()
+	}
 	sum := new(routeCounters)
 	add := func(to, from []atomic.Uint64) {
 		for i := range from {

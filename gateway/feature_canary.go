@@ -141,7 +141,7 @@ func (t *Table) clustersOf(id string) (ids []string) {
 
 // requests returns the number of all finished requests.
 func (t *Table) requests() (n uint64) {
-	for _, counts := range t.RequestCounts() {
+	for _, counts := range t.AllRequestCounts {
 		for _, count := range counts.ByDuration {
 			n += count
 		}

@@ -3,6 +3,7 @@ package stats
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -74,7 +75,14 @@ type collection struct {
 // New returns a Collector. It does no work until it is called.
 func New(o Options) *Collector {
 	c := &Collector{o: o, recent: map[Query]*collection{}, streaks: map[string]streak{}}
-	c.meter.read = func() map[string]gateway.RequestCounts { return o.Table().RequestCounts() }
+	c.meter.read = func(yield func(string, gateway.RequestCounts) bool) {
+		switch t := o.Table().(type) {
+		case *gateway.Table:
+			t.AllRequestCounts(yield)
+		default:
+			maps.All(t.RequestCounts())(yield)
+		}
+	}
 	return c
 }
 

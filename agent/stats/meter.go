@@ -1,7 +1,9 @@
 package stats
 
 import (
+	"cmp"
 	"context"
+	"iter"
 	"slices"
 	"sync"
 	"time"
@@ -21,7 +23,7 @@ const (
 
 // meter converts the counters of one node to rates.
 type meter struct {
-	read func() map[string]gateway.RequestCounts
+	read iter.Seq2[string, gateway.RequestCounts]
 
 	mu         sync.Mutex // guards the fields below
 	samples    []sample   // oldest first
@@ -39,7 +41,7 @@ type measurement struct {
 
 type sample struct {
 	at     time.Time
-	counts map[string]gateway.RequestCounts
+	counts map[string]*gateway.RequestCounts // immutable, so that samples share those of idle routes
 	stalls stalls
 }
 
@@ -76,8 +78,9 @@ func (m *meter) measure() (rates measurement, wait time.Duration) {
 func measureBetween(first, last sample) measurement {
 	m := measurement{map[string]Rates{}, map[string]CacheTraffic{}, map[string]Outcomes{}}
 	seconds := last.at.Sub(first.at).Seconds()
-	for id, counts := range last.counts {
-		before := first.counts[id]
+	none := new(gateway.RequestCounts)
+	for id, latest := range last.counts {
+		before, counts := *cmp.Or(first.counts[id], none), *latest
 		r, stalled := ratesBetween(before, counts, seconds), last.stalled(id)
 		if r != nil || stalled > 0 {
 			o := outcomesBetween(before, counts, seconds)
@@ -100,7 +103,18 @@ func (m *meter) takeSample() sample {
 
 // addSample reads the counters, and keeps them for maxWindow. The caller holds m.mu.
 func (m *meter) addSample() sample {
-	s := sample{at: time.Now(), counts: m.read()}
+	var previous sample
+	if n := len(m.samples); n > 0 {
+		previous = m.samples[n-1]
+	}
+	s := sample{at: time.Now(), counts: make(map[string]*gateway.RequestCounts, len(previous.counts))}
+	for id, counts := range m.read {
+		kept := previous.counts[id]
+		if kept == nil || *kept != counts {
+			kept = new(counts)
+		}
+		s.counts[id] = kept
+	}
 	m.stalls = m.stalls.next(s)
 	s.stalls = m.stalls
 	m.samples = append(m.samples, s)

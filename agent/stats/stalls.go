@@ -40,7 +40,7 @@ func (s sample) stalled(id string) uint64 {
 	if !waits || lasted < minStall {
 		return 0
 	}
-	ever := outcomesBetween(gateway.RequestCounts{}, s.counts[id], rateUnit)
+	ever := outcomesBetween(gateway.RequestCounts{}, *s.counts[id], rateUnit)
 	if p99Ms := ever.latencyAt(0.99 * float64(ever.Requests)); float64(lasted.Milliseconds()) < 2*p99Ms {
 		return 0
 	}
