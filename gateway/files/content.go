@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"io/fs"
 	"net/http"
-	"os"
 	"strconv"
 	"time"
 
@@ -25,7 +24,7 @@ type content struct {
 var copies = []struct{ encoding, extension string }{{"br", ".br"}, {"zstd", ".zst"}, {"gzip", ".gz"}}
 
 // compress replaces the file by its compressed copy, if a copy exists and the client accepts its encoding.
-func (c *content) compress(x *exchange.Exchange, root *os.Root) {
+func (c *content) compress(x *exchange.Exchange, open func(name string) (*file, error)) {
 	if !typeOf(c.name).compress {
 		return
 	}
@@ -36,7 +35,7 @@ func (c *content) compress(x *exchange.Exchange, root *os.Root) {
 		if q <= best {
 			continue
 		}
-		opened, err := openBelow(root, c.name+compressed.extension)
+		opened, err := open(c.name + compressed.extension)
 		if err != nil {
 			continue
 		}

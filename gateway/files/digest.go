@@ -42,8 +42,8 @@ var digests = struct {
 // digest returns a hash of the file's content, or "" if the file is too large or can't be read.
 func (f *file) digest(now time.Time) string {
 	s := f.state()
-	if s.size > maxDigested {
-		return ""
+	if s.size > maxDigested || f.sum != "" {
+		return f.sum
 	}
 	digests.Lock()
 	digest := digests.of[s]

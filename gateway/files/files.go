@@ -97,7 +97,6 @@ func (f *Files) Step() exchange.Step {
 
 // Serve responds with the requested file, or with an error.
 func (f *Files) Serve(x *exchange.Exchange) {
-	exchange.WillBlock(x.Context())
 	target, _, _ := bytes.Cut(x.Request.Target, []byte("?"))
 	if x.Request.Method != http.MethodGet && x.Request.Method != http.MethodHead {
 		if f.fallback != "" && f.isAPI(target) { // a missing endpoint of an API gets 404, and not 405
@@ -108,6 +107,10 @@ func (f *Files) Serve(x *exchange.Exchange) {
 		x.Fail(errcode.MethodNotAllowed.Problem("Files accept only GET and HEAD.", exchange.Field{Name: []byte("Allow"), Value: []byte("GET, HEAD")}))
 		return
 	}
+	if f.serveFromMemory(x, target) {
+		return
+	}
+	exchange.WillBlock(x.Context())
 	if f.single {
 		opened, err := f.at.open()
 		if err != nil {
@@ -145,8 +148,10 @@ func (f *Files) serveBelow(x *exchange.Exchange, target []byte) {
 		found.file.Close()
 		action.RedirectToSlash(x)
 	default:
+		found.file.remember(x.Started)
 		if f.precompressed {
-			found.compress(x, root)
+			found.compress(x, func(name string) (*file, error) { return openBelow(root, name) })
+			found.file.remember(x.Started)
 		}
 		f.respond(x, found)
 	}
@@ -158,10 +163,7 @@ func (f *Files) find(root *os.Root, target []byte) (found content, isIndex bool,
 	if !ok {
 		return found, false, os.ErrNotExist
 	}
-	found = content{name: name, cacheControl: f.cacheControl}
-	if path.Base(name) == f.index || name == path.Clean(f.fallback) {
-		found.cacheControl = f.pageControl
-	}
+	found = f.contentOf(name)
 	if found.file, err = openBelow(root, name); err == nil && slash {
 		found.file.Close()
 		return found, false, os.ErrNotExist
@@ -172,6 +174,13 @@ func (f *Files) find(root *os.Root, target []byte) (found content, isIndex bool,
 	found = content{name: path.Join(name, f.index), cacheControl: f.pageControl}
 	found.file, err = openBelow(root, found.name)
 	return found, err == nil, err
+}
+
+func (f *Files) contentOf(name string) content {
+	if path.Base(name) == f.index || name == path.Clean(f.fallback) {
+		return content{name: name, cacheControl: f.pageControl}
+	}
+	return content{name: name, cacheControl: f.cacheControl}
 }
 
 // hasSlash reports whether the path of a target ends with a slash.

@@ -98,10 +98,12 @@ func (l Location) Read() (string, error) {
 	return text.String(), err
 }
 
-// file is an open regular file.
+// file is an open regular file, or an immutable copy of a small one. A copy has no File, so that Close does nothing.
 type file struct {
 	*os.File
 	info fs.FileInfo
+	data []byte // of a copy
+	sum  string // the digest of a copy
 }
 
 var (
@@ -123,7 +125,7 @@ func openFile(open func(string, int, fs.FileMode) (*os.File, error), name string
 	case !info.Mode().IsRegular():
 		err = errSpecial
 	default:
-		return &file{opened, info}, nil
+		return &file{File: opened, info: info}, nil
 	}
 	opened.Close()
 	return nil, err
