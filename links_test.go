@@ -73,16 +73,16 @@ func anchorsOf(t *testing.T, page string) (anchors []string) {
 	return anchors
 }
 
-// The README lists every page of the manual.
+// The index lists every page of the manual.
 func TestIndex(t *testing.T) {
-	index, err := os.ReadFile("README.md")
+	index, err := os.ReadFile("docs/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, page := range filesBelow(t, "docs", ".md") {
 		page = strings.TrimPrefix(page, "docs/")
-		if page != "README.md" && !strings.HasPrefix(page, "design/") && !strings.Contains(string(index), "(docs/"+page+")") {
-			t.Errorf("README.md has no link to %s", page)
+		if page != "README.md" && !strings.HasPrefix(page, "design/") && !strings.Contains(string(index), "("+page+")") {
+			t.Errorf("docs/README.md has no link to %s", page)
 		}
 	}
 }

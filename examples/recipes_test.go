@@ -106,7 +106,7 @@ func TestREADME(t *testing.T) {
 	}
 	l := newLaptop(t, "$ curl")
 	output, succeeded := l.shell().run("(set -e\n" + l.ports.taken(block[1]) + "wait)")
-	if !succeeded || !strings.Contains(output, `"target":"/shop/cart"`) || !strings.Contains(output, `"target":"/stock/7"`) {
+	if !succeeded || !strings.Contains(output, `"target":"/shop/cart"`) || !strings.Contains(output, `"target":"/stock/7"`) || !strings.Contains(output, "deploy") {
 		t.Errorf("the commands print\n%s", output)
 	}
 }

@@ -1,4 +1,4 @@
-// Package ingress translates Ingresses, with the common annotations of ingress-nginx. docs/guides/kubernetes.md has the rules.
+// Package ingress translates Ingresses, with the common annotations of ingress-nginx. docs/reference/kubernetes.md has the rules.
 package ingress
 
 import (
