@@ -39,7 +39,7 @@ func TestAPIKeysOfConsumers(t *testing.T) {
 	f.Get("/shop").WantProblem(t, 401, "credentials_missing")
 	f.Get("/shop", "X-API-Key: wrong").WantProblem(t, 401, "credentials_wrong")
 	f.Get("/shop?key=new", "X-API-Key: new").WantProblem(t, 401, "credentials_ambiguous")
-	for _, query := range []string{"key=new&a=1;key=2", "a=1;key=new", "key=new&a=100%"} {
+	for _, query := range []string{"key=new&a=1;key=2", "a=1;key=new", "key=new%"} {
 		f.Get("/shop?"+query).WantProblem(t, 400, "ambiguous_query")
 		f.Get("/shop?"+query, "X-API-Key: new").WantProblem(t, 400, "ambiguous_query")
 	}
