@@ -21,6 +21,7 @@ type Upstream struct {
 	host        []byte // Host for requests without an authority
 	dial        func(ctx context.Context, network, address string) (net.Conn, error)
 	tls         *tls.Config // nil without TLS
+	handshakes  *handshakes // nil without TLS
 	pool        *linkPool
 }
 
@@ -45,6 +46,7 @@ func NewUpstream(origin *url.URL, options UpstreamOptions) *Upstream {
 	if options.TLS != nil {
 		port, u.tls = "443", tlsconn.Config(options.TLS, tlsconn.HTTP1)
 		u.tls.ServerName = cmp.Or(u.tls.ServerName, origin.Hostname())
+		u.handshakes = newHandshakes()
 	}
 	if origin.Port() == "" {
 		u.address = net.JoinHostPort(origin.Hostname(), port)

@@ -144,21 +144,45 @@ func (a *attempt) appendHead() ([]byte, error) {
 }
 
 // connect takes an idle connection, or opens one.
-func (a *attempt) connect() error {
-	if l := a.u.pool.take(a.task.Loop(), !a.repeatable() && !a.u.pool.dedicated); l != nil {
-		a.reused = true
-		a.useLink(l)
+func (a *attempt) connect() (err error) {
+	if a.takeIdle() {
 		return nil
 	}
 	a.dropPage() // in a burst, thousands of requests connect at the same time
-	if err := a.dial(); err != nil {
+	if a.u.handshakes == nil {
+		err = a.dial(a.bounds.Connect)
+	} else {
+		err = a.dialInTurn()
+	}
+	if err != nil {
 		return err
 	}
 	return a.writeHead()
 }
 
-func (a *attempt) dial() error {
-	l, err := a.u.connect(a.x.Context(), a.bounds.Connect)
+func (a *attempt) takeIdle() bool {
+	l := a.u.pool.take(a.task.Loop(), !a.repeatable() && !a.u.pool.dedicated)
+	if l != nil {
+		a.reused = true
+		a.useLink(l)
+	}
+	return l != nil
+}
+
+func (a *attempt) dialInTurn() error {
+	left, err := a.u.handshakes.await(a.x.Context(), a.bounds)
+	if err != nil {
+		return err
+	}
+	if !a.takeIdle() { // one may have become idle meanwhile
+		err = a.dial(left)
+	}
+	a.u.handshakes.end(err == nil)
+	return err
+}
+
+func (a *attempt) dial(bound time.Duration) error {
+	l, err := a.u.connect(a.x.Context(), bound)
 	if err != nil {
 		return err
 	}
@@ -229,7 +253,7 @@ func (a *attempt) repeat(whole bool) error {
 	}
 	a.reused, a.wrote, a.writeErr = false, false, nil
 	a.connected = a.bodyRead // if false, the caller may try another destination
-	if err := a.dial(); err != nil {
+	if err := a.dial(a.bounds.Connect); err != nil {
 		return err
 	}
 	return a.try(whole)
