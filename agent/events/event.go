@@ -159,7 +159,7 @@ func (p Problem) key() problemKey { return problemKey{p.Kind, p.Subject} }
 type Event struct {
 	ID         string              `json:"id" doc:"unique id, which is the same on all nodes and in all attempts to send the event"`
 	Time       time.Time           `json:"time" doc:"when it was recorded, by the cluster's time"`
-	Kind       Kind                `json:"kind" doc:"what happened, such as destination.failed; docs/operations/monitoring.md#events lists the kinds"`
+	Kind       Kind                `json:"kind" doc:"what happened, such as destination.failed; docs/reference/monitoring.md#events lists the kinds"`
 	Subject    Subject             `json:"subject" doc:"what it is about; empty: the whole gateway"`
 	Text       string              `json:"text" doc:"one line for people, with the reason"`
 	Reason     string              `json:"reason,omitempty" doc:"why the problem began or ended"`
