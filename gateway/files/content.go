@@ -111,14 +111,19 @@ func (f *Files) respond(x *exchange.Exchange, c content) {
 		x.Fail(exchange.Problem{Status: status, Code: errcode.PreconditionFailed.Name, Detail: "The file has changed."})
 		return
 	}
-	x.DropResponse()
+	kind := typeOf(c.name)
+	kind.text = cmp.Or(c.mediaType, kind.text)
+	sendsCopy := c.file.File == nil && status == http.StatusOK && x.Request.Method == http.MethodGet
+	if sendsCopy {
+		x.Respond(status, kind.text, c.file.data)
+	} else {
+		x.DropResponse()
+	}
 	r := &x.Response
 	r.Status = status
 	r.Fields.Add("ETag", v.etag)
 	r.Fields.Add("Cache-Control", c.cacheControl)
 	f.headers.Apply(&r.Fields)
-	kind := typeOf(c.name)
-	kind.text = cmp.Or(c.mediaType, kind.text)
 	if kind.compress && f.precompressed && !f.single {
 		r.Fields.AddVary("Accept-Encoding")
 	}
@@ -137,6 +142,9 @@ func (f *Files) respond(x *exchange.Exchange, c content) {
 	}
 	r.Fields.Add("Accept-Ranges", []byte("bytes"))
 	c.addEncoding(r)
+	if sendsCopy {
+		return
+	}
 	if x.Request.Method == http.MethodHead {
 		c.file.Close()
 		r.Fields.Add("Content-Type", []byte(kind.text))

@@ -15,13 +15,6 @@ import (
 // send responds with the whole file, one range, or several ranges.
 func (c *content) send(x *exchange.Exchange, parts []part, all bool, mediaType string) {
 	r, size := &x.Response, c.file.info.Size()
-	if c.file.File == nil {
-		fields := r.Fields
-		r.Fields = nil // Respond would clear them
-		x.Respond(r.Status, mediaType, c.file.data)
-		r.Fields = append(fields, r.Fields...)
-		return
-	}
 	b := &body{file: c.file, left: size}
 	switch {
 	case all:
