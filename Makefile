@@ -29,12 +29,12 @@ export TMPDIR := /tmp
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-faults bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
+.PHONY: help build run demo test test-slow programs servers check race fronts conformance conformance-kubernetes apps lint fmt fuzz mutate bench bench-peers bench-release bench-faults bench-kubernetes generate screenshots long chaos allocs clean portable precompile front-loops front-nethttp slow-first-half slow-second-half slow-others protocols seeds vulnerabilities vet-tool lint-lines test-tools generated
 
 HELP  = Everyday: help build run demo test lint fmt generate clean;
 HELP += Further tests: test-slow test-tools race fronts portable allocs fuzz mutate generated seeds long chaos check vulnerabilities servers;
 HELP += Tests against other programs: protocols conformance conformance-kubernetes apps try-packages try-systemd screenshots;
-HELP += Benchmarks: bench bench-peers bench-faults bench-kubernetes;
+HELP += Benchmarks: bench bench-peers bench-release bench-faults bench-kubernetes;
 HELP += Packages and releases: share notices install uninstall deb dist image chart release sign push publish;
 
 help: ## print this list
@@ -260,6 +260,15 @@ bench-peers: build ## measure beside nginx, HAProxy, Traefik and Varnish; SWEEPS
 	$(GO) build -o bin/bench ./bench
 	PATH="$(CURDIR)/.tools/peers/bin:$$PATH" bin/bench $(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION)) $(if $(PEERS),-peers '$(PEERS)') \
 		$(if $(WORK),-work '$(WORK)') $(if $(BEFORE),-before '$(BEFORE)') $(if $(SMOKE),-smoke) $(if $(UPDATE),-update)
+
+bench-release: build ## compare the main rows with the last release, and name each loss; SWEEPS= DURATION= WORK=
+	rm -rf .tools/last-release && mkdir -p .tools/last-release
+	git archive $(LAST_RELEASE) | tar -x -C .tools/last-release
+	$(GO) -C .tools/last-release build -ldflags '$(LDFLAGS) -X grapevine/cli.version=$(LAST_RELEASE)' -o '$(CURDIR)/bin/agent-before' ./cli/agent
+	rm -rf .tools/last-release
+	$(GO) build -o bin/bench ./bench
+	bin/bench -before bin/agent-before -no-losses -peers grapevine,before -work '$(or $(WORK),^(http[12s]|backend|two|token|features|routes|cache))' \
+		$(if $(SWEEPS),-sweeps $(SWEEPS)) $(if $(DURATION),-duration $(DURATION))
 
 bench-faults: build servers ## count the requests that one sick instance costs, beside nginx, HAProxy and Traefik
 	PATH="$(SERVERS)/bin:$$PATH" $(GO) run ./bench/cluster -agent bin/agent -faults

@@ -71,6 +71,9 @@ func bench(args []string, stdout, stderr io.Writer) error {
 	if len(found.rows) > 0 {
 		err = errors.Join(err, show(found, o, stdout))
 	}
+	if o.noLosses {
+		err = errors.Join(err, found.losses())
+	}
 	return err
 }
 
@@ -121,6 +124,7 @@ type options struct {
 	agent    string
 	before   string
 	smoke    bool
+	noLosses bool
 	sweeps   int
 	duration time.Duration
 	peers    string
@@ -138,6 +142,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.SetOutput(stderr)
 	flags.StringVar(&o.agent, "agent", "bin/agent", "measure the gateway in `file`")
 	flags.StringVar(&o.before, "before", "", "also measure the gateway in `file`, as the peer \"before\"")
+	flags.BoolVar(&o.noLosses, "no-losses", false, "fail if a row needs more CPU time than with -before, beyond its interval")
 	flags.BoolVar(&o.smoke, "smoke", false, "run even on a busy machine; the report says that it is no measurement")
 	flags.IntVar(&o.sweeps, "sweeps", 16, "repeat the headline rows `n` times, and the others half as often; a confidence interval needs 6")
 	flags.DurationVar(&o.duration, "duration", 400*time.Millisecond, "load each peer for `this long` at a time")

@@ -1,0 +1,27 @@
+//go:build linux
+
+package main
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestLosses(t *testing.T) {
+	w := allWork[0]
+	for name, c := range map[string]struct {
+		before []row
+		lost   bool
+	}{
+		"faster before":  {series(w, beforeName, 18), true},
+		"the same":       {series(w, beforeName, 20), false},
+		"slower before":  {series(w, beforeName, 22), false},
+		"too few sweeps": {series(w, beforeName, 22)[:3], true},
+		"not measured":   {nil, true},
+	} {
+		found := run{rows: slices.Concat(series(w, oursName, 20), c.before)}
+		if err := found.losses(); (err != nil) != c.lost {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
