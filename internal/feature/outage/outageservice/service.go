@@ -83,16 +83,28 @@ func (w *Watcher) answer(s state) (r response) {
 
 func (w *Watcher) run(ctx context.Context) error {
 	steps := time.Tick(outage.Step)
-	for {
+	for turn := 0; ; turn++ {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-steps:
 			if members := w.members(); members[0].Self {
-				w.judge(ctx, members[1:])
+				w.judge(ctx, inTurn(members[1:], turn))
 			}
 		}
 	}
+}
+
+// inTurn returns the voters, and those other nodes whose turn it is. The rest keep counting until theirs.
+func inTurn(members []peer.Member, turn int) (asked []peer.Member) {
+	const perStep = 100
+	rounds := (len(members) + perStep - 1) / perStep
+	for i, m := range members {
+		if m.Voter || i%rounds == turn%rounds {
+			asked = append(asked, m)
+		}
+	}
+	return asked
 }
 
 // members returns the live nodes that take part, the judge first. There is one without a quorum, too.

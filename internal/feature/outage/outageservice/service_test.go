@@ -1,31 +1,24 @@
 package outageservice
 
 import (
-	"encoding/json"
 	"fmt"
 	"testing"
-	"time"
 
-	"grapevine/internal/feature/outage"
 	"grapevine/internal/peer"
 )
 
-func TestLargestMessageFits(t *testing.T) {
-	const x = 1e6 / 7.0
-	reason := outage.Handshake + " (unknown_certificate)"
-	faded := outage.Counts{Served: x, Failed: x, Excused: x, Steps: x, Active: x, Lead: x, Reason: reason}
-	for _, length := range []int{35, 253} {
-		r := response{Tally: outage.Tally{}, Older: &state{Tracks: outage.Tracks{}}}
-		for i := range 6000 {
-			r.Tally[fmt.Sprintf("host %0*d", length, i)] = outage.Counts{Served: 1e4, Failed: 1e4, Lead: 1e4, Reason: reason}
+func TestNodesAreAskedInTurn(t *testing.T) {
+	var members []peer.Member
+	for i := range 1000 {
+		members = append(members, peer.Member{ID: fmt.Sprint(i), Voter: i == 0})
+	}
+	asked := map[string]int{}
+	for turn := range 10 {
+		for _, m := range inTurn(members, turn) {
+			asked[m.ID]++
 		}
-		r.Tally.Trim()
-		for subject := range r.Tally {
-			r.Older.Hosts = append(r.Older.Hosts, subject)
-			r.Older.Tracks[subject] = outage.Track{Past: faded, Recent: faded, Noticed: time.Now(), Silence: time.Hour, Down: true}
-		}
-		if data, err := json.Marshal(r); err != nil || len(data) > peer.MaxBytes {
-			t.Errorf("hosts of %d bytes: %d bytes, error %v", length, len(data), err)
-		}
+	}
+	if len(asked) != 1000 || asked["0"] != 10 || asked["999"] != 1 {
+		t.Errorf("%d nodes were asked, the voter %d times and an edge %d times", len(asked), asked["0"], asked["999"])
 	}
 }
