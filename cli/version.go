@@ -29,7 +29,7 @@ type build struct {
 	Platform string `json:"platform"`
 }
 
-func runVersion(s *command.Session, c *urfave.Context) error {
+func runVersion(s *command.Session) error {
 	b := thisBuild()
 	return command.PrintOne(s.Out, b, b.Version, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, b)

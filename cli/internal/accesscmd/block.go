@@ -3,11 +3,9 @@ package accesscmd
 import (
 	"cmp"
 	"errors"
-	"net/url"
 
 	urfave "github.com/urfave/cli/v2"
 
-	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/block/blockservice"
 	"grapevine/internal/operation"
@@ -43,41 +41,34 @@ func Block(p *command.Program) *urfave.Command {
 	}}
 }
 
-func runBlockAdd(s *command.Session, c *urfave.Context) error {
-	wanted := blockservice.BlockRequest{Clients: c.Args().Slice(), For: c.String("for"), Reason: c.String("reason"), Confirm: c.Bool("yes")}
-	err := changeBlocks(s, c, blockservice.AddBlocks, wanted)
+func runBlockAdd(s *command.Session) error {
+	wanted := blockservice.BlockRequest{Clients: s.Args().Slice(), For: s.String("for"), Reason: s.String("reason"), Confirm: s.Bool("yes")}
+	err := changeBlocks(s, blockservice.AddBlocks, wanted)
 	refusal, failed := errors.AsType[*command.Failure](err)
 	if !failed || refusal.Code != command.ExitConflict { // the operation's only conflict is a missing confirmation
 		return err
 	}
-	if err := s.Confirm(c.Context, refusal.Problem+": block it anyway"); err != nil {
+	if err := s.Confirm(refusal.Problem + ": block it anyway"); err != nil {
 		return err
 	}
 	wanted.Confirm = true
-	return changeBlocks(s, c, blockservice.AddBlocks, wanted)
+	return changeBlocks(s, blockservice.AddBlocks, wanted)
 }
 
-func runBlockRemove(s *command.Session, c *urfave.Context) error {
-	return changeBlocks(s, c, blockservice.RemoveBlocks, blockservice.UnblockRequest{Clients: c.Args().Slice()})
+func runBlockRemove(s *command.Session) error {
+	return changeBlocks(s, blockservice.RemoveBlocks, blockservice.UnblockRequest{Clients: s.Args().Slice()})
 }
 
-func changeBlocks(s *command.Session, c *urfave.Context, e operation.Endpoint, document any) error {
-	share, err := api.ParseShare(c.String("wait"))
-	if err != nil {
-		return command.UsageError("--wait %v", err)
-	}
-	r := command.Request{
-		Endpoint: e, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
-		Check: "agent block list", Next: "agent block list",
-	}
+func changeBlocks(s *command.Session, e operation.Endpoint, document any) error {
+	r := s.WriteRequest(e, "agent block list", "agent block list")
 	if e == blockservice.AddBlocks {
 		r.Next = "agent block add --help"
 	}
 	var changed blockservice.BlocksChanged
-	if err := s.Change(c.Context, r, document, &changed); err != nil {
+	if err := s.Change(r, document, &changed); err != nil {
 		return err
 	}
-	s.SayFaults("notice", changed.Notices)
+	s.SayNotices(changed.Notices)
 	what := command.Plural(len(changed.Clients), "client")
 	if len(changed.Clients) == 1 {
 		what = changed.Clients[0]
@@ -87,15 +78,15 @@ func changeBlocks(s *command.Session, c *urfave.Context, e operation.Endpoint, d
 	} else {
 		s.Say("blocked %s until %s", what, command.Clock(changed.Until))
 	}
-	if err := command.PrintSummary(s.Out, changed, changed.Clients, command.PrintNothing); err != nil {
+	if err := s.PrintResult(changed, changed.Clients...); err != nil {
 		return err
 	}
-	return s.Receipt(changed.Rev, changed.Applied, share)
+	return s.Receipt(changed.Rev, changed.Applied)
 }
 
-func runBlockList(s *command.Session, c *urfave.Context) error {
+func runBlockList(s *command.Session) error {
 	var list blockservice.BlockList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: blockservice.ListBlocks}, &list); err != nil {
+	if err := s.Get(blockservice.ListBlocks, &list); err != nil {
 		return err
 	}
 	t := command.Table{Head: []string{"CLIENT", "AGE", "LEFT", "UNTIL", "BY", "REASON"}}

@@ -46,11 +46,11 @@ type sharedCertificate struct {
 	Nodes []string `json:"nodes"`
 }
 
-func runCertsList(s *command.Session, c *urfave.Context) error {
-	if c.Bool("hosts") {
-		return listHosts(s, c)
+func runCertsList(s *command.Session) error {
+	if s.Bool("hosts") {
+		return listHosts(s)
 	}
-	answers, err := certificates(s, c)
+	answers, err := certificates(s)
 	if err != nil {
 		return err
 	}
@@ -68,15 +68,15 @@ func runCertsList(s *command.Session, c *urfave.Context) error {
 }
 
 // certificates gets the certificates of every live node, or of the one that --node names.
-func certificates(s *command.Session, c *urfave.Context) ([]nodeCertificates, error) {
+func certificates(s *command.Session) ([]nodeCertificates, error) {
 	ask := func(node string) (n nodeCertificates) {
-		n.NodeAnswer = s.AskNode(c.Context, node, endpoint.ListClientCertificates, &n.ClientCertificateList)
+		n.NodeAnswer = s.AskNode(node, endpoint.ListClientCertificates, &n.ClientCertificateList)
 		return n
 	}
-	if c.IsSet("node") {
-		return []nodeCertificates{ask(c.String("node"))}, nil
+	if s.IsSet("node") {
+		return []nodeCertificates{ask(s.String("node"))}, nil
 	}
-	return command.AskEach(s, c, ask)
+	return command.AskEach(s, ask)
 }
 
 // shareCertificates merges the lists of all nodes, sorted by name.

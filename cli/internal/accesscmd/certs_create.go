@@ -36,14 +36,14 @@ func certsCreate(p *command.Program) *urfave.Command {
 	}
 }
 
-func runCertsCreate(s *command.Session, c *urfave.Context) error {
-	name := strings.ToLower(c.Args().First())
-	r, share, err := command.WriteTo(c, endpoint.PutKey, plan.CertificatePrefix+name)
+func runCertsCreate(s *command.Session) error {
+	name := strings.ToLower(s.Arg())
+	r, err := s.WriteTo(endpoint.PutKey, plan.CertificatePrefix+name)
 	if err != nil {
 		return err
 	}
 	var value spec.Certificate
-	for _, text := range c.StringSlice("host") {
+	for _, text := range s.StringSlice("host") {
 		var host spec.Host
 		if err := host.UnmarshalText([]byte(text)); err != nil {
 			return command.UsageError("certs create: --host %q: %v", text, err)
@@ -55,12 +55,12 @@ func runCertsCreate(s *command.Session, c *urfave.Context) error {
 	}
 	root, err := issue(name, &value)
 	if err == nil {
-		err = fitIn(s, c, name, &value)
+		err = fitIn(s, name, &value)
 	}
 	if err != nil {
 		return err
 	}
-	if !c.Bool("force") {
+	if !s.Bool("force") {
 		r.Header.Set("If-None-Match", "*")
 	}
 	created := struct {
@@ -68,11 +68,10 @@ func runCertsCreate(s *command.Session, c *urfave.Context) error {
 		Root string `json:"root"`
 	}{Root: root}
 	r.Body = spec.Encode(value)
-	r.Header.Set("Content-Type", "application/json")
-	if err := s.Agent.Fetch(c.Context, r, &created.Written); err != nil {
+	if err := s.Fetch(r, &created.Written); err != nil {
 		return err
 	}
-	s.SayFaults("notice", slices.DeleteFunc(slices.Clone(created.Notices), func(f spec.Fault) bool { return f.Field == "cert" })) // its root is not public
+	s.SayNotices(slices.DeleteFunc(slices.Clone(created.Notices), func(f spec.Fault) bool { return f.Field == "cert" })) // its root is not public
 	if created.DryRun {
 		s.Say("this was a dry run: nothing was written")
 		return nil
@@ -81,14 +80,14 @@ func runCertsCreate(s *command.Session, c *urfave.Context) error {
 		_, err := io.WriteString(w, root)
 		return err
 	})
-	return errors.Join(err, s.Receipt(created.Rev, created.Applied, share))
+	return errors.Join(err, s.Receipt(created.Rev, created.Applied))
 }
 
 // fitIn compares a new certificate with those of all nodes. Its field hosts keeps it from becoming the default, but also ranks
 // it after others. So fitIn removes that field from a forced one, if the default comes first anyway.
-func fitIn(s *command.Session, c *urfave.Context, name string, value *spec.Certificate) error {
-	answers, err := certificates(s, c)
-	if err == nil && !c.Bool("force") {
+func fitIn(s *command.Session, name string, value *spec.Certificate) error {
+	answers, err := certificates(s)
+	if err == nil && !s.Bool("force") {
 		err = command.Unanswered(s, answers)
 	}
 	if err != nil {
@@ -110,7 +109,7 @@ func fitIn(s *command.Session, c *urfave.Context, name string, value *spec.Certi
 			if other.Default && (other.Layer == "file" || (other.Layer == "key" && other.Name < name)) {
 				keptDefaults++
 			}
-			if slices.ContainsFunc(other.Hosts, overlaps) && !(isReplaced && c.Bool("force")) {
+			if slices.ContainsFunc(other.Hosts, overlaps) && !(isReplaced && s.Bool("force")) {
 				rival = other.Source
 			}
 		}
@@ -123,7 +122,7 @@ func fitIn(s *command.Session, c *urfave.Context, name string, value *spec.Certi
 	switch {
 	case rival == "":
 		return nil
-	case !c.Bool("force"):
+	case !s.Bool("force"):
 		return command.Invalid("one of the hosts has a certificate from %s, which its clients may rely on: choose other hosts, or add --force", rival)
 	case keptDefaults == len(answers):
 		value.Hosts = nil

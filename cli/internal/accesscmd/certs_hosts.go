@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/acme"
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
@@ -14,9 +12,9 @@ import (
 )
 
 // listHosts prints all hosts of gateway/config/acme. Their states are in the store, so one node's answer is enough.
-func listHosts(s *command.Session, c *urfave.Context) error {
+func listHosts(s *command.Session) error {
 	var list api.ClientCertificateList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListClientCertificates}, &list); err != nil {
+	if err := s.Get(endpoint.ListClientCertificates, &list); err != nil {
 		return err
 	}
 	name := func(h acme.HostStatus) string { return h.Host }

@@ -3,7 +3,6 @@ package accesscmd
 import (
 	"encoding/json"
 	"errors"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -37,12 +36,12 @@ func certsSet(p *command.Program) *urfave.Command {
 	}
 }
 
-func runCertsSet(s *command.Session, c *urfave.Context) error {
-	r, share, err := command.WriteTo(c, endpoint.PatchKey, plan.CertificatePrefix+c.Args().First())
+func runCertsSet(s *command.Session) error {
+	r, err := s.WriteTo(endpoint.PatchKey, plan.CertificatePrefix+s.Arg())
 	if err != nil {
 		return err
 	}
-	certificate, notices, err := readCertificate(c)
+	certificate, notices, err := readCertificate(s)
 	for _, notice := range notices {
 		s.Say("notice: %s", notice)
 	}
@@ -54,27 +53,26 @@ func runCertsSet(s *command.Session, c *urfave.Context) error {
 		return err
 	}
 	value := map[string]any{"cert": string(chain), "key": string(key)}
-	if c.IsSet("default") { // otherwise a renewal keeps the setting
-		value["default"] = c.Bool("default")
+	if s.IsSet("default") { // otherwise a renewal keeps the setting
+		value["default"] = s.Bool("default")
 	}
-	if c.IsSet("backends-only") {
-		value["backendsOnly"] = c.Bool("backends-only")
+	if s.IsSet("backends-only") {
+		value["backendsOnly"] = s.Bool("backends-only")
 	}
 	if r.Body, err = json.Marshal(value); err != nil {
 		return err
 	}
-	r.Header.Set("Content-Type", "application/json")
 	var w api.Written
-	err = s.Agent.Fetch(c.Context, r, &w)
-	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound && c.String("cas") == "" { // the certificate does not exist yet
+	err = s.Fetch(r, &w)
+	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound && s.String("cas") == "" { // the certificate does not exist yet
 		r.Endpoint = endpoint.PutKey.For(r.Key)
-		err = s.Agent.Fetch(c.Context, r, &w)
+		err = s.Fetch(r, &w)
 	}
 	if err != nil {
 		return err
 	}
-	s.SayFaults("notice", slices.DeleteFunc(slices.Clone(w.Notices), func(f spec.Fault) bool { return f.Field == "cert" })) // those are printed above
-	if err := command.PrintOne(s.Out, w, w.Key, func(io.Writer) error { return nil }); err != nil {
+	s.SayNotices(slices.DeleteFunc(slices.Clone(w.Notices), func(f spec.Fault) bool { return f.Field == "cert" })) // those are printed above
+	if err := s.PrintResult(w, w.Key); err != nil {
 		return err
 	}
 	if w.DryRun {
@@ -82,19 +80,19 @@ func runCertsSet(s *command.Session, c *urfave.Context) error {
 		return nil
 	}
 	s.Say("%s: certificate for %s, until %s", w.Key, strings.Join(certificate.Hosts(), ", "), certificate.TLS.Leaf.NotAfter.UTC().Format("2006-01-02"))
-	return s.Receipt(w.Rev, w.Applied, share)
+	return s.Receipt(w.Rev, w.Applied)
 }
 
 // readCertificate reads the files that the flags name.
-func readCertificate(c *urfave.Context) (*certs.Certificate, []string, error) {
-	names := c.StringSlice("cert")
+func readCertificate(s *command.Session) (*certs.Certificate, []string, error) {
+	names := s.StringSlice("cert")
 	if len(names) == 0 {
 		return nil, nil, command.UsageError("certs set: --cert is missing")
 	}
-	if key := c.String("key"); key != "" {
+	if key := s.String("key"); key != "" {
 		names = append(names, key)
 	}
-	password := c.String("password-file")
+	password := s.String("password-file")
 	for _, name := range append(slices.Clip(names), password) { // a wrong path is a mistake in the command
 		info, err := os.Stat(name)
 		switch {
@@ -117,12 +115,12 @@ func certsDelete(p *command.Program) *urfave.Command {
 		Name: "delete", Usage: "delete a certificate from all nodes", ArgsUsage: "NAME",
 		Description: "New connections receive another certificate for the host, or the default one.",
 		Flags:       command.WriteFlags(),
-		Action: p.InSession(func(s *command.Session, c *urfave.Context) error {
-			r, share, err := command.WriteTo(c, endpoint.DeleteKey, plan.CertificatePrefix+c.Args().First())
+		Action: p.InSession(func(s *command.Session) error {
+			r, err := s.WriteTo(endpoint.DeleteKey, plan.CertificatePrefix+s.Arg())
 			if err != nil {
 				return err
 			}
-			return configcmd.DeleteKey(c.Context, s, r, share)
+			return configcmd.DeleteKey(s, r)
 		}),
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -51,12 +49,12 @@ func Consumers(p *command.Program) *urfave.Command {
 	}, customerCommands(p)...)}
 }
 
-func runConsumerKey(s *command.Session, c *urfave.Context) error {
+func runConsumerKey(s *command.Session) error {
 	key := rand.Text()
 	sum := sha256.Sum256([]byte(key))
 	var before, after string // the consumer's routes
 	ended := 0
-	w, err := changeConsumer(s, c, func(consumer *spec.Consumer) {
+	w, err := changeConsumer(s, func(consumer *spec.Consumer) {
 		if len(consumer.Keys) > 0 || consumer.Password != "" {
 			before = routeNames(consumer.Routes)
 		}
@@ -65,7 +63,7 @@ func runConsumerKey(s *command.Session, c *urfave.Context) error {
 			ended = n - 1
 		}
 		consumer.Keys = append(consumer.Keys, spec.TokenHash(hex.EncodeToString(sum[:])))
-		if routes := c.StringSlice("route"); len(routes) > 0 {
+		if routes := s.StringSlice("route"); len(routes) > 0 {
 			consumer.Routes = nil
 			for _, route := range routes {
 				consumer.Routes = append(consumer.Routes, spec.RoutePattern(route))
@@ -76,20 +74,17 @@ func runConsumerKey(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	s.SayFaults("notice", w.Notices)
+	s.SayNotices(w.Notices)
 	s.Say("%s has a new key; the previous key, if any, stays valid", w.Key)
 	if ended > 0 {
 		s.Say("notice: this has ended %s, because a consumer keeps only its previous key beside the new one; clients with the oldest can no longer use it", command.Plural(ended, "older key"))
 	}
 	s.Say("it may use %s%s", after, command.When(before != "" && before != after, "; before, it could use "+before))
-	return command.PrintOne(s.Out, map[string]string{"key": key}, key, func(out io.Writer) error {
-		_, err := fmt.Fprintln(out, key)
-		return err
-	})
+	return s.PrintLine(map[string]string{"key": key}, key)
 }
 
-func runConsumerPassword(s *command.Session, c *urfave.Context) error {
-	password, err := readPassword(s, c.String("password-file"))
+func runConsumerPassword(s *command.Session) error {
+	password, err := readPassword(s, s.String("password-file"))
 	if err != nil {
 		return err
 	}
@@ -97,13 +92,13 @@ func runConsumerPassword(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return command.UsageError("consumers password: %v", err)
 	}
-	w, err := changeConsumer(s, c, func(consumer *spec.Consumer) { consumer.Password = spec.PasswordHash(hash) })
+	w, err := changeConsumer(s, func(consumer *spec.Consumer) { consumer.Password = spec.PasswordHash(hash) })
 	if err != nil {
 		return err
 	}
-	s.SayFaults("notice", w.Notices)
+	s.SayNotices(w.Notices)
 	s.Say("%s has a new password", w.Key)
-	return command.PrintOne(s.Out, w, w.Key, command.PrintNothing)
+	return s.PrintResult(w, w.Key)
 }
 
 // readPassword reads a password from a file, or from the standard input if name is empty. A line break at the end is
@@ -138,15 +133,15 @@ func routeNames(routes []spec.RoutePattern) string {
 
 // changeConsumer changes or creates a consumer. A consumer from a configuration file is copied first, because the key
 // in the store replaces the one in the file. changeConsumer fails if someone else changes the consumer in the meantime.
-func changeConsumer(s *command.Session, c *urfave.Context, change func(*spec.Consumer)) (w api.Written, err error) {
-	r, _, err := command.WriteTo(c, endpoint.PutKey, "gateway/consumers/"+c.Args().First())
+func changeConsumer(s *command.Session, change func(*spec.Consumer)) (w api.Written, err error) {
+	r, err := s.WriteTo(endpoint.PutKey, "gateway/consumers/"+s.Arg())
 	if err != nil {
 		return w, err
 	}
 	var consumer spec.Consumer
 	inFile := false // rather than in the store
 	var now api.Envelope
-	err = s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: map[string][]string{"detail": {"1"}, "file": {"1"}}, Key: r.Key}, &now)
+	err = s.Fetch(command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: map[string][]string{"detail": {"1"}, "file": {"1"}}, Key: r.Key}, &now)
 	f, failed := errors.AsType[*command.Failure](err)
 	switch {
 	case failed && f.Code == command.ExitNotFound:
@@ -171,8 +166,7 @@ func changeConsumer(s *command.Session, c *urfave.Context, change func(*spec.Con
 		s.Say("notice: %s is disabled or has expired, so its requests are refused; change enabled or expires", r.Key)
 	}
 	r.Body = json.RawMessage(spec.Encode(&consumer))
-	r.Header.Set("Content-Type", "application/json")
-	if err = s.Agent.Fetch(c.Context, r, &w); err == nil && inFile {
+	if err = s.Fetch(r, &w); err == nil && inFile {
 		s.Say("notice: %s now replaces the consumer of the configuration file: its keys, password and routes were copied, and changes in the file no longer have an effect", w.Key)
 	}
 	return w, err

@@ -12,7 +12,6 @@ import (
 
 	urfave "github.com/urfave/cli/v2"
 
-	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/consumerservice"
 )
@@ -56,26 +55,24 @@ func customerCommands(p *command.Program) []*urfave.Command {
 
 const formatCSV = "csv"
 
-func searchQuery(c *urfave.Context) url.Values {
+func searchQuery(s *command.Session) url.Values {
 	query := url.Values{}
-	if text := c.String("search"); text != "" {
-		query.Set("search", text)
-	}
+	s.AddFlags(query, "search")
 	return query
 }
 
 var refusedStates = []string{"invalid", "revoked", "disabled", "expired"}
 
-func runConsumerList(s *command.Session, c *urfave.Context) error {
+func runConsumerList(s *command.Session) error {
 	var list consumerservice.ConsumerList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: consumerservice.ListConsumers, Query: searchQuery(c)}, &list); err != nil {
+	if err := s.Fetch(command.Request{Endpoint: consumerservice.ListConsumers, Query: searchQuery(s)}, &list); err != nil {
 		return err
 	}
 	t := command.Table{Head: []string{"NAME", "STATE", "PLAN", "KEYS", "PASSWORD", "EXPIRES", "ROUTES"}, Bad: refusedStates}
 	for _, one := range list.Consumers {
 		t.Rows = append(t.Rows, consumerCells(one))
 	}
-	none := "no consumers" + command.When(c.IsSet("search"), " match")
+	none := "no consumers" + command.When(s.IsSet("search"), " match")
 	return command.PrintTable(s, list.Consumers, func(one consumerservice.ConsumerStatus) string { return one.Name }, t, none)
 }
 
@@ -90,9 +87,9 @@ func consumerCells(c consumerservice.ConsumerStatus) []string {
 	}
 }
 
-func runConsumerShow(s *command.Session, c *urfave.Context) error {
+func runConsumerShow(s *command.Session) error {
 	var found consumerservice.ConsumerDetails
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: consumerservice.GetConsumer.For(c.Args().First())}, &found); err != nil {
+	if err := s.Get(consumerservice.GetConsumer.For(s.Arg()), &found); err != nil {
 		return err
 	}
 	return command.PrintOne(s.Out, found, found.Name, func(w io.Writer) error {
@@ -112,9 +109,9 @@ func runConsumerShow(s *command.Session, c *urfave.Context) error {
 	})
 }
 
-func runConsumerUsage(s *command.Session, c *urfave.Context) error {
-	r := command.Request{Endpoint: consumerservice.ListUsage, Query: searchQuery(c)}
-	if c.Bool("all") {
+func runConsumerUsage(s *command.Session) error {
+	r := command.Request{Endpoint: consumerservice.ListUsage, Query: searchQuery(s)}
+	if s.Bool("all") {
 		r.Query.Set("all", "1")
 	}
 	r.OnHeader = func(h http.Header) {
@@ -124,17 +121,17 @@ func runConsumerUsage(s *command.Session, c *urfave.Context) error {
 	}
 	if s.Out.Format == formatCSV {
 		r.Query.Set("format", formatCSV)
-		return s.Out.Write(s.Agent.Do(c.Context, r))
+		return s.Out.Write(s.Agent.Do(s.Context, r))
 	}
 	var list consumerservice.UsageList
-	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
+	if err := s.Fetch(r, &list); err != nil {
 		return err
 	}
 	t := command.Table{Head: []string{"NAME", "POLICY", "PERIOD", "CURRENT", "QUOTA", "USED", "PREVIOUS"}, Bad: []string{"100%"}}
 	for i := 0; s.Out.Format == command.FormatTable && i < len(list.Usage); i++ {
 		t.Rows = append(t.Rows, usageCells(list.Usage[i]))
 	}
-	none := "no consumers" + command.When(c.IsSet("search"), " match")
+	none := "no consumers" + command.When(s.IsSet("search"), " match")
 	return command.PrintTable(s, list.Usage, func(u consumerservice.CallerUsage) string { return u.Name }, t, none)
 }
 
@@ -153,34 +150,27 @@ func usageCells(u consumerservice.CallerUsage) []string {
 	return []string{name, u.Policy, u.Period, fmt.Sprint(u.Current), limit, used, fmt.Sprint(u.Previous)}
 }
 
-func runConsumerRevoke(s *command.Session, c *urfave.Context) error {
-	share, err := api.ParseShare(c.String("wait"))
-	if err != nil {
-		return command.UsageError("--wait %v", err)
-	}
+func runConsumerRevoke(s *command.Session) error {
 	var done consumerservice.RevokedConsumer
-	r := command.Request{
-		Endpoint: consumerservice.RevokeConsumer.For(c.Args().First()), Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
-		Check: "agent consumers list",
-	}
-	if err := s.Change(c.Context, r, struct{}{}, &done); err != nil {
+	r := s.WriteRequest(consumerservice.RevokeConsumer.For(s.Arg()), "agent consumers list", "")
+	if err := s.Change(r, struct{}{}, &done); err != nil {
 		return err
 	}
-	s.SayFaults("notice", done.Notices)
+	s.SayNotices(done.Notices)
 	s.Say("%s has no API key and no password", done.Name)
-	if err := command.PrintOne(s.Out, done, done.Name, command.PrintNothing); err != nil {
+	if err := s.PrintResult(done, done.Name); err != nil {
 		return err
 	}
-	return s.Receipt(done.Rev, done.Applied, share)
+	return s.Receipt(done.Rev, done.Applied)
 }
 
-func runConsumerReset(s *command.Session, c *urfave.Context) error {
+func runConsumerReset(s *command.Session) error {
 	var done consumerservice.QuotaReset
-	r := command.Request{Endpoint: consumerservice.ResetConsumer.For(c.Args().First()), Waits: true, Check: "agent consumers usage"}
-	if err := s.Change(c.Context, r, struct{}{}, &done); err != nil {
+	r := command.Request{Endpoint: consumerservice.ResetConsumer.For(s.Arg()), Waits: true, Check: "agent consumers usage"}
+	if err := s.Change(r, struct{}{}, &done); err != nil {
 		return err
 	}
-	if err := command.PrintOne(s.Out, done, done.Name, command.PrintNothing); err != nil {
+	if err := s.PrintResult(done, done.Name); err != nil {
 		return err
 	}
 	a := done.Applied

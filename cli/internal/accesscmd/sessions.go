@@ -2,7 +2,6 @@ package accesscmd
 
 import (
 	"cmp"
-	"net/url"
 	"time"
 
 	urfave "github.com/urfave/cli/v2"
@@ -36,33 +35,26 @@ func Sessions(p *command.Program) *urfave.Command {
 	}}
 }
 
-func runSessionsRevoke(s *command.Session, c *urfave.Context) error {
+func runSessionsRevoke(s *command.Session) error {
 	wanted := api.RevocationRequest{
-		Subject: c.String("subject"), SessionID: c.String("session-id"), TokenID: c.String("token-id"), Provider: c.String("provider"), TTL: c.String("ttl"),
+		Subject: s.String("subject"), SessionID: s.String("session-id"), TokenID: s.String("token-id"), Provider: s.String("provider"), TTL: s.String("ttl"),
 	}
 	if name := cmp.Or(wanted.Subject, wanted.SessionID, wanted.TokenID); name == "" || name != wanted.Subject+wanted.SessionID+wanted.TokenID {
 		return command.UsageError("sessions revoke: needs exactly one of --subject, --session-id and --token-id")
 	}
-	share, err := api.ParseShare(c.String("wait"))
-	if err != nil {
-		return command.UsageError("--wait %v", err)
-	}
 	var made api.NewRevocation
-	r := command.Request{
-		Endpoint: revocationservice.RevokeSessions, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
-		Check: "agent sessions revoked", Next: "agent sessions revoke --help",
-	}
-	if err := s.Change(c.Context, r, wanted, &made); err != nil {
+	r := s.WriteRequest(revocationservice.RevokeSessions, "agent sessions revoked", "agent sessions revoke --help")
+	if err := s.Change(r, wanted, &made); err != nil {
 		return err
 	}
 	for _, notice := range made.Notices {
 		s.Say("notice: %s", notice.Problem)
 	}
 	s.Say("revoked %s until %s", revokedName(made.Revocation), made.Expires.Format(time.RFC3339))
-	if err := command.PrintOne(s.Out, made, made.Rev, command.PrintNothing); err != nil {
+	if err := s.PrintResult(made, made.Rev); err != nil {
 		return err
 	}
-	return s.Receipt(made.Rev, made.Applied, share)
+	return s.Receipt(made.Rev, made.Applied)
 }
 
 func revokedName(r api.Revocation) string {
@@ -75,9 +67,9 @@ func revokedName(r api.Revocation) string {
 	return "the present sessions and tokens of " + r.Subject
 }
 
-func runSessionsRevoked(s *command.Session, c *urfave.Context) error {
+func runSessionsRevoked(s *command.Session) error {
 	var list api.RevocationList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: revocationservice.ListRevocations}, &list); err != nil {
+	if err := s.Get(revocationservice.ListRevocations, &list); err != nil {
 		return err
 	}
 	t, now := command.Table{Head: []string{"SUBJECT", "SESSION", "TOKEN", "PROVIDER", "AGE", "EXPIRES", "BY"}}, time.Now()

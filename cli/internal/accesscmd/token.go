@@ -3,7 +3,6 @@ package accesscmd
 
 import (
 	"fmt"
-	"io"
 	"strconv"
 	"time"
 
@@ -45,15 +44,15 @@ func Token(p *command.Program) *urfave.Command {
 
 const tokensCheck = "agent token list"
 
-func runTokenJoin(s *command.Session, c *urfave.Context) error {
-	wanted := api.TokenRequest{Role: c.String("role"), TTL: c.String("ttl"), ReadOnly: c.Bool("read-only"), AllowAnnounce: c.Bool("allow-announce")}
+func runTokenJoin(s *command.Session) error {
+	wanted := api.TokenRequest{Role: s.String("role"), TTL: s.String("ttl"), ReadOnly: s.Bool("read-only"), AllowAnnounce: s.Bool("allow-announce")}
 	if wanted.ReadOnly && wanted.Role != "edge" {
 		return command.UsageError("--read-only: only an edge can be read-only; use --role edge")
 	}
 	if wanted.AllowAnnounce && !wanted.ReadOnly {
 		return command.UsageError("--allow-announce: only with --read-only, because other nodes may always announce")
 	}
-	if text := c.String("uses"); text != "" {
+	if text := s.String("uses"); text != "" {
 		uses, err := strconv.ParseUint(text, 10, 16)
 		if err != nil || uses == 0 {
 			return command.UsageError("--uses %q: not a number of nodes", text)
@@ -62,15 +61,12 @@ func runTokenJoin(s *command.Session, c *urfave.Context) error {
 	}
 	var made api.NewToken
 	r := command.Request{Endpoint: endpoint.CreateToken, Check: tokensCheck, Next: "agent token join --help"}
-	if err := s.Change(c.Context, r, wanted, &made); err != nil {
+	if err := s.Change(r, wanted, &made); err != nil {
 		return err
 	}
 	s.Say("token %s admits %s, each as %s, until %s", made.ID, admits(made.Uses), made.Role+command.Restrictions(made.ReadOnly, made.AllowAnnounce), made.Expires.Format(time.RFC3339))
 	s.Say("on a new node: agent run --join TOKEN")
-	return command.PrintOne(s.Out, made, made.Secret, func(w io.Writer) error {
-		_, err := fmt.Fprintln(w, made.Secret)
-		return err
-	})
+	return s.PrintLine(made, made.Secret)
 }
 
 func admits(uses int) string {
@@ -80,14 +76,14 @@ func admits(uses int) string {
 	return command.Plural(uses, "node")
 }
 
-func runTokenList(s *command.Session, c *urfave.Context) error {
+func runTokenList(s *command.Session) error {
 	var list api.TokenList
 	r := command.Request{Endpoint: endpoint.ListTokens, Bounded: true}
-	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
+	if err := s.Fetch(r, &list); err != nil {
 		return err
 	}
 	now := time.Now()
-	rows, err := accessTokens(s, c, now)
+	rows, err := accessTokens(s, now)
 	if err != nil {
 		return err
 	}
@@ -118,18 +114,18 @@ func TokenTable(tokens []ListedToken, now time.Time) command.Table {
 	return t
 }
 
-func runTokenRevoke(s *command.Session, c *urfave.Context) error {
-	id := c.Args().First()
+func runTokenRevoke(s *command.Session) error {
+	id := s.Arg()
 	result := api.RevokedAccess{Revoked: api.Revoked{ID: id}}
-	done, err := revokeAccess(s, c, id, &result)
+	done, err := revokeAccess(s, id, &result)
 	if err == nil && !done { // then it admits nodes
 		r := command.Request{Endpoint: endpoint.RevokeToken.For(id), Check: tokensCheck, Next: tokensCheck}
-		err = s.Change(c.Context, r, nil, &api.Revoked{})
+		err = s.Change(r, nil, &api.Revoked{})
 	}
 	if err != nil {
 		return err
 	}
 	s.Say("token %s was revoked", id)
 	s.SayUnreachable(result.Unreachable)
-	return command.PrintOne(s.Out, result, id, command.PrintNothing)
+	return s.PrintResult(result, id)
 }

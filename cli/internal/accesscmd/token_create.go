@@ -3,8 +3,6 @@ package accesscmd
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -32,23 +30,20 @@ func tokenCreate(p *command.Program) *urfave.Command {
 	}
 }
 
-func runTokenCreate(s *command.Session, c *urfave.Context) error {
+func runTokenCreate(s *command.Session) error {
 	wanted := api.AccessRequest{
-		Name: c.Args().First(), Role: c.String("role"), TTL: c.String("ttl"),
-		Prefixes: c.StringSlice("prefix"), Hosts: c.StringSlice("host"), Paths: c.StringSlice("path"),
+		Name: s.Arg(), Role: s.String("role"), TTL: s.String("ttl"),
+		Prefixes: s.StringSlice("prefix"), Hosts: s.StringSlice("host"), Paths: s.StringSlice("path"),
 	}
 	var made api.NewAccess
 	r := command.Request{Endpoint: endpoint.CreateAccess, Check: tokensCheck, Next: "agent token create --help"}
-	if err := s.Change(c.Context, r, wanted, &made); err != nil {
+	if err := s.Change(r, wanted, &made); err != nil {
 		return err
 	}
-	s.SayFaults("notice", made.Notices)
+	s.SayNotices(made.Notices)
 	s.Say("token %s has the role %s for %s, %s", made.Name, made.Role, scopeText(made.Prefixes, made.Hosts, made.Paths), validUntil(made.Expires))
 	s.SayUnreachable(made.Unreachable)
-	return command.PrintOne(s.Out, made, made.Secret, func(w io.Writer) error {
-		_, err := fmt.Fprintln(w, made.Secret)
-		return err
-	})
+	return s.PrintLine(made, made.Secret)
 }
 
 // scopeText describes the keys that a token may use, and what their values may claim.
@@ -83,9 +78,9 @@ type ListedToken struct {
 }
 
 // accessTokens returns the tokens for the API as rows of the list of tokens.
-func accessTokens(s *command.Session, c *urfave.Context, now time.Time) (rows []ListedToken, err error) {
+func accessTokens(s *command.Session, now time.Time) (rows []ListedToken, err error) {
 	var list api.AccessList
-	err = s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListAccess}, &list)
+	err = s.Get(endpoint.ListAccess, &list)
 	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound { // agents of d12cb4c have no such tokens
 		return nil, nil
 	}
@@ -106,9 +101,9 @@ func accessTokens(s *command.Session, c *urfave.Context, now time.Time) (rows []
 }
 
 // revokeAccess revokes the token for the API with a name. revoked is false if there is none.
-func revokeAccess(s *command.Session, c *urfave.Context, name string, result *api.RevokedAccess) (revoked bool, err error) {
+func revokeAccess(s *command.Session, name string, result *api.RevokedAccess) (revoked bool, err error) {
 	r := command.Request{Endpoint: endpoint.RevokeAccess.For(name), Check: tokensCheck, Next: tokensCheck}
-	err = s.Change(c.Context, r, nil, result)
+	err = s.Change(r, nil, result)
 	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound {
 		return false, nil
 	}

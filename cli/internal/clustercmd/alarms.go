@@ -40,9 +40,9 @@ func Alarms(p *command.Program) *urfave.Command {
 
 const alarmsCheck = "agent alarms list"
 
-func runAlarmsList(s *command.Session, c *urfave.Context) error {
+func runAlarmsList(s *command.Session) error {
 	var list api.AlarmList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListAlarms}, &list); err != nil {
+	if err := s.Get(endpoint.ListAlarms, &list); err != nil {
 		return err
 	}
 	name := func(a api.Alarm) string { return a.Node }
@@ -63,10 +63,10 @@ func alarmTable(alarms []api.Alarm) command.Table {
 	return t
 }
 
-func runAlarmsShow(s *command.Session, c *urfave.Context) error {
+func runAlarmsShow(s *command.Session) error {
 	var d api.Difference
-	r := command.Request{Endpoint: endpoint.ShowAlarm.For(c.Args().First()), Bounded: true, Next: alarmsCheck}
-	if err := s.Agent.Fetch(c.Context, r, &d); err != nil {
+	r := command.Request{Endpoint: endpoint.ShowAlarm.For(s.Arg()), Bounded: true, Next: alarmsCheck}
+	if err := s.Fetch(r, &d); err != nil {
 		return err
 	}
 	s.Say("%s is at revision %s, and the node that answered is at %s; differences: %s", d.Node, d.Theirs, d.Ours, command.Plural(len(d.Keys), "key"))
@@ -85,8 +85,8 @@ func runAlarmsShow(s *command.Session, c *urfave.Context) error {
 	return command.PrintTable(s, d.Keys, key, t, "no key differs")
 }
 
-func runAlarmsSettle(s *command.Session, c *urfave.Context) error {
-	node, keep := c.Args().First(), api.Keep(c.String("keep"))
+func runAlarmsSettle(s *command.Session) error {
+	node, keep := s.Arg(), api.Keep(s.String("keep"))
 	prompt := ""
 	switch keep {
 	case api.KeepCluster:
@@ -96,14 +96,12 @@ func runAlarmsSettle(s *command.Session, c *urfave.Context) error {
 	default:
 		return command.UsageError("--keep %q: neither cluster nor node; agent alarms show %s explains both", string(keep), node)
 	}
-	if !c.Bool("yes") {
-		if err := s.Confirm(c.Context, prompt); err != nil {
-			return err
-		}
+	if err := s.Confirm(prompt); err != nil {
+		return err
 	}
 	var settled api.Settled
 	r := command.Request{Endpoint: endpoint.SettleAlarm.For(node), Check: alarmsCheck, Next: alarmsCheck}
-	if err := s.Change(c.Context, r, api.Settling{Keep: keep}, &settled); err != nil {
+	if err := s.Change(r, api.Settling{Keep: keep}, &settled); err != nil {
 		return err
 	}
 	if settled.Rev != "" {
@@ -114,5 +112,5 @@ func runAlarmsSettle(s *command.Session, c *urfave.Context) error {
 	} else {
 		s.Say("%s has the cluster's data", settled.Node)
 	}
-	return command.PrintOne(s.Out, settled, settled.Node, command.PrintNothing)
+	return s.PrintResult(settled, settled.Node)
 }

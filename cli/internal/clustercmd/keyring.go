@@ -33,19 +33,19 @@ func Keyring(p *command.Program) *urfave.Command {
 
 const keyringCheck = "agent keyring list"
 
-func runKeyringList(s *command.Session, c *urfave.Context) error {
+func runKeyringList(s *command.Session) error {
 	var k api.Keyring
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ReadKeyring, Bounded: true}, &k); err != nil {
+	if err := s.Fetch(command.Request{Endpoint: endpoint.ReadKeyring, Bounded: true}, &k); err != nil {
 		return err
 	}
 	s.Say("%s", rotationState(k))
 	return printKeyring(s, k)
 }
 
-func runKeyringRotate(s *command.Session, c *urfave.Context) error {
+func runKeyringRotate(s *command.Session) error {
 	var k api.Keyring
 	r := command.Request{Endpoint: endpoint.RotateKeys, Check: keyringCheck, Next: "agent status"}
-	if err := s.Change(c.Context, r, api.Nothing{}, &k); err != nil {
+	if err := s.Change(r, api.Nothing{}, &k); err != nil {
 		return err
 	}
 	if err := printKeyring(s, k); err != nil {

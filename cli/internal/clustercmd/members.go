@@ -28,13 +28,13 @@ func Members(p *command.Program) *urfave.Command {
 	}
 }
 
-func runMembers(s *command.Session, c *urfave.Context) error {
+func runMembers(s *command.Session) error {
 	var list api.MemberList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
+	if err := s.Get(endpoint.ListMembers, &list); err != nil {
 		return err
 	}
 	name := func(m api.Member) string { return m.Node }
-	return command.PrintTable(s, list.Members, name, MemberTable(list.Members, c.Bool("detailed")), "")
+	return command.PrintTable(s, list.Members, name, MemberTable(list.Members, s.Bool("detailed")), "")
 }
 
 // Marks at the end of a row: for a live node that serves an old revision, for a node that the queried node
@@ -144,14 +144,14 @@ func Join(p *command.Program) *urfave.Command {
 	}
 }
 
-func runJoin(s *command.Session, c *urfave.Context) error {
+func runJoin(s *command.Session) error {
 	var joined api.Joined
 	r := command.Request{Endpoint: endpoint.JoinMembers, Check: "agent members", Next: "agent run --help"}
-	if err := s.Change(c.Context, r, api.Joining{Addresses: c.Args().Slice()}, &joined); err != nil {
+	if err := s.Change(r, api.Joining{Addresses: s.Args().Slice()}, &joined); err != nil {
 		return err
 	}
 	s.Say("connected: %d of %d nodes are alive", joined.Alive, joined.Members)
-	return command.PrintOne(s.Out, joined, fmt.Sprint(joined.Alive), command.PrintNothing)
+	return s.PrintResult(joined, fmt.Sprint(joined.Alive))
 }
 
 func Leave(p *command.Program) *urfave.Command {
@@ -169,20 +169,20 @@ func Leave(p *command.Program) *urfave.Command {
 
 // runLeave asks for confirmation only on a terminal. In a script, the command is unambiguous, because it always
 // means the local node.
-func runLeave(s *command.Session, c *urfave.Context) error {
-	if !c.Bool("yes") && s.CanAsk() {
-		if err := s.Confirm(c.Context, "remove this node from its cluster and stop its agent"); err != nil {
+func runLeave(s *command.Session) error {
+	if s.CanAsk() {
+		if err := s.Confirm("remove this node from its cluster and stop its agent"); err != nil {
 			return err
 		}
 	}
 	var gone api.Gone
 	r := command.Request{Endpoint: endpoint.Leave, Check: "agent members", Next: "agent raft list-peers"}
-	if err := s.Change(c.Context, r, api.Nothing{}, &gone); err != nil {
+	if err := s.Change(r, api.Nothing{}, &gone); err != nil {
 		return err
 	}
 	s.Say("%s has left the cluster; its agent stops", gone.Node)
 	s.SayUnreachable(gone.Unreachable)
-	return command.PrintOne(s.Out, gone, gone.Node, command.PrintNothing)
+	return s.PrintResult(gone, gone.Node)
 }
 
 func ForceLeave(p *command.Program) *urfave.Command {
@@ -200,21 +200,19 @@ func ForceLeave(p *command.Program) *urfave.Command {
 	}
 }
 
-func runForceLeave(s *command.Session, c *urfave.Context) error {
-	node := c.Args().First()
+func runForceLeave(s *command.Session) error {
+	node := s.Arg()
 	r := command.Request{Endpoint: endpoint.RemoveMember.For(node), Check: "agent members", Next: "agent members"}
 	prompt := "remove " + node + " from the cluster"
-	if c.Bool("revoke") {
+	if s.Bool("revoke") {
 		r.Query = map[string][]string{"revoke": {"1"}}
 		prompt += " and refuse its certificate"
 	}
-	if !c.Bool("yes") {
-		if err := s.Confirm(c.Context, prompt); err != nil {
-			return err
-		}
+	if err := s.Confirm(prompt); err != nil {
+		return err
 	}
 	var gone api.Gone
-	if err := s.Change(c.Context, r, nil, &gone); err != nil {
+	if err := s.Change(r, nil, &gone); err != nil {
 		return err
 	}
 	also := ""
@@ -229,5 +227,5 @@ func runForceLeave(s *command.Session, c *urfave.Context) error {
 		}
 	}
 	s.SayUnreachable(gone.Unreachable)
-	return command.PrintOne(s.Out, gone, gone.Node, command.PrintNothing)
+	return s.PrintResult(gone, gone.Node)
 }

@@ -27,23 +27,23 @@ func Raft(p *command.Program) *urfave.Command {
 			Name: "promote", Usage: "make a node a voter", ArgsUsage: "NODE",
 			Description: "The node must have joined with a token of the role voter.",
 			Category:    command.ChangeCategory,
-			Action:      p.InSession(func(s *command.Session, c *urfave.Context) error { return changeRole(s, c, endpoint.Promote) }),
+			Action:      p.InSession(func(s *command.Session) error { return changeRole(s, endpoint.Promote) }),
 		},
 		{
 			Name: "demote", Usage: "make a voter a learner, which follows the log without a vote", ArgsUsage: "NODE",
 			Description: "The node has no vote until it is promoted or leaves. The number of voters is chosen as if it did not exist: with three\n" +
 				"nodes, that is one voter.",
 			Category: command.ChangeCategory,
-			Action:   p.InSession(func(s *command.Session, c *urfave.Context) error { return changeRole(s, c, endpoint.Demote) }),
+			Action:   p.InSession(func(s *command.Session) error { return changeRole(s, endpoint.Demote) }),
 		},
 		recoverCommand(p),
 	}}
 }
 
-func runListPeers(s *command.Session, c *urfave.Context) error {
+func runListPeers(s *command.Session) error {
 	var list api.PeerList
 	r := command.Request{Endpoint: endpoint.ListPeers, Bounded: true}
-	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
+	if err := s.Fetch(r, &list); err != nil {
 		return err
 	}
 	name := func(p api.Peer) string { return p.Node }
@@ -69,22 +69,22 @@ func roleOf(role string, demoted bool) string {
 // peersCheck is the command that shows the result of a change of the voters.
 const peersCheck = "agent raft list-peers"
 
-func runTransferLeadership(s *command.Session, c *urfave.Context) error {
+func runTransferLeadership(s *command.Session) error {
 	var l api.Leadership
 	r := command.Request{Endpoint: endpoint.TransferLeadership, Check: peersCheck, Next: peersCheck}
-	if err := s.Change(c.Context, r, api.Transfer{Node: c.Args().First()}, &l); err != nil {
+	if err := s.Change(r, api.Transfer{Node: s.Arg()}, &l); err != nil {
 		return err
 	}
 	s.Say("%s is the leader", l.Leader)
-	return command.PrintOne(s.Out, l, l.Leader, command.PrintNothing)
+	return s.PrintResult(l, l.Leader)
 }
 
-func changeRole(s *command.Session, c *urfave.Context, e operation.Endpoint) error {
+func changeRole(s *command.Session, e operation.Endpoint) error {
 	var change api.RoleChange
 	r := command.Request{Endpoint: e, Check: peersCheck, Next: peersCheck}
-	if err := s.Change(c.Context, r, api.Voter{Node: c.Args().First()}, &change); err != nil {
+	if err := s.Change(r, api.Voter{Node: s.Arg()}, &change); err != nil {
 		return err
 	}
 	s.Say("%s is now a %s", change.Node, change.Role)
-	return command.PrintOne(s.Out, change, change.Node, command.PrintNothing)
+	return s.PrintResult(change, change.Node)
 }

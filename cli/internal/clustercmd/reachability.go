@@ -22,10 +22,10 @@ func Reachability(p *command.Program) *urfave.Command {
 	}
 }
 
-func runReachability(s *command.Session, c *urfave.Context) error {
+func runReachability(s *command.Session) error {
 	var found api.Reachability
 	r := command.Request{Endpoint: endpoint.ProbeReachability, Bounded: true}
-	if err := s.Agent.Fetch(c.Context, r, &found); err != nil {
+	if err := s.Fetch(r, &found); err != nil {
 		return err
 	}
 	name := func(r api.Reach) string { return r.From + " " + r.To }

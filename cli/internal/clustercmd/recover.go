@@ -24,28 +24,26 @@ func recoverCommand(p *command.Program) *urfave.Command {
 	}
 }
 
-func runRecover(s *command.Session, c *urfave.Context) error {
+func runRecover(s *command.Session) error {
 	var plan api.Recovery
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.PlanRecovery, Bounded: true}, &plan); err != nil {
+	if err := s.Fetch(command.Request{Endpoint: endpoint.PlanRecovery, Bounded: true}, &plan); err != nil {
 		return err
 	}
 	if err := recoveryTable(plan).Write(s.Stderr, command.Style{}); err != nil {
 		return err
 	}
-	if !c.Bool("yes") {
-		if err := s.Confirm(c.Context, recoveryPrompt(plan)); err != nil {
-			return err
-		}
+	if err := s.Confirm(recoveryPrompt(plan)); err != nil {
+		return err
 	}
 	r := command.Request{Endpoint: endpoint.Recover, Check: peersCheck, Next: peersCheck}
-	if err := s.Change(c.Context, r, api.Nothing{}, &plan); err != nil {
+	if err := s.Change(r, api.Nothing{}, &plan); err != nil {
 		return err
 	}
 	s.Say("%s is the leader, in epoch %d, from revision %s on", plan.Node, plan.Epoch, plan.Rev)
 	if len(plan.Unreachable) > 0 {
 		s.Say("remove the voters that won't return with agent force-leave, or --wait all may wait for them: %s", strings.Join(plan.Unreachable, ", "))
 	}
-	return command.PrintOne(s.Out, plan, plan.Node, command.PrintNothing)
+	return s.PrintResult(plan, plan.Node)
 }
 
 func recoveryTable(plan api.Recovery) command.Table {

@@ -37,23 +37,23 @@ func tlsShow(p *command.Program, name, usage string) *urfave.Command {
 		Flags: []urfave.Flag{
 			&urfave.BoolFlag{Name: "pem", Usage: "print the certificate in PEM format"},
 		},
-		Action: p.InSession(func(s *command.Session, c *urfave.Context) error { return showCertificate(s, c, kinds[name]) }),
+		Action: p.InSession(func(s *command.Session) error { return showCertificate(s, kinds[name]) }),
 	}
 }
 
-func showCertificate(s *command.Session, c *urfave.Context, kind string) error {
-	if c.Bool("pem") && c.IsSet("output") {
-		return command.UsageError("%s: --pem and --output can't be used together", c.Command.Name)
+func showCertificate(s *command.Session, kind string) error {
+	if s.Bool("pem") && s.IsSet("output") {
+		return command.UsageError("%s: --pem and --output can't be used together", s.Command.Name)
 	}
 	var list api.CertificateList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListCertificates}, &list); err != nil {
+	if err := s.Get(endpoint.ListCertificates, &list); err != nil {
 		return err
 	}
 	for _, certificate := range list.Certificates {
 		switch {
 		case certificate.Kind != kind:
 			continue
-		case c.Bool("pem"):
+		case s.Bool("pem"):
 			_, err := io.WriteString(s.Stdout, certificate.PEM)
 			return err
 		}
@@ -64,8 +64,8 @@ func showCertificate(s *command.Session, c *urfave.Context, kind string) error {
 	return &command.Failure{Code: command.ExitNotFound, Problem: s.Place() + ": has no such certificate, because it has no cluster, or runs without TLS", Next: "agent status"}
 }
 
-func runInspect(s *command.Session, c *urfave.Context) error {
-	name := c.Args().First()
+func runInspect(s *command.Session) error {
+	name := s.Arg()
 	data, err := readFile(name, s.Stdin)
 	if err != nil {
 		return err

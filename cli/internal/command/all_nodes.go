@@ -1,7 +1,6 @@
 package command
 
 import (
-	"context"
 	"fmt"
 	"net/url"
 	"sync"
@@ -34,11 +33,11 @@ func (n NodeAnswer) At(rev string) NodeAnswer {
 }
 
 // AskEach queries all live nodes that run a gateway, concurrently.
-func AskEach[T any](s *Session, c *urfave.Context, ask func(node string) T) ([]T, error) {
-	if c.IsSet("node") {
+func AskEach[T any](s *Session, ask func(node string) T) ([]T, error) {
+	if s.IsSet("node") {
 		return nil, UsageError("--all and --node can't be used together")
 	}
-	names, _, err := s.Gateways(c)
+	names, _, err := s.Gateways()
 	if err != nil {
 		return nil, err
 	}
@@ -52,13 +51,13 @@ func AskEach[T any](s *Session, c *urfave.Context, ask func(node string) T) ([]T
 }
 
 // AskNode appends the response of one node to list. "" is the node of the session.
-func (s *Session) AskNode(ctx context.Context, node string, e operation.Endpoint, list any) NodeAnswer {
+func (s *Session) AskNode(node string, e operation.Endpoint, list any) NodeAnswer {
 	n := NodeAnswer{Node: node}
 	r := Request{Endpoint: e}
 	if node != "" {
 		r.Query = url.Values{"node": {node}}
 	}
-	if err := s.Agent.Fetch(ctx, r, list); err != nil {
+	if err := s.Fetch(r, list); err != nil {
 		n.Problem = err.Error()
 	}
 	return n
@@ -80,9 +79,9 @@ func Unanswered[T interface{ base() NodeAnswer }](s *Session, answers []T) error
 }
 
 // Gateways returns the names of the nodes that run a gateway.
-func (s *Session) Gateways(c *urfave.Context) (live, dead []string, err error) {
+func (s *Session) Gateways() (live, dead []string, err error) {
 	var list api.MemberList
-	if err := s.Agent.Fetch(c.Context, Request{Endpoint: endpoint.ListMembers}, &list); err != nil {
+	if err := s.Get(endpoint.ListMembers, &list); err != nil {
 		return nil, nil, err
 	}
 	for _, m := range list.Members {

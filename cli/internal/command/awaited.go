@@ -1,7 +1,6 @@
 package command
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,13 +10,13 @@ import (
 )
 
 // explainWait adds the states of the nodes for which a command has waited in vain to its failure, with the remedies.
-func (s *Session) explainWait(ctx context.Context, err error) error {
+func (s *Session) explainWait(err error) error {
 	f, is := errors.AsType[*Failure](err)
 	if !is || len(f.Awaited) == 0 {
 		return err
 	}
 	var list api.MemberList
-	if s.Agent.Fetch(ctx, Request{Endpoint: endpoint.ListMembers}, &list) != nil || len(list.Members) == 0 {
+	if s.Get(endpoint.ListMembers, &list) != nil || len(list.Members) == 0 {
 		return err // it names the nodes anyway
 	}
 	var dead []string

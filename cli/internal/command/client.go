@@ -195,9 +195,10 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", r.Method, target, err)
 	}
-	for name, values := range r.Header {
-		hr.Header[name] = values
+	if r.Body != nil {
+		hr.Header.Set("Content-Type", "application/json") // unless r.Header has another type
 	}
+	maps.Copy(hr.Header, r.Header)
 	if name := userName(); c.Place.Network == "tcp" && r.Method != http.MethodGet && name != "" {
 		hr.Header.Set(api.UserHeader, name)
 	}

@@ -145,8 +145,8 @@ func ConsistencyFlag() urfave.Flag {
 	}
 }
 
-func (r *Request) SetConsistency(c *urfave.Context) error {
-	kind := c.String("consistency")
+func (r *Request) SetConsistency(s *Session) error {
+	kind := s.String("consistency")
 	switch {
 	case !slices.Contains(Consistencies, kind):
 		return UsageError("--consistency %q: neither local nor linearizable", kind)

@@ -138,3 +138,16 @@ func EncodeJSON(v any, indent string) ([]byte, error) {
 
 // PrintNothing prints no data, for commands that print only messages.
 func PrintNothing(io.Writer) error { return nil }
+
+// PrintResult prints the result of a change for programs. People have the messages instead.
+func (s *Session) PrintResult(item any, names ...string) error {
+	return PrintSummary(s.Out, item, names, PrintNothing)
+}
+
+// PrintLine prints an item of which people need only one line, such as a new token.
+func (s *Session) PrintLine(item any, line string) error {
+	return PrintOne(s.Out, item, line, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, line)
+		return err
+	})
+}

@@ -13,6 +13,7 @@ import (
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent/access"
+	"grapevine/agent/api"
 	"grapevine/agent/identity"
 	"grapevine/announce/reach"
 	"grapevine/gateway"
@@ -21,19 +22,24 @@ import (
 	"grapevine/internal/base/secrettext"
 )
 
-// Session has what most commands need: the client of the agent, the output for data, and the one for messages.
+// Session has what most commands need: the command line, the client of the agent, the output for data, and the one for messages.
 type Session struct {
 	*Program
+	*commandLine
 	Agent    *Client
 	Out      Output
 	Messages io.Writer
 	Quiet    bool
+	Share    api.Share // of the flag --wait, if the command has it
 
-	// Previewed has the notices that were printed before a write. SayFaults doesn't repeat them.
+	// Previewed has the notices that were printed before a write. SayNotices doesn't repeat them.
 	Previewed []spec.Fault
 	// Variables hides the values of variables in what the agent says about files. It may be nil.
 	Variables *strings.Replacer
 }
+
+// commandLine has the flags, the arguments, and the Context that a signal ends.
+type commandLine = urfave.Context
 
 // newSession returns the session that the global flags describe.
 func newSession(c *urfave.Context, p *Program, ownFormats ...string) (*Session, error) {
@@ -50,11 +56,12 @@ func newSession(c *urfave.Context, p *Program, ownFormats ...string) (*Session, 
 		return nil, err
 	}
 	s := &Session{
-		Program:  p,
-		Messages: p.Stderr,
-		Agent:    NewClient(place, timeout),
-		Out:      Output{Writer: p.Stdout, Format: format, Style: StyleFor(p.Stdout, c.Bool("no-color"))},
-		Quiet:    c.Bool("quiet"),
+		Program:     p,
+		commandLine: c,
+		Messages:    p.Stderr,
+		Agent:       NewClient(place, timeout),
+		Out:         Output{Writer: p.Stdout, Format: format, Style: StyleFor(p.Stdout, c.Bool("no-color"))},
+		Quiet:       c.Bool("quiet"),
 	}
 	s.Agent.node, s.Agent.isDefaultTimeout = c.String("node"), !c.IsSet("timeout")
 	if err := s.Agent.secure(c); err != nil {
@@ -66,8 +73,16 @@ func newSession(c *urfave.Context, p *Program, ownFormats ...string) (*Session, 
 	if c.Bool("verbose") {
 		s.Agent.trace = p.Stderr
 	}
+	if FlagsByName(c.Command.Flags)["wait"] != nil {
+		if s.Share, err = api.ParseShare(c.String("wait")); err != nil {
+			return nil, UsageError("--wait %v", err)
+		}
+	}
 	return s, nil
 }
+
+// Arg returns the first argument, or "".
+func (s *Session) Arg() string { return s.Args().First() }
 
 // Say prints a message to stderr, unless --quiet is set. Only format can contain line breaks.
 func (s *Session) Say(format string, values ...any) {
@@ -89,8 +104,11 @@ func printableValues(values []any) []any {
 	return escaped
 }
 
-// Confirm asks for confirmation before a destructive change. Without a terminal, it returns an error.
-func (s *Session) Confirm(ctx context.Context, prompt string) error {
+// Confirm asks for confirmation before a destructive change, unless --yes is set. Without a terminal, it returns an error.
+func (s *Session) Confirm(prompt string) error {
+	if s.Bool("yes") {
+		return nil
+	}
 	if !s.CanAsk() {
 		return &Failure{Code: ExitRefused, Problem: prompt + "? Refused without --yes, because there is no terminal to confirm on"}
 	}
@@ -98,8 +116,8 @@ func (s *Session) Confirm(ctx context.Context, prompt string) error {
 	answer := make(chan string, 1) // reading can't be cancelled, and may outlive the prompt
 	go func() { answer <- readWord(s.Stdin) }()
 	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	case <-s.Done():
+		return context.Cause(s.Context)
 	case word := <-answer:
 		if !slices.Contains([]string{"y", "yes"}, strings.ToLower(word)) {
 			return &Failure{Code: ExitRefused, Problem: prompt + "? Not confirmed"}
@@ -153,13 +171,13 @@ type Program struct {
 
 // InSession returns the Action of a command that runs in a session. ownFormats are further values of --output, which run
 // prints itself.
-func (p *Program) InSession(run func(*Session, *urfave.Context) error, ownFormats ...string) urfave.ActionFunc {
+func (p *Program) InSession(run func(*Session) error, ownFormats ...string) urfave.ActionFunc {
 	return func(c *urfave.Context) error {
 		s, err := newSession(c, p, ownFormats...)
 		if err != nil {
 			return err
 		}
-		err = s.explainWait(c.Context, run(s, c))
+		err = s.explainWait(run(s))
 		if place := s.Agent.Place; s.Agent.Changed.Load() && place.Other != "" {
 			s.Say("notice: this changed the agent of this directory; for the other one, add --addr %s", place.Other)
 		}

@@ -28,17 +28,17 @@ func WatchFlags(own ...urfave.Flag) []urfave.Flag {
 }
 
 // Watchable returns an action that repeats run if --watch is set.
-func Watchable(run func(*Session, *urfave.Context) error) func(*Session, *urfave.Context) error {
-	return func(s *Session, c *urfave.Context) error {
+func Watchable(run func(*Session) error) func(*Session) error {
+	return func(s *Session) error {
 		switch {
-		case c.Bool("watch") && c.Bool("ready"):
+		case s.Bool("watch") && s.Bool("ready"):
 			return UsageError("--watch and --ready can't be used together")
-		case c.Bool("watch"):
-			return (&LiveView{Session: s, Print: run}).Run(c)
-		case c.IsSet("interval"):
+		case s.Bool("watch"):
+			return (&LiveView{Session: s, Print: run}).Run()
+		case s.IsSet("interval"):
 			return UsageError("--interval needs --watch")
 		}
-		return run(s, c)
+		return run(s)
 	}
 }
 
@@ -46,7 +46,7 @@ func Watchable(run func(*Session, *urfave.Context) error) func(*Session, *urfave
 // when it has changed.
 type LiveView struct {
 	*Session
-	Print func(*Session, *urfave.Context) error
+	Print func(*Session) error
 	// OnKey handles further keys, concurrently with print, and reports whether the output changes. KeyHelp describes
 	// these keys. Both are optional.
 	OnKey   func(screen.Key) bool
@@ -76,56 +76,57 @@ func (s *Session) IsFullScreen() bool {
 
 // Run returns when the user ends the view, or after an error that is not temporary. If the first run of the command
 // prints nothing, no error counts as temporary.
-func (v *LiveView) Run(c *urfave.Context) error {
-	interval, err := time.ParseDuration(c.String("interval"))
+func (v *LiveView) Run() error {
+	interval, err := time.ParseDuration(v.String("interval"))
 	if err != nil || interval < minInterval {
-		return UsageError("--interval %q: not a duration of at least %s, like 2s", c.String("interval"), minInterval)
+		return UsageError("--interval %q: not a duration of at least %s, like 2s", v.String("interval"), minInterval)
 	}
-	first := v.capture(c)
+	first := v.capture()
 	if first.err != nil && first.data == "" {
 		return first.err
 	}
 	var repeating sync.WaitGroup
 	defer repeating.Wait()
-	ctx, cancel := context.WithCancel(c.Context)
+	ctx, cancel := context.WithCancel(v.Context)
 	defer cancel()
-	c.Context, v.frames, v.refresh = ctx, make(chan frame), make(chan struct{}, 1)
-	repeating.Go(func() { v.repeat(c, interval) })
+	v.Context = ctx
+	v.frames, v.refresh = make(chan frame), make(chan struct{}, 1)
+	repeating.Go(func() { v.repeat(interval) })
 	if v.IsFullScreen() {
-		return v.show(ctx, first)
+		return v.show(first)
 	}
-	return v.stream(ctx, first)
+	return v.stream(first)
 }
 
 // capture runs the command once, and collects what it prints.
-func (v *LiveView) capture(c *urfave.Context) frame {
+func (v *LiveView) capture() frame {
 	var data, messages bytes.Buffer
 	s, p := *v.Session, *v.Program
 	s.Program = &p
 	s.Out.Writer, s.Messages, p.Stdout, p.Stderr = &data, &messages, &data, &messages
-	err := v.Print(&s, c)
+	err := v.Print(&s)
 	return frame{data.String(), messages.String(), err, time.Now()}
 }
 
 // repeat sends frames until the context is done. It has its own goroutine, so that keys work while the agent hangs.
-func (v *LiveView) repeat(c *urfave.Context, interval time.Duration) {
+func (v *LiveView) repeat(interval time.Duration) {
 	for {
 		select {
 		case <-time.After(interval):
 		case <-v.refresh:
-		case <-c.Done():
+		case <-v.Done():
 			return
 		}
 		select {
-		case v.frames <- v.capture(c):
-		case <-c.Done():
+		case v.frames <- v.capture():
+		case <-v.Done():
 			return
 		}
 	}
 }
 
 // stream prints each frame that differs from the previous one.
-func (v *LiveView) stream(ctx context.Context, f frame) error {
+func (v *LiveView) stream(f frame) error {
 	separator := map[string]string{FormatTable: "\n", FormatName: "\n", FormatYAML: "---\n"}[v.Out.Format]
 	var last frame
 	for before := ""; f.err == nil || IsTemporary(f.err); before = separator {
@@ -143,15 +144,15 @@ func (v *LiveView) stream(ctx context.Context, f frame) error {
 		last = f
 		select {
 		case f = <-v.frames:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		case <-v.Done():
+			return context.Cause(v.Context)
 		}
 	}
 	return f.err
 }
 
 // show draws the newest frame on the terminal. After an error, the last output stays visible below the error.
-func (v *LiveView) show(ctx context.Context, f frame) error {
+func (v *LiveView) show(f frame) error {
 	in, _ := v.Stdin.(*os.File)
 	terminal, err := screen.Open(in, v.Stdout.(*os.File))
 	if err != nil {
@@ -173,8 +174,8 @@ func (v *LiveView) show(ctx context.Context, f frame) error {
 			}
 			terminal.Scroll(key)
 		case <-terminal.Resized:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		case <-v.Done():
+			return context.Cause(v.Context)
 		}
 	}
 	return f.err

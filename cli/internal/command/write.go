@@ -47,33 +47,37 @@ func waitFlag(byDefault string) urfave.Flag {
 	}
 }
 
-// WriteRequest returns the request of a command that writes the key in its first argument.
-func WriteRequest(c *urfave.Context, e operation.Endpoint) (r Request, share api.Share, err error) {
-	return WriteTo(c, e, c.Args().First())
-}
-
-// WriteTo returns the request of a command that writes a key.
-func WriteTo(c *urfave.Context, e operation.Endpoint, key string) (r Request, share api.Share, err error) {
-	if err := CheckKey(key); err != nil {
-		return Request{}, share, err
+// WriteRequest returns a request that follows the flags --wait, --dry-run and --message. check and next are those of [Request].
+func (s *Session) WriteRequest(e operation.Endpoint, check, next string) Request {
+	r := Request{
+		Endpoint: e, Query: url.Values{"wait": {s.Share.String()}}, Header: http.Header{},
+		Check: check, Next: next, Bounded: true, Waits: s.Share != api.Nobody,
 	}
-	r = Request{
-		Endpoint: e.For(key), Key: key,
-		Query: url.Values{}, Header: http.Header{},
-		Next: "agent config list --long " + key, Bounded: true,
-	}
-	if share, err = api.ParseShare(c.String("wait")); err != nil {
-		return Request{}, share, UsageError("--wait %v", err)
-	}
-	r.Query.Set("wait", share.String())
-	r.Waits = share != api.Nobody
-	if c.Bool("dry-run") {
+	if s.Bool("dry-run") {
 		r.Query.Set("dryRun", "1")
 	}
-	if cas := c.String("cas"); cas != "" {
+	s.AddFlags(r.Query, "message")
+	return r
+}
+
+// AddFlags copies flags to the parameters of the same names, unless they are empty.
+func (s *Session) AddFlags(query url.Values, names ...string) {
+	for _, name := range names {
+		if value := s.String(name); value != "" {
+			query.Set(name, value)
+		}
+	}
+}
+
+// WriteTo is WriteRequest for one key, and also follows --cas.
+func (s *Session) WriteTo(e operation.Endpoint, key string) (Request, error) {
+	r := s.WriteRequest(e.For(key), "", "agent config list --long "+key)
+	r.Key = key
+	err := CheckKey(key)
+	if cas := s.String("cas"); err == nil && cas != "" {
 		err = Compare(r.Header, cas)
 	}
-	return r, share, err
+	return r, err
 }
 
 // Compare adds the condition of --cas to a write.
@@ -90,8 +94,9 @@ func Compare(h http.Header, cas string) error {
 }
 
 // Receipt prints the revision of a write, and where it is live.
-func (s *Session) Receipt(rev string, applied api.Applied, share api.Share) error {
+func (s *Session) Receipt(rev string, applied api.Applied) error {
 	defer s.SayUnreachable(applied.Unreachable)
+	share := s.Share
 	number, nodes := ShortRev(rev), fmt.Sprintf("%d/%d nodes", applied.Nodes, applied.Of)
 	switch {
 	case share == api.Nobody:
@@ -143,10 +148,10 @@ func appliedVerb(applied api.Applied) string {
 
 func (s *Session) Place() string { return cmp.Or(s.Agent.node, "this node") }
 
-func (s *Session) SayFaults(kind string, faults []spec.Fault) {
+func (s *Session) SayNotices(faults []spec.Fault) {
 	for _, fault := range faults {
 		if !slices.Contains(s.Previewed, fault) {
-			s.Say("%s: %s", kind, s.Masked(fault).Error())
+			s.Say("notice: %s", s.Masked(fault).Error())
 		}
 	}
 }

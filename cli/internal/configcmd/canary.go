@@ -40,26 +40,26 @@ func Canary(p *command.Program) *urfave.Command {
 	}}
 }
 
-func canaryStatus(ctx context.Context, s *command.Session, query url.Values) (status api.RolloutStatus, err error) {
-	err = s.Agent.Fetch(ctx, command.Request{Endpoint: rolloutservice.ShowCanary, Query: query, Waits: query.Has("wait"), Bounded: query.Has("wait")}, &status)
+func canaryStatus(s *command.Session, query url.Values) (status api.RolloutStatus, err error) {
+	err = s.Fetch(command.Request{Endpoint: rolloutservice.ShowCanary, Query: query, Waits: query.Has("wait"), Bounded: query.Has("wait")}, &status)
 	return status, err
 }
 
-func runCanaryStatus(s *command.Session, c *urfave.Context) error {
-	if c.Bool("await") && c.Bool("watch") {
+func runCanaryStatus(s *command.Session) error {
+	if s.Bool("await") && s.Bool("watch") {
 		return command.UsageError("--await and --watch can't be used together")
 	}
-	status, err := canaryStatus(c.Context, s, nil)
+	status, err := canaryStatus(s, nil)
 	switch {
 	case err != nil:
 		return err
 	case status.Hidden:
 		return &command.Failure{Code: command.ExitDenied, Problem: "a canary is running, but the prefixes of the token don't cover its keys"}
-	case c.Bool("await") && status.Running != nil:
-		return awaitCanary(c.Context, s, status.Running, func(o rollout.Outcome) error { return printOutcome(s, o) })
-	case c.Bool("await") && len(status.Outcomes) > 0:
+	case s.Bool("await") && status.Running != nil:
+		return awaitCanary(s, status.Running, func(o rollout.Outcome) error { return printOutcome(s, o) })
+	case s.Bool("await") && len(status.Outcomes) > 0:
 		return cmp.Or(printOutcome(s, status.Outcomes[0]), verdict(s, status.Outcomes[0]))
-	case c.Bool("await"):
+	case s.Bool("await"):
 		return &command.Failure{Code: command.ExitNotFound, Problem: "no canary is running", Next: "agent config apply --help"}
 	case status.Running != nil:
 		return command.PrintOne(s.Out, status, status.Running.ID, func(w io.Writer) error { return writeCanary(w, status.Running, s.Out.Style) })
@@ -81,7 +81,7 @@ func runCanaryStatus(s *command.Session, c *urfave.Context) error {
 
 // printOutcome prints the outcome in formats such as JSON. In the default format, it prints nothing.
 func printOutcome(s *command.Session, o rollout.Outcome) error {
-	return command.PrintOne(s.Out, o, o.ID, command.PrintNothing)
+	return s.PrintResult(o, o.ID)
 }
 
 func writeCanary(w io.Writer, r *api.Rollout, style command.Style) error {
@@ -159,19 +159,19 @@ const (
 
 // awaitCanary shows the figures until a canary has ended. It passes the outcome to print, and returns an error unless the
 // canary is promoted.
-func awaitCanary(ctx context.Context, s *command.Session, started *api.Rollout, print func(rollout.Outcome) error) error {
+func awaitCanary(s *command.Session, started *api.Rollout, print func(rollout.Outcome) error) error {
 	start, _ := kv.ParseRev(started.Rev, 0) // an agent sends valid revisions
 	var shown time.Time
 	var problem error
-	for giveUp := time.Now().Add(max(time.Until(started.Deadline), 0) + canaryOverdue); sleep.For(ctx, canaryPoll); {
-		status, err := canaryStatus(ctx, s, nil)
+	for giveUp := time.Now().Add(max(time.Until(started.Deadline), 0) + canaryOverdue); sleep.For(s.Context, canaryPoll); {
+		status, err := canaryStatus(s, nil)
 		at, _ := kv.ParseRev(status.Rev, 0)
 		i := slices.IndexFunc(status.Outcomes, func(o rollout.Outcome) bool { return o.ID == started.ID })
 		switch running := status.Running; {
 		case i >= 0:
 			sayFigures(s, nil, status.Outcomes[i].Comparisons)
 			return cmp.Or(print(status.Outcomes[i]), verdict(s, status.Outcomes[i]))
-		case ctx.Err() != nil:
+		case s.Context.Err() != nil:
 		case err != nil && !command.IsTemporary(err), err != nil && time.Now().After(giveUp):
 			return unknownVerdict(command.AsFailure(err).Problem)
 		case err != nil:
@@ -191,7 +191,7 @@ func awaitCanary(ctx context.Context, s *command.Session, started *api.Rollout, 
 		problem = err
 	}
 	s.Say("the canary continues; agent canary status shows it, and agent canary abort ends it")
-	return command.SilentExit(command.ExitCode(context.Cause(ctx)))
+	return command.SilentExit(command.ExitCode(context.Cause(s.Context)))
 }
 
 func unknownVerdict(problem string) error {

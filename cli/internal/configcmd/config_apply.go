@@ -1,10 +1,8 @@
 package configcmd
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/url"
 	"slices"
 	"strings"
@@ -34,67 +32,64 @@ func batchFlags() []urfave.Flag {
 	return []urfave.Flag{command.DryRunFlag(), command.MessageFlag(), command.WaitFlag(), command.YesFlag()}
 }
 
-func runConfigApply(s *command.Session, c *urfave.Context) error {
-	if _, err := api.ParseShare(c.String("wait")); err != nil {
-		return command.UsageError("--wait %v", err)
-	}
-	if err := addRollout(c, &command.Request{Query: url.Values{}}); err != nil {
+func runConfigApply(s *command.Session) error {
+	if err := addRollout(s, &command.Request{Query: url.Values{}}); err != nil {
 		return err
 	}
-	file, err := readConfiguration(s, c)
+	file, err := readConfiguration(s)
 	if err != nil {
 		return err
 	}
-	found, err := diffFile(s, c, file)
+	found, err := diffFile(s, file)
 	if err != nil {
 		return err
 	}
 	if err := checkWritable(file, found); err != nil {
 		return err
 	}
-	return locatedIn(s, file, writeBatch(s, c, found))
+	return locatedIn(s, file, writeBatch(s, found))
 }
 
 // writeBatch prints the differences, and changes the store to the wanted values in one transaction. It fails if one of
 // these keys was changed after the comparison.
-func writeBatch(s *command.Session, c *urfave.Context, found []difference) error {
+func writeBatch(s *command.Session, found []difference) error {
 	if len(found) == 0 {
 		s.Say("no differences: nothing to write")
-		notices := pendingNotices(c.Context, s, nil)
-		s.SayFaults("notice", notices)
-		return printCommitted(s, api.Committed{Changed: []string{}, Notices: notices, DryRun: c.Bool("dry-run")})
+		notices := pendingNotices(s, nil)
+		s.SayNotices(notices)
+		return printCommitted(s, api.Committed{Changed: []string{}, Notices: notices, DryRun: s.Bool("dry-run")})
 	}
-	if err := preview(s, c, found); err != nil {
+	if err := preview(s, found); err != nil {
 		return err
 	}
 	body, err := transaction(found)
 	if err != nil {
 		return err
 	}
-	if err := confirmDeletes(s, c, keysOf(found, changeDelete), body.Then); err != nil {
+	if err := confirmDeletes(s, keysOf(found, changeDelete), body.Then); err != nil {
 		return err
 	}
-	return commit(s, c, body)
+	return commit(s, body)
 }
 
 // preview prints the differences that a command is about to write, unless --quiet is set.
-func preview(s *command.Session, c *urfave.Context, found []difference) error {
+func preview(s *command.Session, found []difference) error {
 	if s.Quiet {
 		return nil
 	}
-	err := writeDifferences(s.Stderr, found, command.StyleFor(s.Stderr, c.Bool("no-color")))
+	err := writeDifferences(s.Stderr, found, command.StyleFor(s.Stderr, s.Bool("no-color")))
 	s.Say("%s", summary(found))
 	return err
 }
 
-func confirmDeletes(s *command.Session, c *urfave.Context, keys []string, ops []api.Op) error {
-	if len(keys) == 0 || c.Bool("yes") || c.Bool("dry-run") {
+func confirmDeletes(s *command.Session, keys []string, ops []api.Op) error {
+	if len(keys) == 0 || s.Bool("yes") || s.Bool("dry-run") {
 		return nil
 	}
-	_, _ = review(c.Context, s, ops...) // the write reports its errors
+	_, _ = review(s, ops...) // the write reports its errors
 	const named = 5
 	prompt := fmt.Sprintf("delete %s: %s", command.Plural(len(keys), "key"), strings.Join(keys[:min(len(keys), named)], ", "))
-	return s.Confirm(c.Context, prompt+command.When(len(keys) > named, ", …"))
+	return s.Confirm(prompt + command.When(len(keys) > named, ", …"))
 }
 
 // transaction returns a transaction that changes the store to the wanted values. The transaction only succeeds if none
@@ -128,49 +123,36 @@ func transaction(found []difference) (t api.Txn, err error) {
 }
 
 // commit sends a transaction to the agent and prints the result.
-func commit(s *command.Session, c *urfave.Context, t api.Txn) error {
-	share, err := api.ParseShare(c.String("wait"))
-	if err != nil {
-		return command.UsageError("--wait %v", err)
-	}
-	r := command.Request{
-		Endpoint: endpoint.Transact, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
-		Check: "agent config diff with the same files",
-	}
-	if c.Bool("dry-run") {
-		r.Query.Set("dryRun", "1")
-	}
-	if message := c.String("message"); message != "" {
-		r.Query.Set("message", message)
-	}
-	if err := addRollout(c, &r); err != nil {
+func commit(s *command.Session, t api.Txn) error {
+	r := s.WriteRequest(endpoint.Transact, "agent config diff with the same files", "")
+	if err := addRollout(s, &r); err != nil {
 		return err
 	}
 	var done api.Committed
-	if err := s.Change(c.Context, r, t, &done); err != nil {
+	if err := s.Change(r, t, &done); err != nil {
 		return err
 	}
 	if !done.Succeeded {
-		return overtaken(c.Context, s, t)
+		return overtaken(s, t)
 	}
-	done.Notices = append(done.Notices, pendingNotices(c.Context, s, done.Rollout)...)
-	s.SayFaults("notice", done.Notices)
-	return finishWrite(c.Context, s, written{done.Rev, done.Applied, done.DryRun, done.Rollout}, share, func() error { return printCommitted(s, done) })
+	done.Notices = append(done.Notices, pendingNotices(s, done.Rollout)...)
+	s.SayNotices(done.Notices)
+	return finishWrite(s, written{done.Rev, done.Applied, done.DryRun, done.Rollout}, func() error { return printCommitted(s, done) })
 }
 
 // printCommitted prints the result in formats such as JSON. In the default format, table, it prints nothing.
 func printCommitted(s *command.Session, done api.Committed) error {
-	return command.PrintSummary(s.Out, done, done.Changed, func(io.Writer) error { return nil })
+	return s.PrintResult(done, done.Changed...)
 }
 
 // overtaken returns the error for a transaction that failed because a key was changed in the meantime. If possible, the
 // error names the key.
-func overtaken(ctx context.Context, s *command.Session, t api.Txn) error {
+func overtaken(s *command.Session, t api.Txn) error {
 	f := &command.Failure{Code: command.ExitConflict, Problem: "another change was written after the difference was read", Next: "the same command again, to see the new difference"}
 	var entry api.Envelope
 	for _, condition := range t.Compare[:min(len(t.Compare), 100)] {
 		r := command.Request{Endpoint: endpoint.GetKey.For(condition.Key), Query: url.Values{"detail": {"1"}}, Key: condition.Key}
-		err := s.Agent.Fetch(ctx, r, &entry)
+		err := s.Fetch(r, &entry)
 		missing := command.ExitCode(err) == command.ExitNotFound
 		switch {
 		case err != nil && !missing:

@@ -1,7 +1,6 @@
 package configcmd
 
 import (
-	"context"
 	"fmt"
 	"net/url"
 	"slices"
@@ -30,66 +29,66 @@ func Delete(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigDelete(s *command.Session, c *urfave.Context) error {
-	switch generated := c.Bool("generated"); {
-	case generated && (c.Args().Present() || c.Bool("recursive") || c.IsSet("cas")):
+func runConfigDelete(s *command.Session) error {
+	switch generated := s.Bool("generated"); {
+	case generated && (s.Args().Present() || s.Bool("recursive") || s.IsSet("cas")):
 		return command.UsageError("config delete: --generated can't be used with a key, -r or --cas")
-	case generated && (c.IsSet("canary") || c.IsSet("confirm-within")):
+	case generated && (s.IsSet("canary") || s.IsSet("confirm-within")):
 		return command.UsageError("config delete: --generated can't be used with --canary or --confirm-within")
 	case generated:
-		return deleteGenerated(s, c)
-	case !c.Args().Present():
+		return deleteGenerated(s)
+	case !s.Args().Present():
 		return command.UsageError("config delete: KEY is missing")
 	}
-	key := c.Args().First()
-	if c.Bool("recursive") {
+	key := s.Arg()
+	if s.Bool("recursive") {
 		key = strings.TrimSuffix(key, "/") // config list also accepts a slash at the end
 	}
-	r, share, err := command.WriteTo(c, endpoint.DeleteKey, key)
+	r, err := s.WriteTo(endpoint.DeleteKey, key)
 	if err != nil {
 		return err
 	}
-	if err := addRollout(c, &r); err != nil {
+	if err := addRollout(s, &r); err != nil {
 		return err
 	}
-	if c.Bool("recursive") {
+	if s.Bool("recursive") {
 		if r.Header.Get("If-Match") != "" {
 			return command.UsageError("config delete: --cas compares one key, and can't be used with -r")
 		}
 		r.Query.Set("recurse", "1")
-		if err := confirmDelete(c.Context, s, r.Key, c.Bool("yes") || c.Bool("dry-run")); err != nil {
+		if err := confirmDelete(s, r.Key, s.Bool("yes") || s.Bool("dry-run")); err != nil {
 			return err
 		}
 	}
-	return DeleteKey(c.Context, s, r, share)
+	return DeleteKey(s, r)
 }
 
 // deleteGenerated prints the generated keys, and deletes them after a confirmation.
-func deleteGenerated(s *command.Session, c *urfave.Context) error {
+func deleteGenerated(s *command.Session) error {
 	r := command.Request{Endpoint: controller.DeleteGenerated, Query: url.Values{}}
-	return runRestoration(s, c, r, "delete", "the generated keys")
+	return runRestoration(s, r, "delete", "the generated keys")
 }
 
 // DeleteKey sends the request of a command that deletes keys, and prints the result.
-func DeleteKey(ctx context.Context, s *command.Session, r command.Request, share api.Share) error {
+func DeleteKey(s *command.Session, r command.Request) error {
 	var d api.Deleted
-	if err := s.Agent.Fetch(ctx, r, &d); err != nil {
+	if err := s.Fetch(r, &d); err != nil {
 		return err
 	}
-	s.SayFaults("notice", d.Notices)
-	print := func() error { return command.PrintOne(s.Out, d, d.Key, command.PrintNothing) }
+	s.SayNotices(d.Notices)
+	print := func() error { return s.PrintResult(d, d.Key) }
 	if d.DryRun {
 		s.Say("%s: %s would be deleted; this was a dry run, nothing was written", d.Key, command.Plural(d.Deleted, "key"))
 		return print()
 	}
 	s.Say("%s: %s deleted%s", d.Key, command.Plural(d.Deleted, "key"), command.When(d.Rollout != nil && d.Rollout.Nodes != nil, " on the canary nodes"))
-	return finishWrite(ctx, s, written{rev: d.Rev, applied: d.Applied, started: d.Rollout}, share, print)
+	return finishWrite(s, written{rev: d.Rev, applied: d.Applied, started: d.Rollout}, print)
 }
 
 // confirmDelete asks for confirmation of a recursive delete, with the number of keys.
-func confirmDelete(ctx context.Context, s *command.Session, prefix string, yes bool) error {
+func confirmDelete(s *command.Session, prefix string, yes bool) error {
 	var listing api.Listing
-	if err := s.Agent.Fetch(ctx, command.ListRequest(prefix, true), &listing); err != nil {
+	if err := s.Fetch(command.ListRequest(prefix, true), &listing); err != nil {
 		return err
 	}
 	switch {
@@ -98,6 +97,6 @@ func confirmDelete(ctx context.Context, s *command.Session, prefix string, yes b
 	case yes:
 		return nil
 	}
-	_, _ = review(ctx, s, api.Op{DeleteRange: &api.DeleteRangeOp{Prefix: prefix}}) // the write reports its errors
-	return s.Confirm(ctx, fmt.Sprintf("delete %s: %s", prefix, command.Plural(len(listing.Keys), "key")))
+	_, _ = review(s, api.Op{DeleteRange: &api.DeleteRangeOp{Prefix: prefix}}) // the write reports its errors
+	return s.Confirm(fmt.Sprintf("delete %s: %s", prefix, command.Plural(len(listing.Keys), "key")))
 }

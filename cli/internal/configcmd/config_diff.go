@@ -49,9 +49,9 @@ func filesFlags() []urfave.Flag {
 	}
 }
 
-func runConfigDiff(s *command.Session, c *urfave.Context) error {
-	file, found, err := requestedDifferences(s, c)
-	if c.Bool("check") && errors.Is(err, errNotOwned) {
+func runConfigDiff(s *command.Session) error {
+	file, found, err := requestedDifferences(s)
+	if s.Bool("check") && errors.Is(err, errNotOwned) {
 		return refused(err)
 	}
 	if err != nil {
@@ -65,10 +65,10 @@ func runConfigDiff(s *command.Session, c *urfave.Context) error {
 	if len(found) == 0 {
 		s.Say("no differences")
 	}
-	if !c.IsSet("to") {
-		s.SayFaults("notice", pendingNotices(c.Context, s, nil))
+	if !s.IsSet("to") {
+		s.SayNotices(pendingNotices(s, nil))
 	}
-	shown := shownOf(s, c.String("prefix"), found)
+	shown := shownOf(s, s.String("prefix"), found)
 	name := func(d difference) string { return d.Key }
 	err = command.PrintList(s.Out, shown, name, func(w io.Writer) error { return writeDifferences(w, shown, s.Out.Style) })
 	if err != nil {
@@ -80,46 +80,46 @@ func runConfigDiff(s *command.Session, c *urfave.Context) error {
 	if len(shown) < len(found) {
 		s.Say("notice: left out %s below %s; add --prefix %[2]s to see the difference", command.Plural(len(found)-len(shown), "key"), clusterPrefix)
 	}
-	if err := reviewFile(s, c, file, found); err != nil || len(found) == 0 || c.Bool("check") {
+	if err := reviewFile(s, file, found); err != nil || len(found) == 0 || s.Bool("check") {
 		return err
 	}
 	return command.SilentExit(command.ExitFailure)
 }
 
 // requestedDifferences compares what the flags name: two revisions, or the cluster and files, which it returns too.
-func requestedDifferences(s *command.Session, c *urfave.Context) (*spec.File, []difference, error) {
-	if err := cmp.Or(checkRevisions(c, "from", "to"), checkReviewFlags(c)); err != nil {
+func requestedDifferences(s *command.Session) (*spec.File, []difference, error) {
+	if err := cmp.Or(checkRevisions(s, "from", "to"), checkReviewFlags(s)); err != nil {
 		return nil, nil, err
 	}
-	revisions := c.IsSet("from") || c.IsSet("to")
+	revisions := s.IsSet("from") || s.IsSet("to")
 	switch {
-	case revisions && (c.IsSet("file") || c.IsSet("prune")):
+	case revisions && (s.IsSet("file") || s.IsSet("prune")):
 		return nil, nil, command.UsageError("config diff: --from and --to compare revisions, and can't be used with -f or --prune")
-	case revisions && c.IsSet("manager"):
+	case revisions && s.IsSet("manager"):
 		return nil, nil, command.UsageError("config diff: --manager needs -f")
-	case revisions && c.IsSet("listeners"):
+	case revisions && s.IsSet("listeners"):
 		return nil, nil, command.UsageError("config diff: --listeners needs -f; revisions are always compared with their listeners")
 	case revisions:
-		found, partial, err := diffRevisions(c.Context, s, c.String("prefix"), c.String("from"), c.String("to"))
+		found, partial, err := diffRevisions(s, s.String("prefix"), s.String("from"), s.String("to"))
 		if partial {
 			s.Say("notice: only the operators' keys below gateway/ were compared, because a revision is no longer kept for other keys")
 		}
 		return nil, found, err
-	case c.IsSet("prefix"):
+	case s.IsSet("prefix"):
 		return nil, nil, command.UsageError("config diff: --prefix needs --from or --to")
 	}
-	file, err := readConfiguration(s, c)
+	file, err := readConfiguration(s)
 	if err != nil {
 		return nil, nil, err
 	}
-	found, err := diffFile(s, c, file)
+	found, err := diffFile(s, file)
 	return file, found, err
 }
 
-func readConfiguration(s *command.Session, c *urfave.Context) (*spec.File, error) {
-	names := c.StringSlice("file")
+func readConfiguration(s *command.Session) (*spec.File, error) {
+	names := s.StringSlice("file")
 	if len(names) == 0 {
-		return nil, command.UsageError("config %s: give files with -f", c.Command.Name)
+		return nil, command.UsageError("config %s: give files with -f", s.Command.Name)
 	}
 	inputs, err := readInputs(s.Program, names)
 	if err != nil {
@@ -129,9 +129,9 @@ func readConfiguration(s *command.Session, c *urfave.Context) (*spec.File, error
 	if err != nil {
 		return nil, command.Faulty("", err)
 	}
-	s.SayFaults("notice", file.Notices)
+	s.SayNotices(file.Notices)
 	_, others := file.SharedSections()
-	if i := slices.Index(others, "listeners"); i >= 0 && c.Bool("listeners") {
+	if i := slices.Index(others, "listeners"); i >= 0 && s.Bool("listeners") {
 		others = slices.Delete(others, i, i+1)
 		if file.Listeners != (spec.Listeners{}) {
 			s.Say("notice: not compared, because each node has its own: the addresses of http, https, admin and the other built-in listeners")
@@ -167,17 +167,17 @@ func fileValues(file *spec.File, withListeners bool) map[string][]byte {
 
 // diffFile compares the cluster with a configuration from files. With --prune, the result also contains the stored
 // keys that are missing in the files, as keys to delete.
-func diffFile(s *command.Session, c *urfave.Context, file *spec.File) ([]difference, error) {
-	prune, manager := c.Bool("prune"), c.String("manager")
-	if c.IsSet("manager") && !managerName.MatchString(manager) {
+func diffFile(s *command.Session, file *spec.File) ([]difference, error) {
+	prune, manager := s.Bool("prune"), s.String("manager")
+	if s.IsSet("manager") && !managerName.MatchString(manager) {
 		return nil, command.UsageError("--manager %q: must be 1 to 128 letters, digits and characters of ._:/@-", manager)
 	}
 	values := map[string]wanted{}
-	for key, value := range fileValues(file, c.Bool("listeners")) {
+	for key, value := range fileValues(file, s.Bool("listeners")) {
 		at := file.Locate(spec.Fault{Key: key})
 		values[key] = wanted{value: value, origin: fmt.Sprintf("%s:%d", at.File, at.Line)}
 	}
-	stored, err := storedSections(s, c, file, values)
+	stored, err := storedSections(s, file, values)
 	if err != nil {
 		return nil, err
 	}
@@ -187,46 +187,46 @@ func diffFile(s *command.Session, c *urfave.Context, file *spec.File) ([]differe
 		return !listed && (!prune || isKept || spec.ManagerOf(e.Key, e.Value) != "")
 	})
 	if manager == "" {
-		s.SayFaults("notice", othersLosses(s.Agent.Token, stored, values))
+		s.SayNotices(othersLosses(s.Agent.Token, stored, values))
 	} else {
 		stored = slices.DeleteFunc(stored, func(e api.Envelope) bool { return values[e.Key].value == nil && managerOf(e) != manager })
-		s.SayFaults("notice", manage(manager, stored, values))
+		s.SayNotices(manage(manager, stored, values))
 	}
 	for i, e := range stored {
-		if next, listed := values[e.Key]; listed && c.Command.Name != "apply" && hasHiddenHashes(e) {
+		if next, listed := values[e.Key]; listed && s.Command.Name != "apply" && hasHiddenHashes(e) {
 			stored[i].Value, next.value = withoutHidden(e.Value, next.value)
 			values[e.Key] = next
 		}
 		switch {
 		case !hasHiddenHashes(stored[i]):
-		case c.Bool("check"):
-			s.SayFaults("notice", spec.Faults{{Key: e.Key, Problem: "counts as changed, because this token may not read its hashes"}})
+		case s.Bool("check"):
+			s.SayNotices(spec.Faults{{Key: e.Key, Problem: "counts as changed, because this token may not read its hashes"}})
 		default:
 			return nil, &command.Failure{Code: command.ExitDenied, Problem: e.Key + ": can't be compared, because this token may not read its hashes", Next: "a token of the role write or admin"}
 		}
 	}
 	s.Variables = file.HideVariables()
 	found := differences(stored, values, &masker{file, s.Variables})
-	s.SayFaults("notice", plainCredentials(file, found))
+	s.SayNotices(plainCredentials(file, found))
 	return found, nil
 }
 
 // storedSections returns the stored keys of the sections that the files have. A manager prunes in the others too, because
 // a section disappears with its last entry. Files without any section were probably truncated, and prune nothing.
-func storedSections(s *command.Session, c *urfave.Context, file *spec.File, values map[string]wanted) (stored []api.Envelope, _ error) {
+func storedSections(s *command.Session, file *spec.File, values map[string]wanted) (stored []api.Envelope, _ error) {
 	sections, others := file.SharedSections()
 	further := []string{"routes", "clusters", "consumers", "tenants", "policies", "config"}
-	if c.Bool("listeners") {
+	if s.Bool("listeners") {
 		further = append(further, "listeners")
 		if slices.Contains(others, "listeners") {
 			sections = append(sections, "listeners")
 		}
 	}
-	prunesAll := c.IsSet("manager") && c.Bool("prune") && len(sections) > 0
+	prunesAll := s.IsSet("manager") && s.Bool("prune") && len(sections) > 0
 	further = slices.DeleteFunc(further, func(name string) bool { return !prunesAll || slices.Contains(sections, name) })
 	for _, section := range append(sections, further...) {
 		var listing api.Listing
-		err := s.Agent.Fetch(c.Context, command.ListRequest("gateway/"+section+"/", false), &listing)
+		err := s.Fetch(command.ListRequest("gateway/"+section+"/", false), &listing)
 		if command.ExitCode(err) == command.ExitDenied && slices.Contains(further, section) { // the token has no such keys
 			continue
 		}

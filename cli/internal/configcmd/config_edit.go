@@ -41,22 +41,21 @@ type draft struct {
 // leadingComments must not begin a value with secrets: a text that doesn't begin with a field is the secret itself.
 var leadingComments = regexp.MustCompile(`\A(\s*#.*\n?)+`)
 
-func runConfigEdit(s *command.Session, c *urfave.Context) error {
-	r, share, err := command.WriteRequest(c, endpoint.PutKey)
+func runConfigEdit(s *command.Session) error {
+	r, err := s.WriteTo(endpoint.PutKey, s.Arg())
 	if err != nil {
 		return err
 	}
 	var stored api.Envelope
 	read := command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: url.Values{"detail": {"1"}}, Key: r.Key}
-	if err := s.Agent.Fetch(c.Context, read, &stored); err != nil {
+	if err := s.Fetch(read, &stored); err != nil {
 		return err
 	}
 	if err := command.Compare(r.Header, stored.ModRev); err != nil {
 		return err
 	}
-	r.Query.Set("message", c.String("message"))
 	read.Query = nil // without the envelope, the value keeps its layout
-	text, err := s.Agent.Do(c.Context, read)
+	text, err := s.Agent.Do(s.Context, read)
 	if err != nil {
 		return err
 	}
@@ -64,15 +63,15 @@ func runConfigEdit(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	w, err := edit(s, c, d, r)
+	w, err := edit(s, d, r)
 	for command.ExitCode(err) == command.ExitInvalid && s.CanAsk() {
-		command.AsFailure(err).Tell(s.Stderr, command.StyleFor(s.Stderr, c.Bool("no-color")), command.Writes)
-		if s.Confirm(c.Context, "edit it again") != nil {
+		command.AsFailure(err).Tell(s.Stderr, command.StyleFor(s.Stderr, s.Bool("no-color")), command.Writes)
+		if s.Confirm("edit it again") != nil {
 			break
 		}
-		w, err = edit(s, c, d, r)
+		w, err = edit(s, d, r)
 	}
-	if err == nil && w != nil && c.Bool("dry-run") {
+	if err == nil && w != nil && s.Bool("dry-run") {
 		defer s.Say("your text is in %s", d.path)
 	} else if err = d.finish(err); err != nil {
 		return err
@@ -81,7 +80,7 @@ func runConfigEdit(s *command.Session, c *urfave.Context) error {
 		s.Say("no changes: nothing to write")
 		return nil
 	}
-	return printWritten(c.Context, s, *w, share)
+	return printWritten(s, *w)
 }
 
 func newDraft(e api.Envelope, text []byte) (draft, error) {
@@ -101,7 +100,7 @@ func newDraft(e api.Envelope, text []byte) (draft, error) {
 }
 
 // edit runs the editor, and writes the draft with the request r. The result is nil if the draft is unchanged or empty.
-func edit(s *command.Session, c *urfave.Context, d draft, r command.Request) (*api.Written, error) {
+func edit(s *command.Session, d draft, r command.Request) (*api.Written, error) {
 	// The shell splits the variable, as for git. So it may contain arguments, such as "code --wait".
 	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
 	cmd := exec.Command("sh", "-c", editor+` "$1"`, "sh", d.path)
@@ -122,7 +121,7 @@ func edit(s *command.Session, c *urfave.Context, d draft, r command.Request) (*a
 	r.Body = v.Data
 	r.Header.Set("Content-Type", v.ContentType(d.free))
 	var w api.Written
-	return &w, s.Agent.Fetch(c.Context, r, &w)
+	return &w, s.Fetch(r, &w)
 }
 
 // finish removes the file, unless it has changes that were not written because of err. In that case, it adds the file to err.

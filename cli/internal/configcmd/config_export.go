@@ -34,19 +34,17 @@ func Export(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigExport(s *command.Session, c *urfave.Context) error {
-	if c.IsSet("output") {
+func runConfigExport(s *command.Session) error {
+	if s.IsSet("output") {
 		return command.UsageError("config export: --output can't be used, because the result is always a YAML file")
 	}
-	if err := checkRevisions(c, "at"); err != nil {
+	if err := checkRevisions(s, "at"); err != nil {
 		return err
 	}
 	r := command.ListRequest("", false)
-	if at := c.String("at"); at != "" {
-		r.Query.Set("at", at)
-	}
+	s.AddFlags(r.Query, "at")
 	var listing api.Listing
-	if err := s.Agent.Fetch(c.Context, r, &listing); err != nil {
+	if err := s.Fetch(r, &listing); err != nil {
 		return err
 	}
 	if listing.Prefixes != nil { // applied with --prune and another token, the file would delete the keys of others
@@ -60,7 +58,7 @@ func runConfigExport(s *command.Session, c *urfave.Context) error {
 	for _, name := range exported {
 		sections[name] = map[string]any{}
 	}
-	if c.Bool("listeners") {
+	if s.Bool("listeners") {
 		sections["listeners"] = map[string]any{}
 	}
 	left := map[string]int{} // number of omitted keys by prefix
@@ -85,8 +83,8 @@ func runConfigExport(s *command.Session, c *urfave.Context) error {
 		entries[id] = value
 	}
 	// Earlier releases don't know this section, so an empty one is only written to replace an older export.
-	_, err := os.Stat(filepath.Join(c.String("file"), "requirements.yaml"))
-	if len(sections["requirements"].(map[string]any)) == 0 && (err != nil || c.String("file") == "") {
+	_, err := os.Stat(filepath.Join(s.String("file"), "requirements.yaml"))
+	if len(sections["requirements"].(map[string]any)) == 0 && (err != nil || s.String("file") == "") {
 		delete(sections, "requirements")
 	}
 	if n := left["gateway/listeners"]; n > 0 {
@@ -104,7 +102,7 @@ func runConfigExport(s *command.Session, c *urfave.Context) error {
 	if hidden != nil {
 		text = command.AppendYAML(remarks(left), sections)
 	}
-	if dir := c.String("file"); dir != "" {
+	if dir := s.String("file"); dir != "" {
 		return writeExport(dir, sections, remarks(left))
 	}
 	_, err = s.Stdout.Write(text)

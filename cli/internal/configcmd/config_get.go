@@ -28,8 +28,8 @@ func Get(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigGet(s *command.Session, c *urfave.Context) error {
-	key := c.Args().First()
+func runConfigGet(s *command.Session) error {
+	key := s.Arg()
 	if err := command.CheckKey(key); err != nil {
 		return err
 	}
@@ -37,17 +37,15 @@ func runConfigGet(s *command.Session, c *urfave.Context) error {
 		Endpoint: endpoint.GetKey.For(key), Query: url.Values{"detail": {"1"}}, Key: key,
 		Next: "agent config list",
 	}
-	if err := r.SetConsistency(c); err != nil {
+	if err := r.SetConsistency(s); err != nil {
 		return err
 	}
-	if at := c.String("at"); at != "" {
-		r.Query.Set("at", at)
-	}
+	s.AddFlags(r.Query, "at")
 	var e api.Envelope
-	if err := s.Agent.Fetch(c.Context, r, &e); err != nil {
+	if err := s.Fetch(r, &e); err != nil {
 		return err
 	}
-	if c.Bool("detail") {
+	if s.Bool("detail") {
 		return command.PrintOne(s.Out, e, e.Key, func(w io.Writer) error { return writeDetail(w, e) })
 	}
 	return command.PrintOne(s.Out, e.Value, e.Key, func(w io.Writer) error { return writeValue(w, e) })

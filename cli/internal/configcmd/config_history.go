@@ -1,7 +1,6 @@
 package configcmd
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/url"
@@ -33,27 +32,27 @@ func History(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigHistory(s *command.Session, c *urfave.Context) error {
+func runConfigHistory(s *command.Session) error {
 	switch {
-	case c.Int("limit") < 0:
-		return command.UsageError("--limit %d: must be a number of revisions, or 0 for all", c.Int("limit"))
-	case c.Bool("diff") && s.Out.Format != command.FormatTable:
+	case s.Int("limit") < 0:
+		return command.UsageError("--limit %d: must be a number of revisions, or 0 for all", s.Int("limit"))
+	case s.Bool("diff") && s.Out.Format != command.FormatTable:
 		return command.UsageError("config history: --diff can't be used with --output; use agent config diff --to REV -o %s", s.Out.Format)
 	}
-	prefix := c.Args().First()
-	query := url.Values{"prefix": {prefix}, "since": {c.String("since")}, "limit": {strconv.Itoa(c.Int("limit"))}}
+	prefix := s.Arg()
+	query := url.Values{"prefix": {prefix}, "since": {s.String("since")}, "limit": {strconv.Itoa(s.Int("limit"))}}
 	if hidesCluster(s, prefix) {
 		query.Set("exclude", clusterPrefix)
 	}
-	h, err := fetchHistory(c.Context, s, query)
+	h, err := fetchHistory(s, query)
 	if err != nil {
 		return err
 	}
-	if h.More && !c.IsSet("limit") {
+	if h.More && !s.IsSet("limit") {
 		defer s.Say("there are older revisions; -n 0 shows all")
 	}
-	if c.Bool("diff") && len(h.Revisions) > 0 {
-		return writeRevisions(c.Context, s, s.Out.Writer, prefix, h.Revisions)
+	if s.Bool("diff") && len(h.Revisions) > 0 {
+		return writeRevisions(s, s.Out.Writer, prefix, h.Revisions)
 	}
 	none := "no changes" + command.When(prefix != "", " under "+prefix) + " in the history"
 	return command.PrintTable(s, h.Revisions, func(r api.Revision) string { return r.Rev }, historyTable(h.Revisions, time.Now()), none)
@@ -76,12 +75,12 @@ func shownOf(s *command.Session, prefix string, found []difference) []difference
 }
 
 // fetchHistory requests revisions. An agent of an earlier release can't exclude keys, and lists them all.
-func fetchHistory(ctx context.Context, s *command.Session, query url.Values) (h api.History, err error) {
+func fetchHistory(s *command.Session, query url.Values) (h api.History, err error) {
 	r := command.Request{Endpoint: endpoint.History, Query: query}
-	err = s.Agent.Fetch(ctx, r, &h)
+	err = s.Fetch(r, &h)
 	if command.IsUnknownParameter(err, "exclude") {
 		query.Del("exclude")
-		err = s.Agent.Fetch(ctx, r, &h)
+		err = s.Fetch(r, &h)
 	}
 	return h, err
 }
@@ -99,9 +98,9 @@ func historyTable(revisions []api.Revision, now time.Time) command.Table {
 }
 
 // writeRevisions prints each revision with its differences, like git log -p.
-func writeRevisions(ctx context.Context, s *command.Session, w io.Writer, prefix string, revisions []api.Revision) error {
+func writeRevisions(s *command.Session, w io.Writer, prefix string, revisions []api.Revision) error {
 	for i, r := range revisions {
-		found, _, err := diffRevisions(ctx, s, prefix, "", r.Rev)
+		found, _, err := diffRevisions(s, prefix, "", r.Rev)
 		if err != nil {
 			return err
 		}
@@ -115,10 +114,10 @@ func writeRevisions(ctx context.Context, s *command.Session, w io.Writer, prefix
 }
 
 // diffRevisions compares two revisions. Empty arguments have the defaults of GET /v1/diff. partial is api.Diff.Partial.
-func diffRevisions(ctx context.Context, s *command.Session, prefix, from, to string) (found []difference, partial bool, err error) {
+func diffRevisions(s *command.Session, prefix, from, to string) (found []difference, partial bool, err error) {
 	r := command.Request{Endpoint: endpoint.Diff, Query: url.Values{"prefix": {prefix}, "from": {from}, "to": {to}}, Next: "agent config history"}
 	var d api.Diff
-	if err := s.Agent.Fetch(ctx, r, &d); err != nil {
+	if err := s.Fetch(r, &d); err != nil {
 		return nil, false, err
 	}
 	return differencesOf(d.Changes, "revision "+command.ShortRev(d.To)), d.Partial, nil
@@ -126,9 +125,9 @@ func diffRevisions(ctx context.Context, s *command.Session, prefix, from, to str
 
 // checkRevisions refuses flags that are set to anything but a revision. An empty value must not select the default,
 // because it usually comes from a variable that is not set.
-func checkRevisions(c *urfave.Context, flags ...string) error {
+func checkRevisions(s *command.Session, flags ...string) error {
 	for _, name := range flags {
-		if _, err := kv.ParseRev(c.String(name), 0); c.IsSet(name) && err != nil {
+		if _, err := kv.ParseRev(s.String(name), 0); s.IsSet(name) && err != nil {
 			return command.UsageError("--%s: %v", name, err)
 		}
 	}

@@ -41,16 +41,16 @@ func Import(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigImport(s *command.Session, c *urfave.Context) error {
-	convert, err := converterFor(c)
+func runConfigImport(s *command.Session) error {
+	convert, err := converterFor(s)
 	if err != nil {
 		return err
 	}
-	inputs, err := readImported(s.Program, c)
+	inputs, err := readImported(s)
 	if err != nil {
 		return err
 	}
-	return untilInterrupted(c.Context, func() func() error {
+	return untilInterrupted(s.Context, func() func() error {
 		converted, err := importFiles(convert, inputs)
 		if err != nil {
 			return func() error { return err }
@@ -94,7 +94,7 @@ func (result *imported) print(s *command.Session) error {
 	for _, notice := range result.Notices {
 		s.Say("notice: %s", notice)
 	}
-	s.SayFaults("notice", result.findings)
+	s.SayNotices(result.findings)
 	s.Say("converted: %s, %s", command.Plural(len(result.file.Routes), "route"), command.Plural(len(result.file.Clusters), "cluster"))
 	if len(result.Closed) > 0 {
 		s.Say("closed with 403 until you complete them: %s", strings.Join(result.Closed, ", "))
@@ -107,40 +107,40 @@ func (result *imported) print(s *command.Session) error {
 
 // readImported reads the files to convert. A directory is ambiguous for nginx, whose files include each other, and for
 // YARP, whose files are for different environments and override each other.
-func readImported(p *command.Program, c *urfave.Context) ([]spec.Input, error) {
-	paths := append(c.StringSlice("file"), c.Args().Slice()...)
+func readImported(s *command.Session) ([]spec.Input, error) {
+	paths := append(s.StringSlice("file"), s.Args().Slice()...)
 	if len(paths) == 0 {
 		return nil, command.UsageError("config import: give files with -f, or as arguments")
 	}
-	switch strings.ToLower(c.String("from")) {
+	switch strings.ToLower(s.String("from")) {
 	case "traefik":
-		return readInputs(p, paths, ".toml")
+		return readInputs(s.Program, paths, ".toml")
 	case "nginx", "yarp":
 		if i := slices.IndexFunc(paths, isDirectory); i >= 0 {
 			return nil, command.Invalid("%s: is a directory: give its files, as %s", paths[i], filepath.Join(paths[i], "*"))
 		}
 	}
-	return readInputs(p, paths)
+	return readInputs(s.Program, paths)
 }
 
-func converterFor(c *urfave.Context) (func([]spec.Input) (*importer.Result, error), error) {
-	switch from := strings.ToLower(c.String("from")); {
-	case c.IsSet("output"):
+func converterFor(s *command.Session) (func([]spec.Input) (*importer.Result, error), error) {
+	switch from := strings.ToLower(s.String("from")); {
+	case s.IsSet("output"):
 		return nil, command.UsageError("config import: --output can't be used, because the result is always a YAML file")
-	case c.IsSet("own-addresses") && from != "kubernetes":
+	case s.IsSet("own-addresses") && from != "kubernetes":
 		return nil, command.UsageError("config import: --own-addresses needs --from kubernetes")
 	case from == "traefik":
-		names := strings.FieldsFunc(strings.Join(c.StringSlice("entry-point"), ","), func(r rune) bool { return r == ',' })
+		names := strings.FieldsFunc(strings.Join(s.StringSlice("entry-point"), ","), func(r rune) bool { return r == ',' })
 		return func(inputs []spec.Input) (*importer.Result, error) {
 			return traefik.Convert(inputs, traefik.Options{EntryPoints: names, Getenv: os.Getenv})
 		}, nil
 	case from != "yarp" && from != "nginx" && from != "kubernetes":
 		return nil, command.UsageError("config import: give --from yarp or --from traefik, or --from nginx or --from kubernetes; for other gateways, see docs/guides/migrate.md")
-	case c.IsSet("entry-point"):
+	case s.IsSet("entry-point"):
 		return nil, command.UsageError("config import: --entry-point needs --from traefik")
 	case from == "kubernetes":
 		return func(inputs []spec.Input) (*importer.Result, error) {
-			return kubeimport.Convert(inputs, c.Bool("own-addresses"))
+			return kubeimport.Convert(inputs, s.Bool("own-addresses"))
 		}, nil
 	case from == "nginx":
 		return nginx.Convert, nil

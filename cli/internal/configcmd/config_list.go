@@ -23,23 +23,23 @@ func List(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigList(s *command.Session, c *urfave.Context) error {
-	prefix := c.Args().First()
+func runConfigList(s *command.Session) error {
+	prefix := s.Arg()
 	if prefix != "" {
 		if err := command.CheckPrefix(prefix); err != nil {
 			return err
 		}
 	}
 	r := command.ListRequest(prefix, false)
-	if err := r.SetConsistency(c); err != nil {
+	if err := r.SetConsistency(s); err != nil {
 		return err
 	}
 	var listing api.Listing
-	if err := s.Agent.Fetch(c.Context, r, &listing); err != nil {
+	if err := s.Fetch(r, &listing); err != nil {
 		return err
 	}
 	name := func(e api.Envelope) string { return e.Key }
-	t := keyTable(listing.Entries, c.Bool("long"), c.Bool("values"), time.Now())
+	t := keyTable(listing.Entries, s.Bool("long"), s.Bool("values"), time.Now())
 	return command.PrintTable(s, listing.Entries, name, t, fmt.Sprintf("no keys%s at revision %s", command.When(prefix != "", " under "+prefix), command.ShortRev(listing.Rev)))
 }
 

@@ -27,8 +27,8 @@ func Plan(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigPlan(s *command.Session, c *urfave.Context) error {
-	report, err := planFiles(s, c)
+func runConfigPlan(s *command.Session) error {
+	report, err := planFiles(s)
 	if err != nil {
 		f := *command.AsFailure(err)
 		if f.Code == command.ExitFailure { // exit code 1 means that requests are affected
@@ -51,12 +51,12 @@ func runConfigPlan(s *command.Session, c *urfave.Context) error {
 }
 
 // planFiles asks the agent what the files from the flag --file would do.
-func planFiles(s *command.Session, c *urfave.Context) (report replay.Report, err error) {
-	file, err := readConfiguration(s, c)
+func planFiles(s *command.Session) (report replay.Report, err error) {
+	file, err := readConfiguration(s)
 	if err != nil {
 		return report, err
 	}
-	found, err := diffFile(s, c, file)
+	found, err := diffFile(s, file)
 	if err != nil {
 		return report, err
 	}
@@ -65,7 +65,7 @@ func planFiles(s *command.Session, c *urfave.Context) (report replay.Report, err
 	if err != nil {
 		return report, err
 	}
-	err = s.Change(c.Context, command.Request{Endpoint: endpoint.Plan, ReadOnly: true}, api.PlanRequest{Operations: t.Then}, &report)
+	err = s.Change(command.Request{Endpoint: endpoint.Plan, ReadOnly: true}, api.PlanRequest{Operations: t.Then}, &report)
 	if faults, is := errors.AsType[spec.Faults](err); is {
 		f := *command.AsFailure(err)
 		f.Problem, f.Details = command.FaultLines("", located(file, faults))

@@ -1,7 +1,6 @@
 package configcmd
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -32,44 +31,44 @@ func Set(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigSet(s *command.Session, c *urfave.Context) error {
-	r, share, err := setRequest(s.Program, c)
+func runConfigSet(s *command.Session) error {
+	r, err := setRequest(s)
 	if err != nil {
 		return err
 	}
 	var w api.Written
-	err = s.Agent.Fetch(c.Context, r, &w)
-	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound && c.Bool("merge") && !c.IsSet("cas") { // there is nothing to merge with
+	err = s.Fetch(r, &w)
+	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound && s.Bool("merge") && !s.IsSet("cas") { // there is nothing to merge with
 		if f.InFile { // a secret or certificate, or an agent of an earlier release
 			f.Code, f.Problem = command.ExitInvalid, f.Problem+": change it there, or write the whole value"
 			return f
 		}
-		if err = create(c.Context, s, r, &w); err == nil {
+		if err = create(s, r, &w); err == nil {
 			s.Say("notice: %s did not exist, so --merge creates it; if you meant to change a key, check its spelling", w.Key)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return printWritten(c.Context, s, w, share)
+	return printWritten(s, w)
 }
 
 // printWritten prints the stored value and the receipt.
-func printWritten(ctx context.Context, s *command.Session, w api.Written, share api.Share) error {
-	s.SayFaults("notice", w.Notices)
+func printWritten(s *command.Session, w api.Written) error {
+	s.SayNotices(w.Notices)
 	s.Say("%s = %s", w.Key, command.CompactJSON(w.Value))
-	return finishWrite(ctx, s, written{w.Rev, w.Applied, w.DryRun, w.Rollout}, share, func() error { return command.PrintOne(s.Out, w, w.Key, command.PrintNothing) })
+	return finishWrite(s, written{w.Rev, w.Applied, w.DryRun, w.Rollout}, func() error { return s.PrintResult(w, w.Key) })
 }
 
 // create writes the value of the request as a new key. config set --merge calls create if the key doesn't exist
 // yet.
-func create(ctx context.Context, s *command.Session, r command.Request, w *api.Written) error {
+func create(s *command.Session, r command.Request, w *api.Written) error {
 	r.Endpoint = endpoint.PutKey.For(r.Key)
 	r.Header.Set("If-None-Match", "*")
 	if err := removeNulls(&r); err != nil {
 		return err
 	}
-	return s.Agent.Fetch(ctx, r, w)
+	return s.Fetch(r, w)
 }
 
 // removeNulls removes the null fields from the value of a new key, if the value is in shorthand. In shorthand,
@@ -90,42 +89,39 @@ func removeNulls(r *command.Request) error {
 }
 
 // setRequest reads the value and validates it before the request is sent.
-func setRequest(p *command.Program, c *urfave.Context) (r command.Request, share api.Share, err error) {
-	if r, share, err = command.WriteRequest(c, endpoint.PutKey); err != nil {
-		return r, share, err
+func setRequest(s *command.Session) (r command.Request, err error) {
+	if r, err = s.WriteTo(endpoint.PutKey, s.Arg()); err != nil {
+		return r, err
 	}
-	if c.Bool("create") {
-		if c.IsSet("cas") {
-			return r, share, command.UsageError("config set: --create and --cas can't be used together")
+	if s.Bool("create") {
+		if s.IsSet("cas") {
+			return r, command.UsageError("config set: --create and --cas can't be used together")
 		}
 		r.Header.Set("If-None-Match", "*")
 	}
-	if c.Bool("merge") {
-		if c.Bool("create") {
-			return r, share, command.UsageError("config set: --create and --merge can't be used together")
+	if s.Bool("merge") {
+		if s.Bool("create") {
+			return r, command.UsageError("config set: --create and --merge can't be used together")
 		}
 		r.Endpoint = endpoint.PatchKey.For(r.Key)
 	}
-	if message := c.String("message"); message != "" {
-		r.Query.Set("message", message)
+	if err := addRollout(s, &r); err != nil {
+		return r, err
 	}
-	if err := addRollout(c, &r); err != nil {
-		return r, share, err
-	}
-	v, err := command.ReadValue(c.Args().Get(1), p.Stdin)
+	v, err := command.ReadValue(s.Args().Get(1), s.Stdin)
 	if err != nil {
-		return r, share, err
+		return r, err
 	}
 	if r.Method == http.MethodPatch { // the agent knows the other fields
 		r.Body = v.Data
 		r.Header.Set("Content-Type", v.ContentType(false))
-		return r, share, nil
+		return r, nil
 	}
 	decoded, err := spec.Decode(r.Key, v.Data, v.Form)
 	if err != nil {
-		return r, share, command.Faulty(r.Key, err)
+		return r, command.Faulty(r.Key, err)
 	}
 	r.Body = v.Data
 	r.Header.Set("Content-Type", v.ContentType(decoded.Value == nil))
-	return r, share, nil
+	return r, nil
 }

@@ -31,8 +31,8 @@ func Validate(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigValidate(s *command.Session, c *urfave.Context) error {
-	paths, dir := append(c.StringSlice("file"), c.Args().Slice()...), c.String("config-dir")
+func runConfigValidate(s *command.Session) error {
+	paths, dir := append(s.StringSlice("file"), s.Args().Slice()...), s.String("config-dir")
 	switch {
 	case len(paths) > 0 && dir != "":
 		return command.UsageError("config validate: give files or --config-dir, not both")
@@ -48,7 +48,7 @@ func runConfigValidate(s *command.Session, c *urfave.Context) error {
 	if err != nil {
 		return err
 	}
-	return untilInterrupted(c.Context, func() func() error { return validate(s, inputs) })
+	return untilInterrupted(s.Context, func() func() error { return validate(s, inputs) })
 }
 
 // untilInterrupted runs a computation that has no context, and then the function with which it prints its result. After
@@ -129,7 +129,7 @@ func (v validation) print(s *command.Session) error {
 		return s.Out.Document(v)
 	}
 	notices, more := spec.Faults(v.Notices).First()
-	s.SayFaults("notice", notices)
+	s.SayNotices(notices)
 	if more > 0 {
 		s.Say("and %s; -o json prints all of them", command.Plural(more, "more notice"))
 	}

@@ -41,19 +41,19 @@ func Watch(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigWatch(s *command.Session, c *urfave.Context) error {
-	prefix := c.Args().First()
+func runConfigWatch(s *command.Session) error {
+	prefix := s.Arg()
 	if err := command.CheckPrefix(prefix); err != nil {
 		return err
 	}
-	since := c.String("since")
+	since := s.String("since")
 	if since != "" {
 		if _, err := kv.ParseRev(since, 0); err != nil {
 			return command.UsageError("--since: %v", err)
 		}
 	}
-	w := &watch{Session: s, prefix: prefix, cursor: since, command: c.String("exec"), once: c.Bool("once")}
-	return w.follow(c.Context)
+	w := &watch{Session: s, prefix: prefix, cursor: since, command: s.String("exec"), once: s.Bool("once")}
+	return w.follow()
 }
 
 // watch prints the changes below a prefix. It reconnects when a connection is lost.
@@ -77,14 +77,14 @@ var (
 type lostError struct{ error }
 
 // follow runs until the watch is complete, the agent rejects it, or ctx ends.
-func (w *watch) follow(ctx context.Context) error {
+func (w *watch) follow() error {
 	for pause := command.FirstPause; ; pause = min(2*pause, command.LongestPause) {
 		before := w.cursor
-		err := w.stream(ctx)
+		err := w.stream()
 		lost, again := errors.AsType[lostError](err)
 		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
+		case w.Context.Err() != nil:
+			return context.Cause(w.Context)
 		case errors.Is(err, errDone):
 			return nil
 		case !again:
@@ -94,16 +94,16 @@ func (w *watch) follow(ctx context.Context) error {
 		}
 		w.Say("%v; reconnecting", lost)
 		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		case <-w.Context.Done():
+			return context.Cause(w.Context)
 		case <-time.After(pause/2 + rand.N(pause/2)):
 		}
 	}
 }
 
 // stream reads events from one connection until it ends.
-func (w *watch) stream(ctx context.Context) error {
-	connection, cancel := context.WithCancelCause(ctx)
+func (w *watch) stream() error {
+	connection, cancel := context.WithCancelCause(w.Context)
 	defer cancel(nil)
 	body, err := w.Agent.Stream(connection, w.request())
 	if err != nil {
@@ -118,7 +118,7 @@ func (w *watch) stream(ctx context.Context) error {
 			return lostError{cmp.Or(context.Cause(connection), err)}
 		}
 		quiet.Stop() // the time that --exec takes is not silence of the agent
-		if err := w.take(ctx, e); err != nil {
+		if err := w.take(e); err != nil {
 			return err
 		}
 	}
@@ -167,7 +167,7 @@ type change struct {
 }
 
 // take handles one event, and then updates the cursor.
-func (w *watch) take(ctx context.Context, e sse.Event) error {
+func (w *watch) take(e sse.Event) error {
 	var err error
 	switch e.Name {
 	case "put", "delete":
@@ -176,12 +176,12 @@ func (w *watch) take(ctx context.Context, e sse.Event) error {
 			return fmt.Errorf("event %s: %w", e.Name, err)
 		}
 		c.Type = e.Name
-		err = w.emit(ctx, c)
+		err = w.emit(c)
 	case "reset":
 		w.missed, w.cursor = true, ""
 		return lostError{errMissed}
 	case "sync":
-		err = w.synced(ctx, e)
+		err = w.synced(e)
 	}
 	w.cursor = cmp.Or(e.ID, w.cursor)
 	return err
@@ -190,7 +190,7 @@ func (w *watch) take(ctx context.Context, e sse.Event) error {
 // synced handles the event that an agent sends at the start of a stream. If changes were missed before, synced
 // reports a reset. If a client then reads the prefix again, it misses nothing, because the new stream has
 // already started.
-func (w *watch) synced(ctx context.Context, e sse.Event) error {
+func (w *watch) synced(e sse.Event) error {
 	if w.cursor == "" {
 		w.Say("watching %s from revision %s", w.prefix, command.ShortRev(e.ID))
 	}
@@ -198,14 +198,14 @@ func (w *watch) synced(ctx context.Context, e sse.Event) error {
 		return nil
 	}
 	w.missed = false
-	return w.emit(ctx, change{Type: "reset", ModRev: e.ID})
+	return w.emit(change{Type: "reset", ModRev: e.ID})
 }
 
 // emit prints a change, or runs the command of --exec for it.
-func (w *watch) emit(ctx context.Context, c change) (err error) {
+func (w *watch) emit(c change) (err error) {
 	switch {
 	case w.command != "":
-		err = w.exec(ctx, c)
+		err = w.exec(c)
 	case w.Out.Format == command.FormatTable:
 		_, err = fmt.Fprintln(w.Out.Writer, c.line())
 	default:
@@ -219,18 +219,18 @@ func (w *watch) emit(ctx context.Context, c change) (err error) {
 
 // exec runs the command of --exec for one event. If the command fails, the error is printed and the watch
 // continues, unless --once is set.
-func (w *watch) exec(ctx context.Context, c change) error {
+func (w *watch) exec(c change) error {
 	value, err := command.StoredBytes(c.Value, c.Encoding)
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "sh", "-c", w.command)
+	cmd := exec.CommandContext(w.Context, "sh", "-c", w.command)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(value), w.Stdout, w.Stderr
 	cmd.Env = append(os.Environ(), "GRAPEVINE_EVENT="+c.Type, "GRAPEVINE_KEY="+c.Key, "GRAPEVINE_REV="+c.ModRev)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = time.Second // the command may leave child processes that keep its output open
 	err = cmd.Run()
-	if err == nil || ctx.Err() != nil {
+	if err == nil || w.Context.Err() != nil {
 		return nil
 	}
 	f := &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("%s: --exec %q: %v", c.Key, w.command, err)}

@@ -1,7 +1,6 @@
 package configcmd
 
 import (
-	"net/http"
 	"strings"
 	"time"
 
@@ -22,10 +21,10 @@ func Reload(p *command.Program) *urfave.Command {
 	}
 }
 
-func runReload(s *command.Session, c *urfave.Context) error {
+func runReload(s *command.Session) error {
 	var done api.Reload
-	r := command.Request{Endpoint: endpoint.Reload, Body: []byte("{}"), Header: http.Header{"Content-Type": {"application/json"}}, Check: "agent status"}
-	if err := s.Agent.Fetch(c.Context, r, &done); err != nil {
+	r := command.Request{Endpoint: endpoint.Reload, Body: []byte("{}"), Check: "agent status"}
+	if err := s.Fetch(r, &done); err != nil {
 		return err
 	}
 	for line := range strings.Lines(done.Notice) {
@@ -36,5 +35,5 @@ func runReload(s *command.Session, c *urfave.Context) error {
 	} else {
 		s.Say("the configuration files are in use")
 	}
-	return command.PrintOne(s.Out, done, done.At.Format(time.RFC3339), command.PrintNothing)
+	return s.PrintResult(done, done.At.Format(time.RFC3339))
 }

@@ -3,7 +3,6 @@ package configcmd
 import (
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -31,26 +30,22 @@ func restoreFlags() []urfave.Flag {
 
 // runRestoration sends the request of a rollback or a restore twice: as a dry run for the preview, and again after the
 // confirmation. verb and origin form the prompt, such as "roll back to" and "revision 7".
-func runRestoration(s *command.Session, c *urfave.Context, r command.Request, verb, origin string) error {
-	share, err := api.ParseShare(c.String("wait"))
-	if err != nil {
-		return command.UsageError("--wait %v", err)
-	}
-	result, err := previewRestore(s, c, &r)
+func runRestoration(s *command.Session, r command.Request, verb, origin string) error {
+	result, err := previewRestore(s, &r)
 	if err != nil {
 		return err
 	}
 	if len(result.Changes) == 0 && !result.Counts {
-		s.SayFaults("notice", result.Notices)
+		s.SayNotices(result.Notices)
 		saySkipped(s, result.Skipped)
 		s.Say("no differences: nothing to write")
-		result.DryRun = c.Bool("dry-run")
+		result.DryRun = s.Bool("dry-run")
 		return printRestored(s, result)
 	}
 	ends := map[string]string{string(rollout.Canary.Key()): "1 canary to abort", string(rollout.Unconfirmed.Key()): "1 unconfirmed change to end without its undo"}
 	own := slices.DeleteFunc(slices.Clone(result.Changes), func(change api.KeyChange) bool { return ends[change.Key] != "" })
 	if len(own) > 0 {
-		if err := preview(s, c, differencesOf(own, origin)); err != nil {
+		if err := preview(s, differencesOf(own, origin)); err != nil {
 			return err
 		}
 	}
@@ -62,44 +57,42 @@ func runRestoration(s *command.Session, c *urfave.Context, r command.Request, ve
 	if result.Counts {
 		s.Say("the counts of quotas get the requests that only the snapshot has")
 	}
-	s.SayFaults("notice", result.Notices)
+	s.SayNotices(result.Notices)
 	s.Previewed = result.Notices
 	saySkipped(s, result.Skipped)
 	if result.Revisions > 1 {
 		s.Say("notice: the changes need %d revisions, and each is served as soon as it is written", result.Revisions)
 		s.Say("notice: the difference is too large to print; --dry-run -o yaml lists the keys")
 	}
-	if c.Bool("dry-run") {
+	if s.Bool("dry-run") {
 		s.Say("this was a dry run: nothing was written")
 		return printRestored(s, result)
 	}
-	if !c.Bool("yes") {
-		if err := s.Confirm(c.Context, verb+" "+origin); err != nil {
-			return err
-		}
+	if err := s.Confirm(verb + " " + origin); err != nil {
+		return err
 	}
-	return writeRestore(s, c, r, result.Base, share)
+	return writeRestore(s, r, result.Base)
 }
 
 // previewRestore adds the flags to the request, and sends it as a dry run.
-func previewRestore(s *command.Session, c *urfave.Context, r *command.Request) (preview api.Restored, err error) {
-	include := strings.Join(c.StringSlice("include"), ",")
+func previewRestore(s *command.Session, r *command.Request) (preview api.Restored, err error) {
+	include := strings.Join(s.StringSlice("include"), ",")
 	if _, err := restore.ParseKinds(include); err != nil {
 		return preview, command.UsageError("--include %v", err)
 	}
-	if c.IsSet("prefix") && c.String("prefix") == "" { // for example, a variable of a script that is not set
+	if s.IsSet("prefix") && s.String("prefix") == "" { // for example, a variable of a script that is not set
 		return preview, command.UsageError("--prefix: is empty; leave it out to change all keys")
 	}
 	r.Bounded, r.Restores = true, true
 	if include != "" {
 		r.Query.Set("include", include)
 	}
-	if c.IsSet("prefix") {
-		r.Query.Set("prefix", c.String("prefix"))
+	if s.IsSet("prefix") {
+		r.Query.Set("prefix", s.String("prefix"))
 	}
-	r.Query.Set("message", c.String("message"))
+	r.Query.Set("message", s.String("message"))
 	r.Query.Set("dryRun", "1")
-	err = s.Agent.Fetch(c.Context, *r, &preview)
+	err = s.Fetch(*r, &preview)
 	if faults, is := errors.AsType[spec.Faults](err); is {
 		f := command.AsFailure(err)
 		f.Problem, f.Details = command.FaultLines("the earlier state", faults)
@@ -109,21 +102,21 @@ func previewRestore(s *command.Session, c *urfave.Context, r *command.Request) (
 }
 
 // writeRestore writes the changes of the preview at the revision base.
-func writeRestore(s *command.Session, c *urfave.Context, r command.Request, base string, share api.Share) error {
+func writeRestore(s *command.Session, r command.Request, base string) error {
 	r.Query.Del("dryRun")
 	r.Query.Set("base", base)
-	r.Query.Set("wait", share.String())
-	r.Waits, r.Check = share != api.Nobody, "the same command again, to see what still differs"
+	r.Query.Set("wait", s.Share.String())
+	r.Waits, r.Check = s.Share != api.Nobody, "the same command again, to see what still differs"
 	r.Next = r.Check
 	var result api.Restored
-	if err := s.Agent.Fetch(c.Context, r, &result); err != nil {
+	if err := s.Fetch(r, &result); err != nil {
 		return err
 	}
-	s.SayFaults("notice", result.Notices)
+	s.SayNotices(result.Notices)
 	if err := printRestored(s, result); err != nil || (result.Counts && result.Revisions == 0) {
 		return err
 	}
-	return s.Receipt(result.Rev, result.Applied, share)
+	return s.Receipt(result.Rev, result.Applied)
 }
 
 // saySkipped prints one notice for each kind of credentials that differs but is not changed.
@@ -148,7 +141,7 @@ func printRestored(s *command.Session, result api.Restored) error {
 	for _, change := range result.Changes {
 		keys = append(keys, change.Key)
 	}
-	return command.PrintSummary(s.Out, result, keys, func(io.Writer) error { return nil })
+	return s.PrintResult(result, keys...)
 }
 
 func Rollback(p *command.Program) *urfave.Command {
@@ -160,8 +153,8 @@ func Rollback(p *command.Program) *urfave.Command {
 	}
 }
 
-func runConfigRollback(s *command.Session, c *urfave.Context) error {
-	rev := c.Args().First()
+func runConfigRollback(s *command.Session) error {
+	rev := s.Arg()
 	if _, err := kv.ParseRev(rev, 0); err != nil {
 		return command.UsageError("config rollback: %v", err)
 	}
@@ -169,5 +162,5 @@ func runConfigRollback(s *command.Session, c *urfave.Context) error {
 		Endpoint: endpoint.Rollback, Query: url.Values{"to": {rev}},
 		Header: http.Header{"Content-Type": {"application/json"}}, Next: "agent config history",
 	}
-	return runRestoration(s, c, r, "roll back to", "revision "+command.ShortRev(rev))
+	return runRestoration(s, r, "roll back to", "revision "+command.ShortRev(rev))
 }

@@ -1,13 +1,10 @@
 package configcmd
 
 import (
-	"context"
 	"errors"
 	"net/url"
 	"slices"
 	"strings"
-
-	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
@@ -17,17 +14,17 @@ import (
 )
 
 // review prints the notices that a write would have. The error is that of the write, unless the node can't review it.
-func review(ctx context.Context, s *command.Session, ops ...api.Op) (verdict api.Verdict, err error) {
+func review(s *command.Session, ops ...api.Op) (verdict api.Verdict, err error) {
 	r := command.Request{Endpoint: endpoint.Review, Query: url.Values{}, ReadOnly: true}
-	err = s.Change(ctx, r, api.Proposal{Then: ops}, &verdict)
-	s.SayFaults("notice", verdict.Notices)
+	err = s.Change(r, api.Proposal{Then: ops}, &verdict)
+	s.SayNotices(verdict.Notices)
 	s.Previewed = verdict.Notices
 	return verdict, err
 }
 
 // reviewFile prints what config apply would say about the differences of a file. It returns an error only with --check.
-func reviewFile(s *command.Session, c *urfave.Context, file *spec.File, found []difference) error {
-	check := c.Bool("check")
+func reviewFile(s *command.Session, file *spec.File, found []difference) error {
+	check := s.Bool("check")
 	if file == nil || (len(found) == 0 && !check) {
 		return nil
 	}
@@ -37,14 +34,14 @@ func reviewFile(s *command.Session, c *urfave.Context, file *spec.File, found []
 		err = checkWritable(file, found)
 	}
 	if err == nil {
-		verdict, err = review(c.Context, s, t.Then...)
+		verdict, err = review(s, t.Then...)
 	}
 	isOlder := command.ExitCode(err) == command.ExitNotFound
 	switch {
 	case check && isOlder:
 		return command.UsageError("config diff: --check needs a node of a later release, because this one can't review a change")
 	case check && err == nil:
-		return checkAccepted(verdict.Findings, c.StringSlice("accept"))
+		return checkAccepted(verdict.Findings, s.StringSlice("accept"))
 	case err == nil || isOlder:
 		return nil
 	}
@@ -84,13 +81,13 @@ func checkAccepted(findings []finding.Finding, accepted []string) error {
 	return command.Invalid("the change has %s; if that is intended, add %s", command.Plural(len(flags), "new warning"), strings.Join(flags, " "))
 }
 
-func checkReviewFlags(c *urfave.Context) error {
-	for _, name := range c.StringSlice("accept") {
-		if !c.Bool("check") || !strings.Contains(name, ":") {
+func checkReviewFlags(s *command.Session) error {
+	for _, name := range s.StringSlice("accept") {
+		if !s.Bool("check") || !strings.Contains(name, ":") {
 			return command.UsageError("config diff: --accept %q: write --check --accept CODE:KEY, such as restriction_ended:gateway/routes/admin", name)
 		}
 	}
-	if c.Bool("check") && !c.IsSet("file") {
+	if s.Bool("check") && !s.IsSet("file") {
 		return command.UsageError("config diff: --check needs -f")
 	}
 	return nil

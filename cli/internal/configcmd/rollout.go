@@ -2,7 +2,6 @@ package configcmd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/url"
 	"strings"
@@ -43,10 +42,10 @@ func rolloutFlags() (flags []urfave.Flag) {
 }
 
 // addRollout adds the flags of rolloutFlags to a write. The error names the flag.
-func addRollout(c *urfave.Context, r *command.Request) error {
+func addRollout(s *command.Session, r *command.Request) error {
 	for _, o := range rolloutOptions {
-		if c.IsSet(o.flag) {
-			r.Query.Set(o.param, c.String(o.flag))
+		if s.IsSet(o.flag) {
+			r.Query.Set(o.param, s.String(o.flag))
 			r.Next, r.Check = "", "agent status" // the key itself doesn't show whether a canary has started
 		}
 	}
@@ -80,21 +79,21 @@ type written struct {
 
 // finishWrite calls print, which prints the response, and prints the receipt. For a canary that is not manual, it first
 // waits for the verdict, and adds that to w.started.
-func finishWrite(ctx context.Context, s *command.Session, w written, share api.Share, print func() error) error {
+func finishWrite(s *command.Session, w written, print func() error) error {
 	r := w.started
 	if r != nil && r.Nodes != nil {
 		s.Say("canary on %s, compared with %s", rollout.Names(r.Nodes), rollout.Names(r.Baseline))
 	}
 	if r != nil && r.Nodes != nil && !r.Manual && !w.dryRun {
 		s.Say("revision %s; waiting for the verdict, at most until %s", command.ShortRev(w.rev), r.Deadline.Local().Format(time.TimeOnly))
-		verdict := awaitCanary(ctx, s, r, func(o rollout.Outcome) error {
+		verdict := awaitCanary(s, r, func(o rollout.Outcome) error {
 			r.Outcome = &o
 			return nil
 		})
-		if err := cmp.Or(print(), verdict); err != nil || share == api.Nobody {
+		if err := cmp.Or(print(), verdict); err != nil || s.Share == api.Nobody {
 			return err
 		}
-		return awaitPromotion(ctx, s, r.Outcome.Rev, share)
+		return awaitPromotion(s, r.Outcome.Rev)
 	}
 	switch err := print(); {
 	case err != nil:
@@ -108,21 +107,21 @@ func finishWrite(ctx context.Context, s *command.Session, w written, share api.S
 	default:
 		s.Say("the change is reverted at %s, unless you run: agent config confirm --id %s", r.Deadline.Local().Format(time.TimeOnly), r.ID)
 	}
-	return s.Receipt(w.rev, w.applied, share)
+	return s.Receipt(w.rev, w.applied)
 }
 
 // awaitPromotion gives --wait its meaning for a revision that the leader has written.
-func awaitPromotion(ctx context.Context, s *command.Session, rev string, share api.Share) error {
-	status, err := canaryStatus(ctx, s, url.Values{"atLeast": {rev}, "wait": {share.String()}})
+func awaitPromotion(s *command.Session, rev string) error {
+	status, err := canaryStatus(s, url.Values{"atLeast": {rev}, "wait": {s.Share.String()}})
 	if err != nil || status.Applied == nil {
 		return &command.Failure{Code: command.ExitWait, Outcome: command.Written, Problem: "the agent does not report which nodes serve the promotion", Next: "agent members", Cause: err}
 	}
-	return s.Receipt(rev, *status.Applied, share)
+	return s.Receipt(rev, *status.Applied)
 }
 
 // pendingNotices warn that keys without differences may change by themselves soon. own is the rollout that the command
 // has started, or nil. The result is never nil.
-func pendingNotices(ctx context.Context, s *command.Session, own *api.Rollout) []spec.Fault {
+func pendingNotices(s *command.Session, own *api.Rollout) []spec.Fault {
 	notices := []spec.Fault{}
 	for _, pending := range []struct {
 		from   operation.Endpoint
@@ -133,7 +132,7 @@ func pendingNotices(ctx context.Context, s *command.Session, own *api.Rollout) [
 	} {
 		var status api.RolloutStatus
 		// Agents of earlier releases have neither.
-		if err := s.Agent.Fetch(ctx, command.Request{Endpoint: pending.from}, &status); err == nil && status.Running != nil && (own == nil || own.ID != status.Running.ID) {
+		if err := s.Get(pending.from, &status); err == nil && status.Running != nil && (own == nil || own.ID != status.Running.ID) {
 			notices = append(notices, spec.Fault{Problem: fmt.Sprintf(pending.notice, rollout.List(status.Running.Keys))})
 		}
 	}
@@ -156,29 +155,21 @@ func endFlags() []urfave.Flag {
 }
 
 // endRollout returns the action of a command that ends a canary or an unconfirmed change.
-func endRollout(e operation.Endpoint, done, check string) func(*command.Session, *urfave.Context) error {
-	return func(s *command.Session, c *urfave.Context) error {
-		share, err := api.ParseShare(c.String("wait"))
-		if err != nil {
-			return command.UsageError("--wait %v", err)
-		}
-		if c.IsSet("id") && c.String("id") == "" { // for example, a variable of a script that is not set
+func endRollout(e operation.Endpoint, done, check string) func(*command.Session) error {
+	return func(s *command.Session) error {
+		if s.IsSet("id") && s.String("id") == "" { // for example, a variable of a script that is not set
 			return command.UsageError("--id: is empty")
 		}
-		r := command.Request{Endpoint: e, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody, Check: check, Next: check}
-		for flag, param := range map[string]string{"id": "id", "message": "message", "dry-run": "dryRun"} {
-			if c.IsSet(flag) {
-				r.Query.Set(param, c.String(flag))
-			}
-		}
+		r := s.WriteRequest(e, check, check)
+		s.AddFlags(r.Query, "id")
 		var ended api.RolloutEnded
-		if err := s.Change(c.Context, r, api.Nothing{}, &ended); err != nil {
+		if err := s.Change(r, api.Nothing{}, &ended); err != nil {
 			return err
 		}
-		s.SayFaults("notice", ended.Notices)
+		s.SayNotices(ended.Notices)
 		s.Say("%s: %s%s", rollout.List(ended.Keys), command.When(ended.DryRun, "would be "), done)
-		return finishWrite(c.Context, s, written{rev: ended.Rev, applied: ended.Applied, dryRun: ended.DryRun}, share, func() error {
-			return command.PrintOne(s.Out, ended, ended.ID, command.PrintNothing)
+		return finishWrite(s, written{rev: ended.Rev, applied: ended.Applied, dryRun: ended.DryRun}, func() error {
+			return s.PrintResult(ended, ended.ID)
 		})
 	}
 }

@@ -68,11 +68,11 @@ func snapshotFlags() []urfave.Flag {
 }
 
 // readSecretsKey returns the key in the file of --secrets-key, or "" without this flag.
-func readSecretsKey(c *urfave.Context) (snapshot.Key, error) {
-	if !c.IsSet("secrets-key") {
+func readSecretsKey(s *command.Session) (snapshot.Key, error) {
+	if !s.IsSet("secrets-key") {
 		return "", nil
 	}
-	name := c.String("secrets-key")
+	name := s.String("secrets-key")
 	text, err := bounded.ReadFile(name, bounded.Credential)
 	if err != nil {
 		return "", command.Unreadable("--secrets-key "+name, err)
@@ -84,26 +84,26 @@ func readSecretsKey(c *urfave.Context) (snapshot.Key, error) {
 	return key, nil
 }
 
-func snapshotRequest(c *urfave.Context, e operation.Endpoint) (command.Request, error) {
-	key, err := readSecretsKey(c)
+func snapshotRequest(s *command.Session, e operation.Endpoint) (command.Request, error) {
+	key, err := readSecretsKey(s)
 	return command.Request{
 		Endpoint: e, Query: url.Values{}, Header: http.Header{api.SecretsKeyHeader: {string(key)}},
 		Bounded: true, Large: true,
 	}, err
 }
 
-func runSnapshotSave(s *command.Session, c *urfave.Context) error {
-	name := c.Args().First()
+func runSnapshotSave(s *command.Session) error {
+	name := s.Arg()
 	if info, err := os.Lstat(name); name != "-" && err == nil && !info.Mode().IsRegular() {
 		return command.Invalid("%s: is not a regular file; name a file, or - for the standard output", name)
 	}
-	if isSameFile(name, c.String("secrets-key")) {
+	if isSameFile(name, s.String("secrets-key")) {
 		return command.Invalid("%s: is the file of --secrets-key, and the snapshot would replace the key; name another file", name)
 	}
 	if name == "-" && command.IsTerminal(s.Stdout) {
 		return command.UsageError("snapshot save: the standard output is a terminal; redirect it, or name a file")
 	}
-	data, summary, err := downloadSnapshot(s, c)
+	data, summary, err := downloadSnapshot(s)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func runSnapshotSave(s *command.Session, c *urfave.Context) error {
 		return fmt.Errorf("%s: can't be written: %w", name, command.RootCause(err))
 	}
 	s.Say("saved %s of revision %s to %s", command.Plural(summary.Keys, "key"), command.ShortRev(summary.Rev), name)
-	return command.PrintOne(s.Out, summary, name, func(io.Writer) error { return nil })
+	return s.PrintResult(summary, name)
 }
 
 func isSameFile(a, b string) bool {
@@ -130,15 +130,15 @@ func isSameFile(a, b string) bool {
 }
 
 // downloadSnapshot gets a snapshot from the agent and verifies it.
-func downloadSnapshot(s *command.Session, c *urfave.Context) (data []byte, summary snapshotSummary, err error) {
-	r, err := snapshotRequest(c, endpoint.SaveSnapshot)
+func downloadSnapshot(s *command.Session) (data []byte, summary snapshotSummary, err error) {
+	r, err := snapshotRequest(s, endpoint.SaveSnapshot)
 	if err != nil {
 		return nil, summary, err
 	}
-	if !c.Bool("stale") {
+	if !s.Bool("stale") {
 		r.Query.Set("consistency", "linearizable")
 	}
-	if data, err = s.Agent.Do(c.Context, r); err != nil {
+	if data, err = s.Agent.Do(s.Context, r); err != nil {
 		if command.ExitCode(err) == command.ExitNoQuorum {
 			command.AsFailure(err).Next = "--stale, to save what this node has"
 		}
@@ -175,34 +175,34 @@ func readSnapshot(s *command.Session, name string) (data []byte, summary snapsho
 	return read.Bytes(), summary, nil
 }
 
-func runSnapshotRestore(s *command.Session, c *urfave.Context) error {
-	r, err := snapshotRequest(c, endpoint.RestoreSnapshot)
+func runSnapshotRestore(s *command.Session) error {
+	r, err := snapshotRequest(s, endpoint.RestoreSnapshot)
 	if err != nil {
 		return err
 	}
-	data, summary, err := readSnapshot(s, c.Args().First())
+	data, summary, err := readSnapshot(s, s.Arg())
 	if err != nil {
 		return err
 	}
 	r.Body = data
 	r.Header.Set("Content-Type", "application/octet-stream")
 	if summary.PutAside {
-		return runRestoration(s, c, r, "restore", "the data that was put aside")
+		return runRestoration(s, r, "restore", "the data that was put aside")
 	}
-	return runRestoration(s, c, r, "restore", "the snapshot of "+command.Clock(summary.SavedAt))
+	return runRestoration(s, r, "restore", "the snapshot of "+command.Clock(summary.SavedAt))
 }
 
-func runSnapshotInspect(s *command.Session, c *urfave.Context) error {
-	key, err := readSecretsKey(c)
+func runSnapshotInspect(s *command.Session) error {
+	key, err := readSecretsKey(s)
 	if err != nil {
 		return err
 	}
-	_, summary, err := readSnapshot(s, c.Args().First())
+	_, summary, err := readSnapshot(s, s.Arg())
 	if err != nil {
 		return err
 	}
 	if key != "" && key.ID() != summary.SecretsKey {
-		return command.Invalid("%s: is the key %s, but the snapshot was saved with the key %s", c.String("secrets-key"), key.ID(), cmp.Or(summary.SecretsKey, "of its cluster"))
+		return command.Invalid("%s: is the key %s, but the snapshot was saved with the key %s", s.String("secrets-key"), key.ID(), cmp.Or(summary.SecretsKey, "of its cluster"))
 	}
 	return command.PrintSummary(s.Out, summary, summary.keys, summary.write)
 }

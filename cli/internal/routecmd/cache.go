@@ -3,7 +3,6 @@ package routecmd
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
@@ -32,40 +31,33 @@ func Cache(p *command.Program) *urfave.Command {
 	}}
 }
 
-func runCachePurge(s *command.Session, c *urfave.Context) error {
-	wanted := purge.Purge{URL: c.Args().First(), Prefix: c.String("prefix"), Route: c.String("route"), Tag: c.String("tag")}
-	if value := cmp.Or(wanted.URL, wanted.Prefix, wanted.Route, wanted.Tag); c.NArg() > 1 || value == "" || value != wanted.URL+wanted.Prefix+wanted.Route+wanted.Tag {
+func runCachePurge(s *command.Session) error {
+	wanted := purge.Purge{URL: s.Arg(), Prefix: s.String("prefix"), Route: s.String("route"), Tag: s.String("tag")}
+	if value := cmp.Or(wanted.URL, wanted.Prefix, wanted.Route, wanted.Tag); s.NArg() > 1 || value == "" || value != wanted.URL+wanted.Prefix+wanted.Route+wanted.Tag {
 		return command.UsageError("cache purge: needs exactly one of a URL, --prefix, --route and --tag")
 	}
 	if err := wanted.Check(); err != nil {
 		return command.UsageError("cache purge: %v", err)
 	}
-	share, err := api.ParseShare(c.String("wait"))
-	if err != nil {
-		return command.UsageError("--wait %v", err)
-	}
 	var done api.Purged
-	r := command.Request{
-		Endpoint: purgeservice.PurgeCache, Query: url.Values{"wait": {share.String()}}, Waits: share != api.Nobody,
-		Check: "agent routes explain URL", Next: "agent cache purge --help",
-	}
-	if err := s.Change(c.Context, r, wanted, &done); err != nil {
+	r := s.WriteRequest(purgeservice.PurgeCache, "agent routes explain URL", "agent cache purge --help")
+	if err := s.Change(r, wanted, &done); err != nil {
 		return err
 	}
-	if err := command.PrintOne(s.Out, done, wanted.String(), command.PrintNothing); err != nil {
+	if err := s.PrintResult(done, wanted.String()); err != nil {
 		return err
 	}
 	a, took := done.Applied, command.FormatMillis(done.Applied.Ms)
 	defer s.SayUnreachable(a.Unreachable)
 	switch {
-	case a.Nodes < share.Of(a.Of):
+	case a.Nodes < s.Share.Of(a.Of):
 		return &command.Failure{
 			Code: command.ExitWait, Outcome: command.Written, Next: "agent members", Awaited: a.Missing,
 			Problem: fmt.Sprintf("%s purged on %d/%d nodes after %s; not yet: %s", wanted, a.Nodes, a.Of, took, cmp.Or(strings.Join(a.Missing, ", "), "unknown")),
 		}
 	case a.Of == 1 && !a.NoGateway:
 		s.Say("%s purged on %s in %s", wanted, s.Place(), took)
-	case share == api.Local || share == api.Nobody:
+	case s.Share == api.Local || s.Share == api.Nobody:
 		s.Say("%s purged on %s in %s; the other nodes follow", wanted, s.Place(), took)
 	default:
 		s.Say("%s purged on %d/%d nodes in %s (slowest: %s)", wanted, a.Nodes, a.Of, took, cmp.Or(a.Slowest, "unknown"))

@@ -39,12 +39,12 @@ func Clusters(p *command.Program) *urfave.Command {
 	}}
 }
 
-func runClustersList(s *command.Session, c *urfave.Context) error {
-	if c.Bool("all") {
-		return listAll(s, c)
+func runClustersList(s *command.Session) error {
+	if s.Bool("all") {
+		return listAll(s)
 	}
 	var list api.ClusterList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListClusters}, &list); err != nil {
+	if err := s.Get(endpoint.ListClusters, &list); err != nil {
 		return err
 	}
 	name := func(cl gateway.LiveCluster) string { return cl.ID }
@@ -151,14 +151,14 @@ func inFlight(n int64, most int) string {
 	return fmt.Sprint(n)
 }
 
-func runClustersShow(s *command.Session, c *urfave.Context) error {
-	id := c.Args().First()
-	if c.Bool("all") {
-		return showAll(s, c, id)
+func runClustersShow(s *command.Session) error {
+	id := s.Arg()
+	if s.Bool("all") {
+		return showAll(s, id)
 	}
 	var cl gateway.LiveCluster
 	r := command.Request{Endpoint: endpoint.GetCluster.For(id), Next: "agent clusters list"}
-	if err := s.Agent.Fetch(c.Context, r, &cl); err != nil {
+	if err := s.Fetch(r, &cl); err != nil {
 		return err
 	}
 	return command.PrintOne(s.Out, cl, cl.ID, func(w io.Writer) error {
@@ -202,10 +202,10 @@ func whyOf(d gateway.ForwardDestination) string {
 }
 
 // runResetBreaker sends a request to each live node in turn, because each node has its own breaker.
-func runResetBreaker(s *command.Session, c *urfave.Context) error {
-	nodes, id := []string{""}, c.Args().First()
-	if !c.IsSet("node") {
-		live, dead, err := s.Gateways(c)
+func runResetBreaker(s *command.Session) error {
+	nodes, id := []string{""}, s.Arg()
+	if !s.IsSet("node") {
+		live, dead, err := s.Gateways()
 		if err != nil {
 			return err
 		}
@@ -219,7 +219,7 @@ func runResetBreaker(s *command.Session, c *urfave.Context) error {
 			r.Query = url.Values{"node": {node}}
 		}
 		var state api.BreakerState
-		if err := s.Change(c.Context, r, api.BreakerReset{Cluster: id}, &state); err != nil {
+		if err := s.Change(r, api.BreakerReset{Cluster: id}, &state); err != nil {
 			s.Say("closed on %d of %d nodes", len(reset), len(nodes))
 			if node != "" {
 				s.Say("not closed on: %s", strings.Join(nodes[len(reset):], ", "))

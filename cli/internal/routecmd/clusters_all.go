@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
@@ -19,16 +17,16 @@ type nodeClusters struct {
 }
 
 // askAll gets the clusters of every live node.
-func askAll(s *command.Session, c *urfave.Context) ([]nodeClusters, error) {
-	return command.AskEach(s, c, func(node string) nodeClusters {
+func askAll(s *command.Session) ([]nodeClusters, error) {
+	return command.AskEach(s, func(node string) nodeClusters {
 		var list api.ClusterList
-		answer := s.AskNode(c.Context, node, endpoint.ListClusters, &list)
+		answer := s.AskNode(node, endpoint.ListClusters, &list)
 		return nodeClusters{answer.At(list.Rev), append([]gateway.LiveCluster{}, list.Clusters...)}
 	})
 }
 
-func listAll(s *command.Session, c *urfave.Context) error {
-	answers, err := askAll(s, c)
+func listAll(s *command.Session) error {
+	answers, err := askAll(s)
 	if err != nil {
 		return err
 	}
@@ -50,8 +48,8 @@ func listAll(s *command.Session, c *urfave.Context) error {
 	return errors.Join(err, command.Unanswered(s, answers))
 }
 
-func showAll(s *command.Session, c *urfave.Context, id string) error {
-	answers, err := askAll(s, c)
+func showAll(s *command.Session, id string) error {
+	answers, err := askAll(s)
 	if err != nil {
 		return err
 	}

@@ -58,16 +58,16 @@ func Instances(p *command.Program) *urfave.Command {
 	}}
 }
 
-func runInstancesList(s *command.Session, c *urfave.Context) error {
+func runInstancesList(s *command.Session) error {
 	r := command.Request{Endpoint: endpoint.ListInstances}
-	if route := c.String("route"); route != "" {
+	if route := s.String("route"); route != "" {
 		r.Query = url.Values{"route": {route}}
 	}
 	var list struct {
 		Instances []listedInstance
 		Services  []gateway.ServiceStatus
 	}
-	if err := s.Agent.Fetch(c.Context, r, &list); err != nil {
+	if err := s.Fetch(r, &list); err != nil {
 		return err
 	}
 	name := func(i listedInstance) string { return i.Route + "/" + i.Instance.Instance }
@@ -163,25 +163,25 @@ func instanceEndpoint(e operation.Endpoint, word string) (operation.Endpoint, er
 	return e.For(route, instance), nil
 }
 
-func runInstancesDrain(s *command.Session, c *urfave.Context) error {
-	e, err := instanceEndpoint(endpoint.DrainInstance, c.Args().First())
+func runInstancesDrain(s *command.Session) error {
+	e, err := instanceEndpoint(endpoint.DrainInstance, s.Arg())
 	if err != nil {
 		return err
 	}
 	var handshake announcing.Handshake
-	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &handshake); err != nil {
+	if err := s.Change(command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &handshake); err != nil {
 		return err
 	}
-	if err := command.PrintOne(s.Out, handshake, c.Args().First(), command.PrintNothing); err != nil {
+	if err := s.PrintResult(handshake, s.Arg()); err != nil {
 		return err
 	}
 	defer s.SayUnreachable(handshake.Unreachable)
 	if handshake.Confirmed == handshake.Of {
-		s.Say("%s no longer gets requests: %d of %d gateways confirmed in %s", c.Args().First(), handshake.Confirmed, handshake.Of, handshake.Took)
+		s.Say("%s no longer gets requests: %d of %d gateways confirmed in %s", s.Arg(), handshake.Confirmed, handshake.Of, handshake.Took)
 		return nil
 	}
-	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent instances drain " + c.Args().First()}
-	f.Problem = fmt.Sprintf("%s is draining, but only %d of %d gateways confirmed it within %s", c.Args().First(), handshake.Confirmed, handshake.Of, handshake.Took)
+	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent instances drain " + s.Arg()}
+	f.Problem = fmt.Sprintf("%s is draining, but only %d of %d gateways confirmed it within %s", s.Arg(), handshake.Confirmed, handshake.Of, handshake.Took)
 	for _, straggler := range handshake.Stragglers {
 		f.Details = append(f.Details, straggler.Node+": "+straggler.Why)
 		f.Awaited = append(f.Awaited, straggler.Node)
@@ -189,22 +189,22 @@ func runInstancesDrain(s *command.Session, c *urfave.Context) error {
 	return f
 }
 
-func runInstancesUndrain(s *command.Session, c *urfave.Context) error {
-	e, err := instanceEndpoint(endpoint.UndrainInstance, c.Args().First())
+func runInstancesUndrain(s *command.Session) error {
+	e, err := instanceEndpoint(endpoint.UndrainInstance, s.Arg())
 	if err != nil {
 		return err
 	}
 	var undrained api.UndrainResult
-	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &undrained); err != nil {
+	if err := s.Change(command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &undrained); err != nil {
 		return err
 	}
-	s.Say("%s gets requests again", c.Args().First())
+	s.Say("%s gets requests again", s.Arg())
 	s.SayUnreachable(undrained.Unreachable)
-	return command.PrintOne(s.Out, undrained, c.Args().First(), command.PrintNothing)
+	return s.PrintResult(undrained, s.Arg())
 }
 
-func runInstancesWeight(s *command.Session, c *urfave.Context) error {
-	instance, word := c.Args().Get(0), c.Args().Get(1)
+func runInstancesWeight(s *command.Session) error {
+	instance, word := s.Args().Get(0), s.Args().Get(1)
 	e, done := endpoint.ResetInstanceWeight, "the weight that it announces"
 	var body any
 	if word != "reset" {
@@ -219,10 +219,10 @@ func runInstancesWeight(s *command.Session, c *urfave.Context) error {
 		return err
 	}
 	var result api.WeightResult
-	if err := s.Change(c.Context, command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, body, &result); err != nil {
+	if err := s.Change(command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, body, &result); err != nil {
 		return err
 	}
 	s.Say("%s has %s", instance, done)
 	s.SayUnreachable(result.Unreachable)
-	return command.PrintOne(s.Out, result, instance, command.PrintNothing)
+	return s.PrintResult(result, instance)
 }

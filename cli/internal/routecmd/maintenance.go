@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"os"
 	"slices"
@@ -77,74 +76,62 @@ func maintenanceFlags() []urfave.Flag {
 	}
 }
 
-func maintenanceRequest(c *urfave.Context, whole, one operation.Endpoint) (r command.Request, share api.Share, err error) {
-	r = command.Request{Endpoint: whole, Query: url.Values{}, Header: http.Header{}, Next: "agent maintenance status", Bounded: true}
-	if cluster := c.Args().First(); cluster != "" {
+func maintenanceRequest(s *command.Session, whole, one operation.Endpoint) (r command.Request, err error) {
+	r = s.WriteRequest(whole, "", "agent maintenance status")
+	if cluster := s.Arg(); cluster != "" {
 		r.Endpoint = one.For(cluster)
 	}
-	if share, err = api.ParseShare(c.String("wait")); err != nil {
-		return r, share, command.UsageError("--wait %v", err)
-	}
-	if c.Bool("local") {
-		if c.Bool("dry-run") || c.IsSet("wait") {
-			return r, share, command.UsageError("maintenance %s: --local changes only one node, and can't be used with --dry-run or --wait", c.Command.Name)
+	if s.Bool("local") {
+		if s.Bool("dry-run") || s.IsSet("wait") {
+			return r, command.UsageError("maintenance %s: --local changes only one node, and can't be used with --dry-run or --wait", s.Command.Name)
 		}
-		r.Query.Set("local", "1")
-		return r, share, nil
+		r.Query, r.Waits = url.Values{"local": {"1"}}, false
 	}
-	r.Query.Set("wait", share.String())
-	r.Waits = share != api.Nobody
-	if c.Bool("dry-run") {
-		r.Query.Set("dryRun", "1")
-	}
-	return r, share, nil
+	return r, nil
 }
 
-func runMaintenanceOn(s *command.Session, c *urfave.Context) error {
-	r, share, err := maintenanceRequest(c, endpoint.BeginMaintenance, endpoint.BeginClusterMaintenance)
+func runMaintenanceOn(s *command.Session) error {
+	r, err := maintenanceRequest(s, endpoint.BeginMaintenance, endpoint.BeginClusterMaintenance)
 	if err != nil {
 		return err
 	}
-	if c.Bool("wait-idle") && c.String("wait") != "all" {
-		return command.UsageError("maintenance on: --wait-idle waits for all nodes, and can't be used with --wait %s", c.String("wait"))
+	if s.Bool("wait-idle") && s.String("wait") != "all" {
+		return command.UsageError("maintenance on: --wait-idle waits for all nodes, and can't be used with --wait %s", s.String("wait"))
 	}
-	if r.Body, err = maintenanceBody(c); err != nil {
+	if r.Body, err = maintenanceBody(s); err != nil {
 		return err
 	}
-	r.Header.Set("Content-Type", "application/json")
-	if span := c.String("for"); span != "" {
-		r.Query.Set("for", span)
-	}
-	if reason := c.String("reason"); reason != "" && !c.Bool("local") {
+	s.AddFlags(r.Query, "for")
+	if reason := s.String("reason"); reason != "" && !s.Bool("local") {
 		r.Query.Set("message", reason)
 	}
-	if c.Args().First() == "" && !c.Bool("yes") && !c.Bool("dry-run") {
-		if err := s.Confirm(c.Context, "refuse all requests of "+maintenanceTarget(s, c)); err != nil {
+	if s.Arg() == "" && !s.Bool("dry-run") {
+		if err := s.Confirm("refuse all requests of " + maintenanceTarget(s)); err != nil {
 			return err
 		}
 	}
-	return changeMaintenance(s, c, r, share)
+	return changeMaintenance(s, r)
 }
 
-func maintenanceTarget(s *command.Session, c *urfave.Context) string {
-	if c.Bool("local") {
+func maintenanceTarget(s *command.Session) string {
+	if s.Bool("local") {
 		return s.Place()
 	}
 	return "every node"
 }
 
 // maintenanceBody returns the value that the flags describe, after validating it.
-func maintenanceBody(c *urfave.Context) ([]byte, error) {
+func maintenanceBody(s *command.Session) ([]byte, error) {
 	fields := map[string]any{"enabled": true}
 	for flag, field := range map[string]string{"reason": "reason", "until": "until", "grace": "grace", "retry-after": "retryAfter"} {
-		if text := c.String(flag); text != "" {
+		if text := s.String(flag); text != "" {
 			fields[field] = text
 		}
 	}
-	if allow := c.StringSlice("allow"); len(allow) > 0 {
+	if allow := s.StringSlice("allow"); len(allow) > 0 {
 		fields["allow"] = allow
 	}
-	body, err := pageOf(c.String("body"))
+	body, err := pageOf(s.String("body"))
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +143,7 @@ func maintenanceBody(c *urfave.Context) ([]byte, error) {
 		return nil, err
 	}
 	key := "gateway/maintenance"
-	if cluster := c.Args().First(); cluster != "" {
+	if cluster := s.Arg(); cluster != "" {
 		key += "/" + cluster
 	}
 	if _, err := spec.Decode(key, value, spec.FormJSON); err != nil {
@@ -180,20 +167,20 @@ func pageOf(text string) (string, error) {
 	return string(page.Data), err
 }
 
-func runMaintenanceOff(s *command.Session, c *urfave.Context) error {
-	r, share, err := maintenanceRequest(c, endpoint.EndMaintenance, endpoint.EndClusterMaintenance)
+func runMaintenanceOff(s *command.Session) error {
+	r, err := maintenanceRequest(s, endpoint.EndMaintenance, endpoint.EndClusterMaintenance)
 	if err != nil {
 		return err
 	}
-	return changeMaintenance(s, c, r, share)
+	return changeMaintenance(s, r)
 }
 
-func changeMaintenance(s *command.Session, c *urfave.Context, r command.Request, share api.Share) error {
+func changeMaintenance(s *command.Session, r command.Request) error {
 	var done api.MaintenanceChange
-	if err := s.Agent.Fetch(c.Context, r, &done); err != nil {
+	if err := s.Fetch(r, &done); err != nil {
 		return err
 	}
-	s.SayFaults("notice", done.Notices)
+	s.SayNotices(done.Notices)
 	what, state := "the whole gateway", "ended"
 	if done.Cluster != "" {
 		what = "cluster " + done.Cluster
@@ -202,7 +189,7 @@ func changeMaintenance(s *command.Session, c *urfave.Context, r command.Request,
 		state = "on: " + command.CompactJSON(done.Value)
 	}
 	s.Say("maintenance of %s %s", what, state)
-	if err := command.PrintOne(s.Out, done, cmp.Or(done.Cluster, "-"), func(io.Writer) error { return nil }); err != nil {
+	if err := s.PrintResult(done, cmp.Or(done.Cluster, "-")); err != nil {
 		return err
 	}
 	switch {
@@ -212,23 +199,23 @@ func changeMaintenance(s *command.Session, c *urfave.Context, r command.Request,
 	case done.Scope == gateway.ScopeNode:
 		s.Say("changed only on %s, not on other nodes", s.Place())
 	default:
-		if err := s.Receipt(done.Rev, done.Applied, share); err != nil {
+		if err := s.Receipt(done.Rev, done.Applied); err != nil {
 			return err
 		}
 	}
-	if c.Bool("wait-idle") {
-		return waitIdle(s, c, done)
+	if s.Bool("wait-idle") {
+		return waitIdle(s, done)
 	}
 	return nil
 }
 
-func runMaintenanceStatus(s *command.Session, c *urfave.Context) error {
-	cluster := c.Args().First()
-	if c.Bool("all") {
-		return maintenanceOfAll(s, c, cluster)
+func runMaintenanceStatus(s *command.Session) error {
+	cluster := s.Arg()
+	if s.Bool("all") {
+		return maintenanceOfAll(s, cluster)
 	}
 	var list api.MaintenanceList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListMaintenance}, &list); err != nil {
+	if err := s.Get(endpoint.ListMaintenance, &list); err != nil {
 		return err
 	}
 	rows := maintenanceOf(cluster, list.Maintenance)
@@ -251,10 +238,10 @@ type nodeMaintenance struct {
 	Maintenance []gateway.MaintenanceStatus `json:"maintenance"`
 }
 
-func maintenanceOfAll(s *command.Session, c *urfave.Context, cluster string) error {
-	answers, err := command.AskEach(s, c, func(node string) nodeMaintenance {
+func maintenanceOfAll(s *command.Session, cluster string) error {
+	answers, err := command.AskEach(s, func(node string) nodeMaintenance {
 		var list api.MaintenanceList
-		answer := s.AskNode(c.Context, node, endpoint.ListMaintenance, &list)
+		answer := s.AskNode(node, endpoint.ListMaintenance, &list)
 		return nodeMaintenance{answer.At(list.Rev), append([]gateway.MaintenanceStatus{}, maintenanceOf(cluster, list.Maintenance)...)}
 	})
 	if err != nil {

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
@@ -27,10 +25,10 @@ const (
 )
 
 // waitIdle waits until the nodes that have applied a maintenance have no requests in flight to its destinations.
-func waitIdle(s *command.Session, c *urfave.Context, done api.MaintenanceChange) error {
+func waitIdle(s *command.Session, done api.MaintenanceChange) error {
 	f := &command.Failure{Code: command.ExitWait, Outcome: command.Written, Next: "agent maintenance status --all"}
 	value := struct{ Grace spec.Duration }{spec.Duration(gateway.DefaultGrace)}
-	nodes, err := maintainedNodes(s, c, done)
+	nodes, err := maintainedNodes(s, done)
 	if err == nil {
 		err = json.Unmarshal(done.Value, &value)
 	}
@@ -42,14 +40,14 @@ func waitIdle(s *command.Session, c *urfave.Context, done api.MaintenanceChange)
 	end := began.Add(time.Duration(value.Grace) + s.Agent.Timeout)
 	reasons := peer.Map(nodes, idleCalls, func(node string) string {
 		for {
-			why, final := whyBusy(c.Context, s, node, done)
-			if final || time.Now().After(end) || !sleep.For(c.Context, idlePause) {
+			why, final := whyBusy(s, node, done)
+			if final || time.Now().After(end) || !sleep.For(s.Context, idlePause) {
 				return why
 			}
 		}
 	})
-	if c.Context.Err() != nil {
-		f.Code = command.ExitCode(context.Cause(c.Context))
+	if s.Context.Err() != nil {
+		f.Code = command.ExitCode(context.Cause(s.Context))
 	}
 	for i, why := range reasons {
 		if why != "" {
@@ -67,11 +65,11 @@ func waitIdle(s *command.Session, c *urfave.Context, done api.MaintenanceChange)
 }
 
 // maintainedNodes returns the names of the nodes that have applied a maintenance. "" is the node that has answered.
-func maintainedNodes(s *command.Session, c *urfave.Context, done api.MaintenanceChange) ([]string, error) {
+func maintainedNodes(s *command.Session, done api.MaintenanceChange) ([]string, error) {
 	if done.Scope == gateway.ScopeNode {
 		return []string{""}, nil
 	}
-	nodes, dead, err := s.Gateways(c)
+	nodes, dead, err := s.Gateways()
 	for _, node := range dead {
 		if !slices.Contains(done.Applied.Unreachable, node) && !slices.Contains(nodes, node) { // the leader has reached it
 			nodes = append(nodes, node)
@@ -81,9 +79,9 @@ func maintainedNodes(s *command.Session, c *urfave.Context, done api.Maintenance
 }
 
 // whyBusy returns why a node is not known to be idle, or "". final means that waiting won't change that.
-func whyBusy(ctx context.Context, s *command.Session, node string, done api.MaintenanceChange) (why string, final bool) {
+func whyBusy(s *command.Session, node string, done api.MaintenanceChange) (why string, final bool) {
 	var list api.MaintenanceList
-	if answer := s.AskNode(ctx, node, endpoint.ListMaintenance, &list); answer.Problem != "" {
+	if answer := s.AskNode(node, endpoint.ListMaintenance, &list); answer.Problem != "" {
 		return answer.Problem, false
 	}
 	i := slices.IndexFunc(list.Maintenance, func(m gateway.MaintenanceStatus) bool {

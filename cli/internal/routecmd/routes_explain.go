@@ -2,7 +2,6 @@ package routecmd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -37,9 +36,9 @@ func RoutesExplain(p *command.Program) *urfave.Command {
 	}
 }
 
-func runRoutesExplain(s *command.Session, c *urfave.Context) error {
+func runRoutesExplain(s *command.Session) error {
 	var e gateway.Explanation
-	if err := s.Agent.Fetch(c.Context, explainRequest(c), &e); err != nil {
+	if err := s.Fetch(explainRequest(s), &e); err != nil {
 		return err
 	}
 	if s.Out.Format != command.FormatName || e.Route != "" {
@@ -49,10 +48,10 @@ func runRoutesExplain(s *command.Session, c *urfave.Context) error {
 		}
 	}
 	if s.Out.Format == command.FormatTable && e.Forward != nil && e.Status == 0 && e.Recent == nil {
-		sayLastFailure(c.Context, s, e.Route)
+		sayLastFailure(s, e.Route)
 	}
-	if s.Out.Format == command.FormatTable && !c.IsSet("listener") {
-		sayListener(c.Context, s, c.Args().Get(c.NArg()-1))
+	if s.Out.Format == command.FormatTable && !s.IsSet("listener") {
+		sayListener(s, s.Args().Get(s.NArg()-1))
 	}
 	if e.Route == "" && e.AnsweredBy == "" {
 		problem := "no route matches"
@@ -66,10 +65,10 @@ func runRoutesExplain(s *command.Session, c *urfave.Context) error {
 
 // sayListener mentions the named listener that has the port of a URL. It isn't chosen, because clients may reach the
 // node through another port.
-func sayListener(ctx context.Context, s *command.Session, target string) {
+func sayListener(s *command.Session, target string) {
 	var status api.Status
 	u, err := url.Parse(target)
-	if err != nil || u.Port() == "" || s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.Status}, &status) != nil {
+	if err != nil || u.Port() == "" || s.Get(endpoint.Status, &status) != nil {
 		return
 	}
 	for text, address := range status.Listeners {
@@ -81,10 +80,10 @@ func sayListener(ctx context.Context, s *command.Session, target string) {
 }
 
 // sayLastFailure mentions a route's failure of the last minute on any node, because a node knows only its own attempts.
-func sayLastFailure(ctx context.Context, s *command.Session, route string) {
+func sayLastFailure(s *command.Session, route string) {
 	var report tail.Report
 	r := command.Request{Endpoint: tailservice.Failures, Query: url.Values{"route": {route}, "status": {"5xx"}, "limit": {"1"}}}
-	if s.Agent.Fetch(ctx, r, &report) != nil || len(report.Requests) == 0 { // an older agent has no such list
+	if s.Fetch(r, &report) != nil || len(report.Requests) == 0 { // an older agent has no such list
 		return
 	}
 	if last := report.Requests[0]; time.Since(last.At) < time.Minute {
@@ -93,20 +92,20 @@ func sayLastFailure(ctx context.Context, s *command.Session, route string) {
 	}
 }
 
-func explainRequest(c *urfave.Context) command.Request {
-	words := c.Args().Slice()
+func explainRequest(s *command.Session) command.Request {
+	words := s.Args().Slice()
 	query := url.Values{"url": words[len(words)-1:]}
 	if len(words) == 2 {
 		query.Set("method", words[0])
 	}
-	if lines := c.StringSlice("header"); len(lines) > 0 {
+	if lines := s.StringSlice("header"); len(lines) > 0 {
 		query["header"] = lines
 	}
-	if c.IsSet("listener") {
-		query.Set("listener", c.String("listener"))
+	if s.IsSet("listener") {
+		query.Set("listener", s.String("listener"))
 	}
-	if c.IsSet("client") {
-		query.Set("client", c.String("client"))
+	if s.IsSet("client") {
+		query.Set("client", s.String("client"))
 	}
 	return command.Request{Endpoint: endpoint.ExplainRoutes, Query: query, Next: "agent routes explain --help"}
 }

@@ -28,13 +28,13 @@ func RoutesList(p *command.Program) *urfave.Command {
 	}
 }
 
-func runRoutesList(s *command.Session, c *urfave.Context) error {
+func runRoutesList(s *command.Session) error {
 	var list api.RouteList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListRoutes}, &list); err != nil {
+	if err := s.Get(endpoint.ListRoutes, &list); err != nil {
 		return err
 	}
 	routes := list.Routes
-	if !c.Bool("all") {
+	if !s.Bool("all") {
 		routes = slices.DeleteFunc(routes, func(r gateway.RouteStatus) bool { return r.Hidden })
 	}
 	name := func(r gateway.RouteStatus) string { return r.ID }
@@ -94,9 +94,9 @@ func RoutesLint(p *command.Program) *urfave.Command {
 	}
 }
 
-func runRoutesLint(s *command.Session, c *urfave.Context) error {
+func runRoutesLint(s *command.Session) error {
 	var lint api.Lint
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.LintRoutes}, &lint); err != nil {
+	if err := s.Get(endpoint.LintRoutes, &lint); err != nil {
 		return err
 	}
 	if len(lint.Notices) == 0 && s.Out.Format == command.FormatTable {

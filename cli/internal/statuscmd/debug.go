@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
-	"io"
 	"maps"
 	"net/url"
 	"os"
@@ -34,15 +32,15 @@ func Debug(p *command.Program) *urfave.Command {
 	}}}
 }
 
-func runDebugBundle(s *command.Session, c *urfave.Context) error {
-	name := cmp.Or(c.Args().First(), "grapevine-debug-"+time.Now().UTC().Format("20060102-150405")+".tar.gz")
+func runDebugBundle(s *command.Session) error {
+	name := cmp.Or(s.Arg(), "grapevine-debug-"+time.Now().UTC().Format("20060102-150405")+".tar.gz")
 	if name == "-" && command.IsTerminal(s.Stdout) {
 		return command.UsageError("debug bundle: the standard output is a terminal; redirect it, or give a file name")
 	}
 	if _, err := os.Lstat(name); err == nil && name != "-" {
 		return &command.Failure{Code: command.ExitFailure, Problem: name + ": already exists", Next: "another file name"}
 	}
-	archive, files, err := fetchBundle(s, c)
+	archive, files, err := fetchBundle(s)
 	if err != nil {
 		return err
 	}
@@ -54,24 +52,21 @@ func runDebugBundle(s *command.Session, c *urfave.Context) error {
 		return err
 	}
 	s.Say("saved %s without secrets; they contain names, hosts and addresses, so read them before you publish them", command.Plural(len(files), "file"))
-	return command.PrintOne(s.Out, map[string]any{"file": name, "bytes": len(archive), "contents": files}, name, func(w io.Writer) error {
-		_, err := fmt.Fprintln(w, name)
-		return err
-	})
+	return s.PrintLine(map[string]any{"file": name, "bytes": len(archive), "contents": files}, name)
 }
 
 // fetchBundle returns the archive and the names of its files. It prints what the agent could not collect.
-func fetchBundle(s *command.Session, c *urfave.Context) (archive []byte, names []string, err error) {
-	cpu, err := time.ParseDuration(cmp.Or(c.String("cpu"), "0s"))
+func fetchBundle(s *command.Session) (archive []byte, names []string, err error) {
+	cpu, err := time.ParseDuration(cmp.Or(s.String("cpu"), "0s"))
 	if err != nil || cpu < 0 || cpu > bundle.MaxProfile {
-		return nil, nil, command.UsageError("--cpu %q: not a duration of at most %s, like 30s", c.String("cpu"), bundle.MaxProfile)
+		return nil, nil, command.UsageError("--cpu %q: not a duration of at most %s, like 30s", s.String("cpu"), bundle.MaxProfile)
 	}
-	if !c.IsSet("timeout") {
+	if !s.IsSet("timeout") {
 		s.Agent.Timeout = bundleTimeout
 	}
 	s.Agent.Timeout += cpu
 	r := command.Request{Endpoint: endpoint.DebugBundle, Query: url.Values{"cpu": {cpu.String()}}}
-	if archive, err = s.Agent.Do(c.Context, r); err != nil {
+	if archive, err = s.Agent.Do(s.Context, r); err != nil {
 		return nil, nil, err
 	}
 	files, err := bundle.Read(bytes.NewReader(archive))

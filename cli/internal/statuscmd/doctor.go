@@ -59,8 +59,8 @@ func (e *examination) add(level, fix, what string, args ...any) {
 	e.findings = append(e.findings, diagnosis{level, fmt.Sprintf(what, args...), fix})
 }
 
-func runDoctor(s *command.Session, c *urfave.Context) error {
-	e, err := examine(s, c)
+func runDoctor(s *command.Session) error {
+	e, err := examine(s)
 	if err != nil {
 		return err
 	}
@@ -88,12 +88,12 @@ func runDoctor(s *command.Session, c *urfave.Context) error {
 }
 
 // examine gets all data that the checks need.
-func examine(s *command.Session, c *urfave.Context) (*examination, error) {
+func examine(s *command.Session) (*examination, error) {
 	e := &examination{}
 	var members api.MemberList
 	var keys api.Listing
 	get := func(r command.Request, answer any) func() error {
-		return func() error { return s.Agent.Fetch(c.Context, r, answer) }
+		return func() error { return s.Fetch(r, answer) }
 	}
 	for _, fetch := range []func() error{
 		get(command.Request{Endpoint: endpoint.Status}, &e.status),
@@ -121,10 +121,10 @@ func examine(s *command.Session, c *urfave.Context) (*examination, error) {
 			return nil, err
 		}
 	}
-	if err := findUpgradeRows(c.Context, s, e); err != nil {
+	if err := findUpgradeRows(s, e); err != nil {
 		return nil, err
 	}
-	return e, tryProviders(c.Context, s, e)
+	return e, tryProviders(s, e)
 }
 
 func (e *examination) checkNode() {

@@ -2,7 +2,6 @@ package statuscmd
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"slices"
 
@@ -36,14 +35,14 @@ func (e *examination) checkBackends() {
 }
 
 // tryProviders lets the node try the providers of tokens. A failure is a finding, so that the others are still listed.
-func tryProviders(ctx context.Context, s *command.Session, e *examination) error {
+func tryProviders(s *command.Session, e *examination) error {
 	var answer api.ProviderChecks
-	err := s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.CheckProviders, ReadOnly: true, Waits: true}, &answer)
+	err := s.Fetch(command.Request{Endpoint: endpoint.CheckProviders, ReadOnly: true, Waits: true}, &answer)
 	e.providers = answer.Checks
 	f, failed := errors.AsType[*command.Failure](err)
 	const what = "the providers of tokens were not tried: %s"
 	switch {
-	case !failed || ctx.Err() != nil:
+	case !failed || s.Context.Err() != nil:
 		return err
 	case f.Code == command.ExitDenied:
 		e.add(levelAdvice, "if there are any, run agent doctor on the node, or with a token of the role write", what, "this token may only read")

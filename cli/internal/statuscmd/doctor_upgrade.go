@@ -2,7 +2,6 @@ package statuscmd
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,24 +21,24 @@ func (e *examination) checkUpgrade() {
 }
 
 // findUpgradeRows finds the rows of the upgrade page in place of a node that is too old to know them.
-func findUpgradeRows(ctx context.Context, s *command.Session, e *examination) error {
+func findUpgradeRows(s *command.Session, e *examination) error {
 	if e.exposure.Upgrade != nil { // it knows the rows up to its own release
 		var build api.BuildInfo
-		err := s.Agent.Fetch(ctx, command.Request{Endpoint: endpoint.BuildInfo}, &build)
+		err := s.Get(endpoint.BuildInfo, &build)
 		if err != nil || build.Level >= spec.FeatureLevel {
 			return err
 		}
 	}
 	var listing api.Listing
-	if err := s.Agent.Fetch(ctx, command.ListRequest("gateway/", false), &listing); err != nil {
+	if err := s.Fetch(command.ListRequest("gateway/", false), &listing); err != nil {
 		return err
 	}
 	stored := upgrade.Values{}
 	for _, entry := range listing.Entries {
 		stored[entry.Key] = entry.Value
 	}
-	values, err := valuesOfFiles(ctx, s)
-	if ctx.Err() != nil {
+	values, err := valuesOfFiles(s)
+	if s.Context.Err() != nil {
 		return err
 	}
 	if err != nil {
@@ -55,8 +54,8 @@ func findUpgradeRows(ctx context.Context, s *command.Session, e *examination) er
 }
 
 // valuesOfFiles returns the redacted values of the node's files. Older nodes show them only in a debug bundle.
-func valuesOfFiles(ctx context.Context, s *command.Session) (upgrade.Values, error) {
-	archive, err := s.Agent.Do(ctx, command.Request{Endpoint: endpoint.DebugBundle})
+func valuesOfFiles(s *command.Session) (upgrade.Values, error) {
+	archive, err := s.Agent.Do(s.Context, command.Request{Endpoint: endpoint.DebugBundle})
 	if err != nil {
 		return nil, err
 	}

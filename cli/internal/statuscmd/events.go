@@ -37,20 +37,20 @@ func Events(p *command.Program) *urfave.Command {
 	}
 }
 
-func runEvents(s *command.Session, c *urfave.Context) error {
-	if c.IsSet("test") {
-		return testWebhook(s, c)
+func runEvents(s *command.Session) error {
+	if s.IsSet("test") {
+		return testWebhook(s)
 	}
-	filter, err := readEventFilter(c)
+	filter, err := readEventFilter(s)
 	if err != nil {
 		return err
 	}
-	list, err := fetchEvents(c.Context, s, "")
+	list, err := fetchEvents(s, "")
 	if err != nil {
 		return err
 	}
-	if c.Bool("watch") {
-		return watchEvents(c.Context, s, filter, list)
+	if s.Bool("watch") {
+		return watchEvents(s, filter, list)
 	}
 	selected, none := filter.apply(list), "no events"
 	if filter.open {
@@ -61,12 +61,12 @@ func runEvents(s *command.Session, c *urfave.Context) error {
 }
 
 // fetchEvents gets the events. If known is the current version, it waits for a change or for the timeout.
-func fetchEvents(ctx context.Context, s *command.Session, known string) (list events.EventList, err error) {
+func fetchEvents(s *command.Session, known string) (list events.EventList, err error) {
 	r := command.Request{Endpoint: endpoint.ListEvents, Bounded: true, Next: "agent members"}
 	if known != "" {
 		r.Query, r.Waits = url.Values{"version": {known}}, true
 	}
-	err = s.Agent.Fetch(ctx, r, &list)
+	err = s.Fetch(r, &list)
 	return list, err
 }
 
@@ -77,9 +77,9 @@ type eventFilter struct {
 	open  bool
 }
 
-func readEventFilter(c *urfave.Context) (eventFilter, error) {
-	f := eventFilter{open: c.Bool("open")}
-	for _, list := range c.StringSlice("kind") {
+func readEventFilter(s *command.Session) (eventFilter, error) {
+	f := eventFilter{open: s.Bool("open")}
+	for _, list := range s.StringSlice("kind") {
 		f.kinds = append(f.kinds, strings.Split(list, ",")...)
 	}
 	for _, kind := range f.kinds {
@@ -87,10 +87,10 @@ func readEventFilter(c *urfave.Context) (eventFilter, error) {
 			return f, command.UsageError("--kind %q: unknown%s; there are %s", kind, spec.DidYouMean(kind, slices.Values(known)), strings.Join(known, ", "))
 		}
 	}
-	if c.IsSet("since") {
-		ago, err := time.ParseDuration(c.String("since"))
+	if s.IsSet("since") {
+		ago, err := time.ParseDuration(s.String("since"))
 		if err != nil || ago < 0 {
-			return f, command.UsageError("--since %q: not a duration, like 30m or 2h", c.String("since"))
+			return f, command.UsageError("--since %q: not a duration, like 30m or 2h", s.String("since"))
 		}
 		f.since = time.Now().Add(-ago)
 	}
@@ -136,9 +136,9 @@ func sayUndelivered(s *command.Session, list []events.Event) {
 }
 
 // watchEvents prints the events in list, and then new ones until ctx is done.
-func watchEvents(ctx context.Context, s *command.Session, filter eventFilter, list events.EventList) (err error) {
+func watchEvents(s *command.Session, filter eventFilter, list events.EventList) (err error) {
 	// Ids are compared instead of times, because older events can appear at the end of a partition.
-	for seen := map[string]bool{}; err == nil; list, err = nextEvents(ctx, s, list.Version) {
+	for seen := map[string]bool{}; err == nil; list, err = nextEvents(s, list.Version) {
 		for _, e := range filter.apply(list) {
 			if seen[e.ID] {
 				continue
@@ -156,18 +156,18 @@ func watchEvents(ctx context.Context, s *command.Session, filter eventFilter, li
 }
 
 // nextEvents waits for the next version of the list. It tries again while the agent can't be reached.
-func nextEvents(ctx context.Context, s *command.Session, known string) (events.EventList, error) {
+func nextEvents(s *command.Session, known string) (events.EventList, error) {
 	backoff := sleep.Backoff{Least: command.FirstPause, Most: command.LongestPause}
 	for first := true; ; first = false {
-		list, err := fetchEvents(ctx, s, known)
+		list, err := fetchEvents(s, known)
 		if !command.IsTemporary(err) {
 			return list, err
 		}
 		if first {
 			s.Say("%v; reconnecting", err)
 		}
-		if backoff.Wait(ctx) != nil {
-			return list, context.Cause(ctx)
+		if backoff.Wait(s.Context) != nil {
+			return list, context.Cause(s.Context)
 		}
 	}
 }
@@ -181,21 +181,21 @@ func printEvent(s *command.Session, e events.Event) error {
 	return t.Write(s.Out.Writer, s.Out.Style)
 }
 
-func testWebhook(s *command.Session, c *urfave.Context) error {
+func testWebhook(s *command.Session) error {
 	for _, flag := range []string{"watch", "open", "kind", "since"} {
-		if c.IsSet(flag) {
+		if s.IsSet(flag) {
 			return command.UsageError("--test and --%s can't be used together", flag)
 		}
 	}
 	const next = "agent config get gateway/config/events"
-	name := c.String("test")
+	name := s.String("test")
 	var result api.WebhookTestResult
-	if err := s.Change(c.Context, command.Request{Endpoint: endpoint.TestWebhook, Next: next, Check: next}, api.WebhookTest{Webhook: name}, &result); err != nil {
+	if err := s.Change(command.Request{Endpoint: endpoint.TestWebhook, Next: next, Check: next}, api.WebhookTest{Webhook: name}, &result); err != nil {
 		return err
 	}
 	if result.Error != "" {
 		return &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("webhook %s: node %s can't send to it: %s", name, result.Node, result.Error), Next: next}
 	}
 	s.Say("webhook %s has accepted a test event", name)
-	return command.PrintOne(s.Out, result, result.ID, command.PrintNothing)
+	return s.PrintResult(result, result.ID)
 }

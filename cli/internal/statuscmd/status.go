@@ -40,12 +40,12 @@ type sentStatus struct {
 	} `json:"cluster,omitempty"`
 }
 
-func runStatus(s *command.Session, c *urfave.Context) error {
-	if c.Bool("effective") {
-		return listLimits(s, c)
+func runStatus(s *command.Session) error {
+	if s.Bool("effective") {
+		return listLimits(s)
 	}
 	var sent sentStatus
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.Status}, &sent); err != nil {
+	if err := s.Get(endpoint.Status, &sent); err != nil {
 		return err
 	}
 	st := sent.Status
@@ -53,18 +53,18 @@ func runStatus(s *command.Session, c *urfave.Context) error {
 		st.Cluster = &sent.Cluster.ClusterStatus
 	}
 	err := command.PrintOne(s.Out, sent, st.Name, func(w io.Writer) error { return writeStatus(w, st, time.Now()) })
-	if err == nil && c.Bool("ready") && !st.Ready {
+	if err == nil && s.Bool("ready") && !st.Ready {
 		return &command.Failure{Code: command.ExitFailure, Problem: st.Name + " is not ready: " + st.Waiting}
 	}
 	return err
 }
 
-func listLimits(s *command.Session, c *urfave.Context) error {
-	if c.Bool("ready") {
+func listLimits(s *command.Session) error {
+	if s.Bool("ready") {
 		return command.UsageError("status: give --effective or --ready, not both")
 	}
 	var list api.LimitList
-	if err := s.Agent.Fetch(c.Context, command.Request{Endpoint: endpoint.ListLimits}, &list); err != nil {
+	if err := s.Get(endpoint.ListLimits, &list); err != nil {
 		return err
 	}
 	t := command.Table{Head: []string{"KEY", "FIELD", "VALUE", "ORIGIN"}}

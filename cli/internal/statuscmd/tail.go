@@ -39,32 +39,32 @@ func Tail(p *command.Program) *urfave.Command {
 	}
 }
 
-func runTail(s *command.Session, c *urfave.Context) error {
+func runTail(s *command.Session) error {
 	r := command.Request{Endpoint: tailservice.Tail, Query: url.Values{}, Next: "agent status"}
 	for _, flag := range []string{"id", "route", "status", "client", "consumer", "since"} {
-		if !c.IsSet(flag) {
+		if !s.IsSet(flag) {
 			continue
 		}
-		if c.String(flag) == "" {
+		if s.String(flag) == "" {
 			return command.UsageError("--%s: is empty; give a value, or omit the flag", flag)
 		}
-		r.Query.Set(flag, c.String(flag))
+		r.Query.Set(flag, s.String(flag))
 	}
 	filter := tail.Filter{
-		Route: strings.ToLower(c.String("route")), Status: c.String("status"), Client: c.String("client"), ID: c.String("id"),
-		Consumer: c.String("consumer"), Since: c.String("since"),
+		Route: strings.ToLower(s.String("route")), Status: s.String("status"), Client: s.String("client"), ID: s.String("id"),
+		Consumer: s.String("consumer"), Since: s.String("since"),
 	}
 	if err := filter.Check(); err != nil {
 		return command.UsageError("--%v", err)
 	}
-	if !c.Bool("recent") && filter.Since == "" {
-		return followRequests(c.Context, s, r, filter)
+	if !s.Bool("recent") && filter.Since == "" {
+		return followRequests(s, r, filter)
 	}
 	r.Endpoint = tailservice.Failures
 	var report tail.Report
-	err := s.Agent.Fetch(c.Context, r, &report)
+	err := s.Fetch(r, &report)
 	if dropNewFilters(r.Query, err) {
-		err = s.Agent.Fetch(c.Context, r, &report)
+		err = s.Fetch(r, &report)
 		report.Keep(filter)
 	}
 	if err != nil {
@@ -99,10 +99,10 @@ func dropNewFilters(query url.Values, err error) bool {
 }
 
 // followRequests prints live requests until ctx is done.
-func followRequests(ctx context.Context, s *command.Session, r command.Request, filter tail.Filter) error {
-	body, err := s.Agent.Stream(ctx, r)
+func followRequests(s *command.Session, r command.Request, filter tail.Filter) error {
+	body, err := s.Agent.Stream(s.Context, r)
 	if dropNewFilters(r.Query, err) {
-		body, err = s.Agent.Stream(ctx, r)
+		body, err = s.Agent.Stream(s.Context, r)
 	}
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func followRequests(ctx context.Context, s *command.Session, r command.Request, 
 	defer body.Close()
 	before, lines := tail.Report{Nodes: -1}, &requestLines{timeLayout: time.TimeOnly}
 	for event, err := range sse.Events(body) {
-		if err != nil && ctx.Err() == nil {
+		if err != nil && s.Context.Err() == nil {
 			return &command.Failure{Code: command.ExitUnreachable, Problem: "the stream broke: " + err.Error(), Next: "agent status"}
 		}
 		if event.Name != "report" {
@@ -130,8 +130,8 @@ func followRequests(ctx context.Context, s *command.Session, r command.Request, 
 		}
 		before = report
 	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
+	if s.Context.Err() != nil {
+		return context.Cause(s.Context)
 	}
 	return &command.Failure{Code: command.ExitUnreachable, Problem: "the agent has ended the stream: it has stopped, or the token is no longer valid", Next: "agent status"}
 }

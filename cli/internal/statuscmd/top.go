@@ -50,23 +50,23 @@ type topView struct {
 	order atomic.Int32 // index in topOrders
 }
 
-func runTop(s *command.Session, c *urfave.Context) error {
-	rows, err := strconv.Atoi(c.String("rows"))
-	order := slices.Index(topOrders, c.String("sort"))
+func runTop(s *command.Session) error {
+	rows, err := strconv.Atoi(s.String("rows"))
+	order := slices.Index(topOrders, s.String("sort"))
 	switch {
 	case err != nil || rows < 1:
-		return command.UsageError("--rows %q: not a number above zero", c.String("rows"))
+		return command.UsageError("--rows %q: not a number above zero", s.String("rows"))
 	case order < 0:
-		return command.UsageError("--sort %q: not one of %s", c.String("sort"), strings.Join(topOrders, ", "))
-	case c.Bool("once") && c.Bool("watch"):
+		return command.UsageError("--sort %q: not one of %s", s.String("sort"), strings.Join(topOrders, ", "))
+	case s.Bool("once") && s.Bool("watch"):
 		return command.UsageError("--once and --watch can't be used together")
 	}
 	v := &topView{rows: rows}
 	v.order.Store(int32(order))
-	if s.IsFullScreen() && !c.Bool("once") {
-		return (&command.LiveView{Session: s, Print: v.print, OnKey: v.press, KeyHelp: "  s: sort"}).Run(c)
+	if s.IsFullScreen() && !s.Bool("once") {
+		return (&command.LiveView{Session: s, Print: v.print, OnKey: v.press, KeyHelp: "  s: sort"}).Run()
 	}
-	return command.Watchable(v.print)(s, c)
+	return command.Watchable(v.print)(s)
 }
 
 func (v *topView) press(key screen.Key) bool {
@@ -76,17 +76,17 @@ func (v *topView) press(key screen.Key) bool {
 	return key == "s"
 }
 
-func (v *topView) print(s *command.Session, c *urfave.Context) error {
+func (v *topView) print(s *command.Session) error {
 	order, routes := topOrders[v.order.Load()], v.rows
 	if order != "requests" {
 		routes = math.MaxInt32 // the agent selects routes only by their requests
 	}
 	var st api.Stats
 	r := command.Request{Endpoint: endpoint.Stats, Query: url.Values{"routes": {strconv.Itoa(routes)}, "health": {"1"}, "attention": {"1"}}}
-	err := s.Agent.Fetch(c.Context, r, &st)
+	err := s.Fetch(r, &st)
 	if command.IsUnknownParameter(err, "attention") {
 		r.Query.Del("attention")
-		err = s.Agent.Fetch(c.Context, r, &st)
+		err = s.Fetch(r, &st)
 	}
 	if err != nil {
 		return err

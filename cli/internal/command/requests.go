@@ -1,0 +1,29 @@
+package command
+
+import (
+	"encoding/json"
+
+	"grapevine/internal/operation"
+)
+
+// Change sends a request that changes the cluster, and decodes the response into answer. If document is not nil,
+// it is the body, as JSON.
+func (s *Session) Change(r Request, document, answer any) error {
+	r.Bounded = true
+	if document != nil {
+		body, err := json.Marshal(document)
+		if err != nil {
+			return err
+		}
+		r.Body = body
+	}
+	return s.Fetch(r, answer)
+}
+
+// Fetch sends a request, and decodes the response into answer.
+func (s *Session) Fetch(r Request, answer any) error { return s.Agent.Fetch(s.Context, r, answer) }
+
+// Get is Fetch for a request without parameters.
+func (s *Session) Get(e operation.Endpoint, answer any) error {
+	return s.Fetch(Request{Endpoint: e}, answer)
+}
