@@ -27,22 +27,17 @@ var completionScripts embed.FS
 
 var shells = []string{"bash", "zsh", "fish", "powershell"}
 
-func completion(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "completion", Usage: "print a shell script that completes commands, flags and keys",
-		ArgsUsage: strings.Join(shells, "|"),
-		Description: "bash:        source <(agent completion bash)\n" +
-			"zsh:         source <(agent completion zsh)\n" +
-			"fish:        agent completion fish | source\n" +
-			"powershell:  agent completion powershell | Out-String | Invoke-Expression",
-		Action: func(c *urfave.Context) error { return runCompletion(p, c) },
-	}
+var completion = command.Command{
+	Name: "completion", Usage: "print a shell script that completes commands, flags and keys",
+	ArgsUsage: strings.Join(shells, "|"),
+	Description: "bash:        source <(agent completion bash)\n" +
+		"zsh:         source <(agent completion zsh)\n" +
+		"fish:        agent completion fish | source\n" +
+		"powershell:  agent completion powershell | Out-String | Invoke-Expression",
+	RunAlone: runCompletion,
 }
 
 func runCompletion(p *command.Program, c *urfave.Context) error {
-	if err := command.NoOutput(c); err != nil {
-		return err
-	}
 	shell := c.Args().First()
 	if !slices.Contains(shells, shell) {
 		return command.UsageError("completion: unknown shell %q; use one of %s", shell, strings.Join(shells, ", "))

@@ -85,7 +85,7 @@ func TestManifestsHaveValidCommandLines(t *testing.T) {
 					}
 				}
 				root.Command("run").Action = func(c *urfave.Context) error { _, err := nodecmd.AgentConfig(c); return err }
-				root.Command("announce").Action = func(c *urfave.Context) error { _, err := announcecmd.DockerConfig(p, c); return err }
+				root.Command("announce").Action = func(c *urfave.Context) error { _, err := announcecmd.DockerConfig(c); return err }
 				call, err := command.Parse(root, i.words)
 				if err == nil {
 					err = app(p, root).Run(call.Words())

@@ -7,8 +7,6 @@ import (
 	"runtime"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/revision"
 )
@@ -16,9 +14,7 @@ import (
 // version is set by the linker (-X grapevine/cli.version=...). If it is empty, versionOf determines the version.
 var version string
 
-func versionCommand(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "version", Usage: "print the version of this program", Action: p.InSession(runVersion)}
-}
+var versionCommand = command.Command{Name: "version", Usage: "print the version of this program", Run: runVersion}
 
 // build describes how this binary was built.
 type build struct {

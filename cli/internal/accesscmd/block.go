@@ -4,42 +4,38 @@ import (
 	"cmp"
 	"errors"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/block/blockservice"
 	"grapevine/internal/operation"
 )
 
-func Block(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "block", Usage: "reject clients by their address for a time", Subcommands: []*urfave.Command{
-		command.WithNode(&urfave.Command{
-			Name: "add", Usage: "block addresses or ranges on all nodes", ArgsUsage: "CLIENT [CLIENT...]",
-			Description: "CLIENT is an address, or a range such as 198.51.100.0/24. Its requests receive 403, and its open streams are ended.\n" +
-				"Probes, ACME challenges, the API and the cluster's port are not affected. An earlier block of the same CLIENT is replaced.\n" +
-				"The command asks for confirmation if CLIENT includes a trusted proxy, or is wider than /8.",
-			Flags: []urfave.Flag{
-				&urfave.StringFlag{Name: "for", Usage: "end the block after `DURATION`, at most 720h (default 1h)"},
-				&urfave.StringFlag{Name: "reason", Usage: "reason, a `TEXT` for the list and the history; clients don't see it"},
-				command.WaitForAllFlag(),
-				command.YesFlag(),
-			},
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runBlockAdd),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "list", Usage: "list the blocks that have not ended",
-			Action: p.InSession(runBlockList),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "remove", Usage: "end blocks early", ArgsUsage: "CLIENT [CLIENT...]",
-			Description: "CLIENT is an address or a range as agent block list shows it.",
-			Flags:       []urfave.Flag{command.WaitForAllFlag()},
-			Category:    command.ChangeCategory,
-			Action:      p.InSession(runBlockRemove),
-		}),
-	}}
-}
+var Block = command.Command{Name: "block", OnNode: true, Usage: "reject clients by their address for a time", Subcommands: []command.Command{
+	{
+		Name: "add", Usage: "block addresses or ranges on all nodes", ArgsUsage: "CLIENT [CLIENT...]",
+		Description: "CLIENT is an address, or a range such as 198.51.100.0/24. Its requests receive 403, and its open streams are ended.\n" +
+			"Probes, ACME challenges, the API and the cluster's port are not affected. An earlier block of the same CLIENT is replaced.\n" +
+			"The command asks for confirmation if CLIENT includes a trusted proxy, or is wider than /8.",
+		Flags: []command.Flag{
+			{Name: "for", Usage: "end the block after `DURATION`, at most 720h (default 1h)"},
+			{Name: "reason", Usage: "reason, a `TEXT` for the list and the history; clients don't see it"},
+			command.WaitForAllFlag,
+			command.YesFlag,
+		},
+		Changes: true,
+		Run:     runBlockAdd,
+	},
+	{
+		Name: "list", Usage: "list the blocks that have not ended",
+		Run: runBlockList,
+	},
+	{
+		Name: "remove", Usage: "end blocks early", ArgsUsage: "CLIENT [CLIENT...]",
+		Description: "CLIENT is an address or a range as agent block list shows it.",
+		Flags:       []command.Flag{command.WaitForAllFlag},
+		Changes:     true,
+		Run:         runBlockRemove,
+	},
+}}
 
 func runBlockAdd(s *command.Session) error {
 	wanted := blockservice.BlockRequest{Clients: s.Args().Slice(), For: s.String("for"), Reason: s.String("reason"), Confirm: s.Bool("yes")}

@@ -8,30 +8,26 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Certs(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "certs", Usage: "manage the certificates that the gateway presents to its clients",
-		Subcommands: []*urfave.Command{
-			command.WithNode(&urfave.Command{
-				Name: "list", Usage: "list the certificates, and on how many nodes they are served",
-				Description: "NODES is the number of live nodes that serve the certificate. Nodes can have different certificate files.\n" +
-					"A second table has the hosts of gateway/config/acme that wait for DNS, are ordered, or have failed.\n" +
-					"\"agent tls\" shows the certificates that the nodes use to authenticate each other.",
-				Flags:  []urfave.Flag{&urfave.BoolFlag{Name: "hosts", Usage: "list all hosts of gateway/config/acme with their states, instead of the certificates"}},
-				Action: p.InSession(runCertsList),
-			}),
-			command.WithNode(certsSet(p)),
-			certsCreate(p),
-			command.WithNode(certsDelete(p)),
+var Certs = command.Command{
+	Name: "certs", Usage: "manage the certificates that the gateway presents to its clients",
+	Subcommands: []command.Command{
+		{
+			Name: "list", OnNode: true, Usage: "list the certificates, and on how many nodes they are served",
+			Description: "NODES is the number of live nodes that serve the certificate. Nodes can have different certificate files.\n" +
+				"A second table has the hosts of gateway/config/acme that wait for DNS, are ordered, or have failed.\n" +
+				"\"agent tls\" shows the certificates that the nodes use to authenticate each other.",
+			Flags: []command.Flag{{Name: "hosts", Usage: "list all hosts of gateway/config/acme with their states, instead of the certificates"}},
+			Run:   runCertsList,
 		},
-	}
+		certsSet,
+		certsCreate,
+		certsDelete,
+	},
 }
 
 // nodeCertificates is the list of certificates from one node.

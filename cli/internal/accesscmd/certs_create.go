@@ -14,8 +14,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/plan"
@@ -23,17 +21,15 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func certsCreate(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "create", Usage: "make and store a certificate for development, and print its root", ArgsUsage: "NAME",
-		Description: "Browsers accept the certificate for 397 days, once they trust the root. The root's key is discarded, so it can\n" +
-			"sign nothing else. The certificate is offered at --https, and the default certificate stays as it is.",
-		Flags: append(command.WriteFlags(),
-			&urfave.StringSliceFlag{Name: "host", Usage: "a `HOST` of the certificate: a name, *.example.com or an IP address; may be repeated"},
-			&urfave.BoolFlag{Name: "force", Usage: "continue if NAME exists, or if a host has a certificate or is ordered with ACME"},
-		),
-		Action: p.InSession(runCertsCreate),
-	}
+var certsCreate = command.Command{
+	Name: "create", Usage: "make and store a certificate for development, and print its root", ArgsUsage: "NAME",
+	Description: "Browsers accept the certificate for 397 days, once they trust the root. The root's key is discarded, so it can\n" +
+		"sign nothing else. The certificate is offered at --https, and the default certificate stays as it is.",
+	Flags: slices.Concat(command.WriteFlags, []command.Flag{
+		{Name: "host", Repeated: true, Usage: "a `HOST` of the certificate: a name, *.example.com or an IP address; may be repeated"},
+		{Name: "force", Usage: "continue if NAME exists, or if a host has a certificate or is ordered with ACME"},
+	}),
+	Run: runCertsCreate,
 }
 
 func runCertsCreate(s *command.Session) error {

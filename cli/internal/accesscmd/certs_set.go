@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/configcmd"
@@ -19,21 +17,19 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func certsSet(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "set", Usage: "store a certificate for all nodes", ArgsUsage: "NAME",
-		Description: "The private key is encrypted in the store, and can't be shown again. A certificate with the same name is replaced. Open\n" +
-			"connections continue. The files can be PEM, DER, PKCS#7 or PKCS#12, and one file can contain both the certificate and\n" +
-			"the key. --cert can also be a directory with the files of one certificate.",
-		Flags: append(command.WriteFlags(),
-			&urfave.StringSliceFlag{Name: "cert", Usage: "read the certificate, and the intermediate certificates, from `FILE` or a directory"},
-			&urfave.StringFlag{Name: "key", Usage: "read the private key from `FILE`; not needed if it is in the other file"},
-			&urfave.StringFlag{Name: "password-file", Usage: "read the password of an encrypted key or a PKCS#12 file from `FILE`"},
-			&urfave.BoolFlag{Name: "default", Usage: "use this certificate for clients that send no host name, or a name without a certificate"},
-			&urfave.BoolFlag{Name: "backends-only", Usage: "never offer this certificate to clients, because clusters present it to their backends"},
-		),
-		Action: p.InSession(runCertsSet),
-	}
+var certsSet = command.Command{
+	Name: "set", OnNode: true, Usage: "store a certificate for all nodes", ArgsUsage: "NAME",
+	Description: "The private key is encrypted in the store, and can't be shown again. A certificate with the same name is replaced. Open\n" +
+		"connections continue. The files can be PEM, DER, PKCS#7 or PKCS#12, and one file can contain both the certificate and\n" +
+		"the key. --cert can also be a directory with the files of one certificate.",
+	Flags: slices.Concat(command.WriteFlags, []command.Flag{
+		{Name: "cert", Repeated: true, Usage: "read the certificate, and the intermediate certificates, from `FILE` or a directory"},
+		{Name: "key", Usage: "read the private key from `FILE`; not needed if it is in the other file"},
+		{Name: "password-file", Usage: "read the password of an encrypted key or a PKCS#12 file from `FILE`"},
+		{Name: "default", Usage: "use this certificate for clients that send no host name, or a name without a certificate"},
+		{Name: "backends-only", Usage: "never offer this certificate to clients, because clusters present it to their backends"},
+	}),
+	Run: runCertsSet,
 }
 
 func runCertsSet(s *command.Session) error {
@@ -110,17 +106,15 @@ func readCertificate(s *command.Session) (*certs.Certificate, []string, error) {
 	return certificate, notices, nil
 }
 
-func certsDelete(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "delete", Usage: "delete a certificate from all nodes", ArgsUsage: "NAME",
-		Description: "New connections receive another certificate for the host, or the default one.",
-		Flags:       command.WriteFlags(),
-		Action: p.InSession(func(s *command.Session) error {
-			r, err := s.WriteTo(endpoint.DeleteKey, plan.CertificatePrefix+s.Arg())
-			if err != nil {
-				return err
-			}
-			return configcmd.DeleteKey(s, r)
-		}),
-	}
+var certsDelete = command.Command{
+	Name: "delete", OnNode: true, Usage: "delete a certificate from all nodes", ArgsUsage: "NAME",
+	Description: "New connections receive another certificate for the host, or the default one.",
+	Flags:       command.WriteFlags,
+	Run: func(s *command.Session) error {
+		r, err := s.WriteTo(endpoint.DeleteKey, plan.CertificatePrefix+s.Arg())
+		if err != nil {
+			return err
+		}
+		return configcmd.DeleteKey(s, r)
+	},
 }

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/credentials"
@@ -20,34 +18,32 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func Consumers(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "consumers", Usage: "manage the clients of routes: their API keys, passwords and usage", Subcommands: append([]*urfave.Command{
-		command.WithNode(&urfave.Command{
-			Name: "key", Usage: "create an API key for a consumer, and print it", ArgsUsage: "NAME",
-			Description: "The cluster stores only the hash of the key, so it can't be shown again. The previous key stays valid until you create\n" +
-				"another one, so that clients can switch to the new key. Routes require keys if credentials.apiKey is set.\n" +
-				"--route replaces the routes of the consumer, also for its previous key and its password. A consumer of a configuration\n" +
-				"file is copied to the store first, and no longer read from the file.",
-			Flags: []urfave.Flag{
-				command.WaitFlag(),
-				&urfave.StringSliceFlag{Name: "route", Usage: "replace the consumer's routes with `ID`, which may end with *; may be repeated (default: the previous routes, or all for a new consumer)"},
-			},
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runConsumerKey),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "password", Usage: "set the password of a consumer", ArgsUsage: "NAME",
-			Description: "The password is read from the standard input, or from --password-file. Routes require it if credentials.basic is set.\n" +
-				"A consumer of a configuration file is copied to the store first, and no longer read from the file.",
-			Flags: []urfave.Flag{
-				command.WaitFlag(),
-				&urfave.StringFlag{Name: "password-file", Usage: "read the password from `FILE`"},
-			},
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runConsumerPassword),
-		}),
-	}, customerCommands(p)...)}
-}
+var Consumers = command.Command{Name: "consumers", OnNode: true, Usage: "manage the clients of routes: their API keys, passwords and usage", Subcommands: append([]command.Command{
+	{
+		Name: "key", Usage: "create an API key for a consumer, and print it", ArgsUsage: "NAME",
+		Description: "The cluster stores only the hash of the key, so it can't be shown again. The previous key stays valid until you create\n" +
+			"another one, so that clients can switch to the new key. Routes require keys if credentials.apiKey is set.\n" +
+			"--route replaces the routes of the consumer, also for its previous key and its password. A consumer of a configuration\n" +
+			"file is copied to the store first, and no longer read from the file.",
+		Flags: []command.Flag{
+			command.WaitFlag,
+			{Name: "route", Repeated: true, Usage: "replace the consumer's routes with `ID`, which may end with *; may be repeated (default: the previous routes, or all for a new consumer)"},
+		},
+		Changes: true,
+		Run:     runConsumerKey,
+	},
+	{
+		Name: "password", Usage: "set the password of a consumer", ArgsUsage: "NAME",
+		Description: "The password is read from the standard input, or from --password-file. Routes require it if credentials.basic is set.\n" +
+			"A consumer of a configuration file is copied to the store first, and no longer read from the file.",
+		Flags: []command.Flag{
+			command.WaitFlag,
+			{Name: "password-file", Usage: "read the password from `FILE`"},
+		},
+		Changes: true,
+		Run:     runConsumerPassword,
+	},
+}, customerCommands...)}
 
 func runConsumerKey(s *command.Session) error {
 	key := rand.Text()

@@ -10,50 +10,47 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/consumerservice"
 )
 
-// customerCommands returns the subcommands of Consumers that show and manage existing consumers.
-func customerCommands(p *command.Program) []*urfave.Command {
-	search := func() urfave.Flag { return &urfave.StringFlag{Name: "search", Usage: "only names that contain `TEXT`"} }
-	return []*urfave.Command{
-		command.WithNode(&urfave.Command{
-			Name: "list", Usage: "list the consumers with their plans and states",
-			Flags:  []urfave.Flag{search()},
-			Action: p.InSession(runConsumerList),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "show", Usage: "show a consumer, and how much of its quotas it has used", ArgsUsage: "NAME",
-			Action: p.InSession(runConsumerShow),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "usage", Usage: "print the requests of each consumer in the current and the previous period",
-			Description: "Only quotas count requests, and a consumer has a row for each. This command also accepts --output csv. There, a name\n" +
-				"that a spreadsheet would take for a formula, a number or a date begins with an apostrophe.",
-			Flags:  []urfave.Flag{search(), &urfave.BoolFlag{Name: "all", Usage: "also list users, tenants, routes and quotas with by=all"}},
-			Action: p.InSession(runConsumerUsage, formatCSV),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "revoke", Usage: "remove the API keys and the password of a consumer", ArgsUsage: "NAME",
-			Description: "Its plan, routes and usage stay, and agent consumers key gives it a new key. Open WebSockets and streams continue.\n" +
-				"A consumer of a configuration file is copied to the store first, and no longer read from the file.",
-			Flags:    []urfave.Flag{command.WaitFlag()},
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runConsumerRevoke),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "reset", Usage: "give a consumer its whole quotas again for the current period", ArgsUsage: "NAME",
-			Description: "The command waits for all living nodes. Limits with a window are not reset.",
-			Category:    command.ChangeCategory,
-			Action:      p.InSession(runConsumerReset),
-		}),
-	}
+// customerCommands are the subcommands of Consumers that show and manage existing consumers.
+var customerCommands = []command.Command{
+	{
+		Name: "list", Usage: "list the consumers with their plans and states",
+		Flags: []command.Flag{searchFlag},
+		Run:   runConsumerList,
+	},
+	{
+		Name: "show", Usage: "show a consumer, and how much of its quotas it has used", ArgsUsage: "NAME",
+		Run: runConsumerShow,
+	},
+	{
+		Name: "usage", Usage: "print the requests of each consumer in the current and the previous period",
+		Description: "Only quotas count requests, and a consumer has a row for each. This command also accepts --output csv. There, a name\n" +
+			"that a spreadsheet would take for a formula, a number or a date begins with an apostrophe.",
+		Flags: []command.Flag{searchFlag, {Name: "all", Usage: "also list users, tenants, routes and quotas with by=all"}},
+		Run:   runConsumerUsage, Formats: []string{formatCSV},
+	},
+	{
+		Name: "revoke", Usage: "remove the API keys and the password of a consumer", ArgsUsage: "NAME",
+		Description: "Its plan, routes and usage stay, and agent consumers key gives it a new key. Open WebSockets and streams continue.\n" +
+			"A consumer of a configuration file is copied to the store first, and no longer read from the file.",
+		Flags:   []command.Flag{command.WaitFlag},
+		Changes: true,
+		Run:     runConsumerRevoke,
+	},
+	{
+		Name: "reset", Usage: "give a consumer its whole quotas again for the current period", ArgsUsage: "NAME",
+		Description: "The command waits for all living nodes. Limits with a window are not reset.",
+		Changes:     true,
+		Run:         runConsumerReset,
+	},
 }
 
 const formatCSV = "csv"
+
+var searchFlag = command.Flag{Name: "search", Usage: "only names that contain `TEXT`"}
 
 func searchQuery(s *command.Session) url.Values {
 	query := url.Values{}

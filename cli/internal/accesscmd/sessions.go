@@ -4,36 +4,32 @@ import (
 	"cmp"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/revocation/revocationservice"
 )
 
-func Sessions(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "sessions", Usage: "end the sessions and bearer tokens of the users of routes", Subcommands: []*urfave.Command{
-		command.WithNode(&urfave.Command{
-			Name: "revoke", Usage: "end sessions and tokens on all nodes",
-			Description: "Give one of --subject, --session-id and --token-id. Later logins and tokens are not affected, so lock the user at the\n" +
-				"provider first. Open WebSockets and streams continue. A revocation can't be undone.",
-			Flags: []urfave.Flag{
-				&urfave.StringFlag{Name: "subject", Usage: "end all sessions and tokens of the user with the claim sub `SUBJECT`"},
-				&urfave.StringFlag{Name: "session-id", Usage: "end the sessions and tokens with the claim sid `ID`"},
-				&urfave.StringFlag{Name: "token-id", Usage: "end the token with the claim jti `ID`"},
-				&urfave.StringFlag{Name: "provider", Usage: "only those of the provider `NAME` (default: all providers)"},
-				&urfave.StringFlag{Name: "ttl", Usage: "keep the revocation for `DURATION`, which must be as long as the sessions and tokens are valid (default 720h)"},
-				command.WaitFlag(),
-			},
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runSessionsRevoke),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "revoked", Usage: "list the revocations that have not expired",
-			Action: p.InSession(runSessionsRevoked),
-		}),
-	}}
-}
+var Sessions = command.Command{Name: "sessions", OnNode: true, Usage: "end the sessions and bearer tokens of the users of routes", Subcommands: []command.Command{
+	{
+		Name: "revoke", Usage: "end sessions and tokens on all nodes",
+		Description: "Give one of --subject, --session-id and --token-id. Later logins and tokens are not affected, so lock the user at the\n" +
+			"provider first. Open WebSockets and streams continue. A revocation can't be undone.",
+		Flags: []command.Flag{
+			{Name: "subject", Usage: "end all sessions and tokens of the user with the claim sub `SUBJECT`"},
+			{Name: "session-id", Usage: "end the sessions and tokens with the claim sid `ID`"},
+			{Name: "token-id", Usage: "end the token with the claim jti `ID`"},
+			{Name: "provider", Usage: "only those of the provider `NAME` (default: all providers)"},
+			{Name: "ttl", Usage: "keep the revocation for `DURATION`, which must be as long as the sessions and tokens are valid (default 720h)"},
+			command.WaitFlag,
+		},
+		Changes: true,
+		Run:     runSessionsRevoke,
+	},
+	{
+		Name: "revoked", Usage: "list the revocations that have not expired",
+		Run: runSessionsRevoked,
+	},
+}}
 
 func runSessionsRevoke(s *command.Session) error {
 	wanted := api.RevocationRequest{

@@ -6,41 +6,37 @@ import (
 	"strconv"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Token(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "token", Usage: "manage tokens for clients of the API, and for nodes that join the cluster", Subcommands: []*urfave.Command{
-		tokenCreate(p),
-		{
-			Name: "join", Usage: "create a token for agent run --join on a new node",
-			Description: "Anyone who has the token can add a node to the cluster, so treat it like a password. The standard output contains\n" +
-				"only the token.",
-			Flags: []urfave.Flag{
-				&urfave.StringFlag{Name: "role", Value: "voter", Usage: "`ROLE` of the new nodes: voter (the cluster decides whether they vote) or edge (never votes)"},
-				&urfave.BoolFlag{Name: "read-only", Usage: "with --role edge: other nodes let the new nodes change nothing"},
-				&urfave.BoolFlag{Name: "allow-announce", Usage: "with --read-only: the new nodes may announce instances, also with tunnels"},
-				&urfave.StringFlag{Name: "ttl", Usage: "valid for `DURATION` (default 24h)"},
-				&urfave.StringFlag{Name: "uses", Usage: "valid for `NUMBER` nodes (default: any number)"},
-			},
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runTokenJoin),
+var Token = command.Command{Name: "token", Usage: "manage tokens for clients of the API, and for nodes that join the cluster", Subcommands: []command.Command{
+	tokenCreate,
+	{
+		Name: "join", Usage: "create a token for agent run --join on a new node",
+		Description: "Anyone who has the token can add a node to the cluster, so treat it like a password. The standard output contains\n" +
+			"only the token.",
+		Flags: []command.Flag{
+			{Name: "role", Value: "voter", Usage: "`ROLE` of the new nodes: voter (the cluster decides whether they vote) or edge (never votes)"},
+			{Name: "read-only", Usage: "with --role edge: other nodes let the new nodes change nothing"},
+			{Name: "allow-announce", Usage: "with --read-only: the new nodes may announce instances, also with tunnels"},
+			{Name: "ttl", Usage: "valid for `DURATION` (default 24h)"},
+			{Name: "uses", Usage: "valid for `NUMBER` nodes (default: any number)"},
 		},
-		{
-			Name: "list", Usage: "list the tokens without their secrets",
-			Action: p.InSession(runTokenList),
-		},
-		{
-			Name: "revoke", Usage: "revoke a token; nodes that have joined with it stay", ArgsUsage: "ID",
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runTokenRevoke),
-		},
-	}}
-}
+		Changes: true,
+		Run:     runTokenJoin,
+	},
+	{
+		Name: "list", Usage: "list the tokens without their secrets",
+		Run: runTokenList,
+	},
+	{
+		Name: "revoke", Usage: "revoke a token; nodes that have joined with it stay", ArgsUsage: "ID",
+		Changes: true,
+		Run:     runTokenRevoke,
+	},
+}}
 
 const tokensCheck = "agent token list"
 

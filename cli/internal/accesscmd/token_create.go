@@ -6,28 +6,24 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func tokenCreate(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "create", Usage: "create a token for clients of the API", ArgsUsage: "NAME",
-		Description: "The standard output contains only the token. The cluster stores its hash, so it can't be shown again. Clients send it as\n" +
-			"Authorization: Bearer TOKEN, and agent commands read it from --api-token-file. NAME is recorded as the author of changes.",
-		Flags: []urfave.Flag{
-			&urfave.StringFlag{Name: "role", Value: "read", Usage: "`ROLE`: read, write (includes read), announce, or admin (includes all)"},
-			&urfave.StringSliceFlag{Name: "prefix", Usage: "only for keys under `PREFIX`, such as gateway/routes/ or 'gateway/routes/shop-*'; may be repeated"},
-			&urfave.StringSliceFlag{Name: "host", Usage: "with --prefix: its routes may claim only `HOST`, such as shop.example.com or '*.example.com'; may be repeated"},
-			&urfave.StringSliceFlag{Name: "path", Usage: "with --prefix: its routes may claim only `PATH`, such as '/shop/**'; may be repeated"},
-			&urfave.StringFlag{Name: "ttl", Usage: "valid for `DURATION` (default: until it is revoked)"},
-		},
-		Category: command.ChangeCategory,
-		Action:   p.InSession(runTokenCreate),
-	}
+var tokenCreate = command.Command{
+	Name: "create", Usage: "create a token for clients of the API", ArgsUsage: "NAME",
+	Description: "The standard output contains only the token. The cluster stores its hash, so it can't be shown again. Clients send it as\n" +
+		"Authorization: Bearer TOKEN, and agent commands read it from --api-token-file. NAME is recorded as the author of changes.",
+	Flags: []command.Flag{
+		{Name: "role", Value: "read", Usage: "`ROLE`: read, write (includes read), announce, or admin (includes all)"},
+		{Name: "prefix", Repeated: true, Usage: "only for keys under `PREFIX`, such as gateway/routes/ or 'gateway/routes/shop-*'; may be repeated"},
+		{Name: "host", Repeated: true, Usage: "with --prefix: its routes may claim only `HOST`, such as shop.example.com or '*.example.com'; may be repeated"},
+		{Name: "path", Repeated: true, Usage: "with --prefix: its routes may claim only `PATH`, such as '/shop/**'; may be repeated"},
+		{Name: "ttl", Usage: "valid for `DURATION` (default: until it is revoked)"},
+	},
+	Changes: true,
+	Run:     runTokenCreate,
 }
 
 func runTokenCreate(s *command.Session) error {

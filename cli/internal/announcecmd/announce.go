@@ -27,53 +27,53 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func Announce(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "announce", Usage: "announce a service while its command runs", ArgsUsage: "[COMMAND...]",
-		Description: "Runs COMMAND, announces it to the gateways of the cluster when it is ready, and withdraws it when it ends. On\n" +
-			"SIGTERM, SIGINT and SIGQUIT, it waits until no gateway uses the service, and then forwards the signal, so that no request\n" +
-			"fails; a second signal is forwarded immediately. HUP, USR1 and USR2 are forwarded. COMMAND is stopped when agent announce\n" +
-			"ends. Except at a terminal or after kill -9, the rest of its process group then receives the signal, and is killed after 10s. A service that still\n" +
-			"answers 5s after SIGQUIT is announced again. Under systemd, set KillMode=mixed.\n" +
-			"Without COMMAND, the service is announced until you interrupt the command.\n" +
-			"If the agent can't be reached, the announcement is repeated until it can; the instance keeps its id.\n" +
-			"The exit code is that of COMMAND, or 128+n after signal n. 125: agent announce failed, for example because the\n" +
-			"announcement was rejected; 126: COMMAND can't be run; 127: COMMAND was not found.\n" +
-			"With --tunnel, the gateways don't connect to the service. Their requests come through connections to the agent, and are\n" +
-			"passed to --address, or to --port on 127.0.0.1 or ::1. Without these flags, COMMAND must listen on the port in $PORT.\n" +
-			"With --docker, it announces the containers on this host that have the label grapevine.path or grapevine.host, while\n" +
-			"they run and are healthy. DOCKER_HOST is the Docker Engine's address (default: unix:///var/run/docker.sock).",
-		Flags: []urfave.Flag{
-			&urfave.StringFlag{Name: "route", Usage: "`ID` of the route, which all instances of the service share"},
-			&urfave.StringSliceFlag{Name: "host", Usage: "host `NAME` of the route, for example shop.example.com; may be repeated (default: any host)"},
-			&urfave.StringFlag{Name: "path", Usage: "path `TEMPLATE` of the route, for example /warehouse/{**rest} (default with --host: all paths)"},
-			&urfave.StringFlag{Name: "path-remove-prefix", Usage: "remove `PREFIX` from the path before it is forwarded"},
-			&urfave.StringFlag{Name: "address", Usage: "`URL` of the service, for example http://10.0.0.5:8080, or unix:///run/app.sock on the agent's host"},
-			&urfave.StringFlag{Name: "port", Usage: "`PORT` of the service, on the address that the agent advertises"},
-			&urfave.StringFlag{Name: "address-template", Usage: "`URL` of the service with environment variables, for example 'http://${POD_IP}:8080'"},
-			&urfave.BoolFlag{Name: "tunnel", Usage: "receive requests through connections to the agent, for a service behind NAT or a firewall"},
-			&urfave.StringFlag{Name: "fallback-addr", Usage: "with --tunnel, `URLS` of other agents, separated by commas, to use if an agent stops"},
-			&urfave.StringFlag{Name: "wait-http", Usage: "announce the service when GET `PATH` returns a 2xx status"},
-			&urfave.StringFlag{Name: "check-http", Usage: "GET `PATH` every 2s, and report the service as unhealthy from three failures until two successes; also the default of --wait-http"},
-			&urfave.StringFlag{Name: "wait-host", Usage: "send `HOST` in the Host header with --wait-http and --check-http (default: the host of the service's address)"},
-			&urfave.StringFlag{Name: "wait-timeout", Value: "60s", Usage: "stop COMMAND if --wait-http does not succeed within `DURATION`"},
-			&urfave.StringFlag{Name: "drain", Value: "5s", Usage: "wait up to `DURATION` for the gateways before COMMAND receives the signal to stop"},
-			&urfave.BoolFlag{Name: "require-auth", Usage: "reject requests without a valid token of a provider in gateway/config/auth"},
-			&urfave.BoolFlag{Name: "allow-anonymous", Usage: "require no token, unless an operator does"},
-			&urfave.StringSliceFlag{Name: "endpoint", Usage: "an `ENDPOINT` of the service, like 'POST /orders/{id} timeout=5s claim.scope=orders:write'; may be repeated (default: the service receives all requests)"},
-			&urfave.StringFlag{Name: "openapi", Usage: "`PATH` at which the service has its OpenAPI document, for the gateway's /openapi.json"},
-			&urfave.StringFlag{Name: "weight", Usage: "share of the requests, as a `NUMBER` relative to the other instances"},
-			&urfave.StringFlag{Name: "version", Usage: "`VERSION` of the service"},
-			&urfave.StringFlag{Name: "region", Usage: "`NAME` of the service's region (default: the agent's region)"},
-			&urfave.StringFlag{Name: "instance", Usage: "`ID` of the instance (default: chosen by the agent)"},
-			&urfave.StringFlag{Name: "heartbeat", Usage: "send a health report every `DURATION` (default: none)"},
-			&urfave.StringFlag{Name: "token-file", Usage: "read the token from `FILE`, if gateway/config/announce requires one (default: that of --api-token-file)"},
-			&urfave.BoolFlag{Name: "docker", Usage: "announce labelled containers instead of a command"},
-			&urfave.StringFlag{Name: "docker-network", Usage: "with --docker, gateways reach containers in the network `NAME` (default: by published ports)"},
-			&urfave.StringFlag{Name: "config", Aliases: []string{"f", "file"}, Usage: "read settings without a flag from the section announce in `FILE|DIR`, YAML or JSON"},
-		},
-		Action: func(c *urfave.Context) error { return runAnnounce(p, c) },
-	}
+var Announce = command.Command{
+	Name: "announce", Usage: "announce a service while its command runs", ArgsUsage: "[COMMAND...]",
+	Description: "Runs COMMAND, announces it to the gateways of the cluster when it is ready, and withdraws it when it ends. On\n" +
+		"SIGTERM, SIGINT and SIGQUIT, it waits until no gateway uses the service, and then forwards the signal, so that no request\n" +
+		"fails; a second signal is forwarded immediately. HUP, USR1 and USR2 are forwarded. COMMAND is stopped when agent announce\n" +
+		"ends. Except at a terminal or after kill -9, the rest of its process group then receives the signal, and is killed after 10s. A service that still\n" +
+		"answers 5s after SIGQUIT is announced again. Under systemd, set KillMode=mixed.\n" +
+		"Without COMMAND, the service is announced until you interrupt the command.\n" +
+		"If the agent can't be reached, the announcement is repeated until it can; the instance keeps its id.\n" +
+		"The exit code is that of COMMAND, or 128+n after signal n. 125: agent announce failed, for example because the\n" +
+		"announcement was rejected; 126: COMMAND can't be run; 127: COMMAND was not found.\n" +
+		"With --tunnel, the gateways don't connect to the service. Their requests come through connections to the agent, and are\n" +
+		"passed to --address, or to --port on 127.0.0.1 or ::1. Without these flags, COMMAND must listen on the port in $PORT.\n" +
+		"With --docker, it announces the containers on this host that have the label grapevine.path or grapevine.host, while\n" +
+		"they run and are healthy. DOCKER_HOST is the Docker Engine's address (default: unix:///var/run/docker.sock).",
+	Flags:    ownFlags,
+	RunAlone: runAnnounce,
+}
+
+var ownFlags = []command.Flag{
+	{Name: "route", Usage: "`ID` of the route, which all instances of the service share"},
+	{Name: "host", Repeated: true, Usage: "host `NAME` of the route, for example shop.example.com; may be repeated (default: any host)"},
+	{Name: "path", Usage: "path `TEMPLATE` of the route, for example /warehouse/{**rest} (default with --host: all paths)"},
+	{Name: "path-remove-prefix", Usage: "remove `PREFIX` from the path before it is forwarded"},
+	{Name: "address", Usage: "`URL` of the service, for example http://10.0.0.5:8080, or unix:///run/app.sock on the agent's host"},
+	{Name: "port", Usage: "`PORT` of the service, on the address that the agent advertises"},
+	{Name: "address-template", Usage: "`URL` of the service with environment variables, for example 'http://${POD_IP}:8080'"},
+	{Name: "tunnel", Usage: "receive requests through connections to the agent, for a service behind NAT or a firewall"},
+	{Name: "fallback-addr", Usage: "with --tunnel, `URLS` of other agents, separated by commas, to use if an agent stops"},
+	{Name: "wait-http", Usage: "announce the service when GET `PATH` returns a 2xx status"},
+	{Name: "check-http", Usage: "GET `PATH` every 2s, and report the service as unhealthy from three failures until two successes; also the default of --wait-http"},
+	{Name: "wait-host", Usage: "send `HOST` in the Host header with --wait-http and --check-http (default: the host of the service's address)"},
+	{Name: "wait-timeout", Value: "60s", Usage: "stop COMMAND if --wait-http does not succeed within `DURATION`"},
+	{Name: "drain", Value: "5s", Usage: "wait up to `DURATION` for the gateways before COMMAND receives the signal to stop"},
+	{Name: "require-auth", Usage: "reject requests without a valid token of a provider in gateway/config/auth"},
+	{Name: "allow-anonymous", Usage: "require no token, unless an operator does"},
+	{Name: "endpoint", Repeated: true, Usage: "an `ENDPOINT` of the service, like 'POST /orders/{id} timeout=5s claim.scope=orders:write'; may be repeated (default: the service receives all requests)"},
+	{Name: "openapi", Usage: "`PATH` at which the service has its OpenAPI document, for the gateway's /openapi.json"},
+	{Name: "weight", Usage: "share of the requests, as a `NUMBER` relative to the other instances"},
+	{Name: "version", Usage: "`VERSION` of the service"},
+	{Name: "region", Usage: "`NAME` of the service's region (default: the agent's region)"},
+	{Name: "instance", Usage: "`ID` of the instance (default: chosen by the agent)"},
+	{Name: "heartbeat", Usage: "send a health report every `DURATION` (default: none)"},
+	{Name: "token-file", Usage: "read the token from `FILE`, if gateway/config/announce requires one (default: that of --api-token-file)"},
+	{Name: "docker", Usage: "announce labelled containers instead of a command"},
+	{Name: "docker-network", Usage: "with --docker, gateways reach containers in the network `NAME` (default: by published ports)"},
+	{Name: "config", Aliases: []string{"f", "file"}, Usage: "read settings without a flag from the section announce in `FILE|DIR`, YAML or JSON"},
 }
 
 type Wrapping struct {
@@ -94,16 +94,13 @@ type Wrapping struct {
 }
 
 func runAnnounce(p *command.Program, c *urfave.Context) error {
-	if c.IsSet("output") {
-		return command.NoOutput(c)
-	}
 	level := slog.LevelInfo
 	if c.Bool("quiet") {
 		level = slog.LevelError
 	}
 	logger := slog.New(slog.NewTextHandler(p.Stderr, &slog.HandlerOptions{Level: level}))
 	if c.Bool("docker") {
-		return announceContainers(p, c, logger)
+		return announceContainers(c, logger)
 	}
 	w, err := ReadWrapping(c)
 	if err != nil {

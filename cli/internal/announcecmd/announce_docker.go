@@ -17,8 +17,8 @@ import (
 
 // announceContainers announces the labelled containers on this host. After SIGTERM or SIGINT,
 // it drains the containers and returns. A second signal ends the program at once.
-func announceContainers(p *command.Program, c *urfave.Context, logger *slog.Logger) error {
-	config, err := DockerConfig(p, c)
+func announceContainers(c *urfave.Context, logger *slog.Logger) error {
+	config, err := DockerConfig(c)
 	if err != nil {
 		return err
 	}
@@ -30,10 +30,10 @@ func announceContainers(p *command.Program, c *urfave.Context, logger *slog.Logg
 }
 
 // DockerConfig reads the flags of agent announce --docker.
-func DockerConfig(p *command.Program, c *urfave.Context) (docker.Config, error) {
+func DockerConfig(c *urfave.Context) (docker.Config, error) {
 	f := announceFlags{Context: c}
-	for _, flag := range Announce(p).Flags { // without the global flags
-		name := flag.Names()[0]
+	for _, flag := range ownFlags { // without the global flags
+		name := flag.Name
 		if c.IsSet(name) && !slices.Contains([]string{"docker", "docker-network", "region", "drain", "token-file"}, name) {
 			f.problem("--%s can't be combined with --docker: use labels of the container", name)
 		}

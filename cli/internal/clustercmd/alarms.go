@@ -4,39 +4,35 @@ import (
 	"fmt"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Alarms(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "alarms", Usage: "show and resolve conflicts between the histories of nodes", Subcommands: []*urfave.Command{
-		command.WithNode(&urfave.Command{
-			Name: "list", Usage: "list the nodes whose history conflicts with that of this node",
-			Description: "Alarms that stop writes are marked: the cluster accepts no writes until they are resolved.",
-			Action:      p.InSession(runAlarmsList),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "show", Usage: "show how the data of another node differs, and how to resolve it", ArgsUsage: "NODE",
-			Action: p.InSession(runAlarmsShow),
-		}),
-		{
-			Name: "settle", Usage: "resolve a conflict: the node receives the data of the cluster", ArgsUsage: "NODE",
-			Description: "With --keep cluster, NODE discards its data, which is kept beside its store as lkg-EPOCH-REV.snap, and receives the\n" +
-				"cluster's. With --keep node, the keys that differ are first written to the cluster with NODE's values, as one new\n" +
-				"revision; NODE must be a voter or learner. A node that takes part in raft stops. Start its agent again, and it receives\n" +
-				"the cluster's data.",
-			Flags: []urfave.Flag{
-				&urfave.StringFlag{Name: "keep", Usage: "which data to keep, `CONTENT`: cluster or node"},
-				command.YesFlag(),
-			},
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runAlarmsSettle),
+var Alarms = command.Command{Name: "alarms", Usage: "show and resolve conflicts between the histories of nodes", Subcommands: []command.Command{
+	{
+		Name: "list", OnNode: true, Usage: "list the nodes whose history conflicts with that of this node",
+		Description: "Alarms that stop writes are marked: the cluster accepts no writes until they are resolved.",
+		Run:         runAlarmsList,
+	},
+	{
+		Name: "show", OnNode: true, Usage: "show how the data of another node differs, and how to resolve it", ArgsUsage: "NODE",
+		Run: runAlarmsShow,
+	},
+	{
+		Name: "settle", Usage: "resolve a conflict: the node receives the data of the cluster", ArgsUsage: "NODE",
+		Description: "With --keep cluster, NODE discards its data, which is kept beside its store as lkg-EPOCH-REV.snap, and receives the\n" +
+			"cluster's. With --keep node, the keys that differ are first written to the cluster with NODE's values, as one new\n" +
+			"revision; NODE must be a voter or learner. A node that takes part in raft stops. Start its agent again, and it receives\n" +
+			"the cluster's data.",
+		Flags: []command.Flag{
+			{Name: "keep", Usage: "which data to keep, `CONTENT`: cluster or node"},
+			command.YesFlag,
 		},
-	}}
-}
+		Changes: true,
+		Run:     runAlarmsSettle,
+	},
+}}
 
 const alarmsCheck = "agent alarms list"
 

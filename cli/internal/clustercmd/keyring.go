@@ -5,31 +5,27 @@ import (
 	"io"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Keyring(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "keyring", Usage: "show and replace the key that encrypts gossip", Subcommands: []*urfave.Command{
-		{
-			Name: "list", Usage: "list the ids of the nodes' gossip keys",
-			Description: "USES is the key with which a node encrypts, and READS are the keys that it can decrypt.",
-			Action:      p.InSession(runKeyringList),
-		},
-		{
-			Name: "rotate", Usage: "replace the gossip key on all nodes",
-			Description: "All nodes first learn the new key, then use it, then forget the old one. Each step begins when all live nodes have\n" +
-				"finished the previous one. The rotation continues if the command stops waiting (exit code 9). Nodes that are down receive\n" +
-				"the key when they are back. Secrets and the private keys of certificates are encrypted again with the new key.\n" +
-				"agent force-leave --revoke rotates the key, too.",
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runKeyringRotate),
-		},
-	}}
-}
+var Keyring = command.Command{Name: "keyring", Usage: "show and replace the key that encrypts gossip", Subcommands: []command.Command{
+	{
+		Name: "list", Usage: "list the ids of the nodes' gossip keys",
+		Description: "USES is the key with which a node encrypts, and READS are the keys that it can decrypt.",
+		Run:         runKeyringList,
+	},
+	{
+		Name: "rotate", Usage: "replace the gossip key on all nodes",
+		Description: "All nodes first learn the new key, then use it, then forget the old one. Each step begins when all live nodes have\n" +
+			"finished the previous one. The rotation continues if the command stops waiting (exit code 9). Nodes that are down receive\n" +
+			"the key when they are back. Secrets and the private keys of certificates are encrypted again with the new key.\n" +
+			"agent force-leave --revoke rotates the key, too.",
+		Changes: true,
+		Run:     runKeyringRotate,
+	},
+}}
 
 const keyringCheck = "agent keyring list"
 

@@ -7,25 +7,21 @@ import (
 	"slices"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Members(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "members", Usage: "list the nodes of the cluster with status, role and revision",
-		Description: "APPLIED is the revision that a node serves, and LAG how many revisions and how long it is behind.\n" +
-			"A suspect node has not responded for a moment, and counts as alive. A node marked \"no UDP\" can be reached over TCP only.\n" +
-			"A node marked \"drifted\" serves the operators' keys differently from other nodes with the same version and revision.\n" +
-			"A node marked \"canary\" serves the values of the running canary.",
-		Flags: command.WatchFlags(
-			&urfave.BoolFlag{Name: "detailed", Usage: "also print the hash of the operators' keys, ids, the leader, and the node that answered"},
-		),
-		Action: p.InSession(command.Watchable(runMembers)),
-	}
+var Members = command.Command{
+	Name: "members", OnNode: true, Usage: "list the nodes of the cluster with status, role and revision",
+	Description: "APPLIED is the revision that a node serves, and LAG how many revisions and how long it is behind.\n" +
+		"A suspect node has not responded for a moment, and counts as alive. A node marked \"no UDP\" can be reached over TCP only.\n" +
+		"A node marked \"drifted\" serves the operators' keys differently from other nodes with the same version and revision.\n" +
+		"A node marked \"canary\" serves the values of the running canary.",
+	Flags: command.WatchFlags(
+		command.Flag{Name: "detailed", Usage: "also print the hash of the operators' keys, ids, the leader, and the node that answered"},
+	),
+	Run: command.Watchable(runMembers),
 }
 
 func runMembers(s *command.Session) error {
@@ -134,14 +130,12 @@ func yes(b bool) string {
 	return "-"
 }
 
-func Join(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "join", Usage: "connect to nodes of the cluster at new addresses", ArgsUsage: "ADDRESS [ADDRESS...]",
-		Description: "ADDRESS is the --gossip or --advertise address of another node. Use this command if the addresses of all other nodes have\n" +
-			"changed. A new node becomes a member with agent run --join.",
-		Category: command.ChangeCategory,
-		Action:   p.InSession(runJoin),
-	}
+var Join = command.Command{
+	Name: "join", Usage: "connect to nodes of the cluster at new addresses", ArgsUsage: "ADDRESS [ADDRESS...]",
+	Description: "ADDRESS is the --gossip or --advertise address of another node. Use this command if the addresses of all other nodes have\n" +
+		"changed. A new node becomes a member with agent run --join.",
+	Changes: true,
+	Run:     runJoin,
 }
 
 func runJoin(s *command.Session) error {
@@ -154,17 +148,15 @@ func runJoin(s *command.Session) error {
 	return s.PrintResult(joined, fmt.Sprint(joined.Alive))
 }
 
-func Leave(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "leave", Usage: "remove this node from the cluster, and stop its agent",
-		Description: "A voter hands over its vote first. To return, the node needs a new join token. On a terminal, the command asks for\n" +
-			"confirmation.",
-		Flags: []urfave.Flag{
-			command.YesFlag(),
-		},
-		Category: command.ChangeCategory,
-		Action:   p.InSession(runLeave),
-	}
+var Leave = command.Command{
+	Name: "leave", Usage: "remove this node from the cluster, and stop its agent",
+	Description: "A voter hands over its vote first. To return, the node needs a new join token. On a terminal, the command asks for\n" +
+		"confirmation.",
+	Flags: []command.Flag{
+		command.YesFlag,
+	},
+	Changes: true,
+	Run:     runLeave,
 }
 
 // runLeave asks for confirmation only on a terminal. In a script, the command is unambiguous, because it always
@@ -185,19 +177,17 @@ func runLeave(s *command.Session) error {
 	return s.PrintResult(gone, gone.Node)
 }
 
-func ForceLeave(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "force-leave", Usage: "remove a node that can't run agent leave", ArgsUsage: "NODE",
-		Description: "NODE is a name or an id. If several nodes have the same name, the dead one is removed. A live node is rejected,\n" +
-			"since it would come back. To remove a live node, use --revoke with its id: its certificate becomes invalid,\n" +
-			"and the other nodes replace the gossip key. agent members --detailed shows the ids.",
-		Flags: []urfave.Flag{
-			&urfave.BoolFlag{Name: "revoke", Usage: "also revoke the node's certificate"},
-			command.YesFlag(),
-		},
-		Category: command.ChangeCategory,
-		Action:   p.InSession(runForceLeave),
-	}
+var ForceLeave = command.Command{
+	Name: "force-leave", Usage: "remove a node that can't run agent leave", ArgsUsage: "NODE",
+	Description: "NODE is a name or an id. If several nodes have the same name, the dead one is removed. A live node is rejected,\n" +
+		"since it would come back. To remove a live node, use --revoke with its id: its certificate becomes invalid,\n" +
+		"and the other nodes replace the gossip key. agent members --detailed shows the ids.",
+	Flags: []command.Flag{
+		{Name: "revoke", Usage: "also revoke the node's certificate"},
+		command.YesFlag,
+	},
+	Changes: true,
+	Run:     runForceLeave,
 }
 
 func runForceLeave(s *command.Session) error {

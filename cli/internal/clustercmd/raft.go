@@ -3,42 +3,38 @@ package clustercmd
 import (
 	"cmp"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Raft(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "raft", Usage: "show and change the voters and the leader", Subcommands: []*urfave.Command{
-		{
-			Name: "list-peers", Usage: "list the voters, the learners and the leader",
-			Action: p.InSession(runListPeers),
-		},
-		{
-			Name: "transfer-leadership", Usage: "make another voter the leader", ArgsUsage: "[NODE]",
-			Description: "NODE is a name or id. Without it, the voter with the latest revision is chosen.",
-			Category:    command.ChangeCategory,
-			Action:      p.InSession(runTransferLeadership),
-		},
-		{
-			Name: "promote", Usage: "make a node a voter", ArgsUsage: "NODE",
-			Description: "The node must have joined with a token of the role voter.",
-			Category:    command.ChangeCategory,
-			Action:      p.InSession(func(s *command.Session) error { return changeRole(s, endpoint.Promote) }),
-		},
-		{
-			Name: "demote", Usage: "make a voter a learner, which follows the log without a vote", ArgsUsage: "NODE",
-			Description: "The node has no vote until it is promoted or leaves. The number of voters is chosen as if it did not exist: with three\n" +
-				"nodes, that is one voter.",
-			Category: command.ChangeCategory,
-			Action:   p.InSession(func(s *command.Session) error { return changeRole(s, endpoint.Demote) }),
-		},
-		recoverCommand(p),
-	}}
-}
+var Raft = command.Command{Name: "raft", Usage: "show and change the voters and the leader", Subcommands: []command.Command{
+	{
+		Name: "list-peers", Usage: "list the voters, the learners and the leader",
+		Run: runListPeers,
+	},
+	{
+		Name: "transfer-leadership", Usage: "make another voter the leader", ArgsUsage: "[NODE]",
+		Description: "NODE is a name or id. Without it, the voter with the latest revision is chosen.",
+		Changes:     true,
+		Run:         runTransferLeadership,
+	},
+	{
+		Name: "promote", Usage: "make a node a voter", ArgsUsage: "NODE",
+		Description: "The node must have joined with a token of the role voter.",
+		Changes:     true,
+		Run:         func(s *command.Session) error { return changeRole(s, endpoint.Promote) },
+	},
+	{
+		Name: "demote", Usage: "make a voter a learner, which follows the log without a vote", ArgsUsage: "NODE",
+		Description: "The node has no vote until it is promoted or leaves. The number of voters is chosen as if it did not exist: with three\n" +
+			"nodes, that is one voter.",
+		Changes: true,
+		Run:     func(s *command.Session) error { return changeRole(s, endpoint.Demote) },
+	},
+	recoverCommand,
+}}
 
 func runListPeers(s *command.Session) error {
 	var list api.PeerList

@@ -6,20 +6,16 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Reachability(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "reachability", Usage: "let all nodes probe each other, and show which connections work",
-		Description: "Each row is a node that probes, and each column a node that is probed. A cell shows ok, or which probes failed:\n" +
-			"udp (gossip), tcp (state exchange and calls) or raft (voters only). Exits with 1 if a probe failed.",
-		Action: p.InSession(runReachability),
-	}
+var Reachability = command.Command{
+	Name: "reachability", Usage: "let all nodes probe each other, and show which connections work",
+	Description: "Each row is a node that probes, and each column a node that is probed. A cell shows ok, or which probes failed:\n" +
+		"udp (gossip), tcp (state exchange and calls) or raft (voters only). Exits with 1 if a probe failed.",
+	Run: runReachability,
 }
 
 func runReachability(s *command.Session) error {

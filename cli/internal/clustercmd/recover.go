@@ -5,23 +5,19 @@ import (
 	"fmt"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func recoverCommand(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "recover", Usage: "make this node the only voter after the permanent loss of a majority",
-		Description: "Shows the revisions of the live nodes, and asks for confirmation. Changes that none of them has are lost. If the\n" +
-			"other voters come back, they discard their data and follow this node. Rejected while the cluster has a leader, or\n" +
-			"while a live node that may vote has a later revision than this one.",
-		Category: command.ChangeCategory,
-		Flags:    []urfave.Flag{command.YesFlag()},
-		Action:   p.InSession(runRecover),
-	}
+var recoverCommand = command.Command{
+	Name: "recover", Usage: "make this node the only voter after the permanent loss of a majority",
+	Description: "Shows the revisions of the live nodes, and asks for confirmation. Changes that none of them has are lost. If the\n" +
+		"other voters come back, they discard their data and follow this node. Rejected while the cluster has a leader, or\n" +
+		"while a live node that may vote has a later revision than this one.",
+	Changes: true,
+	Flags:   []command.Flag{command.YesFlag},
+	Run:     runRecover,
 }
 
 func runRecover(s *command.Session) error {

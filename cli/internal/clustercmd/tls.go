@@ -8,36 +8,31 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/operation/endpoint"
 )
 
-func TLS(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "tls", Usage: "show the certificates of the nodes", Subcommands: []*urfave.Command{
-		command.WithNode(tlsShow(p, "ca", "show the certificate of the cluster's CA")),
-		command.WithNode(tlsShow(p, "cert", "show the certificate of the node")),
-		{
-			Name: "inspect", Usage: "describe the certificates of nodes in a PEM file", ArgsUsage: "FILE",
-			Description: "FILE is - for the standard input. Needs no agent.",
-			Action:      p.InSession(runInspect),
-		},
-	}}
-}
+var TLS = command.Command{Name: "tls", Usage: "show the certificates of the nodes", Subcommands: []command.Command{
+	tlsShow("ca", "ca", "show the certificate of the cluster's CA"),
+	tlsShow("cert", "node", "show the certificate of the node"),
+	{
+		Name: "inspect", Usage: "describe the certificates of nodes in a PEM file", ArgsUsage: "FILE",
+		Description: "FILE is - for the standard input. Needs no agent.",
+		Run:         runInspect,
+	},
+}}
 
 // tlsShow returns the command that shows one kind of the node's certificates.
-func tlsShow(p *command.Program, name, usage string) *urfave.Command {
-	kinds := map[string]string{"ca": "ca", "cert": "node"}
-	return &urfave.Command{
-		Name: name, Usage: usage,
+func tlsShow(name, kind, usage string) command.Command {
+	return command.Command{
+		Name: name, OnNode: true, Usage: usage,
 		Description: "The nodes use it to authenticate each other. \"agent certs list\" shows the certificates that clients of the gateway receive.",
-		Flags: []urfave.Flag{
-			&urfave.BoolFlag{Name: "pem", Usage: "print the certificate in PEM format"},
+		Flags: []command.Flag{
+			{Name: "pem", Usage: "print the certificate in PEM format"},
 		},
-		Action: p.InSession(func(s *command.Session) error { return showCertificate(s, kinds[name]) }),
+		Run: func(s *command.Session) error { return showCertificate(s, kind) },
 	}
 }
 

@@ -5,8 +5,6 @@ import (
 	"net/url"
 	"sync"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -15,8 +13,8 @@ import (
 // Circuit breakers, health and counters are different on each node. --all queries every live node, so that
 // differences between nodes are visible.
 
-func AllFlag(what string) urfave.Flag {
-	return &urfave.BoolFlag{Name: "all", Usage: "ask every live node, since each has its own " + what + ""}
+func AllFlag(what string) Flag {
+	return Flag{Name: "all", Usage: "ask every live node, since each has its own " + what + ""}
 }
 
 type NodeAnswer struct {

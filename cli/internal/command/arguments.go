@@ -220,7 +220,7 @@ func (c *Invocation) Words() []string {
 // others do.
 func (c *Invocation) Effect() Effect {
 	switch {
-	case c.Command.Category == ChangeCategory:
+	case c.Command.Category == changeCategory:
 		return changes
 	case FlagsByName(c.Command.Flags)["dry-run"] != nil:
 		return Writes
@@ -235,27 +235,9 @@ func (c *Invocation) name() string {
 	return strings.Join(c.Path, " ")
 }
 
-const ChangeCategory = "changes"
+const changeCategory = "changes"
 
 const ProgramName = "agent"
-
-// Prepare adds the global flags to all commands below c, and replaces the help and the flag errors of
-// urfave/cli.
-func Prepare(c *urfave.Command) {
-	c.HideHelp = true
-	c.OnUsageError = func(_ *urfave.Context, err error, _ bool) error { return flagFault(err) }
-	if len(c.Subcommands) == 0 {
-		own := FlagsByName(c.Flags)
-		for _, f := range GlobalFlags() {
-			if own[f.Names()[0]] == nil { // a command's own flag takes precedence over a planned one
-				c.Flags = append(c.Flags, f)
-			}
-		}
-	}
-	for _, sub := range c.Subcommands {
-		Prepare(sub)
-	}
-}
 
 // Arity returns the minimum and maximum number of a command's arguments, from its usage text. "KEY [VALUE]"
 // needs one and accepts two, and "[FILE...]" accepts any number.

@@ -12,41 +12,42 @@ import (
 const GlobalCategory = "global"
 
 func GlobalFlags() []urfave.Flag {
-	return []urfave.Flag{
-		&urfave.StringFlag{
-			Name: "addr", Category: GlobalCategory, EnvVars: []string{"AGENT_ADDR"},
-			Usage: "`ADDRESS` of the agent: unix:///path or host:port",
-		},
-		&urfave.StringFlag{
-			Name: "api-token-file", Category: GlobalCategory, EnvVars: []string{"AGENT_API_TOKEN_FILE"},
-			Usage: "authenticate with the token in `FILE`, see \"agent token create\"",
-		},
-		&urfave.StringFlag{
-			Name: "ca-file", Category: GlobalCategory, EnvVars: []string{"AGENT_CA_FILE"},
-			Usage: "for an https address, trust the certificate authority in `FILE`, see \"agent tls ca\"",
-		},
-		&urfave.StringFlag{
-			Name: "cert-file", Category: GlobalCategory, EnvVars: []string{"AGENT_CERT_FILE"},
-			Usage: "for an https address, authenticate with the client certificate in `FILE`, see \"agent run --admin-client-ca\"",
-		},
-		&urfave.StringFlag{
-			Name: "key-file", Category: GlobalCategory, EnvVars: []string{"AGENT_KEY_FILE"},
-			Usage: "private key `FILE`, unless --cert-file contains the key",
-		},
-		&urfave.StringFlag{
-			Name: "output", Aliases: []string{"o"}, Category: GlobalCategory, Value: FormatTable,
-			Usage: "output `FORMAT`: " + strings.Join(Formats, ", "),
-		},
-		&urfave.StringFlag{
-			Name: "timeout", Category: GlobalCategory, Value: "10s",
-			Usage: "give up after `DURATION` without a response; by default, a large write has more time",
-		},
-		&urfave.BoolFlag{Name: "no-color", Category: GlobalCategory, Usage: "print without colours, like the environment variable NO_COLOR"},
-		&urfave.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Category: GlobalCategory, Usage: "print only errors"},
-		&urfave.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Category: GlobalCategory, Usage: "print the requests to the agent"},
-		&urfave.BoolFlag{Name: "help", Aliases: []string{"h"}, Category: GlobalCategory, Usage: "print help"},
-		plannedFlag("token-file"),
-	}
+	return append(buildFlags(GlobalCategory, globalFlags...), plannedFlag("token-file"))
+}
+
+var globalFlags = []Flag{
+	{
+		Name: "addr", EnvVars: []string{"AGENT_ADDR"},
+		Usage: "`ADDRESS` of the agent: unix:///path or host:port",
+	},
+	{
+		Name: "api-token-file", EnvVars: []string{"AGENT_API_TOKEN_FILE"},
+		Usage: "authenticate with the token in `FILE`, see \"agent token create\"",
+	},
+	{
+		Name: "ca-file", EnvVars: []string{"AGENT_CA_FILE"},
+		Usage: "for an https address, trust the certificate authority in `FILE`, see \"agent tls ca\"",
+	},
+	{
+		Name: "cert-file", EnvVars: []string{"AGENT_CERT_FILE"},
+		Usage: "for an https address, authenticate with the client certificate in `FILE`, see \"agent run --admin-client-ca\"",
+	},
+	{
+		Name: "key-file", EnvVars: []string{"AGENT_KEY_FILE"},
+		Usage: "private key `FILE`, unless --cert-file contains the key",
+	},
+	{
+		Name: "output", Aliases: []string{"o"}, Value: FormatTable,
+		Usage: "output `FORMAT`: " + strings.Join(Formats, ", "),
+	},
+	{
+		Name: "timeout", Value: "10s",
+		Usage: "give up after `DURATION` without a response; by default, a large write has more time",
+	},
+	{Name: "no-color", Usage: "print without colours, like the environment variable NO_COLOR"},
+	{Name: "quiet", Aliases: []string{"q"}, Usage: "print only errors"},
+	{Name: "verbose", Aliases: []string{"v"}, Usage: "print the requests to the agent"},
+	{Name: "help", Aliases: []string{"h"}, Usage: "print help"},
 }
 
 // plannedFlag returns a flag of a later version. The help does not list it, and using it is an error.
@@ -69,8 +70,8 @@ func EnvVariable(flag string) string {
 	return "AGENT_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// NoOutput returns an error if --output is set, for commands that print no data.
-func NoOutput(c *urfave.Context) error {
+// noOutput returns an error if --output is set, for commands that print no data.
+func noOutput(c *urfave.Context) error {
 	if c.IsSet("output") {
 		return UsageError("%s: --output %s: this command does not support --output", c.Command.Name, c.String("output"))
 	}
@@ -78,7 +79,7 @@ func NoOutput(c *urfave.Context) error {
 }
 
 // flagFault rewrites the errors of urfave/cli about the value of a flag.
-func flagFault(err error) error {
+func flagFault(_ *urfave.Context, err error, _ bool) error {
 	return &Failure{Code: ExitUsage, Problem: err.Error(), Cause: errors.Unwrap(err)}
 }
 
@@ -121,28 +122,15 @@ func TakesValue(f urfave.Flag) bool {
 	return ok && documented.TakesValue()
 }
 
-func YesFlag() urfave.Flag {
-	return &urfave.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "don't ask"}
-}
+var YesFlag = Flag{Name: "yes", Aliases: []string{"y"}, Usage: "don't ask"}
 
-// WithNode adds the flag --node to a command, or to all of its subcommands.
-func WithNode(c *urfave.Command) *urfave.Command {
-	for _, sub := range c.Subcommands {
-		WithNode(sub)
-	}
-	if len(c.Subcommands) == 0 {
-		c.Flags = append(c.Flags, &urfave.StringFlag{Name: "node", Usage: "send the request to `NODE`, by name or id"})
-	}
-	return c
-}
+var nodeFlag = Flag{Name: "node", Usage: "send the request to `NODE`, by name or id"}
 
 var Consistencies = []string{"local", "linearizable"}
 
-func ConsistencyFlag() urfave.Flag {
-	return &urfave.StringFlag{
-		Name: "consistency", Value: "local",
-		Usage: "`KIND` of read: local (the node's own data) or linearizable (includes all earlier writes; needs a quorum)",
-	}
+var ConsistencyFlag = Flag{
+	Name: "consistency", Value: "local",
+	Usage: "`KIND` of read: local (the node's own data) or linearizable (includes all earlier writes; needs a quorum)",
 }
 
 func (r *Request) SetConsistency(s *Session) error {

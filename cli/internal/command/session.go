@@ -42,7 +42,7 @@ type Session struct {
 type commandLine = urfave.Context
 
 // newSession returns the session that the global flags describe.
-func newSession(c *urfave.Context, p *Program, ownFormats ...string) (*Session, error) {
+func newSession(c *urfave.Context, p *Program, ownFormats []string) (*Session, error) {
 	format, formats := c.String("output"), slices.Concat(Formats, ownFormats)
 	if !slices.Contains(formats, format) {
 		return nil, UsageError("--output %q: not one of %s%s", format, strings.Join(formats, ", "), spec.DidYouMean(format, slices.Values(formats)))
@@ -169,23 +169,26 @@ type Program struct {
 	BuildVersion, BuildSource string
 }
 
-// InSession returns the Action of a command that runs in a session. ownFormats are further values of --output, which run
-// prints itself.
-func (p *Program) InSession(run func(*Session) error, ownFormats ...string) urfave.ActionFunc {
-	return func(c *urfave.Context) error {
-		s, err := newSession(c, p, ownFormats...)
-		if err != nil {
+// run executes a command, in a session if it needs one.
+func (p *Program) run(c Command, line *urfave.Context) error {
+	if c.RunAlone != nil {
+		if err := noOutput(line); err != nil {
 			return err
 		}
-		err = s.explainWait(run(s))
-		if place := s.Agent.Place; s.Agent.Changed.Load() && place.Other != "" {
-			s.Say("notice: this changed the agent of this directory; for the other one, add --addr %s", place.Other)
-		}
-		if _, isOutput := err.(*fs.PathError); isOutput && s.Agent.Changed.Load() {
-			return &Failure{Code: ExitFailure, Problem: err.Error(), Outcome: Written, Cause: err}
-		}
+		return c.RunAlone(p, line)
+	}
+	s, err := newSession(line, p, c.Formats)
+	if err != nil {
 		return err
 	}
+	err = s.explainWait(c.Run(s))
+	if place := s.Agent.Place; s.Agent.Changed.Load() && place.Other != "" {
+		s.Say("notice: this changed the agent of this directory; for the other one, add --addr %s", place.Other)
+	}
+	if _, isOutput := err.(*fs.PathError); isOutput && s.Agent.Changed.Load() {
+		return &Failure{Code: ExitFailure, Problem: err.Error(), Outcome: Written, Cause: err}
+	}
+	return err
 }
 
 // Masked returns a fault without the values of Variables.

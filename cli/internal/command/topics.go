@@ -85,9 +85,9 @@ examples:
 
 func environmentTopic(root *urfave.Command) string {
 	var ofAll [][]string
-	for _, f := range GlobalFlags() {
-		for _, name := range f.(urfave.DocGenerationFlag).GetEnvVars() {
-			ofAll = append(ofAll, []string{name, "like " + dashed(f.Names()[0])})
+	for _, f := range globalFlags {
+		for _, name := range f.EnvVars {
+			ofAll = append(ofAll, []string{name, "like " + dashed(f.Name)})
 		}
 	}
 	ofAll = append(ofAll,

@@ -9,8 +9,6 @@ import (
 	"syscall"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/cli/screen"
 	"grapevine/internal/base/notify"
 )
@@ -18,13 +16,11 @@ import (
 // minInterval is the minimum of --interval.
 const minInterval = 100 * time.Millisecond
 
-func intervalFlag() urfave.Flag {
-	return &urfave.StringFlag{Name: "interval", Value: "2s", Usage: "wait for `DURATION` between updates"}
-}
+var intervalFlag = Flag{Name: "interval", Value: "2s", Usage: "wait for `DURATION` between updates"}
 
 // WatchFlags returns the flags of a command whose action is watchable.
-func WatchFlags(own ...urfave.Flag) []urfave.Flag {
-	return append(own, &urfave.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "update the output until you interrupt it"}, intervalFlag())
+func WatchFlags(own ...Flag) []Flag {
+	return append(own, Flag{Name: "watch", Aliases: []string{"w"}, Usage: "update the output until you interrupt it"}, intervalFlag)
 }
 
 // Watchable returns an action that repeats run if --watch is set.

@@ -9,39 +9,31 @@ import (
 	"strconv"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
 
-// WriteFlags returns the flags of all commands that write. A command with --dry-run is treated as one that
+// WriteFlags are the flags of all commands that write. A command with --dry-run is treated as one that
 // writes.
-func WriteFlags() []urfave.Flag {
-	return []urfave.Flag{
-		&urfave.BoolFlag{Name: "dry-run", Usage: "validate only, including --cas; write nothing"},
-		&urfave.StringFlag{Name: "cas", Usage: "only if the key still has revision `REV`; 0: only if it doesn't exist"},
-		WaitFlag(),
-	}
+var WriteFlags = []Flag{
+	{Name: "dry-run", Usage: "validate only, including --cas; write nothing"},
+	{Name: "cas", Usage: "only if the key still has revision `REV`; 0: only if it doesn't exist"},
+	WaitFlag,
 }
 
-func DryRunFlag() urfave.Flag {
-	return &urfave.BoolFlag{Name: "dry-run", Usage: "validate only; write nothing"}
-}
+var DryRunFlag = Flag{Name: "dry-run", Usage: "validate only; write nothing"}
 
-func MessageFlag() urfave.Flag {
-	return &urfave.StringFlag{Name: "message", Aliases: []string{"m"}, Usage: "reason of the change, a `TEXT` for the history"}
-}
+var MessageFlag = Flag{Name: "message", Aliases: []string{"m"}, Usage: "reason of the change, a `TEXT` for the history"}
 
-func WaitFlag() urfave.Flag { return waitFlag("local") }
+var WaitFlag = waitFlag("local")
 
 // WaitForAllFlag is WaitFlag for commands that wait for all nodes by default.
-func WaitForAllFlag() urfave.Flag { return waitFlag("all") }
+var WaitForAllFlag = waitFlag("all")
 
-func waitFlag(byDefault string) urfave.Flag {
-	return &urfave.StringFlag{
+func waitFlag(byDefault string) Flag {
+	return Flag{
 		Name: "wait", Value: byDefault,
 		Usage: "wait until `WHERE` serves the change: none, local (this node), 50% or all of the live nodes",
 	}

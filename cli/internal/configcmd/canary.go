@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sleep"
@@ -20,25 +18,23 @@ import (
 	"grapevine/kv"
 )
 
-func Canary(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "canary", Usage: "show, promote or abort the change that only some nodes serve", Subcommands: []*urfave.Command{
-		{
-			Name: "status", Usage: "compare the canary nodes with the others, or show how the last canary has ended",
-			Description: "agent config apply --canary starts a canary. Each cell has the figure of the canary nodes, and then that of the nodes with the\n" +
-				"old values.",
-			Flags:  command.WatchFlags(&urfave.BoolFlag{Name: "await", Usage: "wait until the canary ends; exit with 0 if it is promoted, and with 12 if it is aborted"}),
-			Action: p.InSession(command.Watchable(runCanaryStatus)),
-		},
-		{
-			Name: "promote", Usage: "write the values of the canary for all nodes", Flags: endFlags(),
-			Action: p.InSession(endRollout(rolloutservice.PromoteCanary, "promoted", "agent canary status")),
-		},
-		{
-			Name: "abort", Usage: "discard the values of the canary", Flags: endFlags(),
-			Action: p.InSession(endRollout(rolloutservice.AbortCanary, "aborted", "agent canary status")),
-		},
-	}}
-}
+var Canary = command.Command{Name: "canary", OnNode: true, Usage: "show, promote or abort the change that only some nodes serve", Subcommands: []command.Command{
+	{
+		Name: "status", Usage: "compare the canary nodes with the others, or show how the last canary has ended",
+		Description: "agent config apply --canary starts a canary. Each cell has the figure of the canary nodes, and then that of the nodes with the\n" +
+			"old values.",
+		Flags: command.WatchFlags(command.Flag{Name: "await", Usage: "wait until the canary ends; exit with 0 if it is promoted, and with 12 if it is aborted"}),
+		Run:   command.Watchable(runCanaryStatus),
+	},
+	{
+		Name: "promote", Usage: "write the values of the canary for all nodes", Flags: endFlags,
+		Run: endRollout(rolloutservice.PromoteCanary, "promoted", "agent canary status"),
+	},
+	{
+		Name: "abort", Usage: "discard the values of the canary", Flags: endFlags,
+		Run: endRollout(rolloutservice.AbortCanary, "aborted", "agent canary status"),
+	},
+}}
 
 func canaryStatus(s *command.Session, query url.Values) (status api.RolloutStatus, err error) {
 	err = s.Fetch(command.Request{Endpoint: rolloutservice.ShowCanary, Query: query, Waits: query.Has("wait"), Bounded: query.Has("wait")}, &status)

@@ -7,30 +7,24 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
-func Apply(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "apply", Usage: "write configuration files to the cluster, in one revision",
-		Description: "Prints the difference, and then writes all keys that differ, or none. Nothing is written if one of these keys was changed\n" +
-			"meanwhile. The files have the same form as those of agent run --config. Their sections routes, clusters, consumers, tenants, policies\n" +
-			"and config are written. --prune also deletes keys that the files don't have: only in the sections that they have, and after\n" +
-			"you have confirmed. It keeps gateway/config/announce, which has the tokens of services. Beside other writers, use --manager.\n" +
-			"Consumers then keep the keys and passwords that did not come from the files.",
-		Flags: slices.Concat(filesFlags(), batchFlags(), rolloutFlags()), Action: p.InSession(runConfigApply),
-	}
+var Apply = command.Command{
+	Name: "apply", OnNode: true, Usage: "write configuration files to the cluster, in one revision",
+	Description: "Prints the difference, and then writes all keys that differ, or none. Nothing is written if one of these keys was changed\n" +
+		"meanwhile. The files have the same form as those of agent run --config. Their sections routes, clusters, consumers, tenants, policies\n" +
+		"and config are written. --prune also deletes keys that the files don't have: only in the sections that they have, and after\n" +
+		"you have confirmed. It keeps gateway/config/announce, which has the tokens of services. Beside other writers, use --manager.\n" +
+		"Consumers then keep the keys and passwords that did not come from the files.",
+	Flags: slices.Concat(filesFlags, batchFlags, rolloutFlags()), Run: runConfigApply,
 }
 
-// batchFlags returns the flags of the commands that write several keys in one revision.
-func batchFlags() []urfave.Flag {
-	return []urfave.Flag{command.DryRunFlag(), command.MessageFlag(), command.WaitFlag(), command.YesFlag()}
-}
+// batchFlags are the flags of the commands that write several keys in one revision.
+var batchFlags = []command.Flag{command.DryRunFlag, command.MessageFlag, command.WaitFlag, command.YesFlag}
 
 func runConfigApply(s *command.Session) error {
 	if err := addRollout(s, &command.Request{Query: url.Values{}}); err != nil {

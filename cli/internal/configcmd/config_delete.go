@@ -6,27 +6,23 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/kubernetes/controller"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Delete(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "delete", Usage: "delete a key, or all keys below it with -r", ArgsUsage: "[KEY]",
-		Description: "A single key is deleted without confirmation. -r deletes the key and all keys below it in one revision, after it has\n" +
-			"printed their number and you have confirmed.\n" +
-			"--generated, in place of KEY, deletes what the Kubernetes controller has left after it was switched off on all nodes.",
-		Flags: slices.Concat(command.WriteFlags(), []urfave.Flag{
-			&urfave.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "also delete all keys below it"},
-			&urfave.BoolFlag{Name: "generated", Usage: "delete all keys that are generated from Kubernetes resources"},
-			command.YesFlag(),
-		}, rolloutFlags()),
-		Action: p.InSession(runConfigDelete),
-	}
+var Delete = command.Command{
+	Name: "delete", OnNode: true, Usage: "delete a key, or all keys below it with -r", ArgsUsage: "[KEY]",
+	Description: "A single key is deleted without confirmation. -r deletes the key and all keys below it in one revision, after it has\n" +
+		"printed their number and you have confirmed.\n" +
+		"--generated, in place of KEY, deletes what the Kubernetes controller has left after it was switched off on all nodes.",
+	Flags: slices.Concat(command.WriteFlags, []command.Flag{
+		{Name: "recursive", Aliases: []string{"r"}, Usage: "also delete all keys below it"},
+		{Name: "generated", Usage: "delete all keys that are generated from Kubernetes resources"},
+		command.YesFlag,
+	}, rolloutFlags()),
+	Run: runConfigDelete,
 }
 
 func runConfigDelete(s *command.Session) error {

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/plan"
@@ -19,34 +17,30 @@ import (
 	"grapevine/internal/keyscope"
 )
 
-func Diff(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "diff", Usage: "compare the cluster with configuration files, or two revisions",
-		Description: "Prints what agent config apply would change, as a unified difference. Exits with 0 if nothing would change, with 1 if\n" +
-			"there are differences, and with 2 or more after an error. Values of variables such as ${PASSWORD} are not printed.\n" +
-			"It also prints the faults and findings that apply would have. With --check, it exits with 3 if the write would be\n" +
-			"rejected or has a new warning, and otherwise with 0.\n" +
-			"With --from or --to, it compares two revisions instead, and reads no files. The text then leaves out keys below\n" +
-			"cluster/, unless --prefix names them.",
-		Flags: append(filesFlags(),
-			&urfave.BoolFlag{Name: "check", Usage: "exit with 0 unless the write would be rejected or has a new warning"},
-			&urfave.StringSliceFlag{Name: "accept", Usage: "with --check: accept the warning `CODE:KEY`"},
-			&urfave.StringFlag{Name: "from", Usage: "the first revision, `REV`; by default the one before --to"},
-			&urfave.StringFlag{Name: "to", Usage: "the second revision, `REV`; by default the current one"},
-			&urfave.StringFlag{Name: "prefix", Usage: "with --from or --to: compare only the keys under `PREFIX`"},
-		),
-		Action: p.InSession(runConfigDiff),
-	}
+var Diff = command.Command{
+	Name: "diff", OnNode: true, Usage: "compare the cluster with configuration files, or two revisions",
+	Description: "Prints what agent config apply would change, as a unified difference. Exits with 0 if nothing would change, with 1 if\n" +
+		"there are differences, and with 2 or more after an error. Values of variables such as ${PASSWORD} are not printed.\n" +
+		"It also prints the faults and findings that apply would have. With --check, it exits with 3 if the write would be\n" +
+		"rejected or has a new warning, and otherwise with 0.\n" +
+		"With --from or --to, it compares two revisions instead, and reads no files. The text then leaves out keys below\n" +
+		"cluster/, unless --prefix names them.",
+	Flags: slices.Concat(filesFlags, []command.Flag{
+		{Name: "check", Usage: "exit with 0 unless the write would be rejected or has a new warning"},
+		{Name: "accept", Repeated: true, Usage: "with --check: accept the warning `CODE:KEY`"},
+		{Name: "from", Usage: "the first revision, `REV`; by default the one before --to"},
+		{Name: "to", Usage: "the second revision, `REV`; by default the current one"},
+		{Name: "prefix", Usage: "with --from or --to: compare only the keys under `PREFIX`"},
+	}),
+	Run: runConfigDiff,
 }
 
-// filesFlags returns the flags of the commands that compare the cluster with files.
-func filesFlags() []urfave.Flag {
-	return []urfave.Flag{
-		fileFlag(),
-		&urfave.BoolFlag{Name: "prune", Usage: "delete keys that are not in the files, if the files have other keys of that kind"},
-		&urfave.StringFlag{Name: "manager", Usage: "record `NAME` as the manager of the files' keys; --prune then deletes only this manager's keys, of any kind"},
-		&urfave.BoolFlag{Name: "listeners", Usage: "include the named listeners of the files, and the settings of http and https, as gateway/listeners/NAME"},
-	}
+// filesFlags are the flags of the commands that compare the cluster with files.
+var filesFlags = []command.Flag{
+	fileFlag,
+	{Name: "prune", Usage: "delete keys that are not in the files, if the files have other keys of that kind"},
+	{Name: "manager", Usage: "record `NAME` as the manager of the files' keys; --prune then deletes only this manager's keys, of any kind"},
+	{Name: "listeners", Usage: "include the named listeners of the files, and the settings of http and https, as gateway/listeners/NAME"},
 }
 
 func runConfigDiff(s *command.Session) error {

@@ -11,8 +11,6 @@ import (
 	"os/exec"
 	"regexp"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
@@ -21,13 +19,11 @@ import (
 	"grapevine/kv"
 )
 
-func Edit(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "edit", Usage: "change a value in an editor", ArgsUsage: "KEY",
-		Description: "Opens the value in $VISUAL, $EDITOR or vi: as YAML under gateway/, and otherwise as it is. The result is only written\n" +
-			"if nobody has changed the key meanwhile. If it can't be written, your text stays in a file. An empty file cancels the edit.",
-		Flags: []urfave.Flag{command.DryRunFlag(), command.MessageFlag(), command.WaitFlag()}, Action: p.InSession(runConfigEdit),
-	}
+var Edit = command.Command{
+	Name: "edit", OnNode: true, Usage: "change a value in an editor", ArgsUsage: "KEY",
+	Description: "Opens the value in $VISUAL, $EDITOR or vi: as YAML under gateway/, and otherwise as it is. The result is only written\n" +
+		"if nobody has changed the key meanwhile. If it can't be written, your text stays in a file. An empty file cancels the edit.",
+	Flags: []command.Flag{command.DryRunFlag, command.MessageFlag, command.WaitFlag}, Run: runConfigEdit,
 }
 
 // draft is a value in a temporary file, which only its owner may read.

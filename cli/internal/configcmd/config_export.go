@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
@@ -19,19 +17,17 @@ import (
 // contains hashes of passwords. Weak passwords can be guessed from their hashes.
 var exported = []string{"clusters", "config", "policies", "requirements", "routes", "tenants"}
 
-func Export(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "export", Usage: "print the configuration of the cluster as a file",
-		Description: "The file is for agent config apply, which finds no difference to the cluster. The same configuration always gives the same\n" +
-			"text. Secrets, certificates, consumers and the tokens of services are left out. A comment lists what else is left out,\n" +
-			"except for keys that are generated from Kubernetes resources.",
-		Flags: []urfave.Flag{
-			&urfave.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "write one file for each section to `DIRECTORY`, and replace older ones"},
-			&urfave.BoolFlag{Name: "listeners", Usage: "include the stored listeners, for agent config apply --listeners"},
-			&urfave.StringFlag{Name: "at", Usage: "the configuration at revision `REV`"},
-		},
-		Action: p.InSession(runConfigExport),
-	}
+var Export = command.Command{
+	Name: "export", OnNode: true, Usage: "print the configuration of the cluster as a file",
+	Description: "The file is for agent config apply, which finds no difference to the cluster. The same configuration always gives the same\n" +
+		"text. Secrets, certificates, consumers and the tokens of services are left out. A comment lists what else is left out,\n" +
+		"except for keys that are generated from Kubernetes resources.",
+	Flags: []command.Flag{
+		{Name: "file", Aliases: []string{"f"}, Usage: "write one file for each section to `DIRECTORY`, and replace older ones"},
+		{Name: "listeners", Usage: "include the stored listeners, for agent config apply --listeners"},
+		{Name: "at", Usage: "the configuration at revision `REV`"},
+	},
+	Run: runConfigExport,
 }
 
 func runConfigExport(s *command.Session) error {

@@ -8,24 +8,20 @@ import (
 	"net/url"
 	"slices"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Get(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "get", Usage: "print one value", ArgsUsage: "KEY",
-		Description: "JSON is indented. Other values are printed unchanged.",
-		Flags: []urfave.Flag{
-			&urfave.StringFlag{Name: "at", Usage: "the value at revision `REV`"},
-			command.ConsistencyFlag(),
-			&urfave.BoolFlag{Name: "detail", Usage: "also print revisions, author, time and reason"},
-		},
-		Action: p.InSession(runConfigGet),
-	}
+var Get = command.Command{
+	Name: "get", OnNode: true, Usage: "print one value", ArgsUsage: "KEY",
+	Description: "JSON is indented. Other values are printed unchanged.",
+	Flags: []command.Flag{
+		{Name: "at", Usage: "the value at revision `REV`"},
+		command.ConsistencyFlag,
+		{Name: "detail", Usage: "also print revisions, author, time and reason"},
+	},
+	Run: runConfigGet,
 }
 
 func runConfigGet(s *command.Session) error {

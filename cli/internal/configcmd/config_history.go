@@ -9,27 +9,23 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
 
-func History(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "history", Usage: "show who changed which keys, when and why", ArgsUsage: "[PREFIX]",
-		Description: "Lists the revisions that changed a key or the keys below it, newest first. A node keeps the last 10,000 revisions,\n" +
-			"up to 64 MiB, and the last 5,000 changes to the operators' keys below gateway/, up to 32 MiB. The text leaves out keys\n" +
-			"below cluster/, unless PREFIX names them. agent config diff --to REV shows the values of one revision.",
-		Flags: []urfave.Flag{
-			&urfave.IntFlag{Name: "limit", Aliases: []string{"n"}, Value: 20, Usage: "show at most `NUMBER` revisions; 0: all"},
-			&urfave.StringFlag{Name: "since", Usage: "show only the revisions after `REV`"},
-			&urfave.BoolFlag{Name: "diff", Usage: "also print what each revision changed in the values"},
-		},
-		Action: p.InSession(runConfigHistory),
-	}
+var History = command.Command{
+	Name: "history", OnNode: true, Usage: "show who changed which keys, when and why", ArgsUsage: "[PREFIX]",
+	Description: "Lists the revisions that changed a key or the keys below it, newest first. A node keeps the last 10,000 revisions,\n" +
+		"up to 64 MiB, and the last 5,000 changes to the operators' keys below gateway/, up to 32 MiB. The text leaves out keys\n" +
+		"below cluster/, unless PREFIX names them. agent config diff --to REV shows the values of one revision.",
+	Flags: []command.Flag{
+		{Name: "limit", Aliases: []string{"n"}, Number: 20, Usage: "show at most `NUMBER` revisions; 0: all"},
+		{Name: "since", Usage: "show only the revisions after `REV`"},
+		{Name: "diff", Usage: "also print what each revision changed in the values"},
+	},
+	Run: runConfigHistory,
 }
 
 func runConfigHistory(s *command.Session) error {

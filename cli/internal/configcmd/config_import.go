@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/traefik"
@@ -22,23 +20,21 @@ import (
 	"grapevine/kv"
 )
 
-func Import(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "import", Usage: "convert the configuration of nginx, Traefik or YARP, or Kubernetes manifests, without an agent", ArgsUsage: "[FILE...]",
-		Description: "Prints a file for agent run --config or agent config apply. Each setting that is not converted is reported with its line.\n" +
-			"If such a setting may restrict access, its route is closed: it responds with 403 until you complete it.\n" +
-			"Give all files together, including Traefik's static file. For YARP, later files override earlier ones. - is the standard input.\n" +
-			"For kubernetes, it shows what the controller would generate from Ingresses and Gateways of any class. Give their Services too.",
-		Flags: []urfave.Flag{
-			&urfave.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "read `FILE|DIR`, like an argument; a directory only for traefik and kubernetes; may be repeated"},
-			&urfave.StringFlag{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik, yarp or kubernetes"},
-			&urfave.BoolFlag{Name: "own-addresses", Usage: "give each Gateway an address, as agent run --kubernetes-addresses does, instead of the chart's shared address"},
-			&urfave.StringSliceFlag{
-				Name: "entry-point", Usage: "convert only the routers of Traefik's entry point `NAME`, for the default listeners; default: " + strings.Join(traefik.DefaultEntryPoints(), ", ") + ", and others become named listeners",
-			},
+var Import = command.Command{
+	Name: "import", Usage: "convert the configuration of nginx, Traefik or YARP, or Kubernetes manifests, without an agent", ArgsUsage: "[FILE...]",
+	Description: "Prints a file for agent run --config or agent config apply. Each setting that is not converted is reported with its line.\n" +
+		"If such a setting may restrict access, its route is closed: it responds with 403 until you complete it.\n" +
+		"Give all files together, including Traefik's static file. For YARP, later files override earlier ones. - is the standard input.\n" +
+		"For kubernetes, it shows what the controller would generate from Ingresses and Gateways of any class. Give their Services too.",
+	Flags: []command.Flag{
+		{Name: "file", Repeated: true, Aliases: []string{"f"}, Usage: "read `FILE|DIR`, like an argument; a directory only for traefik and kubernetes; may be repeated"},
+		{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik, yarp or kubernetes"},
+		{Name: "own-addresses", Usage: "give each Gateway an address, as agent run --kubernetes-addresses does, instead of the chart's shared address"},
+		{
+			Name: "entry-point", Repeated: true, Usage: "convert only the routers of Traefik's entry point `NAME`, for the default listeners; default: " + strings.Join(traefik.DefaultEntryPoints(), ", ") + ", and others become named listeners",
 		},
-		Action: p.InSession(runConfigImport),
-	}
+	},
+	Run: runConfigImport,
 }
 
 func runConfigImport(s *command.Session) error {

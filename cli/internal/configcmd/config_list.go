@@ -4,23 +4,19 @@ import (
 	"fmt"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 )
 
-func List(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "list", Usage: "list keys with their revision, age and author", ArgsUsage: "[PREFIX]",
-		Description: "PREFIX matches the key itself and all keys below it.",
-		Flags: []urfave.Flag{
-			&urfave.BoolFlag{Name: "long", Usage: "also print time, number of versions and reason"},
-			command.ConsistencyFlag(),
-			&urfave.BoolFlag{Name: "values", Usage: "also print the values, one per line"},
-		},
-		Action: p.InSession(runConfigList),
-	}
+var List = command.Command{
+	Name: "list", OnNode: true, Usage: "list keys with their revision, age and author", ArgsUsage: "[PREFIX]",
+	Description: "PREFIX matches the key itself and all keys below it.",
+	Flags: []command.Flag{
+		{Name: "long", Usage: "also print time, number of versions and reason"},
+		command.ConsistencyFlag,
+		{Name: "values", Usage: "also print the values, one per line"},
+	},
+	Run: runConfigList,
 }
 
 func runConfigList(s *command.Session) error {

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/replay"
@@ -17,14 +15,12 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func Plan(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "plan", Usage: "show what configuration files would do to recent requests",
-		Description: "Checks the files like agent config apply, and replays the node's sample of recent requests against them. Prints the\n" +
-			"requests that would find no route, receive another response, or go elsewhere. Nothing is written, and no backend receives a\n" +
-			"request. Exits with 0 if no sampled request is affected, with 1 if some are, and with 2 or more after an error.",
-		Flags: filesFlags(), Action: p.InSession(runConfigPlan),
-	}
+var Plan = command.Command{
+	Name: "plan", OnNode: true, Usage: "show what configuration files would do to recent requests",
+	Description: "Checks the files like agent config apply, and replays the node's sample of recent requests against them. Prints the\n" +
+		"requests that would find no route, receive another response, or go elsewhere. Nothing is written, and no backend receives a\n" +
+		"request. Exits with 0 if no sampled request is affected, with 1 if some are, and with 2 or more after an error.",
+	Flags: filesFlags, Run: runConfigPlan,
 }
 
 func runConfigPlan(s *command.Session) error {

@@ -5,30 +5,26 @@ import (
 	"net/http"
 	"slices"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Set(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "set", Usage: "validate and write a value", ArgsUsage: "KEY VALUE",
-		Description: "VALUE is - for the standard input, @FILE, JSON, YAML on several lines, or shorthand:\n" +
-			"path=/booking/{**catch-all},backends=http://10.0.0.5:80,backends=http://10.0.0.6:80\n" +
-			"A dot separates nested fields, a repeated field or [a,b] is a list, \\, is a comma, and maintenance accepts a plain\n" +
-			"on or off. Files and the standard input contain JSON or YAML. The stored value is printed on stderr. It replaces the\n" +
-			"whole previous value; with --merge, fields that are not in VALUE stay as they are, and null removes one. If only a\n" +
-			"configuration file has the key, --merge starts from the value in that file.",
-		Flags: slices.Concat(command.WriteFlags(), []urfave.Flag{
-			&urfave.BoolFlag{Name: "create", Usage: "only if the key doesn't exist"},
-			&urfave.BoolFlag{Name: "merge", Usage: "change only the fields in VALUE"},
-			command.MessageFlag(),
-		}, rolloutFlags()),
-		Action: p.InSession(runConfigSet),
-	}
+var Set = command.Command{
+	Name: "set", OnNode: true, Usage: "validate and write a value", ArgsUsage: "KEY VALUE",
+	Description: "VALUE is - for the standard input, @FILE, JSON, YAML on several lines, or shorthand:\n" +
+		"path=/booking/{**catch-all},backends=http://10.0.0.5:80,backends=http://10.0.0.6:80\n" +
+		"A dot separates nested fields, a repeated field or [a,b] is a list, \\, is a comma, and maintenance accepts a plain\n" +
+		"on or off. Files and the standard input contain JSON or YAML. The stored value is printed on stderr. It replaces the\n" +
+		"whole previous value; with --merge, fields that are not in VALUE stay as they are, and null removes one. If only a\n" +
+		"configuration file has the key, --merge starts from the value in that file.",
+	Flags: slices.Concat(command.WriteFlags, []command.Flag{
+		{Name: "create", Usage: "only if the key doesn't exist"},
+		{Name: "merge", Usage: "change only the fields in VALUE"},
+		command.MessageFlag,
+	}, rolloutFlags()),
+	Run: runConfigSet,
 }
 
 func runConfigSet(s *command.Session) error {

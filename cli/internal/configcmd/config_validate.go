@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent"
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
@@ -17,18 +15,16 @@ import (
 	"grapevine/internal/feature/upgrade"
 )
 
-func Validate(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "validate", Usage: "validate configuration files, without an agent", ArgsUsage: "[FILE...]",
-		Description: "Checks files as agent run does when it starts. Prints up to 20 faults as file:line:column, and exits with 3 if there is one.\n" +
-			"${NAME} is replaced by the environment variable NAME, which must be set here, too.\n" +
-			"Also names the rows of the upgrade page that the files show. agent doctor adds those of the store, and those that it can't check.",
-		Flags: []urfave.Flag{
-			fileFlag(),
-			&urfave.StringFlag{Name: "config-dir", Usage: "validate the .yaml, .yml and .json files in `DIRECTORY`"},
-		},
-		Action: p.InSession(runConfigValidate),
-	}
+var Validate = command.Command{
+	Name: "validate", Usage: "validate configuration files, without an agent", ArgsUsage: "[FILE...]",
+	Description: "Checks files as agent run does when it starts. Prints up to 20 faults as file:line:column, and exits with 3 if there is one.\n" +
+		"${NAME} is replaced by the environment variable NAME, which must be set here, too.\n" +
+		"Also names the rows of the upgrade page that the files show. agent doctor adds those of the store, and those that it can't check.",
+	Flags: []command.Flag{
+		fileFlag,
+		{Name: "config-dir", Usage: "validate the .yaml, .yml and .json files in `DIRECTORY`"},
+	},
+	Run: runConfigValidate,
 }
 
 func runConfigValidate(s *command.Session) error {

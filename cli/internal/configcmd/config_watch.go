@@ -15,8 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sse"
@@ -24,21 +22,19 @@ import (
 	"grapevine/kv"
 )
 
-func Watch(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "watch", Usage: "stream the changes of a prefix", ArgsUsage: "PREFIX",
-		Description: "Prints one line for each change, or one JSON object with -o json, until you interrupt it. If the connection is lost,\n" +
-			"it reconnects and continues where it stopped. The event reset means that changes were missed, because the agent no\n" +
-			"longer has them: read the prefix again.\n" +
-			"--exec runs a shell command for each event, with GRAPEVINE_EVENT (put, delete, reset), GRAPEVINE_KEY and\n" +
-			"GRAPEVINE_REV in its environment and the value on its standard input.",
-		Flags: []urfave.Flag{
-			&urfave.StringFlag{Name: "since", Usage: "begin with the changes after revision `REV`"},
-			&urfave.StringFlag{Name: "exec", Usage: "run `COMMAND` for each event, instead of printing it"},
-			&urfave.BoolFlag{Name: "once", Usage: "exit after the first event"},
-		},
-		Action: p.InSession(runConfigWatch),
-	}
+var Watch = command.Command{
+	Name: "watch", OnNode: true, Usage: "stream the changes of a prefix", ArgsUsage: "PREFIX",
+	Description: "Prints one line for each change, or one JSON object with -o json, until you interrupt it. If the connection is lost,\n" +
+		"it reconnects and continues where it stopped. The event reset means that changes were missed, because the agent no\n" +
+		"longer has them: read the prefix again.\n" +
+		"--exec runs a shell command for each event, with GRAPEVINE_EVENT (put, delete, reset), GRAPEVINE_KEY and\n" +
+		"GRAPEVINE_REV in its environment and the value on its standard input.",
+	Flags: []command.Flag{
+		{Name: "since", Usage: "begin with the changes after revision `REV`"},
+		{Name: "exec", Usage: "run `COMMAND` for each event, instead of printing it"},
+		{Name: "once", Usage: "exit after the first event"},
+	},
+	Run: runConfigWatch,
 }
 
 func runConfigWatch(s *command.Session) error {

@@ -6,19 +6,15 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 )
 
-// fileFlag returns the flag with which the commands read configuration.
-func fileFlag() urfave.Flag {
-	return &urfave.StringSliceFlag{
-		Name: "file", Aliases: []string{"f"}, Usage: "read `FILE|DIR`: a file, the .yaml, .yml and .json files in a directory, or - for the standard input; may be repeated",
-	}
+// fileFlag is the flag with which the commands read configuration.
+var fileFlag = command.Flag{
+	Name: "file", Repeated: true, Aliases: []string{"f"}, Usage: "read `FILE|DIR`: a file, the .yaml, .yml and .json files in a directory, or - for the standard input; may be repeated",
 }
 
 // readInputs reads files, and the configuration files of directories in the order of their names. extensions are those

@@ -4,21 +4,17 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Reload(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "reload", Usage: "read the configuration files of the node again",
-		Description: "The files are those of agent run --config and --config-dir. If they have faults, or a change that needs a restart, the\n" +
-			"command fails, and the previous configuration stays in use. SIGHUP has the same effect, but reports only to the log.",
-		Category: command.ChangeCategory,
-		Action:   p.InSession(runReload),
-	}
+var Reload = command.Command{
+	Name: "reload", OnNode: true, Usage: "read the configuration files of the node again",
+	Description: "The files are those of agent run --config and --config-dir. If they have faults, or a change that needs a restart, the\n" +
+		"command fails, and the previous configuration stays in use. SIGHUP has the same effect, but reports only to the log.",
+	Changes: true,
+	Run:     runReload,
 }
 
 func runReload(s *command.Session) error {

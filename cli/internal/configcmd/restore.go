@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/agent/restore"
 	"grapevine/cli/internal/command"
@@ -20,13 +18,11 @@ import (
 	"grapevine/kv"
 )
 
-// restoreFlags returns the flags of the commands that bring back an earlier state.
-func restoreFlags() []urfave.Flag {
-	return append(batchFlags(),
-		&urfave.StringFlag{Name: "prefix", Usage: "change only the key `PREFIX` and the keys below it"},
-		&urfave.StringSliceFlag{Name: "include", Usage: "also change these `KINDS` of credentials: secrets, certs, consumers, tokens, acme or all; requirements must be named in addition"},
-	)
-}
+// restoreFlags are the flags of the commands that bring back an earlier state.
+var restoreFlags = slices.Concat(batchFlags, []command.Flag{
+	{Name: "prefix", Usage: "change only the key `PREFIX` and the keys below it"},
+	{Name: "include", Repeated: true, Usage: "also change these `KINDS` of credentials: secrets, certs, consumers, tokens, acme or all; requirements must be named in addition"},
+})
 
 // runRestoration sends the request of a rollback or a restore twice: as a dry run for the preview, and again after the
 // confirmation. verb and origin form the prompt, such as "roll back to" and "revision 7".
@@ -144,13 +140,11 @@ func printRestored(s *command.Session, result api.Restored) error {
 	return s.PrintResult(result, keys...)
 }
 
-func Rollback(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "rollback", Usage: "write the values of an earlier revision again", ArgsUsage: "REV",
-		Description: "Undoes all changes after REV with one new revision, so a rollback can be undone too. Prints the difference and asks\n" +
-			"first. Credentials stay as they are unless --include names them, because earlier ones may have been revoked.",
-		Flags: restoreFlags(), Action: p.InSession(runConfigRollback),
-	}
+var Rollback = command.Command{
+	Name: "rollback", OnNode: true, Usage: "write the values of an earlier revision again", ArgsUsage: "REV",
+	Description: "Undoes all changes after REV with one new revision, so a rollback can be undone too. Prints the difference and asks\n" +
+		"first. Credentials stay as they are unless --include names them, because earlier ones may have been revoked.",
+	Flags: restoreFlags, Run: runConfigRollback,
 }
 
 func runConfigRollback(s *command.Session) error {

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
@@ -30,13 +28,9 @@ var rolloutOptions = []struct{ flag, param, usage string }{
 	{"max-latency", "maxLatency", "a tenth of the canary's requests may take more than `DURATION`, whatever the other nodes take"},
 }
 
-func rolloutFlags() (flags []urfave.Flag) {
+func rolloutFlags() (flags []command.Flag) {
 	for _, o := range rolloutOptions {
-		if o.flag == "manual" {
-			flags = append(flags, &urfave.BoolFlag{Name: o.flag, Usage: o.usage})
-		} else {
-			flags = append(flags, &urfave.StringFlag{Name: o.flag, Usage: o.usage})
-		}
+		flags = append(flags, command.Flag{Name: o.flag, Usage: o.usage})
 	}
 	return flags
 }
@@ -139,19 +133,15 @@ func pendingNotices(s *command.Session, own *api.Rollout) []spec.Fault {
 	return notices
 }
 
-func Confirm(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "confirm", Usage: "keep the change that was written with --confirm-within",
-		Description: "Exits with 4 if no change waits for a confirmation, for example because it has been reverted. agent status shows the change.",
-		Flags:       endFlags(), Action: p.InSession(endRollout(rolloutservice.Confirm, "confirmed", "agent config history")),
-	}
+var Confirm = command.Command{
+	Name: "confirm", OnNode: true, Usage: "keep the change that was written with --confirm-within",
+	Description: "Exits with 4 if no change waits for a confirmation, for example because it has been reverted. agent status shows the change.",
+	Flags:       endFlags, Run: endRollout(rolloutservice.Confirm, "confirmed", "agent config history"),
 }
 
-func endFlags() []urfave.Flag {
-	return []urfave.Flag{
-		&urfave.StringFlag{Name: "id", Usage: "only if it has this `ID`, and not somebody else's later one"},
-		command.DryRunFlag(), command.MessageFlag(), command.WaitFlag(),
-	}
+var endFlags = []command.Flag{
+	{Name: "id", Usage: "only if it has this `ID`, and not somebody else's later one"},
+	command.DryRunFlag, command.MessageFlag, command.WaitFlag,
 }
 
 // endRollout returns the action of a command that ends a canary or an unconfirmed change.

@@ -14,8 +14,6 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/agent/restore"
 	"grapevine/agent/secrets"
@@ -30,41 +28,36 @@ import (
 	"grapevine/kv"
 )
 
-func Snapshot(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "snapshot", Usage: "back up and restore the keys of a cluster", Subcommands: []*urfave.Command{
-		command.WithNode(&urfave.Command{
-			Name: "save", Usage: "write all keys of the running cluster to a file", ArgsUsage: "FILE",
-			Description: "FILE is replaced only by a complete and verified snapshot; - is the standard output. Secrets stay encrypted.\n" +
-				"Without --secrets-key, only this cluster can decrypt them, and only until its gossip key is rotated.",
-			Flags: append(snapshotFlags(),
-				&urfave.BoolFlag{Name: "stale", Usage: "save what the node has, even if it lacks the newest writes; needs no quorum"}),
-			Action: p.InSession(runSnapshotSave),
+var Snapshot = command.Command{Name: "snapshot", Usage: "back up and restore the keys of a cluster", Subcommands: []command.Command{
+	{
+		Name: "save", OnNode: true, Usage: "write all keys of the running cluster to a file", ArgsUsage: "FILE",
+		Description: "FILE is replaced only by a complete and verified snapshot; - is the standard output. Secrets stay encrypted.\n" +
+			"Without --secrets-key, only this cluster can decrypt them, and only until its gossip key is rotated.",
+		Flags: slices.Concat(snapshotFlags, []command.Flag{
+			{Name: "stale", Usage: "save what the node has, even if it lacks the newest writes; needs no quorum"},
 		}),
-		command.WithNode(&urfave.Command{
-			Name: "restore", Usage: "make the keys of the cluster equal to a snapshot", ArgsUsage: "FILE",
-			Description: "Works in the same cluster and in a new one. Keys that the snapshot doesn't have are deleted. Prints the difference\n" +
-				"and asks first. Credentials stay as they are unless --include names them; a new cluster needs --include all.\n" +
-				"FILE can also be an lkg-EPOCH-REV.snap, in which a node has put its data aside.",
-			Flags: append(snapshotFlags(), restoreFlags()...), Action: p.InSession(runSnapshotRestore),
-		}),
-		{
-			Name: "inspect", Usage: "verify a snapshot and show what it contains", ArgsUsage: "FILE",
-			Description: "Needs no agent. With --secrets-key, it also checks that the key belongs to the snapshot. -o name lists the keys.\n" +
-				"FILE can also be an lkg-EPOCH-REV.snap, in which a node has put its data aside.",
-			Flags: []urfave.Flag{secretsKeyFlag()}, Action: p.InSession(runSnapshotInspect),
-		},
-	}}
-}
+		Run: runSnapshotSave,
+	},
+	{
+		Name: "restore", OnNode: true, Usage: "make the keys of the cluster equal to a snapshot", ArgsUsage: "FILE",
+		Description: "Works in the same cluster and in a new one. Keys that the snapshot doesn't have are deleted. Prints the difference\n" +
+			"and asks first. Credentials stay as they are unless --include names them; a new cluster needs --include all.\n" +
+			"FILE can also be an lkg-EPOCH-REV.snap, in which a node has put its data aside.",
+		Flags: slices.Concat(snapshotFlags, restoreFlags), Run: runSnapshotRestore,
+	},
+	{
+		Name: "inspect", Usage: "verify a snapshot and show what it contains", ArgsUsage: "FILE",
+		Description: "Needs no agent. With --secrets-key, it also checks that the key belongs to the snapshot. -o name lists the keys.\n" +
+			"FILE can also be an lkg-EPOCH-REV.snap, in which a node has put its data aside.",
+		Flags: []command.Flag{secretsKeyFlag}, Run: runSnapshotInspect,
+	},
+}}
 
-func secretsKeyFlag() urfave.Flag {
-	return &urfave.StringFlag{Name: "secrets-key", Usage: "`FILE` with the key of the secrets in the snapshot, 32 or more random characters"}
-}
+var secretsKeyFlag = command.Flag{Name: "secrets-key", Usage: "`FILE` with the key of the secrets in the snapshot, 32 or more random characters"}
 
-func snapshotFlags() []urfave.Flag {
-	return []urfave.Flag{
-		secretsKeyFlag(),
-		&urfave.StringFlag{Name: "timeout", Value: "10s", Usage: "how long to wait for the leader in each step, a `DURATION`; the transfer may take 30m"},
-	}
+var snapshotFlags = []command.Flag{
+	secretsKeyFlag,
+	{Name: "timeout", Value: "10s", Usage: "how long to wait for the leader in each step, a `DURATION`; the transfer may take 30m"},
 }
 
 // readSecretsKey returns the key in the file of --secrets-key, or "" without this flag.

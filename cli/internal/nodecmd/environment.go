@@ -19,10 +19,10 @@ import (
 var ofKubernetes = regexp.MustCompile(`^(AGENT|CONSUL\w*)_(PORT|SERVICE_HOST|SERVICE_PORT)(_|$)`)
 
 // strayVariables returns a notice for each variable that starts with AGENT_ but is not a setting: most likely a typo.
-func strayVariables(p *command.Program, environ []string) (notices []string) {
+func strayVariables(environ []string) (notices []string) {
 	known := []string{command.EnvVariable("addr")}
-	for _, f := range Run(p).Flags {
-		known = append(known, command.EnvVariable(f.Names()[0]))
+	for _, f := range runFlags() {
+		known = append(known, command.EnvVariable(f.Name))
 	}
 	for _, setting := range environ {
 		name, value, _ := strings.Cut(setting, "=")
@@ -38,10 +38,10 @@ func strayVariables(p *command.Program, environ []string) (notices []string) {
 // overriddenVariables returns a notice for each variable that loses to a flag. It shows no values, which may be secret.
 func overriddenVariables(c *urfave.Context) (notices []string) {
 	rivals := map[string]string{"config": "config-dir", "config-dir": "config"}
-	for _, f := range new(runSettings).flags() {
-		name := f.Names()[0]
+	for _, f := range runFlags() {
+		name := f.Name
 		given := fmt.Sprint(c.Value(name))
-		if _, repeated := f.Flag.(*urfave.StringSliceFlag); repeated {
+		if f.Repeated {
 			given = strings.Join(c.StringSlice(name), ",")
 		}
 		if !c.IsSet(name) || given == "" {

@@ -20,19 +20,14 @@ import (
 //go:embed init.yaml
 var firstFile []byte
 
-func Init(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "init", Usage: "write a configuration file to start with", ArgsUsage: "[FILE]",
-		Description: "The file has a route with two backends, health checks and a timeout, and shows how to add HTTPS. FILE is gateway.yaml if\n" +
-			"it is missing, and - for the standard output. Existing files stay as they are.",
-		Action: func(c *urfave.Context) error { return runInit(p, c) },
-	}
+var Init = command.Command{
+	Name: "init", Usage: "write a configuration file to start with", ArgsUsage: "[FILE]",
+	Description: "The file has a route with two backends, health checks and a timeout, and shows how to add HTTPS. FILE is gateway.yaml if\n" +
+		"it is missing, and - for the standard output. Existing files stay as they are.",
+	RunAlone: runInit,
 }
 
 func runInit(p *command.Program, c *urfave.Context) error {
-	if err := command.NoOutput(c); err != nil {
-		return err
-	}
 	name := "gateway.yaml"
 	if c.Args().Present() {
 		name = c.Args().First()

@@ -18,27 +18,22 @@ import (
 	"grapevine/gateway/spec"
 )
 
-func Proxy(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "proxy", Usage: "forward all requests to a service, without a configuration file", ArgsUsage: "ADDRESS BACKEND [BACKEND...]",
-		Description: "ADDRESS is where clients connect, for example :8080, or 127.0.0.1:8080 for this host only. BACKEND is the service:\n" +
-			"http://127.0.0.1:3000, or :3000 for short, or unix:///run/app.sock. Several backends take turns. Nothing is stored,\n" +
-			"and there is no API: \"agent init\" is the next step for more than this.",
-		Flags: []urfave.Flag{
-			&urfave.StringFlag{Name: "https", Usage: "also listen on `ADDRESS` for HTTPS requests; needs --cert"},
-			&urfave.StringSliceFlag{Name: "cert", Usage: "certificate `FILE` for --https, with its intermediate certificates, or a directory of certificates and keys; may be repeated"},
-			&urfave.StringSliceFlag{Name: "key", Usage: "private key `FILE`, unless --cert contains the key; one for each --cert, in the same order"},
-			&urfave.StringFlag{Name: "password-file", Usage: "read the password of encrypted keys and PKCS#12 files from `FILE`"},
-			&urfave.BoolFlag{Name: "change-host", Usage: "send the backend's host name instead of the client's; websites on the internet need it"},
-		},
-		Action: func(c *urfave.Context) error { return runProxy(p, c) },
-	}
+var Proxy = command.Command{
+	Name: "proxy", Usage: "forward all requests to a service, without a configuration file", ArgsUsage: "ADDRESS BACKEND [BACKEND...]",
+	Description: "ADDRESS is where clients connect, for example :8080, or 127.0.0.1:8080 for this host only. BACKEND is the service:\n" +
+		"http://127.0.0.1:3000, or :3000 for short, or unix:///run/app.sock. Several backends take turns. Nothing is stored,\n" +
+		"and there is no API: \"agent init\" is the next step for more than this.",
+	Flags: []command.Flag{
+		{Name: "https", Usage: "also listen on `ADDRESS` for HTTPS requests; needs --cert"},
+		{Name: "cert", Repeated: true, Usage: "certificate `FILE` for --https, with its intermediate certificates, or a directory of certificates and keys; may be repeated"},
+		{Name: "key", Repeated: true, Usage: "private key `FILE`, unless --cert contains the key; one for each --cert, in the same order"},
+		{Name: "password-file", Usage: "read the password of encrypted keys and PKCS#12 files from `FILE`"},
+		{Name: "change-host", Usage: "send the backend's host name instead of the client's; websites on the internet need it"},
+	},
+	RunAlone: runProxy,
 }
 
 func runProxy(p *command.Program, c *urfave.Context) error {
-	if err := command.NoOutput(c); err != nil {
-		return err
-	}
 	backends, err := readBackends(c.Args().Tail())
 	if err != nil {
 		return err

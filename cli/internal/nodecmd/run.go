@@ -14,31 +14,29 @@ import (
 	"grapevine/internal/base/systemd"
 )
 
-func Run(p *command.Program) *urfave.Command {
-	var flags []urfave.Flag
+var Run = command.Command{
+	Name: "run", Usage: "run a node",
+	Description: "Without flags, the node creates a new cluster, with the proxy on :8080, the API on a unix socket and on\n" +
+		"127.0.0.1:8500, and data in ./grapevine-data. SIGHUP reloads the configuration files.\n" +
+		"To add a node to a cluster, run \"agent token join\" on a node of the cluster, and pass the token to --join on the new\n" +
+		"node. A node that is already a member needs no --join.\n" +
+		"To start all nodes with the same flags instead, give each --bootstrap-expect 3, --join with all their addresses or one\n" +
+		"DNS name, and --token-file with the same random secret, such as the output of \"openssl rand -hex 32\".\n" +
+		"A flag takes precedence over its environment variable, for example AGENT_DATA_DIR for --data-dir, and the variable\n" +
+		"over the file. An empty value counts as not set.\n" +
+		"GRAPEVINE_HTTP1_LOOPS=off disables the event loops that serve busy HTTP/1.1 connections.",
+	Flags:    runFlags(),
+	RunAlone: runRun,
+}
+
+func runFlags() (flags []command.Flag) {
 	for _, f := range new(runSettings).flags() {
 		flags = append(flags, f.Flag)
 	}
-	return &urfave.Command{
-		Name: "run", Usage: "run a node",
-		Description: "Without flags, the node creates a new cluster, with the proxy on :8080, the API on a unix socket and on\n" +
-			"127.0.0.1:8500, and data in ./grapevine-data. SIGHUP reloads the configuration files.\n" +
-			"To add a node to a cluster, run \"agent token join\" on a node of the cluster, and pass the token to --join on the new\n" +
-			"node. A node that is already a member needs no --join.\n" +
-			"To start all nodes with the same flags instead, give each --bootstrap-expect 3, --join with all their addresses or one\n" +
-			"DNS name, and --token-file with the same random secret, such as the output of \"openssl rand -hex 32\".\n" +
-			"A flag takes precedence over its environment variable, for example AGENT_DATA_DIR for --data-dir, and the variable\n" +
-			"over the file. An empty value counts as not set.\n" +
-			"GRAPEVINE_HTTP1_LOOPS=off disables the event loops that serve busy HTTP/1.1 connections.",
-		Flags:  flags,
-		Action: func(c *urfave.Context) error { return runRun(p, c) },
-	}
+	return flags
 }
 
 func runRun(p *command.Program, c *urfave.Context) error {
-	if err := command.NoOutput(c); err != nil {
-		return err
-	}
 	var check bool
 	if err := checkFlag(&check).read(c); err != nil {
 		return err
@@ -46,7 +44,7 @@ func runRun(p *command.Program, c *urfave.Context) error {
 	if check {
 		return runCheck(p, c)
 	}
-	config, err := configWithNotices(p, c)
+	config, err := configWithNotices(c)
 	if err != nil {
 		return err
 	}
@@ -54,15 +52,15 @@ func runRun(p *command.Program, c *urfave.Context) error {
 	return runAgent(p, c, config)
 }
 
-func configWithNotices(p *command.Program, c *urfave.Context) (agent.Config, error) {
+func configWithNotices(c *urfave.Context) (agent.Config, error) {
 	config, err := AgentConfig(c)
-	config.Notices = slices.Concat(strayVariables(p, os.Environ()), overriddenVariables(c), ignoredConsulVariables())
+	config.Notices = slices.Concat(strayVariables(os.Environ()), overriddenVariables(c), ignoredConsulVariables())
 	return config, err
 }
 
 // runCheck has one exit code for all faults, whichever a start would have.
 func runCheck(p *command.Program, c *urfave.Context) error {
-	config, err := configWithNotices(p, c)
+	config, err := configWithNotices(c)
 	if err == nil {
 		config.Steps = p.Steps
 		err = agent.CheckStart(config, p.Stderr)

@@ -28,15 +28,15 @@ type runSettings struct {
 
 // runFlag is a flag, with the function that reads it or else its environment variable.
 type runFlag struct {
-	urfave.Flag
+	command.Flag
 	read func(*urfave.Context) error
 }
 
 // flags returns the flags of agent run, which set the fields of s.
 func (s *runSettings) flags() []runFlag {
 	return []runFlag{
-		{&urfave.StringSliceFlag{Name: "config", Aliases: []string{"f", "file"}, Usage: "read `PATH`: a file, or the .yaml, .yml and .json files in a directory; may be repeated"}, s.readFiles},
-		{&urfave.StringFlag{Name: "config-dir", Usage: "read the .yaml, .yml and .json files in `DIRECTORY`"}, s.readFiles},
+		{command.Flag{Name: "config", Repeated: true, Aliases: []string{"f", "file"}, Usage: "read `PATH`: a file, or the .yaml, .yml and .json files in a directory; may be repeated"}, s.readFiles},
+		{command.Flag{Name: "config-dir", Usage: "read the .yaml, .yml and .json files in `DIRECTORY`"}, s.readFiles},
 		checkFlag(new(bool)), // runRun reads it before all others
 		boolFlag("keep-last-good", &s.KeepLastGood, "if the files are rejected, start with the last accepted configuration"),
 		textFlag("data-dir", &s.DataDir, "store data in `DIRECTORY`"),
@@ -120,7 +120,7 @@ func textFlag(name string, to *string, usage string) runFlag {
 
 // parsedFlag calls parse only if the flag or its variable is set.
 func parsedFlag[T any](name string, to *T, parse func(string) (T, error), usage string) runFlag {
-	return runFlag{&urfave.StringFlag{Name: name, Usage: usage}, func(c *urfave.Context) (err error) {
+	return runFlag{command.Flag{Name: name, Usage: usage}, func(c *urfave.Context) (err error) {
 		text := cmp.Or(c.String(name), os.Getenv(command.EnvVariable(name)))
 		if text == "" {
 			return nil
@@ -133,7 +133,7 @@ func parsedFlag[T any](name string, to *T, parse func(string) (T, error), usage 
 }
 
 func boolFlag(name string, to *bool, usage string) runFlag {
-	return runFlag{&urfave.BoolFlag{Name: name, Usage: usage}, func(c *urfave.Context) (err error) {
+	return runFlag{command.Flag{Name: name, Usage: usage}, func(c *urfave.Context) (err error) {
 		text := os.Getenv(command.EnvVariable(name))
 		if c.IsSet(name) || text == "" {
 			*to = c.Bool(name)
@@ -157,7 +157,7 @@ func wordsFlag(name string, to *[]string, usage string) runFlag {
 }
 
 func repeatedFlag(name string, to *[]string, usage string, split func(...string) []string) runFlag {
-	return runFlag{&urfave.StringSliceFlag{Name: name, Usage: usage}, func(c *urfave.Context) error {
+	return runFlag{command.Flag{Name: name, Repeated: true, Usage: usage}, func(c *urfave.Context) error {
 		*to = split(c.StringSlice(name)...)
 		if len(*to) == 0 {
 			*to = commaWords(os.Getenv(command.EnvVariable(name)))

@@ -5,31 +5,27 @@ import (
 	"fmt"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/purge"
 	"grapevine/internal/feature/purge/purgeservice"
 )
 
-func Cache(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "cache", Usage: "remove responses from the cache of routes", Subcommands: []*urfave.Command{
-		command.WithNode(&urfave.Command{
-			Name: "purge", Usage: "remove stored responses on all nodes", ArgsUsage: "[URL]",
-			Description: "Give a URL as clients request it, or one of --prefix, --route and --tag. A path in place of a URL selects all hosts.\n" +
-				"Responses that are being fetched are not stored. Nodes that are cut off apply the purge when they reconnect.",
-			Flags: []urfave.Flag{
-				&urfave.StringFlag{Name: "prefix", Usage: "remove the responses for all URLs that begin with `URL`; / selects everything"},
-				&urfave.StringFlag{Name: "route", Usage: "remove the responses of the route `ID`"},
-				&urfave.StringFlag{Name: "tag", Usage: "remove the responses with `TAG` in Cache-Tag or Surrogate-Key"},
-				command.WaitFlag(),
-			},
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runCachePurge),
-		}),
-	}}
-}
+var Cache = command.Command{Name: "cache", Usage: "remove responses from the cache of routes", Subcommands: []command.Command{
+	{
+		Name: "purge", OnNode: true, Usage: "remove stored responses on all nodes", ArgsUsage: "[URL]",
+		Description: "Give a URL as clients request it, or one of --prefix, --route and --tag. A path in place of a URL selects all hosts.\n" +
+			"Responses that are being fetched are not stored. Nodes that are cut off apply the purge when they reconnect.",
+		Flags: []command.Flag{
+			{Name: "prefix", Usage: "remove the responses for all URLs that begin with `URL`; / selects everything"},
+			{Name: "route", Usage: "remove the responses of the route `ID`"},
+			{Name: "tag", Usage: "remove the responses with `TAG` in Cache-Tag or Surrogate-Key"},
+			command.WaitFlag,
+		},
+		Changes: true,
+		Run:     runCachePurge,
+	},
+}}
 
 func runCachePurge(s *command.Session) error {
 	wanted := purge.Purge{URL: s.Arg(), Prefix: s.String("prefix"), Route: s.String("route"), Tag: s.String("tag")}

@@ -8,36 +8,32 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/internal/operation/endpoint"
 )
 
-func Clusters(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "clusters", Usage: "show clusters of backends: circuit breakers, health and load", Subcommands: []*urfave.Command{
-		command.WithNode(&urfave.Command{
-			Name: "list", Usage: "list the live clusters, as seen by one node",
-			Description: "BREAKER is - if the cluster has no circuit breaker. USED is the number of destinations that receive requests.\n" +
-				"With --all, the last line has the number of long-lived connections (WebSockets and event streams) of all nodes.",
-			Flags:  command.WatchFlags(command.AllFlag("breakers and health")),
-			Action: p.InSession(command.Watchable(runClustersList)),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "show", Usage: "show the destinations and the circuit breaker of a cluster", ArgsUsage: "CLUSTER",
-			Flags:  []urfave.Flag{command.AllFlag("breakers and health")},
-			Action: p.InSession(runClustersShow),
-		}),
-		command.WithNode(&urfave.Command{
-			Name: "reset-breaker", Usage: "close the circuit breaker of a cluster, on every live node", ArgsUsage: "CLUSTER",
-			Description: "It opens again if the cluster continues to fail. With --node, it is closed only on that node.",
-			Category:    command.ChangeCategory,
-			Action:      p.InSession(runResetBreaker),
-		}),
-	}}
-}
+var Clusters = command.Command{Name: "clusters", OnNode: true, Usage: "show clusters of backends: circuit breakers, health and load", Subcommands: []command.Command{
+	{
+		Name: "list", Usage: "list the live clusters, as seen by one node",
+		Description: "BREAKER is - if the cluster has no circuit breaker. USED is the number of destinations that receive requests.\n" +
+			"With --all, the last line has the number of long-lived connections (WebSockets and event streams) of all nodes.",
+		Flags: command.WatchFlags(command.AllFlag("breakers and health")),
+		Run:   command.Watchable(runClustersList),
+	},
+	{
+		Name: "show", Usage: "show the destinations and the circuit breaker of a cluster", ArgsUsage: "CLUSTER",
+		Flags: []command.Flag{command.AllFlag("breakers and health")},
+		Run:   runClustersShow,
+	},
+	{
+		Name: "reset-breaker", Usage: "close the circuit breaker of a cluster, on every live node", ArgsUsage: "CLUSTER",
+		Description: "It opens again if the cluster continues to fail. With --node, it is closed only on that node.",
+		Changes:     true,
+		Run:         runResetBreaker,
+	},
+}}
 
 func runClustersList(s *command.Session) error {
 	if s.Bool("all") {

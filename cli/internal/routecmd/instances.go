@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
 	"grapevine/agent/tunnel"
@@ -21,42 +19,41 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func Instances(p *command.Program) *urfave.Command {
-	const named = "INSTANCE is a route and an instance, as warehouse/7f3a."
-	return &urfave.Command{Name: "instances", Usage: "show the instances of services, and drain announced ones or set their weights", Subcommands: []*urfave.Command{
-		command.WithNode(&urfave.Command{
-			Name: "list", Usage: "list the announced and discovered instances, as seen by one node",
-			Description: "STATE is healthy, degraded, unhealthy, draining, or orphaned (its agent can't be reached).\n" +
-				"USED is whether this node sends requests to the instance: yes, no, or last (only if no other instance can be\n" +
-				"reached), and why. TUNNEL is the state of a tunnel, and the round-trip time between the instance and its owner.\n" +
-				"The owner also shows the last heartbeat: use --node. SOURCE is the system that lists a discovered instance. Its\n" +
-				"ROUTE is the cluster, and its OWNER the node that watches the source. Services that are not serving follow\n" +
-				"the table, also those whose instances are gone.",
-			Flags:  []urfave.Flag{&urfave.StringFlag{Name: "route", Usage: "only instances of route `ID`"}},
-			Action: p.InSession(runInstancesList),
-		}),
-		{
-			Name: "drain", Usage: "stop new requests to an instance, and wait until no gateway uses it", ArgsUsage: "INSTANCE",
-			Description: named + " It stays drained until agent instances\n" +
-				"undrain, or until it is gone. --timeout limits only the wait for the gateways: the drain continues after it.",
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runInstancesDrain),
-		},
-		{
-			Name: "undrain", Usage: "send requests to a drained instance again", ArgsUsage: "INSTANCE",
-			Description: named,
-			Category:    command.ChangeCategory,
-			Action:      p.InSession(runInstancesUndrain),
-		},
-		{
-			Name: "weight", Usage: "set an instance's share of the requests on all nodes", ArgsUsage: "INSTANCE N|reset",
-			Description: named + " N is from 0 to 1000000, relative to the other instances;\n" +
-				"with 0, it receives no new requests. N replaces the announced weight until reset, or until the instance is gone.",
-			Category: command.ChangeCategory,
-			Action:   p.InSession(runInstancesWeight),
-		},
-	}}
-}
+const instanceHelp = "INSTANCE is a route and an instance, as warehouse/7f3a."
+
+var Instances = command.Command{Name: "instances", Usage: "show the instances of services, and drain announced ones or set their weights", Subcommands: []command.Command{
+	{
+		Name: "list", OnNode: true, Usage: "list the announced and discovered instances, as seen by one node",
+		Description: "STATE is healthy, degraded, unhealthy, draining, or orphaned (its agent can't be reached).\n" +
+			"USED is whether this node sends requests to the instance: yes, no, or last (only if no other instance can be\n" +
+			"reached), and why. TUNNEL is the state of a tunnel, and the round-trip time between the instance and its owner.\n" +
+			"The owner also shows the last heartbeat: use --node. SOURCE is the system that lists a discovered instance. Its\n" +
+			"ROUTE is the cluster, and its OWNER the node that watches the source. Services that are not serving follow\n" +
+			"the table, also those whose instances are gone.",
+		Flags: []command.Flag{{Name: "route", Usage: "only instances of route `ID`"}},
+		Run:   runInstancesList,
+	},
+	{
+		Name: "drain", Usage: "stop new requests to an instance, and wait until no gateway uses it", ArgsUsage: "INSTANCE",
+		Description: instanceHelp + " It stays drained until agent instances\n" +
+			"undrain, or until it is gone. --timeout limits only the wait for the gateways: the drain continues after it.",
+		Changes: true,
+		Run:     runInstancesDrain,
+	},
+	{
+		Name: "undrain", Usage: "send requests to a drained instance again", ArgsUsage: "INSTANCE",
+		Description: instanceHelp,
+		Changes:     true,
+		Run:         runInstancesUndrain,
+	},
+	{
+		Name: "weight", Usage: "set an instance's share of the requests on all nodes", ArgsUsage: "INSTANCE N|reset",
+		Description: instanceHelp + " N is from 0 to 1000000, relative to the other instances;\n" +
+			"with 0, it receives no new requests. N replaces the announced weight until reset, or until the instance is gone.",
+		Changes: true,
+		Run:     runInstancesWeight,
+	},
+}}
 
 func runInstancesList(s *command.Session) error {
 	r := command.Request{Endpoint: endpoint.ListInstances}

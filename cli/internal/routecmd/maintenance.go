@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
@@ -21,59 +19,51 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func Maintenance(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "maintenance", Usage: "reject requests during a maintenance window", Subcommands: []*urfave.Command{
-		maintenanceOn(p), maintenanceOff(p),
-		{
-			Name: "status", Usage: "list the maintenance windows with author, start, end and number of rejected requests", ArgsUsage: "[CLUSTER]",
-			Description: "SCOPE is all (every node) or node (only this node).\n" +
-				"TURNED AWAY HERE counts the requests that this node rejected, and ENDED HERE those that it ended after the grace period.\n" +
-				"--node NAME asks another node, and --all asks every node.",
-			Flags:  []urfave.Flag{command.AllFlag("counts")},
-			Action: p.InSession(runMaintenanceStatus),
-		},
-	}}
+var Maintenance = command.Command{Name: "maintenance", OnNode: true, Usage: "reject requests during a maintenance window", Subcommands: []command.Command{
+	maintenanceOn, maintenanceOff,
+	{
+		Name: "status", Usage: "list the maintenance windows with author, start, end and number of rejected requests", ArgsUsage: "[CLUSTER]",
+		Description: "SCOPE is all (every node) or node (only this node).\n" +
+			"TURNED AWAY HERE counts the requests that this node rejected, and ENDED HERE those that it ended after the grace period.\n" +
+			"--node NAME asks another node, and --all asks every node.",
+		Flags: []command.Flag{command.AllFlag("counts")},
+		Run:   runMaintenanceStatus,
+	},
+}}
+
+var maintenanceOn = command.Command{
+	Name: "on", Usage: "put a cluster, or the whole gateway, into maintenance mode", ArgsUsage: "[CLUSTER]",
+	Description: "New requests receive 503 with Retry-After. Health checks are answered as before. Requests in flight may continue for the\n" +
+		"grace period; then they are ended, WebSockets with code 1001. CLUSTER is a key below gateway/clusters/, or a route with\n" +
+		"backends. Without CLUSTER, the whole gateway is affected, and the command asks for confirmation.\n" +
+		"The maintenance window ends with agent maintenance off, at --until or after --for, by the cluster's time.\n" +
+		"The command returns when every live node has applied it, unless --wait requires less. Requests may still be in flight\n" +
+		"then. --wait-idle also waits for those, for up to the grace period plus --timeout.",
+	Flags: slices.Concat(maintenanceFlags, []command.Flag{
+		{Name: "reason", Usage: "reason, a `TEXT` for clients and the history"},
+		{Name: "for", Usage: "end automatically after `DURATION`"},
+		{Name: "until", Usage: "end automatically at `TIME`, for example 2026-12-01T10:00:00Z"},
+		{Name: "retry-after", Usage: "tell clients to retry after `DURATION` (default 30s)"},
+		{Name: "grace", Usage: "let requests in flight continue for `DURATION` (default 30s)"},
+		{Name: "allow", Repeated: true, Usage: "serve clients in `CIDR`; may be repeated"},
+		{Name: "body", Usage: "respond with `TEXT`, HTML or JSON instead of the usual document; @FILE reads a file"},
+		{Name: "wait-idle", Usage: "also wait until no node has a request in flight to the destinations"},
+		command.YesFlag,
+	}),
+	Run: runMaintenanceOn,
 }
 
-func maintenanceOn(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "on", Usage: "put a cluster, or the whole gateway, into maintenance mode", ArgsUsage: "[CLUSTER]",
-		Description: "New requests receive 503 with Retry-After. Health checks are answered as before. Requests in flight may continue for the\n" +
-			"grace period; then they are ended, WebSockets with code 1001. CLUSTER is a key below gateway/clusters/, or a route with\n" +
-			"backends. Without CLUSTER, the whole gateway is affected, and the command asks for confirmation.\n" +
-			"The maintenance window ends with agent maintenance off, at --until or after --for, by the cluster's time.\n" +
-			"The command returns when every live node has applied it, unless --wait requires less. Requests may still be in flight\n" +
-			"then. --wait-idle also waits for those, for up to the grace period plus --timeout.",
-		Flags: append(maintenanceFlags(),
-			&urfave.StringFlag{Name: "reason", Usage: "reason, a `TEXT` for clients and the history"},
-			&urfave.StringFlag{Name: "for", Usage: "end automatically after `DURATION`"},
-			&urfave.StringFlag{Name: "until", Usage: "end automatically at `TIME`, for example 2026-12-01T10:00:00Z"},
-			&urfave.StringFlag{Name: "retry-after", Usage: "tell clients to retry after `DURATION` (default 30s)"},
-			&urfave.StringFlag{Name: "grace", Usage: "let requests in flight continue for `DURATION` (default 30s)"},
-			&urfave.StringSliceFlag{Name: "allow", Usage: "serve clients in `CIDR`; may be repeated"},
-			&urfave.StringFlag{Name: "body", Usage: "respond with `TEXT`, HTML or JSON instead of the usual document; @FILE reads a file"},
-			&urfave.BoolFlag{Name: "wait-idle", Usage: "also wait until no node has a request in flight to the destinations"},
-			command.YesFlag(),
-		),
-		Action: p.InSession(runMaintenanceOn),
-	}
+var maintenanceOff = command.Command{
+	Name: "off", Usage: "end maintenance mode", ArgsUsage: "[CLUSTER]",
+	Description: "Without CLUSTER, ends maintenance mode for the whole gateway. Single clusters stay in maintenance mode.",
+	Flags:       maintenanceFlags,
+	Run:         runMaintenanceOff,
 }
 
-func maintenanceOff(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "off", Usage: "end maintenance mode", ArgsUsage: "[CLUSTER]",
-		Description: "Without CLUSTER, ends maintenance mode for the whole gateway. Single clusters stay in maintenance mode.",
-		Flags:       maintenanceFlags(),
-		Action:      p.InSession(runMaintenanceOff),
-	}
-}
-
-func maintenanceFlags() []urfave.Flag {
-	return []urfave.Flag{
-		&urfave.BoolFlag{Name: "dry-run", Usage: "validate only, write nothing"},
-		command.WaitForAllFlag(),
-		&urfave.BoolFlag{Name: "local", Usage: "change only one node, for example while the cluster accepts no writes; survives a restart"},
-	}
+var maintenanceFlags = []command.Flag{
+	{Name: "dry-run", Usage: "validate only, write nothing"},
+	command.WaitForAllFlag,
+	{Name: "local", Usage: "change only one node, for example while the cluster accepts no writes; survives a restart"},
 }
 
 func maintenanceRequest(s *command.Session, whole, one operation.Endpoint) (r command.Request, err error) {

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
@@ -20,20 +18,18 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func RoutesExplain(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "explain", Usage: "explain which route receives a request, and why", ArgsUsage: "[METHOD] URL",
-		Description: "Nothing is sent to a backend. URL is absolute, or a path for any host, and METHOD is GET unless it is given.\n" +
-			"Prints the status that a client would receive now, the reason and the setting that governs an error. Then follow\n" +
-			"the routes in the order in which they are tried, and what a backend would receive. For a 404, it names the nearest routes.\n" +
-			"Exits with 4 if no route matches, unless the gateway responds itself, such as to health probes.",
-		Flags: []urfave.Flag{
-			&urfave.StringSliceFlag{Name: "header", Aliases: []string{"H"}, Usage: "a header `LINE` of the request, as 'Name: value'; may be repeated"},
-			&urfave.StringFlag{Name: "listener", Usage: "`NAME` of the listener that receives the request (default: http or https, as in the URL)"},
-			&urfave.StringFlag{Name: "client", Usage: "IP `ADDRESS` of the client; without it, conditions on clients don't hold, and limits for each client are not included"},
-		},
-		Action: p.InSession(runRoutesExplain),
-	}
+var RoutesExplain = command.Command{
+	Name: "explain", Usage: "explain which route receives a request, and why", ArgsUsage: "[METHOD] URL",
+	Description: "Nothing is sent to a backend. URL is absolute, or a path for any host, and METHOD is GET unless it is given.\n" +
+		"Prints the status that a client would receive now, the reason and the setting that governs an error. Then follow\n" +
+		"the routes in the order in which they are tried, and what a backend would receive. For a 404, it names the nearest routes.\n" +
+		"Exits with 4 if no route matches, unless the gateway responds itself, such as to health probes.",
+	Flags: []command.Flag{
+		{Name: "header", Repeated: true, Aliases: []string{"H"}, Usage: "a header `LINE` of the request, as 'Name: value'; may be repeated"},
+		{Name: "listener", Usage: "`NAME` of the listener that receives the request (default: http or https, as in the URL)"},
+		{Name: "client", Usage: "IP `ADDRESS` of the client; without it, conditions on clients don't hold, and limits for each client are not included"},
+	},
+	Run: runRoutesExplain,
 }
 
 func runRoutesExplain(s *command.Session) error {

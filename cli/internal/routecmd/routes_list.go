@@ -8,24 +8,20 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/internal/operation/endpoint"
 )
 
-func RoutesList(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "list", Usage: "list the live routes with their source and problems",
-		Description: "The state of a route with a fault is INVALID, followed by the fault. Its last valid version is served. If there is\n" +
-			"none, requests receive a 503.",
-		Flags: []urfave.Flag{
-			&urfave.BoolFlag{Name: "all", Usage: "include hidden routes"},
-		},
-		Action: p.InSession(runRoutesList),
-	}
+var RoutesList = command.Command{
+	Name: "list", Usage: "list the live routes with their source and problems",
+	Description: "The state of a route with a fault is INVALID, followed by the fault. Its last valid version is served. If there is\n" +
+		"none, requests receive a 503.",
+	Flags: []command.Flag{
+		{Name: "all", Usage: "include hidden routes"},
+	},
+	Run: runRoutesList,
 }
 
 func runRoutesList(s *command.Session) error {
@@ -85,13 +81,11 @@ func routeState(r gateway.RouteStatus) string {
 	return state
 }
 
-func RoutesLint(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "lint", Usage: "list routes and clusters that work but are probably a mistake",
-		Description: "For example, a route that never matches because of another one, or a cluster that no route uses. Exits with 0 even\n" +
-			"if it finds some.",
-		Action: p.InSession(runRoutesLint),
-	}
+var RoutesLint = command.Command{
+	Name: "lint", Usage: "list routes and clusters that work but are probably a mistake",
+	Description: "For example, a route that never matches because of another one, or a cluster that no route uses. Exits with 0 even\n" +
+		"if it finds some.",
+	Run: runRoutesLint,
 }
 
 func runRoutesLint(s *command.Session) error {

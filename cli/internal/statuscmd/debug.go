@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/bundle"
 	"grapevine/cli/internal/command"
 	"grapevine/internal/operation/endpoint"
@@ -21,16 +19,14 @@ import (
 // bundleTimeout replaces the default of --timeout, because the node may be overloaded.
 const bundleTimeout = 2 * time.Minute
 
-func Debug(p *command.Program) *urfave.Command {
-	return &urfave.Command{Name: "debug", Usage: "collect information for a bug report", Subcommands: []*urfave.Command{{
-		Name: "bundle", Usage: "save the node's state, configuration and log, without secrets", ArgsUsage: "[FILE]",
-		Description: "Writes a new archive, by default grapevine-debug-TIME.tar.gz; - is the standard output. The archive contains names, hosts\n" +
-			"and addresses, so read it before you publish it. Profiles are only included if the node is reached over its unix socket.\n" +
-			"The default of --timeout is 2m for this command.",
-		Flags:  []urfave.Flag{&urfave.StringFlag{Name: "cpu", Usage: "also record a CPU profile for `DURATION`, such as 30s"}},
-		Action: p.InSession(runDebugBundle),
-	}}}
-}
+var Debug = command.Command{Name: "debug", OnNode: true, Usage: "collect information for a bug report", Subcommands: []command.Command{{
+	Name: "bundle", Usage: "save the node's state, configuration and log, without secrets", ArgsUsage: "[FILE]",
+	Description: "Writes a new archive, by default grapevine-debug-TIME.tar.gz; - is the standard output. The archive contains names, hosts\n" +
+		"and addresses, so read it before you publish it. Profiles are only included if the node is reached over its unix socket.\n" +
+		"The default of --timeout is 2m for this command.",
+	Flags: []command.Flag{{Name: "cpu", Usage: "also record a CPU profile for `DURATION`, such as 30s"}},
+	Run:   runDebugBundle,
+}}}
 
 func runDebugBundle(s *command.Session) error {
 	name := cmp.Or(s.Arg(), "grapevine-debug-"+time.Now().UTC().Format("20060102-150405")+".tar.gz")

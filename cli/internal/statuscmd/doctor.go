@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
@@ -20,14 +18,12 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func Doctor(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "doctor", Usage: "list problems of the node and its configuration, and how to fix them",
-		Description: "Reads the state of the node and the configuration, and changes nothing. The node also tries each provider of tokens:\n" +
-			"its metadata, its keys, and the client secrets for login and introspection. Fix problems now, and follow the advice before\n" +
-			"production use. It also names the rows of the upgrade page that apply. Exits with 1 if there are problems.",
-		Action: p.InSession(runDoctor),
-	}
+var Doctor = command.Command{
+	Name: "doctor", Usage: "list problems of the node and its configuration, and how to fix them",
+	Description: "Reads the state of the node and the configuration, and changes nothing. The node also tries each provider of tokens:\n" +
+		"its metadata, its keys, and the client secrets for login and introspection. Fix problems now, and follow the advice before\n" +
+		"production use. It also names the rows of the upgrade page that apply. Exits with 1 if there are problems.",
+	Run: runDoctor,
 }
 
 // diagnosis is a problem or a recommendation, with its fix.

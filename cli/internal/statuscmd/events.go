@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/agent/events"
 	"grapevine/cli/internal/command"
@@ -19,22 +17,20 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func Events(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "events", Usage: "list failures and recoveries of destinations, nodes and certificates",
-		Description: "A problem causes one event when it begins and one when it ends, however many nodes see it. The oldest event is first.\n" +
-			"The kinds begin with destination, route, breaker, discovery, controller, node, quorum, certificate, maintenance,\n" +
-			"canary, change or quota.\n" +
-			"The key gateway/config/events defines webhooks that receive the events.",
-		Flags: []urfave.Flag{
-			&urfave.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "also print new events, until you interrupt it"},
-			&urfave.BoolFlag{Name: "open", Usage: "list only the problems that still last"},
-			&urfave.StringSliceFlag{Name: "kind", Usage: "list only events of `KIND`, such as node or node.failed; may be repeated"},
-			&urfave.StringFlag{Name: "since", Usage: "list only the events of the last `DURATION`, such as 2h"},
-			&urfave.StringFlag{Name: "test", Usage: "list nothing, but send a test event to `WEBHOOK`"},
-		},
-		Action: p.InSession(runEvents),
-	}
+var Events = command.Command{
+	Name: "events", OnNode: true, Usage: "list failures and recoveries of destinations, nodes and certificates",
+	Description: "A problem causes one event when it begins and one when it ends, however many nodes see it. The oldest event is first.\n" +
+		"The kinds begin with destination, route, breaker, discovery, controller, node, quorum, certificate, maintenance,\n" +
+		"canary, change or quota.\n" +
+		"The key gateway/config/events defines webhooks that receive the events.",
+	Flags: []command.Flag{
+		{Name: "watch", Aliases: []string{"w"}, Usage: "also print new events, until you interrupt it"},
+		{Name: "open", Usage: "list only the problems that still last"},
+		{Name: "kind", Repeated: true, Usage: "list only events of `KIND`, such as node or node.failed; may be repeated"},
+		{Name: "since", Usage: "list only the events of the last `DURATION`, such as 2h"},
+		{Name: "test", Usage: "list nothing, but send a test event to `WEBHOOK`"},
+	},
+	Run: runEvents,
 }
 
 func runEvents(s *command.Session) error {

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/routecmd"
@@ -20,15 +18,13 @@ import (
 	"grapevine/internal/operation/endpoint"
 )
 
-func Status(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "status", Usage: "show the state of the node",
-		Flags: command.WatchFlags(
-			&urfave.BoolFlag{Name: "ready", Usage: "exit with 1 if the node is not ready for requests"},
-			&urfave.BoolFlag{Name: "effective", Usage: "list every limit and timeout that is in effect, with its origin"},
-		),
-		Action: p.InSession(command.Watchable(runStatus)),
-	}
+var Status = command.Command{
+	Name: "status", OnNode: true, Usage: "show the state of the node",
+	Flags: command.WatchFlags(
+		command.Flag{Name: "ready", Usage: "exit with 1 if the node is not ready for requests"},
+		command.Flag{Name: "effective", Usage: "list every limit and timeout that is in effect, with its origin"},
+	),
+	Run: command.Watchable(runStatus),
 }
 
 // sentStatus leaves out the field that nodes of d12cb4c don't send. A 0 would mean that the quorum is lost.

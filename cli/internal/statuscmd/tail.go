@@ -10,33 +10,29 @@ import (
 	"strings"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/cli/internal/command"
 	"grapevine/internal/base/sse"
 	"grapevine/internal/feature/tail"
 	"grapevine/internal/feature/tail/tailservice"
 )
 
-func Tail(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "tail", Usage: "show live requests or recent failures of all nodes",
-		Description: "Prints each request when it ends, until you interrupt it. It needs no access log. A busy node sends a random sample\n" +
-			"of the requests that match, and a notice says how many were dropped. Query values and what looks like a token appear as ***.\n" +
-			"With --recent, it prints the failures that the nodes have kept: the gateway's own errors, and backends' responses with 5xx.\n" +
-			"Lines fit 100 columns: a failure continues with its id, destination and cause, and other requests may be shortened.\n" +
-			"-o jsonl prints all fields of each request on one line.",
-		Flags: []urfave.Flag{
-			&urfave.BoolFlag{Name: "recent", Usage: "print the recent failures, and exit"},
-			&urfave.StringFlag{Name: "since", Usage: "like --recent, but only since `TIME`, such as 10m or 2026-01-31T08:00:00Z"},
-			&urfave.StringFlag{Name: "consumer", Usage: "only requests of the consumer `NAME`"},
-			&urfave.StringFlag{Name: "id", Usage: "only requests with the correlation `ID`"},
-			&urfave.StringFlag{Name: "route", Usage: "only requests of the route `ID`"},
-			&urfave.StringFlag{Name: "status", Usage: "only responses with `STATUS`, such as 503 or 5xx"},
-			&urfave.StringFlag{Name: "client", Usage: "only requests from `ADDRESS`, or from a range such as 10.0.0.0/8"},
-		},
-		Action: p.InSession(runTail),
-	}
+var Tail = command.Command{
+	Name: "tail", OnNode: true, Usage: "show live requests or recent failures of all nodes",
+	Description: "Prints each request when it ends, until you interrupt it. It needs no access log. A busy node sends a random sample\n" +
+		"of the requests that match, and a notice says how many were dropped. Query values and what looks like a token appear as ***.\n" +
+		"With --recent, it prints the failures that the nodes have kept: the gateway's own errors, and backends' responses with 5xx.\n" +
+		"Lines fit 100 columns: a failure continues with its id, destination and cause, and other requests may be shortened.\n" +
+		"-o jsonl prints all fields of each request on one line.",
+	Flags: []command.Flag{
+		{Name: "recent", Usage: "print the recent failures, and exit"},
+		{Name: "since", Usage: "like --recent, but only since `TIME`, such as 10m or 2026-01-31T08:00:00Z"},
+		{Name: "consumer", Usage: "only requests of the consumer `NAME`"},
+		{Name: "id", Usage: "only requests with the correlation `ID`"},
+		{Name: "route", Usage: "only requests of the route `ID`"},
+		{Name: "status", Usage: "only responses with `STATUS`, such as 503 or 5xx"},
+		{Name: "client", Usage: "only requests from `ADDRESS`, or from a range such as 10.0.0.0/8"},
+	},
+	Run: runTail,
 }
 
 func runTail(s *command.Session) error {

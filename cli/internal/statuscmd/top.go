@@ -12,8 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/agent/api"
 	"grapevine/agent/stats"
 	"grapevine/cli/internal/clustercmd"
@@ -27,21 +25,19 @@ import (
 // topOrders are the values of --sort.
 var topOrders = []string{"requests", "errors", "p99"}
 
-func Top(p *command.Program) *urfave.Command {
-	return &urfave.Command{
-		Name: "top", Usage: "show the live traffic and the problems of all nodes",
-		Description: "The figures are averages of up to ten seconds. ERRORS is the share of responses with a 5xx status, and\n" +
-			"UNSERVED that of all requests that were rejected, were abandoned by their clients, or failed.\n" +
-			"A running canary or an unconfirmed change is shown below the totals.\n" +
-			"On a terminal, the view is updated until you press q. The key s changes the order, and the arrow keys scroll.\n" +
-			"Without a terminal, or with --output, the command prints the figures once.",
-		Flags: command.WatchFlags(
-			&urfave.StringFlag{Name: "sort", Value: topOrders[0], Usage: "sort routes by `COLUMN`: " + strings.Join(topOrders, ", ")},
-			&urfave.StringFlag{Name: "rows", Value: "10", Usage: "show at most `N` nodes, problems, queues and routes"},
-			&urfave.BoolFlag{Name: "once", Usage: "print the figures once, also on a terminal"},
-		),
-		Action: p.InSession(runTop),
-	}
+var Top = command.Command{
+	Name: "top", OnNode: true, Usage: "show the live traffic and the problems of all nodes",
+	Description: "The figures are averages of up to ten seconds. ERRORS is the share of responses with a 5xx status, and\n" +
+		"UNSERVED that of all requests that were rejected, were abandoned by their clients, or failed.\n" +
+		"A running canary or an unconfirmed change is shown below the totals.\n" +
+		"On a terminal, the view is updated until you press q. The key s changes the order, and the arrow keys scroll.\n" +
+		"Without a terminal, or with --output, the command prints the figures once.",
+	Flags: command.WatchFlags(
+		command.Flag{Name: "sort", Value: topOrders[0], Usage: "sort routes by `COLUMN`: " + strings.Join(topOrders, ", ")},
+		command.Flag{Name: "rows", Value: "10", Usage: "show at most `N` nodes, problems, queues and routes"},
+		command.Flag{Name: "once", Usage: "print the figures once, also on a terminal"},
+	),
+	Run: runTop,
 }
 
 // topView contains the settings of agent top.
