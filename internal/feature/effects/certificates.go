@@ -135,7 +135,7 @@ func untrustedCertificates(c *Change) (found []effect) {
 }
 
 func (c *Change) hostEffect(h handshake, problem string) effect {
-	return effect{Fault: spec.Fault{Key: c.keyOf(c.certificates.cause(h.host)), Field: "host", Value: h.host, Problem: problem}}
+	return fieldEffect(c.keyOf(c.certificates.cause(h.host)), "host", h.host, problem)
 }
 
 // keyOf returns the key of a certificate, or the section that names the node's own files.

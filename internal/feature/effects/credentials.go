@@ -42,7 +42,7 @@ func revivedCredentials(c *Change) (found []effect) {
 	}
 	for _, hash := range added {
 		if known[hash] {
-			found = append(found, effect{Fault: spec.Fault{Key: owners[hash], Problem: "a key or password that was revoked or replaced works again"}})
+			found = append(found, keyEffect(owners[hash], "a key or password that was revoked or replaced works again"))
 		}
 	}
 	return found

@@ -43,19 +43,19 @@ func countedBy(p *plan.Plan, trie *routing.Trie, q *routing.Request) *plan.Route
 }
 
 // uncountedHeader finds a rate limit by a header that the gateway sets only after it has counted the request.
-func (s *linter) uncountedHeader(r *plan.Route) trap {
+func (s *linter) uncountedHeader(r *plan.Route) {
 	if r.Spec.Limits == nil {
-		return trap{}
+		return
 	}
 	for _, name := range []spec.Name{r.Spec.Limits.Rate, r.Spec.Limits.SecondRate} {
 		for _, header := range headersSetBy(s.plan, r) {
 			if policy := s.plan.Policy(name); policy != nil && strings.EqualFold("header:"+string(header), string(policy.By)) {
-				return trap{field: "limits", value: string(name), problem: "counts by " + string(header) + " before the gateway sets that header: " +
-					"use by=caller or by=tenant; forwardAuth.principalHeader names the caller"}
+				s.report("limits", string(name), "counts by "+string(header)+" before the gateway sets that header: "+
+					"use by=caller or by=tenant; forwardAuth.principalHeader names the caller")
+				return
 			}
 		}
 	}
-	return trap{}
 }
 
 func headersSetBy(p *plan.Plan, r *plan.Route) (names []spec.HeaderName) {

@@ -52,6 +52,8 @@ type linter struct {
 	passwordUsers func() map[string]bool
 	ownClusters   func() map[string][]string
 	hasRoutes     func() bool // routes change
+	key           string      // whose value is being checked
+	found         spec.Faults // by the current rule
 	compared      int         // pairs of a route and a tenant
 }
 
@@ -66,13 +68,14 @@ func newLinter(c *Change) *linter {
 }
 
 // lint returns a rule about configuration that works, but is probably a mistake.
-func lint(code string, find func(*linter) []spec.Fault) rule {
+func lint(code string, find func(*linter)) rule {
 	return rule{code: code, severity: finding.Info, state: true, find: func(c *Change) []effect {
 		if c.linter == nil {
 			c.linter = newLinter(c)
 		}
-		c.linter.compared = 0
-		return effectsOf(find(c.linter))
+		c.linter.compared, c.linter.found = 0, nil
+		find(c.linter)
+		return effectsOf(c.linter.found)
 	}}
 }
 
@@ -82,12 +85,11 @@ func (r rule) warning() rule {
 }
 
 // lintOnly returns a rule that reviews leave out, because they have another one for the same mistake.
-func lintOnly(code string, find func(*linter) []spec.Fault) rule {
-	return lint(code, func(s *linter) []spec.Fault {
-		if !s.all {
-			return nil
+func lintOnly(code string, find func(*linter)) rule {
+	return lint(code, func(s *linter) {
+		if s.all {
+			find(s)
 		}
-		return find(s)
 	})
 }
 
@@ -141,34 +143,30 @@ func besideSchedules(c *Change) bool {
 }
 
 // eachRoute returns a rule of lint for routes. wide may be nil.
-func eachRoute(code string, find func(*linter, *plan.Route) []spec.Fault, wide cause) rule {
-	return lint(code, func(s *linter) (found []spec.Fault) {
+func eachRoute(code string, find func(*linter, *plan.Route), wide cause) rule {
+	return lint(code, func(s *linter) {
 		for r := range s.routes(wide != nil && wide(s.Change)) {
-			found = append(found, find(s, r)...)
+			s.key = r.Key
+			find(s, r)
 		}
-		return found
 	})
 }
 
-// trap is a way in which another setting cancels or closes a setting of a route. Its problem must not name another route, tenant or
-// consumer, because the route's owner may not be allowed to know them. The zero value means that there is none.
-type trap struct{ field, value, problem string }
-
-func eachTrap(code string, find func(*linter, *plan.Route) trap, wide cause) rule {
-	return eachRoute(code, func(s *linter, r *plan.Route) []spec.Fault {
-		if t := find(s, r); t.problem != "" {
-			return []spec.Fault{{Key: r.Key, Field: t.field, Value: t.value, Problem: t.problem}}
-		}
-		return nil
-	}, wide)
+// report records a finding about s.key. For a route, it must not name another route, tenant or consumer, because the owner
+// may not be allowed to know them.
+func (s *linter) report(field, value, problem string) {
+	s.add(spec.Fault{Key: s.key, Field: field, Value: value, Problem: problem})
 }
 
+func (s *linter) add(faults ...spec.Fault) { s.found = append(s.found, faults...) }
+
 // eachValue returns a rule of lint for the values of type T, whose keys begin with prefix. A change under one of the others checks all of them.
-func eachValue[T any](code, prefix string, find func(*linter, string, T) []spec.Fault, others ...string) rule {
-	return lint(code, func(s *linter) (found []spec.Fault) {
+func eachValue[T any](code, prefix string, find func(*linter, T), others ...string) rule {
+	return lint(code, func(s *linter) {
 		check := func(key string, value any) {
 			if typed, is := value.(T); is {
-				found = append(found, find(s, key, typed)...)
+				s.key = key
+				find(s, typed)
 			}
 		}
 		if s.written != nil {
@@ -184,13 +182,12 @@ func eachValue[T any](code, prefix string, find func(*linter, string, T) []spec.
 				check(key, inFile(s.plan, key))
 			}
 		}
-		return found
 	})
 }
 
-// layerOf says where a configured value comes from.
-func (s *linter) layerOf(key string) string {
-	if s.written == nil && s.plan.Versions.Get(key) == nil {
+// layer says where the value of s.key comes from.
+func (s *linter) layer() string {
+	if s.written == nil && s.plan.Versions.Get(s.key) == nil {
 		return plan.LayerStatic
 	}
 	return plan.LayerOperator

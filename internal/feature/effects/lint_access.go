@@ -13,27 +13,23 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// These traps close a route, or open it. rules.go lists them.
+// These mistakes close a route, or open it. rules.go lists them.
 
-func (s *linter) closedWhileInactive(r *plan.Route) trap {
+func (s *linter) closedWhileInactive(r *plan.Route) {
 	if !r.Spec.IsScheduled() {
-		return trap{}
+		return
 	}
 	schedule := routing.NewRule(r.ID, r.Spec, nil).Schedule()
 	const result = "its requests receive 404, because they never pass to a more open route: "
-	if schedule.From.After(s.Now) {
-		if s.withholds(r, s.Now) {
-			return trap{field: "activeFrom", problem: "until then, " + result +
-				"to serve them, add an open route with activeUntil and a lower order"}
-		}
+	if schedule.From.After(s.Now) && s.withholds(r, s.Now) {
+		s.report("activeFrom", "", "until then, "+result+
+			"to serve them, add an open route with activeUntil and a lower order")
+		return
 	}
-	if !schedule.Until.IsZero() {
-		if s.withholds(r, slices.MaxFunc([]time.Time{schedule.Until, s.Now}, time.Time.Compare)) {
-			return trap{field: "activeUntil", problem: "from then on, " + result +
-				"to lift the restriction, add an open route with activeFrom and a lower order; to block clients for a time, use agent block add"}
-		}
+	if !schedule.Until.IsZero() && s.withholds(r, slices.MaxFunc([]time.Time{schedule.Until, s.Now}, time.Time.Compare)) {
+		s.report("activeUntil", "", "from then on, "+result+
+			"to lift the restriction, add an open route with activeFrom and a lower order; to block clients for a time, use agent block add")
 	}
-	return trap{}
 }
 
 // withholds reports whether another route would receive a typical request of an inactive route, if it weren't more open.
@@ -69,25 +65,24 @@ func (s *linter) accessFilter() *ipfilter.Filter {
 	return f
 }
 
-func (s *linter) closedToAllowedClients(r *plan.Route) trap {
+func (s *linter) closedToAllowedClients(r *plan.Route) {
 	allowed, denied := r.Spec.IPAllowList, r.Spec.IPDenyList
 	// A route that denies all addresses is closed on purpose, as config import does it.
 	if len(allowed) == 0 || slices.ContainsFunc(denied, func(c spec.CIDR) bool { return c.Prefix().Bits() == 0 }) {
-		return trap{}
+		return
 	}
 	var own ipfilter.Filter
 	own.Add(nil, denied)
 	switch {
 	case own.RefusesAll(allowed):
-		return trap{field: "ipAllowList", problem: "all these clients receive 403, because ipDenyList has precedence: " +
-			"remove them there; other clients are refused anyway"}
+		s.report("ipAllowList", "", "all these clients receive 403, because ipDenyList has precedence: "+
+			"remove them there; other clients are refused anyway")
 	case s.access().RefusesAll(allowed):
-		return trap{field: "ipAllowList", problem: "all these clients receive 403, because the lists of " + accessKey + " apply too: admit them there"}
+		s.report("ipAllowList", "", "all these clients receive 403, because the lists of "+accessKey+" apply too: admit them there")
 	}
-	return trap{}
 }
 
-func (s *linter) closedToSocket(r *plan.Route) trap {
+func (s *linter) closedToSocket(r *plan.Route) {
 	own := r.Spec
 	for _, name := range own.Listeners {
 		l := s.plan.Settings.Listeners[name]
@@ -95,11 +90,11 @@ func (s *linter) closedToSocket(r *plan.Route) trap {
 			continue
 		}
 		if len(own.IPAllowList)+len(own.IPDenyList) > 0 || s.access().Step().Request != nil {
-			return trap{field: "listeners", value: string(name), problem: "its clients receive 403, because they have no address for ipAllowList and ipDenyList, " +
-				"here or in " + accessKey + ": remove the lists, or set trustAllProxies for a proxy on this socket"}
+			s.report("listeners", string(name), "its clients receive 403, because they have no address for ipAllowList and ipDenyList, "+
+				"here or in "+accessKey+": remove the lists, or set trustAllProxies for a proxy on this socket")
+			return
 		}
 	}
-	return trap{}
 }
 
 // routesWithPasswords returns the ids that consumers with a password list.
@@ -115,30 +110,28 @@ func (s *linter) routesWithPasswords() map[string]bool {
 	return ids
 }
 
-func (s *linter) closedToConsumers(r *plan.Route) trap {
+func (s *linter) closedToConsumers(r *plan.Route) {
 	c := r.Spec.Credentials
 	if c == nil || c.Users == "" || c.APIKey != nil || !s.passwordUsers()[r.ID] {
-		return trap{}
+		return
 	}
-	return trap{field: "credentials.users", problem: "replaces the passwords of consumers, so those that list this route receive 401: " +
-		"add them to users, or remove users"}
+	s.report("credentials.users", "", "replaces the passwords of consumers, so those that list this route receive 401: "+
+		"add them to users, or remove users")
 }
 
-func (s *linter) openWithoutCertificate(r *plan.Route) trap {
+func (s *linter) openWithoutCertificate(r *plan.Route) {
 	for _, name := range r.Spec.Listeners {
 		if name.IsDefault() || r.Spec.ClientCertificate != nil {
 			continue
 		}
 		for _, host := range r.Spec.Hosts {
 			if s.certificatesOfHost(spec.ListenerHTTPS, host).Required() && !s.requiresCertificate(name, host) {
-				return trap{
-					field: "listeners", value: string(name),
-					problem: "serves " + string(host) + " without the client certificate that the listener https requires for it: set clientCertificates for this listener too",
-				}
+				s.report("listeners", string(name),
+					"serves "+string(host)+" without the client certificate that the listener https requires for it: set clientCertificates for this listener too")
+				return
 			}
 		}
 	}
-	return trap{}
 }
 
 // certificatesOfHost returns a listener's settings for a single host, or nil.
@@ -162,24 +155,24 @@ func (s *linter) requiresCertificate(name spec.ListenerName, host spec.Host) boo
 	return all != nil && all.Mode != "optional"
 }
 
-func (s *linter) removedProof(r *plan.Route) trap {
+func (s *linter) removedProof(r *plan.Route) {
 	auth, rule := s.plan.Settings.Auth, r.Tokens
 	if auth == nil || rule == nil || r.RespondsItself() {
-		return trap{}
+		return
 	}
 	provider := auth.Providers[spec.Name(rule.Provider)]
 	if provider == nil || provider.AllowUncheckedBinding == nil || !*provider.AllowUncheckedBinding {
-		return trap{}
+		return
 	}
 	if *cmp.Or(r.Spec.ForwardAuthorization, new(s.plan.Settings.Identity.Mode != "replace")) {
-		return trap{}
+		return
 	}
-	return trap{field: "forwardAuthorization", problem: "the backend receives no token and no proof, so it can't check the binding that allowUncheckedBinding " +
-		"of the provider skips: set it to true, unless a load balancer checks the proof"}
+	s.report("forwardAuthorization", "", "the backend receives no token and no proof, so it can't check the binding that allowUncheckedBinding "+
+		"of the provider skips: set it to true, unless a load balancer checks the proof")
 }
 
 // lintConsumer finds ids in the consumer's list of routes that match no route, and a plan without an effect.
-func (s *linter) lintConsumer(key string, c *spec.Consumer) (found []spec.Fault) {
+func (s *linter) lintConsumer(c *spec.Consumer) {
 	for i, pattern := range c.Routes {
 		matches := false
 		for route := range s.plan.Verdicts.Under(plan.RoutePrefix + strings.TrimSuffix(string(pattern), "*")) {
@@ -187,8 +180,8 @@ func (s *linter) lintConsumer(key string, c *spec.Consumer) (found []spec.Fault)
 			break // an equal id would be the first
 		}
 		if !matches {
-			found = append(found, spec.Fault{Key: key, Field: fmt.Sprintf("routes[%d]", i), Value: string(pattern), Problem: "matches no existing route"})
+			s.report(fmt.Sprintf("routes[%d]", i), string(pattern), "matches no existing route")
 		}
 	}
-	return append(found, s.lintPlan(key, "limits.rate", c.Plan())...)
+	s.lintPlan("limits.rate", c.Plan())
 }

@@ -13,9 +13,9 @@ import (
 
 // lintCertificates finds the hosts of routes and tenants that this node serves over HTTPS without a valid certificate.
 // It leaves out generated routes, whose resources often want only HTTP.
-func (s *linter) lintCertificates() (found []spec.Fault) {
+func (s *linter) lintCertificates() {
 	if !s.Node.ServesHTTPS() && s.HasListener == nil {
-		return nil // a check of files opens no listeners and loads no certificates
+		return // a check of files opens no listeners and loads no certificates
 	}
 	ordered := s.Node.ACMEHosts()
 	check := func(key string, hosts []spec.Host, listeners []spec.ListenerName) {
@@ -27,12 +27,12 @@ func (s *linter) lintCertificates() (found []spec.Fault) {
 			if ordered[string(host)] != "" {
 				advice = "agent certs list shows the state of its order"
 			}
-			found = append(found, spec.Fault{Key: key, Field: "hosts", Value: string(host), Problem: "is served over HTTPS, but has no valid certificate: " + advice})
+			s.add(spec.Fault{Key: key, Field: "hosts", Value: string(host), Problem: "is served over HTTPS, but has no valid certificate: " + advice})
 		}
 	}
 	for i, name := range cmp.Or(s.plan.Settings.ACME, new(spec.ACME)).Listeners {
 		if _, known := s.plan.Settings.Listeners[name]; !known {
-			found = append(found, spec.Fault{Key: "gateway/config/acme", Field: fmt.Sprintf("listeners[%d]", i), Value: string(name), Problem: "this node has no listener of that name"})
+			s.add(spec.Fault{Key: "gateway/config/acme", Field: fmt.Sprintf("listeners[%d]", i), Value: string(name), Problem: "this node has no listener of that name"})
 		}
 	}
 	for key, v := range s.plan.Verdicts.Under(plan.RoutePrefix) {
@@ -45,13 +45,12 @@ func (s *linter) lintCertificates() (found []spec.Fault) {
 			check(key, tenant.Hosts, []spec.ListenerName{spec.ListenerHTTPS})
 		}
 	}
-	return found
 }
 
 // lintCovered finds the hosts of routes that get a certificate by ACME although they have another one.
-func (s *linter) lintCovered() []spec.Fault {
+func (s *linter) lintCovered() {
 	if section := s.plan.Settings.ACME; section == nil || section.SkipCovered != nil {
-		return nil
+		return
 	}
 	origins := s.Node.ACMEHosts()
 	var covered []string
@@ -66,10 +65,10 @@ func (s *linter) lintCovered() []spec.Fault {
 		}
 	}
 	if covered == nil {
-		return nil
+		return
 	}
 	problem := fmt.Sprintf("orders certificates for hosts that another certificate covers (%d, such as %s): set skipCovered to true, or to false to keep this", len(covered), slices.Min(covered))
-	return []spec.Fault{{Key: "gateway/config/acme", Field: "hosts", Value: string(spec.HostsOfRoutes), Problem: problem}}
+	s.add(spec.Fault{Key: "gateway/config/acme", Field: "hosts", Value: string(spec.HostsOfRoutes), Problem: problem})
 }
 
 func (s *linter) lacksCertificate(listener spec.ListenerName, host spec.Host) bool {

@@ -11,15 +11,14 @@ import (
 
 // lintRequired finds the clusters in ready.require whose failure the node would not notice in time. Without active
 // checks, only requests reveal a dead destination.
-func (s *linter) lintRequired(key string, ready *spec.Ready) (found []spec.Fault) {
+func (s *linter) lintRequired(ready *spec.Ready) {
 	for _, required := range ready.Require {
 		id := string(required)
 		if c := s.plannedCluster(id); c != nil && isUnwatched(c) {
-			found = append(found, spec.Fault{Key: key, Field: "require", Value: id, Problem: fmt.Sprintf(
-				"the node stays ready when this cluster's destinations are down, because nothing checks them: set health.active in %s%s", plan.ClusterPrefix, id)})
+			s.report("require", id, fmt.Sprintf(
+				"the node stays ready when this cluster's destinations are down, because nothing checks them: set health.active in %s%s", plan.ClusterPrefix, id))
 		}
 	}
-	return found
 }
 
 // plannedCluster returns the cluster with an id, preferably one with destinations, or nil.
@@ -66,71 +65,67 @@ func (s *linter) usesOf(id string) (used, named bool) {
 	return used, false
 }
 
-func (s *linter) lintCluster(key string, _ *spec.Cluster) (found []spec.Fault) {
+func (s *linter) lintCluster(_ *spec.Cluster) {
 	if s.written != nil {
-		return nil
+		return
 	}
-	c := s.plan.Verdicts.Get(key).Cluster
+	c := s.plan.Verdicts.Get(s.key).Cluster
 	used, named := s.usesOf(c.ID)
 	switch {
 	case c.Blocked:
-		return nil
+		return
 	case !used && (s.all || s.hasRoutes()): // a cluster must exist before its routes, so it is unused at first
-		found = append(found, spec.Fault{Key: key, Problem: "no route uses this cluster"})
+		s.report("", "", "no route uses this cluster")
 	case !c.HasOwnDestinations() && named:
-		found = append(found, spec.Fault{Key: key, Field: "destinations", Problem: "there are none, so every request gets 503"})
+		s.report("destinations", "", "there are none, so every request gets 503")
 	}
-	found = append(found, c.CheckNotices()...)
+	s.add(c.CheckNotices()...)
 	if c.Discovery != nil { // its destinations are not a part of the configuration
-		return found
+		return
 	}
 	weight := 0
 	for _, d := range c.Destinations {
 		weight += d.Weight
 	}
 	if len(c.Destinations) > 0 && weight == 0 {
-		found = append(found, spec.Fault{Key: key, Field: "destinations", Problem: "all have weight 0, so every request gets 503"})
+		s.report("destinations", "", "all have weight 0, so every request gets 503")
 	}
-	return append(found, lintAddresses(key, "destinations.", c)...)
+	s.lintAddresses("destinations.", c)
 }
 
-func lintAddresses(key, field string, c *plan.Cluster) (found []spec.Fault) {
+func (s *linter) lintAddresses(field string, c *plan.Cluster) {
 	first := map[spec.Address]string{}
 	for _, d := range c.Destinations {
 		if before, twice := first[d.Address]; twice {
-			found = append(found, spec.Fault{Key: key, Field: field + d.ID, Value: string(d.Address), Problem: fmt.Sprintf(
-				"is the same address as %s: it gets a double share", before)})
+			s.report(field+d.ID, string(d.Address), fmt.Sprintf(
+				"is the same address as %s: it gets a double share", before))
 			continue
 		}
 		first[d.Address] = d.ID
 	}
-	return found
 }
 
-func (*linter) lintBackends(r *plan.Route) []spec.Fault {
-	if r.Cluster == nil || r.Cluster.Named {
-		return nil
+func (s *linter) lintBackends(r *plan.Route) {
+	if r.Cluster != nil && !r.Cluster.Named {
+		s.lintAddresses("backends.", r.Cluster)
 	}
-	return lintAddresses(r.Key, "backends.", r.Cluster)
 }
 
 // lintSockets finds the unix sockets that this node refuses to connect to. They are no faults, because other nodes may allow them.
-func (s *linter) lintSockets(key string, value any) (found []spec.Fault) {
+func (s *linter) lintSockets(value any) {
 	for field, address := range spec.Backends(value) {
-		if why := s.Node.SocketProblem(s.layerOf(key), address); why != "" {
-			found = append(found, spec.Fault{Key: key, Field: field, Value: string(address), Problem: "gets no requests: " + why})
+		if why := s.Node.SocketProblem(s.layer(), address); why != "" {
+			s.report(field, string(address), "gets no requests: "+why)
 		}
 	}
-	return found
 }
 
-func (s *linter) lintMaintenance(key string, _ *spec.Maintenance) []spec.Fault {
-	id := plan.MaintainedCluster(key)
+func (s *linter) lintMaintenance(_ *spec.Maintenance) {
+	id := plan.MaintainedCluster(s.key)
 	if id == "" {
-		return nil
+		return
 	}
 	if there, hint := s.Node.FindCluster(id); !there {
-		return []spec.Fault{{Key: key, Problem: "has no effect: there is no such cluster" + hint}}
+		s.report("", "", "has no effect: there is no such cluster"+hint)
 	}
-	return nil
 }

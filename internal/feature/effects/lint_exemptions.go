@@ -9,16 +9,16 @@ import (
 )
 
 // lintExemptions finds exemptions from gateway/config/edge that probably cover more than was intended.
-func (s *linter) lintExemptions(key string, written *spec.Edge) (found []spec.Fault) {
+func (s *linter) lintExemptions(written *spec.Edge) {
 	e := written.WithProfile()
 	if e.Enabled != nil && !*e.Enabled || e.PermitLimit+e.GlobalConcurrencyLimit == 0 && e.Rate == "" {
-		return nil
+		return
 	}
 	exempted := make([]idList, len(written.BypassPathPrefixes))
 	var dotted idList
 	for r := range s.routes(true) {
 		own := r.Spec
-		if r.Blocked || own.Path == "" {
+		if own.Path == "" {
 			continue
 		}
 		for i, prefix := range written.BypassPathPrefixes {
@@ -32,17 +32,14 @@ func (s *linter) lintExemptions(key string, written *spec.Edge) (found []spec.Fa
 	}
 	for i, routes := range exempted {
 		if prefix := written.BypassPathPrefixes[i]; routes.n > 1 {
-			found = append(found, spec.Fault{
-				Key: key, Field: fmt.Sprintf("bypassPathPrefixes[%d]", i), Value: string(prefix),
-				Problem: fmt.Sprintf("exempts %d routes from the limits: %s; list only the paths that need it", routes.n, routes),
-			})
+			s.report(fmt.Sprintf("bypassPathPrefixes[%d]", i), string(prefix),
+				fmt.Sprintf("exempts %d routes from the limits: %s; list only the paths that need it", routes.n, routes))
 		}
 	}
 	if dotted.n > 0 {
-		found = append(found, spec.Fault{Key: key, Field: "exemptExtensions", Problem: fmt.Sprintf(
-			"also exempts pages whose last segment has a dot, in the routes %s; give them limits.rate, or set exemptExtensions to false", dotted)})
+		s.report("exemptExtensions", "", fmt.Sprintf(
+			"also exempts pages whose last segment has a dot, in the routes %s; give them limits.rate, or set exemptExtensions to false", dotted))
 	}
-	return found
 }
 
 // endsLikeAFile reports whether a template's last segment has a dot, or is a parameter, whose values may have one. A

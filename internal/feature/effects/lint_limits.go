@@ -11,34 +11,31 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// These traps leave a limit or a duration without an effect. rules.go lists them.
+// These mistakes leave a limit or a duration without an effect. rules.go lists them.
 
-func (s *linter) unusedLifetime(r *plan.Route) trap {
+func (s *linter) unusedLifetime(r *plan.Route) {
 	own, rule := r.Spec, r.Tokens
 	if !own.Cache.IsEnabled() || own.Cache.Lifetime == 0 {
-		return trap{}
+		return
 	}
 	const problem = "has no effect, because every request has an identity: let the backend send public or s-maxage"
 	hasCredential := own.Credentials != nil || (rule != nil && rule.Mode == spec.ModeRequired)
 	knowsCallers := own.Credentials != nil || rule != nil || own.ClientCertificate != nil // perCaller needs one of these
 	switch {
 	case hasCredential && !own.Cache.PerCaller:
-		return trap{field: "cache.lifetime", problem: problem + ", or set cache.perCaller"}
+		s.report("cache.lifetime", "", problem+", or set cache.perCaller")
 	case own.ForwardAuth != nil && (!own.Cache.PerCaller || !knowsCallers):
-		return trap{field: "cache.lifetime", problem: problem}
+		s.report("cache.lifetime", "", problem)
 	}
-	return trap{}
 }
 
-func (s *linter) cappedBody(r *plan.Route) trap {
+func (s *linter) cappedBody(r *plan.Route) {
 	own := r.Spec
 	if len(own.Listeners) > 0 || !s.exceedsEdge(own.Limits, slices.Values(own.ServedOn())) { // other nodes may give named listeners their own limits
-		return trap{}
+		return
 	}
-	return trap{
-		field: "limits.maxBodyBytes", value: own.Limits.MaxBodyBytes.String(),
-		problem: "has no effect: raise maxBodyBytes of " + edgeKey + ", which limits all routes to " + s.plan.Settings.Edge.MaxBodyBytes.String(),
-	}
+	s.report("limits.maxBodyBytes", own.Limits.MaxBodyBytes.String(),
+		"has no effect: raise maxBodyBytes of "+edgeKey+", which limits all routes to "+s.plan.Settings.Edge.MaxBodyBytes.String())
 }
 
 // exceedsEdge reports whether limits, which may be nil, allow larger bodies than gateway/config/edge does, and none of
@@ -57,88 +54,88 @@ func (s *linter) exceedsEdge(limits *spec.Limits, listeners iter.Seq[spec.Listen
 	return true
 }
 
-func (s *linter) cappedTimeout(r *plan.Route) trap {
+func (s *linter) cappedTimeout(r *plan.Route) {
 	const problem = "is limited to the cap in " + timeoutsKey + ", after which clients receive 504: raise cap"
 	limit, own := s.plan.Settings.Timeouts.Cap, r.Spec.Timeout
 	if limit == 0 {
-		return trap{}
+		return
 	}
 	if own > limit {
-		return trap{field: "timeout", value: own.String(), problem: problem}
+		s.report("timeout", own.String(), problem)
+		return
 	}
 	for _, c := range r.Forwards() {
 		if resilience := c.Policy.Resilience; own == 0 && resilience != nil && resilience.Timeout > limit {
-			return trap{problem: "resilience.timeout of its cluster " + problem}
+			s.report("", "", "resilience.timeout of its cluster "+problem)
+			return
 		}
 	}
-	return trap{}
 }
 
-func (s *linter) lateRetry(r *plan.Route) trap {
+func (s *linter) lateRetry(r *plan.Route) {
 	retry := r.Spec.Retry
 	if retry == nil || retry.Attempts == 0 || !slices.Contains(retry.On, "timeout") {
-		return trap{}
+		return
 	}
 	for _, c := range r.Forwards() {
 		if time.Duration(retry.PerTryTimeout) >= s.plan.Settings.Bounds(r.Spec, c.Policy).Timeout {
-			return trap{field: "retry.perTryTimeout", value: retry.PerTryTimeout.String(), problem: "leaves no time for a retry, " +
-				"because timeout limits all attempts together: lower it, or raise timeout"}
+			s.report("retry.perTryTimeout", retry.PerTryTimeout.String(), "leaves no time for a retry, "+
+				"because timeout limits all attempts together: lower it, or raise timeout")
+			return
 		}
 	}
-	return trap{}
 }
 
-func (s *linter) lateComments(r *plan.Route) trap {
+func (s *linter) lateComments(r *plan.Route) {
 	own := r.Spec
 	if own.KeepAliveComments == 0 || time.Duration(own.KeepAliveComments) < s.plan.Settings.Bounds(own, new(spec.Cluster)).Idle {
-		return trap{}
+		return
 	}
-	return trap{field: "keepAliveComments", value: own.KeepAliveComments.String(), problem: "has no effect, " +
-		"because idleTimeout ends a silent stream first: lower it, or raise idleTimeout"}
+	s.report("keepAliveComments", own.KeepAliveComments.String(), "has no effect, "+
+		"because idleTimeout ends a silent stream first: lower it, or raise idleTimeout")
 }
 
-// lintPolicy returns a fault if a rate limit counts requests by tenant, but tenants are not configured. Such a rate
+// lintPolicy reports a fault if a rate limit counts requests by tenant, but tenants are not configured. Such a rate
 // limit has no effect.
-func (s *linter) lintPolicy(key string, p *spec.Policy) []spec.Fault {
+func (s *linter) lintPolicy(p *spec.Policy) {
 	if p.By != "tenant" || s.plan.Settings.Tenancy != nil || s.plan.Settings.TenancyBroken {
-		return nil
+		return
 	}
-	return []spec.Fault{{Key: key, Field: "by", Value: "tenant", Problem: "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined"}}
+	s.report("by", "tenant", "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined")
 }
 
-// lintPlan returns a fault if a field names a policy that can't be a plan.
-func (s *linter) lintPlan(key, field string, name spec.Name) []spec.Fault {
+// lintPlan reports a fault if a field names a policy that can't be a plan.
+func (s *linter) lintPlan(field string, name spec.Name) {
 	problem := "there is no valid policy of this name"
 	switch policy := s.plan.Policy(name); {
 	case name == "", policy != nil && policy.By == "caller":
-		return nil
+		return
 	case policy != nil:
 		problem = "the policy must have by=caller"
 	}
-	return []spec.Fault{{Key: key, Field: field, Value: string(name), Problem: "has no effect, so the policies of the routes apply: " + problem}}
+	s.report(field, string(name), "has no effect, so the policies of the routes apply: "+problem)
 }
 
-func (s *linter) lintEdgeQuota(key string, edge *spec.Edge) []spec.Fault {
+func (s *linter) lintEdgeQuota(edge *spec.Edge) {
 	if policy := s.plan.Policy(edge.Rate); policy == nil || policy.Quota == nil || policy.By == "all" {
-		return nil
+		return
 	}
-	return []spec.Fault{{Key: key, Field: "rate", Value: string(edge.Rate), Problem: "its quota has no effect, because the caller and the route are not known yet: name the policy in routes, or use by=all"}}
+	s.report("rate", string(edge.Rate), "its quota has no effect, because the caller and the route are not known yet: name the policy in routes, or use by=all")
 }
 
-func (s *linter) lintProviderPlans(key string, auth *spec.Auth) (found []spec.Fault) {
+func (s *linter) lintProviderPlans(auth *spec.Auth) {
 	for name, provider := range auth.Providers {
 		if provider.Plans == nil {
 			continue
 		}
 		for value, policy := range provider.Plans.Policies {
-			found = append(found, s.lintPlan(key, fmt.Sprintf("providers.%s.plans.policies.%s", name, value), policy)...)
+			s.lintPlan(fmt.Sprintf("providers.%s.plans.policies.%s", name, value), policy)
 		}
 	}
-	slices.SortFunc(found, func(a, b spec.Fault) int { return cmp.Compare(a.Field, b.Field) })
-	return found
+	slices.SortFunc(s.found, func(a, b spec.Fault) int { return cmp.Compare(a.Field, b.Field) })
 }
 
-func (s *linter) uncountedQuotas(r *plan.Route) []spec.Fault { return s.plan.UncountedQuotas(r) }
+func (s *linter) uncountedQuotas(r *plan.Route) { s.add(s.plan.UncountedQuotas(r)...) }
 
 // unusedPlans is only for lint, because plan.QuotaNotices has the same for a change.
-func (s *linter) unusedPlans() []spec.Fault { return s.plan.UnusedPlans() }
+func (s *linter) unusedPlans() { s.add(s.plan.UnusedPlans()...) }

@@ -25,7 +25,7 @@ func shadowedRoutes(c *Change) (found []effect) {
 	for _, rule := range changed {
 		if r, by := routeOf(rule), c.TrieAfter.Shadowing(rule); by != nil && !r.Blocked {
 			problem := fmt.Sprintf("gets no requests: route %q comes first and matches all of them; change the order of one route, or delete one", by.ID)
-			found = append(found, effect{Fault: spec.Fault{Key: r.Key, Problem: problem}})
+			found = append(found, keyEffect(r.Key, problem))
 		}
 	}
 	return found
@@ -46,7 +46,7 @@ func unservedRoutes(c *Change) []effect {
 	return effectsOf(found)
 }
 
-func (s *linter) hiddenByProbe(r *plan.Route) []spec.Fault { return HiddenByProbe(s.Node, r) }
+func (s *linter) hiddenByProbe(r *plan.Route) { s.add(HiddenByProbe(s.Node, r)...) }
 
 // HiddenByProbe returns a notice if the node answers all requests of a route itself.
 func HiddenByProbe(n Node, r *plan.Route) []spec.Fault {
@@ -58,23 +58,21 @@ func HiddenByProbe(n Node, r *plan.Route) []spec.Fault {
 	return []spec.Fault{{Key: r.Key, Field: "path", Value: string(path), Problem: "gets no requests: the gateway answers probes on this path itself, see paths in " + readyKey}}
 }
 
-func (s *linter) endedSchedule(r *plan.Route) trap {
+func (s *linter) endedSchedule(r *plan.Route) {
 	until := r.Spec.ActiveUntil
 	if until.IsZero() || s.Now.Before(until.Time) {
-		return trap{}
+		return
 	}
-	return trap{
-		field: "activeUntil", value: until.UTC().Format(time.RFC3339Nano),
-		problem: "is in the past, so the route serves no requests; change the time, or delete the route",
-	}
+	s.report("activeUntil", until.UTC().Format(time.RFC3339Nano), "is in the past, so the route serves no requests; change the time, or delete the route")
 }
 
-func (s *linter) injectedFault(r *plan.Route) trap {
+func (s *linter) injectedFault(r *plan.Route) {
 	switch fault := r.Spec.Fault; {
 	case fault == nil:
-		return trap{}
+		return
 	case s.Now.Before(fault.Until.Time):
-		return trap{field: "fault", problem: "is in effect: " + s.Node.DescribeFault(fault)}
+		s.report("fault", "", "is in effect: "+s.Node.DescribeFault(fault))
+		return
 	}
-	return trap{field: "fault.until", problem: "is in the past, so no faults are injected; change the time, or remove fault"}
+	s.report("fault.until", "", "is in the past, so no faults are injected; change the time, or remove fault")
 }

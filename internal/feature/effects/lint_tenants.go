@@ -10,40 +10,40 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// These traps close a route because of tenants. rules.go lists them.
+// These mistakes close a route because of tenants. rules.go lists them.
 
-func (s *linter) closedWithoutTenant(r *plan.Route) trap {
-	tenancy := s.plan.Settings.Tenancy
-	if tenancy == nil {
-		return trap{}
+func (s *linter) closedWithoutTenant(r *plan.Route) {
+	if s.plan.Settings.Tenancy == nil {
+		return
 	}
 	hosts := r.Spec.Hosts
 	if len(hosts) == 0 {
-		return s.closedAt(nil, r)
-	}
-	for i, host := range hosts {
-		if f := s.closedAt(hosts[i:i+1], r); f.problem != "" {
-			f.field, f.value = "hosts", string(host)
-			return f
+		if problem := s.closedAt(nil, r); problem != "" {
+			s.report("", "", problem)
 		}
 	}
-	return trap{}
+	for i, host := range hosts {
+		if problem := s.closedAt(hosts[i:i+1], r); problem != "" {
+			s.report("hosts", string(host), problem)
+			return
+		}
+	}
 }
 
 // closedAt checks the requests for one host of a route, or for any host if hosts is empty. The first source with a name
 // decides, even if no tenant has that name.
-func (s *linter) closedAt(hosts []spec.Host, r *plan.Route) trap {
+func (s *linter) closedAt(hosts []spec.Host, r *plan.Route) (problem string) {
 	sources := s.plan.Settings.Tenancy.Sources()
 	first := slices.IndexFunc(sources, func(source string) bool { return s.canNameTenant(source, hosts, r) })
 	switch {
 	case first < 0 && s.plan.NeedsTenant(r.Spec):
-		return trap{problem: "responds with 400: it requires a tenant, and no source in " + plan.TenancyKey +
-			" can name one for its requests; set requireTenant: false, or give tenants a host, a domain or a token for this route"}
+		return "responds with 400: it requires a tenant, and no source in " + plan.TenancyKey +
+			" can name one for its requests; set requireTenant: false, or give tenants a host, a domain or a token for this route"
 	case first >= 0 && sources[first] == spec.TenantBySubdomain && slices.ContainsFunc(hosts, s.namesUnknownTenant):
-		return trap{problem: "responds with 404: by domain in " + plan.TenancyKey +
-			", the host names a missing tenant; add that tenant, or list the name in excludedSubdomains"}
+		return "responds with 404: by domain in " + plan.TenancyKey +
+			", the host names a missing tenant; add that tenant, or list the name in excludedSubdomains"
 	}
-	return trap{}
+	return ""
 }
 
 // namesUnknownTenant reports whether all requests for a host below the domain of the tenants are refused.
@@ -53,17 +53,17 @@ func (s *linter) namesUnknownTenant(host spec.Host) bool {
 	return !wildcard && !tenancy.AcceptUnknown && !s.tenantHosts().names[strings.TrimSuffix(string(host), "."+string(tenancy.Domain))]
 }
 
-func (s *linter) belowTenantPrefix(r *plan.Route) trap {
+func (s *linter) belowTenantPrefix(r *plan.Route) {
 	tenancy := s.plan.Settings.Tenancy
 	if tenancy == nil || tenancy.KeepPath || !slices.Contains(tenancy.Sources(), spec.TenantByPath) {
-		return trap{}
+		return
 	}
 	prefix := strings.TrimSuffix(string(cmp.Or(tenancy.PathPrefix, "/t")), "/") + "/"
 	if prefix == "/" || !strings.HasPrefix(string(r.Spec.Path), prefix) {
-		return trap{}
+		return
 	}
-	return trap{field: "path", problem: "doesn't get or restrict the requests for this path: " + prefix +
-		"NAME is removed before a route is chosen; leave it out, or set keepPath in " + plan.TenancyKey}
+	s.report("path", "", "doesn't get or restrict the requests for this path: "+prefix+
+		"NAME is removed before a route is chosen; leave it out, or set keepPath in "+plan.TenancyKey)
 }
 
 // losesName reports whether a change may take a host or a name from a tenant.
@@ -163,19 +163,19 @@ func (s *linter) ownClustersOn(c *plan.Cluster) []string {
 	return own
 }
 
-func (s *linter) closedToTenant(r *plan.Route) trap {
+func (s *linter) closedToTenant(r *plan.Route) {
 	if len(r.SecretHeaders()) == 0 {
-		return trap{}
+		return
 	}
 	for _, c := range r.Forwards() {
 		for _, own := range s.ownClustersOn(c) {
 			v := s.plan.Verdicts.Get(own)
 			if v != nil && v.Cluster != nil && v.Cluster.ClosedTo(r) != v.Cluster.ClosedToTenantOf(r) {
-				return trap{problem: "a tenant with its own cluster receives 503, because the route sends a secret: list it in allowSecrets of that cluster"}
+				s.report("", "", "a tenant with its own cluster receives 503, because the route sends a secret: list it in allowSecrets of that cluster")
+				return
 			}
 		}
 	}
-	return trap{}
 }
 
 // liveTenants yields the valid tenants by key.
@@ -199,43 +199,40 @@ func (s *linter) forwardsTo(cluster string) bool {
 	return false
 }
 
-func (s *linter) lintTenant(key string, tenant *spec.Tenant) (found []spec.Fault) {
+func (s *linter) lintTenant(tenant *spec.Tenant) {
 	if s.plan.Settings.Tenancy == nil {
-		return []spec.Fault{{Key: key, Problem: "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined"}}
+		s.report("", "", "has no effect: set gateway/config/tenancy, which defines how the tenant of a request is determined")
+		return
 	}
 	if s.exceedsEdge(tenant.Limits, maps.Keys(s.plan.Settings.Listeners)) {
-		found = append(found, spec.Fault{Key: key, Field: "limits.maxBodyBytes", Problem: "has no effect: raise maxBodyBytes of " + edgeKey + ", which is lower"})
+		s.report("limits.maxBodyBytes", "", "has no effect: raise maxBodyBytes of "+edgeKey+", which is lower")
 	}
 	for _, host := range tenant.Hosts {
-		if s.hidesSubdomain(key, host) {
-			found = append(found, spec.Fault{Key: key, Field: "hosts", Value: string(host), Problem: "takes requests from another tenant, whose subdomain it matches; see domain in " + plan.TenancyKey})
+		if s.hidesSubdomain(host) {
+			s.report("hosts", string(host), "takes requests from another tenant, whose subdomain it matches; see domain in "+plan.TenancyKey)
 		}
 	}
 	for _, from := range slices.Sorted(maps.Keys(tenant.Clusters)) {
 		if !s.forwardsTo(string(from)) {
-			found = append(found, spec.Fault{Key: key, Field: "clusters." + string(from), Value: string(tenant.Clusters[from]), Problem: "has no effect: no route forwards to a cluster of this name"})
+			s.report("clusters."+string(from), string(tenant.Clusters[from]), "has no effect: no route forwards to a cluster of this name")
 		}
 	}
-	return found
 }
 
 // hidesSubdomain reports whether a host of the tenant with this key has precedence over the subdomain of another tenant.
-func (s *linter) hidesSubdomain(key string, host spec.Host) bool {
+func (s *linter) hidesSubdomain(host spec.Host) bool {
 	tenancy := s.plan.Settings.Tenancy
-	if tenancy == nil {
-		return false
-	}
 	byHost, bySubdomain := slices.Index(tenancy.Sources(), spec.TenantByHost), slices.Index(tenancy.Sources(), spec.TenantBySubdomain)
 	if byHost < 0 || bySubdomain < byHost {
 		return false
 	}
 	name, isBelow := strings.CutSuffix(string(host), "."+string(tenancy.Domain))
-	namesOther := isBelow && name != plan.IDOf(key) && s.plan.Verdicts.Get(plan.TenantPrefix+name) != nil
+	namesOther := isBelow && name != plan.IDOf(s.key) && s.plan.Verdicts.Get(plan.TenantPrefix+name) != nil
 	return namesOther || slices.Contains(covering("*."+tenancy.Domain), host)
 }
 
-func (s *linter) lintTenancy(key string, tenancy *spec.Tenancy) []spec.Fault {
-	return s.lintTrust(key, "trustHeader", tenancy.TrustHeader && tenancy.IsEnabled())
+func (s *linter) lintTenancy(tenancy *spec.Tenancy) {
+	s.lintTrust("trustHeader", tenancy.TrustHeader && tenancy.IsEnabled())
 }
 
-func (s *linter) partlyShared(r *plan.Route) []spec.Fault { return s.plan.PartlyShared(r) }
+func (s *linter) partlyShared(r *plan.Route) { s.add(s.plan.PartlyShared(r)...) }

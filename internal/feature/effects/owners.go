@@ -31,7 +31,7 @@ func takenKeys(c *Change) (found []effect) {
 		}
 		was, is := Labels(before.Value)[ManagerLabel], Labels(after.Value)[ManagerLabel]
 		if was != "" && is != "" && was != is {
-			found = append(found, effect{Fault: spec.Fault{Key: change.Key, Problem: fmt.Sprintf("the manager %q takes it from %q", is, was)}})
+			found = append(found, keyEffect(change.Key, fmt.Sprintf("the manager %q takes it from %q", is, was)))
 		}
 	}
 	return found

@@ -19,7 +19,7 @@ func unknownInRequirements(c *Change) (found []effect) {
 	p := c.After
 	for _, r := range p.Requirements() {
 		report := func(field, name string) {
-			found = append(found, effect{Fault: spec.Fault{Key: r.Key, Field: field, Value: name, Problem: "does not exist, so no request matches it"}})
+			found = append(found, fieldEffect(r.Key, field, name, "does not exist, so no request matches it"))
 		}
 		for _, use := range r.Names() {
 			isAnnounced := use.Kind == spec.RefersToCluster && p.Verdicts.Get(plan.ClusterPrefix+use.Name) != nil
@@ -56,7 +56,7 @@ func missedByRequirements(c *Change) (found []effect) {
 		for _, related := range c.Requirements.Of(r) {
 			if related.Clusters != nil && related.Paths != nil && !slices.ContainsFunc(related.Paths, func(p spec.PathPattern) bool { return !isClients(p) }) {
 				problem := "must be those that the backend receives, but route " + r.ID + " removes their beginning"
-				found = append(found, effect{Fault: spec.Fault{Key: related.Key, Field: "paths", Problem: problem}, others: []string{r.Key}})
+				found = append(found, fieldEffect(related.Key, "paths", "", problem, r.Key))
 			}
 		}
 	}
@@ -64,7 +64,7 @@ func missedByRequirements(c *Change) (found []effect) {
 	for _, r := range c.After.Requirements() {
 		for _, host := range r.Hosts {
 			if _, isWildcard := host.Wildcard(); !isWildcard && !servesAll && !served[host] && !all.CoversHosts(host) {
-				found = append(found, effect{Fault: spec.Fault{Key: r.Key, Field: "hosts", Value: string(host), Problem: "no route serves it"}})
+				found = append(found, fieldEffect(r.Key, "hosts", string(host), "no route serves it"))
 			}
 		}
 	}
@@ -80,7 +80,7 @@ func leftBehind(c *Change) (found []effect) {
 	for r := range c.routes(true) {
 		for _, cluster := range r.Forwards() {
 			if len(before.ProtectedAs(cluster)) > len(c.Requirements.ProtectedAs(cluster)) {
-				found = append(found, effect{Fault: spec.Fault{Key: r.Key, Problem: "a requirement no longer protects it, because the protected cluster has left its address"}})
+				found = append(found, keyEffect(r.Key, "a requirement no longer protects it, because the protected cluster has left its address"))
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func weakenedRequirements(c *Change) (found []effect) {
 				selectsAll(is.Paths, was.Paths) && spec.AsStrict(demandsOf(is), demandsOf(was))
 		}
 		if was.Mode != spec.ModeObserve && !slices.ContainsFunc(after, keeps) {
-			found = append(found, effect{Fault: spec.Fault{Key: was.Key, Problem: "protects less than before: requests that it has rejected now depend on their routes alone"}})
+			found = append(found, keyEffect(was.Key, "protects less than before: requests that it has rejected now depend on their routes alone"))
 		}
 	}
 	return found
@@ -123,7 +123,7 @@ func tenantsOnAllHosts(c *Change) (found []effect) {
 	}
 	for key, v := range c.Before.Verdicts.Under(plan.TenantPrefix) {
 		if v.Tenant.Spec != nil && len(v.Tenant.Spec.Clusters) > 0 {
-			found = append(found, effect{Fault: spec.Fault{Key: key, Field: "clusters", Problem: "now receive requests and cookies of every host, through pathPrefix"}})
+			found = append(found, fieldEffect(key, "clusters", "", "now receive requests and cookies of every host, through pathPrefix"))
 		}
 	}
 	return found

@@ -8,7 +8,6 @@ import (
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
-	"grapevine/gateway/spec"
 	"grapevine/internal/feature/requirement"
 )
 
@@ -46,7 +45,7 @@ func refusedRoutes(c *Change) (found []effect) {
 			if related.ByAddress {
 				problem += ", which protects a cluster with the same address"
 			}
-			found = append(found, effect{Fault: spec.Fault{Key: r.Key, Problem: problem}, others: []string{related.Key}})
+			found = append(found, keyEffect(r.Key, problem, related.Key))
 		}
 	}
 	return found

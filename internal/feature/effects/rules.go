@@ -18,12 +18,33 @@ type rule struct {
 	state bool
 }
 
+func warning(code string, find func(*Change) []effect, remedy string) rule {
+	return rule{code: code, severity: finding.Warning, find: find, remedy: remedy}
+}
+
+func info(code string, find func(*Change) []effect) rule {
+	return rule{code: code, severity: finding.Info, find: find}
+}
+
+func (r rule) ofState() rule {
+	r.state = true
+	return r
+}
+
 // effect is what a rule has found. Effects that differ only in Key share a line.
 type effect struct {
 	spec.Fault // Key is the key to change
 	// others has the further keys that the text names. A token that may not read one of them doesn't get the text.
 	others []string
 	remedy string
+}
+
+func keyEffect(key, problem string, others ...string) effect {
+	return fieldEffect(key, "", "", problem, others...)
+}
+
+func fieldEffect(key, field, value, problem string, others ...string) effect {
+	return effect{Fault: spec.Fault{Key: key, Field: field, Value: value, Problem: problem}, others: others}
 }
 
 // effectsOf converts faults that name no other key.
@@ -53,76 +74,76 @@ func ofPlans(compare func(before, after *plan.Plan) spec.Faults) func(*Change) [
 
 var rules = []rule{
 	// Access
-	{code: RestrictionBypassed, severity: finding.Warning, find: bypasses, state: true, remedy: "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous"},
-	{code: "requests_opened", severity: finding.Warning, find: openedRequests, remedy: "unless that is intended, give this route the earlier restrictions"},
-	{code: "requirement_refuses", severity: finding.Warning, find: refusedRoutes, state: true, remedy: "give the route what the requirement demands, or delete the route"},
-	{code: "tenant_chosen", severity: finding.Warning, find: chosenTenants, state: true, remedy: "set override: allowlist, which refuses such tokens, or remove claim from resolvers if all users may use all tenants"},
+	warning(RestrictionBypassed, bypasses, "restrict it too, or close those paths with another route; if it is meant to be more open, set allowAnonymous").ofState(),
+	warning("requests_opened", openedRequests, "unless that is intended, give this route the earlier restrictions"),
+	warning("requirement_refuses", refusedRoutes, "give the route what the requirement demands, or delete the route").ofState(),
+	warning("tenant_chosen", chosenTenants, "set override: allowlist, which refuses such tokens, or remove claim from resolvers if all users may use all tenants").ofState(),
 
 	// Quotas and limits
-	{code: "quota_left", severity: finding.Warning, find: leftQuotas, remedy: "give this route the earlier limits and authentication"},
-	eachTrap("limit_miscounts", (*linter).uncountedHeader, afterKeys(plan.TenancyKey)).warning(),
-	{code: "quota_changed", severity: finding.Warning, find: ofPlans(plan.QuotaNotices)},
+	warning("quota_left", leftQuotas, "give this route the earlier limits and authentication"),
+	eachRoute("limit_miscounts", (*linter).uncountedHeader, afterKeys(plan.TenancyKey)).warning(),
+	warning("quota_changed", ofPlans(plan.QuotaNotices), ""),
 
 	// Certificates and credentials
-	{code: "certificate_lost", severity: finding.Warning, find: lostCertificates, remedy: "store one for this host with agent certs set"},
-	{code: "certificate_untrusted", severity: finding.Warning, find: untrustedCertificates, remedy: "check its chain, or set backendsOnly if it is meant for a backend"},
+	warning("certificate_lost", lostCertificates, "store one for this host with agent certs set"),
+	warning("certificate_untrusted", untrustedCertificates, "check its chain, or set backendsOnly if it is meant for a backend"),
 	lintOnly("certificate_missing", (*linter).lintCertificates),
 	lintOnly("certificate_redundant", (*linter).lintCovered),
-	{code: "consumer_locked_out", severity: finding.Warning, find: lockedOut, remedy: "add this route to their routes, unless that is intended"},
-	{code: "credential_revived", severity: finding.Warning, find: revivedCredentials, remedy: "remove it from the files, and use agent consumers revoke"},
-	{code: prefixesOverlap, severity: finding.Warning, remedy: "give teams names of which neither begins with the other"},
-	{code: "manager_changed", severity: finding.Warning, find: takenKeys, remedy: "remove it from the files of one of them"},
+	warning("consumer_locked_out", lockedOut, "add this route to their routes, unless that is intended"),
+	warning("credential_revived", revivedCredentials, "remove it from the files, and use agent consumers revoke"),
+	warning(prefixesOverlap, nil, "give teams names of which neither begins with the other"),
+	warning("manager_changed", takenKeys, "remove it from the files of one of them"),
 
 	// Requirements and tenants
-	{code: "requirement_weakened", severity: finding.Warning, find: weakenedRequirements},
-	{code: "requirement_weakened", severity: finding.Warning, find: leftBehind, remedy: "let it name the cluster, or delete it"},
-	{code: "requirement_misses", severity: finding.Warning, state: true, find: missedByRequirements, remedy: "try a request with agent routes explain"},
-	{code: "requirement_misses", severity: finding.Warning, state: true, find: unknownInRequirements, remedy: "check its spelling"},
-	{code: "tenant_on_all_hosts", severity: finding.Warning, find: tenantsOnAllHosts, remedy: "check that you trust whoever runs them"},
+	warning("requirement_weakened", weakenedRequirements, ""),
+	warning("requirement_weakened", leftBehind, "let it name the cluster, or delete it"),
+	warning("requirement_misses", missedByRequirements, "try a request with agent routes explain").ofState(),
+	warning("requirement_misses", unknownInRequirements, "check its spelling").ofState(),
+	warning("tenant_on_all_hosts", tenantsOnAllHosts, "check that you trust whoever runs them"),
 
 	// Routing and settings
-	{code: "redirect_loop", severity: finding.Warning, find: redirectLoops, state: true, remedy: "change the target, or narrow the route: with exactPath if it adds a slash, or listeners if it changes the scheme"},
+	warning("redirect_loop", redirectLoops, "change the target, or narrow the route: with exactPath if it adds a slash, or listeners if it changes the scheme").ofState(),
 
 	// Keys, files and nodes
-	{code: RestrictionEnded, severity: finding.Warning, find: endedRestrictions(false)},
-	{code: "route_removed", severity: finding.Info, find: endedRestrictions(true)},
-	{code: "plan_lost", severity: finding.Warning, find: eachEdit((*Change).LostPlan)},
-	{code: "service_published", severity: finding.Warning, find: ofPlans(plan.Published)},
-	{code: "tenant_shared", severity: finding.Warning, find: ofPlans(plan.NewlyShared)},
-	{code: "hidden_by_store", severity: finding.Warning, find: hiddenByStore, remedy: "make the same change to the key, or delete the key"},
-	{code: RolloutOpens, severity: finding.Warning},
-	{code: ListenerReached, severity: finding.Warning},
-	{code: NotReviewed, severity: finding.Warning},
-	{code: RequestsTaken, severity: finding.Info, find: takenRequests},
-	{code: "file_replaced", severity: finding.Info, find: eachEdit((*Change).replacesFile)},
+	warning(RestrictionEnded, endedRestrictions(false), ""),
+	info("route_removed", endedRestrictions(true)),
+	warning("plan_lost", eachEdit((*Change).LostPlan), ""),
+	warning("service_published", ofPlans(plan.Published), ""),
+	warning("tenant_shared", ofPlans(plan.NewlyShared), ""),
+	warning("hidden_by_store", hiddenByStore, "make the same change to the key, or delete the key"),
+	warning(RolloutOpens, nil, ""),
+	warning(ListenerReached, nil, ""),
+	warning(NotReviewed, nil, ""),
+	info(RequestsTaken, takenRequests),
+	info("file_replaced", eachEdit((*Change).replacesFile)),
 
 	// Lint
-	{code: "route_unreachable", severity: finding.Info, state: true, find: unservedRoutes},
-	{code: "route_unreachable", severity: finding.Info, state: true, find: shadowedRoutes},
+	info("route_unreachable", unservedRoutes).ofState(),
+	info("route_unreachable", shadowedRoutes).ofState(),
 	eachRoute("route_unreachable", (*linter).hiddenByProbe, afterKeys(readyKey)),
-	eachTrap("route_unreachable", (*linter).endedSchedule, nil),
-	eachTrap("route_unreachable", (*linter).belowTenantPrefix, afterKeys(plan.TenancyKey)),
+	eachRoute("route_unreachable", (*linter).endedSchedule, nil),
+	eachRoute("route_unreachable", (*linter).belowTenantPrefix, afterKeys(plan.TenancyKey)),
 	eachRoute("route_unreachable", (*linter).lintConditions, nil),
-	eachTrap("clients_refused", (*linter).closedWhileInactive, besideSchedules),
-	eachTrap("clients_refused", (*linter).closedToTenant, afterTenantClusters),
-	eachTrap("clients_refused", (*linter).closedDownloads, afterTenantClusters),
-	eachTrap("clients_refused", (*linter).closedToAllowedClients, afterKeys(accessKey)),
-	eachTrap("clients_refused", (*linter).closedToSocket, afterKeys(accessKey)),
-	eachTrap("clients_refused", (*linter).closedToConsumers, afterConsumers),
+	eachRoute("clients_refused", (*linter).closedWhileInactive, besideSchedules),
+	eachRoute("clients_refused", (*linter).closedToTenant, afterTenantClusters),
+	eachRoute("clients_refused", (*linter).closedDownloads, afterTenantClusters),
+	eachRoute("clients_refused", (*linter).closedToAllowedClients, afterKeys(accessKey)),
+	eachRoute("clients_refused", (*linter).closedToSocket, afterKeys(accessKey)),
+	eachRoute("clients_refused", (*linter).closedToConsumers, afterConsumers),
 	eachValue("clients_refused", "gateway/config/https", (*linter).lintPlainPort, plan.ListenerPrefix),
-	eachTrap(TenantMissing, (*linter).closedWithoutTenant, afterTenantNames),
+	eachRoute(TenantMissing, (*linter).closedWithoutTenant, afterTenantNames),
 	eachRoute("tenant_shared", (*linter).partlyShared, nil).warning(),
-	eachTrap("check_skipped", (*linter).openWithoutCertificate, afterKeys(plan.ListenerPrefix)).warning(),
-	eachTrap("check_skipped", (*linter).removedProof, afterKeys(authKey, plan.IdentityKey)).warning(),
+	eachRoute("check_skipped", (*linter).openWithoutCertificate, afterKeys(plan.ListenerPrefix)).warning(),
+	eachRoute("check_skipped", (*linter).removedProof, afterKeys(authKey, plan.IdentityKey)).warning(),
 	eachRoute("quota_uncounted", (*linter).uncountedQuotas, nil).warning(),
 	eachValue("quota_uncounted", edgeKey, (*linter).lintEdgeQuota).warning(),
 	eachValue("wide_exemption", edgeKey, (*linter).lintExemptions),
-	eachTrap("fault_injected", (*linter).injectedFault, nil),
-	eachTrap("no_effect", (*linter).unusedLifetime, afterKeys(authKey)),
-	eachTrap("no_effect", (*linter).cappedBody, afterKeys(edgeKey)),
-	eachTrap("no_effect", (*linter).cappedTimeout, afterKeys(timeoutsKey)),
-	eachTrap("no_effect", (*linter).lateRetry, afterKeys(timeoutsKey)),
-	eachTrap("no_effect", (*linter).lateComments, afterKeys(timeoutsKey)),
+	eachRoute("fault_injected", (*linter).injectedFault, nil),
+	eachRoute("no_effect", (*linter).unusedLifetime, afterKeys(authKey)),
+	eachRoute("no_effect", (*linter).cappedBody, afterKeys(edgeKey)),
+	eachRoute("no_effect", (*linter).cappedTimeout, afterKeys(timeoutsKey)),
+	eachRoute("no_effect", (*linter).lateRetry, afterKeys(timeoutsKey)),
+	eachRoute("no_effect", (*linter).lateComments, afterKeys(timeoutsKey)),
 	eachValue("no_effect", plan.ConsumerPrefix, (*linter).lintConsumer),
 	eachValue("no_effect", plan.TenantPrefix, (*linter).lintTenant),
 	eachValue("no_effect", plan.PolicyPrefix, (*linter).lintPolicy, plan.TenancyKey),

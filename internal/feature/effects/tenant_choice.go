@@ -19,7 +19,7 @@ func chosenTenants(c *Change) []effect {
 	}) {
 		return nil
 	}
-	return effectsOf(spec.Faults{{Key: plan.TenancyKey, Problem: "a token without the claim " + cmp.Or(t.Claim, "tenant_id") + " can select any tenant by the host or the path"}})
+	return []effect{keyEffect(plan.TenancyKey, "a token without the claim "+cmp.Or(t.Claim, "tenant_id")+" can select any tenant by the host or the path")}
 }
 
 func hasTenantHosts(p *plan.Plan) bool {
