@@ -2,7 +2,6 @@ package accesscmd
 
 import (
 	"cmp"
-	"errors"
 
 	"grapevine/cli/internal/command"
 	"grapevine/internal/feature/block/blockservice"
@@ -40,11 +39,10 @@ var Block = command.Command{Name: "block", OnNode: true, Usage: "reject clients 
 func runBlockAdd(s *command.Session) error {
 	wanted := blockservice.BlockRequest{Clients: s.Args().Slice(), For: s.String("for"), Reason: s.String("reason"), Confirm: s.Bool("yes")}
 	err := changeBlocks(s, blockservice.AddBlocks, wanted)
-	refusal, failed := errors.AsType[*command.Failure](err)
-	if !failed || refusal.Code != command.ExitConflict { // the operation's only conflict is a missing confirmation
+	if command.ExitCode(err) != command.ExitConflict { // the operation's only conflict is a missing confirmation
 		return err
 	}
-	if err := s.Confirm(refusal.Problem + ": block it anyway"); err != nil {
+	if err := s.Confirm(err.Error() + ": block it anyway"); err != nil {
 		return err
 	}
 	wanted.Confirm = true
@@ -85,11 +83,11 @@ func runBlockList(s *command.Session) error {
 	if err := s.Get(blockservice.ListBlocks, &list); err != nil {
 		return err
 	}
-	t := command.Table{Head: []string{"CLIENT", "AGE", "LEFT", "UNTIL", "BY", "REASON"}}
+	t := command.NewTable("CLIENT", "AGE", "LEFT", "UNTIL", "BY", "REASON")
 	for _, b := range list.Blocks {
-		t.Rows = append(t.Rows, []string{
+		t.Add(
 			b.Client, command.Age(b.At, list.Now), command.FormatDuration(b.Until.Sub(list.Now)), command.Clock(b.Until), b.By, cmp.Or(b.Reason, "-"),
-		})
+		)
 	}
 	return command.PrintTable(s, list.Blocks, func(b blockservice.Block) string { return b.Client }, t, "no blocks")
 }

@@ -54,10 +54,10 @@ func runCertsList(s *command.Session) error {
 	name := func(cert sharedCertificate) string { return cert.Name }
 	t := command.Table{Head: []string{"NAME", "HOSTS", "ISSUER", "EXPIRES", "SOURCE", "NODES"}, Bad: []string{"expired *"}}
 	for _, cert := range shared {
-		t.Rows = append(t.Rows, []string{
+		t.Add(
 			cert.Name, strings.Join(cert.Hosts, ","), cert.Issuer, expiry(cert.NotAfter, time.Now()), cert.Source,
 			fmt.Sprintf("%d/%d", len(cert.Nodes), len(answers)),
-		})
+		)
 	}
 	err = command.PrintTable(s, shared, name, t, "no certificates: see agent certs set")
 	return errors.Join(err, printUnserved(s, answers), command.Unanswered(s, answers))

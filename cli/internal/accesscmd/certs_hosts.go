@@ -44,7 +44,7 @@ func hostTable(hosts []acme.HostStatus) command.Table {
 		if !h.NextAttempt.IsZero() {
 			next = "in " + command.FormatDuration(max(time.Until(h.NextAttempt), 0).Round(time.Second))
 		}
-		t.Rows = append(t.Rows, []string{h.Host, string(h.Origin), h.State, next, h.Reason})
+		t.Add(h.Host, string(h.Origin), h.State, next, h.Reason)
 	}
 	return t
 }

@@ -2,7 +2,6 @@ package accesscmd
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -60,7 +59,7 @@ func runCertsSet(s *command.Session) error {
 	}
 	var w api.Written
 	err = s.Fetch(r, &w)
-	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound && s.String("cas") == "" { // the certificate does not exist yet
+	if command.IsNotFound(err) && s.String("cas") == "" { // the certificate does not exist yet
 		r.Endpoint = endpoint.PutKey.For(r.Key)
 		err = s.Fetch(r, &w)
 	}
@@ -101,7 +100,7 @@ func readCertificate(s *command.Session) (*certs.Certificate, []string, error) {
 	}
 	certificate, notices, err := certs.ReadFiles(names, password)
 	if err != nil {
-		return nil, notices, &command.Failure{Code: command.ExitInvalid, Problem: err.Error()}
+		return nil, notices, command.Invalid("%v", err)
 	}
 	return certificate, notices, nil
 }

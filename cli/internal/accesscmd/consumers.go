@@ -5,8 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
-	"errors"
 	"strings"
 	"time"
 
@@ -138,9 +136,8 @@ func changeConsumer(s *command.Session, change func(*spec.Consumer)) (w api.Writ
 	inFile := false // rather than in the store
 	var now api.Envelope
 	err = s.Fetch(command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: map[string][]string{"detail": {"1"}, "file": {"1"}}, Key: r.Key}, &now)
-	f, failed := errors.AsType[*command.Failure](err)
 	switch {
-	case failed && f.Code == command.ExitNotFound:
+	case command.IsNotFound(err):
 		r.Header.Set("If-None-Match", "*")
 	case err != nil:
 		return w, err
@@ -161,7 +158,7 @@ func changeConsumer(s *command.Session, change func(*spec.Consumer)) (w api.Writ
 	if !consumer.IsEnabled() || consumer.IsExpired(time.Now()) {
 		s.Say("notice: %s is disabled or has expired, so its requests are refused; change enabled or expires", r.Key)
 	}
-	r.Body = json.RawMessage(spec.Encode(&consumer))
+	r.Body = spec.Encode(&consumer)
 	if err = s.Fetch(r, &w); err == nil && inFile {
 		s.Say("notice: %s now replaces the consumer of the configuration file: its keys, password and routes were copied, and changes in the file no longer have an effect", w.Key)
 	}

@@ -67,7 +67,7 @@ func runConsumerList(s *command.Session) error {
 	}
 	t := command.Table{Head: []string{"NAME", "STATE", "PLAN", "KEYS", "PASSWORD", "EXPIRES", "ROUTES"}, Bad: refusedStates}
 	for _, one := range list.Consumers {
-		t.Rows = append(t.Rows, consumerCells(one))
+		t.Add(consumerCells(one)...)
 	}
 	none := "no consumers" + command.When(s.IsSet("search"), " match")
 	return command.PrintTable(s, list.Consumers, func(one consumerservice.ConsumerStatus) string { return one.Name }, t, none)
@@ -92,15 +92,15 @@ func runConsumerShow(s *command.Session) error {
 	return command.PrintOne(s.Out, found, found.Name, func(w io.Writer) error {
 		t, cells := command.Table{Bad: refusedStates}, consumerCells(found.ConsumerStatus)
 		for i, label := range []string{"name", "state", "plan", "keys", "password", "expires", "routes"} {
-			t.Rows = append(t.Rows, []string{label, cells[i]})
+			t.Add(label, cells[i])
 		}
 		for _, u := range found.Usage {
 			text := fmt.Sprintf("%s: %d%s in %s", u.Policy, u.Current, command.When(u.Limit > 0, fmt.Sprint(" of ", u.Limit)), u.Period)
 			text += command.When(u.Forgiven > 0, fmt.Sprintf(", and %d before a reset", u.Forgiven))
-			t.Rows = append(t.Rows, []string{"requests", fmt.Sprintf("%s; %d in %s", text, u.Previous, u.PreviousPeriod)})
+			t.Add("requests", fmt.Sprintf("%s; %d in %s", text, u.Previous, u.PreviousPeriod))
 		}
 		if len(found.Usage) == 0 {
-			t.Rows = append(t.Rows, []string{"requests", "no quota has counted any"})
+			t.Add("requests", "no quota has counted any")
 		}
 		return t.Write(w, s.Out.Style)
 	})
@@ -126,7 +126,7 @@ func runConsumerUsage(s *command.Session) error {
 	}
 	t := command.Table{Head: []string{"NAME", "POLICY", "PERIOD", "CURRENT", "QUOTA", "USED", "PREVIOUS"}, Bad: []string{"100%"}}
 	for i := 0; s.Out.Format == command.FormatTable && i < len(list.Usage); i++ {
-		t.Rows = append(t.Rows, usageCells(list.Usage[i]))
+		t.Add(usageCells(list.Usage[i])...)
 	}
 	none := "no consumers" + command.When(s.IsSet("search"), " match")
 	return command.PrintTable(s, list.Usage, func(u consumerservice.CallerUsage) string { return u.Name }, t, none)
@@ -173,10 +173,7 @@ func runConsumerReset(s *command.Session) error {
 	a := done.Applied
 	defer s.SayUnreachable(a.Unreachable)
 	if a.Nodes < a.Of {
-		return &command.Failure{
-			Code: command.ExitWait, Outcome: command.Written, Next: "agent members", Awaited: a.Missing,
-			Problem: fmt.Sprintf("the quotas of %s are reset on %d/%d nodes; not yet: %s", done.Name, a.Nodes, a.Of, strings.Join(a.Missing, ", ")),
-		}
+		return command.NotYet(a.Missing, "the quotas of %s are reset on %d/%d nodes; not yet: %s", done.Name, a.Nodes, a.Of, strings.Join(a.Missing, ", "))
 	}
 	s.Say("the quotas of %s are reset on %d/%d nodes, which forgives %s", done.Name, a.Nodes, a.Of, command.Plural(int(done.Forgiven), "request"))
 	return nil

@@ -68,11 +68,11 @@ func runSessionsRevoked(s *command.Session) error {
 	if err := s.Get(revocationservice.ListRevocations, &list); err != nil {
 		return err
 	}
-	t, now := command.Table{Head: []string{"SUBJECT", "SESSION", "TOKEN", "PROVIDER", "AGE", "EXPIRES", "BY"}}, time.Now()
+	t, now := command.NewTable("SUBJECT", "SESSION", "TOKEN", "PROVIDER", "AGE", "EXPIRES", "BY"), time.Now()
 	for _, r := range list.Revocations {
-		t.Rows = append(t.Rows, []string{
+		t.Add(
 			cmp.Or(r.Subject, "-"), cmp.Or(r.SessionID, "-"), cmp.Or(r.TokenID, "-"), cmp.Or(r.Provider, "all"), command.Age(r.At, now), r.Expires.Format(time.RFC3339), r.By,
-		})
+		)
 	}
 	name := func(r api.Revocation) string { return cmp.Or(r.TokenID, r.SessionID, r.Subject) }
 	return command.PrintTable(s, list.Revocations, name, t, "no revocations")

@@ -103,9 +103,9 @@ func TokenTable(tokens []ListedToken, now time.Time) command.Table {
 		if token.Uses > 0 {
 			used = fmt.Sprintf("%d/%d", token.Used, token.Uses)
 		}
-		t.Rows = append(t.Rows, []string{
-			token.ID, token.Role + command.Restrictions(token.ReadOnly, token.AllowAnnounce), token.State, used, command.Age(token.Created, now), expires, token.Kind, prefixes,
-		})
+		t.Add(
+			token.ID, token.Role+command.Restrictions(token.ReadOnly, token.AllowAnnounce), token.State, used, command.Age(token.Created, now), expires, token.Kind, prefixes,
+		)
 	}
 	return t
 }

@@ -2,7 +2,6 @@ package accesscmd
 
 import (
 	"cmp"
-	"errors"
 	"strings"
 	"time"
 
@@ -77,7 +76,7 @@ type ListedToken struct {
 func accessTokens(s *command.Session, now time.Time) (rows []ListedToken, err error) {
 	var list api.AccessList
 	err = s.Get(endpoint.ListAccess, &list)
-	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound { // agents of d12cb4c have no such tokens
+	if command.IsNotFound(err) { // agents of d12cb4c have no such tokens
 		return nil, nil
 	}
 	if err != nil {
@@ -100,7 +99,7 @@ func accessTokens(s *command.Session, now time.Time) (rows []ListedToken, err er
 func revokeAccess(s *command.Session, name string, result *api.RevokedAccess) (revoked bool, err error) {
 	r := command.Request{Endpoint: endpoint.RevokeAccess.For(name), Check: tokensCheck, Next: tokensCheck}
 	err = s.Change(r, nil, result)
-	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound {
+	if command.IsNotFound(err) {
 		return false, nil
 	}
 	return err == nil, err

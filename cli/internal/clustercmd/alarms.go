@@ -54,7 +54,7 @@ func alarmTable(alarms []api.Alarm) command.Table {
 		if a.StopsWrites {
 			row = append(row, stopsMark)
 		}
-		t.Rows = append(t.Rows, row)
+		t.Add(row...)
 	}
 	return t
 }
@@ -74,9 +74,9 @@ func runAlarmsShow(s *command.Session) error {
 		s.Say("agent alarms settle %s --keep node: write the keys below to the cluster with the values of %s, which then gets the cluster's data", d.Node, d.Node)
 	}
 	key := func(k api.KeyDifference) string { return k.Key }
-	t := command.Table{Head: []string{"KEY", "IS"}}
+	t := command.NewTable("KEY", "IS")
 	for _, k := range d.Keys {
-		t.Rows = append(t.Rows, []string{k.Key, k.Is})
+		t.Add(k.Key, k.Is)
 	}
 	return command.PrintTable(s, d.Keys, key, t, "no key differs")
 }

@@ -87,14 +87,14 @@ func printKeyring(s *command.Session, k api.Keyring) error {
 }
 
 func keyringTable(k api.Keyring) command.Table {
-	t := command.Table{Head: []string{"NODE", "USES", "READS", "READY"}}
+	t := command.NewTable("NODE", "USES", "READS", "READY")
 	for _, n := range k.Nodes {
 		row := []string{n.Node, n.Uses, strings.Join(n.Has, ","), yes(n.Ready)}
 		if n.Problem != "" {
 			row = []string{n.Node, "-", "-", "-", n.Problem}
 			t.Bad = append(t.Bad, n.Problem)
 		}
-		t.Rows = append(t.Rows, row)
+		t.Add(row...)
 	}
 	return t
 }

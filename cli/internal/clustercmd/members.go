@@ -85,7 +85,7 @@ func MemberTable(members []api.Member, detailed bool) command.Table {
 		if m.Replaces != "" {
 			row = append(row, replacesMark+m.Replaces)
 		}
-		t.Rows = append(t.Rows, row)
+		t.Add(row...)
 	}
 	return t
 }

@@ -47,9 +47,9 @@ func runListPeers(s *command.Session) error {
 }
 
 func peerTable(peers []api.Peer) command.Table {
-	t := command.Table{Head: []string{"NODE", "ID", "ADDRESS", "ROLE", "LEADER"}}
+	t := command.NewTable("NODE", "ID", "ADDRESS", "ROLE", "LEADER")
 	for _, p := range peers {
-		t.Rows = append(t.Rows, []string{p.Node, p.ID, cmp.Or(p.Address, "-"), roleOf(p.Role, p.Demoted), yes(p.Leader)})
+		t.Add(p.Node, p.ID, cmp.Or(p.Address, "-"), roleOf(p.Role, p.Demoted), yes(p.Leader))
 	}
 	return t
 }

@@ -34,7 +34,7 @@ func runReachability(s *command.Session) error {
 	})
 	broken := len(slices.DeleteFunc(slices.Clone(found.Pairs), func(r api.Reach) bool { return reachWord(r) == reachOK }))
 	if err == nil && broken > 0 {
-		err = &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("%d of %s failed", broken, command.Plural(len(found.Pairs), "connection"))}
+		err = command.Failed("%d of %s failed", broken, command.Plural(len(found.Pairs), "connection"))
 	}
 	return err
 }
@@ -111,7 +111,7 @@ func reachTable(pairs []api.Reach) command.Table {
 			}
 			row = append(row, cell)
 		}
-		t.Rows = append(t.Rows, row)
+		t.Add(row...)
 	}
 	return t
 }

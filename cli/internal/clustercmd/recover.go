@@ -43,13 +43,13 @@ func runRecover(s *command.Session) error {
 }
 
 func recoveryTable(plan api.Recovery) command.Table {
-	t := command.Table{Head: []string{"NODE", "REVISION", "MAY VOTE", "PROBLEM"}}
-	t.Rows = append(t.Rows, []string{plan.Node + " (asked)", "-", yes(true), "-"})
+	t := command.NewTable("NODE", "REVISION", "MAY VOTE", "PROBLEM")
+	t.Add(plan.Node+" (asked)", "-", yes(true), "-")
 	for _, n := range plan.Nodes {
-		t.Rows = append(t.Rows, []string{n.Node, cmp.Or(n.Rev, "-"), yes(n.MayVote), cmp.Or(n.Problem, "-")})
+		t.Add(n.Node, cmp.Or(n.Rev, "-"), yes(n.MayVote), cmp.Or(n.Problem, "-"))
 	}
 	for _, voter := range plan.Unreachable {
-		t.Rows = append(t.Rows, []string{voter, "-", yes(true), "can't be reached: changes that only it has are lost"})
+		t.Add(voter, "-", yes(true), "can't be reached: changes that only it has are lost")
 	}
 	return t
 }

@@ -56,7 +56,7 @@ func showCertificate(s *command.Session, kind string) error {
 			return certificateTable(certificate, time.Now()).Write(w, s.Out.Style)
 		})
 	}
-	return &command.Failure{Code: command.ExitNotFound, Problem: s.Place() + ": has no such certificate, because it has no cluster, or runs without TLS", Next: "agent status"}
+	return command.Fail(command.ExitNotFound, "%s: has no such certificate, because it has no cluster, or runs without TLS", s.Place()).Try("agent status")
 }
 
 func runInspect(s *command.Session) error {
@@ -122,9 +122,7 @@ func certificateTable(c api.Certificate, now time.Time) command.Table {
 		{"key", c.Key},
 		{"voter key", c.VoterKey},
 	} {
-		if row[1] != "" {
-			t.Rows = append(t.Rows, row)
-		}
+		t.AddFacts(row[0], row[1])
 	}
 	return t
 }

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"fmt"
 	"net/url"
 	"sync"
 
@@ -73,7 +72,7 @@ func Unanswered[T interface{ base() NodeAnswer }](s *Session, answers []T) error
 	if silent == 0 {
 		return nil
 	}
-	return &Failure{Code: ExitFailure, Problem: fmt.Sprintf("%d of %d nodes did not answer", silent, len(answers))}
+	return Failed("%d of %d nodes did not answer", silent, len(answers))
 }
 
 // Gateways returns the names of the nodes that run a gateway.

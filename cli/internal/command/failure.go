@@ -105,12 +105,33 @@ func (f *Failure) Unwrap() error { return f.Cause }
 func (f *Failure) ExitCode() int { return f.Code }
 
 func UsageError(format string, values ...any) *Failure {
-	return &Failure{Code: ExitUsage, Problem: fmt.Sprintf(format, values...)}
+	return Fail(ExitUsage, format, values...)
 }
 
 func Invalid(format string, values ...any) *Failure {
-	return &Failure{Code: ExitInvalid, Problem: fmt.Sprintf(format, values...)}
+	return Fail(ExitInvalid, format, values...)
 }
+
+// Failed returns a failure without a more specific exit code.
+func Failed(format string, values ...any) *Failure { return Fail(ExitFailure, format, values...) }
+
+// NotYet returns the failure of a change that is written, but has not reached the awaited nodes in time.
+func NotYet(awaited []string, format string, values ...any) *Failure {
+	return &Failure{Code: ExitWait, Problem: fmt.Sprintf(format, values...), Outcome: Written, Next: "agent members", Awaited: awaited}
+}
+
+func Fail(code int, format string, values ...any) *Failure {
+	return &Failure{Code: code, Problem: fmt.Sprintf(format, values...)}
+}
+
+// Try sets Next, and returns f.
+func (f *Failure) Try(next string) *Failure {
+	f.Next = next
+	return f
+}
+
+// IsNotFound reports whether the agent lacks the object, or the whole operation.
+func IsNotFound(err error) bool { return ExitCode(err) == ExitNotFound }
 
 // Interrupted is the cause of a context that was cancelled by a signal.
 type Interrupted struct{ Signal syscall.Signal }
@@ -154,11 +175,8 @@ func AsFailure(err error) *Failure {
 		problem, details := FaultLines("configuration", faults)
 		return &Failure{Code: ExitCode(err), Problem: problem, Details: append(details, besidesFaults(err)...), Cause: err}
 	}
-	problem, details := err.Error(), []string(nil)
-	if first, rest, more := strings.Cut(problem, "\n"); more {
-		problem, details = first, strings.Split(rest, "\n")
-	}
-	return &Failure{Code: ExitCode(err), Problem: problem, Details: details}
+	lines := strings.Split(err.Error(), "\n")
+	return &Failure{Code: ExitCode(err), Problem: lines[0], Details: lines[1:]}
 }
 
 // besidesFaults returns the messages that errors.Join has added to the faults in err.

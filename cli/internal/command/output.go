@@ -139,6 +139,25 @@ func EncodeJSON(v any, indent string) ([]byte, error) {
 // PrintNothing prints no data, for commands that print only messages.
 func PrintNothing(io.Writer) error { return nil }
 
+// Text collects lines and tables for people.
+type Text struct {
+	bytes.Buffer
+	Style Style
+}
+
+// Line adds a line, in which only format can contain control characters.
+func (t *Text) Line(format string, values ...any) {
+	fmt.Fprintf(t, format+"\n", printableValues(values)...)
+}
+
+// Table adds an empty line and the table, unless that has no rows.
+func (t *Text) Table(table Table) {
+	if len(table.Rows) > 0 {
+		t.Line("")
+		_ = table.Write(t, t.Style) // a buffer doesn't fail
+	}
+}
+
 // PrintResult prints the result of a change for programs. People have the messages instead.
 func (s *Session) PrintResult(item any, names ...string) error {
 	return PrintSummary(s.Out, item, names, PrintNothing)

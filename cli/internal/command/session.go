@@ -110,7 +110,7 @@ func (s *Session) Confirm(prompt string) error {
 		return nil
 	}
 	if !s.CanAsk() {
-		return &Failure{Code: ExitRefused, Problem: prompt + "? Refused without --yes, because there is no terminal to confirm on"}
+		return Fail(ExitRefused, "%s? Refused without --yes, because there is no terminal to confirm on", prompt)
 	}
 	fmt.Fprintf(s.Messages, "%s? [y/N] ", Printable(prompt))
 	answer := make(chan string, 1) // reading can't be cancelled, and may outlive the prompt
@@ -120,7 +120,7 @@ func (s *Session) Confirm(prompt string) error {
 		return context.Cause(s.Context)
 	case word := <-answer:
 		if !slices.Contains([]string{"y", "yes"}, strings.ToLower(word)) {
-			return &Failure{Code: ExitRefused, Problem: prompt + "? Not confirmed"}
+			return Fail(ExitRefused, "%s? Not confirmed", prompt)
 		}
 		return nil
 	}

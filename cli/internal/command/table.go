@@ -17,6 +17,20 @@ type Table struct {
 	Bad, Good, Faint []string
 }
 
+func NewTable(head ...string) Table { return Table{Head: head} }
+
+// Add appends a row.
+func (t *Table) Add(cells ...string) { t.Rows = append(t.Rows, cells) }
+
+// AddFacts appends a row with the name for each value that is not empty.
+func (t *Table) AddFacts(name string, values ...string) {
+	for _, value := range values {
+		if value != "" {
+			t.Add(name, value)
+		}
+	}
+}
+
 const (
 	columnGap = 2 // the space between two columns
 	// columnMost is the maximum width of a column. A longer cell shifts only the rest of its own row.

@@ -125,5 +125,5 @@ func plainToTLS(response *http.Response, body []byte) error {
 	if response.StatusCode != http.StatusBadRequest || !strings.Contains(string(body), "HTTP request to an HTTPS server") { // from net/http
 		return nil
 	}
-	return &Failure{Code: ExitUnreachable, Problem: "http://" + host + ": this address uses TLS", Next: "--addr https://" + host}
+	return Fail(ExitUnreachable, "http://%s: this address uses TLS", host).Try("--addr https://" + host)
 }

@@ -99,11 +99,8 @@ func (s *Session) Receipt(rev string, applied api.Applied) error {
 			Problem: fmt.Sprintf("revision %s: not %s %s in time", number, appliedVerb(applied), s.Place()),
 		}
 	case applied.Nodes < share.Of(applied.Of):
-		return &Failure{
-			Code: ExitWait, Outcome: Written, Next: "agent members", Awaited: applied.Missing,
-			Problem: fmt.Sprintf("revision %s, applied by %s after %s; not yet: %s",
-				number, nodes, FormatMillis(applied.Ms), cmp.Or(strings.Join(applied.Missing, ", "), "unknown")),
-		}
+		return NotYet(applied.Missing, "revision %s, applied by %s after %s; not yet: %s",
+			number, nodes, FormatMillis(applied.Ms), cmp.Or(strings.Join(applied.Missing, ", "), "unknown"))
 	case share == api.Local && applied.NoGateway:
 		s.Say("revision %s, stored by %s in %s; it runs no gateway, and other nodes serve the change", number, s.Place(), FormatMillis(applied.Ms))
 	case share == api.Local || applied.Of == 1 && !applied.NoGateway:

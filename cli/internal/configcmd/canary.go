@@ -50,13 +50,13 @@ func runCanaryStatus(s *command.Session) error {
 	case err != nil:
 		return err
 	case status.Hidden:
-		return &command.Failure{Code: command.ExitDenied, Problem: "a canary is running, but the prefixes of the token don't cover its keys"}
+		return command.Fail(command.ExitDenied, "a canary is running, but the prefixes of the token don't cover its keys")
 	case s.Bool("await") && status.Running != nil:
 		return awaitCanary(s, status.Running, func(o rollout.Outcome) error { return printOutcome(s, o) })
 	case s.Bool("await") && len(status.Outcomes) > 0:
 		return cmp.Or(printOutcome(s, status.Outcomes[0]), verdict(s, status.Outcomes[0]))
 	case s.Bool("await"):
-		return &command.Failure{Code: command.ExitNotFound, Problem: "no canary is running", Next: "agent config apply --help"}
+		return command.Fail(command.ExitNotFound, "no canary is running").Try("agent config apply --help")
 	case status.Running != nil:
 		return command.PrintOne(s.Out, status, status.Running.ID, func(w io.Writer) error { return writeCanary(w, status.Running, s.Out.Style) })
 	}
@@ -131,13 +131,13 @@ func writeFigures(w io.Writer, rows [][]string, comparisons []rollout.Comparison
 		}
 		percent := func(n, of uint64) string { return fmt.Sprintf("%.1f%%", 100*float64(n)/float64(of)) }
 		millis := func(ms float64) string { return cmp.Or(command.When(ms > 0, fmt.Sprintf("%gms", ms)), "-") }
-		t.Rows = append(t.Rows, []string{
+		t.Add(
 			c.Subject, fmt.Sprintf("%d / %d", c.Canary.Requests, c.Baseline.Requests),
 			both(func(f rollout.Figures) string { return percent(f.ServerErrors, f.Requests) }),
 			both(func(f rollout.Figures) string { return percent(f.ClientErrors, f.Requests) }),
 			both(func(f rollout.Figures) string { return millis(f.P50Ms) }), both(func(f rollout.Figures) string { return millis(f.P90Ms) }),
-			c.Verdict + command.When(c.Detail != "", ": "+c.Detail),
-		})
+			c.Verdict+command.When(c.Detail != "", ": "+c.Detail),
+		)
 	}
 	if _, err := fmt.Fprintln(w); err != nil {
 		return err

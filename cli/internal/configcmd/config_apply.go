@@ -142,12 +142,13 @@ func printCommitted(s *command.Session, done api.Committed) error {
 // overtaken returns the error for a transaction that failed because a key was changed in the meantime. If possible, the
 // error names the key.
 func overtaken(s *command.Session, t api.Txn) error {
-	f := &command.Failure{Code: command.ExitConflict, Problem: "another change was written after the difference was read", Next: "the same command again, to see the new difference"}
+	f := command.Fail(command.ExitConflict, "another change was written after the difference was read").
+		Try("the same command again, to see the new difference")
 	var entry api.Envelope
 	for _, condition := range t.Compare[:min(len(t.Compare), 100)] {
 		r := command.Request{Endpoint: endpoint.GetKey.For(condition.Key), Query: url.Values{"detail": {"1"}}, Key: condition.Key}
 		err := s.Fetch(r, &entry)
-		missing := command.ExitCode(err) == command.ExitNotFound
+		missing := command.IsNotFound(err)
 		switch {
 		case err != nil && !missing:
 			return f

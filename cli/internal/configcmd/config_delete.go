@@ -89,7 +89,7 @@ func confirmDelete(s *command.Session, prefix string, yes bool) error {
 	}
 	switch {
 	case len(listing.Keys) == 0:
-		return &command.Failure{Code: command.ExitNotFound, Problem: prefix + ": no such key, and none below it", Next: "agent config list"}
+		return command.Fail(command.ExitNotFound, "%s: no such key, and none below it", prefix).Try("agent config list")
 	case yes:
 		return nil
 	}

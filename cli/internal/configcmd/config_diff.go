@@ -196,7 +196,8 @@ func diffFile(s *command.Session, file *spec.File) ([]difference, error) {
 		case s.Bool("check"):
 			s.SayNotices(spec.Faults{{Key: e.Key, Problem: "counts as changed, because this token may not read its hashes"}})
 		default:
-			return nil, &command.Failure{Code: command.ExitDenied, Problem: e.Key + ": can't be compared, because this token may not read its hashes", Next: "a token of the role write or admin"}
+			return nil, command.Fail(command.ExitDenied, "%s: can't be compared, because this token may not read its hashes", e.Key).
+				Try("a token of the role write or admin")
 		}
 	}
 	s.Variables = file.HideVariables()

@@ -102,7 +102,7 @@ func edit(s *command.Session, d draft, r command.Request) (*api.Written, error) 
 	cmd := exec.Command("sh", "-c", editor+` "$1"`, "sh", d.path)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.Stdin, s.Stdout, s.Stderr
 	if err := cmd.Run(); err != nil {
-		return nil, &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("editor %q: %v", editor, err), Next: "another editor in VISUAL or EDITOR"}
+		return nil, command.Failed("editor %q: %v", editor, err).Try("another editor in VISUAL or EDITOR")
 	}
 	v, err := command.ReadValue("@"+d.path, nil)
 	if d.secret {

@@ -44,11 +44,8 @@ func runConfigExport(s *command.Session) error {
 		return err
 	}
 	if listing.Prefixes != nil { // applied with --prune and another token, the file would delete the keys of others
-		return &command.Failure{
-			Code:    command.ExitDenied,
-			Problem: "config export: needs all keys, but this token is limited to keys under " + strings.Join(listing.Prefixes, ", "),
-			Next:    "agent config list --values",
-		}
+		return command.Fail(command.ExitDenied, "config export: needs all keys, but this token is limited to keys under %s", strings.Join(listing.Prefixes, ", ")).
+			Try("agent config list --values")
 	}
 	sections := map[string]any{}
 	for _, name := range exported {

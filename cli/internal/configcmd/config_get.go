@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"slices"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
@@ -71,18 +70,14 @@ func writeDetail(w io.Writer, e api.Envelope) error {
 		{"created", "at revision " + command.ShortRev(e.CreateRev)},
 		{"version", fmt.Sprint(e.Version)},
 		{"by", e.By},
-		{"at", command.Clock(e.At)},
 	}}
-	if e.Node != "" {
-		facts.Rows = slices.Insert(facts.Rows, len(facts.Rows)-1, []string{"node", e.Node})
-	}
+	facts.AddFacts("node", e.Node)
+	facts.Add("at", command.Clock(e.At))
 	if o := e.Owner; o != nil {
-		facts.Rows = append(facts.Rows, []string{"owner", fmt.Sprintf("node %s, incarnation %d, change %d%s%s",
-			o.Node, o.Incarnation, o.Seq, command.When(o.Draining, ", draining"), command.When(o.Orphaned, ", not reachable from here"))})
+		facts.Add("owner", fmt.Sprintf("node %s, incarnation %d, change %d%s%s",
+			o.Node, o.Incarnation, o.Seq, command.When(o.Draining, ", draining"), command.When(o.Orphaned, ", not reachable from here")))
 	}
-	if e.Reason != "" {
-		facts.Rows = append(facts.Rows, []string{"message", e.Reason})
-	}
+	facts.AddFacts("message", e.Reason)
 	if err := facts.Write(w, command.Style{}); err != nil {
 		return err
 	}

@@ -82,13 +82,13 @@ func fetchHistory(s *command.Session, query url.Values) (h api.History, err erro
 }
 
 func historyTable(revisions []api.Revision, now time.Time) command.Table {
-	t := command.Table{Head: []string{"REV", "AGE", "BY", "CHANGE", "MESSAGE"}}
+	t := command.NewTable("REV", "AGE", "BY", "CHANGE", "MESSAGE")
 	for _, r := range revisions {
 		change := command.Plural(r.Keys, "key")
 		if len(r.Changes) > 0 {
 			change = r.Changes[0].Change + " " + r.Changes[0].Key + command.When(r.Keys > 1, fmt.Sprintf(" and %d more", r.Keys-1))
 		}
-		t.Rows = append(t.Rows, []string{command.ShortRev(r.Rev), command.Age(r.At, now), r.By, change, r.Reason})
+		t.Add(command.ShortRev(r.Rev), command.Age(r.At, now), r.By, change, r.Reason)
 	}
 	return t
 }

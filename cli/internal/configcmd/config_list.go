@@ -40,7 +40,7 @@ func runConfigList(s *command.Session) error {
 }
 
 func keyTable(entries []api.Envelope, long, values bool, now time.Time) command.Table {
-	t := command.Table{Head: []string{"KEY", "REV", "AGE", "BY"}}
+	t := command.NewTable("KEY", "REV", "AGE", "BY")
 	if long {
 		t.Head = append(t.Head, "CREATED", "VERSION", "AT", "MESSAGE")
 	}
@@ -55,7 +55,7 @@ func keyTable(entries []api.Envelope, long, values bool, now time.Time) command.
 		if values {
 			row = append(row, command.CompactJSON(e.Value))
 		}
-		t.Rows = append(t.Rows, row)
+		t.Add(row...)
 	}
 	return t
 }

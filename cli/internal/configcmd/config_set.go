@@ -1,7 +1,6 @@
 package configcmd
 
 import (
-	"errors"
 	"net/http"
 	"slices"
 
@@ -34,8 +33,8 @@ func runConfigSet(s *command.Session) error {
 	}
 	var w api.Written
 	err = s.Fetch(r, &w)
-	if f, is := errors.AsType[*command.Failure](err); is && f.Code == command.ExitNotFound && s.Bool("merge") && !s.IsSet("cas") { // there is nothing to merge with
-		if f.InFile { // a secret or certificate, or an agent of an earlier release
+	if command.IsNotFound(err) && s.Bool("merge") && !s.IsSet("cas") { // there is nothing to merge with
+		if f := command.AsFailure(err); f.InFile { // a secret or certificate, or an agent of an earlier release
 			f.Code, f.Problem = command.ExitInvalid, f.Problem+": change it there, or write the whole value"
 			return f
 		}

@@ -229,7 +229,7 @@ func (w *watch) exec(c change) error {
 	if err == nil || w.Context.Err() != nil {
 		return nil
 	}
-	f := &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("%s: --exec %q: %v", c.Key, w.command, err)}
+	f := command.Failed("%s: --exec %q: %v", c.Key, w.command, err)
 	if w.once {
 		return f
 	}

@@ -36,7 +36,7 @@ func reviewFile(s *command.Session, file *spec.File, found []difference) error {
 	if err == nil {
 		verdict, err = review(s, t.Then...)
 	}
-	isOlder := command.ExitCode(err) == command.ExitNotFound
+	isOlder := command.IsNotFound(err)
 	switch {
 	case check && isOlder:
 		return command.UsageError("config diff: --check needs a node of a later release, because this one can't review a change")

@@ -247,10 +247,10 @@ func (s snapshotSummary) write(w io.Writer) error {
 		{"keys", fmt.Sprint(s.Keys)},
 	}}
 	for _, prefix := range slices.Sorted(maps.Keys(s.Prefixes)) {
-		facts.Rows = append(facts.Rows, []string{"  " + prefix, fmt.Sprint(s.Prefixes[prefix])})
+		facts.Add("  "+prefix, fmt.Sprint(s.Prefixes[prefix]))
 	}
 	if s.Counts {
-		facts.Rows = append(facts.Rows, []string{"quotas", "has their counts" + command.When(s.IncompleteCounts != "", ", perhaps without some of "+s.IncompleteCounts)})
+		facts.Add("quotas", "has their counts"+command.When(s.IncompleteCounts != "", ", perhaps without some of "+s.IncompleteCounts))
 	}
 	return facts.Write(w, command.Style{})
 }

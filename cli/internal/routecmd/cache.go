@@ -2,7 +2,6 @@ package routecmd
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"grapevine/agent/api"
@@ -47,10 +46,7 @@ func runCachePurge(s *command.Session) error {
 	defer s.SayUnreachable(a.Unreachable)
 	switch {
 	case a.Nodes < s.Share.Of(a.Of):
-		return &command.Failure{
-			Code: command.ExitWait, Outcome: command.Written, Next: "agent members", Awaited: a.Missing,
-			Problem: fmt.Sprintf("%s purged on %d/%d nodes after %s; not yet: %s", wanted, a.Nodes, a.Of, took, cmp.Or(strings.Join(a.Missing, ", "), "unknown")),
-		}
+		return command.NotYet(a.Missing, "%s purged on %d/%d nodes after %s; not yet: %s", wanted, a.Nodes, a.Of, took, cmp.Or(strings.Join(a.Missing, ", "), "unknown"))
 	case a.Of == 1 && !a.NoGateway:
 		s.Say("%s purged on %s in %s", wanted, s.Place(), took)
 	case s.Share == api.Local || s.Share == api.Nobody:

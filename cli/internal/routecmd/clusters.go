@@ -48,9 +48,9 @@ func runClustersList(s *command.Session) error {
 }
 
 func clusterTable(clusters []gateway.LiveCluster) command.Table {
-	t := command.Table{Head: []string{"ID", "SOURCE", "BALANCING", "BREAKER", "USED", "INFLIGHT"}, Bad: BrokenStates, Faint: HalfOpen}
+	t := healthTable("ID", "SOURCE", "BALANCING", "BREAKER", "USED", "INFLIGHT")
 	for _, cl := range clusters {
-		t.Rows = append(t.Rows, []string{cl.ID, cmp.Or(cl.Discover, cl.Source), cl.Balancing, breakerState(cl.Breaker), usageOf(cl), requestsOf(cl)})
+		t.Add(cl.ID, cmp.Or(cl.Discover, cl.Source), cl.Balancing, breakerState(cl.Breaker), usageOf(cl), requestsOf(cl))
 	}
 	return t
 }
@@ -127,6 +127,10 @@ func queueLine(q gateway.QueueStatus) string {
 // The coloured states of breakers and destinations.
 var BrokenStates, HalfOpen = []string{"open*", "unhealthy", "ejected"}, []string{"half-open"}
 
+func healthTable(head ...string) command.Table {
+	return command.Table{Head: head, Bad: BrokenStates, Faint: HalfOpen}
+}
+
 // requestsOf returns a text with the number of requests in flight to a cluster. If long-lived connections are
 // among them, the text also contains their number.
 func requestsOf(cl gateway.LiveCluster) string {
@@ -181,9 +185,9 @@ func runClustersShow(s *command.Session) error {
 				s.Say("%s: %s failed because of its certificate, the last one at %s: %s", d.Address, command.Plural(r.Count, "connection"), r.At.Local().Format(time.DateTime), r.Detail)
 			}
 		}
-		t := command.Table{Head: []string{"DESTINATION", "WEIGHT", "INFLIGHT", "HEALTH", "USED", "WHY"}, Bad: BrokenStates, Faint: HalfOpen}
+		t := healthTable("DESTINATION", "WEIGHT", "INFLIGHT", "HEALTH", "USED", "WHY")
 		for _, d := range cl.Destinations {
-			t.Rows = append(t.Rows, []string{d.Address, fmt.Sprint(d.Weight), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d)})
+			t.Add(d.Address, fmt.Sprint(d.Weight), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d))
 		}
 		return t.Write(w, s.Out.Style)
 	})
@@ -225,9 +229,9 @@ func runResetBreaker(s *command.Session) error {
 		reset = append(reset, state)
 	}
 	name := func(b api.BreakerState) string { return b.Node }
-	t := command.Table{Head: []string{"NODE", "CLUSTER", "BEFORE", "NOW"}, Bad: BrokenStates, Faint: HalfOpen}
+	t := healthTable("NODE", "CLUSTER", "BEFORE", "NOW")
 	for _, b := range reset {
-		t.Rows = append(t.Rows, []string{b.Node, b.Cluster, b.Before, "closed"})
+		t.Add(b.Node, b.Cluster, b.Before, "closed")
 	}
 	return command.PrintTable(s, reset, name, t, "")
 }

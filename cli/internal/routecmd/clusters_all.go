@@ -31,12 +31,12 @@ func listAll(s *command.Session) error {
 		return err
 	}
 	name := func(n nodeClusters) string { return n.Node }
-	t := command.Table{Head: []string{"ID", "NODE", "BREAKER", "USED", "INFLIGHT", "PROBLEMS"}, Bad: BrokenStates, Faint: HalfOpen}
+	t := healthTable("ID", "NODE", "BREAKER", "USED", "INFLIGHT", "PROBLEMS")
 	longLived := int64(0)
 	for _, id := range clusterIDs(answers) {
 		for _, n := range answers {
 			if cl, there := n.cluster(id); there {
-				t.Rows = append(t.Rows, []string{id, n.Node, breakerState(cl.Breaker), usageOf(cl), requestsOf(cl), unhealthyDestinations(cl)})
+				t.Add(id, n.Node, breakerState(cl.Breaker), usageOf(cl), requestsOf(cl), unhealthyDestinations(cl))
 				longLived += cl.LongLived
 			}
 		}
@@ -71,7 +71,7 @@ func showAll(s *command.Session, id string) error {
 		return fmt.Errorf("cluster %q: no node that answered has it; agent clusters list --all lists all clusters", id)
 	}
 	name := func(n nodeClusters) string { return n.Node }
-	t := command.Table{Head: []string{"DESTINATION", "NODE", "BREAKER", "INFLIGHT", "HEALTH", "USED", "WHY"}, Bad: BrokenStates, Faint: HalfOpen}
+	t := healthTable("DESTINATION", "NODE", "BREAKER", "INFLIGHT", "HEALTH", "USED", "WHY")
 	for _, address := range addressesIn(answers) {
 		for _, n := range answers {
 			t.Rows = append(t.Rows, n.rowsOf(address)...)

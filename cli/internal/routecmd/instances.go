@@ -109,7 +109,7 @@ func instanceTable(instances []listedInstance, now time.Time) command.Table {
 		if i.Why != "" {
 			used += ": " + i.Why
 		}
-		t.Rows = append(t.Rows, []string{i.Route, i.Instance.Instance, cmp.Or(i.Address, "-"), i.State, cmp.Or(i.Owner, "-"), since, cmp.Or(i.Version, "-"), used})
+		t.Add(i.Route, i.Instance.Instance, cmp.Or(i.Address, "-"), i.State, cmp.Or(i.Owner, "-"), since, cmp.Or(i.Version, "-"), used)
 	}
 	addColumn := func(name string, cell func(listedInstance) string) {
 		at := len(t.Head) - 1 // before USED, which can be long

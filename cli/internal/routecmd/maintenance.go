@@ -247,7 +247,7 @@ func maintenanceOfAll(s *command.Session, cluster string) error {
 			}
 			whole.Head, whole.Bad, whole.Faint = append([]string{"NODE"}, t.Head...), t.Bad, t.Faint
 			for _, row := range t.Rows {
-				whole.Rows = append(whole.Rows, append([]string{n.Node}, row...))
+				whole.Add(append([]string{n.Node}, row...)...)
 			}
 		}
 		if len(whole.Rows) == 0 {
@@ -265,10 +265,10 @@ func maintenanceTable(rows []gateway.MaintenanceStatus, now time.Time) command.T
 		Bad:  []string{gateway.MaintenanceOn}, Faint: []string{gateway.MaintenanceEnded},
 	}
 	for _, m := range rows {
-		t.Rows = append(t.Rows, []string{
-			cmp.Or(m.Cluster, "(all)"), m.Scope, m.State, command.Age(m.Since, now) + " ago", cmp.Or(m.By, "-"), untilOf(m, now),
+		t.Add(
+			cmp.Or(m.Cluster, "(all)"), m.Scope, m.State, command.Age(m.Since, now)+" ago", cmp.Or(m.By, "-"), untilOf(m, now),
 			fmt.Sprint(m.TurnedAway), fmt.Sprint(m.Ended), cmp.Or(m.Reason, "-"),
-		})
+		)
 	}
 	return t
 }

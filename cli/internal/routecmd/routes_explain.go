@@ -54,7 +54,7 @@ func runRoutesExplain(s *command.Session) error {
 		if e.Status == http.StatusBadRequest {
 			problem = "it is rejected before it reaches a route"
 		}
-		return &command.Failure{Code: command.ExitNotFound, Problem: fmt.Sprintf("%s %s: %s", e.Method, e.Host+e.Path, problem)}
+		return command.Fail(command.ExitNotFound, "%s %s: %s", e.Method, e.Host+e.Path, problem)
 	}
 	return nil
 }
@@ -94,9 +94,7 @@ func explainRequest(s *command.Session) command.Request {
 	if len(words) == 2 {
 		query.Set("method", words[0])
 	}
-	if lines := s.StringSlice("header"); len(lines) > 0 {
-		query["header"] = lines
-	}
+	query["header"] = s.StringSlice("header")
 	if s.IsSet("listener") {
 		query.Set("listener", s.String("listener"))
 	}
@@ -108,65 +106,59 @@ func explainRequest(s *command.Session) command.Request {
 
 // writeExplanation prints which route matches, the routes that were tried, and the forwarded request.
 func writeExplanation(w io.Writer, e gateway.Explanation, style command.Style) error {
-	var b strings.Builder
+	b := command.Text{Style: style}
 	writeVerdict(&b, e)
 	writeState(&b, e)
 	writeCustomSteps(&b, e)
-	if len(e.Candidates) > 0 {
-		b.WriteByte('\n')
-		_ = candidateTable(e.Candidates).Write(&b, style) // a strings.Builder returns no errors
-	}
-	if len(e.Near) > 0 {
-		b.WriteByte('\n')
-		_ = nearTable(e.Near).Write(&b, style)
-	}
+	b.Table(candidateTable(e.Candidates))
+	b.Table(nearTable(e.Near))
 	if e.Forward != nil {
 		b.WriteByte('\n')
 		writeForward(&b, *e.Forward)
 	}
-	_, err := io.WriteString(w, b.String())
+	_, err := b.WriteTo(w)
 	return err
 }
 
-func writeVerdict(b *strings.Builder, e gateway.Explanation) {
+func writeVerdict(b *command.Text, e gateway.Explanation) {
 	host := "any host"
 	if e.Host != "" {
 		host = "host " + e.Host
 	}
-	fmt.Fprintf(b, "%s: %s\n", outcome(e), command.Printable(e.Detail))
+	b.Line("%s: %s", outcome(e), e.Detail)
 	if e.Setting != "" {
-		fmt.Fprintf(b, "setting: %s\n", command.Printable(e.Setting))
+		b.Line("setting: %s", e.Setting)
 	}
-	fmt.Fprintf(b, "%s %s, %s: %s\n", command.Printable(e.Method), command.Printable(e.Path), command.Printable(host), taker(e))
+	b.Line("%s %s, %s: %s", e.Method, e.Path, host, taker(e))
 	if e.Closed != "" {
-		fmt.Fprintf(b, "closed: %s\n", command.Printable(e.Closed))
+		b.Line("closed: %s", e.Closed)
 	}
 	if e.Canary != "" {
-		fmt.Fprintf(b, "canary: %s\n", command.Printable(e.Canary))
+		b.Line("canary: %s", e.Canary)
 	}
 	if r := e.Recent; r != nil {
-		fmt.Fprintf(b, "such a request failed %s ago with %d: %s\n", command.Age(r.At, time.Now()), r.Status, command.Printable(command.RecordProblem(r)))
+		b.Line("such a request failed %s ago with %d: %s", command.Age(r.At, time.Now()), r.Status, command.RecordProblem(r))
 		if r.Setting != "" {
-			fmt.Fprintf(b, "setting: %s\n", command.Printable(r.Setting))
+			b.Line("setting: %s", r.Setting)
 		}
 	}
 	if e.Match != "" && e.Match != e.Path {
-		fmt.Fprintf(b, "matched as %s\n", command.Printable(e.Match))
+		b.Line("matched as %s", e.Match)
 	}
 }
 
-func writeCustomSteps(b *strings.Builder, e gateway.Explanation) {
+func writeCustomSteps(b *command.Text, e gateway.Explanation) {
 	for _, s := range e.Steps {
 		result := "reached"
 		if s.Refuses {
 			result = "refused"
 		}
 		if s.Custom {
-			fmt.Fprintln(b, command.Printable(strings.TrimSuffix("step "+s.Name+": "+result+"; "+s.Note, "; ")))
+			b.Line("%s", strings.TrimSuffix("step "+s.Name+": "+result+"; "+s.Note, "; "))
 		}
 	}
 	for _, name := range e.UnreachedSteps {
-		fmt.Fprintf(b, "step %s: not reached\n", command.Printable(name))
+		b.Line("step %s: not reached", name)
 	}
 }
 
@@ -197,64 +189,53 @@ func candidateTable(candidates []gateway.Candidate) command.Table {
 		Good: []string{"taken"}, Bad: []string{"failed"}, Faint: []string{"later"},
 	}
 	for i, c := range candidates {
-		t.Rows = append(t.Rows, []string{
-			fmt.Sprint(i + 1), c.ID, fmt.Sprint(c.Order), cmp.Or(c.Host, "-"), c.Path, cmp.Or(c.ManagedBy, c.Source), c.State, c.Why,
-		})
+		t.Add(
+			fmt.Sprint(i+1), c.ID, fmt.Sprint(c.Order), cmp.Or(c.Host, "-"), c.Path, cmp.Or(c.ManagedBy, c.Source), c.State, c.Why,
+		)
 	}
 	return t
 }
 
 func nearTable(routes []gateway.NearRoute) command.Table {
-	t := command.Table{Head: []string{"NEAREST ROUTE", "WHY IT DOES NOT MATCH"}}
+	t := command.NewTable("NEAREST ROUTE", "WHY IT DOES NOT MATCH")
 	for _, r := range routes {
-		t.Rows = append(t.Rows, []string{r.Route, r.Reason})
+		t.Add(r.Route, r.Reason)
 	}
 	return t
 }
 
-func writeForward(b *strings.Builder, f gateway.Forward) {
-	rows := [][]string{
-		{"forwarded", f.Method + " " + f.Target},
-		{"host", cmp.Or(f.Host, "-")},
-	}
+func writeForward(b *command.Text, f gateway.Forward) {
+	var facts command.Table
+	facts.Add("forwarded", f.Method+" "+f.Target)
+	facts.Add("host", cmp.Or(f.Host, "-"))
 	for i, field := range f.Fields {
-		title := ""
-		if i == 0 {
-			title = "fields"
-		}
-		rows = append(rows, []string{title, field})
+		facts.Add(command.When(i == 0, "fields"), field)
 	}
 	cluster := f.Cluster + ", " + f.Balancing
 	if f.Panic {
 		cluster += ", in panic: all destinations get requests"
 	}
-	rows = append(rows, []string{"cluster", cluster})
-	if f.Version != "" {
-		rows = append(rows, []string{"version", f.Version})
-	}
+	facts.Add("cluster", cluster)
+	facts.AddFacts("version", f.Version)
 	if f.Endpoint != nil {
-		rows = append(rows, []string{"endpoint", endpointLine(*f.Endpoint)})
+		facts.Add("endpoint", endpointLine(*f.Endpoint))
 	}
 	if f.Adaptive != nil {
-		rows = append(rows, []string{"concurrency", adaptiveLine(*f.Adaptive)})
+		facts.Add("concurrency", adaptiveLine(*f.Adaptive))
 	}
 	if f.Breaker != nil {
-		rows = append(rows, []string{"breaker", breakerLine(*f.Breaker)})
+		facts.Add("breaker", breakerLine(*f.Breaker))
 	}
-	_ = command.Table{Rows: rows}.Write(b, command.Style{})
-	if len(f.Destinations) == 0 {
-		return
-	}
-	b.WriteByte('\n')
-	t := command.Table{Head: []string{"DESTINATION", "WEIGHT", "IN FLIGHT", "HEALTH", "USE"}}
+	_ = facts.Write(b, command.Style{})
+	t := command.NewTable("DESTINATION", "WEIGHT", "IN FLIGHT", "HEALTH", "USE")
 	for _, d := range f.Destinations {
 		use := d.Use
 		if d.Address == f.Chosen {
 			use = "next"
 		}
-		t.Rows = append(t.Rows, []string{d.Address, fmt.Sprint(d.Weight), fmt.Sprint(d.InFlight), healthOf(d), use})
+		t.Add(d.Address, fmt.Sprint(d.Weight), fmt.Sprint(d.InFlight), healthOf(d), use)
 	}
-	_ = t.Write(b, command.Style{})
+	b.Table(t)
 }
 
 func endpointLine(e gateway.ForwardEndpoint) string {
@@ -301,20 +282,16 @@ func healthOf(d gateway.ForwardDestination) string {
 }
 
 // writeState prints how the current state of the node affects the request: maintenance, limits and splits.
-func writeState(b *strings.Builder, e gateway.Explanation) {
+func writeState(b *command.Text, e gateway.Explanation) {
 	for _, row := range MaintenanceRows(e.Maintenance, time.Now()) {
-		fmt.Fprintf(b, "%s of %s\n", row[0], command.Printable(row[1]))
+		b.Line("%s of %s", row[0], row[1])
 	}
 	for _, step := range e.Steps {
 		if step.Note != "" && (step.Name != "cache" || step.Custom) { // the detail has the note of the cache
-			fmt.Fprintf(b, "%s: %s\n", step.Name, command.Printable(step.Note))
+			b.Line("%s: %s", step.Name, step.Note)
 		}
 	}
-	if len(e.Split) == 0 {
-		return
-	}
-	b.WriteByte('\n')
-	t := command.Table{Head: []string{"SPLIT", "WEIGHT", "CHOICE"}}
+	t := command.NewTable("SPLIT", "WEIGHT", "CHOICE")
 	for _, part := range e.Split {
 		var notes []string
 		if part.Chosen {
@@ -329,7 +306,7 @@ func writeState(b *strings.Builder, e gateway.Explanation) {
 		if part.Maintenance {
 			notes = append(notes, "under maintenance")
 		}
-		t.Rows = append(t.Rows, []string{part.Cluster, fmt.Sprint(part.Weight), cmp.Or(strings.Join(notes, ", "), "-")})
+		t.Add(part.Cluster, fmt.Sprint(part.Weight), cmp.Or(strings.Join(notes, ", "), "-"))
 	}
-	_ = t.Write(b, command.Style{})
+	b.Table(t)
 }

@@ -43,10 +43,10 @@ func routeTable(routes []gateway.RouteStatus) command.Table {
 		Bad:  []string{invalidState + "*", "*, under maintenance"}, Faint: []string{"shadowed*", "inactive*"},
 	}
 	for _, r := range routes {
-		t.Rows = append(t.Rows, []string{
+		t.Add(
 			r.ID, fmt.Sprint(r.Order), cmp.Or(strings.Join(r.Hosts, ","), "-"), cmp.Or(r.Path, "-"), cmp.Or(r.Target, "-"),
 			cmp.Or(r.ManagedBy, r.Source), cmp.Or(command.ShortRev(r.Rev), "-"), routeState(r),
-		})
+		)
 	}
 	if slices.ContainsFunc(routes, func(r gateway.RouteStatus) bool { return r.Listeners != nil }) {
 		t.Head = slices.Insert(t.Head, 2, "LISTENERS")

@@ -34,7 +34,7 @@ func runDebugBundle(s *command.Session) error {
 		return command.UsageError("debug bundle: the standard output is a terminal; redirect it, or give a file name")
 	}
 	if _, err := os.Lstat(name); err == nil && name != "-" {
-		return &command.Failure{Code: command.ExitFailure, Problem: name + ": already exists", Next: "another file name"}
+		return command.Failed("%s: already exists", name).Try("another file name")
 	}
 	archive, files, err := fetchBundle(s)
 	if err != nil {
@@ -70,7 +70,7 @@ func fetchBundle(s *command.Session) (archive []byte, names []string, err error)
 		return nil, nil, command.NotAnAgent(r, err.Error())
 	}
 	for line := range strings.Lines(string(files[bundle.ProblemsFile])) {
-		s.Say("notice: not included: %s", command.Printable(strings.TrimSpace(line)))
+		s.Say("notice: not included: %s", strings.TrimSpace(line))
 	}
 	return archive, slices.Sorted(maps.Keys(files)), nil
 }

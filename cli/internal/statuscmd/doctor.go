@@ -69,7 +69,7 @@ func runDoctor(s *command.Session) error {
 	slices.SortStableFunc(e.findings, func(a, b diagnosis) int { return -cmp.Compare(a.Level, b.Level) })
 	t := command.Table{Head: []string{"LEVEL", "WHAT", "FIX"}, Bad: []string{levelProblem}}
 	for _, f := range e.findings {
-		t.Rows = append(t.Rows, []string{f.Level, f.What, f.Fix})
+		t.Add(f.Level, f.What, f.Fix)
 	}
 	if err := command.PrintTable(s, e.findings, func(f diagnosis) string { return f.What }, t, "no problems found"); err != nil {
 		return err
@@ -78,7 +78,7 @@ func runDoctor(s *command.Session) error {
 		s.Say("estimate: %s", estimate)
 	}
 	if n := len(slices.DeleteFunc(slices.Clone(e.findings), func(f diagnosis) bool { return f.Level != levelProblem })); n > 0 {
-		return &command.Failure{Code: command.ExitFailure, Problem: command.Plural(n, "problem") + " found"}
+		return command.Failed("%s found", command.Plural(n, "problem"))
 	}
 	return nil
 }

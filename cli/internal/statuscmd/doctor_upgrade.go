@@ -3,7 +3,6 @@ package statuscmd
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"grapevine/agent/api"
@@ -43,7 +42,7 @@ func findUpgradeRows(s *command.Session, e *examination) error {
 	}
 	if err != nil {
 		why := err.Error()
-		if f, ok := errors.AsType[*command.Failure](err); ok && f.Code == command.ExitDenied {
+		if command.ExitCode(err) == command.ExitDenied {
 			why = "that needs the role admin"
 		}
 		e.add(levelAdvice, "if it has any, check them with agent config validate", "the node's files were not checked for the upgrade: %s", firstLine(why))

@@ -100,10 +100,10 @@ func (f eventFilter) apply(list events.EventList) []events.Event {
 }
 
 func eventTable(list []events.Event) command.Table {
-	t := command.Table{Head: []string{"TIME", "KIND", "MESSAGE"}}
+	t := command.NewTable("TIME", "KIND", "MESSAGE")
 	for _, e := range list {
 		kind := fmt.Sprintf("%-*s", len(events.MaintenanceForgotten), e.Kind) // the longest kind, so that later rows of --watch are aligned
-		t.Rows = append(t.Rows, []string{e.Time.Local().Format(time.DateTime), kind, e.Text})
+		t.Add(e.Time.Local().Format(time.DateTime), kind, e.Text)
 		if e.IsBad() {
 			t.Bad = append(t.Bad, kind)
 		} else {
@@ -127,7 +127,7 @@ func sayUndelivered(s *command.Session, list []events.Event) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {
-		s.Say("notice: webhook %s has not received %s: %s", command.Printable(name), command.Plural(counts[name], "event"), command.Printable(reasons[name]))
+		s.Say("notice: webhook %s has not received %s: %s", name, command.Plural(counts[name], "event"), reasons[name])
 	}
 }
 
@@ -190,7 +190,7 @@ func testWebhook(s *command.Session) error {
 		return err
 	}
 	if result.Error != "" {
-		return &command.Failure{Code: command.ExitFailure, Problem: fmt.Sprintf("webhook %s: node %s can't send to it: %s", name, result.Node, result.Error), Next: next}
+		return command.Failed("webhook %s: node %s can't send to it: %s", name, result.Node, result.Error).Try(next)
 	}
 	s.Say("webhook %s has accepted a test event", name)
 	return s.PrintResult(result, result.ID)

@@ -50,7 +50,7 @@ func runStatus(s *command.Session) error {
 	}
 	err := command.PrintOne(s.Out, sent, st.Name, func(w io.Writer) error { return writeStatus(w, st, time.Now()) })
 	if err == nil && s.Bool("ready") && !st.Ready {
-		return &command.Failure{Code: command.ExitFailure, Problem: st.Name + " is not ready: " + st.Waiting}
+		return command.Failed("%s is not ready: %s", st.Name, st.Waiting)
 	}
 	return err
 }
@@ -63,107 +63,93 @@ func listLimits(s *command.Session) error {
 	if err := s.Get(endpoint.ListLimits, &list); err != nil {
 		return err
 	}
-	t := command.Table{Head: []string{"KEY", "FIELD", "VALUE", "ORIGIN"}}
+	t := command.NewTable("KEY", "FIELD", "VALUE", "ORIGIN")
 	for _, l := range list.Limits {
-		t.Rows = append(t.Rows, []string{l.Key, l.Field, l.Value, l.Origin})
+		t.Add(l.Key, l.Field, l.Value, l.Origin)
 	}
 	return command.PrintTable(s, list.Limits, func(l gateway.EffectiveLimit) string { return l.Key + " " + l.Field }, t, "")
 }
 
 func writeStatus(w io.Writer, st api.Status, now time.Time) error {
-	rows := [][]string{
-		{"node", st.Name + " (" + st.ID + ")"},
-		{"version", st.Version},
-		{"started", st.StartedAt.Format(time.RFC3339) + ", " + command.Age(st.StartedAt, now) + " ago, process " + fmt.Sprint(st.PID)},
-		{"data", cmp.Or(st.DataDir, "in memory, lost at a restart")},
-		{"ready", readiness(st)},
-		{"store", fmt.Sprintf("revision %s, %s", command.ShortRev(st.Rev), command.Plural(st.Keys, "key"))},
-		{"table", fmt.Sprintf("revision %s, %s, hash %.12s", command.ShortRev(st.Table.Rev), command.Plural(st.Table.Routes, "route"), st.Table.Hash)},
-	}
+	var t command.Table
+	t.Add("node", st.Name+" ("+st.ID+")")
+	t.AddFacts("region", st.Region)
+	t.Add("version", st.Version)
+	t.Add("started", st.StartedAt.Format(time.RFC3339)+", "+command.Age(st.StartedAt, now)+" ago, process "+fmt.Sprint(st.PID))
+	t.Add("data", cmp.Or(st.DataDir, "in memory, lost at a restart"))
+	t.Add("ready", readiness(st))
+	t.Add("store", fmt.Sprintf("revision %s, %s", command.ShortRev(st.Rev), command.Plural(st.Keys, "key")))
 	if st.Table.Rev == "" {
-		rows[len(rows)-1] = []string{"table", "none: it runs no gateway"}
+		t.Add("table", "none: it runs no gateway")
+	} else {
+		t.Add("table", fmt.Sprintf("revision %s, %s, hash %.12s", command.ShortRev(st.Table.Rev), command.Plural(st.Table.Routes, "route"), st.Table.Hash))
 	}
 	if st.Table.OperatorHash != "" {
-		rows = append(rows, []string{"hash", st.Table.OperatorHash + " of the operators' keys"})
+		t.Add("hash", st.Table.OperatorHash+" of the operators' keys")
 	}
-	if st.Table.Canary != "" {
-		rows = append(rows, []string{"canary", st.Table.Canary})
-	}
+	t.AddFacts("canary", st.Table.Canary)
 	if r := st.Unconfirmed; r != nil {
-		rows = append(rows, []string{"unconfirmed", fmt.Sprintf("revision %s of %s is reverted at %s, unless you run agent config confirm: %s",
-			command.ShortRev(r.Rev), r.By, r.Deadline.Format(time.RFC3339), rollout.List(r.Keys))})
+		t.Add("unconfirmed", fmt.Sprintf("revision %s of %s is reverted at %s, unless you run agent config confirm: %s",
+			command.ShortRev(r.Rev), r.By, r.Deadline.Format(time.RFC3339), rollout.List(r.Keys)))
 	}
 	if st.Instances.All > 0 {
-		rows = append(rows, []string{"instances", fmt.Sprintf("%d announced, %d of them here", st.Instances.All, st.Instances.Here)})
+		t.Add("instances", fmt.Sprintf("%d announced, %d of them here", st.Instances.All, st.Instances.Here))
 	}
-	rows = append(rows, clusterRows(st.Cluster)...)
-	if st.Region != "" {
-		rows = slices.Insert(rows, 1, []string{"region", st.Region})
+	if st.Cluster != nil {
+		addCluster(&t, st.Cluster)
 	}
 	for _, name := range slices.Sorted(maps.Keys(st.Listeners)) {
-		rows = append(rows, []string{name, st.Listeners[name]})
+		t.Add(name, st.Listeners[name])
 	}
 	for _, name := range slices.Sorted(maps.Keys(st.ClosedListeners)) {
-		rows = append(rows, []string{name, "not open: " + st.ClosedListeners[name]})
+		t.Add(name, "not open: "+st.ClosedListeners[name])
 	}
 	if st.LastGood != nil {
-		rows = append(rows, perLine("files", "rejected at the start; serving the last good configuration, saved at "+st.LastGood.SavedAt.Format(time.RFC3339)+": "+st.LastGood.Error)...)
+		addLines(&t, "files", "rejected at the start; serving the last good configuration, saved at "+st.LastGood.SavedAt.Format(time.RFC3339)+": "+st.LastGood.Error)
 	}
 	if st.Reload != nil && st.Reload.Error != "" {
-		rows = append(rows, perLine("reload", "refused "+command.Age(st.Reload.At, now)+" ago: "+st.Reload.Error)...)
+		addLines(&t, "reload", "refused "+command.Age(st.Reload.At, now)+" ago: "+st.Reload.Error)
 	}
-	for _, alarm := range slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms, st.QuotaAlarms) {
-		rows = append(rows, []string{"alarm", alarm})
-	}
-	rows = append(rows, routecmd.MaintenanceRows(st.Maintenance, now)...)
+	t.AddFacts("alarm", slices.Concat(st.CertificateAlarms, st.ProviderAlarms, st.DiscoveryAlarms, st.ControllerAlarms, st.QuotaAlarms)...)
+	t.Rows = append(t.Rows, routecmd.MaintenanceRows(st.Maintenance, now)...)
 	for _, service := range st.Services {
-		rows = append(rows, []string{"service", routecmd.DescribeService(service, now)})
+		t.Add("service", routecmd.DescribeService(service, now))
 	}
 	for _, name := range st.DuplicateInstances {
-		rows = append(rows, []string{"conflict", name + " is announced at several nodes, and only one of them is used; give each its own instance id"})
+		t.Add("conflict", name+" is announced at several nodes, and only one of them is used; give each its own instance id")
 	}
 	for _, fault := range st.Table.Faults {
-		rows = append(rows, []string{"fault", fault.Error()})
+		t.Add("fault", fault.Error())
 	}
 	for _, notice := range st.Table.Notices {
-		rows = append(rows, []string{"notice", notice.Error()})
+		t.Add("notice", notice.Error())
 	}
 	for _, closed := range st.Closed {
-		rows = append(rows, []string{"closed", closed.ManagedBy + ": " + closed.Reason})
+		t.Add("closed", closed.ManagedBy+": "+closed.Reason)
 	}
 	if st.MoreClosed > 0 {
-		rows = append(rows, []string{"closed", fmt.Sprintf("%d more; agent routes explain URL has the reason for a route", st.MoreClosed)})
+		t.Add("closed", fmt.Sprintf("%d more; agent routes explain URL has the reason for a route", st.MoreClosed))
 	}
-	return command.Table{Rows: rows}.Write(w, command.Style{})
+	return t.Write(w, command.Style{})
 }
 
-// perLine returns a row for each line of a text, such as an error that lists several faults.
-func perLine(name, text string) (rows [][]string) {
+// addLines adds a row for each line of a text, such as an error that lists several faults.
+func addLines(t *command.Table, name, text string) {
 	for line := range strings.Lines(text) {
-		rows = append(rows, []string{name, strings.TrimSuffix(line, "\n")})
+		t.Add(name, strings.TrimSuffix(line, "\n"))
 	}
-	return rows
 }
 
-// clusterRows returns nothing if the node has no cluster.
-func clusterRows(c *api.ClusterStatus) [][]string {
-	if c == nil {
-		return nil
-	}
-	rows := [][]string{
-		{"cluster", c.ID},
-		{"role", c.Role + command.Restrictions(c.ReadOnly, false) + ", " + led(c.Leader)},
-		{"members", fmt.Sprintf("%d of %d alive", c.Alive, c.Members)},
-		{"voters", c.Tolerance},
-		{"applied", fmt.Sprintf("revision %s, %s", command.ShortRev(c.Applied), behind(c))},
-	}
+func addCluster(t *command.Table, c *api.ClusterStatus) {
+	t.Add("cluster", c.ID)
+	t.Add("role", c.Role+command.Restrictions(c.ReadOnly, false)+", "+led(c.Leader))
+	t.Add("members", fmt.Sprintf("%d of %d alive", c.Alive, c.Members))
+	t.Add("voters", c.Tolerance)
+	t.Add("applied", fmt.Sprintf("revision %s, %s", command.ShortRev(c.Applied), behind(c)))
 	if c.Stale {
-		rows = append(rows, []string{"stale", "yes: there has been no leader for a while, so the configuration may be old"})
+		t.Add("stale", "yes: there has been no leader for a while, so the configuration may be old")
 	}
-	for _, alarm := range c.Alarms {
-		rows = append(rows, []string{"alarm", alarm})
-	}
-	return rows
+	t.AddFacts("alarm", c.Alarms...)
 }
 
 func led(leader string) string {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/agent/api"
+	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 )
 
@@ -28,7 +29,9 @@ func TestStatusOfACluster(t *testing.T) {
 		c := status
 		test.change(&c)
 		var got []string
-		for _, row := range clusterRows(&c) {
+		var table command.Table
+		addCluster(&table, &c)
+		for _, row := range table.Rows {
 			got = append(got, row[0]+": "+row[1])
 		}
 		if text := strings.Join(got, "|"); text != "cluster: c1|"+test.want {

@@ -107,7 +107,7 @@ func followRequests(s *command.Session, r command.Request, filter tail.Filter) e
 	before, lines := tail.Report{Nodes: -1}, &requestLines{timeLayout: time.TimeOnly}
 	for event, err := range sse.Events(body) {
 		if err != nil && s.Context.Err() == nil {
-			return &command.Failure{Code: command.ExitUnreachable, Problem: "the stream broke: " + err.Error(), Next: "agent status"}
+			return command.Fail(command.ExitUnreachable, "the stream broke: %v", err).Try("agent status")
 		}
 		if event.Name != "report" {
 			continue
@@ -129,7 +129,7 @@ func followRequests(s *command.Session, r command.Request, filter tail.Filter) e
 	if s.Context.Err() != nil {
 		return context.Cause(s.Context)
 	}
-	return &command.Failure{Code: command.ExitUnreachable, Problem: "the agent has ended the stream: it has stopped, or the token is no longer valid", Next: "agent status"}
+	return command.Fail(command.ExitUnreachable, "the agent has ended the stream: it has stopped, or the token is no longer valid").Try("agent status")
 }
 
 func printRequests(s *command.Session, b tail.Batch, lines *requestLines) error {

@@ -92,29 +92,20 @@ func (v *topView) print(s *command.Session) error {
 	})
 	st.Routes = st.Routes[:min(len(st.Routes), v.rows)]
 	return command.PrintOne(s.Out, st, st.Rev, func(w io.Writer) error {
-		fmt.Fprintln(w, topSummary(st))
+		text := command.Text{Style: s.Out.Style}
+		fmt.Fprintln(&text, topSummary(st))
 		for _, line := range topChanges(st) {
-			fmt.Fprintln(w, command.Printable(line))
+			text.Line("%s", line)
 		}
 		for _, t := range []command.Table{topProblems(st), topNodes(st.Nodes), topQueues(st.Queues), topRoutes(st.Routes, order)} {
-			if err := v.writeSection(w, t, s.Out.Style); err != nil {
-				return err
+			if hidden := len(t.Rows) - v.rows; hidden > 0 {
+				t.Rows = append(t.Rows[:v.rows], []string{fmt.Sprintf("%d more", hidden)})
 			}
+			text.Table(t)
 		}
-		return nil
+		_, err := text.WriteTo(w)
+		return err
 	})
-}
-
-// writeSection writes the first rows of a table, or nothing if it is empty.
-func (v *topView) writeSection(w io.Writer, t command.Table, s command.Style) error {
-	if len(t.Rows) == 0 {
-		return nil
-	}
-	if hidden := len(t.Rows) - v.rows; hidden > 0 {
-		t.Rows = append(t.Rows[:v.rows], []string{fmt.Sprintf("%d more", hidden)})
-	}
-	fmt.Fprintln(w)
-	return t.Write(w, s)
 }
 
 func sortValue(t stats.Traffic, order string) float64 {
@@ -230,10 +221,10 @@ func nodeProblems(n api.NodeStats) (rows [][]string) {
 func topProblems(st api.Stats) command.Table {
 	t := command.Table{Head: []string{"PROBLEM", "DETAILS"}, Bad: append([]string{"critical", "alarm", "not ready", "no figures"}, routecmd.BrokenStates...), Faint: routecmd.HalfOpen}
 	if st.Truncated {
-		t.Rows = append(t.Rows, []string{"incomplete", "there are too many routes or problems to collect all; the totals are complete"})
+		t.Add("incomplete", "there are too many routes or problems to collect all; the totals are complete")
 	}
 	for _, a := range st.Attention {
-		t.Rows = append(t.Rows, []string{a.Severity, fmt.Sprintf("%s: %s; see %s", a.Title, a.Cause, a.Command)})
+		t.Add(a.Severity, fmt.Sprintf("%s: %s; see %s", a.Title, a.Cause, a.Command))
 	}
 	t.Rows = append(t.Rows, routecmd.MaintenanceRows(st.Maintenance, st.At)...)
 	if len(st.Attention) > 0 { // it has all of the rest, but an agent of an earlier release sends none
@@ -244,11 +235,11 @@ func topProblems(st api.Stats) command.Table {
 		if h.Why != "" {
 			details += ": " + h.Why
 		}
-		t.Rows = append(t.Rows, []string{h.State, details})
+		t.Add(h.State, details)
 	}
 	for _, q := range st.Queues {
 		if q.Alone > 0 {
-			t.Rows = append(t.Rows, []string{"no owner", fmt.Sprintf("queue of %s, on %s: its limits are not exact", q.Cluster, command.Plural(q.Alone, "node"))})
+			t.Add("no owner", fmt.Sprintf("queue of %s, on %s: its limits are not exact", q.Cluster, command.Plural(q.Alone, "node")))
 		}
 	}
 	for _, n := range st.Nodes {
@@ -258,10 +249,10 @@ func topProblems(st api.Stats) command.Table {
 }
 
 func topQueues(queues []stats.QueueState) command.Table {
-	t := command.Table{Head: []string{"QUEUE", "WAITING", "LONGEST WAIT"}}
+	t := command.NewTable("QUEUE", "WAITING", "LONGEST WAIT")
 	for _, q := range queues {
 		if q.Waiting > 0 {
-			t.Rows = append(t.Rows, []string{q.Cluster, strconv.Itoa(q.Waiting), rounded(q.WaitMs) + "ms"})
+			t.Add(q.Cluster, strconv.Itoa(q.Waiting), rounded(q.WaitMs)+"ms")
 		}
 	}
 	return t
@@ -270,7 +261,7 @@ func topQueues(queues []stats.QueueState) command.Table {
 func topRoutes(routes []stats.RouteTraffic, order string) command.Table {
 	t := command.Table{Head: append([]string{"ROUTE (by " + order + ")"}, trafficHead...)}
 	for _, r := range routes {
-		t.Rows = append(t.Rows, append([]string{cmp.Or(r.ID, "(no route)")}, trafficCells(r.Traffic)...))
+		t.Add(append([]string{cmp.Or(r.ID, "(no route)")}, trafficCells(r.Traffic)...)...)
 	}
 	return t
 }
