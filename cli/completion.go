@@ -81,7 +81,7 @@ func candidates(ctx context.Context, p *command.Program, before []string, last s
 	case len(call.Command.Subcommands) > 0 && len(call.Rest) == 0:
 		return command.VisibleNames(call.Command)
 	}
-	return arguments(ctx, p, call, last)
+	return arguments(ctx, call, last)
 }
 
 // effectiveFlags returns the flags that have an effect on a command. Commands such as run and init send no requests to
@@ -148,7 +148,7 @@ func flagValues(ctx context.Context, call command.Invocation, flag string) []str
 }
 
 // arguments returns candidates for the next argument of a command.
-func arguments(ctx context.Context, p *command.Program, call command.Invocation, last string) []string {
+func arguments(ctx context.Context, call command.Invocation, last string) []string {
 	wanted := strings.Fields(call.Command.ArgsUsage)
 	if len(call.Rest) >= len(wanted) {
 		return nil

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
@@ -49,7 +50,7 @@ func (m *manual) text(text string) { m.line("%s", roff(text)) }
 // instead.
 func (m *manual) commands(c *urfave.Command, path []string) {
 	for _, sub := range c.VisibleCommands() {
-		full := append(path[:len(path):len(path)], sub.Name)
+		full := append(slices.Clip(path), sub.Name)
 		if len(sub.Subcommands) > 0 {
 			m.commands(sub, full)
 			continue

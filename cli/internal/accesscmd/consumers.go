@@ -135,7 +135,9 @@ func changeConsumer(s *command.Session, change func(*spec.Consumer)) (w api.Writ
 	var consumer spec.Consumer
 	inFile := false // rather than in the store
 	var now api.Envelope
-	err = s.Fetch(command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: map[string][]string{"detail": {"1"}, "file": {"1"}}, Key: r.Key}, &now)
+	read := command.DetailRequest(r.Key)
+	read.Query.Set("file", "1")
+	err = s.Fetch(read, &now)
 	switch {
 	case command.IsNotFound(err):
 		r.Header.Set("If-None-Match", "*")

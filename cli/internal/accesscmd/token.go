@@ -113,9 +113,10 @@ func TokenTable(tokens []ListedToken, now time.Time) command.Table {
 func runTokenRevoke(s *command.Session) error {
 	id := s.Arg()
 	result := api.RevokedAccess{Revoked: api.Revoked{ID: id}}
-	done, err := revokeAccess(s, id, &result)
-	if err == nil && !done { // then it admits nodes
-		r := command.Request{Endpoint: endpoint.RevokeToken.For(id), Check: tokensCheck, Next: tokensCheck}
+	r := command.Request{Endpoint: endpoint.RevokeAccess.For(id), Check: tokensCheck, Next: tokensCheck}
+	err := s.Change(r, nil, &result)
+	if command.IsNotFound(err) { // then it admits nodes
+		r.Endpoint = endpoint.RevokeToken.For(id)
 		err = s.Change(r, nil, &api.Revoked{})
 	}
 	if err != nil {

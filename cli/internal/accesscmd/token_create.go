@@ -94,13 +94,3 @@ func accessTokens(s *command.Session, now time.Time) (rows []ListedToken, err er
 	}
 	return rows, nil
 }
-
-// revokeAccess revokes the token for the API with a name. revoked is false if there is none.
-func revokeAccess(s *command.Session, name string, result *api.RevokedAccess) (revoked bool, err error) {
-	r := command.Request{Endpoint: endpoint.RevokeAccess.For(name), Check: tokensCheck, Next: tokensCheck}
-	err = s.Change(r, nil, result)
-	if command.IsNotFound(err) {
-		return false, nil
-	}
-	return err == nil, err
-}

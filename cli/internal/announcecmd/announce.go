@@ -144,8 +144,7 @@ func ReadWrapping(c *urfave.Context) (w Wrapping, err error) {
 	w.Config.AllowAnonymous = w.Config.AllowAnonymous || c.Bool("allow-anonymous")
 	w.Config.Drain = -1 // the wrapper drains itself, before the signal
 	if f.given("weight") {
-		weight := f.number("weight", 0, 1_000_000)
-		w.Config.Weight = &weight
+		w.Config.Weight = new(f.number("weight", 0, 1_000_000))
 	}
 	if f.given("heartbeat") {
 		w.Config.Heartbeat = f.duration("heartbeat")
@@ -297,8 +296,8 @@ func (f *announceFlags) address(w *Wrapping) {
 // expand replaces $NAME and ${NAME} with environment variables.
 func (f *announceFlags) expand(flag string) string {
 	return os.Expand(f.String(flag), func(name string) string {
-		value, set := os.LookupEnv(name)
-		if !set || value == "" {
+		value := os.Getenv(name)
+		if value == "" {
 			f.problem("--%s %q: %s is not set in the environment", flag, f.String(flag), name)
 		}
 		return value

@@ -168,10 +168,7 @@ func (w *wrapper) run(exited <-chan error) error {
 			if w.child.stopGroup(cmp.Or(w.stop, syscall.SIGTERM), w.signals, groupGrace) {
 				w.Config.Logger.Warn("processes that the command has left behind were killed", "after", groupGrace)
 			}
-			if failed != nil {
-				return failed
-			}
-			return err
+			return cmp.Or(failed, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -48,35 +49,25 @@ func reachWord(r api.Reach) string {
 	if r.Problem != "" {
 		return reachUnknown
 	}
-	var broken []string
-	for _, probe := range probes(r) {
-		if !probe.OK {
-			broken = append(broken, probe.name)
-		}
-	}
+	broken, _ := failedProbes(r)
 	if broken == nil {
 		return reachOK
 	}
 	return "no " + strings.Join(broken, ",")
 }
 
-// namedProbe is the result of a probe, with its protocol.
-type namedProbe struct {
-	name string
-	api.Probe
-}
-
-func probes(r api.Reach) []namedProbe {
-	var tried []namedProbe
-	for _, p := range []struct {
-		name  string
-		probe *api.Probe
-	}{{"udp", r.UDP}, {"tcp", r.TCP}, {"raft", r.Raft}} {
-		if p.probe != nil {
-			tried = append(tried, namedProbe{p.name, *p.probe})
+// failedProbes returns the names of the probes that were tried and have failed, and a line about each.
+func failedProbes(r api.Reach) (names, reasons []string) {
+	add := func(name string, p *api.Probe) {
+		if p != nil && !p.OK {
+			names = append(names, name)
+			reasons = append(reasons, command.Printable(fmt.Sprintf("%s -> %s: %s: %s", r.From, r.To, name, p.Problem)))
 		}
 	}
-	return tried
+	add("udp", r.UDP)
+	add("tcp", r.TCP)
+	add("raft", r.Raft)
+	return names, reasons
 }
 
 // writeReachability prints the matrix, and below it the reasons for failed probes.
@@ -105,11 +96,7 @@ func reachTable(pairs []api.Reach) command.Table {
 	for _, from := range names {
 		row := []string{from}
 		for _, to := range names {
-			cell, tried := cells[[2]string{from, to}]
-			if !tried {
-				cell = "-"
-			}
-			row = append(row, cell)
+			row = append(row, cmp.Or(cells[[2]string{from, to}], "-"))
 		}
 		t.Add(row...)
 	}
@@ -124,11 +111,8 @@ func reachReasons(pairs []api.Reach) []string {
 			reasons = append(reasons, command.Printable(r.Problem))
 			continue
 		}
-		for _, probe := range probes(r) {
-			if !probe.OK {
-				reasons = append(reasons, command.Printable(fmt.Sprintf("%s -> %s: %s: %s", r.From, r.To, probe.name, probe.Problem)))
-			}
-		}
+		_, failed := failedProbes(r)
+		reasons = append(reasons, failed...)
 	}
 	slices.Sort(reasons)
 	return slices.Compact(reasons)

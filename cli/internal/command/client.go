@@ -120,9 +120,6 @@ func (c *Client) Do(ctx context.Context, r Request) ([]byte, error) {
 	if err != nil {
 		return nil, c.broken(ctx, r, err)
 	}
-	if response.StatusCode/100 != 2 {
-		return nil, responseFailure(r, response, body)
-	}
 	if r.writes() {
 		c.Changed.Store(true)
 	}
@@ -163,16 +160,7 @@ func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
 		cancel(nil)
 		return nil, err
 	}
-	body := streamBody{response.Body, cancel}
-	if response.StatusCode/100 == 2 {
-		return body, nil
-	}
-	defer body.Close()
-	problem, err := bounded.ReadAll(response.Body, r.maxResponse())
-	if err != nil {
-		return nil, c.broken(ctx, r, err)
-	}
-	return nil, responseFailure(r, response, problem)
+	return streamBody{response.Body, cancel}, nil
 }
 
 // streamBody cancels the request when the body is closed.
@@ -186,6 +174,7 @@ func (b streamBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
+// send returns a response with a 2xx status, or the failure for another one.
 func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 	target := c.Place.Base + r.Path
 	if query := c.queryOf(r); len(query) > 0 {
@@ -212,7 +201,15 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 		return nil, c.broken(ctx, r, err)
 	}
 	c.note("%s %s: %s in %s", r.Method, target, response.Status, time.Since(began).Round(time.Millisecond))
-	return response, nil
+	if response.StatusCode/100 == 2 {
+		return response, nil
+	}
+	defer response.Body.Close()
+	problem, err := bounded.ReadAll(response.Body, r.maxResponse())
+	if err != nil {
+		return nil, c.broken(ctx, r, err)
+	}
+	return nil, responseFailure(r, response, problem)
 }
 
 // userName returns the name of the user who runs the command, for the history. Over a unix socket, the agent

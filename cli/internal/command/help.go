@@ -113,7 +113,7 @@ const helpColumns = 120
 // CommandRows returns a row for each command below c that can be run, with its arguments.
 func CommandRows(c *urfave.Command, path []string) (rows [][]string) {
 	for _, sub := range c.VisibleCommands() {
-		name := append(path[:len(path):len(path)], sub.Name)
+		name := append(slices.Clip(path), sub.Name)
 		if len(sub.Subcommands) > 0 {
 			rows = append(rows, CommandRows(sub, name)...)
 			continue

@@ -48,7 +48,7 @@ func PrintList[T any](o Output, items []T, name func(T) string, people func(io.W
 // PrintTable is like PrintList, for items that are the rows of a table. If there are none, it says so instead.
 func PrintTable[T any](s *Session, items []T, name func(T) string, t Table, none string) error {
 	return PrintList(s.Out, items, name, func(w io.Writer) error {
-		if len(items) == 0 && none != "" {
+		if len(t.Rows) == 0 && none != "" {
 			s.Say("%s", none)
 			return nil
 		}
@@ -57,12 +57,12 @@ func PrintTable[T any](s *Session, items []T, name func(T) string, t Table, none
 }
 
 // PrintOne is like PrintList, for a single item.
-func PrintOne[T any](o Output, item T, name string, people func(io.Writer) error) error {
+func PrintOne(o Output, item any, name string, people func(io.Writer) error) error {
 	return PrintSummary(o, item, []string{name}, people)
 }
 
 // PrintSummary is like PrintOne, for an item that is about several things. The format name has a line for each.
-func PrintSummary[T any](o Output, item T, names []string, people func(io.Writer) error) error {
+func PrintSummary(o Output, item any, names []string, people func(io.Writer) error) error {
 	switch o.Format {
 	case FormatTable:
 		return people(o.Writer)
@@ -114,8 +114,7 @@ func (o Output) line(item any, names ...string) error {
 		_, err := fmt.Fprintln(o.Writer, strings.Join(lines, "\n"))
 		return err
 	}
-	text, err := EncodeJSON(item, "")
-	return o.Write(text, err)
+	return o.Write(EncodeJSON(item, ""))
 }
 
 func (o Output) Write(text []byte, err error) error {

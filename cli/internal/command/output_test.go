@@ -33,7 +33,7 @@ func TestTextStaysTextInEveryFormat(t *testing.T) {
 		}
 	}
 	var messages strings.Builder
-	(&Session{Messages: &messages}).Say("%s: %v, %d", "a\nb", errors.New("\x1b[2J"), 1)
+	(&Session{Program: &Program{Stderr: &messages}}).Say("%s: %v, %d", "a\nb", errors.New("\x1b[2J"), 1)
 	if got, want := messages.String(), `a\nb: \x1b[2J, 1`+"\n"; got != want {
 		t.Errorf("message %q, want %q", got, want)
 	}

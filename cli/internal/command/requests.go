@@ -2,8 +2,10 @@ package command
 
 import (
 	"encoding/json"
+	"net/url"
 
 	"grapevine/internal/operation"
+	"grapevine/internal/operation/endpoint"
 )
 
 // Change sends a request that changes the cluster, and decodes the response into answer. If document is not nil,
@@ -26,4 +28,9 @@ func (s *Session) Fetch(r Request, answer any) error { return s.Agent.Fetch(s.Co
 // Get is Fetch for a request without parameters.
 func (s *Session) Get(e operation.Endpoint, answer any) error {
 	return s.Fetch(Request{Endpoint: e}, answer)
+}
+
+// DetailRequest returns the request for the api.Envelope of a key.
+func DetailRequest(key string) Request {
+	return Request{Endpoint: endpoint.GetKey.For(key), Query: url.Values{"detail": {"1"}}, Key: key}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -22,15 +23,14 @@ import (
 	"grapevine/internal/base/secrettext"
 )
 
-// Session has what most commands need: the command line, the client of the agent, the output for data, and the one for messages.
+// Session has what most commands need: the command line, the client of the agent, and the output for data.
 type Session struct {
 	*Program
 	*commandLine
-	Agent    *Client
-	Out      Output
-	Messages io.Writer
-	Quiet    bool
-	Share    api.Share // of the flag --wait, if the command has it
+	Agent *Client
+	Out   Output
+	Quiet bool
+	Share api.Share // of the flag --wait, if the command has it
 
 	// Previewed has the notices that were printed before a write. SayNotices doesn't repeat them.
 	Previewed []spec.Fault
@@ -58,13 +58,13 @@ func newSession(c *urfave.Context, p *Program, ownFormats []string) (*Session, e
 	s := &Session{
 		Program:     p,
 		commandLine: c,
-		Messages:    p.Stderr,
 		Agent:       NewClient(place, timeout),
 		Out:         Output{Writer: p.Stdout, Format: format, Style: StyleFor(p.Stdout, c.Bool("no-color"))},
 		Quiet:       c.Bool("quiet"),
 	}
 	s.Agent.node, s.Agent.isDefaultTimeout = c.String("node"), !c.IsSet("timeout")
-	if err := s.Agent.secure(c); err != nil {
+	s.Agent.caFile = c.String("ca-file")
+	if s.Agent.HTTP.Transport.(*http.Transport).TLSClientConfig, err = TLSSetting(c); err != nil {
 		return nil, err
 	}
 	if s.Agent.Token, err = readToken(c.String("api-token-file")); err != nil {
@@ -87,7 +87,7 @@ func (s *Session) Arg() string { return s.Args().First() }
 // Say prints a message to stderr, unless --quiet is set. Only format can contain line breaks.
 func (s *Session) Say(format string, values ...any) {
 	if !s.Quiet {
-		fmt.Fprintf(s.Messages, format+"\n", printableValues(values)...)
+		fmt.Fprintf(s.Stderr, format+"\n", printableValues(values)...)
 	}
 }
 
@@ -112,7 +112,7 @@ func (s *Session) Confirm(prompt string) error {
 	if !s.CanAsk() {
 		return Fail(ExitRefused, "%s? Refused without --yes, because there is no terminal to confirm on", prompt)
 	}
-	fmt.Fprintf(s.Messages, "%s? [y/N] ", Printable(prompt))
+	fmt.Fprintf(s.Stderr, "%s? [y/N] ", Printable(prompt))
 	answer := make(chan string, 1) // reading can't be cancelled, and may outlive the prompt
 	go func() { answer <- readWord(s.Stdin) }()
 	select {
@@ -127,7 +127,7 @@ func (s *Session) Confirm(prompt string) error {
 }
 
 // CanAsk reports whether there is a terminal to ask on.
-func (s *Session) CanAsk() bool { return IsTerminal(s.Stdin) && IsTerminal(s.Messages) }
+func (s *Session) CanAsk() bool { return IsTerminal(s.Stdin) && IsTerminal(s.Stderr) }
 
 // readWord returns the first word of the next line, or "" at the end of the input.
 func readWord(r io.Reader) (word string) {

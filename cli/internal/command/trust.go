@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"encoding/pem"
 	"errors"
@@ -13,61 +14,49 @@ import (
 	urfave "github.com/urfave/cli/v2"
 
 	"grapevine/agent/identity"
-	"grapevine/announce/reach"
 	"grapevine/gateway/certs"
 	"grapevine/internal/base/bounded"
 )
 
-// secure applies the flags for TLS.
-func (c *Client) secure(flags *urfave.Context) error {
-	if err := c.trust(flags.String("ca-file")); err != nil {
-		return err
-	}
-	return c.identify(flags.String("cert-file"), flags.String("key-file"))
-}
-
 // TLSSetting returns the configuration that results from the flags for TLS, or nil if none is set.
 func TLSSetting(flags *urfave.Context) (*tls.Config, error) {
-	c := NewClient(reach.Place{}, 0)
-	err := c.secure(flags)
-	return c.HTTP.Transport.(*http.Transport).TLSClientConfig, err
+	config, err := trust(flags.String("ca-file"))
+	cert, key := flags.String("cert-file"), flags.String("key-file")
+	if err != nil || cert+key == "" {
+		return config, err
+	}
+	config = cmp.Or(config, new(tls.Config))
+	return config, identify(config, cert, key)
 }
 
-// trust makes the client trust the certificate authorities in a file instead of the system's. If name is empty,
-// nothing changes. If the file contains the authority of a Grapevine cluster, the client accepts every node of
+// trust returns settings that trust the certificate authorities in a file instead of the system's. If name is empty,
+// it returns nil. If the file contains the authority of a Grapevine cluster, the client accepts every node of
 // that cluster, because the certificates of nodes contain no addresses.
-func (c *Client) trust(name string) error {
+func trust(name string) (*tls.Config, error) {
 	if name == "" {
-		return nil
+		return nil, nil
 	}
 	data, err := bounded.ReadFile(name, bounded.Credential)
 	if err != nil {
-		return UsageError("--ca-file: %v", err)
+		return nil, UsageError("--ca-file: %v", err)
 	}
-	c.caFile = name
-	transport := c.HTTP.Transport.(*http.Transport)
 	if block, _ := pem.Decode(data); block != nil {
 		if cluster, err := identity.ParseCluster(block.Bytes); err == nil {
-			transport.TLSClientConfig = cluster.APIClient()
-			return nil
+			return cluster.APIClient(), nil
 		}
 	}
 	roots, err := certs.Roots(data)
 	if err != nil {
-		return UsageError("--ca-file %q: %v", name, err)
+		return nil, UsageError("--ca-file %q: %v", name, err)
 	}
-	transport.TLSClientConfig = &tls.Config{RootCAs: roots}
-	return nil
+	return &tls.Config{RootCAs: roots}, nil
 }
 
 // identify makes the client authenticate with the certificate in a file. If key is empty, the file also contains the
-// private key. Call it after trust.
-func (c *Client) identify(cert, key string) error {
-	switch {
-	case cert == "" && key != "":
+// private key.
+func identify(config *tls.Config, cert, key string) error {
+	if cert == "" {
 		return UsageError("--key-file %q: needs --cert-file", key)
-	case cert == "":
-		return nil
 	}
 	data, err := bounded.ReadFile(cert, bounded.Credential)
 	private := data
@@ -87,11 +76,7 @@ func (c *Client) identify(cert, key string) error {
 	if err != nil {
 		return UsageError("--cert-file %q: %v", cert, err)
 	}
-	transport := c.HTTP.Transport.(*http.Transport)
-	if transport.TLSClientConfig == nil {
-		transport.TLSClientConfig = &tls.Config{}
-	}
-	transport.TLSClientConfig.Certificates = []tls.Certificate{pair}
+	config.Certificates = []tls.Certificate{pair}
 	return nil
 }
 

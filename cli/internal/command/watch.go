@@ -99,7 +99,8 @@ func (v *LiveView) capture() frame {
 	var data, messages bytes.Buffer
 	s, p := *v.Session, *v.Program
 	s.Program = &p
-	s.Out.Writer, s.Messages, p.Stdout, p.Stderr = &data, &messages, &data, &messages
+	s.Out.Writer, p.Stdout = &data, &data
+	p.Stderr = &messages
 	err := v.Print(&s)
 	return frame{data.String(), messages.String(), err, time.Now()}
 }

@@ -196,8 +196,8 @@ func unknownVerdict(problem string) error {
 
 func sayFigures(s *command.Session, rows [][]string, comparisons []rollout.Comparison) {
 	if !s.Quiet && len(comparisons) > 0 {
-		_ = writeFigures(s.Messages, rows, comparisons, command.Style{}) // as for all messages
-		fmt.Fprintln(s.Messages)
+		_ = writeFigures(s.Stderr, rows, comparisons, command.Style{}) // as for all messages
+		fmt.Fprintln(s.Stderr)
 	}
 }
 

@@ -1,7 +1,6 @@
 package configcmd
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/url"
 	"slices"
@@ -9,6 +8,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway/spec"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
@@ -30,11 +30,7 @@ func runConfigApply(s *command.Session) error {
 	if err := addRollout(s, &command.Request{Query: url.Values{}}); err != nil {
 		return err
 	}
-	file, err := readConfiguration(s)
-	if err != nil {
-		return err
-	}
-	found, err := diffFile(s, file)
+	file, found, err := diffFiles(s)
 	if err != nil {
 		return err
 	}
@@ -51,7 +47,7 @@ func writeBatch(s *command.Session, found []difference) error {
 		s.Say("no differences: nothing to write")
 		notices := pendingNotices(s, nil)
 		s.SayNotices(notices)
-		return printCommitted(s, api.Committed{Changed: []string{}, Notices: notices, DryRun: s.Bool("dry-run")})
+		return s.PrintResult(api.Committed{Changed: []string{}, Notices: notices, DryRun: s.Bool("dry-run")})
 	}
 	if err := preview(s, found); err != nil {
 		return err
@@ -93,11 +89,7 @@ func transaction(found []difference) (t api.Txn, err error) {
 	for _, d := range found {
 		condition := api.Compare{Key: d.Key, Target: "absent"}
 		if d.Rev != "" {
-			rev, err := json.Marshal(d.Rev)
-			if err != nil {
-				return t, err
-			}
-			condition = api.Compare{Key: d.Key, Target: "modRev", Value: rev}
+			condition = api.Compare{Key: d.Key, Target: "modRev", Value: spec.Encode(d.Rev)}
 		}
 		op := api.Op{Delete: &api.DeleteOp{Key: d.Key}}
 		if d.Change != changeDelete {
@@ -131,12 +123,7 @@ func commit(s *command.Session, t api.Txn) error {
 	}
 	done.Notices = append(done.Notices, pendingNotices(s, done.Rollout)...)
 	s.SayNotices(done.Notices)
-	return finishWrite(s, written{done.Rev, done.Applied, done.DryRun, done.Rollout}, func() error { return printCommitted(s, done) })
-}
-
-// printCommitted prints the result in formats such as JSON. In the default format, table, it prints nothing.
-func printCommitted(s *command.Session, done api.Committed) error {
-	return s.PrintResult(done, done.Changed...)
+	return finishWrite(s, written{done.Rev, done.Applied, done.DryRun, done.Rollout}, done, done.Changed...)
 }
 
 // overtaken returns the error for a transaction that failed because a key was changed in the meantime. If possible, the
@@ -146,7 +133,7 @@ func overtaken(s *command.Session, t api.Txn) error {
 		Try("the same command again, to see the new difference")
 	var entry api.Envelope
 	for _, condition := range t.Compare[:min(len(t.Compare), 100)] {
-		r := command.Request{Endpoint: endpoint.GetKey.For(condition.Key), Query: url.Values{"detail": {"1"}}, Key: condition.Key}
+		r := command.DetailRequest(condition.Key)
 		err := s.Fetch(r, &entry)
 		missing := command.IsNotFound(err)
 		switch {

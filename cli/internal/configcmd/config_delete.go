@@ -52,7 +52,7 @@ func runConfigDelete(s *command.Session) error {
 			return command.UsageError("config delete: --cas compares one key, and can't be used with -r")
 		}
 		r.Query.Set("recurse", "1")
-		if err := confirmDelete(s, r.Key, s.Bool("yes") || s.Bool("dry-run")); err != nil {
+		if err := confirmDelete(s, r.Key); err != nil {
 			return err
 		}
 	}
@@ -72,17 +72,16 @@ func DeleteKey(s *command.Session, r command.Request) error {
 		return err
 	}
 	s.SayNotices(d.Notices)
-	print := func() error { return s.PrintResult(d, d.Key) }
 	if d.DryRun {
 		s.Say("%s: %s would be deleted; this was a dry run, nothing was written", d.Key, command.Plural(d.Deleted, "key"))
-		return print()
+		return s.PrintResult(d, d.Key)
 	}
 	s.Say("%s: %s deleted%s", d.Key, command.Plural(d.Deleted, "key"), command.When(d.Rollout != nil && d.Rollout.Nodes != nil, " on the canary nodes"))
-	return finishWrite(s, written{rev: d.Rev, applied: d.Applied, started: d.Rollout}, print)
+	return finishWrite(s, written{rev: d.Rev, applied: d.Applied, started: d.Rollout}, d, d.Key)
 }
 
 // confirmDelete asks for confirmation of a recursive delete, with the number of keys.
-func confirmDelete(s *command.Session, prefix string, yes bool) error {
+func confirmDelete(s *command.Session, prefix string) error {
 	var listing api.Listing
 	if err := s.Fetch(command.ListRequest(prefix, true), &listing); err != nil {
 		return err
@@ -90,7 +89,7 @@ func confirmDelete(s *command.Session, prefix string, yes bool) error {
 	switch {
 	case len(listing.Keys) == 0:
 		return command.Fail(command.ExitNotFound, "%s: no such key, and none below it", prefix).Try("agent config list")
-	case yes:
+	case s.Bool("yes"), s.Bool("dry-run"):
 		return nil
 	}
 	_, _ = review(s, api.Op{DeleteRange: &api.DeleteRangeOp{Prefix: prefix}}) // the write reports its errors

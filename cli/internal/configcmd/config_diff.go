@@ -49,12 +49,7 @@ func runConfigDiff(s *command.Session) error {
 		return refused(err)
 	}
 	if err != nil {
-		if command.ExitCode(err) == command.ExitFailure { // exit code 1 means that there are differences
-			f := *command.AsFailure(err)
-			f.Code = command.ExitUsage
-			return &f
-		}
-		return err
+		return comparisonFailure(err)
 	}
 	if len(found) == 0 {
 		s.Say("no differences")
@@ -102,6 +97,11 @@ func requestedDifferences(s *command.Session) (*spec.File, []difference, error) 
 	case s.IsSet("prefix"):
 		return nil, nil, command.UsageError("config diff: --prefix needs --from or --to")
 	}
+	return diffFiles(s)
+}
+
+// diffFiles reads the files of -f, and compares the cluster with them.
+func diffFiles(s *command.Session) (*spec.File, []difference, error) {
 	file, err := readConfiguration(s)
 	if err != nil {
 		return nil, nil, err
@@ -259,4 +259,14 @@ func checkOwned(values map[string]wanted, section string, prefixes []string) err
 func hasHiddenHashes(e api.Envelope) bool {
 	hidden, found := spec.HideCredentials(e.Key, e.Value)
 	return found && bytes.Count(hidden, []byte(`"hidden"`)) == bytes.Count(e.Value, []byte(`"hidden"`))
+}
+
+// comparisonFailure avoids the exit code 1, with which config diff and config plan report differences.
+func comparisonFailure(err error) error {
+	f := command.AsFailure(err)
+	if f.Code != command.ExitFailure {
+		return err
+	}
+	f.Code = command.ExitUsage
+	return f
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"os/exec"
 	"regexp"
@@ -43,7 +42,7 @@ func runConfigEdit(s *command.Session) error {
 		return err
 	}
 	var stored api.Envelope
-	read := command.Request{Endpoint: endpoint.GetKey.For(r.Key), Query: url.Values{"detail": {"1"}}, Key: r.Key}
+	read := command.DetailRequest(r.Key)
 	if err := s.Fetch(read, &stored); err != nil {
 		return err
 	}

@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/url"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
-	"grapevine/internal/operation/endpoint"
 )
 
 var Get = command.Command{
@@ -28,10 +26,8 @@ func runConfigGet(s *command.Session) error {
 	if err := command.CheckKey(key); err != nil {
 		return err
 	}
-	r := command.Request{
-		Endpoint: endpoint.GetKey.For(key), Query: url.Values{"detail": {"1"}}, Key: key,
-		Next: "agent config list",
-	}
+	r := command.DetailRequest(key)
+	r.Next = "agent config list"
 	if err := r.SetConsistency(s); err != nil {
 		return err
 	}

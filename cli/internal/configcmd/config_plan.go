@@ -26,11 +26,7 @@ var Plan = command.Command{
 func runConfigPlan(s *command.Session) error {
 	report, err := planFiles(s)
 	if err != nil {
-		f := *command.AsFailure(err)
-		if f.Code == command.ExitFailure { // exit code 1 means that requests are affected
-			f.Code = command.ExitUsage
-		}
-		return &f
+		return comparisonFailure(err)
 	}
 	var examples []string
 	for _, e := range report.Effects {
@@ -48,11 +44,7 @@ func runConfigPlan(s *command.Session) error {
 
 // planFiles asks the agent what the files from the flag --file would do.
 func planFiles(s *command.Session) (report replay.Report, err error) {
-	file, err := readConfiguration(s)
-	if err != nil {
-		return report, err
-	}
-	found, err := diffFile(s, file)
+	file, found, err := diffFiles(s)
 	if err != nil {
 		return report, err
 	}

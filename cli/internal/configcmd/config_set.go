@@ -52,7 +52,7 @@ func runConfigSet(s *command.Session) error {
 func printWritten(s *command.Session, w api.Written) error {
 	s.SayNotices(w.Notices)
 	s.Say("%s = %s", w.Key, command.CompactJSON(w.Value))
-	return finishWrite(s, written{w.Rev, w.Applied, w.DryRun, w.Rollout}, func() error { return s.PrintResult(w, w.Key) })
+	return finishWrite(s, written{w.Rev, w.Applied, w.DryRun, w.Rollout}, w, w.Key)
 }
 
 // create writes the value of the request as a new key. config set --merge calls create if the key doesn't exist
@@ -78,7 +78,7 @@ func removeNulls(r *command.Request) error {
 	}
 	if decoded.Value != nil {
 		r.Body = decoded.JSON
-		r.Header.Set("Content-Type", command.Value{Form: spec.FormJSON}.ContentType(false))
+		r.Header.Set("Content-Type", "application/json")
 	}
 	return nil
 }
@@ -107,8 +107,8 @@ func setRequest(s *command.Session) (r command.Request, err error) {
 	if err != nil {
 		return r, err
 	}
+	r.Body = v.Data
 	if r.Method == http.MethodPatch { // the agent knows the other fields
-		r.Body = v.Data
 		r.Header.Set("Content-Type", v.ContentType(false))
 		return r, nil
 	}
@@ -116,7 +116,6 @@ func setRequest(s *command.Session) (r command.Request, err error) {
 	if err != nil {
 		return r, command.Faulty(r.Key, err)
 	}
-	r.Body = v.Data
 	r.Header.Set("Content-Type", v.ContentType(decoded.Value == nil))
 	return r, nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/sse"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
@@ -89,10 +90,8 @@ func (w *watch) follow() error {
 			pause = command.FirstPause
 		}
 		w.Say("%v; reconnecting", lost)
-		select {
-		case <-w.Context.Done():
+		if !sleep.For(w.Context, pause/2+rand.N(pause/2)) {
 			return context.Cause(w.Context)
-		case <-time.After(pause/2 + rand.N(pause/2)):
 		}
 	}
 }

@@ -71,9 +71,9 @@ type written struct {
 	started *api.Rollout
 }
 
-// finishWrite calls print, which prints the response, and prints the receipt. For a canary that is not manual, it first
+// finishWrite prints the result and the receipt. For a canary that is not manual, it first
 // waits for the verdict, and adds that to w.started.
-func finishWrite(s *command.Session, w written, print func() error) error {
+func finishWrite(s *command.Session, w written, result any, names ...string) error {
 	r := w.started
 	if r != nil && r.Nodes != nil {
 		s.Say("canary on %s, compared with %s", rollout.Names(r.Nodes), rollout.Names(r.Baseline))
@@ -84,12 +84,12 @@ func finishWrite(s *command.Session, w written, print func() error) error {
 			r.Outcome = &o
 			return nil
 		})
-		if err := cmp.Or(print(), verdict); err != nil || s.Share == api.Nobody {
+		if err := cmp.Or(s.PrintResult(result, names...), verdict); err != nil || s.Share == api.Nobody {
 			return err
 		}
 		return awaitPromotion(s, r.Outcome.Rev)
 	}
-	switch err := print(); {
+	switch err := s.PrintResult(result, names...); {
 	case err != nil:
 		return err
 	case w.dryRun:
@@ -158,8 +158,6 @@ func endRollout(e operation.Endpoint, done, check string) func(*command.Session)
 		}
 		s.SayNotices(ended.Notices)
 		s.Say("%s: %s%s", rollout.List(ended.Keys), command.When(ended.DryRun, "would be "), done)
-		return finishWrite(s, written{rev: ended.Rev, applied: ended.Applied, dryRun: ended.DryRun}, func() error {
-			return s.PrintResult(ended, ended.ID)
-		})
+		return finishWrite(s, written{rev: ended.Rev, applied: ended.Applied, dryRun: ended.DryRun}, ended, ended.ID)
 	}
 }

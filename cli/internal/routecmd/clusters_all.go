@@ -3,6 +3,7 @@ package routecmd
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"grapevine/agent/api"
@@ -30,18 +31,15 @@ func listAll(s *command.Session) error {
 	if err != nil {
 		return err
 	}
-	name := func(n nodeClusters) string { return n.Node }
 	t := healthTable("ID", "NODE", "BREAKER", "USED", "INFLIGHT", "PROBLEMS")
 	longLived := int64(0)
-	for _, id := range clusterIDs(answers) {
-		for _, n := range answers {
-			if cl, there := n.cluster(id); there {
-				t.Add(id, n.Node, breakerState(cl.Breaker), usageOf(cl), requestsOf(cl), unhealthyDestinations(cl))
-				longLived += cl.LongLived
-			}
+	for _, n := range answers {
+		for _, cl := range n.Clusters {
+			t.Add(cl.ID, n.Node, breakerState(cl.Breaker), usageOf(cl), requestsOf(cl), unhealthyDestinations(cl))
+			longLived += cl.LongLived
 		}
 	}
-	err = command.PrintTable(s, answers, name, t, "")
+	err = printGrouped(s, answers, t)
 	if longLived > 0 {
 		s.Say("%s on %s", command.Plural(int(longLived), "long-lived connection"), command.Plural(len(answers), "node"))
 	}
@@ -55,82 +53,38 @@ func showAll(s *command.Session, id string) error {
 	}
 	known := false
 	var queues []string
-	for i := range answers {
-		cl, there := answers[i].cluster(id)
-		answers[i].Clusters = []gateway.LiveCluster{}
-		known = known || there
-		if cl.Queue != nil {
-			queues = append(queues, fmt.Sprintf("queue on %s: %s", answers[i].Node, queueLine(*cl.Queue)))
-		}
-		if there {
-			answers[i].Clusters = []gateway.LiveCluster{cl}
+	t := healthTable("DESTINATION", "NODE", "BREAKER", "INFLIGHT", "HEALTH", "USED", "WHY")
+	for i, n := range answers {
+		answers[i].Clusters = slices.DeleteFunc(n.Clusters, func(cl gateway.LiveCluster) bool { return !strings.EqualFold(cl.ID, id) })
+		for _, cl := range answers[i].Clusters {
+			known = true
+			if cl.Queue != nil {
+				queues = append(queues, fmt.Sprintf("queue on %s: %s", n.Node, queueLine(*cl.Queue)))
+			}
+			for _, d := range cl.Destinations {
+				t.Add(d.Address, n.Node, breakerState(cl.Breaker), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d))
+			}
 		}
 	}
 	if !known {
 		_ = command.Unanswered(s, answers) // already printed; the error below is more important
 		return fmt.Errorf("cluster %q: no node that answered has it; agent clusters list --all lists all clusters", id)
 	}
-	name := func(n nodeClusters) string { return n.Node }
-	t := healthTable("DESTINATION", "NODE", "BREAKER", "INFLIGHT", "HEALTH", "USED", "WHY")
-	for _, address := range addressesIn(answers) {
-		for _, n := range answers {
-			t.Rows = append(t.Rows, n.rowsOf(address)...)
-		}
-	}
-	err = command.PrintTable(s, answers, name, t, "")
+	err = printGrouped(s, answers, t)
 	for _, line := range queues {
 		s.Say("%s", line)
 	}
 	return errors.Join(err, command.Unanswered(s, answers))
 }
 
-func (n nodeClusters) rowsOf(address string) (rows [][]string) {
-	for _, cl := range n.Clusters {
-		for _, d := range cl.Destinations {
-			if d.Address == address {
-				rows = append(rows, []string{address, n.Node, breakerState(cl.Breaker), inFlight(d.InFlight, cl.MaxConnections), healthWithSource(d), d.Use, whyOf(d)})
-			}
-		}
+// printGrouped prints a table whose rows are in the order of the nodes, and puts those with the same first cell together.
+func printGrouped(s *command.Session, answers []nodeClusters, t command.Table) error {
+	first := map[string]int{}
+	for i, row := range slices.Backward(t.Rows) {
+		first[row[0]] = i
 	}
-	return rows
-}
-
-func (n nodeClusters) cluster(id string) (gateway.LiveCluster, bool) {
-	for _, cl := range n.Clusters {
-		if strings.EqualFold(cl.ID, id) {
-			return cl, true
-		}
-	}
-	return gateway.LiveCluster{}, false
-}
-
-// clusterIDs returns the clusters of all nodes, in order of first appearance.
-func clusterIDs(answers []nodeClusters) []string {
-	return namesIn(answers, func(cl gateway.LiveCluster) []string { return []string{cl.ID} })
-}
-
-func addressesIn(answers []nodeClusters) []string {
-	return namesIn(answers, func(cl gateway.LiveCluster) (addresses []string) {
-		for _, d := range cl.Destinations {
-			addresses = append(addresses, d.Address)
-		}
-		return addresses
-	})
-}
-
-func namesIn(answers []nodeClusters, of func(gateway.LiveCluster) []string) (names []string) {
-	seen := map[string]bool{}
-	for _, n := range answers {
-		for _, cl := range n.Clusters {
-			for _, name := range of(cl) {
-				if !seen[name] {
-					seen[name] = true
-					names = append(names, name)
-				}
-			}
-		}
-	}
-	return names
+	slices.SortStableFunc(t.Rows, func(a, b []string) int { return first[a[0]] - first[b[0]] })
+	return command.PrintTable(s, answers, func(n nodeClusters) string { return n.Node }, t, "")
 }
 
 func unhealthyDestinations(cl gateway.LiveCluster) string {

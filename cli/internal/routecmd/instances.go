@@ -98,10 +98,6 @@ func instanceTable(instances []listedInstance, now time.Time) command.Table {
 		Bad:  []string{"unhealthy", "orphaned"}, Faint: []string{"draining", "degraded"},
 	}
 	for _, i := range instances {
-		since := "-"
-		if !i.Since.IsZero() {
-			since = command.Age(i.Since, now)
-		}
 		used := i.Use
 		if used == "" { // agents of d12cb4c don't send it
 			used = map[bool]string{true: "yes", false: "no"}[i.Serves && !i.Draining]
@@ -109,7 +105,7 @@ func instanceTable(instances []listedInstance, now time.Time) command.Table {
 		if i.Why != "" {
 			used += ": " + i.Why
 		}
-		t.Add(i.Route, i.Instance.Instance, cmp.Or(i.Address, "-"), i.State, cmp.Or(i.Owner, "-"), since, cmp.Or(i.Version, "-"), used)
+		t.Add(i.Route, i.Instance.Instance, cmp.Or(i.Address, "-"), i.State, cmp.Or(i.Owner, "-"), command.Age(i.Since, now), cmp.Or(i.Version, "-"), used)
 	}
 	addColumn := func(name string, cell func(listedInstance) string) {
 		at := len(t.Head) - 1 // before USED, which can be long
@@ -152,21 +148,18 @@ func describeTunnel(s *tunnel.Status, now time.Time) string {
 	return text
 }
 
-func instanceEndpoint(e operation.Endpoint, word string) (operation.Endpoint, error) {
-	route, instance, both := strings.Cut(word, "/")
-	if !both || route == "" || instance == "" || strings.Contains(instance, "/") {
-		return e, command.UsageError("%q: write ROUTE/INSTANCE, for example warehouse/7f3a; agent instances list shows the instances", word)
+// changeInstance sends a change for the instance in the first argument.
+func changeInstance(s *command.Session, e operation.Endpoint, document, answer any) error {
+	route, instance, _ := strings.Cut(s.Arg(), "/")
+	if route == "" || instance == "" || strings.Contains(instance, "/") {
+		return command.UsageError("%q: write ROUTE/INSTANCE, for example warehouse/7f3a; agent instances list shows the instances", s.Arg())
 	}
-	return e.For(route, instance), nil
+	return s.Change(command.Request{Endpoint: e.For(route, instance), Next: "agent instances list", Check: "agent instances list"}, document, answer)
 }
 
 func runInstancesDrain(s *command.Session) error {
-	e, err := instanceEndpoint(endpoint.DrainInstance, s.Arg())
-	if err != nil {
-		return err
-	}
 	var handshake announcing.Handshake
-	if err := s.Change(command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &handshake); err != nil {
+	if err := changeInstance(s, endpoint.DrainInstance, nil, &handshake); err != nil {
 		return err
 	}
 	if err := s.PrintResult(handshake, s.Arg()); err != nil {
@@ -187,12 +180,8 @@ func runInstancesDrain(s *command.Session) error {
 }
 
 func runInstancesUndrain(s *command.Session) error {
-	e, err := instanceEndpoint(endpoint.UndrainInstance, s.Arg())
-	if err != nil {
-		return err
-	}
 	var undrained api.UndrainResult
-	if err := s.Change(command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, nil, &undrained); err != nil {
+	if err := changeInstance(s, endpoint.UndrainInstance, nil, &undrained); err != nil {
 		return err
 	}
 	s.Say("%s gets requests again", s.Arg())
@@ -211,12 +200,8 @@ func runInstancesWeight(s *command.Session) error {
 		}
 		e, done, body = endpoint.SetInstanceWeight, "the weight "+strconv.Itoa(weight), api.InstanceWeight{Weight: &weight}
 	}
-	e, err := instanceEndpoint(e, instance)
-	if err != nil {
-		return err
-	}
 	var result api.WeightResult
-	if err := s.Change(command.Request{Endpoint: e, Next: "agent instances list", Check: "agent instances list"}, body, &result); err != nil {
+	if err := changeInstance(s, e, body, &result); err != nil {
 		return err
 	}
 	s.Say("%s has %s", instance, done)

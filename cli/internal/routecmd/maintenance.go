@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -144,16 +142,10 @@ func maintenanceBody(s *command.Session) ([]byte, error) {
 
 // pageOf returns the text itself, or the content of the file that it names with @.
 func pageOf(text string) (string, error) {
-	name, isFile := strings.CutPrefix(text, "@")
-	if !isFile {
+	if !strings.HasPrefix(text, "@") {
 		return text, nil
 	}
-	file, err := os.Open(name)
-	if err != nil {
-		return "", command.Unreadable(name, err)
-	}
-	defer file.Close()
-	page, err := command.ReadDocument(name, file)
+	page, err := command.ReadValue(text, nil)
 	return string(page.Data), err
 }
 
@@ -238,24 +230,18 @@ func maintenanceOfAll(s *command.Session, cluster string) error {
 		return err
 	}
 	name := func(n nodeMaintenance) string { return n.Node }
-	err = command.PrintList(s.Out, answers, name, func(w io.Writer) error {
-		var whole command.Table
-		for _, n := range answers {
-			t := maintenanceTable(n.Maintenance, time.Now())
-			for i, column := range t.Head {
-				t.Head[i] = strings.TrimSuffix(column, " HERE")
-			}
-			whole.Head, whole.Bad, whole.Faint = append([]string{"NODE"}, t.Head...), t.Bad, t.Faint
-			for _, row := range t.Rows {
-				whole.Add(append([]string{n.Node}, row...)...)
-			}
+	var whole command.Table
+	for _, n := range answers {
+		t := maintenanceTable(n.Maintenance, time.Now())
+		for i, column := range t.Head {
+			t.Head[i] = strings.TrimSuffix(column, " HERE")
 		}
-		if len(whole.Rows) == 0 {
-			s.Say("no node that answered has anything under maintenance")
-			return nil
+		whole.Head, whole.Bad, whole.Faint = append([]string{"NODE"}, t.Head...), t.Bad, t.Faint
+		for _, row := range t.Rows {
+			whole.Add(append([]string{n.Node}, row...)...)
 		}
-		return whole.Write(w, s.Out.Style)
-	})
+	}
+	err = command.PrintTable(s, answers, name, whole, "no node that answered has anything under maintenance")
 	return errors.Join(err, command.Unanswered(s, answers))
 }
 

@@ -14,7 +14,6 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
-	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -84,40 +83,32 @@ func runDoctor(s *command.Session) error {
 }
 
 // examine gets all data that the checks need.
-func examine(s *command.Session) (*examination, error) {
-	e := &examination{}
+func examine(s *command.Session) (e *examination, err error) {
+	fetch := func(r command.Request, answer any) {
+		if err == nil {
+			err = s.Fetch(r, answer)
+		}
+	}
+	e = new(examination)
 	var members api.MemberList
 	var keys api.Listing
-	get := func(r command.Request, answer any) func() error {
-		return func() error { return s.Fetch(r, answer) }
-	}
-	for _, fetch := range []func() error{
-		get(command.Request{Endpoint: endpoint.Status}, &e.status),
-		get(command.Request{Endpoint: endpoint.ListMembers}, &members),
-		get(command.ListRequest("gateway/", true), &keys),
-	} {
-		if err := fetch(); err != nil {
-			return nil, err
-		}
-	}
+	fetch(command.Request{Endpoint: endpoint.Status}, &e.status)
+	fetch(command.Request{Endpoint: endpoint.ListMembers}, &members)
+	fetch(command.ListRequest("gateway/", true), &keys)
 	e.members, e.keys = members.Members, keys.Keys
 	if e.status.Table.Rev == "" { // it runs no gateway
-		return e, nil
+		return e, err
 	}
-	if err := get(command.Request{Endpoint: endpoint.ShowExposure, Next: "a command of the agent's version, " + e.status.Version}, &e.exposure)(); err != nil {
-		return nil, err
-	}
-	for from, answer := range map[operation.Endpoint]any{endpoint.ListClusters: &e.clusters, endpoint.LintRoutes: &e.lint} {
-		if err := get(command.Request{Endpoint: from}, answer)(); err != nil {
-			return nil, err
-		}
-	}
+	fetch(command.Request{Endpoint: endpoint.ShowExposure, Next: "a command of the agent's version, " + e.status.Version}, &e.exposure)
+	fetch(command.Request{Endpoint: endpoint.ListClusters}, &e.clusters)
+	fetch(command.Request{Endpoint: endpoint.LintRoutes}, &e.lint)
 	if e.status.MemoryBytes > 0 { // older agents report neither
-		if err := get(command.Request{Endpoint: endpoint.ListLimits}, &e.limits)(); err != nil {
-			return nil, err
-		}
+		fetch(command.Request{Endpoint: endpoint.ListLimits}, &e.limits)
 	}
-	if err := findUpgradeRows(s, e); err != nil {
+	if err == nil {
+		err = findUpgradeRows(s, e)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return e, tryProviders(s, e)
@@ -204,39 +195,30 @@ func (e *examination) checkCluster() {
 
 // checkExposure reports what the configuration allows to every client.
 func (e *examination) checkExposure() {
-	for _, row := range []struct {
-		names     []string
-		what, fix string
-	}{
-		{e.exposure.Open, "routes that anyone can use", "set requireAuth, credentials, forwardAuth or ipAllowList in each route, unless the backend authenticates its clients"},
-		{e.exposure.Unlimited, "routes without limits", "set limits.maxConcurrent and limits.maxBodyBytes in each route"},
-		{e.exposure.Unbound, "consumers that may use all routes", "set routes in gateway/consumers/NAME"},
-	} {
-		if len(row.names) > 0 {
-			e.add(levelAdvice, row.fix, "%s: %s", row.what, some(row.names))
+	advise := func(names []string, what, fix string) {
+		if len(names) > 0 {
+			e.add(levelAdvice, fix, "%s: %s", what, some(names))
 		}
 	}
+	advise(e.exposure.Open, "routes that anyone can use", "set requireAuth, credentials, forwardAuth or ipAllowList in each route, unless the backend authenticates its clients")
+	advise(e.exposure.Unlimited, "routes without limits", "set limits.maxConcurrent and limits.maxBodyBytes in each route")
+	advise(e.exposure.Unbound, "consumers that may use all routes", "set routes in gateway/consumers/NAME")
 	for _, name := range e.exposure.Trusting {
 		e.add(levelAdvice, "make sure that each of these proxies sets or removes the headers; otherwise remove it from trustedProxies in gateway/listeners/"+name,
 			"listener %s accepts identity headers, such as X-User-Id, from its own trustedProxies, because trustHeaders is set in gateway/config/identity", name)
 	}
+	exposed := map[string]bool{}
 	for _, notice := range e.exposure.Notices {
 		e.add(levelAdvice, e.fixValue(notice), "%s", notice.Error())
+		exposed[notice.Error()] = true
 	}
 	var suspect []string
-	exposed := map[string]bool{}
-	for _, f := range e.exposure.Notices {
-		exposed[f.Error()] = true
-	}
 	for _, notice := range e.lint.Notices {
 		if !exposed[notice.Error()] {
 			suspect = append(suspect, notice.Key)
 		}
 	}
-	suspect = slices.Compact(suspect)
-	if len(suspect) > 0 {
-		e.add(levelAdvice, "run agent routes lint", "keys that are valid but probably don't do what was intended: %s", some(suspect))
-	}
+	advise(slices.Compact(suspect), "keys that are valid but probably don't do what was intended", "run agent routes lint")
 }
 
 // checkListeners finds listeners that other hosts can use, or whose traffic they can read.
