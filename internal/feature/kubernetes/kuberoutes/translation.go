@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"iter"
 	"net/netip"
 	"strings"
@@ -98,6 +99,23 @@ func SettingsOf(auth *spec.Auth, tenancy *spec.Tenancy) (s Settings) {
 		s.TenantHeader = tenancy.HeaderName()
 	}
 	return s
+}
+
+// DefaultAuth returns the check of tokens that the operator has set for all routes, or nil. A route with forwardAuth must
+// spell it out, because the namespace's service would otherwise replace it.
+func (s Settings) DefaultAuth() *spec.RouteAuth {
+	if s.TokenMode != spec.ModeRequired && s.TokenMode != spec.ModeOptional {
+		return nil
+	}
+	return &spec.RouteAuth{Provider: s.Provider, Mode: s.TokenMode}
+}
+
+// CheckAuthHeader returns an error if a namespace's service for authentication may not set the header.
+func (s Settings) CheckAuthHeader(name string) error {
+	if strings.EqualFold(name, s.TenantHeader) || strings.EqualFold(name, new(spec.Tenancy).HeaderName()) {
+		return errors.New("would let the service choose any tenant; remove this header")
+	}
+	return nil
 }
 
 // Controller returns the name that our classes have.

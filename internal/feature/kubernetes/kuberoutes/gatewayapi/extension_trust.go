@@ -30,8 +30,7 @@ func (b *builder) needs(word string) error {
 
 // confine rejects the fields that a namespace may not set, and spells out the defaults that they rely on.
 func (b *builder) confine(s *spec.Route) error {
-	mode := b.Settings.TokenMode
-	checksAll := mode == spec.ModeRequired || mode == spec.ModeOptional
+	forAll := b.Settings.DefaultAuth()
 	if s.RequireAuth && s.Auth == nil {
 		s.Auth = new(spec.RouteAuth)
 	}
@@ -41,8 +40,8 @@ func (b *builder) confine(s *spec.Route) error {
 		switch {
 		case a.ForwardAccessToken || a.OverrideEndpoints:
 			return errors.New("auth.forwardAccessToken and auth.overrideEndpoints are only for an operator's routes")
-		case checksAll && !slices.Contains([]string{"", spec.ModeRequired, mode}, a.Mode):
-			return fmt.Errorf("auth.mode: is weaker than %s, which the operator has set for all routes", mode)
+		case forAll != nil && !slices.Contains([]string{"", spec.ModeRequired, forAll.Mode}, a.Mode):
+			return fmt.Errorf("auth.mode: is weaker than %s, which the operator has set for all routes", forAll.Mode)
 		}
 	}
 	for _, use := range spec.NameUses(s, spec.NameKinds()...) {
@@ -50,8 +49,8 @@ func (b *builder) confine(s *spec.Route) error {
 			return fmt.Errorf("%s %q: %w", use.Field, use.Name, err)
 		}
 	}
-	if checksAll && s.Auth == nil && s.ForwardAuth != nil { // otherwise the namespace's service would replace that check
-		s.Auth = &spec.RouteAuth{Provider: b.Settings.Provider, Mode: mode}
+	if s.ForwardAuth != nil {
+		s.Auth = cmp.Or(s.Auth, forAll)
 	}
 	return nil
 }
@@ -67,10 +66,7 @@ func (b *builder) checkName(s *spec.Route, use spec.NameUse) error {
 		}
 		return b.needs("policy:" + use.Name)
 	case use.Kind == spec.ClaimsHeader:
-		if strings.EqualFold(use.Name, b.Settings.TenantHeader) || strings.EqualFold(use.Name, new(spec.Tenancy).HeaderName()) {
-			return errors.New("would let the service choose any tenant; remove this header")
-		}
-		return nil
+		return b.Settings.CheckAuthHeader(use.Name)
 	case use.Field == "forwardAuth.url": // see connectAuth
 		return nil
 	}
