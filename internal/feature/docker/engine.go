@@ -69,7 +69,7 @@ func newEngine(host string) (*engine, error) {
 func (e *engine) negotiate(ctx context.Context) error {
 	var v struct{ ApiVersion, MinAPIVersion string }
 	e.version = ""
-	if err := e.fetch(ctx, "/version", nil, &v); err != nil {
+	if err := e.fetch(ctx, "/version", &v); err != nil {
 		return err
 	}
 	newest, ok := minor(v.ApiVersion)
@@ -94,7 +94,7 @@ type summary struct {
 }
 
 func (e *engine) list(ctx context.Context) (all []summary, err error) {
-	return all, e.fetch(ctx, "/containers/json", nil, &all)
+	return all, e.fetch(ctx, "/containers/json", &all)
 }
 
 // container has the fields of a container that announcements need.
@@ -153,7 +153,7 @@ type binding struct{ HostIP, HostPort string }
 // inspect returns errNoContainer if the container was removed.
 func (e *engine) inspect(ctx context.Context, id string) (*container, error) {
 	c := new(container)
-	return c, e.fetch(ctx, "/containers/"+url.PathEscape(id)+"/json", nil, c)
+	return c, e.fetch(ctx, "/containers/"+url.PathEscape(id)+"/json", c)
 }
 
 type event struct {
@@ -193,10 +193,10 @@ func (e *engine) events(ctx context.Context) (io.ReadCloser, error) {
 	return e.get(ctx, "/events", url.Values{"filters": {watched}})
 }
 
-func (e *engine) fetch(ctx context.Context, path string, query url.Values, into any) error {
+func (e *engine) fetch(ctx context.Context, path string, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	body, err := e.get(ctx, path, query)
+	body, err := e.get(ctx, path, nil)
 	if err != nil {
 		return err
 	}

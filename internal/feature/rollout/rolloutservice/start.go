@@ -264,11 +264,10 @@ func Note(c *operation.Call, w *operation.WriteResult, s *Start, t kv.Txn, befor
 	if s == nil {
 		return nil
 	}
-	by, _ := kv.AuthorOf(t.By)
-	return &Rollout{
-		ID: s.record.ID, Rev: w.Result.Rev.String(), By: by, Message: t.Message, Deadline: c.Node.Now().Add(s.record.Timeout).UTC().Truncate(time.Second), Keys: w.Result.Changed,
-		Nodes: s.record.Nodes, Baseline: s.record.Baseline, Manual: s.record.Manual, PeriodMs: s.record.Limits.Period.Milliseconds(),
-	}
+	started := Describe(&rollout.Rollout{Record: s.record, Start: kv.Entry{ModRev: w.Result.Rev, By: t.By, Message: t.Message}})
+	started.Deadline = c.Node.Now().Add(s.record.Timeout).UTC().Truncate(time.Second)
+	started.Keys = w.Result.Changed
+	return started
 }
 
 // Stored returns the rollout that a revision has started, or nil if it is not in a view.
