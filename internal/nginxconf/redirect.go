@@ -91,3 +91,25 @@ var absoluteURL = regexp.MustCompile(`^(https?://|\$\{?scheme)`)
 
 // IsAbsolute reports whether nginx takes the target of a rewrite for a URL, and so redirects to it.
 func IsAbsolute(target string) bool { return absoluteURL.MatchString(target) }
+
+func IsRedirect(status int) bool { return slices.Contains([]int{301, 302, 303, 307, 308}, status) }
+
+// ParseReturn reads the arguments of the directive return. text is the body, or the target of a redirect.
+func ParseReturn(args []string) (status int, text string) {
+	status, err := strconv.Atoi(args[0])
+	if err != nil {
+		return 302, args[0]
+	}
+	return status, strings.Join(args[1:], "")
+}
+
+// RewriteStatus returns the status with which the directive rewrite redirects, or 0 if it changes the path.
+func RewriteStatus(to, flag string) int {
+	switch {
+	case flag == "permanent":
+		return 301
+	case flag == "redirect" || IsAbsolute(to):
+		return 302
+	}
+	return 0
+}

@@ -95,3 +95,21 @@ func HeadersIn(text string) (headers []string) {
 	}
 	return headers
 }
+
+// HashOn converts the key of nginx's directive hash. It returns "" if the gateway has no counterpart.
+func HashOn(key string) spec.HashOn {
+	name := OnlyVariable(key)
+	switch kind, rest, _ := strings.Cut(name, "_"); {
+	case name == "remote_addr", name == "binary_remote_addr":
+		return "ip"
+	case name == "uri", name == "request_uri":
+		return "path"
+	case kind == "http":
+		return spec.HashOn("header:" + HeaderOf(name))
+	case kind == "cookie":
+		return spec.HashOn("cookie:" + rest)
+	case kind == "arg":
+		return spec.HashOn("query:" + rest)
+	}
+	return ""
+}

@@ -85,3 +85,8 @@ func matcher(r *spec.Route) func(path string) bool {
 		return path == start || (strings.HasPrefix(path, start) && (hasParameter || start == ""))
 	}
 }
+
+// CoversRange reports whether outer has all addresses of inner.
+func CoversRange(outer, inner spec.CIDR) bool {
+	return outer.Prefix().Bits() <= inner.Prefix().Bits() && outer.Prefix().Contains(inner.Prefix().Addr())
+}

@@ -7,6 +7,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/oldproxy"
 )
 
 func (c *converter) allowList(r *route, n *source.Node) {
@@ -16,7 +17,7 @@ func (c *converter) allowList(r *route, n *source.Node) {
 		r.Close(strategy, "to read the client's address from X-Forwarded-For, set trustedProxies in gateway/config/headers")
 	}
 	ranges, err := parseRanges(source.Texts[string](n.Get("sourceRange")))
-	switch both := importer.Intersect(r.IPAllowList, ranges, coversRange); {
+	switch both := importer.Intersect(r.IPAllowList, ranges, oldproxy.CoversRange); {
 	case err != nil:
 		r.Close(n, "%v", err)
 	case isNone(both):

@@ -11,6 +11,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/oldproxy"
 )
 
 // match converts one alternative of a rule. A matcher that can't be converted is ignored and closes the route. match
@@ -102,11 +103,11 @@ func (r *route) matchClients(m matcher) error {
 		return err
 	}
 	if !m.negated {
-		r.Clients = importer.Intersect(r.Clients, ranges, coversRange)
+		r.Clients = importer.Intersect(r.Clients, ranges, oldproxy.CoversRange)
 		return nil
 	}
 	for _, excluded := range ranges {
-		r.Clients = importer.Intersect(r.Clients, outside(excluded.Prefix()), coversRange)
+		r.Clients = importer.Intersect(r.Clients, outside(excluded.Prefix()), oldproxy.CoversRange)
 	}
 	return nil
 }
@@ -140,10 +141,6 @@ func parseRanges(texts []string) ([]spec.CIDR, error) {
 		}
 	}
 	return importer.Unique(ranges), nil
-}
-
-func coversRange(outer, inner spec.CIDR) bool {
-	return outer.Prefix().Bits() <= inner.Prefix().Bits() && outer.Prefix().Contains(inner.Prefix().Addr())
 }
 
 // variable matches {name} and {name:regex} in the syntax v2.

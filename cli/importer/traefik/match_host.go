@@ -29,9 +29,7 @@ func (r *route) matchHosts(m matcher) (err error) {
 		if !exact {
 			err = fmt.Errorf("the hosts `%s` are neither a list of names nor all names below a domain", arg)
 		}
-		for _, name := range names {
-			hosts = append(hosts, hostOf(name))
-		}
+		hosts = append(hosts, hostsNamed(names)...)
 	}
 	if !slices.Contains(hosts, "*") {
 		r.Hosts = importer.Intersect(r.Hosts, hosts, importer.CoversHost)

@@ -65,10 +65,8 @@ func convertHost(r *importer.Route, n *source.Node, text string) spec.Host {
 
 // nilIfAny returns nil if one of the hosts matches all names.
 func nilIfAny(hosts []spec.Host) []spec.Host {
-	for _, host := range hosts {
-		if host == "*" {
-			return nil
-		}
+	if slices.Contains(hosts, "*") {
+		return nil
 	}
 	return hosts
 }

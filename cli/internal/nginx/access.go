@@ -7,6 +7,7 @@ import (
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
 	"grapevine/internal/nginxconf"
+	"grapevine/internal/oldproxy"
 )
 
 func addressesOf(rules []*directive) (a nginxconf.Addresses) {
@@ -98,9 +99,7 @@ func (r *route) admit(a nginxconf.Addresses) bool {
 		r.Deny(cidrs(a.Denied))
 		return true
 	}
-	both := importer.Intersect(r.IPAllowList, cidrs(a.Allowed), func(outer, inner spec.CIDR) bool {
-		return outer.Prefix().Overlaps(inner.Prefix()) && outer.Prefix().Bits() <= inner.Prefix().Bits()
-	})
+	both := importer.Intersect(r.IPAllowList, cidrs(a.Allowed), oldproxy.CoversRange)
 	if len(both) > 0 {
 		r.IPAllowList = both
 	}

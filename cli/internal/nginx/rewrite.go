@@ -41,10 +41,7 @@ func (f flow) relocated() flow {
 func (c *converter) rewrite(f flow, d *directive, rest []*directive, next func(flow)) (_ flow, goesOn bool) {
 	regex, why := nginxconf.Translate(d, d.args[0], false)
 	matched, flag := pathsOf(regex), strings.Join(d.args[2:], "")
-	status := map[string]int{"permanent": 301, "redirect": 302}[flag]
-	if status == 0 && nginxconf.IsAbsolute(d.args[1]) {
-		status = 302
-	}
+	status := nginxconf.RewriteStatus(d.args[1], flag)
 	if !slices.Contains([]string{"", "last", "break", "permanent", "redirect"}, flag) {
 		d.Fail("%q is not one of last, break, redirect and permanent: is a ; missing?", flag)
 	}
@@ -57,6 +54,7 @@ func (c *converter) rewrite(f flow, d *directive, rest []*directive, next func(f
 	if ok && f.rewrite == nil {
 		part.paths = both
 	}
+	redirection := nginxconf.Redirection{Status: status, To: to, Groups: regex, KeepsQuery: !dropsQuery}
 	switch {
 	case empty:
 		return f, true
@@ -65,9 +63,9 @@ func (c *converter) rewrite(f flow, d *directive, rest []*directive, next func(f
 	case f.rewrite != nil:
 		return f.closed(d, "a route can change the path only once, and the rewrite in line %d has done so", f.rewrite.Line), true
 	case status != 0 && ok:
-		c.redirect(part, d, nginxconf.Redirection{Status: status, To: to, Groups: regex, KeepsQuery: !dropsQuery})
+		c.redirect(part, d, redirection)
 	case status != 0:
-		return c.redirectSome(f, d, nginxconf.Redirection{Status: status, To: to, Groups: regex, KeepsQuery: !dropsQuery}), true
+		return c.redirectSome(f, d, redirection), true
 	case !ok && !(flag == "break" && len(rest) == 0 && forwardsAsSent(f)):
 		return f.closed(d, "this expression can't be combined with that of the location"), true
 	default:

@@ -4,7 +4,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"grapevine/gateway/spec"
@@ -147,14 +146,10 @@ func (l location) locationScope() *scope {
 
 // respond converts a return.
 func (c *converter) respond(f flow, d *directive) {
-	status, err := strconv.Atoi(d.args[0])
-	text := strings.Join(d.args[1:], "")
-	if err != nil {
-		status, text = 302, d.args[0]
-	}
+	status, text := nginxconf.ParseReturn(d.args)
 	text = f.expand(text)
 	switch {
-	case slices.Contains([]int{301, 302, 303, 307, 308}, status):
+	case nginxconf.IsRedirect(status):
 		c.redirect(f, d, nginxconf.Redirection{Status: status, To: text, Groups: f.at.groups})
 	case status == 444:
 		c.Note(d.Node, "clients receive 403 instead of a closed connection")

@@ -151,8 +151,8 @@ func (c *converter) upstream(cl *importer.Cluster, block *directive, scheme stri
 			cl.LoadBalancing = "random"
 		case d.Name == "ip_hash":
 			cl.LoadBalancing = "hash"
-		case d.Name == "hash" && hashOn(d.args[0]) != "":
-			cl.LoadBalancing, cl.HashOn = "hash", hashOn(d.args[0])
+		case d.Name == "hash" && nginxconf.HashOn(d.args[0]) != "" && nginxconf.OnlyVariable(d.args[0]) != "http_host":
+			cl.LoadBalancing, cl.HashOn = "hash", nginxconf.HashOn(d.args[0])
 		case !nginxconf.IsTuning(d.Name):
 			c.Omit(d.Node, cmp.Or(d.missing, "see the fields of a cluster"))
 		}
@@ -160,24 +160,6 @@ func (c *converter) upstream(cl *importer.Cluster, block *directive, scheme stri
 	if servers != nil {
 		c.limitServers(cl, servers)
 	}
-}
-
-// hashOn converts the key of hash, or returns "".
-func hashOn(key string) spec.HashOn {
-	name := nginxconf.OnlyVariable(key)
-	switch kind, rest, _ := strings.Cut(name, "_"); {
-	case name == "remote_addr", name == "binary_remote_addr":
-		return "ip"
-	case name == "uri", name == "request_uri":
-		return "path"
-	case kind == "http" && name != "http_host":
-		return spec.HashOn("header:" + nginxconf.HeaderOf(name))
-	case kind == "cookie":
-		return spec.HashOn("cookie:" + rest)
-	case kind == "arg":
-		return spec.HashOn("query:" + rest)
-	}
-	return ""
 }
 
 func (c *converter) addServer(cl *importer.Cluster, d *directive, scheme string) {

@@ -99,7 +99,7 @@ func (l *list) Put(data *json.RawMessage) error {
 	if delete(meta.Annotations, "kubectl.kubernetes.io/last-applied-configuration"); len(meta.Annotations) == 0 || l.kind == kuberoutes.Secrets || l.kind == kuberoutes.ConfigMaps {
 		meta.Annotations = nil
 	}
-	l.change(meta, func(name kuberoutes.Name, ref kuberoutes.Ref) {
+	l.change(object, func(name kuberoutes.Name, ref kuberoutes.Ref) {
 		l.items[name] = object
 		if err != nil {
 			l.faults[ref] = shorten("the resource can't be read: "+err.Error(), maxReason)
@@ -114,15 +114,16 @@ func (l *list) Put(data *json.RawMessage) error {
 func (l *list) Delete(data *json.RawMessage) {
 	var head kuberoutes.Head
 	_ = json.Unmarshal(*data, &head) // Put has read the same metadata
-	l.change(&head.Metadata, func(name kuberoutes.Name, _ kuberoutes.Ref) { delete(l.items, name) })
+	l.change(&head, func(name kuberoutes.Name, _ kuberoutes.Ref) { delete(l.items, name) })
 }
 
-func (l *list) change(meta *kuberoutes.Metadata, do func(kuberoutes.Name, kuberoutes.Ref)) {
+func (l *list) change(o kuberoutes.Object, do func(kuberoutes.Name, kuberoutes.Ref)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	ref := kuberoutes.Ref{Kind: l.kind.Name, Namespace: meta.Namespace, Name: meta.Name}
+	ref := kuberoutes.RefOf(l.kind, o)
 	delete(l.faults, ref)
-	if do(kuberoutes.Name{Namespace: meta.Namespace, Name: meta.Name}, ref); l.published {
+	do(kuberoutes.NameOf(o), ref)
+	if l.published {
 		notify.Wake(l.changed)
 	}
 }

@@ -193,7 +193,7 @@ func (s *session) translation(rejected map[kuberoutes.Ref]string) (kuberoutes.Ou
 		return kuberoutes.Output{}, errOutdated
 	}
 	maps.Copy(rejected, r.unreadable)
-	service := kuberoutes.Get[*kuberoutes.Service](r.objects, kuberoutes.Services, s.service.Namespace, s.service.Name)
+	service := r.objects.Service(s.service.Namespace, s.service.Name)
 	s.unopened = nil
 	return s.translate(kuberoutes.Input{
 		Objects: r.objects, Now: time.Now(), Addresses: s.Addresses, TakenPorts: s.TakenPorts, Rejected: maps.Clone(rejected),

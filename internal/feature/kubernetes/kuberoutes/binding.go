@@ -50,7 +50,7 @@ func (in Input) Bind(controller, service string, taken map[spec.ListenerName]str
 	bound.Addresses, bound.TakenPorts = nil, nil
 	bound.Published, bound.PublishedService = nil, nil
 	namespace, name, _ := strings.Cut(service, "/")
-	s := Get[*Service](in.Objects, Services, namespace, name)
+	s := in.Objects.Service(namespace, name)
 	if s == nil {
 		bound.Binding.Problem = fmt.Sprintf("The Service %.200q doesn't exist: the annotation %s of the class must name one as NAMESPACE/NAME.", service, ClassService)
 		return bound

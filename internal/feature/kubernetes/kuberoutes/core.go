@@ -1,6 +1,7 @@
 package kuberoutes
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"regexp"
@@ -71,4 +72,20 @@ func (u *Used[T]) UnmarshalJSON(data []byte) error {
 		return !slices.Contains(usedKeys, key) && !PasswordHash.Match(secret)
 	})
 	return err
+}
+
+// Service returns nil if there is none.
+func (all Objects) Service(namespace, name string) *Service {
+	return Get[*Service](all, Services, namespace, name)
+}
+
+// TCPPort returns the port with a name, or with a number if the name is empty. It returns nil if there is none.
+func (s *Service) TCPPort(name string, number int) *ServicePort {
+	for i, p := range s.Spec.Ports {
+		matches := (name != "" && p.Name == name) || (name == "" && p.Port == number)
+		if matches && cmp.Or(p.Protocol, "TCP") == "TCP" {
+			return &s.Spec.Ports[i]
+		}
+	}
+	return nil
 }

@@ -48,6 +48,8 @@ type Metadata struct {
 // Name identifies an object within its kind.
 type Name struct{ Namespace, Name string }
 
+func NameOf(o Object) Name { return Name{o.Meta().Namespace, o.Meta().Name} }
+
 // Ref identifies an object.
 type Ref struct{ Kind, Namespace, Name string }
 
@@ -70,7 +72,7 @@ func (all Objects) Put(kind *Kind, o Object) {
 	if all[kind] == nil {
 		all[kind] = map[Name]Object{}
 	}
-	all[kind][Name{o.Meta().Namespace, o.Meta().Name}] = o
+	all[kind][NameOf(o)] = o
 }
 
 // Get returns an object, or nil. T is the type that kind.New returns.

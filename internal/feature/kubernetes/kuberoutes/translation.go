@@ -157,16 +157,26 @@ type Event struct {
 	Reason, Message string
 }
 
+// Warn adds an event.
+func (out *Output) Warn(kind *Kind, o Object, reason, message string) {
+	out.Events = append(out.Events, Event{kind, o, reason, message})
+}
+
 // ID returns the id of a generated key. It begins with as much of the parts as fits, and ends with their hash, so that
 // no other parts have the same id.
 func ID(parts ...string) string {
 	const readable = 40 // ids have at most 63 characters
 	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
-	text := strings.Map(func(r rune) rune {
+	return Readable(strings.ToLower("k8s."+strings.Join(parts, ".")), readable) + "." + hex.EncodeToString(sum[:10])
+}
+
+// Readable returns the first n bytes of a text, after replacing the characters that an id can't have.
+func Readable(text string, n int) string {
+	text = strings.Map(func(r rune) rune {
 		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' || r == '.' {
 			return r
 		}
 		return '-'
-	}, strings.ToLower("k8s."+strings.Join(parts, ".")))
-	return text[:min(len(text), readable)] + "." + hex.EncodeToString(sum[:10])
+	}, text)
+	return text[:min(len(text), n)]
 }

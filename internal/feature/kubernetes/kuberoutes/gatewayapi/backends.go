@@ -31,19 +31,18 @@ func (t *translation) resolve(from kuberoutes.Ref, r *reference) (b backend) {
 	if !t.permits(from, to) {
 		return backend{problem: problem{"RefNotPermitted", "needs a ReferenceGrant in its namespace"}}
 	}
-	service := kuberoutes.Get[*kuberoutes.Service](t.Objects, kuberoutes.Services, to.Namespace, to.Name)
+	service := t.Objects.Service(to.Namespace, to.Name)
 	if service == nil {
 		return backend{problem: problem{notFound, "doesn't exist"}}
 	}
 	if service.Spec.Type == "ExternalName" {
 		return backend{problem: problem{"InvalidKind", "is of the type ExternalName, which could name any host"}}
 	}
-	at := slices.IndexFunc(service.Spec.Ports, func(p kuberoutes.ServicePort) bool { return p.Port == r.Port && cmp.Or(p.Protocol, "TCP") == "TCP" })
-	if at < 0 {
+	port := service.TCPPort("", r.Port)
+	if port == nil {
 		return backend{problem: problem{notFound, "has no such TCP port"}}
 	}
-	port := &service.Spec.Ports[at]
-	b = backend{service: kuberoutes.Name{Namespace: to.Namespace, Name: to.Name}, port: port.Name, http2: port.AppProtocol == "kubernetes.io/h2c"}
+	b = backend{service: kuberoutes.NameOf(service), port: port.Name, http2: port.AppProtocol == "kubernetes.io/h2c"}
 	b.policy = t.policyOf(b.service, port.Name)
 	if _, rejected := t.Rejected[to]; rejected {
 		b.problem = problem{notFound, "has a cluster that the gateway has rejected"}

@@ -44,7 +44,7 @@ func (t *translation) checkExposure(g *gateway) problem {
 		name := class.Metadata.Name
 		if internalClass.MatchString(name) && kuberoutes.InternalBy(present) == "" && slices.ContainsFunc(addresses, mayBePublic) && class.Metadata.Annotations[acceptShared] != "true" {
 			message := fmt.Sprintf("The class %s seems to be meant as internal, but its address may be public: %s.", name, secondAddress)
-			t.out.Events = append(t.out.Events, kuberoutes.Event{Kind: gateways, Object: g, Reason: "AddressShared", Message: message})
+			t.out.Warn(gateways, g, "AddressShared", message)
 		}
 	case class.Metadata.Annotations[acceptShared] == "true":
 		text := kuberoutes.RefOf(classes, class).String() + " serves Gateways on the shared address although they ask for an internal one, or for their own"
@@ -55,7 +55,7 @@ func (t *translation) checkExposure(g *gateway) problem {
 		return problemf("AddressNotUsable", "The annotation %s asks for an internal load balancer, but the shared address may be public: %s.", internal, secondAddress)
 	default:
 		message := fmt.Sprintf("The annotation %s has no effect, and whoever reaches the shared address reaches this Gateway: %s.", unmet[0], secondAddress)
-		t.out.Events = append(t.out.Events, kuberoutes.Event{Kind: gateways, Object: g, Reason: "AddressShared", Message: message})
+		t.out.Warn(gateways, g, "AddressShared", message)
 	}
 	return problem{}
 }

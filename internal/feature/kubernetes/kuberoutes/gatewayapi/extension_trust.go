@@ -117,11 +117,9 @@ func (b *builder) reachService(c *spec.Cluster, namespace, name, scheme string, 
 		kuberoutes.Reach(c, scheme, fmt.Sprint(strings.TrimSuffix(service.Spec.ExternalName, "."), ":", port))
 		return b.needs(kuberoutes.ExternalName)
 	}
-	for _, p := range service.Spec.Ports {
-		if p.Port == port && cmp.Or(p.Protocol, "TCP") == "TCP" {
-			c.Discover = &spec.Discover{Scheme: scheme, Kubernetes: &spec.KubernetesService{Namespace: namespace, Service: name, Port: p.Name}}
-			return nil
-		}
+	if p := service.TCPPort("", port); p != nil {
+		c.Discover = &spec.Discover{Scheme: scheme, Kubernetes: &spec.KubernetesService{Namespace: namespace, Service: name, Port: p.Name}}
+		return nil
 	}
 	return fmt.Errorf("the Service has no TCP port %d", port)
 }

@@ -56,12 +56,9 @@ func (t *translation) translateGateways() (owners []*owner) {
 			sets[name] = append(sets[name], s)
 		}
 	}
-	setsOf := func(g *gateway) []*listenerSet {
-		return sets[kuberoutes.Name{Namespace: g.Metadata.Namespace, Name: g.Metadata.Name}]
-	}
 	if t.shared == nil {
 		for i, a := range assignAddresses(list, t.Addresses) {
-			s := t.draftSite(list[i], a, setsOf(list[i]))
+			s := t.draftSite(list[i], a, sets[kuberoutes.NameOf(list[i])])
 			t.completeSite(s) // before the next one, which gets the ports that are left
 			owners = append(owners, s.owners...)
 		}
@@ -69,7 +66,7 @@ func (t *translation) translateGateways() (owners []*owner) {
 	}
 	var sites []*site
 	for _, g := range list {
-		s := t.draftSite(g, t.shareAddress(g), setsOf(g))
+		s := t.draftSite(g, t.shareAddress(g), sets[kuberoutes.NameOf(g)])
 		sites, owners = append(sites, s), append(owners, s.owners...)
 	}
 	t.permitRoutes(owners) // before the certificates, which depend on the hosts of routes

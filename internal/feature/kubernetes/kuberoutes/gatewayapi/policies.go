@@ -31,7 +31,7 @@ type attachedPolicy struct {
 func (t *translation) translatePolicies() (all []*attachedPolicy) {
 	for _, o := range kuberoutes.ByAge[*backendTLSPolicy](t.Objects, tlsPolicies) {
 		p := &attachedPolicy{object: o, ancestors: map[kuberoutes.Ref]bool{}}
-		p.policy = t.policies.keep(kuberoutes.Name{Namespace: o.Metadata.Namespace, Name: o.Metadata.Name}, &policy{t.tlsOf(p)})
+		p.policy = t.policies.keep(kuberoutes.NameOf(o), &policy{t.tlsOf(p)})
 		if p.tls == nil && len(o.Spec.TargetRefs) == 0 { // it can't be read, so it may target any Service of its namespace
 			t.secured[kuberoutes.Name{Namespace: o.Metadata.Namespace}] = []*attachedPolicy{p}
 		}

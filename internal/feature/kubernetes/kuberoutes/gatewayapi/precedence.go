@@ -61,14 +61,9 @@ func routeID(owner kuberoutes.Ref, created int64, rule int, variant string) stri
 		epoch    = 1577836800 // 2020, before Gateway API; six digits last until 2088
 		readable = 36
 	)
-	name := strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' || r == '.' {
-			return r
-		}
-		return '-'
-	}, owner.Namespace+"."+owner.Name)
+	name := kuberoutes.Readable(owner.Namespace+"."+owner.Name, readable)
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s", owner, variant))
 	// A name ends with "--", so that it comes before all longer names.
-	return fmt.Sprintf("k8s.%06s.%s--%x%013s", strconv.FormatInt(max(created-epoch, 0), 36), name[:min(len(name), readable)], rule,
+	return fmt.Sprintf("k8s.%06s.%s--%x%013s", strconv.FormatInt(max(created-epoch, 0), 36), name, rule,
 		strconv.FormatUint(binary.BigEndian.Uint64(sum[:]), 36))
 }

@@ -18,9 +18,9 @@ func (a *annotations) readAliases() {
 	for _, name := range kuberoutes.Words(strings.ToLower(a.take("server-alias"))) {
 		switch {
 		case new(spec.Host).UnmarshalText([]byte(name)) != nil:
-			a.warn(reasonIgnored, "server-alias: %.260q is not a host name or a wildcard", name)
+			a.ignore("server-alias: %.260q is not a host name or a wildcard", name)
 		case len(s.aliases) == maxAliases:
-			a.warn(reasonIgnored, "only the first %d names of server-alias are used", maxAliases)
+			a.ignore("only the first %d names of server-alias are used", maxAliases)
 		default:
 			s.aliases = append(s.aliases, name)
 		}
@@ -75,11 +75,11 @@ func (i *item) derive(annotation, name string, main *host, all []*item) *host {
 	case h != nil && (h == main || h.main == main):
 		return nil
 	case main.owner != i.ref.Namespace:
-		i.warn(reasonIgnored, "%s is not used, because host %q belongs to another namespace", annotation, main.name)
+		i.ignore("%s is not used, because host %q belongs to another namespace", annotation, main.name)
 		return nil
 	case present == kuberoutes.Operator, h != nil && (h.owner != i.ref.Namespace || len(h.paths) > 0 || h.main != nil || i.t.GatewayHosts[name] != ""),
 		h == nil && i.t.covering(name) != nil && i.t.covering(name).owner != i.ref.Namespace:
-		i.warn(reasonIgnored, "%s is not used for %.260q, which is another route's host", annotation, name)
+		i.ignore("%s is not used for %.260q, which is another route's host", annotation, name)
 		return nil
 	}
 	if i.host(name) == nil {

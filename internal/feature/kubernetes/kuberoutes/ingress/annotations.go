@@ -87,7 +87,7 @@ func (a *annotations) take(name string) string {
 func (a *annotations) is(name string, absent bool) bool {
 	value, err := strconv.ParseBool(cmp.Or(a.take(name), strconv.FormatBool(absent)))
 	if err != nil {
-		a.warn(reasonIgnored, "%s must be true or false", name)
+		a.ignore("%s must be true or false", name)
 		return absent
 	}
 	return value
@@ -97,7 +97,7 @@ func (a *annotations) is(name string, absent bool) bool {
 func (a *annotations) number(name string, absent, most int) int {
 	n, err := strconv.Atoi(cmp.Or(a.take(name), strconv.Itoa(absent)))
 	if err != nil || n < 0 {
-		a.warn(reasonIgnored, "%s must be a number without a unit", name)
+		a.ignore("%s must be a number without a unit", name)
 		return absent
 	}
 	return min(n, most)
@@ -116,7 +116,7 @@ type parser[T any] interface {
 // checkedText returns the value of an annotation, or "" if it is not a valid T.
 func checkedText[T ~string, P parser[T]](a *annotations, name, text string) (value T) {
 	if err := P(&value).UnmarshalText([]byte(text)); err != nil && text != "" {
-		a.warn(reasonIgnored, "%s %v", name, err)
+		a.ignore("%s %v", name, err)
 	}
 	return value
 }
@@ -127,7 +127,7 @@ func checkedList[T ~string, P parser[T]](a *annotations, name, text, absent stri
 	for _, word := range list[string](text) {
 		var element T
 		if err := P(&element).UnmarshalText([]byte(word)); err != nil {
-			a.warn(reasonIgnored, "%s: %.100q %v", name, word, err)
+			a.ignore("%s: %.100q %v", name, word, err)
 		} else if !slices.Contains(valid, element) { // two spellings may mean the same
 			valid = append(valid, element)
 		}
@@ -159,7 +159,7 @@ func (a *annotations) ranges(name, former string) (ranges []spec.CIDR) {
 		case err == nil:
 		case hasHostBits:
 			r = spec.CIDR(network.String())
-			a.warn(reasonIgnored, "%s: the last bits of %.60q have no effect, so it means %s", name, word, r)
+			a.ignore("%s: the last bits of %.60q have no effect, so it means %s", name, word, r)
 		default:
 			a.close("%s: %.60q %v", name, word, err)
 		}
@@ -178,7 +178,7 @@ var size = regexp.MustCompile(`^(?i)(\d{1,9})([kmg]?)$`)
 func (a *annotations) readLimits() {
 	r := &a.settings.route
 	if m := size.FindStringSubmatch(cmp.Or(a.take("proxy-body-size"), "0")); m == nil {
-		a.warn(reasonIgnored, "proxy-body-size must be a size such as 8m")
+		a.ignore("proxy-body-size must be a size such as 8m")
 	} else if n, _ := strconv.ParseInt(m[1], 10, 64); n > 0 {
 		r.Limits.MaxBodyBytes = spec.Size(n << map[string]int{"k": 10, "m": 20, "g": 30}[strings.ToLower(m[2])])
 	}
@@ -191,19 +191,18 @@ func (a *annotations) readLimits() {
 func (a *annotations) readRates() {
 	const most = 1_000_000
 	s, multiplier := &a.settings, a.number("limit-burst-multiplier", 5, 999)
-	for _, each := range []struct {
-		name   string
-		window time.Duration
-	}{{"limit-rps", time.Second}, {"limit-rpm", time.Minute}} {
-		if n := a.limit(each.name, most); n > 0 {
-			s.rates = append(s.rates, &spec.Policy{Meta: a.meta(), Limit: n, Window: spec.Duration(each.window), Burst: n*multiplier + 1})
+	addRate := func(name string, window time.Duration) {
+		if n := a.limit(name, most); n > 0 {
+			s.rates = append(s.rates, &spec.Policy{Meta: a.meta(), Limit: n, Window: spec.Duration(window), Burst: n*multiplier + 1})
 		}
 	}
+	addRate("limit-rps", time.Second)
+	addRate("limit-rpm", time.Minute)
 	s.route.Limits = &spec.Limits{MaxConcurrentPerClient: a.limit("limit-connections", most)}
 	for _, word := range list[string](cmp.Or(a.take("limit-allowlist"), a.take("limit-whitelist"))) {
 		var r spec.CIDR
 		if err := r.UnmarshalText([]byte(word)); err != nil {
-			a.warn(reasonIgnored, "limit-allowlist: %.60q %v", word, err)
+			a.ignore("limit-allowlist: %.60q %v", word, err)
 			continue
 		}
 		s.route.UnlimitedClients = append(s.route.UnlimitedClients, r)
@@ -226,8 +225,8 @@ func (a *annotations) readRedirects() {
 		status int
 	}{{"permanent-redirect", http.StatusMovedPermanently}, {"temporal-redirect", http.StatusFound}} { // the latter has precedence
 		to, status := a.take(each.name), a.number(each.name+"-code", each.status, 999)
-		if !isRedirect(status) {
-			a.warn(reasonIgnored, "%s-code must be 301, 302, 303, 307 or 308", each.name)
+		if !nginxconf.IsRedirect(status) {
+			a.ignore("%s-code must be 301, 302, 303, 307 or 308", each.name)
 			status = each.status
 		}
 		if to != "" {
@@ -237,7 +236,7 @@ func (a *annotations) readRedirects() {
 	if root := a.take("app-root"); strings.HasPrefix(root, "/") && !strings.HasPrefix(root, "//") && !nginxconf.HasVariable(root) && root != "/" {
 		s.appRoot = root
 	} else if root != "" {
-		a.warn(reasonIgnored, "app-root must be a path other than /, without variables")
+		a.ignore("app-root must be a path other than /, without variables")
 	}
 }
 
@@ -278,11 +277,11 @@ func (a *annotations) readCORS() {
 // warnOfCORS reports what ingress-nginx lets through with the same annotations.
 func (a *annotations) warnOfCORS(c *spec.CORS) {
 	if !slices.Contains(c.Origins, "*") {
-		a.warn(reasonIgnored, "enable-cors: WebSockets of other origins than the host itself and those in cors-allow-origin are refused with 403")
+		a.ignore("enable-cors: WebSockets of other origins than the host itself and those in cors-allow-origin are refused with 403")
 	}
 	for _, header := range c.Headers {
 		if oldproxy.IsIdentity(string(header)) {
-			a.warn(reasonIgnored, "cors-allow-headers: "+oldproxy.IdentityRemoved, header)
+			a.ignore("cors-allow-headers: "+oldproxy.IdentityRemoved, header)
 		}
 	}
 }

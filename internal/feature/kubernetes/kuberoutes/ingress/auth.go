@@ -55,7 +55,7 @@ func (a *annotations) readBasic() {
 		if user := new(spec.Users); user.UnmarshalText([]byte(name+":"+hash+"\n")) == nil {
 			users.WriteString(string(*user))
 		} else {
-			a.warn(reasonIgnored, "auth-secret has a line without a hash of the types bcrypt (cost up to 12), $apr1$ or {SHA}")
+			a.ignore("auth-secret has a line without a hash of the types bcrypt (cost up to 12), $apr1$ or {SHA}")
 		}
 	}
 	c.Users, a.settings.route.Credentials = spec.Users(users.String()), c
@@ -68,7 +68,7 @@ func (a *annotations) realm() string {
 	const absent = "Authentication required"
 	c := &spec.Credentials{Basic: true, Realm: cmp.Or(a.take("auth-realm"), absent)}
 	if _, err := decode("gateway/routes/realm", &spec.Route{Path: "/", Cluster: "any", Credentials: c}); err != nil {
-		a.warn(reasonIgnored, "auth-realm is not used: %v", err)
+		a.ignore("auth-realm is not used: %v", err)
 		return absent
 	}
 	return c.Realm
@@ -203,7 +203,7 @@ func (b *builder) authenticate(e *external) error {
 
 func (b *builder) authService(namespace, name string, u *url.URL) (spec.ClusterID, error) {
 	i := b.path.item
-	service := kuberoutes.Get[*kuberoutes.Service](b.t.Objects, kuberoutes.Services, namespace, name)
+	service := b.t.Objects.Service(namespace, name)
 	if namespace != i.ref.Namespace && !i.class.allows(foreignAuth) && (service == nil || !kuberoutes.Grants(service, i.ref.Namespace)) {
 		return "", fmt.Errorf("a Service in another namespace needs the annotation %s: %s; for all Services, %s", AllowNamespaces, i.ref.Namespace, needs(foreignAuth))
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -28,7 +27,7 @@ func (a *annotations) readBackend() {
 	case "FCGI":
 		a.close("backend-protocol FCGI is not supported; put a web server in front of the application")
 	default:
-		a.warn(reasonIgnored, "backend-protocol must be HTTP, HTTPS, GRPC or GRPCS")
+		a.ignore("backend-protocol must be HTTP, HTTPS, GRPC or GRPCS")
 	}
 	if s.backendTLS {
 		a.readBackendTLS()
@@ -47,7 +46,7 @@ func (a *annotations) readBackendTLS() {
 	a.take("proxy-ssl-server-name")
 	if name == "" {
 		if s.verifies {
-			a.warn(reasonIgnored, "the certificates of backends are verified, so requests fail unless a public authority has issued them: "+
+			a.ignore("the certificates of backends are verified, so requests fail unless a public authority has issued them: "+
 				"set proxy-ssl-secret and proxy-ssl-name; for HTTPS without a check, %s", needs(unverifiedTLS))
 		}
 		return
@@ -56,7 +55,7 @@ func (a *annotations) readBackendTLS() {
 	if s.backendCA, err = a.secret(name, "ca.crt"); err != nil {
 		a.close("proxy-ssl-secret %.260q: %v", name, err)
 	} else if _, err := a.secret(name, "tls.key"); err == nil {
-		a.warn(reasonIgnored, "only ca.crt of proxy-ssl-secret is used; backends get no client certificate")
+		a.ignore("only ca.crt of proxy-ssl-secret is used; backends get no client certificate")
 	}
 }
 
@@ -67,23 +66,13 @@ func (a *annotations) readBalancing() {
 	case "ewma":
 		c.LoadBalancing = "latency"
 	default:
-		a.warn(reasonIgnored, "load-balance must be round_robin or ewma")
+		a.ignore("load-balance must be round_robin or ewma")
 	}
 	text := a.take("upstream-hash-by")
-	name := nginxconf.OnlyVariable(text)
-	on := map[string]string{"remote_addr": "ip", "binary_remote_addr": "ip", "uri": "path", "request_uri": "path"}[name]
-	for variable, part := range map[string]string{"cookie_": "cookie:", "arg_": "query:"} {
-		if rest, ok := strings.CutPrefix(name, variable); ok {
-			on = part + rest
-		}
-	}
-	if header := nginxconf.HeaderOf(name); header != "" {
-		on = "header:" + header
-	}
-	if new(spec.HashOn).UnmarshalText([]byte(on)) == nil {
-		c.LoadBalancing, c.HashOn = "hash", spec.HashOn(on)
+	if on := nginxconf.HashOn(text); new(spec.HashOn).UnmarshalText([]byte(on)) == nil {
+		c.LoadBalancing, c.HashOn = "hash", on
 	} else if text != "" {
-		a.warn(reasonIgnored, "upstream-hash-by must be one variable for the client's address, the path, a header, a cookie or a query parameter")
+		a.ignore("upstream-hash-by must be one variable for the client's address, the path, a header, a cookie or a query parameter")
 	}
 }
 
@@ -91,7 +80,7 @@ func (a *annotations) readAffinity() {
 	kind := a.take("affinity")
 	if kind != "cookie" {
 		if kind != "" {
-			a.warn(reasonIgnored, "affinity must be cookie")
+			a.ignore("affinity must be cookie")
 		}
 		return
 	}
@@ -110,7 +99,7 @@ func (a *annotations) readAffinity() {
 	if c.SameSite == "None" && conditional {
 		c.SameSite = "NoneIfSupported"
 	} else if c.SameSite == "" && text != "" {
-		a.warn(reasonIgnored, "session-cookie-samesite must be Lax, Strict or None")
+		a.ignore("session-cookie-samesite must be Lax, Strict or None")
 	}
 	// A client stays as long as its pod can be reached.
 	a.take("affinity-mode")
@@ -172,7 +161,7 @@ func (b *builder) authority(owner *item, text string) (spec.TLSRef, error) {
 // port returns a Service, and the port of it that a backend names.
 func (i *item) port(namespace string, to *backend) (_ *kuberoutes.Service, port kuberoutes.ServicePort, _ error) {
 	name, wanted := to.Service.Name, to.Service.Port
-	service := kuberoutes.Get[*kuberoutes.Service](i.t.Objects, kuberoutes.Services, namespace, name)
+	service := i.t.Objects.Service(namespace, name)
 	switch {
 	case name == "":
 		return nil, port, errors.New("only a Service can be a backend")
@@ -181,12 +170,9 @@ func (i *item) port(namespace string, to *backend) (_ *kuberoutes.Service, port 
 	case service.Spec.Type == "ExternalName" && !i.class.allows(externalName):
 		return nil, port, fmt.Errorf("the Service %q has the type ExternalName, which could name any address; %s", name, needs(externalName))
 	}
-	n := slices.IndexFunc(service.Spec.Ports, func(p kuberoutes.ServicePort) bool {
-		return (p.Protocol == "" || p.Protocol == "TCP") && (wanted.Name != "" && p.Name == wanted.Name || wanted.Name == "" && p.Port == wanted.Number)
-	})
-	switch {
-	case n >= 0:
-		port = service.Spec.Ports[n]
+	switch found := service.TCPPort(wanted.Name, wanted.Number); {
+	case found != nil:
+		port = *found
 		if target, isNumber := port.TargetPort.(float64); isNumber && target > 0 && service.Spec.Type == "ExternalName" {
 			port.Port = int(target)
 		}

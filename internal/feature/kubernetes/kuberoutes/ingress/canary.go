@@ -63,7 +63,7 @@ func (b *builder) split() {
 		_, err = decode("gateway/routes/canary", &spec.Route{Path: "/", Split: shares})
 	}
 	if err != nil {
-		p.item.warn(reasonIgnored, "the canary for %s gets no requests: %v", p, err)
+		p.item.ignore("the canary for %s gets no requests: %v", p, err)
 		return
 	}
 	r.Cluster, r.Split, b.keys = "", shares, append(b.keys, trial.keys...)

@@ -31,7 +31,7 @@ func (t *translation) addCertificates(items []*item) {
 				h.secure = true
 			}
 			if len(entry.Hosts) == 0 && slices.Equal(i.hostNames(), []string{""}) {
-				i.warn(reasonIgnored, "tls without a host is not used; the annotation %s of the IngressClass sets the default certificate", DefaultCertificate)
+				i.ignore("tls without a host is not used; the annotation %s of the IngressClass sets the default certificate", DefaultCertificate)
 			}
 			i.certify(entry.SecretName, hosts)
 		}
@@ -45,7 +45,7 @@ func (t *translation) addCertificates(items []*item) {
 	}
 	for _, h := range t.sortedHosts() {
 		if h.secure && !h.certified && !t.hasDefaultCertificate {
-			h.items[0].warn(reasonIgnored, "host %q has no certificate unless an operator has stored one; set secretName, or the annotation %s of the IngressClass", h.name, DefaultCertificate)
+			h.items[0].ignore("host %q has no certificate unless an operator has stored one; set secretName, or the annotation %s of the IngressClass", h.name, DefaultCertificate)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (i *item) certify(secret string, hosts []*host) {
 		}
 		key, err := i.t.certificate(i.ref, kuberoutes.Name{Namespace: i.ref.Namespace, Name: secret}, names)
 		if err != nil {
-			i.warn(reasonIgnored, "Secret %.260q is not used for TLS: %v", secret, err)
+			i.ignore("Secret %.260q is not used for TLS: %v", secret, err)
 			return
 		}
 		for _, h := range part {

@@ -76,7 +76,7 @@ func (t *translation) readClasses() {
 		}
 		ref := kuberoutes.RefOf(Classes, c)
 		warn := func(format string, args ...any) {
-			t.out.Events = append(t.out.Events, kuberoutes.Event{Kind: Classes, Object: c, Reason: reasonIgnored, Message: escape.Line(fmt.Sprintf(format, args...))})
+			t.out.Warn(Classes, c, reasonIgnored, escape.Line(fmt.Sprintf(format, args...)))
 		}
 		for _, word := range list[string](c.Metadata.Annotations[Allow]) {
 			if text := relaxations[word]; text != "" {

@@ -24,7 +24,7 @@ func (a *annotations) readClientCertificates() {
 	}
 	if name == "" {
 		if mode != "" && mode != "off" {
-			a.warn(reasonIgnored, "auth-tls-verify-client has no effect without auth-tls-secret")
+			a.ignore("auth-tls-verify-client has no effect without auth-tls-secret")
 		}
 		return
 	}

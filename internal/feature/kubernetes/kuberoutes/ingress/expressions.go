@@ -50,7 +50,7 @@ func (h *host) borrowedPattern(p *path) string {
 	_, err := regexp.Compile(p.written)
 	switch {
 	case err != nil:
-		p.item.warn(reasonIgnored, "%s of host %q is taken literally: another Ingress makes it a regular expression, but it is none in RE2 syntax", p, h.name)
+		p.item.ignore("%s of host %q is taken literally: another Ingress makes it a regular expression, but it is none in RE2 syntax", p, h.name)
 		return literal
 	case p.restricts() && literal != p.written:
 		return p.written + "|" + literal
@@ -58,7 +58,7 @@ func (h *host) borrowedPattern(p *path) string {
 		return ""
 	}
 	if hasOperators(p.written) {
-		p.item.warn(reasonIgnored, "%s of host %q is taken literally, because it could take requests from an Ingress that restricts access; set use-regex to allow that", p, h.name)
+		p.item.ignore("%s of host %q is taken literally, because it could take requests from an Ingress that restricts access; set use-regex to allow that", p, h.name)
 	}
 	return literal
 }

@@ -29,7 +29,7 @@ func (c headerChange) isOfConnection() bool { return nginxconf.IsOfConnection(c.
 func (b *builder) valueOf(c headerChange) (spec.RequestText, error) {
 	for _, header := range nginxconf.HeadersIn(c.value) {
 		if oldproxy.IsIdentity(header) {
-			b.path.item.warn(reasonIgnored, "%s: "+oldproxy.IdentityRemoved, c.from, header)
+			b.path.item.ignore("%s: "+oldproxy.IdentityRemoved, c.from, header)
 		}
 	}
 	text, missing := nginxconf.RequestText(b.expand(c.value), nginxconf.WithUser(nil, b.path.item.settings.route.Credentials))
@@ -102,7 +102,7 @@ func (b *builder) headerChanges(all []headerChange) (*spec.HeaderChanges, error)
 			change.OnlySuccess = i.class.defaults().AddsOnlyToSuccesses
 		}
 		if !change.AddTo(h) {
-			i.warn(reasonIgnored, "%s: errors get all values of %.100s, because it also has a change for all responses", c.from, c.name)
+			i.ignore("%s: errors get all values of %.100s, because it also has a change for all responses", c.from, c.name)
 		}
 	}
 	return h, nil

@@ -81,29 +81,28 @@ func (t *translation) claimHosts(items []*item) {
 
 func (i *item) claim(name string, owns bool, all []*item) {
 	if i.t.present[name] == kuberoutes.Operator && !kuberoutes.Grants(i.class, i.ref.Namespace) {
-		i.warn(reasonIgnored, "host %q belongs to an operator's route; the annotation %s of the IngressClass can share it", name, AllowNamespaces)
+		i.ignore("host %q belongs to an operator's route; the annotation %s of the IngressClass can share it", name, AllowNamespaces)
 		return
 	}
 	if name != "" {
 		if h := new(spec.Host); h.UnmarshalText([]byte(name)) != nil || string(*h) != name {
-			i.warn(reasonIgnored, "host %.260q is not a host name in lower case", name)
+			i.ignore("host %.260q is not a host name in lower case", name)
 			return
 		}
 	}
 	h, owner := i.t.hosts[name], i.ref.Namespace
-	if other := i.t.covering(name); h != nil || other != nil && !owns {
-		if h != nil {
-			other = h
-		}
-		if !other.admits(i, all) {
-			i.warn(reasonIgnored, "host %q belongs to another namespace; an Ingress there can share it with the annotation %s: %s", name, AllowNamespaces, owner)
-			return
-		}
+	other := h
+	if h == nil && !owns {
+		other = i.t.covering(name)
+	}
+	if other != nil && !other.admits(i, all) {
+		i.ignore("host %q belongs to another namespace; an Ingress there can share it with the annotation %s: %s", name, AllowNamespaces, owner)
+		return
 	}
 	if h == nil && !owns && strings.HasPrefix(name, "*") { // it would get the other namespace's future hosts
 		for _, other := range i.t.sortedHosts() {
 			if strings.HasSuffix(other.name, name[1:]) && !other.admits(i, all) {
-				i.warn(reasonIgnored, "host %q covers hosts of another namespace; its Ingresses can share them with the annotation %s: %s", name, AllowNamespaces, owner)
+				i.ignore("host %q covers hosts of another namespace; its Ingresses can share them with the annotation %s: %s", name, AllowNamespaces, owner)
 				return
 			}
 		}

@@ -123,9 +123,12 @@ func (i *item) warn(reason, format string, args ...any) {
 	message := escape.Line(fmt.Sprintf(format, args...))
 	if !slices.Contains(i.said, message) && (len(i.said) < maxEvents || reason == ReasonClosed && len(i.said) < 2*maxEvents) {
 		i.said = append(i.said, message)
-		i.t.out.Events = append(i.t.out.Events, kuberoutes.Event{Kind: Ingresses, Object: i.Ingress, Reason: reason, Message: message})
+		i.t.out.Warn(Ingresses, i.Ingress, reason, message)
 	}
 }
+
+// ignore warns of a setting that has no effect, or another one than it asks for.
+func (i *item) ignore(format string, args ...any) { i.warn(reasonIgnored, format, args...) }
 
 func (i *item) close(format string, args ...any) {
 	i.closed = cmp.Or(i.closed, fmt.Sprintf(format, args...))

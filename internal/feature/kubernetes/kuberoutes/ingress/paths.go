@@ -74,7 +74,7 @@ func (h *host) adopt(i *item) {
 	switch {
 	case s.canary != nil || s.serverSnippet == nil && s.appRoot == "" && s.clients == nil:
 	case h.owner != i.ref.Namespace && s.serverSnippet == nil && s.clients == nil:
-		i.warn(reasonIgnored, "app-root is not used, because host %q belongs to another namespace", h.name)
+		i.ignore("app-root is not used, because host %q belongs to another namespace", h.name)
 	case h.owner != i.ref.Namespace:
 		i.close("server-snippet and auth-tls-secret apply to all paths of host %q, which belongs to another namespace", h.name)
 	case s.serverSnippet != nil && h.snippet != nil && h.snippet.text != s.serverSnippet.text:
@@ -117,7 +117,7 @@ func (h *host) served() (list []*path) {
 		case older == nil:
 			first[same], list = p, append(list, p)
 		case older.item != p.item:
-			p.item.warn(reasonIgnored, "%s of host %q is already in the older %s", p, h.name, older.item.ref)
+			p.item.ignore("%s of host %q is already in the older %s", p, h.name, older.item.ref)
 		}
 	}
 	for _, p := range h.paths {
@@ -127,7 +127,7 @@ func (h *host) served() (list []*path) {
 		if main := mainOf(p, list); main != nil && main.canary == nil {
 			main.canary = p
 		} else {
-			p.item.warn(reasonIgnored, "a canary needs an Ingress with %s of host %q that has no other canary", p, h.name)
+			p.item.ignore("a canary needs an Ingress with %s of host %q that has no other canary", p, h.name)
 		}
 	}
 	if first[[2]string{segments, ""}] != nil {
@@ -142,7 +142,7 @@ func (h *host) served() (list []*path) {
 // needsFallback reports whether the host needs a route for the requests that none of its paths matches.
 func (h *host) needsFallback(paths int) bool {
 	if h.t.GatewayHosts[h.name] != "" && h.restricts() {
-		h.items[0].warn(reasonIgnored, "the routes of Gateways get no requests for host %q, because they would bypass its auth-tls or server-snippet", h.name)
+		h.items[0].ignore("the routes of Gateways get no requests for host %q, because they would bypass its auth-tls or server-snippet", h.name)
 		return true
 	}
 	// Without a 404, the other paths of this host would reach a wildcard, which may belong to another namespace.

@@ -1,6 +1,10 @@
 package ingress
 
-import "grapevine/internal/feature/kubernetes/kuberoutes"
+import (
+	"cmp"
+
+	"grapevine/internal/feature/kubernetes/kuberoutes"
+)
 
 // The kinds of networking.k8s.io.
 var (
@@ -45,10 +49,7 @@ type Ingress struct {
 
 // ClassName returns the name of the IngressClass, or "" for the default one.
 func (i *Ingress) ClassName() string {
-	if i.Spec.IngressClassName != "" {
-		return i.Spec.IngressClassName
-	}
-	return i.Metadata.Annotations["kubernetes.io/ingress.class"]
+	return cmp.Or(i.Spec.IngressClassName, i.Metadata.Annotations["kubernetes.io/ingress.class"])
 }
 
 type backend struct {

@@ -35,8 +35,6 @@ func (b *builder) expand(text string) string {
 	})
 }
 
-func isRedirect(status int) bool { return slices.Contains([]int{301, 302, 303, 307, 308}, status) }
-
 // runScript adds what nginx does before it forwards a request, in its order: the script of the server, app-root, the script
 // of the location, the annotations for redirects, and rewrite-target. answered is true if no request is left.
 func (b *builder) runScript(s *settings) (answered bool, err error) {
@@ -130,7 +128,7 @@ func (b *builder) run(s *snippet) (answered bool, err error) {
 func (b *builder) end(e ending) error {
 	text := b.expand(e.text)
 	switch {
-	case isRedirect(e.status):
+	case nginxconf.IsRedirect(e.status):
 		r := step{Status: e.status, To: e.text}
 		if b.path.kind == expression && nginxconf.Numbered.MatchString(text) {
 			regex, _ := b.regex(b.path) // match has checked it

@@ -3,10 +3,8 @@ package ingress
 import (
 	"cmp"
 	"errors"
-	"net/http"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"grapevine/gateway/spec"
@@ -79,7 +77,7 @@ func (a *annotations) parseSnippet(annotation string) *snippet {
 	for _, d := range directives[:min(len(directives), maxDirectives)] {
 		if isHarmless(d) {
 			if !nginxconf.IsTuning(d.Name) && (nginxconf.Advice(d.Name, d.Args) != "" || onlyImported.MatchString(d.Name)) {
-				a.warn(reasonIgnored, "%s: line %d: %s is not supported, and has no effect", annotation, d.Line, d.Name)
+				a.ignore("%s: line %d: %s is not supported, and has no effect", annotation, d.Line, d.Name)
 			}
 			continue
 		}
@@ -186,15 +184,11 @@ func (s *snippet) changesPath() bool {
 var errAfterBreak = errors.New("is not supported after a rewrite with break")
 
 func (s *snippet) addReturn(d *nginxconf.Directive) error {
-	status, err := strconv.Atoi(d.Args[0])
-	end := &ending{status, strings.Join(d.Args[1:], "")}
-	if err != nil {
-		end = &ending{http.StatusFound, d.Args[0]}
-	}
+	status, text := nginxconf.ParseReturn(d.Args)
 	if s.changesPath() {
 		return errAfterBreak
 	}
-	s.end = cmp.Or(s.end, end)
+	s.end = cmp.Or(s.end, &ending{status, text})
 	return nil
 }
 
@@ -202,10 +196,7 @@ func (s *snippet) addRewrite(annotation string, d *nginxconf.Directive, work *bu
 	regex, problem := nginxconf.Translate(work, strings.TrimPrefix(d.Args[0], "(?i)"), strings.HasPrefix(d.Args[0], "(?i)"))
 	to, dropsQuery := strings.CutSuffix(d.Args[1], "?")
 	flag := strings.Join(d.Args[2:], "")
-	status := map[string]int{"permanent": http.StatusMovedPermanently, "redirect": http.StatusFound}[flag]
-	if status == 0 && nginxconf.IsAbsolute(to) {
-		status = http.StatusFound
-	}
+	status := nginxconf.RewriteStatus(to, flag)
 	switch {
 	case problem != "":
 		return errors.New("needs a regular expression in RE2 syntax")

@@ -26,13 +26,13 @@ func (a *annotations) unknown(annotation string) {
 		a.settings.closesHosts = a.settings.closesHosts || name == hostWide
 		a.close("the annotation %s is not supported, and could restrict access; remove it, or replace it", annotation)
 	case ours:
-		a.warn(reasonIgnored, "the annotation %s is not supported, and has no effect", annotation)
+		a.ignore("the annotation %s is not supported, and has no effect", annotation)
 	case a.confine(annotation, value):
 	case !kuberoutes.ForController(annotation) || translated:
 	case kuberoutes.Restricts(annotation, value):
 		a.close("the annotation %s is for another controller, and could restrict access; remove it, or replace it", annotation)
 	default:
-		a.warn(reasonIgnored, "the annotation %s is for another controller, and has no effect", annotation)
+		a.ignore("the annotation %s is for another controller, and has no effect", annotation)
 	}
 }
 
