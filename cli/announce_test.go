@@ -63,7 +63,7 @@ func TestInvalidAnnounceFlags(t *testing.T) {
 // Flags after the command of agent announce belong to that command.
 func TestAnnouncePassesFlagsToItsCommand(t *testing.T) {
 	for _, line := range []string{"announce --route x ./server --version 2 -v", "announce --route x -- ./server --version 2 -v", "--quiet announce --route x ./server --version 2 -v"} {
-		call, err := command.Parse(testTree(), strings.Fields(line))
+		call, err := command.Parse(tree(), strings.Fields(line))
 		if want := []string{"./server", "--version", "2", "-v"}; err != nil || !slices.Equal(call.Rest, want) {
 			t.Errorf("%s: the command is %q, %v", line, call.Rest, err)
 		}

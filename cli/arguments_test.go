@@ -13,8 +13,6 @@ import (
 	"grapevine/cli/internal/command"
 )
 
-func testTree() *urfave.Command { return tree((&command.Program{})) }
-
 func TestParseCommandLines(t *testing.T) {
 	for _, test := range []struct{ line, want string }{
 		{"config set k v --dry-run", "config set --dry-run -- k v"},
@@ -50,7 +48,7 @@ func TestParseCommandLines(t *testing.T) {
 		{"completion bash", "completion -- bash"},
 		{"config set --dry-run=false k v", "config set --dry-run=false -- k v"},
 	} {
-		call, err := command.Parse(testTree(), strings.Fields(test.line))
+		call, err := command.Parse(tree(), strings.Fields(test.line))
 		if got := strings.Join(call.Words()[1:], " "); err != nil || got != test.want {
 			t.Errorf("%s\n got %s (%v)\nwant %s", test.line, got, err, test.want)
 		}
@@ -58,7 +56,7 @@ func TestParseCommandLines(t *testing.T) {
 }
 
 func TestEmptyWordsAreArguments(t *testing.T) {
-	call, err := command.Parse(testTree(), []string{"config", "set", "k", "", "--message", ""})
+	call, err := command.Parse(tree(), []string{"config", "set", "k", "", "--message", ""})
 	want := []string{"agent", "config", "set", "--message=", "--", "k", ""}
 	if err != nil || !slices.Equal(call.Words(), want) {
 		t.Errorf("got %q (%v), want %q", call.Words(), err, want)
@@ -69,8 +67,8 @@ func TestEmptyWordsAreArguments(t *testing.T) {
 func TestLimitsOfChangesAreNeverIgnoredSilently(t *testing.T) {
 	others := strings.Fields(`message reason wait body grace retry-after canary canary-period canary-timeout confirm-within
 		max-error-increase max-errors max-slowdown max-latency secrets-key key password-file`)
-	var visit func(c *urfave.Command, path []string)
-	visit = func(c *urfave.Command, path []string) {
+	var visit func(c command.Command, path []string)
+	visit = func(c command.Command, path []string) {
 		for _, sub := range c.Subcommands {
 			visit(sub, append(slices.Clone(path), sub.Name))
 		}
@@ -80,22 +78,21 @@ func TestLimitsOfChangesAreNeverIgnoredSilently(t *testing.T) {
 		required, _ := command.Arity(c)
 		notes := func(want string, words ...string) {
 			line := slices.Concat(path, required, words)
-			call, err := command.Parse(testTree(), line)
+			call, err := command.Parse(tree(), line)
 			if got := call.IgnoredLimits(); err != nil || len(got) != 1 || !strings.Contains(got[0], want) {
 				t.Errorf("%q: got %q and the error %v, want a notice with %q", line, got, err, want)
 			}
 		}
 		for _, f := range c.Flags {
-			name := f.Names()[0]
-			_, isList := f.(*urfave.StringSliceFlag)
-			isGlobal := command.FlagsByName(command.GlobalFlags())[name] != nil
-			if command.TakesValue(f) && !isList && !isGlobal && !slices.Contains(others, name) {
+			name := f.Name
+			isGlobal := command.Command{Flags: command.GlobalFlags}.HasFlag(name)
+			if f.TakesValue() && !f.Repeated && !isGlobal && !slices.Contains(others, name) {
 				notes("is empty", "--"+name, "")
 				notes("takes one value", "--"+name, "a", "--"+name, "b")
 			}
 		}
 	}
-	visit(testTree(), nil)
+	visit(tree(), nil)
 }
 
 func TestEmptyLimitsOfAChange(t *testing.T) {
@@ -168,7 +165,7 @@ func TestInvalidCommandLines(t *testing.T) {
 		{"status --token-file x", "status: --token-file is not in this version"},
 		{"help confg", `agent: there is no command "confg" (did you mean "config"?)`},
 	} {
-		call, err := command.Parse(testTree(), strings.Fields(test.line))
+		call, err := command.Parse(tree(), strings.Fields(test.line))
 		if err == nil || err.Error() != test.want || command.ExitCode(err) != command.ExitUsage {
 			t.Errorf("%s\n got %v (exit %d, as %q)\nwant %s", test.line, err, command.ExitCode(err), call.Words(), test.want)
 		}
@@ -180,7 +177,7 @@ func TestHelpNeedsNoArguments(t *testing.T) {
 		"--help", "-h", "help", "config --help", "help config", "config get --help", "help config get",
 		"config get -h", "config set k --help", "config get a b c --help", "--help config get",
 	} {
-		call, err := command.Parse(testTree(), strings.Fields(line))
+		call, err := command.Parse(tree(), strings.Fields(line))
 		if err != nil || !call.Help {
 			t.Errorf("%s: help %t, error %v", line, call.Help, err)
 		}
@@ -190,23 +187,23 @@ func TestHelpNeedsNoArguments(t *testing.T) {
 // A flag may precede its command, so either all commands give it a value or none does.
 func TestFlagsTakeAValueEverywhereOrNowhere(t *testing.T) {
 	takes := map[string]bool{}
-	walk(testTree(), func(c *urfave.Command) {
+	walk(tree(), func(c command.Command) {
 		seen := map[string]bool{}
 		for _, f := range c.Flags {
 			for _, name := range f.Names() {
-				if before, known := takes[name]; known && before != command.TakesValue(f) {
+				if before, known := takes[name]; known && before != f.TakesValue() {
 					t.Errorf("--%s takes a value in one command and none in another", name)
 				}
 				if seen[name] {
 					t.Errorf("%s has --%s twice", c.Name, name)
 				}
-				takes[name], seen[name] = command.TakesValue(f), true
+				takes[name], seen[name] = f.TakesValue(), true
 			}
 		}
 	})
 }
 
-func walk(c *urfave.Command, visit func(*urfave.Command)) {
+func walk(c command.Command, visit func(command.Command)) {
 	visit(c)
 	for _, sub := range c.Subcommands {
 		walk(sub, visit)
@@ -223,20 +220,16 @@ func FuzzUnderstand(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, line string) {
 		args := strings.Split(line, "\x00")
-		call, err := command.Parse(testTree(), args)
+		call, err := command.Parse(tree(), args)
 		if err != nil || call.Help {
 			return
 		}
-		again, err := command.Parse(testTree(), call.Words()[1:])
+		again, err := command.Parse(tree(), call.Words()[1:])
 		if err != nil || !slices.Equal(again.Words(), call.Words()) {
 			t.Errorf("%q is parsed as %q, and that as %q (%v)", args, call.Words(), again.Words(), err)
 		}
 		var parsed []string
-		root := testTree()
-		walk(root, func(c *urfave.Command) {
-			c.Action = func(c *urfave.Context) error { parsed = c.Args().Slice(); return nil }
-		})
-		err = app((&command.Program{}), root).Run(call.Words())
+		err = call.Execute(t.Context(), func(c *urfave.Context) error { parsed = c.Args().Slice(); return nil })
 		if err == nil && !slices.Equal(parsed, call.Rest) {
 			t.Errorf("%q: the arguments are %q, but the command got %q", args, call.Rest, parsed)
 		}

@@ -57,7 +57,7 @@ func printCompletions(ctx context.Context, p *command.Program, words []string) (
 		return 0
 	}
 	last := words[len(words)-1]
-	for _, candidate := range candidates(ctx, p, words[:len(words)-1], last) {
+	for _, candidate := range candidates(ctx, words[:len(words)-1], last) {
 		if strings.HasPrefix(candidate, last) {
 			fmt.Fprintln(p.Stdout, candidate)
 		}
@@ -66,8 +66,8 @@ func printCompletions(ctx context.Context, p *command.Program, words []string) (
 }
 
 // candidates returns the words that may follow.
-func candidates(ctx context.Context, p *command.Program, before []string, last string) []string {
-	root := tree(p)
+func candidates(ctx context.Context, before []string, last string) []string {
+	root := tree()
 	known := command.AllFlags(root)
 	flags, words := command.Split(known, before)
 	call := command.Invocation{Command: root, Flags: flags}
@@ -78,20 +78,19 @@ func candidates(ctx context.Context, p *command.Program, before []string, last s
 	switch {
 	case strings.HasPrefix(last, "-"):
 		return command.FlagNames(effectiveFlags(call.Command))
-	case len(call.Command.Subcommands) > 0 && len(call.Rest) == 0:
-		return command.VisibleNames(call.Command)
+	case call.Command.IsGroup() && len(call.Rest) == 0:
+		return command.SubcommandNames(call.Command)
 	}
 	return arguments(ctx, call, last)
 }
 
 // effectiveFlags returns the flags that have an effect on a command. Commands such as run and init send no requests to
 // an agent. For these commands, the result doesn't contain global flags such as --addr.
-func effectiveFlags(c *urfave.Command) map[string]urfave.Flag {
+func effectiveFlags(c command.Command) map[string]command.Flag {
 	flags := command.AllFlags(c)
 	if slices.Contains([]string{"run", "proxy", "init", "completion"}, c.Name) {
-		maps.DeleteFunc(flags, func(_ string, f urfave.Flag) bool {
-			global, ok := f.(urfave.CategorizableFlag)
-			return ok && global.GetCategory() == command.GlobalCategory && !slices.Contains([]string{"help", "no-color", "quiet"}, f.Names()[0])
+		maps.DeleteFunc(flags, func(_ string, f command.Flag) bool {
+			return f.Global && !slices.Contains([]string{"help", "no-color", "quiet"}, f.Name)
 		})
 	}
 	return flags
@@ -99,23 +98,15 @@ func effectiveFlags(c *urfave.Command) map[string]urfave.Flag {
 
 // openFlag returns the flag whose value is completed: --output j, or --output=j, where the prefix is
 // "--output=".
-func openFlag(known map[string]urfave.Flag, before []string, last string) (flag, prefix string, ok bool) {
+func openFlag(known map[string]command.Flag, before []string, last string) (flag, prefix string, ok bool) {
 	if name, _, assigned := strings.Cut(last, "="); assigned && strings.HasPrefix(last, "-") {
-		return firstName(known, name), name + "=", true
+		return known[command.ParseFlag(name).Name].Name, name + "=", true
 	}
 	if len(before) == 0 || !strings.HasPrefix(before[len(before)-1], "-") {
 		return "", "", false
 	}
 	f := command.ParseFlag(before[len(before)-1])
-	return firstName(known, f.Written), "", command.TakesValue(known[f.Name]) && !f.HasValue
-}
-
-// firstName returns the first name of a flag that was typed with dashes, or "" if there is no such flag.
-func firstName(known map[string]urfave.Flag, written string) string {
-	if f, ok := known[command.ParseFlag(written).Name]; ok {
-		return f.Names()[0]
-	}
-	return ""
+	return known[f.Name].Name, "", known[f.Name].TakesValue() && !f.HasValue
 }
 
 func prefixed(prefix string, values []string) []string {

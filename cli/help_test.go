@@ -26,7 +26,7 @@ func TestOverviewFitsAScreen(t *testing.T) {
 	if len(lines) > 50 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > 100 }) {
 		t.Errorf("more than 50 lines or 100 columns:\n%s", text)
 	}
-	for _, name := range command.VisibleNames(testTree()) {
+	for _, name := range command.SubcommandNames(tree()) {
 		if n := strings.Count(text, "\n  "+name+" "); n != 1 {
 			t.Errorf("%s is listed %d times: name it in one task in help.go", name, n)
 		}
@@ -42,11 +42,10 @@ func checkExample(t *testing.T, name, line string) {
 	for i, word := range words {
 		words[i] = strings.Trim(word, "'")
 	}
-	root := testTree()
-	walk(root, func(c *urfave.Command) { c.Action = func(*urfave.Context) error { return nil } })
+	root := tree()
 	call, err := command.Parse(root, words[1:])
 	if err == nil {
-		err = app((&command.Program{}), root).Run(call.Words())
+		err = call.Execute(context.Background(), func(*urfave.Context) error { return nil })
 	}
 	used := strings.Join(call.Path, " ")
 	if err == nil && used == "config set" && call.Rest[1][0] != '@' && !strings.Contains(line, "--merge") {
@@ -59,9 +58,9 @@ func checkExample(t *testing.T, name, line string) {
 
 func TestHelpEndsWithValidExamples(t *testing.T) {
 	avoided := regexp.MustCompile(`\b(gets|got|[Rr]efus\w+|at once|maintenances|breaks? off)\b|(^|\. )So `)
-	var visit func(c *urfave.Command, path []string)
-	visit = func(c *urfave.Command, path []string) {
-		for _, sub := range c.VisibleCommands() {
+	var visit func(c command.Command, path []string)
+	visit = func(c command.Command, path []string) {
+		for _, sub := range c.Subcommands {
 			path := append(slices.Clone(path), sub.Name)
 			name := strings.Join(path, " ")
 			_, text := printed(append([]string{"help"}, path...)...)
@@ -78,7 +77,7 @@ func TestHelpEndsWithValidExamples(t *testing.T) {
 			visit(sub, path)
 		}
 	}
-	visit(testTree(), nil)
+	visit(tree(), nil)
 	for name, lines := range help.Examples { // also those of a command that no longer exists
 		checkExample(t, name, lines[0])
 	}

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/cli/internal/command"
 )
 
@@ -15,9 +13,9 @@ import (
 var suggested = regexp.MustCompile(`(?m)^try: agent (.*)$`)
 
 // leaves calls visit for each command that can be run, with its full name.
-func leaves(c *urfave.Command, path string, visit func(c *urfave.Command, path string)) {
-	for _, sub := range c.VisibleCommands() {
-		if full := strings.TrimSpace(path + " " + sub.Name); len(sub.Subcommands) > 0 {
+func leaves(c command.Command, path string, visit func(c command.Command, path string)) {
+	for _, sub := range c.Subcommands {
+		if full := strings.TrimSpace(path + " " + sub.Name); sub.IsGroup() {
 			leaves(sub, full, visit)
 		} else {
 			visit(sub, full)
@@ -33,14 +31,14 @@ func TestHintsAreAccepted(t *testing.T) {
 	t.Chdir(t.TempDir())
 	n := startNode(t)
 	failed := 0
-	leaves(testTree(), "", func(c *urfave.Command, path string) {
+	leaves(tree(), "", func(c command.Command, path string) {
 		required, _ := command.Arity(c)
 		for _, argument := range []string{" nobody", " gateway/routes/new"} {
 			line := path + strings.Repeat(argument, len(required))
 			if path == "config delete" { // only --generated needs no key
 				line += argument
 			}
-			if command.FlagsByName(c.Flags)["yes"] != nil {
+			if c.HasFlag("yes") {
 				line += " --yes"
 			}
 			if slices.Contains(unending, path) {

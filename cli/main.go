@@ -63,13 +63,12 @@ func runProgram(ctx context.Context, p *command.Program, args []string) (exit in
 		return printCompletions(ctx, p, args[1:])
 	}
 	if slices.Equal(args, []string{manCommand}) {
-		return command.Report(p.Stderr, command.Style{}, writeMan(p.Stdout, tree(p)), command.Reads)
+		return command.Report(p.Stderr, command.Style{}, writeMan(p.Stdout, tree()), command.Reads)
 	}
 	if slices.Equal(args, []string{"--version"}) {
 		args = []string{"version"}
 	}
-	root := tree(p)
-	call, err := command.Parse(root, args)
+	call, err := command.Parse(tree(), args)
 	switch {
 	case err != nil:
 	case call.Help:
@@ -78,7 +77,7 @@ func runProgram(ctx context.Context, p *command.Program, args []string) (exit in
 		for _, notice := range call.IgnoredLimits() {
 			fmt.Fprintln(p.Stderr, "notice:", notice)
 		}
-		err = app(p, root).RunContext(ctx, call.Words())
+		err = call.Execute(ctx, func(line *urfave.Context) error { return p.Run(call.Command, line) })
 	}
 	noColor := slices.ContainsFunc(call.Flags, func(f command.FlagWord) bool { return f.Name == "no-color" })
 	w := p.Stderr
@@ -89,15 +88,4 @@ func runProgram(ctx context.Context, p *command.Program, args []string) (exit in
 		w = &command.LastWords{Writer: w}
 	}
 	return command.Report(w, command.StyleFor(p.Stderr, noColor), call.Advise(err), call.Effect())
-}
-
-// app returns the urfave/cli app for the command tree. It parses the flags of one command and runs it.
-func app(p *command.Program, root *urfave.Command) *urfave.App {
-	return &urfave.App{
-		Name: root.Name, Commands: root.Subcommands, HideHelp: true, HideVersion: true,
-		DisableSliceFlagSeparator: true, // file names may contain commas
-		Reader:                    p.Stdin, Writer: p.Stdout, ErrWriter: p.Stderr,
-		ExitErrHandler: func(*urfave.Context, error) {}, // errors are returned to Main, which sets the exit code
-		OnUsageError:   root.OnUsageError,
-	}
 }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/cli/internal/command"
 )
 
@@ -15,7 +13,7 @@ import (
 const manCommand = "__man"
 
 // writeMan prints the manual page of the program, in the format of man(7).
-func writeMan(w io.Writer, root *urfave.Command) error {
+func writeMan(w io.Writer, root command.Command) error {
 	m := &manual{}
 	m.line(".TH AGENT 1 \"\" \"Grapevine %s\" \"User Commands\"", roff(thisBuild().Version))
 	m.line(".SH NAME\nagent \\- %s", roff(root.Usage))
@@ -24,9 +22,8 @@ func writeMan(w io.Writer, root *urfave.Command) error {
 	m.text("Flags and arguments can be in any order. Everything after -- is an argument. Data goes to the standard output, and everything else to the standard error.")
 	m.line(".SH COMMANDS")
 	m.commands(root, []string{command.ProgramName})
-	_, global := command.FlagRows(command.GlobalFlags())
 	m.line(".SH FLAGS OF EVERY COMMAND")
-	m.rows(global)
+	m.rows(command.FlagRows(command.GlobalFlags))
 	m.line(".SH EXIT STATUS")
 	m.rows(command.ExitCodes())
 	m.line(".SH FILES")
@@ -48,10 +45,10 @@ func (m *manual) text(text string) { m.line("%s", roff(text)) }
 
 // commands describes all subcommands of c. For a group such as agent config, it describes the commands in the group
 // instead.
-func (m *manual) commands(c *urfave.Command, path []string) {
-	for _, sub := range c.VisibleCommands() {
+func (m *manual) commands(c command.Command, path []string) {
+	for _, sub := range c.Subcommands {
 		full := append(slices.Clip(path), sub.Name)
-		if len(sub.Subcommands) > 0 {
+		if sub.IsGroup() {
 			m.commands(sub, full)
 			continue
 		}
@@ -60,8 +57,7 @@ func (m *manual) commands(c *urfave.Command, path []string) {
 		if sub.Description != "" {
 			m.line(".PP\n.nf\n%s\n.fi", roff(sub.Description)) // keep the line breaks, because the text may be a table
 		}
-		own, _ := command.FlagRows(sub.Flags)
-		m.rows(own)
+		m.rows(command.FlagRows(sub.Flags))
 		m.line(".PP\nExamples:\n.nf\n%s\n.fi", roff(strings.Join(help.Examples[strings.Join(full[1:], " ")], "\n")))
 	}
 }

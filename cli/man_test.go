@@ -15,7 +15,7 @@ func TestManual(t *testing.T) {
 	if r.exit != 0 {
 		t.Fatalf("%+v", r)
 	}
-	for _, row := range command.CommandRows(testTree(), nil) {
+	for _, row := range command.CommandRows(tree(), nil) {
 		if title := ".SS " + roff("agent "+row[0]+" [flags]") + "\n"; !strings.Contains(r.stdout, title) {
 			t.Errorf("the manual has no section %q", title)
 		}

@@ -75,20 +75,21 @@ func TestManifestsHaveValidCommandLines(t *testing.T) {
 			}
 			for _, i := range agentCommands(content) {
 				found++
-				p := &command.Program{}
-				root := tree(p)
-				flags := command.FlagsByName(root.Command(i.words[0]).Flags)
+				root := tree()
+				flags := command.AllFlags(*root.Subcommand(i.words[0]))
 				for _, name := range i.env {
 					flag := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(name, "AGENT_")), "_", "-")
-					if flags[flag] == nil {
+					if flags[flag].Name == "" {
 						t.Errorf("%s: %s: agent %s has no flag --%s", file, name, i.words[0], flag)
 					}
 				}
-				root.Command("run").Action = func(c *urfave.Context) error { _, err := nodecmd.AgentConfig(c); return err }
-				root.Command("announce").Action = func(c *urfave.Context) error { _, err := announcecmd.DockerConfig(c); return err }
+				read := map[string]urfave.ActionFunc{
+					"run":      func(c *urfave.Context) error { _, err := nodecmd.AgentConfig(c); return err },
+					"announce": func(c *urfave.Context) error { _, err := announcecmd.DockerConfig(c); return err },
+				}
 				call, err := command.Parse(root, i.words)
 				if err == nil {
-					err = app(p, root).Run(call.Words())
+					err = call.Execute(t.Context(), read[call.Command.Name])
 				}
 				if err != nil {
 					t.Errorf("%s: agent %s: %v", file, strings.Join(i.words, " "), err)

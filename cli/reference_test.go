@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/cli/internal/command"
 )
 
@@ -31,18 +29,18 @@ in $RUNTIME_DIRECTORY and in /run/grapevine, and http://127.0.0.1:8500, in this 
 func reference(t *testing.T) string {
 	var b strings.Builder
 	b.WriteString(referenceHead)
-	section := func(c *urfave.Command, path []string) {
+	section := func(c command.Command, path []string) {
 		b.WriteString("\n## " + strings.Join(append([]string{command.ProgramName}, path...), " ") + "\n\n```text\n")
 		if err := help.Write(&b, command.Invocation{Command: c, Path: path}); err != nil {
 			t.Fatal(err)
 		}
 		b.WriteString("```\n")
 	}
-	root := testTree()
+	root := tree()
 	section(root, nil)
-	var below func(c *urfave.Command, path []string)
-	below = func(c *urfave.Command, path []string) {
-		for _, sub := range c.VisibleCommands() {
+	var below func(c command.Command, path []string)
+	below = func(c command.Command, path []string) {
+		for _, sub := range c.Subcommands {
 			name := append(path[:len(path):len(path)], sub.Name)
 			if len(sub.Subcommands) == 0 {
 				section(sub, name)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"os"
 	"reflect"
 	"slices"
@@ -18,9 +19,8 @@ import (
 // configOf returns the configuration that `run` with these arguments would pass to the agent.
 func configOf(t *testing.T, line string) (config agent.Config, err error) {
 	t.Helper()
-	p := &command.Program{}
-	root := tree(p)
-	root.Command("run").Action = func(c *urfave.Context) error {
+	root := tree()
+	read := func(c *urfave.Context) error {
 		config, err = nodecmd.AgentConfig(c)
 		return err
 	}
@@ -28,7 +28,7 @@ func configOf(t *testing.T, line string) (config agent.Config, err error) {
 	if err != nil {
 		return config, err
 	}
-	return config, app(p, root).Run(call.Words())
+	return config, call.Execute(context.Background(), read)
 }
 
 func TestFlagsOverrideEnvironment(t *testing.T) {

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/cli/internal/accesscmd"
 	"grapevine/cli/internal/announcecmd"
 	"grapevine/cli/internal/clustercmd"
@@ -13,8 +11,8 @@ import (
 	"grapevine/cli/internal/statuscmd"
 )
 
-// tree returns all commands, for one run.
-func tree(p *command.Program) *urfave.Command { return commands.Build(p) }
+// tree returns all commands.
+func tree() command.Command { return commands.WithSharedFlags() }
 
 var commands = command.Command{
 	Name:  command.ProgramName,

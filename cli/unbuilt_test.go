@@ -104,14 +104,14 @@ func opened(t *testing.T, config agent.Config) error {
 func unbuiltFlags() (flags []string) {
 	lacking, having := map[string][]string{}, map[string][]string{} // commands, by the flag's name
 	all := 0
-	leaves(testTree(), "", func(c *urfave.Command, path string) {
+	leaves(tree(), "", func(c command.Command, path string) {
 		all++
 		for _, f := range c.Flags {
 			by := lacking
-			if command.IsVisible(f) {
+			if !f.Planned {
 				by = having
 			}
-			by[f.Names()[0]] = append(by[f.Names()[0]], "`agent "+path+"`")
+			by[f.Name] = append(by[f.Name], "`agent "+path+"`")
 		}
 	})
 	for _, name := range slices.Sorted(maps.Keys(lacking)) {
@@ -140,14 +140,14 @@ func TestEveryListedFlagIsSupported(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("VISUAL", "true") // config edit finds the key that config set has written
 	n := startNode(t)
-	leaves(testTree(), "", func(c *urfave.Command, path string) {
+	leaves(tree(), "", func(c command.Command, path string) {
 		required, _ := command.Arity(c)
 		for _, f := range c.Flags {
-			if !command.IsVisible(f) {
+			if f.Planned {
 				continue
 			}
-			name, value := f.Names()[0], ""
-			if command.TakesValue(f) {
+			name, value := f.Name, ""
+			if f.TakesValue() {
 				value = "1"
 				if sample := samples[name]; sample != "" {
 					value = sample
@@ -162,7 +162,7 @@ func TestEveryListedFlagIsSupported(t *testing.T) {
 			case path == "announce":
 				said = announces(t, line, n.address)
 			case name == "addr" || name == "watch" || slices.Contains(unending, path):
-				_, err := command.Parse(testTree(), words(line))
+				_, err := command.Parse(tree(), words(line))
 				said = fmt.Sprint(err)
 			default:
 				said = n.call(line).stderr
@@ -191,16 +191,15 @@ func announces(t *testing.T, line, agent string) string {
 			line += " --" + flag + "=" + value
 		}
 	}
-	p := &command.Program{Stdout: io.Discard, Stderr: io.Discard}
-	root := tree(p)
+	root := tree()
 	var w announcecmd.Wrapping
-	root.Command("announce").Action = func(c *urfave.Context) (err error) {
+	read := func(c *urfave.Context) (err error) {
 		w, err = announcecmd.ReadWrapping(c)
 		return err
 	}
 	call, err := command.Parse(root, words(line))
 	if err == nil {
-		err = app(p, root).Run(call.Words())
+		err = call.Execute(context.Background(), read)
 	}
 	if err != nil {
 		return err.Error()

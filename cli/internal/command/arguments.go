@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	urfave "github.com/urfave/cli/v2"
-
 	"grapevine/gateway/spec"
 )
 
@@ -15,7 +13,7 @@ import (
 // flags after it as arguments, so `config set k v --dry-run` would write. Here, flags are accepted anywhere, and
 // unknown flags and surplus arguments are errors.
 type Invocation struct {
-	Command *urfave.Command
+	Command Command
 	Path    []string // the command's full name, without the program
 	Flags   []FlagWord
 	Rest    []string // the command's own arguments
@@ -34,7 +32,7 @@ type FlagWord struct {
 
 // Parse parses a command line. "--" ends the flags, and "-" is an argument. If there is an error, the
 // invocation still has the part of the command that was recognised.
-func Parse(root *urfave.Command, args []string) (Invocation, error) {
+func Parse(root Command, args []string) (Invocation, error) {
 	known := AllFlags(root)
 	flags, words := Split(known, args)
 	call := Invocation{Command: root, Flags: flags}
@@ -52,7 +50,7 @@ const wraps = "announce"
 // Split separates flags from arguments. If the command runs another program, everything after the first argument
 // belongs to that program. Flags are looked up among those of all commands, since they may precede the command.
 // This is unambiguous: no flag takes a value in one command and none in another.
-func Split(known map[string]urfave.Flag, args []string) (flags []FlagWord, words []string) {
+func Split(known map[string]Flag, args []string) (flags []FlagWord, words []string) {
 	for i := 0; i < len(args); i++ {
 		if args[i] == "--" {
 			return flags, append(words, args[i+1:]...)
@@ -66,9 +64,9 @@ func Split(known map[string]urfave.Flag, args []string) (flags []FlagWord, words
 		}
 		f, first := ParseFlag(args[i]), i
 		if found, ok := known[f.Name]; ok {
-			f.Name = found.Names()[0] // urfave/cli refuses two names of one flag
+			f.Name = found.Name // urfave/cli refuses two names of one flag
 		}
-		if TakesValue(known[f.Name]) && !f.HasValue && i+1 < len(args) {
+		if known[f.Name].TakesValue() && !f.HasValue && i+1 < len(args) {
 			i++
 			f.Value, f.HasValue = args[i], true
 		}
@@ -87,22 +85,23 @@ func ParseFlag(word string) FlagWord {
 // Descend finds the command that words name. The remaining words are its arguments.
 func (c *Invocation) Descend(words []string) {
 	for len(words) > 0 {
-		next := c.Command.Command(words[0])
+		next := c.Command.Subcommand(words[0])
 		if next == nil {
 			break
 		}
-		c.Command, c.Path, words = next, append(c.Path, next.Name), words[1:]
+		c.Command, c.Path = *next, append(c.Path, next.Name)
+		words = words[1:]
 	}
 	c.Rest = words
 }
 
 // check returns an error for unknown commands, flags that the command doesn't have, and missing or surplus
 // arguments. Unknown flags are reported first, because their value may have been parsed as a command.
-func (c *Invocation) check(known map[string]urfave.Flag) error {
-	isGroup := len(c.Command.Subcommands) > 0
+func (c *Invocation) check(known map[string]Flag) error {
+	isGroup := c.Command.IsGroup()
 	own := known
 	if !isGroup {
-		own = FlagsByName(c.Command.Flags)
+		own = AllFlags(c.Command)
 	}
 	for i, f := range c.Flags {
 		found, ok := own[f.Name]
@@ -110,9 +109,9 @@ func (c *Invocation) check(known map[string]urfave.Flag) error {
 		case !ok:
 			failure := UsageError("%s: there is no flag %s%s", c.name(), abridged(f.Written), spec.DidYouMean(f.Written, slices.Values(FlagNames(own))))
 			return c.orArgument(failure, i)
-		case !IsVisible(found):
+		case found.Planned:
 			return UsageError("%s: %s is not in this version", c.name(), f.Written)
-		case TakesValue(found) && !f.HasValue:
+		case found.TakesValue() && !f.HasValue:
 			return UsageError("%s: %s needs a value", c.name(), f.Written)
 		}
 	}
@@ -134,12 +133,11 @@ var limitingFlags = []string{"cas", "for", "id", "keep", "manager", "node", "pre
 // IgnoredLimits returns a notice for each limit of a change that has no effect: because it is empty, as is an unset variable of a
 // script, or because a flag with one value has several. They are no errors, because released versions accept them.
 func (c *Invocation) IgnoredLimits() (notices []string) {
-	own := FlagsByName(c.Command.Flags)
+	own := AllFlags(c.Command)
 	for i, f := range c.Flags {
-		_, isList := own[f.Name].(*urfave.StringSliceFlag)
 		replaces := func(later FlagWord) bool { return later.Name == f.Name && later.Value != f.Value }
 		switch {
-		case isList || c.Effect() == Reads || !slices.Contains(limitingFlags, f.Name):
+		case own[f.Name].Repeated || c.Effect() == Reads || !slices.Contains(limitingFlags, f.Name):
 		case slices.ContainsFunc(c.Flags[i+1:], replaces):
 			notices = append(notices, f.Written+" takes one value, so only the last one counts")
 		case f.Value == "":
@@ -172,7 +170,7 @@ func (c *Invocation) countArguments() error {
 
 // noSuchCommand returns the error for an incomplete or unknown command.
 func (c *Invocation) noSuchCommand() error {
-	names := VisibleNames(c.Command)
+	names := SubcommandNames(c.Command)
 	if len(c.Rest) == 0 {
 		return UsageError("%s needs a command: %s", c.name(), strings.Join(names, ", "))
 	}
@@ -220,9 +218,9 @@ func (c *Invocation) Words() []string {
 // others do.
 func (c *Invocation) Effect() Effect {
 	switch {
-	case c.Command.Category == changeCategory:
+	case c.Command.Changes:
 		return changes
-	case FlagsByName(c.Command.Flags)["dry-run"] != nil:
+	case c.Command.HasFlag("dry-run"):
 		return Writes
 	}
 	return Reads
@@ -235,13 +233,11 @@ func (c *Invocation) name() string {
 	return strings.Join(c.Path, " ")
 }
 
-const changeCategory = "changes"
-
 const ProgramName = "agent"
 
 // Arity returns the minimum and maximum number of a command's arguments, from its usage text. "KEY [VALUE]"
 // needs one and accepts two, and "[FILE...]" accepts any number.
-func Arity(c *urfave.Command) (required []string, most int) {
+func Arity(c Command) (required []string, most int) {
 	words := strings.Fields(c.ArgsUsage)
 	required = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return strings.HasPrefix(w, "[") })
 	if strings.HasSuffix(c.ArgsUsage, "...]") {
@@ -250,16 +246,21 @@ func Arity(c *urfave.Command) (required []string, most int) {
 	return required, len(words)
 }
 
-func VisibleNames(c *urfave.Command) []string {
+func SubcommandNames(c Command) []string {
 	var names []string
-	for _, sub := range c.VisibleCommands() {
+	for _, sub := range c.Subcommands {
 		names = append(names, sub.Name)
 	}
 	return names
 }
 
-func AllFlags(c *urfave.Command) map[string]urfave.Flag {
-	all := FlagsByName(c.Flags)
+func AllFlags(c Command) map[string]Flag {
+	all := map[string]Flag{}
+	for _, f := range c.Flags {
+		for _, name := range f.Names() {
+			all[name] = f
+		}
+	}
 	for _, sub := range c.Subcommands {
 		maps.Copy(all, AllFlags(sub))
 	}

@@ -1,7 +1,8 @@
 package command
 
 import (
-	"strings"
+	"context"
+	"slices"
 
 	urfave "github.com/urfave/cli/v2"
 )
@@ -21,56 +22,54 @@ type Command struct {
 	RunAlone func(*Program, *urfave.Context) error
 }
 
-// Flag declares a flag. It takes a value if its Usage names one in backquotes, and is a switch otherwise.
-type Flag struct {
-	Name, Usage      string
-	Aliases, EnvVars []string
-	Value            string // the default
-	Number           int    // the default of a flag whose value is an integer; not 0
-	Repeated         bool
-}
-
-// Build returns the command for one run, because urfave/cli stores parsed values in the flags. It adds the global flags, and
-// disables the library's own help and usage errors.
-func (c Command) Build(p *Program) *urfave.Command {
-	built := &urfave.Command{
-		Name: c.Name, Usage: c.Usage, ArgsUsage: c.ArgsUsage, Description: c.Description,
-		Category: When(c.Changes, changeCategory), HideHelp: true, OnUsageError: flagFault,
-	}
-	for _, sub := range c.Subcommands {
+// WithSharedFlags returns a copy in which each command also has --node, if it asks for that, and the global flags.
+func (c Command) WithSharedFlags() Command {
+	c.Subcommands, c.Flags = slices.Clone(c.Subcommands), slices.Clone(c.Flags)
+	for i, sub := range c.Subcommands {
 		sub.OnNode = sub.OnNode || c.OnNode
-		built.Subcommands = append(built.Subcommands, sub.Build(p))
+		c.Subcommands[i] = sub.WithSharedFlags()
 	}
-	if c.Subcommands != nil {
-		return built
+	if c.IsGroup() {
+		return c
 	}
-	built.Action = func(line *urfave.Context) error { return p.run(c, line) }
-	built.Flags = buildFlags("", c.Flags...)
 	if c.OnNode {
-		built.Flags = append(built.Flags, buildFlags("", nodeFlag)...)
+		c.Flags = append(c.Flags, nodeFlag)
 	}
-	own := FlagsByName(built.Flags)
-	for _, f := range GlobalFlags() {
-		if own[f.Names()[0]] == nil { // a command's own flag replaces a global one
-			built.Flags = append(built.Flags, f)
+	for _, f := range GlobalFlags {
+		if !c.HasFlag(f.Name) { // a command's own flag replaces a global one
+			f.Global = true
+			c.Flags = append(c.Flags, f)
 		}
 	}
-	return built
+	return c
 }
 
-func buildFlags(category string, flags ...Flag) []urfave.Flag {
-	built := make([]urfave.Flag, len(flags))
-	for i, f := range flags {
-		switch {
-		case f.Repeated:
-			built[i] = &urfave.StringSliceFlag{Name: f.Name, Aliases: f.Aliases, Usage: f.Usage}
-		case f.Number != 0:
-			built[i] = &urfave.IntFlag{Name: f.Name, Aliases: f.Aliases, Usage: f.Usage, Value: f.Number}
-		case strings.Contains(f.Usage, "`"):
-			built[i] = &urfave.StringFlag{Name: f.Name, Aliases: f.Aliases, Usage: f.Usage, Value: f.Value, Category: category, EnvVars: f.EnvVars}
-		default:
-			built[i] = &urfave.BoolFlag{Name: f.Name, Aliases: f.Aliases, Usage: f.Usage, Category: category}
+func (c Command) IsGroup() bool { return c.Subcommands != nil }
+
+func (c Command) HasFlag(name string) bool {
+	return slices.ContainsFunc(c.Flags, func(f Flag) bool { return f.Name == name })
+}
+
+// Subcommand returns nil if there is none of that name.
+func (c Command) Subcommand(name string) *Command {
+	for _, sub := range c.Subcommands {
+		if sub.Name == name {
+			return &sub
 		}
 	}
-	return built
+	return nil
+}
+
+// Execute lets urfave/cli read the values of the flags, and passes them to action. The library prints nothing.
+func (c *Invocation) Execute(ctx context.Context, action urfave.ActionFunc) error {
+	app := urfave.App{
+		Name: c.Command.Name, Action: action, HideHelp: true, HideVersion: true, OnUsageError: flagFault,
+
+		DisableSliceFlagSeparator: true,                            // file names may contain commas
+		ExitErrHandler:            func(*urfave.Context, error) {}, // errors are returned to Main, which sets the exit code
+	}
+	for _, f := range c.Command.Flags {
+		app.Flags = append(app.Flags, f.parser())
+	}
+	return app.RunContext(ctx, c.Words()[len(c.Path):])
 }

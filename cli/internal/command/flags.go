@@ -4,18 +4,41 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	urfave "github.com/urfave/cli/v2"
 )
 
-const GlobalCategory = "global"
-
-func GlobalFlags() []urfave.Flag {
-	return append(buildFlags(GlobalCategory, globalFlags...), plannedFlag("token-file"))
+// Flag declares a flag.
+type Flag struct {
+	Name, Usage       string
+	Aliases, EnvVars  []string
+	Value             string // the default
+	Repeated, Integer bool
+	Planned           bool // for a later version: the help does not list it, and using it is an error
+	Global            bool // set by WithSharedFlags
 }
 
-var globalFlags = []Flag{
+func (f Flag) Names() []string { return append([]string{f.Name}, f.Aliases...) }
+
+// TakesValue reports whether Usage names a value, in backquotes.
+func (f Flag) TakesValue() bool { return strings.Contains(f.Usage, "`") }
+
+func (f Flag) parser() urfave.Flag {
+	switch {
+	case f.Repeated:
+		return &urfave.StringSliceFlag{Name: f.Name, Aliases: f.Aliases}
+	case f.Integer:
+		value, _ := strconv.Atoi(f.Value) // 0 without a default
+		return &urfave.IntFlag{Name: f.Name, Aliases: f.Aliases, Value: value}
+	case f.TakesValue():
+		return &urfave.StringFlag{Name: f.Name, Aliases: f.Aliases, Value: f.Value, EnvVars: f.EnvVars}
+	}
+	return &urfave.BoolFlag{Name: f.Name, Aliases: f.Aliases}
+}
+
+var GlobalFlags = []Flag{
 	{
 		Name: "addr", EnvVars: []string{"AGENT_ADDR"},
 		Usage: "`ADDRESS` of the agent: unix:///path or host:port",
@@ -48,18 +71,14 @@ var globalFlags = []Flag{
 	{Name: "quiet", Aliases: []string{"q"}, Usage: "print only errors"},
 	{Name: "verbose", Aliases: []string{"v"}, Usage: "print the requests to the agent"},
 	{Name: "help", Aliases: []string{"h"}, Usage: "print help"},
-}
-
-// plannedFlag returns a flag of a later version. The help does not list it, and using it is an error.
-func plannedFlag(name string) urfave.Flag {
-	return &urfave.StringFlag{Name: name, Hidden: true, Category: GlobalCategory}
+	{Name: "token-file", Usage: "`FILE`", Planned: true},
 }
 
 // refusePlanned returns an error if the environment contains a setting of a later version. For flags, Parse
 // does this.
-func refusePlanned(c *urfave.Command) error {
+func refusePlanned(c Command) error {
 	for _, f := range c.Flags {
-		if name := EnvVariable(f.Names()[0]); !IsVisible(f) && os.Getenv(name) != "" {
+		if name := EnvVariable(f.Name); f.Planned && os.Getenv(name) != "" {
 			return UsageError("%s is set, but this version does not support it", name)
 		}
 	}
@@ -70,34 +89,16 @@ func EnvVariable(flag string) string {
 	return "AGENT_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// noOutput returns an error if --output is set, for commands that print no data.
-func noOutput(c *urfave.Context) error {
-	if c.IsSet("output") {
-		return UsageError("%s: --output %s: this command does not support --output", c.Command.Name, c.String("output"))
-	}
-	return refusePlanned(c.Command)
-}
-
 // flagFault rewrites the errors of urfave/cli about the value of a flag.
 func flagFault(_ *urfave.Context, err error, _ bool) error {
 	return &Failure{Code: ExitUsage, Problem: err.Error(), Cause: errors.Unwrap(err)}
 }
 
-func FlagsByName(flags []urfave.Flag) map[string]urfave.Flag {
-	byName := map[string]urfave.Flag{}
-	for _, f := range flags {
-		for _, name := range f.Names() {
-			byName[name] = f
-		}
-	}
-	return byName
-}
-
 // FlagNames returns the visible flags with their dashes, sorted.
-func FlagNames(flags map[string]urfave.Flag) []string {
+func FlagNames(flags map[string]Flag) []string {
 	var names []string
 	for name, f := range flags {
-		if IsVisible(f) {
+		if !f.Planned {
 			names = append(names, dashed(name))
 		}
 	}
@@ -110,16 +111,6 @@ func dashed(name string) string {
 		return "-" + name
 	}
 	return "--" + name
-}
-
-func IsVisible(f urfave.Flag) bool {
-	visible, ok := f.(urfave.VisibleFlag)
-	return ok && visible.IsVisible()
-}
-
-func TakesValue(f urfave.Flag) bool {
-	documented, ok := f.(urfave.DocGenerationFlag)
-	return ok && documented.TakesValue()
 }
 
 var YesFlag = Flag{Name: "yes", Aliases: []string{"y"}, Usage: "don't ask"}

@@ -5,8 +5,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-
-	urfave "github.com/urfave/cli/v2"
 )
 
 // Help is what the help says besides the descriptions of commands and flags.
@@ -41,12 +39,12 @@ func (h Help) Write(w io.Writer, call Invocation) error {
 	return err
 }
 
-func (h Help) overview(b *strings.Builder, root *urfave.Command) {
-	width := len(slices.MaxFunc(VisibleNames(root), func(a, b string) int { return len(a) - len(b) }))
+func (h Help) overview(b *strings.Builder, root Command) {
+	width := len(slices.MaxFunc(SubcommandNames(root), func(a, b string) int { return len(a) - len(b) }))
 	for _, task := range h.Tasks {
 		fmt.Fprintf(b, "\n%s:\n", task.Title)
 		for _, name := range task.Commands {
-			fmt.Fprintf(b, "  %-*s  %s\n", width, name, root.Command(name).Usage)
+			fmt.Fprintf(b, "  %-*s  %s\n", width, name, root.Subcommand(name).Usage)
 		}
 	}
 	fmt.Fprintf(b, "\n\"%s help COMMAND\" describes a command. Other topics: %s.\n", ProgramName, strings.Join(topicNames(), ", "))
@@ -55,12 +53,12 @@ func (h Help) overview(b *strings.Builder, root *urfave.Command) {
 // groupExamples is the number of subcommands of which the help of a group shows an example.
 const groupExamples = 4
 
-func (h Help) command(b *strings.Builder, c *urfave.Command, name string) {
+func (h Help) command(b *strings.Builder, c Command, name string) {
 	if c.Description != "" {
 		fmt.Fprintf(b, "\n%s\n", c.Description)
 	}
 	section(b, "commands:", CommandRows(c, nil))
-	own, _ := FlagRows(c.Flags)
+	own := FlagRows(c.Flags)
 	title, first := "flags", 0
 	for i, row := range own {
 		if next := h.FlagGroups[name+" "+strings.Fields(row[0])[0]]; next != "" {
@@ -71,7 +69,7 @@ func (h Help) command(b *strings.Builder, c *urfave.Command, name string) {
 	section(b, title+":", own[first:])
 	fmt.Fprintf(b, "\n\"%s help flags\" lists the flags of every command.\n\nexamples:\n", ProgramName)
 	examples := h.Examples[name]
-	for _, sub := range VisibleNames(c) {
+	for _, sub := range SubcommandNames(c) {
 		if some := h.Examples[name+" "+sub]; len(some) > 0 && len(examples) < groupExamples {
 			examples = append(examples, some[0])
 		}
@@ -81,8 +79,8 @@ func (h Help) command(b *strings.Builder, c *urfave.Command, name string) {
 	}
 }
 
-func UsageLine(full string, c *urfave.Command) string {
-	if len(c.Subcommands) > 0 {
+func UsageLine(full string, c Command) string {
+	if c.IsGroup() {
 		return full + " COMMAND"
 	}
 	return strings.TrimRight(full+" "+c.ArgsUsage, " ") + " [flags]"
@@ -111,10 +109,10 @@ func section(b *strings.Builder, title string, rows [][]string) {
 const helpColumns = 120
 
 // CommandRows returns a row for each command below c that can be run, with its arguments.
-func CommandRows(c *urfave.Command, path []string) (rows [][]string) {
-	for _, sub := range c.VisibleCommands() {
+func CommandRows(c Command, path []string) (rows [][]string) {
+	for _, sub := range c.Subcommands {
 		name := append(slices.Clip(path), sub.Name)
-		if len(sub.Subcommands) > 0 {
+		if sub.IsGroup() {
 			rows = append(rows, CommandRows(sub, name)...)
 			continue
 		}
@@ -124,38 +122,31 @@ func CommandRows(c *urfave.Command, path []string) (rows [][]string) {
 	return rows
 }
 
-// FlagRows returns the visible flags of the command itself, and the global ones.
-func FlagRows(flags []urfave.Flag) (own, global [][]string) {
+// FlagRows returns the rows for the help. It leaves out the global flags that were added to a command.
+func FlagRows(flags []Flag) (rows [][]string) {
 	for _, f := range flags {
-		documented, ok := f.(urfave.DocGenerationFlag)
-		if !ok || !IsVisible(f) {
-			continue
-		}
-		row := flagRow(documented)
-		if c, ok := f.(urfave.CategorizableFlag); ok && c.GetCategory() == GlobalCategory {
-			global = append(global, row)
-		} else {
-			own = append(own, row)
+		if !f.Planned && !f.Global {
+			rows = append(rows, flagRow(f))
 		}
 	}
-	return own, global
+	return rows
 }
 
 // flagRow describes a flag. The name of its value is in backquotes in the usage text.
-func flagRow(f urfave.DocGenerationFlag) []string {
+func flagRow(f Flag) []string {
 	var names []string
 	for _, name := range f.Names() {
 		names = append([]string{dashed(name)}, names...)
 	}
-	left, text := strings.Join(names, ", "), f.GetUsage()
+	left, text := strings.Join(names, ", "), f.Usage
 	if before, rest, ok := strings.Cut(text, "`"); ok {
 		placeholder, after, _ := strings.Cut(rest, "`")
 		left, text = left+" "+placeholder, before+placeholder+after
 	}
-	if f.TakesValue() && f.GetDefaultText() != "" {
-		text += " (default " + strings.Trim(f.GetDefaultText(), `"`) + ")"
+	if f.Value != "" {
+		text += " (default " + f.Value + ")"
 	}
-	for _, env := range f.GetEnvVars() {
+	for _, env := range f.EnvVars {
 		text += " [" + env + "]"
 	}
 	return []string{left, text}

@@ -42,8 +42,8 @@ type Session struct {
 type commandLine = urfave.Context
 
 // newSession returns the session that the global flags describe.
-func newSession(c *urfave.Context, p *Program, ownFormats []string) (*Session, error) {
-	format, formats := c.String("output"), slices.Concat(Formats, ownFormats)
+func newSession(c *urfave.Context, p *Program, declared Command) (*Session, error) {
+	format, formats := c.String("output"), slices.Concat(Formats, declared.Formats)
 	if !slices.Contains(formats, format) {
 		return nil, UsageError("--output %q: not one of %s%s", format, strings.Join(formats, ", "), spec.DidYouMean(format, slices.Values(formats)))
 	}
@@ -73,7 +73,7 @@ func newSession(c *urfave.Context, p *Program, ownFormats []string) (*Session, e
 	if c.Bool("verbose") {
 		s.Agent.trace = p.Stderr
 	}
-	if FlagsByName(c.Command.Flags)["wait"] != nil {
+	if declared.HasFlag("wait") {
 		if s.Share, err = api.ParseShare(c.String("wait")); err != nil {
 			return nil, UsageError("--wait %v", err)
 		}
@@ -169,15 +169,18 @@ type Program struct {
 	BuildVersion, BuildSource string
 }
 
-// run executes a command, in a session if it needs one.
-func (p *Program) run(c Command, line *urfave.Context) error {
+// Run executes a command, in a session if it needs one.
+func (p *Program) Run(c Command, line *urfave.Context) error {
 	if c.RunAlone != nil {
-		if err := noOutput(line); err != nil {
+		if line.IsSet("output") {
+			return UsageError("%s: --output %s: this command does not support --output", c.Name, line.String("output"))
+		}
+		if err := refusePlanned(c); err != nil {
 			return err
 		}
 		return c.RunAlone(p, line)
 	}
-	s, err := newSession(line, p, c.Formats)
+	s, err := newSession(line, p, c)
 	if err != nil {
 		return err
 	}

@@ -2,21 +2,19 @@ package command
 
 import (
 	"strings"
-
-	urfave "github.com/urfave/cli/v2"
 )
 
 // Topic is a subject of agent help that is not a command.
 type Topic struct {
 	Name string
-	Text func(root *urfave.Command) string
+	Text func(root Command) string
 }
 
 func Topics() []Topic {
 	return []Topic{
 		{"flags", flagsTopic},
-		{"values", func(*urfave.Command) string { return valuesTopic }},
-		{"exit-codes", func(*urfave.Command) string { return sections("", "exit codes:", ExitCodes()) }},
+		{"values", func(Command) string { return valuesTopic }},
+		{"exit-codes", func(Command) string { return sections("", "exit codes:", ExitCodes()) }},
 		{"environment", environmentTopic},
 	}
 }
@@ -48,9 +46,8 @@ func sections(text, title string, rows [][]string) string {
 	return strings.TrimPrefix(b.String(), "\n")
 }
 
-func flagsTopic(*urfave.Command) string {
-	_, global := FlagRows(GlobalFlags())
-	return sections("Flags and arguments can be in any order. Everything after -- is an argument.\n", "flags of every command:", global)
+func flagsTopic(Command) string {
+	return sections("Flags and arguments can be in any order. Everything after -- is an argument.\n", "flags of every command:", FlagRows(GlobalFlags))
 }
 
 const valuesTopic = `The VALUE of agent config set has one of these forms:
@@ -83,9 +80,9 @@ examples:
   agent config set app/offset -- -5
 `
 
-func environmentTopic(root *urfave.Command) string {
+func environmentTopic(root Command) string {
 	var ofAll [][]string
-	for _, f := range globalFlags {
+	for _, f := range GlobalFlags {
 		for _, name := range f.EnvVars {
 			ofAll = append(ofAll, []string{name, "like " + dashed(f.Name)})
 		}
@@ -96,9 +93,9 @@ func environmentTopic(root *urfave.Command) string {
 	)
 	text := sections("A flag takes precedence over its variable, and the variable over a configuration file.\n", "every command:", ofAll)
 	var ofRun [][]string
-	for _, f := range root.Command("run").Flags {
-		if name := f.Names()[0]; IsVisible(f) && f.(urfave.CategorizableFlag).GetCategory() != GlobalCategory {
-			ofRun = append(ofRun, []string{EnvVariable(name), "like " + dashed(name)})
+	for _, f := range root.Subcommand("run").Flags {
+		if !f.Global {
+			ofRun = append(ofRun, []string{EnvVariable(f.Name), "like " + dashed(f.Name)})
 		}
 	}
 	ofRun = append(ofRun, []string{"GRAPEVINE_HTTP1_LOOPS", "off disables the event loops that serve busy HTTP/1.1 connections"})

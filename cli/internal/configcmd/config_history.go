@@ -21,7 +21,7 @@ var History = command.Command{
 		"up to 64 MiB, and the last 5,000 changes to the operators' keys below gateway/, up to 32 MiB. The text leaves out keys\n" +
 		"below cluster/, unless PREFIX names them. agent config diff --to REV shows the values of one revision.",
 	Flags: []command.Flag{
-		{Name: "limit", Aliases: []string{"n"}, Number: 20, Usage: "show at most `NUMBER` revisions; 0: all"},
+		{Name: "limit", Aliases: []string{"n"}, Integer: true, Value: "20", Usage: "show at most `NUMBER` revisions; 0: all"},
 		{Name: "since", Usage: "show only the revisions after `REV`"},
 		{Name: "diff", Usage: "also print what each revision changed in the values"},
 	},
