@@ -68,3 +68,11 @@ func CutWords(text string, most int) string {
 	}
 	return Cut(text, most)
 }
+
+// CutList joins the first names with commas, and says how many more than most there are.
+func CutList(names []string, most int) string {
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
