@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // maxCopiedRanges is how many copies of denied ranges the routes may have together. A shorter list stays in the routes,
@@ -52,7 +53,7 @@ func (b *Builder) shareDenied(routes []*Route) {
 	}
 	b.Note(from, "the %d ranges that all sites deny are in config.access, which also applies to redirects, fixed responses and your other routes", len(shared))
 	for _, r := range listing {
-		own := slices.DeleteFunc(slices.Clone(r.denied), func(denied spec.CIDR) bool { return copies[denied] == len(listing) })
+		own := xslices.Without(r.denied, func(denied spec.CIDR) bool { return copies[denied] == len(listing) })
 		r.denied = nil
 		r.Deny(own)
 	}

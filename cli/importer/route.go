@@ -3,11 +3,11 @@ package importer
 import (
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // AllPaths is the template that matches every path.
@@ -124,7 +124,7 @@ func (r *Route) cleared(f spec.Fault) {
 // Unique returns the items in their order, without duplicates.
 func Unique[T comparable](items []T) []T {
 	seen := map[T]bool{}
-	return slices.DeleteFunc(slices.Clone(items), func(item T) bool {
+	return xslices.Without(items, func(item T) bool {
 		again := seen[item]
 		seen[item] = true
 		return again

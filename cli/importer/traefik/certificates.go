@@ -13,6 +13,7 @@ import (
 	"grapevine/cli/importer/source"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/xslices"
 )
 
 // certificates returns the files of certificates. The default certificate comes first, which makes it the gateway's.
@@ -184,9 +185,4 @@ func namesIn(file string) []spec.Host {
 	return nil
 }
 
-func hostsNamed(names []string) (hosts []spec.Host) {
-	for _, name := range names {
-		hosts = append(hosts, hostOf(name))
-	}
-	return hosts
-}
+func hostsNamed(names []string) []spec.Host { return xslices.Map(names, hostOf) }

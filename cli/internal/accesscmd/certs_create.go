@@ -18,6 +18,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -67,7 +68,7 @@ func runCertsCreate(s *command.Session) error {
 	if err := s.Fetch(r, &created.Written); err != nil {
 		return err
 	}
-	s.SayNotices(slices.DeleteFunc(slices.Clone(created.Notices), func(f spec.Fault) bool { return f.Field == "cert" })) // its root is not public
+	s.SayNotices(xslices.Without(created.Notices, func(f spec.Fault) bool { return f.Field == "cert" })) // its root is not public
 	if created.DryRun {
 		s.Say("this was a dry run: nothing was written")
 		return nil

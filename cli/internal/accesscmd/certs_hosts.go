@@ -8,6 +8,7 @@ import (
 	"grapevine/agent/acme"
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -27,7 +28,7 @@ func printUnserved(s *command.Session, answers []nodeCertificates) error {
 	if first < 0 || s.Out.Format != command.FormatTable {
 		return nil
 	}
-	hosts := slices.DeleteFunc(slices.Clone(answers[first].Hosts), func(h acme.HostStatus) bool { return h.State == acme.HostServed })
+	hosts := xslices.Without(answers[first].Hosts, func(h acme.HostStatus) bool { return h.State == acme.HostServed })
 	if len(hosts) == 0 {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -66,7 +67,7 @@ func runCertsSet(s *command.Session) error {
 	if err != nil {
 		return err
 	}
-	s.SayNotices(slices.DeleteFunc(slices.Clone(w.Notices), func(f spec.Fault) bool { return f.Field == "cert" })) // those are printed above
+	s.SayNotices(xslices.Without(w.Notices, func(f spec.Fault) bool { return f.Field == "cert" })) // those are printed above
 	if err := s.PrintResult(w, w.Key); err != nil {
 		return err
 	}

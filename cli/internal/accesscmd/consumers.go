@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/credentials"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -118,11 +119,7 @@ func routeNames(routes []spec.RoutePattern) string {
 	if len(routes) == 0 {
 		return "all routes"
 	}
-	names := make([]string, len(routes))
-	for i, route := range routes {
-		names[i] = string(route)
-	}
-	return "the routes " + strings.Join(names, ", ")
+	return "the routes " + strings.Join(xslices.Strings(routes), ", ")
 }
 
 // changeConsumer changes or creates a consumer. A consumer from a configuration file is copied first, because the key

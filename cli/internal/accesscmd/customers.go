@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/cli/internal/command"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/consumerservice"
 )
 
@@ -74,13 +75,9 @@ func runConsumerList(s *command.Session) error {
 }
 
 func consumerCells(c consumerservice.ConsumerStatus) []string {
-	var routes []string
-	for _, route := range c.Routes {
-		routes = append(routes, string(route))
-	}
 	return []string{
 		c.Name, c.State, cmp.Or(c.Plan, "-") + command.When(c.PlanMissing, " (missing)"), strconv.Itoa(c.Keys), cmp.Or(command.When(c.Password, "yes"), "no"),
-		cmp.Or(command.When(!c.Expires.IsZero(), c.Expires.Format(time.RFC3339)), "never"), cmp.Or(strings.Join(routes, ","), "all"),
+		cmp.Or(command.When(!c.Expires.IsZero(), c.Expires.Format(time.RFC3339)), "never"), cmp.Or(strings.Join(xslices.Strings(c.Routes), ","), "all"),
 	}
 }
 

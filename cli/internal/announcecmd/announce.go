@@ -24,6 +24,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -182,15 +183,11 @@ func announceFile(name string) (config announce.Config, tunnel bool, err error) 
 	if faults := file.Unwritable("announce"); len(faults) > 0 { // the agent would not see that a claim's value is empty
 		return config, false, command.Faulty(name, faults)
 	}
-	var hosts []string
-	for _, host := range i.Hosts {
-		hosts = append(hosts, string(host))
-	}
 	return announce.Config{
 		Route: string(i.RouteID), Instance: i.InstanceID, Path: string(i.Path), PathRemovePrefix: string(i.PathRemovePrefix),
 		Address: string(i.Address), Version: i.Version, Region: i.Region, Weight: i.Weight, RequireAuth: i.RequireAuth,
 		AllowAnonymous: i.AllowAnonymous, Claims: announcedClaims(i.Claims), Heartbeat: time.Duration(i.Heartbeat), Labels: i.Labels,
-		Endpoints: announcedEndpoints(i.Endpoints), OpenAPI: i.OpenAPI, Hosts: hosts, Description: i.Description,
+		Endpoints: announcedEndpoints(i.Endpoints), OpenAPI: i.OpenAPI, Hosts: xslices.Strings(i.Hosts), Description: i.Description,
 	}, i.Tunnel, nil
 }
 

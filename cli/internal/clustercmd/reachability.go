@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -33,7 +33,7 @@ func runReachability(s *command.Session) error {
 		}
 		return writeReachability(w, found.Pairs, s.Out.Style)
 	})
-	broken := len(slices.DeleteFunc(slices.Clone(found.Pairs), func(r api.Reach) bool { return reachWord(r) == reachOK }))
+	broken := len(xslices.Without(found.Pairs, func(r api.Reach) bool { return reachWord(r) == reachOK }))
 	if err == nil && broken > 0 {
 		err = command.Failed("%d of %s failed", broken, command.Plural(len(found.Pairs), "connection"))
 	}
@@ -90,8 +90,7 @@ func reachTable(pairs []api.Reach) command.Table {
 		names = append(names, r.From, r.To)
 		cells[[2]string{r.From, r.To}] = reachWord(r)
 	}
-	slices.Sort(names)
-	names = slices.Compact(names)
+	names = xslices.Distinct(names)
 	t := command.Table{Head: append([]string{"FROM"}, names...), Good: []string{reachOK}, Bad: []string{"no *", reachUnknown}}
 	for _, from := range names {
 		row := []string{from}
@@ -114,6 +113,5 @@ func reachReasons(pairs []api.Reach) []string {
 		_, failed := failedProbes(r)
 		reasons = append(reasons, failed...)
 	}
-	slices.Sort(reasons)
-	return slices.Compact(reasons)
+	return xslices.Distinct(reasons)
 }

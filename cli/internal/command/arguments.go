@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // Invocation is a parsed command line. urfave/cli stops looking for flags at the first argument and treats the
@@ -239,7 +240,7 @@ const ProgramName = "agent"
 // needs one and accepts two, and "[FILE...]" accepts any number.
 func Arity(c Command) (required []string, most int) {
 	words := strings.Fields(c.ArgsUsage)
-	required = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return strings.HasPrefix(w, "[") })
+	required = xslices.Without(words, func(w string) bool { return strings.HasPrefix(w, "[") })
 	if strings.HasSuffix(c.ArgsUsage, "...]") {
 		return required, math.MaxInt
 	}

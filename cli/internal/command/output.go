@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -107,10 +108,7 @@ func (o Output) Document(v any) error {
 // line prints an item as one line of a list.
 func (o Output) line(item any, names ...string) error {
 	if o.Format == FormatName {
-		lines := make([]string, len(names))
-		for i, name := range names {
-			lines[i] = Printable(name)
-		}
+		lines := xslices.Map(names, Printable)
 		_, err := fmt.Fprintln(o.Writer, strings.Join(lines, "\n"))
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/agent/api"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/operation"
 	"grapevine/kv"
 )
@@ -118,14 +119,7 @@ func (s *Session) SayUnreachable(names []string) {
 	}
 }
 
-func someNames(names []string) string {
-	const most = 10
-	list := strings.Join(names[:min(len(names), most)], ", ")
-	if len(names) > most {
-		list += fmt.Sprintf(" and %d more", len(names)-most)
-	}
-	return list
-}
+func someNames(names []string) string { return escape.CutList(names, 10) }
 
 // appliedVerb returns the verb for a change on the node that responds: a node without a gateway only stores it.
 func appliedVerb(applied api.Applied) string {

@@ -9,6 +9,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
@@ -78,7 +79,7 @@ func confirmDeletes(s *command.Session, keys []string, ops []api.Op) error {
 	}
 	_, _ = review(s, ops...) // the write reports its errors
 	const named = 5
-	prompt := fmt.Sprintf("delete %s: %s", command.Plural(len(keys), "key"), strings.Join(keys[:min(len(keys), named)], ", "))
+	prompt := fmt.Sprintf("delete %s: %s", command.Plural(len(keys), "key"), strings.Join(xslices.First(keys, named), ", "))
 	return s.Confirm(prompt + command.When(len(keys) > named, ", …"))
 }
 
@@ -132,7 +133,7 @@ func overtaken(s *command.Session, t api.Txn) error {
 	f := command.Fail(command.ExitConflict, "another change was written after the difference was read").
 		Try("the same command again, to see the new difference")
 	var entry api.Envelope
-	for _, condition := range t.Compare[:min(len(t.Compare), 100)] {
+	for _, condition := range xslices.First(t.Compare, 100) {
 		r := command.DetailRequest(condition.Key)
 		err := s.Fetch(r, &entry)
 		missing := command.IsNotFound(err)

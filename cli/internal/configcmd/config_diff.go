@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/keyscope"
 )
 
@@ -131,7 +131,7 @@ func readConfiguration(s *command.Session) (*spec.File, error) {
 			s.Say("notice: not compared, because each node has its own: the addresses of http, https, admin and the other built-in listeners")
 		}
 	}
-	if own := slices.DeleteFunc(slices.Clone(others), isSecretSection); len(own) > 0 {
+	if own := xslices.Without(others, isSecretSection); len(own) > 0 {
 		s.Say("notice: not compared, because each node has its own: %s", strings.Join(own, ", "))
 	}
 	if slices.Contains(others, "listeners") {
@@ -242,11 +242,11 @@ var errNotOwned = errors.New("a key of the files is outside the token's prefixes
 // The key would look new, whether it exists or not.
 func checkOwned(values map[string]wanted, section string, prefixes []string) error {
 	scope := keyscope.Scope{Prefixes: prefixes}
-	for _, key := range slices.Sorted(maps.Keys(values)) {
+	for key, value := range xslices.ByKey(values) {
 		if strings.HasPrefix(key, section) && !scope.Covers(key) {
 			return &command.Failure{
 				Code:    command.ExitDenied,
-				Problem: fmt.Sprintf("%s: %s: can't be compared, because this token is limited to keys under %s", values[key].origin, key, strings.Join(prefixes, ", ")),
+				Problem: fmt.Sprintf("%s: %s: can't be compared, because this token is limited to keys under %s", value.origin, key, strings.Join(prefixes, ", ")),
 				Next:    "another id in the file, or a token for this key",
 				Cause:   errNotOwned,
 			}

@@ -2,7 +2,6 @@ package configcmd
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // exported lists the sections that agent config export writes. The section consumers is not exported, because it
@@ -174,8 +174,8 @@ func remarks(left map[string]int) []byte {
 		return nil
 	}
 	text := []byte("# Left out, because it may be secret, or because files have no section for it:\n")
-	for _, prefix := range slices.Sorted(maps.Keys(left)) {
-		text = fmt.Appendf(text, "# %s: %s\n", prefix, command.Plural(left[prefix], "key"))
+	for prefix, count := range xslices.ByKey(left) {
+		text = fmt.Appendf(text, "# %s: %s\n", prefix, command.Plural(count, "key"))
 	}
 	return text
 }

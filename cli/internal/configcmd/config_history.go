@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
 )
@@ -67,7 +67,7 @@ func shownOf(s *command.Session, prefix string, found []difference) []difference
 	if !hidesCluster(s, prefix) {
 		return found
 	}
-	return slices.DeleteFunc(slices.Clone(found), func(d difference) bool { return strings.HasPrefix(d.Key, clusterPrefix) })
+	return xslices.Without(found, func(d difference) bool { return strings.HasPrefix(d.Key, clusterPrefix) })
 }
 
 // fetchHistory requests revisions. An agent of an earlier release can't exclude keys, and lists them all.

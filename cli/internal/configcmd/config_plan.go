@@ -12,6 +12,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/replay"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -76,9 +77,8 @@ func hideVariables(effects []replay.Effect, hide *strings.Replacer) {
 }
 
 func sayCoverage(s *command.Session, report replay.Report) {
-	const named = 10
-	if n := len(report.Untested); n > 0 {
-		s.Say("notice: not tested by any sampled request: %s%s", strings.Join(report.Untested[:min(n, named)], ", "), command.When(n > named, fmt.Sprintf(" and %d more", n-named)))
+	if len(report.Untested) > 0 {
+		s.Say("notice: not tested by any sampled request: %s", escape.CutList(report.Untested, 10))
 	}
 	if report.Replayed == 0 {
 		s.Say("notice: this node has no recent requests; choose a node with traffic with --node")

@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/upgrade"
 )
 
@@ -113,10 +114,7 @@ func (v validation) summary() string {
 
 // located adds file positions to faults.
 func located(file *spec.File, faults []spec.Fault) []spec.Fault {
-	for i, fault := range faults {
-		faults[i] = file.Locate(fault)
-	}
-	return faults
+	return xslices.Map(faults, file.Locate)
 }
 
 // print prints one fault per line, up to the limit of spec.Faults.First, or all of them as one JSON or YAML document.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/rogpeppe/go-internal/diff"
@@ -16,6 +15,7 @@ import (
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // These are the values of difference.Change.
@@ -63,7 +63,7 @@ func differences(stored []api.Envelope, values map[string]wanted, m *masker) []d
 			found = append(found, difference{Key: key, Change: changeCreate, Diff: unified(api.Envelope{Key: key}, next, m), next: next})
 		}
 	}
-	slices.SortFunc(found, func(a, b difference) int { return cmp.Compare(a.Key, b.Key) })
+	xslices.SortBy(found, func(d difference) string { return d.Key })
 	return found
 }
 

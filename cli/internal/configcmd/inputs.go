@@ -10,6 +10,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/bounded"
+	"grapevine/internal/base/xslices"
 )
 
 // fileFlag is the flag with which the commands read configuration.
@@ -62,7 +63,7 @@ func filesAt(path string, extensions []string) ([]string, error) {
 		}
 	}
 	if len(files) == 0 {
-		return nil, command.Invalid("%s: %s%s", path, agent.NoFiles, command.When(len(others) > 0, ", but "+strings.Join(others[:min(len(others), 3)], ", ")))
+		return nil, command.Invalid("%s: %s%s", path, agent.NoFiles, command.When(len(others) > 0, ", but "+strings.Join(xslices.First(others, 3), ", ")))
 	}
 	slices.Sort(files)
 	return files, nil

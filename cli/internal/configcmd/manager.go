@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
-	"slices"
 	"strings"
 
 	"grapevine/agent/access"
@@ -13,6 +12,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/effects"
 )
 
@@ -104,9 +104,9 @@ func othersLosses(token string, stored []api.Envelope, values map[string]wanted)
 			lost[e.By] = append(lost[e.By], e.Key)
 		}
 	}
-	for _, owner := range slices.Sorted(maps.Keys(lost)) {
-		problem := fmt.Sprintf("--prune deletes %s of %s, including this one; with --manager NAME, it deletes only your own", command.Plural(len(lost[owner]), "key"), owner)
-		notices = append(notices, spec.Fault{Key: lost[owner][0], Problem: problem})
+	for owner, keys := range xslices.ByKey(lost) {
+		problem := fmt.Sprintf("--prune deletes %s of %s, including this one; with --manager NAME, it deletes only your own", command.Plural(len(keys), "key"), owner)
+		notices = append(notices, spec.Fault{Key: keys[0], Problem: problem})
 	}
 	return notices
 }

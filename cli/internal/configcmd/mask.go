@@ -2,13 +2,12 @@ package configcmd
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
 
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/mask"
+	"grapevine/internal/base/xslices"
 )
 
 var (
@@ -61,8 +60,7 @@ func plainCredentials(file *spec.File, found []difference) (notices spec.Faults)
 			continue
 		}
 		texts := textsOf(readable(d.Key, d.next.value))
-		for _, field := range slices.Sorted(maps.Keys(texts)) {
-			text := texts[field]
+		for field, text := range xslices.ByKey(texts) {
 			written, filled := file.Unfilled(d.Key, field)
 			isProtected := onlyReference.MatchString(text) || strings.Contains(text, "(hash ")
 			inHeader := requestHeader.MatchString(field) && (credentialName.MatchString(field) || mask.IsToken([]byte(text)))

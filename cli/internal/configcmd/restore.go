@@ -2,8 +2,6 @@ package configcmd
 
 import (
 	"errors"
-	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -13,6 +11,8 @@ import (
 	"grapevine/agent/restore"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation/endpoint"
 	"grapevine/kv"
@@ -39,7 +39,7 @@ func runRestoration(s *command.Session, r command.Request, verb, origin string) 
 		return printRestored(s, result)
 	}
 	ends := map[string]string{string(rollout.Canary.Key()): "1 canary to abort", string(rollout.Unconfirmed.Key()): "1 unconfirmed change to end without its undo"}
-	own := slices.DeleteFunc(slices.Clone(result.Changes), func(change api.KeyChange) bool { return ends[change.Key] != "" })
+	own := xslices.Without(result.Changes, func(change api.KeyChange) bool { return ends[change.Key] != "" })
 	if len(own) > 0 {
 		if err := preview(s, differencesOf(own, origin)); err != nil {
 			return err
@@ -122,12 +122,11 @@ func saySkipped(s *command.Session, skipped []api.KeyChange) {
 		kind := restore.KindIn(kv.Key(change.Key))
 		byKind[kind] = append(byKind[kind], change.Key)
 	}
-	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
-		keys := byKind[kind]
+	for kind, keys := range xslices.ByKey(byKind) {
 		if restore.KindOf(kv.Key(keys[0])) == "" {
 			keys[0] = "the users of " + keys[0]
 		}
-		s.Say("notice: not changed without --include %s: %s%s", kind, keys[0], command.When(len(keys) > 1, fmt.Sprintf(" and %d more", len(keys)-1)))
+		s.Say("notice: not changed without --include %s: %s", kind, escape.CutList(keys, 1))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -107,9 +108,7 @@ func checkWritable(file *spec.File, found []difference) error {
 // locatedIn adds the positions in a file to the faults of a write.
 func locatedIn(s *command.Session, file *spec.File, err error) error {
 	if faults, is := errors.AsType[spec.Faults](err); is {
-		for i, fault := range faults {
-			faults[i] = s.Masked(fault)
-		}
+		faults = xslices.Map(faults, s.Masked)
 		f := *command.AsFailure(err)
 		f.Problem, f.Details = command.FaultLines("", located(file, faults))
 		return &f

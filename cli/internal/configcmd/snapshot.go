@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -22,6 +21,7 @@ import (
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/fsync"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/usage/usageservice"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
@@ -246,8 +246,8 @@ func (s snapshotSummary) write(w io.Writer) error {
 		{"secrets", fmt.Sprint(s.Secrets) + command.When(s.Secrets > 0, ", encrypted with the key "+cmp.Or(s.SecretsKey, "of the cluster"))},
 		{"keys", fmt.Sprint(s.Keys)},
 	}}
-	for _, prefix := range slices.Sorted(maps.Keys(s.Prefixes)) {
-		facts.Add("  "+prefix, fmt.Sprint(s.Prefixes[prefix]))
+	for prefix, count := range xslices.ByKey(s.Prefixes) {
+		facts.Add("  "+prefix, fmt.Sprint(count))
 	}
 	if s.Counts {
 		facts.Add("quotas", "has their counts"+command.When(s.IncompleteCounts != "", ", perhaps without some of "+s.IncompleteCounts))

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/internal/feature/kubernetes/kuberoutes/ingress"
 )
@@ -71,7 +72,7 @@ func (g *group) lines(state string) (lines []string) {
 	reasons := slices.SortedFunc(maps.Keys(g.byReason), func(a, b string) int {
 		return cmp.Or(len(g.byReason[b])-len(g.byReason[a]), cmp.Compare(a, b))
 	})
-	for _, reason := range reasons[:min(len(reasons), maxReasons)] {
+	for _, reason := range xslices.First(reasons, maxReasons) {
 		names := g.byReason[reason]
 		if len(names) > maxNames {
 			names = append(names[:maxNames:maxNames], fmt.Sprintf("and %d more", len(names)-maxNames))

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/cli/importer"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/nginxconf"
 )
 
@@ -122,7 +123,7 @@ func (f flow) testOfHost(operator, value string, matches func(string) bool, nega
 	hosts := f.site.hosts
 	isPattern := func(h spec.Host) bool { return strings.Contains(string(h), "*") }
 	if hosts != nil && !slices.ContainsFunc(hosts, isPattern) { // each of the names can be tried
-		matching := slices.DeleteFunc(slices.Clone(hosts), func(h spec.Host) bool { return matches(string(h)) == negated })
+		matching := xslices.Without(hosts, func(h spec.Host) bool { return matches(string(h)) == negated })
 		if len(matching) == 0 || len(matching) == len(hosts) {
 			return test{negated: len(matching) == 0, isKnown: true}
 		}

@@ -2,12 +2,12 @@ package nginx
 
 import (
 	"cmp"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // site is a server for those of its hosts that have the same precedence, on the listeners where it behaves alike.
@@ -115,8 +115,8 @@ func (c *converter) sitesOf(l *listener) (sites []*site) {
 		if s != first && len(levels) == 0 {
 			c.Note(s.Node, "not converted for %s: it has no server_name of its own, and another server is the default", l.args[0])
 		}
-		for _, level := range slices.Sorted(maps.Keys(levels)) {
-			sites = append(sites, &site{server: s, listeners: []*listener{l}, hosts: levels[level], level: level})
+		for level, names := range xslices.ByKey(levels) {
+			sites = append(sites, &site{server: s, listeners: []*listener{l}, hosts: names, level: level})
 		}
 	}
 	fallback.hasNames = hosts[first] != nil

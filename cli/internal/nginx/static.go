@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/nginxconf"
 )
 
@@ -285,7 +286,7 @@ func (c *converter) noteHeaders(f flow, other location, file string, isMain bool
 	differs := other.differsIn(f.at.scope, "add_header", "expires")
 	if isMain {
 		others := func(s *scope) []*directive {
-			return slices.DeleteFunc(slices.Clone(s.all("add_header")), f.isCacheControl)
+			return xslices.Without(s.all("add_header"), f.isCacheControl)
 		}
 		differs = !sameDirectives(others(other.scope), others(f.at.scope))
 	}

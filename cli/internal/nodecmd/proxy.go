@@ -16,6 +16,7 @@ import (
 	"grapevine/agent"
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 var Proxy = command.Command{
@@ -127,10 +128,7 @@ func proxyConfig(c *urfave.Context, backends []spec.Address) (config agent.Confi
 func hostOf(backend spec.Address) string { return cmp.Or(backend.URL().Host, spec.SocketHost) }
 
 func sayProxy(p *command.Program, addresses map[string]string, backends []spec.Address) {
-	names := make([]string, len(backends))
-	for i, backend := range backends {
-		names[i] = string(backend)
-	}
+	names := xslices.Strings(backends)
 	for _, scheme := range []string{"http", "https"} {
 		if address := addresses[scheme]; address != "" {
 			fmt.Fprintf(p.Stderr, "%s://%s forwards to %s\n", scheme, browsable(address), strings.Join(names, ", "))

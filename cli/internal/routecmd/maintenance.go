@@ -13,6 +13,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation"
 	"grapevine/internal/operation/endpoint"
 )
@@ -210,7 +211,7 @@ func maintenanceOf(cluster string, all []gateway.MaintenanceStatus) []gateway.Ma
 	if cluster == "" {
 		return all
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(m gateway.MaintenanceStatus) bool {
+	return xslices.Without(all, func(m gateway.MaintenanceStatus) bool {
 		return m.Cluster != strings.ToLower(cluster) && m.Cluster != "" // "" is the whole gateway
 	})
 }

@@ -14,6 +14,8 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -76,7 +78,7 @@ func runDoctor(s *command.Session) error {
 	if estimate := e.capacity(); estimate != "" {
 		s.Say("estimate: %s", estimate)
 	}
-	if n := len(slices.DeleteFunc(slices.Clone(e.findings), func(f diagnosis) bool { return f.Level != levelProblem })); n > 0 {
+	if n := len(xslices.Without(e.findings, func(f diagnosis) bool { return f.Level != levelProblem })); n > 0 {
 		return command.Failed("%s found", command.Plural(n, "problem"))
 	}
 	return nil
@@ -197,7 +199,7 @@ func (e *examination) checkCluster() {
 func (e *examination) checkExposure() {
 	advise := func(names []string, what, fix string) {
 		if len(names) > 0 {
-			e.add(levelAdvice, fix, "%s: %s", what, some(names))
+			e.add(levelAdvice, fix, "%s: %s", what, escape.CutList(names, 5))
 		}
 	}
 	advise(e.exposure.Open, "routes that anyone can use", "set requireAuth, credentials, forwardAuth or ipAllowList in each route, unless the backend authenticates its clients")
@@ -242,15 +244,6 @@ func onLoopback(address string) bool {
 	}
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.IsLoopback()
-}
-
-// some returns a text with the first ids and the number of the others.
-func some(ids []string) string {
-	const most = 5
-	if len(ids) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(ids[:most], ", "), len(ids)-most)
-	}
-	return strings.Join(ids, ", ")
 }
 
 func firstLine(text string) string {

@@ -3,7 +3,6 @@ package statuscmd
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -94,7 +94,7 @@ func readEventFilter(s *command.Session) (eventFilter, error) {
 }
 
 func (f eventFilter) apply(list events.EventList) []events.Event {
-	return slices.DeleteFunc(slices.Clone(list.Events), func(e events.Event) bool {
+	return xslices.Without(list.Events, func(e events.Event) bool {
 		return !e.Kind.Matches(f.kinds) || e.Time.Before(f.since) || f.open && !slices.Contains(list.Open, e.ID)
 	})
 }
@@ -126,8 +126,8 @@ func sayUndelivered(s *command.Session, list []events.Event) {
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(reasons)) {
-		s.Say("notice: webhook %s has not received %s: %s", name, command.Plural(counts[name], "event"), reasons[name])
+	for name, reason := range xslices.ByKey(reasons) {
+		s.Say("notice: webhook %s has not received %s: %s", name, command.Plural(counts[name], "event"), reason)
 	}
 }
 

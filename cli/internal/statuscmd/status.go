@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/routecmd"
 	"grapevine/gateway"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation/endpoint"
 )
@@ -98,11 +98,11 @@ func writeStatus(w io.Writer, st api.Status, now time.Time) error {
 	if st.Cluster != nil {
 		addCluster(&t, st.Cluster)
 	}
-	for _, name := range slices.Sorted(maps.Keys(st.Listeners)) {
-		t.Add(name, st.Listeners[name])
+	for name, address := range xslices.ByKey(st.Listeners) {
+		t.Add(name, address)
 	}
-	for _, name := range slices.Sorted(maps.Keys(st.ClosedListeners)) {
-		t.Add(name, "not open: "+st.ClosedListeners[name])
+	for name, reason := range xslices.ByKey(st.ClosedListeners) {
+		t.Add(name, "not open: "+reason)
 	}
 	if st.LastGood != nil {
 		addLines(&t, "files", "rejected at the start; serving the last good configuration, saved at "+st.LastGood.SavedAt.Format(time.RFC3339)+": "+st.LastGood.Error)

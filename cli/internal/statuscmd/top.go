@@ -18,6 +18,7 @@ import (
 	"grapevine/cli/internal/command"
 	"grapevine/cli/internal/routecmd"
 	"grapevine/cli/screen"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation/endpoint"
 )
@@ -90,7 +91,7 @@ func (v *topView) print(s *command.Session) error {
 	slices.SortStableFunc(st.Routes, func(a, b stats.RouteTraffic) int {
 		return cmp.Compare(sortValue(b.Traffic, order), sortValue(a.Traffic, order))
 	})
-	st.Routes = st.Routes[:min(len(st.Routes), v.rows)]
+	st.Routes = xslices.First(st.Routes, v.rows)
 	return command.PrintOne(s.Out, st, st.Rev, func(w io.Writer) error {
 		text := command.Text{Style: s.Out.Style}
 		fmt.Fprintln(&text, topSummary(st))

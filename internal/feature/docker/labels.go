@@ -16,6 +16,7 @@ import (
 
 	"grapevine/announce"
 	"grapevine/internal/base/netaddr"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/docker/endpointtext"
 )
 
@@ -64,7 +65,7 @@ type settings struct {
 func parseLabels(labels map[string]string) (s settings, err error) {
 	var faults []error
 	seen := map[string]string{}
-	for _, label := range slices.Sorted(maps.Keys(labels)) {
+	for label, value := range xslices.ByKey(labels) {
 		name, ours := strings.CutPrefix(strings.ToLower(label), prefix)
 		if !ours {
 			continue
@@ -76,8 +77,8 @@ func parseLabels(labels map[string]string) (s settings, err error) {
 			continue
 		}
 		seen[name] = label
-		if err := s.set(name, labels[label]); err != nil {
-			faults = append(faults, fmt.Errorf("label %s=%s: %w", label, labels[label], err))
+		if err := s.set(name, value); err != nil {
+			faults = append(faults, fmt.Errorf("label %s=%s: %w", label, value, err))
 		}
 	}
 	if s.Path == "" && seen["host"] == "" && !s.disabled {

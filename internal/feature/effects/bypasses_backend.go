@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/action"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // entrance groups the routes that send paths with the same beginning to a backend, after the same checks.
@@ -82,7 +83,7 @@ func (s *bypassSearch) searchBackends() {
 	list, routes := s.entrances()
 	changed := map[entrance][]*plan.Route{}
 	for e, all := range routes {
-		changed[e] = slices.DeleteFunc(slices.Clone(all), func(r *plan.Route) bool { return s.changed[r.Key] == nil })
+		changed[e] = xslices.Without(all, func(r *plan.Route) bool { return s.changed[r.Key] == nil })
 	}
 	compare := func(open, strict entrance) {
 		own, wanted := open.checks, strict.checks
@@ -104,7 +105,7 @@ func (s *bypassSearch) searchBackends() {
 			}
 		}
 	}
-	touched := slices.DeleteFunc(slices.Clone(list), func(e entrance) bool { return len(changed[e]) == 0 })
+	touched := xslices.Without(list, func(e entrance) bool { return len(changed[e]) == 0 })
 	for i, wide := range list {
 		later := touched
 		if len(changed[wide]) > 0 {

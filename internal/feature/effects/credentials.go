@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // revivedCredentials finds the keys and passwords that a change adds, and that some consumer has had before.
@@ -53,9 +54,7 @@ func hashesOf(c *spec.Consumer) (hashes []string) {
 	if c == nil {
 		return nil
 	}
-	for _, key := range c.Keys {
-		hashes = append(hashes, string(key))
-	}
+	hashes = xslices.Strings(c.Keys)
 	if c.Password != "" {
 		hashes = append(hashes, string(c.Password))
 	}
@@ -98,7 +97,7 @@ func (c *Change) withoutNewRoutes(was, is *spec.Consumer) *spec.Consumer {
 		return is
 	}
 	kept := *is
-	kept.Routes = append(slices.DeleteFunc(slices.Clone(is.Routes), func(id spec.RoutePattern) bool {
+	kept.Routes = append(xslices.Without(is.Routes, func(id spec.RoutePattern) bool {
 		key := plan.RoutePrefix + string(id)
 		return c.Before.Verdicts.Get(key) == nil && c.After.Verdicts.Get(key) != nil
 	}), was.Routes...)

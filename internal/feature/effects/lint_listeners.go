@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 func (s *linter) lintListeners(r *plan.Route) {
@@ -125,8 +126,8 @@ func (s *linter) lintPlainPort(https *spec.HTTPS) {
 	if c == nil || c.Mode == "optional" || c.AllowPlainHTTP {
 		return
 	}
-	for _, name := range slices.Sorted(maps.Keys(listeners)) {
-		if l := listeners[name]; l.Address != "" && l.Address.Scheme() != "https" && l.Spec != nil && l.Spec.ClientCertificates == nil {
+	for name, l := range xslices.ByKey(listeners) {
+		if l.Address != "" && l.Address.Scheme() != "https" && l.Spec != nil && l.Spec.ClientCertificates == nil {
 			problem := "the listener " + string(name) + " has no TLS, so it serves no route: give it clientCertificates=off"
 			s.report("clientCertificates", "", problem)
 		}

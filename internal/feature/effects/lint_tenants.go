@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // These mistakes close a route because of tenants. rules.go lists them.
@@ -212,9 +213,9 @@ func (s *linter) lintTenant(tenant *spec.Tenant) {
 			s.report("hosts", string(host), "takes requests from another tenant, whose subdomain it matches; see domain in "+plan.TenancyKey)
 		}
 	}
-	for _, from := range slices.Sorted(maps.Keys(tenant.Clusters)) {
+	for from, to := range xslices.ByKey(tenant.Clusters) {
 		if !s.forwardsTo(string(from)) {
-			s.report("clusters."+string(from), string(tenant.Clusters[from]), "has no effect: no route forwards to a cluster of this name")
+			s.report("clusters."+string(from), string(to), "has no effect: no route forwards to a cluster of this name")
 		}
 	}
 }

@@ -3,11 +3,11 @@ package effects
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // near returns the routes of a trie that may share requests with a rule, and that count, in the order of their keys. rule
@@ -23,7 +23,7 @@ func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*rout
 			routes = append(routes, routeOf(other))
 		}
 	}
-	slices.SortFunc(routes, func(a, b *plan.Route) int { return strings.Compare(a.Key, b.Key) })
+	xslices.SortBy(routes, func(r *plan.Route) string { return r.Key })
 	return slices.Compact(routes)
 }
 

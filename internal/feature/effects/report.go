@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -56,7 +57,7 @@ func NewResult(f finding.Finding, notice spec.Fault) Result {
 // Visible returns what the owner of some keys may see. A finding that also names other keys loses these and its text.
 func (r Report) Visible(owns func(key string) bool) (visible Report) {
 	for _, f := range r {
-		own := slices.DeleteFunc(slices.Clone(f.Keys), func(key string) bool { return key != "" && !owns(key) })
+		own := xslices.Without(f.Keys, func(key string) bool { return key != "" && !owns(key) })
 		switch len(own) {
 		case len(f.Keys):
 			visible = append(visible, f)
@@ -94,7 +95,7 @@ func (r Report) Findings() (found []finding.Finding) {
 	for _, f := range append(warnings, others...) {
 		found = append(found, f.Finding)
 	}
-	return found[:min(len(found), MaxFindings)]
+	return xslices.First(found, MaxFindings)
 }
 
 // Notices returns the lines to print, the warnings first. Many findings that differ only in key and value share a line.

@@ -2,13 +2,12 @@ package effects
 
 import (
 	"bytes"
-	"cmp"
-	"fmt"
 	"reflect"
 	"strings"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/escape"
 	"grapevine/kv"
 )
 
@@ -162,19 +161,16 @@ func (c *Change) LostPlan(key string, before, after []byte) spec.Faults {
 	if !strings.HasPrefix(key, plan.PolicyPrefix) || !isPlan(c.Before, before) || isPlan(c.After, after) {
 		return nil
 	}
-	first, count := "", 0
+	var names []string
 	for name, s := range c.After.Consumers() {
 		if strings.EqualFold(string(s.Plan()), plan.IDOf(key)) {
-			first, count = cmp.Or(first, name), count+1
+			names = append(names, name)
 		}
 	}
-	if count == 0 {
+	if names == nil {
 		return nil
 	}
-	if count > 1 {
-		first += fmt.Sprintf(" and %d more", count-1)
-	}
-	return spec.Faults{{Key: key, Problem: "was the plan of consumer " + first + "; now only the policies of the routes limit them"}}
+	return spec.Faults{{Key: key, Problem: "was the plan of consumer " + escape.CutList(names, 1) + "; now only the policies of the routes limit them"}}
 }
 
 func (c *Change) replacesFile(key string, before, after []byte) spec.Faults {

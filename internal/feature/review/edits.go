@@ -9,6 +9,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -24,7 +25,7 @@ type Edit struct {
 // may admit a request that each alone rejects. An example is a restriction that has moved from one key to another, and would
 // be in neither. Leaving out a pending edit counts as making its opposite.
 func (n Node) Unsafe(made, pending []Edit) (keys []kv.Key) {
-	var queue, left []effect
+	var queue []effect
 	for _, e := range made {
 		if effect := n.effectOf(e); effect.lifts || !e.Separate && (effect.weakens || effect.redirects) {
 			queue = append(queue, effect)
@@ -33,9 +34,7 @@ func (n Node) Unsafe(made, pending []Edit) (keys []kv.Key) {
 	if len(queue) == 0 {
 		return nil
 	}
-	for _, e := range pending {
-		left = append(left, n.effectOf(e))
-	}
+	left := xslices.Map(pending, n.effectOf)
 	for ; len(queue) > 0; queue = queue[1:] {
 		first := queue[0]
 		left = slices.DeleteFunc(left, func(e effect) bool {

@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/effects"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/keyscope"
@@ -39,8 +40,8 @@ func Digest(file *spec.File) string {
 		return ""
 	}
 	sum := sha256.New()
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		fmt.Fprintf(sum, "%s %s\n", key, values[key])
+	for key, value := range xslices.ByKey(values) {
+		fmt.Fprintf(sum, "%s %s\n", key, value)
 	}
 	return fmt.Sprintf(`"%x"`, sum.Sum(nil)[:16])
 }
@@ -111,7 +112,7 @@ func (n Node) Answer(current kv.View, q Question) (a Answer, err error) {
 
 func (a Answer) printable() Answer {
 	limited := Answer{Opened: printable(a.Opened), Intrusions: printable(a.Intrusions), Bypasses: printable(a.Bypasses)}
-	for _, f := range a.Findings[:min(len(a.Findings), effects.MaxFindings)] {
+	for _, f := range xslices.First(a.Findings, effects.MaxFindings) {
 		f.Text, f.Remedy = line(f.Text), line(f.Remedy)
 		if len(f.Keys) > 0 {
 			limited.Findings = append(limited.Findings, f)
@@ -124,7 +125,7 @@ func line(text string) string { return escape.Line(text[:min(len(text), maxText)
 
 // printable limits faults that pass between nodes.
 func printable(faults []spec.Fault) (limited []spec.Fault) {
-	for _, f := range faults[:min(len(faults), maxFaults)] {
+	for _, f := range xslices.First(faults, maxFaults) {
 		limited = append(limited, spec.Fault{Key: line(f.Key), Field: line(f.Field), Value: line(f.Value), Problem: line(f.Problem)})
 	}
 	return limited
@@ -236,9 +237,9 @@ func (o *Others) groups(ctx context.Context, view kv.View) map[string][]member {
 		return nil
 	}
 	groups, running, own := map[string][]member{}, o.Gateways(), current[o.ID].digest
-	for _, id := range slices.Sorted(maps.Keys(running)) {
+	for id, name := range xslices.ByKey(running) {
 		if f := current[id]; f.digest != own || o.NoGateway {
-			groups[f.group()] = append(groups[f.group()], member{id: id, name: running[id]})
+			groups[f.group()] = append(groups[f.group()], member{id: id, name: name})
 		}
 	}
 	covered := maps.Clone(groups)
@@ -247,9 +248,9 @@ func (o *Others) groups(ctx context.Context, view kv.View) map[string][]member {
 			departed[id] = lastFiles{files: f, name: nameOf(view, id)}
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(departed)) {
+	for id, f := range xslices.ByKey(departed) {
 		// A node that runs without the key is starting or stopping, or no longer has files. It can answer for itself.
-		if f := departed[id]; id != o.ID && f.digest != own && covered[f.group()] == nil {
+		if id != o.ID && f.digest != own && covered[f.group()] == nil {
 			_, runs := running[id]
 			if !runs && o.Removed != nil && o.Removed(ctx, string(id)) {
 				continue
@@ -262,8 +263,8 @@ func (o *Others) groups(ctx context.Context, view kv.View) map[string][]member {
 
 func (o *Others) askOne(ctx context.Context, nodes []member, q Question) (a Answer, err error) {
 	err = errStopped
-	running := slices.DeleteFunc(slices.Clone(nodes), func(n member) bool { return n.stopped })
-	for _, node := range running[:min(len(running), 2)] {
+	running := xslices.Without(nodes, func(n member) bool { return n.stopped })
+	for _, node := range xslices.First(running, 2) {
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
 		a, err = o.Ask(asking, node.id, q)
 		cancel()

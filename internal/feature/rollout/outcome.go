@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -92,7 +93,7 @@ func newestFirst(view kv.View) []kv.Entry {
 // Store returns the operations that add o to the outcomes in view, and delete the oldest.
 func (o Outcome) Store(view kv.View) []kv.Op {
 	o.MoreKeys = max(0, len(o.Keys)-MaxListed)
-	o.Keys, o.Comparisons = o.Keys[:min(len(o.Keys), MaxListed)], o.Comparisons[:min(len(o.Comparisons), MaxListed)]
+	o.Keys, o.Comparisons = xslices.First(o.Keys, MaxListed), xslices.First(o.Comparisons, MaxListed)
 	value, _ := json.Marshal(o) // its numbers are finite
 	var ops []kv.Op
 	entries := newestFirst(view)
@@ -110,10 +111,7 @@ func (o Outcome) KeyList() string { return list(o.Keys, o.MoreKeys) }
 
 func list[S ~string](names []S, others int) string {
 	const most = 3
-	var shown []string
-	for _, name := range names[:min(len(names), most)] {
-		shown = append(shown, string(name))
-	}
+	shown := xslices.Strings(xslices.First(names, most))
 	if len(names) > most {
 		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), len(names)-most+others)
 	}

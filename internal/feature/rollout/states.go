@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/kv"
 )
 
@@ -29,7 +30,7 @@ func States(stored kv.View) []State {
 
 // Without returns the state in which the rollout of a kind has no effect.
 func (s State) Without(kind Kind) State {
-	return State{s.Stored, slices.DeleteFunc(slices.Clone(s.Pending), func(r *Rollout) bool { return r.Kind == kind })}
+	return State{s.Stored, xslices.Without(s.Pending, func(r *Rollout) bool { return r.Kind == kind })}
 }
 
 // View returns the keys of the state.

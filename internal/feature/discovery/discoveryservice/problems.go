@@ -3,11 +3,11 @@ package discoveryservice
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // reportAfter is how long a service may be without a watch before that is a problem. A takeover is shorter.
@@ -68,7 +68,7 @@ func (w *Watcher) Problems() (problems []Problem) {
 			}
 		}
 	}
-	slices.SortFunc(problems, func(a, b Problem) int { return cmp.Compare(a.Cluster, b.Cluster) })
+	xslices.SortBy(problems, func(p Problem) string { return p.Cluster })
 	return problems
 }
 
@@ -107,7 +107,7 @@ func (w *Watcher) Skipped() (problems []Problem) {
 			}
 		}
 	}
-	slices.SortFunc(problems, func(a, b Problem) int { return cmp.Compare(a.Cluster, b.Cluster) })
+	xslices.SortBy(problems, func(p Problem) string { return p.Cluster })
 	return problems
 }
 

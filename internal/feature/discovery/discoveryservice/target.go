@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/discovery"
 	"grapevine/internal/feature/discovery/lists"
 	"grapevine/kv"
@@ -282,5 +283,5 @@ func (w *Watcher) discard(t *target) {
 }
 
 func without(keys, others []kv.Key) []kv.Key {
-	return slices.DeleteFunc(slices.Clone(keys), func(key kv.Key) bool { return slices.Contains(others, key) })
+	return xslices.Without(keys, func(key kv.Key) bool { return slices.Contains(others, key) })
 }

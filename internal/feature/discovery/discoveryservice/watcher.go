@@ -22,6 +22,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/notify"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/discovery"
 	"grapevine/internal/feature/discovery/lists"
 	"grapevine/kv"
@@ -258,7 +259,7 @@ func (w *Watcher) setCluster(id string, d *plan.Discovery, due map[*target]bool,
 		}
 	}
 	t.clusters, w.clusters[id], due[t] = append(t.clusters, id), t, true
-	t.others = slices.DeleteFunc(slices.Clone(d.Copies), func(c lists.Copy) bool { return c.Owner == w.o.Node || c.Orphaned })
+	t.others = xslices.Without(d.Copies, func(c lists.Copy) bool { return c.Owner == w.o.Node || c.Orphaned })
 	t.served = d.List
 	w.kept[id] = d.KeptUntil
 	if d.List.After(t.list) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/discovery"
 )
 
@@ -149,6 +150,6 @@ func distinct(found []candidate) []discovery.Instance {
 		}
 		ids[c.ID] = true
 	}
-	slices.SortFunc(list, func(a, b discovery.Instance) int { return strings.Compare(a.ID, b.ID) })
+	xslices.SortBy(list, func(i discovery.Instance) string { return i.ID })
 	return list
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/discovery"
 )
 
@@ -16,7 +17,7 @@ func (l *List) KeepAddresses(found []discovery.Instance) []discovery.Instance {
 		return found
 	}
 	last := l.addressesByHostname()
-	list := slices.DeleteFunc(slices.Clone(found), discovery.Instance.IsUnresolved)
+	list := xslices.Without(found, discovery.Instance.IsUnresolved)
 	for _, f := range found {
 		if !f.IsUnresolved() {
 			continue

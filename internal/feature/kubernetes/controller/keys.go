@@ -17,6 +17,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/discovery/lists"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/kv"
@@ -179,8 +180,8 @@ func (k *keys) compare(wanted []kuberoutes.Key, skipped map[kv.Key]bool) (change
 // spare keeps the keys that an operator's keys still need, if the faults are about those. It reports whether there are any.
 // Routes are always deleted, because nothing refers to them.
 func (k *keys) spare(faults spec.Faults) bool {
-	needed := slices.DeleteFunc(slices.Clone(k.deleting), func(key kv.Key) bool { return kv.Under(plan.RoutePrefix, key) })
-	named := slices.DeleteFunc(slices.Clone(needed), func(key kv.Key) bool {
+	needed := xslices.Without(k.deleting, func(key kv.Key) bool { return kv.Under(plan.RoutePrefix, key) })
+	named := xslices.Without(needed, func(key kv.Key) bool {
 		return !slices.ContainsFunc(faults, func(f spec.Fault) bool { return strings.Contains(f.Value+f.Problem, plan.IDOf(string(key))) })
 	})
 	if len(named) > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 	"grapevine/kv"
 )
@@ -63,7 +64,7 @@ func listUnprotected(events []kuberoutes.Event) (lines []string) {
 }
 
 func limitRelaxations(all []string) (lines []string) {
-	for _, text := range all[:min(len(all), maxRelaxations)] {
+	for _, text := range xslices.First(all, maxRelaxations) {
 		lines = append(lines, shorten(text, maxRelaxation))
 	}
 	return lines

@@ -8,13 +8,13 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kube"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
@@ -184,7 +184,7 @@ func newEventSender(client *kube.Client, served versions, node string) *sender[k
 
 func limitEvents(events []kuberoutes.Event) []kuberoutes.Event {
 	counts := map[kuberoutes.Object]int{}
-	return slices.DeleteFunc(slices.Clone(events), func(e kuberoutes.Event) bool {
+	return xslices.Without(events, func(e kuberoutes.Event) bool {
 		counts[e.Object]++
 		return counts[e.Object] > maxEvents
 	})

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -19,6 +18,7 @@ import (
 	"grapevine/internal/base/bom"
 	"grapevine/internal/base/bounded"
 	"grapevine/internal/base/secrettext"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -228,8 +228,8 @@ func check(c cluster, u user) error {
 // unsupported rejects the fields that have a value. Some tools write all fields, with empty values.
 func unsupported(where string, fields map[string]any, supported string) error {
 	var faults []error
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		if !slices.Contains([]string{"<nil>", "", "false", "[]", "map[]"}, fmt.Sprint(fields[name])) {
+	for name, value := range xslices.ByKey(fields) {
+		if !slices.Contains([]string{"<nil>", "", "false", "[]", "map[]"}, fmt.Sprint(value)) {
 			faults = append(faults, fmt.Errorf("%s: %q is not supported; use %s", where, redact(name), supported))
 		}
 	}

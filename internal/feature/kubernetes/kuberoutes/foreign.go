@@ -1,10 +1,11 @@
 package kuberoutes
 
 import (
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
+
+	"grapevine/internal/base/xslices"
 )
 
 // ReasonUnprotected is the reason of an event about a route that is served without another controller's restriction.
@@ -65,8 +66,8 @@ func InternalBy(annotations map[string]string) string {
 	if annotations["service.beta.kubernetes.io/aws-load-balancer-scheme"] == "internet-facing" { // it overrides the older annotation
 		return ""
 	}
-	for _, name := range slices.Sorted(maps.Keys(annotations)) {
-		if internalBalancer.MatchString(name + "=" + strings.TrimSpace(annotations[name])) {
+	for name, value := range xslices.ByKey(annotations) {
+		if internalBalancer.MatchString(name + "=" + strings.TrimSpace(value)) {
 			return name
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/escape"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/block"
 	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
@@ -216,7 +217,7 @@ func (w *write) followUnconfirmed() {
 	if r == nil {
 		return
 	}
-	touched := slices.DeleteFunc(slices.Clone(r.Changes), func(e kv.Effect) bool { return !w.touches(e.Entry.Key) })
+	touched := xslices.Without(r.Changes, func(e kv.Effect) bool { return !w.touches(e.Entry.Key) })
 	switch _, remains := w.candidate.Get(r.Start.Key); {
 	case !remains && strings.HasPrefix(w.commit.Message, confirmedMessage) && len(w.changes) == 0:
 		w.end(r, rollout.Outcome{Result: rollout.Confirmed}, "")

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/peer"
 	"grapevine/kv"
@@ -43,11 +43,11 @@ func (d *Decider) Choose(ctx context.Context, s Selection, keys []kv.Key) (nodes
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	members := d.o.Members()
-	gateways := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.Alive || !m.Gateway })
+	gateways := xslices.Without(members, func(m Member) bool { return !m.Alive || !m.Gateway })
 	if len(gateways) < 2 {
 		return nil, nil, nil, errors.New("a canary needs at least two live gateways, so that one keeps the old values; use --confirm-within instead")
 	}
-	q := rollout.Question{Keys: keys[:min(len(keys), rollout.MaxSubjects)]}
+	q := rollout.Question{Keys: xslices.First(keys, rollout.MaxSubjects)}
 	candidates := peer.Map(gateways, peer.AllNodes, func(m Member) candidate {
 		report, err := d.o.Ask(ctx, m.ID, q)
 		if err != nil {
@@ -55,7 +55,7 @@ func (d *Decider) Choose(ctx context.Context, s Selection, keys []kv.Key) (nodes
 		}
 		return candidate{m, report}
 	})
-	rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
+	xslices.Shuffle(candidates)
 	return chooseTrusted(s, candidates, spareVoters(members))
 }
 
@@ -83,7 +83,7 @@ func choose(s Selection, candidates []candidate, spare int) (nodes, baseline []r
 	slices.SortStableFunc(candidates, func(a, b candidate) int {
 		return cmp.Or(lacks(a.Used)-lacks(b.Used), lacks(a.Busy)-lacks(b.Busy), lacks(!a.Voter)-lacks(!b.Voter))
 	})
-	ready := slices.DeleteFunc(slices.Clone(candidates), func(c candidate) bool { return c.Unready != "" })
+	ready := xslices.Without(candidates, func(c candidate) bool { return c.Unready != "" })
 	wanted := len(s.Nodes)
 	if s.Nodes != nil {
 		nodes, err = named(s.Nodes, candidates, spare)
@@ -104,14 +104,14 @@ func choose(s Selection, candidates []candidate, spare int) (nodes, baseline []r
 		notices = append(notices, fmt.Sprintf("the canary has %d of %d gateways and not %d: it leaves out the leader, a quorum of the voters and one node in each region, and has at most %d nodes",
 			len(nodes), len(ready), wanted, maxNodes))
 	}
-	alone := slices.DeleteFunc(slices.Clone(nodes), func(n rollout.Node) bool {
+	alone := xslices.Without(nodes, func(n rollout.Node) bool {
 		return slices.ContainsFunc(baseline, func(other rollout.Node) bool { return other.Region == n.Region })
 	})
 	if len(alone) > 0 {
 		notices = append(notices, fmt.Sprintf("no other gateway is in the region of %s, so the latency is compared with that of other regions", rollout.Names(alone)))
 	}
 	for _, group := range [][]rollout.Node{nodes, baseline} {
-		slices.SortFunc(group, func(a, b rollout.Node) int { return cmp.Compare(a.Name, b.Name) })
+		xslices.SortBy(group, func(n rollout.Node) string { return n.Name })
 	}
 	return nodes, baseline, notices, nil
 }
@@ -122,7 +122,7 @@ func named(names []string, candidates []candidate, spare int) (nodes []rollout.N
 		return nil, fmt.Errorf("a canary has at most %d nodes", maxNodes)
 	}
 	for _, name := range names {
-		matches := slices.DeleteFunc(slices.Clone(candidates), func(c candidate) bool { return c.Name != name && c.ID != name })
+		matches := xslices.Without(candidates, func(c candidate) bool { return c.Name != name && c.ID != name })
 		switch {
 		case len(matches) == 0 && strings.Trim(name, "0123456789.") == "":
 			return nil, fmt.Errorf("node %.80q: is not a live gateway; for a percentage, add %%", name)
@@ -205,5 +205,5 @@ func baselineFor(nodes []rollout.Node, ready []candidate) (baseline []rollout.No
 		}
 	}
 	slices.SortStableFunc(baseline, func(a, b rollout.Node) int { return rank[a.ID] - rank[b.ID] })
-	return baseline[:min(len(baseline), maxBaseline)]
+	return xslices.First(baseline, maxBaseline)
 }

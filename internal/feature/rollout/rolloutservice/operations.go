@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
 	"time"
 
 	"grapevine/agent/access"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/operation"
 	"grapevine/kv"
@@ -28,7 +28,7 @@ func outcomes(c *operation.Call, view kv.View, kind rollout.Kind) []rollout.Outc
 
 // comparisons leaves out the routes that use a changed cluster, but are outside the prefixes of the request's token.
 func comparisons(c *operation.Call, all []rollout.Comparison) []rollout.Comparison {
-	return slices.DeleteFunc(slices.Clone(all), func(row rollout.Comparison) bool {
+	return xslices.Without(all, func(row rollout.Comparison) bool {
 		return !operation.IsFreeKey(row.Subject) && c.Covers(row.Subject) != nil
 	})
 }

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"slices"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 )
 
 // chooseTrusted is like choose, but leaves out read-only edges, whose false counts could decide the canary. They take
 // part only if the selection is impossible without them, and a notice says so.
 func chooseTrusted(s Selection, candidates []candidate, spare int) (nodes, baseline []rollout.Node, notices []string, err error) {
-	trusted := slices.DeleteFunc(slices.Clone(candidates), func(c candidate) bool { return c.ReadOnly })
+	trusted := xslices.Without(candidates, func(c candidate) bool { return c.ReadOnly })
 	nodes, baseline, notices, err = choose(s, trusted, spare)
 	if err == nil || len(trusted) == len(candidates) {
 		return nodes, baseline, notices, err

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/agent/restore"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
@@ -34,7 +35,7 @@ func (d *Decider) superviseUnconfirmed(ctx context.Context, first *rollout.Rollo
 // writes have changed, those that these writes need, and those whose undo would then admit too much.
 func (d *Decider) reversion(view kv.View, r *rollout.Rollout) kv.Txn {
 	var changes []restore.Change
-	kept := slices.DeleteFunc(slices.Clone(r.Kept), func(key kv.Key) bool { return slices.Contains(r.Held, key) })
+	kept := xslices.Without(r.Kept, func(key kv.Key) bool { return slices.Contains(r.Held, key) })
 	for _, old := range r.Changes {
 		change := restore.Change{Key: old.Entry.Key}
 		if isOverwritten(view, r, change.Key) {

@@ -13,6 +13,7 @@ import (
 
 	"grapevine/gateway"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
 	"grapevine/internal/keyscope"
@@ -232,7 +233,7 @@ func (s *Start) chooseNodes(c *operation.Call, d *Decider, keys []kv.Key) (err e
 
 // ChangedKeys returns the keys of a revision without those of rollouts.
 func ChangedKeys(all []kv.Key) []kv.Key {
-	return slices.DeleteFunc(slices.Clone(all), func(key kv.Key) bool {
+	return xslices.Without(all, func(key kv.Key) bool {
 		_, owned := rollout.Owns(key)
 		return owned
 	})
@@ -319,7 +320,7 @@ func endOfCanary(before kv.View, ops []kv.Op, dryRun bool) string {
 // stillOpen returns a notice if keys of a canary reject requests that the other nodes still accept.
 func stillOpen(table *gateway.Table, before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault {
 	result, _ := review.After(before, ops) // the leader has accepted these operations
-	tightened := slices.DeleteFunc(slices.Clone(keys), func(key kv.Key) bool {
+	tightened := xslices.Without(keys, func(key kv.Key) bool {
 		old, _ := before.Get(key)
 		next, _ := result.Get(key)
 		return !table.Tightens(string(key), old.Value, next.Value)

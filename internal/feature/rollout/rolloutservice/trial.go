@@ -3,10 +3,10 @@ package rolloutservice
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
 )
@@ -196,8 +196,7 @@ func (t *trial) judge() verdict {
 	t.comparisons = nil
 	var abort string
 	good := true
-	for _, name := range slices.Sorted(maps.Keys(t.subjects)) {
-		s := t.subjects[name]
+	for name, s := range xslices.ByKey(t.subjects) {
 		c, lasting := s.compare(name, t.Limits)
 		if lasting && (abort == "" || name != rollout.AllRequests) {
 			abort = name + ": " + c.Detail
@@ -240,7 +239,7 @@ func (t *trial) expire() verdict {
 }
 
 func (t *trial) progress() Progress {
-	return Progress{ID: t.ID, Measured: t.measured, Comparisons: t.comparisons[:min(len(t.comparisons), rollout.MaxListed)]}
+	return Progress{ID: t.ID, Measured: t.measured, Comparisons: xslices.First(t.comparisons, rollout.MaxListed)}
 }
 
 // figures returns the end of a revision's message for the first comparison, or "" if there is none.

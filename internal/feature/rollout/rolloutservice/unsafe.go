@@ -3,6 +3,7 @@ package rolloutservice
 import (
 	"slices"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/review"
 	"grapevine/internal/feature/rollout"
 	"grapevine/kv"
@@ -14,10 +15,9 @@ func (w *write) unsafeKeys(r *rollout.Rollout) (keys []kv.Key) {
 	if !w.changesConfiguration() {
 		return nil
 	}
-	keys = w.o.Review().Unsafe(w.edits(r), pendingEdits(w.candidate, slices.DeleteFunc(slices.Clone(r.Changes), w.touchesKeyOf)))
+	keys = w.o.Review().Unsafe(w.edits(r), pendingEdits(w.candidate, xslices.Without(r.Changes, w.touchesKeyOf)))
 	keys = append(keys, w.intrusiveKeys(r)...)
-	slices.Sort(keys)
-	return slices.Compact(keys)
+	return xslices.Distinct(keys)
 }
 
 func (w *write) touchesKeyOf(change kv.Effect) bool { return w.touches(change.Entry.Key) }
@@ -48,7 +48,7 @@ func pendingEdits(view kv.View, changes []kv.Effect) (edits []review.Edit) {
 // without the others. It leaves out the keys in held. It also returns the keys that it has left out for either reason.
 func (d *Decider) safePart(view kv.View, ops []kv.Op, held []kv.Key) (safe []kv.Op, needed, unsafe []kv.Key) {
 	for unsafe = held; ; {
-		wanted := slices.DeleteFunc(slices.Clone(ops), func(op kv.Op) bool { return slices.Contains(unsafe, op.Key) })
+		wanted := xslices.Without(ops, func(op kv.Op) bool { return slices.Contains(unsafe, op.Key) })
 		safe, needed = d.validPart(view, nil, wanted), nil
 		undone := keysOf(safe)
 		var made, pending []review.Edit

@@ -3,12 +3,12 @@ package gatewayapi
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
@@ -65,8 +65,8 @@ func unmetRequests(asked, present map[string]string, addresses []string) (names 
 	if name := kuberoutes.InternalBy(asked); name != "" && kuberoutes.InternalBy(present) == "" {
 		names = append(names, name)
 	}
-	for _, name := range slices.Sorted(maps.Keys(asked)) {
-		if ownAddress.MatchString(name) && asked[name] != present[name] && !slices.Contains(addresses, asked[name]) {
+	for name, value := range xslices.ByKey(asked) {
+		if ownAddress.MatchString(name) && value != present[name] && !slices.Contains(addresses, value) {
 			names = append(names, name)
 		}
 	}

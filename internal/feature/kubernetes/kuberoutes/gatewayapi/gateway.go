@@ -2,11 +2,11 @@ package gatewayapi
 
 import (
 	"cmp"
-	"maps"
 	"net/netip"
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
@@ -135,8 +135,8 @@ func (t *translation) unreachable(s *site) problem {
 	if t.shared != nil || t.Listening == nil {
 		return t.unopened()
 	}
-	for _, number := range slices.Sorted(maps.Keys(s.ports)) {
-		if open := s.ports[number].socket; open != nil && !t.Listening(open.name) {
+	for number, p := range xslices.ByKey(s.ports) {
+		if open := p.socket; open != nil && !t.Listening(open.name) {
 			return problemf("Pending", "No node listens on port %d of %s: a node needs this address, and --kubernetes-addresses.", number, s.address)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
@@ -128,5 +129,5 @@ func (t *translation) reportPolicy(p *attachedPolicy) {
 		t.out.Keys = append(t.out.Keys, p.authorities...)
 	}
 	all := t.parentStatuses(p.object, p.object.Status.Ancestors, wanted) // new entries come last
-	t.setStatus(tlsPolicies, p.object, p.object.Status, policyStatus{all[:min(len(all), maxAncestors)]})
+	t.setStatus(tlsPolicies, p.object, p.object.Status, policyStatus{xslices.First(all, maxAncestors)})
 }

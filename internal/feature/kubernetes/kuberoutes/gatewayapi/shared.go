@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
@@ -109,8 +110,8 @@ func (a *sharedAddress) admit(d *draft) problem {
 }
 
 func (a *sharedAddress) unavailable(name spec.ListenerName) problem {
-	for _, number := range slices.Sorted(maps.Keys(a.ports)) {
-		if a.ports[number] == name {
+	for number, listener := range xslices.ByKey(a.ports) {
+		if listener == name {
 			return problemf("PortUnavailable", "The shared address doesn't serve %s on this port: use %d.", name, number)
 		}
 	}

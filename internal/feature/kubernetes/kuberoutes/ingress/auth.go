@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"net/url"
 	"regexp"
@@ -14,6 +13,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
@@ -81,9 +81,9 @@ func (a *annotations) userMap(reference string) (string, error) {
 		return "", errNoSecret
 	}
 	var lines strings.Builder
-	for _, user := range slices.Sorted(maps.Keys(secret.Data)) {
-		if kuberoutes.PasswordHash.Match(secret.Data[user]) {
-			fmt.Fprintf(&lines, "%s:%s\n", user, bytes.TrimSpace(secret.Data[user]))
+	for user, hash := range xslices.ByKey(secret.Data) {
+		if kuberoutes.PasswordHash.Match(hash) {
+			fmt.Fprintf(&lines, "%s:%s\n", user, bytes.TrimSpace(hash))
 		}
 	}
 	return lines.String(), nil

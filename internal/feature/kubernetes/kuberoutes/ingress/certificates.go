@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/certs"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
@@ -39,7 +40,7 @@ func (t *translation) addCertificates(items []*item) {
 	for _, i := range items {
 		for _, entry := range i.Spec.TLS {
 			if slices.ContainsFunc(entry.Hosts, isWildcard) {
-				i.certify(entry.SecretName, slices.DeleteFunc(slices.Clone(byOwner[i.ref.Namespace]), func(h *host) bool { return !covers(entry.Hosts, h.name) }))
+				i.certify(entry.SecretName, xslices.Without(byOwner[i.ref.Namespace], func(h *host) bool { return !covers(entry.Hosts, h.name) }))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/nginxconf"
 	"grapevine/internal/oldproxy"
 )
@@ -55,7 +56,7 @@ func (b *builder) changeHeaders(s *settings, forwards bool) (err error) {
 	if added == nil {
 		added = server.added
 	}
-	hidden = slices.DeleteFunc(slices.Clone(hidden), func(c headerChange) bool {
+	hidden = xslices.Without(hidden, func(c headerChange) bool {
 		return slices.Contains(slices.Concat(server.passed, own.passed), c.header())
 	})
 	var t spec.Transforms

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
 )
 
@@ -48,8 +49,7 @@ func (i *item) hostNames() (names []string) {
 	if len(i.Spec.Rules) == 0 && i.Spec.DefaultBackend != nil {
 		names = append(names, "")
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return xslices.Distinct(names)
 }
 
 // claimHosts gives each host to one namespace. The present owner comes before the oldest Ingress, because a host can be

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/nginxconf"
 )
 
@@ -74,7 +75,7 @@ func (a *annotations) parseSnippet(annotation string) *snippet {
 		a.close("%s: %v", annotation, invalid)
 		return nil
 	}
-	for _, d := range directives[:min(len(directives), maxDirectives)] {
+	for _, d := range xslices.First(directives, maxDirectives) {
 		if isHarmless(d) {
 			if !nginxconf.IsTuning(d.Name) && (nginxconf.Advice(d.Name, d.Args) != "" || onlyImported.MatchString(d.Name)) {
 				a.ignore("%s: line %d: %s is not supported, and has no effect", annotation, d.Line, d.Name)
