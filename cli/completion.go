@@ -14,6 +14,8 @@ import (
 	"grapevine/agent"
 	"grapevine/agent/api"
 	"grapevine/cli/internal/command"
+	"grapevine/gateway"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/operation/endpoint"
 )
 
@@ -73,7 +75,7 @@ func candidates(ctx context.Context, before []string, last string) []string {
 	call := command.Invocation{Command: root, Flags: flags}
 	call.Descend(words)
 	if flag, prefix, ok := openFlag(known, before, last); ok {
-		return prefixed(prefix, flagValues(ctx, call, flag))
+		return xslices.Map(flagValues(ctx, call, flag), func(value string) string { return prefix + value })
 	}
 	switch {
 	case strings.HasPrefix(last, "-"):
@@ -109,21 +111,14 @@ func openFlag(known map[string]command.Flag, before []string, last string) (flag
 	return known[f.Name].Name, "", known[f.Name].TakesValue() && !f.HasValue
 }
 
-func prefixed(prefix string, values []string) []string {
-	for i, v := range values {
-		values[i] = prefix + v
-	}
-	return values
-}
-
 func flagValues(ctx context.Context, call command.Invocation, flag string) []string {
 	switch flag {
 	case "output":
-		return slices.Clone(command.Formats)
+		return command.Formats
 	case "wait":
 		return []string{"none", "local", "all", "50%"}
 	case "consistency":
-		return slices.Clone(command.Consistencies)
+		return command.Consistencies
 	case "role":
 		return []string{"voter", "edge"}
 	case "keep":
@@ -150,13 +145,17 @@ func arguments(ctx context.Context, call command.Invocation, last string) []stri
 	case "NODE":
 		return nodes(ctx, call)
 	case "CLUSTER":
-		return clusters(ctx, call)
+		var list api.ClusterList
+		askAgent(ctx, call, command.Request{Endpoint: endpoint.ListClusters}, &list)
+		return xslices.Map(list.Clusters, func(c gateway.LiveCluster) string { return c.ID })
 	case "ID":
-		return tokens(ctx, call)
+		var list api.TokenList
+		askAgent(ctx, call, command.Request{Endpoint: endpoint.ListTokens}, &list)
+		return xslices.Map(list.Tokens, func(t api.Token) string { return t.ID })
 	case "METHOD":
 		return []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"}
 	case strings.Join(shells, "|"):
-		return slices.Clone(shells)
+		return shells
 	}
 	return nil
 }
@@ -181,26 +180,6 @@ func nodes(ctx context.Context, call command.Invocation) []string {
 		}
 	}
 	return names
-}
-
-func clusters(ctx context.Context, call command.Invocation) []string {
-	var list api.ClusterList
-	askAgent(ctx, call, command.Request{Endpoint: endpoint.ListClusters}, &list)
-	var ids []string
-	for _, cl := range list.Clusters {
-		ids = append(ids, cl.ID)
-	}
-	return ids
-}
-
-func tokens(ctx context.Context, call command.Invocation) []string {
-	var list api.TokenList
-	askAgent(ctx, call, command.Request{Endpoint: endpoint.ListTokens}, &list)
-	var ids []string
-	for _, t := range list.Tokens {
-		ids = append(ids, t.ID)
-	}
-	return ids
 }
 
 // askAgent leaves answer empty if there is no response within completionTimeout.

@@ -89,5 +89,5 @@ func runBlockList(s *command.Session) error {
 			b.Client, command.Age(b.At, list.Now), command.FormatDuration(b.Until.Sub(list.Now)), command.Clock(b.Until), b.By, cmp.Or(b.Reason, "-"),
 		)
 	}
-	return command.PrintTable(s, list.Blocks, func(b blockservice.Block) string { return b.Client }, t, "no blocks")
+	return command.PrintTable(s, list.Blocks, t, "no blocks")
 }

@@ -51,7 +51,6 @@ func runCertsList(s *command.Session) error {
 		return err
 	}
 	shared := shareCertificates(answers)
-	name := func(cert sharedCertificate) string { return cert.Name }
 	t := command.Table{Head: []string{"NAME", "HOSTS", "ISSUER", "EXPIRES", "SOURCE", "NODES"}, Bad: []string{"expired *"}}
 	for _, cert := range shared {
 		t.Add(
@@ -59,7 +58,7 @@ func runCertsList(s *command.Session) error {
 			fmt.Sprintf("%d/%d", len(cert.Nodes), len(answers)),
 		)
 	}
-	err = command.PrintTable(s, shared, name, t, "no certificates: see agent certs set")
+	err = command.PrintTable(s, shared, t, "no certificates: see agent certs set")
 	return errors.Join(err, printUnserved(s, answers), command.Unanswered(s, answers))
 }
 

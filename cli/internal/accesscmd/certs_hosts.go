@@ -18,8 +18,7 @@ func listHosts(s *command.Session) error {
 	if err := s.Get(endpoint.ListClientCertificates, &list); err != nil {
 		return err
 	}
-	name := func(h acme.HostStatus) string { return h.Host }
-	return command.PrintTable(s, list.Hosts, name, hostTable(list.Hosts), "no hosts: see gateway/config/acme")
+	return command.PrintTable(s, list.Hosts, hostTable(list.Hosts), "no hosts: see gateway/config/acme")
 }
 
 // printUnserved adds the hosts that are not in the state served to the table of certificates.

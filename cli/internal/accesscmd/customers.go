@@ -71,7 +71,7 @@ func runConsumerList(s *command.Session) error {
 		t.Add(consumerCells(one)...)
 	}
 	none := "no consumers" + command.When(s.IsSet("search"), " match")
-	return command.PrintTable(s, list.Consumers, func(one consumerservice.ConsumerStatus) string { return one.Name }, t, none)
+	return command.PrintTable(s, list.Consumers, t, none)
 }
 
 func consumerCells(c consumerservice.ConsumerStatus) []string {
@@ -126,7 +126,7 @@ func runConsumerUsage(s *command.Session) error {
 		t.Add(usageCells(list.Usage[i])...)
 	}
 	none := "no consumers" + command.When(s.IsSet("search"), " match")
-	return command.PrintTable(s, list.Usage, func(u consumerservice.CallerUsage) string { return u.Name }, t, none)
+	return command.PrintNamedTable(s, list.Usage, func(u consumerservice.CallerUsage) string { return u.Name }, t, none)
 }
 
 func usageCells(u consumerservice.CallerUsage) []string {

@@ -75,5 +75,5 @@ func runSessionsRevoked(s *command.Session) error {
 		)
 	}
 	name := func(r api.Revocation) string { return cmp.Or(r.TokenID, r.SessionID, r.Subject) }
-	return command.PrintTable(s, list.Revocations, name, t, "no revocations")
+	return command.PrintNamedTable(s, list.Revocations, name, t, "no revocations")
 }

@@ -86,8 +86,7 @@ func runTokenList(s *command.Session) error {
 	for _, token := range list.Tokens {
 		rows = append(rows, ListedToken{Kind: "join", Token: token, Expires: token.Expires})
 	}
-	id := func(t ListedToken) string { return t.ID }
-	return command.PrintTable(s, rows, id, TokenTable(rows, now), "no tokens")
+	return command.PrintTable(s, rows, TokenTable(rows, now), "no tokens")
 }
 
 func TokenTable(tokens []ListedToken, now time.Time) command.Table {

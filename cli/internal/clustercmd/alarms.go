@@ -41,8 +41,7 @@ func runAlarmsList(s *command.Session) error {
 	if err := s.Get(endpoint.ListAlarms, &list); err != nil {
 		return err
 	}
-	name := func(a api.Alarm) string { return a.Node }
-	return command.PrintTable(s, list.Alarms, name, alarmTable(list.Alarms), "no alarms")
+	return command.PrintTable(s, list.Alarms, alarmTable(list.Alarms), "no alarms")
 }
 
 const stopsMark = "<- stops writes"
@@ -73,12 +72,11 @@ func runAlarmsShow(s *command.Session) error {
 	if d.Voter {
 		s.Say("agent alarms settle %s --keep node: write the keys below to the cluster with the values of %s, which then gets the cluster's data", d.Node, d.Node)
 	}
-	key := func(k api.KeyDifference) string { return k.Key }
 	t := command.NewTable("KEY", "IS")
 	for _, k := range d.Keys {
 		t.Add(k.Key, k.Is)
 	}
-	return command.PrintTable(s, d.Keys, key, t, "no key differs")
+	return command.PrintTable(s, d.Keys, t, "no key differs")
 }
 
 func runAlarmsSettle(s *command.Session) error {

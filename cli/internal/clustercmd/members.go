@@ -29,8 +29,7 @@ func runMembers(s *command.Session) error {
 	if err := s.Get(endpoint.ListMembers, &list); err != nil {
 		return err
 	}
-	name := func(m api.Member) string { return m.Node }
-	return command.PrintTable(s, list.Members, name, MemberTable(list.Members, s.Bool("detailed")), "")
+	return command.PrintTable(s, list.Members, MemberTable(list.Members, s.Bool("detailed")), "")
 }
 
 // Marks at the end of a row: for a live node that serves an old revision, for a node that the queried node

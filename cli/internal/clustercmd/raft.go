@@ -42,8 +42,7 @@ func runListPeers(s *command.Session) error {
 	if err := s.Fetch(r, &list); err != nil {
 		return err
 	}
-	name := func(p api.Peer) string { return p.Node }
-	return command.PrintTable(s, list.Peers, name, peerTable(list.Peers), "")
+	return command.PrintTable(s, list.Peers, peerTable(list.Peers), "")
 }
 
 func peerTable(peers []api.Peer) command.Table {

@@ -46,8 +46,16 @@ func PrintList[T any](o Output, items []T, name func(T) string, people func(io.W
 	return nil
 }
 
-// PrintTable is like PrintList, for items that are the rows of a table. If there are none, it says so instead.
-func PrintTable[T any](s *Session, items []T, name func(T) string, t Table, none string) error {
+// PrintTable is PrintNamedTable for a table with one row for each item, which begins with its name.
+func PrintTable[T any](s *Session, items []T, t Table, none string) error {
+	if s.Out.Format == FormatName {
+		return PrintList(s.Out, t.Rows, func(row []string) string { return row[0] }, nil)
+	}
+	return PrintNamedTable(s, items, func(T) string { return "" }, t, none)
+}
+
+// PrintNamedTable is like PrintList, for items that are the rows of a table. If there are none, it says so instead.
+func PrintNamedTable[T any](s *Session, items []T, name func(T) string, t Table, none string) error {
 	return PrintList(s.Out, items, name, func(w io.Writer) error {
 		if len(t.Rows) == 0 && none != "" {
 			s.Say("%s", none)

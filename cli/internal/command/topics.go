@@ -81,25 +81,22 @@ examples:
 `
 
 func environmentTopic(root Command) string {
-	var ofAll [][]string
+	var ofAll, ofRun Table
 	for _, f := range GlobalFlags {
 		for _, name := range f.EnvVars {
-			ofAll = append(ofAll, []string{name, "like " + dashed(f.Name)})
+			ofAll.Add(name, "like "+dashed(f.Name))
 		}
 	}
-	ofAll = append(ofAll,
-		[]string{"NO_COLOR", "like --no-color"},
-		[]string{"RUNTIME_DIRECTORY", "without --addr, a directory in which to look for the agent's socket"},
-	)
-	text := sections("A flag takes precedence over its variable, and the variable over a configuration file.\n", "every command:", ofAll)
-	var ofRun [][]string
+	ofAll.Add("NO_COLOR", "like --no-color")
+	ofAll.Add("RUNTIME_DIRECTORY", "without --addr, a directory in which to look for the agent's socket")
+	text := sections("A flag takes precedence over its variable, and the variable over a configuration file.\n", "every command:", ofAll.Rows)
 	for _, f := range root.Subcommand("run").Flags {
 		if !f.Global {
-			ofRun = append(ofRun, []string{EnvVariable(f.Name), "like " + dashed(f.Name)})
+			ofRun.Add(EnvVariable(f.Name), "like "+dashed(f.Name))
 		}
 	}
-	ofRun = append(ofRun, []string{"GRAPEVINE_HTTP1_LOOPS", "off disables the event loops that serve busy HTTP/1.1 connections"})
-	return sections(sections(text, "agent run:", ofRun), "other commands:", [][]string{
+	ofRun.Add("GRAPEVINE_HTTP1_LOOPS", "off disables the event loops that serve busy HTTP/1.1 connections")
+	return sections(sections(text, "agent run:", ofRun.Rows), "other commands:", [][]string{
 		{"VISUAL, EDITOR", "the editor of agent config edit"},
 		{"DOCKER_HOST", "the Docker Engine of agent announce --docker"},
 	}) + "\nIn configuration files, ${NAME} is replaced by the variable NAME.\n"

@@ -45,17 +45,10 @@ func runConfigGet(s *command.Session) error {
 // writeValue indents JSON and prints other values unchanged.
 func writeValue(w io.Writer, e api.Envelope) error {
 	value, err := command.StoredBytes(e.Value, e.Encoding)
-	if err != nil {
-		return err
-	}
 	if e.Encoding == "" {
 		value, err = command.EncodeJSON(json.RawMessage(value), "  ")
 	}
-	if err != nil {
-		return err
-	}
-	_, err = w.Write(value)
-	return err
+	return command.Output{Writer: w}.Write(value, err)
 }
 
 func writeDetail(w io.Writer, e api.Envelope) error {

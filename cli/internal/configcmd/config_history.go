@@ -51,7 +51,7 @@ func runConfigHistory(s *command.Session) error {
 		return writeRevisions(s, s.Out.Writer, prefix, h.Revisions)
 	}
 	none := "no changes" + command.When(prefix != "", " under "+prefix) + " in the history"
-	return command.PrintTable(s, h.Revisions, func(r api.Revision) string { return r.Rev }, historyTable(h.Revisions, time.Now()), none)
+	return command.PrintNamedTable(s, h.Revisions, func(r api.Revision) string { return r.Rev }, historyTable(h.Revisions, time.Now()), none)
 }
 
 // clusterPrefix has the keys that nodes keep about themselves, their tokens and their certificates.

@@ -34,9 +34,8 @@ func runConfigList(s *command.Session) error {
 	if err := s.Fetch(r, &listing); err != nil {
 		return err
 	}
-	name := func(e api.Envelope) string { return e.Key }
 	t := keyTable(listing.Entries, s.Bool("long"), s.Bool("values"), time.Now())
-	return command.PrintTable(s, listing.Entries, name, t, fmt.Sprintf("no keys%s at revision %s", command.When(prefix != "", " under "+prefix), command.ShortRev(listing.Rev)))
+	return command.PrintTable(s, listing.Entries, t, fmt.Sprintf("no keys%s at revision %s", command.When(prefix != "", " under "+prefix), command.ShortRev(listing.Rev)))
 }
 
 func keyTable(entries []api.Envelope, long, values bool, now time.Time) command.Table {

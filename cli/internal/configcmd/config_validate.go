@@ -80,10 +80,8 @@ func validate(s *command.Session, inputs []spec.Input) (report func() error) {
 		return func() error { return err }
 	} else {
 		v.Routes, v.Clusters, v.empty = len(file.Routes), len(file.Clusters), file.SaysNothing()
-		v.Notices = append(v.Notices, file.Notices...)
-		v.Notices = append(v.Notices, located(file, table.Notices())...)
-		v.Notices = append(v.Notices, table.Lint()...)
-		v.Notices = slices.Insert(v.Notices, 0, located(file, upgrade.Notices(upgrade.OfFiles(file)))...) // first, because only 20 are printed
+		ofUpgrade := located(file, upgrade.Notices(upgrade.OfFiles(file))) // first, because only 20 are printed
+		v.Notices = append(v.Notices, slices.Concat(ofUpgrade, file.Notices, located(file, table.Notices()), table.Lint())...)
 	}
 	return func() error { return v.report(s, names(inputs)) }
 }

@@ -83,10 +83,7 @@ func previewRestore(s *command.Session, r *command.Request) (preview api.Restore
 	if include != "" {
 		r.Query.Set("include", include)
 	}
-	if s.IsSet("prefix") {
-		r.Query.Set("prefix", s.String("prefix"))
-	}
-	r.Query.Set("message", s.String("message"))
+	s.AddFlags(r.Query, "prefix", "message")
 	r.Query.Set("dryRun", "1")
 	err = s.Fetch(*r, &preview)
 	if faults, is := errors.AsType[spec.Faults](err); is {

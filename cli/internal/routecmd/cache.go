@@ -28,7 +28,7 @@ var Cache = command.Command{Name: "cache", Usage: "remove responses from the cac
 
 func runCachePurge(s *command.Session) error {
 	wanted := purge.Purge{URL: s.Arg(), Prefix: s.String("prefix"), Route: s.String("route"), Tag: s.String("tag")}
-	if value := cmp.Or(wanted.URL, wanted.Prefix, wanted.Route, wanted.Tag); s.NArg() > 1 || value == "" || value != wanted.URL+wanted.Prefix+wanted.Route+wanted.Tag {
+	if value := cmp.Or(wanted.URL, wanted.Prefix, wanted.Route, wanted.Tag); value == "" || value != wanted.URL+wanted.Prefix+wanted.Route+wanted.Tag {
 		return command.UsageError("cache purge: needs exactly one of a URL, --prefix, --route and --tag")
 	}
 	if err := wanted.Check(); err != nil {

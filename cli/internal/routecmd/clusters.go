@@ -43,8 +43,7 @@ func runClustersList(s *command.Session) error {
 	if err := s.Get(endpoint.ListClusters, &list); err != nil {
 		return err
 	}
-	name := func(cl gateway.LiveCluster) string { return cl.ID }
-	return command.PrintTable(s, list.Clusters, name, clusterTable(list.Clusters), "no clusters at revision "+command.ShortRev(list.Rev))
+	return command.PrintTable(s, list.Clusters, clusterTable(list.Clusters), "no clusters at revision "+command.ShortRev(list.Rev))
 }
 
 func clusterTable(clusters []gateway.LiveCluster) command.Table {
@@ -228,10 +227,9 @@ func runResetBreaker(s *command.Session) error {
 		}
 		reset = append(reset, state)
 	}
-	name := func(b api.BreakerState) string { return b.Node }
 	t := healthTable("NODE", "CLUSTER", "BEFORE", "NOW")
 	for _, b := range reset {
 		t.Add(b.Node, b.Cluster, b.Before, "closed")
 	}
-	return command.PrintTable(s, reset, name, t, "")
+	return command.PrintTable(s, reset, t, "")
 }

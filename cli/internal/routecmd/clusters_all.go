@@ -84,7 +84,7 @@ func printGrouped(s *command.Session, answers []nodeClusters, t command.Table) e
 		first[row[0]] = i
 	}
 	slices.SortStableFunc(t.Rows, func(a, b []string) int { return first[a[0]] - first[b[0]] })
-	return command.PrintTable(s, answers, func(n nodeClusters) string { return n.Node }, t, "")
+	return command.PrintNamedTable(s, answers, func(n nodeClusters) string { return n.Node }, t, "")
 }
 
 func unhealthyDestinations(cl gateway.LiveCluster) string {

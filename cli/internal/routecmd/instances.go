@@ -56,10 +56,8 @@ var Instances = command.Command{Name: "instances", Usage: "show the instances of
 }}
 
 func runInstancesList(s *command.Session) error {
-	r := command.Request{Endpoint: endpoint.ListInstances}
-	if route := s.String("route"); route != "" {
-		r.Query = url.Values{"route": {route}}
-	}
+	r := command.Request{Endpoint: endpoint.ListInstances, Query: url.Values{}}
+	s.AddFlags(r.Query, "route")
 	var list struct {
 		Instances []listedInstance
 		Services  []gateway.ServiceStatus
@@ -68,7 +66,7 @@ func runInstancesList(s *command.Session) error {
 		return err
 	}
 	name := func(i listedInstance) string { return i.Route + "/" + i.Instance.Instance }
-	err := command.PrintTable(s, list.Instances, name, instanceTable(list.Instances, time.Now()), "no instances are announced")
+	err := command.PrintNamedTable(s, list.Instances, name, instanceTable(list.Instances, time.Now()), "no instances are announced")
 	for _, service := range list.Services {
 		if service.State != plan.ServiceServing && s.Out.Format == command.FormatTable {
 			s.Say("service %s", DescribeService(service, time.Now()))

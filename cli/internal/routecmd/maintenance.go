@@ -203,7 +203,7 @@ func runMaintenanceStatus(s *command.Session) error {
 	}
 	rows := maintenanceOf(cluster, list.Maintenance)
 	name := func(m gateway.MaintenanceStatus) string { return cmp.Or(m.Cluster, "-") }
-	return command.PrintTable(s, rows, name, maintenanceTable(rows, time.Now()), "nothing is under maintenance at revision "+command.ShortRev(list.Rev))
+	return command.PrintNamedTable(s, rows, name, maintenanceTable(rows, time.Now()), "nothing is under maintenance at revision "+command.ShortRev(list.Rev))
 }
 
 // maintenanceOf returns the maintenances that affect a cluster. "" stands for all clusters.
@@ -242,7 +242,7 @@ func maintenanceOfAll(s *command.Session, cluster string) error {
 			whole.Add(append([]string{n.Node}, row...)...)
 		}
 	}
-	err = command.PrintTable(s, answers, name, whole, "no node that answered has anything under maintenance")
+	err = command.PrintNamedTable(s, answers, name, whole, "no node that answered has anything under maintenance")
 	return errors.Join(err, command.Unanswered(s, answers))
 }
 

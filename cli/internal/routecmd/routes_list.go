@@ -33,8 +33,7 @@ func runRoutesList(s *command.Session) error {
 	if !s.Bool("all") {
 		routes = slices.DeleteFunc(routes, func(r gateway.RouteStatus) bool { return r.Hidden })
 	}
-	name := func(r gateway.RouteStatus) string { return r.ID }
-	return command.PrintTable(s, routes, name, routeTable(routes), "no routes at revision "+command.ShortRev(list.Rev))
+	return command.PrintTable(s, routes, routeTable(routes), "no routes at revision "+command.ShortRev(list.Rev))
 }
 
 func routeTable(routes []gateway.RouteStatus) command.Table {

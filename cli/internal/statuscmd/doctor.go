@@ -61,9 +61,17 @@ func runDoctor(s *command.Session) error {
 	if err != nil {
 		return err
 	}
-	for _, check := range []func(){e.checkAlarms, e.checkNode, e.checkProviders, e.checkCluster, e.checkBackends, e.checkQueues, e.checkKubernetes, e.checkMemory, e.checkExposure, e.checkListeners, e.checkUpgrade} {
-		check()
-	}
+	e.checkAlarms()
+	e.checkNode()
+	e.checkProviders()
+	e.checkCluster()
+	e.checkBackends()
+	e.checkQueues()
+	e.checkKubernetes()
+	e.checkMemory()
+	e.checkExposure()
+	e.checkListeners()
+	e.checkUpgrade()
 	if s.Agent.Place.Network == "unix" {
 		e.checkHost()
 	}
@@ -72,7 +80,7 @@ func runDoctor(s *command.Session) error {
 	for _, f := range e.findings {
 		t.Add(f.Level, f.What, f.Fix)
 	}
-	if err := command.PrintTable(s, e.findings, func(f diagnosis) string { return f.What }, t, "no problems found"); err != nil {
+	if err := command.PrintNamedTable(s, e.findings, func(f diagnosis) string { return f.What }, t, "no problems found"); err != nil {
 		return err
 	}
 	if estimate := e.capacity(); estimate != "" {

@@ -53,7 +53,7 @@ func runEvents(s *command.Session) error {
 		none = "no open problems"
 	}
 	defer sayUndelivered(s, selected)
-	return command.PrintTable(s, selected, func(e events.Event) string { return e.ID }, eventTable(selected), none)
+	return command.PrintNamedTable(s, selected, func(e events.Event) string { return e.ID }, eventTable(selected), none)
 }
 
 // fetchEvents gets the events. If known is the current version, it waits for a change or for the timeout.

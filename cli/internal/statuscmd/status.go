@@ -67,7 +67,7 @@ func listLimits(s *command.Session) error {
 	for _, l := range list.Limits {
 		t.Add(l.Key, l.Field, l.Value, l.Origin)
 	}
-	return command.PrintTable(s, list.Limits, func(l gateway.EffectiveLimit) string { return l.Key + " " + l.Field }, t, "")
+	return command.PrintNamedTable(s, list.Limits, func(l gateway.EffectiveLimit) string { return l.Key + " " + l.Field }, t, "")
 }
 
 func writeStatus(w io.Writer, st api.Status, now time.Time) error {
