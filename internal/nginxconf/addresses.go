@@ -60,3 +60,6 @@ func without(d Budget, ranges, holes []netip.Prefix) (rest []netip.Prefix) {
 	}
 	return rest
 }
+
+// DefaultPorts are those of URLs without one, by scheme.
+var DefaultPorts = map[string]string{"http": "80", "https": "443"}

@@ -20,14 +20,19 @@ func (c *converter) requireToken(r *importer.Route, policy *source.Node) bool {
 		scheme = section.Get("Schemes", all[0].Name)
 	}
 	authority := scheme.Get("Authority").Text()
-	audiences := append(source.Texts[string](scheme.Get("ValidAudiences")), source.Texts[string](scheme.Get("ValidAudience"))...)
-	audiences = importer.Unique(append(audiences, source.Texts[string](scheme.Get("Audience"))...))
+	texts := func(names ...string) (all []string) {
+		for _, name := range names {
+			all = append(all, source.Texts[string](scheme.Get(name))...)
+		}
+		return importer.Unique(all)
+	}
+	audiences := texts("ValidAudiences", "ValidAudience", "Audience")
 	if authority == "" || audiences == nil {
 		return false
 	}
 	p := &spec.Provider{
 		Authority: spec.URL(strings.TrimSpace(authority)), MetadataURL: spec.URL(scheme.Get("MetadataAddress").Text()),
-		Issuers: importer.Unique(append(source.Texts[string](scheme.Get("ValidIssuers")), source.Texts[string](scheme.Get("ValidIssuer"))...)),
+		Issuers: texts("ValidIssuers", "ValidIssuer"),
 	}
 	if !scheme.Get("RequireHttpsMetadata").Bool(true) {
 		p.RequireHTTPSMetadata = new(false)

@@ -97,7 +97,7 @@ func (r *route) grantedHeaders() (byVariable map[string]string) {
 	}
 	for _, d := range r.at.all("auth_request_set") {
 		if name, ok := strings.CutPrefix(nginxconf.OnlyVariable(d.args[1]), "upstream_"); ok && nginxconf.HeaderOf(name) != "" {
-			importer.Put(&byVariable, strings.ToLower(strings.TrimPrefix(d.args[0], "$")), "{header:"+nginxconf.HeaderOf(name)+"}")
+			importer.Put(&byVariable, d.variable(), "{header:"+nginxconf.HeaderOf(name)+"}")
 		}
 	}
 	return byVariable

@@ -150,7 +150,7 @@ func (c *converter) enter(f flow, l location) {
 	}
 	switch {
 	case f.jumps > maxJumps:
-		c.answer(f, 500)
+		f.add(respondWith(500))
 	case l.all("internal") != nil && !isInternal:
 		c.fail(f, 404)
 	case l.addsSlash:

@@ -73,7 +73,7 @@ func (c *converter) requestHeaders(r *route, p pass) {
 // expandFor is like expand, with the variables that describe the backend.
 func (f flow) expandFor(p pass, text string) string {
 	_, port, _ := net.SplitHostPort(p.host)
-	return strings.NewReplacer("${proxy_host}", p.authority(), "${proxy_port}", cmp.Or(port, map[string]string{"http": "80", "https": "443"}[p.scheme])).Replace(f.expand(text))
+	return strings.NewReplacer("${proxy_host}", p.authority(), "${proxy_port}", cmp.Or(port, nginxconf.DefaultPorts[p.scheme])).Replace(f.expand(text))
 }
 
 // noteForwarding adds a notice if a text has a header that the gateway doesn't accept from clients.
@@ -102,7 +102,7 @@ func (c *converter) responseHeaders(r *route) {
 	if r.forwards() {
 		module := strings.TrimSuffix(r.at.pass().Name, "_pass")
 		if !slices.ContainsFunc(r.at.all(module+"_pass_header"), func(d *directive) bool { return strings.EqualFold(d.args[0], "Server") }) {
-			r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Server"})
+			r.hideHeader("Server")
 		}
 		for _, d := range r.at.all(module + "_hide_header") {
 			if !nginxconf.IsOfConnection(d.args[0]) {
@@ -111,7 +111,7 @@ func (c *converter) responseHeaders(r *route) {
 		}
 	}
 	if r.ForwardAuth != nil && !r.forwards() { // clients receive the refusals of the service
-		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Server"})
+		r.hideHeader("Server")
 	}
 	c.moreHeaders(r, r.at.scope)
 	isError := r.Respond != nil && r.Respond.Status >= 400 // only headers with always are added to it
@@ -125,7 +125,7 @@ func (c *converter) responseHeaders(r *route) {
 	default:
 		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Cache-Control", Value: caching, Append: !r.at.isOn("expires"), OnlySuccess: !r.cachesAlways()})
 		if r.at.isOn("expires") && r.forwards() {
-			r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "Expires"})
+			r.hideHeader("Expires")
 		}
 		if r.forwards() && r.cachesAlways() && r.at.isOn("expires") {
 			c.Note(r.at.Node, "the backend's errors also get Cache-Control: %s", caching)
@@ -261,4 +261,9 @@ func (c *converter) compress(r *route) {
 		z.Types = nil
 	}
 	r.Compression = z
+}
+
+// hideHeader removes a header of responses that nginx doesn't pass on.
+func (r *route) hideHeader(name string) {
+	r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: name})
 }

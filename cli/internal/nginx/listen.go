@@ -171,7 +171,7 @@ func (c *converter) nameListeners(all []*listener) {
 }
 
 func (l *listener) hasDefaultPort() bool {
-	return l.port == map[string]string{"http": "80", "https": "443"}[l.scheme]
+	return l.port == nginxconf.DefaultPorts[l.scheme]
 }
 
 // convertRealIP converts set_real_ip_from and real_ip_header, if all servers of the listener have the same.

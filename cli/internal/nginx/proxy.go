@@ -50,7 +50,7 @@ func (p pass) authority() string {
 	if strings.HasPrefix(p.host, "unix:") {
 		return spec.SocketHost
 	}
-	return strings.TrimSuffix(p.host, map[string]string{"http": ":80", "https": ":443"}[p.scheme])
+	return strings.TrimSuffix(p.host, ":"+nginxconf.DefaultPorts[p.scheme])
 }
 
 func (c *converter) proxy(r *route) {

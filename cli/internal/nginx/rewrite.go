@@ -59,7 +59,7 @@ func (c *converter) rewrite(f flow, d *directive, rest []*directive, next func(f
 	case empty:
 		return f, true
 	case why != "":
-		return c.closeUnlessOthers(part.closed(d, "%s", why), f, ok)
+		return closeUnlessOthers(part.closed(d, "%s", why), f, ok)
 	case f.rewrite != nil:
 		return f.closed(d, "a route can change the path only once, and the rewrite in line %d has done so", f.rewrite.Line), true
 	case status != 0 && ok:
@@ -83,11 +83,11 @@ func (c *converter) rewrite(f flow, d *directive, rest []*directive, next func(f
 }
 
 // closeUnlessOthers adds the rule for a closed part of a flow. If it can't be told apart, the whole flow is closed.
-func (c *converter) closeUnlessOthers(part, all flow, isApart bool) (_ flow, goesOn bool) {
+func closeUnlessOthers(part, all flow, isApart bool) (_ flow, goesOn bool) {
 	if !isApart || part.paths.covers(part.at.directive, all.paths) || all.rewrite != nil {
 		return part, true
 	}
-	c.answer(part, 503)
+	part.add(respondWith(503))
 	return all, true
 }
 

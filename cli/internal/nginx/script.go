@@ -153,21 +153,16 @@ func (c *converter) respond(f flow, d *directive) {
 		c.redirect(f, d, nginxconf.Redirection{Status: status, To: text, Groups: f.at.groups})
 	case status == 444:
 		c.Note(d.Node, "clients receive 403 instead of a closed connection")
-		c.answer(f, 403)
+		f.add(respondWith(403))
 	case nginxconf.HasVariable(text):
-		c.answer(f.closed(d, "a response can't contain variables"), status)
+		f.closed(d, "a response can't contain variables").add(respondWith(status))
 	case text == "" && status >= 400:
 		c.fail(f, status)
 	case text == "" || status == 204:
-		c.answer(f, status)
+		f.add(respondWith(status))
 	default:
 		f.add(func(r *route) { r.Respond = &spec.Respond{Status: status, Body: text, ContentType: r.typeOfText()} })
 	}
-}
-
-// answer adds a rule that responds with a status, without a body.
-func (c *converter) answer(f flow, status int) {
-	f.add(func(r *route) { r.Respond = &spec.Respond{Status: status} })
 }
 
 // textTypes has the entries of mime.types for the names that a return usually stands for.

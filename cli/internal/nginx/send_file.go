@@ -21,7 +21,7 @@ func (c *converter) sendFiles(r *route) {
 	if slices.ContainsFunc(r.at.all("proxy_ignore_headers"), func(d *directive) bool {
 		return slices.ContainsFunc(d.args, func(name string) bool { return strings.EqualFold(name, "X-Accel-Redirect") })
 	}) {
-		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "X-Accel-Redirect"})
+		r.hideHeader("X-Accel-Redirect")
 		return
 	}
 	if r.site.internal == nil {
@@ -44,7 +44,7 @@ func (c *converter) sendFiles(r *route) {
 		}
 	}
 	if len(directories) == 0 {
-		r.ChangeResponse(r.at.Node, importer.HeaderChange{Name: "X-Accel-Redirect"})
+		r.hideHeader("X-Accel-Redirect")
 		return
 	}
 	r.SendFile = &spec.SendFile{Directories: directories}

@@ -117,12 +117,14 @@ func (p paths) place(d disk, index string, wide bool) (s *spec.Static, ok bool) 
 	return s, d.prefix == "" || endsWithSlash && strings.HasSuffix(d.directory, "/") || !endsWithSlash && strings.HasPrefix(p.text+"/", d.prefix+"/")
 }
 
-func notFound(r *route) { r.Respond = &spec.Respond{Status: 404} }
+func respondWith(status int) func(*route) {
+	return func(r *route) { r.Respond = &spec.Respond{Status: status} }
+}
 
 // static adds the rules that respond with files.
 func (c *converter) static(f flow, tried files) {
 	if f.at.all("root") == nil {
-		c.protect(f, notFound)
+		c.protect(f, respondWith(404))
 		return
 	}
 	if named, isNamed := f.handlerOf(404); isNamed && f.first == nil && tried.fallback == "" && (tried.from == nil || tried.from.Name == "try_files") {
@@ -138,7 +140,7 @@ func (c *converter) static(f flow, tried files) {
 			part.paths.kind = exact
 		}
 		c.static(part, tried)
-		c.protect(f, notFound)
+		c.protect(f, respondWith(404))
 		return
 	}
 	if tried.index == "" && (f.rewrite == nil || f.rewrite.result.kind != exact) {
@@ -274,7 +276,7 @@ func (c *converter) checkIndex(f flow) flow {
 		case f.rewrite != nil || !f.paths.covers(from, part.paths):
 			return f.closed(from, problem, directory+name, other.Line)
 		default:
-			c.answer(part.closed(from, problem, directory+name, other.Line), 503)
+			part.closed(from, problem, directory+name, other.Line).add(respondWith(503))
 		}
 	}
 	return f

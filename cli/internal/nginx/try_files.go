@@ -34,7 +34,7 @@ func (c *converter) tryFiles(f flow, d *directive) {
 	case isNamed:
 		c.passOn(f, tried, named)
 	case strings.HasPrefix(last, "=") && err == nil && tried == nil:
-		c.protect(f, func(r *route) { r.Respond = &spec.Respond{Status: status} })
+		c.protect(f, respondWith(status))
 	case strings.HasPrefix(last, "=") && err == nil:
 		if status != 404 {
 			c.Note(d.Node, "requests for missing files receive 404")

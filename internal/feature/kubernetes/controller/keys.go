@@ -2,7 +2,6 @@ package controller
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -304,7 +303,7 @@ func (k *keys) propose(ctx context.Context, t kv.Txn, r record) error {
 // message names the resources of a write. It is short, because it counts towards the size of each written key.
 func message(owners map[string]bool) string {
 	const named = 3
-	names := slices.SortedFunc(maps.Keys(owners), cmp.Compare)
+	names := slices.Sorted(maps.Keys(owners))
 	if len(names) > named {
 		names = append(names[:named], fmt.Sprintf("and %d more", len(names)-named))
 	}

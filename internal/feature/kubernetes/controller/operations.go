@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"slices"
+
 	"grapevine/agent/access"
 	"grapevine/agent/restore"
 	"grapevine/gateway/spec"
@@ -48,11 +50,9 @@ func CheckGenerated(c *operation.Call, t kv.Txn) error {
 		return nil
 	}
 	view := c.Node.View()
-	for _, ops := range [][]kv.Op{t.Then, t.Else} {
-		for _, op := range ops {
-			if err := changesGenerated(view, op); err != nil {
-				return err
-			}
+	for _, op := range slices.Concat(t.Then, t.Else) {
+		if err := changesGenerated(view, op); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 	"grapevine/internal/feature/kubernetes/kuberoutes"
+	"grapevine/internal/nginxconf"
 )
 
 // external has the annotations for external authentication.
@@ -209,7 +210,7 @@ func (b *builder) authService(namespace, name string, u *url.URL) (spec.ClusterI
 	}
 	var to backend
 	to.Service.Name = name
-	to.Service.Port.Number, _ = strconv.Atoi(cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
+	to.Service.Port.Number, _ = strconv.Atoi(cmp.Or(u.Port(), nginxconf.DefaultPorts[u.Scheme]))
 	return b.cluster(i, namespace, &to, &settings{source: "auth " + u.Scheme, backendTLS: u.Scheme == "https", backendName: u.Hostname(), verifies: !i.class.allows(unverifiedTLS)})
 }
 
