@@ -15,7 +15,8 @@ var suggested = regexp.MustCompile(`(?m)^try: agent (.*)$`)
 // leaves calls visit for each command that can be run, with its full name.
 func leaves(c command.Command, path string, visit func(c command.Command, path string)) {
 	for _, sub := range c.Subcommands {
-		if full := strings.TrimSpace(path + " " + sub.Name); sub.IsGroup() {
+		full := strings.TrimSpace(path + " " + sub.Name)
+		if sub.IsGroup() {
 			leaves(sub, full, visit)
 		} else {
 			visit(sub, full)

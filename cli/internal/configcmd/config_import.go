@@ -31,7 +31,8 @@ var Import = command.Command{
 		{Name: "from", Usage: "`PRODUCT` that the files are for: nginx, traefik, yarp or kubernetes"},
 		{Name: "own-addresses", Usage: "give each Gateway an address, as agent run --kubernetes-addresses does, instead of the chart's shared address"},
 		{
-			Name: "entry-point", Repeated: true, Usage: "convert only the routers of Traefik's entry point `NAME`, for the default listeners; default: " + strings.Join(traefik.DefaultEntryPoints(), ", ") + ", and others become named listeners",
+			Name: "entry-point", Repeated: true,
+			Usage: "convert only the routers of Traefik's entry point `NAME`, for the default listeners; default: " + strings.Join(traefik.DefaultEntryPoints(), ", ") + ", and others become named listeners",
 		},
 	},
 	Run: runConfigImport,

@@ -237,7 +237,8 @@ func maintenanceOfAll(s *command.Session, cluster string) error {
 		for i, column := range t.Head {
 			t.Head[i] = strings.TrimSuffix(column, " HERE")
 		}
-		whole.Head, whole.Bad, whole.Faint = append([]string{"NODE"}, t.Head...), t.Bad, t.Faint
+		whole.Head = append([]string{"NODE"}, t.Head...)
+		whole.Bad, whole.Faint = t.Bad, t.Faint
 		for _, row := range t.Rows {
 			whole.Add(append([]string{n.Node}, row...)...)
 		}

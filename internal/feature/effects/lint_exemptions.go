@@ -13,7 +13,7 @@ import (
 func (s *linter) lintExemptions(written *spec.Edge) {
 	const named = 5
 	e := written.WithProfile()
-	if e.Enabled != nil && !*e.Enabled || e.PermitLimit+e.GlobalConcurrencyLimit == 0 && e.Rate == "" {
+	if (e.Enabled != nil && !*e.Enabled) || (e.PermitLimit+e.GlobalConcurrencyLimit == 0 && e.Rate == "") {
 		return
 	}
 	exempted := make([][]string, len(written.BypassPathPrefixes))
@@ -33,7 +33,8 @@ func (s *linter) lintExemptions(written *spec.Edge) {
 		}
 	}
 	for i, routes := range exempted {
-		if prefix := written.BypassPathPrefixes[i]; len(routes) > 1 {
+		prefix := written.BypassPathPrefixes[i]
+		if len(routes) > 1 {
 			s.report(fmt.Sprintf("bypassPathPrefixes[%d]", i), string(prefix),
 				fmt.Sprintf("exempts %d routes from the limits: %s; list only the paths that need it", len(routes), escape.CutList(routes, named)))
 		}
@@ -51,5 +52,5 @@ func endsLikeAFile(segments []spec.Segment) bool {
 		return false
 	}
 	last := segments[len(segments)-1]
-	return last.Kind == spec.Parameter || last.Kind == spec.Literal && strings.Contains(strings.Trim(last.Text, "."), ".")
+	return last.Kind == spec.Parameter || (last.Kind == spec.Literal && strings.Contains(strings.Trim(last.Text, "."), "."))
 }
