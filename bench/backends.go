@@ -56,9 +56,9 @@ server {
 listen 127.0.0.1:%d%s backlog=4096;
 %sdefault_type application/json;
 %s
-location / { return 200 '%s'; }
+location / { %sreturn 200 '%s'; }
 location = /bench/64k { alias 64k; }
 }
-`, port, when(w.backend == h2Backend, " http2")+when(w.backend == httpsBackend, " ssl"), nginxTLS(p.cert), fields, wire.Orders(2<<10)))
+`, port, when(w.backend == h2Backend, " http2")+when(w.backend == httpsBackend, " ssl"), nginxTLS(p.cert), fields, when(w.unkept, "keepalive_timeout 0; "), wire.Orders(2<<10)))
 	return append([]string{file}, args...), err
 }

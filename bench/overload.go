@@ -21,7 +21,7 @@ import (
 // busyFor is how long keepBusy measures.
 const busyFor = 3 * time.Second
 
-// keepBusy runs h2load with thousands of streams. The proxy opens its connections to the backend during the warm-up.
+// keepBusy runs h2load with thousands of requests at once. The proxy opens its connections to the backend during the warm-up.
 func (p *plan) keepBusy(ctx context.Context, r *running) (row, error) {
 	s, log := r.setup, filepath.Join(r.setup.dir, "h2load.log")
 	warmUp := 2 * time.Second
@@ -34,7 +34,11 @@ func (p *plan) keepBusy(ctx context.Context, r *running) (row, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "taskset", "-c", p.load, file, "--log-file", log, fmt.Sprint("-c", s.conns), fmt.Sprint("-m", s.streams),
+	protocol := "--h1"
+	if s.http2() {
+		protocol = fmt.Sprint("-m", s.streams)
+	}
+	cmd := exec.CommandContext(ctx, "taskset", "-c", p.load, file, "--log-file", log, fmt.Sprint("-c", s.conns), protocol,
 		"-D", busyFor.String(), "--warm-up-time", warmUp.String(), s.url(s.path()))
 	cmd.Env = append(os.Environ(), opensslDefaults)
 	if out, err := cmd.CombinedOutput(); err != nil {

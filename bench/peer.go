@@ -6,12 +6,17 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
+
+	"grapevine/bench/wire"
 )
 
 // setup is the configuration of a peer for a work.
@@ -32,6 +37,19 @@ func (s setup) url(path string) string {
 		return fmt.Sprintf("https://127.0.0.1:%d%s", s.port, path)
 	}
 	return fmt.Sprintf("http://127.0.0.1:%d%s", s.port, path)
+}
+
+// site returns the directory of the files that the peer serves.
+func (s setup) site() string { return filepath.Join(s.dir, "site") }
+
+// writeSite writes the requested file. It is an hour old, because a file that has just changed is treated differently.
+func (s setup) writeSite() error {
+	name := filepath.Join(s.site(), s.path())
+	return errors.Join(
+		os.MkdirAll(filepath.Dir(name), 0o755),
+		os.WriteFile(name, wire.Orders(4<<10), 0o644),
+		os.Chtimes(name, time.Time{}, time.Now().Add(-time.Hour)),
+	)
 }
 
 // plain returns the port without TLS.

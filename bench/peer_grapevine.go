@@ -80,6 +80,10 @@ func gatewaySettings(s setup) (object, error) {
 		provider := object{"authority": s.issuer.URL, "audience": origin, "requireHttpsMetadata": false}
 		config["auth"], route["requireAuth"] = object{"providers": object{"main": provider}}, true
 	}
+	if s.file {
+		delete(route, "cluster")
+		route["static"] = object{"directory": s.site()}
+	}
 	if s.cache {
 		route["cache"] = "on"
 	}

@@ -16,7 +16,7 @@ import (
 func haproxy(program string, http3 bool) peer {
 	return peer{
 		name: program, product: "HAProxy", file: program, version: "-v", configure: configureHAProxy, change: bySignal(configureHAProxy, syscall.SIGUSR2),
-		isFor: func(w work) bool { return !w.onlyOurs && !w.cache && (http3 || !w.http3) },
+		isFor: func(w work) bool { return !w.onlyOurs && !w.cache && !w.file && (http3 || !w.http3) },
 	}
 }
 

@@ -73,6 +73,9 @@ func configureNginx(s setup) ([]string, string, error) {
 	case h2Backend: // in Debian's version, only the gRPC module uses HTTP/2 towards a backend
 		pass = "grpc_set_header X-Forwarded-For $remote_addr; grpc_set_header X-Correlation-ID $request_id; grpc_pass backend"
 	}
+	if s.file {
+		pass = "root " + s.site()
+	}
 	for _, prefix := range s.prefixes {
 		fmt.Fprintf(&b, "location %s { %s; }\n", prefix, pass)
 	}

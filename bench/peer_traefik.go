@@ -18,7 +18,7 @@ func traefik() peer {
 			_, _, err := configureTraefik(s)
 			return err
 		},
-		isFor: func(w work) bool { return !w.onlyOurs && !w.cache && !w.token },
+		isFor: func(w work) bool { return !w.onlyOurs && !w.cache && !w.file && !w.token },
 	}
 }
 

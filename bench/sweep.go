@@ -127,6 +127,11 @@ func (p *plan) start(ctx context.Context, which peer, w work, upstream int) (*ru
 			return nil, err
 		}
 	}
+	if w.file {
+		if err := s.writeSite(); err != nil {
+			return nil, err
+		}
+	}
 	args, config, err := which.configure(s)
 	if err != nil {
 		return nil, err

@@ -57,6 +57,8 @@ type work struct {
 	token      bool // the route needs a JWT
 	features   bool // a rate limit, CORS and gzip
 	cache      bool
+	file       bool   // the proxy serves a file itself
+	unkept     bool   // the backend closes each connection after one response
 	service    string // one of services, or "" for the ordinary backend
 }
 
@@ -88,6 +90,8 @@ var allWork = []work{
 	{name: "https/new", title: "HTTPS, a connection for each request", conns: 64, tls: wire.Full},
 	{name: "http3", title: "HTTP/3", conns: 16, streams: 4, tls: wire.Kept, http3: true},
 	{name: "websocket", title: "a WebSocket message and its reply", body: wire.WebSocketPath, conns: 64},
+	{name: "file", title: "a file of 4 KiB, HTTP/2", backend: plainBackend, conns: 16, streams: 4, tls: wire.Kept, file: true},
+	{name: "backend/closes", title: "HTTP/2 to a backend without keep-alive", backend: plainBackend, conns: 16, streams: 4, tls: wire.Kept, unkept: true},
 	{name: "cache/2k", title: "cache hit, 2 KiB", backend: plainBackend, conns: 64, cache: true},
 	{name: "cache/64k", title: "cache hit, 64 KiB", backend: plainBackend, body: "64k", conns: 64, cache: true},
 
@@ -98,6 +102,7 @@ var allWork = []work{
 
 	{name: "latency", title: "p99 at 2,000 requests/s, ms", kind: latency, conns: 64, rate: fixedRate},
 	{name: "latency/tls", title: "p99 of a TLS client beside 64 plain ones at full load, ms", kind: besidePlain, conns: 1, tls: wire.Kept},
+	{name: "busy/http1", title: "3,000 busy HTTP/1.1 connections", kind: busyTime, backend: plainBackend, conns: 3000},
 	{name: "busy/http2", title: "3,000 busy HTTP/2 streams", kind: busyTime, backend: plainBackend, conns: 300, streams: 10, tls: wire.Kept},
 	{name: "busy/https", title: "the same to an HTTPS backend", kind: busyTime, backend: httpsBackend, conns: 300, streams: 10, tls: wire.Kept},
 	{name: "change", title: "route 1,001 added under load: ms until served", kind: oneChange, body: "100", conns: 16, rate: 1000, routes: 1000},
@@ -110,7 +115,9 @@ var allWork = []work{
 }
 
 // logged reports whether the proxies write an access log, set a correlation id and count requests for a rate limit.
-func (w work) logged() bool { return w.backend != "" && !w.cache && w.kind != busyTime }
+func (w work) logged() bool {
+	return w.backend != "" && !w.cache && !w.file && !w.unkept && w.kind != busyTime
+}
 
 func (w work) limited() bool { return w.logged() || w.features }
 
