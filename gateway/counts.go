@@ -1,12 +1,8 @@
 package gateway
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
-	"strconv"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,9 +10,6 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/internal/metric"
-	"grapevine/internal/base/percpu"
-	"grapevine/internal/feature/outage"
-	"grapevine/internal/feature/requirement"
 )
 
 // clientLeft is the class of requests whose client left before the response.
@@ -130,165 +123,6 @@ func (r *routeMetrics) countHeads() (waiting, answered uint64) {
 	return waiting, answered
 }
 
-// routeSeries counts the requests of a route. Prometheus's own counters and histogram would take twenty times the memory.
-type routeSeries struct {
-	shards percpu.Shards[routeCounters]
-	merged *routeSeries // if set, it counts the requests too, and is reported instead
-	since  time.Time
-
-	refusals, failures reasonCounter
-	observed           atomic.Uint64
-}
-
-func (s *routeSeries) counts() RequestCounts {
-	c := s.sum().counts()
-	c.Since, c.Observed = s.since, s.observed.Load()
-	if c.Refused+c.Failed > 0 {
-		c.Reasons = &ReasonCounts{s.refusals.counts(), s.failures.counts()}
-	}
-	return c
-}
-
-// reasonCounter counts requests by their reasons. Only the first request with a reason allocates memory.
-type reasonCounter struct {
-	mu      sync.Mutex // guards reasons
-	reasons []reasonCount
-}
-
-type reasonCount struct {
-	reason string
-	n      uint64
-}
-
-// Custom steps can make up reasons. maxReasons is more than the gateway has.
-const maxReasons, maxReasonBytes = 128, 64
-
-func (c *reasonCounter) add(reason string) {
-	reason = reason[:min(len(reason), maxReasonBytes)]
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for i := range c.reasons {
-		if c.reasons[i].reason == reason {
-			c.reasons[i].n++
-			return
-		}
-	}
-	if len(c.reasons) < maxReasons {
-		c.reasons = append(c.reasons, reasonCount{strings.Clone(reason), 1})
-	}
-}
-
-func (c *reasonCounter) counts() map[string]uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	counts := make(map[string]uint64, len(c.reasons))
-	for _, r := range c.reasons {
-		counts[r.reason] = r.n
-	}
-	return counts
-}
-
-// count counts a finished exchange.
-func (s *routeSeries) count(x *exchange.Exchange, err error) {
-	outcome := x.Outcome(err)
-	s.observe(x.Response.Status, outcome, x.Latency(), x.CacheResult())
-	if x.Table != nil && requirement.Observed(x) != nil {
-		s.observed.Add(1)
-	}
-	if x.Slow {
-		s.shards.Local().slow.Add(1)
-	}
-	switch {
-	case outcome == exchange.OutcomeRefused:
-		s.refusals.add(cmp.Or(x.Reason, FixedResponse))
-	case outcome == exchange.OutcomeFailed && x.EndReason(err) == "":
-		s.failures.add("status " + strconv.Itoa(x.Response.Status))
-	case outcome == exchange.OutcomeFailed:
-		s.failures.add(x.EndReason(err))
-	}
-}
-
-type routeCounters struct {
-	byClass    [len(classes)]atomic.Uint64
-	byDuration [len(durationBounds) + 1]atomic.Uint64
-	unserved   [exchange.Outcomes - 1]atomic.Uint64 // by outcome; most requests are served, and need no counter
-	micros     atomic.Uint64                        // nanoseconds would overflow within days on a route with many long requests
-	cached     atomic.Pointer[cacheCounts]          // nil before the first request to a cache
-	slow       atomic.Uint64
-	results    outage.Counter
-	byLatency  [LatencyBuckets]atomic.Uint32
-}
-
-// sum returns the counters of all shards together. The caller must not change them.
-func (s *routeSeries) sum() *routeCounters {
-	if s.shards.Len() == 1 {
-		return s.shards.First()
-	}
-	sum := new(routeCounters)
-	add := func(to, from []atomic.Uint64) {
-		for i := range from {
-			to[i].Add(from[i].Load())
-		}
-	}
-	for c := range s.shards.All {
-		add(sum.byClass[:], c.byClass[:])
-		add(sum.byDuration[:], c.byDuration[:])
-		add(sum.unserved[:], c.unserved[:])
-		sum.micros.Add(c.micros.Load())
-		sum.slow.Add(c.slow.Load())
-		for i := range c.byLatency {
-			if n := c.byLatency[i].Load(); n > 0 {
-				sum.byLatency[i].Add(n)
-			}
-		}
-		if cached := c.cached.Load(); cached != nil {
-			add(sum.cacheCounts()[:], cached[:])
-		}
-	}
-	return sum
-}
-
-func (s *routeSeries) observe(status int, outcome exchange.Outcome, took time.Duration, cache exchange.CacheResult) {
-	bucket, seconds := 0, took.Seconds()
-	for bucket < len(durationBounds) && seconds > durationBounds[bucket] {
-		bucket++
-	}
-	for ; s != nil; s = s.merged {
-		c := s.shards.Local()
-		c.byClass[status/100%len(classes)].Add(1)
-		c.byDuration[bucket].Add(1)
-		c.byLatency[latencyBucket(took)].Add(1)
-		c.micros.Add(uint64(max(0, took+time.Microsecond/2) / time.Microsecond))
-		if outcome != exchange.OutcomeServed {
-			c.unservedWith(outcome).Add(1)
-		}
-		if cache != 0 {
-			c.cacheCounts()[cache].Add(1)
-		}
-	}
-}
-
-func (s *routeCounters) unservedWith(o exchange.Outcome) *atomic.Uint64 { return &s.unserved[o-1] }
-
-func (s *routeCounters) counts() (c RequestCounts) {
-	for i := range s.byDuration {
-		c.ByDuration[i] = s.byDuration[i].Load()
-	}
-	for i := range s.byLatency {
-		c.ByLatency[i] = s.byLatency[i].Load()
-	}
-	c.Slow = s.slow.Load()
-	c.Status2xx = s.byClass[1].Load() + s.byClass[2].Load()
-	c.Status3xx = s.byClass[3].Load()
-	c.Status4xx = s.byClass[4].Load()
-	c.Errors = s.byClass[len(classes)-1].Load()
-	c.Refused = s.unservedWith(exchange.OutcomeRefused).Load()
-	c.Abandoned = s.unservedWith(exchange.OutcomeAbandoned).Load()
-	c.Failed = s.unservedWith(exchange.OutcomeFailed).Load()
-	c.CacheHits, c.CacheStale, c.CacheMisses = s.cached.Load().summary()
-	return c
-}
-
 var (
 	requestsDesc = prometheus.NewDesc("grapevine_requests_total",
 		"Requests, by route (empty: no route matched) and status class (499: the client left before the response).", []string{"route", "class"}, nil)
@@ -298,13 +132,13 @@ var (
 )
 
 func (g *Gateway) collectRequests(ch chan<- prometheus.Metric) {
-	g.metrics.unmatched.sum().collect(ch, "")
-	g.metrics.other.sum().collect(ch, metric.Other)
+	g.metrics.unmatched.collect(ch, "")
+	g.metrics.other.collect(ch, metric.Other)
 	if t := g.Table(); t != nil {
 		for _, r := range t.routes.Under("") {
 			if m := r.metrics.Load(); m != nil {
 				if s := m.series.Bound(); s != nil && s.merged == nil {
-					s.sum().collect(ch, r.id)
+					s.collect(ch, r.id)
 				}
 			}
 		}
@@ -312,25 +146,27 @@ func (g *Gateway) collectRequests(ch chan<- prometheus.Metric) {
 }
 
 // collect sends the series, if there has been a request.
-func (s *routeCounters) collect(ch chan<- prometheus.Metric, route string) {
+func (s *routeSeries) collect(ch chan<- prometheus.Metric, route string) {
+	sum := s.sum()
 	var total uint64
 	buckets := make(map[float64]uint64, len(durationBounds))
-	for i, n := range s.counts().ByDuration {
-		if total += n; i < len(durationBounds) {
+	for i, n := range sum.values[durationCounters:latencyCounters] {
+		total += n
+		if i < len(durationBounds) {
 			buckets[durationBounds[i]] = total
 		}
 	}
 	if total == 0 {
 		return
 	}
-	ch <- prometheus.MustNewConstHistogram(durationDesc, total, float64(s.micros.Load())/1e6, buckets, route)
-	s.cached.Load().collect(ch, route)
+	ch <- prometheus.MustNewConstHistogram(durationDesc, total, float64(sum.values[microsCounter])/1e6, buckets, route)
+	sum.cache.collect(ch, route)
 	own := metric.NewPair("route", route)
 	for i, class := range classPairs {
-		ch <- metric.Count(requestsDesc, s.byClass[i].Load(), class, own)
+		ch <- metric.Count(requestsDesc, sum.values[classCounters+i], class, own)
 	}
 	for i, outcome := range unservedPairs {
-		ch <- metric.Count(unservedDesc, s.unserved[i].Load(), outcome, own)
+		ch <- metric.Count(unservedDesc, sum.values[outcomeCounters+i+1], outcome, own)
 	}
 }
 

@@ -14,11 +14,11 @@ func TestDurationsAreCountedLikePrometheus(t *testing.T) {
 	var s routeSeries
 	reference := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "n", Buckets: durationBounds[:]})
 	for _, took := range []time.Duration{0, time.Millisecond, time.Millisecond + time.Microsecond, 2500 * time.Millisecond, 30 * time.Second, time.Hour} {
-		s.observe(200, exchange.OutcomeServed, took, 0)
+		s.count(&exchange.Exchange{Response: exchange.Response{Status: 200}}, nil, took)
 		reference.Observe(took.Seconds())
 	}
 	collected := make(chan prometheus.Metric, len(classes)+exchange.Outcomes)
-	s.sum().collect(collected, "r")
+	s.collect(collected, "r")
 	var got, want dto.Metric
 	if err := (<-collected).Write(&got); err != nil || reference.Write(&want) != nil {
 		t.Fatal(err)
@@ -45,13 +45,13 @@ func TestLatenciesAreNearTheTruth(t *testing.T) {
 func TestReasonsAreCountedApart(t *testing.T) {
 	var s routeSeries
 	for _, reason := range []string{"queue_full", "client_blocked", "client_blocked"} {
-		s.count(&exchange.Exchange{Reason: reason, Response: exchange.Response{Status: 503}}, nil)
+		s.count(&exchange.Exchange{Reason: reason, Response: exchange.Response{Status: 503}}, nil, 0)
 	}
 	if got := s.counts().Reasons.Refused; got["queue_full"] != 1 || got["client_blocked"] != 2 {
 		t.Errorf("got %v", got)
 	}
 	x := &exchange.Exchange{Reason: "queue_full", Response: exchange.Response{Status: 503}}
-	if got := testing.AllocsPerRun(10, func() { s.count(x, nil) }); got > 0 {
+	if got := testing.AllocsPerRun(10, func() { s.count(x, nil, 0) }); got > 0 {
 		t.Errorf("a known reason needs %v allocations", got)
 	}
 }

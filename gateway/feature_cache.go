@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -231,25 +230,18 @@ func cacheNote(steps []exchange.StepReport) string {
 }
 
 // cacheCounts counts the requests of a route by exchange.CacheResult.
-type cacheCounts [exchange.CacheBypass + 1]atomic.Uint64
+type cacheCounts [exchange.CacheBypass + 1]uint64
 
-func (c *routeCounters) cacheCounts() *cacheCounts {
-	if c.cached.Load() == nil {
-		c.cached.CompareAndSwap(nil, new(cacheCounts))
-	}
-	return c.cached.Load()
+// summary returns the values for RequestCounts.
+func (c cacheCounts) summary() (hits, stale, misses uint64) {
+	return c[exchange.CacheHit] + c[exchange.CacheCollapsed], c[exchange.CacheStale], c[exchange.CacheMiss] + c[exchange.CacheRevalidated]
 }
 
-// summary returns the values for RequestCounts. c may be nil.
-func (c *cacheCounts) summary() (hits, stale, misses uint64) {
-	if c == nil {
-		return 0, 0, 0
+func (c cacheCounts) collect(ch chan<- prometheus.Metric, route string) {
+	if c == (cacheCounts{}) {
+		return
 	}
-	return c[exchange.CacheHit].Load() + c[exchange.CacheCollapsed].Load(), c[exchange.CacheStale].Load(), c[exchange.CacheMiss].Load() + c[exchange.CacheRevalidated].Load()
-}
-
-func (c *cacheCounts) collect(ch chan<- prometheus.Metric, route string) {
-	for result := exchange.CacheHit; c != nil && result <= exchange.CacheBypass; result++ {
-		ch <- prometheus.MustNewConstMetric(cacheRequestsDesc, prometheus.CounterValue, float64(c[result].Load()), route, result.String())
+	for result := exchange.CacheHit; result <= exchange.CacheBypass; result++ {
+		ch <- prometheus.MustNewConstMetric(cacheRequestsDesc, prometheus.CounterValue, float64(c[result]), route, result.String())
 	}
 }

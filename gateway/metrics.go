@@ -132,7 +132,7 @@ func (r *routeMetrics) Finished(x *exchange.Exchange, err error) {
 	}
 	s := r.series.Get(r.bind)
 	if s != nil {
-		s.count(x, err)
+		s.count(x, err, x.Latency())
 	}
 	r.countResult(s, x, err)
 	r.countCompression(x)

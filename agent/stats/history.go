@@ -82,7 +82,7 @@ func (c *Collector) record(before, now sample) {
 	c.points = append(c.points[max(0, len(c.points)+1-maxPoints):], p) // readers keep their own part
 	maps.DeleteFunc(c.streaks, func(id string, s streak) bool {
 		route, exists := now.counts[id]
-		return !exists || route.Version != s.version || route.Maintenance || time.Since(s.last) > forgetAfter
+		return !exists || route.version != s.version || route.maintenance || time.Since(s.last) > forgetAfter
 	})
 	for id, o := range m.outcomes {
 		s, known := c.streaks[id]
@@ -91,7 +91,7 @@ func (c *Collector) record(before, now sample) {
 			delete(c.streaks, id)
 		case id != "" && o.unanswered() > 0 && (known || len(c.streaks) < maxUnanswered):
 			s.Outcomes = o
-			s.version = now.counts[id].Version
+			s.version = now.counts[id].version
 			s.unanswered += o.share(o.unanswered()) * float64(o.Count)
 			s.last = time.Now()
 			if !known {

@@ -22,6 +22,9 @@ func extendPast(past map[string][]Point, now sample, m measurement) map[string][
 		if points != nil || p.Rates != nil {
 			next[id] = append(points[max(0, len(points)+1-maxPastPoints):], p)
 		}
+		if len(next) > 10*maxPastRoutes { // a large table would need many megabytes
+			next = busiestOf(next)
+		}
 	}
 	return busiestOf(next)
 }

@@ -1,7 +1,6 @@
 package stats
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -41,7 +40,7 @@ type measurement struct {
 
 type sample struct {
 	at     time.Time
-	counts map[string]*gateway.RequestCounts // immutable, so that samples share those of idle routes
+	counts map[string]*reading // samples share those of idle routes
 	stalls stalls
 }
 
@@ -78,9 +77,11 @@ func (m *meter) measure() (rates measurement, wait time.Duration) {
 func measureBetween(first, last sample) measurement {
 	m := measurement{map[string]Rates{}, map[string]CacheTraffic{}, map[string]Outcomes{}}
 	seconds := last.at.Sub(first.at).Seconds()
-	none := new(gateway.RequestCounts)
 	for id, latest := range last.counts {
-		before, counts := *cmp.Or(first.counts[id], none), *latest
+		if latest == first.counts[id] && !latest.waiting {
+			continue
+		}
+		before, counts := first.counts[id].counts(), latest.counts()
 		r, stalled := ratesBetween(before, counts, seconds), last.stalled(id)
 		if r != nil || stalled > 0 {
 			o := outcomesBetween(before, counts, seconds)
@@ -107,11 +108,11 @@ func (m *meter) addSample() sample {
 	if n := len(m.samples); n > 0 {
 		previous = m.samples[n-1]
 	}
-	s := sample{at: time.Now(), counts: make(map[string]*gateway.RequestCounts, len(previous.counts))}
+	s := sample{at: time.Now(), counts: make(map[string]*reading, len(previous.counts))}
 	for id, counts := range m.read {
 		kept := previous.counts[id]
-		if kept == nil || *kept != counts {
-			kept = new(counts)
+		if kept == nil || kept.counts() != counts {
+			kept = newReading(counts)
 		}
 		s.counts[id] = kept
 	}

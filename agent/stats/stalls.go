@@ -23,11 +23,11 @@ func (before stalls) next(s sample) stalls {
 	now := stalls{}
 	for id, c := range s.counts {
 		switch old, known := before[id]; {
-		case c.Waiting == 0:
-		case known && old.answered == c.Answered:
+		case !c.waiting:
+		case known && old.answered == c.counts().Answered:
 			now[id] = old
 		default:
-			now[id] = stall{s.at, c.Answered}
+			now[id] = stall{s.at, c.counts().Answered}
 		}
 	}
 	return now
@@ -40,9 +40,9 @@ func (s sample) stalled(id string) uint64 {
 	if !waits || lasted < minStall {
 		return 0
 	}
-	ever := outcomesBetween(gateway.RequestCounts{}, *s.counts[id], rateUnit)
+	ever := outcomesBetween(gateway.RequestCounts{}, s.counts[id].counts(), rateUnit)
 	if p99Ms := ever.latencyAt(0.99 * float64(ever.Requests)); float64(lasted.Milliseconds()) < 2*p99Ms {
 		return 0
 	}
-	return s.counts[id].Waiting
+	return s.counts[id].counts().Waiting
 }
