@@ -41,12 +41,14 @@ const (
 	avoidFor = 10 * time.Second
 )
 
-// Options are the options for New. Resolver, Dialer, Logger and Drain are required.
+// Options are the options for New. Resolver, Logger, Drain and either Dialer or Connect are required.
 type Options struct {
 	Host, Port string
 	Resolver   Resolver
 	Dialer     *net.Dialer
-	Logger     *slog.Logger
+	// Connect, if set, is used instead of Dialer.
+	Connect func(ctx context.Context, network, address string) (net.Conn, error)
+	Logger  *slog.Logger
 	// Drain closes connections as soon as they are idle, if keep returns false for their remote address. It
 	// returns the number of connections that are still open, including those in use.
 	Drain func(keep func(net.Addr) bool) (open int)
@@ -80,6 +82,9 @@ type Name struct {
 // New returns a name. The first dial looks it up.
 func New(o Options) *Name {
 	n := &Name{Options: o, dial: o.Dialer.DialContext, avoid: map[netip.Addr]time.Time{}}
+	if o.Connect != nil {
+		n.dial = o.Connect
+	}
 	n.turn.Store(rand.Uint32() >> 1) // so that not all nodes connect to the same address first
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n

@@ -10,6 +10,7 @@ import (
 	"grapevine/gateway/internal/headers"
 	"grapevine/gateway/names"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/socket"
 )
 
 // origin returns the scheme and the default host of the requests to a pool. Only dialer knows where they are sent.
@@ -30,15 +31,21 @@ func (e *Registry) dialer(key poolKey, p *poolClient) health.Dial {
 	if key.options.Value().socket == socketRemote {
 		dialer = withoutLocal(dialer)
 	}
+	connect := dialer.DialContext
+	if key.origin().Scheme == "http" { // with TLS, the handshake costs far more than the connection
+		connect = func(ctx context.Context, _, address string) (net.Conn, error) {
+			return socket.Dial(ctx, dialer, address)
+		}
+	}
 	if _, err := netip.ParseAddr(host); err != nil {
 		p.name = names.New(names.Options{
-			Host: host, Port: port, Resolver: e.o.Resolver, Logger: e.o.Logger, Dialer: dialer,
+			Host: host, Port: port, Resolver: e.o.Resolver, Logger: e.o.Logger, Connect: connect,
 			Drain: p.drain,
 		})
 		return p.name.Dial
 	}
 	address := net.JoinHostPort(host, port)
-	return func(ctx context.Context) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", address) }
+	return func(ctx context.Context) (net.Conn, error) { return connect(ctx, "tcp", address) }
 }
 
 // HostPort returns the host of an origin, and its port or the default of its scheme.

@@ -3,6 +3,7 @@
 package socket
 
 import (
+	"context"
 	"errors"
 	"net"
 	"os"
@@ -98,3 +99,8 @@ func newListener(file *os.File, _ net.Addr) (net.Listener, error) { return plain
 func acknowledgeNow(uintptr) {}
 
 func closeNow(fd uintptr) { _ = unix.Close(int(fd)) }
+
+// Dial is d.DialContext for TCP.
+func Dial(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) {
+	return d.DialContext(ctx, "tcp", address)
+}
