@@ -65,10 +65,6 @@ var Releases = []Release{
 			Then:  "it may now be served, with its access rules. Delete those that must stay closed",
 		},
 		{
-			IfYou: "have an Ingress with `auth-url`, and tenants or a default provider with the `mode` `required` or `optional`",
-			Then:  "its tokens are now checked too, and it is closed if `auth-response-headers` has the tenant's header. Remove that header, and let clients send tokens",
-		},
-		{
 			IfYou: "have an Ingress whose path is no valid expression, beside another one with `use-regex` or `rewrite-target`",
 			Then:  "the path is now taken literally, and no longer causes 503. If it is meant as an expression, write it in RE2 syntax",
 			keys:  closedForExpressions,

@@ -118,12 +118,6 @@ func (a *annotations) readExternal() {
 		return
 	}
 	a.settings.auth, e.headers = e, list[spec.HeaderName](a.take("auth-response-headers"))
-	for _, header := range e.headers {
-		// Without tenants the header selects nothing, and existing Ingresses pass it to their own backends.
-		if err := a.t.Settings.CheckAuthHeader(string(header)); err != nil && a.t.Settings.TenantHeader != "" {
-			a.close("auth-response-headers: %s %v", header, err)
-		}
-	}
 	e.method = checkedText[spec.Method](a, "auth-method", a.take("auth-method"))
 	e.changes = []headerChange{{from: "auth-request-redirect", name: "X-Auth-Request-Redirect", value: cmp.Or(a.take("auth-request-redirect"), "$request_uri")}}
 	if e.method != "" {
@@ -173,7 +167,7 @@ func (b *builder) authenticate(e *external) error {
 			return err
 		}
 	}
-	b.route.ForwardAuth, b.route.Auth = f, b.t.Settings.DefaultAuth()
+	b.route.ForwardAuth = f
 	served := b.t.hosts[u.Hostname()]
 	if own {
 		served = b.host
